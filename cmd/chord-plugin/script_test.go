@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -87,13 +89,35 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // The ports are below those that the system gives to outgoing connections, and
-// none is given twice, so that scripts that run at the same time do not meet.
-const firstPort, lastPort = 20000, 32000
+// none is given twice, so that scripts that run at the same time do not meet. Those of
+// other processes have blocks of their own: whoever listens at the first port of a block
+// has it.
+const firstPort, lastPort, portBlock = 20000, 32000, 100
 
 var given = struct {
 	sync.Mutex
-	next int
-}{next: firstPort + os.Getpid()%(lastPort-firstPort)}
+	next   int            // the block ends where it divides by portBlock
+	blocks []net.Listener // for the time of the process
+}{}
+
+// nextPort returns the next port of this process, in a new block if need be.
+func nextPort(ts *testscript.TestScript) int {
+	if given.next%portBlock == 0 {
+		const blocks = (lastPort - firstPort) / portBlock
+		first := rand.N(blocks)
+		for i := range blocks {
+			port := firstPort + (first+i)%blocks*portBlock
+			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+			if err != nil {
+				continue
+			}
+			given.blocks, given.next = append(given.blocks, l), port+1
+			return port + 1
+		}
+		ts.Fatalf("there are no free ports")
+	}
+	return given.next
+}
 
 func ports(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
@@ -101,20 +125,14 @@ func ports(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	given.Lock()
 	defer given.Unlock()
-	for range lastPort - firstPort {
-		port := strconv.Itoa(given.next)
-		if given.next++; given.next == lastPort {
-			given.next = firstPort
-		}
-		if !free("127.0.0.1:" + port) {
-			continue
-		}
-		ts.Setenv(args[0], port)
-		if args = args[1:]; len(args) == 0 {
-			return
+	for len(args) > 0 {
+		port := strconv.Itoa(nextPort(ts))
+		given.next++
+		if free("127.0.0.1:" + port) {
+			ts.Setenv(args[0], port)
+			args = args[1:]
 		}
 	}
-	ts.Fatalf("there are no free ports")
 }
 
 // free reports whether an address can be listened at, TCP and UDP.
