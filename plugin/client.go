@@ -1,8 +1,10 @@
 package plugin
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +33,9 @@ type Client struct {
 	info      Info
 	can       backend.Capability
 	socketDir string
+	// bundle carries small calls, at most maxBundled at a time; nil if the plugin takes none so.
+	bundle     *bundle
+	maxBundled int
 	// closeTimeout is how long Close waits for the plugin. Then it is killed.
 	closeTimeout time.Duration
 
@@ -104,6 +109,7 @@ func (c *Client) configure(ctx context.Context, config map[string]string) error 
 		Protocol:     int(r.GetInfo().GetProtocol()),
 		Capabilities: r.GetInfo().GetCapabilities(),
 	}
+	c.maxBundled = int(min(r.GetInfo().GetMaxBundled(), maxBundled))
 	c.can = capabilitiesOf(r.GetInfo())
 	return nil
 }
@@ -111,6 +117,36 @@ func (c *Client) configure(ctx context.Context, config map[string]string) error 
 // invoke runs one call: f gets the context to call with. key is for errors that
 // do not come from the plugin.
 func invoke[T any](ctx context.Context, c *Client, what effect, key string, f func(context.Context) (T, error)) (T, error) {
+	return attempt(ctx, c, key, func() (T, error) {
+		call, cancel := outgoing(ctx)
+		defer cancel()
+		v, err := f(call)
+		if err != nil {
+			var none T
+			return none, c.failed(ctx, err, key, what)
+		}
+		return v, nil
+	})
+}
+
+// bundled is invoke for a call that goes with others.
+func (c *Client) bundled(ctx context.Context, what effect, key string, call *proto.Call) (*proto.Answer, error) {
+	return attempt(ctx, c, key, func() (*proto.Answer, error) {
+		a, err := c.bundle.call(ctx, call)
+		switch {
+		case errors.Is(err, errCrowded):
+			return nil, backend.Errorf(backend.NotReady, key, "%d calls wait for the plugin already, and this one was not sent; try again", c.maxBundled)
+		case err != nil:
+			return nil, c.failed(ctx, err, key, what)
+		case a.GetError() != nil:
+			return nil, backend.Because(ctx, errorFromProto(a.GetError()))
+		}
+		return a, nil
+	})
+}
+
+// attempt runs f as a call that Close waits for, unless the plugin is gone or ctx is over.
+func attempt[T any](ctx context.Context, c *Client, key string, f func() (T, error)) (T, error) {
 	var none T
 	if why := c.gone.Load(); why != nil {
 		return none, c.closed(*why, key)
@@ -123,13 +159,7 @@ func invoke[T any](ctx context.Context, c *Client, what effect, key string, f fu
 	if err := over(ctx); err != nil {
 		return none, backend.Errorf(backend.NoQuorum, key, "nothing was sent to the plugin: %w", err)
 	}
-	call, cancel := outgoing(ctx)
-	defer cancel()
-	v, err := f(call)
-	if err != nil {
-		return none, c.failed(ctx, err, key, what)
-	}
-	return v, nil
+	return f()
 }
 
 func (c *Client) closed(why, key string) *backend.Error {
@@ -173,8 +203,13 @@ func (c *Client) failed(ctx context.Context, err error, key string, what effect)
 
 // Get returns the entry of key, or nil.
 func (c *Client) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	req := &proto.GetRequest{Key: []byte(key), Stale: opts.Stale}
+	if c.bundle.takes(len(key)) {
+		a, err := c.bundled(ctx, reads, key, &proto.Call{Request: &proto.Call_Get{Get: req}})
+		return entryFromProto(a.GetEntry()), err
+	}
 	return invoke(ctx, c, reads, key, func(ctx context.Context) (*backend.Entry, error) {
-		r, err := c.rpc.Get(ctx, &proto.GetRequest{Key: []byte(key), Stale: opts.Stale})
+		r, err := c.rpc.Get(ctx, req)
 		return entryFromProto(r.GetEntry()), err
 	})
 }
@@ -188,6 +223,11 @@ func (c *Client) Put(ctx context.Context, key string, value []byte, opts backend
 	if err := c.heeds(key, opts.ExpiresAfter, opts.Fence); err != nil {
 		return 0, err
 	}
+	if c.bundle.takes(len(key) + len(value) + len(opts.Fence.Key)) {
+		req := putToProto(key, bytes.Clone(value), opts) // it may leave after the caller has given up
+		a, err := c.bundled(ctx, writes, key, &proto.Call{Request: &proto.Call_Put{Put: req}})
+		return a.GetIndex(), err
+	}
 	return invoke(ctx, c, writes, key, func(ctx context.Context) (uint64, error) {
 		r, err := c.rpc.Put(ctx, putToProto(key, value, opts))
 		return r.GetIndex(), err
@@ -197,6 +237,10 @@ func (c *Client) Put(ctx context.Context, key string, value []byte, opts backend
 // Delete removes key.
 func (c *Client) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
 	if err := c.heeds(key, 0, opts.Fence); err != nil {
+		return err
+	}
+	if c.bundle.takes(len(key) + len(opts.Fence.Key)) {
+		_, err := c.bundled(ctx, writes, key, &proto.Call{Request: &proto.Call_Delete{Delete: deleteToProto(key, opts)}})
 		return err
 	}
 	_, err := invoke(ctx, c, writes, key, func(ctx context.Context) (*proto.DeleteReply, error) {

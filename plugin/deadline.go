@@ -2,6 +2,7 @@ package plugin
 
 import (
 	"context"
+	"math"
 	"strconv"
 	"time"
 
@@ -30,8 +31,6 @@ func outgoing(ctx context.Context) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
 	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	// Rounded up: the plugin's deadline is never earlier than the host's.
-	left := max(time.Until(deadline).Microseconds(), 0) + 1
 	stop := context.AfterFunc(ctx, func() {
 		if ctx.Err() == context.Canceled {
 			cancel()
@@ -39,10 +38,18 @@ func outgoing(ctx context.Context) (context.Context, context.CancelFunc) {
 		}
 		time.AfterFunc(answerGrace, cancel)
 	})
-	return metadata.AppendToOutgoingContext(call, timeoutKey, strconv.FormatInt(left, 10)), func() {
+	return metadata.AppendToOutgoingContext(call, timeoutKey, strconv.FormatInt(microsLeft(deadline), 10)), func() {
 		stop()
 		cancel()
 	}
+}
+
+// microsLeft is rounded up: the plugin's deadline is never earlier than the host's.
+func microsLeft(deadline time.Time) int64 { return max(time.Until(deadline).Microseconds(), 0) + 1 }
+
+// micros is so many microseconds, or as long as a duration can be.
+func micros(n int64) time.Duration {
+	return time.Duration(min(n, math.MaxInt64/int64(time.Microsecond))) * time.Microsecond
 }
 
 // over returns why ctx has ended, nil when it has not. A plugin's answer to a
@@ -69,7 +76,6 @@ func incoming(ctx context.Context) (context.Context, context.CancelFunc, error) 
 	if err != nil || left < 1 {
 		return nil, nil, backend.Errorf(backend.Invalid, "", "the metadata %s is %q and must be microseconds, at least 1", timeoutKey, values[0])
 	}
-	const longest = int64(1<<63-1) / int64(time.Microsecond)
-	call, cancel := context.WithTimeout(ctx, time.Duration(min(left, longest))*time.Microsecond)
+	call, cancel := context.WithTimeout(ctx, micros(left))
 	return call, cancel, nil
 }

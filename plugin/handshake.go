@@ -109,6 +109,7 @@ func (p *backendPlugin) GRPCServer(_ *goplugin.GRPCBroker, server *grpc.Server) 
 		return errors.New("plugin: there is no service to register")
 	}
 	proto.RegisterBackendServer(server, p.service)
+	proto.RegisterBundlerServer(server, p.service)
 	return nil
 }
 

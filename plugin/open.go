@@ -122,6 +122,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		c.end(killNow)
 		return nil, err
 	}
+	c.bundle = openBundle(proto.NewBundlerClient(l.conn), c.maxBundled)
 	c.keeper = locking.New(remote{c}, nil)
 	c.watch(l)
 	return c, nil

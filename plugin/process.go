@@ -48,6 +48,7 @@ func (c *Client) watch(l *link) {
 		} else {
 			c.end(exitTimeout)
 		}
+		c.bundle.close()
 		closing()
 	}()
 }

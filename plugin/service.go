@@ -21,6 +21,7 @@ type openFunc func(ctx context.Context, config map[string]string) (backend.Backe
 // Configure has opened one.
 type service struct {
 	proto.UnimplementedBackendServer
+	proto.UnimplementedBundlerServer
 
 	open    openFunc
 	version string
@@ -157,7 +158,7 @@ func checkFits(b backend.Backend) error {
 
 func (s *service) info() *proto.InfoReply {
 	b, admin, err := s.serving()
-	info := &proto.InfoReply{Version: s.version, Protocol: ProtocolVersion, Ready: err == nil}
+	info := &proto.InfoReply{Version: s.version, Protocol: ProtocolVersion, Ready: err == nil, MaxBundled: maxBundled}
 	if admin != nil {
 		info.Capabilities = append(info.Capabilities, capabilityAdmin, capabilityReshape)
 	}
@@ -253,7 +254,7 @@ func (s *service) List(req *proto.ListRequest, stream grpc.ServerStreamingServer
 	if err != nil {
 		return err
 	}
-	return sendList(stream, r)
+	return sendList(stream, req, r)
 }
 
 // operate runs f, an operator's call, under the host's deadline.

@@ -58,8 +58,8 @@ func (e effect) unanswered() backend.Code {
 	return backend.NoQuorum
 }
 
-// encodeError makes of a backend's error the status that carries it whole.
-func encodeError(err error, what effect) error {
+// coded returns a backend's error as one of the contract.
+func coded(err error, what effect) *backend.Error {
 	var e *backend.Error
 	if !errors.As(err, &e) {
 		code := backend.Internal
@@ -68,22 +68,32 @@ func encodeError(err error, what effect) error {
 		}
 		e = backend.Errorf(code, "", "%w", err)
 	}
+	return e
+}
+
+// encodeError makes of a backend's error the status that carries it whole.
+func encodeError(err error, what effect) error {
+	e := coded(err, what)
 	st := status.New(codes.Internal, cut(e.Error(), maxStatusText))
 	if c, ok := statusCodes[e.Code]; ok {
 		st = status.New(c, cut(e.Error(), maxStatusText))
 	}
-	detailed, derr := st.WithDetails(&proto.Error{
+	detailed, derr := st.WithDetails(errorToProto(e))
+	if derr != nil {
+		return status.Errorf(codes.Internal, "plugin: encode error %q: %v", st.Message(), derr)
+	}
+	return detailed.Err()
+}
+
+func errorToProto(e *backend.Error) *proto.Error {
+	return &proto.Error{
 		Code:     uint32(e.Code),
 		Key:      cutKey(e.Key),
 		Message:  cut(e.Message, maxErrorMessage),
 		Answered: count(e.Answered),
 		Owners:   count(e.Owners),
 		Index:    e.Index,
-	})
-	if derr != nil {
-		return status.Errorf(codes.Internal, "plugin: encode error %q: %v", st.Message(), derr)
 	}
-	return detailed.Err()
 }
 
 // cutKey bounds a key in an error.
@@ -106,21 +116,23 @@ func count(n int) uint32 {
 // nil when the status is not the plugin's but gRPC's own.
 func decodeError(st *status.Status) *backend.Error {
 	for _, d := range st.Details() {
-		p, ok := d.(*proto.Error)
-		if !ok {
-			continue
-		}
-		code, message := decodeCode(p.GetCode(), p.GetMessage())
-		return &backend.Error{
-			Code:     code,
-			Key:      string(p.GetKey()),
-			Message:  message,
-			Answered: int(p.GetAnswered()),
-			Owners:   int(p.GetOwners()),
-			Index:    p.GetIndex(),
+		if p, ok := d.(*proto.Error); ok {
+			return errorFromProto(p)
 		}
 	}
 	return nil
+}
+
+func errorFromProto(p *proto.Error) *backend.Error {
+	code, message := decodeCode(p.GetCode(), p.GetMessage())
+	return &backend.Error{
+		Code:     code,
+		Key:      string(p.GetKey()),
+		Message:  message,
+		Answered: int(p.GetAnswered()),
+		Owners:   int(p.GetOwners()),
+		Index:    p.GetIndex(),
+	}
 }
 
 // decodeCode returns the code and the message of an error: those of a newer

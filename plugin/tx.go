@@ -66,7 +66,7 @@ func (s *service) TxList(req *proto.TxListRequest, stream grpc.ServerStreamingSe
 	if err != nil {
 		return err
 	}
-	return sendList(stream, r)
+	return sendList(stream, req.GetQuery(), r)
 }
 
 // TxPut stores a value in a transaction.

@@ -76,6 +76,299 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Calls struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Calls         []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Calls) Reset() {
+	*x = Calls{}
+	mi := &file_backend_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Calls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Calls) ProtoMessage() {}
+
+func (x *Calls) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Calls.ProtoReflect.Descriptor instead.
+func (*Calls) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Calls) GetCalls() []*Call {
+	if x != nil {
+		return x.Calls
+	}
+	return nil
+}
+
+type Call struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Chosen by the host.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The time left, as in the metadata "chord-timeout-us"; 0 is no end.
+	TimeoutUs int64 `protobuf:"varint,2,opt,name=timeout_us,json=timeoutUs,proto3" json:"timeout_us,omitempty"`
+	// One that the plugin does not know is answered with Invalid.
+	//
+	// Types that are valid to be assigned to Request:
+	//
+	//	*Call_Get
+	//	*Call_Put
+	//	*Call_Delete
+	//	*Call_Cancel
+	Request       isCall_Request `protobuf_oneof:"request"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Call) Reset() {
+	*x = Call{}
+	mi := &file_backend_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Call) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Call) ProtoMessage() {}
+
+func (x *Call) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Call.ProtoReflect.Descriptor instead.
+func (*Call) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Call) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Call) GetTimeoutUs() int64 {
+	if x != nil {
+		return x.TimeoutUs
+	}
+	return 0
+}
+
+func (x *Call) GetRequest() isCall_Request {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *Call) GetGet() *GetRequest {
+	if x != nil {
+		if x, ok := x.Request.(*Call_Get); ok {
+			return x.Get
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetPut() *PutRequest {
+	if x != nil {
+		if x, ok := x.Request.(*Call_Put); ok {
+			return x.Put
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetDelete() *DeleteRequest {
+	if x != nil {
+		if x, ok := x.Request.(*Call_Delete); ok {
+			return x.Delete
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetCancel() bool {
+	if x != nil {
+		if x, ok := x.Request.(*Call_Cancel); ok {
+			return x.Cancel
+		}
+	}
+	return false
+}
+
+type isCall_Request interface {
+	isCall_Request()
+}
+
+type Call_Get struct {
+	Get *GetRequest `protobuf:"bytes,3,opt,name=get,proto3,oneof"`
+}
+
+type Call_Put struct {
+	Put *PutRequest `protobuf:"bytes,4,opt,name=put,proto3,oneof"`
+}
+
+type Call_Delete struct {
+	Delete *DeleteRequest `protobuf:"bytes,5,opt,name=delete,proto3,oneof"`
+}
+
+type Call_Cancel struct {
+	// No call, and so without an answer: it cancels the one of this id, if that still runs.
+	Cancel bool `protobuf:"varint,6,opt,name=cancel,proto3,oneof"`
+}
+
+func (*Call_Get) isCall_Request() {}
+
+func (*Call_Put) isCall_Request() {}
+
+func (*Call_Delete) isCall_Request() {}
+
+func (*Call_Cancel) isCall_Request() {}
+
+type Answers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Answers       []*Answer              `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Answers) Reset() {
+	*x = Answers{}
+	mi := &file_backend_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Answers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Answers) ProtoMessage() {}
+
+func (x *Answers) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Answers.ProtoReflect.Descriptor instead.
+func (*Answers) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Answers) GetAnswers() []*Answer {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+type Answer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Present when the call failed.
+	Error *Error `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// As in GetReply and PutReply.
+	Entry         *Entry `protobuf:"bytes,3,opt,name=entry,proto3" json:"entry,omitempty"`
+	Index         uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Answer) Reset() {
+	*x = Answer{}
+	mi := &file_backend_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Answer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Answer) ProtoMessage() {}
+
+func (x *Answer) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Answer.ProtoReflect.Descriptor instead.
+func (*Answer) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Answer) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Answer) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *Answer) GetEntry() *Entry {
+	if x != nil {
+		return x.Entry
+	}
+	return nil
+}
+
+func (x *Answer) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type ConfigureRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names and values as in the agent's configuration file.
@@ -86,7 +379,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_backend_proto_msgTypes[0]
+	mi := &file_backend_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -98,7 +391,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[0]
+	mi := &file_backend_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -111,7 +404,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{0}
+	return file_backend_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ConfigureRequest) GetConfig() map[string]string {
@@ -135,7 +428,7 @@ type ConfigureReply struct {
 
 func (x *ConfigureReply) Reset() {
 	*x = ConfigureReply{}
-	mi := &file_backend_proto_msgTypes[1]
+	mi := &file_backend_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -147,7 +440,7 @@ func (x *ConfigureReply) String() string {
 func (*ConfigureReply) ProtoMessage() {}
 
 func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[1]
+	mi := &file_backend_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -160,7 +453,7 @@ func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureReply.ProtoReflect.Descriptor instead.
 func (*ConfigureReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{1}
+	return file_backend_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ConfigureReply) GetInfo() *InfoReply {
@@ -192,7 +485,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_backend_proto_msgTypes[2]
+	mi := &file_backend_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -204,7 +497,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[2]
+	mi := &file_backend_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -217,7 +510,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{2}
+	return file_backend_proto_rawDescGZIP(), []int{6}
 }
 
 type InfoReply struct {
@@ -238,14 +531,16 @@ type InfoReply struct {
 	// 32: expiry. A plugin that lacks fences or expiry does not heed the fields of
 	// that name, so that a host must refuse to send them. 0 before Configure, and
 	// from a plugin that is older than this field.
-	Contract      uint32 `protobuf:"varint,5,opt,name=contract,proto3" json:"contract,omitempty"`
+	Contract uint32 `protobuf:"varint,5,opt,name=contract,proto3" json:"contract,omitempty"`
+	// How many calls may be unanswered in one Bundle; 0: there is no service Bundler.
+	MaxBundled    uint32 `protobuf:"varint,6,opt,name=max_bundled,json=maxBundled,proto3" json:"max_bundled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InfoReply) Reset() {
 	*x = InfoReply{}
-	mi := &file_backend_proto_msgTypes[3]
+	mi := &file_backend_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -257,7 +552,7 @@ func (x *InfoReply) String() string {
 func (*InfoReply) ProtoMessage() {}
 
 func (x *InfoReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[3]
+	mi := &file_backend_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -270,7 +565,7 @@ func (x *InfoReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoReply.ProtoReflect.Descriptor instead.
 func (*InfoReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{3}
+	return file_backend_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *InfoReply) GetVersion() string {
@@ -308,6 +603,13 @@ func (x *InfoReply) GetContract() uint32 {
 	return 0
 }
 
+func (x *InfoReply) GetMaxBundled() uint32 {
+	if x != nil {
+		return x.MaxBundled
+	}
+	return 0
+}
+
 // Limits are the sizes that the backend accepts, in bytes.
 type Limits struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -319,7 +621,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_backend_proto_msgTypes[4]
+	mi := &file_backend_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -331,7 +633,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[4]
+	mi := &file_backend_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -344,7 +646,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{4}
+	return file_backend_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Limits) GetMaxKeySize() uint64 {
@@ -369,7 +671,7 @@ type CloseRequest struct {
 
 func (x *CloseRequest) Reset() {
 	*x = CloseRequest{}
-	mi := &file_backend_proto_msgTypes[5]
+	mi := &file_backend_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +683,7 @@ func (x *CloseRequest) String() string {
 func (*CloseRequest) ProtoMessage() {}
 
 func (x *CloseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[5]
+	mi := &file_backend_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +696,7 @@ func (x *CloseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseRequest.ProtoReflect.Descriptor instead.
 func (*CloseRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{5}
+	return file_backend_proto_rawDescGZIP(), []int{9}
 }
 
 type CloseReply struct {
@@ -405,7 +707,7 @@ type CloseReply struct {
 
 func (x *CloseReply) Reset() {
 	*x = CloseReply{}
-	mi := &file_backend_proto_msgTypes[6]
+	mi := &file_backend_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +719,7 @@ func (x *CloseReply) String() string {
 func (*CloseReply) ProtoMessage() {}
 
 func (x *CloseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[6]
+	mi := &file_backend_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +732,7 @@ func (x *CloseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseReply.ProtoReflect.Descriptor instead.
 func (*CloseReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{6}
+	return file_backend_proto_rawDescGZIP(), []int{10}
 }
 
 // Entry is a key with its value and its versions.
@@ -460,7 +762,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_backend_proto_msgTypes[7]
+	mi := &file_backend_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +774,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[7]
+	mi := &file_backend_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +787,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{7}
+	return file_backend_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -563,7 +865,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_backend_proto_msgTypes[8]
+	mi := &file_backend_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +877,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[8]
+	mi := &file_backend_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +890,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{8}
+	return file_backend_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Fence) GetKey() []byte {
@@ -616,7 +918,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_backend_proto_msgTypes[9]
+	mi := &file_backend_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -628,7 +930,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[9]
+	mi := &file_backend_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -641,7 +943,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{9}
+	return file_backend_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetRequest) GetKey() []byte {
@@ -668,7 +970,7 @@ type GetReply struct {
 
 func (x *GetReply) Reset() {
 	*x = GetReply{}
-	mi := &file_backend_proto_msgTypes[10]
+	mi := &file_backend_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -680,7 +982,7 @@ func (x *GetReply) String() string {
 func (*GetReply) ProtoMessage() {}
 
 func (x *GetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[10]
+	mi := &file_backend_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -693,7 +995,7 @@ func (x *GetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReply.ProtoReflect.Descriptor instead.
 func (*GetReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{10}
+	return file_backend_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetReply) GetEntry() *Entry {
@@ -722,7 +1024,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_backend_proto_msgTypes[11]
+	mi := &file_backend_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +1036,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[11]
+	mi := &file_backend_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +1049,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{11}
+	return file_backend_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PutRequest) GetKey() []byte {
@@ -802,7 +1104,7 @@ type PutReply struct {
 
 func (x *PutReply) Reset() {
 	*x = PutReply{}
-	mi := &file_backend_proto_msgTypes[12]
+	mi := &file_backend_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +1116,7 @@ func (x *PutReply) String() string {
 func (*PutReply) ProtoMessage() {}
 
 func (x *PutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[12]
+	mi := &file_backend_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +1129,7 @@ func (x *PutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReply.ProtoReflect.Descriptor instead.
 func (*PutReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{12}
+	return file_backend_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PutReply) GetIndex() uint64 {
@@ -849,7 +1151,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_backend_proto_msgTypes[13]
+	mi := &file_backend_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +1163,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[13]
+	mi := &file_backend_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +1176,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{13}
+	return file_backend_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteRequest) GetKey() []byte {
@@ -906,7 +1208,7 @@ type DeleteReply struct {
 
 func (x *DeleteReply) Reset() {
 	*x = DeleteReply{}
-	mi := &file_backend_proto_msgTypes[14]
+	mi := &file_backend_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1220,7 @@ func (x *DeleteReply) String() string {
 func (*DeleteReply) ProtoMessage() {}
 
 func (x *DeleteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[14]
+	mi := &file_backend_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1233,7 @@ func (x *DeleteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteReply.ProtoReflect.Descriptor instead.
 func (*DeleteReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{14}
+	return file_backend_proto_rawDescGZIP(), []int{18}
 }
 
 type PopRequest struct {
@@ -943,7 +1245,7 @@ type PopRequest struct {
 
 func (x *PopRequest) Reset() {
 	*x = PopRequest{}
-	mi := &file_backend_proto_msgTypes[15]
+	mi := &file_backend_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1257,7 @@ func (x *PopRequest) String() string {
 func (*PopRequest) ProtoMessage() {}
 
 func (x *PopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[15]
+	mi := &file_backend_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1270,7 @@ func (x *PopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PopRequest.ProtoReflect.Descriptor instead.
 func (*PopRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{15}
+	return file_backend_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PopRequest) GetKey() []byte {
@@ -986,7 +1288,7 @@ type PopItemRequest struct {
 
 func (x *PopItemRequest) Reset() {
 	*x = PopItemRequest{}
-	mi := &file_backend_proto_msgTypes[16]
+	mi := &file_backend_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1300,7 @@ func (x *PopItemRequest) String() string {
 func (*PopItemRequest) ProtoMessage() {}
 
 func (x *PopItemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[16]
+	mi := &file_backend_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1313,7 @@ func (x *PopItemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PopItemRequest.ProtoReflect.Descriptor instead.
 func (*PopItemRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{16}
+	return file_backend_proto_rawDescGZIP(), []int{20}
 }
 
 type PopReply struct {
@@ -1024,7 +1326,7 @@ type PopReply struct {
 
 func (x *PopReply) Reset() {
 	*x = PopReply{}
-	mi := &file_backend_proto_msgTypes[17]
+	mi := &file_backend_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1036,7 +1338,7 @@ func (x *PopReply) String() string {
 func (*PopReply) ProtoMessage() {}
 
 func (x *PopReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[17]
+	mi := &file_backend_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1049,7 +1351,7 @@ func (x *PopReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PopReply.ProtoReflect.Descriptor instead.
 func (*PopReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{17}
+	return file_backend_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PopReply) GetEntry() *Entry {
@@ -1070,14 +1372,16 @@ type ListRequest struct {
 	// The largest number of items; 0 or less is all of them.
 	Limit int64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Send entries, not only names.
-	Values        bool `protobuf:"varint,5,opt,name=values,proto3" json:"values,omitempty"`
+	Values bool `protobuf:"varint,5,opt,name=values,proto3" json:"values,omitempty"`
+	// Without values, the plugin may send packed names in place of items.
+	Packed        bool `protobuf:"varint,6,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_backend_proto_msgTypes[18]
+	mi := &file_backend_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1089,7 +1393,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[18]
+	mi := &file_backend_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1102,7 +1406,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{18}
+	return file_backend_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListRequest) GetPrefix() []byte {
@@ -1140,6 +1444,13 @@ func (x *ListRequest) GetValues() bool {
 	return false
 }
 
+func (x *ListRequest) GetPacked() bool {
+	if x != nil {
+		return x.Packed
+	}
+	return false
+}
+
 type ListChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In byte order of their names, across all chunks.
@@ -1149,14 +1460,18 @@ type ListChunk struct {
 	// In the last chunk: the limit cut the listing short.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// In the last chunk: the newest modify index met under the prefix.
-	Index         uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	// Packed names: one after the other, and for each twice its length, plus 1 if it is
+	// folded. Such a chunk has no items.
+	Names         []byte   `protobuf:"bytes,5,opt,name=names,proto3" json:"names,omitempty"`
+	Lengths       []uint32 `protobuf:"varint,6,rep,packed,name=lengths,proto3" json:"lengths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListChunk) Reset() {
 	*x = ListChunk{}
-	mi := &file_backend_proto_msgTypes[19]
+	mi := &file_backend_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1483,7 @@ func (x *ListChunk) String() string {
 func (*ListChunk) ProtoMessage() {}
 
 func (x *ListChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[19]
+	mi := &file_backend_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1496,7 @@ func (x *ListChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunk.ProtoReflect.Descriptor instead.
 func (*ListChunk) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{19}
+	return file_backend_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListChunk) GetItems() []*ListItem {
@@ -1212,6 +1527,20 @@ func (x *ListChunk) GetIndex() uint64 {
 	return 0
 }
 
+func (x *ListChunk) GetNames() []byte {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *ListChunk) GetLengths() []uint32 {
+	if x != nil {
+		return x.Lengths
+	}
+	return nil
+}
+
 type ListItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1225,7 +1554,7 @@ type ListItem struct {
 
 func (x *ListItem) Reset() {
 	*x = ListItem{}
-	mi := &file_backend_proto_msgTypes[20]
+	mi := &file_backend_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1566,7 @@ func (x *ListItem) String() string {
 func (*ListItem) ProtoMessage() {}
 
 func (x *ListItem) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[20]
+	mi := &file_backend_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1579,7 @@ func (x *ListItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListItem.ProtoReflect.Descriptor instead.
 func (*ListItem) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{20}
+	return file_backend_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListItem) GetName() []byte {
@@ -1282,7 +1611,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_backend_proto_msgTypes[21]
+	mi := &file_backend_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1623,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[21]
+	mi := &file_backend_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1636,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{21}
+	return file_backend_proto_rawDescGZIP(), []int{25}
 }
 
 type MembersRequest struct {
@@ -1318,7 +1647,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_backend_proto_msgTypes[22]
+	mi := &file_backend_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1659,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[22]
+	mi := &file_backend_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1672,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{22}
+	return file_backend_proto_rawDescGZIP(), []int{26}
 }
 
 type RingRequest struct {
@@ -1354,7 +1683,7 @@ type RingRequest struct {
 
 func (x *RingRequest) Reset() {
 	*x = RingRequest{}
-	mi := &file_backend_proto_msgTypes[23]
+	mi := &file_backend_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1695,7 @@ func (x *RingRequest) String() string {
 func (*RingRequest) ProtoMessage() {}
 
 func (x *RingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[23]
+	mi := &file_backend_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1708,7 @@ func (x *RingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingRequest.ProtoReflect.Descriptor instead.
 func (*RingRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{23}
+	return file_backend_proto_rawDescGZIP(), []int{27}
 }
 
 type LocateRequest struct {
@@ -1391,7 +1720,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_backend_proto_msgTypes[24]
+	mi := &file_backend_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1403,7 +1732,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[24]
+	mi := &file_backend_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1416,7 +1745,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{24}
+	return file_backend_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LocateRequest) GetKey() []byte {
@@ -1434,7 +1763,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_backend_proto_msgTypes[25]
+	mi := &file_backend_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1775,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[25]
+	mi := &file_backend_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1788,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{25}
+	return file_backend_proto_rawDescGZIP(), []int{29}
 }
 
 type LeaveReply struct {
@@ -1470,7 +1799,7 @@ type LeaveReply struct {
 
 func (x *LeaveReply) Reset() {
 	*x = LeaveReply{}
-	mi := &file_backend_proto_msgTypes[26]
+	mi := &file_backend_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1811,7 @@ func (x *LeaveReply) String() string {
 func (*LeaveReply) ProtoMessage() {}
 
 func (x *LeaveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[26]
+	mi := &file_backend_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1824,7 @@ func (x *LeaveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveReply.ProtoReflect.Descriptor instead.
 func (*LeaveReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{26}
+	return file_backend_proto_rawDescGZIP(), []int{30}
 }
 
 type RemoveRequest struct {
@@ -1512,7 +1841,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_backend_proto_msgTypes[27]
+	mi := &file_backend_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1853,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[27]
+	mi := &file_backend_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1866,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{27}
+	return file_backend_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveRequest) GetNames() [][]byte {
@@ -1575,7 +1904,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_backend_proto_msgTypes[28]
+	mi := &file_backend_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +1916,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[28]
+	mi := &file_backend_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +1929,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{28}
+	return file_backend_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *VerifyRequest) GetAfter() []byte {
@@ -1638,7 +1967,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_backend_proto_msgTypes[29]
+	mi := &file_backend_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1979,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[29]
+	mi := &file_backend_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1992,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{29}
+	return file_backend_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchRequest) GetKey() []byte {
@@ -1696,7 +2025,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_backend_proto_msgTypes[30]
+	mi := &file_backend_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +2037,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[30]
+	mi := &file_backend_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +2050,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{30}
+	return file_backend_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchReply) GetIndex() uint64 {
@@ -1755,7 +2084,7 @@ type TxnOp struct {
 
 func (x *TxnOp) Reset() {
 	*x = TxnOp{}
-	mi := &file_backend_proto_msgTypes[31]
+	mi := &file_backend_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1767,7 +2096,7 @@ func (x *TxnOp) String() string {
 func (*TxnOp) ProtoMessage() {}
 
 func (x *TxnOp) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[31]
+	mi := &file_backend_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1780,7 +2109,7 @@ func (x *TxnOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOp.ProtoReflect.Descriptor instead.
 func (*TxnOp) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{31}
+	return file_backend_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TxnOp) GetVerb() []byte {
@@ -1853,7 +2182,7 @@ type TxnChunk struct {
 
 func (x *TxnChunk) Reset() {
 	*x = TxnChunk{}
-	mi := &file_backend_proto_msgTypes[32]
+	mi := &file_backend_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2194,7 @@ func (x *TxnChunk) String() string {
 func (*TxnChunk) ProtoMessage() {}
 
 func (x *TxnChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[32]
+	mi := &file_backend_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2207,7 @@ func (x *TxnChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnChunk.ProtoReflect.Descriptor instead.
 func (*TxnChunk) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{32}
+	return file_backend_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TxnChunk) GetResults() []*TxnOpResult {
@@ -1913,7 +2242,7 @@ type TxnOpResult struct {
 
 func (x *TxnOpResult) Reset() {
 	*x = TxnOpResult{}
-	mi := &file_backend_proto_msgTypes[33]
+	mi := &file_backend_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2254,7 @@ func (x *TxnOpResult) String() string {
 func (*TxnOpResult) ProtoMessage() {}
 
 func (x *TxnOpResult) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[33]
+	mi := &file_backend_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2267,7 @@ func (x *TxnOpResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOpResult.ProtoReflect.Descriptor instead.
 func (*TxnOpResult) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{33}
+	return file_backend_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TxnOpResult) GetOp() uint32 {
@@ -1970,7 +2299,7 @@ type TxnOpError struct {
 
 func (x *TxnOpError) Reset() {
 	*x = TxnOpError{}
-	mi := &file_backend_proto_msgTypes[34]
+	mi := &file_backend_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2311,7 @@ func (x *TxnOpError) String() string {
 func (*TxnOpError) ProtoMessage() {}
 
 func (x *TxnOpError) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[34]
+	mi := &file_backend_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2324,7 @@ func (x *TxnOpError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOpError.ProtoReflect.Descriptor instead.
 func (*TxnOpError) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{34}
+	return file_backend_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TxnOpError) GetOp() uint32 {
@@ -2043,7 +2372,7 @@ type BeginRequest struct {
 
 func (x *BeginRequest) Reset() {
 	*x = BeginRequest{}
-	mi := &file_backend_proto_msgTypes[35]
+	mi := &file_backend_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2384,7 @@ func (x *BeginRequest) String() string {
 func (*BeginRequest) ProtoMessage() {}
 
 func (x *BeginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[35]
+	mi := &file_backend_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2397,7 @@ func (x *BeginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginRequest.ProtoReflect.Descriptor instead.
 func (*BeginRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{35}
+	return file_backend_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BeginRequest) GetReadOnly() bool {
@@ -2088,7 +2417,7 @@ type BeginReply struct {
 
 func (x *BeginReply) Reset() {
 	*x = BeginReply{}
-	mi := &file_backend_proto_msgTypes[36]
+	mi := &file_backend_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2429,7 @@ func (x *BeginReply) String() string {
 func (*BeginReply) ProtoMessage() {}
 
 func (x *BeginReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[36]
+	mi := &file_backend_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2442,7 @@ func (x *BeginReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginReply.ProtoReflect.Descriptor instead.
 func (*BeginReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{36}
+	return file_backend_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BeginReply) GetTransaction() uint64 {
@@ -2133,7 +2462,7 @@ type TxGetRequest struct {
 
 func (x *TxGetRequest) Reset() {
 	*x = TxGetRequest{}
-	mi := &file_backend_proto_msgTypes[37]
+	mi := &file_backend_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2474,7 @@ func (x *TxGetRequest) String() string {
 func (*TxGetRequest) ProtoMessage() {}
 
 func (x *TxGetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[37]
+	mi := &file_backend_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2487,7 @@ func (x *TxGetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxGetRequest.ProtoReflect.Descriptor instead.
 func (*TxGetRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{37}
+	return file_backend_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TxGetRequest) GetTransaction() uint64 {
@@ -2185,7 +2514,7 @@ type TxListRequest struct {
 
 func (x *TxListRequest) Reset() {
 	*x = TxListRequest{}
-	mi := &file_backend_proto_msgTypes[38]
+	mi := &file_backend_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2197,7 +2526,7 @@ func (x *TxListRequest) String() string {
 func (*TxListRequest) ProtoMessage() {}
 
 func (x *TxListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[38]
+	mi := &file_backend_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2210,7 +2539,7 @@ func (x *TxListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxListRequest.ProtoReflect.Descriptor instead.
 func (*TxListRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{38}
+	return file_backend_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TxListRequest) GetTransaction() uint64 {
@@ -2237,7 +2566,7 @@ type TxPutRequest struct {
 
 func (x *TxPutRequest) Reset() {
 	*x = TxPutRequest{}
-	mi := &file_backend_proto_msgTypes[39]
+	mi := &file_backend_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2578,7 @@ func (x *TxPutRequest) String() string {
 func (*TxPutRequest) ProtoMessage() {}
 
 func (x *TxPutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[39]
+	mi := &file_backend_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2591,7 @@ func (x *TxPutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxPutRequest.ProtoReflect.Descriptor instead.
 func (*TxPutRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{39}
+	return file_backend_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TxPutRequest) GetTransaction() uint64 {
@@ -2287,7 +2616,7 @@ type TxPutReply struct {
 
 func (x *TxPutReply) Reset() {
 	*x = TxPutReply{}
-	mi := &file_backend_proto_msgTypes[40]
+	mi := &file_backend_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2628,7 @@ func (x *TxPutReply) String() string {
 func (*TxPutReply) ProtoMessage() {}
 
 func (x *TxPutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[40]
+	mi := &file_backend_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2641,7 @@ func (x *TxPutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxPutReply.ProtoReflect.Descriptor instead.
 func (*TxPutReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{40}
+	return file_backend_proto_rawDescGZIP(), []int{44}
 }
 
 type TxDeleteRequest struct {
@@ -2325,7 +2654,7 @@ type TxDeleteRequest struct {
 
 func (x *TxDeleteRequest) Reset() {
 	*x = TxDeleteRequest{}
-	mi := &file_backend_proto_msgTypes[41]
+	mi := &file_backend_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2666,7 @@ func (x *TxDeleteRequest) String() string {
 func (*TxDeleteRequest) ProtoMessage() {}
 
 func (x *TxDeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[41]
+	mi := &file_backend_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2679,7 @@ func (x *TxDeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxDeleteRequest.ProtoReflect.Descriptor instead.
 func (*TxDeleteRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{41}
+	return file_backend_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TxDeleteRequest) GetTransaction() uint64 {
@@ -2376,7 +2705,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_backend_proto_msgTypes[42]
+	mi := &file_backend_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2717,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[42]
+	mi := &file_backend_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2730,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{42}
+	return file_backend_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CommitRequest) GetTransaction() uint64 {
@@ -2419,7 +2748,7 @@ type CommitReply struct {
 
 func (x *CommitReply) Reset() {
 	*x = CommitReply{}
-	mi := &file_backend_proto_msgTypes[43]
+	mi := &file_backend_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2431,7 +2760,7 @@ func (x *CommitReply) String() string {
 func (*CommitReply) ProtoMessage() {}
 
 func (x *CommitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[43]
+	mi := &file_backend_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2444,7 +2773,7 @@ func (x *CommitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitReply.ProtoReflect.Descriptor instead.
 func (*CommitReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{43}
+	return file_backend_proto_rawDescGZIP(), []int{47}
 }
 
 type RollbackRequest struct {
@@ -2456,7 +2785,7 @@ type RollbackRequest struct {
 
 func (x *RollbackRequest) Reset() {
 	*x = RollbackRequest{}
-	mi := &file_backend_proto_msgTypes[44]
+	mi := &file_backend_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2797,7 @@ func (x *RollbackRequest) String() string {
 func (*RollbackRequest) ProtoMessage() {}
 
 func (x *RollbackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[44]
+	mi := &file_backend_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2810,7 @@ func (x *RollbackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackRequest.ProtoReflect.Descriptor instead.
 func (*RollbackRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{44}
+	return file_backend_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RollbackRequest) GetTransaction() uint64 {
@@ -2499,7 +2828,7 @@ type RollbackReply struct {
 
 func (x *RollbackReply) Reset() {
 	*x = RollbackReply{}
-	mi := &file_backend_proto_msgTypes[45]
+	mi := &file_backend_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2511,7 +2840,7 @@ func (x *RollbackReply) String() string {
 func (*RollbackReply) ProtoMessage() {}
 
 func (x *RollbackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[45]
+	mi := &file_backend_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2524,7 +2853,7 @@ func (x *RollbackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackReply.ProtoReflect.Descriptor instead.
 func (*RollbackReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{45}
+	return file_backend_proto_rawDescGZIP(), []int{49}
 }
 
 type CreateSessionRequest struct {
@@ -2550,7 +2879,7 @@ type CreateSessionRequest struct {
 
 func (x *CreateSessionRequest) Reset() {
 	*x = CreateSessionRequest{}
-	mi := &file_backend_proto_msgTypes[46]
+	mi := &file_backend_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2891,7 @@ func (x *CreateSessionRequest) String() string {
 func (*CreateSessionRequest) ProtoMessage() {}
 
 func (x *CreateSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[46]
+	mi := &file_backend_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2904,7 @@ func (x *CreateSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSessionRequest.ProtoReflect.Descriptor instead.
 func (*CreateSessionRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{46}
+	return file_backend_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CreateSessionRequest) GetName() []byte {
@@ -2629,7 +2958,7 @@ type RenewSessionRequest struct {
 
 func (x *RenewSessionRequest) Reset() {
 	*x = RenewSessionRequest{}
-	mi := &file_backend_proto_msgTypes[47]
+	mi := &file_backend_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2970,7 @@ func (x *RenewSessionRequest) String() string {
 func (*RenewSessionRequest) ProtoMessage() {}
 
 func (x *RenewSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[47]
+	mi := &file_backend_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2983,7 @@ func (x *RenewSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewSessionRequest.ProtoReflect.Descriptor instead.
 func (*RenewSessionRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{47}
+	return file_backend_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RenewSessionRequest) GetId() []byte {
@@ -2673,7 +3002,7 @@ type DestroySessionRequest struct {
 
 func (x *DestroySessionRequest) Reset() {
 	*x = DestroySessionRequest{}
-	mi := &file_backend_proto_msgTypes[48]
+	mi := &file_backend_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +3014,7 @@ func (x *DestroySessionRequest) String() string {
 func (*DestroySessionRequest) ProtoMessage() {}
 
 func (x *DestroySessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[48]
+	mi := &file_backend_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +3027,7 @@ func (x *DestroySessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroySessionRequest.ProtoReflect.Descriptor instead.
 func (*DestroySessionRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{48}
+	return file_backend_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DestroySessionRequest) GetId() []byte {
@@ -2716,7 +3045,7 @@ type DestroySessionReply struct {
 
 func (x *DestroySessionReply) Reset() {
 	*x = DestroySessionReply{}
-	mi := &file_backend_proto_msgTypes[49]
+	mi := &file_backend_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +3057,7 @@ func (x *DestroySessionReply) String() string {
 func (*DestroySessionReply) ProtoMessage() {}
 
 func (x *DestroySessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[49]
+	mi := &file_backend_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +3070,7 @@ func (x *DestroySessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroySessionReply.ProtoReflect.Descriptor instead.
 func (*DestroySessionReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{49}
+	return file_backend_proto_rawDescGZIP(), []int{53}
 }
 
 type SessionRequest struct {
@@ -2753,7 +3082,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_backend_proto_msgTypes[50]
+	mi := &file_backend_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +3094,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[50]
+	mi := &file_backend_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +3107,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{50}
+	return file_backend_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SessionRequest) GetId() []byte {
@@ -2798,7 +3127,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_backend_proto_msgTypes[51]
+	mi := &file_backend_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +3139,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[51]
+	mi := &file_backend_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +3152,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{51}
+	return file_backend_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SessionReply) GetSession() *SessionInfo {
@@ -2850,7 +3179,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_backend_proto_msgTypes[52]
+	mi := &file_backend_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +3191,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[52]
+	mi := &file_backend_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +3204,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{52}
+	return file_backend_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SessionInfo) GetId() []byte {
@@ -2935,7 +3264,7 @@ type SessionsRequest struct {
 
 func (x *SessionsRequest) Reset() {
 	*x = SessionsRequest{}
-	mi := &file_backend_proto_msgTypes[53]
+	mi := &file_backend_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3276,7 @@ func (x *SessionsRequest) String() string {
 func (*SessionsRequest) ProtoMessage() {}
 
 func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[53]
+	mi := &file_backend_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3289,7 @@ func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsRequest.ProtoReflect.Descriptor instead.
 func (*SessionsRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{53}
+	return file_backend_proto_rawDescGZIP(), []int{57}
 }
 
 type SessionsChunk struct {
@@ -2974,7 +3303,7 @@ type SessionsChunk struct {
 
 func (x *SessionsChunk) Reset() {
 	*x = SessionsChunk{}
-	mi := &file_backend_proto_msgTypes[54]
+	mi := &file_backend_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3315,7 @@ func (x *SessionsChunk) String() string {
 func (*SessionsChunk) ProtoMessage() {}
 
 func (x *SessionsChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[54]
+	mi := &file_backend_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3328,7 @@ func (x *SessionsChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsChunk.ProtoReflect.Descriptor instead.
 func (*SessionsChunk) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{54}
+	return file_backend_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SessionsChunk) GetSessions() []*SessionInfo {
@@ -3025,7 +3354,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_backend_proto_msgTypes[55]
+	mi := &file_backend_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3366,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[55]
+	mi := &file_backend_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3379,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{55}
+	return file_backend_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FenceRequest) GetFence() *Fence {
@@ -3068,7 +3397,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_backend_proto_msgTypes[56]
+	mi := &file_backend_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3409,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[56]
+	mi := &file_backend_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3422,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{56}
+	return file_backend_proto_rawDescGZIP(), []int{60}
 }
 
 type Document struct {
@@ -3105,7 +3434,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_backend_proto_msgTypes[57]
+	mi := &file_backend_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3446,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[57]
+	mi := &file_backend_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3459,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{57}
+	return file_backend_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Document) GetJson() []byte {
@@ -3179,7 +3508,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_backend_proto_msgTypes[58]
+	mi := &file_backend_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3520,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[58]
+	mi := &file_backend_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3533,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{58}
+	return file_backend_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Error) GetCode() uint32 {
@@ -3253,7 +3582,25 @@ var File_backend_proto protoreflect.FileDescriptor
 
 const file_backend_proto_rawDesc = "" +
 	"\n" +
-	"\rbackend.proto\x12\x0echordplugin.v1\"\x93\x01\n" +
+	"\rbackend.proto\x12\x0echordplugin.v1\"3\n" +
+	"\x05Calls\x12*\n" +
+	"\x05calls\x18\x01 \x03(\v2\x14.chordplugin.v1.CallR\x05calls\"\xf3\x01\n" +
+	"\x04Call\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
+	"\n" +
+	"timeout_us\x18\x02 \x01(\x03R\ttimeoutUs\x12.\n" +
+	"\x03get\x18\x03 \x01(\v2\x1a.chordplugin.v1.GetRequestH\x00R\x03get\x12.\n" +
+	"\x03put\x18\x04 \x01(\v2\x1a.chordplugin.v1.PutRequestH\x00R\x03put\x127\n" +
+	"\x06delete\x18\x05 \x01(\v2\x1d.chordplugin.v1.DeleteRequestH\x00R\x06delete\x12\x18\n" +
+	"\x06cancel\x18\x06 \x01(\bH\x00R\x06cancelB\t\n" +
+	"\arequest\";\n" +
+	"\aAnswers\x120\n" +
+	"\aanswers\x18\x01 \x03(\v2\x16.chordplugin.v1.AnswerR\aanswers\"\x88\x01\n" +
+	"\x06Answer\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
+	"\x05error\x18\x02 \x01(\v2\x15.chordplugin.v1.ErrorR\x05error\x12+\n" +
+	"\x05entry\x18\x03 \x01(\v2\x15.chordplugin.v1.EntryR\x05entry\x12\x14\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"\x93\x01\n" +
 	"\x10ConfigureRequest\x12D\n" +
 	"\x06config\x18\x01 \x03(\v2,.chordplugin.v1.ConfigureRequest.ConfigEntryR\x06config\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
@@ -3263,13 +3610,15 @@ const file_backend_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x19.chordplugin.v1.InfoReplyR\x04info\x12.\n" +
 	"\x06limits\x18\x02 \x01(\v2\x16.chordplugin.v1.LimitsR\x06limits\x12(\n" +
 	"\x10close_timeout_ms\x18\x03 \x01(\x04R\x0ecloseTimeoutMs\"\r\n" +
-	"\vInfoRequest\"\x97\x01\n" +
+	"\vInfoRequest\"\xb8\x01\n" +
 	"\tInfoReply\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\"\n" +
 	"\fcapabilities\x18\x03 \x03(\tR\fcapabilities\x12\x14\n" +
 	"\x05ready\x18\x04 \x01(\bR\x05ready\x12\x1a\n" +
-	"\bcontract\x18\x05 \x01(\rR\bcontract\"P\n" +
+	"\bcontract\x18\x05 \x01(\rR\bcontract\x12\x1f\n" +
+	"\vmax_bundled\x18\x06 \x01(\rR\n" +
+	"maxBundled\"P\n" +
 	"\x06Limits\x12 \n" +
 	"\fmax_key_size\x18\x01 \x01(\x04R\n" +
 	"maxKeySize\x12$\n" +
@@ -3321,18 +3670,21 @@ const file_backend_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fR\x03key\"\x10\n" +
 	"\x0ePopItemRequest\"7\n" +
 	"\bPopReply\x12+\n" +
-	"\x05entry\x18\x01 \x01(\v2\x15.chordplugin.v1.EntryR\x05entry\"\x87\x01\n" +
+	"\x05entry\x18\x01 \x01(\v2\x15.chordplugin.v1.EntryR\x05entry\"\x9f\x01\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x1c\n" +
 	"\tseparator\x18\x02 \x01(\fR\tseparator\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x03R\x05limit\x12\x16\n" +
-	"\x06values\x18\x05 \x01(\bR\x06values\"y\n" +
+	"\x06values\x18\x05 \x01(\bR\x06values\x12\x16\n" +
+	"\x06packed\x18\x06 \x01(\bR\x06packed\"\xa9\x01\n" +
 	"\tListChunk\x12.\n" +
 	"\x05items\x18\x01 \x03(\v2\x18.chordplugin.v1.ListItemR\x05items\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"c\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x14\n" +
+	"\x05names\x18\x05 \x01(\fR\x05names\x12\x18\n" +
+	"\alengths\x18\x06 \x03(\rR\alengths\"c\n" +
 	"\bListItem\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
 	"\x06folded\x18\x02 \x01(\bR\x06folded\x12+\n" +
@@ -3480,7 +3832,9 @@ const file_backend_proto_rawDesc = "" +
 	"\x0eDestroySession\x12%.chordplugin.v1.DestroySessionRequest\x1a#.chordplugin.v1.DestroySessionReply\x12G\n" +
 	"\aSession\x12\x1e.chordplugin.v1.SessionRequest\x1a\x1c.chordplugin.v1.SessionReply\x12L\n" +
 	"\bSessions\x12\x1f.chordplugin.v1.SessionsRequest\x1a\x1d.chordplugin.v1.SessionsChunk0\x01\x12A\n" +
-	"\x05Fence\x12\x1c.chordplugin.v1.FenceRequest\x1a\x1a.chordplugin.v1.FenceReplyB9Z7github.com/chord-plugin/chord-plugin/plugin/proto;protob\x06proto3"
+	"\x05Fence\x12\x1c.chordplugin.v1.FenceRequest\x1a\x1a.chordplugin.v1.FenceReply2G\n" +
+	"\aBundler\x12<\n" +
+	"\x06Bundle\x12\x15.chordplugin.v1.Calls\x1a\x17.chordplugin.v1.Answers(\x010\x01B9Z7github.com/chord-plugin/chord-plugin/plugin/proto;protob\x06proto3"
 
 var (
 	file_backend_proto_rawDescOnce sync.Once
@@ -3494,156 +3848,169 @@ func file_backend_proto_rawDescGZIP() []byte {
 	return file_backend_proto_rawDescData
 }
 
-var file_backend_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_backend_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_backend_proto_goTypes = []any{
-	(*ConfigureRequest)(nil),      // 0: chordplugin.v1.ConfigureRequest
-	(*ConfigureReply)(nil),        // 1: chordplugin.v1.ConfigureReply
-	(*InfoRequest)(nil),           // 2: chordplugin.v1.InfoRequest
-	(*InfoReply)(nil),             // 3: chordplugin.v1.InfoReply
-	(*Limits)(nil),                // 4: chordplugin.v1.Limits
-	(*CloseRequest)(nil),          // 5: chordplugin.v1.CloseRequest
-	(*CloseReply)(nil),            // 6: chordplugin.v1.CloseReply
-	(*Entry)(nil),                 // 7: chordplugin.v1.Entry
-	(*Fence)(nil),                 // 8: chordplugin.v1.Fence
-	(*GetRequest)(nil),            // 9: chordplugin.v1.GetRequest
-	(*GetReply)(nil),              // 10: chordplugin.v1.GetReply
-	(*PutRequest)(nil),            // 11: chordplugin.v1.PutRequest
-	(*PutReply)(nil),              // 12: chordplugin.v1.PutReply
-	(*DeleteRequest)(nil),         // 13: chordplugin.v1.DeleteRequest
-	(*DeleteReply)(nil),           // 14: chordplugin.v1.DeleteReply
-	(*PopRequest)(nil),            // 15: chordplugin.v1.PopRequest
-	(*PopItemRequest)(nil),        // 16: chordplugin.v1.PopItemRequest
-	(*PopReply)(nil),              // 17: chordplugin.v1.PopReply
-	(*ListRequest)(nil),           // 18: chordplugin.v1.ListRequest
-	(*ListChunk)(nil),             // 19: chordplugin.v1.ListChunk
-	(*ListItem)(nil),              // 20: chordplugin.v1.ListItem
-	(*StatusRequest)(nil),         // 21: chordplugin.v1.StatusRequest
-	(*MembersRequest)(nil),        // 22: chordplugin.v1.MembersRequest
-	(*RingRequest)(nil),           // 23: chordplugin.v1.RingRequest
-	(*LocateRequest)(nil),         // 24: chordplugin.v1.LocateRequest
-	(*LeaveRequest)(nil),          // 25: chordplugin.v1.LeaveRequest
-	(*LeaveReply)(nil),            // 26: chordplugin.v1.LeaveReply
-	(*RemoveRequest)(nil),         // 27: chordplugin.v1.RemoveRequest
-	(*VerifyRequest)(nil),         // 28: chordplugin.v1.VerifyRequest
-	(*WatchRequest)(nil),          // 29: chordplugin.v1.WatchRequest
-	(*WatchReply)(nil),            // 30: chordplugin.v1.WatchReply
-	(*TxnOp)(nil),                 // 31: chordplugin.v1.TxnOp
-	(*TxnChunk)(nil),              // 32: chordplugin.v1.TxnChunk
-	(*TxnOpResult)(nil),           // 33: chordplugin.v1.TxnOpResult
-	(*TxnOpError)(nil),            // 34: chordplugin.v1.TxnOpError
-	(*BeginRequest)(nil),          // 35: chordplugin.v1.BeginRequest
-	(*BeginReply)(nil),            // 36: chordplugin.v1.BeginReply
-	(*TxGetRequest)(nil),          // 37: chordplugin.v1.TxGetRequest
-	(*TxListRequest)(nil),         // 38: chordplugin.v1.TxListRequest
-	(*TxPutRequest)(nil),          // 39: chordplugin.v1.TxPutRequest
-	(*TxPutReply)(nil),            // 40: chordplugin.v1.TxPutReply
-	(*TxDeleteRequest)(nil),       // 41: chordplugin.v1.TxDeleteRequest
-	(*CommitRequest)(nil),         // 42: chordplugin.v1.CommitRequest
-	(*CommitReply)(nil),           // 43: chordplugin.v1.CommitReply
-	(*RollbackRequest)(nil),       // 44: chordplugin.v1.RollbackRequest
-	(*RollbackReply)(nil),         // 45: chordplugin.v1.RollbackReply
-	(*CreateSessionRequest)(nil),  // 46: chordplugin.v1.CreateSessionRequest
-	(*RenewSessionRequest)(nil),   // 47: chordplugin.v1.RenewSessionRequest
-	(*DestroySessionRequest)(nil), // 48: chordplugin.v1.DestroySessionRequest
-	(*DestroySessionReply)(nil),   // 49: chordplugin.v1.DestroySessionReply
-	(*SessionRequest)(nil),        // 50: chordplugin.v1.SessionRequest
-	(*SessionReply)(nil),          // 51: chordplugin.v1.SessionReply
-	(*SessionInfo)(nil),           // 52: chordplugin.v1.SessionInfo
-	(*SessionsRequest)(nil),       // 53: chordplugin.v1.SessionsRequest
-	(*SessionsChunk)(nil),         // 54: chordplugin.v1.SessionsChunk
-	(*FenceRequest)(nil),          // 55: chordplugin.v1.FenceRequest
-	(*FenceReply)(nil),            // 56: chordplugin.v1.FenceReply
-	(*Document)(nil),              // 57: chordplugin.v1.Document
-	(*Error)(nil),                 // 58: chordplugin.v1.Error
-	nil,                           // 59: chordplugin.v1.ConfigureRequest.ConfigEntry
+	(*Calls)(nil),                 // 0: chordplugin.v1.Calls
+	(*Call)(nil),                  // 1: chordplugin.v1.Call
+	(*Answers)(nil),               // 2: chordplugin.v1.Answers
+	(*Answer)(nil),                // 3: chordplugin.v1.Answer
+	(*ConfigureRequest)(nil),      // 4: chordplugin.v1.ConfigureRequest
+	(*ConfigureReply)(nil),        // 5: chordplugin.v1.ConfigureReply
+	(*InfoRequest)(nil),           // 6: chordplugin.v1.InfoRequest
+	(*InfoReply)(nil),             // 7: chordplugin.v1.InfoReply
+	(*Limits)(nil),                // 8: chordplugin.v1.Limits
+	(*CloseRequest)(nil),          // 9: chordplugin.v1.CloseRequest
+	(*CloseReply)(nil),            // 10: chordplugin.v1.CloseReply
+	(*Entry)(nil),                 // 11: chordplugin.v1.Entry
+	(*Fence)(nil),                 // 12: chordplugin.v1.Fence
+	(*GetRequest)(nil),            // 13: chordplugin.v1.GetRequest
+	(*GetReply)(nil),              // 14: chordplugin.v1.GetReply
+	(*PutRequest)(nil),            // 15: chordplugin.v1.PutRequest
+	(*PutReply)(nil),              // 16: chordplugin.v1.PutReply
+	(*DeleteRequest)(nil),         // 17: chordplugin.v1.DeleteRequest
+	(*DeleteReply)(nil),           // 18: chordplugin.v1.DeleteReply
+	(*PopRequest)(nil),            // 19: chordplugin.v1.PopRequest
+	(*PopItemRequest)(nil),        // 20: chordplugin.v1.PopItemRequest
+	(*PopReply)(nil),              // 21: chordplugin.v1.PopReply
+	(*ListRequest)(nil),           // 22: chordplugin.v1.ListRequest
+	(*ListChunk)(nil),             // 23: chordplugin.v1.ListChunk
+	(*ListItem)(nil),              // 24: chordplugin.v1.ListItem
+	(*StatusRequest)(nil),         // 25: chordplugin.v1.StatusRequest
+	(*MembersRequest)(nil),        // 26: chordplugin.v1.MembersRequest
+	(*RingRequest)(nil),           // 27: chordplugin.v1.RingRequest
+	(*LocateRequest)(nil),         // 28: chordplugin.v1.LocateRequest
+	(*LeaveRequest)(nil),          // 29: chordplugin.v1.LeaveRequest
+	(*LeaveReply)(nil),            // 30: chordplugin.v1.LeaveReply
+	(*RemoveRequest)(nil),         // 31: chordplugin.v1.RemoveRequest
+	(*VerifyRequest)(nil),         // 32: chordplugin.v1.VerifyRequest
+	(*WatchRequest)(nil),          // 33: chordplugin.v1.WatchRequest
+	(*WatchReply)(nil),            // 34: chordplugin.v1.WatchReply
+	(*TxnOp)(nil),                 // 35: chordplugin.v1.TxnOp
+	(*TxnChunk)(nil),              // 36: chordplugin.v1.TxnChunk
+	(*TxnOpResult)(nil),           // 37: chordplugin.v1.TxnOpResult
+	(*TxnOpError)(nil),            // 38: chordplugin.v1.TxnOpError
+	(*BeginRequest)(nil),          // 39: chordplugin.v1.BeginRequest
+	(*BeginReply)(nil),            // 40: chordplugin.v1.BeginReply
+	(*TxGetRequest)(nil),          // 41: chordplugin.v1.TxGetRequest
+	(*TxListRequest)(nil),         // 42: chordplugin.v1.TxListRequest
+	(*TxPutRequest)(nil),          // 43: chordplugin.v1.TxPutRequest
+	(*TxPutReply)(nil),            // 44: chordplugin.v1.TxPutReply
+	(*TxDeleteRequest)(nil),       // 45: chordplugin.v1.TxDeleteRequest
+	(*CommitRequest)(nil),         // 46: chordplugin.v1.CommitRequest
+	(*CommitReply)(nil),           // 47: chordplugin.v1.CommitReply
+	(*RollbackRequest)(nil),       // 48: chordplugin.v1.RollbackRequest
+	(*RollbackReply)(nil),         // 49: chordplugin.v1.RollbackReply
+	(*CreateSessionRequest)(nil),  // 50: chordplugin.v1.CreateSessionRequest
+	(*RenewSessionRequest)(nil),   // 51: chordplugin.v1.RenewSessionRequest
+	(*DestroySessionRequest)(nil), // 52: chordplugin.v1.DestroySessionRequest
+	(*DestroySessionReply)(nil),   // 53: chordplugin.v1.DestroySessionReply
+	(*SessionRequest)(nil),        // 54: chordplugin.v1.SessionRequest
+	(*SessionReply)(nil),          // 55: chordplugin.v1.SessionReply
+	(*SessionInfo)(nil),           // 56: chordplugin.v1.SessionInfo
+	(*SessionsRequest)(nil),       // 57: chordplugin.v1.SessionsRequest
+	(*SessionsChunk)(nil),         // 58: chordplugin.v1.SessionsChunk
+	(*FenceRequest)(nil),          // 59: chordplugin.v1.FenceRequest
+	(*FenceReply)(nil),            // 60: chordplugin.v1.FenceReply
+	(*Document)(nil),              // 61: chordplugin.v1.Document
+	(*Error)(nil),                 // 62: chordplugin.v1.Error
+	nil,                           // 63: chordplugin.v1.ConfigureRequest.ConfigEntry
 }
 var file_backend_proto_depIdxs = []int32{
-	59, // 0: chordplugin.v1.ConfigureRequest.config:type_name -> chordplugin.v1.ConfigureRequest.ConfigEntry
-	3,  // 1: chordplugin.v1.ConfigureReply.info:type_name -> chordplugin.v1.InfoReply
-	4,  // 2: chordplugin.v1.ConfigureReply.limits:type_name -> chordplugin.v1.Limits
-	7,  // 3: chordplugin.v1.GetReply.entry:type_name -> chordplugin.v1.Entry
-	8,  // 4: chordplugin.v1.PutRequest.fence:type_name -> chordplugin.v1.Fence
-	8,  // 5: chordplugin.v1.DeleteRequest.fence:type_name -> chordplugin.v1.Fence
-	7,  // 6: chordplugin.v1.PopReply.entry:type_name -> chordplugin.v1.Entry
-	20, // 7: chordplugin.v1.ListChunk.items:type_name -> chordplugin.v1.ListItem
-	7,  // 8: chordplugin.v1.ListItem.entry:type_name -> chordplugin.v1.Entry
-	8,  // 9: chordplugin.v1.TxnOp.fence:type_name -> chordplugin.v1.Fence
-	33, // 10: chordplugin.v1.TxnChunk.results:type_name -> chordplugin.v1.TxnOpResult
-	34, // 11: chordplugin.v1.TxnChunk.failed:type_name -> chordplugin.v1.TxnOpError
-	7,  // 12: chordplugin.v1.TxnOpResult.entry:type_name -> chordplugin.v1.Entry
-	18, // 13: chordplugin.v1.TxListRequest.query:type_name -> chordplugin.v1.ListRequest
-	11, // 14: chordplugin.v1.TxPutRequest.put:type_name -> chordplugin.v1.PutRequest
-	13, // 15: chordplugin.v1.TxDeleteRequest.delete:type_name -> chordplugin.v1.DeleteRequest
-	52, // 16: chordplugin.v1.SessionReply.session:type_name -> chordplugin.v1.SessionInfo
-	52, // 17: chordplugin.v1.SessionsChunk.sessions:type_name -> chordplugin.v1.SessionInfo
-	8,  // 18: chordplugin.v1.FenceRequest.fence:type_name -> chordplugin.v1.Fence
-	0,  // 19: chordplugin.v1.Backend.Configure:input_type -> chordplugin.v1.ConfigureRequest
-	2,  // 20: chordplugin.v1.Backend.Info:input_type -> chordplugin.v1.InfoRequest
-	5,  // 21: chordplugin.v1.Backend.Close:input_type -> chordplugin.v1.CloseRequest
-	9,  // 22: chordplugin.v1.Backend.Get:input_type -> chordplugin.v1.GetRequest
-	11, // 23: chordplugin.v1.Backend.Put:input_type -> chordplugin.v1.PutRequest
-	13, // 24: chordplugin.v1.Backend.Delete:input_type -> chordplugin.v1.DeleteRequest
-	15, // 25: chordplugin.v1.Backend.Pop:input_type -> chordplugin.v1.PopRequest
-	16, // 26: chordplugin.v1.Backend.PopItem:input_type -> chordplugin.v1.PopItemRequest
-	18, // 27: chordplugin.v1.Backend.List:input_type -> chordplugin.v1.ListRequest
-	21, // 28: chordplugin.v1.Backend.Status:input_type -> chordplugin.v1.StatusRequest
-	22, // 29: chordplugin.v1.Backend.Members:input_type -> chordplugin.v1.MembersRequest
-	23, // 30: chordplugin.v1.Backend.Ring:input_type -> chordplugin.v1.RingRequest
-	24, // 31: chordplugin.v1.Backend.Locate:input_type -> chordplugin.v1.LocateRequest
-	25, // 32: chordplugin.v1.Backend.Leave:input_type -> chordplugin.v1.LeaveRequest
-	27, // 33: chordplugin.v1.Backend.Remove:input_type -> chordplugin.v1.RemoveRequest
-	28, // 34: chordplugin.v1.Backend.Verify:input_type -> chordplugin.v1.VerifyRequest
-	29, // 35: chordplugin.v1.Backend.Watch:input_type -> chordplugin.v1.WatchRequest
-	31, // 36: chordplugin.v1.Backend.Txn:input_type -> chordplugin.v1.TxnOp
-	35, // 37: chordplugin.v1.Backend.Begin:input_type -> chordplugin.v1.BeginRequest
-	37, // 38: chordplugin.v1.Backend.TxGet:input_type -> chordplugin.v1.TxGetRequest
-	38, // 39: chordplugin.v1.Backend.TxList:input_type -> chordplugin.v1.TxListRequest
-	39, // 40: chordplugin.v1.Backend.TxPut:input_type -> chordplugin.v1.TxPutRequest
-	41, // 41: chordplugin.v1.Backend.TxDelete:input_type -> chordplugin.v1.TxDeleteRequest
-	42, // 42: chordplugin.v1.Backend.Commit:input_type -> chordplugin.v1.CommitRequest
-	44, // 43: chordplugin.v1.Backend.Rollback:input_type -> chordplugin.v1.RollbackRequest
-	46, // 44: chordplugin.v1.Backend.CreateSession:input_type -> chordplugin.v1.CreateSessionRequest
-	47, // 45: chordplugin.v1.Backend.RenewSession:input_type -> chordplugin.v1.RenewSessionRequest
-	48, // 46: chordplugin.v1.Backend.DestroySession:input_type -> chordplugin.v1.DestroySessionRequest
-	50, // 47: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
-	53, // 48: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
-	55, // 49: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
-	1,  // 50: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
-	3,  // 51: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
-	6,  // 52: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
-	10, // 53: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
-	12, // 54: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
-	14, // 55: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
-	17, // 56: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
-	17, // 57: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
-	19, // 58: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
-	57, // 59: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
-	57, // 60: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
-	57, // 61: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
-	57, // 62: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
-	26, // 63: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
-	57, // 64: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
-	57, // 65: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
-	30, // 66: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
-	32, // 67: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
-	36, // 68: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
-	10, // 69: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
-	19, // 70: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
-	40, // 71: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
-	14, // 72: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
-	43, // 73: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
-	45, // 74: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
-	51, // 75: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
-	51, // 76: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
-	49, // 77: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
-	51, // 78: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
-	54, // 79: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
-	56, // 80: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
-	50, // [50:81] is the sub-list for method output_type
-	19, // [19:50] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	1,  // 0: chordplugin.v1.Calls.calls:type_name -> chordplugin.v1.Call
+	13, // 1: chordplugin.v1.Call.get:type_name -> chordplugin.v1.GetRequest
+	15, // 2: chordplugin.v1.Call.put:type_name -> chordplugin.v1.PutRequest
+	17, // 3: chordplugin.v1.Call.delete:type_name -> chordplugin.v1.DeleteRequest
+	3,  // 4: chordplugin.v1.Answers.answers:type_name -> chordplugin.v1.Answer
+	62, // 5: chordplugin.v1.Answer.error:type_name -> chordplugin.v1.Error
+	11, // 6: chordplugin.v1.Answer.entry:type_name -> chordplugin.v1.Entry
+	63, // 7: chordplugin.v1.ConfigureRequest.config:type_name -> chordplugin.v1.ConfigureRequest.ConfigEntry
+	7,  // 8: chordplugin.v1.ConfigureReply.info:type_name -> chordplugin.v1.InfoReply
+	8,  // 9: chordplugin.v1.ConfigureReply.limits:type_name -> chordplugin.v1.Limits
+	11, // 10: chordplugin.v1.GetReply.entry:type_name -> chordplugin.v1.Entry
+	12, // 11: chordplugin.v1.PutRequest.fence:type_name -> chordplugin.v1.Fence
+	12, // 12: chordplugin.v1.DeleteRequest.fence:type_name -> chordplugin.v1.Fence
+	11, // 13: chordplugin.v1.PopReply.entry:type_name -> chordplugin.v1.Entry
+	24, // 14: chordplugin.v1.ListChunk.items:type_name -> chordplugin.v1.ListItem
+	11, // 15: chordplugin.v1.ListItem.entry:type_name -> chordplugin.v1.Entry
+	12, // 16: chordplugin.v1.TxnOp.fence:type_name -> chordplugin.v1.Fence
+	37, // 17: chordplugin.v1.TxnChunk.results:type_name -> chordplugin.v1.TxnOpResult
+	38, // 18: chordplugin.v1.TxnChunk.failed:type_name -> chordplugin.v1.TxnOpError
+	11, // 19: chordplugin.v1.TxnOpResult.entry:type_name -> chordplugin.v1.Entry
+	22, // 20: chordplugin.v1.TxListRequest.query:type_name -> chordplugin.v1.ListRequest
+	15, // 21: chordplugin.v1.TxPutRequest.put:type_name -> chordplugin.v1.PutRequest
+	17, // 22: chordplugin.v1.TxDeleteRequest.delete:type_name -> chordplugin.v1.DeleteRequest
+	56, // 23: chordplugin.v1.SessionReply.session:type_name -> chordplugin.v1.SessionInfo
+	56, // 24: chordplugin.v1.SessionsChunk.sessions:type_name -> chordplugin.v1.SessionInfo
+	12, // 25: chordplugin.v1.FenceRequest.fence:type_name -> chordplugin.v1.Fence
+	4,  // 26: chordplugin.v1.Backend.Configure:input_type -> chordplugin.v1.ConfigureRequest
+	6,  // 27: chordplugin.v1.Backend.Info:input_type -> chordplugin.v1.InfoRequest
+	9,  // 28: chordplugin.v1.Backend.Close:input_type -> chordplugin.v1.CloseRequest
+	13, // 29: chordplugin.v1.Backend.Get:input_type -> chordplugin.v1.GetRequest
+	15, // 30: chordplugin.v1.Backend.Put:input_type -> chordplugin.v1.PutRequest
+	17, // 31: chordplugin.v1.Backend.Delete:input_type -> chordplugin.v1.DeleteRequest
+	19, // 32: chordplugin.v1.Backend.Pop:input_type -> chordplugin.v1.PopRequest
+	20, // 33: chordplugin.v1.Backend.PopItem:input_type -> chordplugin.v1.PopItemRequest
+	22, // 34: chordplugin.v1.Backend.List:input_type -> chordplugin.v1.ListRequest
+	25, // 35: chordplugin.v1.Backend.Status:input_type -> chordplugin.v1.StatusRequest
+	26, // 36: chordplugin.v1.Backend.Members:input_type -> chordplugin.v1.MembersRequest
+	27, // 37: chordplugin.v1.Backend.Ring:input_type -> chordplugin.v1.RingRequest
+	28, // 38: chordplugin.v1.Backend.Locate:input_type -> chordplugin.v1.LocateRequest
+	29, // 39: chordplugin.v1.Backend.Leave:input_type -> chordplugin.v1.LeaveRequest
+	31, // 40: chordplugin.v1.Backend.Remove:input_type -> chordplugin.v1.RemoveRequest
+	32, // 41: chordplugin.v1.Backend.Verify:input_type -> chordplugin.v1.VerifyRequest
+	33, // 42: chordplugin.v1.Backend.Watch:input_type -> chordplugin.v1.WatchRequest
+	35, // 43: chordplugin.v1.Backend.Txn:input_type -> chordplugin.v1.TxnOp
+	39, // 44: chordplugin.v1.Backend.Begin:input_type -> chordplugin.v1.BeginRequest
+	41, // 45: chordplugin.v1.Backend.TxGet:input_type -> chordplugin.v1.TxGetRequest
+	42, // 46: chordplugin.v1.Backend.TxList:input_type -> chordplugin.v1.TxListRequest
+	43, // 47: chordplugin.v1.Backend.TxPut:input_type -> chordplugin.v1.TxPutRequest
+	45, // 48: chordplugin.v1.Backend.TxDelete:input_type -> chordplugin.v1.TxDeleteRequest
+	46, // 49: chordplugin.v1.Backend.Commit:input_type -> chordplugin.v1.CommitRequest
+	48, // 50: chordplugin.v1.Backend.Rollback:input_type -> chordplugin.v1.RollbackRequest
+	50, // 51: chordplugin.v1.Backend.CreateSession:input_type -> chordplugin.v1.CreateSessionRequest
+	51, // 52: chordplugin.v1.Backend.RenewSession:input_type -> chordplugin.v1.RenewSessionRequest
+	52, // 53: chordplugin.v1.Backend.DestroySession:input_type -> chordplugin.v1.DestroySessionRequest
+	54, // 54: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
+	57, // 55: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
+	59, // 56: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
+	0,  // 57: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
+	5,  // 58: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
+	7,  // 59: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
+	10, // 60: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
+	14, // 61: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
+	16, // 62: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
+	18, // 63: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
+	21, // 64: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
+	21, // 65: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
+	23, // 66: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
+	61, // 67: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
+	61, // 68: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
+	61, // 69: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
+	61, // 70: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
+	30, // 71: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
+	61, // 72: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
+	61, // 73: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
+	34, // 74: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
+	36, // 75: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
+	40, // 76: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
+	14, // 77: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
+	23, // 78: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
+	44, // 79: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
+	18, // 80: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
+	47, // 81: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
+	49, // 82: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
+	55, // 83: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
+	55, // 84: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
+	53, // 85: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
+	55, // 86: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
+	58, // 87: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
+	60, // 88: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
+	2,  // 89: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
+	58, // [58:90] is the sub-list for method output_type
+	26, // [26:58] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_backend_proto_init() }
@@ -3651,18 +4018,24 @@ func file_backend_proto_init() {
 	if File_backend_proto != nil {
 		return
 	}
-	file_backend_proto_msgTypes[7].OneofWrappers = []any{}
+	file_backend_proto_msgTypes[1].OneofWrappers = []any{
+		(*Call_Get)(nil),
+		(*Call_Put)(nil),
+		(*Call_Delete)(nil),
+		(*Call_Cancel)(nil),
+	}
 	file_backend_proto_msgTypes[11].OneofWrappers = []any{}
-	file_backend_proto_msgTypes[13].OneofWrappers = []any{}
+	file_backend_proto_msgTypes[15].OneofWrappers = []any{}
+	file_backend_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backend_proto_rawDesc), len(file_backend_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   64,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_backend_proto_goTypes,
 		DependencyIndexes: file_backend_proto_depIdxs,

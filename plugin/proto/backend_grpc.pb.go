@@ -1442,3 +1442,117 @@ var Backend_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "backend.proto",
 }
+
+const (
+	Bundler_Bundle_FullMethodName = "/chordplugin.v1.Bundler/Bundle"
+)
+
+// BundlerClient is the client API for Bundler service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Bundler carries many small calls of Backend in few messages, which costs both sides
+// less than a stream for each. A plugin serves it if its Info has max_bundled. No host
+// needs it.
+type BundlerClient interface {
+	// Bundle stays open for as long as the host likes. The calls in it run side by side
+	// and mean what they mean in Backend. Each gets one answer, in any order, also when it
+	// was cancelled. When the stream ends, or is half-closed, all that are unanswered are
+	// cancelled and stay unanswered. More than max_bundled of them, or two with one id,
+	// end it with Invalid.
+	Bundle(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Calls, Answers], error)
+}
+
+type bundlerClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewBundlerClient(cc grpc.ClientConnInterface) BundlerClient {
+	return &bundlerClient{cc}
+}
+
+func (c *bundlerClient) Bundle(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Calls, Answers], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Bundler_ServiceDesc.Streams[0], Bundler_Bundle_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[Calls, Answers]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Bundler_BundleClient = grpc.BidiStreamingClient[Calls, Answers]
+
+// BundlerServer is the server API for Bundler service.
+// All implementations must embed UnimplementedBundlerServer
+// for forward compatibility.
+//
+// Bundler carries many small calls of Backend in few messages, which costs both sides
+// less than a stream for each. A plugin serves it if its Info has max_bundled. No host
+// needs it.
+type BundlerServer interface {
+	// Bundle stays open for as long as the host likes. The calls in it run side by side
+	// and mean what they mean in Backend. Each gets one answer, in any order, also when it
+	// was cancelled. When the stream ends, or is half-closed, all that are unanswered are
+	// cancelled and stay unanswered. More than max_bundled of them, or two with one id,
+	// end it with Invalid.
+	Bundle(grpc.BidiStreamingServer[Calls, Answers]) error
+	mustEmbedUnimplementedBundlerServer()
+}
+
+// UnimplementedBundlerServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedBundlerServer struct{}
+
+func (UnimplementedBundlerServer) Bundle(grpc.BidiStreamingServer[Calls, Answers]) error {
+	return status.Error(codes.Unimplemented, "method Bundle not implemented")
+}
+func (UnimplementedBundlerServer) mustEmbedUnimplementedBundlerServer() {}
+func (UnimplementedBundlerServer) testEmbeddedByValue()                 {}
+
+// UnsafeBundlerServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to BundlerServer will
+// result in compilation errors.
+type UnsafeBundlerServer interface {
+	mustEmbedUnimplementedBundlerServer()
+}
+
+func RegisterBundlerServer(s grpc.ServiceRegistrar, srv BundlerServer) {
+	// If the following call panics, it indicates UnimplementedBundlerServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Bundler_ServiceDesc, srv)
+}
+
+func _Bundler_Bundle_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(BundlerServer).Bundle(&grpc.GenericServerStream[Calls, Answers]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Bundler_BundleServer = grpc.BidiStreamingServer[Calls, Answers]
+
+// Bundler_ServiceDesc is the grpc.ServiceDesc for Bundler service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Bundler_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "chordplugin.v1.Bundler",
+	HandlerType: (*BundlerServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Bundle",
+			Handler:       _Bundler_Bundle_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+	},
+	Metadata: "backend.proto",
+}

@@ -1,0 +1,133 @@
+package plugin
+
+import (
+	"context"
+	"io"
+	"sync"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/plugin/proto"
+)
+
+// servedBundle is the plugin's side of a bundle.
+type servedBundle struct {
+	service *service
+	out     *outbox[*proto.Answer]
+	work    chan func() // unbuffered: to a worker that is idle
+	workers int
+	wg      sync.WaitGroup
+
+	mu sync.Mutex
+	// unanswered has the calls until their answers leave out, which it so bounds.
+	unanswered map[uint64]context.CancelFunc
+}
+
+// Bundle carries out the calls that come on a stream, side by side.
+func (s *service) Bundle(stream proto.Bundler_BundleServer) error {
+	b := &servedBundle{service: s, out: newOutbox[*proto.Answer](), work: make(chan func()), unanswered: map[uint64]context.CancelFunc{}}
+	ctx, stop := context.WithCancel(stream.Context())
+	defer b.wg.Wait()
+	defer close(b.work)
+	defer stop()
+	b.wg.Go(func() { // gRPC ends a stream on which sending fails, and so Recv
+		_ = b.out.run(ctx, func(answers []*proto.Answer) error {
+			b.forget(answers)
+			return stream.Send(&proto.Answers{Answers: answers})
+		})
+	})
+	for {
+		m, err := stream.Recv()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, call := range m.GetCalls() {
+			if err := b.take(ctx, call); err != nil {
+				return encodeError(err, reads)
+			}
+		}
+	}
+}
+
+// take begins a call, or cancels one.
+func (b *servedBundle) take(ctx context.Context, call *proto.Call) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	cancel, known := b.unanswered[call.GetId()]
+	switch {
+	case call.GetCancel():
+		if known {
+			cancel()
+		}
+		return nil
+	case known:
+		return backend.Errorf(backend.Invalid, "", "two unanswered calls have the id %d; give each its own", call.GetId())
+	case len(b.unanswered) >= maxBundled:
+		return backend.Errorf(backend.Invalid, "", "more than %d calls are unanswered; wait for answers first", maxBundled)
+	case call.GetTimeoutUs() == 0:
+		ctx, cancel = context.WithCancel(ctx)
+	default:
+		ctx, cancel = context.WithTimeout(ctx, micros(max(call.GetTimeoutUs(), 0)))
+	}
+	b.unanswered[call.GetId()] = cancel
+	b.start(func() {
+		a := b.service.answer(ctx, call)
+		cancel()
+		b.out.add(a, len(a.GetEntry().GetValue()) > smallSize)
+	})
+	return nil
+}
+
+// start runs f at once, if it can on a goroutine whose stack has grown already.
+func (b *servedBundle) start(f func()) {
+	select {
+	case b.work <- f:
+		return
+	default:
+	}
+	if b.workers == workers {
+		b.wg.Go(f)
+		return
+	}
+	b.workers++
+	b.wg.Go(func() {
+		f()
+		for f = range b.work {
+			f()
+		}
+	})
+}
+
+func (b *servedBundle) forget(answers []*proto.Answer) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, a := range answers {
+		delete(b.unanswered, a.GetId())
+	}
+}
+
+// answer carries out one call of a bundle.
+func (s *service) answer(ctx context.Context, call *proto.Call) *proto.Answer {
+	a, what := &proto.Answer{Id: call.GetId()}, writes
+	b, _, err := s.serving()
+	switch {
+	case err != nil:
+	case call.GetGet() != nil:
+		var e *backend.Entry
+		e, err = b.Get(ctx, string(call.GetGet().GetKey()), backend.GetOptions{Stale: call.GetGet().GetStale()})
+		a.Entry, what = entryToProto(e), reads
+	case call.GetPut() != nil:
+		key, value, opts := putFromProto(call.GetPut())
+		a.Index, err = b.Put(ctx, key, value, opts)
+	case call.GetDelete() != nil:
+		key, opts := deleteFromProto(call.GetDelete())
+		err = b.Delete(ctx, key, opts)
+	default:
+		err = backend.Errorf(backend.Invalid, "", "this plugin takes only Get, Put and Delete in a bundle")
+	}
+	if err != nil {
+		return &proto.Answer{Id: a.Id, Error: errorToProto(coded(err, what))}
+	}
+	return a
+}

@@ -1,0 +1,139 @@
+package plugin
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"pgregory.net/rapid"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/plugin/proto"
+)
+
+// stalling is a backend whose puts wait until they are let go, whatever their context says, and
+// whose key "unsendable" has an entry that no message can carry.
+type stalling struct {
+	backend.Backend
+	began, goOn chan struct{}
+}
+
+func (s stalling) Put(context.Context, string, []byte, backend.PutOptions) (uint64, error) {
+	s.began <- struct{}{}
+	<-s.goOn
+	return 7, nil
+}
+
+func (s stalling) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	if key == "unsendable" {
+		return &backend.Entry{Session: "\xff"}, nil
+	}
+	return s.Backend.Get(ctx, key, opts)
+}
+
+// bundling returns a client that bundles so many calls, and the service as another host has it.
+func bundling(t *testing.T, most int) (*Client, stalling, proto.BundlerClient) {
+	b := stalling{memory.New(backend.DefaultLimits()), make(chan struct{}, maxBundled), make(chan struct{})}
+	t.Cleanup(func() { close(b.goOn) })
+	conn := dialServer(t, func(server *grpc.Server) {
+		require.NoError(t, (&backendPlugin{service: serviceOf(b)}).GRPCServer(nil, server))
+	})
+	c, rpc := connectTo(t, proto.NewBackendClient(conn), nil), proto.NewBundlerClient(conn)
+	require.Equal(t, maxBundled, c.maxBundled)
+	c.bundle = openBundle(rpc, most)
+	t.Cleanup(c.bundle.close)
+	return c, b, rpc
+}
+
+// stall returns when the backend has a put, and tells later how it ended.
+func (s stalling) stall(ctx context.Context, c *Client) <-chan error {
+	ended := make(chan error, 1)
+	go func() {
+		_, err := c.Put(ctx, "k", nil, backend.PutOptions{})
+		ended <- err
+	}()
+	<-s.began
+	return ended
+}
+
+func TestBundledCallsOvertakeAndAreBounded(t *testing.T) {
+	c, b, _ := bundling(t, 2)
+	get := func() error {
+		_, err := c.Get(t.Context(), "k", backend.GetOptions{})
+		return err
+	}
+	ctx, giveUp := context.WithCancel(t.Context())
+	first := b.stall(ctx, c)
+	require.NoError(t, get())
+	second := b.stall(t.Context(), c)
+	giveUp()
+	require.Equal(t, backend.UnknownOutcome, backend.CodeOf(<-first))
+	require.Equal(t, backend.NotReady, backend.CodeOf(get()), "who gave up still counts")
+	b.goOn <- struct{}{}
+	b.goOn <- struct{}{}
+	require.NoError(t, <-second)
+	require.NoError(t, get())
+}
+
+func TestCallsGoOnWithoutABrokenBundle(t *testing.T) {
+	c, b, _ := bundling(t, maxBundled)
+	put := b.stall(t.Context(), c)
+	_, err := c.Get(t.Context(), "unsendable", backend.GetOptions{})
+	require.Equal(t, backend.Internal, backend.CodeOf(err))
+	require.Equal(t, backend.UnknownOutcome, backend.CodeOf(<-put))
+	_, err = c.Get(t.Context(), "k", backend.GetOptions{})
+	require.NoError(t, err)
+}
+
+func TestBundleOfAnotherHost(t *testing.T) {
+	_, _, rpc := bundling(t, 0)
+	stream, err := rpc.Bundle(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, stream.Send(&proto.Calls{Calls: []*proto.Call{{Id: 1, Request: &proto.Call_Cancel{Cancel: true}}, {Id: 2}}}))
+	m, err := stream.Recv()
+	require.NoError(t, err)
+	require.Len(t, m.GetAnswers(), 1)
+	require.EqualValues(t, 2, m.GetAnswers()[0].GetId())
+	require.EqualValues(t, backend.Invalid, m.GetAnswers()[0].GetError().GetCode())
+
+	full := &servedBundle{unanswered: map[uint64]context.CancelFunc{}}
+	for id := range uint64(maxBundled) {
+		full.unanswered[id] = nil
+	}
+	require.ErrorContains(t, full.take(t.Context(), &proto.Call{Id: 1}), "give each its own")
+	require.ErrorContains(t, full.take(t.Context(), &proto.Call{Id: maxBundled}), "wait for answers")
+}
+
+func TestSmallOvertakesLarge(t *testing.T) {
+	o := newOutbox[string]()
+	o.add("A", true)
+	o.add("B", true)
+	o.add("c", false)
+	o.add("d", false)
+	require.Equal(t, [][]string{{"c", "d"}, {"A"}}, o.take())
+	o.add("e", false)
+	require.Equal(t, [][]string{{"e"}, {"B"}}, o.take())
+	require.Empty(t, o.take())
+}
+
+func TestPackedNames(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var items []backend.ListItem
+		for _, name := range rapid.SliceOf(rapid.String()).Draw(t, "names") {
+			items = append(items, backend.ListItem{Name: name, Folded: rapid.Bool().Draw(t, "folded")})
+		}
+		chunk := packNames(items)
+		back, err := unpackNames(nil, chunk)
+		require.NoError(t, err)
+		require.Equal(t, items, back)
+
+		chunk.Names = append(chunk.Names, 'x')
+		_, err = unpackNames(nil, chunk)
+		require.ErrorIs(t, err, errPacked)
+		chunk.Lengths = append(chunk.Lengths, rapid.Uint32Min(4).Draw(t, "length"))
+		_, err = unpackNames(nil, chunk)
+		require.ErrorIs(t, err, errPacked)
+	})
+}

@@ -1,0 +1,72 @@
+package plugin
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"sync"
+)
+
+const (
+	// smallSize is how many bytes of keys and values a call or an answer has at most that shares a
+	// message with others, and maxShared how many share one.
+	smallSize = 16 << 10
+	maxShared = 256
+)
+
+// outbox gathers what many goroutines have to say on one stream. Whoever fills it bounds it.
+type outbox[T any] struct {
+	filled chan struct{}
+
+	mu           sync.Mutex
+	small, large []T
+}
+
+func newOutbox[T any]() *outbox[T] { return &outbox[T]{filled: make(chan struct{}, 1)} }
+
+// add never waits. Small items keep their order, and overtake large ones.
+func (o *outbox[T]) add(item T, large bool) {
+	o.mu.Lock()
+	if large {
+		o.large = append(o.large, item)
+	} else {
+		o.small = append(o.small, item)
+	}
+	o.mu.Unlock()
+	select {
+	case o.filled <- struct{}{}:
+	default:
+	}
+}
+
+// take returns the next messages: all that is small, and one large item.
+func (o *outbox[T]) take() [][]T {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	messages := slices.Collect(slices.Chunk(o.small, maxShared))
+	o.small = nil
+	if len(o.large) > 0 {
+		messages = append(messages, []T{o.large[0]})
+		o.large = slices.Delete(o.large, 0, 1)
+	}
+	return messages
+}
+
+// run sends what is added, until that fails or ctx ends.
+func (o *outbox[T]) run(ctx context.Context, send func([]T) error) error {
+	for {
+		select {
+		case <-o.filled:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		runtime.Gosched() // for those who are about to add theirs
+		for messages := o.take(); len(messages) > 0; messages = o.take() {
+			for _, items := range messages {
+				if err := send(items); err != nil {
+					return err
+				}
+			}
+		}
+	}
+}
