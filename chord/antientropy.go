@@ -25,8 +25,6 @@ import (
 // from the start; a comparison that was cut short goes on where it was.
 
 const (
-	// repairLook is how often a member looks whether a comparison is due.
-	repairLook = 500 * time.Millisecond
 	// repairPause is the least mean time between two comparisons with one member.
 	repairPause = time.Minute
 	// restPerCell is for how long two members rest for each cell that they compared, if that is
@@ -234,8 +232,6 @@ func (r *antiEntropy) run() {
 	if r.node.store == nil {
 		return // a client owns nothing
 	}
-	tick := time.NewTicker(repairLook)
-	defer tick.Stop()
 	for {
 		r.settle()
 		for r.node.ctx.Err() == nil {
@@ -247,7 +243,7 @@ func (r *antiEntropy) run() {
 		}
 		select {
 		case <-r.kick:
-		case <-tick.C:
+		case <-r.node.nextLook(restLook):
 		case <-r.node.ctx.Done():
 			return
 		}

@@ -34,6 +34,17 @@ func (c *callers) lists(prefix string) {
 	}
 }
 
+// anew returns a function that reports whether anybody came since it was last called.
+func (c *callers) anew() func() bool {
+	var known uint64
+	return func() bool {
+		came := c.came.Load()
+		is := came != known
+		known = came
+		return is
+	}
+}
+
 // gone reports whether nobody came for a while, as far as it was asked that.
 func (c *callers) gone() bool {
 	c.mu.Lock()

@@ -12,9 +12,6 @@ import (
 )
 
 const (
-	// expirePause is the time between two looks at what became durable here, and at
-	// what is due.
-	expirePause = 200 * time.Millisecond
 	// expireStep is how much longer each further owner of a key waits.
 	expireStep = 3 * time.Second
 	// expireTime bounds one attempt to end something that is due.
@@ -79,9 +76,8 @@ func (e *expirer) sessions() int {
 // run ends what is due until the node stops.
 func (e *expirer) run() {
 	ctx := e.node.ctx
-	tick := time.NewTicker(expirePause)
-	defer tick.Stop()
 	for begun := false; ; {
+		changed := e.node.store.ExpiringChanged() // before the look, so that nothing slips between
 		var err error
 		if !begun {
 			err = e.begin(ctx)
@@ -93,12 +89,31 @@ func (e *expirer) run() {
 		if err != nil && ctx.Err() == nil {
 			e.node.log.Debug("lifetimes are not looked after", "error", err)
 		}
+		every := busyLook
+		if begun && err == nil && e.rests() {
+			every = restLook
+		}
 		select {
-		case <-tick.C:
+		case <-e.node.nextLook(every):
+			continue
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+		select { // with what follows
+		case <-e.node.nextLook(busyLook):
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// rests reports whether nothing is being ended, nor due soon.
+func (e *expirer) rests() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	next, ok := e.lives.Next()
+	return len(e.busy)+len(e.failed) == 0 && (!ok || next > e.now()+restLook)
 }
 
 // begin takes in all that has a lifetime, and all sessions.

@@ -138,15 +138,13 @@ func (p *peers) wake() {
 
 // run tells the shards of every change until the node stops.
 func (p *peers) run() {
-	tick := time.NewTicker(500 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		if st := p.node.ring.Load(); st != nil {
 			p.apply(st)
 		}
 		select {
 		case <-p.kick:
-		case <-tick.C:
+		case <-p.node.nextLook(restLook):
 		case <-p.node.ctx.Done():
 			return
 		}

@@ -20,8 +20,6 @@ const (
 
 // checkUp looks after what somebody has to be told of, until the node stops.
 func (n *Node) checkUp() {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
 	var disk, clock time.Duration
 	stopped, said := false, map[string]bool{}
 	for {
@@ -48,7 +46,7 @@ func (n *Node) checkUp() {
 		}
 		said = n.sayOnce(said)
 		select {
-		case <-tick.C:
+		case <-n.nextLook(checkInterval):
 		case <-n.ctx.Done():
 			return
 		}

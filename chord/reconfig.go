@@ -9,8 +9,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/reconfig"
 )
 
-// reconfigInterval is how often a node looks whether something is to be done.
-const reconfigInterval = 200 * time.Millisecond
+// livelyFor is for how long a node looks often whether the ring is to be changed, after somebody
+// asked it to or the ring has changed.
+const livelyFor = 5 * time.Second
 
 // reconfigurer drives changes of the ring at one node: internal/reconfig decides, and
 // this carries it out.
@@ -41,10 +42,8 @@ func (r *reconfigurer) wake() {
 
 // run does what is to be done until the node stops.
 func (r *reconfigurer) run() {
-	tick := time.NewTicker(reconfigInterval)
-	defer tick.Stop()
 	logged := ""
-	for {
+	for lively := livelyFor; ; {
 		err := r.step()
 		r.mu.Lock()
 		reason := r.stuck
@@ -61,10 +60,15 @@ func (r *reconfigurer) run() {
 				r.node.log.Info("the change of the ring waits", "reason", reason)
 			}
 		}
+		every := restLook
+		if err != nil || r.node.mono() < lively || r.changing() {
+			every = busyLook
+		}
 		r.driver.Gone.Rest(time.Now())
 		select {
 		case <-r.kick:
-		case <-tick.C:
+			lively = r.node.mono() + livelyFor
+		case <-r.node.nextLook(every):
 		case <-r.node.ctx.Done():
 			r.stopSync()
 			return
@@ -80,6 +84,12 @@ func (r *reconfigurer) waits() string {
 		return fmt.Sprintf("epoch %d, which is joint, goes on", st.placement.Configuration().Epoch)
 	}
 	return cmp.Or(r.stuck, r.lag)
+}
+
+// changing reports whether the ring changes, or this node is to come into one.
+func (r *reconfigurer) changing() bool {
+	st := r.node.ring.Load()
+	return st == nil || st.placement.Configuration().Joint() || !st.member && r.node.cfg.Role == RoleMember
 }
 
 func (r *reconfigurer) step() error {

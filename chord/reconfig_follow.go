@@ -3,7 +3,6 @@ package chord
 import (
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -48,15 +47,18 @@ func (f *epochFollower) wake() {
 
 // run follows until the node stops.
 func (f *epochFollower) run() {
-	tick := time.NewTicker(reconfigInterval)
-	defer tick.Stop()
 	for {
+		every := restLook
 		if f.node.ring.Load() != nil {
-			f.node.reconfigurer.lags(f.follow())
+			err := f.follow()
+			if err != nil {
+				every = busyLook
+			}
+			f.node.reconfigurer.lags(err)
 		}
 		select {
 		case <-f.kick:
-		case <-tick.C:
+		case <-f.node.nextLook(every):
 		case <-f.node.ctx.Done():
 			return
 		}

@@ -55,11 +55,9 @@ func newSweeper(n *Node, limit *rate.Limiter) *sweeper {
 
 // run sweeps until the node stops.
 func (s *sweeper) run() {
-	tick := time.NewTicker(sweepPause)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-s.node.nextLook(sweepPause):
 		case <-s.node.ctx.Done():
 			return
 		}

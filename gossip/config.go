@@ -62,6 +62,10 @@ type Config struct {
 	// Profile is "local", "lan" or "wan": how fast failures are seen and how
 	// slow a network is borne. Empty is local on a loopback address, else lan.
 	Profile string
+	// Busy reports whether anybody has waited for other nodes since it was last called. It is asked
+	// often, and must not wait. As long as nobody does, this node seldom looks itself who answers.
+	// Nil is always busy.
+	Busy func() bool
 	// Events is called from one goroutine, in the order in which things were
 	// seen, with each node that changed. While it does not return, further
 	// changes of one node are folded into its latest state. It must not call

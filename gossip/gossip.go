@@ -29,6 +29,7 @@ type Gossip struct {
 	list     *memberlist.Memberlist
 	wire     *wire
 	events   *events
+	busy     func() bool
 	intents  memberlist.TransmitLimitedQueue
 	limits   limiter
 	living   atomic.Int64 // how many others live, for intents
@@ -92,6 +93,7 @@ func open(c Config, over func(*wire) memberlist.Transport) (*Gossip, error) {
 		rivals:    map[string]*rival{},
 		strangers: map[ring.RingID]Stranger{},
 		found:     map[string]string{},
+		busy:      c.Busy,
 		table:     newTable(),
 		self: Node{
 			ID: c.ID, Name: c.Name, Role: c.Role, State: Alive,

@@ -46,7 +46,7 @@ func newProfile(name string, loopback bool) (profile, error) {
 		c.PushPullInterval = 3 * time.Second
 		c.ProbeInterval = 200 * time.Millisecond
 		c.ProbeTimeout = 100 * time.Millisecond
-		c.GossipInterval = 50 * time.Millisecond
+		c.GossipInterval = 100 * time.Millisecond
 		return profile{list: c, rejoin: time.Second, grace: 15 * time.Second, sever: 30 * time.Second}, nil
 	case "lan":
 		c := uncompressed(memberlist.DefaultLANConfig())

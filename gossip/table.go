@@ -191,6 +191,16 @@ func (t *table) due(most int, now time.Time) []Node {
 	return nodes
 }
 
+// suspects reports whether a node that is not gone did not answer.
+func (t *table) suspects() bool {
+	for _, e := range t.nodes {
+		if e.State == Suspect {
+			return true
+		}
+	}
+	return false
+}
+
 // list returns all nodes, by name and then by ID.
 func (t *table) list() []Node {
 	nodes := make([]Node, 0, len(t.nodes)+1)

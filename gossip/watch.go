@@ -6,8 +6,14 @@ import (
 	"time"
 )
 
-// maxPings bounds the nodes that are pinged in one round.
-const maxPings = 8
+const (
+	// maxPings bounds the nodes that are pinged in one round.
+	maxPings = 8
+	// restLook is the least time between two looks at rest, and restRounds how many of them there
+	// are for a round of pings.
+	restLook   = time.Second
+	restRounds = 5
+)
 
 // watch pings the others and says Suspect of one that does not answer twice.
 //
@@ -18,8 +24,11 @@ const maxPings = 8
 // everybody; memberlist's own probing goes on beside it and decides who is dead.
 //
 // A node that UDP does not reach stays suspect even if TCP would reach it.
+//
+// At rest, when nobody waits for other nodes, rounds are rare.
 func (g *Gossip) watch() {
-	t := time.NewTicker(g.profile.list.ProbeInterval)
+	var pace pace
+	t := time.NewTimer(g.profile.list.ProbeInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -27,8 +36,12 @@ func (g *Gossip) watch() {
 		case <-g.ctx.Done():
 			return
 		}
+		var due []Node
 		g.mu.Lock()
-		due := g.table.due(maxPings, time.Now())
+		pings, next := pace.look(g.busy == nil || g.busy() || g.table.suspects(), g.profile.list.ProbeInterval)
+		if pings {
+			due = g.table.due(maxPings, time.Now())
+		}
 		g.table.trim(time.Now())
 		g.mu.Unlock()
 		var wg sync.WaitGroup
@@ -40,7 +53,23 @@ func (g *Gossip) watch() {
 			_ = g.faceRivals(math.MaxInt)
 		})
 		wg.Wait()
+		t.Reset(next)
 	}
+}
+
+// pace says when watch looks, and when it pings.
+type pace struct {
+	rested int // looks since it was busy
+}
+
+// look returns whether a round of pings is due now, and in how long to look again.
+func (p *pace) look(busy bool, interval time.Duration) (pings bool, next time.Duration) {
+	if busy {
+		p.rested = 0
+		return true, interval
+	}
+	p.rested++
+	return p.rested%restRounds == 0, max(interval, restLook)
 }
 
 // pingTwice pings a node, again if it does not answer: one packet may be lost.

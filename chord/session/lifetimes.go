@@ -142,6 +142,16 @@ func (l *Lifetimes) Again(now time.Duration, most int, rank func(key string) int
 	return l.due(&l.failed, now, most, rank)
 }
 
+// Next returns when Due or Again may have something to return; false: nothing is known.
+func (l *Lifetimes) Next() (at time.Duration, ok bool) {
+	for _, q := range []queue{l.queue, l.failed} {
+		if len(q) > 0 && (!ok || q[0].at < at) {
+			at, ok = q[0].at, true
+		}
+	}
+	return at, ok
+}
+
 func (l *Lifetimes) due(q *queue, now time.Duration, most int, rank func(key string) int) []Due {
 	var due []Due
 	for range most {

@@ -49,6 +49,28 @@ func TestLifetimes(t *testing.T) {
 	}
 }
 
+// TestNext: it is known when to look again, whether or not something failed.
+func TestNext(t *testing.T) {
+	l := NewLifetimes(step, 10)
+	next := func(want time.Duration, known bool) {
+		t.Helper()
+		if at, ok := l.Next(); at != want || ok != known {
+			t.Errorf("next at %v, %v; want %v, %v", at, ok, want, known)
+		}
+	}
+	next(0, false)
+	l.Saw(0, "late", at(1, 128*time.Second))
+	next(130*time.Second, true)
+	l.Saw(0, "k", at(1, 64*time.Second))
+	next(65*time.Second, true)
+	l.Failed(65*time.Second, "k")
+	next(65*time.Second+step/2, true)
+	l.Failed(130*time.Second, "k")
+	next(130*time.Second, true)
+	l.Saw(0, "late", &register.Value{})
+	next(130*time.Second+step, true)
+}
+
 // TestRanks: each further owner waits a step longer, and who owns a key no more
 // forgets it.
 func TestRanks(t *testing.T) {

@@ -76,8 +76,9 @@ func (s *Store) Counter() uint64 { return s.changes.now() }
 
 // Changed returns a channel that is closed once a cell becomes durable after this
 // call.
-func (s *Store) Changed() <-chan struct{} {
-	c := &s.changes
+func (s *Store) Changed() <-chan struct{} { return s.changes.next() }
+
+func (c *changes) next() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.moved == nil {

@@ -129,6 +129,9 @@ func (s *Store) ExpiringChanges(since uint64) (keys []string, counter uint64, ok
 	return s.expiring.since(since, func(string) bool { return true })
 }
 
+// ExpiringChanged is as Changed, of what ExpiringChanges tells.
+func (s *Store) ExpiringChanged() <-chan struct{} { return s.expiring.next() }
+
 // ExpiringCounter returns the counter of ExpiringChanges as of now.
 func (s *Store) ExpiringCounter() uint64 { return s.expiring.now() }
 
