@@ -19,7 +19,7 @@ BENCHED  := chord chord/ring chord/store mesh
 BENCHSTAT := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help build run test test-race race-fast sim bench bench-peers bench-reshape bench-snapshot bench-scale bench-compare soak integration fuzz lint generate verify clean hosts-fast vault-test hosts-test clients-test ui-test node-test package vault-demo bench-vault mutations bench-plugin upgrade-test peers-test
+.PHONY: help build run test test-race race-fast sim bench bench-peers bench-reshape bench-snapshot bench-scale bench-strain bench-compare soak integration fuzz lint generate verify clean hosts-fast vault-test hosts-test clients-test ui-test node-test package vault-demo bench-vault mutations bench-plugin upgrade-test peers-test
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -72,6 +72,10 @@ bench-snapshot: build ## how long saving and restoring 200,000 keys takes, and w
 bench-scale: build ## what many keys take on a ring of three: disk, memory, a start, a list; KEYS=10000000 for more
 	@$(GO) build -o bin/scale ./integration/scale
 	@bin/scale -bin $(BIN) -keys $(KEYS)
+
+bench-strain: build ## what callers feel of too much load, a slow link, large values, and rings of up to 40
+	@$(GO) build -o bin/strain ./integration/strain
+	@bin/strain -bin $(BIN)
 
 bench-compare: COUNT := 6
 bench-compare: ## the benchmarks of today beside those of commit BASE, by turns, and what benchstat says; BENCH=name for a part

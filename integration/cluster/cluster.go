@@ -13,6 +13,9 @@ import (
 // DefaultPatience is how long a member may take until it serves.
 const DefaultPatience = 20 * time.Second
 
+// maxMembers is how many agents one machine is asked to run.
+const maxMembers = 100
+
 // Config says what ring to run.
 type Config struct {
 	// Binary is the chord-plugin binary. Required.
@@ -20,7 +23,7 @@ type Config struct {
 	// Dir is where data directories and logs go, one of each a member. It must
 	// exist, and stays the caller's to remove. Required.
 	Dir string
-	// Members is how many there are, named a, b, c and so on: 1 to 26.
+	// Members is how many there are, named a to z, then a1 to z1 and so on: 1 to 100.
 	Members int
 	// Founders is how many of them, the first ones, found the ring. The others
 	// join it when they are started. Default: all.
@@ -37,8 +40,8 @@ type Config struct {
 
 // Cluster is a ring of agents.
 type Cluster struct {
-	// Members are those that are or may become the ring's members, in the order of
-	// their names.
+	// Members are those that are or may become the ring's members, in the order in
+	// which they were named.
 	Members []*Member
 	// Network is what lies between the members; nil unless Config.Proxied.
 	Network *Network
@@ -49,8 +52,8 @@ type Cluster struct {
 
 // New prepares a ring; nothing runs yet. The caller must close it.
 func New(cfg Config) (_ *Cluster, err error) {
-	if cfg.Members < 1 || cfg.Members > 26 {
-		return nil, fmt.Errorf("cluster: %d members; allowed are 1 to 26", cfg.Members)
+	if cfg.Members < 1 || cfg.Members > maxMembers {
+		return nil, fmt.Errorf("cluster: %d members; allowed are 1 to %d", cfg.Members, maxMembers)
 	}
 	if cfg.Founders == 0 {
 		cfg.Founders = cfg.Members
@@ -69,7 +72,10 @@ func New(cfg Config) (_ *Cluster, err error) {
 		}
 	}()
 	for i := range cfg.Members {
-		m := &Member{Name: string(rune('a' + i)), cluster: c, founder: i < cfg.Founders}
+		m := &Member{Name: string(rune('a' + i%26)), cluster: c, founder: i < cfg.Founders}
+		if i >= 26 {
+			m.Name += fmt.Sprint(i / 26)
+		}
 		m.DataDir = filepath.Join(cfg.Dir, m.Name)
 		m.LogFile = filepath.Join(cfg.Dir, m.Name+".log")
 		for _, addr := range []*string{&m.HTTPAddr, &m.GossipAddr, &m.MeshAddr} {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 )
 
 // Network lies between the members of a ring: others reach each member only
@@ -55,6 +56,9 @@ func (n *Network) Cut(groups ...[]*Member) {
 		}
 	})
 }
+
+// Delay has all that goes over TCP to and from a member arrive so much later; 0 ends that.
+func (n *Network) Delay(m *Member, d time.Duration) { m.proxy.delay.Store(int64(d)) }
 
 // Heal connects all members.
 func (n *Network) Heal() { n.set(func() {}) }

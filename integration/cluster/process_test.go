@@ -89,9 +89,9 @@ func TestOutput(t *testing.T) {
 }
 
 func TestConfigIsChecked(t *testing.T) {
-	for _, n := range []int{0, 27} {
+	for _, n := range []int{0, 101} {
 		_, err := New(Config{Binary: "x", Dir: t.TempDir(), Members: n})
-		require.ErrorContains(t, err, "allowed are 1 to 26")
+		require.ErrorContains(t, err, "allowed are 1 to 100")
 	}
 	for _, n := range []int{-1, 4} {
 		_, err := New(Config{Binary: "x", Dir: t.TempDir(), Members: 3, Founders: n})

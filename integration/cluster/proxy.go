@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,6 +15,8 @@ const (
 	maxPacket = 65536
 	// dialPatience is how long a proxy tries to reach its member.
 	dialPatience = time.Second
+	// maxPieces is how many reads of one connection may be on their way.
+	maxPieces = 64
 )
 
 // proxy stands before one member.
@@ -22,7 +26,8 @@ type proxy struct {
 	gossip  net.Listener
 	packets net.PacketConn // at the same address
 	mesh    net.Listener
-	target  net.Addr // the member's, for packets
+	target  net.Addr     // the member's, for packets
+	delay   atomic.Int64 // see Network.Delay
 
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
@@ -121,25 +126,54 @@ func (p *proxy) connect(from net.Conn, target string) {
 	both.Wait()
 }
 
-// copy copies one direction, as long as the members are together.
-func (p *proxy) copy(to, from net.Conn, sender *Member) {
+// piece is what one read brought, and when it is to arrive.
+type piece struct {
+	data []byte
+	err  error
+	due  time.Time
+}
+
+// read passes on what comes, until a read fails.
+func (p *proxy) read(from net.Conn, sender *Member, pieces chan<- piece) {
+	defer close(pieces)
 	b := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(b)
+		delay := p.delay.Load()
+		if sender != nil {
+			delay += sender.proxy.delay.Load()
+		}
+		pieces <- piece{bytes.Clone(b[:n]), err, time.Now().Add(time.Duration(delay))}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// copy copies one direction, as long as the members are together.
+func (p *proxy) copy(to, from net.Conn, sender *Member) {
+	pieces := make(chan piece, maxPieces)
+	go p.read(from, sender, pieces)
+	defer func() {
+		for range pieces { // read ends with the connection
+		}
+	}()
+	for next := range pieces {
+		time.Sleep(time.Until(next.due))
 		if !p.network.pass(sender, p.member) {
 			return
 		}
-		if n > 0 {
-			if _, err := to.Write(b[:n]); err != nil {
+		if len(next.data) > 0 {
+			if _, err := to.Write(next.data); err != nil {
 				_ = from.Close() // its other end must see that, too
 				return
 			}
 		}
 		switch {
-		case errors.Is(err, io.EOF):
+		case errors.Is(next.err, io.EOF):
 			_ = to.(*net.TCPConn).CloseWrite() // it may be gone
 			return
-		case err != nil:
+		case next.err != nil:
 			_ = to.Close() // nothing more will come
 			return
 		}

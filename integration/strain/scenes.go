@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/plugin"
+)
+
+func (b *bench) say(f felt, format string, args ...any) {
+	fmt.Fprintf(b.out, "%-42s %v\n", fmt.Sprintf(format, args...), f)
+}
+
+// crowd has more and more callers write, at agents and through a host's plugin.
+func (b *bench) crowd(ctx context.Context) error {
+	return b.on(ctx, cluster.Config{Members: 3}, func(ring *cluster.Cluster, apis []backend.Backend) error {
+		host, err := plugin.Open(ctx, plugin.Config{Path: b.binary, Configuration: map[string]string{
+			"role": "client", "name": "host", "gossip_addr": "127.0.0.1:0", "seeds": strings.Join(ring.Seeds(), ","),
+		}})
+		if err != nil {
+			return err
+		}
+		for _, n := range b.crowds {
+			b.say(b.call(ctx, n, []backend.Backend{host}, put), "put, %d callers, plugin", n)
+		}
+		for _, n := range b.crowds {
+			b.say(b.call(ctx, n, apis, put), "put, %d callers, HTTP", n)
+		}
+		return host.Close()
+	})
+}
+
+// link delays all to and from one member, while callers are at the others.
+func (b *bench) link(ctx context.Context) error {
+	return b.on(ctx, cluster.Config{Members: 3, Proxied: true}, func(ring *cluster.Cluster, apis []backend.Backend) error {
+		for _, delay := range []time.Duration{0, 15 * time.Millisecond} {
+			ring.Network.Delay(ring.Members[0], delay)
+			wait(ctx, b.each)
+			b.say(b.call(ctx, 2, apis[1:], put), "put, a member's link takes %v", delay)
+			b.say(b.call(ctx, 2, apis[1:], get), "get, a member's link takes %v", delay)
+		}
+		return nil
+	})
+}
+
+// large has small values read and written beside ten large ones a second.
+func (b *bench) large(ctx context.Context) error {
+	value := make([]byte, 1<<20)
+	_, _ = rand.Read(value) // never fails
+	cfg := cluster.Config{Members: 3, Args: []string{"-http-max-value-size", fmt.Sprint(len(value))}}
+	return b.on(ctx, cfg, func(_ *cluster.Cluster, apis []backend.Backend) error {
+		b.say(b.call(ctx, 1, apis, put), "put, alone")
+		b.say(b.call(ctx, 1, apis, get), "get, alone")
+		beside, stop := context.WithCancel(ctx)
+		ended := make(chan error)
+		go func() {
+			var err error
+			for i := 0; err == nil && beside.Err() == nil; i++ {
+				_, err = apis[0].Put(ctx, fmt.Sprint("large/", i%8), value, backend.PutOptions{})
+				wait(beside, 100*time.Millisecond)
+			}
+			ended <- err
+		}()
+		b.say(b.call(ctx, 1, apis, put), "put, beside values of 1 MiB")
+		b.say(b.call(ctx, 1, apis, get), "get, beside values of 1 MiB")
+		stop()
+		return <-ended
+	})
+}
+
+// growth measures the processor time of larger and larger rings.
+func (b *bench) growth(ctx context.Context) error {
+	for _, size := range b.sizes {
+		cfg := cluster.Config{Members: size}
+		if err := b.on(ctx, cfg, func(ring *cluster.Cluster, apis []backend.Backend) error {
+			wait(ctx, 2*b.each) // until the news of the start has gone round
+			rest, restErr := spent(ring, func() { wait(ctx, 2*b.each) })
+			var puts atomic.Int64
+			work, workErr := spent(ring, func() {
+				b.say(b.call(ctx, 16*size, apis, func(ctx context.Context, b backend.Backend) error {
+					puts.Add(1)
+					return put(ctx, b)
+				}), "put, %d members with 16 callers each", size)
+			})
+			fmt.Fprintf(b.out, "  %.2f ms of processor time a put; a member at rest %.2f %% of a core\n",
+				1000*work.Seconds()/float64(puts.Load()), 100*rest.Seconds()/(2*b.each).Seconds()/float64(size))
+			return errors.Join(restErr, workErr)
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// spent returns the processor time that all members take while do runs.
+func spent(ring *cluster.Cluster, do func()) (_ time.Duration, failed error) {
+	all := func() (sum time.Duration) {
+		for _, m := range ring.Members {
+			d, err := process.CPUTime(m.PID())
+			sum, failed = sum+d, errors.Join(failed, err)
+		}
+		return sum
+	}
+	before := all()
+	do()
+	after := all()
+	return after - before, failed
+}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"bytes"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestStrain plays each scene for a moment.
+func TestStrain(t *testing.T) {
+	var out bytes.Buffer
+	b := &bench{binary: filepath.Join(t.TempDir(), "chord-plugin"), each: 50 * time.Millisecond, crowds: []int{4}, sizes: []int{1}, out: &out}
+	said, err := exec.Command("go", "build", "-o", b.binary, "../../cmd/chord-plugin").CombinedOutput()
+	require.NoError(t, err, "%s", said)
+	require.NoError(t, b.run(t.Context(), allScenes), "%s", &out)
+	require.Equal(t, 11, strings.Count(out.String(), " a second"))
+	require.NotContains(t, out.String(), "invalid")
+	require.ErrorContains(t, b.run(t.Context(), "storm"), allScenes)
+}
