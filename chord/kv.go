@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/listing"
 )
 
@@ -28,6 +29,11 @@ func (n *Node) Get(ctx context.Context, key string, opts backend.GetOptions) (*b
 	if err := n.limits.CheckKey(key); err != nil {
 		return nil, err
 	}
+	pass, err := n.admit(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	defer pass.Leave()
 	v, err := n.seen(ctx, key, opts.Stale)
 	if err != nil {
 		return nil, err
@@ -69,7 +75,7 @@ func (n *Node) Put(ctx context.Context, key string, value []byte, opts backend.P
 	}
 	c := register.Change{Kind: register.Put, Data: append([]byte(nil), value...), Flags: opts.Flags, Expires: opts.ExpiresAfter, Fences: fencesOf(opts.Fence)}
 	c.Index, c.If = opts.If.Index()
-	res, err := n.change(ctx, key, c)
+	res, err := n.hostChange(ctx, key, c)
 	return res.Index, err
 }
 
@@ -80,7 +86,7 @@ func (n *Node) Delete(ctx context.Context, key string, opts backend.DeleteOption
 	}
 	c := register.Change{Kind: register.Delete, Fences: fencesOf(opts.Fence)}
 	c.Index, c.If = opts.If.Index()
-	_, err := n.change(ctx, key, c)
+	_, err := n.hostChange(ctx, key, c)
 	return err
 }
 
@@ -89,7 +95,7 @@ func (n *Node) Pop(ctx context.Context, key string) (*backend.Entry, error) {
 	if err := n.limits.CheckKey(key); err != nil {
 		return nil, err
 	}
-	res, err := n.change(ctx, key, register.Change{Kind: register.Pop})
+	res, err := n.hostChange(ctx, key, register.Change{Kind: register.Pop})
 	if err != nil {
 		return nil, err
 	}
@@ -117,6 +123,16 @@ func (n *Node) PopItem(ctx context.Context) (*backend.Entry, error) {
 			return nil, nil
 		}
 	}
+}
+
+// hostChange is change in its turn. What the ring does for itself waits in no line.
+func (n *Node) hostChange(ctx context.Context, key string, c register.Change) (register.Result, error) {
+	pass, err := n.admit(ctx, key)
+	if err != nil {
+		return register.Result{}, err
+	}
+	defer pass.Leave()
+	return n.change(ctx, key, c)
 }
 
 // change changes a key. It waits for a transaction that is in the way, or ends it.
@@ -160,6 +176,14 @@ func (n *Node) Values(ctx context.Context, prefix string) iter.Seq2[[]byte, erro
 // Items yields every entry under prefix; see backend.Items.
 func (n *Node) Items(ctx context.Context, prefix string) iter.Seq2[*backend.Entry, error] {
 	return backend.Items(ctx, n, prefix)
+}
+
+// admit waits until the node serves, and has room for one more operation of a host.
+func (n *Node) admit(ctx context.Context, key string) (*admission.Pass, error) {
+	if _, err := n.serving(ctx, key); err != nil {
+		return nil, err
+	}
+	return n.gate.Enter(ctx, key)
 }
 
 // serving waits until the node serves and returns the ring.

@@ -83,6 +83,14 @@ func (c *Client) do(ctx context.Context, what call) (*reply, error) {
 		return nil, c.closedError(what.key)
 	}
 	defer c.calls.Done()
+	if what.named && !what.waits {
+		// Who waited for a connection instead would be sent with no time left.
+		pass, err := c.gate.Enter(ctx, what.key)
+		if err != nil {
+			return nil, err
+		}
+		defer pass.Leave()
+	}
 	for {
 		start := time.Now()
 		asked := DefaultMaxTimeout

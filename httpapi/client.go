@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // DefaultAddr is where an agent listens when nothing is configured.
@@ -21,13 +22,13 @@ const DefaultAddr = "127.0.0.1:8500"
 
 const (
 	// maxConns bounds the connections of a client to its agent; further calls
-	// wait for one within their context.
-	maxConns = 256
+	// wait for one within their context. Calls about single keys leave some for the others.
+	maxConns = admission.Places + 32
 	// maxWatching bounds those on which Watch waits.
 	maxWatching = 4096
 	// maxIdleConns of them are kept, for less time than the server keeps them,
 	// so that a call does not begin on a connection that is being closed.
-	maxIdleConns   = 64
+	maxIdleConns   = admission.Places
 	clientIdleTime = IdleTimeout * 3 / 4
 	dialTimeout    = 10 * time.Second
 	// limitsTimeout is how long Limits waits for the agent.
@@ -71,6 +72,7 @@ type Client struct {
 	http        *http.Client
 	watching    *http.Client // for what waits
 	maxResponse int64
+	gate        admission.Gate
 
 	// life ends with Close.
 	life context.Context

@@ -29,7 +29,8 @@ var ours = map[string][]string{
 	"chord/store":          {"chord/ring", "chord/register"},
 	"gossip":               {"chord/ring"},
 	"mesh":                 {"chord/ring"},
-	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/antientropy", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
+	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
+	"internal/admission":   {"backend"},
 	"internal/antientropy": {"chord/register", "chord/ring"},
 	"internal/listing":     {"backend", "chord/register", "chord/ring", "chord/txn"},
 	"internal/reconfig":    {"chord/ring"},
@@ -38,7 +39,7 @@ var ours = map[string][]string{
 	"internal/transfer":    {"chord/register", "chord/ring"},
 	"plugin/proto":         {},
 	"plugin":               {"backend", "backend/locking", "backend/opentx", "plugin/proto"},
-	"httpapi":              {"backend", "backend/locking", "backend/opentx", "internal/access", "internal/jsontext", "internal/keylines", "internal/snapshots"},
+	"httpapi":              {"backend", "backend/locking", "backend/opentx", "internal/access", "internal/admission", "internal/jsontext", "internal/keylines", "internal/snapshots"},
 	"cmd/chord-plugin":     {"backend", "chord/ring", "httpapi", "internal/agent", "internal/certificates", "internal/jsontext", "internal/keylines", "internal/moving", "internal/savedtext", "internal/snapshots", "internal/wholefile", "plugin"},
 	"backend/hosting":      {"backend", "internal/agent", "plugin"},
 }
