@@ -92,7 +92,10 @@ func (r ringList) Placement() *ring.Placement { return r.st.placement }
 
 func (r ringList) Self() ring.Node { return r.registers.node.id.Node() }
 
-func (r ringList) Usable(member ring.Node) bool { return r.registers.node.peers.usable(member) }
+func (r ringList) Usable(member ring.Node) bool {
+	n := r.registers.node
+	return n.peers.usable(member) && !n.slow(member)
+}
 
 func (r ringList) Pages(members []ring.Node, enough int, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
 	n := r.registers.node

@@ -59,7 +59,7 @@ func newPoll(n *Node, st *ringState, about string) poll {
 func (p *poll) enough() int { return len(p.members) - p.faults }
 
 // gather asks members at the same time and returns the answers once all have
-// answered, or enough and the others are late.
+// answered, or enough and the others are late, or known to be slow.
 func gather[R any](ctx context.Context, p *poll, ask []ring.Node, enough int, call func(ctx context.Context, m ring.Node) (R, error)) (map[ring.Node]R, error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -103,6 +103,9 @@ func gather[R any](ctx context.Context, p *poll, ask []ring.Node, enough int, ca
 			return nil, p.noAnswer(ctx, len(replies))
 		case <-p.node.done:
 			return nil, p.stopped()
+		}
+		if len(replies) >= enough && !p.joint && !slices.ContainsFunc(ask, func(m ring.Node) bool { return !answered[m] && !p.node.slow(m) }) {
+			return replies, nil
 		}
 		if late == nil && len(replies) >= enough && len(replies) < len(ask) {
 			t := time.NewTimer(max(p.stragglers(ask, answered), time.Since(began)))

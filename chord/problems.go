@@ -33,6 +33,7 @@ func (n *Node) checkUp() {
 				n.lookAtClocks(n.ctx)
 				clock = now + clockInterval
 			}
+			n.lookAtLags(st)
 			conf := st.placement.Configuration()
 			gone := n.gone(&conf.New)
 			switch is := len(gone) > conf.New.Faults(); {

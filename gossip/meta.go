@@ -42,7 +42,7 @@ func (n *Node) flags() (flags byte) {
 			flags |= bit
 		}
 	}
-	return flags
+	return flags | byte(n.Lag)<<lagShift
 }
 
 // maxLevel is what fits into its byte.
@@ -152,6 +152,7 @@ func decodeMeta(b []byte) (Node, error) {
 	}
 	if len(b) > 2 && b[0] <= returning {
 		n.Memory, n.Full, n.Yields = b[2]&flagMemory != 0, b[2]&flagFull != 0, b[2]&flagYields != 0
+		n.Lag = Lag(b[2] >> lagShift)
 	}
 	return n, checkMeta(&n)
 }

@@ -123,3 +123,15 @@ func TestIntentsAreBounded(t *testing.T) {
 	_, err = decodeIntents(encodeIntents(make([]intent, MaxNodes+MaxGone+1)...))
 	require.ErrorContains(t, err, "may have")
 }
+
+func TestMetaHasTheLag(t *testing.T) {
+	for lag := range Lag(maxLag + 1) {
+		n := biggest()
+		n.Level, n.Yields, n.Lag = 2, lag%2 == 0, lag
+		b, err := encodeMeta(&n)
+		require.NoError(t, err)
+		back, err := decodeMeta(b)
+		require.NoError(t, err)
+		require.Equal(t, n, back)
+	}
+}

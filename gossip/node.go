@@ -79,6 +79,8 @@ type Node struct {
 	// Yields: it is the only member of its ring, holds no data, and would join that of its
 	// seeds.
 	Yields bool
+	// Lag is how long its link or its disk takes, as it says itself.
+	Lag Lag
 }
 
 // sameLife reports whether two nodes with one ID are one process.

@@ -43,6 +43,7 @@ type Conn struct {
 	peer     atomic.Pointer[Peer]
 
 	rtt      atomic.Int64 // nanoseconds, smoothed; 0: not measured
+	lastRTT  atomic.Int64 // the same of the last ping alone
 	lastRead atomic.Int64 // when bytes last arrived, on Mesh.now's clock
 	writing  atomic.Int64 // when the write that is under way began; 0: none
 
@@ -81,6 +82,9 @@ func (c *Conn) Outgoing() bool { return c.outgoing }
 
 // RTT returns the smoothed round trip time of pings, or 0 before the first.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
+
+// LastRTT returns the round trip time of the last ping that was answered, or 0 before the first.
+func (c *Conn) LastRTT() time.Duration { return time.Duration(c.lastRTT.Load()) }
 
 // Queued returns the number of bytes that wait to be written or are being written.
 func (c *Conn) Queued() int {

@@ -49,6 +49,7 @@ func (c *Conn) pong(sent time.Duration) {
 	if sent <= 0 || sample <= 0 {
 		return // not our ping
 	}
+	c.lastRTT.Store(int64(sample))
 	rtt := time.Duration(c.rtt.Load())
 	if rtt == 0 {
 		rtt = sample

@@ -54,6 +54,7 @@ type Shard struct {
 	overdue  [64]overdue        // the last ones, by number
 	last     uint64             // last number used; begins at random
 	peers    map[ring.Node]peer // those that do not answer
+	slow     []ring.Node        // see PassOver
 	took     time.Duration      // usual time of a round
 	answer   time.Duration      // usual time until a forwarded operation is answered
 	timers   timers
@@ -271,6 +272,10 @@ func (s *Shard) Reachable(now Now, node ring.Node, up bool) {
 	s.drain()
 }
 
+// PassOver names the nodes that answer, but slowly, in place of those named before; this node may
+// be one. It only changes whom to ask first. The shard keeps the slice.
+func (s *Shard) PassOver(slow []ring.Node) { s.slow = slow }
+
 // begin takes the time of an input; false once the shard has stopped.
 func (s *Shard) begin(now Now) bool {
 	s.now = now
@@ -380,8 +385,8 @@ func (s *Shard) number() uint64 {
 
 // usable reports whether to ask a node before others.
 func (s *Shard) usable(node ring.Node) bool {
-	p, ok := s.peers[node]
-	return !ok || !p.unreachable && p.avoid <= s.now.Mono
+	p := s.peers[node]
+	return !p.unreachable && p.avoid <= s.now.Mono && !slices.Contains(s.slow, node)
 }
 
 func sortedKeys[K string | uint64, V any](m map[K]V) []K {

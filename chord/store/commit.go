@@ -52,6 +52,7 @@ type queue struct {
 	underway  chan struct{} // closed when the batch under way is durable or has failed; nil when there is none
 	requested int           // of the last batch, how many requests it had
 	took      time.Duration // and how long its sync
+	quickest  time.Duration // see QuickestSync
 	closed    bool
 	late      sync.WaitGroup // answers to what came after close
 }
@@ -117,6 +118,14 @@ func (s *Store) Overloaded() bool {
 	s.commits.mu.Lock()
 	defer s.commits.mu.Unlock()
 	return s.commits.bytes > s.opts.MaxQueueBytes
+}
+
+// QuickestSync returns how long the quickest batch took since the last call; 0 if there was none.
+func (s *Store) QuickestSync() (took time.Duration) {
+	s.commits.mu.Lock()
+	defer s.commits.mu.Unlock()
+	took, s.commits.quickest = s.commits.quickest, 0
+	return took
 }
 
 // Barrier calls done when everything that Load could have returned before this
@@ -192,6 +201,9 @@ func (q *queue) finish(bytes int, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.took = took
+	if q.quickest == 0 || took < q.quickest {
+		q.quickest = took
+	}
 	q.bytes -= bytes
 	close(q.underway)
 	q.underway = nil

@@ -100,12 +100,16 @@ func (f *faults) recut() {
 	}
 }
 
-// rumour tells one node that another is gone or back, true or not: failure
+// rumour tells one node that any one is slow, or another gone or back, true or not: failure
 // detection only ever orders whom to ask first.
 func (f *faults) rumour() {
 	k := f.sim.kernel
 	a, b := f.sim.nodes[k.Rand.IntN(len(f.sim.nodes))], f.sim.nodes[k.Rand.IntN(len(f.sim.nodes))]
-	if !a.up || a == b {
+	if !a.up {
+		return
+	}
+	if a == b {
+		a.shard.PassOver([]ring.Node{f.sim.nodes[k.Rand.IntN(len(f.sim.nodes))].id})
 		return
 	}
 	up := b.up && !f.sim.network.cut[[2]ring.Node{a.id, b.id}]

@@ -49,6 +49,7 @@ import (
 //	stall|sync|resume NODE, fail NODE   the disk
 //	clock NODE D        sets the wall clock ahead, or back
 //	reachable NODE OF yes|no
+//	slow NODE [OF ...]
 //	cells KEY, promises, mark NODE, busy, judge
 //	trace yes|no        whether deliveries and syncs are printed
 type Script struct {
@@ -195,6 +196,12 @@ func (s *Script) onNode(cmd string, a *actor, pos []string) {
 		s.printf("%s: %s", a.name, s.time(a.mark.HighWater))
 	case "clock":
 		a.skew += duration(pos[0])
+	case "slow":
+		var slow []ring.Node
+		for _, name := range pos {
+			slow = append(slow, s.node(name).id)
+		}
+		a.shard.PassOver(slow)
 	case "reachable":
 		of := s.node(pos[0]).id
 		s.input(a, func(a *actor, now register.Now) { a.shard.Reachable(now, of, pos[1] == "yes") })

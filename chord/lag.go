@@ -1,0 +1,115 @@
+package chord
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/gossip"
+)
+
+// A quorum does without a slow owner, but reads ask only a few, and changes go to the first one.
+// So each member tells by gossip how long its link or its disk takes, and all pass over those that
+// take much longer than most. They must come to the same end, the slow member too: if it went on
+// proposing changes of a key that another proposes faster, it would lose every round.
+
+const (
+	// lagLooks is how many looks in a row, a checkInterval apart, change a member's lag.
+	lagLooks = 3
+	// slowSteps is by how many doublings the lag of a slow member is above that of most.
+	slowSteps = 2
+	// lagLevel is the level of a ring in which all know of lags.
+	lagLevel = 2
+)
+
+// steadyLag follows measurements, but for outliers.
+type steadyLag struct {
+	last [lagLooks]gossip.Lag
+	is   gossip.Lag
+}
+
+func (s *steadyLag) add(took time.Duration) {
+	copy(s.last[1:], s.last[:])
+	s.last[0] = gossip.LagOf(took)
+	s.is = min(max(s.is, slices.Min(s.last[:])), slices.Max(s.last[:]))
+}
+
+// lags are this member's own, which checkUp alone uses, and who is slow.
+type lags struct {
+	link, disk steadyLag
+	slow       atomic.Pointer[[]ring.Node]
+}
+
+func (l *lags) passedOver() []ring.Node {
+	if slow := l.slow.Load(); slow != nil {
+		return *slow
+	}
+	return nil
+}
+
+// slow reports whether another member is passed over.
+func (n *Node) slow(member ring.Node) bool {
+	return member != n.id.Node() && slices.Contains(n.lags.passedOver(), member)
+}
+
+// tellLag measures how long it takes to reach half of the other members, and to sync.
+func (n *Node) tellLag(conf *ring.Configuration) {
+	var trips []time.Duration
+	for id, c := range n.mesh.RoutingTable() {
+		if conf.New.Has(id) && c.LastRTT() > 0 {
+			trips = append(trips, c.LastRTT())
+		}
+	}
+	if len(trips) > 0 {
+		slices.Sort(trips)
+		n.lags.link.add(trips[(len(trips)-1)/2])
+	}
+	if took := n.store.QuickestSync(); took > 0 {
+		n.lags.disk.add(took)
+	}
+	if lag := max(n.lags.link.is, n.lags.disk.is); lag != n.gossip.Self().Lag {
+		_ = n.gossip.SetLag(lag) // every lag can be said
+	}
+}
+
+// lookAtLags tells the shards who is slow.
+func (n *Node) lookAtLags(st *ringState) {
+	conf := st.placement.Configuration()
+	if conf.Level < lagLevel {
+		return
+	}
+	if st.member {
+		n.tellLag(conf)
+	}
+	var slow []ring.Node
+	var names []string
+	for _, g := range slowOf(slices.DeleteFunc(n.gossip.Members(), func(g gossip.Node) bool {
+		return !conf.New.Has(g.ID) || g.State == gossip.Dead || g.State == gossip.Left
+	})) {
+		slow, names = append(slow, g.ID.Node()), append(names, g.Name)
+	}
+	if slices.Equal(slow, n.lags.passedOver()) {
+		return
+	}
+	n.lags.slow.Store(&slow)
+	for _, d := range st.drivers {
+		d.input(func(register.Now) { d.shard.PassOver(slow) })
+	}
+	if len(slow) > 0 {
+		n.log.Info("members whose link or disk is slow are asked last", "members", names)
+	} else {
+		n.log.Info("no member is slower than the others any more")
+	}
+}
+
+// slowOf returns the slow ones of some members, which are fewer than half.
+func slowOf(members []gossip.Node) []gossip.Node {
+	all := make([]gossip.Lag, len(members))
+	for i := range members {
+		all[i] = members[i].Lag
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(members, func(g gossip.Node) bool { return g.Lag < all[len(all)/2]+slowSteps })
+}

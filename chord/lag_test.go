@@ -1,0 +1,44 @@
+package chord
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/gossip"
+)
+
+func TestLagIgnoresOutliers(t *testing.T) {
+	var s steadyLag
+	var got []gossip.Lag
+	for _, ms := range []time.Duration{900, 1, 900, 30, 40, 1, 30, 1, 2, 3} {
+		s.add(ms * time.Millisecond)
+		got = append(got, s.is)
+	}
+	require.Equal(t, []gossip.Lag{0, 0, 0, 0, 3, 3, 3, 3, 3, 0}, got)
+}
+
+func TestWhoIsSlow(t *testing.T) {
+	for name, c := range map[string]struct {
+		ms   []time.Duration
+		slow string
+	}{
+		"nobody is known":  {nil, ""},
+		"one of three":     {[]time.Duration{1, 8, 1}, "b"},
+		"a little":         {[]time.Duration{0, 7, 0}, ""},
+		"all are far away": {[]time.Duration{40, 50, 90}, ""},
+		"needed anyway":    {[]time.Duration{1, 1, 90, 90}, ""},
+		"two of five":      {[]time.Duration{3_600_000, 1, 1, 1, 30}, "ae"},
+	} {
+		var members []gossip.Node
+		for i, ms := range c.ms {
+			members = append(members, gossip.Node{Name: string(rune('a' + i)), Lag: gossip.LagOf(ms * time.Millisecond)})
+		}
+		slow := ""
+		for _, g := range slowOf(members) {
+			slow += g.Name
+		}
+		require.Equal(t, c.slow, slow, name)
+	}
+}

@@ -1,0 +1,26 @@
+package gossip
+
+import (
+	"math/bits"
+	"time"
+)
+
+// Lag is roughly how long a node takes, so roughly that it seldom changes: 0 is less than 4 ms, and
+// each further step twice the one before.
+type Lag uint8
+
+// A lag travels in the upper bits of a node's flags.
+const (
+	lagShift = 4
+	maxLag   = 15
+)
+
+// LagOf returns the step that a time falls into.
+func LagOf(d time.Duration) Lag {
+	return Lag(min(bits.Len64(uint64(max(d, 0)/(4*time.Millisecond))), maxLag))
+}
+
+// SetLag tells the others how long this node takes.
+func (g *Gossip) SetLag(lag Lag) error {
+	return g.change(func(n *Node) { n.Lag = min(lag, maxLag) })
+}

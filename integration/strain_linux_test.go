@@ -1,0 +1,64 @@
+package integration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/integration/cluster"
+)
+
+// TestSlowLink: all members pass over one whose link is slow, and take it back, under load.
+func TestSlowLink(t *testing.T) {
+	r := startRing(t, func(c *cluster.Config) { c.Members, c.Proxied = 3, true })
+	allSay := func(text string) {
+		for _, m := range r.Members {
+			r.must(cluster.Wait(r.ctx, text, func(context.Context) error {
+				if !m.Said(text) {
+					return fmt.Errorf("%s has not said so", m.Name)
+				}
+				return nil
+			}))
+		}
+	}
+	l := r.work()
+	r.Network.Delay(r.Members[0], 100*time.Millisecond)
+	allSay(`asked last: members=["a"]`)
+	l.Run(time.Second)
+	r.Network.Delay(r.Members[0], 0)
+	allSay("no member is slower")
+	r.judge(l.Stop())
+}
+
+// TestCrowdAtAPlugin: of more writers than may wait, each is served, or refused without a trace.
+func TestCrowdAtAPlugin(t *testing.T) {
+	r := startRing(t, func(c *cluster.Config) { c.Members = 3 })
+	host := r.openPlugin("host")
+	_, err := host.Put(r.ctx, "serves", nil, backend.PutOptions{})
+	r.must(err)
+	key := func(i int) string { return fmt.Sprintf("crowd/%05d", i) }
+	errs := make([]error, 16_000)
+	var wg sync.WaitGroup
+	for i := range errs {
+		wg.Go(func() { _, errs[i] = host.Put(r.ctx, key(i), nil, backend.PutOptions{}) })
+	}
+	wg.Wait()
+	var served []string
+	for i, err := range errs {
+		if !errors.Is(err, backend.ErrNotReady) {
+			require.NoError(t, err)
+			served = append(served, key(i))
+		}
+	}
+	assert.Less(t, len(served), len(errs))
+	there, err := host.List(r.ctx, backend.ListQuery{Prefix: "crowd/"})
+	r.must(err)
+	require.Equal(t, served, there.Names())
+}
