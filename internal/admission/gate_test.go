@@ -93,6 +93,7 @@ func TestStuckCallersLoseTheirPlaces(t *testing.T) {
 		for _, p := range stuck {
 			p.Leave()
 		}
+		synctest.Wait()
 		require.Equal(t, 1, g.working.Len())
 	})
 }
@@ -104,6 +105,7 @@ func TestNobodyBeginsWithLittleTimeLeft(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Zero(t, g.waiting.Len())
 		require.ErrorIs(t, passBy(t.Context(), g, lease*3/2, t.Fail), backend.ErrNotReady)
+		synctest.Wait()
 		require.Zero(t, g.working.Len())
 	})
 }

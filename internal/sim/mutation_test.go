@@ -91,7 +91,7 @@ var mutations = []takenOut{
 	{rule: "adoptdead", script: "testdata/fenceadopt.txt"},
 	{rule: "settleuntagged", script: "testdata/fencehalfsettled.txt"},
 	{rule: "lateinstall", fences: true, limit: 4000},
-	{rule: "unprepared", limit: 50, want: lin},
+	{rule: "unprepared", limit: 500, want: lin},
 	{rule: "fencemajority", fences: true, limit: 4000},
 	{rule: "nosettle", fences: true, limit: 4000},
 	{rule: "volatilefence", fences: true, limit: 4000},
