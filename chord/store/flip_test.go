@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/go-hclog"
@@ -76,6 +78,50 @@ func TestFlippedLog(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestFlippedLogOfLargeValues: what Pebble says was synced falls behind with each block that a
+// write fills. Damage is told all the same, and a sound log is not taken for damaged.
+func TestFlippedLogOfLargeValues(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	s := mustOpen(t, Options{Dir: "data", FS: mem})
+	for i := range uint64(30) {
+		put(t, s, fmt.Sprintf("key%d", i), cellOf(i, 100_000))
+	}
+	require.NoError(t, mustOpen(t, Options{Dir: "data", FS: mem.CrashClone(vfs.CrashCloneCfg{})}).Close())
+	for _, percent := range []int64{5, 30, 60, 80} { // the newest log has a dozen of the writes
+		after := mem.CrashClone(vfs.CrashCloneCfg{})
+		flip(t, after, percent)
+		_, err := Open(Options{Dir: "data", FS: after})
+		require.ErrorContains(t, err, "the data is damaged", "at %d%%", percent)
+	}
+}
+
+// TestEndOfABlockIsNoDamage: a write ends at each of the last bytes of a block, which Pebble pads.
+func TestEndOfABlockIsNoDamage(t *testing.T) {
+	for left := range 2 * chunkHeader {
+		var text bytes.Buffer
+		w := record.NewLogWriter(&text, 7, record.LogWriterConfig{WriteWALSyncOffsets: func() bool { return true }})
+		for _, size := range []int{logBlock - chunkHeader - left, 1, 1, 1, 1} {
+			_, err := w.WriteRecord(make([]byte, size))
+			require.NoError(t, err)
+		}
+		require.NoError(t, w.Close())
+		require.Equal(t, -1, damagedAt(text.Bytes(), 7), "%d bytes left", left)
+		text.Bytes()[100]++
+		require.Zero(t, damagedAt(text.Bytes(), 7), "%d bytes left", left)
+	}
+}
+
+// damagedAt returns where a log is damaged, or -1.
+func damagedAt(text []byte, log uint32) int {
+	c := logCheck{log: log, gap: -1}
+	for block := range slices.Chunk(text, logBlock) {
+		if c.damaged(block) {
+			return c.gap
+		}
+	}
+	return -1
 }
 
 // TestCleanStopEmptiesTheLog: the last writes in a log can be lost to a flipped bit;
@@ -173,11 +219,11 @@ func TestEveryFlipIsTold(t *testing.T) {
 		at += chunkHeader + length
 	}
 	require.Len(t, chunks, cells+1, "the identity, and a batch for each cell")
-	require.Equal(t, -1, damaged(text, 0, uint32(number)))
+	require.Equal(t, -1, damagedAt(text, uint32(number)))
 	last := chunks[len(chunks)-untold]
 	for bit := range 8 * len(text) {
 		text[bit/8] ^= 1 << (bit % 8)
-		if gap := damaged(text, 0, uint32(number)); bit/8 < last {
+		if gap := damagedAt(text, uint32(number)); bit/8 < last {
 			require.GreaterOrEqual(t, gap, 0, "bit %d of %d", bit, 8*len(text))
 			require.LessOrEqual(t, gap, bit/8)
 			require.Contains(t, chunks, gap)
@@ -186,11 +232,11 @@ func TestEveryFlipIsTold(t *testing.T) {
 	}
 	// A write that was cut short is no damage, wherever.
 	for size := range text {
-		require.Equal(t, -1, damaged(text[:size], 0, uint32(number)))
+		require.Equal(t, -1, damagedAt(text[:size], uint32(number)))
 		cut := append(bytes.Clone(text[:size]), make([]byte, len(text)-size)...)
-		require.Equal(t, -1, damaged(cut, 0, uint32(number)))
+		require.Equal(t, -1, damagedAt(cut, uint32(number)))
 	}
-	require.Equal(t, -1, damaged(text, 0, uint32(number)+1), "a log that is used again ends with what it held before")
+	require.Equal(t, -1, damagedAt(text, uint32(number)+1), "a log that is used again ends with what it held before")
 }
 
 // newestLog returns the newest log's name and content.

@@ -57,6 +57,8 @@ type Store struct {
 	// usable is held for reading by whoever uses db, and for writing to close it.
 	usable sync.RWMutex
 	db     *pebble.DB // nil once closed
+	// applying has one batch at a time go into the log, on which checkLog relies.
+	applying sync.Mutex
 
 	commits   queue
 	marks     marks
@@ -254,7 +256,10 @@ func (s *Store) loadIdentity(ready bool) error {
 
 // apply makes a batch durable. Whatever stops it fails the store.
 func (s *Store) apply(b *pebble.Batch) error {
-	if err := s.db.Apply(b, pebble.Sync); err != nil {
+	s.applying.Lock()
+	err := s.db.Apply(b, pebble.Sync)
+	s.applying.Unlock()
+	if err != nil {
 		s.disk.fail(fmt.Errorf("commit: %w", err))
 	}
 	if err := s.disk.err(); err != nil {
