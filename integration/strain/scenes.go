@@ -76,10 +76,10 @@ func (b *bench) large(ctx context.Context) error {
 	})
 }
 
-// growth measures the processor time of larger and larger rings.
+// growth measures the processor time of larger and larger rings, which gossip as on a real network.
 func (b *bench) growth(ctx context.Context) error {
 	for _, size := range b.sizes {
-		cfg := cluster.Config{Members: size}
+		cfg := cluster.Config{Members: size, Args: []string{"-profile", "lan"}}
 		if err := b.on(ctx, cfg, func(ring *cluster.Cluster, apis []backend.Backend) error {
 			wait(ctx, 2*b.each) // until the news of the start has gone round
 			rest, restErr := spent(ring, func() { wait(ctx, 2*b.each) })
