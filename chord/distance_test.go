@@ -93,3 +93,16 @@ func late(to, from net.Conn, away time.Duration) {
 	close(pieces)
 	copied.Wait()
 }
+
+// TestFoundingFarApart: who has accepted does not get in the way of a proposal that takes long.
+func TestFoundingFarApart(t *testing.T) {
+	t.Parallel()
+	nodes := apart(t, 5, 50*time.Millisecond, func(*Config) {})
+	first := nodes[0].vote.bound().New.Members[0].ID.Node()
+	for _, n := range nodes {
+		n.vote.mu.Lock()
+		proposer := n.vote.promised.Node
+		n.vote.mu.Unlock()
+		require.Equal(t, first, proposer)
+	}
+}

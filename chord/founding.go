@@ -33,8 +33,9 @@ func (n *Node) findRing() {
 	tick := time.NewTicker(foundInterval)
 	defer tick.Stop()
 	logged := ""
+	var turn foundingTurn
 	for {
-		err := n.findRingOnce()
+		err := n.findRingOnce(&turn)
 		if n.ring.Load() != nil {
 			return
 		}
@@ -57,7 +58,20 @@ func (n *Node) findRing() {
 	}
 }
 
-func (n *Node) findRingOnce() error {
+// foundingTurn is when a member that has accepted a ring proposes it again, unless it is the first
+// of the set. Each proposal ends the one that is under way, so the first one is given the time
+// to ask everybody.
+type foundingTurn struct{ next time.Duration }
+
+func (t *foundingTurn) due(now time.Duration, founders int) bool {
+	due := t.next != 0 && now >= t.next
+	if due || t.next == 0 {
+		t.next = now + time.Duration(founders)*foundTimeout
+	}
+	return due
+}
+
+func (n *Node) findRingOnce(turn *foundingTurn) error {
 	nodes := n.gossip.Members()
 	for _, g := range nodes {
 		if g.ID != n.id && g.Role == gossip.RoleMember && g.Epoch > 0 && (g.State == gossip.Alive || g.State == gossip.Suspect) {
@@ -76,6 +90,9 @@ func (n *Node) findRingOnce() error {
 		set := make([]founder, len(bound.New.Members))
 		for i, m := range bound.New.Members {
 			set[i] = founder{m.ID, m.Name}
+		}
+		if set[0].id != n.id && !turn.due(n.mono(), len(set)) {
+			return fmt.Errorf("waiting for %q to finish founding the ring, which needs all of %v; start those that are down", set[0].name, bound.Names())
 		}
 		return n.found(set)
 	}
