@@ -14,6 +14,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
 
+// awaitListings waits until so many places are taken. A caller may have its answer before its place is free.
+func (n *node) awaitListings(taken int) {
+	n.t.Helper()
+	require.Eventually(n.t, func() bool { return len(n.handler.listings) == taken }, 10*time.Second, time.Millisecond, "a listing keeps its place")
+}
+
 // TestLongListings are refused whole, and can be paged through.
 func TestLongListings(t *testing.T) {
 	n := serve(t, nil)
@@ -106,7 +112,7 @@ func TestListingOfManyBytes(t *testing.T) {
 		require.Equal(t, 413, got.status, target)
 		require.Contains(t, got.body, "more than 3200 bytes of names and values; take a narrower one, page with /v1/chord/list, or use chord-plugin export")
 		require.Less(t, *largest, 3200, "%s %v", target, *asked)
-		require.Empty(t, n.handler.listings, "it keeps its place")
+		n.awaitListings(0)
 	}
 	require.Equal(t, 200, n.send("GET", "/v1/kv/p/?keys", "").status, "the names are fewer bytes")
 	var names []string
@@ -158,7 +164,7 @@ func TestListingThatEndsByItself(t *testing.T) {
 	require.Equal(t, 413, got.status)
 	require.Contains(t, got.body, "more than 3200 bytes of names and values")
 	require.Equal(t, []int{5000, 3200}, e.within)
-	require.Empty(t, n.handler.listings, "it keeps its place")
+	n.awaitListings(0)
 }
 
 // TestListingIsOfOneMoment: what was measured part by part is read again as a whole.
@@ -188,7 +194,7 @@ func TestPlacesOfListings(t *testing.T) {
 	require.Equal(t, "not ready: key \"p/\": 4 large listings are under way, and this one found no place in time; try again, or take a narrower prefix\n", got.body)
 	<-n.handler.listings
 	require.Equal(t, 200, n.send("GET", "/v1/kv/p/?recurse", "", headerTimeout, "10s").status)
-	require.Eventually(t, func() bool { return len(n.handler.listings) == maxListings-1 }, 10*time.Second, time.Millisecond, "the place is free once the answer has left")
+	n.awaitListings(maxListings - 1)
 }
 
 // TestIndexOfManyZeros is index 0, which does not wait and has no place of those that
