@@ -38,10 +38,7 @@ func (c *Client) watch(l *link) {
 	c.closing = closing
 	go func() {
 		defer close(c.done)
-		// gRPC notices a socket that breaks at once, and no plugin ever comes back
-		// on it.
-		for l.conn.GetState() == connectivity.Ready && l.conn.WaitForStateChange(watching, connectivity.Ready) {
-		}
+		untilBroken(watching, l.conn)
 		if c.lost("the plugin's process is gone") {
 			c.keeper.Close()
 			c.end(killNow)
@@ -51,6 +48,20 @@ func (c *Client) watch(l *link) {
 		c.bundle.close()
 		closing()
 	}()
+}
+
+// connection is what a grpc.ClientConn tells of itself.
+type connection interface {
+	GetState() connectivity.State
+	WaitForStateChange(ctx context.Context, from connectivity.State) bool
+}
+
+// untilBroken waits until a connection that has carried calls is broken, or ctx ends. gRPC notices
+// a socket that breaks at once, and no plugin ever comes back on it.
+func untilBroken(ctx context.Context, conn connection) {
+	conn.WaitForStateChange(ctx, connectivity.Connecting) // gRPC lets calls pass before it says Ready
+	for conn.GetState() == connectivity.Ready && conn.WaitForStateChange(ctx, connectivity.Ready) {
+	}
 }
 
 // lost notes that the plugin can not be used any more, and why. It returns false

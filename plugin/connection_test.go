@@ -1,0 +1,35 @@
+package plugin
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/connectivity"
+)
+
+// states is a connection that goes on to its next state when somebody waits for that.
+type states []connectivity.State
+
+func (s *states) GetState() connectivity.State { return (*s)[0] }
+
+func (s *states) WaitForStateChange(_ context.Context, from connectivity.State) bool {
+	if s.GetState() == from {
+		*s = (*s)[1:]
+	}
+	return true
+}
+
+// A connection that is not called ready yet is not broken: its plugin would be killed.
+func TestUntilBroken(t *testing.T) {
+	for _, conn := range []states{
+		{connectivity.Ready, connectivity.Idle},
+		{connectivity.Ready, connectivity.Connecting},
+		{connectivity.Connecting, connectivity.Ready, connectivity.Idle},
+		{connectivity.Connecting, connectivity.TransientFailure},
+		{connectivity.Idle},
+	} {
+		untilBroken(t.Context(), &conn)
+		require.Len(t, conn, 1)
+	}
+}
