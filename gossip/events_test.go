@@ -92,13 +92,14 @@ func TestListLog(t *testing.T) {
 	var b bytes.Buffer
 	l := listLog{hclog.New(&hclog.LoggerOptions{Level: hclog.Trace, Output: &b, DisableTime: true})}
 	for line, want := range map[string]string{
-		"[ERR] memberlist: Conflicting address\n": "[ERROR] Conflicting address\n",
-		"[ERROR] memberlist: x":                   "[ERROR] x\n",
-		"[WARN] memberlist: x":                    "[WARN]  x\n",
-		"[DEBUG] memberlist: x":                   "[DEBUG] x\n",
-		"[INFO] memberlist: x":                    "[INFO]  x\n",
-		"no level":                                "[INFO]  no level\n",
-		"[odd] x":                                 "[INFO]  [odd] x\n",
+		"[ERR] memberlist: Conflicting address\n":   "[ERROR] Conflicting address\n",
+		"[ERROR] memberlist: x":                     "[ERROR] x\n",
+		"[WARN] memberlist: x":                      "[WARN]  x\n",
+		"[DEBUG] memberlist: x":                     "[DEBUG] x\n",
+		"[INFO] memberlist: x":                      "[INFO]  x\n",
+		"[ERR] x: use of closed network connection": "[TRACE] x: use of closed network connection\n",
+		"no level": "[INFO]  no level\n",
+		"[odd] x":  "[INFO]  [odd] x\n",
 		"[WARN] memberlist: ignoring alive message for 'x'": "[TRACE] ignoring alive message for 'x'\n",
 	} {
 		b.Reset()

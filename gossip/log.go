@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bytes"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -43,6 +44,9 @@ func (l listLog) Write(p []byte) (int, error) {
 		if strings.HasPrefix(line, q) {
 			level = hclog.Trace
 		}
+	}
+	if strings.Contains(line, net.ErrClosed.Error()) { // this node has closed it, as when it stops
+		level = hclog.Trace
 	}
 	l.log.Log(level, line)
 	return len(p), nil
