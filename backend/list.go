@@ -62,6 +62,27 @@ type BoundedLister interface {
 	ListWithin(ctx context.Context, q ListQuery, bytes int) (*ListResult, error)
 }
 
+// A StreamLister lists any number of keys in constant memory. It costs what Instant does, so it
+// is for listings that are too long for List.
+type StreamLister interface {
+	// ListStream calls do with the keys that were under a prefix at one instant of the call.
+	ListStream(ctx context.Context, prefix string, values bool, do func(ListWalk) error) error
+}
+
+// A ListWalk calls take with each key, in order, until that returns an error. The item is take's
+// until that returns; its name and entry stay. A walk may be called again, within the call of do.
+type ListWalk func(take func(*ListItem) error) (ListWalked, error)
+
+// ListWalked is what a walk has met.
+type ListWalked struct {
+	// Index is that of ListResult.
+	Index uint64
+	// UnderWay reports that changes were under way at the instant. Each is there as a whole or
+	// not at all, but other readers may have seen them in another order. Else the listing is
+	// linearizable, as those of List are.
+	UnderWay bool
+}
+
 // Fitting returns how many items have values of so many bytes together, if these are
 // like those of r: 1 to most. It is for walks, which do not know how large the values
 // are that come.

@@ -18,6 +18,10 @@ const (
 	// standTries is how often members are asked to stand still together: one that is busy
 	// may not be in time.
 	standTries = 20
+	// listTries is that for a listing, which has another way, and backupViews how many views
+	// listings leave for backups.
+	listTries   = 4
+	backupViews = 2
 	// standPause is the first pause between two tries. It grows.
 	standPause = 20 * time.Millisecond
 	// viewPatience is how long a member may take for a page.
@@ -26,16 +30,21 @@ const (
 	deletedFor = time.Minute
 )
 
-var _ backend.Instant = (*Node)(nil)
+var (
+	_ backend.Instant      = (*Node)(nil)
+	_ backend.StreamLister = (*Node)(nil)
+)
 
 // ringViews are the views that members keep of an instant.
 type ringViews struct {
-	node *Node
-	ctx  context.Context
-	id   uint64
-	st   *ringState
-	most time.Duration // for which members stand still
-	at   time.Time     // not after the instant
+	node  *Node
+	ctx   context.Context
+	id    uint64
+	st    *ringState
+	asked []ring.Node
+	most  time.Duration // for which they stand still
+	leave int           // see standRequest
+	at    time.Time     // not after the instant
 }
 
 var (
@@ -56,9 +65,8 @@ func (r *ringViews) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]
 }
 
 func (r *ringViews) StandStill() []ring.Node {
-	conf := r.Placement().Configuration()
-	req := &standRequest{r.id, conf.Epoch, r.most}
-	return slices.Collect(maps.Keys(askEach(r.ctx, conf.Nodes(), r.most, func(ctx context.Context, m ring.Node) (*[]byte, error) {
+	req := &standRequest{r.id, r.Placement().Configuration().Epoch, r.most, r.leave}
+	return slices.Collect(maps.Keys(askEach(r.ctx, r.asked, r.most, func(ctx context.Context, m ring.Node) (*[]byte, error) {
 		return askMember(ctx, r.node, m, callStandStill, req, func(ctx context.Context, req *standRequest) (*[]byte, error) {
 			return &[]byte{}, r.node.onStandStill(ctx, req)
 		})
@@ -71,7 +79,7 @@ func (r *ringViews) GoOn() []ring.Node { return r.goOn(false) }
 func (r *ringViews) goOn(drop bool) []ring.Node {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), inspectTimeout)
 	defer cancel()
-	stood := askEach(ctx, r.Placement().Configuration().Nodes(), inspectTimeout, func(ctx context.Context, m ring.Node) (*goOnReply, error) {
+	stood := askEach(ctx, r.asked, inspectTimeout, func(ctx context.Context, m ring.Node) (*goOnReply, error) {
 		return askMember(ctx, r.node, m, callGoOn, &goOnRequest{r.id, drop}, func(_ context.Context, req *goOnRequest) (*goOnReply, error) { return r.node.onGoOn(req), nil })
 	})
 	maps.DeleteFunc(stood, func(_ ring.Node, a *goOnReply) bool { return !a.Stood })
@@ -80,17 +88,40 @@ func (r *ringViews) goOn(drop bool) []ring.Node {
 
 // ReadInstant implements backend.Instant.
 func (n *Node) ReadInstant(ctx context.Context, do func(at backend.Instance) error) error {
+	return n.atInstant(ctx, standTries, 0, func(at *instance) error { return do(at) })
+}
+
+// ListStream implements backend.StreamLister.
+func (n *Node) ListStream(ctx context.Context, prefix string, values bool, do func(backend.ListWalk) error) error {
+	return n.atInstant(ctx, listTries, backupViews, func(at *instance) error {
+		return do(func(take func(*backend.ListItem) error) (backend.ListWalked, error) {
+			var item backend.ListItem
+			err := at.each(prefix, values, func(it *instant.Item) error {
+				if item = (backend.ListItem{Name: it.Key}); values {
+					item.Entry = entry(it.Key, &it.Value)
+				} else {
+					item.Index = it.Value.Index()
+				}
+				return take(&item)
+			})
+			return backend.ListWalked{Index: at.reading.Stamp, UnderWay: at.reading.UnderWay}, err
+		})
+	})
+}
+
+// atInstant calls do once the members have stood still together.
+func (n *Node) atInstant(ctx context.Context, tries, leave int, do func(at *instance) error) error {
 	var last error
 	for pausing := standPause; ; pausing += standPause {
 		most := standMost
 		if pausing > standTries/2*standPause {
 			most = standLonger
 		}
-		err := n.readInstant(ctx, most, do)
+		err := n.readInstant(ctx, most, leave, do)
 		if !errors.Is(err, instant.ErrMoved) {
 			return err
 		}
-		if last = err; pausing >= standTries*standPause {
+		if last = err; pausing >= time.Duration(tries)*standPause {
 			return backend.Errorf(backend.NotReady, "", "the members did not stand still together for a moment, since some are too busy or their disks too slow; try again: %w", last)
 		}
 		if pause(ctx, pausing/2+rand.N(pausing)) != nil {
@@ -99,7 +130,19 @@ func (n *Node) ReadInstant(ctx context.Context, do func(at backend.Instance) err
 	}
 }
 
-func (n *Node) readInstant(ctx context.Context, most time.Duration, do func(at backend.Instance) error) error {
+// prompt returns the members that answer without delay, if they are enough, and else all. Those
+// that stand still, and their writers, wait for the last one that is asked.
+func (n *Node) prompt(st *ringState) []ring.Node {
+	conf := st.placement.Configuration()
+	all := conf.Nodes()
+	some := slices.DeleteFunc(slices.Clone(all), func(m ring.Node) bool { return !n.peers.usable(m) || n.slow(m) })
+	if len(all)-len(some) > conf.Spare() {
+		return all
+	}
+	return some
+}
+
+func (n *Node) readInstant(ctx context.Context, most time.Duration, leave int, do func(at *instance) error) error {
 	st, err := n.serving(ctx, "")
 	if err != nil {
 		return err
@@ -107,11 +150,14 @@ func (n *Node) readInstant(ctx context.Context, most time.Duration, do func(at b
 	if !n.atLevel(largeLevel) {
 		return backend.Errorf(backend.Invalid, "", "members of an older version can not take part; upgrade them first (see the ring's level)")
 	}
-	r := &ringViews{node: n, ctx: ctx, id: rand.Uint64() | 1, st: st, most: most, at: time.Now()}
+	r := &ringViews{node: n, ctx: ctx, id: rand.Uint64() | 1, st: st, asked: n.prompt(st), most: most, leave: leave, at: time.Now()}
 	defer r.goOn(true)
 	members, err := instant.Together(r)
 	if err != nil {
 		return err
+	}
+	if self := slices.Index(members, n.id.Node()); self > 0 {
+		members[0], members[self] = members[self], members[0] // the nearest view
 	}
 	reading, err := instant.Begin(r, members)
 	if err != nil {
@@ -145,6 +191,17 @@ func (i *instance) At() time.Time { return i.at }
 
 // Each implements backend.Instance.
 func (i *instance) Each(prefix string, values bool, take func(*backend.InstantEntry) error) error {
+	return i.each(prefix, values, func(it *instant.Item) error {
+		e := entry(it.Key, &it.Value)
+		if !values {
+			e.Value = nil
+		}
+		return take(&backend.InstantEntry{Entry: *e, Size: it.Size, Fleeting: it.Fleeting})
+	})
+}
+
+// each is instant.Reading.Each, with the errors that hosts know.
+func (i *instance) each(prefix string, values bool, take func(*instant.Item) error) error {
 	if err := i.node.limits.CheckPrefix(prefix); err != nil {
 		return err
 	}
@@ -153,11 +210,7 @@ func (i *instance) Each(prefix string, values bool, take func(*backend.InstantEn
 		if i.ctx.Err() != nil {
 			return i.ctx.Err()
 		}
-		e := entry(it.Key, &it.Value)
-		if !values {
-			e.Value = nil
-		}
-		stopped = take(&backend.InstantEntry{Entry: *e, Size: it.Size, Fleeting: it.Fleeting})
+		stopped = take(it)
 		return stopped
 	})
 	if stopped != nil {
@@ -169,5 +222,11 @@ func (i *instance) Each(prefix string, values bool, take func(*backend.InstantEn
 // ReadInstant is Node's.
 func (i *Instance) ReadInstant(ctx context.Context, do func(at backend.Instance) error) error {
 	_, err := serve(ctx, i, func(n *Node) (struct{}, error) { return struct{}{}, n.ReadInstant(ctx, do) })
+	return err
+}
+
+// ListStream is Node's.
+func (i *Instance) ListStream(ctx context.Context, prefix string, values bool, do func(backend.ListWalk) error) error {
+	_, err := serve(ctx, i, func(n *Node) (struct{}, error) { return struct{}{}, n.ListStream(ctx, prefix, values, do) })
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -144,4 +145,57 @@ func TestInstantShowsHolders(t *testing.T) {
 		require.Equal(t, map[string]bool{"held/release": false, "held/delete": true}, keys)
 		return err
 	}))
+}
+
+// TestListStream lists what List does, with the same indexes.
+func TestListStream(t *testing.T) {
+	t.Parallel()
+	nodes := openRing(t, 4)
+	ctx := within(t, limit)
+	for i := range 40 {
+		put(t, nodes[i%4], fmt.Sprint("p/", i), strings.Repeat("v", i))
+	}
+	put(t, nodes[0], "q", "beside the prefix")
+	s, err := nodes[0].CreateSession(ctx, backend.SessionOptions{})
+	require.NoError(t, err)
+	for _, op := range []backend.TxnOp{{Verb: backend.VerbLock, Key: "p/1"}, {Verb: backend.VerbLock, Key: "p/2"}, {Verb: backend.VerbUnlock, Key: "p/2"}} {
+		op.Session = s.ID
+		_, err = nodes[0].Txn(ctx, []backend.TxnOp{op})
+		require.NoError(t, err)
+	}
+	require.NoError(t, nodes[0].Delete(ctx, "p/3", backend.DeleteOptions{}))
+	for _, values := range []bool{false, true} {
+		want, err := nodes[1].List(ctx, backend.ListQuery{Prefix: "p/", Values: values})
+		require.NoError(t, err)
+		require.Len(t, want.Items, 39)
+		got := &backend.ListResult{}
+		for err = backend.ErrNotReady; backend.CodeOf(err) == backend.NotReady && ctx.Err() == nil; {
+			err = nodes[1].ListStream(ctx, "p/", values, func(walk backend.ListWalk) error {
+				got.Items = nil
+				met, err := walk(func(it *backend.ListItem) error {
+					got.Items = append(got.Items, *it)
+					return nil
+				})
+				got.Index = met.Index
+				return err
+			})
+		}
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+// TestListingsLeaveViewsForBackups, however many there are.
+func TestListingsLeaveViewsForBackups(t *testing.T) {
+	t.Parallel()
+	n, ctx := openRing(t, 1)[0], within(t, limit)
+	var nest func(open int) error
+	nest = func(open int) error {
+		if open < maxViews-backupViews {
+			return n.ReadInstant(ctx, func(backend.Instance) error { return nest(open + 1) })
+		}
+		require.ErrorIs(t, n.ListStream(ctx, "", false, func(backend.ListWalk) error { return nil }), backend.ErrNotReady)
+		return n.ReadInstant(ctx, func(backend.Instance) error { return nil })
+	}
+	require.NoError(t, nest(0))
 }

@@ -37,8 +37,9 @@ const (
 	callFencedSums
 	callStandStill
 	callGoOn
-	callView
+	_ // taken: a member may know it as another form of callView
 	callStatus
+	callView
 )
 
 // Codes of the errors that handlers return.

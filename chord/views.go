@@ -6,8 +6,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/instant"
 	"github.com/chord-plugin/chord-plugin/internal/listing"
@@ -38,12 +40,16 @@ type view struct {
 	cut   *store.Cut
 	st    *ringState
 	timer *time.Timer // drops it
+	// lastPage is how many bytes that had: the next one has about as many.
+	lastPage atomic.Int64
 }
 
 // standRequest asks a member to stand still, for Most, and keep a view of what it holds.
 type standRequest struct {
 	ID, Epoch uint64
 	Most      time.Duration
+	// Leave is for how many views of others there must still be room.
+	Leave int
 }
 
 // goOnRequest ends the standing still, if it has not ended; with Drop also the view.
@@ -89,7 +95,7 @@ func (s *standing) Stop() error {
 	v := &s.node.views
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.held != 0 || len(v.all) >= maxViews {
+	if v.held != 0 || len(v.all)+max(s.Leave, 0) >= maxViews {
 		return errManyViews
 	}
 	v.held = s.ID
@@ -176,30 +182,36 @@ func (n *Node) onView(ctx context.Context, req *viewRequest) (*instant.PageReply
 	if v == nil {
 		return nil, refused(instant.ErrLost)
 	}
+	reply, err := v.page(ctx, n.id.Node(), &req.Page)
+	if err != nil {
+		return nil, &mesh.RemoteError{Code: codeStore, Message: err.Error()}
+	}
+	return reply, nil
+}
+
+// page returns a page of the view of the member self.
+func (v *view) page(ctx context.Context, self ring.Node, q *instant.PageRequest) (*instant.PageReply, error) {
 	reply := &instant.PageReply{}
-	add := func(opts store.ScanOptions, whole func(key string) bool) error {
-		page, err := v.cut.Scan(ctx, opts)
-		if err != nil {
-			return &mesh.RemoteError{Code: codeStore, Message: err.Error()}
+	read := 0
+	add := func(row *store.Row) error {
+		if read += len(row.Key) + row.Size(); read > scanBytes && len(reply.Rows) > 0 {
+			return store.ErrFull
 		}
-		reply.More = page.More
-		for i := range page.Cells {
-			c := &page.Cells[i]
-			reply.Cells = append(reply.Cells, instant.Encode(c.Key, &c.Cell, whole(c.Key)))
-		}
-		return nil
+		c, err := row.Brief()
+		reply.Add(row.Key, &c, len(q.Keys) > 0 || q.Values && listing.First(v.st.placement, self, string(row.Key), q.Down))
+		return err
 	}
-	q := &req.Page
 	if len(q.Keys) == 0 {
-		return reply, add(store.ScanOptions{Prefix: q.Prefix, After: q.After, Limit: q.Limit, Bytes: scanBytes, Values: true}, func(key string) bool {
-			return q.Values && listing.First(v.st.placement, n.id.Node(), key, q.Down)
-		})
+		reply.Rows = make([]byte, 0, v.lastPage.Load()*9/8)
+		page, err := v.cut.Skim(ctx, store.SkimOptions{Prefix: q.Prefix, After: q.After, Limit: q.Limit}, add)
+		v.lastPage.Store(int64(len(reply.Rows)))
+		reply.More = page.More
+		return reply, err
 	}
-	for _, key := range q.Keys { // the one that has just this name is the first that begins so
-		if err := add(store.ScanOptions{Prefix: key, Limit: 1, Values: true}, func(string) bool { return true }); err != nil {
+	for _, key := range q.Keys {
+		if _, err := v.cut.Skim(ctx, store.SkimOptions{Prefix: key, UpTo: key}, add); err != nil {
 			return nil, err
 		}
 	}
-	reply.More = false
 	return reply, nil
 }

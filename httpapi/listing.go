@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// maxListItems is how many keys, or folded names, one response lists, and
+	// maxListItems is how many keys, or folded names, a listing in memory has, and
 	// maxListBytes how many bytes they and their values have. A listing of more is
-	// refused, and a page ends there.
+	// streamed or refused, and a page ends there.
 	maxListItems = 1 << 20
 	maxListBytes = 64 << 20
 	// maxListings is how many listings run at once that may be large: a ring needs
@@ -30,7 +30,7 @@ func (h *Handler) page(ctx context.Context, from lister, q backend.ListQuery) (*
 	if all {
 		q.Limit = h.maxItems
 	}
-	page, err := h.placed(ctx, from, q, all)
+	page, err := h.placed(ctx, from, q, h.maxBytes, all)
 	if err != nil {
 		return nil, asError(err, q.Prefix, false)
 	}
@@ -40,9 +40,9 @@ func (h *Handler) page(ctx context.Context, from lister, q backend.ListQuery) (*
 	return page, nil
 }
 
-// placed lists q at one of the places of large listings, or without one as much as
+// placed lists so many bytes of q at one of the places of large listings, or without one as much as
 // is small for sure, if that is enough.
-func (h *Handler) placed(ctx context.Context, from lister, q backend.ListQuery, all bool) (*backend.ListResult, error) {
+func (h *Handler) placed(ctx context.Context, from lister, q backend.ListQuery, bytes int, all bool) (*backend.ListResult, error) {
 	select {
 	case h.listings <- struct{}{}:
 	default:
@@ -50,29 +50,39 @@ func (h *Handler) placed(ctx context.Context, from lister, q backend.ListQuery, 
 		if err != nil || !page.More || len(page.Items) == q.Limit {
 			return page, err
 		}
-		select {
-		case h.listings <- struct{}{}:
-		case <-ctx.Done():
-			return nil, backend.Errorf(backend.NotReady, q.Prefix, "%d large listings are under way, and this one found no place in time; try again, or take a narrower prefix", maxListings)
+		if err := h.place(ctx, q.Prefix); err != nil {
+			return nil, err
 		}
 	}
-	leave := func() { <-h.listings }
-	page, err := h.bounded(ctx, from, q, all)
+	page, err := h.bounded(ctx, from, q, bytes, all)
 	if err != nil {
-		leave()
+		h.vacate()
 		return nil, err
 	}
-	n, size := fitting(page, h.maxBytes)
+	n, size := fitting(page, bytes)
 	if n < len(page.Items) { // it has grown; a page has one item at least
 		page.Items, page.More = page.Items[:max(1, n)], true
 	}
-	if size > h.maxBytes/smallListing {
-		context.AfterFunc(ctx, leave) // the request's end
+	if size > h.maxBytes/smallListing && !(all && page.More) { // a part is of no use then
+		context.AfterFunc(ctx, h.vacate) // the request's end
 	} else {
-		leave()
+		h.vacate()
 	}
 	return page, nil
 }
+
+// place waits for one of the places of large listings.
+func (h *Handler) place(ctx context.Context, prefix string) error {
+	select {
+	case h.listings <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return backend.Errorf(backend.NotReady, prefix, "%d large listings are under way, and this one found no place in time; try again, or take a narrower prefix", maxListings)
+	}
+}
+
+// vacate gives a place back.
+func (h *Handler) vacate() { <-h.listings }
 
 // part lists the beginning of q, as much as has no more than so many bytes for sure.
 func (h *Handler) part(ctx context.Context, from lister, q backend.ListQuery, bytes int) (*backend.ListResult, error) {
@@ -88,17 +98,17 @@ func (h *Handler) part(ctx context.Context, from lister, q backend.ListQuery, by
 // bounded lists q. A listing is one moment's and comes whole. So where the backend can not end it
 // by itself, what may have too many bytes is measured first, part by part. Where that finds too
 // many, the listing ends before them, and where all is wanted there is only More.
-func (h *Handler) bounded(ctx context.Context, from lister, q backend.ListQuery, all bool) (*backend.ListResult, error) {
+func (h *Handler) bounded(ctx context.Context, from lister, q backend.ListQuery, bytes int, all bool) (*backend.ListResult, error) {
 	if g, ok := from.(guard); ok {
-		if page, can, err := g.listWithin(ctx, q, h.maxBytes); can {
+		if page, can, err := g.listWithin(ctx, q, bytes); can {
 			return page, err
 		}
 	}
-	part, err := h.part(ctx, from, q, h.maxBytes)
+	part, err := h.part(ctx, from, q, bytes)
 	if err != nil || !part.More || len(part.Items) == q.Limit {
 		return part, err
 	}
-	ask, measured, left := q, 0, h.maxBytes
+	ask, measured, left := q, 0, bytes
 	for {
 		n, size := fitting(part, left)
 		measured, left = measured+n, left-size

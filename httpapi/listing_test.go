@@ -51,13 +51,14 @@ func TestLongListings(t *testing.T) {
 // TestManyNames: a list that is written in pieces is one list.
 func TestManyNames(t *testing.T) {
 	n := serve(t, nil)
+	const size, piece = 512, listPiece / 512
 	var want []string
-	for i := range 2*listPiece + 1 {
-		want = append(want, fmt.Sprintf("<%04d>", i))
+	for i := range 2*piece + 1 {
+		want = append(want, fmt.Sprintf("<%0*d]", size-2, i))
 		_, err := n.client().Put(t.Context(), want[i], []byte{byte(i)}, backend.PutOptions{})
 		require.NoError(t, err)
 	}
-	for _, count := range []int{len(want), 2 * listPiece, listPiece, 1} {
+	for _, count := range []int{len(want), 2 * piece, piece, 1} {
 		for len(want) > count {
 			last := len(want) - 1
 			require.NoError(t, n.client().Delete(t.Context(), want[last], backend.DeleteOptions{}))
@@ -66,6 +67,9 @@ func TestManyNames(t *testing.T) {
 		text, err := json.Marshal(want)
 		require.NoError(t, err)
 		require.Equal(t, string(text), n.send("GET", "/v1/kv/?keys", "").body)
+		text, err = json.MarshalIndent(want, "", "    ")
+		require.NoError(t, err)
+		require.Equal(t, string(text)+"\n", n.send("GET", "/v1/kv/?keys&pretty", "").body)
 		var entries []wireEntry
 		require.NoError(t, json.Unmarshal([]byte(n.send("GET", "/v1/kv/?recurse", "").body), &entries))
 		require.Len(t, entries, count)

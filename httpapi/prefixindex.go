@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"hash"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -53,17 +54,32 @@ type state struct {
 // stateOf returns the state that a listing has found, which began then and has all keys
 // and their indexes.
 func stateOf(page *backend.ListResult, began time.Time) state {
-	h := sha256.New()
-	var buf []byte
+	sum := newStateSum()
 	for i := range page.Items {
-		it := &page.Items[i]
-		buf = binary.AppendUvarint(buf[:0], uint64(len(it.Name)))
-		buf = append(buf, it.Name...)
-		h.Write(binary.BigEndian.AppendUint64(buf, indexOf(it)))
+		sum.add(&page.Items[i])
 	}
-	s := state{from: max(page.Index, 1), read: began}
-	h.Sum(s.hash[:0])
-	return s
+	return sum.state(page.Index, began)
+}
+
+// stateSum adds up the items of a listing.
+type stateSum struct {
+	hash hash.Hash
+	buf  []byte
+}
+
+func newStateSum() *stateSum { return &stateSum{hash: sha256.New()} }
+
+func (s *stateSum) add(it *backend.ListItem) {
+	s.buf = append(binary.AppendUvarint(s.buf[:0], uint64(len(it.Name))), it.Name...)
+	s.buf = binary.BigEndian.AppendUint64(s.buf, indexOf(it))
+	s.hash.Write(s.buf)
+}
+
+// state is that of the listing, whose index was newest.
+func (s *stateSum) state(newest uint64, began time.Time) state {
+	st := state{from: max(newest, 1), read: began}
+	s.hash.Sum(st.hash[:0])
+	return st
 }
 
 // indexOf returns the modify index of a listed key, 0 where the backend does not say it.

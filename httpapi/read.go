@@ -21,9 +21,9 @@ func (h *Handler) kvGet(key string) answer {
 		case err != nil:
 			return err
 		case q.Has("keys"):
-			return h.kvKeys(w, r, q, key)
+			return h.kvList(w, r, q, backend.ListQuery{Prefix: key, Separator: separatorOf(q)})
 		case q.Has("recurse"):
-			return h.kvRecurse(w, r, q, key)
+			return h.kvList(w, r, q, backend.ListQuery{Prefix: key, Values: true})
 		case key == "":
 			return errNoKey()
 		}
@@ -70,41 +70,12 @@ func writeRaw(w http.ResponseWriter, value []byte) {
 	writeBody(w, http.StatusOK, value)
 }
 
-// kvRecurse answers with every entry under a prefix; 404 when there is none.
-func (h *Handler) kvRecurse(w http.ResponseWriter, r *http.Request, q query, prefix string) error {
-	page, index, err := h.blockedPage(r.Context(), q, backend.ListQuery{Prefix: prefix, Values: true})
-	if err != nil {
-		return err
-	}
-	h.setPageMeta(w, page, index)
-	if len(page.Items) == 0 {
-		writeBody(w, http.StatusNotFound, nil)
-		return nil
-	}
-	entries := make([]wireEntry, len(page.Items))
-	for i := range page.Items {
-		entries[i] = toWire(page.Items[i].Entry)
-	}
-	return writeList(w, r, entries)
-}
-
-// kvKeys answers with names, folded at the separator. No names are 404, but an
-// empty array for the root.
-func (h *Handler) kvKeys(w http.ResponseWriter, r *http.Request, q query, prefix string) error {
-	separator := q.Get("seperator")
+// separatorOf returns where names are to be folded. Consul takes both spellings.
+func separatorOf(q query) string {
 	if q.Has("separator") {
-		separator = q.Get("separator")
+		return q.Get("separator")
 	}
-	page, index, err := h.blockedPage(r.Context(), q, backend.ListQuery{Prefix: prefix, Separator: separator})
-	if err != nil {
-		return err
-	}
-	h.setPageMeta(w, page, index)
-	if len(page.Items) == 0 && prefix != "" {
-		writeBody(w, http.StatusNotFound, nil)
-		return nil
-	}
-	return writeList(w, r, page.Names())
+	return q.Get("seperator")
 }
 
 // blockedPage is page, for a blocking query once something has changed; with the
@@ -136,8 +107,8 @@ func (h *Handler) setMeta(w http.ResponseWriter, index uint64, known bool) {
 
 // setPageMeta is setMeta for what is under a prefix, whose index may be above all that
 // the ring has.
-func (h *Handler) setPageMeta(w http.ResponseWriter, page *backend.ListResult, index uint64) {
-	h.seen(page.Index)
+func (h *Handler) setPageMeta(w http.ResponseWriter, newest, index uint64) {
+	h.seen(newest)
 	if index == 0 {
 		index = h.seen(0)
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 )
 
@@ -24,30 +23,6 @@ func writeJSON(w http.ResponseWriter, r *http.Request, status int, v any) error 
 	}
 	w.Header().Set("Content-Type", "application/json")
 	writeBody(w, status, body)
-	return nil
-}
-
-// listPiece is how many items of a list are encoded at a time.
-const listPiece = 1000
-
-// writeList is writeJSON for lists, of which a long one is never in memory as a whole.
-func writeList[T any](w http.ResponseWriter, r *http.Request, items []T) error {
-	if len(items) <= listPiece || r.URL.Query().Has("pretty") {
-		return writeJSON(w, r, http.StatusOK, items)
-	}
-	w.Header().Set("Content-Type", "application/json")
-	before := byte('[')
-	for piece := range slices.Chunk(items, listPiece) {
-		body, err := json.Marshal(piece)
-		if err != nil {
-			panic(http.ErrAbortHandler) // so that no client takes a part for the whole
-		}
-		body[0], before = before, ','
-		if _, err := w.Write(body[:len(body)-1]); err != nil {
-			return nil // as in writeBody
-		}
-	}
-	_, _ = w.Write([]byte("]"))
 	return nil
 }
 

@@ -35,19 +35,9 @@ func (s *Store) Cut() (*Cut, error) {
 	return c, nil
 }
 
-// Scan is Store.Scan of what there was.
-func (c *Cut) Scan(ctx context.Context, opts ScanOptions) (ScanResult, error) {
-	if opts.Limit <= 0 {
-		opts.Limit = DefaultScanLimit
-	}
-	if opts.Bytes <= 0 {
-		opts.Bytes = DefaultScanBytes
-	}
-	var res ScanResult
-	if err := c.store.scanCells(ctx, c, opts, &res); err != nil {
-		return ScanResult{}, fmt.Errorf("store: scan a cut: %w", err)
-	}
-	return res, nil
+// Skim is Store.Skim of what there was. Its Counter says nothing.
+func (c *Cut) Skim(ctx context.Context, opts SkimOptions, f func(row *Row) error) (Skimmed, error) {
+	return c.store.skim(ctx, c, opts, f)
 }
 
 // Close lets go of it. Closing twice is no error.

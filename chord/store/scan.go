@@ -86,7 +86,7 @@ func (s *Store) scan(ctx context.Context, opts ScanOptions) (ScanResult, error) 
 		opts.Bytes = DefaultScanBytes
 	}
 	res := ScanResult{Counter: s.changes.now()}
-	if err := s.scanCells(ctx, nil, opts, &res); err != nil {
+	if err := s.scanCells(ctx, opts, &res); err != nil {
 		return ScanResult{}, err
 	}
 	if err := s.settled(ctx); err != nil {
@@ -98,34 +98,43 @@ func (s *Store) scan(ctx context.Context, opts ScanOptions) (ScanResult, error) 
 // readRows goes through rows, which are durable when it returns. Next moves the iterator and
 // reports whether it stands on a row to go on with.
 func (s *Store) readRows(ctx context.Context, lower, upper []byte, next func(it *pebble.Iterator) (bool, error)) error {
-	if bytes.Compare(lower, upper) >= 0 {
-		return ctx.Err()
-	}
-	err := func() error {
-		if err := s.use(); err != nil {
-			return err
-		}
-		defer s.release()
-		it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-		if err != nil {
-			s.disk.fail(err)
-			return s.disk.err()
-		}
-		for n, ok := 0, it.First(); ok && err == nil; n++ {
-			if n%scanCheck == 0 && ctx.Err() != nil {
-				return errors.Join(ctx.Err(), it.Close())
-			}
-			ok, err = next(it)
-		}
-		if err = errors.Join(err, it.Close()); err != nil {
-			s.disk.fail(err)
-		}
-		return s.disk.err()
-	}()
-	if err != nil {
+	if err := s.walkRows(ctx, nil, lower, upper, next); err != nil {
 		return err
 	}
 	return s.settled(ctx)
+}
+
+// walkRows is readRows, of a cut unless that is nil, and does not wait until they are durable.
+func (s *Store) walkRows(ctx context.Context, cut *Cut, lower, upper []byte, next func(it *pebble.Iterator) (bool, error)) error {
+	if bytes.Compare(lower, upper) >= 0 {
+		return ctx.Err()
+	}
+	if err := s.use(); err != nil {
+		return err
+	}
+	defer s.release()
+	var from pebble.Reader = s.db
+	if cut != nil {
+		if cut.snapshot == nil {
+			return errCutOver
+		}
+		from = cut.snapshot
+	}
+	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		s.disk.fail(err)
+		return s.disk.err()
+	}
+	for n, ok := 0, it.First(); ok && err == nil; n++ {
+		if n%scanCheck == 0 && ctx.Err() != nil {
+			return errors.Join(ctx.Err(), it.Close())
+		}
+		ok, err = next(it)
+	}
+	if err = errors.Join(err, it.Close()); err != nil {
+		s.disk.fail(err)
+	}
+	return s.disk.err()
 }
 
 // settled waits until what an iterator showed before is durable: it was, or was in
@@ -142,8 +151,8 @@ func (s *Store) settled(ctx context.Context) error {
 	return s.disk.err()
 }
 
-// scanCells fills a page, from what a cut has unless that is nil.
-func (s *Store) scanCells(ctx context.Context, cut *Cut, opts ScanOptions, res *ScanResult) error {
+// scanCells fills a page.
+func (s *Store) scanCells(ctx context.Context, opts ScanOptions, res *ScanResult) error {
 	lower, upper := cellBounds(opts.Prefix, opts.After, opts.Internal)
 	if bytes.Compare(lower, upper) >= 0 {
 		return ctx.Err()
@@ -152,14 +161,7 @@ func (s *Store) scanCells(ctx context.Context, cut *Cut, opts ScanOptions, res *
 		return err
 	}
 	defer s.release()
-	var from pebble.Reader = s.db
-	if cut != nil {
-		if cut.snapshot == nil {
-			return errCutOver
-		}
-		from = cut.snapshot
-	}
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		s.disk.fail(err)
 		return s.disk.err()

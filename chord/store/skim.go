@@ -59,6 +59,11 @@ func (r *Row) Plain() (p register.Plain, plain bool, err error) { return registe
 // Skim calls f with the cells that Scan would return, in their order. An error of f says that
 // a cell can not be decoded, and fails the store.
 func (s *Store) Skim(ctx context.Context, opts SkimOptions, f func(row *Row) error) (Skimmed, error) {
+	return s.skim(ctx, nil, opts, f)
+}
+
+// skim is Skim, of a cut unless that is nil.
+func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row *Row) error) (Skimmed, error) {
 	res := Skimmed{Counter: s.changes.now()}
 	lower, upper := cellBounds(opts.Prefix, opts.After, opts.Internal)
 	if last := append(appendCellKey(nil, opts.UpTo), 0); opts.UpTo != "" && bytes.Compare(last, upper) < 0 {
@@ -66,7 +71,7 @@ func (s *Store) Skim(ctx context.Context, opts SkimOptions, f func(row *Row) err
 	}
 	var row Row
 	var last []byte
-	err := s.readRows(ctx, lower, upper, func(it *pebble.Iterator) (bool, error) {
+	err := s.walkRows(ctx, cut, lower, upper, func(it *pebble.Iterator) (bool, error) {
 		if res.More = opts.Limit > 0 && res.Looked == opts.Limit; res.More {
 			return false, nil
 		}
@@ -89,6 +94,9 @@ func (s *Store) Skim(ctx context.Context, opts SkimOptions, f func(row *Row) err
 		last = append(last[:0], row.Key...)
 		return it.Next(), nil
 	})
+	if err == nil && cut == nil {
+		err = s.settled(ctx)
+	}
 	if err != nil {
 		return Skimmed{}, fmt.Errorf("store: skim %q: %w", opts.Prefix, err)
 	}

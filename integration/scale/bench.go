@@ -172,6 +172,7 @@ func countNames(ctx context.Context, url string) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	req.Header.Set("X-Chord-Timeout", patience.String())
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return 0, err

@@ -54,6 +54,7 @@ var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/
 var only = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"gossip"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh"},
+	"github.com/klauspost/compress":       {"httpapi"},
 	"github.com/cockroachdb/pebble/v2":    {"chord/store"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/moving"},

@@ -7,8 +7,8 @@
 // says whether it stood still until it was told to go on.
 //
 // From the views of all members but f, in which each key has a quorum of its owners, the
-// package puts the keys together, in order and a page at a time. Where the owners agree, that is
-// the value. Where they do not, a change was under way at the instant, and what became of it
+// package puts the keys together, in order and a page at a time. Where a quorum agrees, that is
+// the value. Where none does, a change was under way at the instant, and what became of it
 // says whether it counts. What transactions had written is as their statuses in the views say,
 // so that each is there as a whole or not at all, and what the sessions in them are says who
 // held a lock.

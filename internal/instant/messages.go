@@ -1,6 +1,10 @@
 package instant
 
 import (
+	"encoding/binary"
+	"errors"
+	"math"
+
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -20,37 +24,78 @@ type PageRequest struct {
 
 // PageReply is a page.
 type PageReply struct {
-	Cells []Cell
-	More  bool
+	// Rows has a key and what the member held there, then the next key, and so on. Each of
+	// the two has its length before it, in four bytes. Members that held the same tell the same
+	// bytes: the lengths of the data and of that of an intent, then the cell.
+	Rows []byte
+	More bool
 }
 
-// Cell is what a member held for a key.
-type Cell struct {
-	//lint:ignore U1000 read by the codec
-	_struct bool `codec:",toarray"`
-
-	Key string
-	// Cell is encoded as register.AppendCell does; without its data unless Whole.
-	Cell  []byte
-	Whole bool
-	// Size and New are the lengths of its data and of that of its intent.
-	Size, New int
-}
-
-// Encode returns a cell as a member tells of it.
-func Encode(key string, c *register.Cell, whole bool) Cell {
-	cell := *c
-	out := Cell{Key: key, Whole: whole, Size: len(cell.Value.Data)}
+// Add adds the next key; its cell has its data only if whole. Both stay the caller's.
+func (p *PageReply) Add(key []byte, c *register.Cell, whole bool) {
+	cell, intended := *c, 0
 	if in := cell.Value.Intent; in != nil {
-		out.New = len(in.New.Data)
+		intended = len(in.New.Data)
 	}
+	b := append(binary.BigEndian.AppendUint32(p.Rows, uint32(len(key))), key...)
+	at := len(b)
+	b = binary.BigEndian.AppendUint32(b, 0)
+	b = binary.AppendUvarint(b, uint64(len(cell.Value.Data)))
+	b = binary.AppendUvarint(b, uint64(intended))
 	if !whole {
 		cell.Value.DropData()
 	}
 	cell.Value.Tags, cell.Value.Undo = nil, nil
-	if len(cell.Value.Lineage) > 1 {
-		cell.Value.Lineage = cell.Value.Lineage[:1]
-	}
-	out.Cell = register.AppendCell(nil, &cell)
-	return out
+	cell.Value.Lineage = cell.Value.Lineage[:min(1, len(cell.Value.Lineage))]
+	p.Rows = register.AppendCell(b, &cell)
+	binary.BigEndian.PutUint32(p.Rows[at:], uint32(len(p.Rows)-at-4))
 }
+
+var errPage = errors.New("a member answered with a page that can not be read")
+
+// row is a key and what a member told of it, as slices of its page.
+type row struct{ key, told []byte }
+
+// appendRows appends the rows of a page.
+func (p *PageReply) appendRows(rows []row) ([]row, error) {
+	for b := p.Rows; len(b) > 0; {
+		var parts [2][]byte
+		for i := range parts {
+			if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
+				return nil, errPage
+			}
+			end := 4 + int(binary.BigEndian.Uint32(b))
+			parts[i], b = b[4:end:end], b[end:]
+		}
+		rows = append(rows, row{parts[0], parts[1]})
+	}
+	return rows, nil
+}
+
+// cell is what one member held.
+type cell struct {
+	register.Cell
+	// size and new are the lengths of its data and of that of its intent.
+	size, new int
+}
+
+// decode reads what a member told. The data stays a slice of that.
+func (c *cell) decode(told []byte) (err error) {
+	for _, length := range [...]*int{&c.size, &c.new} {
+		v, n := binary.Uvarint(told)
+		if n <= 0 || v > math.MaxInt32 {
+			return errPage
+		}
+		*length, told = int(v), told[n:]
+	}
+	c.Cell, err = register.DecodeCell(told)
+	return err
+}
+
+// whole reports whether the cell has its data.
+func (c *cell) whole() bool {
+	in := c.Value.Intent
+	return len(c.Value.Data) == c.size && (in == nil || len(in.New.Data) == c.new)
+}
+
+func (c *cell) write() register.Ballot { return c.Value.Write() }

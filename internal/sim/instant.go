@@ -207,17 +207,17 @@ func (v views) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*inst
 
 // page returns few cells, so that there are several pages.
 func (v *view) page(q *instant.PageRequest, self ring.Node) *instant.PageReply {
-	page := &instant.PageReply{}
+	page, cells := &instant.PageReply{}, 0
 	for _, key := range slices.Sorted(maps.Keys(v.cells)) {
 		if len(q.Keys) > 0 && !slices.Contains(q.Keys, key) || len(q.Keys) == 0 && (key <= q.After || !strings.HasPrefix(key, q.Prefix)) {
 			continue
 		}
-		if len(page.Cells) == fewCells && len(q.Keys) == 0 {
+		if cells++; cells > fewCells && len(q.Keys) == 0 {
 			page.More = true
 			break
 		}
 		c := v.cells[key]
-		page.Cells = append(page.Cells, instant.Encode(key, &c, len(q.Keys) > 0 || q.Values && listing.First(v.by, self, key, q.Down)))
+		page.Add([]byte(key), &c, len(q.Keys) > 0 || q.Values && listing.First(v.by, self, key, q.Down))
 	}
 	return page
 }

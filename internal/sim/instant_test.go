@@ -43,18 +43,24 @@ func (h halfway) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*in
 		if m == h.ahead {
 			c = register.Cell{Accepted: register.Ballot{Time: 20, Node: 1}, Value: written("new", 20, 10)}
 		}
-		replies[m].Cells = []instant.Cell{instant.Encode("k", &c, true)}
+		replies[m].Add([]byte("k"), &c, true)
 	}
 	return replies
 }
 
-// halfwayAtInstant checks that a change counts if it took effect later, and else does not.
+// halfwayAtInstant checks that a change does not count where a quorum shows that it was not chosen.
+// Without one it counts if it took effect later, and is said to have been under way.
 func halfwayAtInstant() error {
 	conf := configuration(1, 3)
 	by := ring.NewPlacement(conf)
 	all := conf.Nodes()
-	for want, now := range map[string]register.Value{"old": written("old", 10), "new": written("new", 20, 10)} {
-		at, err := instant.Begin(halfway{by, all[1], now}, all)
+	undone, done := written("old", 10), written("new", 20, 10)
+	for _, c := range []struct {
+		views int
+		now   register.Value
+		want  string
+	}{{3, undone, "old"}, {3, done, "old"}, {2, undone, "old"}, {2, done, "new"}} {
+		at, err := instant.Begin(halfway{by, all[1], c.now}, all[:c.views])
 		if err != nil {
 			return err
 		}
@@ -66,8 +72,8 @@ func halfwayAtInstant() error {
 		if err != nil {
 			return err
 		}
-		if got != want {
-			return fmt.Errorf("a key holds %q now, and %q at the instant of the change", want, got)
+		if got != c.want || at.UnderWay != (c.views == 2) {
+			return fmt.Errorf("a key holds %q now, and %q at the instant of the change by %d views; under way: %v", c.now.Data, got, c.views, at.UnderWay)
 		}
 	}
 	return nil

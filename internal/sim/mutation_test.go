@@ -105,7 +105,7 @@ var mutations = []takenOut{
 	{rule: "listone", money: true, limit: 2000},
 	{rule: "listkeysonly", money: true, limit: 1000},
 	{rule: "listtorn", money: true, limit: 2000},
-	{rule: "instantmoved", money: true, limit: 2000},
+	{rule: "instantmoved", money: true, limit: 5000},
 	{rule: "instantfew", money: true, limit: 2000},
 	{rule: "instantdoubt", check: halfwayAtInstant},
 	{rule: "instanttorn", money: true, limit: 2000},

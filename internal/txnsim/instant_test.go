@@ -72,7 +72,7 @@ func (v *views) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*ins
 			c := v.held[m][key]
 			// As if this member were the first owner of a part of the keys.
 			whole := len(q.Keys) > 0 || q.Values && (len(key)+int(m))%2 == 0
-			reply.Cells = append(reply.Cells, instant.Encode(key, &c, whole))
+			reply.Add([]byte(key), &c, whole)
 		}
 		replies[m] = reply
 	}

@@ -1,0 +1,190 @@
+package instant
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// pageCells is how many cells a member is asked for at a time.
+const pageCells = 2000
+
+// stream is the view of a member, as far as it is needed: two pages at most.
+type stream struct {
+	member ring.Node
+	// rows are those still to come, the end of room. The newest page had last of them.
+	rows, room []row
+	last       int
+	after      string
+	more       bool
+	// held is what the member held of the key that has its turn; nil for nothing. It is own, or
+	// that of a stream that told the same.
+	held *cell
+	own  cell
+}
+
+// cells calls take with what there was at each key, deletions included. The cell is take's until
+// that returns; its data stays.
+func (x *Reading) cells(prefix string, values bool, take func(key string, c *cell) error) error {
+	if len(x.members) < x.enough() && holds(ruleViews) {
+		return ErrLost
+	}
+	m := &merge{Reading: x, prefix: prefix, values: values}
+	m.join(x.enough())
+	for {
+		if err := m.fill(); err != nil {
+			return err
+		}
+		key, ok, err := m.next()
+		if err != nil || !ok {
+			return err
+		}
+		c, err := m.decide(key)
+		if errors.Is(err, errNoQuorum) {
+			m.join(len(x.members))
+			continue
+		}
+		if err == nil && c != nil && values && !c.whole() {
+			c, err = m.fetch(key, c)
+		}
+		if err == nil && c != nil {
+			err = take(key, c)
+		}
+		if err != nil {
+			return err
+		}
+		m.pass(key)
+	}
+}
+
+// merge goes through views side by side: as few as have a quorum of each key's owners, and all
+// from where those differ.
+type merge struct {
+	*Reading
+	prefix string
+	values bool
+	// streams are those of the first of the members.
+	streams []*stream
+	// done is the last key that is.
+	done string
+}
+
+// enough is how many views it takes.
+func (x *Reading) enough() int {
+	conf := x.Placement().Configuration()
+	return len(conf.All()) - conf.Spare()
+}
+
+// join has so many views read from here on, as far as there are.
+func (m *merge) join(views int) {
+	for i := len(m.streams); i < min(views, len(m.members)); i++ {
+		m.streams = append(m.streams, &stream{member: m.members[i], after: m.done, more: true})
+	}
+}
+
+// pass goes past the key that next has returned.
+func (m *merge) pass(key string) {
+	m.done = key
+	for _, s := range m.streams {
+		if s.held != nil {
+			s.rows = s.rows[1:]
+		}
+	}
+}
+
+// next returns the lowest key of the streams, and notes what each held there.
+func (m *merge) next() (key string, ok bool, err error) {
+	var lowest []byte
+	for _, s := range m.streams {
+		if len(s.rows) > 0 && (!ok || bytes.Compare(s.rows[0].key, lowest) < 0) {
+			lowest, ok = s.rows[0].key, true
+		}
+	}
+	var told []byte
+	var decoded *cell
+	for _, s := range m.streams {
+		if s.held = nil; len(s.rows) == 0 || !bytes.Equal(s.rows[0].key, lowest) {
+			continue
+		}
+		if decoded == nil || !bytes.Equal(s.rows[0].told, told) {
+			told, decoded = s.rows[0].told, &s.own
+			if err := decoded.decode(told); err != nil {
+				return "", false, fmt.Errorf("key %q: %w", lowest, err)
+			}
+		}
+		s.held = decoded
+	}
+	return string(lowest), ok, nil
+}
+
+// fill asks for more once a stream is empty and goes on: of all that have begun their newest page,
+// so that they work side by side. Members that do not answer are left out from then on.
+func (m *merge) fill() error {
+	for slices.ContainsFunc(m.streams, func(s *stream) bool { return len(s.rows) == 0 && s.more }) {
+		ask, down := map[ring.Node]*PageRequest{}, m.down()
+		for _, s := range m.streams {
+			if s.more && len(s.rows) <= s.last {
+				ask[s.member] = &PageRequest{Prefix: m.prefix, After: s.after, Limit: pageCells, Values: m.values, Down: down}
+			}
+		}
+		replies := m.Pages(ask)
+		lost := func(member ring.Node) bool { return ask[member] != nil && replies[member] == nil }
+		m.members = slices.DeleteFunc(m.members, lost)
+		m.streams = slices.DeleteFunc(m.streams, func(s *stream) bool { return lost(s.member) })
+		if len(m.members) < m.enough() && holds(ruleViews) {
+			return ErrLost
+		}
+		for _, s := range m.streams {
+			if reply := replies[s.member]; reply != nil {
+				if err := s.extend(reply); err != nil {
+					return err
+				}
+			}
+		}
+		m.join(m.enough())
+	}
+	return nil
+}
+
+// extend adds the next page.
+func (s *stream) extend(page *PageReply) (err error) {
+	had := copy(s.room, s.rows)
+	clear(s.room[had:]) // or pages that are done would be kept
+	if s.room, err = page.appendRows(s.room[:had]); err != nil {
+		return err
+	}
+	if s.rows, s.last, s.more = s.room, len(s.room)-had, page.More; s.last > 0 {
+		s.after = string(s.rows[len(s.rows)-1].key)
+	} else if s.more {
+		return errPage
+	}
+	return nil
+}
+
+// down are the members whose views are not read.
+func (m *merge) down() []ring.Node {
+	return slices.DeleteFunc(m.Placement().Configuration().Nodes(), func(member ring.Node) bool {
+		return slices.Contains(m.members[:len(m.streams)], member)
+	})
+}
+
+// fetch returns a cell with its data, from a member that held it.
+func (m *merge) fetch(key string, c *cell) (*cell, error) {
+	for _, s := range m.streams {
+		if s.held == nil || s.held.write() != c.write() {
+			continue
+		}
+		reply := m.Pages(map[ring.Node]*PageRequest{s.member: {Keys: []string{key}, Values: true}})[s.member]
+		if reply == nil {
+			continue
+		}
+		var got cell
+		if rows, err := reply.appendRows(nil); err == nil && len(rows) == 1 && got.decode(rows[0].told) == nil && got.whole() {
+			return &got, nil
+		}
+	}
+	return nil, fmt.Errorf("the value of %q is not to be had: %w", key, ErrLost)
+}

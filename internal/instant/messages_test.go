@@ -1,0 +1,38 @@
+package instant
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+)
+
+// FuzzPage: any bytes are refused or read, and any key and data come back as they were added.
+func FuzzPage(f *testing.F) {
+	var seed PageReply
+	seed.Add([]byte("k"), &register.Cell{Value: register.Value{Live: true, Data: []byte("v")}}, true)
+	for n := range len(seed.Rows) + 1 {
+		f.Add(seed.Rows[:n], n%2 == 0)
+	}
+	f.Fuzz(func(t *testing.T, b []byte, whole bool) {
+		var c cell
+		rows, _ := (&PageReply{Rows: b}).appendRows(nil)
+		for _, r := range rows {
+			if c.decode(r.told) == nil {
+				require.LessOrEqual(t, len(r.key)+len(c.Value.Data), len(b))
+			}
+		}
+		var page PageReply
+		page.Add(b, &register.Cell{Value: register.Value{Live: true, Data: b}}, whole)
+		rows, err := page.appendRows(nil)
+		require.NoError(t, err)
+		require.Len(t, rows, 1)
+		require.NoError(t, c.decode(rows[0].told))
+		require.Equal(t, string(b), string(rows[0].key))
+		require.Equal(t, len(b), c.size)
+		if require.Equal(t, whole || len(b) == 0, c.whole()); whole {
+			require.Equal(t, string(b), string(c.Value.Data))
+		}
+	})
+}
