@@ -198,30 +198,42 @@ func (n *Node) onCells(ctx context.Context, req *cellsRequest) (*cellsReply, err
 	if len(req.Keys) > adoptKeys {
 		return nil, fmt.Errorf("%d keys; at most %d cells are given at a time", len(req.Keys), adoptKeys)
 	}
-	reply := &cellsReply{}
-	size, most := 0, cellsBytes
+	most := cellsBytes
 	if req.Much {
 		most = aloneBytes
 	}
-	for _, key := range req.Keys {
-		cell, ok, err := n.store.Load(key)
+	cells, err := n.cellsOf(ctx, req.Keys, most)
+	if err != nil {
+		return nil, &mesh.RemoteError{Code: codeStore, Message: err.Error()}
+	}
+	reply := &cellsReply{Cells: cells}
+	for i, b := range cells {
+		if front, err := register.DecodeFront(b); err != nil || !front.Tagged {
+			continue // gone, or clean
+		}
+		cell, err := register.DecodeCell(b)
 		if err != nil {
 			return nil, &mesh.RemoteError{Code: codeStore, Message: err.Error()}
 		}
-		var b []byte
-		if ok {
-			d := n.driver(st, key)
-			d.look(func(register.Now) { d.shard.Clean(&cell.Value) })
-			b = register.AppendCell(nil, &cell)
-		}
-		if size += len(b); size > most && len(reply.Cells) > 0 {
-			break
-		}
-		reply.Cells = append(reply.Cells, b)
-	}
-	if err := n.loadedIsDurable(ctx); err != nil {
-		return nil, &mesh.RemoteError{Code: codeStore, Message: err.Error()}
+		d := n.driver(st, req.Keys[i])
+		d.look(func(register.Now) { d.shard.Clean(&cell.Value) })
+		cells[i] = register.AppendCell(nil, &cell)
 	}
 	reply.Fences = n.fences.carry()
 	return reply, nil
+}
+
+// cellsOf returns the durable cells of the first of the keys, encoded: as many as fit into so many
+// bytes, and one at least.
+func (n *Node) cellsOf(ctx context.Context, keys []string, most int) ([][]byte, error) {
+	cells := make([][]byte, len(keys))
+	err := n.store.Pick(ctx, keys, func(i int, row *store.Row) error {
+		if most -= row.Size(); most < 0 && i > 0 {
+			cells = cells[:i]
+			return store.ErrFull
+		}
+		cells[i] = row.Encoded()
+		return nil
+	})
+	return cells, err
 }

@@ -160,10 +160,20 @@ func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, er
 	return cells, nil
 }
 
-func (s *keyCopier) Accepted(key string) (register.Ballot, error) {
-	s.owed += len(key)
-	cell, _, err := s.node.store.Load(key)
-	return s.node.fences.certain(&cell).Accepted, err
+func (s *keyCopier) Accepted(keys []string) ([]register.Ballot, error) {
+	for _, key := range keys {
+		s.owed += len(key)
+	}
+	accepted := make([]register.Ballot, len(keys))
+	err := s.node.store.Pick(s.ctx, keys, func(i int, row *store.Row) error {
+		if accepted[i] = row.Accepted; !row.Tagged {
+			return nil
+		}
+		cell, err := row.Cell()
+		accepted[i] = s.node.fences.certain(&cell).Accepted
+		return err
+	})
+	return accepted, err
 }
 
 func (s *keyCopier) Settle() error { return s.node.settleDead(s.ctx) }

@@ -23,6 +23,9 @@ func (s *Shard) owns(key string) bool {
 	if s.cfg.Cells == nil {
 		return false
 	}
+	if s.placement.OwnsAll(s.cfg.Self) {
+		return true
+	}
 	g := s.placement.Group(key)
 	return g.Index(s.cfg.Self) >= 0
 }

@@ -137,13 +137,21 @@ func (c *Configuration) MayFinish(p Progress) (ok bool, missed []Member) {
 
 // Owns reports whether a member is among the owners of key, by either side.
 func (p *Placement) Owns(id ID, key string) bool {
-	for i := range p.sides {
-		if s := p.sides[i].side; s.Everybody() && s.Has(id) {
-			return true
-		}
+	if p.OwnsAll(id.Node()) {
+		return true
 	}
 	g := p.Group(key)
 	return g.Index(id.Node()) >= 0
+}
+
+// OwnsAll reports whether a member owns every key, by either side. That takes no hash.
+func (p *Placement) OwnsAll(member Node) bool {
+	for i := range p.sides {
+		if c := &p.sides[i]; c.side.Everybody() && slices.Contains(c.nodes, member) {
+			return true
+		}
+	}
+	return false
 }
 
 // OwnsNew reports whether a member is among the owners of key by New.

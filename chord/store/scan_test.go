@@ -38,6 +38,19 @@ func TestScanAndChangesAgainstAModel(t *testing.T) {
 				}
 				require.NoError(rt, commit(t, s, 0, writes...))
 			},
+			"pick": func(rt *rapid.T) {
+				keys := rapid.SliceOfN(key, 0, 6).Draw(rt, "keys")
+				got, want := make([]uint64, len(keys)), make([]uint64, len(keys))
+				for i, k := range keys {
+					want[i] = cells[k]
+				}
+				require.NoError(rt, s.Pick(context.Background(), keys, func(i int, row *Row) error {
+					c, err := register.DecodeCell(row.Encoded())
+					got[i] = numberOf(c)
+					return err
+				}))
+				require.Equal(rt, want, got)
+			},
 			"scan": func(rt *rapid.T) {
 				opts := ScanOptions{
 					Prefix: key.Draw(rt, "prefix"), After: key.Draw(rt, "after"),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -47,6 +48,9 @@ type Row struct {
 // Cell returns the whole cell, whose data is f's until that returns.
 func (r *Row) Cell() (register.Cell, error) { return register.DecodeCell(r.cell) }
 
+// Encoded returns a copy of the cell, as register.AppendCell wrote it.
+func (r *Row) Encoded() []byte { return bytes.Clone(r.cell) }
+
 // Size is how many bytes the whole cell takes.
 func (r *Row) Size() int { return len(r.cell) }
 
@@ -75,20 +79,13 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 		if res.More = opts.Limit > 0 && res.Looked == opts.Limit; res.More {
 			return false, nil
 		}
-		value, err := it.ValueAndErr()
-		if err != nil {
-			return false, err
-		}
-		row.Key, row.cell = it.Key()[1:], value
-		if row.Front, err = register.DecodeFront(value); err == nil {
-			err = f(&row)
-		}
+		err := row.read(it, f)
 		if err == ErrFull {
 			res.More = true
 			return false, nil
 		}
 		if err != nil {
-			return false, fmt.Errorf("read %q: %w", row.Key, err)
+			return false, err
 		}
 		res.Looked++
 		last = append(last[:0], row.Key...)
@@ -102,4 +99,47 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 	}
 	res.Next = string(last)
 	return res, nil
+}
+
+// Pick is Skim of some keys, of which i says which one a row has. It leaves out those without
+// a cell, and is fastest where they are in order. Unlike Load it keeps nothing for later.
+func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row) error) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	lower, upper := appendCellKey(nil, slices.Min(keys)), append(appendCellKey(nil, slices.Max(keys)), 0)
+	var row Row
+	var want []byte
+	i := -1
+	err := s.readRows(ctx, lower, upper, func(it *pebble.Iterator) (bool, error) {
+		i++
+		more := i+1 < len(keys)
+		if want = appendCellKey(want[:0], keys[i]); !it.SeekGE(want) || !bytes.Equal(it.Key(), want) {
+			return more, it.Error() // the next seek would forget it
+		}
+		err := row.read(it, func(row *Row) error { return f(i, row) })
+		if err == ErrFull {
+			return false, nil
+		}
+		return more, err
+	})
+	if err != nil {
+		return fmt.Errorf("store: pick %d keys: %w", len(keys), err)
+	}
+	return nil
+}
+
+// read calls f with the row that an iterator stands on.
+func (r *Row) read(it *pebble.Iterator, f func(row *Row) error) (err error) {
+	r.Key = it.Key()[1:]
+	if r.cell, err = it.ValueAndErr(); err != nil {
+		return err
+	}
+	if r.Front, err = register.DecodeFront(r.cell); err == nil {
+		err = f(r)
+	}
+	if err != nil && err != ErrFull {
+		return fmt.Errorf("read %q: %w", r.Key, err)
+	}
+	return err
 }

@@ -87,6 +87,10 @@ type lastSteps struct {
 	did []string
 }
 
+func (*lastSteps) Accepted(keys []string) ([]register.Ballot, error) {
+	return make([]register.Ballot, len(keys)), nil
+}
+
 func (l *lastSteps) Each(int, func(int)) {}
 
 func (l *lastSteps) Settle() error {

@@ -132,8 +132,11 @@ func (c *scriptCopy) Cells(member ring.Node, keys []string) (cells []*register.C
 	return cells, err
 }
 
-func (c *scriptCopy) Accepted(key string) (register.Ballot, error) {
-	return c.asker.cells[key].Accepted, nil
+func (c *scriptCopy) Accepted(keys []string) (accepted []register.Ballot, err error) {
+	for _, key := range keys {
+		accepted = append(accepted, c.asker.cells[key].Accepted)
+	}
+	return accepted, nil
 }
 
 func (c *scriptCopy) Take(cells []transfer.Offer) error {

@@ -112,9 +112,12 @@ func (c copying) Cells(member ring.Node, keys []string) (cells []*register.Cell,
 	return cells, err
 }
 
-func (c copying) Accepted(key string) (register.Ballot, error) {
-	cell := c.node.disk.written(key)
-	return c.node.disk.fences.Certain(c.node.id, &cell).Accepted, nil
+func (c copying) Accepted(keys []string) (accepted []register.Ballot, err error) {
+	for _, key := range keys {
+		cell := c.node.disk.written(key)
+		accepted = append(accepted, c.node.disk.fences.Certain(c.node.id, &cell).Accepted)
+	}
+	return accepted, nil
 }
 
 func (c copying) Settle() error { return c.settleDead() }

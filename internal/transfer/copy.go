@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,8 +23,8 @@ type Ring interface {
 	// Cells returns the cells of the first of some keys, of one at least, as a member
 	// holds them now. One that is gone is nil.
 	Cells(member ring.Node, keys []string) ([]*register.Cell, error)
-	// Accepted returns the ballot of the cell that this member has of a key, or zero.
-	Accepted(key string) (register.Ballot, error)
+	// Accepted returns the ballots of the cells that this member has of some keys; zero for none.
+	Accepted(keys []string) ([]register.Ballot, error)
 	// Take gives cells to this member. It returns nil once each is durable here, or its
 	// key settled otherwise.
 	Take(cells []Offer) error
@@ -289,18 +290,16 @@ func (c *copier) take(upTo string, more bool) error {
 
 // missing returns the keys whose newest cell is not here, in order, by who gives it.
 func (c *copier) missing(found map[string]*newest) (map[ring.Node][]string, error) {
+	keys := slices.Sorted(maps.Keys(found))
+	have, err := c.r.Accepted(keys)
+	if err != nil {
+		return nil, err
+	}
 	wanted := map[ring.Node][]string{}
-	for key, n := range found {
-		have, err := c.r.Accepted(key)
-		if err != nil {
-			return nil, err
-		}
-		if have.Less(n.accepted) {
+	for i, key := range keys {
+		if n := found[key]; have[i].Less(n.accepted) {
 			wanted[n.holders[0]] = append(wanted[n.holders[0]], key)
 		}
-	}
-	for _, keys := range wanted {
-		slices.Sort(keys)
 	}
 	return wanted, nil
 }

@@ -115,7 +115,12 @@ func (f *fake) Cells(m ring.Node, keys []string) ([]*register.Cell, error) {
 	return []*register.Cell{&c}, nil
 }
 
-func (f *fake) Accepted(key string) (register.Ballot, error) { return f.has[key].Accepted, nil }
+func (f *fake) Accepted(keys []string) (accepted []register.Ballot, err error) {
+	for _, key := range keys {
+		accepted = append(accepted, f.has[key].Accepted)
+	}
+	return accepted, nil
+}
 
 func (f *fake) Take(cells []Offer) error {
 	for _, o := range cells {
