@@ -8,7 +8,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
-	"github.com/chord-plugin/chord-plugin/internal/listing"
 )
 
 var (
@@ -88,41 +87,6 @@ func (n *Node) Delete(ctx context.Context, key string, opts backend.DeleteOption
 	c.Index, c.If = opts.If.Index()
 	_, err := n.hostChange(ctx, key, c)
 	return err
-}
-
-// Pop implements backend.Backend.
-func (n *Node) Pop(ctx context.Context, key string) (*backend.Entry, error) {
-	if err := n.limits.CheckKey(key); err != nil {
-		return nil, err
-	}
-	res, err := n.hostChange(ctx, key, register.Change{Kind: register.Pop})
-	if err != nil {
-		return nil, err
-	}
-	return ownEntry(key, &res.Value), nil
-}
-
-// popItemKeys is how many keys PopItem looks at a time; callers that race for
-// the first one find another.
-const popItemKeys = 16
-
-// PopItem implements backend.Backend.
-func (n *Node) PopItem(ctx context.Context) (*backend.Entry, error) {
-	for {
-		page, err := n.list(ctx, listing.Query{ListQuery: backend.ListQuery{Limit: popItemKeys}})
-		if err != nil {
-			return nil, err
-		}
-		for i := range page.Items {
-			e, err := n.Pop(ctx, page.Items[i].Name)
-			if err != nil || e != nil {
-				return e, err
-			}
-		}
-		if len(page.Items) == 0 {
-			return nil, nil
-		}
-	}
 }
 
 // hostChange is change in its turn. What the ring does for itself waits in no line.

@@ -138,7 +138,7 @@ func (n *Node) onRegister(from ring.Node, body []byte) {
 	if n.store != nil && n.store.Overloaded() && m.Writes() {
 		return // the disk is behind: lost, as on the wire
 	}
-	if n.store != nil && n.drops(&m) {
+	if n.store != nil && n.drops(&m) || n.cfg.loses != nil && n.cfg.loses(&m) {
 		return
 	}
 	n.callers.comes(m.Key)
