@@ -1,0 +1,23 @@
+//go:build cgo
+
+package main
+
+/*
+#include <stdlib.h>
+#ifdef __GLIBC__
+#include <malloc.h>
+
+// glibc gives threads heaps of their own. Goroutines move between threads, so Pebble's cache
+// wanders through all of them, and each stays as large as it ever was. This has to run before
+// Go starts its threads.
+__attribute__((constructor)) static void one_heap(void) {
+	if (getenv("MALLOC_ARENA_MAX") == NULL) {
+		mallopt(M_ARENA_MAX, 1);
+	}
+}
+#endif
+*/
+import "C"
+
+// storeInHeap is how many bytes of Go's heap Pebble takes: with cgo it uses that of C.
+const storeInHeap = 0
