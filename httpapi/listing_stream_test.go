@@ -142,3 +142,21 @@ func TestStreamBreaksOff(t *testing.T) {
 		n.awaitListings(0)
 	}
 }
+
+// TestStreamIsForWhoMayReadAll: nothing filters a snapshot.
+func TestStreamIsForWhoMayReadAll(t *testing.T) {
+	s := &walking{Store: streamedStore(t)}
+	n, root, _ := guarded(t, func(cfg *Config) { cfg.Backend.(*recording).Store = s.Store })
+	hidden := fmt.Sprintf("p/<%0500d>/0]", 0)
+	part := n.tokenFor(root, "part", fmt.Sprintf("key_prefix \"p/\" { policy = \"read\" }\nkey %q { policy = \"deny\" }", hidden))
+	n.handler.own, n.handler.ordered, n.handler.maxItems = s, false, streamedKeys
+
+	require.Equal(t, 404, n.send("GET", "/v1/kv/p/?keys", "").status)
+	got := n.send("GET", "/v1/kv/p/?keys", "", headerToken, part)
+	require.Contains(t, got.body, `/1]"`)
+	require.NotContains(t, got.body, `/0]"`)
+	require.Zero(t, s.walks.Load())
+
+	require.Contains(t, n.send("GET", "/v1/kv/p/?keys", "", headerToken, root).body, `/0]"`)
+	require.EqualValues(t, 1, s.walks.Load())
+}
