@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -69,10 +71,19 @@ func openNode(t testing.TB, cfg Config) *Node {
 	return node
 }
 
+// ownAddr is an address on loopback that no other node has had, where the system has more than
+// one. Nodes go on calling those that were closed, and would meet the node of another test there.
+func ownAddr() string {
+	if runtime.GOOS != "linux" {
+		return "127.0.0.1:0"
+	}
+	return fmt.Sprintf("127.%d.%d.%d:0", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
+}
+
 // onLoopback lets a node listen on loopback, unless it is told where, and log what
 // matters.
 func onLoopback(cfg *Config) {
-	cfg.GossipAddr, cfg.MeshAddr = cmp.Or(cfg.GossipAddr, "127.0.0.1:0"), cmp.Or(cfg.MeshAddr, "127.0.0.1:0")
+	cfg.GossipAddr, cfg.MeshAddr = cmp.Or(cfg.GossipAddr, ownAddr()), cmp.Or(cfg.MeshAddr, "127.0.0.1:0")
 	level := hclog.Error
 	if os.Getenv("CHORD_TEST_LOG") != "" {
 		level = hclog.LevelFromString(os.Getenv("CHORD_TEST_LOG"))
