@@ -361,3 +361,28 @@ func TestOtherLife(t *testing.T) {
 	_, yes = a.OtherLife(&asker)
 	require.False(t, yes)
 }
+
+// TestRivalFromBeforeTheRing: a namesake that was met before this node had a ring does not stop it
+// afterwards, unless it still comes first.
+func TestRivalFromBeforeTheRing(t *testing.T) {
+	ours, theirs := ring.RingID(strings.Repeat("0a", 16)), ring.RingID(strings.Repeat("0b", 16))
+	for of, stops := range map[ring.RingID]bool{"": false, theirs: false, ours: true} {
+		first, late := start(t, testConfig("b")), start(t, second("b"))
+		if a, b := first.Self(), late.Self(); before(&b, &a) { // started within a millisecond
+			first, late = late, first
+		}
+		if of != "" {
+			require.NoError(t, first.SetRing(of, 1))
+		}
+		require.NoError(t, late.SetRing(ours, 1))
+		met := first.Self()
+		late.Gossip.mu.Lock()
+		late.meetRival(&met, false)
+		late.Gossip.mu.Unlock()
+		if stops {
+			require.Equal(t, met.ID, conflictOf(t, late).Node.ID)
+		} else {
+			require.NoError(t, late.FaceRivals(), "of the ring %q", of)
+		}
+	}
+}

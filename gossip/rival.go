@@ -159,8 +159,8 @@ func (g *Gossip) faceRivals(below int) error {
 	g.mu.Lock()
 	for key, r := range g.rivals {
 		switch {
-		case r.sameID && !g.self.yieldsTo(&r.node):
-			delete(g.rivals, key) // this node was let in since
+		case !g.givesWay(r):
+			delete(g.rivals, key)
 		case r.silent < below:
 			wg.Go(func() { g.faceRival(key, r.node) })
 		}
@@ -175,6 +175,15 @@ func (g *Gossip) faceRivals(below int) error {
 	return nil
 }
 
+// givesWay reports whether a rival still comes first: since it was met this node may have been let
+// in, or have got a ring. It needs g.mu.
+func (g *Gossip) givesWay(r *rival) bool {
+	if r.sameID {
+		return g.self.yieldsTo(&r.node)
+	}
+	return !g.ringsDiffer(&r.node) && before(&r.node, &g.self)
+}
+
 // faceRival asks the rival at key.
 func (g *Gossip) faceRival(key string, n Node) {
 	alive := g.pingTwice(&n)
@@ -182,7 +191,7 @@ func (g *Gossip) faceRival(key string, n Node) {
 	defer g.mu.Unlock()
 	r := g.rivals[key]
 	switch {
-	case g.conflict != nil || r == nil || r.sameID && !g.self.yieldsTo(&r.node):
+	case g.conflict != nil || r == nil || !g.givesWay(r):
 	case alive, r.last.Sub(r.first) > g.profile.grace:
 		g.conflict = &ConflictError{Node: r.node, SameID: r.sameID}
 		g.conflict.Node.State = Alive
