@@ -59,7 +59,7 @@ func set(value string, keys ...string) []backend.TxnOp {
 	return ops
 }
 
-// abandon does what a coordinator does before it dies: a status, unless state is
+// abandon leaves what a coordinator does that dies: a status, unless state is
 // Absent, and intents.
 func abandon(t testing.TB, n *Node, state register.State, value string, keys ...string) {
 	t.Helper()
@@ -78,13 +78,13 @@ func abandonChange(t testing.TB, n *Node, state register.State, c register.Chang
 		require.NoError(t, err)
 		require.Equal(t, register.Done, res.Outcome)
 	}
-	if state != register.Absent {
-		st := register.Status{State: state, Validates: true, Keys: keys}
-		change(id.Key(), register.Change{Kind: register.Put, Data: register.AppendStatus(nil, &st), If: true})
-	}
 	c.Kind, c.Txn = register.Place, id
 	for _, key := range keys {
 		change(key, c)
+	}
+	if state != register.Absent { // last: members begin to clear up once they have seen it
+		st := register.Status{State: state, Validates: true, Keys: keys}
+		change(id.Key(), register.Change{Kind: register.Put, Data: register.AppendStatus(nil, &st), If: true})
 	}
 }
 

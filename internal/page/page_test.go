@@ -79,14 +79,15 @@ type tiring struct {
 }
 
 func (s *tiring) Txn(context.Context, []backend.TxnOp) (*backend.TxnResult, error) {
+	s.deleted.Store(0) // each request begins with it
 	return nil, backend.Errorf(backend.TooLarge, "", "too many")
 }
 
 func (s *tiring) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
-	if s.deleted.Add(1)%11 == 0 {
+	if s.deleted.Add(1) > 10 {
 		return backend.Errorf(backend.NoQuorum, key, "it took too long")
 	}
-	return s.holding.Delete(ctx, key, opts)
+	return s.holding.Delete(context.WithoutCancel(ctx), key, opts) // they run side by side
 }
 
 // busy is an agent that has something to tell of the last seconds.
