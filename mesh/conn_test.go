@@ -97,7 +97,7 @@ func TestRestartWithAnotherID(t *testing.T) {
 	eventually(t, func() bool { return a.Connected(b2.node) }, "the new process is connected under its own ID")
 	require.False(t, a.Connected(b.node))
 	a.Forget(b.cfg.ID)
-	require.Empty(t, a.Awaiting())
+	eventually(t, func() bool { return len(a.Awaiting()) == 0 }, "nobody is waited for")
 }
 
 // TestRestartWithTheSameID: the same member again, at another address.

@@ -434,6 +434,7 @@ func TestLocksAreBounded(t *testing.T) {
 		_, err := f.keeper.Lock(f.ctx, backend.LockOptions{Key: "other"})
 		require.ErrorIs(t, err, backend.ErrNotReady)
 		require.NoError(t, l.Unlock(f.ctx))
+		synctest.Wait() // what it did in the background counts, too
 		l = f.lock(backend.LockOptions{Key: "other"})
 		require.NoError(t, l.Unlock(f.ctx))
 		f.keeper.mu.Lock()
