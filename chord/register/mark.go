@@ -23,16 +23,20 @@ func (s *Shard) issue(n int, resume func()) (last uint64, ok bool) {
 
 // NewID issues a timestamp for the caller's token, as the Index of a result that is
 // Done: with this node's name it is a ballot that this shard never used and never
-// will, also after a restart.
+// will, also after a restart. That may take a sync, during which Cancel ends it.
 func (s *Shard) NewID(now Now, token uint64) {
 	if !s.begin(now) {
 		return
 	}
+	s.callers[token] = func() { s.answerCaller(Result{Token: token, Outcome: NoQuorum}) }
 	s.newID(token)
 	s.drain()
 }
 
 func (s *Shard) newID(token uint64) {
+	if s.callers[token] == nil {
+		return // cancelled
+	}
 	if at, ok := s.issue(1, func() { s.newID(token) }); ok {
 		s.answerCaller(Result{Token: token, Outcome: Done, Index: at})
 	}

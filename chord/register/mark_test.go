@@ -19,3 +19,18 @@ func TestNewID(t *testing.T) {
 		}
 	}
 }
+
+// TestCallerOfAnIDMayLeave while the disk is at the mark. It gets one result, and at once.
+func TestCallerOfAnIDMayLeave(t *testing.T) {
+	a := newAlone(t, Config{})
+	a.NewID(a.now, 1)
+	mark := a.Ready().Writes[0]
+	a.do(func() { a.Cancel(a.now, 1) })
+	if len(a.got) != 1 || a.got[0].Outcome != NoQuorum {
+		t.Fatalf("before the sync: %+v", a.got)
+	}
+	a.do(func() { a.Synced(a.now, mark.Seq) })
+	if len(a.got) != 1 {
+		t.Fatalf("after the sync: %+v", a.got)
+	}
+}

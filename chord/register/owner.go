@@ -137,6 +137,9 @@ func (s *Shard) onRead(from ring.Node, m *Message) {
 	if !ok {
 		return
 	}
+	if seq > s.synced && len(s.held) >= s.cfg.MaxWaiting {
+		return // the disk stalls; the asker turns to the other owners
+	}
 	reply := Message{Kind: MsgCell, Key: m.Key, Round: m.Round, Digest: m.Digest, Cell: cell}
 	if m.Digest {
 		reply.Cell.Value = Value{}
