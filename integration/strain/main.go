@@ -1,6 +1,6 @@
 // Command strain is what `make bench-strain` runs: agents as processes on loopback get too many
-// callers, a slow link, large values beside small ones, and more and more members. It prints what
-// callers feel of that.
+// callers, a slow link or disk, large values beside small ones, and more and more members. It prints
+// what callers feel of that.
 package main
 
 import (
@@ -29,13 +29,14 @@ type bench struct {
 	out    io.Writer
 }
 
+// allScenes are those that need no other program.
 const allScenes = "crowd,link,large,growth"
 
 func main() {
 	b := &bench{crowds: []int{64, 640, 6400}, sizes: []int{5, 10, 20, 40}, out: os.Stdout}
 	flag.StringVar(&b.binary, "bin", "bin/chord-plugin", "the chord-plugin binary")
 	flag.DurationVar(&b.each, "each", 5*time.Second, "how long each figure is measured")
-	scenes := flag.String("scenes", allScenes, "what to measure, separated by commas")
+	scenes := flag.String("scenes", allScenes, "what to measure, separated by commas; also disk, which needs strace and the right to trace")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := b.run(ctx, *scenes)
@@ -47,10 +48,10 @@ func main() {
 }
 
 func (b *bench) run(ctx context.Context, names string) error {
-	scenes := map[string]func(context.Context) error{"crowd": b.crowd, "link": b.link, "large": b.large, "growth": b.growth}
+	scenes := map[string]func(context.Context) error{"crowd": b.crowd, "link": b.link, "large": b.large, "growth": b.growth, "disk": b.disk}
 	for name := range strings.SplitSeq(names, ",") {
 		if scenes[name] == nil {
-			return fmt.Errorf("there is no scene %q; there are %s", name, allScenes)
+			return fmt.Errorf("there is no scene %q; there are %s and disk", name, allScenes)
 		}
 		if err := errors.Join(scenes[name](ctx), ctx.Err()); err != nil {
 			return fmt.Errorf("%s: %w", name, err)

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
+	"os/exec"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -46,6 +48,32 @@ func (b *bench) link(ctx context.Context) error {
 			wait(ctx, b.each)
 			b.say(b.call(ctx, 2, apis[1:], put), "put, a member's link takes %v", delay)
 			b.say(b.call(ctx, 2, apis[1:], get), "get, a member's link takes %v", delay)
+		}
+		return nil
+	})
+}
+
+// disk has strace delay each sync of one member, while callers are at the others.
+func (b *bench) disk(ctx context.Context) error {
+	return b.on(ctx, cluster.Config{Members: 3}, func(ring *cluster.Cluster, apis []backend.Backend) error {
+		measure := func(how string) {
+			b.call(ctx, 2, apis[1:], put) // a disk is judged while something is written
+			b.say(b.call(ctx, 2, apis[1:], put), "put, %s", how)
+			b.say(b.call(ctx, 2, apis[1:], get), "get, %s", how)
+		}
+		measure("all disks are well")
+		for _, delay := range []string{"100ms", "1000s"} {
+			strace := exec.CommandContext(ctx, "strace", "-qq", "-o", os.DevNull, "-f", "-p", fmt.Sprint(ring.Members[0].PID()),
+				"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter="+delay)
+			strace.Stderr = os.Stderr
+			if err := strace.Start(); err != nil {
+				return err
+			}
+			measure("a member's sync takes " + delay)
+			_ = strace.Process.Signal(os.Interrupt) // whether it had ended before, Wait tells
+			if err := strace.Wait(); strace.ProcessState.ExitCode() > 0 {
+				return fmt.Errorf("strace did not delay the member, so these figures say nothing: %w", err)
+			}
 		}
 		return nil
 	})
