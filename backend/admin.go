@@ -31,7 +31,7 @@ type Status struct {
 	Version string `json:"version"`
 	// Role is "member" or "client".
 	Role string `json:"role"`
-	// State is "starting", "serving", "failed" or "stopping".
+	// State is "starting", "serving", "stalled" (its disk does not answer), "failed" or "stopping".
 	State string `json:"state"`
 	// Reason says why the state is not "serving".
 	Reason string `json:"reason,omitempty"`

@@ -32,6 +32,8 @@ func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 		s.State = "failed"
 	case st == nil:
 		s.State = "starting"
+	case n.stalled():
+		s.State, s.Reason = "stalled", stallReason
 	}
 	if st != nil && !st.member && n.cfg.Role == RoleMember && s.Reason == "" {
 		s.Reason = "serves as a client until it has joined the ring"
@@ -49,7 +51,7 @@ func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 			}
 		}
 		s.Halted = halted(conf)
-		s.Quorum = failed == nil && s.Members-s.Alive <= conf.New.Faults()
+		s.Quorum = failed == nil && s.Members-s.Alive+len(n.stalledOf(&conf.New)) <= conf.New.Faults()
 		if failed == nil {
 			spare := n.mayFail(conf)
 			s.MayFail = &spare

@@ -16,7 +16,7 @@ func (n *Node) Statuses(ctx context.Context) (map[string]*backend.Status, error)
 	}
 	var ids []ring.ID
 	for _, m := range st.placement.Configuration().All() {
-		if m.ID == n.id || n.peers.usable(m.ID.Node()) {
+		if m.ID == n.id || n.peers.usable(m.ID.Node()) || n.peers.stalled(m.ID.Node()) {
 			ids = append(ids, m.ID)
 		}
 	}

@@ -110,6 +110,9 @@ func (n *Node) change(ctx context.Context, key string, c register.Change) (regis
 
 // submit has a register changed.
 func (n *Node) submit(ctx context.Context, key string, c register.Change) (register.Result, error) {
+	if err := n.noDisk(key); err != nil {
+		return register.Result{}, err
+	}
 	if err := n.noRoom(key, &c); err != nil {
 		return register.Result{}, err
 	}

@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -66,10 +67,14 @@ func (n *Node) tellLag(conf *ring.Configuration) {
 		slices.Sort(trips)
 		n.lags.link.add(trips[(len(trips)-1)/2])
 	}
-	if took := n.store.QuickestSync(); took > 0 {
+	if took := cmp.Or(n.store.QuickestSync(), n.store.Syncing()); took > 0 {
 		n.lags.disk.add(took)
 	}
-	if lag := max(n.lags.link.is, n.lags.disk.is); lag != n.gossip.Self().Lag {
+	lag := max(n.lags.link.is, n.lags.disk.is)
+	if n.stalled() {
+		lag = gossip.Stalled
+	}
+	if lag != n.gossip.Self().Lag {
 		_ = n.gossip.SetLag(lag) // every lag can be said
 	}
 }

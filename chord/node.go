@@ -65,6 +65,7 @@ type Node struct {
 	disk      atomic.Pointer[room] // nil where nothing is known
 	clocks    clocks
 	lags      lags
+	overdue   atomic.Int64  // see lookAtStall
 	syncRate  atomic.Int64  // Config.SyncRate as it is now
 	tidying   *rate.Limiter // of what forgets, in bytes
 	forgotten atomic.Uint64 // cells dropped here: tombstones, and what others own

@@ -31,6 +31,8 @@ type peerState struct {
 	lost time.Time
 	told bool // what the shards were told: unreachable
 	full bool // its disk is: it takes no larger values
+	// stalled: its disk does not answer.
+	stalled bool
 	// seen are its lives, as gossip told of them, and the highest Node.reserved.
 	seen restart.Seen
 }
@@ -84,7 +86,7 @@ func (p *peers) gossiped(g gossip.Node) {
 	p.mu.Lock()
 	s := p.state(g.ID)
 	before := s.gossip
-	s.gossip, s.full = g.State, g.Full
+	s.gossip, s.full, s.stalled = g.State, g.Full, g.Lag == gossip.Stalled
 	if !g.Returning { // else it may be a copy that nobody lets in
 		s.seen.Lives(restart.Life{Boot: g.Boot, Started: g.Started})
 	}
@@ -169,7 +171,7 @@ func (p *peers) apply(st *ringState) {
 			}
 			continue
 		}
-		if down := p.unreachable(s) || s.full || !p.node.counts.Load(); down != s.told {
+		if down := p.unreachable(s) || s.full || s.stalled || !p.node.counts.Load(); down != s.told {
 			s.told = down
 			changes = append(changes, change{node, !down})
 		}
@@ -227,10 +229,18 @@ func (p *peers) others() (nodes []ring.Node) {
 	return nodes
 }
 
-// usable reports whether a member is thought to answer.
+// stalled reports whether a member is alive, and says that its disk does not answer.
+func (p *peers) stalled(node ring.Node) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.all[node]
+	return s != nil && s.stalled && p.answers(s)
+}
+
+// usable reports whether a member is thought to answer, and its disk too.
 func (p *peers) usable(node ring.Node) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.all[node]
-	return s == nil || !p.unreachable(s)
+	return s == nil || !p.unreachable(s) && !s.stalled
 }

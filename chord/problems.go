@@ -23,6 +23,7 @@ func (n *Node) checkUp() {
 	var disk, clock time.Duration
 	stopped, said := false, map[string]bool{}
 	for {
+		n.lookAtStall()
 		now := n.mono()
 		if now >= disk {
 			n.lookAtDisk()
@@ -77,11 +78,11 @@ func (n *Node) gone(side *ring.Side) (names []string) {
 }
 
 // mayFail returns how many more members may fail before some keys can not be served. Below 0
-// are as many too many gone.
+// are as many too many gone or stalled.
 func (n *Node) mayFail(conf *ring.Configuration) int {
 	least := ring.MaxMembers
 	for _, side := range conf.Sides() {
-		least = min(least, side.Faults()-len(n.gone(side)))
+		least = min(least, side.Faults()-len(n.gone(side))-len(n.stalledOf(side)))
 	}
 	return least
 }
@@ -127,7 +128,7 @@ func (n *Node) lasting() (all []problem) {
 			add("disk "+g.Name, "the disk of %q is nearly full: it stores nothing more. Give it more room", g.Name)
 		}
 	}
-	return all
+	return append(all, n.stalls()...)
 }
 
 // off says how far a clock is off.

@@ -48,6 +48,9 @@ const maxIDs = 8
 
 func (r registers) NewID() (register.Ballot, error) {
 	n := r.node
+	if err := n.noDisk(""); err != nil {
+		return register.Ballot{}, err
+	}
 	st, err := n.serving(r.ctx, "")
 	if err != nil {
 		return register.Ballot{}, err

@@ -15,9 +15,12 @@ const (
 	maxLag   = 15
 )
 
+// Stalled is the lag of a node whose disk does not answer at all. It is above that of any time.
+const Stalled Lag = maxLag
+
 // LagOf returns the step that a time falls into.
 func LagOf(d time.Duration) Lag {
-	return Lag(min(bits.Len64(uint64(max(d, 0)/(4*time.Millisecond))), maxLag))
+	return Lag(min(bits.Len64(uint64(max(d, 0)/(4*time.Millisecond))), maxLag-1))
 }
 
 // SetLag tells the others how long this node takes.

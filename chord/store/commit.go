@@ -53,6 +53,7 @@ type queue struct {
 	requested int           // of the last batch, how many requests it had
 	took      time.Duration // and how long its sync
 	quickest  time.Duration // see QuickestSync
+	since     time.Time     // when the committer took the batch that it is at; zero when it has none
 	closed    bool
 	late      sync.WaitGroup // answers to what came after close
 }
@@ -128,6 +129,16 @@ func (s *Store) QuickestSync() (took time.Duration) {
 	return took
 }
 
+// Syncing returns for how long the committer has been at one batch; 0 if it has none.
+func (s *Store) Syncing() time.Duration {
+	s.commits.mu.Lock()
+	defer s.commits.mu.Unlock()
+	if s.commits.since.IsZero() {
+		return 0
+	}
+	return time.Since(s.commits.since)
+}
+
 // Barrier calls done when everything that Load could have returned before this
 // call is durable, or will never be. done runs as that of Commit.
 func (s *Store) Barrier(done func(err error)) {
@@ -168,6 +179,7 @@ func (s *Store) commitAll() {
 func (q *queue) take(batch []request, barriers []func(error), limit int) ([]request, []func(error), bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.since = time.Time{}
 	for len(q.requests) == 0 && len(q.barriers) == 0 {
 		if q.closed {
 			return nil, nil, false
@@ -191,7 +203,7 @@ func (q *queue) take(batch []request, barriers []func(error), limit int) ([]requ
 	clear(q.barriers)
 	q.barriers = q.barriers[:0]
 	if n > 0 {
-		q.requested, q.underway = n, make(chan struct{})
+		q.requested, q.underway, q.since = n, make(chan struct{}), time.Now()
 	}
 	return batch, barriers, true
 }

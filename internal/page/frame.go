@@ -77,6 +77,8 @@ func (f *frame) Sentence() string {
 		return "There is no ring yet."
 	case f.status.Halted:
 		return "All keys wait."
+	case may < 0 && len(gone) == 0:
+		return "Keys wait."
 	case may < 0:
 		return fmt.Sprintf("%s %s gone. Keys wait.", capital(number(len(gone))), is(len(gone)))
 	case len(gone) > 0 && may == 0:
@@ -101,6 +103,8 @@ func (f *frame) Then() string {
 		return f.status.Reason
 	case f.status.Halted:
 		return "The ring has begun something for which it serves nothing:"
+	case f.mayFail() < 0 && len(f.gone()) == 0:
+		return "Too many members or disks do not answer. Nothing is lost by waiting."
 	case f.mayFail() < 0:
 		return fmt.Sprintf("Start %s again. Nothing is lost by waiting: keys go on as soon as enough of their owners answer.", and(f.gone()))
 	case copies == 1:
