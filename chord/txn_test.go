@@ -19,7 +19,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
-// unfinished counts the intents, and the statuses, that a member holds.
+// unfinished counts the intents, and the statuses, that a member holds. Those do not count of
+// which a quorum says that they are gone: any owner may miss a change, until members next compare.
 func unfinished(t testing.TB, n *Node) (intents, statuses int) {
 	t.Helper()
 	for after, more := "", true; more; {
@@ -27,10 +28,17 @@ func unfinished(t testing.TB, n *Node) (intents, statuses int) {
 		require.NoError(t, err)
 		for _, c := range page.Cells {
 			after = c.Key
-			if c.Cell.Value.Intent != nil {
+			v := c.Cell.Value
+			_, status := register.ParseTxnKey(c.Key)
+			if intents+statuses == 0 && (v.Intent != nil || status && v.Live) { // after the first, copies will do
+				if chosen, err := n.value(within(t, limit), c.Key, false); err == nil {
+					v = chosen
+				}
+			}
+			if v.Intent != nil {
 				intents++
 			}
-			if _, ok := register.ParseTxnKey(c.Key); ok && c.Cell.Value.Live {
+			if status && v.Live {
 				statuses++
 			}
 		}
@@ -264,6 +272,8 @@ func TestIntentsSurviveRestart(t *testing.T) {
 			intents, statuses := unfinished(t, n.Node())
 			return intents == 4 && statuses == 2
 		}, limit, time.Millisecond)
+	}
+	for _, n := range nodes {
 		require.NoError(t, n.Close())
 	}
 	for i := range configs {
