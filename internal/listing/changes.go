@@ -58,6 +58,10 @@ func (l *listing) refresh() (moves []txn.Move, err error) {
 		return nil, err
 	}
 	changed := map[string]bool{}
+	for _, key := range l.read { // these members are no quorum for what was read
+		changed[key] = true
+	}
+	l.read = nil
 	for m, a := range l.answers {
 		reply := replies[m]
 		if reply == nil || !reply.OK {

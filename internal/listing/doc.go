@@ -9,7 +9,7 @@
 // the quorum that reported it held it then. When that covers all that the result is made of, the
 // result was true at that moment; a key that did change matters not if it folds into a group of
 // which another key stood still. Else the changes are put in and the question is asked again, a
-// bounded number of times.
+// bounded number of times. Keys on which the owners keep differing are read one by one.
 //
 // A key may have the intent of a transaction. What it holds is then what the transaction's
 // status says: those are read, all as of one moment, between the answers and the question

@@ -95,6 +95,8 @@ type listing struct {
 	// others.
 	settled keyList
 	open    map[string]bool
+	// read are the keys in settled that readOpen put there.
+	read []string
 	// unsettled counts the rounds in which the owners of a key differed.
 	unsettled map[string]int
 	skipped   []skippedPart
@@ -202,12 +204,20 @@ func (l *listing) list() (*backend.ListResult, error) {
 		if began = l.Now(); l.q.MayPause && (round >= pauseAfter || l.again) {
 			l.paused = pauseFor(began-last, asked)
 		}
+		if round >= readAfter {
+			if err := l.readOpen(); err != nil {
+				return nil, err
+			}
+		}
 		again, err := l.decide()
 		if err != nil {
 			return nil, err
 		}
 		asking := l.Now()
 		moves, err := l.refresh()
+		if err == nil && round >= readAfter {
+			err = l.readMoved(moves)
+		}
 		if err != nil {
 			return nil, err
 		}

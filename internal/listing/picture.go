@@ -19,7 +19,7 @@ func Picture(open Open, c *txn.Coordinator, q txn.Range) (pic txn.Picture, err e
 	return pic, err
 }
 
-// picture scans the range, and on until the owners of each key agree.
+// picture scans the range, and reads the keys on which the owners differ.
 func (l *listing) picture() (txn.Picture, error) {
 	for {
 		if err := l.scan(); err != nil {
@@ -32,16 +32,8 @@ func (l *listing) picture() (txn.Picture, error) {
 			return txn.Picture{}, err
 		}
 	}
-	for round := 0; len(l.open) > 0; round++ {
-		if round == maxRounds {
-			return txn.Picture{}, errUnsettled
-		}
-		if _, err := l.refresh(); err != nil {
-			return txn.Picture{}, err
-		}
-		if err := l.settle(); err != nil {
-			return txn.Picture{}, err
-		}
+	if err := l.readOpen(); err != nil {
+		return txn.Picture{}, err
 	}
 	pic := txn.Picture{Keys: make([]txn.KeyValue, 0, l.settled.len), More: !l.ended, UpTo: l.upTo, Moved: l.moved}
 	var missing []int // whose values no member sent along
@@ -75,6 +67,9 @@ func (l *listing) moved() ([]txn.Move, bool, error) {
 	moves, err := l.refresh()
 	if errors.Is(err, errUnsettled) || errors.Is(err, ErrMissing) {
 		return nil, false, nil
+	}
+	if err == nil {
+		err = l.readMoved(moves)
 	}
 	return moves, true, err
 }
