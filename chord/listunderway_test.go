@@ -82,3 +82,29 @@ func TestListWhileSomeKeyIsUnderWay(t *testing.T) {
 		require.Equal(t, txn.Conflict, txn.KindOf(err), "%v", err)
 	})
 }
+
+// unchanged is a ring whose members tell of no change.
+type unchanged struct{ listing.Ring }
+
+func (u unchanged) Changes(members []ring.Node, q func(ring.Node) *listing.ChangesRequest) (map[ring.Node]*listing.ChangesReply, error) {
+	replies, err := u.Ring.Changes(members, q)
+	for _, reply := range replies {
+		reply.Cells = nil
+	}
+	return replies, err
+}
+
+// TestKeyOnWhichOwnersDifferIsReadAgain, though none of them tells of a change: what one of them
+// had accepted already may be chosen by an owner that takes no part in the listing.
+func TestKeyOnWhichOwnersDifferIsReadAgain(t *testing.T) {
+	n := openRing(t, 2)[0]
+	r, err := n.openList(within(t, limit), "k")(8)
+	require.NoError(t, err)
+	s := staggered{unchanged{r}, n.txns, func() { put(t, n, "k", "another") }}
+	pic, err := s.Scan(txn.Range{Prefix: "k"})
+	require.NoError(t, err)
+	moves, _, err := pic.Moved()
+	require.NoError(t, err)
+	require.Len(t, moves, 1)
+	require.Greater(t, moves[0].After.Index(), pic.Keys[0].Index())
+}
