@@ -3,6 +3,7 @@ package register
 import (
 	"cmp"
 	"fmt"
+	"math/bits"
 	"strconv"
 	"strings"
 	"time"
@@ -36,7 +37,18 @@ const TxnPrefix = "\x00txn/"
 
 // Key returns the key of the transaction's status.
 func (id TxnID) Key() string {
-	return fmt.Sprintf("%s%014x-%016x-%x", TxnPrefix, id.Start.Time, uint64(id.Start.Node), id.Attempt)
+	b := append(make([]byte, 0, 64), TxnPrefix...)
+	b = append(appendHex(b, id.Start.Time, 14), '-')
+	b = append(appendHex(b, uint64(id.Start.Node), 16), '-')
+	return string(appendHex(b, uint64(id.Attempt), 1))
+}
+
+// appendHex appends v with at least so many digits.
+func appendHex(b []byte, v uint64, digits int) []byte {
+	for n := max(digits, (bits.Len64(v)+3)/4); n > 0; n-- {
+		b = append(b, "0123456789abcdef"[v>>(4*(n-1))&15])
+	}
+	return b
 }
 
 func (id TxnID) String() string { return strings.TrimPrefix(id.Key(), TxnPrefix) }
@@ -44,8 +56,11 @@ func (id TxnID) String() string { return strings.TrimPrefix(id.Key(), TxnPrefix)
 // ParseTxnKey is the inverse of Key; false for a key that is no status.
 func ParseTxnKey(key string) (TxnID, bool) {
 	rest, ok := strings.CutPrefix(key, TxnPrefix)
+	if !ok {
+		return TxnID{}, false
+	}
 	parts := strings.Split(rest, "-")
-	if !ok || len(parts) != 3 {
+	if len(parts) != 3 {
 		return TxnID{}, false
 	}
 	at, err1 := strconv.ParseUint(parts[0], 16, 64)
@@ -62,9 +77,12 @@ func (id TxnID) PartKey(n int) string { return fmt.Sprintf("%s/%x", id.Key(), n)
 // ParseTxnPart returns the transaction that a key from PartKey belongs to.
 func ParseTxnPart(key string) (TxnID, bool) {
 	status, part, ok := strings.Cut(strings.TrimPrefix(key, TxnPrefix), "/")
+	if !ok || !strings.HasPrefix(key, TxnPrefix) {
+		return TxnID{}, false
+	}
 	id, isStatus := ParseTxnKey(TxnPrefix + status)
 	n, err := strconv.ParseUint(part, 16, 31)
-	return id, ok && isStatus && err == nil && id.PartKey(int(n)) == key
+	return id, isStatus && err == nil && id.PartKey(int(n)) == key
 }
 
 // Ended names a transaction that is committed, or one that is aborted or over.

@@ -2,6 +2,7 @@ package register
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -251,6 +252,9 @@ func TestTxnID(t *testing.T) {
 		t.Error("age is the start, then the attempt")
 	}
 	for _, id := range []TxnID{{}, old, young, {Start: Ballot{MaxTime, 1<<64 - 1}, Attempt: 1<<32 - 1}} {
+		if want := fmt.Sprintf("\x00txn/%014x-%016x-%x", id.Start.Time, uint64(id.Start.Node), id.Attempt); id.Key() != want {
+			t.Errorf("the status is at %q, and released members look at %q", id.Key(), want)
+		}
 		if got, ok := ParseTxnKey(id.Key()); !ok || got != id {
 			t.Errorf("%q is read as %v, %v", id.Key(), got, ok)
 		}

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/txn"
@@ -32,22 +32,23 @@ const sweepTime = 2 * time.Second
 // left returns the transactions that are not over, of whose statuses the node is the first owner
 // that is there.
 func (n *node) left() (found []txn.Found) {
-	for _, key := range slices.Sorted(maps.Keys(n.disk.cells)) {
-		c := n.disk.cells[key]
+	for key, c := range n.disk.cells {
 		if f, ok := txn.FoundAt(key, &c.Value); ok && n.first(key) {
 			found = append(found, f)
 		}
 	}
+	slices.SortFunc(found, func(a, b txn.Found) int { return strings.Compare(a.Key, b.Key) })
 	return found
 }
 
 // intents returns the keys with an intent of which the node is the first owner that is there.
 func (n *node) intents() (keys []string) {
-	for _, key := range slices.Sorted(maps.Keys(n.disk.cells)) {
+	for key := range n.disk.cells {
 		if n.disk.cells[key].Value.Intent != nil && n.first(key) {
 			keys = append(keys, key)
 		}
 	}
+	slices.Sort(keys)
 	return keys
 }
 

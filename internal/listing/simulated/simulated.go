@@ -3,7 +3,6 @@
 package simulated
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -28,10 +27,14 @@ type Member struct {
 func (m *Member) Page(q *listing.ScanRequest) *listing.ScanReply {
 	p := &listing.ScanReply{Counter: m.Counter}
 	sum := listing.NewSummer()
-	for _, key := range slices.Sorted(maps.Keys(m.Cells)) {
-		if key <= q.After || !under(q.Prefix, key) {
-			continue
+	var keys []string
+	for key := range m.Cells {
+		if key > q.After && under(q.Prefix, key) {
+			keys = append(keys, key)
 		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
 		if len(p.Cells) == min(q.Limit, m.Most) {
 			p.More = true
 			break
