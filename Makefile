@@ -31,9 +31,11 @@ run: build ## start a ring of five, load it into a host, kill two members (KEEP=
 	@$(GO) build -o bin/demo ./integration/demo
 	@KEEP=$(KEEP) bin/demo -bin $(BIN)
 
-# -w: the programs that tests build link sooner without what debuggers need.
+# -w: the programs that tests build link sooner without what debuggers need. -vet=off: make lint does that,
+# and on a new machine it would go through every dependency. What waits longest begins first.
 test: build ## the tests for every day: units, scripts, rings, crashes, short simulations
-	GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GO) test -timeout 30m -p 3 -parallel 6 ./chord $$($(GO) list ./... | grep -v -e '/integration$$' -e /integration/soak -e '/chord$$')
+	GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GO) test -vet=off -timeout 30m -p 4 -parallel 6 ./chord ./plugin \
+		$$($(GO) list ./... | grep -v -e '/integration$$' -e /integration/soak -e '/chord$$' -e '/plugin$$')
 
 mutations: ## take the rules of the protocols out, one by one: the simulations must notice
 	$(GO) test -timeout 15m -tags mutation -run TestMutations ./internal/sim ./internal/txnsim
