@@ -242,7 +242,7 @@ func (s *Store) commitBatch(batch []request, scratch []byte) []byte {
 	}
 	if err == nil {
 		s.marks.publish()
-		s.recent.wrote(batch)
+		scratch = s.recent.wrote(batch, scratch)
 		s.changes.add(batch, func(*register.Write) bool { return true })
 		s.expiring.add(batch, isExpiring)
 	}

@@ -141,11 +141,15 @@ func (s *Store) fencedBefore(key string) (r fencedRow, err error) {
 	if r, ok := s.fenced.wrote[key]; ok {
 		return r, nil
 	}
-	if l, _ := s.recent.find(key); l != nil {
-		if l.ok && l.cell.Value.Fenced() {
-			r = fencedRow{l.cell.Accepted, true}
+	if b, known := s.recent.find(key); known {
+		if len(b) == 0 {
+			return r, nil
 		}
-		return r, nil
+		c, err := register.DecodeCell(b)
+		if c.Value.Fenced() {
+			r = fencedRow{c.Accepted, true}
+		}
+		return r, err
 	}
 	row := appendFencedKey(nil, key)
 	_, err = s.lookup(row, func(b []byte) (err error) {

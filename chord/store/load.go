@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"sync"
@@ -30,22 +31,24 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 		return cell, false, err
 	}
 	defer s.release()
-	l, writes := s.recent.find(key)
-	if l != nil {
-		cell = l.cell
-		cell.Value.CloneData()
-		return cell, l.ok, nil
+	if b, known := s.recent.find(key); known {
+		if len(b) > 0 {
+			cell, err = register.DecodeCell(b)
+		}
+		return cell, len(b) > 0, err
 	}
+	writes := s.recent.writes(key)
 	buf := keyBuffers.Get().(*[]byte)
 	defer keyBuffers.Put(buf)
 	*buf = appendCellKey((*buf)[:0], key)
+	var b []byte
 	ok, err = s.lookup(*buf, func(v []byte) error {
-		cell, err = register.DecodeCell(v)
-		cell.Value.CloneData()
+		b = bytes.Clone(v)
+		cell, err = register.DecodeCell(b)
 		return err
 	})
 	if err == nil {
-		s.recent.learn(key, recentLoad{cell, ok}, writes)
+		s.recent.learn(key, b, writes)
 	}
 	return cell, ok, err
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/VictoriaMetrics/fastcache"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -13,10 +13,10 @@ import (
 // TestLoadIsTheSameFromMemory: what is remembered is what was written last, deletions
 // and keys that are not there included.
 func TestLoadIsTheSameFromMemory(t *testing.T) {
-	s := mustOpen(t, small(vfs.NewMem()))
+	s := mustOpen(t, Options{Memory: true})
 	remembered := func(key string) bool {
-		l, _ := s.recent.find(key)
-		return l != nil
+		_, known := s.recent.find(key)
+		return known
 	}
 	load := func(key string) (n uint64, ok bool) {
 		c, ok, err := s.Load(key)
@@ -47,40 +47,40 @@ func TestLoadIsTheSameFromMemory(t *testing.T) {
 	_, ok = load("a")
 	require.False(t, ok)
 
-	for i := range 10_000 {
-		put(t, s, fmt.Sprint("k", i%6000), cellOf(uint64(i), 100))
+	const keys, size = 2 * recentBytes / recentCell, recentCell * 3 / 4 // more than is remembered
+	for i := range keys * 3 / 2 {
+		put(t, s, fmt.Sprint("k", i%keys), cellOf(uint64(i), size))
 		if i%3 == 0 {
-			n, _ = load(fmt.Sprint("k", i%6000))
+			n, _ = load(fmt.Sprint("k", i%keys))
 			require.EqualValues(t, i, n)
 		}
 	}
 	require.False(t, remembered("a"))
-	for i := range 6000 {
-		n, _ = load(fmt.Sprint("k", i))
-		require.EqualValues(t, i+(9999-i)/6000*6000, n)
-	}
-	for i := range s.recent.parts {
-		p := &s.recent.parts[i]
-		for _, half := range []map[string]*recentLoad{p.now, p.before} {
-			bytes := 0
-			for key, l := range half {
-				bytes += recentOverhead + len(key) + l.cell.Value.Size()
-			}
-			require.LessOrEqual(t, bytes, recentBytes/recentParts)
+	for i := range keys {
+		want := i
+		if i < keys/2 {
+			want += keys
 		}
+		n, _ = load(fmt.Sprint("k", i))
+		require.EqualValues(t, want, n)
 	}
+	var stats fastcache.Stats
+	s.recent.cells.UpdateStats(&stats)
+	require.LessOrEqual(t, stats.BytesSize, uint64(recentBytes))
 }
 
 // TestReadsDoNotHideWrites: what was read before a write is not remembered after it.
 func TestReadsDoNotHideWrites(t *testing.T) {
 	var r recent
-	read := recentLoad{cellOf(1, 0), true}
-	_, writes := r.find("a")
-	r.wrote([]request{{writes: []register.Write{{Seq: 1, Key: "a", Cell: cellOf(2, 0)}, {Seq: 2, Mark: &register.Mark{}}}}})
+	r.init()
+	defer r.forget()
+	old, newer := cellOf(1, 0), cellOf(2, 0)
+	read, writes := register.AppendCell(nil, &old), r.writes("a")
+	r.wrote([]request{{writes: []register.Write{{Seq: 1, Key: "a", Cell: newer}, {Seq: 2, Mark: &register.Mark{}}}}}, nil)
 	r.learn("a", read, writes)
-	l, writes := r.find("a")
-	require.EqualValues(t, 2, numberOf(l.cell))
-	r.learn("a", read, writes)
-	l, _ = r.find("a")
-	require.Equal(t, &read, l)
+	got, _ := r.find("a")
+	require.Equal(t, register.AppendCell(nil, &newer), got)
+	r.learn("a", read, r.writes("a"))
+	got, _ = r.find("a")
+	require.Equal(t, read, got)
 }

@@ -103,6 +103,7 @@ func open(opts Options) (*Store, error) {
 	}
 	s := &Store{opts: opts, log: opts.Logger, disk: newDisk(opts.FS), dir: dir, closed: make(chan struct{})}
 	s.commits.init()
+	s.recent.init()
 	if err := s.openDatabase(); err != nil {
 		return nil, errors.Join(err, dir.close())
 	}
@@ -361,6 +362,7 @@ func (s *Store) close() error {
 	s.wg.Wait()
 	s.usable.Lock() // after the last read
 	defer s.usable.Unlock()
+	s.recent.forget()
 	for c := range s.cuts {
 		c.close()
 	}
