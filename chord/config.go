@@ -100,7 +100,7 @@ type Config struct {
 	// lingers: a member in memory is missed like one with a disk, in tests of those.
 	lingers bool
 	// loses says which messages of registers get lost; for tests.
-	loses func(m *register.Message) bool
+	loses func(m register.Message) bool
 	// disk returns the room of the disk that holds a directory.
 	disk  func(dir string) (room, error)
 	level int              // the highest ring level that the node knows; less in tests of an upgrade

@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -48,6 +49,18 @@ func (d *driver) input(f func(now register.Now)) {
 	d.take(f)
 }
 
+// step is input of a message, which needs memory of its own only while the driver stands still.
+func (d *driver) step(from ring.Node, m *register.Message) {
+	d.mu.Lock()
+	if d.stands != nil {
+		kept := *m
+		d.held = append(d.held, func(now register.Now) { d.shard.Step(now, from, &kept) })
+		d.mu.Unlock()
+		return
+	}
+	d.take(func(now register.Now) { d.shard.Step(now, from, m) })
+}
+
 // look gives the shard one input, which it has taken when look returns: what comes of it may be
 // told. So it waits while the driver stands still.
 func (d *driver) look(f func(now register.Now)) {
@@ -72,8 +85,12 @@ func (d *driver) take(f func(now register.Now)) {
 		d.mu.Unlock()
 		return
 	}
+	out := outboxes.Get().(*outbox)
+	defer out.release()
+	d.shard.Reuse(out.msgs)
 	f(d.node.now())
 	ready := d.shard.Ready()
+	out.msgs = ready.Messages
 	if len(ready.Writes) > 0 {
 		d.node.store.Commit(d.index, ready.Writes, d.synced) // in order, so under the lock
 	}
@@ -89,19 +106,37 @@ func (d *driver) take(f func(now register.Now)) {
 		d.node.epochFollower.behind(ready.Newer)
 	}
 	d.node.fences.took(&ready)
-	d.send(ready.Messages)
+	d.send(out)
+}
+
+// outbox has the messages that follow from one input, and room to encode one.
+type outbox struct {
+	msgs []register.Envelope
+	body []byte
+}
+
+var outboxes = sync.Pool{New: func() any { return new(outbox) }}
+
+// An outbox is kept for another input unless it has room for more messages or bytes than these.
+const keptMessages, keptBody = 256, 128 << 10
+
+func (o *outbox) release() {
+	if cap(o.msgs) <= keptMessages && cap(o.body) <= keptBody {
+		clear(o.msgs)
+		outboxes.Put(o)
+	}
 }
 
 // send hands messages to the mesh; those that it does not take go back.
-func (d *driver) send(msgs []register.Envelope) {
-	var body []byte
-	for i := range msgs {
-		m := &msgs[i].Msg
-		if i == 0 || !sameQuestion(m, &msgs[i-1].Msg) {
-			body = register.AppendMessage(make([]byte, 0, 256+m.Size()), m)
+func (d *driver) send(out *outbox) {
+	for i := range out.msgs {
+		m := &out.msgs[i].Msg
+		if i == 0 || !sameQuestion(m, &out.msgs[i-1].Msg) {
+			out.body = register.AppendMessage(slices.Grow(out.body[:0], 256+m.Size()), m)
 		}
-		if !d.node.counts.Load() || d.node.mesh.Send(msgs[i].To, sendRegister, body) != nil {
-			d.input(func(now register.Now) { d.shard.Unsent(now, &msgs[i]) })
+		if !d.node.counts.Load() || d.node.mesh.Send(out.msgs[i].To, sendRegister, out.body) != nil {
+			unsent := out.msgs[i]
+			d.input(func(now register.Now) { d.shard.Unsent(now, &unsent) })
 		}
 	}
 }

@@ -17,11 +17,12 @@ const (
 // call begins after one has failed.
 func eachOf(n int, f func(i int) error) error {
 	e := &each{f: f, errs: make([]error, n)}
-	e.wg.Add(min(n, sideBySide))
-	e.workers = min(n, sideBySide)
-	for range e.workers {
+	e.workers = min(max(n, 1), sideBySide)
+	e.wg.Add(e.workers)
+	for range e.workers - 1 {
 		go e.work()
 	}
+	e.work() // on a stack that has grown already
 	e.wg.Wait()
 	for _, err := range e.errs {
 		if err != nil {

@@ -217,10 +217,11 @@ func (n *Node) run(ctx context.Context, d *driver, key string, start func(d *dri
 
 // outcome turns a result into the contract's error.
 func (n *Node) outcome(key string, res *register.Result, cause error) error {
+	if res.Outcome == register.Done {
+		return nil
+	}
 	e := &backend.Error{Key: key, Answered: res.Answered, Owners: res.Owners, Cause: cause}
 	switch res.Outcome {
-	case register.Done:
-		return nil
 	case register.Refused:
 		e.Code, e.Answered, e.Owners, e.Index = backend.Conflict, 0, 0, res.Index
 		e.Message = "the key has another modify index than the condition asks for; read it and decide anew"

@@ -12,7 +12,7 @@ import (
 func TestPopWithoutItsProposer(t *testing.T) {
 	t.Parallel()
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) {
-		cfg.loses = func(m *register.Message) bool { return m.Kind == register.MsgResult && m.Key == "k" }
+		cfg.loses = func(m register.Message) bool { return m.Kind == register.MsgResult && m.Key == "k" }
 	})
 	for _, n := range nodes {
 		waitReady(t, n)

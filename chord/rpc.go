@@ -138,12 +138,11 @@ func (n *Node) onRegister(from ring.Node, body []byte) {
 	if n.store != nil && n.store.Overloaded() && m.Writes() {
 		return // the disk is behind: lost, as on the wire
 	}
-	if n.store != nil && n.drops(&m) || n.cfg.loses != nil && n.cfg.loses(&m) {
+	if n.store != nil && n.drops(&m) || n.cfg.loses != nil && n.cfg.loses(m) {
 		return
 	}
 	n.callers.comes(m.Key)
-	d := n.driver(st, m.Key)
-	d.input(func(now register.Now) { d.shard.Step(now, from, &m) })
+	n.driver(st, m.Key).step(from, &m)
 }
 
 // worksBy returns the ring, which a node that has just been started does not have

@@ -125,6 +125,9 @@ func (s *Shard) Ready() Ready {
 	return r
 }
 
+// Reuse has the next Ready hand out its messages in the memory of msgs, which the caller is done with.
+func (s *Shard) Reuse(msgs []Envelope) { s.ready.Messages = append(msgs[:0], s.ready.Messages...) }
+
 // Err returns the store's error that stopped the shard, or nil. A stopped shard
 // answers nothing any more.
 func (s *Shard) Err() error { return s.err }
