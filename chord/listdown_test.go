@@ -173,8 +173,8 @@ func TestListWithoutQuorum(t *testing.T) {
 		require.NoError(t, n.Close())
 	}
 	const patience = 3 * time.Second // time for one answer on a busy machine
-	ctx := within(t, patience)
 	start := time.Now()
+	ctx := within(t, patience)
 	_, err := nodes[0].List(ctx, backend.ListQuery{Prefix: "k/"})
 	require.Equal(t, backend.NoQuorum, backend.CodeOf(err), "%v", err)
 	require.Regexp(t, `\([12] of 5\)`, err.Error(), "the other one may be late on a busy machine")
