@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -90,7 +91,7 @@ func (s *Server) ask(ctx context.Context, token, method, path string, body any, 
 	if alone {
 		r.Header.Set("X-Vault-No-Request-Forwarding", "true")
 	}
-	answer, err := client.Do(r)
+	answer, err := cmp.Or(s.client, client).Do(r)
 	if err != nil {
 		return nil, fmt.Errorf("ask server %q: %w", s.Name, err)
 	}

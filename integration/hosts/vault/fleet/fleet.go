@@ -41,6 +41,8 @@ type Config struct {
 	// Patience is how long a server may take to come to a state that is waited for.
 	// Default: DefaultPatience.
 	Patience time.Duration
+	// Client asks the servers. Default: one that does as curl does.
+	Client *http.Client
 }
 
 // Fleet is a number of Vault servers that are one cluster of Vault, and whose plugins
@@ -69,7 +71,7 @@ func New(cfg Config) (*Fleet, error) {
 	f.close = sync.OnceValue(f.closeAll)
 	for i := range cfg.Servers {
 		name := fmt.Sprintf("vault-%d", i+1)
-		s := &Server{Name: name, LogFile: filepath.Join(cfg.Dir, name+".log"), fleet: f, config: filepath.Join(cfg.Dir, name+".hcl")}
+		s := &Server{Name: name, LogFile: filepath.Join(cfg.Dir, name+".log"), fleet: f, client: cfg.Client, config: filepath.Join(cfg.Dir, name+".hcl")}
 		for _, addr := range []*string{&s.Addr, &s.RingAddr, &s.clusterAddr, &s.gossipAddr, &s.meshAddr} {
 			var err error
 			if *addr, err = cluster.FreeAddr(); err != nil {

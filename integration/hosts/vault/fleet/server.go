@@ -32,6 +32,7 @@ type Server struct {
 	LogFile string
 
 	fleet                             *Fleet
+	client                            *http.Client // nil for the usual one
 	clusterAddr, gossipAddr, meshAddr string
 	config                            string // its file
 	process                           *process.Process
