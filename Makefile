@@ -15,11 +15,12 @@ SDK09    := -modfile=sdk09.mod -tags vaultsdk09
 RACETIMED := ^(TestRelayAllPairs|TestNodeBetweenTwoRingsSettlesForOne|TestWatchRounds)$$
 HOSTARGS := -skip ^TestLong
 RELEASED := 0ea9599bcb06ad7d753edd0dfd7332280ee22d6f
+SIMS     := ./internal/sim ./internal/txnsim
 BENCHED  := chord chord/ring chord/store mesh
 BENCHSTAT := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help build run test test-race race-fast sim bench bench-peers bench-reshape bench-snapshot bench-scale bench-strain bench-compare soak integration fuzz lint generate verify clean hosts-fast vault-test hosts-test clients-test ui-test node-test package vault-demo bench-vault mutations bench-plugin upgrade-test peers-test
+.PHONY: help build run test test-packages test-beside test-sims test-race race-fast sim bench bench-peers bench-reshape bench-snapshot bench-scale bench-strain bench-compare soak integration fuzz lint generate verify clean hosts-fast vault-test hosts-test clients-test ui-test node-test package vault-demo bench-vault mutations bench-plugin upgrade-test peers-test
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -32,13 +33,27 @@ run: build ## start a ring of five, load it into a host, kill two members (KEEP=
 	@KEEP=$(KEEP) bin/demo -bin $(BIN)
 
 # -w: the programs that tests build link sooner without what debuggers need. -vet=off: make lint does that,
-# and on a new machine it would go through every dependency. What waits longest begins first.
+# and on a new machine it would go through every dependency.
+TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GO) test -vet=off -timeout 30m -parallel 6
+
+# Many tests of rings wait for time to pass. So those of the contract have a process beside the others of
+# chord, and what waits longest begins first.
 test: build ## the tests for every day: units, scripts, rings, crashes, short simulations
-	GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GO) test -vet=off -timeout 30m -p 4 -parallel 6 ./chord ./plugin \
-		$$($(GO) list ./... | grep -v -e '/integration$$' -e /integration/soak -e '/chord$$' -e '/plugin$$')
+	@$(MAKE) --no-print-directory -j 2 -k test-packages test-beside
+
+test-packages:
+	$(TEST) -p 3 -skip '^TestRingConformance$$' ./chord ./plugin \
+		$$($(GO) list ./... | grep -vE '/(integration|integration/soak|chord|plugin|sim|txnsim)$$')
+
+test-beside:
+	$(TEST) -run '^TestRingConformance$$' ./chord
+	$(TEST) $(SIMS) -args -seeds=100
+
+test-sims: ## both simulations, with three and five times the seeds of make test
+	$(TEST) $(SIMS)
 
 mutations: ## take the rules of the protocols out, one by one: the simulations must notice
-	$(GO) test -timeout 15m -tags mutation -run TestMutations ./internal/sim ./internal/txnsim
+	$(GO) test -timeout 15m -tags mutation -run TestMutations $(SIMS)
 
 test-race: ## the tests under the race detector, one ring at a time (the simulation is one goroutine and left out)
 	$(GO) test -race -p 1 -parallel 1 -timeout 60m -skip '$(RACETIMED)' $$($(GO) list ./... | grep -v -e internal/sim -e internal/txnsim -e integration)

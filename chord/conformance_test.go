@@ -13,7 +13,7 @@ import (
 // and until it looks, and both are more where the machine is busy.
 var can = backendtest.Options{Must: backend.AllCapabilities, Patience: 15 * time.Second}
 
-func TestConformance(t *testing.T) {
+func TestRingConformance(t *testing.T) {
 	t.Run("one member", func(t *testing.T) {
 		t.Parallel()
 		backendtest.RunWith(t, func(t *testing.T) backend.Backend { return keep(openRing(t, 1)[0]) }, can)
