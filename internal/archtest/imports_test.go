@@ -28,7 +28,7 @@ var ours = map[string][]string{
 	"chord/session":        {"chord/register", "chord/txn"},
 	"chord/store":          {"chord/ring", "chord/register"},
 	"gossip":               {"chord/ring"},
-	"mesh":                 {"chord/ring"},
+	"mesh":                 {"chord/ring", "internal/socket"},
 	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
 	"internal/admission":   {"backend"},
 	"internal/antientropy": {"chord/register", "chord/ring"},
