@@ -141,11 +141,7 @@ func (s *Store) fencedBefore(key string) (r fencedRow, err error) {
 	if r, ok := s.fenced.wrote[key]; ok {
 		return r, nil
 	}
-	if b, known := s.recent.find(key); known {
-		if len(b) == 0 {
-			return r, nil
-		}
-		c, err := register.DecodeCell(b)
+	if c, _, known, err := s.remembered(key); known {
 		if c.Value.Fenced() {
 			r = fencedRow{c.Accepted, true}
 		}

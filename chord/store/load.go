@@ -31,11 +31,8 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 		return cell, false, err
 	}
 	defer s.release()
-	if b, known := s.recent.find(key); known {
-		if len(b) > 0 {
-			cell, err = register.DecodeCell(b)
-		}
-		return cell, len(b) > 0, err
+	if cell, there, known, err := s.remembered(key); known {
+		return cell, there, err
 	}
 	writes := s.recent.writes(key)
 	buf := keyBuffers.Get().(*[]byte)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"fmt"
 	"sync"
 
 	"github.com/VictoriaMetrics/fastcache"
@@ -42,9 +43,18 @@ func (r *recent) forget() { r.cells.Reset() }
 
 func (r *recent) part(key string) *recentPart { return &r.parts[ShardOf(key, recentParts)] }
 
-// find returns a copy of what is remembered of a key.
-func (r *recent) find(key string) (cell []byte, known bool) {
-	return r.cells.HasGet(nil, []byte(key))
+// remembered returns what recent knows of a key: a copy of its cell, or that none is there. One that
+// can not be decoded fails the store.
+func (s *Store) remembered(key string) (cell register.Cell, there, known bool, err error) {
+	b, known := s.recent.cells.HasGet(nil, []byte(key))
+	if len(b) == 0 {
+		return cell, false, known, nil
+	}
+	if cell, err = register.DecodeCell(b); err != nil {
+		s.disk.fail(fmt.Errorf("read %q: %w", key, err))
+		return register.Cell{}, false, true, s.disk.err()
+	}
+	return cell, true, true, nil
 }
 
 // writes returns what learn asks for.

@@ -15,7 +15,8 @@ import (
 func TestLoadIsTheSameFromMemory(t *testing.T) {
 	s := mustOpen(t, Options{Memory: true})
 	remembered := func(key string) bool {
-		_, known := s.recent.find(key)
+		_, _, known, err := s.remembered(key)
+		require.NoError(t, err)
 		return known
 	}
 	load := func(key string) (n uint64, ok bool) {
@@ -78,9 +79,9 @@ func TestReadsDoNotHideWrites(t *testing.T) {
 	read, writes := register.AppendCell(nil, &old), r.writes("a")
 	r.wrote([]request{{writes: []register.Write{{Seq: 1, Key: "a", Cell: newer}, {Seq: 2, Mark: &register.Mark{}}}}}, nil)
 	r.learn("a", read, writes)
-	got, _ := r.find("a")
+	got, _ := r.cells.HasGet(nil, []byte("a"))
 	require.Equal(t, register.AppendCell(nil, &newer), got)
 	r.learn("a", read, r.writes("a"))
-	got, _ = r.find("a")
+	got, _ = r.cells.HasGet(nil, []byte("a"))
 	require.Equal(t, read, got)
 }

@@ -40,6 +40,9 @@ func TestScanAndChangesAgainstAModel(t *testing.T) {
 			},
 			"pick": func(rt *rapid.T) {
 				keys := rapid.SliceOfN(key, 0, 6).Draw(rt, "keys")
+				if rapid.Bool().Draw(rt, "sorted") {
+					slices.Sort(keys)
+				}
 				got, want := make([]uint64, len(keys)), make([]uint64, len(keys))
 				for i, k := range keys {
 					want[i] = cells[k]
@@ -50,6 +53,13 @@ func TestScanAndChangesAgainstAModel(t *testing.T) {
 					return err
 				}))
 				require.Equal(rt, want, got)
+				for i, k := range keys {
+					c, there, known, err := s.remembered(k)
+					require.NoError(rt, err)
+					require.True(rt, known || want[i] != 0, "that there is none")
+					require.Equal(rt, known && want[i] != 0, there)
+					require.True(rt, !there || numberOf(c) == want[i])
+				}
 			},
 			"scan": func(rt *rapid.T) {
 				opts := ScanOptions{

@@ -102,29 +102,62 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 }
 
 // Pick is Skim of some keys, of which i says which one a row has. It leaves out those without
-// a cell, and is fastest where they are in order. Unlike Load it keeps nothing for later.
+// a cell, and is fastest where they are in order. Unlike Load it remembers only which have none.
 func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row) error) error {
 	if len(keys) == 0 {
 		return nil
 	}
+	writes := make([]uint64, len(keys))
+	for i, key := range keys {
+		writes[i] = s.recent.writes(key)
+	}
 	lower, upper := appendCellKey(nil, slices.Min(keys)), append(appendCellKey(nil, slices.Max(keys)), 0)
 	var row Row
 	var want []byte
-	i := -1
+	i, picked, there := -1, len(keys), make([]bool, len(keys))
 	err := s.readRows(ctx, lower, upper, func(it *pebble.Iterator) (bool, error) {
 		i++
 		more := i+1 < len(keys)
-		if want = appendCellKey(want[:0], keys[i]); !it.SeekGE(want) || !bytes.Equal(it.Key(), want) {
+		if want = appendCellKey(want[:0], keys[i]); !advance(it, want, i > 0 && keys[i-1] < keys[i]) {
 			return more, it.Error() // the next seek would forget it
 		}
+		there[i] = true
 		err := row.read(it, func(row *Row) error { return f(i, row) })
 		if err == ErrFull {
+			picked = i
 			return false, nil
 		}
 		return more, err
 	})
 	if err != nil {
 		return fmt.Errorf("store: pick %d keys: %w", len(keys), err)
+	}
+	return s.learnAbsent(keys[:picked], there, writes)
+}
+
+// advance moves an iterator to the first row from want on, and reports whether that is it. With
+// onward it was moved to a key before want last. Most often the row is then that one or the next.
+func advance(it *pebble.Iterator, want []byte, onward bool) bool {
+	before := func() bool { return it.Valid() && bytes.Compare(it.Key(), want) < 0 }
+	if onward && before() {
+		it.Next()
+	}
+	if !onward || before() {
+		it.SeekGE(want)
+	}
+	return it.Valid() && bytes.Equal(it.Key(), want)
+}
+
+// learnAbsent remembers which keys were not there: whoever copies cells looks for each first.
+func (s *Store) learnAbsent(keys []string, there []bool, writes []uint64) error {
+	if err := s.use(); err != nil {
+		return err
+	}
+	defer s.release()
+	for i, key := range keys {
+		if !there[i] {
+			s.recent.learn(key, nil, writes[i])
+		}
 	}
 	return nil
 }
