@@ -42,6 +42,8 @@ type pageRequest struct {
 	Limit       int
 	// Keys, if not empty, are the only keys to look at, in order; at most maxPageLimit.
 	Keys []string
+	// Packed allows a page with Packed in place of Copies.
+	Packed bool
 }
 
 // pageReply is one page. Next is the last key that was looked at; More says that
@@ -63,6 +65,16 @@ type pageReply struct {
 	Fences carried
 	// Alone: nobody else asks the member for keys.
 	Alone bool
+	// Packed is Copies as antientropy.Pack writes them: msgpack looks at each field by reflection.
+	Packed []byte
+}
+
+// unpack puts what came packed into Copies.
+func (p *pageReply) unpack() (err error) {
+	if len(p.Packed) > 0 {
+		p.Copies, err = antientropy.Unpack(p.Packed)
+	}
+	return err
 }
 
 const (
@@ -136,6 +148,9 @@ func (n *Node) onPage(ctx context.Context, req *pageRequest) (*pageReply, error)
 		if stats, err := n.store.Stats(); err == nil {
 			reply.Total = stats.Cells
 		}
+	}
+	if req.Packed {
+		reply.Copies, reply.Packed = nil, antientropy.Pack(reply.Copies)
 	}
 	// The epoch may have changed while the page was read, and what was read then
 	// counts for neither.

@@ -29,20 +29,24 @@ type keyCopier struct {
 	bytes  atomic.Uint64
 	work   atomic.Uint64 // ranges that were copied, and bytes
 	kept   time.Time     // when the store was told last how far it is
-	owed   int           // what was looked at and not yet paid for, in bytes
-	met    atomic.Bool   // a member has callers, as it said in the last round of questions
-	alone  bool          // no member has, nor this one
+	owed   atomic.Int64  // what was looked at and not yet paid for, in bytes
+	alone  atomic.Bool   // no member has callers, nor this one
 
-	mu   sync.Mutex
-	part float64 // how much is done
-	held string  // why it is held up
+	resting sync.Mutex // guards pace
+
+	mu     sync.Mutex
+	part   float64            // how much is done
+	held   string             // why it is held up
+	called map[ring.Node]bool // the members that had callers at their last answer
 }
 
 const (
 	// syncKeys is how many keys a member looks at at a time for one that copies: few, so
 	// that nobody who waits for its processor waits long. Without callers it is aloneKeys.
 	syncKeys  = 100
-	aloneKeys = 1000
+	aloneKeys = aloneLanes * adoptKeys
+	// aloneLanes is how many answers with cells are on their way or taken at a time without callers.
+	aloneLanes = 4
 	// keepInterval is how often the store is told how far the copying is.
 	keepInterval = 2 * time.Second
 )
@@ -51,7 +55,7 @@ var errNoRoom = errors.New("its disk is nearly full")
 
 // newKeyCopier begins to copy in a joint configuration.
 func newKeyCopier(n *Node, st *ringState) *keyCopier {
-	s := &keyCopier{node: n, st: st, began: time.Now(), kept: time.Now(), pace: newPace(&n.syncRate)}
+	s := &keyCopier{node: n, st: st, began: time.Now(), kept: time.Now(), pace: newPace(&n.syncRate), called: map[ring.Node]bool{}}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
 	n.wg.Go(s.run)
 	return s
@@ -86,21 +90,28 @@ func (s *keyCopier) before() transfer.Progress {
 func (s *keyCopier) epoch() uint64 { return s.st.placement.Configuration().Epoch }
 
 // page asks a member for a page of what it holds.
-func (s *keyCopier) page(member ring.Node, patience time.Duration, req *pageRequest) (*pageReply, error) {
+func (s *keyCopier) page(member ring.Node, patience time.Duration, req *pageRequest) (reply *pageReply, err error) {
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if delete(s.called, member); err == nil && !reply.Alone {
+			s.called[member] = true
+		}
+	}()
 	if !s.node.peers.usable(member) {
 		return nil, errors.New("it does not answer")
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
-	req.Epoch, req.For, req.Which = s.epoch(), s.node.id.Bytes(), whichNew
-	var reply pageReply
-	if err := s.node.mesh.Call(ctx, member, callPage, req, &reply); err != nil {
+	req.Epoch, req.For, req.Which, req.Packed = s.epoch(), s.node.id.Bytes(), whichNew, true
+	reply = &pageReply{}
+	if err := s.node.mesh.Call(ctx, member, callPage, req, reply); err != nil {
 		return nil, err
 	}
-	if !reply.Alone {
-		s.met.Store(true)
+	if err := reply.unpack(); err != nil {
+		return nil, err
 	}
-	return &reply, s.node.fences.receive(s.st, reply.Fences)
+	return reply, s.node.fences.receive(s.st, reply.Fences)
 }
 
 // Meet asks for no key but the ring's own: a page that ends has the bound. Who has
@@ -119,14 +130,16 @@ func (s *keyCopier) Meet(member ring.Node) (bound, keys uint64, err error) {
 
 // limit is how many keys a member looks at at a time.
 func (s *keyCopier) limit() int {
-	if s.alone {
+	if s.alone.Load() {
 		return aloneKeys
 	}
 	return syncKeys
 }
 
 func (s *keyCopier) Page(member ring.Node, after string, patience time.Duration) (transfer.Page, error) {
-	reply, err := s.page(member, patience, &pageRequest{After: after, Limit: s.limit()})
+	limit := s.limit()
+	s.owed.Add(int64(limit * noteBytes))
+	reply, err := s.page(member, patience, &pageRequest{After: after, Limit: limit})
 	if err != nil {
 		return transfer.Page{}, err
 	}
@@ -138,7 +151,7 @@ func (s *keyCopier) Page(member ring.Node, after string, patience time.Duration)
 }
 
 func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, error) {
-	got, err := s.node.fetch(s.ctx, s.epoch(), member, keys[:min(len(keys), adoptKeys)], s.alone)
+	got, err := s.node.fetch(s.ctx, s.epoch(), member, keys[:min(len(keys), adoptKeys)], s.alone.Load())
 	if err == nil {
 		err = s.node.fences.receive(s.st, got.Fences)
 	}
@@ -155,14 +168,14 @@ func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, er
 			return nil, fmt.Errorf("key %q: %w", keys[i], err)
 		}
 		cells[i] = &cell
-		s.owed += len(b)
+		s.owed.Add(int64(len(b)))
 	}
 	return cells, nil
 }
 
 func (s *keyCopier) Accepted(keys []string) ([]register.Ballot, error) {
 	for _, key := range keys {
-		s.owed += len(key)
+		s.owed.Add(int64(len(key)))
 	}
 	accepted := make([]register.Ballot, len(keys))
 	err := s.node.store.Pick(s.ctx, keys, func(i int, row *store.Row) error {
@@ -243,15 +256,22 @@ func (s *keyCopier) Held(err error) {
 	}
 }
 
+func (s *keyCopier) Lanes() int {
+	if s.alone.Load() {
+		return aloneLanes
+	}
+	return 1
+}
+
 func (s *keyCopier) Each(n int, do func(i int)) {
-	s.met.Store(false)
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() { do(i) })
 	}
 	wg.Wait()
-	s.owed += n * s.limit() * noteBytes
-	s.alone = !s.met.Load() && s.node.callers.gone()
+	s.mu.Lock()
+	s.alone.Store(len(s.called) == 0 && s.node.callers.gone())
+	s.mu.Unlock()
 	_ = s.rest() // the next question ends with the context, too
 }
 
@@ -263,9 +283,9 @@ func (s *keyCopier) rest() error {
 			return err
 		}
 	}
-	n := s.owed
-	s.owed = 0
-	return s.pace.spend(s.ctx, n, s.alone)
+	s.resting.Lock()
+	defer s.resting.Unlock()
+	return s.pace.spend(s.ctx, int(s.owed.Swap(0)), s.alone.Load())
 }
 
 func (s *keyCopier) Sleep(d time.Duration) error { return pause(s.ctx, d) }

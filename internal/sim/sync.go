@@ -194,6 +194,8 @@ func (c copying) Reached(p transfer.Progress) {
 
 func (c copying) Held(error) {}
 
+func (c copying) Lanes() int { return 1 + int(c.node.sim.seed/8%3) }
+
 func (c copying) Each(n int, do func(i int)) {
 	_ = c.fencing.Each(n, func(i int) error {
 		do(i)

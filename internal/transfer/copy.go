@@ -2,8 +2,6 @@ package transfer
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -39,6 +37,9 @@ type Ring interface {
 	Reached(p Progress)
 	// Held is told what it waits for.
 	Held(err error)
+	// Lanes returns how many pieces of the next range may be copied side by side, one at least.
+	// With more the pages after it are asked for meanwhile.
+	Lanes() int
 	// Each calls do with 0 to n-1 side by side and waits for all.
 	Each(n int, do func(i int))
 	// Sleep waits for about that long; its error ends the copying.
@@ -243,107 +244,4 @@ func (c *copier) finish() error {
 			return err
 		}
 	}
-}
-
-// newest is the highest ballot at which anybody holds a key, and who does.
-type newest struct {
-	accepted register.Ballot
-	holders  []ring.Node
-}
-
-// take takes the newest cells of the range up to a key, or of all that is left. A
-// member that fails to give what it holds is left out, and the range begins anew.
-func (c *copier) take(upTo string, more bool) error {
-	found := map[string]*newest{}
-	told := make([]int, len(c.givers))
-	for i, g := range c.givers {
-		for _, note := range g.notes {
-			if more && note.Key > upTo {
-				break
-			}
-			told[i]++
-			n := found[note.Key]
-			if n == nil || n.accepted.Less(note.Accepted) {
-				n = &newest{accepted: note.Accepted}
-				found[note.Key] = n
-			}
-			if n.accepted == note.Accepted {
-				n.holders = append(n.holders, g.node)
-			}
-		}
-	}
-	wanted, err := c.missing(found)
-	if err != nil {
-		return err
-	}
-	for _, g := range c.givers {
-		if err := c.takeFrom(g.node, wanted[g.node], found); err != nil {
-			g.leave()
-			return fmt.Errorf("copying from %q: %w", g.name, err)
-		}
-	}
-	for i, g := range c.givers {
-		g.notes = g.notes[told[i]:]
-	}
-	return nil
-}
-
-// missing returns the keys whose newest cell is not here, in order, by who gives it.
-func (c *copier) missing(found map[string]*newest) (map[ring.Node][]string, error) {
-	keys := slices.Sorted(maps.Keys(found))
-	have, err := c.r.Accepted(keys)
-	if err != nil {
-		return nil, err
-	}
-	wanted := map[ring.Node][]string{}
-	for i, key := range keys {
-		if n := found[key]; have[i].Less(n.accepted) {
-			wanted[n.holders[0]] = append(wanted[n.holders[0]], key)
-		}
-	}
-	return wanted, nil
-}
-
-// takeFrom takes cells from one member.
-func (c *copier) takeFrom(member ring.Node, keys []string, found map[string]*newest) error {
-	for len(keys) > 0 {
-		cells, err := c.r.Cells(member, keys)
-		if err != nil {
-			return err
-		}
-		if len(cells) == 0 || len(cells) > len(keys) {
-			return fmt.Errorf("%d cells for %d keys", len(cells), len(keys))
-		}
-		offers := make([]Offer, 0, len(cells))
-		for i, cell := range cells {
-			if cell == nil {
-				continue // dropped there meanwhile
-			}
-			n := found[keys[i]]
-			chosen := Chosen(c.p, keys[i], n.holders) && cell.Accepted == n.accepted // else: accepted anew since
-			offers = append(offers, Offer{Key: keys[i], Cell: *cell, Chosen: chosen})
-		}
-		if err := c.r.Take(offers); err != nil {
-			return err
-		}
-		keys = keys[len(cells):]
-	}
-	return nil
-}
-
-// Chosen reports whether a cell that some members hold at one ballot may be kept as it
-// is: a majority of the key's owners does, or, after a forced change, nobody else
-// decides.
-func Chosen(p *ring.Placement, key string, holders []ring.Node) bool {
-	if p.Configuration().Forced || !holds(ruleHeld) {
-		return true
-	}
-	g := p.Group(key)
-	var set uint16
-	for _, h := range holders {
-		if i := g.Index(h); i >= 0 {
-			set |= 1 << i
-		}
-	}
-	return g.Held(set)
 }

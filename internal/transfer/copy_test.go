@@ -23,6 +23,8 @@ type fake struct {
 	away    map[ring.Node]bool
 	flaky   bool
 	pages   int
+	ahead   int // of the pages, those beyond what was taken
+	lanes   int
 	has     map[string]register.Cell
 	reached []Progress
 	stop    int // after so many ranges
@@ -46,7 +48,7 @@ func newFake(seed uint64) *fake {
 		}
 	}
 	conf.Sort()
-	f := &fake{p: ring.NewPlacement(conf), rand: rand.New(rand.NewPCG(seed, 0)), away: map[ring.Node]bool{}, has: map[string]register.Cell{}, stop: -1, hold: 5}
+	f := &fake{p: ring.NewPlacement(conf), rand: rand.New(rand.NewPCG(seed, 0)), away: map[ring.Node]bool{}, has: map[string]register.Cell{}, stop: -1, hold: 5, lanes: 1 + int(seed%4)}
 	for i := range 1000 {
 		f.keys = append(f.keys, fmt.Sprintf("k%03d", i))
 	}
@@ -81,6 +83,9 @@ func (f *fake) Page(m ring.Node, after string, _ time.Duration) (p Page, err err
 		return p, errAway
 	}
 	f.pages++
+	if _, taken := f.has[after]; !taken && after != "" {
+		f.ahead++
+	}
 	accepted := f.cell().Accepted
 	if !slices.Contains(f.first(), m) {
 		accepted.Time--
@@ -153,6 +158,8 @@ func (f *fake) Reached(p Progress) {
 
 func (f *fake) Held(error) { f.blink() }
 
+func (f *fake) Lanes() int { return f.lanes }
+
 func (f *fake) Each(n int, do func(i int)) {
 	for i := range n {
 		do(i)
@@ -181,6 +188,19 @@ func TestBlinkingMembers(t *testing.T) {
 			require.LessOrEqual(t, f.reached[i-1].Part, f.reached[i].Part)
 		}
 		require.Greater(t, f.reached[len(f.reached)-1].Part, 0.9)
+	}
+}
+
+// TestPagesAskedAheadAreUsed: however many lanes there are, no page is asked for twice.
+func TestPagesAskedAheadAreUsed(t *testing.T) {
+	for lanes := 1; lanes <= 2*pageKeys; lanes *= 2 {
+		f := newFake(1)
+		f.lanes = lanes
+		require.NoError(t, Copy(f, f.p, f.self(), Progress{}))
+		require.Len(t, f.has, len(f.keys))
+		require.Equal(t, len(f.keys), f.chosen)
+		require.Equal(t, 5*len(f.keys)/pageKeys, f.pages)
+		require.Equal(t, lanes > 1, f.ahead > 0)
 	}
 }
 

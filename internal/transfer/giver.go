@@ -19,11 +19,19 @@ type giver struct {
 	next  string // it has told all up to here
 	end   bool   // it has told all
 	err   error  // of the last question
+	ahead *answer
 
 	failed int // times in a row
 	rest   int // ranges for which it is not asked
 
 	keys, looked float64 // how many it holds, and how many of them it has looked at
+}
+
+// answer is the page after a key, or why there is none.
+type answer struct {
+	after string
+	page  Page
+	err   error
 }
 
 // heard reports whether the giver has told what it holds after a key.
@@ -47,8 +55,11 @@ func (g *giver) tell(c *copier) error {
 		}
 		g.met, g.bound, g.keys = true, bound, float64(keys)
 	}
-	page, err := c.r.Page(g.node, c.After, min(firstPatience<<g.failed, mostPatience))
-	if err != nil {
+	if g.ahead == nil || g.ahead.after != c.After {
+		g.askAhead(c, c.After)
+	}
+	page, err := g.ahead.page, g.ahead.err
+	if g.ahead = nil; err != nil {
 		return err
 	}
 	after := func(n Note) bool { return n.Key <= c.After }
@@ -61,9 +72,15 @@ func (g *giver) tell(c *copier) error {
 	return nil
 }
 
+// askAhead gets the page after a key, which tell takes in once the copying is that far.
+func (g *giver) askAhead(c *copier, after string) {
+	page, err := c.r.Page(g.node, after, min(firstPatience<<g.failed, mostPatience))
+	g.ahead = &answer{after, page, err}
+}
+
 // leave leaves the giver out of the range that is copied.
 func (g *giver) leave() {
-	g.notes, g.next, g.end = nil, "", false
+	g.notes, g.next, g.end, g.ahead = nil, "", false, nil
 	g.rest = min(1<<g.failed, maxRest)
 	g.failed = min(g.failed+1, 8)
 }

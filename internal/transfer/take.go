@@ -1,0 +1,167 @@
+package transfer
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// newest is the highest ballot at which anybody holds a key, and who does.
+type newest struct {
+	Note
+	holders []ring.Node
+}
+
+// piece is keys of a range that are taken from one member.
+type piece struct {
+	from *giver
+	keys []*newest
+	err  error
+}
+
+// take takes the newest cells of the range up to a key, or of all that is left. A
+// member that fails to give what it holds is left out, and the range begins anew.
+func (c *copier) take(upTo string, more bool) error {
+	found, told := c.newestUpTo(upTo, more)
+	lanes := c.r.Lanes()
+	pieces, err := c.missing(found, lanes)
+	if err != nil {
+		return err
+	}
+	var ahead []*giver
+	for _, g := range c.givers {
+		if lanes > 1 && more && g.heard(c.After) && !g.heard(upTo) {
+			ahead = append(ahead, g)
+		}
+	}
+	lanes = min(lanes, len(pieces))
+	c.r.Each(len(ahead)+lanes, func(i int) {
+		if i < len(ahead) {
+			ahead[i].askAhead(c, upTo)
+			return
+		}
+		for i -= len(ahead); i < len(pieces); i += lanes {
+			if pieces[i].err = c.takePiece(&pieces[i]); pieces[i].err != nil {
+				return
+			}
+		}
+	})
+	for _, p := range pieces {
+		if p.err != nil {
+			p.from.leave()
+			return fmt.Errorf("copying from %q: %w", p.from.name, p.err)
+		}
+	}
+	for i, g := range c.givers {
+		g.notes = g.notes[told[i]:]
+	}
+	return nil
+}
+
+// newestUpTo returns the keys of a range in their order, and how many notes of each giver that took.
+func (c *copier) newestUpTo(upTo string, more bool) (found []*newest, told []int) {
+	byKey := map[string]*newest{}
+	told = make([]int, len(c.givers))
+	for i, g := range c.givers {
+		for _, note := range g.notes {
+			if more && note.Key > upTo {
+				break
+			}
+			told[i]++
+			n := byKey[note.Key]
+			if n == nil {
+				n = &newest{Note: note, holders: make([]ring.Node, 0, usualHolders)}
+				byKey[note.Key], found = n, append(found, n)
+			}
+			if n.Accepted.Less(note.Accepted) {
+				n.Note, n.holders = note, n.holders[:0]
+			}
+			if n.Accepted == note.Accepted {
+				n.holders = append(n.holders, g.node)
+			}
+		}
+	}
+	slices.SortFunc(found, func(a, b *newest) int { return strings.Compare(a.Key, b.Key) })
+	return found, told
+}
+
+// usualHolders is how many members hold a key in the smallest ring that can do without one.
+const usualHolders = 3
+
+func keysOf(found []*newest) []string {
+	keys := make([]string, len(found))
+	for i, n := range found {
+		keys[i] = n.Key
+	}
+	return keys
+}
+
+// missing returns the keys whose newest cell is not here, in pieces for so many lanes.
+func (c *copier) missing(found []*newest, lanes int) (pieces []piece, err error) {
+	have, err := c.r.Accepted(keysOf(found))
+	if err != nil {
+		return nil, err
+	}
+	wanted, all := map[ring.Node][]*newest{}, 0
+	for i, n := range found {
+		if have[i].Less(n.Accepted) {
+			wanted[n.holders[0]] = append(wanted[n.holders[0]], n)
+			all++
+		}
+	}
+	for _, g := range c.givers {
+		for keys := range slices.Chunk(wanted[g.node], max((all+lanes-1)/lanes, 1)) {
+			pieces = append(pieces, piece{from: g, keys: keys})
+		}
+	}
+	return pieces, nil
+}
+
+// takePiece takes the cells of a piece.
+func (c *copier) takePiece(p *piece) error {
+	for found, keys := p.keys, keysOf(p.keys); len(keys) > 0; {
+		cells, err := c.r.Cells(p.from.node, keys)
+		if err != nil {
+			return err
+		}
+		if len(cells) == 0 || len(cells) > len(keys) {
+			return fmt.Errorf("%d cells for %d keys", len(cells), len(keys))
+		}
+		offers := make([]Offer, 0, len(cells))
+		for i, cell := range cells {
+			if cell != nil { // else dropped there meanwhile
+				offers = append(offers, c.offer(found[i], cell))
+			}
+		}
+		if err := c.r.Take(offers); err != nil {
+			return err
+		}
+		found, keys = found[len(cells):], keys[len(cells):]
+	}
+	return nil
+}
+
+func (c *copier) offer(n *newest, cell *register.Cell) Offer {
+	chosen := Chosen(c.p, n.Key, n.holders) && cell.Accepted == n.Accepted // else: accepted anew since
+	return Offer{Key: n.Key, Cell: *cell, Chosen: chosen}
+}
+
+// Chosen reports whether a cell that some members hold at one ballot may be kept as it
+// is: a majority of the key's owners does, or, after a forced change, nobody else
+// decides.
+func Chosen(p *ring.Placement, key string, holders []ring.Node) bool {
+	if p.Configuration().Forced || !holds(ruleHeld) {
+		return true
+	}
+	g := p.Group(key)
+	var set uint16
+	for _, h := range holders {
+		if i := g.Index(h); i >= 0 {
+			set |= 1 << i
+		}
+	}
+	return g.Held(set)
+}
