@@ -121,13 +121,15 @@ func TestSmallOvertakesLarge(t *testing.T) {
 func TestPackedNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var items []backend.ListItem
+		prefix := rapid.String().Draw(t, "prefix")
 		for _, name := range rapid.SliceOf(rapid.String()).Draw(t, "names") {
-			items = append(items, backend.ListItem{Name: name, Folded: rapid.Bool().Draw(t, "folded")})
+			items = append(items, backend.ListItem{Name: prefix + name, Folded: rapid.Bool().Draw(t, "folded")})
 		}
 		chunk := packNames(items)
 		back, err := unpackNames(nil, chunk)
 		require.NoError(t, err)
 		require.Equal(t, items, back)
+		require.True(t, len(items) == 0 || len(chunk.Common) >= len(prefix))
 
 		chunk.Names = append(chunk.Names, 'x')
 		_, err = unpackNames(nil, chunk)
@@ -136,4 +138,6 @@ func TestPackedNames(t *testing.T) {
 		_, err = unpackNames(nil, chunk)
 		require.ErrorIs(t, err, errPacked)
 	})
+	_, err := unpackNames(nil, &proto.ListChunk{Common: make([]byte, 1<<20), Lengths: make([]uint32, 1<<20)})
+	require.ErrorIs(t, err, errPacked, "more than a message could have")
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
 
@@ -58,12 +59,22 @@ func itemsToProto(items []backend.ListItem) *proto.ListChunk {
 
 // packNames is itemsToProto without a message for each name.
 func packNames(items []backend.ListItem) *proto.ListChunk {
-	all := backend.ListResult{Items: items}
-	chunk := &proto.ListChunk{Names: make([]byte, 0, all.Size()), Lengths: make([]uint32, len(items))}
-	for i, it := range items {
-		chunk.Names = append(chunk.Names, it.Name...)
-		chunk.Lengths[i] = uint32(len(it.Name)) << 1
-		if it.Folded {
+	common, size := "", 0
+	for i := range items {
+		name := items[i].Name
+		if size += len(name); i == 0 {
+			common = name
+		}
+		for !strings.HasPrefix(name, common) {
+			common = common[:min(len(common)-1, len(name))]
+		}
+	}
+	chunk := &proto.ListChunk{Common: []byte(common), Names: make([]byte, 0, size-len(items)*len(common)), Lengths: make([]uint32, len(items))}
+	for i := range items {
+		rest := items[i].Name[len(common):]
+		chunk.Names = append(chunk.Names, rest...)
+		chunk.Lengths[i] = uint32(len(rest)) << 1
+		if items[i].Folded {
 			chunk.Lengths[i] |= 1
 		}
 	}
@@ -74,16 +85,24 @@ var errPacked = errors.New("plugin: the names of a listing do not have the lengt
 
 // unpackNames appends the packed names of a chunk to items.
 func unpackNames(items []backend.ListItem, chunk *proto.ListChunk) ([]backend.ListItem, error) {
-	names := string(chunk.GetNames())
-	items = slices.Grow(items, len(chunk.GetLengths()))
-	for _, length := range chunk.GetLengths() {
-		n := int(length >> 1)
-		if n > len(names) {
+	common, rests, lengths := chunk.GetCommon(), chunk.GetNames(), chunk.GetLengths()
+	size := int64(len(common))*int64(len(lengths)) + int64(len(rests))
+	if size > maxMessageSize {
+		return nil, errPacked
+	}
+	var names strings.Builder
+	names.Grow(int(size))
+	items = slices.Grow(items, len(lengths))
+	for _, length := range lengths {
+		n, from := int(length>>1), names.Len()
+		if n > len(rests) {
 			return nil, errPacked
 		}
-		items, names = append(items, backend.ListItem{Name: names[:n], Folded: length&1 == 1}), names[n:]
+		names.Write(common)
+		names.Write(rests[:n])
+		items, rests = append(items, backend.ListItem{Name: names.String()[from:], Folded: length&1 == 1}), rests[n:]
 	}
-	if names != "" {
+	if len(rests) > 0 {
 		return nil, errPacked
 	}
 	return items, nil

@@ -1374,7 +1374,7 @@ type ListRequest struct {
 	// Send entries, not only names.
 	Values bool `protobuf:"varint,5,opt,name=values,proto3" json:"values,omitempty"`
 	// Without values, the plugin may send packed names in place of items.
-	Packed        bool `protobuf:"varint,6,opt,name=packed,proto3" json:"packed,omitempty"`
+	Packed        bool `protobuf:"varint,7,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1461,8 +1461,9 @@ type ListChunk struct {
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// In the last chunk: the newest modify index met under the prefix.
 	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
-	// Packed names: one after the other, and for each twice its length, plus 1 if it is
-	// folded. Such a chunk has no items.
+	// Packed names: what all begin with, the rest of one after the other, and for each rest twice
+	// its length, plus 1 if the name is folded. Such a chunk has no items.
+	Common        []byte   `protobuf:"bytes,7,opt,name=common,proto3" json:"common,omitempty"`
 	Names         []byte   `protobuf:"bytes,5,opt,name=names,proto3" json:"names,omitempty"`
 	Lengths       []uint32 `protobuf:"varint,6,rep,packed,name=lengths,proto3" json:"lengths,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1525,6 +1526,13 @@ func (x *ListChunk) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *ListChunk) GetCommon() []byte {
+	if x != nil {
+		return x.Common
+	}
+	return nil
 }
 
 func (x *ListChunk) GetNames() []byte {
@@ -3670,19 +3678,20 @@ const file_backend_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fR\x03key\"\x10\n" +
 	"\x0ePopItemRequest\"7\n" +
 	"\bPopReply\x12+\n" +
-	"\x05entry\x18\x01 \x01(\v2\x15.chordplugin.v1.EntryR\x05entry\"\x9f\x01\n" +
+	"\x05entry\x18\x01 \x01(\v2\x15.chordplugin.v1.EntryR\x05entry\"\xa5\x01\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x1c\n" +
 	"\tseparator\x18\x02 \x01(\fR\tseparator\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x03R\x05limit\x12\x16\n" +
 	"\x06values\x18\x05 \x01(\bR\x06values\x12\x16\n" +
-	"\x06packed\x18\x06 \x01(\bR\x06packed\"\xa9\x01\n" +
+	"\x06packed\x18\a \x01(\bR\x06packedJ\x04\b\x06\x10\a\"\xc1\x01\n" +
 	"\tListChunk\x12.\n" +
 	"\x05items\x18\x01 \x03(\v2\x18.chordplugin.v1.ListItemR\x05items\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x14\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x16\n" +
+	"\x06common\x18\a \x01(\fR\x06common\x12\x14\n" +
 	"\x05names\x18\x05 \x01(\fR\x05names\x12\x18\n" +
 	"\alengths\x18\x06 \x03(\rR\alengths\"c\n" +
 	"\bListItem\x12\x12\n" +
