@@ -170,6 +170,8 @@ func (c *scriptCopy) Reached(transfer.Progress) {}
 
 func (c *scriptCopy) Held(err error) { c.held = err }
 
+func (c *scriptCopy) Lanes() int { return 1 }
+
 func (c *scriptCopy) Each(n int, do func(i int)) {
 	for i := range n {
 		do(i)
