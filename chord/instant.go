@@ -37,6 +37,7 @@ var (
 
 // ringViews are the views that members keep of an instant.
 type ringViews struct {
+	*pagesAhead
 	node  *Node
 	ctx   context.Context
 	id    uint64
@@ -58,10 +59,15 @@ func (r *ringViews) Fresh() bool { return time.Since(r.at) < deletedFor }
 
 func (r *ringViews) Now(key string) (register.Value, error) { return r.node.value(r.ctx, key, false) }
 
-func (r *ringViews) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*instant.PageReply {
-	return askEach(r.ctx, slices.Collect(maps.Keys(ask)), viewPatience, func(ctx context.Context, m ring.Node) (*instant.PageReply, error) {
-		return askMember(ctx, r.node, m, callView, &viewRequest{r.id, *ask[m]}, r.node.onView)
-	})
+// page returns a page of a member's view, nil if it does not answer.
+func (r *ringViews) page(ctx context.Context, m ring.Node, q *instant.PageRequest) *instant.PageReply {
+	ctx, cancel := context.WithTimeout(ctx, viewPatience)
+	defer cancel()
+	reply, err := askMember(ctx, r.node, m, callView, &viewRequest{r.id, *q}, r.node.onView)
+	if err != nil {
+		return nil
+	}
+	return reply
 }
 
 func (r *ringViews) StandStill() []ring.Node {
@@ -152,6 +158,8 @@ func (n *Node) readInstant(ctx context.Context, most time.Duration, leave int, d
 	}
 	r := &ringViews{node: n, ctx: ctx, id: rand.Uint64() | 1, st: st, asked: n.prompt(st), most: most, leave: leave, at: time.Now()}
 	defer r.goOn(true)
+	r.pagesAhead = newPagesAhead(ctx, r.page)
+	defer r.pagesAhead.close()
 	members, err := instant.Together(r)
 	if err != nil {
 		return err

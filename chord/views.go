@@ -197,9 +197,7 @@ func (v *view) page(ctx context.Context, self ring.Node, q *instant.PageRequest)
 		if read += len(row.Key) + row.Size(); read > scanBytes && len(reply.Rows) > 0 {
 			return store.ErrFull
 		}
-		c, err := row.Brief()
-		reply.Add(row.Key, &c, len(q.Keys) > 0 || q.Values && listing.First(v.st.placement, self, string(row.Key), q.Down))
-		return err
+		return reply.Add(row.Key, row.Bytes(), len(q.Keys) > 0 || q.Values && listing.First(v.st.placement, self, string(row.Key), q.Down))
 	}
 	if len(q.Keys) == 0 {
 		reply.Rows = make([]byte, 0, v.lastPage.Load()*9/8)

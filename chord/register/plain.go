@@ -40,3 +40,36 @@ func DecodePlain(b []byte) (p Plain, plain bool, err error) {
 	p.Create, p.Stamp, p.Live = v.Create, v.Stamp(), v.Live
 	return p, true, d.cellError(len(b))
 }
+
+// AppendPlain appends what AppendCell would make of DecodeBrief(b), if that is a plain cell, but
+// for its data: that is returned. It takes no memory. Of any other b it appends nothing.
+func AppendPlain(dst, b []byte) (_, data []byte, plain bool) {
+	d := decoder{b: b}
+	d.version()
+	d.ballot()
+	flags := d.flags()
+	if flags&(cellHolding|cellIntent|cellTags) != 0 {
+		return dst, nil, false
+	}
+	d.time()    // when it was created
+	d.uvarint() // the flags of hosts
+	if flags&cellHidden != 0 {
+		d.time()
+	}
+	if flags&cellExpires != 0 {
+		d.duration()
+	}
+	head := b[:len(b)-len(d.b)]
+	n := d.uvarint()
+	var last []byte
+	for i, from := uint64(0), d.b; i < n && d.err == nil; i++ {
+		d.ballot()
+		if d.ballot(); i == 0 {
+			last = from[:len(from)-len(d.b)]
+		}
+	}
+	if d.err != nil {
+		return dst, nil, false
+	}
+	return append(append(append(dst, head...), byte(min(n, 1))), last...), d.b, true
+}

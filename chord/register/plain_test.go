@@ -29,3 +29,27 @@ func TestPlain(t *testing.T) {
 		}
 	})
 }
+
+// TestAppendPlain: the short way makes the bytes of the long one.
+func TestAppendPlain(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := anyCell(t)
+		if rapid.Bool().Draw(t, "plain") {
+			c.Value.Intent, c.Value.Holding, c.Value.Tags, c.Value.Undo = nil, Holding{}, nil, nil
+		}
+		b := AppendCell(nil, &c)
+		_, want, err := DecodePlain(b)
+		require.NoError(t, err)
+		got, data, plain := AppendPlain([]byte("x"), b)
+		require.Equal(t, want, plain)
+		if !plain {
+			require.Equal(t, "x", string(got))
+			return
+		}
+		brief, err := DecodeBrief(b)
+		require.NoError(t, err)
+		require.Equal(t, AppendCell([]byte("x"), &brief), append(got, data...))
+		_, _, plain = AppendPlain(nil, b[:rapid.IntRange(0, len(b)-len(data)-1).Draw(t, "cut")])
+		require.False(t, plain, "a cell that breaks off")
+	})
+}

@@ -48,6 +48,9 @@ type Row struct {
 // Cell returns the whole cell, whose data is f's until that returns.
 func (r *Row) Cell() (register.Cell, error) { return register.DecodeCell(r.cell) }
 
+// Bytes returns the cell as register.AppendCell wrote it, which is f's until that returns.
+func (r *Row) Bytes() []byte { return r.cell }
+
 // Encoded returns a copy of the cell, as register.AppendCell wrote it.
 func (r *Row) Encoded() []byte { return bytes.Clone(r.cell) }
 

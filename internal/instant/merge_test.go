@@ -54,7 +54,9 @@ func (v *views) Pages(ask map[ring.Node]*PageRequest) map[ring.Node]*PageReply {
 				break
 			}
 			room--
-			replies[m].Add([]byte(key), cellOf(key), true)
+			if err := replies[m].Add([]byte(key), register.AppendCell(nil, cellOf(key)), true); err != nil {
+				panic(err)
+			}
 		}
 	}
 	return replies

@@ -29,26 +29,38 @@ type PageReply struct {
 	// bytes: the lengths of the data and of that of an intent, then the cell.
 	Rows []byte
 	More bool
+
+	room [128]byte // more than a plain cell takes without its data
 }
 
-// Add adds the next key; its cell has its data only if whole. Both stay the caller's.
-func (p *PageReply) Add(key []byte, c *register.Cell, whole bool) {
-	cell, intended := *c, 0
-	if in := cell.Value.Intent; in != nil {
-		intended = len(in.New.Data)
+// Add adds the next key and its encoded cell, of which the data is told only if whole. Both stay the
+// caller's.
+func (p *PageReply) Add(key, encoded []byte, whole bool) error {
+	cell, data, plain := register.AppendPlain(p.room[:0], encoded)
+	size, intended := len(data), 0
+	if !plain {
+		c, err := register.DecodeBrief(encoded)
+		if err != nil {
+			return err
+		}
+		if size = len(c.Value.Data); c.Value.Intent != nil {
+			intended = len(c.Value.Intent.New.Data)
+		}
+		if !whole {
+			c.Value.DropData()
+		}
+		cell = register.AppendCell(cell, &c)
 	}
 	b := append(binary.BigEndian.AppendUint32(p.Rows, uint32(len(key))), key...)
 	at := len(b)
 	b = binary.BigEndian.AppendUint32(b, 0)
-	b = binary.AppendUvarint(b, uint64(len(cell.Value.Data)))
+	b = binary.AppendUvarint(b, uint64(size))
 	b = binary.AppendUvarint(b, uint64(intended))
-	if !whole {
-		cell.Value.DropData()
+	if p.Rows = append(b, cell...); whole {
+		p.Rows = append(p.Rows, data...)
 	}
-	cell.Value.Tags, cell.Value.Undo = nil, nil
-	cell.Value.Lineage = cell.Value.Lineage[:min(1, len(cell.Value.Lineage))]
-	p.Rows = register.AppendCell(b, &cell)
 	binary.BigEndian.PutUint32(p.Rows[at:], uint32(len(p.Rows)-at-4))
+	return nil
 }
 
 var errPage = errors.New("a member answered with a page that can not be read")
@@ -56,20 +68,33 @@ var errPage = errors.New("a member answered with a page that can not be read")
 // row is a key and what a member told of it, as slices of its page.
 type row struct{ key, told []byte }
 
-// appendRows appends the rows of a page.
-func (p *PageReply) appendRows(rows []row) ([]row, error) {
+// eachRow calls take with the rows of a page.
+func (p *PageReply) eachRow(take func(row)) error {
 	for b := p.Rows; len(b) > 0; {
 		var parts [2][]byte
 		for i := range parts {
 			if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
-				return nil, errPage
+				return errPage
 			}
 			end := 4 + int(binary.BigEndian.Uint32(b))
 			parts[i], b = b[4:end:end], b[end:]
 		}
-		rows = append(rows, row{parts[0], parts[1]})
+		take(row{parts[0], parts[1]})
 	}
-	return rows, nil
+	return nil
+}
+
+// appendRows appends the rows of a page.
+func (p *PageReply) appendRows(rows []row) ([]row, error) {
+	err := p.eachRow(func(r row) { rows = append(rows, r) })
+	return rows, err
+}
+
+// LastKey returns the last key of a page, unless it has none or can not be read.
+func (p *PageReply) LastKey() (key string, ok bool) {
+	var last row
+	err := p.eachRow(func(r row) { last = r })
+	return string(last.key), err == nil && len(p.Rows) > 0
 }
 
 // cell is what one member held.

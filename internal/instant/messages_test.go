@@ -8,10 +8,14 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
+func encoded(data []byte) []byte {
+	return register.AppendCell(nil, &register.Cell{Value: register.Value{Live: true, Data: data}})
+}
+
 // FuzzPage: any bytes are refused or read, and any key and data come back as they were added.
 func FuzzPage(f *testing.F) {
 	var seed PageReply
-	seed.Add([]byte("k"), &register.Cell{Value: register.Value{Live: true, Data: []byte("v")}}, true)
+	require.NoError(f, seed.Add([]byte("k"), encoded([]byte("v")), true))
 	for n := range len(seed.Rows) + 1 {
 		f.Add(seed.Rows[:n], n%2 == 0)
 	}
@@ -24,7 +28,10 @@ func FuzzPage(f *testing.F) {
 			}
 		}
 		var page PageReply
-		page.Add(b, &register.Cell{Value: register.Value{Live: true, Data: b}}, whole)
+		require.NoError(t, page.Add(b, encoded(b), whole))
+		last, ok := page.LastKey()
+		require.True(t, ok)
+		require.Equal(t, string(b), last)
 		rows, err := page.appendRows(nil)
 		require.NoError(t, err)
 		require.Len(t, rows, 1)

@@ -217,7 +217,10 @@ func (v *view) page(q *instant.PageRequest, self ring.Node) *instant.PageReply {
 			break
 		}
 		c := v.cells[key]
-		page.Add([]byte(key), &c, len(q.Keys) > 0 || q.Values && listing.First(v.by, self, key, q.Down))
+		whole := len(q.Keys) > 0 || q.Values && listing.First(v.by, self, key, q.Down)
+		if err := page.Add([]byte(key), register.AppendCell(nil, &c), whole); err != nil {
+			panic(err)
+		}
 	}
 	return page
 }

@@ -43,7 +43,9 @@ func (h halfway) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*in
 		if m == h.ahead {
 			c = register.Cell{Accepted: register.Ballot{Time: 20, Node: 1}, Value: written("new", 20, 10)}
 		}
-		replies[m].Add([]byte("k"), &c, true)
+		if err := replies[m].Add([]byte("k"), register.AppendCell(nil, &c), true); err != nil {
+			panic(err)
+		}
 	}
 	return replies
 }

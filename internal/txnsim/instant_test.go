@@ -72,7 +72,9 @@ func (v *views) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*ins
 			c := v.held[m][key]
 			// As if this member were the first owner of a part of the keys.
 			whole := len(q.Keys) > 0 || q.Values && (len(key)+int(m))%2 == 0
-			reply.Add([]byte(key), &c, whole)
+			if err := reply.Add([]byte(key), register.AppendCell(nil, &c), whole); err != nil {
+				panic(err)
+			}
 		}
 		replies[m] = reply
 	}
