@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,8 +15,6 @@ import (
 var _ backend.Restorer = (*Node)(nil)
 
 const (
-	// restorers is how many keys are written, or deleted, at once.
-	restorers = 64
 	// restoreTries is how often the ring is told that something is being restored, or is there,
 	// while it changes. Between two tries is restorePause.
 	restoreTries = 100
@@ -93,7 +90,7 @@ func (n *Node) fill(ctx context.Context, what string, entries func(take func(*ba
 		return 0, fmt.Errorf("delete what the ring held: %w", err)
 	}
 	var done, mortal atomic.Int64
-	err = crewed(ctx, entries, func(ctx context.Context, e *backend.Entry) error {
+	err = crewed(ctx, entries, func(e *backend.Entry) int { return len(e.Key) + len(e.Value) }, func(ctx context.Context, e *backend.Entry) error {
 		err := n.underWay(what)
 		if err == nil {
 			err = n.write(ctx, e)
@@ -168,7 +165,7 @@ func (n *Node) empty(ctx context.Context) error {
 			}
 		}
 		return nil
-	}, func(ctx context.Context, key string) error {
+	}, func(key string) int { return len(key) }, func(ctx context.Context, key string) error {
 		return again(ctx, func(ctx context.Context) error { return n.Delete(ctx, key, backend.DeleteOptions{}) })
 	})
 }
@@ -201,38 +198,6 @@ func again(ctx context.Context, do func(ctx context.Context) error) error {
 		}
 		return err
 	}
-}
-
-// crewed does what give hands out, several at once. It stops at the first error, when all that
-// was begun is done.
-func crewed[J any](ctx context.Context, give func(give func(J) error) error, do func(context.Context, J) error) error {
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	jobs := make(chan J)
-	var wg sync.WaitGroup
-	for range restorers {
-		wg.Go(func() {
-			for j := range jobs {
-				if err := do(ctx, j); err != nil {
-					stop(err)
-				}
-			}
-		})
-	}
-	err := give(func(j J) error {
-		select {
-		case jobs <- j:
-			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	})
-	close(jobs)
-	wg.Wait()
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
-	}
-	return err
 }
 
 // Restore is Node's.
