@@ -91,6 +91,8 @@ func (*lastSteps) Accepted(keys []string) ([]register.Ballot, error) {
 	return make([]register.Ballot, len(keys)), nil
 }
 
+func (l *lastSteps) Lanes() int { return 1 }
+
 func (l *lastSteps) Each(int, func(int)) {}
 
 func (l *lastSteps) Settle() error {
