@@ -1,6 +1,7 @@
 package load
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -27,7 +28,12 @@ func (m *Made) Restore(ctx context.Context, api *httpapi.Client) error {
 		src := snapshots.Source{Instance: instance{m}, Info: snapshots.Info{Agent: "test"}}
 		w.CloseWithError(src.Write(w))
 	}()
-	done, err := api.Restore(ctx, httpapi.RestoreRequest{Snapshot: r})
+	// All keys are counted before the first byte, which an agent would not wait for.
+	snapshot := bufio.NewReader(r)
+	if _, err := snapshot.Peek(1); err != nil {
+		return err
+	}
+	done, err := api.Restore(ctx, httpapi.RestoreRequest{Snapshot: snapshot})
 	_ = r.Close() // who writes then ends, too
 	if err == nil && done.Keys != m.Count {
 		err = fmt.Errorf("%d of %d keys were restored", done.Keys, m.Count)
