@@ -72,6 +72,9 @@ type pair struct {
 	due   time.Time
 	fails int
 	round bool // compared since all were
+	// rest is the mean time between two comparisons.
+	rest  time.Duration
+	still stillness
 }
 
 // fromStart has the next comparison begin with the first key.
@@ -193,10 +196,11 @@ func (n *Node) onCompared(req *comparedRequest) error {
 
 // compared notes that everything was compared with a member. The lock is held.
 func (r *antiEntropy) compared(p *pair) {
-	rest := max(repairPause, time.Duration(p.scanned)*restPerCell)
+	p.rest = max(repairPause, time.Duration(p.scanned)*restPerCell)
 	p.fromStart()
 	p.behind, p.round, p.fails = false, true, 0
-	p.due = time.Now().Add(rest/2 + rand.N(rest))
+	p.still.compared()
+	p.rests()
 	for _, other := range r.pairs {
 		if !other.round {
 			return
@@ -239,7 +243,9 @@ func (r *antiEntropy) run() {
 			if p == nil {
 				break
 			}
-			r.compare(r.node.ctx, st, p)
+			if !r.skips(pairing{r.node.ctx, r.node, st, p.member, r.limit}, p) {
+				r.compare(r.node.ctx, st, p)
+			}
 		}
 		select {
 		case <-r.kick:
@@ -313,6 +319,9 @@ func (r *antiEntropy) compare(ctx context.Context, st *ringState, p *pair) {
 		p.later()
 	}
 }
+
+// rests puts the next comparison off, after one that was whole or left out.
+func (p *pair) rests() { p.due = time.Now().Add(p.rest/2 + rand.N(p.rest)) }
 
 // later puts the next comparison off, after one that failed.
 func (p *pair) later() {

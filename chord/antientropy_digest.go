@@ -34,6 +34,8 @@ type digestReply struct {
 	Hash []byte
 	// Fences are the member's, with the first range.
 	Fences carried
+	// Changes is antiEntropy.changes, with the first range. Members of 0.1.0 leave it 0.
+	Changes uint64
 }
 
 func (n *Node) onDigest(ctx context.Context, req *digestRequest) (*digestReply, error) {
@@ -48,19 +50,21 @@ func (n *Node) onDigest(ctx context.Context, req *digestRequest) (*digestReply, 
 	if err != nil {
 		return nil, err
 	}
+	var changes uint64
 	if req.After == "" {
 		id, err := ring.IDFromBytes(req.For)
 		if err != nil {
 			return nil, err
 		}
 		n.repairs.begun(st, id)
+		changes = n.repairs.changes(id)
 		if err := n.fences.receive(st, req.Fences); err != nil {
 			return nil, err
 		}
 	}
 	d := antientropy.NewDigest()
 	d.Add(page.Copies)
-	return &digestReply{Next: page.Next, More: page.More, Hash: d.Sum(), Fences: page.Fences}, nil
+	return &digestReply{Next: page.Next, More: page.More, Hash: d.Sum(), Fences: page.Fences, Changes: changes}, nil
 }
 
 // clean reports whether all cells here belong to this node. One that does not may

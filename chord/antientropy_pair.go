@@ -39,15 +39,24 @@ func (p pairing) call(t mesh.Type, req, reply any) error {
 }
 
 func (p pairing) Digest(after string) (*antientropy.Range, error) {
+	theirs, err := p.digest(after, rangeKeys)
+	if err != nil {
+		return nil, err
+	}
+	return &antientropy.Range{Next: theirs.Next, More: theirs.More, Hash: theirs.Hash}, nil
+}
+
+// digest asks the other member about so many keys after one.
+func (p pairing) digest(after string, keys int) (*digestReply, error) {
 	var theirs digestReply
-	req := digestRequest{Epoch: p.epoch(), For: p.node.id.Bytes(), After: after, Limit: rangeKeys}
+	req := digestRequest{Epoch: p.epoch(), For: p.node.id.Bytes(), After: after, Limit: keys}
 	if after == "" {
 		req.Fences = p.node.fences.carry()
 	}
 	if err := p.call(callDigest, &req, &theirs); err != nil {
 		return nil, err
 	}
-	return &antientropy.Range{Next: theirs.Next, More: theirs.More, Hash: theirs.Hash}, p.node.fences.receive(p.st, theirs.Fences)
+	return &theirs, p.node.fences.receive(p.st, theirs.Fences)
 }
 
 // query is a question about the keys that both own, for another member.

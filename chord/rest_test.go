@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/gossip"
 )
 
 // TestComparingRestsLongerInALargeStore: it takes no more of the processor with a million keys.
@@ -22,6 +23,55 @@ func TestComparingRestsLongerInALargeStore(t *testing.T) {
 		require.Less(t, next(1000), 2*repairPause)
 		require.Greater(t, next(1e6), 3*time.Minute)
 	}
+}
+
+// TestComparingRestsWhileNothingIsWritten: of ten comparisons one is made then; and each again as soon
+// as either member has written, if the other one has missed it too.
+func TestComparingRestsWhileNothingIsWritten(t *testing.T) {
+	t.Parallel()
+	nodes, keys := openCompared(t, 10)
+	a, b, ctx := nodes[0], nodes[1], within(t, limit)
+	// turn is a's comparison with b, when it is due.
+	turn := func() (made bool) {
+		st, r := a.ring.Load(), a.repairs
+		r.mu.Lock()
+		r.follow(st)
+		p := r.pairs[b.id]
+		r.mu.Unlock()
+		if r.skips(pairing{ctx, a, st, p.member, r.limit}, p) {
+			return false
+		}
+		r.compare(ctx, st, p)
+		return true
+	}
+	rests := func() {
+		t.Helper()
+		eventually(t, func() bool {
+			if !turn() {
+				return false
+			}
+			skipped := 0
+			for !turn() {
+				skipped++
+				require.LessOrEqual(t, skipped, stillSkips)
+			}
+			return skipped == stillSkips
+		}, "they compare on and on")
+	}
+	for i, n := range nodes {
+		rests()
+		lose(t, n, keys[i:i+1])
+		require.True(t, turn())
+		require.True(t, turn())
+		eventually(t, func() bool { turn(); return !holds(t, n, keys[i]).Accepted.IsZero() }, "the copy is mended")
+	}
+
+	rests()
+	b.repairs.gossiped(gossip.Node{ID: a.id, State: gossip.Alive, Boot: 1 << 60})
+	require.True(t, turn(), "b has seen a come back")
+	rests()
+	b.fences.doubted.Store(true)
+	require.True(t, turn(), "b doubts a write")
 }
 
 // TestNothingIsLookedForInVain: nobody goes through all cells for tombstones while nothing was
