@@ -371,12 +371,7 @@ func (d *decoder) value() Value {
 	if flags&cellTags != 0 {
 		d.tags(&v)
 	}
-	n := d.uvarint()
-	if n > maxEncodedLineage {
-		d.fail(fmt.Errorf("lineage of %d writes; at most %d are kept", n, maxEncodedLineage))
-		return Value{}
-	}
-	if n > 0 {
+	if n := d.writes(); n > 0 {
 		kept := n
 		if d.brief {
 			kept = 1
@@ -384,12 +379,8 @@ func (d *decoder) value() Value {
 		v.Lineage = make([]Past, kept)
 		var last Past
 		for i := range n {
-			p := Past{Write: d.ballot(), Op: d.ballot()}
-			if i > 0 && d.err == nil && !p.Write.Less(last.Write) {
-				d.fail(errors.New("its lineage is out of order"))
-			}
-			if last = p; i < kept {
-				v.Lineage[i] = p
+			if last = d.past(i, last); i < kept {
+				v.Lineage[i] = last
 			}
 		}
 	}
@@ -397,4 +388,23 @@ func (d *decoder) value() Value {
 		v.Data = d.b[:len(d.b):len(d.b)]
 	}
 	return v
+}
+
+// writes reads how long a lineage is.
+func (d *decoder) writes() uint64 {
+	n := d.uvarint()
+	if n > maxEncodedLineage {
+		d.fail(fmt.Errorf("lineage of %d writes; at most %d are kept", n, maxEncodedLineage))
+		return 0
+	}
+	return n
+}
+
+// past reads write i of a lineage, which is older than the one before it.
+func (d *decoder) past(i uint64, before Past) Past {
+	p := Past{Write: d.ballot(), Op: d.ballot()}
+	if i > 0 && d.err == nil && !p.Write.Less(before.Write) {
+		d.fail(errors.New("its lineage is out of order"))
+	}
+	return p
 }

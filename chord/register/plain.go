@@ -14,17 +14,15 @@ func (p *Plain) Cell() *Cell {
 	return &Cell{Accepted: p.Accepted, Value: Value{Live: p.Live, Create: p.Create, Hidden: true, Shown: p.Stamp}}
 }
 
-// DecodePlain reads what is needed of a cell that AppendCell wrote, if it is plain. It takes no
-// memory.
-func DecodePlain(b []byte) (p Plain, plain bool, err error) {
-	d := decoder{b: b}
+// plainHead reads a cell up to its lineage, if it is plain: its ballot, and into v what Plain needs.
+func (d *decoder) plainHead(v *Value) (accepted Ballot, plain bool) {
 	d.version()
-	p.Accepted = d.ballot()
+	accepted = d.ballot()
 	flags := d.flags()
 	if d.err != nil || flags&(cellHolding|cellIntent|cellTags) != 0 {
-		return Plain{}, false, d.cellError(len(b))
+		return Ballot{}, false
 	}
-	v := Value{Live: flags&cellLive != 0, Create: d.time(), Hidden: flags&cellHidden != 0}
+	v.Live, v.Create, v.Hidden = flags&cellLive != 0, d.time(), flags&cellHidden != 0
 	d.uvarint() // the flags of hosts
 	if v.Hidden {
 		v.Shown = d.time()
@@ -32,9 +30,20 @@ func DecodePlain(b []byte) (p Plain, plain bool, err error) {
 	if flags&cellExpires != 0 {
 		d.duration()
 	}
+	return accepted, true
+}
+
+// DecodePlain reads what is needed of a cell that AppendCell wrote, if it is plain. It takes no
+// memory.
+func DecodePlain(b []byte) (p Plain, plain bool, err error) {
+	d := decoder{b: b}
+	var v Value
+	if p.Accepted, plain = d.plainHead(&v); !plain {
+		return Plain{}, false, d.cellError(len(b))
+	}
 	var last [1]Past
-	if d.uvarint() > 0 {
-		last[0] = Past{Write: d.ballot(), Op: d.ballot()}
+	if d.writes() > 0 {
+		last[0] = d.past(0, Past{})
 		v.Lineage = last[:]
 	}
 	p.Create, p.Stamp, p.Live = v.Create, v.Stamp(), v.Live
@@ -45,26 +54,15 @@ func DecodePlain(b []byte) (p Plain, plain bool, err error) {
 // for its data: that is returned. It takes no memory. Of any other b it appends nothing.
 func AppendPlain(dst, b []byte) (_, data []byte, plain bool) {
 	d := decoder{b: b}
-	d.version()
-	d.ballot()
-	flags := d.flags()
-	if flags&(cellHolding|cellIntent|cellTags) != 0 {
+	if _, plain := d.plainHead(&Value{}); !plain {
 		return dst, nil, false
 	}
-	d.time()    // when it was created
-	d.uvarint() // the flags of hosts
-	if flags&cellHidden != 0 {
-		d.time()
-	}
-	if flags&cellExpires != 0 {
-		d.duration()
-	}
 	head := b[:len(b)-len(d.b)]
-	n := d.uvarint()
+	n := d.writes()
 	var last []byte
-	for i, from := uint64(0), d.b; i < n && d.err == nil; i++ {
-		d.ballot()
-		if d.ballot(); i == 0 {
+	var p Past
+	for i, from := uint64(0), d.b; i < n; i++ {
+		if p = d.past(i, p); i == 0 {
 			last = from[:len(from)-len(d.b)]
 		}
 	}

@@ -53,3 +53,27 @@ func TestAppendPlain(t *testing.T) {
 		require.False(t, plain, "a cell that breaks off")
 	})
 }
+
+// TestAppendPlainTakesNoDamagedLineage, which DecodeBrief refuses, and no memory.
+func TestAppendPlainTakesNoDamagedLineage(t *testing.T) {
+	of := func(times ...uint64) []byte {
+		var c Cell
+		for _, at := range times {
+			c.Value.Lineage = append(c.Value.Lineage, Past{Write: Ballot{Time: at}})
+		}
+		return AppendCell(nil, &c)
+	}
+	var long []uint64
+	for at := uint64(maxEncodedLineage + 1); at > 0; at-- {
+		long = append(long, at)
+	}
+	for _, b := range [][]byte{of(1, 2), of(long...)} {
+		_, err := DecodeBrief(b)
+		require.Error(t, err)
+		_, _, plain := AppendPlain(nil, b)
+		require.False(t, plain)
+	}
+	b, room, plain := of(2, 1), make([]byte, 0, 128), false
+	require.Zero(t, testing.AllocsPerRun(10, func() { _, _, plain = AppendPlain(room, b) }))
+	require.True(t, plain)
+}
