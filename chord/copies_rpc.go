@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -247,7 +248,7 @@ func (n *Node) cellsOf(ctx context.Context, keys []string, most int) ([][]byte, 
 			cells = cells[:i]
 			return store.ErrFull
 		}
-		cells[i] = row.Encoded()
+		cells[i] = bytes.Clone(row.Bytes())
 		return nil
 	})
 	return cells, err

@@ -48,7 +48,7 @@ func TestScanAndChangesAgainstAModel(t *testing.T) {
 					want[i] = cells[k]
 				}
 				require.NoError(rt, s.Pick(context.Background(), keys, func(i int, row *Row) error {
-					c, err := register.DecodeCell(row.Encoded())
+					c, err := register.DecodeCell(row.Bytes())
 					got[i] = numberOf(c)
 					return err
 				}))

@@ -51,9 +51,6 @@ func (r *Row) Cell() (register.Cell, error) { return register.DecodeCell(r.cell)
 // Bytes returns the cell as register.AppendCell wrote it, which is f's until that returns.
 func (r *Row) Bytes() []byte { return r.cell }
 
-// Encoded returns a copy of the cell, as register.AppendCell wrote it.
-func (r *Row) Encoded() []byte { return bytes.Clone(r.cell) }
-
 // Size is how many bytes the whole cell takes.
 func (r *Row) Size() int { return len(r.cell) }
 
