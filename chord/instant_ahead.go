@@ -48,8 +48,10 @@ func (p *pagesAhead) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node
 		if reply == nil {
 			continue
 		}
-		replies[m] = reply
-		if last, ok := reply.LastKey(); ok && reply.More {
+		if replies[m] = reply; !reply.More {
+			continue
+		}
+		if last, ok := reply.LastKey(); ok {
 			a.After = last
 			p.next[m] = p.begin(m, a.PageRequest)
 		}
