@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/antientropy"
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -249,7 +250,7 @@ func (r *antiEntropy) run() {
 		}
 		select {
 		case <-r.kick:
-		case <-r.node.nextLook(restLook):
+		case <-beat.Next(restLook):
 		case <-r.node.ctx.Done():
 			return
 		}

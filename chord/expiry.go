@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/session"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 )
 
 const (
@@ -94,14 +95,14 @@ func (e *expirer) run() {
 			every = restLook
 		}
 		select {
-		case <-e.node.nextLook(every):
+		case <-beat.Next(every):
 			continue
 		case <-changed:
 		case <-ctx.Done():
 			return
 		}
 		select { // with what follows
-		case <-e.node.nextLook(busyLook):
+		case <-beat.Next(busyLook):
 		case <-ctx.Done():
 			return
 		}

@@ -40,7 +40,16 @@ func (s *steadyLag) add(took time.Duration) {
 // lags are this member's own, which checkUp alone uses, and who is slow.
 type lags struct {
 	link, disk steadyLag
+	trip       time.Duration // that link was last told
 	slow       atomic.Pointer[[]ring.Node]
+}
+
+// tripTook counts a ping once: at rest there are more looks than pings.
+func (l *lags) tripTook(trip time.Duration) {
+	if trip != l.trip {
+		l.trip = trip
+		l.link.add(trip)
+	}
 }
 
 func (l *lags) passedOver() []ring.Node {
@@ -65,7 +74,7 @@ func (n *Node) tellLag(conf *ring.Configuration) {
 	}
 	if len(trips) > 0 {
 		slices.Sort(trips)
-		n.lags.link.add(trips[(len(trips)-1)/2])
+		n.lags.tripTook(trips[(len(trips)-1)/2])
 	}
 	if took := cmp.Or(n.store.QuickestSync(), n.store.Syncing()); took > 0 {
 		n.lags.disk.add(took)

@@ -42,3 +42,16 @@ func TestWhoIsSlow(t *testing.T) {
 		require.Equal(t, c.slow, slow, name)
 	}
 }
+
+// At rest one slow ping is still the last one at the next looks.
+func TestOneSlowPingIsNoLag(t *testing.T) {
+	var l lags
+	for range 2 * lagLooks {
+		l.tripTook(time.Second)
+	}
+	require.Zero(t, l.link.is)
+	for i := range time.Duration(lagLooks - 1) {
+		l.tripTook(time.Second + 1 + i)
+	}
+	require.Equal(t, gossip.LagOf(time.Second), l.link.is)
+}

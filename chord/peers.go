@@ -7,6 +7,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 	"github.com/chord-plugin/chord-plugin/internal/restart"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -146,7 +147,7 @@ func (p *peers) run() {
 		}
 		select {
 		case <-p.kick:
-		case <-p.node.nextLook(restLook):
+		case <-beat.Next(restLook):
 		case <-p.node.ctx.Done():
 			return
 		}
@@ -215,6 +216,18 @@ func (p *peers) alive(node ring.Node) bool {
 
 func (p *peers) answers(s *peerState) bool {
 	return (s.connected || s.gossip == gossip.Alive) && !p.unreachable(s)
+}
+
+// suspects reports whether gossip suspects any node. How long it was silent counts then.
+func (p *peers) suspects() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.all {
+		if s.gossip == gossip.Suspect {
+			return true
+		}
+	}
+	return false
 }
 
 // others returns the nodes that seem to answer, clients too, but this one.

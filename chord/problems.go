@@ -9,6 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 )
 
 const (
@@ -48,7 +49,7 @@ func (n *Node) checkUp() {
 		}
 		said = n.sayOnce(said)
 		select {
-		case <-n.nextLook(checkInterval):
+		case <-beat.Next(checkInterval):
 		case <-n.ctx.Done():
 			return
 		}

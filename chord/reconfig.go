@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 	"github.com/chord-plugin/chord-plugin/internal/reconfig"
 )
 
@@ -68,7 +69,7 @@ func (r *reconfigurer) run() {
 		select {
 		case <-r.kick:
 			lively = r.node.mono() + livelyFor
-		case <-r.node.nextLook(every):
+		case <-beat.Next(every):
 		case <-r.node.ctx.Done():
 			r.stopSync()
 			return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 	"github.com/chord-plugin/chord-plugin/internal/reconfig"
 )
 
@@ -58,7 +59,7 @@ func (f *epochFollower) run() {
 		}
 		select {
 		case <-f.kick:
-		case <-f.node.nextLook(every):
+		case <-beat.Next(every):
 		case <-f.node.ctx.Done():
 			return
 		}

@@ -2,9 +2,8 @@ package chord
 
 import "time"
 
-// What a node looks after has goroutines of their own. Most of what a node costs at rest is that
-// it wakes, not what it does then. So they look seldom as long as nothing happens, and all at
-// the same moments.
+// What a node looks after has goroutines of their own. They look seldom as long as nothing happens,
+// and all on the beat.
 const (
 	// busyLook is how often they look while something is under way.
 	busyLook = 200 * time.Millisecond
@@ -12,7 +11,9 @@ const (
 	restLook = 500 * time.Millisecond
 )
 
-// nextLook tells when it is time to look again, which is so once in that long.
-func (n *Node) nextLook(every time.Duration) <-chan time.Time {
-	return time.After(every - n.mono()%every)
+// resting returns a function that reports whether the node needs nobody: since it was last called
+// no caller came, and no node is suspect.
+func (n *Node) resting() func() bool {
+	came := n.callers.anew()
+	return func() bool { return !came() && !n.peers.suspects() }
 }

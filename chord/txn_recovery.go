@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 	"github.com/chord-plugin/chord-plugin/internal/tombstone"
 )
 
@@ -57,7 +58,7 @@ func newSweeper(n *Node, limit *rate.Limiter) *sweeper {
 func (s *sweeper) run() {
 	for {
 		select {
-		case <-s.node.nextLook(sweepPause):
+		case <-beat.Next(sweepPause):
 		case <-s.node.ctx.Done():
 			return
 		}

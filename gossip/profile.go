@@ -53,6 +53,8 @@ func newProfile(name string, loopback bool) (profile, error) {
 		// When thirty start at once, now and then somebody misses the news of
 		// another, and hears it only when two compare all they know.
 		c.PushPullInterval = 10 * time.Second
+		// As much news a second as by default, but on the beat of the node's own looks.
+		c.GossipInterval, c.GossipNodes = 250*time.Millisecond, 4
 		return profile{list: c, rejoin: 15 * time.Second, grace: 3 * time.Minute, sever: 3 * time.Minute}, nil
 	case "wan":
 		return profile{list: uncompressed(memberlist.DefaultWANConfig()), rejoin: 30 * time.Second, grace: 15 * time.Minute, sever: 10 * time.Minute}, nil

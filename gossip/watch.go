@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 )
 
 const (
@@ -53,7 +55,7 @@ func (g *Gossip) watch() {
 			_ = g.faceRivals(math.MaxInt)
 		})
 		wg.Wait()
-		t.Reset(next)
+		t.Reset(beat.Until(next))
 	}
 }
 

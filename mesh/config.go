@@ -119,6 +119,10 @@ type Config struct {
 	// which a write made no progress, for this long. Default 3 * KeepAlive. It
 	// is noticed up to a KeepAlive late. Less than 2 * KeepAlive is refused.
 	KeepAliveTimeout time.Duration
+	// Resting is asked once a KeepAlive, and must not block. While it reports
+	// true, peers that answer are pinged only every fifth time, and the time
+	// between does not count as silence. Default: never.
+	Resting func() bool
 
 	// Logger takes what happens to connections. Default: none.
 	Logger hclog.Logger

@@ -46,6 +46,8 @@ type Conn struct {
 	lastRTT  atomic.Int64 // the same of the last ping alone
 	lastRead atomic.Int64 // when bytes last arrived, on Mesh.now's clock
 	writing  atomic.Int64 // when the write that is under way began; 0: none
+	// asked is when the first ping was sent that nothing has followed; keepAlive's own.
+	asked time.Duration
 
 	mu       sync.Mutex
 	cond     sync.Cond // there is work for the writer

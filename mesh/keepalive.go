@@ -3,36 +3,48 @@ package mesh
 import (
 	"fmt"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/beat"
 )
+
+// restRounds is once in how many rounds peers are pinged at rest.
+const restRounds = 5
 
 // keepAlive pings all peers, closes the connections of those that are silent or
 // take nothing, and emits the metrics, once a KeepAlive.
 func (m *Mesh) keepAlive() {
 	defer m.wg.Done()
-	tick := time.NewTicker(m.cfg.KeepAlive)
-	defer tick.Stop()
-	for {
+	for round := 1; ; round++ {
 		select {
 		case <-m.ctx.Done():
 			return
-		case <-tick.C:
+		case <-beat.Next(m.cfg.KeepAlive):
 		}
+		rests := m.cfg.Resting != nil && m.cfg.Resting() && round%restRounds != 0
 		now := m.now()
 		for _, c := range m.table.Load().direct {
-			c.keepAlive(now, m.cfg.KeepAliveTimeout)
+			c.keepAlive(now, rests)
 		}
 		m.emit()
 	}
 }
 
-func (c *Conn) keepAlive(now, timeout time.Duration) {
-	if silent := c.silence(now); silent >= timeout {
+func (c *Conn) keepAlive(now time.Duration, rests bool) {
+	timeout, silent := c.m.cfg.KeepAliveTimeout, c.silence(now)
+	waits := silent > now-c.asked // for the answer to a ping
+	if waits && min(silent, now-c.asked+c.m.cfg.KeepAlive) >= timeout {
 		c.close(fmt.Errorf("nothing heard for %s", silent.Round(time.Millisecond)))
 		return
 	}
 	if began := time.Duration(c.writing.Load()); began != 0 && now-began >= timeout {
 		c.close(fmt.Errorf("the peer has taken nothing for %s", (now - began).Round(time.Millisecond)))
 		return
+	}
+	if !waits {
+		if rests {
+			return
+		}
+		c.asked = now
 	}
 	// A full queue needs no ping: bytes are on their way.
 	_ = c.enqueue(&outgoing{kind: kindPing, request: uint64(now)})

@@ -27,9 +27,9 @@ var ours = map[string][]string{
 	"chord/txn":            {"chord/register"},
 	"chord/session":        {"chord/register", "chord/txn"},
 	"chord/store":          {"chord/ring", "chord/register"},
-	"gossip":               {"chord/ring"},
-	"mesh":                 {"chord/ring", "internal/socket"},
-	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
+	"gossip":               {"chord/ring", "internal/beat"},
+	"mesh":                 {"chord/ring", "internal/beat", "internal/socket"},
+	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/beat", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
 	"internal/admission":   {"backend"},
 	"internal/antientropy": {"chord/register", "chord/ring"},
 	"internal/listing":     {"backend", "chord/register", "chord/ring", "chord/txn"},
@@ -40,7 +40,7 @@ var ours = map[string][]string{
 	"plugin/proto":         {},
 	"plugin":               {"backend", "backend/locking", "backend/opentx", "plugin/proto"},
 	"httpapi":              {"backend", "backend/locking", "backend/opentx", "internal/access", "internal/admission", "internal/jsontext", "internal/keylines", "internal/snapshots"},
-	"cmd/chord-plugin":     {"backend", "chord/ring", "httpapi", "internal/agent", "internal/certificates", "internal/jsontext", "internal/keylines", "internal/moving", "internal/savedtext", "internal/snapshots", "internal/wholefile", "plugin"},
+	"cmd/chord-plugin":     {"backend", "chord/ring", "httpapi", "internal/agent", "internal/beat", "internal/certificates", "internal/jsontext", "internal/keylines", "internal/moving", "internal/savedtext", "internal/snapshots", "internal/wholefile", "plugin"},
 	"backend/hosting":      {"backend", "internal/agent", "plugin"},
 }
 

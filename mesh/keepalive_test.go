@@ -1,0 +1,73 @@
+package mesh
+
+import (
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Each letter is a second: at rest or busy, and in upper case where the peer answers a ping at once.
+func TestKeepAlive(t *testing.T) {
+	for _, tc := range []struct {
+		name, seconds string
+		pings         int
+		closedAt      int
+	}{
+		{"at work", "BBBBBB", 6, 0},
+		{"a rest is no silence", "BRRRRRRRRBB", 3, 0},
+		{"silent at work", "Bbbbbb", 4, 5},
+		{"silent after a rest", "Brrrrbbbb", 3, 8},
+		{"who does not answer is pinged at rest, too", "Bbrrrr", 4, 5},
+		{"and has peace when it does", "BbRrrrrr", 3, 0},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			near, far := net.Pipe()
+			defer far.Close()
+			c := &Conn{m: &Mesh{cfg: Config{KeepAlive: time.Second, KeepAliveTimeout: 3 * time.Second, MaxFrame: 100, MaxQueueBytes: 1000}}, raw: near}
+			c.cond.L = &c.mu
+			c.lastRead.Store(1)
+			closedAt := 0
+			for i, is := range tc.seconds {
+				now, before := time.Duration(i+1)*time.Second, c.frames
+				if c.keepAlive(now, is == 'r' || is == 'R'); c.closed {
+					closedAt = i + 1
+					break
+				}
+				if c.frames > before && is < 'a' {
+					c.lastRead.Store(int64(now + time.Millisecond))
+				}
+			}
+			require.Equal(t, tc.pings, c.frames)
+			require.Equal(t, tc.closedAt, closedAt)
+		})
+	}
+}
+
+func TestRestingPingsSeldom(t *testing.T) {
+	var watched atomic.Pointer[Conn]
+	var ended int // rounds
+	var asked time.Duration
+	pinged := make(chan int, 4) // in which rounds
+	cfg := testConfig("m")
+	cfg.KeepAlive, cfg.KeepAliveTimeout = time.Millisecond, time.Minute
+	cfg.Resting = func() bool {
+		if c := watched.Load(); c != nil {
+			if asked != 0 && asked != c.asked && len(pinged) < cap(pinged) {
+				pinged <- ended
+			}
+			asked = c.asked
+		}
+		ended++
+		return true
+	}
+	m, friend := newMesh(t, cfg), newMesh(t, testConfig("friend"))
+	m.HandlePeers([]Peer{friend.self()})
+	eventually(t, func() bool { return m.Connected(friend.node) }, "a friend")
+	watched.Store(m.RoutingTable()[friend.self().ID])
+	for range cap(pinged) {
+		require.Zero(t, <-pinged%restRounds)
+	}
+}
