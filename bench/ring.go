@@ -19,11 +19,15 @@ import (
 // default.
 const largestOverHTTP = 2 << 20
 
+// profile is the one that members have by default on real networks, for which the defaults of the
+// other systems are made too. On loopback they would gossip five times as often.
+const profile = "lan"
+
 // startAgents starts a ring of agents, reached by Consul's API.
 func startAgents(ctx context.Context, at site) (*system, error) {
 	ring, err := cluster.New(cluster.Config{
 		Binary: at.binary, Dir: at.dir, Members: at.members, Patience: startPatience,
-		Args: []string{"-http-max-value-size", fmt.Sprint(largestOverHTTP)},
+		Args: []string{"-http-max-value-size", fmt.Sprint(largestOverHTTP), "-profile", profile},
 	})
 	if err != nil {
 		return nil, err
@@ -57,7 +61,7 @@ func ringSettings(at site) ([]map[string]string, error) {
 	for i := range at.members {
 		name := fmt.Sprint("m", i)
 		all = append(all, map[string]string{
-			"name": name, "data_dir": filepath.Join(at.dir, name), "gossip_addr": gossip[i], "mesh_addr": mesh[i],
+			"name": name, "data_dir": filepath.Join(at.dir, name), "gossip_addr": gossip[i], "mesh_addr": mesh[i], "profile": profile,
 			"expect": fmt.Sprint(at.members), "seeds": strings.Join(slices.Delete(slices.Clone(gossip), i, i+1), ","),
 		})
 	}
