@@ -28,6 +28,7 @@ const (
 
 func main() {
 	tuneGC()
+	go fitCores()
 	if plugin.Launched() {
 		os.Exit(servePlugin(os.Stderr))
 	}
