@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// Places is how many work at a time, and MaxWaiting how many wait for that.
+	// Places is how many work at a time at most, and MaxWaiting how many wait for that.
 	Places     = 256
 	MaxWaiting = 8192
 	// lease is for how long a place is kept while all are taken. Who needs longer most likely waits
 	// for owners that are down, or for a transaction. It goes on, and callers of other keys get by.
 	lease = 500 * time.Millisecond
-	// leaseLook is how often that is looked at.
-	leaseLook = lease / 5
+	// lookEvery is how often that is looked at, and how many places there are to be.
+	lookEvery = lease / 5
 )
 
 // A Gate lets callers in. The zero value is ready for use.
@@ -31,7 +31,8 @@ type Gate struct {
 	working list.List     // of *Pass, the oldest first
 	waiting list.List     // the same
 	usual   time.Duration // for which a place is kept
-	looking bool          // for leases that are over
+	room    room
+	looks   time.Time // when next; zero for never
 }
 
 // A Pass is a caller's stay at a gate.
@@ -39,6 +40,8 @@ type Pass struct {
 	gate  *Gate
 	place *list.Element // nil while it has none
 	since time.Time     // it has a place
+	// deadline is when its time is over; zero for never.
+	deadline time.Time
 	// latest is when half of its time is over, and it is let in no more; zero for never.
 	latest time.Time
 	turn   chan bool // says whether it was let in
@@ -48,14 +51,16 @@ type Pass struct {
 // line is full, or if the call would likely take more than a third of the time that ctx leaves.
 func (g *Gate) Enter(ctx context.Context, key string) (*Pass, error) {
 	p, now := &Pass{gate: g}, time.Now()
+	deadline, ends := ctx.Deadline()
+	p.deadline = deadline
 	g.mu.Lock()
-	if g.working.Len() < Places {
+	places := g.room.places()
+	if g.working.Len() < places {
 		g.letIn(p, now)
 		g.mu.Unlock()
 		return p, nil
 	}
-	deadline, ends := ctx.Deadline()
-	likely := g.usual * time.Duration(Places+g.waiting.Len()) / Places
+	likely := g.usual * time.Duration(places+g.waiting.Len()) / time.Duration(places)
 	if g.waiting.Len() >= MaxWaiting || ends && likely > deadline.Sub(now)/3 {
 		g.mu.Unlock()
 		return nil, refusal(ctx, key)
@@ -87,23 +92,32 @@ func refusal(ctx context.Context, key string) error {
 
 // Leave gives the place to the next one.
 func (p *Pass) Leave() {
-	p.gate.mu.Lock()
-	defer p.gate.mu.Unlock()
+	g, now := p.gate, time.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.looks.IsZero() && !p.deadline.IsZero() && !p.since.IsZero() {
+		g.room.left(p.since, now, p.deadline)
+	}
 	if p.place != nil {
-		p.gate.handOn(p, time.Now())
+		g.handOn(p, now)
 	}
 }
 
 func (g *Gate) letIn(p *Pass, now time.Time) {
 	p.place, p.since = g.working.PushBack(p), now
-	g.lookLater()
+	g.lookLater(now)
 }
 
 func (g *Gate) handOn(p *Pass, now time.Time) {
 	g.working.Remove(p.place)
 	p.place = nil
-	g.usual += (min(now.Sub(p.since), lease) - g.usual) / Places
-	for g.working.Len() < Places && g.waiting.Len() > 0 {
+	g.usual += (min(now.Sub(p.since), lease) - g.usual) / time.Duration(g.room.places())
+	g.fill(now)
+}
+
+// fill gives the places that are free to those who wait.
+func (g *Gate) fill(now time.Time) {
+	for g.working.Len() < g.room.places() && g.waiting.Len() > 0 {
 		next := g.waiting.Remove(g.waiting.Front()).(*Pass)
 		in := next.latest.IsZero() || now.Before(next.latest)
 		if in {
@@ -113,24 +127,33 @@ func (g *Gate) handOn(p *Pass, now time.Time) {
 	}
 }
 
-// lookLater has leases ended, for as long as all places are taken.
-func (g *Gate) lookLater() {
-	if !g.looking && g.working.Len() == Places {
-		g.looking = true
-		time.AfterFunc(leaseLook, g.endLeases)
+// lookLater has the gate look, for as long as more than a few work or places are closed.
+func (g *Gate) lookLater(now time.Time) {
+	if g.looks.IsZero() && (g.working.Len() > leastPlaces || g.room.closed > 0) {
+		g.looks = now.Add(lookEvery)
+		time.AfterFunc(lookEvery, g.look)
 	}
 }
 
-func (g *Gate) endLeases() {
+func (g *Gate) look() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for now := time.Now(); g.working.Len() > 0; {
+	now := time.Now()
+	g.room.look(now, now.Sub(g.looks), g.working.Len())
+	g.fill(now)
+	if g.working.Len() >= g.room.places() {
+		g.endLeases(now)
+	}
+	g.looks = time.Time{}
+	g.lookLater(now)
+}
+
+func (g *Gate) endLeases(now time.Time) {
+	for g.working.Len() > 0 {
 		oldest := g.working.Front().Value.(*Pass)
 		if now.Sub(oldest.since) < lease {
 			break
 		}
 		g.handOn(oldest, now)
 	}
-	g.looking = false
-	g.lookLater()
 }
