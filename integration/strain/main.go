@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -35,6 +36,7 @@ const allScenes = "crowd,link,large,growth"
 func main() {
 	b := &bench{crowds: []int{64, 640, 6400}, sizes: []int{5, 10, 20, 40}, out: os.Stdout}
 	flag.StringVar(&b.binary, "bin", "bin/chord-plugin", "the chord-plugin binary")
+	flag.Func("members", "the sizes of the rings that grow, separated by commas (default 5,10,20,40)", numbers(&b.sizes))
 	flag.DurationVar(&b.each, "each", 5*time.Second, "how long each figure is measured")
 	scenes := flag.String("scenes", allScenes, "what to measure, separated by commas; also disk, which needs strace and the right to trace")
 	flag.Parse()
@@ -85,4 +87,19 @@ func (b *bench) on(ctx context.Context, cfg cluster.Config, do func(ring *cluste
 		apis = append(apis, api)
 	}
 	return do(ring, apis)
+}
+
+// numbers reads a flag that lists some.
+func numbers(into *[]int) func(string) error {
+	return func(list string) error {
+		*into = nil
+		for text := range strings.SplitSeq(list, ",") {
+			n, err := strconv.Atoi(text)
+			if err != nil || n < 1 {
+				return fmt.Errorf("%q is no number above 0", text)
+			}
+			*into = append(*into, n)
+		}
+		return nil
+	}
 }
