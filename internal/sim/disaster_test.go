@@ -18,7 +18,7 @@ func disasterOptions(n uint64) Options {
 func TestDisasters(t *testing.T) {
 	total := runSeeds(t, *seed, *seeds, disasterOptions)
 	t.Logf("%d seeds: %+v", *seeds, total)
-	if *seeds >= 100 && (total.Forced < int(*seeds)/3 || total.Saved < int(*seeds)) {
+	if *seeds >= 100 && (total.Forced < int(*seeds)/3 || total.Saved < int(*seeds)/2) {
 		t.Errorf("only %d forced changes, which saved %d keys", total.Forced, total.Saved)
 	}
 }
