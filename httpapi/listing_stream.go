@@ -19,7 +19,7 @@ import (
 
 const (
 	// A listing is long with more than these parts of the items, or of the bytes, that may be in memory.
-	longItems = 8
+	longItems = 32
 	longBytes = 4
 )
 
@@ -28,7 +28,7 @@ func (h *Handler) kvList(w http.ResponseWriter, r *http.Request, asked query, q 
 	var unread error // why there was no snapshot
 	if from := h.streamer(r.Context(), q.Prefix); from != nil && asked.index == 0 {
 		short, began := q, time.Now()
-		short.Limit = h.maxItems / longItems
+		short.Limit = max(h.maxItems/longItems, 1)
 		page, err := h.placed(r.Context(), h.cfg.Backend, short, h.maxBytes/longBytes, true)
 		if err != nil {
 			return asError(err, q.Prefix, false)
