@@ -105,22 +105,29 @@ func (b *bench) large(ctx context.Context) error {
 }
 
 // growth measures the processor time of larger and larger rings, which gossip as on a real network.
+// One caller shows what a put itself costs. With many, puts share syncs and packets: the fewer, the
+// more members they are spread over.
 func (b *bench) growth(ctx context.Context) error {
 	for _, size := range b.sizes {
 		cfg := cluster.Config{Members: size, Args: []string{"-profile", "lan"}}
 		if err := b.on(ctx, cfg, func(ring *cluster.Cluster, apis []backend.Backend) error {
 			wait(ctx, 2*b.each) // until the news of the start has gone round
-			rest, restErr := spent(ring, func() { wait(ctx, 2*b.each) })
-			var puts atomic.Int64
-			work, workErr := spent(ring, func() {
-				b.say(b.call(ctx, 16*size, apis, func(ctx context.Context, b backend.Backend) error {
-					puts.Add(1)
-					return put(ctx, b)
-				}), "put, %d members with 16 callers each", size)
-			})
-			fmt.Fprintf(b.out, "  %.2f ms of processor time a put; a member at rest %.2f %% of a core\n",
-				1000*work.Seconds()/float64(puts.Load()), 100*rest.Seconds()/(2*b.each).Seconds()/float64(size))
-			return errors.Join(restErr, workErr)
+			rest, err := spent(ring, func() { wait(ctx, 2*b.each) })
+			share := rest.Seconds() / (2 * b.each).Seconds()
+			fmt.Fprintf(b.out, "a member of %d at rest takes %.2f %% of a core\n", size, 100*share/float64(size))
+			for _, callers := range []int{1, 16 * size} {
+				var puts atomic.Int64
+				began := time.Now()
+				work, workErr := spent(ring, func() {
+					b.say(b.call(ctx, callers, apis, func(ctx context.Context, _ backend.Backend) error {
+						return put(ctx, apis[int(puts.Add(1))%size])
+					}), "put, %d members, %d callers", size, callers)
+				})
+				beyond := work.Seconds() - share*time.Since(began).Seconds()
+				fmt.Fprintf(b.out, "  %.2f ms of processor time a put, beyond that at rest\n", 1000*beyond/float64(puts.Load()))
+				err = errors.Join(err, workErr)
+			}
+			return err
 		}); err != nil {
 			return err
 		}

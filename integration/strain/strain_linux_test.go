@@ -18,7 +18,7 @@ func TestStrain(t *testing.T) {
 	said, err := exec.Command("go", "build", "-o", b.binary, "../../cmd/chord-plugin").CombinedOutput()
 	require.NoError(t, err, "%s", said)
 	require.NoError(t, b.run(t.Context(), allScenes), "%s", &out)
-	require.Equal(t, 11, strings.Count(out.String(), " a second"))
+	require.Equal(t, 12, strings.Count(out.String(), " a second"))
 	require.NotContains(t, out.String(), "invalid")
 	require.ErrorContains(t, b.run(t.Context(), "storm"), allScenes)
 }

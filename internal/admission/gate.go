@@ -23,6 +23,8 @@ const (
 	lease = 500 * time.Millisecond
 	// lookEvery is how often that is looked at, and how many places there are to be.
 	lookEvery = lease / 5
+	// usualOf is of how many callers at least the usual time is the mean.
+	usualOf = 32
 )
 
 // A Gate lets callers in. The zero value is ready for use.
@@ -111,7 +113,7 @@ func (g *Gate) letIn(p *Pass, now time.Time) {
 func (g *Gate) handOn(p *Pass, now time.Time) {
 	g.working.Remove(p.place)
 	p.place = nil
-	g.usual += (min(now.Sub(p.since), lease) - g.usual) / time.Duration(g.room.places())
+	g.usual += (min(now.Sub(p.since), lease) - g.usual) / time.Duration(max(g.room.places(), usualOf))
 	g.fill(now)
 }
 

@@ -31,7 +31,7 @@ func (r *room) places() int { return Places - r.closed }
 // began among more than there is room for now tells nothing new, nor does who got no answer at all.
 func (r *room) left(since, now, deadline time.Time) {
 	took, had := now.Sub(since), deadline.Sub(since)
-	if took > had/4 && took < had-had/8 && !since.Before(r.shrunk) && (r.slow == 0 || took < r.slow) {
+	if took > had/3 && took < had-had/8 && !since.Before(r.shrunk) && (r.slow == 0 || took < r.slow) {
 		r.slow = took
 	}
 }

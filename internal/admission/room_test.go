@@ -30,8 +30,8 @@ func (r *room) crowd(late time.Duration, takes func(working int) time.Duration) 
 func TestRoomShrinksForWantOfTheProcessor(t *testing.T) {
 	var r room
 	least, most := r.crowd(40*time.Millisecond, func(working int) time.Duration { return time.Duration(working) * 3 * time.Millisecond })
-	require.Greater(t, least, 40)
-	require.Less(t, most, 110, "who takes a third of a second")
+	require.Greater(t, least, 55)
+	require.Less(t, most, 145, "111 take a third of a second")
 
 	for range lateLooks + 2 {
 		r.look(time.Unix(100, 0), 0, 0)
@@ -64,10 +64,10 @@ func TestGateKeepsToItsRoom(t *testing.T) {
 			require.NoError(t, err)
 			defer p.Leave()
 		}
-		require.NoError(t, passBy(t.Context(), &g, time.Second, func() { <-time.After(250*time.Millisecond + lookEvery/4) }))
+		require.NoError(t, passBy(t.Context(), &g, time.Second, func() { <-time.After(350*time.Millisecond + lookEvery/4) }))
 		<-time.After(lookEvery / 2)
 		came := time.Now()
 		require.NoError(t, passBy(t.Context(), &g, time.Minute, func() {}))
-		require.Equal(t, 175*time.Millisecond, time.Since(came), "nine work in six places, until their leases end")
+		require.Equal(t, 75*time.Millisecond, time.Since(came), "nine work in six places, until their leases end")
 	})
 }
