@@ -197,7 +197,7 @@ func (n *Node) onCompared(req *comparedRequest) error {
 
 // compared notes that everything was compared with a member. The lock is held.
 func (r *antiEntropy) compared(p *pair) {
-	p.rest = max(repairPause, time.Duration(p.scanned)*restPerCell)
+	p.rest = restAfter(p.scanned, len(r.pairs))
 	p.fromStart()
 	p.behind, p.round, p.fails = false, true, 0
 	p.still.compared()
@@ -214,6 +214,13 @@ func (r *antiEntropy) compared(p *pair) {
 	doubted := r.node.fences.doubted.Swap(false)
 	r.settles = r.settles || doubted && r.doubted
 	r.doubted = doubted
+}
+
+// restAfter is the mean time between two comparisons with one of so many partners. Each comparison
+// goes through all cells, also where the two share few. So a member makes as many in any ring as
+// in one of three.
+func restAfter(scanned uint64, partners int) time.Duration {
+	return max(repairPause, time.Duration(scanned)*restPerCell) * time.Duration(max(partners, 2)) / 2
 }
 
 // settle has decided what this member takes for dead writes of former lock holders, if that is due.
