@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxPings bounds the nodes that are pinged in one round.
-	maxPings = 8
+	// maxPings bounds the nodes that are pinged in one round, and restPings those at rest.
+	maxPings, restPings = 8, 2
 	// restLook is the least time between two looks at rest, and restRounds how many of them there
 	// are for a round of pings.
 	restLook   = time.Second
@@ -27,7 +27,7 @@ const (
 //
 // A node that UDP does not reach stays suspect even if TCP would reach it.
 //
-// At rest, when nobody waits for other nodes, rounds are rare.
+// At rest, when nobody waits for other nodes, rounds are rare and small.
 func (g *Gossip) watch() {
 	var pace pace
 	t := time.NewTimer(g.profile.list.ProbeInterval)
@@ -41,8 +41,8 @@ func (g *Gossip) watch() {
 		var due []Node
 		g.mu.Lock()
 		pings, next := pace.look(g.busy == nil || g.busy() || g.table.suspects(), g.profile.list.ProbeInterval)
-		if pings {
-			due = g.table.due(maxPings, time.Now())
+		if pings > 0 {
+			due = g.table.due(pings, time.Now())
 		}
 		g.table.trim(time.Now())
 		g.mu.Unlock()
@@ -64,14 +64,16 @@ type pace struct {
 	rested int // looks since it was busy
 }
 
-// look returns whether a round of pings is due now, and in how long to look again.
-func (p *pace) look(busy bool, interval time.Duration) (pings bool, next time.Duration) {
+// look returns how many nodes to ping now, and in how long to look again.
+func (p *pace) look(busy bool, interval time.Duration) (pings int, next time.Duration) {
 	if busy {
 		p.rested = 0
-		return true, interval
+		return maxPings, interval
 	}
-	p.rested++
-	return p.rested%restRounds == 0, max(interval, restLook)
+	if p.rested++; p.rested%restRounds == 0 {
+		pings = restPings
+	}
+	return pings, max(interval, restLook)
 }
 
 // pingTwice pings a node, again if it does not answer: one packet may be lost.

@@ -14,21 +14,19 @@ func TestRestIsQuiet(t *testing.T) {
 	var p pace
 	pings := 0
 	for range 3 {
-		yes, next := p.look(true, interval)
-		require.True(t, yes)
+		some, next := p.look(true, interval)
+		require.Equal(t, maxPings, some)
 		require.Equal(t, interval, next)
 	}
 	for range 20 {
-		yes, next := p.look(false, interval)
-		if yes {
-			pings++
-		}
+		some, next := p.look(false, interval)
+		pings += some
 		require.Equal(t, time.Second, next)
 	}
-	require.Equal(t, 4, pings)
+	require.Equal(t, 4*restPings, pings)
 	_, next := p.look(false, 5*time.Second)
 	require.Equal(t, 5*time.Second, next, "a slow network stays slow")
-	yes, next := p.look(true, interval)
-	require.True(t, yes)
+	some, next := p.look(true, interval)
+	require.Equal(t, maxPings, some)
 	require.Equal(t, interval, next)
 }
