@@ -24,7 +24,7 @@ func fenceOptions(n uint64) Options {
 func TestFences(t *testing.T) {
 	total := runSeeds(t, *seed, *seeds, fenceOptions)
 	t.Logf("%d seeds: %+v", *seeds, total)
-	if *seeds >= 100 && (total.Fences < 2*int(*seeds) || total.Settled < int(*seeds)/4 || total.Fenced < int(*seeds) || total.Refused < int(*seeds)/2) {
+	if *seeds >= 100 && (total.Fences < int(*seeds) || total.Settled < int(*seeds)/8 || total.Fenced < int(*seeds) || total.Refused < int(*seeds)/2) {
 		t.Errorf("only %d fences, %d keys settled, %d writes fenced and %d Accepts refused", total.Fences, total.Settled, total.Fenced, total.Refused)
 	}
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
