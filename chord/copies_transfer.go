@@ -9,6 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/transfer"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -84,42 +85,52 @@ type adoption struct {
 	result <-chan register.Result
 }
 
-// copyCell gives a cell that others hold to this node's shard.
-func (n *Node) copyCell(st *ringState, key string, cell register.Cell, chosen bool) adoption {
-	d := n.driver(st, key)
+// copyCells gives cells that others hold to this node's shards: to each all of its own at once, so
+// that they are one request to the store.
+func (n *Node) copyCells(st *ringState, cells []transfer.Offer) []adoption {
+	begun, of := make([]adoption, len(cells)), map[*driver][]int{}
+	for i := range cells {
+		d := n.driver(st, cells[i].Key)
+		begun[i].driver, of[d] = d, append(of[d], i) // also for one that is closed, and takes nothing
+	}
 	epoch := st.placement.Configuration().Epoch
-	token, result := d.begin(func(now register.Now, token uint64) {
-		if chosen {
-			d.shard.Learn(now, token, epoch, key, cell)
-		} else {
-			d.shard.Adopt(now, token, epoch, key, cell)
-		}
-	})
-	return adoption{d, token, result}
+	for d, some := range of {
+		d.look(func(now register.Now) {
+			for _, i := range some {
+				a, c := &begun[i], &cells[i]
+				if a.token, a.result = d.await(); c.Chosen {
+					d.shard.Learn(now, a.token, epoch, c.Key, c.Cell)
+				} else {
+					d.shard.Adopt(now, a.token, epoch, c.Key, c.Cell)
+				}
+			}
+		})
+	}
+	return begun
 }
 
 // adoptAll gives encoded cells to this node's shards and waits until they are
 // durable, or settled. Those that do not get settled in time are given up.
 func (n *Node) adoptAll(ctx context.Context, st *ringState, keys []string, cells [][]byte) ([]register.Outcome, error) {
-	decoded := make([]register.Cell, len(cells))
-	for i, b := range cells {
-		var err error
-		if decoded[i], err = register.DecodeCell(b); err != nil {
-			return nil, fmt.Errorf("key %q: %w", keys[i], err)
-		}
-	}
-	begun := make([]adoption, len(keys))
-	full := n.diskFull()
+	offers, full := make([]transfer.Offer, 0, len(keys)), n.diskFull()
+	outcomes := make([]register.Outcome, len(keys))
+	var offered []int
 	for i, key := range keys {
-		if full && n.grows(key, decoded[i].Value.Size()) {
-			result := make(chan register.Result, 1)
-			result <- register.Result{Outcome: register.Overloaded}
-			begun[i] = adoption{result: result}
+		cell, err := register.DecodeCell(cells[i])
+		if err != nil {
+			return nil, fmt.Errorf("key %q: %w", key, err)
+		}
+		if full && n.grows(key, cell.Value.Size()) {
+			outcomes[i] = register.Overloaded
 		} else {
-			begun[i] = n.copyCell(st, key, decoded[i], false)
+			offers, offered = append(offers, transfer.Offer{Key: key, Cell: cell}), append(offered, i)
 		}
 	}
-	return n.settled(ctx, begun)
+	taken, err := n.settled(ctx, n.copyCells(st, offers))
+	for i, o := range taken {
+		outcomes[offered[i]] = o
+	}
+	return outcomes, err
 }
 
 // settled waits until cells that were given to shards are durable, or settled

@@ -177,17 +177,22 @@ func (d *driver) synced(upTo uint64, err error) {
 	}
 }
 
-// begin starts an operation and returns its token and where its one result comes.
+// begin starts an operation and returns its token and where its one result comes: none from a
+// driver that is closed.
 func (d *driver) begin(start func(now register.Now, token uint64)) (token uint64, result <-chan register.Result) {
-	c := make(chan register.Result, 1)
-	d.lockGoing()
-	d.take(func(now register.Now) {
-		d.token++
-		token = d.token
-		d.callers[token] = c
+	d.look(func(now register.Now) {
+		token, result = d.await()
 		start(now, token)
 	})
-	return token, c
+	return token, result
+}
+
+// await returns a new token, and where its one result comes. The lock is held.
+func (d *driver) await() (token uint64, result <-chan register.Result) {
+	c := make(chan register.Result, 1)
+	d.token++
+	d.callers[d.token] = c
+	return d.token, c
 }
 
 // stop has the driver stand still until goOn.

@@ -44,9 +44,11 @@ const (
 	// syncKeys is how many keys a member looks at at a time for one that copies: few, so
 	// that nobody who waits for its processor waits long. Without callers it is aloneKeys.
 	syncKeys  = 100
-	aloneKeys = aloneLanes * adoptKeys
+	aloneKeys = 2 * aloneLanes * adoptKeys
 	// aloneLanes is how many answers with cells are on their way or taken at a time without callers.
-	aloneLanes = 4
+	aloneLanes = 8
+	// usualCell is about how many bytes a key takes to copy.
+	usualCell = 1 << 10
 	// keepInterval is how often the store is told how far the copying is.
 	keepInterval = 2 * time.Second
 )
@@ -128,12 +130,16 @@ func (s *keyCopier) Meet(member ring.Node) (bound, keys uint64, err error) {
 	return page.Bound, page.Total, nil
 }
 
-// limit is how many keys a member looks at at a time.
+// limit is how many keys a member looks at at a time. How far the copying is, is known after each
+// such range, so under a rate it is no more than takes about a second.
 func (s *keyCopier) limit() int {
-	if s.alone.Load() {
-		return aloneKeys
+	if !s.alone.Load() {
+		return syncKeys
 	}
-	return syncKeys
+	if rate := s.node.syncRate.Load(); rate > 0 {
+		return int(min(max(rate/usualCell, syncKeys), aloneKeys))
+	}
+	return aloneKeys
 }
 
 func (s *keyCopier) Page(member ring.Node, after string, patience time.Duration) (transfer.Page, error) {
@@ -192,14 +198,11 @@ func (s *keyCopier) Accepted(keys []string) ([]register.Ballot, error) {
 func (s *keyCopier) Settle() error { return s.node.settleDead(s.ctx) }
 
 func (s *keyCopier) Take(cells []transfer.Offer) error {
-	begun := make([]adoption, len(cells))
 	bytes := 0
 	for i := range cells {
-		c := &cells[i]
-		bytes += len(c.Key) + c.Cell.Value.Size()
-		begun[i] = s.node.copyCell(s.st, c.Key, c.Cell, c.Chosen)
+		bytes += len(cells[i].Key) + cells[i].Cell.Value.Size()
 	}
-	outcomes, err := s.node.settled(s.ctx, begun)
+	outcomes, err := s.node.settled(s.ctx, s.node.copyCells(s.st, cells))
 	if err != nil {
 		return err
 	}
@@ -285,7 +288,7 @@ func (s *keyCopier) rest() error {
 	}
 	s.resting.Lock()
 	defer s.resting.Unlock()
-	return s.pace.spend(s.ctx, int(s.owed.Swap(0)), s.alone.Load())
+	return s.pace.spend(s.ctx, int(s.owed.Swap(0)), s.alone.Load() && s.node.callers.gone())
 }
 
 func (s *keyCopier) Sleep(d time.Duration) error { return pause(s.ctx, d) }

@@ -20,6 +20,10 @@ type packer struct {
 	buf []byte
 }
 
+// keepPacked is the largest buffer that a packer keeps: pages of keys and cells fit. The pool lets
+// go of those that nobody uses.
+const keepPacked = 2 << 20
+
 var packers = sync.Pool{New: func() any {
 	return &packer{enc: codec.NewEncoder(nil, handle)}
 }}
@@ -36,7 +40,7 @@ func (p *packer) pack(v any) ([]byte, error) {
 }
 
 func (p *packer) release() {
-	if cap(p.buf) > keepBuffer {
+	if cap(p.buf) > keepPacked {
 		p.buf = nil
 	}
 	packers.Put(p)

@@ -37,7 +37,7 @@ type Ring interface {
 	Reached(p Progress)
 	// Held is told what it waits for.
 	Held(err error)
-	// Lanes returns how many pieces of the next range may be copied side by side, one at least.
+	// Lanes returns how many parts of the next range may be copied side by side, one at least.
 	// With more the pages after it are asked for meanwhile.
 	Lanes() int
 	// Each calls do with 0 to n-1 side by side and waits for all.

@@ -19,40 +19,44 @@ type newest struct {
 type piece struct {
 	from *giver
 	keys []*newest
+}
+
+// lane is a part of a range, which is taken beside the others.
+type lane struct {
+	keys []*newest
 	err  error
+	by   *giver // who has failed, unless it is this member
 }
 
 // take takes the newest cells of the range up to a key, or of all that is left. A
 // member that fails to give what it holds is left out, and the range begins anew.
 func (c *copier) take(upTo string, more bool) error {
 	found, told := c.newestUpTo(upTo, more)
-	lanes := c.r.Lanes()
-	pieces, err := c.missing(found, lanes)
-	if err != nil {
-		return err
+	most := c.r.Lanes()
+	var lanes []lane
+	for keys := range slices.Chunk(found, max((len(found)+most-1)/most, 1)) {
+		lanes = append(lanes, lane{keys: keys})
 	}
 	var ahead []*giver
 	for _, g := range c.givers {
-		if lanes > 1 && more && g.heard(c.After) && !g.heard(upTo) {
+		if most > 1 && more && g.heard(c.After) && !g.heard(upTo) {
 			ahead = append(ahead, g)
 		}
 	}
-	lanes = min(lanes, len(pieces))
-	c.r.Each(len(ahead)+lanes, func(i int) {
+	c.r.Each(len(ahead)+len(lanes), func(i int) {
 		if i < len(ahead) {
 			ahead[i].askAhead(c, upTo)
-			return
-		}
-		for i -= len(ahead); i < len(pieces); i += lanes {
-			if pieces[i].err = c.takePiece(&pieces[i]); pieces[i].err != nil {
-				return
-			}
+		} else {
+			c.takeLane(&lanes[i-len(ahead)])
 		}
 	})
-	for _, p := range pieces {
-		if p.err != nil {
-			p.from.leave()
-			return fmt.Errorf("copying from %q: %w", p.from.name, p.err)
+	for _, l := range lanes {
+		if l.by != nil {
+			l.by.leave()
+			return fmt.Errorf("copying from %q: %w", l.by.name, l.err)
+		}
+		if l.err != nil {
+			return l.err
 		}
 	}
 	for i, g := range c.givers {
@@ -99,22 +103,33 @@ func keysOf(found []*newest) []string {
 	return keys
 }
 
-// missing returns the keys whose newest cell is not here, in pieces for so many lanes.
-func (c *copier) missing(found []*newest, lanes int) (pieces []piece, err error) {
+// takeLane takes the cells of a lane that are missing.
+func (c *copier) takeLane(l *lane) {
+	var pieces []piece
+	pieces, l.err = c.missing(l.keys)
+	for i := range pieces {
+		if l.err = c.takePiece(&pieces[i]); l.err != nil {
+			l.by = pieces[i].from
+			return
+		}
+	}
+}
+
+// missing returns the keys whose newest cell is not here.
+func (c *copier) missing(found []*newest) (pieces []piece, err error) {
 	have, err := c.r.Accepted(keysOf(found))
 	if err != nil {
 		return nil, err
 	}
-	wanted, all := map[ring.Node][]*newest{}, 0
+	wanted := map[ring.Node][]*newest{}
 	for i, n := range found {
 		if have[i].Less(n.Accepted) {
 			wanted[n.holders[0]] = append(wanted[n.holders[0]], n)
-			all++
 		}
 	}
 	for _, g := range c.givers {
-		for keys := range slices.Chunk(wanted[g.node], max((all+lanes-1)/lanes, 1)) {
-			pieces = append(pieces, piece{from: g, keys: keys})
+		if keys := wanted[g.node]; len(keys) > 0 {
+			pieces = append(pieces, piece{g, keys})
 		}
 	}
 	return pieces, nil
