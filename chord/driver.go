@@ -107,7 +107,6 @@ func (d *driver) take(f func(now register.Now)) {
 	}
 	d.node.fences.took(&ready)
 	d.send(out)
-	d.node.shareMarks(ready.Writes)
 }
 
 // outbox has the messages that follow from one input, and room to encode one.

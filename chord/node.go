@@ -54,8 +54,6 @@ type Node struct {
 	callers callers
 	gate    admission.Gate // of hosts' operations on single keys
 
-	marksDue atomic.Int64 // from when on shareMarks does so again, by mono
-
 	ctx    context.Context // ends with the node
 	stop   context.CancelFunc
 	opened chan struct{} // closed when Open is through

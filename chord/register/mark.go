@@ -42,17 +42,6 @@ func (s *Shard) newID(token uint64) {
 	}
 }
 
-// RenewMark moves the high-water mark a step ahead of the clock before an operation needs that,
-// unless it is nearly there.
-func (s *Shard) RenewMark(now Now) {
-	if !s.begin(now) {
-		return
-	}
-	if at := max(s.clock.Last(), s.now.Wall); s.reserved < at+ticks(s.cfg.MarkStep)*3/4 {
-		s.reserve(at)
-	}
-}
-
 // reserve moves the high-water mark to a step above ts and returns the write
 // that makes it durable. One such write is under way at a time; a caller that
 // needs more than it brings comes back when it is done.

@@ -50,7 +50,7 @@ type queue struct {
 	barriers  []func(error)
 	bytes     int           // of requests, and of the batch under way
 	underway  chan struct{} // closed when the batch under way is durable or has failed; nil when there is none
-	requested int           // of the last batch, how many requests it had that were more than a mark
+	requested int           // of the last batch, how many requests it had
 	took      time.Duration // and how long its sync
 	quickest  time.Duration // see QuickestSync
 	since     time.Time     // when the committer took the batch that it is at; zero when it has none
@@ -192,12 +192,9 @@ func (q *queue) take(batch []request, barriers []func(error), limit int) ([]requ
 		time.Sleep(wait)
 		q.mu.Lock()
 	}
-	n, requested, bytes := 0, 0, 0
+	n, bytes := 0, 0
 	for n < len(q.requests) && (n == 0 || bytes+q.requests[n].bytes <= limit) {
 		bytes += q.requests[n].bytes
-		if w := q.requests[n].writes; len(w) != 1 || w[0].Mark == nil {
-			requested++
-		}
 		n++
 	}
 	batch = append(batch, q.requests[:n]...)
@@ -206,7 +203,7 @@ func (q *queue) take(batch []request, barriers []func(error), limit int) ([]requ
 	clear(q.barriers)
 	q.barriers = q.barriers[:0]
 	if n > 0 {
-		q.requested, q.underway, q.since = requested, make(chan struct{}), time.Now()
+		q.requested, q.underway, q.since = n, make(chan struct{}), time.Now()
 	}
 	return batch, barriers, true
 }

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // TestGather: after a busy batch the next one waits for others, no longer than a sync took.
@@ -38,15 +36,4 @@ func TestGather(t *testing.T) {
 			require.Equal(t, tt.waits > 0, len(batch) == 2)
 		})
 	}
-}
-
-// Who has all shards renew their marks comes back alone.
-func TestMarksAreNoCrowd(t *testing.T) {
-	var q queue
-	q.init()
-	mark := register.Write{Mark: &register.Mark{HighWater: 1}}
-	q.requests = []request{{writes: []register.Write{mark}}, {writes: []register.Write{mark, {Key: "k"}}}, {writes: []register.Write{mark}}}
-	batch, _, _ := q.take(nil, nil, 1<<20)
-	require.Len(t, batch, 3)
-	require.Equal(t, 1, q.requested)
 }

@@ -101,7 +101,7 @@ func (f *faults) recut() {
 }
 
 // rumour tells one node that any one is slow, or another gone or back, true or not: failure
-// detection only ever orders whom to ask first. Now and then a node renews its mark unasked.
+// detection only ever orders whom to ask first.
 func (f *faults) rumour() {
 	k := f.sim.kernel
 	a, b := f.sim.nodes[k.Rand.IntN(len(f.sim.nodes))], f.sim.nodes[k.Rand.IntN(len(f.sim.nodes))]
@@ -110,7 +110,6 @@ func (f *faults) rumour() {
 	}
 	if a == b {
 		a.shard.PassOver([]ring.Node{f.sim.nodes[k.Rand.IntN(len(f.sim.nodes))].id})
-		a.do(a.shard.RenewMark)
 		return
 	}
 	up := b.up && !f.sim.network.cut[[2]ring.Node{a.id, b.id}]
