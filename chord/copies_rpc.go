@@ -185,7 +185,7 @@ type cellsRequest struct {
 
 	Epoch uint64
 	Keys  []string
-	// Much asks for as many as fit into aloneBytes.
+	// Much asks for as many as fit into aloneBytes, and for none if the first is above laneBytes.
 	Much bool
 }
 
@@ -200,10 +200,12 @@ type cellsReply struct {
 }
 
 // cellsBytes bounds the cells in one answer, which has one at least: little, so that callers do
-// not wait behind it. Where there are none it is aloneBytes.
+// not wait behind it. Where there are none it is aloneBytes. Answers of laneBytes to all lanes
+// still fit into what the mesh queues for a peer; it drops those that do not.
 const (
 	cellsBytes = 64 << 10
 	aloneBytes = 1 << 20
+	laneBytes  = 12 << 20 / aloneLanes
 )
 
 func (n *Node) onCells(ctx context.Context, req *cellsRequest) (*cellsReply, error) {
@@ -221,6 +223,9 @@ func (n *Node) onCells(ctx context.Context, req *cellsRequest) (*cellsReply, err
 	cells, err := n.cellsOf(ctx, req.Keys, most)
 	if err != nil {
 		return nil, &mesh.RemoteError{Code: codeStore, Message: err.Error()}
+	}
+	if req.Much && len(cells) > 0 && len(cells[0]) > laneBytes {
+		return &cellsReply{}, nil
 	}
 	reply := &cellsReply{Cells: cells}
 	for i, b := range cells {

@@ -2,6 +2,7 @@ package chord
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -163,6 +164,9 @@ func (a *adoption) giveUp() register.Outcome {
 	}
 }
 
+// errLargeCell: a cell has to be fetched by itself.
+var errLargeCell = errors.New("the cell is too large to travel beside others")
+
 // fetch asks a member for the cells of the first of the keys, as many as fit into
 // an answer, which is a large one with much. A cell that is gone is empty.
 func (n *Node) fetch(ctx context.Context, epoch uint64, from ring.Node, keys []string, much bool) (*cellsReply, error) {
@@ -171,6 +175,9 @@ func (n *Node) fetch(ctx context.Context, epoch uint64, from ring.Node, keys []s
 	var reply cellsReply
 	if err := n.mesh.Call(ctx, from, callCells, &cellsRequest{Epoch: epoch, Keys: keys, Much: much}, &reply); err != nil {
 		return nil, err
+	}
+	if much && len(reply.Cells) == 0 {
+		return nil, errLargeCell
 	}
 	if len(reply.Cells) == 0 || len(reply.Cells) > len(keys) {
 		return nil, fmt.Errorf("%s: %d cells for %d keys", from, len(reply.Cells), len(keys))

@@ -33,6 +33,7 @@ type keyCopier struct {
 	alone  atomic.Bool   // no member has callers, nor this one
 
 	resting sync.Mutex // guards pace
+	large   sync.Mutex // has the lane that fetches a large cell
 
 	mu     sync.Mutex
 	part   float64            // how much is done
@@ -158,6 +159,11 @@ func (s *keyCopier) Page(member ring.Node, after string, patience time.Duration)
 
 func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, error) {
 	got, err := s.node.fetch(s.ctx, s.epoch(), member, keys[:min(len(keys), adoptKeys)], s.alone.Load())
+	if errors.Is(err, errLargeCell) {
+		s.large.Lock()
+		got, err = s.node.fetch(s.ctx, s.epoch(), member, keys[:1], false)
+		s.large.Unlock()
+	}
 	if err == nil {
 		err = s.node.fences.receive(s.st, got.Fences)
 	}

@@ -1,6 +1,8 @@
 package chord
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,4 +41,23 @@ func TestCopyingGoesOnAfterARestart(t *testing.T) {
 	}
 	require.True(t, holds(t, d.Node(), keys[0]).Live)
 	require.True(t, holds(t, d.Node(), keys[len(keys)-1]).Live)
+}
+
+// All lanes meet large values at once. Together they are more than the mesh queues for a peer.
+func TestLanesTakeLargeValuesInTurn(t *testing.T) {
+	nodes := openRing(t, 2)
+	keys, value := numbered("large/", aloneLanes), strings.Repeat("v", 6<<20)
+	for _, key := range keys {
+		put(t, nodes[0], key, value)
+	}
+	s := &keyCopier{node: nodes[1], st: nodes[1].ring.Load(), ctx: within(t, limit)}
+	s.alone.Store(true)
+	require.NoError(t, eachOf(len(keys), func(i int) error {
+		cells, err := s.Cells(nodes[0].id.Node(), keys[i:])
+		if err == nil && string(cells[0].Value.Data) != value {
+			err = errors.New("another value came")
+		}
+		return err
+	}))
+	require.Zero(t, nodes[0].mesh.Stats().RepliesDropped)
 }
