@@ -9,64 +9,96 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/instant"
 )
 
-// pagesAhead has members read the next page of their views while the last one is put together.
+// namesAhead is how many pages without values a member may be ahead, so that nobody waits for the
+// slowest at each page. Pages with values are large: there it is one.
+const namesAhead = 4
+
+// pagesAhead has members read the next pages of their views while the last one is put together.
 // Views do not change, so it is all the same when they do. It is for one goroutine.
 type pagesAhead struct {
 	// ask returns nil for a member that does not answer.
 	ask    func(ctx context.Context, m ring.Node, q *instant.PageRequest) *instant.PageReply
 	ctx    context.Context
 	cancel context.CancelFunc
-	next   map[ring.Node]*pageAsked
+	runs   map[ring.Node]*pageRun
 	wg     sync.WaitGroup
 }
 
-type pageAsked struct {
-	instant.PageRequest
-	reply chan *instant.PageReply
+// pageRun is one page after the other of a member.
+type pageRun struct {
+	next  instant.PageRequest // which the next of pages answers
+	pages chan pageRead
+	stop  context.CancelFunc
+}
+
+// pageRead is an answer. With more, the run goes on after last.
+type pageRead struct {
+	reply *instant.PageReply
+	last  string
+	more  bool
 }
 
 func newPagesAhead(ctx context.Context, ask func(context.Context, ring.Node, *instant.PageRequest) *instant.PageReply) *pagesAhead {
-	p := &pagesAhead{ask: ask, next: map[ring.Node]*pageAsked{}}
+	p := &pagesAhead{ask: ask, runs: map[ring.Node]*pageRun{}}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	return p
 }
 
 // Pages implements instant.Ring.
 func (p *pagesAhead) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*instant.PageReply {
-	asked := map[ring.Node]*pageAsked{}
+	asked := map[ring.Node]*pageRun{}
 	for m, q := range ask {
-		if next := p.next[m]; next != nil && next.is(q) {
-			asked[m] = next
-			delete(p.next, m)
+		if run := p.runs[m]; run != nil && run.answers(q) {
+			asked[m] = run
+			delete(p.runs, m)
 		} else {
 			asked[m] = p.begin(m, *q)
 		}
 	}
 	replies := map[ring.Node]*instant.PageReply{}
-	for m, a := range asked {
-		reply := <-a.reply
-		if reply == nil {
+	for m, run := range asked {
+		page := <-run.pages
+		if page.reply != nil {
+			replies[m] = page.reply
+		}
+		if !page.more {
 			continue
 		}
-		if replies[m] = reply; !reply.More {
-			continue
+		if left := p.runs[m]; left != nil {
+			left.stop()
 		}
-		if last, ok := reply.LastKey(); ok {
-			a.After = last
-			p.next[m] = p.begin(m, a.PageRequest)
-		}
+		run.next.After, p.runs[m] = page.last, run
 	}
 	return replies
 }
 
-func (p *pagesAhead) begin(m ring.Node, q instant.PageRequest) *pageAsked {
-	reply := make(chan *instant.PageReply, 1)
-	a := &pageAsked{q, reply}
-	p.wg.Go(func() { reply <- p.ask(p.ctx, m, &q) })
-	return a
+func (p *pagesAhead) begin(m ring.Node, q instant.PageRequest) *pageRun {
+	ahead := namesAhead
+	if q.Values {
+		ahead = 1
+	}
+	ctx, stop := context.WithCancel(p.ctx)
+	run := &pageRun{q, make(chan pageRead, ahead-1), stop}
+	p.wg.Go(func() {
+		defer stop()
+		defer close(run.pages)
+		for page := (pageRead{more: true}); page.more; q.After = page.last {
+			asked := q // ask may keep it
+			if page = (pageRead{reply: p.ask(ctx, m, &asked)}); page.reply != nil && page.reply.More {
+				page.last, page.more = page.reply.LastKey()
+			}
+			select {
+			case run.pages <- page:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return run
 }
 
-func (a *pageAsked) is(q *instant.PageRequest) bool {
+func (r *pageRun) answers(q *instant.PageRequest) bool {
+	a := &r.next
 	return a.Prefix == q.Prefix && a.After == q.After && a.Limit == q.Limit && a.Values == q.Values &&
 		slices.Equal(a.Keys, q.Keys) && slices.Equal(a.Down, q.Down)
 }

@@ -2,7 +2,9 @@ package chord
 
 import (
 	"context"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -11,36 +13,43 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/instant"
 )
 
-// TestPagesAhead: the next page is asked for by itself, once, and is the answer to that question alone.
+// TestPagesAhead: the next pages are asked for by themselves, once and no more than may be ahead,
+// and each is the answer to its question alone.
 func TestPagesAhead(t *testing.T) {
-	t.Parallel()
-	const member = ring.Node(1)
-	asked := make(chan string, 16)
-	p := newPagesAhead(within(t, limit), func(ctx context.Context, _ ring.Node, q *instant.PageRequest) *instant.PageReply {
-		asked <- q.Prefix + q.After
-		if q.After == "...." {
-			<-ctx.Done()
-			return nil
-		}
-		reply := &instant.PageReply{More: q.Prefix == "a"}
-		if reply.Add([]byte(q.After+"."), register.AppendCell(nil, &register.Cell{}), false) != nil {
-			return nil
-		}
-		return reply
-	})
-	page := func(prefix, after string, asks ...string) {
-		t.Helper()
-		last, _ := p.Pages(map[ring.Node]*instant.PageRequest{member: {Prefix: prefix, After: after}})[member].LastKey()
-		require.Equal(t, after+".", last)
-		for _, want := range asks {
-			require.Equal(t, want, <-asked)
-		}
+	for values, ahead := range map[bool]int{false: namesAhead, true: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			const member = ring.Node(1)
+			var mu sync.Mutex
+			asked := map[string]int{}
+			p := newPagesAhead(t.Context(), func(ctx context.Context, _ ring.Node, q *instant.PageRequest) *instant.PageReply {
+				mu.Lock()
+				asked[q.Prefix]++
+				mu.Unlock()
+				if q.Prefix == "silent" && q.After != "" {
+					<-ctx.Done()
+					return nil
+				}
+				reply := &instant.PageReply{More: q.Prefix != "short"}
+				if q.Prefix == "lost" || reply.Add([]byte(q.After+"."), register.AppendCell(nil, &register.Cell{}), false) != nil {
+					return nil
+				}
+				return reply
+			})
+			page := func(prefix, after string, questions int) {
+				t.Helper()
+				last, _ := p.Pages(map[ring.Node]*instant.PageRequest{member: {Prefix: prefix, After: after, Values: values}})[member].LastKey()
+				require.Equal(t, after+".", last)
+				synctest.Wait()
+				require.Equal(t, questions, asked[prefix])
+			}
+			page("long", "", 1+ahead)
+			page("long", ".", 2+ahead)
+			page("short", "..", 1)
+			page("long", "..", 3+ahead)
+			page("long", "", 4+2*ahead)
+			require.Empty(t, p.Pages(map[ring.Node]*instant.PageRequest{member: {Prefix: "lost"}}))
+			page("silent", "", 2)
+			p.close() // ends the question that waits
+		})
 	}
-	page("a", "", "a", "a.")
-	page("a", ".", "a..")
-	page("b", "..", "b..")
-	page("a", "..", "a...")
-	page("a", "...", "a....")
-	p.close() // ends the question that waits
-	require.Empty(t, asked)
 }

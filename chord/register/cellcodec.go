@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -71,12 +72,15 @@ func AppendCell(dst []byte, c *Cell) []byte {
 
 // DecodeCell reads what AppendCell wrote. The cell's data, and that of its intent,
 // are slices of b; see Value.CloneData.
-func DecodeCell(b []byte) (Cell, error) { return decodeCell(decoder{b: b}) }
+func DecodeCell(b []byte) (c Cell, err error) {
+	err = c.decode(&decoder{b: b})
+	return c, err
+}
 
 // DecodeBrief is DecodeCell for those who need no past: the cell has the last of its writes,
 // but no tags, nor what that one was made on top of.
-func DecodeBrief(b []byte) (Cell, error) {
-	c, err := decodeCell(decoder{b: b, brief: true})
+func DecodeBrief(b []byte) (c Cell, err error) {
+	err = c.decode(&decoder{b: b, brief: true})
 	c.Value.Tags, c.Value.Undo = nil, nil
 	return c, err
 }
@@ -107,14 +111,14 @@ func DecodeFront(b []byte) (Front, error) {
 	return f, d.cellError(len(b))
 }
 
-func decodeCell(d decoder) (Cell, error) {
+func (c *Cell) decode(d *decoder) error {
 	size := len(d.b)
 	d.version()
-	c := d.cell()
-	if err := d.cellError(size); err != nil {
-		return Cell{}, err
+	d.cell(c)
+	if d.err != nil {
+		*c = Cell{}
 	}
-	return c, nil
+	return d.cellError(size)
 }
 
 // version reads how a cell is encoded.
@@ -257,7 +261,19 @@ func (d *decoder) byte() byte {
 	return v
 }
 
+// uvarint reads what binary.Uvarint does. Most numbers are timestamps of eight bytes, which it
+// takes as one word.
 func (d *decoder) uvarint() uint64 {
+	if len(d.b) >= 8 {
+		word := binary.LittleEndian.Uint64(d.b)
+		if ends := ^word & 0x8080808080808080; ends != 0 {
+			d.b = d.b[bits.TrailingZeros64(ends)/8+1:]
+			word &= ends ^ (ends - 1)
+			word = word&0x007f007f007f007f | word&0x7f007f007f007f00>>1
+			word = word&0x00003fff00003fff | word&0x3fff00003fff0000>>2
+			return word&0x000000000fffffff | word&0x0fffffff00000000>>4
+		}
+	}
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
 		d.fail(errShort)
@@ -345,9 +361,8 @@ func (d *decoder) flags() byte {
 	return flags
 }
 
-// value reads a value whose data is the rest of the input.
-func (d *decoder) value() Value {
-	var v Value
+// value reads a value whose data is the rest of the input into v, which is zero.
+func (d *decoder) value(v *Value) {
 	flags := d.flags()
 	v.Live = flags&cellLive != 0
 	v.Create = d.time()
@@ -369,7 +384,7 @@ func (d *decoder) value() Value {
 		d.fail(errors.New("what a tagged value was made on top of has tags itself"))
 	}
 	if flags&cellTags != 0 {
-		d.tags(&v)
+		d.tags(v)
 	}
 	if n := d.writes(); n > 0 {
 		kept := n
@@ -387,7 +402,6 @@ func (d *decoder) value() Value {
 	if d.err == nil && len(d.b) > 0 {
 		v.Data = d.b[:len(d.b):len(d.b)]
 	}
-	return v
 }
 
 // writes reads how long a lineage is.

@@ -1,6 +1,7 @@
 package register
 
 import (
+	"encoding/binary"
 	"strings"
 	"testing"
 
@@ -10,6 +11,20 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/internal/mutants"
 )
+
+func TestUvarint(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		b := rapid.SliceOfN(rapid.Byte(), 0, 12).Draw(t, "bytes")
+		for i := range rapid.IntRange(0, len(b)).Draw(t, "that go on") {
+			b[i] |= 0x80
+		}
+		d := decoder{b: b}
+		got := d.uvarint()
+		if want, n := binary.Uvarint(b); got != want || (d.err == nil) != (n > 0) || n > 0 && len(d.b) != len(b)-n {
+			t.Fatalf("%d with %d bytes left (%v); right is %d of %d bytes", got, len(d.b), d.err, want, n)
+		}
+	})
+}
 
 func TestCellCodec(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

@@ -128,7 +128,8 @@ func (d *decoder) tags(v *Value) {
 	}
 	undo := decoder{b: d.bytes(d.uvarint()), plain: true}
 	if d.err == nil {
-		v.Undo = &Cell{Accepted: undo.ballot(), Value: undo.value()}
+		v.Undo = &Cell{Accepted: undo.ballot()}
+		undo.value(&v.Undo.Value)
 		if d.err = undo.err; d.err == nil && n == 0 {
 			d.fail(errors.New("no tags where there should be some"))
 		}

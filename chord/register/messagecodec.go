@@ -91,11 +91,11 @@ func DecodeMessage(b []byte) (Message, error) {
 		m.Cell.Accepted = d.ballot()
 		m.Forgot = d.ballot()
 		m.Fences = d.entries()
-		m.Cell.Value = d.value()
+		d.value(&m.Cell.Value)
 		d.older(&m.Cell)
 	case MsgAccept:
 		m.Next = d.ballot()
-		m.Cell = d.cell()
+		d.cell(&m.Cell)
 		m.Ballot = m.Cell.Accepted
 	case MsgRead:
 		m.Digest = d.bool()
@@ -103,7 +103,7 @@ func DecodeMessage(b []byte) (Message, error) {
 		if m.Digest = d.bool(); m.Digest {
 			m.Cell.Accepted = d.ballot()
 		} else {
-			m.Cell = d.cell()
+			d.cell(&m.Cell)
 		}
 	case MsgForward:
 		m.Op = d.ballot()
@@ -117,7 +117,7 @@ func DecodeMessage(b []byte) (Message, error) {
 		m.Result.Index = d.time()
 		m.Result.Answered = int(d.byte())
 		m.Result.Owners = int(d.byte())
-		m.Result.Value = d.value()
+		d.value(&m.Result.Value)
 		if o := m.Result.Outcome; o < Done || o > Fenced {
 			d.fail(fmt.Errorf("unknown outcome %d; a newer build sent this", o))
 		}
@@ -152,10 +152,11 @@ func (d *decoder) bool() bool {
 	}
 }
 
-func (d *decoder) cell() Cell {
-	c := Cell{Accepted: d.ballot(), Value: d.value()}
-	d.older(&c)
-	return c
+// cell reads a cell into c, which is zero.
+func (d *decoder) cell(c *Cell) {
+	c.Accepted = d.ballot()
+	d.value(&c.Value)
+	d.older(c)
 }
 
 // changeMore in the byte of a change's kind says that the fields follow which
