@@ -39,6 +39,12 @@ func TestCoresWhenHeldUp(t *testing.T) {
 	require.False(t, c.one)
 }
 
+func TestCoresAfterABurst(t *testing.T) {
+	c := cores{one: true}
+	require.Equal(t, closeLook, c.look(burst, farLook, 0))
+	require.Equal(t, 2*closeLook, c.under(1, closeLook))
+}
+
 func TestProcessorTimeGrows(t *testing.T) {
 	before, known := processorTime()
 	require.Eventually(t, func() bool {

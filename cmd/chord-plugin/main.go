@@ -28,7 +28,9 @@ const (
 
 func main() {
 	tuneGC()
-	go fitCores()
+	if plugin.Launched() || len(os.Args) > 1 && os.Args[1] == "agent" {
+		go fitCores()
+	}
 	if plugin.Launched() {
 		os.Exit(servePlugin(os.Stderr))
 	}
