@@ -64,12 +64,6 @@ func (d *driver) step(from ring.Node, m *register.Message) {
 // look gives the shard one input, which it has taken when look returns: what comes of it may be
 // told. So it waits while the driver stands still.
 func (d *driver) look(f func(now register.Now)) {
-	d.lockGoing()
-	d.take(f)
-}
-
-// lockGoing takes the lock of a driver that does not stand still.
-func (d *driver) lockGoing() {
 	d.mu.Lock()
 	for d.stands != nil {
 		goesOn := d.stands
@@ -77,6 +71,7 @@ func (d *driver) lockGoing() {
 		<-goesOn
 		d.mu.Lock()
 	}
+	d.take(f)
 }
 
 // take is input with the lock held, which it releases.
