@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -131,16 +130,26 @@ func keyOf(set string, n int) string {
 	return fmt.Sprintf("%s/%03d/%0*d", set, n/keyGroup, keySize-len(set)-len("/000/"), n)
 }
 
-var value = bytes.Repeat([]byte("v"), valueSize)
+// noise is what values are parts of. So they do not shrink where a system compresses them, just as
+// encrypted ones.
+var noise = func() []byte {
+	b := make([]byte, 4<<20)
+	rand.NewChaCha8([32]byte{}).Read(b) // always nil
+	return b
+}()
+
+func (c *client) value(size int) []byte { return noise[c.rng.IntN(len(noise)-size):][:size:size] }
 
 // any returns one of the keys that were made before.
 func (c *client) any() string { return keyOf("keys", c.rng.IntN(scaled(keys, c.scale))) }
 
 func putNew(set string) func(ctx context.Context, c *client) error {
-	return func(ctx context.Context, c *client) error { return c.store.Put(ctx, keyOf(set, c.n), value) }
+	return func(ctx context.Context, c *client) error {
+		return c.store.Put(ctx, keyOf(set, c.n), c.value(valueSize))
+	}
 }
 
-func put(ctx context.Context, c *client) error { return c.store.Put(ctx, c.any(), value) }
+func put(ctx context.Context, c *client) error { return c.store.Put(ctx, c.any(), c.value(valueSize)) }
 
 func get(ctx context.Context, c *client) error { return c.read(ctx, c.any(), valueSize) }
 
@@ -210,20 +219,22 @@ func txn(size int) func(ctx context.Context, c *client) error {
 		for i := range size {
 			some = append(some, keyOf("keys", (first+i*(all/size))%all))
 		}
-		return c.store.Txn(ctx, some, value)
+		return c.store.Txn(ctx, some, c.value(valueSize))
 	}
 }
 
 func largeKey(size, n int) string { return fmt.Sprintf("large/%d/%d", size, n) }
 
 func putNewLarge(size int) func(ctx context.Context, c *client) error {
-	value := bytes.Repeat([]byte("v"), size)
-	return func(ctx context.Context, c *client) error { return c.store.Put(ctx, largeKey(size, c.n), value) }
+	return func(ctx context.Context, c *client) error {
+		return c.store.Put(ctx, largeKey(size, c.n), c.value(size))
+	}
 }
 
 func putLarge(size int) func(ctx context.Context, c *client) error {
-	value := bytes.Repeat([]byte("v"), size)
-	return func(ctx context.Context, c *client) error { return c.store.Put(ctx, largeKey(size, c.id), value) }
+	return func(ctx context.Context, c *client) error {
+		return c.store.Put(ctx, largeKey(size, c.id), c.value(size))
+	}
 }
 
 func getLarge(size int) func(ctx context.Context, c *client) error {

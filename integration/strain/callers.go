@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -21,12 +22,19 @@ const (
 
 type operation func(ctx context.Context, b backend.Backend) error
 
-var small = make([]byte, 256)
+// small returns a value that does not shrink where it is compressed.
+func small() []byte {
+	value := make([]byte, 0, 256)
+	for len(value) < cap(value) {
+		value = binary.LittleEndian.AppendUint64(value, rand.Uint64())
+	}
+	return value
+}
 
 func anyKey() string { return fmt.Sprintf("keys/%059d", rand.N(keys)) }
 
 func put(ctx context.Context, b backend.Backend) error {
-	_, err := b.Put(ctx, anyKey(), small, backend.PutOptions{})
+	_, err := b.Put(ctx, anyKey(), small(), backend.PutOptions{})
 	return err
 }
 
