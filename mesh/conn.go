@@ -46,6 +46,7 @@ type Conn struct {
 	lastRTT  atomic.Int64 // the same of the last ping alone
 	lastRead atomic.Int64 // when bytes last arrived, on Mesh.now's clock
 	writing  atomic.Int64 // when the write that is under way began; 0: none
+	sent     atomic.Bool  // since lastRead, more than pings and pongs
 	// asked is when the first ping was sent that nothing has followed; keepAlive's own.
 	asked time.Duration
 
@@ -72,7 +73,10 @@ func (m *Mesh) newConn(nc net.Conn, in *frameReader, theirs *hello, outgoing boo
 	c.peer.Store(&theirs.Peer)
 	c.lastRead.Store(int64(c.since))
 	in.max = m.cfg.MaxFrame
-	in.onRead = func() { c.lastRead.Store(int64(m.now())) }
+	in.onRead = func() {
+		c.lastRead.Store(int64(m.now()))
+		c.sent.Store(false)
+	}
 	return c
 }
 
@@ -114,6 +118,9 @@ func (c *Conn) enqueue(o *outgoing) error {
 		c.mu.Unlock()
 		c.m.stats.queueFull.Add(1)
 		return ErrQueueFull
+	}
+	if o.kind != kindPing && o.kind != kindPong {
+		c.sent.Store(true)
 	}
 	first := len(c.queue) == 0
 	c.queue = o.append(c.queue)

@@ -1,16 +1,24 @@
 package mesh
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/beat"
 )
 
-// restRounds is once in how many rounds peers are pinged at rest.
-const restRounds = 5
+const (
+	// restRounds is once in how many rounds all peers are pinged.
+	restRounds = 5
+	// busyPings is how many are in each other round, unless the node rests. It is not all, so that
+	// work costs no more in a large mesh.
+	busyPings = 4
+)
 
-// keepAlive pings all peers, closes the connections of those that are silent or
+// keepAlive pings peers, closes the connections of those that are silent or
 // take nothing, and emits the metrics, once a KeepAlive.
 func (m *Mesh) keepAlive() {
 	defer m.wg.Done()
@@ -20,16 +28,27 @@ func (m *Mesh) keepAlive() {
 			return
 		case <-beat.Next(m.cfg.KeepAlive):
 		}
-		rests := m.cfg.Resting != nil && m.cfg.Resting() && round%restRounds != 0
-		now := m.now()
-		for _, c := range m.table.Load().direct {
-			c.keepAlive(now, rests)
-		}
+		rests := m.cfg.Resting != nil && m.cfg.Resting()
+		keepAllAlive(slices.Collect(maps.Values(m.table.Load().direct)), m.now(), round, rests)
 		m.emit()
 	}
 }
 
-func (c *Conn) keepAlive(now time.Duration, rests bool) {
+// keepAllAlive is one round.
+func keepAllAlive(conns []*Conn, now time.Duration, round int, rests bool) {
+	slices.SortFunc(conns, func(a, b *Conn) int { return cmp.Compare(a.asked, b.asked) })
+	for i, c := range conns {
+		c.keepAlive(now, round%restRounds == 0 || !rests && (i < busyPings || c.unanswered(now)))
+	}
+}
+
+// unanswered reports whether nothing has arrived for a round, though something was sent since.
+func (c *Conn) unanswered(now time.Duration) bool {
+	return c.sent.Load() && c.silence(now) >= c.m.cfg.KeepAlive
+}
+
+// keepAlive pings the peer if that is due, or if it has not answered the last ping.
+func (c *Conn) keepAlive(now time.Duration, due bool) {
 	timeout, silent := c.m.cfg.KeepAliveTimeout, c.silence(now)
 	waits := silent > now-c.asked // for the answer to a ping
 	if waits && min(silent, now-c.asked+c.m.cfg.KeepAlive) >= timeout {
@@ -41,7 +60,7 @@ func (c *Conn) keepAlive(now time.Duration, rests bool) {
 		return
 	}
 	if !waits {
-		if rests {
+		if !due {
 			return
 		}
 		c.asked = now

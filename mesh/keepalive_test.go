@@ -9,6 +9,41 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// unwrittenConn returns a connection whose frames stay in its queue.
+func unwrittenConn(t *testing.T) *Conn {
+	near, far := net.Pipe()
+	t.Cleanup(func() { far.Close() })
+	c := &Conn{m: &Mesh{cfg: Config{KeepAlive: time.Second, KeepAliveTimeout: 3 * time.Second, MaxFrame: 100, MaxQueueBytes: 1000}}, raw: near}
+	c.cond.L = &c.mu
+	c.lastRead.Store(1)
+	return c
+}
+
+func TestLargeMeshPingsFew(t *testing.T) {
+	var conns []*Conn
+	for range 40 {
+		conns = append(conns, unwrittenConn(t))
+	}
+	broken := conns[7]
+	var pings []int
+	for round := 1; round <= 9; round++ {
+		now := time.Duration(round) * time.Second
+		if round == 7 {
+			require.NoError(t, broken.enqueue(&outgoing{kind: kindSend}))
+		}
+		keepAllAlive(conns, now, round, false)
+		pings = append(pings, 0)
+		for _, c := range conns {
+			if c.asked == now && (c != broken || round < 7) {
+				pings[round-1]++
+				c.lastRead.Store(int64(now + time.Millisecond))
+			}
+		}
+		require.Equal(t, round == 9, broken.closed, "round %d: what is in use is watched closely", round)
+	}
+	require.Equal(t, []int{4, 4, 4, 4, 40, 4}, pings[:6])
+}
+
 // Each letter is a second: at rest or busy, and in upper case where the peer answers a ping at once.
 func TestKeepAlive(t *testing.T) {
 	for _, tc := range []struct {
@@ -24,15 +59,10 @@ func TestKeepAlive(t *testing.T) {
 		{"and has peace when it does", "BbRrrrrr", 3, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			near, far := net.Pipe()
-			defer far.Close()
-			c := &Conn{m: &Mesh{cfg: Config{KeepAlive: time.Second, KeepAliveTimeout: 3 * time.Second, MaxFrame: 100, MaxQueueBytes: 1000}}, raw: near}
-			c.cond.L = &c.mu
-			c.lastRead.Store(1)
-			closedAt := 0
+			c, closedAt := unwrittenConn(t), 0
 			for i, is := range tc.seconds {
 				now, before := time.Duration(i+1)*time.Second, c.frames
-				if c.keepAlive(now, is == 'r' || is == 'R'); c.closed {
+				if c.keepAlive(now, is == 'b' || is == 'B'); c.closed {
 					closedAt = i + 1
 					break
 				}
