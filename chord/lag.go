@@ -41,6 +41,7 @@ func (s *steadyLag) add(took time.Duration) {
 type lags struct {
 	link, disk steadyLag
 	trip       time.Duration // that link was last told
+	untold     int           // looks since the others were last told
 	slow       atomic.Pointer[[]ring.Node]
 }
 
@@ -50,6 +51,20 @@ func (l *lags) tripTook(trip time.Duration) {
 		l.trip = trip
 		l.link.add(trip)
 	}
+}
+
+// worthTelling is asked at each look whether the others are to hear of this member's lag, of which
+// they know told. Each such news costs every member some work, and under load all lags waver. So
+// what changes nothing for this member waits until the ring has had a look for each of its members.
+func (l *lags) worthTelling(lag, told gossip.Lag, members []gossip.Node) bool {
+	l.untold++
+	from := slowFrom(members)
+	matters := (lag >= from) != (told >= from) || max(lag, told) == gossip.Stalled
+	if lag == told || !matters && l.untold < len(members) {
+		return false
+	}
+	l.untold = 0
+	return true
 }
 
 func (l *lags) passedOver() []ring.Node {
@@ -64,8 +79,8 @@ func (n *Node) slow(member ring.Node) bool {
 	return member != n.id.Node() && slices.Contains(n.lags.passedOver(), member)
 }
 
-// tellLag measures how long it takes to reach half of the other members, and to sync.
-func (n *Node) tellLag(conf *ring.Configuration) {
+// measureLag returns how long it takes to reach half of the other members, and to sync.
+func (n *Node) measureLag(conf *ring.Configuration) gossip.Lag {
 	var trips []time.Duration
 	for id, c := range n.mesh.RoutingTable() {
 		if conf.New.Has(id) && c.LastRTT() > 0 {
@@ -79,13 +94,17 @@ func (n *Node) tellLag(conf *ring.Configuration) {
 	if took := cmp.Or(n.store.QuickestSync(), n.store.Syncing()); took > 0 {
 		n.lags.disk.add(took)
 	}
-	lag := max(n.lags.link.is, n.lags.disk.is)
 	if n.stalled() {
-		lag = gossip.Stalled
+		return gossip.Stalled
 	}
-	if lag != n.gossip.Self().Lag {
-		_ = n.gossip.SetLag(lag) // every lag can be said
-	}
+	return max(n.lags.link.is, n.lags.disk.is)
+}
+
+// lagging returns the members whose lags count.
+func (n *Node) lagging(conf *ring.Configuration) []gossip.Node {
+	return slices.DeleteFunc(n.gossip.Members(), func(g gossip.Node) bool {
+		return !conf.New.Has(g.ID) || g.State == gossip.Dead || g.State == gossip.Left
+	})
 }
 
 // lookAtLags tells the shards who is slow.
@@ -94,14 +113,16 @@ func (n *Node) lookAtLags(st *ringState) {
 	if conf.Level < lagLevel {
 		return
 	}
+	members := n.lagging(conf)
 	if st.member {
-		n.tellLag(conf)
+		if lag := n.measureLag(conf); n.lags.worthTelling(lag, n.gossip.Self().Lag, members) {
+			_ = n.gossip.SetLag(lag) // every lag can be said
+			members = n.lagging(conf)
+		}
 	}
 	var slow []ring.Node
 	var names []string
-	for _, g := range slowOf(slices.DeleteFunc(n.gossip.Members(), func(g gossip.Node) bool {
-		return !conf.New.Has(g.ID) || g.State == gossip.Dead || g.State == gossip.Left
-	})) {
+	for _, g := range slowOf(members) {
 		slow, names = append(slow, g.ID.Node()), append(names, g.Name)
 	}
 	if slices.Equal(slow, n.lags.passedOver()) {
@@ -120,10 +141,19 @@ func (n *Node) lookAtLags(st *ringState) {
 
 // slowOf returns the slow ones of some members, which are fewer than half.
 func slowOf(members []gossip.Node) []gossip.Node {
+	from := slowFrom(members)
+	return slices.DeleteFunc(members, func(g gossip.Node) bool { return g.Lag < from })
+}
+
+// slowFrom returns the least lag that is slow among some members.
+func slowFrom(members []gossip.Node) gossip.Lag {
+	if len(members) == 0 {
+		return slowSteps
+	}
 	all := make([]gossip.Lag, len(members))
 	for i := range members {
 		all[i] = members[i].Lag
 	}
 	slices.Sort(all)
-	return slices.DeleteFunc(members, func(g gossip.Node) bool { return g.Lag < all[len(all)/2]+slowSteps })
+	return all[len(all)/2] + slowSteps
 }

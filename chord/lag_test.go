@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -54,4 +55,26 @@ func TestOneSlowPingIsNoLag(t *testing.T) {
 		l.tripTook(time.Second + 1 + i)
 	}
 	require.Equal(t, gossip.LagOf(time.Second), l.link.is)
+}
+
+func TestLagsThatChangeNothingAreToldSeldom(t *testing.T) {
+	members := slices.Repeat([]gossip.Node{{Lag: 3}}, 40)
+	looks := func(lag, told gossip.Lag) int {
+		var l lags
+		for look := 1; look <= 100; look++ {
+			if l.worthTelling(lag, told, members) {
+				require.Zero(t, l.untold)
+				return look
+			}
+		}
+		return 0
+	}
+	require.Zero(t, looks(3, 3))
+	require.Equal(t, 40, looks(4, 3), "it wavers")
+	require.Equal(t, 40, looks(0, 3), "the load is over")
+	require.Equal(t, 40, looks(7, 5), "slow anyway")
+	require.Equal(t, 1, looks(5, 4), "it has become slow")
+	require.Equal(t, 1, looks(4, 5), "and is so no more")
+	require.Equal(t, 1, looks(gossip.Stalled, 9))
+	require.Equal(t, 1, looks(9, gossip.Stalled))
 }
