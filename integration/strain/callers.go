@@ -52,6 +52,11 @@ type felt struct {
 // call has callers do one operation after the other. They begin one by one within the first
 // third of the time, which is not measured.
 func (b *bench) call(ctx context.Context, callers int, at []backend.Backend, do operation) felt {
+	return b.callApart(ctx, 0, callers, at, do)
+}
+
+// callApart is call with so much time between two operations of a caller, on average.
+func (b *bench) callApart(ctx context.Context, apart time.Duration, callers int, at []backend.Backend, do operation) felt {
 	begin := b.each / 2
 	work, stop := context.WithTimeout(ctx, begin+b.each)
 	defer stop()
@@ -73,6 +78,8 @@ func (b *bench) call(ctx context.Context, callers int, at []backend.Backend, do 
 				}
 				if code != 0 {
 					wait(work, rand.N(2*pause))
+				} else if apart > 0 {
+					wait(work, rand.N(2*apart))
 				}
 			}
 		})

@@ -105,8 +105,8 @@ func (b *bench) large(ctx context.Context) error {
 }
 
 // growth measures the processor time of larger and larger rings, which gossip as on a real network.
-// One caller shows what a put itself costs. With many, puts share syncs and packets: the fewer, the
-// more members they are spread over.
+// First each member has the same few puts, however many members there are. Then each has so many
+// callers that the machine is full.
 func (b *bench) growth(ctx context.Context) error {
 	for _, size := range b.sizes {
 		cfg := cluster.Config{Members: size, Args: []string{"-profile", "lan"}}
@@ -115,13 +115,17 @@ func (b *bench) growth(ctx context.Context) error {
 			rest, err := spent(ring, func() { wait(ctx, 2*b.each) })
 			share := rest.Seconds() / (2 * b.each).Seconds()
 			fmt.Fprintf(b.out, "a member of %d at rest takes %.2f %% of a core\n", size, 100*share/float64(size))
-			for _, callers := range []int{1, 16 * size} {
+			for _, load := range []struct {
+				callers int
+				apart   time.Duration
+			}{{size, 200 * time.Millisecond}, {16 * size, 0}} {
 				var puts atomic.Int64
 				began := time.Now()
 				work, workErr := spent(ring, func() {
-					b.say(b.call(ctx, callers, apis, func(ctx context.Context, _ backend.Backend) error {
-						return put(ctx, apis[int(puts.Add(1))%size])
-					}), "put, %d members, %d callers", size, callers)
+					b.say(b.callApart(ctx, load.apart, load.callers, apis, func(ctx context.Context, at backend.Backend) error {
+						puts.Add(1)
+						return put(ctx, at)
+					}), "put, %d members, %d callers", size, load.callers)
 				})
 				beyond := work.Seconds() - share*time.Since(began).Seconds()
 				fmt.Fprintf(b.out, "  %.2f ms of processor time a put, beyond that at rest\n", 1000*beyond/float64(puts.Load()))
