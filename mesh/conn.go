@@ -123,7 +123,7 @@ func (c *Conn) enqueue(o *outgoing) error {
 		c.sent.Store(true)
 	}
 	first := len(c.queue) == 0
-	c.queue = o.append(c.queue)
+	c.queue = o.append(withRoom(c.queue, n))
 	c.frames++
 	c.mu.Unlock()
 	if first {
@@ -140,12 +140,7 @@ func (c *Conn) write() {
 	c.mu.Lock()
 	for {
 		for len(c.queue) == 0 && !c.closed {
-			if cap(batch) > keepBuffer {
-				batch = nil
-			}
-			if cap(c.queue) > keepBuffer {
-				c.queue = nil
-			}
+			batch, c.queue = idle(batch), idle(c.queue)
 			c.cond.Wait()
 		}
 		if n := len(c.queue); n > 0 && n < smallBatch && !c.closed {

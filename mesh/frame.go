@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -40,8 +41,6 @@ const (
 	timeoutBytes = 8
 	// readChunk is the first size of a read buffer, and what is allocated ahead of data that arrived.
 	readChunk = 32 << 10
-	// keepBuffer is the largest buffer that a connection keeps while it is idle.
-	keepBuffer = 256 << 10
 	// maxCallTime bounds the remaining time that a request may claim.
 	maxCallTime = time.Hour
 )
@@ -176,6 +175,7 @@ func (fr *frameReader) need(n int) error {
 		if fr.off == fr.end {
 			fr.off, fr.end = 0, 0
 			if len(fr.buf) > keepBuffer && n <= readChunk {
+				idle(fr.buf)
 				fr.buf = make([]byte, readChunk)
 			}
 		}
@@ -184,9 +184,11 @@ func (fr *frameReader) need(n int) error {
 			fr.off = 0
 		}
 		if fr.end == len(fr.buf) {
-			grown := make([]byte, min(n, 2*len(fr.buf)))
-			copy(grown, fr.buf[:fr.end])
-			fr.buf = grown
+			grown := borrow(n)
+			if grown == nil {
+				grown = slices.Grow(grown, min(n, 2*len(fr.buf)))
+			}
+			fr.buf = append(grown, fr.buf...)[:cap(grown)]
 		}
 		got, err := fr.r.Read(fr.buf[fr.end:])
 		fr.end += got

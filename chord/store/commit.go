@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -23,6 +25,9 @@ const (
 
 // maxScratch bounds the encoding buffer that is kept from batch to batch.
 const maxScratch = 1 << 20
+
+// keptBatch has Pebble keep the memory of a batch with a few values of 1 MiB for the next one.
+var keptBatch = pebble.WithMaxRetainedSizeBytes(4 << 20)
 
 // request is what one Commit gave.
 type request struct {
@@ -265,7 +270,7 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 	if err := s.disk.err(); err != nil {
 		return scratch, err
 	}
-	b := s.db.NewBatch()
+	b := s.db.NewBatch(keptBatch)
 	cells := 0
 	for i := range batch {
 		if err := s.prune(b, batch[i].stale); err != nil {
@@ -286,9 +291,7 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 				}
 			} else {
 				cells++
-				n := len(scratch)
-				scratch = register.AppendCell(scratch, &w.Cell)
-				if err = b.Set(scratch[:n], scratch[n:], nil); err == nil {
+				if scratch, err = setCell(b, scratch, w.Cell); err == nil {
 					err = errors.Join(index(b, w.Key, &w.Cell.Value), s.keepFenced(b, w.Key, &w.Cell))
 				}
 			}
@@ -303,4 +306,16 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 		s.fencedWritten()
 	}
 	return scratch, err
+}
+
+// setCell puts a cell into a batch, under the key that scratch holds, and returns scratch. The data
+// ends a cell's encoding, and is copied only once.
+func setCell(b *pebble.Batch, scratch []byte, c register.Cell) ([]byte, error) {
+	key, data := len(scratch), c.Value.Data
+	c.Value.Data = nil
+	scratch = register.AppendCell(scratch, &c)
+	row := b.SetDeferred(key, len(scratch)-key+len(data))
+	copy(row.Key, scratch)
+	copy(row.Value[copy(row.Value, scratch[key:]):], data)
+	return scratch, row.Finish()
 }
