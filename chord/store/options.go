@@ -25,10 +25,10 @@ const (
 	DefaultCacheBytes = 64 << 20
 )
 
-// memTableBytes is the size of a memtable. A memtable is kept whole in the WAL too, and
-// Pebble keeps up to five of these logs to write them anew: a directory takes five times as
-// much of the disk, however little is in it.
-const memTableBytes = 16 << 20
+// memTableBytes is the size of a memtable, and memTables how many may be full until writes wait.
+// A memtable is kept whole in the WAL too, and Pebble keeps one log more than that to write them
+// anew: a directory takes so much of the disk, however little is in it.
+const memTableBytes, memTables = 16 << 20, 3
 
 // stopWritesL0 is how many tables lie above each other in the first level when
 // writes begin to wait for a compaction.
@@ -118,7 +118,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
 		MemTableSize:                s.opts.memTable,
 		DisableAutomaticCompactions: s.opts.quiet,
-		MemTableStopWritesThreshold: 4,
+		MemTableStopWritesThreshold: memTables,
 		L0StopWritesThreshold:       stopWritesL0,
 		MaxOpenFiles:                512,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
