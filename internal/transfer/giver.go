@@ -2,8 +2,6 @@ package transfer
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -62,14 +60,23 @@ func (g *giver) tell(c *copier) error {
 	if g.ahead = nil; err != nil {
 		return err
 	}
-	after := func(n Note) bool { return n.Key <= c.After }
-	if page.More && page.Next <= c.After || slices.ContainsFunc(page.Notes, after) ||
-		!slices.IsSortedFunc(page.Notes, func(a, b Note) int { return strings.Compare(a.Key, b.Key) }) {
+	if page.More && page.Next <= c.After || !ascend(c.After, page.Notes) {
 		return fmt.Errorf("a page after %q that ends with %q and is out of order", c.After, page.Next)
 	}
 	g.looked = max(g.looked, c.Part*g.keys) + float64(page.Looked) // it may have been left out for a while
 	g.notes, g.next, g.end = page.Notes, page.Next, !page.More
 	return nil
+}
+
+// ascend reports whether each key of some notes is above the one before it, and the first above from.
+func ascend(from string, notes []Note) bool {
+	for _, n := range notes {
+		if n.Key <= from {
+			return false
+		}
+		from = n.Key
+	}
+	return true
 }
 
 // askAhead gets the page after a key, which tell takes in once the copying is that far.

@@ -3,7 +3,6 @@ package transfer
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -13,6 +12,16 @@ import (
 type newest struct {
 	Note
 	holders []ring.Node
+	usual   [3]ring.Node // room for those of the smallest ring that can do without one
+}
+
+func (n *newest) hear(holder ring.Node, accepted register.Ballot) {
+	if n.Accepted.Less(accepted) {
+		n.Accepted, n.holders = accepted, n.holders[:0]
+	}
+	if n.Accepted == accepted {
+		n.holders = append(n.holders, holder)
+	}
 }
 
 // piece is keys of a range that are taken from one member.
@@ -67,33 +76,28 @@ func (c *copier) take(upTo string, more bool) error {
 
 // newestUpTo returns the keys of a range in their order, and how many notes of each giver that took.
 func (c *copier) newestUpTo(upTo string, more bool) (found []*newest, told []int) {
-	byKey := map[string]*newest{}
 	told = make([]int, len(c.givers))
-	for i, g := range c.givers {
-		for _, note := range g.notes {
-			if more && note.Key > upTo {
-				break
-			}
-			told[i]++
-			n := byKey[note.Key]
-			if n == nil {
-				n = &newest{Note: note, holders: make([]ring.Node, 0, usualHolders)}
-				byKey[note.Key], found = n, append(found, n)
-			}
-			if n.Accepted.Less(note.Accepted) {
-				n.Note, n.holders = note, n.holders[:0]
-			}
-			if n.Accepted == note.Accepted {
-				n.holders = append(n.holders, g.node)
+	for {
+		key, left := "", false
+		for i, g := range c.givers {
+			if told[i] < len(g.notes) && (!left || g.notes[told[i]].Key < key) {
+				key, left = g.notes[told[i]].Key, true
 			}
 		}
+		if !left || more && key > upTo {
+			return found, told
+		}
+		n := &newest{Note: Note{Key: key}}
+		n.holders = n.usual[:0]
+		for i, g := range c.givers {
+			if told[i] < len(g.notes) && g.notes[told[i]].Key == key {
+				n.hear(g.node, g.notes[told[i]].Accepted)
+				told[i]++
+			}
+		}
+		found = append(found, n)
 	}
-	slices.SortFunc(found, func(a, b *newest) int { return strings.Compare(a.Key, b.Key) })
-	return found, told
 }
-
-// usualHolders is how many members hold a key in the smallest ring that can do without one.
-const usualHolders = 3
 
 func keysOf(found []*newest) []string {
 	keys := make([]string, len(found))
@@ -160,8 +164,9 @@ func (c *copier) takePiece(p *piece) error {
 }
 
 func (c *copier) offer(n *newest, cell *register.Cell) Offer {
-	chosen := Chosen(c.p, n.Key, n.holders) && cell.Accepted == n.Accepted // else: accepted anew since
-	return Offer{Key: n.Key, Cell: *cell, Chosen: chosen}
+	all := len(n.holders) == len(c.p.Configuration().Old.Members) // whoever the owners are
+	same := cell.Accepted == n.Accepted                           // else: accepted anew since
+	return Offer{Key: n.Key, Cell: *cell, Chosen: same && (all || Chosen(c.p, n.Key, n.holders))}
 }
 
 // Chosen reports whether a cell that some members hold at one ballot may be kept as it
