@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -216,16 +217,13 @@ func (n *Node) onCells(ctx context.Context, req *cellsRequest) (*cellsReply, err
 	if len(req.Keys) > adoptKeys {
 		return nil, fmt.Errorf("%d keys; at most %d cells are given at a time", len(req.Keys), adoptKeys)
 	}
-	most := cellsBytes
+	most, first := cellsBytes, math.MaxInt
 	if req.Much {
-		most = aloneBytes
+		most, first = aloneBytes, laneBytes
 	}
-	cells, err := n.cellsOf(ctx, req.Keys, most)
+	cells, err := n.cellsOf(ctx, req.Keys, most, first)
 	if err != nil {
 		return nil, &mesh.RemoteError{Code: codeStore, Message: err.Error()}
-	}
-	if req.Much && len(cells) > 0 && len(cells[0]) > laneBytes {
-		return &cellsReply{}, nil
 	}
 	reply := &cellsReply{Cells: cells}
 	for i, b := range cells {
@@ -245,11 +243,11 @@ func (n *Node) onCells(ctx context.Context, req *cellsRequest) (*cellsReply, err
 }
 
 // cellsOf returns the durable cells of the first of the keys, encoded: as many as fit into so many
-// bytes, and one at least.
-func (n *Node) cellsOf(ctx context.Context, keys []string, most int) ([][]byte, error) {
+// bytes, and one at least unless that has more than first.
+func (n *Node) cellsOf(ctx context.Context, keys []string, most, first int) ([][]byte, error) {
 	cells := make([][]byte, len(keys))
 	err := n.store.Pick(ctx, keys, func(i int, row *store.Row) error {
-		if most -= row.Size(); most < 0 && i > 0 {
+		if most -= row.Size(); most < 0 && (i > 0 || row.Size() > first) {
 			cells = cells[:i]
 			return store.ErrFull
 		}
