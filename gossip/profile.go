@@ -54,7 +54,7 @@ func newProfile(name string, loopback bool) (profile, error) {
 		// another, and hears it only when two compare all they know.
 		c.PushPullInterval = 10 * time.Second
 		// As much news a second as by default, but on the beat of the node's own looks.
-		c.GossipInterval, c.GossipNodes = 250*time.Millisecond, 4
+		c.GossipInterval, c.GossipNodes = 500*time.Millisecond, 8
 		return profile{list: c, rejoin: 15 * time.Second, grace: 3 * time.Minute, sever: 3 * time.Minute}, nil
 	case "wan":
 		return profile{list: uncompressed(memberlist.DefaultWANConfig()), rejoin: 30 * time.Second, grace: 15 * time.Minute, sever: 10 * time.Minute}, nil
