@@ -113,8 +113,8 @@ type Config struct {
 	DialTimeout time.Duration
 	// HandshakeTimeout bounds the handshake, TLS included. Default 3 s.
 	HandshakeTimeout time.Duration
-	// KeepAlive is how often peers are pinged: four in turn, and those that have
-	// been silent since something was sent to them; all every fifth time. Default 1 s.
+	// KeepAlive is how often peers are pinged: four in turn, members first, and those
+	// that have been silent since something was sent to them; all every fifth time. Default 1 s.
 	KeepAlive time.Duration
 	// KeepAliveTimeout closes a connection from which nothing arrived, or on
 	// which a write made no progress, for this long. Default 3 * KeepAlive. It

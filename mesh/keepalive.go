@@ -36,7 +36,13 @@ func (m *Mesh) keepAlive() {
 
 // keepAllAlive is one round.
 func keepAllAlive(conns []*Conn, now time.Duration, round int, rests bool) {
-	slices.SortFunc(conns, func(a, b *Conn) int { return cmp.Compare(a.asked, b.asked) })
+	turn := func(c *Conn) time.Duration {
+		if c.peer.Load().Role != RoleMember {
+			return now // the round trips that matter are those to members
+		}
+		return c.asked
+	}
+	slices.SortFunc(conns, func(a, b *Conn) int { return cmp.Compare(turn(a), turn(b)) })
 	for i, c := range conns {
 		c.keepAlive(now, round%restRounds == 0 || !rests && (i < busyPings || c.unanswered(now)))
 	}

@@ -16,6 +16,7 @@ func unwrittenConn(t *testing.T) *Conn {
 	c := &Conn{m: &Mesh{cfg: Config{KeepAlive: time.Second, KeepAliveTimeout: 3 * time.Second, MaxFrame: 100, MaxQueueBytes: 1000}}, raw: near}
 	c.cond.L = &c.mu
 	c.lastRead.Store(1)
+	c.peer.Store(&Peer{Role: RoleMember})
 	return c
 }
 
@@ -42,6 +43,25 @@ func TestLargeMeshPingsFew(t *testing.T) {
 		require.Equal(t, round == 9, broken.closed, "round %d: what is in use is watched closely", round)
 	}
 	require.Equal(t, []int{4, 4, 4, 4, 40, 4}, pings[:6])
+}
+
+func TestMembersArePingedBeforeClients(t *testing.T) {
+	var conns []*Conn
+	for range 20 {
+		c := unwrittenConn(t)
+		c.peer.Store(&Peer{Role: RoleClient})
+		conns = append(conns, c)
+	}
+	member := unwrittenConn(t)
+	conns = append(conns, member)
+	for round := 1; round <= 2*restRounds; round++ {
+		now := time.Duration(round) * time.Second
+		keepAllAlive(conns, now, round, false)
+		require.Equal(t, now, member.asked)
+		for _, c := range conns {
+			c.lastRead.Store(int64(now + time.Millisecond))
+		}
+	}
 }
 
 // Each letter is a second: at rest or busy, and in upper case where the peer answers a ping at once.
