@@ -201,16 +201,17 @@ func (n *Node) onChain(req *chainRequest) (*chainReply, error) {
 	return reply, nil
 }
 
-// catchUp asks a node that is ahead for its configurations and enters them.
-func (n *Node) catchUp(from ring.Node) error {
+// catchUp asks a node that is ahead for its configurations and enters them. It waits for each
+// answer for as long as patience.
+func (n *Node) catchUp(from ring.Node, patience time.Duration) error {
 	for {
 		have := n.ring.Load().placement.Configuration()
-		ctx, cancel := context.WithTimeout(n.ctx, enterTimeout)
-		confs, err := n.askChain(ctx, from, &chainRequest{After: have.Epoch, Newest: !(&entrant{node: n}).Owns(have)})
+		confs, err := n.askChain(from, patience, &chainRequest{After: have.Epoch, Newest: !(&entrant{node: n}).Owns(have)})
 		if err == nil && len(confs) > 0 {
+			ctx, cancel := context.WithTimeout(n.ctx, enterTimeout)
 			err = n.enter(ctx, confs)
+			cancel()
 		}
-		cancel()
 		if err != nil || len(confs) == 0 {
 			return err
 		}
@@ -220,7 +221,9 @@ func (n *Node) catchUp(from ring.Node) error {
 	}
 }
 
-func (n *Node) askChain(ctx context.Context, from ring.Node, req *chainRequest) ([]*ring.Configuration, error) {
+func (n *Node) askChain(from ring.Node, patience time.Duration, req *chainRequest) ([]*ring.Configuration, error) {
+	ctx, cancel := context.WithTimeout(n.ctx, patience)
+	defer cancel()
 	var reply chainReply
 	if err := n.mesh.Call(ctx, from, callChain, req, &reply); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package chord
 import (
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -20,6 +21,8 @@ type epochFollower struct {
 	mu    sync.Mutex
 	ahead map[ring.Node]bool
 
+	// missed is how many looks in a row met a node that did not answer in time.
+	missed int
 	// gaps are the nodes that do not have the configuration after epoch.
 	epoch uint64
 	gaps  map[ring.Node]bool
@@ -88,15 +91,22 @@ func (f *epochFollower) follow() error {
 		ahead[id.Node()] = true
 	}
 	var errs []error
+	patience, late := patienceAfter(f.missed), false
 	for node := range ahead {
-		err := n.catchUp(node)
+		began := time.Now()
+		err := n.catchUp(node, patience)
 		if err == nil {
+			f.missed = 0
 			return nil
 		}
+		late = late || time.Since(began) >= patience
 		if errors.Is(err, reconfig.ErrGap) {
 			f.gapAt(have.Epoch, node)
 		}
 		errs = append(errs, err)
+	}
+	if late {
+		f.missed++
 	}
 	f.judge(have.Epoch)
 	return errors.Join(errs...)

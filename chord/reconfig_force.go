@@ -63,7 +63,9 @@ func (f *forcer) Ask(conf *ring.Configuration) map[ring.ID]reconfig.Answer {
 
 func (f *forcer) Ahead() []ring.ID { return f.node.ahead(f.Current()) }
 
-func (f *forcer) CatchUp(with ring.ID) error { return f.node.catchUp(with.Node()) }
+func (f *forcer) CatchUp(with ring.ID) error {
+	return f.node.catchUp(with.Node(), maxParticipantTimeout)
+}
 
 func (f *forcer) Had(epoch uint64) (*ring.Configuration, error) { return f.node.had(epoch) }
 
@@ -121,7 +123,7 @@ type survivor struct {
 
 func (s survivor) Current() *ring.Configuration { return ringSteps{s.node}.Current() }
 
-func (s survivor) CatchUp() error { return s.node.catchUp(s.from) }
+func (s survivor) CatchUp() error { return s.node.catchUp(s.from, maxParticipantTimeout) }
 
 func (s survivor) Had(epoch uint64) (*ring.Configuration, error) { return s.node.had(epoch) }
 
