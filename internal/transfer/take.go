@@ -164,9 +164,8 @@ func (c *copier) takePiece(p *piece) error {
 }
 
 func (c *copier) offer(n *newest, cell *register.Cell) Offer {
-	all := len(n.holders) == len(c.p.Configuration().Old.Members) // whoever the owners are
-	same := cell.Accepted == n.Accepted                           // else: accepted anew since
-	return Offer{Key: n.Key, Cell: *cell, Chosen: same && (all || Chosen(c.p, n.Key, n.holders))}
+	chosen := Chosen(c.p, n.Key, n.holders) && cell.Accepted == n.Accepted // else: accepted anew since
+	return Offer{Key: n.Key, Cell: *cell, Chosen: chosen}
 }
 
 // Chosen reports whether a cell that some members hold at one ballot may be kept as it
