@@ -56,7 +56,7 @@ type Options struct {
 	// MaxQueueBytes is how much may wait for a sync before Overloaded says so.
 	MaxQueueBytes int
 	// CacheBytes is the size of the block cache. The memtables come on top, two of
-	// 32 MiB at most in ordinary work; both are taken only as data comes.
+	// 16 MiB at most in ordinary work; both are taken only as data comes.
 	CacheBytes int64
 	// OnFail is told once why the store has failed, from a goroutine that Close
 	// waits for; so it must not call Close itself. It may be nil.
