@@ -75,6 +75,7 @@ func (n *Node) handle() {
 	handleCall(n, callGoOn, func(_ context.Context, req *goOnRequest) (*goOnReply, error) { return n.onGoOn(req), nil })
 	handleCall(n, callView, n.onView)
 	n.mesh.HandleCall(callStatus, func(ctx context.Context, _ ring.Node, _ mesh.Decoder) (any, error) { return n.Status(ctx) })
+	n.mesh.Repeatable(readingCalls...)
 	n.handleReshaping()
 	n.handleRepairing()
 }

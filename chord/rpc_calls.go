@@ -42,6 +42,9 @@ const (
 	callView
 )
 
+// readingCalls change nothing, and their callers wait long.
+var readingCalls = []mesh.Type{callChain, callPage, callCells, callHeld, callFenced, callFencedSums, callStatus, callView}
+
 // Codes of the errors that handlers return.
 const (
 	codeNotReady uint32 = 1 + iota

@@ -75,8 +75,8 @@ func (p *pendingCalls) remove(id uint64) bool {
 //
 // Errors: what the handler returned, as *RemoteError, or ErrBusy, a
 // *RemoteError too; ErrNoRoute, ErrQueueFull, ErrTooLarge and ErrNoDeadline:
-// the request was not delivered; ErrConnLost and the error of ctx: it may or may
-// not have been carried out; ErrMalformed: the response is not a resp.
+// the request was not delivered, unless it is Repeatable; ErrConnLost and the error of
+// ctx: it may or may not have been carried out; ErrMalformed: the response is not a resp.
 func (m *Mesh) Call(ctx context.Context, to ring.Node, t Type, req, resp any) error {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -140,10 +140,8 @@ func (m *Mesh) exchangeCall(ctx context.Context, c *call, to ring.Node, o *outgo
 		}
 		return err
 	}
-	select {
-	case <-c.done:
+	if m.await(ctx, c, o) {
 		return nil
-	case <-ctx.Done():
 	}
 	if !m.pending.remove(o.request) {
 		<-c.done // the response is here after all

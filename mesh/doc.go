@@ -1,9 +1,9 @@
 // Package mesh carries messages between the nodes of one ring over TCP: one
 // multiplexed connection a peer, kept in a routing table by node ID.
 //
-// Send is one way, Call is a request with one response. The mesh never repeats
-// a frame: what was queued or in flight when a connection broke is dropped, so
-// a message arrives at most once. The register protocol depends on that.
+// Send is one way, Call is a request with one response. The mesh repeats
+// no frame but the calls named Repeatable: what was queued or in flight when a connection
+// broke is dropped, so a message arrives at most once. The register protocol depends on that.
 //
 // A frame is a 4-byte length, then kind, type, request ID and body. Bodies are
 // msgpack; a body that is already bytes travels as one msgpack bin. Senders

@@ -29,6 +29,8 @@ type Mesh struct {
 	listener net.Listener
 	sends    [256]sendHandler // fixed at Start
 	calls    [256]callHandler // fixed at Start
+
+	repeatable [256]bool // fixed at Start
 	stats    counters
 	emitted  Stats // what the metrics sink has
 	table    atomic.Pointer[table]

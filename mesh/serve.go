@@ -83,6 +83,9 @@ func (m *Mesh) serve(via *Conn, from ring.ID, f frame) {
 		m.fail(via, from, f.request, &RemoteError{Code: CodeNoHandler, Message: fmt.Sprintf("%s knows no call %d", m.self(), f.typ)})
 		return
 	}
+	if m.runs(servedKey{from.Node(), f.request}) {
+		return // repeated: one response answers both
+	}
 	j := job{via, from, f.typ, f.request, f.timeout, takeBody(f.body)}
 	select {
 	case m.serving.work <- j:
@@ -103,6 +106,13 @@ func (m *Mesh) serve(via *Conn, from ring.ID, f frame) {
 	}
 	m.wg.Add(1) // by a reader, which wg counts too
 	go m.worker(j)
+}
+
+func (m *Mesh) runs(call servedKey) bool {
+	m.serving.mu.Lock()
+	defer m.serving.mu.Unlock()
+	_, ok := m.serving.running[call]
+	return ok
 }
 
 // worker runs calls, one after the other, until there are none for a while. It
