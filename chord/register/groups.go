@@ -1,6 +1,10 @@
 package register
 
-import "github.com/chord-plugin/chord-plugin/chord/ring"
+import (
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
 
 // placement is a ring.Placement that remembers the owner sets of the keys that were
 // asked for last: every step of a change asks for that of its key, and working one
@@ -8,6 +12,8 @@ import "github.com/chord-plugin/chord-plugin/chord/ring"
 type placement struct {
 	*ring.Placement
 	recent, before map[string]ring.Group
+	// around is this member and then those before it on the ring, where each owns every key; else empty.
+	around ring.Group
 }
 
 const (
@@ -18,8 +24,24 @@ const (
 	maxGroupKey = 256
 )
 
-func newPlacement(p *ring.Placement) placement {
-	return placement{Placement: p, recent: map[string]ring.Group{}, before: map[string]ring.Group{}}
+func newPlacement(p *ring.Placement, self ring.Node) placement {
+	q := placement{Placement: p, recent: map[string]ring.Group{}, before: map[string]ring.Group{}}
+	if conf := p.Configuration(); !conf.Joint() && p.OwnsAll(self) {
+		all := conf.Nodes()
+		slices.Reverse(all)
+		i := slices.Index(all, self)
+		q.around = ring.NewGroup(slices.Concat(all[i:], all[:i])...)
+	}
+	return q
+}
+
+// readers returns the owners of a key in the order in which a read asks them. Where all own every
+// key it is the same for all keys: reads that come together then share their packets, and take no hash.
+func (p *placement) readers(key string) ring.Group {
+	if p.around.Len() > 0 {
+		return p.around
+	}
+	return p.Group(key)
 }
 
 // Group is that of ring.Placement.

@@ -13,13 +13,7 @@ import (
 // TestGroupsAreThoseOfThePlacement, also of keys that were forgotten meanwhile and of
 // those too long to be remembered, and no more are remembered than the limit says.
 func TestGroupsAreThoseOfThePlacement(t *testing.T) {
-	c := &ring.Configuration{Epoch: 1, New: ring.Side{Replicas: 3}}
-	for i := range 7 {
-		id := ring.NodeID([]byte{byte(i)})
-		c.New.Members = append(c.New.Members, ring.Member{ID: id, Name: id.Hex(), Addr: "127.0.0.1:1", Tokens: 4})
-	}
-	c.Sort()
-	p := newPlacement(ring.NewPlacement(c))
+	p := newPlacement(ring.NewPlacement(ringOf(7, 3)), 0)
 	for i := range 5 * maxGroups {
 		for _, key := range []string{fmt.Sprint("k", i), fmt.Sprint("k", i/2), strings.Repeat("x", maxGroupKey) + fmt.Sprint(i%3)} {
 			for range 2 {
@@ -32,4 +26,41 @@ func TestGroupsAreThoseOfThePlacement(t *testing.T) {
 	require.Contains(t, p.recent, fmt.Sprint("k", 5*maxGroups-1))
 	require.NotContains(t, p.recent, strings.Repeat("x", maxGroupKey)+"0")
 	require.Zero(t, testing.AllocsPerRun(100, func() { p.Group("k1") }))
+}
+
+// Where all own every key each member reads from the same others, and each is asked by as many. Else,
+// and for a client, the key says whom to ask.
+func TestReaders(t *testing.T) {
+	all := ring.NewPlacement(ringOf(5, 5))
+	second := map[ring.Node]bool{}
+	for _, self := range all.Configuration().Nodes() {
+		p := newPlacement(all, self)
+		g := p.readers("k")
+		for i := range 100 {
+			require.Equal(t, g, p.readers(fmt.Sprint("k", i)))
+		}
+		require.Equal(t, self, g.Owner(0))
+		require.ElementsMatch(t, all.Configuration().Nodes(), g.Owners())
+		second[g.Owner(1)] = true
+	}
+	require.Len(t, second, 5)
+
+	joint := ringOf(4, 5)
+	joint.Old = &ringOf(3, 5).New
+	self := joint.Old.Members[0].ID.Node()
+	for _, p := range []placement{newPlacement(all, 1), newPlacement(ring.NewPlacement(ringOf(6, 5)), self), newPlacement(ring.NewPlacement(joint), self)} {
+		for i := range 100 {
+			require.Equal(t, p.Group(fmt.Sprint("k", i)), p.readers(fmt.Sprint("k", i)))
+		}
+	}
+}
+
+func ringOf(members, replicas int) *ring.Configuration {
+	c := &ring.Configuration{Epoch: 1, New: ring.Side{Replicas: replicas}}
+	for i := range members {
+		id := ring.NodeID([]byte{byte(i)})
+		c.New.Members = append(c.New.Members, ring.Member{ID: id, Name: id.Hex(), Addr: "127.0.0.1:1", Tokens: 4})
+	}
+	c.Sort()
+	return c
 }

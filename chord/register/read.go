@@ -37,7 +37,7 @@ func (s *Shard) Read(now Now, token uint64, key string, stale bool, timeout time
 		s.answerCaller(Result{Token: token, Outcome: Overloaded})
 		return
 	}
-	r := &read{number: s.number(), token: token, key: key, group: s.placement.Group(key), stale: stale}
+	r := &read{number: s.number(), token: token, key: key, group: s.placement.readers(key), stale: stale}
 	s.reads[r.number] = r
 	s.callers[token] = func() { s.endRead(r) }
 	if timeout > 0 {
@@ -48,7 +48,7 @@ func (s *Shard) Read(now Now, token uint64, key string, stale bool, timeout time
 }
 
 // ask sends the read to as few owners as can answer it: this node first, then
-// those that answer, in the order of the key. Only the first sends the value.
+// those that answer, in the order of its group. Only the first sends the value.
 func (s *Shard) ask(r *read) {
 	var asked uint16
 	ask := func(i int) {

@@ -61,7 +61,7 @@ func (s *Shard) Reconfigure(now Now, placement *ring.Placement) {
 	if !s.begin(now) {
 		return
 	}
-	s.placement, s.epoch = newPlacement(placement), epoch
+	s.placement, s.epoch = newPlacement(placement, s.cfg.Self), epoch
 	s.leases = newLeases(s.cfg.MaxPromises)
 	for _, n := range sortedKeys(s.rounds) {
 		r := s.rounds[n]
@@ -88,7 +88,7 @@ func (s *Shard) Reconfigure(now Now, placement *ring.Placement) {
 func (s *Shard) again(r *read) {
 	delete(s.reads, r.number)
 	s.timers.stop(&r.hedge)
-	*r = read{number: s.number(), token: r.token, key: r.key, group: s.placement.Group(r.key), stale: r.stale, expiry: r.expiry, hedge: r.hedge}
+	*r = read{number: s.number(), token: r.token, key: r.key, group: s.placement.readers(r.key), stale: r.stale, expiry: r.expiry, hedge: r.hedge}
 	s.reads[r.number] = r
 	s.ask(r)
 }

@@ -93,7 +93,7 @@ type peer struct {
 func NewShard(cfg Config, placement *ring.Placement) *Shard {
 	cfg.setDefaults()
 	s := &Shard{
-		cfg: cfg, placement: newPlacement(placement), epoch: placement.Configuration().Epoch,
+		cfg: cfg, placement: newPlacement(placement, cfg.Self), epoch: placement.Configuration().Epoch,
 		clock:    Clock{last: cfg.Mark.HighWater, maxDrift: cfg.MaxDrift},
 		reserved: cfg.Mark.HighWater, reserving: cfg.Mark.HighWater,
 		acceptor: newAcceptor(cfg.Mark, cfg.MaxPromises), fences: Fences{},
