@@ -88,7 +88,7 @@ type Holder interface {
 // Purge drops the cells that a member does not own in a configuration, and returns how many.
 // In a joint one it owns all that it owned before; one that was dropped by force owns nothing.
 func Purge(h Holder, p *ring.Placement, self ring.ID) (dropped int, err error) {
-	if _, member := p.Configuration().Member(self); member && p.Configuration().Joint() || !holds(rulePurge) {
+	if _, member := p.Configuration().Member(self); member && (p.Configuration().Joint() || p.OwnsAll(self.Node())) || !holds(rulePurge) {
 		return 0, nil
 	}
 	for after, more := "", true; more; {
