@@ -260,3 +260,34 @@ func TestPromiseComesLast(t *testing.T) {
 	require.Equal(t, []string{"take", "promise", "flush"}, f.calls[n-3:])
 	require.NotContains(t, f.calls[:n-2], "promise")
 }
+
+// disordered is a fake whose members all spoil their pages.
+type disordered struct {
+	*fake
+	spoil func(p *Page)
+	held  error
+}
+
+func (d *disordered) Page(m ring.Node, after string, patience time.Duration) (Page, error) {
+	p, err := d.fake.Page(m, after, patience)
+	d.spoil(&p)
+	return p, err
+}
+
+func (d *disordered) Held(err error) { d.held = err }
+
+// A member that named a key twice would count twice for it. Nothing of such a page is taken.
+func TestPagesOutOfOrderAreRefused(t *testing.T) {
+	for name, spoil := range map[string]func(p *Page){
+		"a key twice":    func(p *Page) { p.Notes[3] = p.Notes[2] },
+		"backwards":      func(p *Page) { slices.Reverse(p.Notes) },
+		"an earlier key": func(p *Page) { p.Notes[0].Key = "k000" },
+		"no step":        func(p *Page) { p.Next = "k000" },
+	} {
+		d := &disordered{fake: newFake(1), spoil: spoil}
+		d.stop = 0
+		require.ErrorIs(t, Copy(d, d.p, d.self(), Progress{After: "k000"}), errAway, name)
+		require.ErrorContains(t, d.held, "out of order", name)
+		require.Empty(t, d.has, name)
+	}
+}
