@@ -15,18 +15,29 @@ SDK09    := -modfile=sdk09.mod -tags vaultsdk09
 RACETIMED := ^(TestRelayAllPairs|TestNodeBetweenTwoRingsSettlesForOne|TestWatchRounds)$$
 HOSTARGS := -skip ^TestLong
 RELEASED := 0ea9599bcb06ad7d753edd0dfd7332280ee22d6f
+PROFILE  := cmd/chord-plugin/cpu.pprof
+PGO      ?= $(PROFILE)
 SIMS     := ./internal/sim ./internal/txnsim
 BENCHED  := chord chord/ring chord/store mesh
 BENCHSTAT := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-.PHONY: help build run test test-packages test-beside test-sims test-race race-fast sim bench bench-peers bench-reshape bench-snapshot bench-scale bench-strain bench-compare soak integration fuzz lint generate verify clean hosts-fast vault-test hosts-test clients-test ui-test node-test package vault-demo bench-vault mutations bench-plugin upgrade-test peers-test
+.PHONY: help build profile run test test-packages test-beside test-sims test-race race-fast sim bench bench-peers bench-reshape bench-snapshot bench-scale bench-strain bench-compare soak integration fuzz lint generate verify clean hosts-fast vault-test hosts-test clients-test ui-test node-test package vault-demo bench-vault mutations bench-plugin upgrade-test peers-test
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build bin/chord-plugin
-	$(GO) build -o $(BIN) ./cmd/chord-plugin
+	$(GO) build -pgo=$(PGO) -o $(BIN) ./cmd/chord-plugin
+
+# With the profile all is compiled a second time, beside what tests and other programs need.
+run test: PGO = off
+
+profile: PGO = off
+profile: build ## measure anew what the compiler is to make fast, after a change to the way of an operation
+	@cd bench && $(GO) build -o ../bin/bench-peers .
+	@bin/bench-peers -bin $(BIN) -profile $(PROFILE) -systems ring-http,ring-plugin -rounds 1 -slice 5s \
+		-workloads put-1,put-64,get-1,get-64,names-64,counter,txn-2,put-64-of-5,get-64-of-5,new,names-many
 
 run: build ## start a ring of five, load it into a host, kill two members (KEEP=1 leaves it up)
 	@$(GO) build -o bin/demo ./integration/demo

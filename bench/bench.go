@@ -35,6 +35,7 @@ type bench struct {
 	scale       float64
 	progress    io.Writer
 	results     results
+	profiler    *profiler // nil for none
 }
 
 // running is a system at work.
@@ -109,7 +110,7 @@ func (b *bench) start(ctx context.Context, dir string, members int) ([]*running,
 	var wg sync.WaitGroup
 	for i, k := range b.kinds {
 		wg.Go(func() {
-			at := site{b.binary, filepath.Join(dir, k.name), members}
+			at := site{b.binary, filepath.Join(dir, k.name), members, b.profiler != nil}
 			err := os.MkdirAll(at.dir, 0o700)
 			var s *system
 			if err == nil {
@@ -181,9 +182,10 @@ func (b *bench) measure(ctx context.Context, r *running, w workload) (figures, e
 		return figures{}, err
 	}
 	end := process.Peak(pids(r.members)...)
+	profiled := b.profiler.begin(ctx, r.system, b.slice)
 	done, err := r.work(ctx, b.shift(w))
 	memory, lost := end()
-	if err := errors.Join(err, lost); err != nil {
+	if err := errors.Join(err, lost, profiled()); err != nil {
 		return figures{}, err
 	}
 	after, err := usageOf(r.members)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/pprof/profile"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/internal/testbinary"
@@ -46,6 +47,23 @@ func TestEverything(t *testing.T) {
 				require.NotEmpty(t, strings.TrimSpace(cell), r.title)
 			}
 		}
+	}
+}
+
+// The profile is part of the source, so it tells nothing of the machine that made it.
+func TestProfile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "cpu.pprof")
+	args := []string{"-bin", binary, "-rounds", "1", "-slice", "1s", "-scale", "0.01", "-workloads", "get-64", "-profile", path}
+	require.NoError(t, run(t.Context(), append(args, "-systems", "ring-http,ring-plugin"), &bytes.Buffer{}))
+	for _, path := range []string{path, "../cmd/chord-plugin/cpu.pprof"} {
+		b, err := os.ReadFile(path)
+		require.NoError(t, err)
+		p, err := profile.ParseData(b)
+		require.NoError(t, err)
+		text := p.String()
+		require.Contains(t, text, "/httpapi.")
+		require.Contains(t, text, "/plugin.")
+		require.NotRegexp(t, `\s/\w|\.go:`, text)
 	}
 }
 

@@ -7,6 +7,7 @@ replace github.com/chord-plugin/chord-plugin => ..
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.1.2
 	github.com/chord-plugin/chord-plugin v0.0.0
+	github.com/google/pprof v0.0.0-20261118010117-084b33a85f63
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-immutable-radix v1.3.1
 	github.com/hashicorp/go-msgpack/v2 v2.1.5

@@ -48,6 +48,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	systems := flags.String("systems", "", "what to measure, separated by commas; empty is all of "+strings.Join(systemNames(), ","))
 	workloads := flags.String("workloads", "", "the workloads, separated by commas; empty is all of "+strings.Join(workloadNames(), ","))
 	page := flags.String("page", "", "a page in Markdown to write the figures into")
+	profileTo := flags.String("profile", "", "a file to write into where members of the ring spend their time, for the compiler")
 	commit := flags.String("commit", "", "the commit that is measured, for the page")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -57,6 +58,9 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	}
 	if b.rounds < 1 || b.slice <= 0 || b.scale <= 0 {
 		return fmt.Errorf("%d rounds of %v at scale %v are none", b.rounds, b.slice, b.scale)
+	}
+	if *profileTo != "" {
+		b.profiler = &profiler{}
 	}
 	if *page != "" {
 		if _, _, err := around(*page); err != nil {
@@ -85,9 +89,15 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	err = b.run(ctx)
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "Commit %s, %s.\n%s.\nRounds: %d, with %v for each figure.\n", *commit, where, versions(), b.rounds, b.slice)
+	if b.scale != 1 {
+		fmt.Fprintf(&text, "There are %v times as many keys in all as the titles say.\n", b.scale)
+	}
 	b.write(&text)
 	if err == nil && *page != "" {
 		err = insert(*page, text.Bytes())
+	}
+	if err == nil && *profileTo != "" {
+		err = b.profiler.write(*profileTo)
 	}
 	fmt.Fprintf(out, "\n%s", &text) // also what there is when something failed
 	return err

@@ -19,15 +19,15 @@ import (
 // default.
 const largestOverHTTP = 2 << 20
 
-// profile is the one that members have by default on real networks, for which the defaults of the
+// gossipProfile is the one that members have by default on real networks, for which the defaults of the
 // other systems are made too. On loopback they would gossip five times as often.
-const profile = "lan"
+const gossipProfile = "lan"
 
 // startAgents starts a ring of agents, reached by Consul's API.
 func startAgents(ctx context.Context, at site) (*system, error) {
 	ring, err := cluster.New(cluster.Config{
 		Binary: at.binary, Dir: at.dir, Members: at.members, Patience: startPatience,
-		Args: []string{"-http-max-value-size", fmt.Sprint(largestOverHTTP), "-profile", profile},
+		Args: []string{"-http-max-value-size", fmt.Sprint(largestOverHTTP), "-profile", gossipProfile},
 	})
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func startAgents(ctx context.Context, at site) (*system, error) {
 		return nil, errors.Join(err, ring.Close())
 	}
 	var reach []string
-	s := &system{victim: anybody(at.members)}
+	s := &system{victim: anybody(at.members), profiled: ring.Members[0].HTTPAddr}
 	for _, m := range ring.Members {
 		reach = append(reach, m.HTTPAddr)
 		s.members = append(s.members, member{m.PID(), m.DataDir})
@@ -61,7 +61,7 @@ func ringSettings(at site) ([]map[string]string, error) {
 	for i := range at.members {
 		name := fmt.Sprint("m", i)
 		all = append(all, map[string]string{
-			"name": name, "data_dir": filepath.Join(at.dir, name), "gossip_addr": gossip[i], "mesh_addr": mesh[i], "profile": profile,
+			"name": name, "data_dir": filepath.Join(at.dir, name), "gossip_addr": gossip[i], "mesh_addr": mesh[i], "profile": gossipProfile,
 			"expect": fmt.Sprint(at.members), "seeds": strings.Join(slices.Delete(slices.Clone(gossip), i, i+1), ","),
 		})
 	}
@@ -89,6 +89,11 @@ func startPlugins(ctx context.Context, at site) (_ *system, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if at.profiled {
+		if settings[0]["http_addr"], err = cluster.FreeAddr(); err != nil {
+			return nil, err
+		}
+	}
 	opened := make([]*plugin.Client, at.members)
 	errs := make([]error, at.members)
 	var wg sync.WaitGroup
@@ -98,7 +103,7 @@ func startPlugins(ctx context.Context, at site) (_ *system, err error) {
 		})
 	}
 	wg.Wait()
-	s := &system{victim: anybody(at.members)}
+	s := &system{victim: anybody(at.members), profiled: settings[0]["http_addr"]}
 	var members []kv.Ring
 	for i, c := range opened {
 		if errs[i] == nil {

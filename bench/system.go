@@ -30,6 +30,8 @@ type system struct {
 	// victim is the member whose death hurts most: the leader, where there is one.
 	victim func(ctx context.Context) (int, error)
 	close  func() error
+	// profiled is the HTTP address of a member that gives profiles; empty for none.
+	profiled string
 }
 
 // member is a member of a system.
@@ -49,6 +51,8 @@ type site struct {
 	binary  string // chord-plugin
 	dir     string
 	members int
+	// profiled: a plugin is to listen for HTTP too.
+	profiled bool
 }
 
 func kinds() []kind {
