@@ -15,8 +15,12 @@ import (
 // maxBundled is how many calls may be unanswered in one bundle.
 const maxBundled = 16384
 
-// errCrowded: as many calls are unanswered as the plugin takes.
-var errCrowded = errors.New("plugin: too many calls")
+var (
+	// errCrowded: as many calls are unanswered as the plugin takes.
+	errCrowded = errors.New("plugin: too many calls")
+	// errNotSent: the stream had ended before the call.
+	errNotSent = errors.New("plugin: the bundle has ended")
+)
 
 // bundle is the host's side of a stream that small calls share. gRPC's own work for a call is more
 // than that of a ring for a read. A nil bundle takes nothing.
@@ -110,7 +114,7 @@ func (b *bundle) send(call *proto.Call, answer chan<- *proto.Answer) error {
 	defer b.mu.Unlock()
 	switch {
 	case b.broken != nil:
-		return b.broken
+		return errNotSent
 	case len(b.unanswered) >= b.most:
 		return errCrowded
 	}

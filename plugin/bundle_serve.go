@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -86,7 +87,7 @@ func (b *servedBundle) start(f func()) {
 		return
 	default:
 	}
-	if b.workers == workers {
+	if b.workers == admission.WidePlaces {
 		b.wg.Go(f)
 		return
 	}

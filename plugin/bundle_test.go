@@ -3,13 +3,17 @@ package plugin
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -75,6 +79,42 @@ func TestBundledCallsOvertakeAndAreBounded(t *testing.T) {
 	b.goOn <- struct{}{}
 	require.NoError(t, <-second)
 	require.NoError(t, get())
+}
+
+func TestPluginSaysWhetherItLinesUp(t *testing.T) {
+	for _, linesUp := range []bool{false, true} {
+		s := serviceOf(memory.New(backend.DefaultLimits()))
+		s.linesUp = linesUp
+		require.Equal(t, linesUp, connectTo(t, dial(t, s), nil).gate != nil)
+	}
+}
+
+// Of a write that waited in the host when the plugin died it is known that it has not happened.
+func TestCallsWaitInTheHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const more = 44
+		b := &bundle{most: maxBundled, out: newOutbox[*proto.Call](), unanswered: map[uint64]chan<- *proto.Answer{}}
+		c := &Client{bundle: b, gate: admission.Wide(), limits: backend.DefaultLimits()}
+		ended := make(chan backend.Code, admission.WidePlaces+more)
+		for range cap(ended) {
+			go func() {
+				_, err := c.Put(t.Context(), "k", nil, backend.PutOptions{})
+				ended <- backend.CodeOf(err)
+			}()
+		}
+		synctest.Wait()
+		require.Len(t, b.unanswered, admission.WidePlaces)
+		b.deliver([]*proto.Answer{{Id: 1}})
+		synctest.Wait()
+		require.EqualValues(t, admission.WidePlaces+1, b.last, "the next one has its turn")
+
+		b.fail(status.Error(codes.Unavailable, "gone"))
+		count := map[backend.Code]int{}
+		for range cap(ended) {
+			count[<-ended]++
+		}
+		require.Equal(t, map[backend.Code]int{0: 1, backend.UnknownOutcome: admission.WidePlaces, backend.Closed: more - 1}, count)
+	})
 }
 
 func TestCallsGoOnWithoutABrokenBundle(t *testing.T) {

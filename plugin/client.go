@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -36,6 +37,8 @@ type Client struct {
 	// bundle carries small calls, at most maxBundled at a time; nil if the plugin takes none so.
 	bundle     *bundle
 	maxBundled int
+	// gate is before the bundle; nil unless the plugin lines up.
+	gate *admission.Gate
 	// closeTimeout is how long Close waits for the plugin. Then it is killed.
 	closeTimeout time.Duration
 
@@ -110,6 +113,9 @@ func (c *Client) configure(ctx context.Context, config map[string]string) error 
 		Capabilities: r.GetInfo().GetCapabilities(),
 	}
 	c.maxBundled = int(min(r.GetInfo().GetMaxBundled(), maxBundled))
+	if r.GetInfo().GetLinesUp() {
+		c.gate = admission.Wide()
+	}
 	c.can = capabilitiesOf(r.GetInfo())
 	return nil
 }
@@ -131,11 +137,20 @@ func invoke[T any](ctx context.Context, c *Client, what effect, key string, f fu
 
 // bundled is invoke for a call that goes with others.
 func (c *Client) bundled(ctx context.Context, what effect, key string, call *proto.Call) (*proto.Answer, error) {
+	if c.gate != nil {
+		pass, err := c.gate.Enter(ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		defer pass.Leave()
+	}
 	return attempt(ctx, c, key, func() (*proto.Answer, error) {
 		a, err := c.bundle.call(ctx, call)
 		switch {
 		case errors.Is(err, errCrowded):
 			return nil, backend.Errorf(backend.NotReady, key, "%d calls wait for the plugin already, and this one was not sent; try again", c.maxBundled)
+		case errors.Is(err, errNotSent):
+			return nil, c.failed(ctx, c.bundle.err(), key, reads) // nothing has happened
 		case err != nil:
 			return nil, c.failed(ctx, err, key, what)
 		case a.GetError() != nil:

@@ -34,6 +34,10 @@ type ServeConfig struct {
 	Logger hclog.Logger
 	// Version is the version of the program, for people.
 	Version string
+	// LinesUp says that the backend, like a node of the ring, works on 256 gets, puts and
+	// deletes at a time and refuses with NotReady those that would wait too long. A Client then
+	// keeps most of that line in the host, where waiting and refusing cost less. Default: it sends all.
+	LinesUp bool
 }
 
 // Serve is the main function of a plugin. It returns when the host has ended the
@@ -64,6 +68,7 @@ func Serve(cfg ServeConfig) error {
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		return cfg.Open(ctx, config)
 	}, cfg.Version)
+	s.linesUp = cfg.LinesUp
 
 	var server *grpc.Server
 	served := make(chan struct{})

@@ -25,6 +25,7 @@ type service struct {
 
 	open    openFunc
 	version string
+	linesUp bool // see ServeConfig
 
 	// closing is cancelled by close, and with it an Open under way.
 	closing   context.Context
@@ -158,7 +159,7 @@ func checkFits(b backend.Backend) error {
 
 func (s *service) info() *proto.InfoReply {
 	b, admin, err := s.serving()
-	info := &proto.InfoReply{Version: s.version, Protocol: ProtocolVersion, Ready: err == nil, MaxBundled: maxBundled}
+	info := &proto.InfoReply{Version: s.version, Protocol: ProtocolVersion, Ready: err == nil, MaxBundled: maxBundled, LinesUp: s.linesUp}
 	if admin != nil {
 		info.Capabilities = append(info.Capabilities, capabilityAdmin, capabilityReshape)
 	}

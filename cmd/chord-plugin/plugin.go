@@ -29,7 +29,7 @@ func servePlugin(stderr io.Writer) int {
 	// The host's own logger decides what is printed.
 	logger := hclog.New(&hclog.LoggerOptions{Name: "chord-plugin", Level: hclog.Info, Output: stderr, JSONFormat: true})
 	err := plugin.Serve(plugin.ServeConfig{
-		Logger: logger, Version: version,
+		Logger: logger, Version: version, LinesUp: true,
 		Open: func(_ context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
 			n, err := agent.OpenForHost(given, os.Environ(), agent.InPlugin, logger, version)
 			if err != nil {

@@ -37,6 +37,13 @@ type Gate struct {
 	looks   time.Time // when next; zero for never
 }
 
+// WidePlaces is how many places a wide gate has.
+const WidePlaces = 2 * Places
+
+// Wide returns a gate to stand before another one. Those who are on their way between the two then
+// leave no place of that one empty.
+func Wide() *Gate { return &Gate{room: room{more: WidePlaces - Places}} }
+
 // A Pass is a caller's stay at a gate.
 type Pass struct {
 	gate  *Gate

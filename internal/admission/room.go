@@ -19,13 +19,14 @@ const (
 // of their time for want of the processor. Where they do so because owners are far away or down,
 // fewer places would make nobody quicker.
 type room struct {
+	more   int       // places than Places
 	closed int       // places
 	shrunk time.Time // when some were last closed
 	late   [lateLooks]time.Duration
 	slow   time.Duration // what the quickest took of those who were slow since the last look; 0 for none
 }
 
-func (r *room) places() int { return Places - r.closed }
+func (r *room) places() int { return Places + r.more - r.closed }
 
 // left is told of a caller who has worked from since to now, and had time until the deadline. Who
 // began among more than there is room for now tells nothing new, nor does who got no answer at all.
@@ -49,5 +50,5 @@ func (r *room) look(now time.Time, late time.Duration, working int) {
 	case working >= places && now.Sub(r.shrunk) > lease: // else it is not known yet whether that was enough
 		places += 1 + places/32
 	}
-	r.closed, r.slow = max(Places-places, 0), 0
+	r.closed, r.slow = max(Places+r.more-places, 0), 0
 }

@@ -533,7 +533,10 @@ type InfoReply struct {
 	// from a plugin that is older than this field.
 	Contract uint32 `protobuf:"varint,5,opt,name=contract,proto3" json:"contract,omitempty"`
 	// How many calls may be unanswered in one Bundle; 0: there is no service Bundler.
-	MaxBundled    uint32 `protobuf:"varint,6,opt,name=max_bundled,json=maxBundled,proto3" json:"max_bundled,omitempty"`
+	MaxBundled uint32 `protobuf:"varint,6,opt,name=max_bundled,json=maxBundled,proto3" json:"max_bundled,omitempty"`
+	// The backend works on 256 small calls at a time, and has others wait in line. It gets more
+	// done if a host sends no more than twice as many, which it need not.
+	LinesUp       bool `protobuf:"varint,7,opt,name=lines_up,json=linesUp,proto3" json:"lines_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -608,6 +611,13 @@ func (x *InfoReply) GetMaxBundled() uint32 {
 		return x.MaxBundled
 	}
 	return 0
+}
+
+func (x *InfoReply) GetLinesUp() bool {
+	if x != nil {
+		return x.LinesUp
+	}
+	return false
 }
 
 // Limits are the sizes that the backend accepts, in bytes.
@@ -3618,7 +3628,7 @@ const file_backend_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x19.chordplugin.v1.InfoReplyR\x04info\x12.\n" +
 	"\x06limits\x18\x02 \x01(\v2\x16.chordplugin.v1.LimitsR\x06limits\x12(\n" +
 	"\x10close_timeout_ms\x18\x03 \x01(\x04R\x0ecloseTimeoutMs\"\r\n" +
-	"\vInfoRequest\"\xb8\x01\n" +
+	"\vInfoRequest\"\xd3\x01\n" +
 	"\tInfoReply\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\"\n" +
@@ -3626,7 +3636,8 @@ const file_backend_proto_rawDesc = "" +
 	"\x05ready\x18\x04 \x01(\bR\x05ready\x12\x1a\n" +
 	"\bcontract\x18\x05 \x01(\rR\bcontract\x12\x1f\n" +
 	"\vmax_bundled\x18\x06 \x01(\rR\n" +
-	"maxBundled\"P\n" +
+	"maxBundled\x12\x19\n" +
+	"\blines_up\x18\a \x01(\bR\alinesUp\"P\n" +
 	"\x06Limits\x12 \n" +
 	"\fmax_key_size\x18\x01 \x01(\x04R\n" +
 	"maxKeySize\x12$\n" +
