@@ -31,6 +31,7 @@ type Mesh struct {
 	calls    [256]callHandler // fixed at Start
 
 	repeatable [256]bool // fixed at Start
+
 	stats    counters
 	emitted  Stats // what the metrics sink has
 	table    atomic.Pointer[table]
