@@ -90,7 +90,7 @@ func startNodes(ctx context.Context, at site) (_ *system, err error) {
 			if err := s.alive(); err != nil {
 				return err
 			}
-			_, err := ask(ctx, http.MethodGet, addr, nil)
+			_, err := ask(ctx, http.MethodGet, addr, "/", nil)
 			return err
 		}); err != nil {
 			return nil, err
@@ -133,7 +133,7 @@ func workAtNode(ctx context.Context, addr string, s shift) (*outcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := ask(ctx, http.MethodPost, addr, order)
+	answer, err := ask(ctx, http.MethodPost, addr, "/", order)
 	if err != nil {
 		return nil, err
 	}
@@ -142,8 +142,8 @@ func workAtNode(ctx context.Context, addr string, s shift) (*outcome, error) {
 }
 
 // ask sends a question to a node's process and returns the answer.
-func ask(ctx context.Context, method, addr string, question []byte) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+"/", bytes.NewReader(question))
+func ask(ctx context.Context, method, addr, path string, question []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, bytes.NewReader(question))
 	if err != nil {
 		return nil, err
 	}

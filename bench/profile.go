@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"time"
@@ -24,8 +23,10 @@ func (p *profiler) begin(ctx context.Context, s *system, d time.Duration) (end f
 	var part *profile.Profile
 	fetched := make(chan error, 1)
 	go func() {
-		var err error
-		part, err = fetchProfile(ctx, fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", s.profiled, max(d/time.Second, 1)))
+		answer, err := ask(ctx, http.MethodGet, s.profiled, fmt.Sprintf("/debug/pprof/profile?seconds=%d", max(d/time.Second, 1)), nil)
+		if err == nil {
+			part, err = profile.ParseData(answer)
+		}
 		fetched <- err
 	}()
 	return func() error {
@@ -35,26 +36,6 @@ func (p *profiler) begin(ctx context.Context, s *system, d time.Duration) (end f
 		p.parts = append(p.parts, part)
 		return nil
 	}
-}
-
-func fetchProfile(ctx context.Context, url string) (*profile.Profile, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	req.Close = true
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	body, err := io.ReadAll(res.Body)
-	if err := errors.Join(err, res.Body.Close()); err != nil {
-		return nil, err
-	}
-	if res.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", res.Status, body)
-	}
-	return profile.ParseData(body)
 }
 
 // write writes the sum of all. It keeps the names of functions and their lines, and no paths.
