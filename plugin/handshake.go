@@ -92,16 +92,17 @@ func dialOptions() []grpc.DialOption {
 	}
 }
 
-// pluginSet names what is served in each protocol version. The plugin's side
-// has a service, the host's side none.
-func pluginSet(s *service) map[int]goplugin.PluginSet {
-	return map[int]goplugin.PluginSet{ProtocolVersion: {Name: &backendPlugin{service: s}}}
+// pluginSet names what is served in each protocol version.
+func pluginSet(p *backendPlugin) map[int]goplugin.PluginSet {
+	return map[int]goplugin.PluginSet{ProtocolVersion: {Name: p}}
 }
 
-// backendPlugin connects go-plugin with the generated code.
+// backendPlugin connects go-plugin with the generated code. That of a host is the zero value.
 type backendPlugin struct {
 	goplugin.NetRPCUnsupportedPlugin
 	service *service
+	// registered, if set, is told when the server has all services: go-plugin registers its own first.
+	registered func()
 }
 
 // GRPCServer registers the service in the plugin's process.
@@ -111,6 +112,9 @@ func (p *backendPlugin) GRPCServer(_ *goplugin.GRPCBroker, server *grpc.Server) 
 	}
 	proto.RegisterBackendServer(server, p.service)
 	proto.RegisterBundlerServer(server, p.service)
+	if p.registered != nil {
+		p.registered()
+	}
 	return nil
 }
 

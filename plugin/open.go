@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	goplugin "github.com/hashicorp/go-plugin"
+	"google.golang.org/grpc"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
@@ -76,7 +78,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if logger == nil {
 		logger = hclog.NewNullLogger()
 	}
-	// The plugin's socket lies in a directory of its own, so that nothing is left
+	// The plugin's sockets lie in a directory of their own, so that nothing is left
 	// of a plugin that could not clean up.
 	socketDir, err := os.MkdirTemp("", "chord-")
 	if err != nil {
@@ -85,8 +87,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 
 	alive, kill := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(alive, path, cfg.Args...)
-	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir)
+	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir, socketVariable+"="+secondSocket(socketDir))
 	said := &firstLine{}
+	var announced net.Addr // before anybody dials
+	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+		return dialPlugin(ctx, secondSocket(socketDir), announced)
+	})
 	c := &Client{
 		path:      path,
 		kill:      kill,
@@ -94,7 +100,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		done:      make(chan struct{}),
 		process: goplugin.NewClient(&goplugin.ClientConfig{
 			HandshakeConfig:  Handshake,
-			VersionedPlugins: pluginSet(nil),
+			VersionedPlugins: pluginSet(&backendPlugin{}),
 			Cmd:              cmd,
 			SecureConfig:     secure,
 			AllowedProtocols: []goplugin.Protocol{goplugin.ProtocolGRPC},
@@ -103,11 +109,14 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 			StartTimeout:     cfg.StartTimeout,
 			Stderr:           said,
 			Logger:           logger,
-			GRPCDialOptions:  dialOptions(),
+			GRPCDialOptions:  append(dialOptions(), dialer),
 		}),
 	}
 	stop := context.AfterFunc(ctx, kill)
-	l, err := c.connect()
+	var l *link
+	if announced, err = c.process.Start(); err == nil {
+		l, err = c.connect()
+	}
 	if !stop() {
 		c.end(killNow)
 		return nil, backend.Errorf(backend.NotReady, "", "plugin %s had not started when the context ended: %w", path, ctx.Err())
@@ -179,7 +188,7 @@ func (cfg *Config) secure() (*goplugin.SecureConfig, error) {
 	return &goplugin.SecureConfig{Checksum: sum, Hash: sha256.New()}, nil
 }
 
-// connect starts the process and shakes hands with it.
+// connect connects to the process, which has started.
 func (c *Client) connect() (*link, error) {
 	protocol, err := c.process.Client()
 	if err != nil {

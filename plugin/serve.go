@@ -71,11 +71,12 @@ func Serve(cfg ServeConfig) error {
 	s.linesUp = cfg.LinesUp
 
 	var server *grpc.Server
+	stopSecond := func() {}
 	served := make(chan struct{})
 	var watching sync.WaitGroup
 	goplugin.Serve(&goplugin.ServeConfig{
 		HandshakeConfig:  Handshake,
-		VersionedPlugins: pluginSet(s),
+		VersionedPlugins: pluginSet(&backendPlugin{service: s, registered: func() { stopSecond = serveSecond(server, logger) }}),
 		Logger:           logger,
 		GRPCServer: func(opts []grpc.ServerOption) *grpc.Server {
 			server = grpc.NewServer(append(opts, serverOptions()...)...)
@@ -87,10 +88,11 @@ func Serve(cfg ServeConfig) error {
 			return server
 		},
 	})
+	stopSecond()
 	err := s.close()
 	close(served)
 	watching.Wait()
-	// The host made this directory for the socket, which go-plugin has removed. A
+	// The host made this directory for the sockets, which are removed by now. A
 	// host that died cannot remove it, and it is removed only when it is empty.
 	if dir := os.Getenv(goplugin.EnvUnixSocketDir); dir != "" {
 		_ = os.Remove(dir)

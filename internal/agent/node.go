@@ -67,7 +67,7 @@ func Open(c *Config, logger hclog.Logger, m *Measures, version string) (*Node, e
 		var err error
 		// First of all, since it is what people call: a node that can not be asked
 		// is not to join anybody.
-		if listener, err = socket.Listen(c.httpAddr); err != nil {
+		if listener, err = socket.Listen("tcp", c.httpAddr); err != nil {
 			return nil, c.explainListen(err)
 		}
 		n.httpAddr = listener.Addr().String()

@@ -38,7 +38,7 @@ var ours = map[string][]string{
 	"internal/tombstone":   {"chord/register", "chord/ring"},
 	"internal/transfer":    {"chord/register", "chord/ring"},
 	"plugin/proto":         {},
-	"plugin":               {"backend", "backend/locking", "backend/opentx", "internal/admission", "plugin/proto"},
+	"plugin":               {"backend", "backend/locking", "backend/opentx", "internal/admission", "internal/socket", "plugin/proto"},
 	"httpapi":              {"backend", "backend/locking", "backend/opentx", "internal/access", "internal/admission", "internal/jsontext", "internal/keylines", "internal/snapshots"},
 	"cmd/chord-plugin":     {"backend", "chord/ring", "httpapi", "internal/agent", "internal/beat", "internal/certificates", "internal/jsontext", "internal/keylines", "internal/moving", "internal/savedtext", "internal/snapshots", "internal/wholefile", "plugin"},
 	"backend/hosting":      {"backend", "internal/agent", "plugin"},

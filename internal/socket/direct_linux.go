@@ -14,23 +14,32 @@ import (
 // most is how many bytes one system call moves. The collector waits for its end.
 const most = 256 << 10
 
-// Direct returns c with reads and writes that the scheduler is not told of, if it is one of TCP.
+// stream is a connection of TCP, or of a Unix socket.
+type stream interface {
+	net.Conn
+	syscall.Conn
+	CloseWrite() error // net/http ends its answers so
+}
+
+// Direct returns c with reads and writes that the scheduler is not told of, if it is one of TCP or
+// of a Unix socket.
 func Direct(c net.Conn) net.Conn {
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
+	switch c.(type) {
+	case *net.TCPConn, *net.UnixConn: // not what wraps one, and has reads of its own
+	default:
 		return c
 	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
+	d := &direct{stream: c.(stream)}
+	var err error
+	if d.raw, err = d.SyscallConn(); err != nil {
 		return c // it is closed, and says so
 	}
-	d := &direct{TCPConn: tcp, raw: raw}
 	d.in.try, d.out.try = d.in.read, d.out.write
 	return d
 }
 
 type direct struct {
-	*net.TCPConn
+	stream
 	raw     syscall.RawConn
 	in, out transfer
 }
@@ -46,7 +55,7 @@ type transfer struct {
 
 func (d *direct) Read(b []byte) (int, error) {
 	if len(b) == 0 {
-		return d.TCPConn.Read(b)
+		return d.stream.Read(b)
 	}
 	n, err := d.carryOut(&d.in, "read", d.raw.Read, b)
 	if n == 0 && err == nil {
@@ -70,7 +79,7 @@ func (d *direct) carryOut(t *transfer, op string, when func(try func(fd uintptr)
 	if failed, ok := err.(*net.OpError); ok {
 		failed.Op = op
 	} else if t.errno != 0 {
-		err = &net.OpError{Op: op, Net: "tcp", Source: d.LocalAddr(), Addr: d.RemoteAddr(), Err: os.NewSyscallError(op, t.errno)}
+		err = &net.OpError{Op: op, Net: d.LocalAddr().Network(), Source: d.LocalAddr(), Addr: d.RemoteAddr(), Err: os.NewSyscallError(op, t.errno)}
 	}
 	return t.moved, err
 }

@@ -14,13 +14,13 @@ import (
 	"golang.org/x/net/nettest"
 )
 
-func pair() (dialled, accepted net.Conn, stop func(), err error) {
-	l, err := Listen("127.0.0.1:0")
+func pair(network, addr string) (dialled, accepted net.Conn, stop func(), err error) {
+	l, err := Listen(network, addr)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	defer l.Close()
-	if dialled, err = net.Dial("tcp", l.Addr().String()); err != nil {
+	if dialled, err = net.Dial(network, l.Addr().String()); err != nil {
 		return nil, nil, nil, err
 	}
 	if accepted, err = l.Accept(); err != nil {
@@ -31,13 +31,21 @@ func pair() (dialled, accepted net.Conn, stop func(), err error) {
 }
 
 func connected(t *testing.T) (dialled, accepted net.Conn) {
-	dialled, accepted, stop, err := pair()
+	dialled, accepted, stop, err := pair("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(stop)
 	return dialled, accepted
 }
 
-func TestIsAConn(t *testing.T) { nettest.TestConn(t, pair) }
+func TestIsAConn(t *testing.T) {
+	path, err := nettest.LocalPath()
+	require.NoError(t, err)
+	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": path} {
+		t.Run(network, func(t *testing.T) {
+			nettest.TestConn(t, func() (net.Conn, net.Conn, func(), error) { return pair(network, addr) })
+		})
+	}
+}
 
 func TestWriteOfMoreThanTheKernelHolds(t *testing.T) {
 	a, b := connected(t)
@@ -78,7 +86,10 @@ func TestErrorsAreThoseOfNet(t *testing.T) {
 	require.Zero(t, n)
 	require.NoError(t, err)
 
-	require.NoError(t, b.(interface{ SetLinger(int) error }).SetLinger(0))
+	_, err = a.Write([]byte{1, 2}) // who closes with bytes unread resets the connection
+	require.NoError(t, err)
+	_, err = b.Read(make([]byte, 1))
+	require.NoError(t, err)
 	require.NoError(t, b.Close())
 	_, err = a.Read(make([]byte, 1))
 	is("read", syscall.ECONNRESET, err)

@@ -2,9 +2,9 @@ package socket
 
 import "net"
 
-// Listen listens for TCP. The connections that it accepts are Direct.
-func Listen(addr string) (net.Listener, error) {
-	l, err := net.Listen("tcp", addr)
+// Listen listens for "tcp" or "unix". The connections that it accepts are Direct.
+func Listen(network, addr string) (net.Listener, error) {
+	l, err := net.Listen(network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,74 @@
+package plugin_test
+
+import (
+	"crypto/tls"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/plugin"
+	"github.com/chord-plugin/chord-plugin/plugin/proto"
+)
+
+// socketsHere has plugins make their sockets in a new directory.
+func socketsHere(t *testing.T) string {
+	dir, err := os.MkdirTemp("", "") // one of t has too long a name
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	t.Setenv("TMPDIR", dir)
+	return dir
+}
+
+// connectedSocket returns the path of the one socket under a directory that has accepted somebody.
+func connectedSocket(t *testing.T, dir string) string {
+	table, err := os.ReadFile("/proc/net/unix")
+	require.NoError(t, err)
+	paths := map[string]bool{} // a line may come twice while others open sockets
+	var path string
+	for line := range strings.Lines(string(table)) {
+		if f := strings.Fields(line); len(f) == 8 && f[5] == "03" && strings.HasPrefix(f[7], dir+"/") {
+			path, paths[f[7]] = f[7], true
+		}
+	}
+	require.Len(t, paths, 1)
+	return path
+}
+
+func TestSecondSocketServesItsHostAlone(t *testing.T) {
+	dir := socketsHere(t)
+	c := open(t, nil)
+	path := connectedSocket(t, dir)
+	require.Equal(t, "calls", filepath.Base(path))
+
+	for _, creds := range []credentials.TransportCredentials{insecure.NewCredentials(), credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})} {
+		conn, err := grpc.NewClient("unix://"+path, grpc.WithTransportCredentials(creds))
+		require.NoError(t, err)
+		_, err = proto.NewBackendClient(conn).Put(t.Context(), &proto.PutRequest{Key: []byte("k")})
+		require.Equal(t, codes.Unavailable, status.Code(err), "%v", err)
+		require.NoError(t, conn.Close())
+	}
+	e, err := c.Get(t.Context(), "k", backend.GetOptions{})
+	require.NoError(t, err)
+	require.Nil(t, e)
+}
+
+func TestPluginThatCanNotMakeTheSecondSocket(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "plugin")
+	require.NoError(t, os.WriteFile(script, []byte("PLUGIN_CHORD_SOCKET=$0/none exec \"$1\"\n"), 0o600))
+	dir := socketsHere(t)
+	c, err := plugin.Open(t.Context(), plugin.Config{Path: "/bin/sh", Args: []string{script, testPlugin}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	require.True(t, strings.HasPrefix(filepath.Base(connectedSocket(t, dir)), "plugin"))
+	_, err = c.Put(t.Context(), "k", nil, backend.PutOptions{})
+	require.NoError(t, err)
+}
