@@ -11,7 +11,7 @@ import (
 
 // namesAhead is how many pages without values a member may be ahead, so that nobody waits for the
 // slowest at each page. Pages with values are large: there it is one.
-const namesAhead = 4
+const namesAhead = 3
 
 // pagesAhead has members read the next pages of their views while the last one is put together.
 // Views do not change, so it is all the same when they do. It is for one goroutine.
@@ -85,7 +85,7 @@ func (p *pagesAhead) begin(m ring.Node, q instant.PageRequest) *pageRun {
 		for page := (pageRead{more: true}); page.more; q.After = page.last {
 			asked := q // ask may keep it
 			if page = (pageRead{reply: p.ask(ctx, m, &asked)}); page.reply != nil && page.reply.More {
-				page.last, page.more = page.reply.LastKey()
+				page.last, page.more = page.reply.Last, page.reply.Last > q.After
 			}
 			select {
 			case run.pages <- page:

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/instant"
 )
@@ -29,15 +28,14 @@ func TestPagesAhead(t *testing.T) {
 					<-ctx.Done()
 					return nil
 				}
-				reply := &instant.PageReply{More: q.Prefix != "short"}
-				if q.Prefix == "lost" || reply.Add([]byte(q.After+"."), register.AppendCell(nil, &register.Cell{}), false) != nil {
+				if q.Prefix == "lost" {
 					return nil
 				}
-				return reply
+				return &instant.PageReply{More: q.Prefix != "short", Last: q.After + "."}
 			})
 			page := func(prefix, after string, questions int) {
 				t.Helper()
-				last, _ := p.Pages(map[ring.Node]*instant.PageRequest{member: {Prefix: prefix, After: after, Values: values}})[member].LastKey()
+				last := p.Pages(map[ring.Node]*instant.PageRequest{member: {Prefix: prefix, After: after, Values: values}})[member].Last
 				require.Equal(t, after+".", last)
 				synctest.Wait()
 				require.Equal(t, questions, asked[prefix])

@@ -203,7 +203,7 @@ func (v *view) page(ctx context.Context, self ring.Node, q *instant.PageRequest)
 		reply.Rows = make([]byte, 0, v.lastPage.Load()*9/8)
 		page, err := v.cut.Skim(ctx, store.SkimOptions{Prefix: q.Prefix, After: q.After, Limit: q.Limit}, add)
 		v.lastPage.Store(int64(len(reply.Rows)))
-		reply.More = page.More
+		reply.More, reply.Last = page.More, page.Next
 		return reply, err
 	}
 	for _, key := range q.Keys {

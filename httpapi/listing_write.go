@@ -7,9 +7,10 @@ import (
 	"net/http"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/jsontext"
 )
 
-// listPiece is about how many bytes of names and values are encoded at a time.
+// listPiece is about how many bytes are written at a time.
 const listPiece = 128 << 10
 
 // writePage answers with entries, or names. None are 404, but an empty array for the names at the root.
@@ -26,7 +27,8 @@ func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.Li
 		err = out.add(&page.Items[i])
 	}
 	if !out.begun && err == nil {
-		return writeJSON(w, r, http.StatusOK, out.piece()) // with its length, in one write
+		writeBody(w, http.StatusOK, out.last()) // with its length, in one write
+		return nil
 	}
 	if err != nil || out.end() != nil {
 		panic(http.ErrAbortHandler) // so that no client takes a part for the whole
@@ -36,68 +38,71 @@ func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.Li
 
 // An itemWriter writes an array of names, or of entries, as writeJSON does, but piece by piece.
 type itemWriter struct {
-	to      io.Writer
-	values  bool
-	closing string // what the encoder puts after the last item
-	encoder *json.Encoder
-	encoded bytes.Buffer
-	begun   bool
+	to     io.Writer
+	values bool
+	// before stands before each item, closing after the last one, and ending after the array.
+	before, closing, ending string
+	encoder                 *json.Encoder
+	entry                   wireEntry // so that the encoder is given no new one each time
 
-	// The piece that is not written yet, and its bytes.
-	names   []string
-	entries []wireEntry
-	size    int
+	piece bytes.Buffer // is not written yet
+	items bool         // there are some
+	begun bool         // a piece is written
 }
 
 func newItemWriter(to io.Writer, r *http.Request, q backend.ListQuery) *itemWriter {
-	w := &itemWriter{to: to, values: q.Values, closing: "]", names: []string{}, entries: []wireEntry{}}
-	if w.encoder = json.NewEncoder(&w.encoded); r.URL.Query().Has("pretty") {
-		w.encoder.SetIndent("", "    ")
-		w.closing = "\n]\n"
+	w := &itemWriter{to: to, values: q.Values}
+	if w.encoder = json.NewEncoder(&w.piece); r.URL.Query().Has("pretty") {
+		w.encoder.SetIndent(indent, indent)
+		w.before, w.closing, w.ending = "\n"+indent, "\n", "\n"
 	}
+	w.piece.WriteByte('[')
 	return w
 }
 
-func (w *itemWriter) add(it *backend.ListItem) (err error) {
-	if w.size >= listPiece {
-		err = w.flush()
+func (w *itemWriter) add(it *backend.ListItem) error {
+	if w.piece.Len() >= listPiece {
+		w.begun = true
+		if _, err := w.piece.WriteTo(w.to); err != nil {
+			return err
+		}
 	}
-	if w.size += it.Size(); w.values {
-		w.entries = append(w.entries, toWire(it.Entry))
-	} else {
-		w.names = append(w.names, it.Name)
+	if w.items {
+		w.piece.WriteByte(',')
 	}
-	return err
+	w.items = true
+	w.piece.WriteString(w.before)
+	switch {
+	case w.values:
+		w.entry = toWire(it.Entry)
+		return w.encode(&w.entry)
+	case !jsontext.Bare(it.Name):
+		return w.encode(it.Name)
+	}
+	w.piece.WriteByte('"')
+	w.piece.WriteString(it.Name)
+	return w.piece.WriteByte('"')
 }
 
-func (w *itemWriter) piece() any {
-	if w.values {
-		return w.entries
-	}
-	return w.names
-}
-
-// flush writes the piece, and leaves the array open.
-func (w *itemWriter) flush() error {
-	w.encoded.Reset()
-	if err := w.encoder.Encode(w.piece()); err != nil {
+func (w *itemWriter) encode(item any) error {
+	if err := w.encoder.Encode(item); err != nil {
 		return err
 	}
-	open := bytes.TrimRight(w.encoded.Bytes(), "]\n") // no item ends so
-	if w.begun {
-		open[0] = ','
+	w.piece.Truncate(w.piece.Len() - len("\n"))
+	return nil
+}
+
+// last closes the array, and returns what is not written yet.
+func (w *itemWriter) last() []byte {
+	if w.items {
+		w.piece.WriteString(w.closing)
 	}
-	clear(w.entries)
-	w.begun, w.names, w.entries, w.size = true, w.names[:0], w.entries[:0], 0
-	_, err := w.to.Write(open)
-	return err
+	w.piece.WriteString("]" + w.ending)
+	return w.piece.Bytes()
 }
 
 // end writes the rest.
 func (w *itemWriter) end() error {
-	err := w.flush()
-	if err == nil {
-		_, err = io.WriteString(w.to, w.closing)
-	}
+	_, err := w.to.Write(w.last())
 	return err
 }

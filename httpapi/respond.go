@@ -7,13 +7,16 @@ import (
 	"strconv"
 )
 
+// indent is a level of what ?pretty asks for.
+const indent = "    "
+
 // writeJSON writes v as Consul does: compact, or indented by four spaces and
 // ended by a newline when ?pretty was given.
 func writeJSON(w http.ResponseWriter, r *http.Request, status int, v any) error {
 	var body []byte
 	var err error
 	if r.URL.Query().Has("pretty") {
-		body, err = json.MarshalIndent(v, "", "    ")
+		body, err = json.MarshalIndent(v, "", indent)
 		body = append(body, '\n')
 	} else {
 		body, err = json.Marshal(v)

@@ -77,6 +77,14 @@ func DecodeCell(b []byte) (c Cell, err error) {
 	return c, err
 }
 
+// DecodeOver is DecodeCell for who reads one cell after the other into c. It overwrites the lineage
+// that c had, where that has room.
+func (c *Cell) DecodeOver(b []byte) error {
+	d := decoder{b: b, room: c.Value.Lineage}
+	*c = Cell{}
+	return c.decode(&d)
+}
+
 // DecodeBrief is DecodeCell for those who need no past: the cell has the last of its writes,
 // but no tags, nor what that one was made on top of.
 func DecodeBrief(b []byte) (c Cell, err error) {
@@ -243,6 +251,8 @@ type decoder struct {
 	plain bool
 	// brief: only the first write of a lineage is kept.
 	brief bool
+	// room may be used for a lineage.
+	room []Past
 }
 
 func (d *decoder) fail(err error) {
@@ -391,7 +401,11 @@ func (d *decoder) value(v *Value) {
 		if d.brief {
 			kept = 1
 		}
-		v.Lineage = make([]Past, kept)
+		if uint64(cap(d.room)) >= kept {
+			v.Lineage, d.room = d.room[:kept], nil
+		} else {
+			v.Lineage = make([]Past, kept)
+		}
 		var last Past
 		for i := range n {
 			if last = d.past(i, last); i < kept {

@@ -77,3 +77,20 @@ func TestAppendPlainTakesNoDamagedLineage(t *testing.T) {
 	require.Zero(t, testing.AllocsPerRun(10, func() { _, _, plain = AppendPlain(room, b) }))
 	require.True(t, plain)
 }
+
+// TestDecodeOver leaves nothing of the cell that was there.
+func TestDecodeOver(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var got Cell
+		for range 3 {
+			c := anyCell(t)
+			b := AppendCell(nil, &c)
+			want, err := DecodeCell(b)
+			require.NoError(t, err)
+			require.NoError(t, got.DecodeOver(b))
+			require.Equal(t, want, got)
+		}
+		require.Error(t, got.DecodeOver([]byte{cellVersion}))
+		require.Zero(t, got)
+	})
+}

@@ -9,8 +9,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// pageCells is how many cells a member is asked for at a time.
-const pageCells = 2000
+// pageCells is how many cells a member is asked for at a time, and pageNames how many without their
+// data. After each page a member waits for the next question.
+const pageCells, pageNames = 2000, 4000
 
 // stream is the view of a member, as far as it is needed: two pages at most.
 type stream struct {
@@ -123,11 +124,15 @@ func (m *merge) next() (key string, ok bool, err error) {
 // fill asks for more once a stream is empty and goes on: of all that have begun their newest page,
 // so that they work side by side. Members that do not answer are left out from then on.
 func (m *merge) fill() error {
+	limit := pageNames
+	if m.values {
+		limit = pageCells
+	}
 	for slices.ContainsFunc(m.streams, func(s *stream) bool { return len(s.rows) == 0 && s.more }) {
 		ask, down := map[ring.Node]*PageRequest{}, m.down()
 		for _, s := range m.streams {
 			if s.more && len(s.rows) <= s.last {
-				ask[s.member] = &PageRequest{Prefix: m.prefix, After: s.after, Limit: pageCells, Values: m.values, Down: down}
+				ask[s.member] = &PageRequest{Prefix: m.prefix, After: s.after, Limit: limit, Values: m.values, Down: down}
 			}
 		}
 		replies := m.Pages(ask)

@@ -29,6 +29,8 @@ type PageReply struct {
 	// bytes: the lengths of the data and of that of an intent, then the cell.
 	Rows []byte
 	More bool
+	// Last is the last key, with More: the next page may be asked for before this one is read.
+	Last string
 
 	room [128]byte // more than a plain cell takes without its data
 }
@@ -68,33 +70,20 @@ var errPage = errors.New("a member answered with a page that can not be read")
 // row is a key and what a member told of it, as slices of its page.
 type row struct{ key, told []byte }
 
-// eachRow calls take with the rows of a page.
-func (p *PageReply) eachRow(take func(row)) error {
+// appendRows appends the rows of a page.
+func (p *PageReply) appendRows(rows []row) ([]row, error) {
 	for b := p.Rows; len(b) > 0; {
 		var parts [2][]byte
 		for i := range parts {
 			if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
-				return errPage
+				return rows, errPage
 			}
 			end := 4 + int(binary.BigEndian.Uint32(b))
 			parts[i], b = b[4:end:end], b[end:]
 		}
-		take(row{parts[0], parts[1]})
+		rows = append(rows, row{parts[0], parts[1]})
 	}
-	return nil
-}
-
-// appendRows appends the rows of a page.
-func (p *PageReply) appendRows(rows []row) ([]row, error) {
-	err := p.eachRow(func(r row) { rows = append(rows, r) })
-	return rows, err
-}
-
-// LastKey returns the last key of a page, unless it has none or can not be read.
-func (p *PageReply) LastKey() (key string, ok bool) {
-	var last row
-	err := p.eachRow(func(r row) { last = r })
-	return string(last.key), err == nil && len(p.Rows) > 0
+	return rows, nil
 }
 
 // cell is what one member held.
@@ -104,8 +93,9 @@ type cell struct {
 	size, new int
 }
 
-// decode reads what a member told. The data stays a slice of that.
-func (c *cell) decode(told []byte) (err error) {
+// decode reads what a member told. The data stays a slice of that, and the lineage that c had is
+// overwritten.
+func (c *cell) decode(told []byte) error {
 	for _, length := range [...]*int{&c.size, &c.new} {
 		v, n := binary.Uvarint(told)
 		if n <= 0 || v > math.MaxInt32 {
@@ -113,8 +103,7 @@ func (c *cell) decode(told []byte) (err error) {
 		}
 		*length, told = int(v), told[n:]
 	}
-	c.Cell, err = register.DecodeCell(told)
-	return err
+	return c.DecodeOver(told)
 }
 
 // whole reports whether the cell has its data.

@@ -29,9 +29,6 @@ func FuzzPage(f *testing.F) {
 		}
 		var page PageReply
 		require.NoError(t, page.Add(b, encoded(b), whole))
-		last, ok := page.LastKey()
-		require.True(t, ok)
-		require.Equal(t, string(b), last)
 		rows, err := page.appendRows(nil)
 		require.NoError(t, err)
 		require.Len(t, rows, 1)

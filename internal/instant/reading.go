@@ -81,12 +81,13 @@ func Begin(r Ring, members []ring.Node) (*Reading, error) {
 func (x *Reading) Each(prefix string, values bool, take func(*Item) error) error {
 	var it Item
 	return x.cells(prefix, values, func(key string, c *cell) error {
-		v, size := c.Value, c.size
+		it.Key, it.Value, it.Size = key, c.Value, c.size
+		v := &it.Value
 		if in := v.Intent; in != nil {
 			if x.states[in.Txn] != register.Committed || !holds(ruleStatuses) {
-				v, x.UnderWay = v.Old(), true
-			} else if v = v.Applied(); !in.Guard {
-				size = c.new
+				*v, x.UnderWay = v.Old(), true
+			} else if *v = v.Applied(); !in.Guard {
+				it.Size = c.new
 			}
 		}
 		if x.Stamp = max(x.Stamp, v.Stamp()); !v.Live {
@@ -99,7 +100,7 @@ func (x *Reading) Each(prefix string, values bool, take func(*Item) error) error
 			}
 			v.Holding = register.Holding{Holders: v.Holders}
 		}
-		it = Item{Key: key, Value: v, Size: size, Fleeting: held && v.Delete}
+		it.Fleeting = held && v.Delete
 		return take(&it)
 	})
 }

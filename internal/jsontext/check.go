@@ -1,4 +1,5 @@
-// Package jsontext looks at JSON texts for what encoding/json passes over in silence.
+// Package jsontext looks at JSON texts for what encoding/json passes over in silence, and
+// at strings for what it would escape.
 package jsontext
 
 import (

@@ -1,0 +1,24 @@
+package jsontext
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestBare has each byte at each place, among the lowest and the highest bytes that are bare.
+func TestBare(t *testing.T) {
+	require.True(t, Bare(""))
+	for _, other := range []string{" ", "k", "\x7f"} {
+		for c := range 256 {
+			for at := range 19 {
+				s := strings.Repeat(other, at) + string([]byte{byte(c)}) + strings.Repeat(other, 18-at)
+				encoded, err := json.Marshal(s)
+				require.NoError(t, err)
+				require.Equal(t, string(encoded) == `"`+s+`"`, Bare(s), "%q", s)
+			}
+		}
+	}
+}
