@@ -20,9 +20,9 @@ const (
 	// warm is the part of a slice for which clients work before they are measured. Slices under
 	// leastWarmed only show that everything works.
 	warm, leastWarmed = 4, 100 * time.Millisecond
-	// restSlices is how many slices the measuring at rest takes: members at rest do what they
-	// do now and then.
-	restSlices = 8
+	// restSlices is how many slices the measuring at rest takes: members compare their copies
+	// about once a minute.
+	restSlices = 30
 )
 
 // bench is one run.

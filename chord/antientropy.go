@@ -311,6 +311,7 @@ func (r *antiEntropy) compare(ctx context.Context, st *ringState, p *pair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.with = nil
+	p.still.differed = p.still.differed || c.Differing > 0
 	switch {
 	case p.returns != returns:
 		return // due already, from the start

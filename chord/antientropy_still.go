@@ -11,6 +11,7 @@ import (
 
 const (
 	// stillAfter is how many whole comparisons it takes first: one passes over what is under way.
+	// One is enough if nothing differed in it.
 	stillAfter = 2
 	// stillSkips is how many are left out in a row.
 	stillSkips = 9
@@ -26,6 +27,8 @@ type writings struct {
 type stillness struct {
 	writings
 	whole, skipped int // comparisons; those left out since the last one
+	// differed: a range did, since the last whole comparison.
+	differed bool
 }
 
 // skips reports whether the comparison that is due is left out.
@@ -41,7 +44,12 @@ func (s *stillness) skips(now writings) bool {
 }
 
 // compared notes a whole comparison.
-func (s *stillness) compared() { s.whole, s.skipped = s.whole+1, 0 }
+func (s *stillness) compared() {
+	if s.whole++; !s.differed {
+		s.whole = stillAfter
+	}
+	s.skipped, s.differed = 0, false
+}
 
 // changes returns a number that changes with each cell that is written here; or 0, where a
 // comparison with that member is needed whatever was written.

@@ -95,3 +95,37 @@ func TestNothingIsLookedForInVain(t *testing.T) {
 		eventually(t, goes, "the tombstone grows old")
 	}
 }
+
+// TestNoStatusIsLookedForInVain: it is the same with what transactions leave.
+func TestNoStatusIsLookedForInVain(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, Config{Name: "a", Memory: true, Expect: 1})
+	waitReady(t, n)
+	s := newSweeper(n, newLimiter(1<<30))
+	looks := func() bool {
+		before := s.tombstoneGC.passes
+		_, err := s.look(t.Context())
+		require.NoError(t, err)
+		return s.tombstoneGC.passes > before
+	}
+	require.True(t, looks())
+	eventually(t, func() bool { return !looks() }, "it looks on and on")
+	_, err := n.CreateSession(within(t, limit), backend.SessionOptions{TTL: time.Hour})
+	require.NoError(t, err)
+	for range 3 {
+		require.True(t, looks(), "there is a session")
+	}
+}
+
+// TestComparisonsThatComeFirst: what differed may have been under way, and was passed over then.
+func TestComparisonsThatComeFirst(t *testing.T) {
+	for differs, want := range map[bool]int{false: 1, true: stillAfter} {
+		var s stillness
+		made := 0
+		for ; made < 9 && !s.skips(writings{mine: 1, theirs: 1}); made++ {
+			s.differed = differs
+			s.compared()
+		}
+		require.Equal(t, want, made)
+	}
+}

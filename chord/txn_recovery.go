@@ -48,6 +48,8 @@ type sweeper struct {
 	page        int           // see sweepPage
 	age         time.Duration // see statusAge
 	after       string        // where the next look begins
+	// empty is the store's counter before the last look, if that found that there is no cell at all.
+	empty uint64
 }
 
 func newSweeper(n *Node, limit *rate.Limiter) *sweeper {
@@ -83,12 +85,16 @@ func sweeps(key string) bool {
 func (s *sweeper) look(ctx context.Context) (more bool, err error) {
 	n := s.node
 	st := n.ring.Load()
-	if st == nil || !st.member {
+	counter := n.store.Counter()
+	if st == nil || !st.member || counter == s.empty {
 		return false, nil
 	}
 	page, err := n.store.Scan(ctx, store.ScanOptions{Prefix: internalPrefix, After: max(s.after, sweepFrom), Limit: s.page})
 	if err != nil {
 		return false, err
+	}
+	if s.after == "" && len(page.Cells) == 0 && !page.More {
+		s.empty = counter
 	}
 	var found []txn.Found
 	var old []tombstone.Deletion
