@@ -52,16 +52,16 @@ type felt struct {
 // call has callers do one operation after the other. They begin one by one within the first
 // third of the time, which is not measured.
 func (b *bench) call(ctx context.Context, callers int, at []backend.Backend, do operation) felt {
-	return b.callApart(ctx, 0, callers, at, do)
+	return callApart(ctx, b.each, 0, callers, at, do)
 }
 
-// callApart is call with so much time between two operations of a caller, on average.
-func (b *bench) callApart(ctx context.Context, apart time.Duration, callers int, at []backend.Backend, do operation) felt {
-	begin := b.each / 2
-	work, stop := context.WithTimeout(ctx, begin+b.each)
+// callApart is call for so long, with so much time between two operations of a caller, on average.
+func callApart(ctx context.Context, long, apart time.Duration, callers int, at []backend.Backend, do operation) felt {
+	begin := long / 2
+	work, stop := context.WithTimeout(ctx, begin+long)
 	defer stop()
 	from := time.Now().Add(begin)
-	f := felt{map[backend.Code][]time.Duration{}, b.each}
+	f := felt{map[backend.Code][]time.Duration{}, long}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for i := range callers {
@@ -95,8 +95,11 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
+// rate is how many operations were done in a second.
+func (f felt) rate() float64 { return float64(len(f.took[0])) / f.elapsed.Seconds() }
+
 func (f felt) String() string {
-	s := fmt.Sprintf("%5.0f a second", float64(len(f.took[0]))/f.elapsed.Seconds())
+	s := fmt.Sprintf("%5.0f a second", f.rate())
 	for _, code := range slices.Sorted(maps.Keys(f.took)) {
 		took := slices.Sorted(slices.Values(f.took[code]))
 		if code != 0 {

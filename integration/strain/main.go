@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -25,8 +26,10 @@ import (
 type bench struct {
 	binary string
 	each   time.Duration // for which a figure is measured
+	rounds int           // of what is compared
 	crowds []int         // callers
 	sizes  []int         // members
+	saying sync.Mutex
 	out    io.Writer
 }
 
@@ -34,7 +37,7 @@ type bench struct {
 const allScenes = "crowd,link,large,growth"
 
 func main() {
-	b := &bench{crowds: []int{64, 640, 6400}, sizes: []int{5, 10, 20, 40}, out: os.Stdout}
+	b := &bench{rounds: 5, crowds: []int{64, 640, 6400}, sizes: []int{5, 10, 20, 40}, out: os.Stdout}
 	flag.StringVar(&b.binary, "bin", "bin/chord-plugin", "the chord-plugin binary")
 	flag.Func("members", "the sizes of the rings that grow, separated by commas (default 5,10,20,40)", numbers(&b.sizes))
 	flag.DurationVar(&b.each, "each", 5*time.Second, "how long each figure is measured")

@@ -3,21 +3,21 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
 func (b *bench) say(f felt, format string, args ...any) {
+	b.saying.Lock()
+	defer b.saying.Unlock()
 	fmt.Fprintf(b.out, "%-42s %v\n", fmt.Sprintf(format, args...), f)
 }
 
@@ -30,14 +30,27 @@ func (b *bench) crowd(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, n := range b.crowds {
-			b.say(b.call(ctx, n, []backend.Backend{host}, put), "put, %d callers, plugin", n)
-		}
-		for _, n := range b.crowds {
-			b.say(b.call(ctx, n, apis, put), "put, %d callers, HTTP", n)
-		}
+		b.crowdAt(ctx, "plugin", []backend.Backend{host})
+		b.crowdAt(ctx, "HTTP", apis)
 		return host.Close()
 	})
+}
+
+// crowdAt has the crowds take turns, since a shared machine is quicker in one minute than in the next.
+func (b *bench) crowdAt(ctx context.Context, way string, at []backend.Backend) {
+	var shares []float64
+	for range b.rounds {
+		var peak, last float64
+		for _, n := range b.crowds {
+			f := b.call(ctx, n, at, put)
+			b.say(f, "put, %d callers, %s", n, way)
+			last = f.rate()
+			peak = max(peak, last)
+		}
+		shares = append(shares, 100*last/peak)
+	}
+	slices.Sort(shares)
+	fmt.Fprintf(b.out, "%s: the largest crowd gets %.0f %% of the peak done; in each round %.0f\n", way, shares[len(shares)/2], shares)
 }
 
 // link delays all to and from one member, while callers are at the others.
@@ -102,54 +115,4 @@ func (b *bench) large(ctx context.Context) error {
 		stop()
 		return <-ended
 	})
-}
-
-// growth measures the processor time of larger and larger rings, which gossip as on a real network.
-// First each member has the same few puts, however many members there are. Then each has so many
-// callers that the machine is full.
-func (b *bench) growth(ctx context.Context) error {
-	for _, size := range b.sizes {
-		cfg := cluster.Config{Members: size, Args: []string{"-profile", "lan"}}
-		if err := b.on(ctx, cfg, func(ring *cluster.Cluster, apis []backend.Backend) error {
-			wait(ctx, 2*b.each) // until the news of the start has gone round
-			rest, err := spent(ring, func() { wait(ctx, 2*b.each) })
-			share := rest.Seconds() / (2 * b.each).Seconds()
-			fmt.Fprintf(b.out, "a member of %d at rest takes %.2f %% of a core\n", size, 100*share/float64(size))
-			for _, load := range []struct {
-				callers int
-				apart   time.Duration
-			}{{size, 200 * time.Millisecond}, {16 * size, 0}} {
-				var puts atomic.Int64
-				began := time.Now()
-				work, workErr := spent(ring, func() {
-					b.say(b.callApart(ctx, load.apart, load.callers, apis, func(ctx context.Context, at backend.Backend) error {
-						puts.Add(1)
-						return put(ctx, at)
-					}), "put, %d members, %d callers", size, load.callers)
-				})
-				beyond := work.Seconds() - share*time.Since(began).Seconds()
-				fmt.Fprintf(b.out, "  %.2f ms of processor time a put, beyond that at rest\n", 1000*beyond/float64(puts.Load()))
-				err = errors.Join(err, workErr)
-			}
-			return err
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// spent returns the processor time that all members take while do runs.
-func spent(ring *cluster.Cluster, do func()) (_ time.Duration, failed error) {
-	all := func() (sum time.Duration) {
-		for _, m := range ring.Members {
-			d, err := process.CPUTime(m.PID())
-			sum, failed = sum+d, errors.Join(failed, err)
-		}
-		return sum
-	}
-	before := all()
-	do()
-	after := all()
-	return after - before, failed
 }
