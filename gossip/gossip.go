@@ -179,9 +179,7 @@ func (g *Gossip) Self() Node {
 func (g *Gossip) Members() []Node {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	nodes := append(g.table.list(), g.self)
-	sortNodes(nodes)
-	return nodes
+	return g.table.list(&g.self)
 }
 
 // Conflict yields at most one error, a *ConflictError: another living node has

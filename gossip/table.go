@@ -201,21 +201,21 @@ func (t *table) suspects() bool {
 	return false
 }
 
-// list returns all nodes, by name and then by ID.
-func (t *table) list() []Node {
-	nodes := make([]Node, 0, len(t.nodes)+1)
+// list returns all nodes and some more, by name and then by ID.
+func (t *table) list(more ...*Node) []Node {
+	order := append(make([]*Node, 0, len(t.nodes)+len(more)), more...) // nodes are too large to be sorted
 	for _, e := range t.nodes {
-		nodes = append(nodes, e.Node)
+		order = append(order, &e.Node)
 	}
-	sortNodes(nodes)
-	return nodes
-}
-
-func sortNodes(nodes []Node) {
-	slices.SortFunc(nodes, func(a, b Node) int {
+	slices.SortFunc(order, func(a, b *Node) int {
 		if c := strings.Compare(a.Name, b.Name); c != 0 {
 			return c
 		}
 		return a.ID.Compare(b.ID)
 	})
+	nodes := make([]Node, len(order))
+	for i, n := range order {
+		nodes[i] = *n
+	}
+	return nodes
 }

@@ -13,8 +13,8 @@ import (
 const (
 	// restRounds is once in how many rounds all peers are pinged.
 	restRounds = 5
-	// busyPings is how many are in each other round, unless the node rests. It is not all, so that
-	// work costs no more in a large mesh.
+	// busyPings is how many are in each other round, unless the node rests or more owe an answer.
+	// It is not all, so that work costs no more in a large mesh.
 	busyPings = 4
 )
 
@@ -36,15 +36,24 @@ func (m *Mesh) keepAlive() {
 
 // keepAllAlive is one round.
 func keepAllAlive(conns []*Conn, now time.Duration, round int, rests bool) {
+	owing := map[*Conn]bool{}
+	for _, c := range conns {
+		if c.unanswered(now) {
+			owing[c] = true
+		}
+	}
 	turn := func(c *Conn) time.Duration {
-		if c.peer.Load().Role != RoleMember {
+		switch {
+		case owing[c]:
+			return -1
+		case c.peer.Load().Role != RoleMember:
 			return now // the round trips that matter are those to members
 		}
 		return c.asked
 	}
 	slices.SortFunc(conns, func(a, b *Conn) int { return cmp.Compare(turn(a), turn(b)) })
 	for i, c := range conns {
-		c.keepAlive(now, round%restRounds == 0 || !rests && (i < busyPings || c.unanswered(now)))
+		c.keepAlive(now, round%restRounds == 0 || !rests && i < max(busyPings, len(owing)))
 	}
 }
 

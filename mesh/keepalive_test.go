@@ -45,6 +45,27 @@ func TestLargeMeshPingsFew(t *testing.T) {
 	require.Equal(t, []int{4, 4, 4, 4, 40, 4}, pings[:6])
 }
 
+func TestThoseThatOweAnAnswerCountAmongThePings(t *testing.T) {
+	for owing, want := range map[int]int{0: busyPings, 3: busyPings, 9: 9} {
+		var conns []*Conn
+		for i := range 20 {
+			conns = append(conns, unwrittenConn(t))
+			conns[i].sent.Store(i >= 20-owing)
+		}
+		const now = 2 * time.Second
+		keepAllAlive(conns, now, 1, false)
+		pinged := 0
+		for _, c := range conns {
+			if c.asked == now {
+				pinged++
+			} else {
+				require.False(t, c.sent.Load())
+			}
+		}
+		require.Equal(t, want, pinged)
+	}
+}
+
 func TestMembersArePingedBeforeClients(t *testing.T) {
 	var conns []*Conn
 	for range 20 {

@@ -1,6 +1,7 @@
 package restart
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -21,33 +22,46 @@ type Teller interface {
 	Sleep(d time.Duration) error
 }
 
-// told is what was told over a connection.
+// tellMost is how many members are told at a time that the marks rose, so that work costs no more
+// in a large ring. One of them is enough to refuse a directory, and who returns asks all.
+const tellMost = 4
+
+// told is what was told over a connection, and in which round that was last tried.
 type told struct {
 	conn  any
 	marks uint64
+	round int
 }
 
-// Tell tells the others of the marks, until Sleep returns an error: those whose connection is
-// new, and all when the marks rose.
+// Tell tells the others of the marks, until Sleep returns an error: all whose connection is
+// new, and in turns those who have heard of lower ones.
 func (r *Restart) Tell(t Teller, interval time.Duration) {
 	last := map[ring.ID]told{}
-	for t.Sleep(interval) == nil {
+	for round := 1; t.Sleep(interval) == nil; round++ {
 		marks, conns := t.Marks(), t.Connections()
-		var news []ring.ID
-		for id, conn := range conns {
-			if last[id] != (told{conn, marks}) && r.mayTell(id) {
+		maps.DeleteFunc(last, func(id ring.ID, was told) bool { return conns[id] != was.conn })
+		var news, behind []ring.ID
+		for id := range conns {
+			switch was, known := last[id]; {
+			case !r.mayTell(id):
+			case !known:
 				news = append(news, id)
+			case was.marks != marks:
+				behind = append(behind, id)
 			}
 		}
+		slices.SortFunc(behind, func(a, b ring.ID) int { return cmp.Or(last[a].round-last[b].round, a.Compare(b)) })
+		for _, id := range behind[:min(len(behind), tellMost)] {
+			news, last[id] = append(news, id), told{conns[id], last[id].marks, round} // one that is silent keeps nobody waiting
+		}
 		slices.SortFunc(news, ring.ID.Compare)
-		maps.DeleteFunc(last, func(id ring.ID, _ told) bool { return conns[id] == nil })
 		answers := t.Tell(news, marks)
 		for _, id := range news {
 			seen, ok := answers[id]
 			if !ok {
 				continue // it is told again
 			}
-			last[id] = told{conns[id], marks}
+			last[id] = told{conns[id], marks, round}
 			if seen.Last.Boot > r.Life.Boot {
 				t.Replaced(id, seen.Last.Boot)
 			}

@@ -1,0 +1,76 @@
+package restart
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// among is a member among others, of whom some are silent.
+type among struct {
+	conns  map[ring.ID]any
+	silent []ring.ID
+	marks  uint64
+	heard  map[ring.ID]uint64
+	asked  []int // how many, in each round
+	// before is called before each round, and ends them with false.
+	before func(round int) bool
+}
+
+func (a *among) Marks() uint64                { return a.marks }
+func (a *among) Connections() map[ring.ID]any { return a.conns }
+func (a *among) Replaced(ring.ID, uint64)     { panic("nobody has seen a later life") }
+
+func (a *among) Tell(members []ring.ID, marks uint64) map[ring.ID]Seen {
+	a.asked = append(a.asked, len(members))
+	answers := map[ring.ID]Seen{}
+	for _, id := range members {
+		if !slices.Contains(a.silent, id) {
+			a.heard[id], answers[id] = marks, Seen{}
+		}
+	}
+	return answers
+}
+
+func (a *among) Sleep(time.Duration) error {
+	if !a.before(len(a.asked)) {
+		return context.Canceled
+	}
+	return nil
+}
+
+// TestTellInTurns: all hear of the marks in the end, four at a time, though the first four are silent.
+// Whose connection is new hears at once.
+func TestTellInTurns(t *testing.T) {
+	a := &among{conns: map[ring.ID]any{}, heard: map[ring.ID]uint64{}}
+	var ids []ring.ID
+	for i := range 12 {
+		ids = append(ids, ring.NodeID([]byte{byte(i)}))
+		a.conns[ids[i]] = "first"
+	}
+	slices.SortFunc(ids, ring.ID.Compare)
+	a.before = func(round int) bool {
+		switch round {
+		case 2:
+			a.marks, a.silent = 7, ids[:tellMost]
+		case 5:
+			for _, id := range ids[tellMost:] {
+				require.EqualValues(t, 7, a.heard[id])
+			}
+			a.silent, a.conns[ids[11]] = nil, "second"
+		}
+		return round < 7
+	}
+	var r Restart
+	r.Back()
+	r.Tell(a, time.Second)
+	require.Equal(t, []int{12, 0, 4, 4, 4, 5, 0}, a.asked)
+	for _, id := range ids {
+		require.EqualValues(t, 7, a.heard[id])
+	}
+}
