@@ -44,16 +44,16 @@ func keepAllAlive(conns []*Conn, now time.Duration, round int, rests bool) {
 	}
 	turn := func(c *Conn) time.Duration {
 		switch {
-		case owing[c]:
-			return -1
 		case c.peer.Load().Role != RoleMember:
 			return now // the round trips that matter are those to members
+		case owing[c]:
+			return -1
 		}
 		return c.asked
 	}
 	slices.SortFunc(conns, func(a, b *Conn) int { return cmp.Compare(turn(a), turn(b)) })
 	for i, c := range conns {
-		c.keepAlive(now, round%restRounds == 0 || !rests && i < max(busyPings, len(owing)))
+		c.keepAlive(now, round%restRounds == 0 || !rests && (i < busyPings || owing[c]))
 	}
 }
 

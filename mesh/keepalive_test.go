@@ -66,6 +66,22 @@ func TestThoseThatOweAnAnswerCountAmongThePings(t *testing.T) {
 	}
 }
 
+// Who is slow is judged by the round trips to members.
+func TestClientsThatOweAnAnswerTakeNoPingFromMembers(t *testing.T) {
+	conns := []*Conn{unwrittenConn(t)}
+	for range 2 * busyPings {
+		c := unwrittenConn(t)
+		c.peer.Store(&Peer{Role: RoleClient})
+		c.sent.Store(true)
+		conns = append(conns, c)
+	}
+	const now = 2 * time.Second
+	keepAllAlive(conns, now, 1, false)
+	for _, c := range conns {
+		require.Equal(t, now, c.asked)
+	}
+}
+
 func TestMembersArePingedBeforeClients(t *testing.T) {
 	var conns []*Conn
 	for range 20 {
