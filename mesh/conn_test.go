@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 
 // TestCoalescing: frames that wait together share a write.
 func TestCoalescing(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // beside the sender a writer may keep up, and nothing waits
 	const n = 20000
 	var got atomic.Int64
 	inOrder := true // written by one goroutine, read after it has sent on done
