@@ -64,30 +64,20 @@ func stateOf(page *backend.ListResult, began time.Time) state {
 // stateSum adds up the items of a listing.
 type stateSum struct {
 	hash hash.Hash
-	buf  []byte // is not hashed yet
+	buf  []byte
 }
-
-// sumPiece is about how many bytes are hashed at a time.
-const sumPiece = 2 << 10
 
 func newStateSum() *stateSum { return &stateSum{hash: sha256.New()} }
 
 func (s *stateSum) add(it *backend.ListItem) {
-	s.buf = append(binary.AppendUvarint(s.buf, uint64(len(it.Name))), it.Name...)
-	if s.buf = binary.BigEndian.AppendUint64(s.buf, indexOf(it)); len(s.buf) >= sumPiece {
-		s.flush()
-	}
-}
-
-func (s *stateSum) flush() {
+	s.buf = append(binary.AppendUvarint(s.buf[:0], uint64(len(it.Name))), it.Name...)
+	s.buf = binary.BigEndian.AppendUint64(s.buf, indexOf(it))
 	s.hash.Write(s.buf)
-	s.buf = s.buf[:0]
 }
 
 // state is that of the listing, whose index was newest.
 func (s *stateSum) state(newest uint64, began time.Time) state {
 	st := state{from: max(newest, 1), read: began}
-	s.flush()
 	s.hash.Sum(st.hash[:0])
 	return st
 }
