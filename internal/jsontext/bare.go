@@ -1,7 +1,7 @@
 package jsontext
 
-// Bare reports whether s is printable ASCII that encoding/json writes as it is, between quotes. It
-// looks at eight bytes at a time, and so is several times faster than to encode s.
+// Bare reports whether s is ASCII that encoding/json writes as it is, between quotes. It looks at
+// eight bytes at a time, which is faster than to encode s.
 func Bare(s string) bool {
 	for ; len(s) >= 8; s = s[8:] {
 		word := uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24 |
