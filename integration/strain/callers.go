@@ -95,6 +95,17 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
+// add takes in what was felt at another time.
+func (f *felt) add(more felt) {
+	if f.took == nil {
+		f.took = map[backend.Code][]time.Duration{}
+	}
+	for code, took := range more.took {
+		f.took[code] = append(f.took[code], took...)
+	}
+	f.elapsed += more.elapsed
+}
+
 // rate is how many operations were done in a second.
 func (f felt) rate() float64 { return float64(len(f.took[0])) / f.elapsed.Seconds() }
 

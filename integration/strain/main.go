@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -43,6 +44,8 @@ func main() {
 	flag.DurationVar(&b.each, "each", 5*time.Second, "how long each figure is measured")
 	scenes := flag.String("scenes", allScenes, "what to measure, separated by commas; also disk, which needs strace and the right to trace")
 	flag.Parse()
+	// Each collection goes through the stacks of all callers, and takes that time from the members.
+	debug.SetGCPercent(800)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := b.run(ctx, *scenes)
 	stop()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"time"
 
@@ -36,21 +35,22 @@ func (b *bench) crowd(ctx context.Context) error {
 	})
 }
 
-// crowdAt has the crowds take turns, since a shared machine is quicker in one minute than in the next.
+// crowdAt has the crowds take many short turns, since a shared machine is quicker in one second than
+// in the next. The first turn writes the keys for the first time, and does not count.
 func (b *bench) crowdAt(ctx context.Context, way string, at []backend.Backend) {
-	var shares []float64
-	for range b.rounds {
-		var peak, last float64
-		for _, n := range b.crowds {
-			f := b.call(ctx, n, at, put)
-			b.say(f, "put, %d callers, %s", n, way)
-			last = f.rate()
-			peak = max(peak, last)
+	b.call(ctx, b.crowds[0], at, put)
+	all := make([]felt, len(b.crowds))
+	for range 3 * b.rounds {
+		for i, n := range b.crowds {
+			all[i].add(callApart(ctx, b.each*2/5, 0, n, at, put))
 		}
-		shares = append(shares, 100*last/peak)
 	}
-	slices.Sort(shares)
-	fmt.Fprintf(b.out, "%s: the largest crowd gets %.0f %% of the peak done; in each round %.0f\n", way, shares[len(shares)/2], shares)
+	var peak float64
+	for i, f := range all {
+		b.say(f, "put, %d callers, %s", b.crowds[i], way)
+		peak = max(peak, f.rate())
+	}
+	fmt.Fprintf(b.out, "%s: the largest crowd gets %.0f %% of the peak done\n", way, 100*all[len(all)-1].rate()/peak)
 }
 
 // link delays all to and from one member, while callers are at the others.
