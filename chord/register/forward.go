@@ -104,7 +104,7 @@ func (s *Shard) forwardFailed(number uint64, delivered bool) {
 		return
 	}
 	s.takeBack(o)
-	if delivered && (!o.change.writes() || o.change.Kind == Pop) {
+	if delivered {
 		o.late = append(o.late, number)
 		s.owed[number] = o
 	}
@@ -170,7 +170,7 @@ func (s *Shard) onResult(m *Message) {
 	o := s.forwards[m.Round]
 	if o == nil { // taken back meanwhile
 		s.belated(m.Round)
-		if o := s.owed[m.Round]; o != nil && o.takes(m.Result) {
+		if o := s.owed[m.Round]; o != nil && s.takes(o, m.Result) {
 			s.finish(o, *m.Result)
 		}
 		return
@@ -181,10 +181,19 @@ func (s *Shard) onResult(m *Message) {
 }
 
 // takes reports whether a late answer counts. What was read after the operation began is right
-// whenever it comes. What a Pop took it took for good, and nobody else can tell; that there was
-// nothing to take may have changed since: by a round of this node it may have taken something.
-func (o *op) takes(late *Result) bool {
-	return late.Outcome == Done && (!o.change.writes() || late.Value.Live || !holds(ruleLateNothing))
+// whenever it comes. What a Pop took it took for good, and nobody else can tell. What else became of
+// a change stands only while this node has not sent it too: its own round may end otherwise.
+func (s *Shard) takes(o *op, late *Result) bool {
+	switch {
+	case !o.change.writes():
+		return late.Outcome == Done
+	case late.Outcome != Done && late.Outcome != Refused:
+		return false
+	case o.change.Kind == Pop && late.Outcome == Done && late.Value.Live, !holds(ruleLateNothing):
+		return true
+	}
+	q := s.queues[o.queueName()]
+	return len(o.sent) == 0 && (q == nil || q.round == nil || !q.round.mayHaveWritten(o))
 }
 
 // onExpired: the proposer gave up because the window had closed. It will not answer late either.

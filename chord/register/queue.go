@@ -220,7 +220,7 @@ func (s *Shard) won(r *round) {
 			refused = append(refused, o)
 			continue
 		}
-		if res.Outcome == Unknown && len(o.late) > 0 && !o.ended {
+		if res.Outcome == Unknown && o.change.Kind == Pop && len(o.late) > 0 && !o.ended {
 			o.listening = true
 			s.timers.set(&o.waiting, s.now.Mono+s.cfg.ForwardMax, func() { s.finish(o, res) })
 			continue

@@ -62,6 +62,6 @@ const (
 	ruleFirst
 	// Who missed the sealing of a fence has what it takes for dead confirmed: else it is lost if only this owner is left.
 	ruleCertain
-	// A late answer to a Pop counts only if it brings something: by a round of its own the node may have taken what came since.
+	// Once a node has sent a change by itself, a late answer counts only if a Pop took something: its own round may end otherwise.
 	ruleLateNothing
 )
