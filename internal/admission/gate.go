@@ -23,6 +23,8 @@ const (
 	lease = 500 * time.Millisecond
 	// lookEvery is how often that is looked at, and how many places there are to be.
 	lookEvery = lease / 5
+	// few may work without anybody looking.
+	few = 4
 	// usualOf is of how many callers at least the usual time is the mean.
 	usualOf = 32
 )
@@ -51,13 +53,13 @@ type Pass struct {
 	since time.Time     // it has a place
 	// deadline is when its time is over; zero for never.
 	deadline time.Time
-	// latest is when half of its time is over, and it is let in no more; zero for never.
+	// latest is when a third of its time is over, and it is let in no more; zero for never.
 	latest time.Time
 	turn   chan bool // says whether it was let in
 }
 
 // Enter waits for a place, which the caller must leave. It fails with NotReady: at once if the
-// line is full, or if the call would likely take more than a third of the time that ctx leaves.
+// line is full, or if the call would likely take more than a quarter of the time that ctx leaves.
 func (g *Gate) Enter(ctx context.Context, key string) (*Pass, error) {
 	p, now := &Pass{gate: g}, time.Now()
 	deadline, ends := ctx.Deadline()
@@ -70,12 +72,12 @@ func (g *Gate) Enter(ctx context.Context, key string) (*Pass, error) {
 		return p, nil
 	}
 	likely := g.usual * time.Duration(places+g.waiting.Len()) / time.Duration(places)
-	if g.waiting.Len() >= MaxWaiting || ends && likely > deadline.Sub(now)/3 {
+	if g.waiting.Len() >= MaxWaiting || ends && likely > deadline.Sub(now)/4 {
 		g.mu.Unlock()
 		return nil, refusal(ctx, key)
 	}
 	if ends {
-		p.latest = now.Add(deadline.Sub(now) / 2)
+		p.latest = now.Add(deadline.Sub(now) / 3)
 	}
 	p.turn = make(chan bool, 1)
 	inLine := g.waiting.PushBack(p)
@@ -138,7 +140,7 @@ func (g *Gate) fill(now time.Time) {
 
 // lookLater has the gate look, for as long as more than a few work or places are closed.
 func (g *Gate) lookLater(now time.Time) {
-	if g.looks.IsZero() && (g.working.Len() > leastPlaces || g.room.closed > 0) {
+	if g.looks.IsZero() && (g.working.Len() > few || g.room.closed > 0) {
 		g.looks = now.Add(lookEvery)
 		time.AfterFunc(lookEvery, g.look)
 	}

@@ -55,7 +55,7 @@ func TestTenTimesTooMany(t *testing.T) {
 					<-machine
 					done.Add(1)
 				})
-				assert.Less(t, time.Since(came), 700*time.Millisecond)
+				assert.Less(t, time.Since(came), 500*time.Millisecond)
 				if err != nil && time.Since(came) > 0 && came.Sub(start) > time.Second {
 					toldLate.Add(1)
 				}
@@ -104,7 +104,7 @@ func TestNobodyBeginsWithLittleTimeLeft(t *testing.T) {
 		err := passBy(t.Context(), g, time.Millisecond, t.Fail)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Zero(t, g.waiting.Len())
-		require.ErrorIs(t, passBy(t.Context(), g, lease*3/2, t.Fail), backend.ErrNotReady)
+		require.ErrorIs(t, passBy(t.Context(), g, lease*5/2, t.Fail), backend.ErrNotReady)
 		synctest.Wait()
 		require.Zero(t, g.working.Len())
 	})

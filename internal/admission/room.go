@@ -7,7 +7,7 @@ import (
 
 const (
 	// leastPlaces is how many work at a time however slow that is.
-	leastPlaces = 4
+	leastPlaces = 2
 	// A timer is late by what a goroutine waits for the processor. An operation waits so about
 	// turns times, here and at other nodes; the worst of the last lateLooks timers counts.
 	turns, lateLooks = 20, 10
