@@ -200,7 +200,8 @@ func (n *Node) listen(boot uint64, conf *ring.Configuration, returns, yields boo
 		Name: n.cfg.Name, ID: n.id, Boot: boot, Role: string(n.cfg.Role), Returning: returns, Yields: yields, Memory: n.cfg.Memory && !n.cfg.lingers,
 		BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.cfg.GossipAdvertise, Seeds: n.cfg.Seeds, Keys: n.cfg.GossipKeys,
 		MeshAddr: n.mesh.Advertised(), HTTPAddr: n.cfg.HTTPAddr, Version: n.cfg.Version, Expect: n.cfg.Expect,
-		RingID: ringID, Epoch: epoch, Level: n.cfg.level, Logger: n.log.Named("gossip"), Profile: n.cfg.GossipProfile, Busy: n.callers.anew(), Events: n.gossiped,
+		RingID: ringID, Epoch: epoch, Level: n.cfg.level, Logger: n.log.Named("gossip"), Profile: n.cfg.GossipProfile,
+		Busy: n.callers.anew(), Silence: n.mesh.Silence, Events: n.gossiped,
 	})
 	if err != nil || returns {
 		return err

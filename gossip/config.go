@@ -66,6 +66,9 @@ type Config struct {
 	// often, and must not wait. As long as nobody does, this node seldom looks itself who answers.
 	// Nil is always busy.
 	Busy func() bool
+	// Silence says for how long nothing has come from a node by another way, if there is one. Those
+	// that were silent for longest are pinged first. It must not wait. Nil knows of no such way.
+	Silence func(ring.Node) (time.Duration, bool)
 	// Events is called from one goroutine, in the order in which things were
 	// seen, with each node that changed. While it does not return, further
 	// changes of one node are folded into its latest state. It must not call

@@ -31,6 +31,7 @@ type Gossip struct {
 	wire     *wire
 	events   *events
 	busy     func() bool
+	silence  func(ring.Node) (time.Duration, bool)
 	intents  memberlist.TransmitLimitedQueue
 	limits   limiter
 	living   atomic.Int64 // how many others live, for intents
@@ -95,6 +96,7 @@ func open(c Config, over func(*wire) memberlist.Transport) (*Gossip, error) {
 		strangers: map[ring.RingID]Stranger{},
 		found:     map[string]string{},
 		busy:      c.Busy,
+		silence:   c.Silence,
 		table:     newTable(),
 		self: Node{
 			ID: c.ID, Name: c.Name, Role: c.Role, State: Alive,

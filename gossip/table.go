@@ -172,21 +172,36 @@ func (t *table) namesake(n *Node) (Node, bool) {
 	return Node{}, false
 }
 
-// due returns up to most living nodes, those not pinged for longest first, and
-// notes them as pinged.
-func (t *table) due(most int, now time.Time) []Node {
-	var all []*entry
-	for _, e := range t.nodes {
-		if !e.State.gone() {
-			all = append(all, e)
-		}
+// due returns up to most living nodes, and notes them as pinged. First come those that were neither
+// pinged nor heard otherwise for longest; see Config.Silence. Of those that were heard lately it
+// returns only so many as make up usualPings.
+func (t *table) due(most int, now time.Time, silence func(ring.Node) (time.Duration, bool)) []Node {
+	type turn struct {
+		*entry
+		since time.Time
+		heard bool
 	}
-	slices.SortFunc(all, func(a, b *entry) int { return a.pinged.Compare(b.pinged) })
-	all = all[:min(most, len(all))]
-	nodes := make([]Node, len(all))
-	for i, e := range all {
-		e.pinged = now
-		nodes[i] = e.Node
+	var all []turn
+	for _, e := range t.nodes {
+		if e.State.gone() {
+			continue
+		}
+		next := turn{entry: e, since: e.pinged}
+		if silence != nil && e.State != Suspect { // only a ping clears a suspect
+			if long, known := silence(e.ID.Node()); known {
+				if next.heard = long < lately; long < now.Sub(e.pinged) {
+					next.since = now.Add(-long)
+				}
+			}
+		}
+		all = append(all, next)
+	}
+	slices.SortFunc(all, func(a, b turn) int { return a.since.Compare(b.since) })
+	var nodes []Node
+	for _, next := range all {
+		if len(nodes) < most && (len(nodes) < usualPings || !next.heard) {
+			next.pinged, nodes = now, append(nodes, next.Node)
+		}
 	}
 	return nodes
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 var testTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -128,7 +130,7 @@ func TestTableDueTakesTurns(t *testing.T) {
 	tb.end(life("dead", 1), testTime)
 	seen := map[string]bool{}
 	for round := range 5 {
-		due := tb.due(maxPings, testTime.Add(time.Duration(round)*time.Second))
+		due := tb.due(maxPings, testTime.Add(time.Duration(round)*time.Second), nil)
 		require.Len(t, due, maxPings)
 		for _, n := range due {
 			seen[n.Name] = true
@@ -136,6 +138,36 @@ func TestTableDueTakesTurns(t *testing.T) {
 	}
 	require.Len(t, seen, 40)
 	require.NotContains(t, seen, "dead")
+}
+
+// TestTableDueSilentFirst: of forty nodes that are heard by another way few are pinged. One that falls
+// silent is at once, and a suspect is though it is heard.
+func TestTableDueSilentFirst(t *testing.T) {
+	tb, now := newTable(), testTime
+	silent := map[ring.Node]time.Duration{}
+	for i := range 40 {
+		n := testNode(fmt.Sprint(i), 1)
+		tb.set(n, now)
+		silent[n.ID.Node()] = 100 * time.Millisecond
+	}
+	round := func() (names []string) {
+		now = now.Add(time.Second)
+		for _, n := range tb.due(maxPings, now, func(n ring.Node) (time.Duration, bool) { long, ok := silent[n]; return long, ok }) {
+			names = append(names, n.Name)
+		}
+		return names
+	}
+	require.Len(t, round(), usualPings)
+
+	silent[testID("7").Node()] = 900 * time.Millisecond
+	tb.answered(life("8", 1), false, now)
+	require.Subset(t, round(), []string{"7", "8"})
+
+	for i := range 10 {
+		delete(silent, testID(fmt.Sprint(10+i)).Node())
+		silent[testID(fmt.Sprint(20+i)).Node()] = lately
+	}
+	require.Len(t, round(), maxPings, "where there is no other way, or nothing comes by it")
 }
 
 func TestTableNamesake(t *testing.T) {

@@ -11,6 +11,10 @@ import (
 const (
 	// maxPings bounds the nodes that are pinged in one round, and restPings those at rest.
 	maxPings, restPings = 8, 2
+	// usualPings are made in a round where all were heard lately, so that a large ring costs no
+	// more than one of five. The mesh hears each peer every five seconds.
+	usualPings = 4
+	lately     = 6 * time.Second
 	// restLook is the least time between two looks at rest, and restRounds how many of them there
 	// are for a round of pings.
 	restLook   = time.Second
@@ -22,8 +26,8 @@ const (
 // memberlist has a suspect state too, and shares it among all nodes, but shows
 // it to nobody: Node.State is only filled in for NotifyMerge. This one is each
 // node's own, which is what it is for: whom to ask first. A round is one probe
-// interval and maxPings nodes, so with more nodes it takes more rounds to see
-// everybody; memberlist's own probing goes on beside it and decides who is dead.
+// interval and up to maxPings nodes, the silent ones first; memberlist's own
+// probing goes on beside it and decides who is dead.
 //
 // A node that UDP does not reach stays suspect even if TCP would reach it.
 //
@@ -42,7 +46,7 @@ func (g *Gossip) watch() {
 		g.mu.Lock()
 		pings, next := pace.look(g.busy == nil || g.busy() || g.table.suspects(), g.profile.list.ProbeInterval)
 		if pings > 0 {
-			due = g.table.due(pings, time.Now())
+			due = g.table.due(pings, time.Now(), g.silence)
 		}
 		g.table.trim(time.Now())
 		g.mu.Unlock()
