@@ -164,8 +164,10 @@ func (c *copier) takePiece(p *piece) error {
 }
 
 func (c *copier) offer(n *newest, cell *register.Cell) Offer {
-	chosen := Chosen(c.p, n.Key, n.holders) && cell.Accepted == n.Accepted // else: accepted anew since
-	return Offer{Key: n.Key, Cell: *cell, Chosen: chosen}
+	// Holders are members of Old. All but f of those have a majority of any key's owners among them.
+	old := c.p.Configuration().Old
+	held := len(n.holders) >= len(old.Members)-old.Faults() || Chosen(c.p, n.Key, n.holders)
+	return Offer{Key: n.Key, Cell: *cell, Chosen: held && cell.Accepted == n.Accepted} // else: accepted anew since
 }
 
 // Chosen reports whether a cell that some members hold at one ballot may be kept as it
