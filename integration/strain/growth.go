@@ -26,7 +26,7 @@ func (b *bench) growth(ctx context.Context) error {
 		errs := make([]error, len(rings))
 		var wg sync.WaitGroup
 		for i, r := range rings {
-			wg.Go(func() { errs[i] = b.cost(ctx, r, 1, 500*time.Millisecond, time.Duration(b.rounds)*b.each) })
+			wg.Go(func() { errs[i] = b.cost(ctx, r, 1, b.apart, time.Duration(b.rounds)*b.each) })
 		}
 		wg.Wait()
 		return errors.Join(errs...)

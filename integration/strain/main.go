@@ -30,6 +30,7 @@ type bench struct {
 	rounds int           // of what is compared
 	crowds []int         // callers
 	sizes  []int         // members
+	apart  time.Duration // two puts at a member of the rings that run side by side, on average
 	saying sync.Mutex
 	out    io.Writer
 }
@@ -42,6 +43,7 @@ func main() {
 	flag.StringVar(&b.binary, "bin", "bin/chord-plugin", "the chord-plugin binary")
 	flag.Func("members", "the sizes of the rings that grow, separated by commas (default 5,10,20,40)", numbers(&b.sizes))
 	flag.DurationVar(&b.each, "each", 5*time.Second, "how long each figure is measured")
+	flag.DurationVar(&b.apart, "apart", 500*time.Millisecond, "how long a caller pauses between puts while the rings that grow run side by side")
 	scenes := flag.String("scenes", allScenes, "what to measure, separated by commas; also disk, which needs strace and the right to trace")
 	flag.Parse()
 	// Each collection goes through the stacks of all callers, and takes that time from the members.

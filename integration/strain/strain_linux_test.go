@@ -14,7 +14,7 @@ import (
 // TestStrain plays each scene for a moment.
 func TestStrain(t *testing.T) {
 	var out bytes.Buffer
-	b := &bench{binary: filepath.Join(t.TempDir(), "chord-plugin"), each: 50 * time.Millisecond, rounds: 1, crowds: []int{4}, sizes: []int{1, 2}, out: &out}
+	b := &bench{binary: filepath.Join(t.TempDir(), "chord-plugin"), each: 50 * time.Millisecond, apart: 10 * time.Millisecond, rounds: 1, crowds: []int{4}, sizes: []int{1, 2}, out: &out}
 	said, err := exec.Command("go", "build", "-o", b.binary, "../../cmd/chord-plugin").CombinedOutput()
 	require.NoError(t, err, "%s", said)
 	require.NoError(t, b.run(t.Context(), allScenes), "%s", &out)
