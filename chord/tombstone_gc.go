@@ -46,10 +46,8 @@ type tombstoneGC struct {
 	crowded, wasCrowded bool
 	// passes counts those that have ended.
 	passes int
-	// quiet: the last pass met nothing that may have to go one day. since is the store's counter
-	// before it.
-	quiet bool
-	since uint64
+	// empty is the store's counter before the last pass that met nothing that may have to go one day.
+	empty uint64
 	// dropped is what Node.forgotten was when the disk last got its room back.
 	dropped int
 }
@@ -197,11 +195,10 @@ func (f *tombstoneGC) pass(ctx context.Context) (found bool, err error) {
 	if st == nil || !st.member || !st.clean() || st.placement.Configuration().Joint() {
 		return false, nil
 	}
-	since := n.store.Counter()
-	if f.quiet && since == f.since {
+	counter := n.store.Counter()
+	if counter == f.empty {
 		return false, nil
 	}
-	f.quiet = false
 	none := true
 	var heldUp error
 	for after, more := "", true; more; {
@@ -237,7 +234,9 @@ func (f *tombstoneGC) pass(ctx context.Context) (found bool, err error) {
 		after, more = page.Next, page.More
 	}
 	f.passed()
-	f.quiet, f.since = none, since
+	if none {
+		f.empty = counter
+	}
 	return found, heldUp
 }
 
