@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/instant"
 )
 
 // shuffle moves parts of a sum between accounts, and counts up pairs of keys one after the
@@ -183,6 +184,21 @@ func TestListStream(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
+}
+
+// TestPageSaysWhereItEnds: else the next one can not be asked for ahead.
+func TestPageSaysWhereItEnds(t *testing.T) {
+	t.Parallel()
+	n, ctx := openRing(t, 1)[0], within(t, limit)
+	for _, key := range []string{"a", "b", "c"} {
+		put(t, n, key, "v")
+	}
+	require.NoError(t, n.atInstant(ctx, standTries, 0, func(at *instance) error {
+		page := at.page(ctx, n.id.Node(), &instant.PageRequest{Limit: 2})
+		require.True(t, page.More)
+		require.Equal(t, "b", page.Last)
+		return nil
+	}))
 }
 
 // TestListingsLeaveViewsForBackups, however many there are.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"os/exec"
+	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -53,6 +54,7 @@ func TestPluginAlone(t *testing.T) {
 	require.Equal(t, "member", s.Role)
 	require.Empty(t, s.HTTPAddr)
 	require.Equal(t, version, c.Info().Version)
+	require.False(t, reflect.ValueOf(c).Elem().FieldByName("gate").IsNil(), "too many calls wait in the host, as the plugin says that it lines them up")
 }
 
 // A plugin with seeds is a client of their ring, and can show an HTTP API.
