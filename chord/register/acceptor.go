@@ -17,7 +17,7 @@ type acceptor struct {
 	max int
 	// explicit promises, and the order in which they were made. An entry of order
 	// whose ballot is no longer the key's promise is skipped.
-	explicit map[string]Ballot
+	explicit map[string]pledge
 	order    []promise
 }
 
@@ -27,7 +27,7 @@ type promise struct {
 }
 
 func newAcceptor(mark Mark, max int) acceptor {
-	a := acceptor{max: max, explicit: map[string]Ballot{}}
+	a := acceptor{max: max, explicit: map[string]pledge{}}
 	if mark.HighWater > 0 && holds(ruleAmnesia) {
 		a.floor = ceiling(mark.HighWater)
 		a.forgot = a.floor // for all it knows
@@ -36,7 +36,7 @@ func newAcceptor(mark Mark, max int) acceptor {
 }
 
 func (a *acceptor) promised(key string, accepted Ballot) Ballot {
-	p := maxBallot(a.floor, a.explicit[key])
+	p := maxBallot(a.floor, a.explicit[key].Ballot)
 	if holds(ruleAcceptedPromises) {
 		p = maxBallot(p, accepted)
 	}
@@ -70,19 +70,19 @@ func (a *acceptor) accept(key string, b, accepted, next Ballot) (promised Ballot
 // at or above it.
 func (a *acceptor) awaits(key string, b Ballot) bool {
 	p, ok := a.explicit[key]
-	return ok && p == b
+	return ok && p.Ballot == b
 }
 
 // took notes that a cell was accepted at b, perhaps without a question: a promise up to
 // there says nothing more.
 func (a *acceptor) took(key string, b Ballot) {
-	if p, ok := a.explicit[key]; ok && !b.Less(p) {
+	if p, ok := a.explicit[key]; ok && !b.Less(p.Ballot) {
 		delete(a.explicit, key)
 	}
 }
 
 func (a *acceptor) promise(key string, b Ballot) {
-	a.explicit[key] = b
+	a.explicit[key] = a.explicit[key].then(b)
 	a.top = maxBallot(a.top, b)
 	a.order = append(a.order, promise{key, b})
 	a.evict()
@@ -108,7 +108,7 @@ func (a *acceptor) evict() {
 	for len(a.explicit) > a.max {
 		oldest := a.order[0]
 		a.order = a.order[1:]
-		if a.explicit[oldest.key] != oldest.ballot {
+		if a.explicit[oldest.key].Ballot != oldest.ballot {
 			continue
 		}
 		delete(a.explicit, oldest.key)
@@ -119,7 +119,7 @@ func (a *acceptor) evict() {
 	if len(a.order) > 2*a.max+16 {
 		live := make([]promise, 0, len(a.explicit))
 		for _, p := range a.order {
-			if a.explicit[p.key] == p.ballot {
+			if a.explicit[p.key].Ballot == p.ballot {
 				live = append(live, p)
 			}
 		}

@@ -109,19 +109,19 @@ func (s *Shard) forwardFailed(number uint64, delivered bool) {
 		s.owed[number] = o
 	}
 	if !o.change.writes() {
-		s.dispatchAgain(o)
+		s.dispatch(o)
 		return
 	}
 	if !delivered {
 		o.until = 0
-		s.dispatchAgain(o)
+		s.dispatch(o)
 		return
 	}
 	o.doubt = true
 	own := func() {
 		s.passWindow(o.until)
 		o.until = 0
-		s.dispatchAgain(o)
+		s.dispatch(o)
 	}
 	if window := s.window(&o.change); s.clock.last > s.now.Wall+2*ticks(window) {
 		// The clock is ahead of the wall's already. Let time pass in place of the
@@ -136,14 +136,6 @@ func (s *Shard) takeBack(o *op) {
 	delete(s.forwards, o.forward)
 	s.timers.stop(&o.waiting)
 	o.forward = 0
-}
-
-func (s *Shard) dispatchAgain(o *op) {
-	if o.doubt || o.forwards >= maxForwards {
-		s.enqueue(o)
-		return
-	}
-	s.dispatch(o)
 }
 
 // passWindow moves the clock beyond a window that was given away.

@@ -101,30 +101,14 @@ func (s *Shard) name(o *op) {
 	}
 }
 
-// dispatch hands the operation to the first owner that answers, so that changes
-// of one key meet in one queue; or queues it here.
+// dispatch hands the operation to its proposer, so that changes of one key meet in one queue.
 func (s *Shard) dispatch(o *op) {
 	if o.ended || s.fencedOff(o) {
 		return
 	}
-	if o.force || o.byOld {
-		s.enqueue(o) // a Forward does not say so
+	if to := s.proposer(o); to != s.cfg.Self {
+		s.forward(o, to)
 		return
-	}
-	g := s.placement.Group(o.key)
-	// Without a quorum in sight nobody else can do better, and a Prepare from here
-	// leaves no doubt behind.
-	if o.origin == 0 && !o.doubt && o.forwards < maxForwards && s.quorumUsable(&g) {
-		for _, owner := range g.Owners() {
-			if !s.usable(owner) {
-				continue
-			}
-			if owner != s.cfg.Self {
-				s.forward(o, owner)
-				return
-			}
-			break
-		}
 	}
 	s.enqueue(o)
 }
