@@ -133,6 +133,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 				s.count("stalls", 1)
 			},
 			FlushBegin: func(pebble.FlushInfo) { s.unflushed.Store(0) },
+			FlushEnd:   s.tabled.flushEnded,
 		},
 	}
 	o.Experimental.ReadSamplingMultiplier = -1 // no compactions because of reads

@@ -67,6 +67,7 @@ type Store struct {
 	fenced    fenced
 	changes   changes
 	recent    recent
+	tabled    tabled
 	expiring  changes       // of those that ExpiringChanges tells of
 	unflushed atomic.Uint64 // cells, and rows of fenced, written since the last flush began
 
@@ -110,6 +111,7 @@ func open(opts Options) (*Store, error) {
 	if err := dir.ready(); err != nil {
 		return nil, errors.Join(err, s.closeDatabase(), dir.close())
 	}
+	s.tabled.opened = s.tabled.applied.Load()
 	s.changes.init(s.identity.Boot)
 	s.expiring.init(s.identity.Boot)
 	s.wg.Add(3)
@@ -258,7 +260,7 @@ func (s *Store) loadIdentity(ready bool) error {
 // apply makes a batch durable. Whatever stops it fails the store.
 func (s *Store) apply(b *pebble.Batch) error {
 	s.applying.Lock()
-	err := s.db.Apply(b, pebble.Sync)
+	err := s.tabled.apply(s.db, b)
 	s.applying.Unlock()
 	if err != nil {
 		s.disk.fail(fmt.Errorf("commit: %w", err))
