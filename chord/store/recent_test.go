@@ -85,3 +85,38 @@ func TestReadsDoNotHideWrites(t *testing.T) {
 	got, _ = r.cells.HasGet(nil, []byte("a"))
 	require.Equal(t, read, got)
 }
+
+// TestCopiedCellsAreNotRemembered: that a picked key has no cell is known until one is written, and
+// no longer. That cell takes no room.
+func TestCopiedCellsAreNotRemembered(t *testing.T) {
+	s := mustOpen(t, Options{Memory: true})
+	pick := func(keys ...string) {
+		require.NoError(t, s.Pick(t.Context(), keys, func(int, *Row) error { return nil }))
+	}
+	_, _, err := s.Load("loaded")
+	require.NoError(t, err)
+	for _, key := range []string{"new", "loaded"} {
+		pick(key)
+		_, there, known, _ := s.remembered(key)
+		require.True(t, known && !there, key)
+		put(t, s, key, cellOf(1, 0))
+		_, _, known, _ = s.remembered(key)
+		require.False(t, known, key)
+		c, there, err := s.Load(key)
+		require.NoError(t, err)
+		require.True(t, there, key)
+		require.EqualValues(t, 1, numberOf(c))
+	}
+
+	writes := s.recent.writes("late")
+	put(t, s, "late", cellOf(1, recentCell))
+	s.recent.await("late", writes)
+	require.False(t, s.recent.awaits("late"), "it was written meanwhile")
+
+	for i := range 2 * recentParts * mostAwaited {
+		pick(fmt.Sprint("never", i))
+	}
+	for i := range s.recent.parts {
+		require.LessOrEqual(t, len(s.recent.parts[i].awaited), mostAwaited)
+	}
+}

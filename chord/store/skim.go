@@ -132,7 +132,12 @@ func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row)
 	if err != nil {
 		return fmt.Errorf("store: pick %d keys: %w", len(keys), err)
 	}
-	return s.learnAbsent(keys[:picked], there, writes)
+	for i, key := range keys[:picked] {
+		if !there[i] {
+			s.recent.await(key, writes[i]) // whoever copies cells looks for each first
+		}
+	}
+	return nil
 }
 
 // advance moves an iterator to the first row from want on, and reports whether that is it. With
@@ -146,20 +151,6 @@ func advance(it *pebble.Iterator, want []byte, onward bool) bool {
 		it.SeekGE(want)
 	}
 	return it.Valid() && bytes.Equal(it.Key(), want)
-}
-
-// learnAbsent remembers which keys were not there: whoever copies cells looks for each first.
-func (s *Store) learnAbsent(keys []string, there []bool, writes []uint64) error {
-	if err := s.use(); err != nil {
-		return err
-	}
-	defer s.release()
-	for i, key := range keys {
-		if !there[i] {
-			s.recent.learn(key, nil, writes[i])
-		}
-	}
-	return nil
 }
 
 // read calls f with the row that an iterator stands on.
