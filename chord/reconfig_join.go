@@ -73,7 +73,7 @@ func (r *reconfigurer) mayJoin(conf *ring.Configuration, m ring.Member) error {
 			continue
 		}
 		if r.node.peers.alive(have.ID.Node()) || have.ID == r.node.id {
-			return fmt.Errorf("the name %q is that of a living member; give this node another one", m.Name)
+			return fmt.Errorf("the name %q is that of a living member; give this node another one, or wait if it replaces that member, which is soon found dead", m.Name)
 		}
 		if r.node.cfg.ReapAfter < 0 {
 			return fmt.Errorf("the ring has a member %q that is gone, and dead_member_reap_after is off; remove that one first: chord-plugin remove %s", m.Name, m.Name)

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
+	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +42,7 @@ type bench struct {
 	binary, dir string
 	keys, size  int
 	rate        int
+	losses      int
 	rest        time.Duration
 	syncRates   []string
 	out         io.Writer
@@ -54,8 +55,14 @@ type bench struct {
 type move struct {
 	rate            string
 	rest, meanwhile figures
-	took            time.Duration
-	keys, bytes     uint64
+	change
+}
+
+// change is how long a change of the ring took, what its new member was seen to have copied, and
+// how long from the change's beginning until it was seen to have all.
+type change struct {
+	took, copied time.Duration
+	keys, bytes  uint64
 }
 
 func (b *bench) play(ctx context.Context) (err error) {
@@ -78,6 +85,9 @@ func (b *bench) play(ctx context.Context) (err error) {
 	}
 	fmt.Fprintf(b.out, "%d keys of %d bytes at %d members, written in %.1f s; %d operations a second\n",
 		b.keys, b.size, members, time.Since(begun).Seconds(), b.rate)
+	if err := b.loseDisks(ctx); err != nil {
+		return fmt.Errorf("with a lost disk: %w", err)
+	}
 	var moves []*move
 	for _, rate := range b.syncRates {
 		m, err := b.move(ctx, rate)
@@ -91,7 +101,12 @@ func (b *bench) play(ctx context.Context) (err error) {
 
 func key(i int) string { return fmt.Sprintf("move/%07d", i) }
 
-func (b *bench) value() []byte { return bytes.Repeat([]byte{'v'}, b.size) }
+// value returns bytes that do not compress.
+func (b *bench) value() []byte {
+	v := make([]byte, b.size)
+	crand.Read(v) // never fails
+	return v
+}
 
 // fill writes all keys.
 func (b *bench) fill(ctx context.Context) error {
@@ -136,41 +151,10 @@ func (b *bench) move(ctx context.Context, rate string) (_ *move, err error) {
 	}
 	result.rest = w.figures()
 
-	// The start of a process is no part of the move: it begins with the change.
-	before, err := b.ring.Members[0].Ring(ctx)
-	if err != nil {
+	if result.change, err = b.admit(ctx, joiner, func() { w.figures() }); err != nil {
 		return nil, err
 	}
-	if err := joiner.Start(); err != nil {
-		return nil, err
-	}
-	var begun time.Time
-	for again := time.NewTicker(look); ; {
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
-			return nil, ctx.Err()
-		}
-		now, err := b.ring.Members[0].Ring(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if begun.IsZero() && now.Epoch > before.Epoch {
-			begun = time.Now()
-			w.figures() // from here on
-		}
-		for _, m := range now.Members {
-			if m.Name == joiner.Name && m.Sync != nil {
-				result.keys, result.bytes = max(result.keys, m.Sync.Keys), max(result.bytes, m.Sync.Bytes)
-			}
-		}
-		if !begun.IsZero() && !now.Joint {
-			again.Stop()
-			break
-		}
-	}
-	result.took, result.meanwhile = time.Since(begun), w.figures()
+	result.meanwhile = w.figures()
 	if _, err := cluster.WaitRing(ctx, b.ring.Members, nil); err != nil {
 		return nil, err
 	}
@@ -182,6 +166,49 @@ func (b *bench) move(ctx context.Context, rate string) (_ *move, err error) {
 	}
 	_, err = cluster.WaitRing(ctx, b.ring.Founders(), nil)
 	return result, err
+}
+
+// admit starts a member with an empty directory, and follows the change that takes it in. The start
+// of a process is no part of that: begins is called when the change does.
+func (b *bench) admit(ctx context.Context, joiner *cluster.Member, begins func()) (c change, err error) {
+	before, err := b.ring.Members[0].Ring(ctx)
+	if err != nil {
+		return c, err
+	}
+	if err := joiner.Start(); err != nil {
+		return c, err
+	}
+	again := time.NewTicker(look)
+	defer again.Stop()
+	for begun := (time.Time{}); ; {
+		select {
+		case <-again.C:
+		case <-ctx.Done():
+			return c, ctx.Err()
+		}
+		now, err := b.ring.Members[0].Ring(ctx)
+		if err != nil {
+			return c, err
+		}
+		if begun.IsZero() && now.Epoch > before.Epoch {
+			begun = time.Now()
+			begins()
+		}
+		whole := !now.Joint
+		for _, m := range now.Members {
+			if m.Name == joiner.Name && m.Sync != nil {
+				c.keys, c.bytes = max(c.keys, m.Sync.Keys), max(c.bytes, m.Sync.Bytes)
+				whole = whole || m.Sync.Done == 1
+			}
+		}
+		if !begun.IsZero() && whole && c.copied == 0 {
+			c.copied = time.Since(begun)
+		}
+		if !begun.IsZero() && !now.Joint {
+			c.took = time.Since(begun)
+			return c, nil
+		}
+	}
 }
 
 // alike waits until every owner, the newcomer included, has its copy of every key.

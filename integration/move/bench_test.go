@@ -18,14 +18,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestMove(t *testing.T) {
 	var out bytes.Buffer
 	b := &bench{
-		binary: filepath.Join(t.TempDir(), "chord-plugin"), keys: 500, size: 1024, rate: 100, rest: 500 * time.Millisecond,
+		binary: filepath.Join(t.TempDir(), "chord-plugin"), keys: 500, size: 1024, rate: 100, losses: 1, rest: 500 * time.Millisecond,
 		syncRates: []string{"256KiB", "512KiB"}, out: &out,
 	}
 	said, err := exec.Command("go", "build", "-o", b.binary, "../../cmd/chord-plugin").CombinedOutput()
 	require.NoError(t, err, "%s", said)
 	require.NoError(t, run(t.Context(), b), "%s", &out)
 	t.Log("\n" + out.String())
-	for _, want := range []string{"500 keys of 1024 bytes at 3 members", "256KiB", "512KiB", "read", "write"} {
+	for _, want := range []string{"500 keys of 1024 bytes at 3 members", "a lost disk is whole again", "256KiB", "512KiB", "read", "write"} {
 		require.Contains(t, out.String(), want)
 	}
 	require.NotContains(t, out.String(), "NaN")

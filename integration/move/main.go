@@ -1,7 +1,7 @@
 // Command move is what `make bench-reshape` runs: three agents as processes on
-// loopback, filled with keys, and a fourth that joins and copies them all, at
-// several rates, while clients read and write. It prints what an operation takes
-// at rest and meanwhile, side by side.
+// loopback, filled with keys. First one of them loses its disk, without clients. Then
+// a fourth joins and copies all keys, at several rates, while clients read and write.
+// It prints what an operation takes at rest and meanwhile, side by side.
 package main
 
 import (
@@ -23,6 +23,7 @@ func main() {
 	flag.IntVar(&b.keys, "keys", 100_000, "how many keys move")
 	flag.IntVar(&b.size, "size", 1024, "the bytes of each value")
 	flag.IntVar(&b.rate, "rate", 300, "operations a second, of which a third are writes")
+	flag.IntVar(&b.losses, "losses", 5, "how often a member loses its disk")
 	flag.DurationVar(&b.rest, "rest", 10*time.Second, "how long the ring is measured at rest before each move")
 	rates := flag.String("sync-rates", ",unlimited", "the sync rates to try, separated by commas; an empty one is the default of the agent")
 	flag.Parse()
