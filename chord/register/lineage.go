@@ -29,22 +29,69 @@ const (
 	fateNever
 )
 
-// fateOf looks for op in the lineage of v, a value found by a quorum of
-// promises. Whoever applied op stamped it above op itself, so a write stamped
-// below op ends the search. For fateHappened it returns the stamp of the write.
-func (v *Value) fateOf(op OpID) (fate, Ballot) {
+// fateOf looks for an operation in the lineage of v. A write stamped below all that the operation can
+// have been stamped with ends the search, and so does one of which it was seen what it is built on.
+// For fateHappened it returns the stamp of the write.
+func (v *Value) fateOf(o *op) (fate, Ballot) {
 	if len(v.Lineage) == 0 {
 		return fateNever, Ballot{} // nothing was ever written here
 	}
 	for _, p := range v.Lineage {
 		switch {
-		case p.Op == op:
+		case p.Op == o.id:
 			return fateHappened, p.Write
-		case p.Write.Time < op.Time:
+		case p.Write.Time < max(o.id.Time, o.first):
 			return fateNever, Ballot{}
+		}
+		for _, s := range o.seen {
+			if s.write == p.Write || !holds(ruleSighting) {
+				return s.fate, s.at
+			}
 		}
 	}
 	return fateUnknown, Ballot{}
+}
+
+// A sighting is what fateOf said of the value that a write left. That holds for good, whether the
+// value is chosen or not: a stamp is sent on top of one lineage only.
+type sighting struct {
+	write Ballot
+	fate  fate
+	at    Ballot
+}
+
+// maxSightings is how many an operation remembers: the newest values may never be built on.
+const maxSightings = 8
+
+// sight shows a value that another node proposes to the operations here that are in a round, or in
+// doubt. So they keep track of a key that changes more often than a lineage tells.
+func (s *Shard) sight(key string, v *Value) {
+	q := s.queues[key]
+	if q == nil {
+		return
+	}
+	for _, o := range q.ops {
+		if o.doubt {
+			o.sight(v, true)
+		}
+	}
+	if r := q.round; r != nil {
+		for _, o := range r.ops {
+			o.sight(v, o.doubt || r.phase == phaseAccept)
+		}
+	}
+}
+
+// sight notes what v tells of o. Unless o was sent it is in no value that a round here can find: an
+// origin that has taken it back uses ballots above the window.
+func (o *op) sight(v *Value, sent bool) {
+	f, at := fateNever, Ballot{}
+	if sent {
+		f, at = v.fateOf(o)
+	}
+	if f != fateUnknown {
+		o.seen = append(o.seen[max(len(o.seen)+1-maxSightings, 0):], sighting{v.Write(), f, at})
+	}
 }
 
 // origin ends the lineage of a key that was created where nothing was and nothing

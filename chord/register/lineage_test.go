@@ -64,7 +64,7 @@ func TestLineage(t *testing.T) {
 				written[w.Op] = w.Write
 			}
 			for _, op := range all {
-				got, at := v.fateOf(op)
+				got, at := v.fateOf(doubtful(op))
 				stamp, happened := written[op]
 				switch {
 				case got == fateHappened && (!happened || at != stamp), got == fateNever && happened:
@@ -81,7 +81,7 @@ func TestLineage(t *testing.T) {
 
 func TestFateOfNothing(t *testing.T) {
 	var v Value
-	if f, _ := v.fateOf(OpID{5, 1}); f != fateNever {
+	if f, _ := v.fateOf(doubtful(OpID{5, 1})); f != fateNever {
 		t.Errorf("fate %d where nothing was ever written", f)
 	}
 	v.trim(1)
@@ -89,3 +89,5 @@ func TestFateOfNothing(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 }
+
+func doubtful(id OpID) *op { return &op{id: id, doubt: true} }

@@ -29,6 +29,10 @@ type op struct {
 	doubt bool
 	// sent remembers what each of our own rounds that may be out there answers.
 	sent []sentRound
+	// first is the least stamp that anybody can have sent it with; 0 where only its ID tells.
+	first uint64
+	// seen is what the values of other proposers have told of it.
+	seen []sighting
 	// to and number of a Forward that waits for its answer.
 	to      ring.Node
 	forward uint64

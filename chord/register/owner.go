@@ -69,6 +69,9 @@ func (s *Shard) onAccept(from ring.Node, m *Message) {
 	if !s.owns(m.Key) {
 		return
 	}
+	if from != s.cfg.Self {
+		s.sight(m.Key, &m.Cell.Value)
+	}
 	b := m.Cell.Accepted
 	var accepted Ballot
 	if !s.acceptor.awaits(m.Key, b) { // else there is no need to look

@@ -162,7 +162,7 @@ func (s *Shard) apply(r *round, cell Cell) (v Value, changed, force bool) {
 		w := Past{Write: r.stamp(s.cfg.Self, i), Op: o.id}
 		force = force || o.force && !cell.IsZero()
 		if o.doubt && holds(ruleReapply) {
-			f, at := found.fateOf(o.id)
+			f, at := found.fateOf(o)
 			force = true
 			switch f {
 			case fateHappened:
@@ -236,6 +236,11 @@ func (s *Shard) accept(r *round, v Value) {
 	delete(s.rounds, r.number)
 	r.number = s.number()
 	s.rounds[r.number] = r
+	for _, o := range r.ops {
+		if !o.doubt || !holds(ruleFirstStamp) {
+			o.first = r.first
+		}
+	}
 	r.phase = phaseAccept
 	r.yes, r.no, r.drift, r.unsent = 0, 0, 0, 0
 	s.sendAll(&r.group, Message{Kind: MsgAccept, Key: r.queue.key, Round: r.number, Ballot: r.ballot, Next: r.next, Cell: Cell{Accepted: r.ballot, Value: v}})

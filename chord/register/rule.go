@@ -64,4 +64,8 @@ const (
 	ruleCertain
 	// Once a node has sent a change by itself, a late answer counts only if a Pop took something: its own round may end otherwise.
 	ruleLateNothing
+	// What a value told of a doubtful change counts only for those that are built on it: it may never be chosen.
+	ruleSighting
+	// A doubtful change is looked for down to its first try, not its last: else it may happen twice.
+	ruleFirstStamp
 )

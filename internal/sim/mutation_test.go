@@ -54,6 +54,8 @@ var mutations = []takenOut{
 	{rule: "accnotpromise", script: "testdata/accnotpromise.txt"},
 	{rule: "nowindow", limit: 100},
 	{rule: "latenothing", script: "testdata/latenothing.txt"},
+	{rule: "anysighting", hot: true, limit: 300},
+	{rule: "laststamp", hot: true, limit: 300},
 	{rule: "nojoint", reshape: true, limit: 50},
 	{rule: "nosync", reshape: true, limit: 50},
 	{rule: "copyfew", reshape: true, limit: 500},

@@ -1,0 +1,66 @@
+package register_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/sim"
+)
+
+// TestOwnerKeepsTrack: a's change is in doubt, and b changes the key more often than a lineage tells.
+// a sees these values go by, and so its caller learns what became of the change.
+func TestOwnerKeepsTrack(t *testing.T) {
+	const busy = "b writes"
+	for name, tc := range map[string]struct {
+		steps []string
+		want  string // as the key is read in the end
+	}{
+		"it has happened": {[]string{
+			"submit a 2 put k 20", "deliver kind=accept", "drop kind=accepted", busy,
+		}, "done 139 "},
+		"it has not": {[]string{
+			"submit a 2 put k 20", "drop", "submit b 3 put k 30", "drop to=a", "settle", busy,
+		}, "done 20 "},
+		"it was first sent long after it began": {[]string{
+			"submit b 3 put k 30", "settle", "submit a 5 put k 50", "submit a 2 put k 20", "drop", busy,
+			"tick 600ms", "deliver kind=prepare", "stall a", "deliver kind=promise", "drop", busy, "resume a",
+		}, "done 20 "},
+		"it was sent on promises that were late": {[]string{
+			"submit b 3 put k 30", "settle", "submit a 2 put k 20", "deliver kind=prepare", "hold kind=promise", busy,
+			"release", "settle", busy,
+		}, "done 20 "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var s sim.Script
+			var said strings.Builder
+			do := func(line string) {
+				words := strings.Fields(line)
+				said.WriteString(s.Do(words[0], words[1:]))
+			}
+			for _, line := range []string{"ring members=3 replicas=3", "submit a 1 put k 10", "settle", "slow b a"} {
+				do(line)
+			}
+			token := 100
+			for _, line := range tc.steps {
+				if line != busy {
+					do(line)
+					continue
+				}
+				for range 40 {
+					do(fmt.Sprintf("submit b %d put k %d", token, token))
+					do("settle")
+					token++
+				}
+			}
+			for _, line := range []string{"tick 2s", "settle", "tick 1s", "settle", "read c 9 k", "settle", "judge"} {
+				do(line)
+			}
+			require.Contains(t, said.String(), "a answers 2: done")
+			require.Contains(t, said.String(), "c answers 9: "+tc.want)
+			require.True(t, strings.HasSuffix(said.String(), "\nlinearizable\n"), said.String())
+		})
+	}
+}
