@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
@@ -149,21 +150,33 @@ func processorTime(ring *cluster.Cluster) (sum time.Duration, err error) {
 	return sum, nil
 }
 
+// listings is of how many the median counts.
+const listings = 5
+
 // list lists the names of all keys in one answer, and counts them.
 func (b *bench) list(ctx context.Context, ring *cluster.Cluster, r *result) error {
 	var pids []int
 	for _, m := range ring.Members {
 		pids = append(pids, m.PID())
 	}
-	began := time.Now()
-	end := process.Peak(pids...)
-	n, err := countNames(ctx, "http://"+ring.Members[0].HTTPAddr+"/v1/kv/"+prefix+"?keys")
-	most, lost := end()
-	r.list, r.listing = time.Since(began), most
-	if err == nil && n != r.keys {
-		err = fmt.Errorf("there are %d names", n)
+	before, err := process.Memory(pids[0])
+	endAll, endOne := process.Peak(pids...), process.Peak(pids[0])
+	var took []time.Duration
+	for err == nil && len(took) < listings {
+		began, n := time.Now(), 0
+		n, err = countNames(ctx, "http://"+ring.Members[0].HTTPAddr+"/v1/kv/"+prefix+"?keys")
+		if took = append(took, time.Since(began)); err == nil && n != r.keys {
+			err = fmt.Errorf("there are %d names", n)
+		}
 	}
-	return errors.Join(err, lost)
+	most, lost := endAll()
+	after, lostOne := endOne()
+	if err := errors.Join(err, lost, lostOne); err != nil {
+		return err
+	}
+	slices.Sort(took)
+	r.list, r.listing, r.grown = took[listings/2], most, after-before
+	return nil
 }
 
 // countNames returns how many strings there are in an answer, which it does not keep.

@@ -20,7 +20,7 @@ func TestScale(t *testing.T) {
 	require.NoError(t, run(t.Context(), b, "500,1200", nil), "%s", &out)
 	_, table, _ := strings.Cut(out.String(), "| keys |")
 	require.True(t, strings.HasPrefix(table, " 500 | 1200 |\n|---|---|---|\n"), table)
-	require.Equal(t, 10, strings.Count(table, "\n"))
+	require.Equal(t, 11, strings.Count(table, "\n"))
 }
 
 func TestArguments(t *testing.T) {

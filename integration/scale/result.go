@@ -13,6 +13,7 @@ type result struct {
 	keys                       int
 	fill, start, compare, list time.Duration
 	memory, disk, listing      int64   // bytes
+	grown                      int64   // bytes, of the member that lists
 	share                      float64 // of a core, by a member at rest
 }
 
@@ -41,6 +42,7 @@ func write(out io.Writer, all []result) error {
 	row("processor time of a member in the minute after that", func(r *result) string { return fmt.Sprintf("%.2f %% of a core", 100*r.share) })
 	row("listing all names takes", func(r *result) string { return seconds(r.list) })
 	row("most memory of a member meanwhile", func(r *result) string { return mebibytes(r.listing) })
+	row("the member that lists grows by", func(r *result) string { return mebibytes(r.grown) })
 	_, err := io.WriteString(out, text.String())
 	return err
 }
