@@ -160,8 +160,8 @@ ui-test: ## the web page in a real Chromium; pictures in bin/ui (installs Debian
 vault-demo: ## three Vault servers on their plugins alone: write secrets, kill the active one, lose nothing
 	@cd integration/hosts/vault && $(GO) run ./demo
 
-bench-vault: ## secrets that real Vault servers write and read on Raft, on the adapter, and stock ones on agents
-	@cd integration/hosts/vault && $(GO) run ./bench
+bench-vault: build ## secrets that real Vault servers write and read on Raft, on the adapter, and stock ones on agents
+	@cd integration/hosts/vault && $(GO) run ./bench -bin $(abspath $(BIN))
 
 node-test: ## a host and a plugin in Node (installs Debian's nodejs and npm if there is no npm)
 	@command -v npm >/dev/null || { apt-get update && apt-get install -y --no-install-recommends nodejs npm; } || \

@@ -3,12 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -22,6 +24,7 @@ func main() {
 	flag.IntVar(&cfg.Rounds, "rounds", 5, "how often each is measured")
 	flag.IntVar(&cfg.Secrets, "secrets", 5000, "how many secrets there are")
 	flag.DurationVar(&cfg.Time, "time", 5*time.Second, "how long each is measured in a round")
+	flag.StringVar(&cfg.Plugin, "bin", "", "the chord-plugin `BINARY`; by default one is built, without the compiler's profile")
 	module := flag.String("module", ".", "the `DIRECTORY` of the module integration/hosts/vault")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -46,7 +49,12 @@ func run(ctx context.Context, cfg pace.Config, module string, rest []string) (er
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(cfg.Dir)) }()
 	fmt.Println("building Vault and chord-plugin; the first time it takes minutes")
-	if cfg.Vault, cfg.Plugin, err = fleet.Build(ctx, module, cfg.Dir); err != nil {
+	vault, plugin, err := fleet.Build(ctx, module, cfg.Dir)
+	if err != nil {
+		return err
+	}
+	cfg.Vault = vault
+	if cfg.Plugin, err = filepath.Abs(cmp.Or(cfg.Plugin, plugin)); err != nil {
 		return err
 	}
 	table, err := pace.Run(ctx, cfg)
