@@ -253,7 +253,7 @@ func (s *Store) commitBatch(batch []request, scratch []byte) []byte {
 		s.expiring.add(batch, isExpiring)
 	}
 	s.commits.finish(bytes, took)
-	s.measure(took, writes, bytes)
+	s.measures.add(measured{took, writes, bytes})
 	for i := range batch {
 		batch[i].answer(err)
 	}

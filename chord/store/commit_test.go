@@ -148,13 +148,21 @@ func TestGroupCommit(t *testing.T) {
 			require.EqualValues(t, shard+5*i, seq)
 		}
 	}
-	largest := 0.0 // over an hour's turn too
-	for _, interval := range sink.Data() {
-		if sample, ok := interval.Samples["t.store.commit.writes"]; ok {
-			largest = max(largest, sample.Max)
+	reported := func(want float64) bool { // over an hour's turn too
+		total := 0.0
+		for _, interval := range sink.Data() {
+			interval.RLock()
+			if sample, ok := interval.Samples["t.store.commit.writes"]; ok {
+				total += sample.Sum
+			}
+			interval.RUnlock()
 		}
+		return total == want
 	}
-	require.Equal(t, float64(waiting), largest)
+	require.Eventually(t, func() bool { return reported(1 + waiting) }, deadline, 10*time.Millisecond)
+	put(t, s, "last", cellOf(1, 0))
+	require.NoError(t, s.Close())
+	require.True(t, reported(2+waiting), "nothing is left untold at the end")
 }
 
 func TestBatchesAndQueueAreBounded(t *testing.T) {

@@ -48,7 +48,7 @@ type Options struct {
 	Shards int
 	// Logger takes warnings, and Pebble's own lines at debug.
 	Logger hclog.Logger
-	// Metrics may be nil. The store counts under "store".
+	// Metrics may be nil. The store counts under "store"; its batches up to half a second later.
 	Metrics *metrics.Metrics
 	// MaxBatchBytes bounds what one sync covers. A single Commit above it is a
 	// batch of its own.
@@ -130,7 +130,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 			},
 			WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 				s.log.Warn("writes wait for the disk", "reason", info.Reason)
-				s.count("stalls", 1)
+				s.measures.count("stalls")
 			},
 			FlushBegin: func(pebble.FlushInfo) { s.unflushed.Store(0) },
 			FlushEnd:   s.tabled.flushEnded,

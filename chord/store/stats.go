@@ -2,7 +2,6 @@ package store
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -42,20 +41,4 @@ func (s *Store) Stats() (Stats, error) {
 	}
 	st.Cells -= min(st.Cells, s.fencedRows())
 	return st, nil
-}
-
-// measure counts a batch.
-func (s *Store) measure(took time.Duration, writes, bytes int) {
-	if m := s.opts.Metrics; m != nil {
-		m.AddSample([]string{"store", "commit", "ms"}, float32(took.Seconds()*1000))
-		m.AddSample([]string{"store", "commit", "writes"}, float32(writes))
-		m.IncrCounter([]string{"store", "bytes"}, float32(bytes))
-	}
-}
-
-// count adds to a counter.
-func (s *Store) count(name string, n float32) {
-	if m := s.opts.Metrics; m != nil {
-		m.IncrCounter([]string{"store", name}, n)
-	}
 }

@@ -68,6 +68,7 @@ type Store struct {
 	changes   changes
 	recent    recent
 	tabled    tabled
+	measures  measures
 	expiring  changes       // of those that ExpiringChanges tells of
 	unflushed atomic.Uint64 // cells, and rows of fenced, written since the last flush began
 
@@ -103,6 +104,7 @@ func open(opts Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{opts: opts, log: opts.Logger, disk: newDisk(opts.FS), dir: dir, closed: make(chan struct{})}
+	s.measures.to = opts.Metrics
 	s.commits.init()
 	s.recent.init()
 	if err := s.openDatabase(); err != nil {
@@ -111,7 +113,6 @@ func open(opts Options) (*Store, error) {
 	if err := dir.ready(); err != nil {
 		return nil, errors.Join(err, s.closeDatabase(), dir.close())
 	}
-	s.tabled.opened = s.tabled.applied.Load()
 	s.changes.init(s.identity.Boot)
 	s.expiring.init(s.identity.Boot)
 	s.wg.Add(3)
@@ -142,6 +143,9 @@ func (s *Store) openDatabase() error {
 	}
 	if err == nil {
 		err = s.load(ready)
+	}
+	if ready { // a new database has no cells
+		s.tabled.opened = s.tabled.applied.Load()
 	}
 	if failed := s.disk.err(); failed != nil {
 		err = failed // the first cause; Pebble has gone on with a frozen disk
@@ -322,7 +326,7 @@ func (s *Store) watch() {
 	case <-s.closed:
 		return
 	}
-	s.count("failures", 1)
+	s.measures.count("failures")
 	if s.opts.OnFail != nil {
 		s.opts.OnFail(s.disk.err())
 	}
@@ -362,6 +366,7 @@ func (s *Store) close() error {
 	close(s.closed)
 	s.stopCounting()
 	s.wg.Wait()
+	s.measures.report()
 	s.usable.Lock() // after the last read
 	defer s.usable.Unlock()
 	s.recent.forget()

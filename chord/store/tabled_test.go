@@ -56,14 +56,19 @@ func TestTablesAloneAreEnough(t *testing.T) {
 	require.Greater(t, without, 600*keys/2, "most were read from the tables alone")
 }
 
-// TestNewKeysAreNotSoughtInMemtables: once something was flushed, only what was written since is.
+// TestNewKeysAreNotSoughtInMemtables: only what was written since the last flush is, and all until
+// the first one of a directory that was there before.
 func TestNewKeysAreNotSoughtInMemtables(t *testing.T) {
-	s := mustOpen(t, Options{Memory: true})
+	opts := small(vfs.NewMem())
+	s := mustOpen(t, opts)
 	put(t, s, "a", cellOf(1, 0))
+	require.True(t, s.tabled.has("new") || s.tabled.has("other"), "one of them may share its slot")
+	require.False(t, s.tabled.has("a"))
+	require.NoError(t, s.Close())
+
+	s = mustOpen(t, opts)
 	require.False(t, s.tabled.has("new"), "the log may have brought it")
 	require.NoError(t, s.db.Flush())
 	require.True(t, s.tabled.has("new"))
 	require.True(t, s.tabled.has("a"))
-	put(t, s, "a", cellOf(2, 0))
-	require.False(t, s.tabled.has("a"))
 }

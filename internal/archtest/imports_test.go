@@ -26,7 +26,7 @@ var ours = map[string][]string{
 	"chord/fence":          {"chord/register", "chord/ring"},
 	"chord/txn":            {"chord/register"},
 	"chord/session":        {"chord/register", "chord/txn"},
-	"chord/store":          {"chord/ring", "chord/register"},
+	"chord/store":          {"chord/ring", "chord/register", "internal/beat"},
 	"gossip":               {"chord/ring", "internal/beat"},
 	"mesh":                 {"chord/ring", "internal/beat", "internal/socket"},
 	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/beat", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
