@@ -109,6 +109,11 @@ func (f *felt) add(more felt) {
 // rate is how many operations were done in a second.
 func (f felt) rate() float64 { return float64(len(f.took[0])) / f.elapsed.Seconds() }
 
+// pausing is how many callers paused after a refusal, on average.
+func (f felt) pausing() int {
+	return int(float64(len(f.took[backend.NotReady])) * pause.Seconds() / f.elapsed.Seconds())
+}
+
 func (f felt) String() string {
 	s := fmt.Sprintf("%5.0f a second", f.rate())
 	for _, code := range slices.Sorted(maps.Keys(f.took)) {

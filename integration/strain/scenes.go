@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -39,18 +40,33 @@ func (b *bench) crowd(ctx context.Context) error {
 // in the next. The first turn writes the keys for the first time, and does not count.
 func (b *bench) crowdAt(ctx context.Context, way string, at []backend.Backend) {
 	b.call(ctx, b.crowds[0], at, put)
-	all := make([]felt, len(b.crowds))
+	all, turn := make([]felt, len(b.crowds)), b.each*2/5
+	largest, next := len(all)-1, b.crowds[len(all)-2]
+	var beside felt
 	for range 3 * b.rounds {
 		for i, n := range b.crowds {
-			all[i].add(callApart(ctx, b.each*2/5, 0, n, at, put))
+			all[i].add(callApart(ctx, turn, 0, n, at, put))
 		}
+		// Refused callers take the machine from the members, also where nothing of ours runs for them.
+		var wg sync.WaitGroup
+		wg.Go(func() { callApart(ctx, turn, 0, all[largest].pausing(), []backend.Backend{refuser{}}, put) })
+		beside.add(callApart(ctx, turn, 0, next, at, put))
+		wg.Wait()
 	}
 	var peak float64
 	for i, f := range all {
 		b.say(f, "put, %d callers, %s", b.crowds[i], way)
 		peak = max(peak, f.rate())
 	}
-	fmt.Fprintf(b.out, "%s: the largest crowd gets %.0f %% of the peak done\n", way, 100*all[len(all)-1].rate()/peak)
+	b.say(beside, "put, %d callers, %s, beside %d who call nobody", next, way, all[largest].pausing())
+	fmt.Fprintf(b.out, "%s: the largest crowd gets %.0f %% of the peak done, and %.0f %% of that\n", way, 100*all[largest].rate()/peak, 100*all[largest].rate()/beside.rate())
+}
+
+// refuser refuses each put at once.
+type refuser struct{ backend.Backend }
+
+func (refuser) Put(context.Context, string, []byte, backend.PutOptions) (uint64, error) {
+	return 0, &backend.Error{Code: backend.NotReady}
 }
 
 // link delays all to and from one member, while callers are at the others.
