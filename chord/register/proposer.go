@@ -20,7 +20,10 @@ const restsAfter = 10 * time.Second
 // proposer returns the node that is to propose an operation, which may be this one.
 func (s *Shard) proposer(o *op) ring.Node {
 	self := s.cfg.Self
-	if o.force || o.byOld || o.origin != 0 && o.change.writes() { // a Forward does not say so, and has one window
+	if o.force || o.byOld { // a Forward does not say so
+		return self
+	}
+	if o.origin != 0 && o.change.writes() { // its window is this node's alone
 		return self
 	}
 	g := s.placement.Group(o.key)

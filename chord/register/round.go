@@ -417,6 +417,10 @@ func (s *Shard) confirm(r *round, from ring.Node, accepted Ballot) {
 	}
 	if accepted != r.base.Accepted {
 		s.against(r, from)
+		// One more may never answer, and a Prepare can do without it.
+		if end := s.now.Mono + s.cfg.Hedge; s.rounds[r.number] == r && end < r.timer.at {
+			s.timers.set(&r.timer, end, func() { s.lost(r, true) })
+		}
 		return
 	}
 	r.yes |= 1 << i
