@@ -149,15 +149,15 @@ func TestGroupCommit(t *testing.T) {
 		}
 	}
 	reported := func(want float64) bool { // over an hour's turn too
-		total := 0.0
+		total, largest := 0.0, 0.0
 		for _, interval := range sink.Data() {
 			interval.RLock()
 			if sample, ok := interval.Samples["t.store.commit.writes"]; ok {
-				total += sample.Sum
+				total, largest = total+sample.Sum, max(largest, sample.Max)
 			}
 			interval.RUnlock()
 		}
-		return total == want
+		return total == want && largest == waiting
 	}
 	require.Eventually(t, func() bool { return reported(1 + waiting) }, deadline, 10*time.Millisecond)
 	put(t, s, "last", cellOf(1, 0))
