@@ -38,8 +38,11 @@ func (s *Shard) proposer(o *op) ring.Node {
 	if sole := s.sole(o); g.Index(self) >= 0 && g.Index(sole) >= 0 && s.usable(sole) {
 		return sole
 	}
+	if o.origin != 0 {
+		return self
+	}
 	for _, owner := range g.Owners() {
-		if o.origin == 0 && s.usable(owner) {
+		if s.usable(owner) {
 			return owner
 		}
 	}
