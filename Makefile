@@ -90,7 +90,7 @@ bench-peers: build ## the ring beside etcd and a store on hashicorp/raft, into d
 peers-test: ## the harness of bench-peers: each workload with each system for a moment
 	cd bench && $(GO) vet ./... && $(GO) test -count 1 -timeout 10m ./...
 
-bench-reshape: build ## p50 and p99 at rest and while 100,000 keys of 1 KiB move to a new member
+bench-reshape: build ## how soon a lost disk is whole again; p50 and p99 at rest and while 100,000 keys of 1 KiB move to a new member
 	@$(GO) build -o bin/move ./integration/move
 	@bin/move -bin $(BIN)
 
