@@ -193,9 +193,7 @@ func (s *Shard) completes(q *queue, node ring.Node) bool {
 func (s *Shard) hurry(q *queue) {
 	q.tries = 0
 	if r := q.round; r != nil && r.phase == phasePrepare {
-		if end := s.now.Mono + s.attempt(q, r.bytes); end < r.timer.at {
-			s.timers.set(&r.timer, end, r.timer.fire)
-		}
+		s.timers.sooner(&r.timer, s.now.Mono+s.attempt(q, r.bytes), r.timer.fire)
 	}
 }
 

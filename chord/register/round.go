@@ -390,15 +390,13 @@ func (s *Shard) missing(r *round) {
 	if s.rounds[r.number] != r || r.no&^r.unsent == 0 || s.reachable(&r.group)&^(r.yes|r.no) != 0 || r.group.Tally(r.yes, r.no) != ring.VotePending {
 		return
 	}
-	if end := s.now.Mono + max(4*s.took, s.cfg.Hedge)<<min(r.queue.tries, maxDoubled); end < r.timer.at {
-		s.timers.set(&r.timer, end, func() {
-			if r.group.Tally(r.yes, r.no) == ring.VotePending {
-				s.lost(r, true)
-			} else {
-				s.late(r)
-			}
-		})
-	}
+	s.timers.sooner(&r.timer, s.now.Mono+max(4*s.took, s.cfg.Hedge)<<min(r.queue.tries, maxDoubled), func() {
+		if r.group.Tally(r.yes, r.no) == ring.VotePending {
+			s.lost(r, true)
+		} else {
+			s.late(r)
+		}
+	})
 }
 
 // waited goes on with a round that had its quorum and only waited for the last
@@ -418,8 +416,8 @@ func (s *Shard) confirm(r *round, from ring.Node, accepted Ballot) {
 	if accepted != r.base.Accepted {
 		s.against(r, from)
 		// One more may never answer, and a Prepare can do without it.
-		if end := s.now.Mono + s.cfg.Hedge; s.rounds[r.number] == r && end < r.timer.at {
-			s.timers.set(&r.timer, end, func() { s.lost(r, true) })
+		if s.rounds[r.number] == r {
+			s.timers.sooner(&r.timer, s.now.Mono+s.cfg.Hedge, func() { s.lost(r, true) })
 		}
 		return
 	}

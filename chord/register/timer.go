@@ -29,6 +29,13 @@ func (h *timers) set(t *timer, at time.Duration, fire func()) {
 	h.up(t.place - 1)
 }
 
+// sooner is set, unless t is due by then anyway.
+func (h *timers) sooner(t *timer, at time.Duration, fire func()) {
+	if at < t.at {
+		h.set(t, at, fire)
+	}
+}
+
 // stop ends t; a timer that is not set is left alone.
 func (h *timers) stop(t *timer) {
 	if t.place == 0 {
