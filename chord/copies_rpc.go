@@ -1,7 +1,6 @@
 package chord
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"math"
@@ -67,14 +66,14 @@ type pageReply struct {
 	Fences carried
 	// Alone: nobody else asks the member for keys.
 	Alone bool
-	// Packed is Copies as antientropy.Pack writes them: msgpack looks at each field by reflection.
+	// Packed is Copies as antientropy.AppendNote writes them: msgpack looks at each field by reflection.
 	Packed []byte
 }
 
 // unpack puts what came packed into Copies.
 func (p *pageReply) unpack() (err error) {
 	if len(p.Packed) > 0 {
-		p.Copies, err = antientropy.Unpack(p.Packed)
+		p.Copies, err = antientropy.Unpack(p.Packed, int(min(p.Scanned, maxPageLimit)))
 	}
 	return err
 }
@@ -102,18 +101,25 @@ func (n *Node) onPage(ctx context.Context, req *pageRequest) (*pageReply, error)
 		limit = pageLimit
 	}
 	reply := &pageReply{Next: req.After, Alone: n.callers.gone()}
+	if req.Packed && len(req.Keys) == 0 {
+		reply.Packed = make([]byte, 0, limit*noteBytes)
+	}
+	shown := shownTo(st.placement, id, req.Which)
 	// add notes what this member holds of a key, if the asker is to know of it.
-	add := func(key string, held register.Front) {
-		if held.Accepted.IsZero() || key == voteKey || req.Which == whichNew && !st.placement.OwnsNew(id, key) || req.Which == whichBoth && !st.placement.Owns(id, key) {
-			return
+	add := func(key []byte, held register.Front) {
+		switch {
+		case held.Accepted.IsZero() || string(key) == voteKey || !shown(key):
+		case req.Packed:
+			reply.Packed = antientropy.AppendNote(reply.Packed, key, held.Accepted, !held.IsTombstone())
+		default:
+			reply.Copies = append(reply.Copies, antientropy.Note{Key: string(key), Time: held.Accepted.Time, Node: held.Accepted.Node, Live: !held.IsTombstone()})
 		}
-		reply.Copies = append(reply.Copies, antientropy.Note{Key: key, Time: held.Accepted.Time, Node: held.Accepted.Node, Live: !held.IsTombstone()})
 	}
 	whole := func(key string, cell *register.Cell) {
 		if req.Which == whichBoth {
 			cell = n.fences.certain(cell)
 		}
-		add(key, cell.Front())
+		add([]byte(key), cell.Front())
 	}
 	if len(req.Keys) > 0 {
 		err = n.lookAt(ctx, req.Keys, whole)
@@ -122,7 +128,7 @@ func (n *Node) onPage(ctx context.Context, req *pageRequest) (*pageReply, error)
 		var page store.Skimmed
 		page, err = n.store.Skim(ctx, store.SkimOptions{After: req.After, UpTo: req.UpTo, Limit: limit, Internal: true}, func(row *store.Row) error {
 			if !row.Tagged {
-				add(string(row.Key), row.Front)
+				add(row.Key, row.Front)
 				return nil
 			}
 			cell, err := row.Cell()
@@ -151,15 +157,24 @@ func (n *Node) onPage(ctx context.Context, req *pageRequest) (*pageReply, error)
 			reply.Total = stats.Cells
 		}
 	}
-	if req.Packed {
-		reply.Copies, reply.Packed = nil, antientropy.Pack(reply.Copies)
-	}
 	// The epoch may have changed while the page was read, and what was read then
 	// counts for neither.
 	if _, err := n.owner(req.Epoch); err != nil {
 		return nil, err
 	}
 	return reply, nil
+}
+
+// shownTo returns whether a page for a member has a key.
+func shownTo(p *ring.Placement, member ring.ID, w which) func(key []byte) bool {
+	conf := p.Configuration()
+	switch {
+	case w == whichNew && !(conf.New.Everybody() && conf.New.Has(member)):
+		return func(key []byte) bool { return p.OwnsNew(member, string(key)) }
+	case w == whichBoth && !p.OwnsAll(member.Node()):
+		return func(key []byte) bool { return p.Owns(member, string(key)) }
+	}
+	return func([]byte) bool { return true }
 }
 
 // lookAt calls f with those of the named keys that this member has a cell of.
@@ -246,12 +261,18 @@ func (n *Node) onCells(ctx context.Context, req *cellsRequest) (*cellsReply, err
 // bytes, and one at least unless that has more than first.
 func (n *Node) cellsOf(ctx context.Context, keys []string, most, first int) ([][]byte, error) {
 	cells := make([][]byte, len(keys))
+	var room []byte // for the next cells, which may be about as large
 	err := n.store.Pick(ctx, keys, func(i int, row *store.Row) error {
 		if most -= row.Size(); most < 0 && (i > 0 || row.Size() > first) {
 			cells = cells[:i]
 			return store.ErrFull
 		}
-		cells[i] = bytes.Clone(row.Bytes())
+		size := row.Size()
+		if size > len(room) {
+			room = make([]byte, size+min(size*(len(keys)-i-1), max(most, 0), cellsBytes))
+		}
+		cells[i], room = room[:size:size], room[size:]
+		copy(cells[i], row.Bytes())
 		return nil
 	})
 	return cells, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -79,35 +80,77 @@ func (n *Node) onAdopt(ctx context.Context, req *adoptRequest) (*adoptReply, err
 	return reply, nil
 }
 
-// adoption is a cell that a shard is to take.
+// adoption is the cells that one shard is to take.
 type adoption struct {
 	driver *driver
-	token  uint64
-	result <-chan register.Result
+	// cells are their places among all cells. Their tokens follow each other from first on.
+	cells   []int
+	first   uint64
+	results <-chan register.Result
 }
 
 // copyCells gives cells that others hold to this node's shards: to each all of its own at once, so
-// that they are one request to the store.
-func (n *Node) copyCells(st *ringState, cells []transfer.Offer) []adoption {
-	begun, of := make([]adoption, len(cells)), map[*driver][]int{}
+// that they are one request to the store. It waits until they are durable, or settled otherwise.
+// Those that do not get settled in time are given up.
+func (n *Node) copyCells(ctx context.Context, st *ringState, cells []transfer.Offer) ([]register.Outcome, error) {
+	begun := make([]adoption, len(st.drivers))
 	for i := range cells {
 		d := n.driver(st, cells[i].Key)
-		begun[i].driver, of[d] = d, append(of[d], i) // also for one that is closed, and takes nothing
+		a := &begun[d.index]
+		a.driver, a.cells = d, append(a.cells, i)
 	}
-	epoch := st.placement.Configuration().Epoch
-	for d, some := range of {
-		d.look(func(now register.Now) {
-			for _, i := range some {
-				a, c := &begun[i], &cells[i]
-				if a.token, a.result = d.await(); c.Chosen {
-					d.shard.Learn(now, a.token, epoch, c.Key, c.Cell)
-				} else {
-					d.shard.Adopt(now, a.token, epoch, c.Key, c.Cell)
-				}
+	begun = slices.DeleteFunc(begun, func(a adoption) bool { return a.driver == nil })
+	for i := range begun {
+		begun[i].begin(st.placement.Configuration().Epoch, cells)
+	}
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	defer context.AfterFunc(n.ctx, cancel)()
+	outcomes := slices.Repeat([]register.Outcome{register.Unknown}, len(cells)) // the disk may have them
+	for i := range begun {
+		begun[i].end(ctx, outcomes)
+	}
+	if err := n.ctx.Err(); err != nil {
+		return nil, err
+	}
+	return outcomes, nil
+}
+
+// begin gives the shard its cells. One that is closed takes nothing, and tells nothing.
+func (a *adoption) begin(epoch uint64, cells []transfer.Offer) {
+	d := a.driver
+	d.look(func(now register.Now) {
+		a.first, a.results = d.await(len(a.cells))
+		for i, at := range a.cells {
+			if c, token := &cells[at], a.first+uint64(i); c.Chosen {
+				d.shard.Learn(now, token, epoch, c.Key, c.Cell)
+			} else {
+				d.shard.Adopt(now, token, epoch, c.Key, c.Cell)
+			}
+		}
+	})
+}
+
+// end notes how each cell has ended. When the time is over it gives up the others.
+func (a *adoption) end(ctx context.Context, outcomes []register.Outcome) {
+	note := func(res register.Result) { outcomes[a.cells[res.Token-a.first]] = res.Outcome }
+	for range a.cells {
+		select {
+		case res := <-a.results:
+			note(res)
+			continue
+		case <-ctx.Done():
+		}
+		a.driver.input(func(now register.Now) {
+			for i := range a.cells {
+				a.driver.shard.Cancel(now, a.first+uint64(i))
 			}
 		})
+		for len(a.results) > 0 {
+			note(<-a.results)
+		}
+		return
 	}
-	return begun
 }
 
 // adoptAll gives encoded cells to this node's shards and waits until they are
@@ -127,41 +170,11 @@ func (n *Node) adoptAll(ctx context.Context, st *ringState, keys []string, cells
 			offers, offered = append(offers, transfer.Offer{Key: key, Cell: cell}), append(offered, i)
 		}
 	}
-	taken, err := n.settled(ctx, n.copyCells(st, offers))
+	taken, err := n.copyCells(ctx, st, offers)
 	for i, o := range taken {
 		outcomes[offered[i]] = o
 	}
 	return outcomes, err
-}
-
-// settled waits until cells that were given to shards are durable, or settled
-// otherwise. Those that do not get settled in time are given up.
-func (n *Node) settled(ctx context.Context, begun []adoption) ([]register.Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
-	defer cancel()
-	outcomes := make([]register.Outcome, len(begun))
-	for i := range begun {
-		select {
-		case res := <-begun[i].result:
-			outcomes[i] = res.Outcome
-		case <-ctx.Done():
-			outcomes[i] = begun[i].giveUp()
-		case <-n.ctx.Done():
-			return nil, n.ctx.Err()
-		}
-	}
-	return outcomes, nil
-}
-
-// giveUp ends an adoption whose time is over and returns how it stands.
-func (a *adoption) giveUp() register.Outcome {
-	a.driver.input(func(now register.Now) { a.driver.shard.Cancel(now, a.token) })
-	select {
-	case res := <-a.result:
-		return res.Outcome
-	default:
-		return register.Unknown // the disk has it
-	}
 }
 
 // errLargeCell: a cell has to be fetched by itself.

@@ -1,6 +1,8 @@
 package chord
 
 import (
+	"context"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +16,27 @@ func TestCellsForClosedShardsAreGivenUp(t *testing.T) {
 	n := openRing(t, 1)[0]
 	st := n.ring.Load()
 	require.NoError(t, n.Close())
-	begun := n.copyCells(st, []transfer.Offer{{Key: "k"}})
-	require.Equal(t, register.Unknown, begun[0].giveUp())
+	_, err := n.copyCells(t.Context(), st, []transfer.Offer{{Key: "k"}})
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+// Each outcome belongs to its cell, in whichever shard that lies.
+func TestEachCellHasItsOutcome(t *testing.T) {
+	n := openRing(t, 1)[0]
+	var cells []transfer.Offer
+	var want []register.Outcome
+	for i := range 200 {
+		c, outcome := transfer.Offer{Key: fmt.Sprint("k", i), Chosen: true}, register.Refused // the ring does not change
+		if i%3 == 0 {
+			c.Cell.Accepted.Time, outcome = register.MaxTime, register.Drifted
+		}
+		cells, want = append(cells, c), append(want, outcome)
+	}
+	over, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, ctx := range []context.Context{t.Context(), over} {
+		got, err := n.copyCells(ctx, n.ring.Load(), cells)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
 }

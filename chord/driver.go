@@ -92,7 +92,7 @@ func (d *driver) take(f func(now register.Now)) {
 	for _, res := range ready.Results {
 		if c := d.callers[res.Token]; c != nil {
 			delete(d.callers, res.Token)
-			c <- res // has room for the one result
+			c <- res // has room for the result of each token
 		}
 	}
 	d.arm()
@@ -175,18 +175,22 @@ func (d *driver) synced(upTo uint64, err error) {
 // driver that is closed.
 func (d *driver) begin(start func(now register.Now, token uint64)) (token uint64, result <-chan register.Result) {
 	d.look(func(now register.Now) {
-		token, result = d.await()
+		token, result = d.await(1)
 		start(now, token)
 	})
 	return token, result
 }
 
-// await returns a new token, and where its one result comes. The lock is held.
-func (d *driver) await() (token uint64, result <-chan register.Result) {
-	c := make(chan register.Result, 1)
-	d.token++
-	d.callers[d.token] = c
-	return d.token, c
+// await returns the first of n new tokens, which follow each other, and where the one result of each
+// comes. The lock is held.
+func (d *driver) await(n int) (first uint64, results <-chan register.Result) {
+	c := make(chan register.Result, n)
+	first = d.token + 1
+	for range n {
+		d.token++
+		d.callers[d.token] = c
+	}
+	return first, c
 }
 
 // stop has the driver stand still until goOn.

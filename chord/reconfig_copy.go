@@ -208,7 +208,7 @@ func (s *keyCopier) Take(cells []transfer.Offer) error {
 	for i := range cells {
 		bytes += len(cells[i].Key) + cells[i].Cell.Value.Size()
 	}
-	outcomes, err := s.node.settled(s.ctx, s.node.copyCells(s.st, cells))
+	outcomes, err := s.node.copyCells(s.ctx, s.st, cells)
 	if err != nil {
 		return err
 	}

@@ -200,8 +200,9 @@ func (s *Shard) Drop(now Now, token uint64, keys []string) {
 // releaseResults answers what waited for writes up to seq.
 func (s *Shard) releaseResults(seq uint64) {
 	kept := s.answers[:0]
-	for _, a := range s.answers {
+	for i, a := range s.answers {
 		if a.seq <= seq {
+			s.ready.Results = slices.Grow(s.ready.Results, len(s.answers)-i) // copied cells come by the hundred
 			s.answerCaller(a.res)
 		} else {
 			kept = append(kept, a)

@@ -80,12 +80,24 @@ func (r *recent) learn(key string, cell []byte, writes uint64) {
 	}
 }
 
-// await remembers that a key had no cell after writes has returned.
-func (r *recent) await(key string, writes uint64) {
-	p := r.part(key)
+// allWrites returns what await asks for.
+func (r *recent) allWrites() (writes [recentParts]uint64) {
+	for i := range r.parts {
+		p := &r.parts[i]
+		p.mu.Lock()
+		writes[i] = p.writes
+		p.mu.Unlock()
+	}
+	return writes
+}
+
+// await remembers that a key had no cell after allWrites has returned.
+func (r *recent) await(key string, writes *[recentParts]uint64) {
+	part := ShardOf(key, recentParts)
+	p := &r.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.writes != writes {
+	if p.writes != writes[part] {
 		return
 	}
 	if p.awaited == nil || len(p.awaited) == mostAwaited {

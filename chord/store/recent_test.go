@@ -108,9 +108,9 @@ func TestCopiedCellsAreNotRemembered(t *testing.T) {
 		require.EqualValues(t, 1, numberOf(c))
 	}
 
-	writes := s.recent.writes("late")
+	writes := s.recent.allWrites()
 	put(t, s, "late", cellOf(1, recentCell))
-	s.recent.await("late", writes)
+	s.recent.await("late", &writes)
 	require.False(t, s.recent.awaits("late"), "it was written meanwhile")
 
 	for i := range 2 * recentParts * mostAwaited {

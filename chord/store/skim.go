@@ -107,10 +107,7 @@ func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row)
 	if len(keys) == 0 {
 		return nil
 	}
-	writes := make([]uint64, len(keys))
-	for i, key := range keys {
-		writes[i] = s.recent.writes(key)
-	}
+	writes := s.recent.allWrites()
 	lower, upper := appendCellKey(nil, slices.Min(keys)), append(appendCellKey(nil, slices.Max(keys)), 0)
 	var row Row
 	var want []byte
@@ -134,7 +131,7 @@ func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row)
 	}
 	for i, key := range keys[:picked] {
 		if !there[i] {
-			s.recent.await(key, writes[i]) // whoever copies cells looks for each first
+			s.recent.await(key, &writes) // whoever copies cells looks for each first
 		}
 	}
 	return nil

@@ -3,7 +3,9 @@ package antientropy
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
@@ -13,37 +15,30 @@ const packedHead = 4 + 8 + 8 + 1
 
 var errPacked = errors.New("packed notes are malformed")
 
-// Pack writes notes one after the other.
-func Pack(notes []Note) []byte {
-	size := len(notes) * packedHead
-	for i := range notes {
-		size += len(notes[i].Key)
+// AppendNote appends the packed note of a key, which stays the caller's.
+func AppendNote(b, key []byte, accepted register.Ballot, live bool) []byte {
+	b = binary.BigEndian.AppendUint32(b, uint32(len(key)))
+	b = binary.BigEndian.AppendUint64(b, accepted.Time)
+	b = binary.BigEndian.AppendUint64(b, uint64(accepted.Node))
+	if b = append(b, 0); live {
+		b[len(b)-1] = 1
 	}
-	b := make([]byte, 0, size)
-	for _, n := range notes {
-		b = binary.BigEndian.AppendUint32(b, uint32(len(n.Key)))
-		b = binary.BigEndian.AppendUint64(b, n.Time)
-		b = binary.BigEndian.AppendUint64(b, uint64(n.Node))
-		live := byte(0)
-		if n.Live {
-			live = 1
-		}
-		b = append(append(b, live), n.Key...)
-	}
-	return b
+	return append(b, key...)
 }
 
-// Unpack reads what Pack wrote. It keeps nothing of b.
-func Unpack(b []byte) (notes []Note, err error) {
-	for len(b) > 0 {
+// Unpack reads packed notes, about so many. It keeps nothing of b. Their keys are parts of one string,
+// so who keeps one for long clones it.
+func Unpack(b []byte, about int) (notes []Note, err error) {
+	notes = slices.Grow(notes, max(min(about, len(b)/packedHead), 0))
+	for all := string(b); len(b) > 0; {
 		if len(b) < packedHead || b[20] > 1 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-packedHead) {
 			return nil, errPacked
 		}
 		end := packedHead + int(binary.BigEndian.Uint32(b))
 		notes = append(notes, Note{
-			Key: string(b[packedHead:end]), Time: binary.BigEndian.Uint64(b[4:]), Node: ring.Node(binary.BigEndian.Uint64(b[12:])), Live: b[20] == 1,
+			Key: all[packedHead:end], Time: binary.BigEndian.Uint64(b[4:]), Node: ring.Node(binary.BigEndian.Uint64(b[12:])), Live: b[20] == 1,
 		})
-		b = b[end:]
+		b, all = b[end:], all[end:]
 	}
 	return notes, nil
 }

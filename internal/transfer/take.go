@@ -3,6 +3,7 @@ package transfer
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -77,7 +78,12 @@ func (c *copier) take(upTo string, more bool) error {
 // newestUpTo returns the keys of a range in their order, and how many notes of each giver that took.
 func (c *copier) newestUpTo(upTo string, more bool) (found []*newest, told []int) {
 	told = make([]int, len(c.givers))
-	for {
+	most := 0 // notes of one giver, and often all there are
+	for _, g := range c.givers {
+		most = max(most, len(g.notes))
+	}
+	found = make([]*newest, 0, most)
+	for room := []newest(nil); ; room = room[1:] {
 		key, left := "", false
 		for i, g := range c.givers {
 			if told[i] < len(g.notes) && (!left || g.notes[told[i]].Key < key) {
@@ -87,8 +93,11 @@ func (c *copier) newestUpTo(upTo string, more bool) (found []*newest, told []int
 		if !left || more && key > upTo {
 			return found, told
 		}
-		n := &newest{Note: Note{Key: key}}
-		n.holders = n.usual[:0]
+		if len(room) == 0 {
+			room = make([]newest, max(most-len(found), len(found)/4, 1))
+		}
+		n := &room[0]
+		n.Key, n.holders = key, n.usual[:0]
 		for i, g := range c.givers {
 			if told[i] < len(g.notes) && g.notes[told[i]].Key == key {
 				n.hear(g.node, g.notes[told[i]].Accepted)
@@ -128,6 +137,7 @@ func (c *copier) missing(found []*newest) (pieces []piece, err error) {
 	wanted := map[ring.Node][]*newest{}
 	for i, n := range found {
 		if have[i].Less(n.Accepted) {
+			n.Key = strings.Clone(n.Key) // else who remembers it would keep its whole page
 			wanted[n.holders[0]] = append(wanted[n.holders[0]], n)
 		}
 	}
