@@ -144,10 +144,8 @@ func (b *bench) move(ctx context.Context, rate string) (_ *move, err error) {
 	}
 	w := b.work(ctx)
 	defer func() { err = errors.Join(err, w.stop()) }()
-	select {
-	case <-time.After(b.rest):
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := b.wait(ctx); err != nil {
+		return nil, err
 	}
 	result.rest = w.figures()
 
@@ -166,6 +164,16 @@ func (b *bench) move(ctx context.Context, rate string) (_ *move, err error) {
 	}
 	_, err = cluster.WaitRing(ctx, b.ring.Founders(), nil)
 	return result, err
+}
+
+// wait leaves the ring at rest for a while.
+func (b *bench) wait(ctx context.Context) error {
+	select {
+	case <-time.After(b.rest):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // admit starts a member with an empty directory, and follows the change that takes it in. The start

@@ -34,6 +34,9 @@ func (b *bench) loseDisks(ctx context.Context) error {
 func (b *bench) loseDisk(ctx context.Context) (c change, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
+	if err := b.wait(ctx); err != nil { // the members still tidy up after what was written and checked
+		return c, err
+	}
 	loser := b.ring.Members[members-1]
 	if err := errors.Join(loser.Kill(), loser.Wipe()); err != nil {
 		return c, err

@@ -24,7 +24,7 @@ func main() {
 	flag.IntVar(&b.size, "size", 1024, "the bytes of each value")
 	flag.IntVar(&b.rate, "rate", 300, "operations a second, of which a third are writes")
 	flag.IntVar(&b.losses, "losses", 5, "how often a member loses its disk")
-	flag.DurationVar(&b.rest, "rest", 10*time.Second, "how long the ring is measured at rest before each move")
+	flag.DurationVar(&b.rest, "rest", 10*time.Second, "how long the ring is at rest before each loss and each move")
 	rates := flag.String("sync-rates", ",unlimited", "the sync rates to try, separated by commas; an empty one is the default of the agent")
 	flag.Parse()
 	b.syncRates = strings.Split(*rates, ",")
