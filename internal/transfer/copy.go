@@ -81,8 +81,10 @@ type Offer struct {
 }
 
 const (
-	// pause is how long to wait before those that are needed are asked again.
-	pause = 200 * time.Millisecond
+	// firstPause is how long to wait before those that are needed are asked again: mostly they are
+	// just entering the epoch. It doubles, up to mostPause, until a range is done.
+	firstPause = 10 * time.Millisecond
+	mostPause  = 200 * time.Millisecond
 	// firstPatience is how long a member has for a page at first; it doubles, up to
 	// mostPatience, as long as it does not answer.
 	firstPatience = time.Second
@@ -125,7 +127,8 @@ type copier struct {
 	r      Ring
 	p      *ring.Placement
 	givers []*giver
-	spare  int // members that it can do without
+	spare  int           // members that it can do without
+	paused time.Duration // for how long it has waited last in this range
 	Progress
 }
 
@@ -139,6 +142,7 @@ func (c *copier) step() (more bool, err error) {
 	if err := c.take(upTo, more); err != nil {
 		return true, c.wait(err)
 	}
+	c.paused = 0
 	for _, g := range c.givers {
 		if g.heard(c.After) {
 			c.Bound = max(c.Bound, g.bound)
@@ -155,7 +159,8 @@ func (c *copier) step() (more bool, err error) {
 // wait tells what holds the copying up, and waits a little.
 func (c *copier) wait(held error) error {
 	c.r.Held(held)
-	return c.r.Sleep(pause)
+	c.paused = min(max(2*c.paused, firstPause), mostPause)
+	return c.r.Sleep(c.paused)
 }
 
 // hear has all but f members tell what they hold after c.After.

@@ -291,3 +291,30 @@ func TestPagesOutOfOrderAreRefused(t *testing.T) {
 		require.Empty(t, d.has, name)
 	}
 }
+
+// late is a ring whose members answer only once it was waited for them so often in each range.
+type late struct {
+	*fake
+	slept []time.Duration
+	waits int
+}
+
+func (l *late) Page(m ring.Node, after string, patience time.Duration) (Page, error) {
+	if len(l.slept) < l.waits*(len(l.reached)+1) {
+		return Page{}, errAway
+	}
+	return l.fake.Page(m, after, patience)
+}
+
+func (l *late) Sleep(d time.Duration) error {
+	l.slept = append(l.slept, d/time.Millisecond)
+	return nil
+}
+
+// TestAsksAgainSoon, and ever more seldom until a range is done.
+func TestAsksAgainSoon(t *testing.T) {
+	l := &late{fake: newFake(0), waits: 7}
+	require.NoError(t, Copy(l, l.p, l.self(), Progress{}))
+	each := []time.Duration{10, 20, 40, 80, 160, 200, 200}
+	require.Equal(t, append(each, each...), l.slept[:2*l.waits])
+}
