@@ -38,6 +38,7 @@ func (c *callers) lists(prefix string) {
 func (c *callers) anew() func() bool {
 	var known uint64
 	return func() bool {
+		c.gone() // which else takes who came an hour ago for one who has just come
 		came := c.came.Load()
 		is := came != known
 		known = came

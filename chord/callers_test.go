@@ -32,3 +32,12 @@ func TestCopyingRestsForCallers(t *testing.T) {
 	p.since = time.Now().Add(-time.Hour)
 	require.ErrorIs(t, p.spend(over, 1, false), context.Canceled)
 }
+
+// TestCallersOfLongAgo hold no copying up: somebody has looked for them since.
+func TestCallersOfLongAgo(t *testing.T) {
+	var c callers
+	c.comes("k")
+	require.True(t, c.anew()())
+	c.since = c.since.Add(-time.Hour)
+	require.True(t, c.gone())
+}
