@@ -190,7 +190,7 @@ func (n *Node) listen(boot uint64, conf *ring.Configuration, returns, yields boo
 		ID: n.id, Name: n.cfg.Name, Role: mesh.Role(n.cfg.Role), RingID: ringID, Epoch: epoch, Level: n.cfg.level, RingLevel: level, Start: boot, Returning: returns,
 		BindAddr: n.cfg.MeshAddr, AdvertiseAddr: n.cfg.MeshAdvertise, MaxOutgoing: n.cfg.MaxOutgoing, TLS: n.cfg.TLS, RenewTLS: n.cfg.RenewTLS, Vouches: n.cfg.Vouches,
 		Logger: n.log.Named("mesh"), Metrics: n.cfg.Metrics, OnPeer: n.peers.direct, Resting: n.resting(),
-		Later: n.peers.later, OnOutlived: func(why *mesh.RefusedError) { n.fail(why) },
+		OnRing: n.epochFollower.told, Later: n.peers.later, OnOutlived: func(why *mesh.RefusedError) { n.fail(why) },
 	})
 	if err != nil {
 		return err

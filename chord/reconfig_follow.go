@@ -9,9 +9,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/beat"
 	"github.com/chord-plugin/chord-plugin/internal/reconfig"
+	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
-// epochFollower enters the configurations of nodes that are ahead, as their messages or
+// epochFollower enters the configurations of nodes that are ahead, as their messages, the mesh or
 // gossip tell. It has a goroutine of its own: whatever waits for a quorum waits in
 // vain while this node works by an older configuration than the others.
 type epochFollower struct {
@@ -40,6 +41,17 @@ func (f *epochFollower) behind(nodes []ring.Node) {
 	}
 	f.mu.Unlock()
 	f.wake()
+}
+
+// told is what a peer says of its ring as soon as that changes. Gossip takes longer.
+func (f *epochFollower) told(p mesh.Peer) {
+	st := f.node.ring.Load()
+	if st == nil || p.Role != mesh.RoleMember {
+		return
+	}
+	if have := st.placement.Configuration(); p.RingID == have.RingID && p.Epoch > have.Epoch {
+		f.behind([]ring.Node{p.ID.Node()})
+	}
 }
 
 func (f *epochFollower) wake() {

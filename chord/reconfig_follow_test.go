@@ -40,3 +40,21 @@ func TestFollowerAsksAgainWhenAnAnswerIsLost(t *testing.T) {
 	require.LessOrEqual(t, <-patience, participantTimeout)
 	eventually(t, func() bool { return len(patience) > 0 && <-patience > participantTimeout }, "more patience")
 }
+
+// TestPeersTellOfNewerEpochs: only a member of this ring that is ahead is asked for it.
+func TestPeersTellOfNewerEpochs(t *testing.T) {
+	n := openRing(t, 1)[0]
+	f, have := newEpochFollower(n), n.ring.Load().placement.Configuration()
+	id := ring.NodeID([]byte("other"))
+	for _, p := range []mesh.Peer{
+		{ID: id, Role: mesh.RoleMember, RingID: have.RingID, Epoch: have.Epoch},
+		{ID: id, Role: mesh.RoleClient, RingID: have.RingID, Epoch: have.Epoch + 1},
+		{ID: id, Role: mesh.RoleMember, RingID: "another", Epoch: have.Epoch + 1},
+	} {
+		f.told(p)
+		require.Empty(t, f.kick, "%+v", p)
+	}
+	f.told(mesh.Peer{ID: id, Role: mesh.RoleMember, RingID: have.RingID, Epoch: have.Epoch + 1})
+	require.Len(t, f.kick, 1)
+	require.Equal(t, map[ring.Node]bool{id.Node(): true}, f.ahead)
+}

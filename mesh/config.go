@@ -138,6 +138,9 @@ type Config struct {
 	// connection that came and went in that moment may be left out. It must not
 	// call Close. May be nil.
 	OnPeer func(p Peer, up bool)
+	// OnRing, if not nil, is told that a peer with a direct connection has another ring or epoch. It
+	// must neither wait nor call the mesh.
+	OnRing func(p Peer)
 	// Later, if not nil, returns the number of a start of a peer that took the place of an
 	// earlier one, or 0 if there was none. It must not call the mesh.
 	Later func(id ring.ID, start uint64) uint64

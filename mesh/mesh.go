@@ -270,6 +270,9 @@ func (m *Mesh) takeRing(c *Conn, body []byte) error {
 		return r
 	}
 	m.publish()
+	if m.cfg.OnRing != nil {
+		m.cfg.OnRing(p)
+	}
 	return nil
 }
 

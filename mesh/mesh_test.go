@@ -182,6 +182,8 @@ func TestRoutingTableAndOnPeer(t *testing.T) {
 	events := make(chan event, 10)
 	cb := testConfig("b")
 	cb.OnPeer = func(p Peer, up bool) { events <- event{p.Name, up} }
+	rings := make(chan Peer, 10)
+	cb.OnRing = func(p Peer) { rings <- p }
 	cb.KeepAlive = 10 * time.Millisecond
 	cb.KeepAliveTimeout = 10 * time.Second
 	a, b := pair(t, testConfig("a"), cb)
@@ -193,6 +195,7 @@ func TestRoutingTableAndOnPeer(t *testing.T) {
 	eventually(t, func() bool { return c.RTT() > 0 }, "a ping was answered")
 	a.SetRing(testRing, 9)
 	eventually(t, func() bool { return c.Peer().Epoch == 9 }, "the epoch is told")
+	require.Equal(t, a.self(), <-rings)
 	require.NoError(t, a.Close())
 	require.Equal(t, event{"a", false}, <-events)
 	require.Empty(t, b.RoutingTable())
