@@ -15,8 +15,16 @@ import (
 func TestCellsForClosedShardsAreGivenUp(t *testing.T) {
 	n := openRing(t, 1)[0]
 	st := n.ring.Load()
+	cells := []transfer.Offer{{Key: "k"}}
+	n.driver(st, "k").close()
+	over, cancel := context.WithCancel(t.Context())
+	cancel()
+	outcomes, err := n.copyCells(over, st, cells)
+	require.NoError(t, err)
+	require.Equal(t, []register.Outcome{register.Unknown}, outcomes)
+
 	require.NoError(t, n.Close())
-	_, err := n.copyCells(t.Context(), st, []transfer.Offer{{Key: "k"}})
+	_, err = n.copyCells(t.Context(), st, cells)
 	require.ErrorIs(t, err, context.Canceled)
 }
 
