@@ -165,7 +165,8 @@ func (n *Node) onPage(ctx context.Context, req *pageRequest) (*pageReply, error)
 	return reply, nil
 }
 
-// shownTo returns whether a page for a member has a key.
+// shownTo returns whether a page for a member has a key. Where the member owns all keys that is known
+// without making a string of each.
 func shownTo(p *ring.Placement, member ring.ID, w which) func(key []byte) bool {
 	conf := p.Configuration()
 	switch {
