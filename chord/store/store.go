@@ -74,7 +74,9 @@ type Store struct {
 
 	had Returning // at the first start since the member was let in
 
-	cuts map[*Cut]bool // those that are open; by usable
+	// cutsMu guards cuts. Take it after usable, never before.
+	cutsMu sync.Mutex
+	cuts   map[*Cut]bool // the open cuts
 
 	stopCounting context.CancelFunc // ends countFenced
 
@@ -370,9 +372,11 @@ func (s *Store) close() error {
 	s.usable.Lock() // after the last read
 	defer s.usable.Unlock()
 	s.recent.forget()
+	s.cutsMu.Lock()
 	for c := range s.cuts {
 		c.close()
 	}
+	s.cutsMu.Unlock()
 	if err := s.emptyLog(); err != nil {
 		s.log.Warn("the disk did not take the log's content into a table; nothing is lost, it stays in the log", "error", err)
 		return errors.Join(s.closeDatabase(), s.dir.close())
