@@ -5,6 +5,10 @@ import "context"
 // MaxFences is the most locks that a backend keeps fences for.
 const MaxFences = 1024
 
+// MaxToken is the largest token that a lock can have. A token is a modify index, which has at
+// most 53 bits.
+const MaxToken = 1<<53 - 1
+
 // Fencer is a backend that refuses the writes of former holders of a lock.
 type Fencer interface {
 	// Fence makes every write fail with Fenced, from the moment it returns, that
@@ -30,8 +34,8 @@ type Fence struct {
 // FenceOf returns the fence of a lock, for writes and for Fencer.Fence.
 func FenceOf(l Lock) Fence { return Fence{Key: l.Key(), Token: l.Token()} }
 
-// CheckFence returns an Invalid or TooLarge error if the fence that a write of
-// key carries can be none. The zero fence is right.
+// CheckFence returns an Invalid or TooLarge error if no lock can have the fence that a write of
+// key carries. The zero fence is valid.
 func (l Limits) CheckFence(key string, f Fence) error {
 	if f == (Fence{}) {
 		return nil
@@ -41,6 +45,9 @@ func (l Limits) CheckFence(key string, f Fence) error {
 	}
 	if f.Token == 0 {
 		return Errorf(Invalid, key, "the fence of lock %q has no token; take it from the lock", f.Key)
+	}
+	if f.Token > MaxToken {
+		return Errorf(Invalid, key, "the fence of lock %q has the token %d, but a token is at most %d; take it from the lock", f.Key, f.Token, uint64(MaxToken))
 	}
 	return nil
 }

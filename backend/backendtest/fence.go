@@ -3,6 +3,7 @@ package backendtest
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"github.com/stretchr/testify/require"
@@ -118,6 +119,19 @@ var fenceCases = []testCase{
 		}
 		c.fails(c.fence(backend.Fence{}), backend.Invalid, "")
 		c.missing("k")
+	}},
+	{"a token that no lock can have is invalid", func(c *check) {
+		for _, token := range []uint64{1 << 53, 1798332549843571931, math.MaxUint64} {
+			fence := backend.Fence{Key: c.key("lock"), Token: token}
+			c.fails(c.fence(fence), backend.Invalid, "")
+			for _, w := range c.fencedWrites(c.key("k"), fence) {
+				c.fails(w.do(), backend.Invalid, "")
+			}
+		}
+		c.missing("k")
+		_, err := c.b.Put(c.ctx, c.key("k"), []byte("v"), backend.PutOptions{Fence: backend.Fence{Key: c.key("lock"), Token: 1<<53 - 1}})
+		require.NoError(c, err, "the largest token")
+		require.Equal(c, "v", string(c.get("k").Value))
 	}},
 	{"no write of an old holder happens once Fence has returned", func(c *check) {
 		const olds, rounds = 4, 5

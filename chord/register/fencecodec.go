@@ -95,8 +95,11 @@ func appendFence(dst []byte, f Fence) []byte {
 	return binary.AppendUvarint(appendString(dst, f.Key), f.Token)
 }
 
+// fence reads a token above MaxTime as MaxTime. Earlier versions stored and sent such tokens, and
+// cannot read them. No fence outdates either of the two, so the write means the same, and the cell
+// that this member passes on is one that every version reads.
 func (d *decoder) fence() Fence {
-	f := Fence{Key: d.string(), Token: d.time()}
+	f := Fence{Key: d.string(), Token: min(d.uvarint(), MaxTime)}
 	if d.err == nil && (f.Key == "" || f.Token == 0) {
 		d.fail(errors.New("a fence without a lock or a token"))
 	}
