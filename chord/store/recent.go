@@ -17,8 +17,6 @@ const (
 	recentCell = 4 << 10
 	// recentParts is into how many parts the keys are divided, each with a lock.
 	recentParts = 16
-	// mostAwaited bounds recentPart.awaited: twice a part's share of what is copied at a time.
-	mostAwaited = 512
 )
 
 // recent remembers the cells that were written last, and those that were looked for
@@ -36,9 +34,6 @@ type recent struct {
 type recentPart struct {
 	mu     sync.Mutex
 	writes uint64 // were told
-	// awaited are keys without a cell, which are about to be copied. Their cells are not remembered
-	// when they come: nobody has asked for them, and they would push out all others.
-	awaited map[string]bool
 }
 
 func (r *recent) init() { r.cells = fastcache.New(recentBytes) }
@@ -53,7 +48,7 @@ func (r *recent) part(key string) *recentPart { return &r.parts[ShardOf(key, rec
 func (s *Store) remembered(key string) (cell register.Cell, there, known bool, err error) {
 	b, known := s.recent.cells.HasGet(nil, []byte(key))
 	if len(b) == 0 {
-		return cell, false, known || s.recent.awaits(key), nil
+		return cell, false, known, nil
 	}
 	if cell, err = register.DecodeCell(b); err != nil {
 		s.disk.fail(fmt.Errorf("read %q: %w", key, err))
@@ -80,7 +75,7 @@ func (r *recent) learn(key string, cell []byte, writes uint64) {
 	}
 }
 
-// allWrites returns what await asks for.
+// allWrites returns what writes would return for a key of each part.
 func (r *recent) allWrites() (writes [recentParts]uint64) {
 	for i := range r.parts {
 		p := &r.parts[i]
@@ -89,28 +84,6 @@ func (r *recent) allWrites() (writes [recentParts]uint64) {
 		p.mu.Unlock()
 	}
 	return writes
-}
-
-// await remembers that a key had no cell after allWrites has returned.
-func (r *recent) await(key string, writes *[recentParts]uint64) {
-	part := ShardOf(key, recentParts)
-	p := &r.parts[part]
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.writes != writes[part] {
-		return
-	}
-	if p.awaited == nil || len(p.awaited) == mostAwaited {
-		p.awaited = map[string]bool{}
-	}
-	p.awaited[key] = true
-}
-
-func (r *recent) awaits(key string) bool {
-	p := r.part(key)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.awaited[key]
 }
 
 // wrote remembers the cells of a batch that is written. It encodes them in scratch, and returns that.
@@ -124,7 +97,7 @@ func (r *recent) wrote(batch []request, scratch []byte) []byte {
 			p := r.part(w.Key)
 			p.mu.Lock()
 			p.writes++
-			kept := w.Cell.Value.Size() <= recentCell && !p.awaited[w.Key]
+			kept := w.Cell.Value.Size() <= recentCell
 			if scratch = scratch[:0]; kept && !w.Drop {
 				scratch = register.AppendCell(scratch, &w.Cell)
 			}
@@ -132,7 +105,6 @@ func (r *recent) wrote(batch []request, scratch []byte) []byte {
 				r.cells.Set([]byte(w.Key), scratch)
 			} else {
 				r.cells.Del([]byte(w.Key))
-				delete(p.awaited, w.Key)
 			}
 			p.mu.Unlock()
 		}

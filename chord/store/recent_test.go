@@ -86,37 +86,17 @@ func TestReadsDoNotHideWrites(t *testing.T) {
 	require.Equal(t, read, got)
 }
 
-// TestCopiedCellsAreNotRemembered: that a picked key has no cell is known until one is written, and
-// no longer. That cell takes no room.
-func TestCopiedCellsAreNotRemembered(t *testing.T) {
+// TestPickCachesAbsenceUntilAWrite checks that the cached absence of a picked key never hides a later cell.
+func TestPickCachesAbsenceUntilAWrite(t *testing.T) {
 	s := mustOpen(t, Options{Memory: true})
-	pick := func(keys ...string) {
-		require.NoError(t, s.Pick(t.Context(), keys, func(int, *Row) error { return nil }))
-	}
-	_, _, err := s.Load("loaded")
-	require.NoError(t, err)
-	for _, key := range []string{"new", "loaded"} {
-		pick(key)
+	for key, size := range map[string]int{"small": 0, "large": recentCell} {
+		require.NoError(t, s.Pick(t.Context(), []string{key}, func(int, *Row) error { return nil }))
 		_, there, known, _ := s.remembered(key)
 		require.True(t, known && !there, key)
-		put(t, s, key, cellOf(1, 0))
-		_, _, known, _ = s.remembered(key)
-		require.False(t, known, key)
+		put(t, s, key, cellOf(1, size))
 		c, there, err := s.Load(key)
 		require.NoError(t, err)
 		require.True(t, there, key)
 		require.EqualValues(t, 1, numberOf(c))
-	}
-
-	writes := s.recent.allWrites()
-	put(t, s, "late", cellOf(1, recentCell))
-	s.recent.await("late", &writes)
-	require.False(t, s.recent.awaits("late"), "it was written meanwhile")
-
-	for i := range 2 * recentParts * mostAwaited {
-		pick(fmt.Sprint("never", i))
-	}
-	for i := range s.recent.parts {
-		require.LessOrEqual(t, len(s.recent.parts[i].awaited), mostAwaited)
 	}
 }

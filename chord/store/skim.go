@@ -129,9 +129,13 @@ func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row)
 	if err != nil {
 		return fmt.Errorf("store: pick %d keys: %w", len(keys), err)
 	}
+	if err := s.use(); err != nil { // Close hands the cache to the next store
+		return fmt.Errorf("store: pick %d keys: %w", len(keys), err)
+	}
+	defer s.release()
 	for i, key := range keys[:picked] {
-		if !there[i] {
-			s.recent.await(key, &writes) // whoever copies cells looks for each first
+		if !there[i] { // a member that copies cells loads each of these keys next
+			s.recent.learn(key, nil, writes[ShardOf(key, recentParts)])
 		}
 	}
 	return nil
