@@ -192,6 +192,6 @@ func (s *Store) get(key []byte) ([]byte, error) {
 	}
 	defer s.release()
 	var b []byte
-	_, err := s.lookup(key, false, func(v []byte) error { b = bytes.Clone(v); return nil })
+	_, err := s.lookup(key, func(v []byte) error { b = bytes.Clone(v); return nil })
 	return b, err
 }

@@ -247,7 +247,6 @@ func (s *Store) commitBatch(batch []request, scratch []byte) []byte {
 	}
 	if err == nil {
 		s.marks.publish()
-		s.tabled.wrote(batch) // first: what a Load reads after recent was told, it remembers
 		scratch = s.recent.wrote(batch, scratch)
 		s.changes.add(batch, func(*register.Write) bool { return true })
 		s.expiring.add(batch, isExpiring)

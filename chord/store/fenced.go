@@ -148,7 +148,7 @@ func (s *Store) fencedBefore(key string) (r fencedRow, err error) {
 		return r, err
 	}
 	row := appendFencedKey(nil, key)
-	_, err = s.lookup(row, s.tabled.has(key), func(b []byte) (err error) {
+	_, err = s.lookup(row, func(b []byte) (err error) {
 		r.accepted, err = decodeAccepted(row, b)
 		r.there = true
 		return err
@@ -369,7 +369,7 @@ func (s *Store) FencedCells(ctx context.Context, parts []int, after string, limi
 		c := KeyCell{Key: string(row[1+partBytes:])}
 		page.Next = c.Key
 		wanted := false
-		_, err := s.lookup(appendCellKey(nil, c.Key), false, func(b []byte) (err error) {
+		_, err := s.lookup(appendCellKey(nil, c.Key), func(b []byte) (err error) {
 			if c.Cell, err = register.DecodeCell(b); err == nil {
 				wanted = where(&c.Cell.Value)
 				c.Cell.Value.DropData()

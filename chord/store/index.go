@@ -76,7 +76,7 @@ func (s *Store) isStale(row []byte) (stale bool, err error) {
 		key, session = []byte(h.Key), h.Session
 	}
 	stale = true
-	_, err = s.lookup(append([]byte{tableCell}, key...), false, func(b []byte) error {
+	_, err = s.lookup(append([]byte{tableCell}, key...), func(b []byte) error {
 		c, err := register.DecodeCell(b)
 		if row[0] == tableHeld {
 			now, then := c.Value.Names()

@@ -39,7 +39,7 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 	defer keyBuffers.Put(buf)
 	*buf = appendCellKey((*buf)[:0], key)
 	var b []byte
-	ok, err = s.lookup(*buf, s.tabled.has(key), func(v []byte) error {
+	ok, err = s.lookup(*buf, func(v []byte) error {
 		b = bytes.Clone(v)
 		cell, err = register.DecodeCell(b)
 		return err
@@ -50,11 +50,11 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 	return cell, ok, err
 }
 
-// lookup reads a row, with inTables from the tables alone; the slice is valid until read returns. A
+// lookup reads a row; the slice is valid until read returns. A
 // failure of the disk, or of read, fails the store. The caller holds usable.
-func (s *Store) lookup(key []byte, inTables bool, read func(value []byte) error) (bool, error) {
+func (s *Store) lookup(key []byte, read func(value []byte) error) (bool, error) {
 	// Pebble's Get asks no filter of the last level, where most is that a new key is not among.
-	it, err := s.db.NewIter(&pebble.IterOptions{UseL6Filters: true, OnlyReadGuaranteedDurable: inTables})
+	it, err := s.db.NewIter(&pebble.IterOptions{UseL6Filters: true})
 	found := false
 	if err == nil {
 		if found = it.SeekPrefixGE(key); found {

@@ -133,7 +133,6 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 				s.measures.count("stalls")
 			},
 			FlushBegin: func(pebble.FlushInfo) { s.unflushed.Store(0) },
-			FlushEnd:   s.tabled.flushEnded,
 		},
 	}
 	o.Experimental.ReadSamplingMultiplier = -1 // no compactions because of reads

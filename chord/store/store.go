@@ -67,7 +67,6 @@ type Store struct {
 	fenced    fenced
 	changes   changes
 	recent    recent
-	tabled    tabled
 	measures  measures
 	expiring  changes       // of those that ExpiringChanges tells of
 	unflushed atomic.Uint64 // cells, and rows of fenced, written since the last flush began
@@ -145,9 +144,6 @@ func (s *Store) openDatabase() error {
 	}
 	if err == nil {
 		err = s.load(ready)
-	}
-	if ready { // a new database has no cells
-		s.tabled.opened = s.tabled.applied.Load()
 	}
 	if failed := s.disk.err(); failed != nil {
 		err = failed // the first cause; Pebble has gone on with a frozen disk
@@ -266,7 +262,7 @@ func (s *Store) loadIdentity(ready bool) error {
 // apply makes a batch durable. Whatever stops it fails the store.
 func (s *Store) apply(b *pebble.Batch) error {
 	s.applying.Lock()
-	err := s.tabled.apply(s.db, b)
+	err := s.db.Apply(b, pebble.Sync)
 	s.applying.Unlock()
 	if err != nil {
 		s.disk.fail(fmt.Errorf("commit: %w", err))

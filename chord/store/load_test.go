@@ -11,13 +11,13 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// TestTablesAloneAreEnough: a Load that leaves out the memtables finds what was written last, whenever
+// TestLoadFindsTheLastWrite checks that an uncached Load finds what was written last, whenever
 // Pebble flushes. Some batches are too large for a memtable, others have no cell, and the store crashes.
-func TestTablesAloneAreEnough(t *testing.T) {
+func TestLoadFindsTheLastWrite(t *testing.T) {
 	const keys = 40
 	fs, r := vfs.NewCrashableMem(), rand.New(rand.NewPCG(1, 2))
 	s := mustOpen(t, small(fs))
-	want, without := map[string]uint64{}, 0
+	want := map[string]uint64{}
 	for n := uint64(1); n <= 600; n++ {
 		switch key, step := fmt.Sprint("k", r.IntN(keys)), r.IntN(100); {
 		case step < 2:
@@ -42,9 +42,6 @@ func TestTablesAloneAreEnough(t *testing.T) {
 		s.recent.forget()
 		for i := range keys {
 			key, got := fmt.Sprint("k", i), uint64(0)
-			if s.tabled.has(key) {
-				without++
-			}
 			c, there, err := s.Load(key)
 			require.NoError(t, err)
 			if there {
@@ -53,22 +50,4 @@ func TestTablesAloneAreEnough(t *testing.T) {
 			require.Equal(t, want[key], got, "%s after step %d", key, n)
 		}
 	}
-	require.Greater(t, without, 600*keys/2, "most were read from the tables alone")
-}
-
-// TestNewKeysAreNotSoughtInMemtables: only what was written since the last flush is, and all until
-// the first one of a directory that was there before.
-func TestNewKeysAreNotSoughtInMemtables(t *testing.T) {
-	opts := small(vfs.NewMem())
-	s := mustOpen(t, opts)
-	put(t, s, "a", cellOf(1, 0))
-	require.True(t, s.tabled.has("new") || s.tabled.has("other"), "one of them may share its slot")
-	require.False(t, s.tabled.has("a"))
-	require.NoError(t, s.Close())
-
-	s = mustOpen(t, opts)
-	require.False(t, s.tabled.has("new"), "the log may have brought it")
-	require.NoError(t, s.db.Flush())
-	require.True(t, s.tabled.has("new"))
-	require.True(t, s.tabled.has("a"))
 }
