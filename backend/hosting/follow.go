@@ -18,18 +18,41 @@ const (
 	// followAlarm is how long following may fail until the log has errors and not
 	// warnings.
 	followAlarm = time.Minute
+	// probePause is the time between two checks that the storage answers, and probeTimeout is
+	// how long one may take. A watch cannot tell a quiet storage from an unreachable one.
+	probePause   = 2 * time.Second
+	probeTimeout = 4 * time.Second
+	// probePrefix is what a check lists. A listing needs a quorum of every part of the ring,
+	// whether or not any key has the prefix.
+	probePrefix = "chord-standby-probe/"
 )
 
-// Follow calls changed with the keys that were changed, created or deleted, by
-// whomever, some time after; it misses none, and may name one for nothing. While it
-// does not get to know which they are, it names all keys that it knows, once for every
-// change that it hears of. It returns once it has read the storage for the first time,
-// which it tries until the store is closed, and then goes on until that. It keeps the
-// names of all keys in memory, and reads the whole storage after a change, since a
-// watch does not say which key it was.
-func (s *Store) Follow(changed func(keys ...string)) {
-	f := &follower{s: s, changed: changed}
+// Follow calls changed with the keys that a host must drop from its caches: those that anybody
+// has changed, created or deleted, and those of which this store has returned a version that no
+// longer exists. It misses none. It may name a key that has not changed, or no key at all. When
+// the storage cannot be reached or scanned, it names every key that it knows, and then every key
+// that the host reads, until the storage is back.
+//
+// Follow returns after the first scan of the storage, which it retries until the store is
+// closed, and then continues in the background. It keeps the names of all keys in memory and
+// scans the whole storage after each change, because a watch does not say which key changed.
+func (s *Store) Follow(changed func(keys ...string)) { s.FollowOutages(changed, changed) }
+
+// FollowOutages is Follow for a host that treats an outage differently from a change. Keys that
+// are named only because the storage cannot be reached or scanned go to unverified. If one of
+// them turns out to have changed, it also goes to changed. The two are never called concurrently.
+func (s *Store) FollowOutages(changed, unverified func(keys ...string)) {
+	f := &follower{s: s, host: newInvalidator(changed, unverified)}
 	f.next()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.life.Err() != nil {
+		return
+	}
+	all := append(slices.Clone(s.invalidators()), f.host)
+	s.followers.Store(&all)
+	s.running.Go(func() { f.host.run(s.life) })
+	s.running.Go(f.probe)
 	s.running.Go(func() {
 		for s.life.Err() == nil {
 			f.next()
@@ -39,18 +62,16 @@ func (s *Store) Follow(changed func(keys ...string)) {
 
 // A follower is a call of Follow.
 type follower struct {
-	s       *Store
-	changed func(keys ...string)
+	s    *Store
+	host *invalidator
 	// after is the index before the last reading that succeeded, and seen are the
 	// modify indexes of all keys that it found.
 	after uint64
 	seen  map[string]uint64
 	// again: something changed while it was read, or may have.
 	again bool
-	// failing is since when nothing succeeds, zero when that is not so; named is the
-	// index at which all keys were named since.
+	// failing is when the scans began to fail, or zero.
 	failing time.Time
-	named   uint64
 }
 
 // next looks until that succeeds or the store is closed, and says what changed. It takes
@@ -63,12 +84,15 @@ func (f *follower) next() {
 		switch {
 		case f.s.life.Err() != nil:
 		case err != nil:
-			f.failed(index, err)
+			f.failed(err)
 		default:
-			if keys := differences(f.seen, now); !first && len(keys) > 0 {
-				f.changed(keys...)
+			var different []string
+			if !first {
+				different = differences(f.seen, now)
 			}
-			f.after, f.seen, f.failing, f.named = index, now, time.Time{}, 0
+			f.host.scanned(now, different)
+			f.host.setOutage(scanFails, false)
+			f.after, f.seen, f.failing = index, now, time.Time{}
 		}
 		if !first || err != nil {
 			select {
@@ -83,14 +107,38 @@ func (f *follower) next() {
 	}
 }
 
-// failed says that a look has failed, after which something changed if the index is not
-// 0: the host can trust nothing that it has.
-func (f *follower) failed(index uint64, err error) {
-	if f.failing.IsZero() || index > 0 && index != f.named {
-		if keys := slices.Sorted(maps.Keys(f.seen)); len(keys) > 0 {
-			f.changed(keys...)
+// probe checks that the storage answers, until the store is closed.
+func (f *follower) probe() {
+	pause := time.NewTimer(probePause)
+	defer pause.Stop()
+	for down := false; ; pause.Reset(probePause) {
+		select {
+		case <-pause.C:
+		case <-f.s.life.Done():
+			return
 		}
-		f.named = index
+		ctx, cancel := context.WithTimeout(f.s.life, probeTimeout)
+		_, err := on(ctx, f.s, probePrefix, func(ctx context.Context, b backend.Backend) (*backend.ListResult, error) {
+			return b.List(ctx, backend.ListQuery{Prefix: probePrefix, Limit: 1})
+		})
+		cancel()
+		switch {
+		case f.s.life.Err() != nil:
+			return
+		case err != nil && !down:
+			f.s.log.Warn("standby_reads: the storage does not answer; cached keys are invalidated until it does", "error", err)
+		case err == nil && down:
+			f.s.log.Info("standby_reads: the storage answers again")
+		}
+		down = err != nil
+		f.host.setOutage(unreachable, down)
+	}
+}
+
+// failed reports a failed watch or scan. The host cannot trust its caches until one succeeds.
+func (f *follower) failed(err error) {
+	if f.after != 0 {
+		f.host.setOutage(scanFails, true)
 	}
 	if f.failing.IsZero() {
 		f.failing = time.Now()
@@ -101,14 +149,13 @@ func (f *follower) failed(index uint64, err error) {
 	}
 	what := "standby_reads: the storage does not say what changed; asking again, and until then all known keys count as changed"
 	if f.after == 0 {
-		what = "standby_reads: the storage can not be read, and the host does not start before it was once; trying again"
+		what = "standby_reads: the storage cannot be read, and the host does not start before it was once; trying again"
 	}
 	log(what, "failing_for", since.Round(time.Second), "error", err)
 }
 
 // look waits for a change and returns its index, with the modify index of every key
-// after it. When nothing changes for long it returns what is known. With an error the
-// index is that of the change, or 0.
+// after it. When nothing changes for long it returns what is known.
 func (f *follower) look() (index uint64, now map[string]uint64, err error) {
 	index = f.after
 	if !f.again {

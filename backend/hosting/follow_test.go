@@ -22,7 +22,9 @@ type unreadable struct {
 	*memory.Store
 	mu    sync.Mutex
 	fails bool
-	takes time.Duration
+	// cutOff makes the follower's probes fail as well.
+	cutOff bool
+	takes  time.Duration
 	// pages are the sizes of what was listed.
 	pages []int
 }
@@ -35,9 +37,12 @@ func (u *unreadable) set(fails bool) {
 
 func (u *unreadable) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	u.mu.Lock()
-	fails, takes := u.fails, u.takes
+	fails, cutOff, takes := u.fails, u.cutOff, u.takes
 	u.mu.Unlock()
-	if fails {
+	if q.Prefix == probePrefix && !cutOff {
+		return u.Store.List(ctx, q)
+	}
+	if fails || cutOff {
 		takes = time.Hour
 	}
 	select {
@@ -64,7 +69,9 @@ type record struct {
 func (r *record) changed(keys ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.named = append(r.named, strings.Join(keys, " "))
+	if len(keys) > 0 {
+		r.named = append(r.named, strings.Join(keys, " "))
+	}
 }
 
 func (r *record) Write(p []byte) (int, error) {
@@ -102,11 +109,11 @@ func pass(d time.Duration) {
 }
 
 // A storage at rest is nothing to tell. One that changes and can not be read is: then all
-// keys may have changed, and again with every change.
+// keys may have changed.
 func TestFollowWithoutReading(t *testing.T) {
 	u := &unreadable{}
 	following(t, u, func(t *testing.T, s *Store, r *record) {
-		put := func(key string) { require.NoError(t, s.Put(t.Context(), key, nil, false)) }
+		put := func(key string) { u.put(t, key) }
 		put("a")
 		put("b")
 		s.Follow(r.changed)
@@ -126,7 +133,7 @@ func TestFollowWithoutReading(t *testing.T) {
 		put("c")
 		pass(followAlarm)
 		named, log = r.take()
-		require.Equal(t, []string{"a b"}, named, "another change, and it knows no more keys")
+		require.Empty(t, named, "the host has cached nothing since")
 		require.Contains(t, log, "[ERROR]", "it does not end")
 
 		u.set(false)
@@ -166,7 +173,7 @@ func TestFollowReadsSlowly(t *testing.T) {
 			require.NoError(t, s.Put(t.Context(), fmt.Sprintf("k/%04d", i), nil, false))
 		}
 		s.Follow(r.changed)
-		require.NoError(t, s.Put(t.Context(), "k/0007", nil, false))
+		u.put(t, "k/0007")
 		pass(time.Minute)
 		named, log := r.take()
 		require.Equal(t, []string{"k/0007"}, named)
@@ -235,7 +242,7 @@ func TestFollowMissesNothingWhileItReads(t *testing.T) {
 		r := &record{}
 		s, err := New(b, map[string]string{"timeout": "60s"}, hclog.New(&hclog.LoggerOptions{Output: r}))
 		require.NoError(t, err)
-		put := func(key string) { require.NoError(t, s.Put(t.Context(), key, nil, false)) }
+		put := func(key string) { b.put(t, key) }
 		for i := range FirstPage + 1 { // two pages
 			put(fmt.Sprintf("k/%04d", i))
 		}

@@ -52,6 +52,8 @@ type Store struct {
 	end  context.CancelFunc
 	// running are the goroutines of the store.
 	running sync.WaitGroup
+	// followers has an entry for each call of Follow. It is replaced under mu, never modified.
+	followers atomic.Pointer[[]*invalidator]
 
 	mu sync.Mutex
 	// now is nil while the plugin is being started again; changed is closed when it

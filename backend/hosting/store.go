@@ -33,18 +33,25 @@ func (s *Store) hostError(key string, err error) error {
 
 // Get returns the entry of key, or nil.
 func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
-	return on(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
+	e, err := on(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
 		return b.Get(ctx, key, backend.GetOptions{})
 	})
+	if err == nil {
+		s.ServedEntry(ctx, key, e)
+	}
+	return e, err
 }
 
 // Put stores value at key. Unless unfenced it fails with backend.Fenced when somebody
 // else has taken the lock since that this host has, or has registered.
 func (s *Store) Put(ctx context.Context, key string, value []byte, unfenced bool) error {
 	fence := s.fenceOf(unfenced)
-	_, err := on(ctx, s, key, func(ctx context.Context, b backend.Backend) (uint64, error) {
+	index, err := on(ctx, s, key, func(ctx context.Context, b backend.Backend) (uint64, error) {
 		return b.Put(ctx, key, value, backend.PutOptions{Fence: fence})
 	})
+	if err == nil {
+		s.servedVersion(ctx, key, index) // hosts cache what they write
+	}
 	return s.hostError(key, err)
 }
 
@@ -65,7 +72,9 @@ func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]st
 	if err != nil {
 		return nil, err
 	}
-	return Names(r, prefix), nil
+	names := Names(r, prefix)
+	s.ServedNames(ctx, prefix, names)
+	return names, nil
 }
 
 // Query is the question for what lies directly under a prefix.

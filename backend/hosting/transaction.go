@@ -33,6 +33,13 @@ func (s *Store) txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResul
 		}
 		return t.Txn(ctx, ops)
 	})
+	if err == nil {
+		for _, result := range r.Results {
+			if e := result.Entry; e != nil {
+				s.ServedEntry(ctx, e.Key, e)
+			}
+		}
+	}
 	return r, s.hostError("", err)
 }
 
@@ -128,6 +135,9 @@ func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 		return nil, err
 	}
 	e, err := tx.Get(ctx, key)
+	if err == nil {
+		t.s.ServedEntry(ctx, key, e)
+	}
 	return e, t.failed(ctx, key, err)
 }
 
@@ -148,6 +158,9 @@ func (t *Tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult
 		return nil, err
 	}
 	r, err := tx.List(ctx, q)
+	if err == nil {
+		t.s.servedItems(ctx, r.Items)
+	}
 	return r, t.failed(ctx, q.Prefix, err)
 }
 

@@ -132,9 +132,3 @@ func (b storage) ListPage(ctx context.Context, prefix, after string, limit int) 
 }
 
 func (b storage) Close() error { return b.s.Close() }
-
-// invalidation is what a backend with watches can do.
-type invalidation struct{ s *hosting.Store }
-
-// HookInvalidate returns once it is sure that no later change is missed.
-func (b invalidation) HookInvalidate(hook physical.InvalidateFunc) { b.s.Follow(hook) }

@@ -87,7 +87,18 @@ func (t *readOnly) known(prefix string) *taken {
 	return nil
 }
 
+// Get may answer from what the transaction read long before, so it tells the store which
+// version OpenBao gets now.
 func (t *readOnly) Get(ctx context.Context, key string) (*physical.Entry, error) {
+	e, err := t.get(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	t.s.ServedEntry(ctx, key, e)
+	return entry(e.Clone()), nil
+}
+
+func (t *readOnly) get(ctx context.Context, key string) (*backend.Entry, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.start(ctx); err != nil {
@@ -98,7 +109,7 @@ func (t *readOnly) Get(ctx context.Context, key string) (*physical.Entry, error)
 		if !found {
 			return nil, nil
 		}
-		return entry(known.items[i].Entry.Clone()), nil
+		return known.items[i].Entry, nil
 	}
 	e, ok := t.seen[key]
 	if !ok {
@@ -110,7 +121,7 @@ func (t *readOnly) Get(ctx context.Context, key string) (*physical.Entry, error)
 			t.seen[key] = e
 		}
 	}
-	return entry(e.Clone()), nil
+	return e, nil
 }
 
 func (t *readOnly) List(ctx context.Context, prefix string) ([]string, error) {
@@ -118,6 +129,12 @@ func (t *readOnly) List(ctx context.Context, prefix string) ([]string, error) {
 }
 
 func (t *readOnly) ListPage(ctx context.Context, prefix, after string, limit int) ([]string, error) {
+	names, err := t.listPage(ctx, prefix, after, limit)
+	t.s.ServedNames(ctx, prefix, names)
+	return names, err
+}
+
+func (t *readOnly) listPage(ctx context.Context, prefix, after string, limit int) ([]string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.start(ctx); err != nil {
