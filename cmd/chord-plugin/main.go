@@ -29,11 +29,7 @@ const (
 func main() {
 	tuneGC()
 	if plugin.Launched() {
-		go fitCores()
 		os.Exit(servePlugin(os.Stderr))
-	}
-	if len(os.Args) > 1 && os.Args[1] == "agent" {
-		go fitCores()
 	}
 	ctx, end := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)
