@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/socket"
 )
 
 // nextHello returns our hello. Called with m.mu held: the order of the numbers
@@ -28,7 +27,6 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer) error {
 	if err != nil {
 		return fmt.Errorf("dial %s: %w", p, err)
 	}
-	nc = socket.Direct(nc)
 	raw := nc
 	up := false
 	defer func() {

@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/socket"
 )
 
 // Mesh is a node's connections to the other nodes of its ring. All methods may
@@ -90,7 +89,7 @@ func New(cfg Config) (*Mesh, error) {
 	m.changedCond.L = &m.mu
 	if m.listener == nil && cfg.BindAddr != "" {
 		var err error
-		if m.listener, err = socket.Listen("tcp", cfg.BindAddr); err != nil {
+		if m.listener, err = net.Listen("tcp", cfg.BindAddr); err != nil {
 			return nil, listenError(cfg.BindAddr, err)
 		}
 	}

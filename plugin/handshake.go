@@ -101,8 +101,6 @@ func pluginSet(p *backendPlugin) map[int]goplugin.PluginSet {
 type backendPlugin struct {
 	goplugin.NetRPCUnsupportedPlugin
 	service *service
-	// registered, if set, is told when the server has all services: go-plugin registers its own first.
-	registered func()
 }
 
 // GRPCServer registers the service in the plugin's process.
@@ -112,9 +110,6 @@ func (p *backendPlugin) GRPCServer(_ *goplugin.GRPCBroker, server *grpc.Server) 
 	}
 	proto.RegisterBackendServer(server, p.service)
 	proto.RegisterBundlerServer(server, p.service)
-	if p.registered != nil {
-		p.registered()
-	}
 	return nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	goplugin "github.com/hashicorp/go-plugin"
-	"google.golang.org/grpc"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
@@ -87,12 +85,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 
 	alive, kill := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(alive, path, cfg.Args...)
-	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir, socketVariable+"="+secondSocket(socketDir))
+	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir)
 	said := &firstLine{}
-	var announced net.Addr // before anybody dials
-	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-		return dialPlugin(ctx, secondSocket(socketDir), announced)
-	})
 	c := &Client{
 		path:      path,
 		kill:      kill,
@@ -109,12 +103,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 			StartTimeout:     cfg.StartTimeout,
 			Stderr:           said,
 			Logger:           logger,
-			GRPCDialOptions:  append(dialOptions(), dialer),
+			GRPCDialOptions:  dialOptions(),
 		}),
 	}
 	stop := context.AfterFunc(ctx, kill)
 	var l *link
-	if announced, err = c.process.Start(); err == nil {
+	if _, err = c.process.Start(); err == nil {
 		l, err = c.connect()
 	}
 	if !stop() {

@@ -71,12 +71,11 @@ func Serve(cfg ServeConfig) error {
 	s.linesUp = cfg.LinesUp
 
 	var server *grpc.Server
-	stopSecond := func() {}
 	served := make(chan struct{})
 	var watching sync.WaitGroup
 	goplugin.Serve(&goplugin.ServeConfig{
 		HandshakeConfig:  Handshake,
-		VersionedPlugins: pluginSet(&backendPlugin{service: s, registered: func() { stopSecond = serveSecond(server, logger) }}),
+		VersionedPlugins: pluginSet(&backendPlugin{service: s}),
 		Logger:           logger,
 		GRPCServer: func(opts []grpc.ServerOption) *grpc.Server {
 			server = grpc.NewServer(append(opts, serverOptions()...)...)
@@ -88,7 +87,6 @@ func Serve(cfg ServeConfig) error {
 			return server
 		},
 	})
-	stopSecond()
 	err := s.close()
 	close(served)
 	watching.Wait()

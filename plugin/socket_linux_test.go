@@ -3,7 +3,6 @@ package plugin_test
 import (
 	"crypto/tls"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/plugin"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -43,11 +41,10 @@ func connectedSocket(t *testing.T, dir string) string {
 	return path
 }
 
-func TestSecondSocketServesItsHostAlone(t *testing.T) {
+func TestSocketServesItsHostAlone(t *testing.T) {
 	dir := socketsHere(t)
 	c := open(t, nil)
 	path := connectedSocket(t, dir)
-	require.Equal(t, "calls", filepath.Base(path))
 
 	for _, creds := range []credentials.TransportCredentials{insecure.NewCredentials(), credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})} {
 		conn, err := grpc.NewClient("unix://"+path, grpc.WithTransportCredentials(creds))
@@ -59,16 +56,4 @@ func TestSecondSocketServesItsHostAlone(t *testing.T) {
 	e, err := c.Get(t.Context(), "k", backend.GetOptions{})
 	require.NoError(t, err)
 	require.Nil(t, e)
-}
-
-func TestPluginThatCanNotMakeTheSecondSocket(t *testing.T) {
-	script := filepath.Join(t.TempDir(), "plugin")
-	require.NoError(t, os.WriteFile(script, []byte("PLUGIN_CHORD_SOCKET=$0/none exec \"$1\"\n"), 0o600))
-	dir := socketsHere(t)
-	c, err := plugin.Open(t.Context(), plugin.Config{Path: "/bin/sh", Args: []string{script, testPlugin}})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	require.True(t, strings.HasPrefix(filepath.Base(connectedSocket(t, dir)), "plugin"))
-	_, err = c.Put(t.Context(), "k", nil, backend.PutOptions{})
-	require.NoError(t, err)
 }

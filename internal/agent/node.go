@@ -18,7 +18,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/page"
-	"github.com/chord-plugin/chord-plugin/internal/socket"
 )
 
 // httpGrace is how long a stopping node lets requests end.
@@ -67,7 +66,7 @@ func Open(c *Config, logger hclog.Logger, m *Measures, version string) (*Node, e
 		var err error
 		// First of all, since it is what people call: a node that can not be asked
 		// is not to join anybody.
-		if listener, err = socket.Listen("tcp", c.httpAddr); err != nil {
+		if listener, err = net.Listen("tcp", c.httpAddr); err != nil {
 			return nil, c.explainListen(err)
 		}
 		n.httpAddr = listener.Addr().String()
