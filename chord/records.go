@@ -14,9 +14,28 @@ import (
 const recordPrefix = "\x00access/"
 
 // Record returns a record of the ring, nil where there is none. A stale one is read from one
-// owner, this member if it is one, and needs no quorum.
+// owner, this member if it is one, and needs no quorum. That fails with TxnConflict if the copy
+// has a change of which it does not know whether it committed.
 func (n *Node) Record(ctx context.Context, name string, stale bool) (*backend.Entry, error) {
-	v, err := n.seen(ctx, recordPrefix+name, stale)
+	key := recordPrefix + name
+	// A slow disk does not hold up records: without them nobody could ask what is wrong.
+	st := n.ring.Load()
+	err := n.usable(ctx, key)
+	if err == nil && st == nil {
+		st, err = n.serving(ctx, key)
+	}
+	if err != nil {
+		return nil, recordFailure(err)
+	}
+	res, err := n.read(ctx, st, key, stale)
+	v := res.Value
+	if err == nil && v.Intent != nil {
+		if stale {
+			return nil, backend.Errorf(backend.TxnConflict, "", "the record is being changed, and only a quorum knows the outcome")
+		}
+		v, err = n.txns.Shown(registers{n, ctx}, key, v)
+		err = failure(err, backend.Conflict)
+	}
 	if err != nil {
 		return nil, recordFailure(err)
 	}

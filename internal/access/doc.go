@@ -6,6 +6,7 @@
 // in the language of Consul's. Once the ring has its first token whoever shows none may do
 // what the anonymous token may: nothing, unless it was given policies.
 //
-// An agent asks the ring at most once a second whether tokens or policies have changed, and
-// only while it is called.
+// An agent asks the ring every second whether tokens or policies have changed, and every two
+// seconds at rest. Requests are judged from memory. While the ring does not answer, they are
+// judged by the copies that the agent can read.
 package access

@@ -12,7 +12,9 @@ import (
 
 // Store is where a ring keeps records about itself.
 type Store interface {
-	// Record returns a record, nil where there is none. A stale one needs no quorum.
+	// Record returns a record, nil where there is none. A stale read needs no quorum and
+	// prefers this member's own copy. It fails with NoQuorum if no owner answers, and with
+	// TxnConflict if the copy has a change whose outcome it does not know.
 	Record(ctx context.Context, name string, stale bool) (*backend.Entry, error)
 	// Records returns the records whose names begin with prefix, as of one moment.
 	Records(ctx context.Context, prefix string) (*backend.ListResult, error)
@@ -21,305 +23,157 @@ type Store interface {
 }
 
 const (
-	// lookAfter is how old what is known may be before the ring is asked whether it still
-	// holds, and mostAge how old it may be when somebody is let in by it. The time between
-	// is that in which nobody waits for the answer.
-	lookAfter = time.Second
-	mostAge   = 3 * time.Second
-	// lookTime is how long one question to the ring may take while something else is known.
-	lookTime = time.Second
-	// outage is for how long what was known last counts while there is no quorum.
-	outage = 24 * time.Hour
+	// maxAge is how old a book may be when a request is judged by it.
+	maxAge = 3 * time.Second
+	// newTokenWait is how long a request with an unknown token waits for an early refresh.
+	newTokenWait = 250 * time.Millisecond
 )
 
-// Keeper knows who may do what. It asks the ring when it is asked itself.
+// Keeper knows who may do what. It refreshes its knowledge in the background, so that no
+// caller's deadline or absence has any effect on it.
 type Keeper struct {
-	store    Store
-	recovery string // the hash of the secret that always opens this agent; empty for none
-	began    time.Time
+	store          Store
+	recovery       string // the hash of the secret that always opens this agent; empty for none
+	recoveryRights *Rights
+	started        time.Time
 
 	life context.Context // ends with Close
 	end  context.CancelFunc
 	wg   sync.WaitGroup
 
-	known atomic.Pointer[knowledge]
-	// missed is when the ring last did not answer, in Unix nanoseconds.
-	missed atomic.Int64
-	turn   chan struct{} // had by who asks the ring
+	known    atomic.Pointer[knowledge] // nil until the ring has answered
+	last     atomic.Pointer[attempt]   // the refresh that ended last
+	attempts atomic.Uint64             // counts the refreshes that have begun
+	wake     chan struct{}             // asks for a refresh at once
+	used     atomic.Bool               // a request came since the last refresh
+	hurried  atomic.Pointer[time.Time] // when an unknown token last caused a refresh
 
 	mu        sync.Mutex
-	waiting   map[*waiting]struct{}
-	following bool // as long as somebody waits
+	followers map[*follower]struct{}
 }
 
-// knowledge is a book with the time at which it was surely true.
+// knowledge is a book with the time at which it was certainly current.
 type knowledge struct {
 	*book
 	at time.Time
 }
 
-// waiting is a request that goes on for long.
-type waiting struct {
-	hash   string
-	revoke context.CancelCauseFunc
-}
-
-// New returns a keeper. Recovery is a secret that may do everything at this agent, also
-// without a quorum; empty for none.
+// New returns a keeper, which the caller must close. Recovery is a secret that may do
+// everything at this agent, even without a quorum; empty for none.
 func New(store Store, recovery string) *Keeper {
-	k := &Keeper{store: store, began: time.Now(), turn: make(chan struct{}, 1), waiting: map[*waiting]struct{}{}}
+	k := &Keeper{store: store, started: time.Now(), wake: make(chan struct{}, 1), followers: map[*follower]struct{}{}}
 	if recovery != "" {
-		k.recovery = hashOf(recovery)
+		k.recovery, k.recoveryRights = hashOf(recovery), Everything("recovery", "the recovery token")
 	}
+	k.last.Store(&attempt{superseded: make(chan struct{})})
 	k.life, k.end = context.WithCancel(context.Background())
+	k.wg.Go(k.run)
 	return k
 }
 
-// Close returns when the keeper asks nobody any more. Requests that it is asked about by then
-// have ended.
+// Close returns when the keeper has stopped asking the ring.
 func (k *Keeper) Close() {
+	k.mu.Lock()
 	k.end()
+	k.mu.Unlock()
 	k.wg.Wait()
 }
 
-// ErrUnknown is the error about a token that does not exist, any more.
+// spawn runs f in a goroutine that Close waits for. It returns false once the keeper is closed.
+func (k *Keeper) spawn(f func()) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.life.Err() != nil {
+		return false
+	}
+	k.wg.Go(f)
+	return true
+}
+
+// ErrUnknown is the error about a token that does not exist, or no longer does.
 var ErrUnknown = backend.Errorf(backend.Unauthorized, "", "ACL not found: there is no such token, or it was deleted or has expired")
+
+var errClosed = backend.Errorf(backend.NotReady, "", "this agent is stopping; try another one")
 
 // Everybody are the rights where the ring has no tokens.
 var Everybody = Everything("", "")
 
+// nobody are the rights of the anonymous token until it is given policies.
+var nobody = newRights(AnonymousToken, "the anonymous token", nil)
+
 var anonymousHash = hashOf(anonymousSecret)
 
-// Of returns what the holder of a secret may do; empty for who shows none.
+// callerHash returns the hash of a caller's secret, which is empty for the anonymous token.
+func callerHash(secret string) string {
+	if secret == "" {
+		return anonymousHash
+	}
+	return hashOf(secret)
+}
+
+func (k *Keeper) isRecovery(hash string) bool {
+	return k.recovery != "" && subtle.ConstantTimeCompare([]byte(hash), []byte(k.recovery)) == 1
+}
+
+// Of returns what the holder of a secret may do; the secret is empty for a caller without one.
+// It returns the same pointer as long as the token and its policies are unchanged, and
+// Everybody only if the ring is known to have no tokens. If the rights are not known before ctx
+// ends, it fails with an error that is not Unauthorized.
 func (k *Keeper) Of(ctx context.Context, secret string) (*Rights, error) {
-	hash := anonymousHash
-	if secret != "" {
-		hash = hashOf(secret)
+	hash := callerHash(secret)
+	if k.isRecovery(hash) {
+		return k.recoveryRights, nil
 	}
-	if k.recovery != "" && subtle.ConstantTimeCompare([]byte(hash), []byte(k.recovery)) == 1 {
-		return Everything("recovery", "the recovery token"), nil
+	if !k.used.Load() {
+		k.used.Store(true)
 	}
-	b, err := k.current(ctx)
-	if err != nil {
-		if b, err = k.own(ctx, hash, err); err != nil {
+	arrived := time.Now()
+	for {
+		last := k.last.Load()
+		if known := k.known.Load(); known != nil && between(known.at, arrived) < maxAge {
+			rights, err := known.holder(hash)
+			if err != nil && last.err == nil && k.hurry(ctx, arrived) {
+				return k.known.Load().holder(hash)
+			}
+			return rights, err
+		}
+		if last.fallback != nil {
+			return last.fallback.holder(ctx, hash)
+		}
+		if last.unavailable {
+			return nil, last.err
+		}
+		if err := k.await(ctx, last); err != nil {
 			return nil, err
 		}
 	}
-	return b.holder(hash)
 }
 
-func (b *book) holder(hash string) (*Rights, error) {
-	if !b.on {
-		return Everybody, nil
+// hurry refreshes early for a token that another agent may have created a moment ago, and
+// reports whether that succeeded. It does so at most once a second, whoever asks.
+func (k *Keeper) hurry(ctx context.Context, now time.Time) bool {
+	before := k.hurried.Load()
+	if before != nil && now.Sub(*before) < refreshEvery || !k.hurried.CompareAndSwap(before, new(now)) {
+		return false
 	}
-	if t := b.tokens[hash]; t != nil && !t.expired(time.Now()) {
-		return b.of(hash), nil
-	}
-	if hash == anonymousHash {
-		return newRights(AnonymousToken, "the anonymous token", nil), nil
-	}
-	return nil, ErrUnknown
+	ctx, cancel := context.WithTimeout(ctx, newTokenWait)
+	defer cancel()
+	_, err := k.latest(ctx)
+	return err == nil
 }
 
-// On reports whether the ring has tokens, as far as that is known.
+// between returns the time from a to b. The wall clock counts too, because the monotonic clock
+// stands still while the machine is suspended.
+func between(a, b time.Time) time.Duration {
+	return max(b.Sub(a), b.Round(0).Sub(a.Round(0)))
+}
+
+// On reports whether the ring is known to have tokens. False can also mean "not known yet":
+// only Of decides who is let in.
 func (k *Keeper) On() bool {
+	if f := k.last.Load().fallback; f != nil {
+		return f.tokensOn()
+	}
 	known := k.known.Load()
 	return known != nil && known.on
-}
-
-// current returns what the ring keeps, a few seconds old at most, or older while there is no
-// quorum.
-func (k *Keeper) current(ctx context.Context) (*book, error) {
-	known := k.known.Load()
-	if known == nil {
-		return k.first(ctx)
-	}
-	switch age := time.Since(known.at); {
-	case age < lookAfter:
-		return known.book, nil
-	case age < mostAge:
-		select {
-		case k.turn <- struct{}{}: // else somebody asks already
-			k.wg.Go(func() {
-				defer func() { <-k.turn }()
-				ctx, cancel := context.WithTimeout(k.life, lookTime)
-				defer cancel()
-				_, _ = k.ask(ctx) // who needs it newer asks again
-			})
-		default:
-		}
-		return known.book, nil
-	}
-	usable := time.Since(known.at) < outage || !known.on
-	if usable && time.Now().UnixNano()-k.missed.Load() < int64(lookAfter) {
-		return known.book, nil // it did not answer a moment ago; not everybody has to wait for that
-	}
-	bounded, cancel := context.WithTimeout(ctx, lookTime)
-	defer cancel()
-	now, err := k.look(bounded, time.Now().Add(-lookAfter))
-	if err != nil {
-		k.missed.Store(time.Now().UnixNano())
-	}
-	switch {
-	case err == nil:
-		return now.book, nil
-	case usable:
-		return known.book, nil
-	}
-	return nil, err
-}
-
-// first is current for an agent that knows nothing yet. It waits for a ring, but not for a
-// quorum of it.
-func (k *Keeper) first(ctx context.Context) (*book, error) {
-	for {
-		began := time.Now()
-		bounded, cancel := context.WithTimeout(ctx, lookTime)
-		known, err := k.look(bounded, began)
-		cancel()
-		switch {
-		case err == nil:
-			return known.book, nil
-		case ctx.Err() != nil, backend.CodeOf(err) != backend.NotReady, time.Since(began) < lookTime/2:
-			return nil, err
-		}
-	}
-}
-
-// look asks the ring, unless somebody has since.
-func (k *Keeper) look(ctx context.Context, since time.Time) (*knowledge, error) {
-	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
-	case <-ctx.Done():
-		return nil, backend.Errorf(backend.NotReady, "", "the ring's tokens are not known yet; try again: %w", ctx.Err())
-	}
-	if known := k.known.Load(); known != nil && known.at.After(since) {
-		return known, nil
-	}
-	return k.ask(ctx)
-}
-
-// ask finds out what the ring keeps. The caller has the turn.
-func (k *Keeper) ask(ctx context.Context) (*knowledge, error) {
-	began := time.Now()
-	known := k.known.Load()
-	e, err := k.store.Record(ctx, stateRecord, false)
-	if err != nil {
-		return nil, err
-	}
-	next := &knowledge{at: began}
-	switch {
-	case e == nil:
-		next.book = newBook()
-	case known != nil && known.version == e.ModifyIndex:
-		next.book = known.book
-	default:
-		page, err := k.store.Records(ctx, "")
-		if err != nil {
-			return nil, err
-		}
-		if next.book, err = readBook(page); err != nil {
-			return nil, err
-		}
-	}
-	k.known.Store(next)
-	k.revoke(next.book)
-	return next, nil
-}
-
-// own returns what this agent's own copy says of a secret, or that of any member that
-// answers: after a start without a quorum nothing else is known.
-func (k *Keeper) own(ctx context.Context, hash string, why error) (*book, error) {
-	if ctx.Err() != nil || time.Since(k.began) > outage {
-		return nil, why
-	}
-	b := newBook()
-	take := func(name string) error {
-		e, err := k.store.Record(ctx, name, true)
-		if err != nil || e == nil {
-			return err
-		}
-		return b.take(name, e)
-	}
-	switch err := take(stateRecord); {
-	case err != nil:
-		return nil, err
-	case !b.on && k.recovery != "":
-		return nil, why // who sets that counts on tokens, and a copy may be from before them
-	case !b.on:
-		return b, nil
-	}
-	if err := take(tokenRecord + hash); err != nil {
-		return nil, err
-	}
-	if t := b.tokens[hash]; t != nil {
-		for _, id := range t.Policies {
-			if b.policies[id] == nil {
-				if err := take(policyRecord + id); err != nil {
-					return nil, err
-				}
-			}
-		}
-	}
-	return b, nil
-}
-
-// Follow returns a context for a request that may take long: it ends with ErrUnknown soon
-// after the token has. The request has to call stop.
-func (k *Keeper) Follow(ctx context.Context, secret string) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	w := &waiting{hash: hashOf(secret), revoke: cancel}
-	if secret == "" || w.hash == k.recovery {
-		return ctx, func() { cancel(nil) } // nobody takes these away
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.waiting[w] = struct{}{}
-	if !k.following {
-		k.following = true
-		k.wg.Go(k.follow)
-	}
-	return ctx, func() {
-		k.mu.Lock()
-		delete(k.waiting, w)
-		k.mu.Unlock()
-		cancel(nil)
-	}
-}
-
-// follow asks the ring as long as somebody waits.
-func (k *Keeper) follow() {
-	tick := time.NewTicker(lookAfter)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-k.life.Done():
-			return
-		}
-		k.mu.Lock()
-		k.following = len(k.waiting) > 0
-		goesOn := k.following
-		k.mu.Unlock()
-		if !goesOn {
-			return
-		}
-		ctx, cancel := context.WithTimeout(k.life, lookTime)
-		if known, err := k.look(ctx, time.Now().Add(-lookAfter)); err == nil {
-			k.revoke(known.book) // some expire by themselves
-		}
-		cancel()
-	}
-}
-
-// revoke ends the requests of tokens that there are no more.
-func (k *Keeper) revoke(b *book) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for w := range k.waiting {
-		if _, err := b.holder(w.hash); err != nil {
-			w.revoke(err)
-		}
-	}
 }

@@ -3,7 +3,7 @@ package access
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,48 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
 
-// ring keeps records, and counts the questions. While down it has no quorum.
-type ring struct {
-	*memory.Store
-	down  atomic.Bool
-	asked atomic.Int32
-}
-
-var errNoQuorum = backend.Errorf(backend.NoQuorum, "", "nobody answers")
-
-func (r *ring) Record(ctx context.Context, name string, stale bool) (*backend.Entry, error) {
-	if r.asked.Add(1); r.down.Load() && !stale {
-		return nil, errNoQuorum
-	}
-	return r.Get(ctx, name, backend.GetOptions{})
-}
-
-func (r *ring) Records(ctx context.Context, prefix string) (*backend.ListResult, error) {
-	if r.down.Load() {
-		return nil, errNoQuorum
-	}
-	return r.List(ctx, backend.ListQuery{Prefix: prefix, Values: true})
-}
-
-func (r *ring) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error {
-	if r.down.Load() {
-		return errNoQuorum
-	}
-	_, err := r.Txn(ctx, ops)
-	return err
-}
-
-func newRing(t *testing.T) *ring {
-	r := &ring{Store: memory.New(backend.DefaultLimits())}
-	t.Cleanup(func() { require.NoError(t, r.Close()) })
-	return r
-}
-
 // keep is New with the end of it.
-func keep(t *testing.T, r *ring, recovery string) *Keeper {
+func keep(t *testing.T, r Store, recovery string) *Keeper {
 	k := New(r, recovery)
 	t.Cleanup(k.Close)
 	return k
@@ -81,7 +43,7 @@ func TestTokens(t *testing.T) {
 		_, _, err = there.Bootstrap(ctx)
 		require.ErrorContains(t, err, "ACL bootstrap no longer allowed (reset index: ")
 		require.False(t, may(here, "", Read, "k"), "at once where it was done")
-		<-time.After(mostAge)
+		<-time.After(maxAge)
 		require.False(t, may(there, "", Read, "k"), "and within seconds elsewhere")
 		require.True(t, may(there, secret, Write, "k"))
 		require.False(t, may(there, "whatever", Read, "k"))
@@ -93,13 +55,13 @@ func TestTokens(t *testing.T) {
 		require.NoError(t, err)
 		app, appSecret, err := here.PutToken(ctx, Token{Policies: []string{"app"}}, "", true)
 		require.NoError(t, err)
-		<-time.After(mostAge)
+		<-time.After(maxAge)
 		require.True(t, may(there, appSecret, Write, "app/a"))
 		require.False(t, may(there, appSecret, Read, "b"))
 		p.Rules = `key_prefix "app/" { policy = "read" }`
 		_, err = there.PutPolicy(ctx, *p)
 		require.NoError(t, err)
-		<-time.After(mostAge)
+		<-time.After(maxAge)
 		require.False(t, may(here, appSecret, Write, "app/a"), "a policy that changes does so for the tokens that have it")
 		require.True(t, may(here, appSecret, Read, "app/a"))
 
@@ -148,7 +110,7 @@ func TestTokensWithoutQuorum(t *testing.T) {
 			_, err = one.Of(ctx, "other")
 			require.Equal(t, ErrUnknown, err)
 		}
-		<-time.After(outage + time.Second)
+		<-time.After(maxOutage + time.Second)
 		for _, one := range []*Keeper{k, fresh} {
 			_, err := one.Of(ctx, secret)
 			require.True(t, errors.Is(err, backend.ErrNoQuorum), "%v", err)
@@ -173,7 +135,8 @@ func TestStaleCopyWithoutTokens(t *testing.T) {
 	})
 }
 
-// TestTokensCostLittle: requests that come together ask the ring once a second.
+// TestTokensCostLittle: an agent asks the ring once a second however many requests come, once more
+// if they have unknown tokens, and every two seconds at rest.
 func TestTokensCostLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRing(t)
@@ -184,7 +147,20 @@ func TestTokensCostLittle(t *testing.T) {
 			<-time.After(10 * time.Millisecond)
 		}
 		synctest.Wait()
-		require.LessOrEqual(t, r.asked.Load(), int32(11))
+		require.LessOrEqual(t, r.asked.Swap(0), int32(11))
+
+		_, _, err := k.Bootstrap(t.Context())
+		require.NoError(t, err)
+		r.asked.Store(0)
+		for i := range 1000 {
+			_, err := k.Of(t.Context(), strconv.Itoa(i))
+			require.Equal(t, ErrUnknown, err)
+			<-time.After(10 * time.Millisecond)
+		}
+		require.LessOrEqual(t, r.asked.Swap(0), int32(21))
+
+		<-time.After(time.Minute)
+		require.InDelta(t, 30, r.asked.Load(), 2)
 	})
 }
 

@@ -25,11 +25,31 @@ func invalidf(format string, args ...any) error {
 	return backend.Errorf(backend.Invalid, "", format, args...)
 }
 
-// change carries out what do makes of the ring's records, and again where others were
-// faster.
+// change is commit for every change but the bootstrap. If it turns tokens on, as a restore can,
+// it returns only when no agent goes by its earlier knowledge that there are none.
 func (k *Keeper) change(ctx context.Context, do func(b *book) ([]backend.TxnOp, error)) error {
+	k.unfollow(ctx) // a request is not ended by its own change
+	wasOn := false
+	err := k.commit(ctx, func(b *book) ([]backend.TxnOp, error) {
+		wasOn = b.on
+		return do(b)
+	})
+	if err != nil || wasOn {
+		return err
+	}
+	select {
+	case <-time.After(maxAge):
+		return nil
+	case <-ctx.Done():
+		return backend.Errorf(backend.UnknownOutcome, "", "the tokens are stored, but not every agent may know them yet: %w", ctx.Err())
+	}
+}
+
+// commit applies the operations that do derives from the ring's records, and tries again if
+// another change came first.
+func (k *Keeper) commit(ctx context.Context, do func(b *book) ([]backend.TxnOp, error)) error {
 	for try := 0; ; try++ {
-		known, err := k.look(ctx, time.Now())
+		known, err := k.latest(ctx)
 		if err != nil {
 			return err
 		}
@@ -49,7 +69,7 @@ func (k *Keeper) change(ctx context.Context, do func(b *book) ([]backend.TxnOp, 
 			continue
 		}
 		if err == nil {
-			_, _ = k.look(ctx, time.Now()) // else it is known within seconds
+			_, _ = k.latest(ctx) // if this fails, a later refresh finds the change
 		}
 		return err
 	}
@@ -79,7 +99,7 @@ func IsOff(err error) bool { return err == errOff }
 // Bootstrap turns tokens on for the whole ring, and returns the first one, which may do
 // everything, with its secret.
 func (k *Keeper) Bootstrap(ctx context.Context) (t *Token, secret string, err error) {
-	err = k.change(ctx, func(b *book) ([]backend.TxnOp, error) {
+	err = k.commit(ctx, func(b *book) ([]backend.TxnOp, error) {
 		if b.on {
 			return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: ACL bootstrap no longer allowed (reset index: %d): the ring has tokens; who has lost the first one makes another with the recovery_token of an agent", b.version)
 		}
@@ -93,7 +113,7 @@ func (k *Keeper) Bootstrap(ctx context.Context) (t *Token, secret string, err er
 
 // managed returns the book for who manages it.
 func (k *Keeper) managed(ctx context.Context) (*book, error) {
-	known, err := k.look(ctx, time.Now())
+	known, err := k.latest(ctx)
 	switch {
 	case err != nil:
 		return nil, err

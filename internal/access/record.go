@@ -1,13 +1,12 @@
 package access
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"regexp"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -65,6 +64,7 @@ type Token struct {
 
 	hash           string
 	index, created uint64
+	grant          *atomic.Pointer[grant] // nil unless the token was read from the ring
 }
 
 // Indexes returns when the token was made and last changed.
@@ -96,89 +96,29 @@ const (
 // policy writes it, so that its index tells of them all.
 type state struct{ Since time.Time }
 
-// book is what the ring keeps, as it was at one moment. Nobody changes it.
-type book struct {
-	// on: the ring has tokens. version is the index of its state.
-	on       bool
-	version  uint64
-	tokens   map[string]*Token // by hash
-	policies map[string]*Policy
-
-	mu     sync.Mutex
-	rights map[string]*Rights // by hash
+// record is a *Token or a *Policy.
+type record interface {
+	Indexes() (create, modify uint64)
 }
 
-func newBook() *book {
-	b := &book{tokens: map[string]*Token{}, policies: map[string]*Policy{}, rights: map[string]*Rights{}}
-	b.policies[ManagementPolicy] = &Policy{ID: ManagementPolicy, Name: "global-management", Description: "allows everything", all: true, rules: newRules(), index: 1, created: 1}
-	read, err := parse(readEverything)
-	if err != nil {
-		panic(err) // a text of ours
-	}
-	b.policies[ReadPolicy] = &Policy{ID: ReadPolicy, Name: "global-read-only", Description: "allows to read everything", Rules: readEverything, rules: read, index: 1, created: 1}
-	return b
+func modifyIndex(r record) uint64 {
+	_, modify := r.Indexes()
+	return modify
 }
 
-// readBook takes in all records.
-func readBook(page *backend.ListResult) (*book, error) {
-	b := newBook()
-	for _, it := range page.Items {
-		if err := b.take(it.Name, it.Entry); err != nil {
-			return nil, err
-		}
-	}
-	return b, nil
-}
-
-func (b *book) take(name string, e *backend.Entry) error {
-	var err error
-	if id, ok := strings.CutPrefix(name, policyRecord); ok {
+// decode reads the record of a token or policy. It returns nil for any other name.
+func decode(name string, e *backend.Entry) (r record, err error) {
+	if strings.HasPrefix(name, policyRecord) {
 		p := &Policy{index: e.ModifyIndex, created: e.CreateIndex}
-		if err = json.Unmarshal(e.Value, p); err == nil {
+		if r, err = p, json.Unmarshal(e.Value, p); err == nil {
 			p.rules, err = parse(p.Rules)
 		}
-		b.policies[id] = p
 	} else if hash, ok := strings.CutPrefix(name, tokenRecord); ok {
-		t := &Token{hash: hash, index: e.ModifyIndex, created: e.CreateIndex}
-		err = json.Unmarshal(e.Value, t)
-		b.tokens[hash] = t
-	} else if name == stateRecord {
-		b.on, b.version = true, e.ModifyIndex
+		t := &Token{hash: hash, index: e.ModifyIndex, created: e.CreateIndex, grant: &atomic.Pointer[grant]{}}
+		r, err = t, json.Unmarshal(e.Value, t)
 	}
 	if err != nil {
-		return backend.Errorf(backend.Internal, "", "the ring's record %s can not be read: %w", name, err)
+		return nil, backend.Errorf(backend.Internal, "", "the ring's record %s cannot be read: %w", name, err)
 	}
-	return nil
-}
-
-// of returns what the holder of a secret may do.
-func (b *book) of(hash string) *Rights {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if r := b.rights[hash]; r != nil {
-		return r
-	}
-	t := b.tokens[hash]
-	if t == nil {
-		return nil
-	}
-	name := cmp.Or(t.Description, t.Accessor)
-	r := &Rights{}
-	var all []*rules
-	for _, id := range t.Policies {
-		p := b.policies[id]
-		if p == nil {
-			continue // deleted since
-		}
-		if p.all {
-			r = Everything(t.Accessor, name)
-			break
-		}
-		all = append(all, p.rules)
-	}
-	if !r.all {
-		r = newRights(t.Accessor, name, all)
-	}
-	b.rights[hash] = r
-	return r
+	return r, nil
 }

@@ -1,0 +1,238 @@
+package access
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// scene is a ring with tokens, an agent that manages them, and one that suffers faults.
+type scene struct {
+	*testing.T
+	ring           *ring
+	manager, agent *Keeper
+	link           *link
+	root           string
+	// secret may write under app/, except for what the policy "limit" denies.
+	accessor, secret string
+	limit            *Policy
+}
+
+func inScene(t *testing.T, name string, play func(s *scene)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s := &scene{T: t, ring: newRing(t)}
+			s.manager, s.link = keep(t, s.ring, ""), linkTo(s.ring)
+			var err error
+			_, s.root, err = s.manager.Bootstrap(t.Context())
+			require.NoError(t, err)
+			s.putPolicy(Policy{Name: "app", Rules: `key_prefix "app/" { policy = "write" }`})
+			s.limit = s.putPolicy(Policy{Name: "limit", Rules: `key "app/hidden" { policy = "deny" }`})
+			token, secret, err := s.manager.PutToken(t.Context(), Token{Policies: []string{"app", "limit"}}, "", true)
+			require.NoError(t, err)
+			s.accessor, s.secret = token.Accessor, secret
+			s.restart()
+			synctest.Wait()
+			play(s)
+		})
+	})
+}
+
+func (s *scene) putPolicy(p Policy) *Policy {
+	made, err := s.manager.PutPolicy(s.Context(), p)
+	require.NoError(s, err)
+	return made
+}
+
+func (s *scene) restart() {
+	if s.agent != nil {
+		s.agent.Close()
+	}
+	s.agent = keep(s.T, s.link, "")
+}
+
+func (s *scene) deleteToken() { require.NoError(s, s.manager.DeleteToken(s.Context(), s.accessor)) }
+
+// expect checks what a caller who waits half a second is told about writing a key: "allowed",
+// "denied", "unknown" for the token, or "unavailable".
+func (s *scene) expect(want, secret, key string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), 500*time.Millisecond)
+	defer cancel()
+	got := "denied"
+	switch rights, err := s.agent.Of(ctx, secret); {
+	case backend.CodeOf(err) == backend.Unauthorized:
+		got = "unknown"
+	case err != nil:
+		got = "unavailable"
+	case rights.May(Write, Key, key):
+		got = "allowed"
+	}
+	require.Equal(s, want, got)
+}
+
+func after(d time.Duration) { <-time.After(d) }
+
+const longAfter = 10 * time.Second
+
+func TestFallback(t *testing.T) {
+	inScene(t, "an idle agent without a copy knows what was deleted before the outage", func(s *scene) {
+		s.deleteToken()
+		after(maxAge)
+		s.link.set(func(f *faults) { f.cutOff, f.noCopy = true, true })
+		for range 50 {
+			s.expect("unknown", s.secret, "app/k")
+			s.expect("allowed", s.root, "k")
+			s.expect("denied", "", "k")
+			after(200 * time.Millisecond)
+		}
+	})
+	inScene(t, "a copy that is newer than the book counts", func(s *scene) {
+		s.link.set(func(f *faults) { f.cutOff = true })
+		s.deleteToken()
+		_, created := admin(s.T, s.manager)
+		after(maxAge + copyTimeout)
+		s.expect("unknown", s.secret, "app/k")
+		s.expect("allowed", created, "k")
+	})
+	inScene(t, "a newer copy of a policy counts even if that of the state is not", func(s *scene) {
+		s.link.set(func(f *faults) { f.cutOff = true })
+		old := copyOf(s.T, s.ring)
+		s.putPolicy(Policy{ID: s.limit.ID, Name: "limit", Rules: `key "app/k" { policy = "deny" }`})
+		copies := copyOf(s.T, s.ring)
+		copies[stateRecord] = old[stateRecord]
+		s.link.set(func(f *faults) { f.copies = copies })
+		after(longAfter)
+		s.expect("denied", s.secret, "app/k")
+	})
+	inScene(t, "a book that is newer than the copy counts", func(s *scene) {
+		old := copyOf(s.T, s.ring)
+		s.deleteToken()
+		after(maxAge)
+		s.link.set(func(f *faults) { f.cutOff, f.copies = true, old })
+		after(longAfter)
+		s.expect("unknown", s.secret, "app/k")
+
+		admin(s.T, s.manager)
+		mixed := copyOf(s.T, s.ring)
+		mixed[tokenRecord+hashOf(s.secret)] = old[tokenRecord+hashOf(s.secret)]
+		s.link.set(func(f *faults) { f.copies = mixed })
+		after(longAfter)
+		s.expect("unknown", s.secret, "app/k")
+	})
+	inScene(t, "a deleted token stays deleted when an older owner answers, or none", func(s *scene) {
+		old := copyOf(s.T, s.ring)
+		s.link.set(func(f *faults) { f.cutOff = true })
+		s.deleteToken()
+		after(longAfter)
+		s.expect("unknown", s.secret, "app/k")
+		s.link.set(func(f *faults) { f.copies = old })
+		after(longAfter)
+		s.expect("unknown", s.secret, "app/k")
+		s.link.set(func(f *faults) { f.noCopy = true })
+		after(longAfter)
+		s.expect("unavailable", s.secret, "app/k")
+	})
+	inScene(t, "a copy that lacks a policy opens nothing", func(s *scene) {
+		copies := copyOf(s.T, s.ring)
+		delete(copies, policyRecord+s.limit.ID)
+		s.link.set(func(f *faults) { f.cutOff, f.copies = true, copies })
+		after(longAfter)
+		s.expect("unavailable", s.secret, "app/hidden")
+	})
+	inScene(t, "a token that may have been deleted opens nothing", func(s *scene) {
+		s.link.set(func(f *faults) { f.cutOff, f.inDoubt = true, tokenRecord+hashOf(s.secret) })
+		after(longAfter)
+		s.expect("unavailable", s.secret, "app/k")
+		s.expect("allowed", s.root, "k")
+	})
+	inScene(t, "a bootstrap that may have committed closes the agent", func(s *scene) {
+		s.link.set(func(f *faults) { f.cutOff, f.copies, f.inDoubt = true, map[string]*backend.Entry{}, stateRecord })
+		s.restart()
+		after(longAfter)
+		s.expect("denied", "", "k")
+	})
+	inScene(t, "a restart without a quorum goes by the copy", func(s *scene) {
+		s.link.set(func(f *faults) { f.cutOff = true })
+		s.restart()
+		s.expect("unavailable", "", "k")
+		after(maxAge)
+		require.True(s, s.agent.On())
+		s.expect("denied", "", "k")
+		s.expect("allowed", s.secret, "app/k")
+		s.expect("denied", s.secret, "app/hidden")
+		s.expect("unknown", "guessed", "k")
+	})
+	inScene(t, "a restart without a quorum or a copy opens nothing", func(s *scene) {
+		s.link.set(func(f *faults) { f.cutOff, f.noCopy = true, true })
+		s.restart()
+		after(longAfter)
+		s.expect("unavailable", "", "k")
+	})
+	inScene(t, "a restarted member that is still connecting does not go by its copy", func(s *scene) {
+		old := copyOf(s.T, s.ring)
+		s.link.set(func(f *faults) { f.cutOff, f.copies = true, old })
+		s.deleteToken()
+		s.restart()
+		after(readTimeout + copyTimeout)
+		s.expect("unavailable", s.secret, "app/k")
+		s.link.set(func(f *faults) { f.cutOff = false })
+		after(maxAge)
+		s.expect("unknown", s.secret, "app/k")
+	})
+	inScene(t, "a suspended process does not take its pause for an outage", func(s *scene) {
+		old, frozen := copyOf(s.T, s.ring), make(chan struct{})
+		s.link.set(func(f *faults) { f.frozen, f.copies, f.cutOff = frozen, old, true })
+		s.deleteToken()
+		after(time.Hour)
+		close(frozen)
+		s.expect("unavailable", s.secret, "app/k")
+	})
+	inScene(t, "a node that starts over opens nothing, and then goes by its new ring", func(s *scene) {
+		s.link.set(func(f *faults) { f.starting = true })
+		after(longAfter)
+		s.expect("unavailable", s.root, "k")
+		s.expect("unavailable", "", "k")
+		other := newRing(s.T)
+		_, root, err := keep(s.T, other, "").Bootstrap(s.Context())
+		require.NoError(s, err)
+		s.link.set(func(f *faults) { f.starting, f.ring = false, other })
+		after(maxAge)
+		s.expect("unknown", s.root, "k")
+		s.expect("allowed", root, "k")
+	})
+	inScene(t, "changes count while listings fail", func(s *scene) {
+		old := copyOf(s.T, s.ring)
+		s.link.set(func(f *faults) { f.noListing, f.copies = true, old })
+		waits, stop := s.agent.Follow(s.Context(), s.secret)
+		defer stop()
+		s.deleteToken()
+		_, created := admin(s.T, s.manager)
+		after(maxAge)
+		s.expect("unknown", s.secret, "app/k")
+		s.expect("allowed", created, "k")
+		require.Equal(s, ErrUnknown, context.Cause(waits))
+	})
+}
+
+// TestRingWithoutTokensLosesQuorum: it stays open, unless a copy shows a bootstrap.
+func TestRingWithoutTokensLosesQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scene{T: t, ring: newRing(t)}
+		s.link = linkTo(s.ring)
+		s.restart()
+		s.expect("allowed", "", "k")
+		s.link.set(func(f *faults) { f.cutOff = true })
+		after(maxOutage + time.Minute)
+		s.expect("allowed", "", "k")
+		_, _, err := keep(t, s.ring, "").Bootstrap(t.Context())
+		require.NoError(t, err)
+		after(maxAge)
+		s.expect("unavailable", "", "k")
+	})
+}
