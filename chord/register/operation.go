@@ -13,6 +13,7 @@ type op struct {
 	origin   ring.Node // 0 for a caller here
 	askRound uint64    // the origin's number
 	number   uint64    // its place in Shard.ops
+	term     uint64    // see SubmitIn
 	key      string
 	id       OpID
 	change   Change
@@ -66,11 +67,7 @@ const maxSent = 8
 // Submit begins a change for the caller's token, which must not be in use. The
 // timeout is from now; 0 is none.
 func (s *Shard) Submit(now Now, token uint64, key string, c Change, timeout time.Duration) {
-	if !s.begin(now) {
-		return
-	}
-	s.submit(&op{token: token, key: key, change: c}, timeout)
-	s.drain()
+	s.SubmitIn(now, token, AnyTerm, key, c, timeout)
 }
 
 func (s *Shard) submit(o *op, timeout time.Duration) {
@@ -135,6 +132,16 @@ func (s *Shard) end(o *op) {
 		s.finish(o, o.told.Result)
 		return
 	}
+	res := s.unfinished(o)
+	if o.forward != 0 && s.now.Mono-o.began >= s.cfg.ForwardMin {
+		s.avoid(o.to) // else callers with less time than patience would all wait for it
+	}
+	s.finish(o, res)
+}
+
+// unfinished returns the result of an operation that gets no further: NoQuorum, or Unknown if it
+// may have taken effect.
+func (s *Shard) unfinished(o *op) Result {
 	res := Result{Outcome: NoQuorum, Answered: o.answered, Owners: o.owners}
 	if q := s.queues[o.queueName()]; q != nil && q.round != nil && q.round.carries(o) {
 		answered, owners := q.round.heard() // it may just have begun
@@ -146,10 +153,7 @@ func (s *Shard) end(o *op) {
 	if o.change.writes() && (o.doubt || o.forward != 0) {
 		res.Outcome = Unknown
 	}
-	if o.forward != 0 && s.now.Mono-o.began >= s.cfg.ForwardMin {
-		s.avoid(o.to) // else callers with less time than patience would all wait for it
-	}
-	s.finish(o, res)
+	return res
 }
 
 // finish ends an operation, once, and answers it.
@@ -157,6 +161,15 @@ func (s *Shard) finish(o *op, res Result) {
 	if o.ended {
 		return
 	}
+	s.retire(o)
+	if res.Outcome == Fenced && o.origin == 0 && len(o.change.Fences) > 0 {
+		s.ready.Fenced = append(s.ready.Fenced, s.refusal(o))
+	}
+	s.answerOp(o, res)
+}
+
+// retire ends an operation without answering it.
+func (s *Shard) retire(o *op) {
 	o.ended = true
 	s.timers.stop(&o.expiry)
 	s.timers.stop(&o.waiting)
@@ -171,10 +184,6 @@ func (s *Shard) finish(o *op, res Result) {
 	if q := s.queues[o.queueName()]; q != nil {
 		s.leave(q, o)
 	}
-	if res.Outcome == Fenced && o.origin == 0 && len(o.change.Fences) > 0 {
-		s.ready.Fenced = append(s.ready.Fenced, s.refusal(o))
-	}
-	s.answerOp(o, res)
 }
 
 func (s *Shard) answerOp(o *op, res Result) {

@@ -15,6 +15,7 @@ import (
 type read struct {
 	number uint64
 	token  uint64
+	term   uint64 // see ReadIn
 	key    string
 	group  ring.Group
 	stale  bool
@@ -30,14 +31,19 @@ type read struct {
 // Read begins a linearizable read for the caller's token; with stale it takes
 // the first owner's answer. The timeout is from now; 0 is none.
 func (s *Shard) Read(now Now, token uint64, key string, stale bool, timeout time.Duration) {
-	if !s.begin(now) {
+	s.ReadIn(now, token, AnyTerm, key, stale, timeout)
+}
+
+// ReadIn is Read for a caller that may read only in one term; see SubmitIn.
+func (s *Shard) ReadIn(now Now, token, term uint64, key string, stale bool, timeout time.Duration) {
+	if !s.begin(now) || s.refusesTerm(token, term) {
 		return
 	}
 	if len(s.reads) >= s.cfg.MaxWaiting && !frees(key) {
 		s.answerCaller(Result{Token: token, Outcome: Overloaded})
 		return
 	}
-	r := &read{number: s.number(), token: token, key: key, group: s.placement.readers(key), stale: stale}
+	r := &read{number: s.number(), token: token, term: term, key: key, group: s.placement.readers(key), stale: stale}
 	s.reads[r.number] = r
 	s.callers[token] = func() { s.endRead(r) }
 	if timeout > 0 {
@@ -96,7 +102,7 @@ func (s *Shard) propose(r *read) {
 		timeout = max(r.expiry.at-s.now.Mono, 1)
 	}
 	s.forgetRead(r)
-	s.submit(&op{token: r.token, key: r.key, change: Change{Kind: Identity}}, timeout)
+	s.submit(&op{token: r.token, term: r.term, key: r.key, change: Change{Kind: Identity}}, timeout)
 }
 
 func (s *Shard) onCell(from ring.Node, m *Message) {

@@ -52,7 +52,7 @@ func (s *Shard) current(from ring.Node, m *Message, asks bool) bool {
 }
 
 // Reconfigure moves the shard to a newer configuration, which is durable by now.
-// What is under way begins again in it.
+// What is under way begins again in it, unless it belongs to a term that ends.
 func (s *Shard) Reconfigure(now Now, placement *ring.Placement) {
 	epoch := placement.Configuration().Epoch
 	if epoch <= s.epoch {
@@ -61,7 +61,11 @@ func (s *Shard) Reconfigure(now Now, placement *ring.Placement) {
 	if !s.begin(now) {
 		return
 	}
+	continues := placement.Configuration().Continues(s.placement.Configuration())
 	s.placement, s.epoch = newPlacement(placement, s.cfg.Self), epoch
+	if !continues {
+		s.beginTerm()
+	}
 	s.leases = newLeases(s.cfg.MaxPromises)
 	for _, n := range sortedKeys(s.rounds) {
 		r := s.rounds[n]
@@ -88,7 +92,7 @@ func (s *Shard) Reconfigure(now Now, placement *ring.Placement) {
 func (s *Shard) again(r *read) {
 	delete(s.reads, r.number)
 	s.timers.stop(&r.hedge)
-	*r = read{number: s.number(), token: r.token, key: r.key, group: s.placement.readers(r.key), stale: r.stale, expiry: r.expiry, hedge: r.hedge}
+	*r = read{number: s.number(), token: r.token, term: r.term, key: r.key, group: s.placement.readers(r.key), stale: r.stale, expiry: r.expiry, hedge: r.hedge}
 	s.reads[r.number] = r
 	s.ask(r)
 }

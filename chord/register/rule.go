@@ -68,4 +68,10 @@ const (
 	ruleSighting
 	// A doubtful change is looked for down to its first try, not its last: else it may happen twice.
 	ruleFirstStamp
+	// An operation of a term that is over is refused: else a restore that was overtaken goes on writing.
+	ruleTermOver
+	// Operations under way end with their term: else they begin again in the next one.
+	ruleTermEnds
+	// At the end of a term a proposer hands forwarded operations back: only their origin knows their term.
+	ruleHandBack
 )

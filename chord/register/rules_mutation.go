@@ -8,7 +8,7 @@ import "github.com/chord-plugin/chord-plugin/internal/mutation"
 var Rules = mutation.New(
 	"noevictfloor", "amnesia", "reissue", "reapply", "noreadback", "deadshortcut", "accnotpromise", "nowindow", "noepoch", "mergebelowfloor", "nobound", "nogcfloor", "forgetfate", "nogone", "forgetstamp", "aebelowpromise", "forgetjoint",
 	"firstonly", "deadagain", "noundo", "untagged", "buildondoubt", "mixedbatch", "nowastagged", "adoptdead", "settleuntagged", "unprepared", "uncertain", "latenothing",
-	"anysighting", "laststamp",
+	"anysighting", "laststamp", "anyterm", "outliveterm", "keepforwarded",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

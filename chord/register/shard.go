@@ -23,6 +23,7 @@ type Shard struct {
 	cfg       Config
 	placement placement
 	epoch     uint64
+	term      uint64 // see Term
 	now       Now
 	clock     Clock
 	err       error
@@ -94,6 +95,7 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 	cfg.setDefaults()
 	s := &Shard{
 		cfg: cfg, placement: newPlacement(placement, cfg.Self), epoch: placement.Configuration().Epoch,
+		term:     placement.Configuration().Epoch,
 		clock:    Clock{last: cfg.Mark.HighWater, maxDrift: cfg.MaxDrift},
 		reserved: cfg.Mark.HighWater, reserving: cfg.Mark.HighWater,
 		acceptor: newAcceptor(cfg.Mark, cfg.MaxPromises), fences: Fences{},

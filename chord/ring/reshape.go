@@ -84,6 +84,14 @@ func (c *Configuration) Restore(what string) *Configuration {
 	return &Configuration{RingID: c.RingID, Epoch: c.Epoch + 1, Level: c.Level, Forced: c.Forced, Restoring: what, New: c.New}
 }
 
+// Continues reports whether c is known to belong to the same term as an earlier configuration. A
+// term is a run of epochs in which the ring serves hosts without a break, or belongs to one
+// restore. Names of restores are unique, but a restore may have come and gone in epochs that lie
+// between two configurations that serve.
+func (c *Configuration) Continues(earlier *Configuration) bool {
+	return c.Restoring == earlier.Restoring && (c.Restoring != "" || c.Epoch == earlier.Epoch+1)
+}
+
 // Force returns the configuration by which the survivors go on without the
 // members that are dropped, whether c is joint or final.
 func (c *Configuration) Force(drop []ID) *Configuration {
