@@ -62,9 +62,11 @@ func (n *Node) value(ctx context.Context, key string, stale bool) (register.Valu
 
 // read reads a key's register.
 func (n *Node) read(ctx context.Context, st *ringState, key string, stale bool) (register.Result, error) {
-	return n.run(ctx, n.driver(st, key), key, func(d *driver, now register.Now, token uint64) {
-		d.shard.Read(now, token, key, stale, timeout(ctx))
+	t := termOf(ctx)
+	res, err := n.run(ctx, n.driver(st, key), key, func(d *driver, now register.Now, token uint64) {
+		d.shard.ReadIn(now, token, t.number(), key, stale, timeout(ctx))
 	})
+	return res, t.explain(key, err)
 }
 
 // Put implements backend.Backend.
@@ -121,13 +123,14 @@ func (n *Node) submit(ctx context.Context, key string, c register.Change) (regis
 	if err != nil {
 		return register.Result{}, err
 	}
+	t := termOf(ctx)
 	res, err := n.run(ctx, n.driver(st, key), key, func(d *driver, now register.Now, token uint64) {
-		d.shard.Submit(now, token, key, c, timeout(ctx))
+		d.shard.SubmitIn(now, token, t.number(), key, c, timeout(ctx))
 	})
 	if backend.CodeOf(err) == backend.Closed {
 		err = backend.Errorf(backend.UnknownOutcome, key, "this node stopped while the change was under way; it may have happened")
 	}
-	return res, err
+	return res, t.explain(key, err)
 }
 
 // Keys yields every key under prefix; see backend.Keys.
@@ -153,12 +156,16 @@ func (n *Node) admit(ctx context.Context, key string) (*admission.Pass, error) {
 	return n.gate.Enter(ctx, key)
 }
 
-// serving waits until the node serves and returns the ring.
+// serving waits until the node serves and returns the ring. It fails if ctx is bound to a term
+// that is over.
 func (n *Node) serving(ctx context.Context, key string) (*ringState, error) {
 	if err := n.usable(ctx, key); err != nil {
 		return nil, err
 	}
 	if st := n.ring.Load(); st != nil {
+		if t := termOf(ctx); t != nil && (t != st.term || t.over()) {
+			return nil, t.interrupted(key)
+		}
 		if n.store != nil && n.store.Overloaded() {
 			return nil, backend.Errorf(backend.NotReady, key, "the disk is behind; try again")
 		}

@@ -82,6 +82,7 @@ type Node struct {
 type ringState struct {
 	placement *ring.Placement
 	drivers   []*driver
+	term      *term
 	// member: this node owns keys by the configuration.
 	member bool
 	// purged is closed once nothing is here that the node does not own by it.

@@ -54,7 +54,13 @@ func (e *entrant) Install(conf *ring.Configuration) error {
 }
 
 func (e *entrant) Reconfigure(conf *ring.Configuration) {
-	e.next = e.node.newState(conf, e.node.ring.Load().drivers)
+	st := e.node.ring.Load()
+	e.next = e.node.newState(conf, st.drivers)
+	if conf.Continues(st.placement.Configuration()) {
+		e.next.term = st.term
+	} else {
+		st.term.next.Store(conf) // before any shard answers by it
+	}
 	for _, d := range e.next.drivers {
 		d.look(func(now register.Now) {
 			if d.shard.Epoch() < conf.Epoch { // else: from a try that was cut short
@@ -86,7 +92,7 @@ func (e *entrant) Entered(conf *ring.Configuration) error {
 // newState makes the state of a configuration.
 func (n *Node) newState(conf *ring.Configuration, drivers []*driver) *ringState {
 	_, member := conf.Member(n.id)
-	return &ringState{placement: ring.NewPlacement(conf), drivers: drivers, member: member && n.store != nil, purged: make(chan struct{})}
+	return &ringState{placement: ring.NewPlacement(conf), drivers: drivers, term: &term{epoch: conf.Epoch}, member: member && n.store != nil, purged: make(chan struct{})}
 }
 
 // flush waits until all that was given to the store is durable.
@@ -206,7 +212,9 @@ func (n *Node) onChain(req *chainRequest) (*chainReply, error) {
 func (n *Node) catchUp(from ring.Node, patience time.Duration) error {
 	for {
 		have := n.ring.Load().placement.Configuration()
-		confs, err := n.askChain(from, patience, &chainRequest{After: have.Epoch, Newest: !(&entrant{node: n}).Owns(have)})
+		// A client asks for every epoch, too: skipping one would end its term, and fail its callers.
+		skips := n.store != nil && !(&entrant{node: n}).Owns(have)
+		confs, err := n.askChain(from, patience, &chainRequest{After: have.Epoch, Newest: skips})
 		if err == nil && len(confs) > 0 {
 			ctx, cancel := context.WithTimeout(n.ctx, enterTimeout)
 			err = n.enter(ctx, confs)

@@ -14,28 +14,34 @@ const (
 	restorersBytes = 32 << 20
 )
 
-// crewed does what give hands out, several at once; size says how many bytes each has. It stops at
-// the first error, when all that was begun is done.
-func crewed[J any](ctx context.Context, give func(give func(J) error) error, size func(J) int, do func(context.Context, J) error) error {
+// crewed runs the jobs that feed adds, several at a time; see restore.Ring.Concurrently.
+func crewed(ctx context.Context, feed func(add func(size int, job func() error) error) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	room := semaphore.NewWeighted(restorersBytes)
-	takes := func(j J) int64 { return int64(min(size(j), restorersBytes)) }
-	jobs := make(chan J)
-	var wg sync.WaitGroup
-	for range restorers {
-		wg.Go(func() {
-			for j := range jobs {
-				if err := do(ctx, j); err != nil {
-					stop(err)
-				}
-				room.Release(takes(j))
-			}
-		})
+	type job struct {
+		do   func() error
+		size int64
 	}
-	err := give(func(j J) error {
-		if room.Acquire(ctx, takes(j)) != nil {
+	jobs := make(chan job)
+	var wg sync.WaitGroup
+	work := func() {
+		for j := range jobs {
+			if err := j.do(); err != nil {
+				stop(err)
+			}
+			room.Release(j.size)
+		}
+	}
+	workers := 0
+	err := feed(func(size int, do func() error) error {
+		j := job{do, int64(min(size, restorersBytes))}
+		if room.Acquire(ctx, j.size) != nil {
 			return context.Cause(ctx)
+		}
+		if workers < restorers {
+			workers++
+			wg.Go(work)
 		}
 		select {
 		case jobs <- j:

@@ -1,7 +1,6 @@
 package chord
 
 import (
-	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,15 +17,15 @@ func TestCrewIsBoundedByNumberAndBytes(t *testing.T) {
 			var begun atomic.Int64
 			goOn, ended := make(chan struct{}), make(chan error)
 			go func() {
-				ended <- crewed(t.Context(), func(give func(int) error) (err error) {
+				ended <- crewed(t.Context(), func(add func(int, func() error) error) (err error) {
 					for i := 0; i < jobs && err == nil; i++ {
-						err = give(size)
+						err = add(size, func() error {
+							begun.Add(1)
+							<-goOn
+							return nil
+						})
 					}
 					return err
-				}, func(size int) int { return size }, func(context.Context, int) error {
-					begun.Add(1)
-					<-goOn
-					return nil
 				})
 			}()
 			synctest.Wait()

@@ -230,21 +230,12 @@ func (d *Driver) raise(r Ring, conf *ring.Configuration) error {
 	return nil
 }
 
-// Restore has the ring serve nothing while something is being restored, or serve again where
-// what is empty. It reports whether that is so now; else a change is in the way. Unlike Step it
-// may be called side by side with others.
-func (d *Driver) Restore(r Ring, what string) (bool, error) {
-	conf := r.Current()
-	if conf.Restoring == what {
-		return true, nil
-	}
-	if conf.Joint() {
-		return false, nil
-	}
-	if err := d.propose(r, conf, conf.Restore(what)); err != nil {
-		return false, fmt.Errorf("tell the ring that something is being restored: %w", err)
-	}
-	return r.Current().Restoring == what, nil
+// Restore proposes that the final configuration cur be followed by one in which the ring belongs
+// to the named restore, or serves again if the name is empty. It has no effect if another
+// configuration has followed cur; r.Current tells what became of it. Unlike Step it may be called
+// concurrently.
+func (d *Driver) Restore(r Ring, cur *ring.Configuration, name string) error {
+	return d.propose(r, cur, cur.Restore(name))
 }
 
 // names lists members for a message.

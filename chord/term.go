@@ -1,0 +1,63 @@
+package chord
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// term is a run of epochs in which the ring serves hosts without a break, or belongs to one
+// restore. An operation is bound to its term through its context. Every read and write of a
+// register, and every try of a listing, takes the term from there, and fails once it is over.
+//
+// Work that the ring does for itself is not bound, and cannot change a restored key: expiry
+// deletes a key only at the index that it saw, and cleaning up after a session or a transaction
+// touches only keys that name it.
+type term struct {
+	// epoch is the first one of the term that the node entered; see register.Shard.Term.
+	epoch uint64
+	// next is the configuration that ended the term, or nil.
+	next atomic.Pointer[ring.Configuration]
+}
+
+type termKey struct{}
+
+// bind returns a context whose operations take effect only in t.
+func (t *term) bind(ctx context.Context) context.Context {
+	return context.WithValue(ctx, termKey{}, t)
+}
+
+// termOf returns the term that ctx is bound to, or nil.
+func termOf(ctx context.Context) *term {
+	t, _ := ctx.Value(termKey{}).(*term)
+	return t
+}
+
+// number returns the term as shards know it.
+func (t *term) number() uint64 {
+	if t == nil {
+		return register.AnyTerm
+	}
+	return t.epoch
+}
+
+func (t *term) over() bool { return t != nil && t.next.Load() != nil }
+
+// interrupted is the error of an operation that had no effect because its term is over.
+func (t *term) interrupted(key string) error {
+	if next := t.next.Load(); next != nil && next.Restoring == "" {
+		return backend.Errorf(backend.NotReady, key, "the ring's configuration changed while the operation was under way; nothing was changed, try again")
+	}
+	return backend.Errorf(backend.NotReady, key, "a restore of a snapshot began while the operation was under way; nothing was changed, try again when the restore is over")
+}
+
+// explain corrects the error of a shard, which reports the end of a term as a missing quorum.
+func (t *term) explain(key string, err error) error {
+	if t.over() && backend.CodeOf(err) == backend.NoQuorum {
+		return t.interrupted(key)
+	}
+	return err
+}

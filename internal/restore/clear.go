@@ -1,0 +1,191 @@
+package restore
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/fence"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/listing"
+)
+
+const (
+	// pageKeys is how many keys are listed at a time.
+	pageKeys = 4096
+	// memberPatience is how long a member that seems to be up may take to answer.
+	memberPatience = 20 * time.Second
+	// fenceWeight is the size that raising a fence counts for, so that few are raised at a time:
+	// each asks all members.
+	fenceWeight = 4 << 20
+)
+
+// errSilent says that a member does not answer.
+var errSilent = errors.New("the member does not answer")
+
+// clear removes everything that hosts have left in the ring. It returns the members that it could
+// not ask for their leftovers.
+func (x *run) clear() (missed []ring.Node, err error) {
+	if err := x.forAll(register.SessionPrefix, 0, x.endSession); err != nil {
+		return nil, annotate(err, "end the sessions: ", "")
+	}
+	err = x.forAll("", 0, func(key string) error {
+		_, err := x.change(key, register.Change{Kind: register.Delete})
+		return err
+	})
+	if err == nil && holds(ruleLeftovers) {
+		missed, err = x.eachLeftover(func(key string) error {
+			_, err := x.overwrite(key)
+			return err
+		})
+	}
+	if err != nil {
+		return nil, annotate(err, "delete the ring's keys: ", "")
+	}
+	if err := x.forAll(register.FencePrefix, fenceWeight, x.raiseFence); err != nil {
+		return nil, annotate(err, "shut out the holders of locks: ", "")
+	}
+	return missed, nil
+}
+
+func (x *run) endSession(key string) error {
+	return x.in(func(r Registers) error {
+		_, err := r.Change(key, register.Change{Kind: register.End})
+		return err
+	})
+}
+
+// overwrite leaves a tombstone that supersedes all that any owner has accepted for a key. A
+// delete alone writes nothing where a quorum finds no value. It returns the stamp of its write.
+func (x *run) overwrite(key string) (stamp uint64, err error) {
+	if stamp, err = x.change(key, register.Change{Kind: register.Put}); err != nil {
+		return 0, err
+	}
+	_, err = x.change(key, register.Change{Kind: register.Delete})
+	return stamp, err
+}
+
+// raiseFence raises the fence in a fence register. A lock's token is the stamp of the change that
+// took it, so the stamp of a write to the lock's key lies above all earlier tokens and below all
+// later ones.
+func (x *run) raiseFence(key string) error {
+	if !holds(ruleFences) {
+		return nil
+	}
+	lock := strings.TrimPrefix(key, register.FencePrefix)
+	token, err := x.overwrite(lock)
+	if err != nil {
+		return err
+	}
+	return x.in(func(r Registers) error { return fence.Raise(r, lock, token) })
+}
+
+// forAll calls do, concurrently, with each key under a prefix. Weight is added to each job's size.
+func (x *run) forAll(prefix string, weight int, do func(key string) error) error {
+	return x.Concurrently(func(add func(int, func() error) error) error {
+		return x.eachKey(prefix, func(key string) error {
+			return add(len(key)+weight, func() error { return do(key) })
+		})
+	})
+}
+
+// list returns one page of the keys under a prefix.
+func (x *run) list(prefix, after string, limit int) (page *backend.ListResult, err error) {
+	err = x.in(func(r Registers) (err error) {
+		page, err = listing.List(r.Open, x.Transactions(), listing.Query{ListQuery: backend.ListQuery{Prefix: prefix, After: after, Limit: limit}})
+		return err
+	})
+	return page, err
+}
+
+// eachKey calls do with each key under a prefix, in order.
+func (x *run) eachKey(prefix string, do func(key string) error) error {
+	for after := ""; ; {
+		page, err := x.list(prefix, after, pageKeys)
+		if err != nil {
+			return err
+		}
+		for _, it := range page.Items {
+			if err := do(it.Name); err != nil {
+				return err
+			}
+			after = it.Name
+		}
+		if !page.More {
+			return nil
+		}
+	}
+}
+
+// eachLeftover calls do, concurrently, with each key of hosts for which any member holds a value
+// or an intent, chosen or not. It returns the members that did not answer.
+func (x *run) eachLeftover(do func(key string) error) (missed []ring.Node, err error) {
+	for {
+		conf, _ := x.Current()
+		missed = nil
+		for _, member := range conf.Nodes() {
+			err := x.Concurrently(func(add func(int, func() error) error) error {
+				return x.eachHeld(conf, member, func(key string) error {
+					return add(len(key), func() error { return do(key) })
+				})
+			})
+			if errors.Is(err, errSilent) {
+				missed = append(missed, member)
+			} else if err != nil {
+				return nil, err
+			}
+		}
+		if now, _ := x.Current(); now.Epoch == conf.Epoch { // else cells have moved between members
+			return missed, nil
+		}
+	}
+}
+
+// eachHeld calls do with each key of hosts for which one member holds a value or an intent.
+func (x *run) eachHeld(conf *ring.Configuration, member ring.Node, do func(key string) error) error {
+	q := listing.ScanRequest{Epoch: conf.Epoch, Limit: pageKeys}
+	for {
+		page, err := x.page(member, &q)
+		if err != nil {
+			return err
+		}
+		for _, c := range page.Cells {
+			cell, err := register.DecodeCell(c.Cell)
+			if err != nil || cell.Value.Live || cell.Value.Intent != nil { // what cannot be read is overwritten too
+				if err := do(c.Key); err != nil {
+					return err
+				}
+			}
+			q.After = c.Key
+		}
+		if !page.More {
+			return nil
+		}
+	}
+}
+
+// page asks a member for a page of its cells, for as long as it may still answer.
+func (x *run) page(member ring.Node, q *listing.ScanRequest) (page *listing.ScanReply, err error) {
+	end := x.Now() + memberPatience
+	err = x.in(func(r Registers) error {
+		for {
+			reply, err := r.Page(member, q)
+			if err == nil {
+				page = reply
+				return nil
+			}
+			if !r.Usable(member) || r.Now() > end || r.Placement().Configuration().Epoch != q.Epoch {
+				return nil
+			}
+			if err := r.Sleep(retryPause); err != nil {
+				return err
+			}
+		}
+	})
+	if err == nil && page == nil {
+		err = errSilent
+	}
+	return page, err
+}
