@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/instant"
 )
@@ -35,17 +34,34 @@ var (
 	_ backend.StreamLister = (*Node)(nil)
 )
 
+// instantPlan says how to get an instant.
+type instantPlan struct {
+	prefix string // of the keys that will be read
+	tries  int
+	leave  int // see standRequest
+	// most is how long members pause at most in this try. With holdWriters, new writes also wait
+	// until the keys in flight are decided.
+	most        time.Duration
+	holdWriters bool
+}
+
+// The plans of a backup and of a listing.
+var (
+	backupPlan  = instantPlan{tries: standTries}
+	listingPlan = instantPlan{tries: listTries, leave: backupViews}
+)
+
 // ringViews are the views that members keep of an instant.
 type ringViews struct {
 	*pagesAhead
-	node  *Node
-	ctx   context.Context
-	id    uint64
-	st    *ringState
-	asked []ring.Node
-	most  time.Duration // for which they stand still
-	leave int           // see standRequest
-	at    time.Time     // not after the instant
+	instantPlan
+	node     *Node
+	ctx      context.Context
+	id       uint64
+	st       *ringState
+	asked    []ring.Node
+	counters map[ring.Node]uint64 // see markChanges
+	at       time.Time            // not after the instant
 }
 
 var (
@@ -56,8 +72,6 @@ var (
 func (r *ringViews) Placement() *ring.Placement { return r.st.placement }
 
 func (r *ringViews) Fresh() bool { return time.Since(r.at) < deletedFor }
-
-func (r *ringViews) Now(key string) (register.Value, error) { return r.node.value(r.ctx, key, false) }
 
 // page returns a page of a member's view, nil if it does not answer.
 func (r *ringViews) page(ctx context.Context, m ring.Node, q *instant.PageRequest) *instant.PageReply {
@@ -71,7 +85,7 @@ func (r *ringViews) page(ctx context.Context, m ring.Node, q *instant.PageReques
 }
 
 func (r *ringViews) StandStill() []ring.Node {
-	req := &standRequest{r.id, r.Placement().Configuration().Epoch, r.most, r.leave}
+	req := &standRequest{r.id, r.epoch(), r.most, r.leave}
 	return slices.Collect(maps.Keys(askEach(r.ctx, r.asked, r.most, func(ctx context.Context, m ring.Node) (*[]byte, error) {
 		return askMember(ctx, r.node, m, callStandStill, req, func(ctx context.Context, req *standRequest) (*[]byte, error) {
 			return &[]byte{}, r.node.onStandStill(ctx, req)
@@ -94,12 +108,14 @@ func (r *ringViews) goOn(drop bool) []ring.Node {
 
 // ReadInstant implements backend.Instant.
 func (n *Node) ReadInstant(ctx context.Context, do func(at backend.Instance) error) error {
-	return n.atInstant(ctx, standTries, 0, func(at *instance) error { return do(at) })
+	return n.atInstant(ctx, backupPlan, func(at *instance) error { return do(at) })
 }
 
 // ListStream implements backend.StreamLister.
 func (n *Node) ListStream(ctx context.Context, prefix string, values bool, do func(backend.ListWalk) error) error {
-	return n.atInstant(ctx, listTries, backupViews, func(at *instance) error {
+	plan := listingPlan
+	plan.prefix = prefix
+	return n.atInstant(ctx, plan, func(at *instance) error {
 		return do(func(take func(*backend.ListItem) error) (backend.ListWalked, error) {
 			var item backend.ListItem
 			err := at.each(prefix, values, func(it *instant.Item) error {
@@ -115,24 +131,35 @@ func (n *Node) ListStream(ctx context.Context, prefix string, values bool, do fu
 	})
 }
 
-// atInstant calls do once the members have stood still together.
-func (n *Node) atInstant(ctx context.Context, tries, leave int, do func(at *instance) error) error {
-	var last error
-	for pausing := standPause; ; pausing += standPause {
-		most := standMost
-		if pausing > standTries/2*standPause {
-			most = standLonger
+// atInstant calls do, once, with an instant. It tries again while the members do not pause
+// together or a key in flight cannot be decided.
+func (n *Node) atInstant(ctx context.Context, plan instantPlan, do func(at *instance) error) error {
+	for try := 1; ; try++ {
+		if plan.most = standMost; try > standTries/2 {
+			plan.most = standLonger
 		}
-		err := n.readInstant(ctx, most, leave, do)
-		if !errors.Is(err, instant.ErrMoved) {
-			return err
+		started := time.Now()
+		at, err := n.openInstant(ctx, plan)
+		if err == nil {
+			defer at.close()
+			return do(at)
 		}
-		if last = err; pausing >= time.Duration(tries)*standPause {
-			return backend.Errorf(backend.NotReady, "", "the members did not stand still together for a moment, since some are too busy or their disks too slow; try again: %w", last)
+		undecided := errors.Is(err, instant.ErrUndecided)
+		switch {
+		case !undecided && !errors.Is(err, instant.ErrMoved) && !errors.Is(err, instant.ErrLost):
+			return instantFailure(ctx, err)
+		case try == plan.tries:
+			return backend.Errorf(backend.NotReady, "", "no consistent view of the ring after %d tries; members may be too busy or their disks too slow: %w", try, err)
 		}
-		if pause(ctx, pausing/2+rand.N(pausing)) != nil {
-			return backend.Errorf(backend.NoQuorum, "", "the caller's time was over before the members stood still together: %w", last)
+		backoff := time.Duration(try) * standPause
+		backoff = backoff/2 + rand.N(backoff)
+		if plan.holdWriters { // nodes refuse to hold writers back again any sooner
+			backoff += pauseRest * min(time.Since(started), standLonger)
 		}
+		if pause(ctx, backoff) != nil {
+			return backend.Errorf(backend.NoQuorum, "", "timed out before there was a consistent view of the ring: %w", err)
+		}
+		plan.holdWriters = plan.holdWriters || undecided
 	}
 }
 
@@ -148,30 +175,53 @@ func (n *Node) prompt(st *ringState) []ring.Node {
 	return some
 }
 
-func (n *Node) readInstant(ctx context.Context, most time.Duration, leave int, do func(at *instance) error) error {
+// openInstant makes one try. The caller closes the instance.
+func (n *Node) openInstant(ctx context.Context, plan instantPlan) (*instance, error) {
 	st, err := n.serving(ctx, "")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !n.atLevel(largeLevel) {
-		return backend.Errorf(backend.Invalid, "", "members of an older version can not take part; upgrade them first (see the ring's level)")
+		return nil, backend.Errorf(backend.Invalid, "", "members of an older version can not take part; upgrade them first (see the ring's level)")
 	}
-	r := &ringViews{node: n, ctx: ctx, id: rand.Uint64() | 1, st: st, asked: n.prompt(st), most: most, leave: leave, at: time.Now()}
-	defer r.goOn(true)
+	r := &ringViews{instantPlan: plan, node: n, ctx: ctx, id: rand.Uint64() | 1, st: st, asked: n.prompt(st), at: time.Now()}
 	r.pagesAhead = newPagesAhead(ctx, r.page)
-	defer r.pagesAhead.close()
+	at, err := r.open()
+	if err != nil {
+		r.close()
+	}
+	return at, err
+}
+
+// open pauses the members and decides the keys that were in flight.
+func (r *ringViews) open() (*instance, error) {
+	r.markChanges()
+	if r.holdWriters {
+		r.askWritersToWait(standLonger)
+		defer r.askWritersToWait(-1)
+		if err := pause(r.ctx, drainTime); err != nil {
+			return nil, err
+		}
+	}
 	members, err := instant.Together(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if self := slices.Index(members, n.id.Node()); self > 0 {
+	at := time.Now()
+	if self := slices.Index(members, r.node.id.Node()); self > 0 {
 		members[0], members[self] = members[self], members[0] // the nearest view
 	}
 	reading, err := instant.Begin(r, members)
 	if err != nil {
-		return instantFailure(ctx, err)
+		return nil, err
 	}
-	return do(&instance{r, reading, time.Now()})
+	return &instance{r, reading, at}, nil
+}
+
+// close has the members drop their views.
+func (r *ringViews) close() {
+	r.pagesAhead.close()
+	r.goOn(true)
 }
 
 func instantFailure(ctx context.Context, err error) error {
@@ -179,10 +229,10 @@ func instantFailure(ctx context.Context, err error) error {
 	switch {
 	case err == nil, errors.As(err, &e):
 		return err
-	case errors.Is(err, instant.ErrLost) && ctx.Err() == nil:
+	case (errors.Is(err, instant.ErrLost) || errors.Is(err, instant.ErrUndecided)) && ctx.Err() == nil:
 		return backend.Errorf(backend.NotReady, "", "%w", err)
 	case ctx.Err() != nil:
-		return backend.Errorf(backend.NoQuorum, "", "the caller's time was over while the ring was read: %w", ctx.Err())
+		return backend.Errorf(backend.NoQuorum, "", "timed out while reading the ring: %w", ctx.Err())
 	}
 	return backend.Errorf(backend.Internal, "", "%w", err)
 }

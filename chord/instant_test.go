@@ -193,7 +193,7 @@ func TestPageSaysWhereItEnds(t *testing.T) {
 	for _, key := range []string{"a", "b", "c"} {
 		put(t, n, key, "v")
 	}
-	require.NoError(t, n.atInstant(ctx, standTries, 0, func(at *instance) error {
+	require.NoError(t, n.atInstant(ctx, backupPlan, func(at *instance) error {
 		page := at.page(ctx, n.id.Node(), &instant.PageRequest{Limit: 2})
 		require.True(t, page.More)
 		require.Equal(t, "b", page.Last)
@@ -214,4 +214,78 @@ func TestListingsLeaveViewsForBackups(t *testing.T) {
 		return n.ReadInstant(ctx, func(backend.Instance) error { return nil })
 	}
 	require.NoError(t, nest(0))
+}
+
+// TestSnapshotOfHotKeys: with a member down, the two remaining views of a hot key usually differ,
+// and its lineage moves on long before a slow consumer comes to it. Every snapshot succeeds, and has
+// of each key a value between the last one acknowledged before and the last one started.
+func TestSnapshotOfHotKeys(t *testing.T) {
+	t.Parallel()
+	nodes := openRing(t, 3)
+	eventually(t, func() bool { return nodes[0].atLevel(largeLevel) }, "the ring reaches its level")
+	require.NoError(t, nodes[2].Close())
+	const keys = 6
+	var started, acknowledged [keys]atomic.Int64
+	ctx, stop := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer stop()
+	for k := range keys {
+		writers.Go(func() {
+			for ctx.Err() == nil {
+				i := started[k].Add(1)
+				if _, err := nodes[k%2].Put(ctx, fmt.Sprint("hot/", k), encoded(i), backend.PutOptions{}); err == nil {
+					acknowledged[k].Store(i)
+				}
+			}
+		})
+	}
+	counts := func(of *[keys]atomic.Int64) (now [keys]int64) {
+		for k := range of {
+			now[k] = of[k].Load()
+		}
+		return now
+	}
+	awaitWrites := func(n int64) {
+		for k, from := range counts(&acknowledged) {
+			eventually(t, func() bool { return acknowledged[k].Load() >= from+n }, "key %d is written", k)
+		}
+	}
+	awaitWrites(1)
+	for range 8 {
+		least := counts(&acknowledged)
+		require.NoError(t, nodes[0].ReadInstant(within(t, limit), func(at backend.Instance) error {
+			most := counts(&started)
+			awaitWrites(20) // more than a lineage holds
+			k := 0
+			err := at.Each("hot/", true, func(e *backend.InstantEntry) error {
+				require.GreaterOrEqual(t, decoded(&e.Entry), least[k], e.Key)
+				require.LessOrEqual(t, decoded(&e.Entry), most[k], e.Key)
+				k++
+				return nil
+			})
+			require.NoError(t, err)
+			require.Equal(t, keys, k)
+			return nil
+		}))
+	}
+}
+
+// TestPageOfKeysEndsWhenFull: a reader can tell the keys that did not fit from those that are absent.
+func TestPageOfKeysEndsWhenFull(t *testing.T) {
+	t.Parallel()
+	n, ctx := openRing(t, 1)[0], within(t, limit)
+	const size = scanBytes / 4
+	var keys []string
+	for i := range 8 {
+		keys = append(keys, fmt.Sprintf("k%02d", i))
+		put(t, n, keys[i], strings.Repeat("v", size))
+	}
+	require.NoError(t, n.atInstant(ctx, backupPlan, func(at *instance) error {
+		page := at.page(ctx, n.id.Node(), &instant.PageRequest{Keys: keys})
+		require.Contains(t, keys[:len(keys)/2], page.Last)
+		require.Less(t, len(page.Rows), size, "no data was asked for")
+		require.Equal(t, "missing", at.page(ctx, n.id.Node(), &instant.PageRequest{Keys: []string{"k00", "missing"}}).Last)
+		return nil
+	}))
 }

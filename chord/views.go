@@ -95,7 +95,7 @@ func (s *standing) Stop() error {
 	v := &s.node.views
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.held != 0 || len(v.all)+max(s.Leave, 0) >= maxViews {
+	if v.held != 0 || v.all[s.ID] != nil || len(v.all)+max(s.Leave, 0) >= maxViews {
 		return errManyViews
 	}
 	v.held = s.ID
@@ -197,7 +197,7 @@ func (v *view) page(ctx context.Context, self ring.Node, q *instant.PageRequest)
 		if read += len(row.Key) + row.Size(); read > scanBytes && len(reply.Rows) > 0 {
 			return store.ErrFull
 		}
-		return reply.Add(row.Key, row.Bytes(), len(q.Keys) > 0 || q.Values && listing.First(v.st.placement, self, string(row.Key), q.Down))
+		return reply.Add(row.Key, row.Bytes(), q.Values && (len(q.Keys) > 0 || listing.First(v.st.placement, self, string(row.Key), q.Down)))
 	}
 	if len(q.Keys) == 0 {
 		reply.Rows = make([]byte, 0, v.lastPage.Load()*9/8)
@@ -207,9 +207,14 @@ func (v *view) page(ctx context.Context, self ring.Node, q *instant.PageRequest)
 		return reply, err
 	}
 	for _, key := range q.Keys {
-		if _, err := v.cut.Skim(ctx, store.SkimOptions{Prefix: key, UpTo: key}, add); err != nil {
+		page, err := v.cut.Skim(ctx, store.SkimOptions{Prefix: key, UpTo: key}, add)
+		if err != nil {
 			return nil, err
 		}
+		if page.More {
+			break // the reply is full
+		}
+		reply.Last = key
 	}
 	return reply, nil
 }

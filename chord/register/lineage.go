@@ -131,8 +131,10 @@ func (v *Value) trim(first uint64) {
 	v.Lineage = slices.Clip(v.Lineage[:keep])
 }
 
-// Holds reports whether a value is a write, or was built on it. One that is too old to be told
-// counts as if it were: nobody remembers anything else.
+// Holds reports whether a value is a write, or may have been built on it.
+//
+// Deprecated: Holds also returns true for a write that is older than the lineage, whether or not
+// that write took effect. Search Lineage instead, and treat its end as unknown.
 func (v *Value) Holds(write Ballot) bool {
 	for _, p := range v.Lineage {
 		switch {

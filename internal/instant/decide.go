@@ -5,82 +5,135 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// errNoQuorum: the views that are read differ, and there are more.
-var errNoQuorum = errors.New("no quorum of these views agrees")
+// ErrUndecided means that a key's value at the instant cannot be determined. A new instant
+// usually can be read.
+var ErrUndecided = errors.New("its value at the instant cannot be determined; try again")
 
-// decide returns what a key held; nil for nothing.
-func (m *merge) decide(key string) (*cell, error) {
-	if !slices.ContainsFunc(m.streams, func(s *stream) bool { return s.held != m.streams[0].held }) {
-		return m.streams[0].held, nil // a quorum of the owners is among them, whoever those are
-	}
-	g := m.Placement().Group(key)
-	var held [ring.MaxGroup]*cell
-	all := make([]*cell, 0, ring.MaxGroup) // what the owners had, those with nothing left out
-	var none uint16
-	for _, s := range m.streams {
-		switch i := g.Index(s.member); {
-		case i < 0:
-		case s.held == nil:
-			none |= 1 << i
-		default:
-			held[i], all = s.held, append(all, s.held)
-		}
-	}
-	if len(all) == 0 || g.Quorum(none) {
-		return nil, nil // what a minority has was never chosen, or is not theirs any more
-	}
-	slices.SortFunc(all, func(a, b *cell) int { return b.Accepted.Compare(a.Accepted) })
-	best := all[0]
-	switch chosen := slices.IndexFunc(all, func(c *cell) bool { return quorum(&g, held[:], c) }); {
-	case !holds(ruleBecame):
-	case chosen >= 0:
-		best = all[chosen]
-	case len(m.streams) < len(m.members):
-		return nil, errNoQuorum
-	case none == 0 && !slices.ContainsFunc(all, func(c *cell) bool { return c.write() != best.write() }):
-		m.UnderWay = true
+// copies are the cells that the views of a key's owners hold.
+type copies struct {
+	group ring.Group
+	// cells is indexed by owner. An owner has nil if it held nothing or its view was not read;
+	// empty is the set of those that held nothing.
+	cells [ring.MaxGroup]*cell
+	empty uint16
+}
+
+// add records what a member held; nil for nothing. A member that does not own the key is ignored.
+func (o *copies) add(member ring.Node, c *cell) {
+	switch i := o.group.Index(member); {
+	case i < 0:
+	case c == nil:
+		o.empty |= 1 << i
 	default:
-		m.UnderWay = true
-		var err error
-		if best, err = m.became(key, all); best == nil {
-			return nil, err
+		o.cells[i] = c
+	}
+}
+
+func (o *copies) all() []*cell { return o.cells[:o.group.Len()] }
+
+// newest returns the cell with the highest ballot, or nil if no owner held one.
+func (o *copies) newest() (best *cell) {
+	for _, c := range o.all() {
+		if c != nil && (best == nil || best.Accepted.Less(c.Accepted)) {
+			best = c
 		}
 	}
-	for _, c := range all { // any that has the data
-		if c.write() == best.write() && c.whole() {
+	return best
+}
+
+// unanimous reports whether all views that were read hold the same ballot, or all hold nothing.
+func (o *copies) unanimous() bool {
+	newest := o.newest()
+	return newest == nil || o.empty == 0 && !slices.ContainsFunc(o.all(), func(c *cell) bool { return c != nil && c.Accepted != newest.Accepted })
+}
+
+// agreed returns the cell that a quorum of owners held at one ballot, which is therefore the one
+// that was chosen at the instant. It is nil if a quorum held nothing. One write at different
+// ballots is no agreement: another write at a ballot between them can still win.
+func (o *copies) agreed() (c *cell, ok bool) {
+	newest := o.newest()
+	if newest == nil || o.group.Quorum(o.empty) {
+		return nil, true // what a minority has was never chosen, or is a forgotten deletion
+	}
+	if !holds(ruleBecame) {
+		return newest, true
+	}
+	for _, c := range o.all() {
+		if c == nil {
+			continue
+		}
+		var same uint16
+		for i, other := range o.all() {
+			if other != nil && (other.Accepted == c.Accepted || !holds(ruleBallots) && other.write() == c.write()) {
+				same |= 1 << i
+			}
+		}
+		if o.group.Quorum(same) {
+			return c, true
+		}
+	}
+	return nil, false
+}
+
+// holding returns a cell of a write, preferably one with its data, or nil if no view has one.
+func (o *copies) holding(write register.Ballot) (found *cell) {
+	for _, c := range o.all() {
+		if c != nil && c.write() == write && (found == nil || c.whole()) {
+			found = c
+		}
+	}
+	return found
+}
+
+// resolve decides a key on which no quorum agrees, from the value that it has now. It returns nil
+// for a key that did not exist. fresh is Ring.Fresh, asked after now was read.
+//
+// The views include a quorum of the owners, so the newest cell is, or was built on, the write that
+// was chosen at the instant. That write therefore has no higher stamp than the newest cell.
+// Going back through the writes that took effect, those with higher stamps can be skipped. The first
+// other write may be the chosen one: it is the answer if a view holds it, and otherwise there is none.
+func (o *copies) resolve(key string, now *register.Value, fresh bool) (*cell, error) {
+	undecided := func(why string) (*cell, error) {
+		return nil, fmt.Errorf("a write to key %q was in flight and %s, so %w", key, why, ErrUndecided)
+	}
+	// absent is the answer if the key was created, at the earliest, after the instant. Unless the
+	// lineage shows that, an earlier life of the key may have been deleted and forgotten since.
+	absent := func(certain bool) (*cell, error) {
+		if certain || fresh || !holds(ruleForgotten) {
+			return nil, nil
+		}
+		return undecided("the key may have been deleted since")
+	}
+	if len(now.Lineage) == 0 {
+		return absent(false)
+	}
+	newest := o.newest()
+	for _, past := range now.Lineage {
+		if past.Op.IsZero() { // no write, but the mark at the start of a lineage
+			return absent(past.Write.IsZero())
+		}
+		if c := o.holding(past.Write); c != nil {
 			return c, nil
 		}
-	}
-	return best, nil
-}
-
-// quorum reports whether a quorum of the owners had accepted the write of a cell.
-func quorum(g *ring.Group, held []*cell, c *cell) bool {
-	var same uint16
-	for i, h := range held {
-		if h != nil && h.Accepted == c.Accepted {
-			same |= 1 << i
+		if past.Write.Time < newest.write().Time && holds(ruleNoGap) {
+			return undecided("no view holds the write before it")
 		}
 	}
-	return g.Quorum(same)
+	if !holds(ruleTooOld) {
+		return newest, nil
+	}
+	return undecided("the key has changed too often since")
 }
 
-// became returns the first of the cells whose write has taken effect, nil if none has.
-func (x *Reading) became(key string, all []*cell) (*cell, error) {
-	now, err := x.Now(key)
+// now reads the current values of keys on which no quorum of views agrees.
+func (x *Reading) now(keys ...string) ([]register.Value, error) {
+	values, err := x.Now(keys)
 	if err != nil {
-		return nil, fmt.Errorf("a change of %q was under way, and what became of it is not to be had: %w", key, err)
+		return nil, fmt.Errorf("cannot read the outcome of writes that were in flight at the instant: %w", err)
 	}
-	if len(now.Lineage) == 0 && !x.Fresh() {
-		return nil, fmt.Errorf("a change of %q was under way, and nobody knows any more what became of it: %w", key, ErrLost)
-	}
-	for _, c := range all {
-		if now.Holds(c.write()) {
-			return c, nil
-		}
-	}
-	return nil, nil
+	return values, nil
 }

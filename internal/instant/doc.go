@@ -8,8 +8,12 @@
 //
 // From the views of all members but f, in which each key has a quorum of its owners, the
 // package puts the keys together, in order and a page at a time. Where a quorum agrees, that is
-// the value. Where none does, a change was under way at the instant, and what became of it
-// says whether it counts. What transactions had written is as their statuses in the views say,
+// the value. Where none does, a write was in flight at the instant, and the key's lineage shows
+// which of the cells took effect. If it does not show that, or the right cell is in no view, the
+// reading fails with ErrUndecided; it never guesses. Lineages are short, so the keys that changed
+// around the instant are decided first.
+//
+// What transactions had written is as their statuses in the views say,
 // so that each is there as a whole or not at all, and what the sessions in them are says who
 // held a lock.
 package instant

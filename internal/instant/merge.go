@@ -2,6 +2,7 @@ package instant
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,8 +31,8 @@ type stream struct {
 // cells calls take with what there was at each key, deletions included. The cell is take's until
 // that returns; its data stays.
 func (x *Reading) cells(prefix string, values bool, take func(key string, c *cell) error) error {
-	if len(x.members) < x.enough() && holds(ruleViews) {
-		return ErrLost
+	if err := x.checkViews(); err != nil {
+		return err
 	}
 	m := &merge{Reading: x, prefix: prefix, values: values}
 	m.join(x.enough())
@@ -77,6 +78,50 @@ type merge struct {
 func (x *Reading) enough() int {
 	conf := x.Placement().Configuration()
 	return len(conf.All()) - conf.Spare()
+}
+
+// checkViews returns ErrLost if too few views are left.
+func (x *Reading) checkViews() error {
+	if len(x.members) < x.enough() && holds(ruleViews) {
+		return ErrLost
+	}
+	return nil
+}
+
+// errNoQuorum means that the views which are being read differ, and that there are more.
+var errNoQuorum = errors.New("no quorum of these views agrees")
+
+// decide returns what the current key held; nil for nothing.
+func (m *merge) decide(key string) (*cell, error) {
+	if !slices.ContainsFunc(m.streams, func(s *stream) bool { return s.held != m.streams[0].held }) {
+		return m.streams[0].held, nil // a quorum of the owners is among them, whoever those are
+	}
+	o := copies{group: m.Placement().Group(key)}
+	for _, s := range m.streams {
+		o.add(s.member, s.held)
+	}
+	c, ok := o.agreed()
+	switch d, known := m.decided.byKey[key]; {
+	case ok:
+	case known:
+		c, m.UnderWay = d.cell, m.UnderWay || d.inFlight
+	case len(m.streams) < len(m.members):
+		return nil, errNoQuorum
+	default:
+		now, err := m.now(key)
+		if err != nil {
+			return nil, err
+		}
+		if c, err = o.resolve(key, &now[0], m.Fresh()); err != nil {
+			return nil, err
+		}
+		m.UnderWay = true
+		m.decided.remember(key, c, true) // a second pass must show the same
+	}
+	if c == nil || c.whole() {
+		return c, nil
+	}
+	return cmp.Or(o.holding(c.write()), c), nil
 }
 
 // join has so many views read from here on, as far as there are.
@@ -139,8 +184,8 @@ func (m *merge) fill() error {
 		lost := func(member ring.Node) bool { return ask[member] != nil && replies[member] == nil }
 		m.members = slices.DeleteFunc(m.members, lost)
 		m.streams = slices.DeleteFunc(m.streams, func(s *stream) bool { return lost(s.member) })
-		if len(m.members) < m.enough() && holds(ruleViews) {
-			return ErrLost
+		if err := m.checkViews(); err != nil {
+			return err
 		}
 		for _, s := range m.streams {
 			if reply := replies[s.member]; reply != nil {
@@ -176,20 +221,20 @@ func (m *merge) down() []ring.Node {
 	})
 }
 
-// fetch returns a cell with its data, from a member that held it.
+// fetch returns a cell with its data, from an owner that held it.
 func (m *merge) fetch(key string, c *cell) (*cell, error) {
-	for _, s := range m.streams {
-		if s.held == nil || s.held.write() != c.write() {
+	group := m.Placement().Group(key)
+	for i, member := range m.members {
+		if group.Index(member) < 0 || i < len(m.streams) && (m.streams[i].held == nil || m.streams[i].held.write() != c.write()) {
 			continue
 		}
-		reply := m.Pages(map[ring.Node]*PageRequest{s.member: {Keys: []string{key}, Values: true}})[s.member]
-		if reply == nil {
-			continue
+		held, err := m.lookUp(map[ring.Node][]string{member: {key}}, true)
+		if err != nil {
+			return nil, err
 		}
-		var got cell
-		if rows, err := reply.appendRows(nil); err == nil && len(rows) == 1 && got.decode(rows[0].told) == nil && got.whole() {
-			return &got, nil
+		if got := held[member][key]; got != nil && got.write() == c.write() && got.whole() {
+			return got, nil
 		}
 	}
-	return nil, fmt.Errorf("the value of %q is not to be had: %w", key, ErrLost)
+	return nil, fmt.Errorf("no remaining view has the value of key %q: %w", key, ErrLost)
 }

@@ -26,14 +26,18 @@ type views struct {
 
 func cellOf(key string) *register.Cell {
 	at := register.Ballot{Time: 1, Node: 1}
-	return &register.Cell{Accepted: at, Value: register.Value{Live: true, Data: []byte(key), Lineage: []register.Past{{Write: at}}}}
+	return &register.Cell{Accepted: at, Value: register.Value{Live: true, Data: []byte(key), Lineage: []register.Past{{Write: at, Op: at}}}}
 }
 
 func (v *views) Placement() *ring.Placement { return v.by }
 
 func (v *views) Fresh() bool { return true }
 
-func (v *views) Now(key string) (register.Value, error) { return cellOf(key).Value, nil }
+func (v *views) Changed([]ring.Node) ([]string, error) { return nil, nil }
+
+func (v *views) Now(keys []string) ([]register.Value, error) {
+	return []register.Value{cellOf(keys[0]).Value}, nil
+}
 
 func (v *views) Pages(ask map[ring.Node]*PageRequest) map[ring.Node]*PageReply {
 	replies := map[ring.Node]*PageReply{}

@@ -14,7 +14,8 @@ type PageRequest struct {
 	// Prefix is what the keys begin with, After the key that they are above.
 	Prefix, After string
 	Limit         int
-	// Keys asks for these keys alone, whole.
+	// Keys, in ascending order, asks for these keys alone. With Values the member sends the data of
+	// all of them; older members always do.
 	Keys []string
 	// Values asks for data, which a member sends of those keys of which it is the first owner
 	// that is not in Down.
@@ -30,6 +31,7 @@ type PageReply struct {
 	Rows []byte
 	More bool
 	// Last is the last key, with More: the next page may be asked for before this one is read.
+	// In a reply to Keys it is the last key that was looked up, or empty from an older member.
 	Last string
 
 	room [128]byte // more than a plain cell takes without its data
@@ -65,7 +67,7 @@ func (p *PageReply) Add(key, encoded []byte, whole bool) error {
 	return nil
 }
 
-var errPage = errors.New("a member answered with a page that can not be read")
+var errPage = errors.New("a member answered with a page that cannot be read")
 
 // row is a key and what a member told of it, as slices of its page.
 type row struct{ key, told []byte }

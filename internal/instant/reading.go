@@ -14,14 +14,17 @@ type Ring interface {
 	Placement() *ring.Placement
 	// Pages asks members at the same time. Who does not answer is left out.
 	Pages(ask map[ring.Node]*PageRequest) map[ring.Node]*PageReply
-	// Now reads what a key's register holds now, with its lineage.
-	Now(key string) (register.Value, error)
+	// Changed returns keys that members have changed since shortly before the instant, or since
+	// the previous call. It may leave keys out: those are decided when they are read.
+	Changed(members []ring.Node) ([]string, error)
+	// Now reads keys, at the same time. Only the lineages of the values are used.
+	Now(keys []string) ([]register.Value, error)
 	// Fresh reports whether the instant was so lately that no deletion since is forgotten.
 	Fresh() bool
 }
 
-// ErrLost: too many members have lost their views.
-var ErrLost = errors.New("too many members have lost what they held at that instant; begin anew")
+// ErrLost means that too many members have lost their views.
+var ErrLost = errors.New("too many members have stopped or dropped their view of the instant; try again")
 
 // Reading is what there was at an instant.
 type Reading struct {
@@ -29,7 +32,8 @@ type Reading struct {
 	members []ring.Node
 	states  map[register.TxnID]register.State
 	// live are the sessions that there were.
-	live map[string]bool
+	live    map[string]bool
+	decided decisions
 
 	// Stamp is the newest of all keys that Each has met, deleted ones too.
 	Stamp uint64
@@ -49,10 +53,15 @@ type Item struct {
 	Fleeting bool
 }
 
-// Begin begins to read the views of members that stood still Together, the first ones rather than
-// the last.
+// Begin starts to read the views of members that paused Together, preferring the first ones. Call it
+// right after the instant. After ErrUndecided or ErrLost, try again with a new instant.
 func Begin(r Ring, members []ring.Node) (*Reading, error) {
 	x := &Reading{Ring: r, members: slices.Clone(members), states: map[register.TxnID]register.State{}, live: map[string]bool{}}
+	if holds(ruleRecent) {
+		if err := x.decideRecent(); err != nil {
+			return nil, err
+		}
+	}
 	err := x.cells(register.TxnPrefix, true, func(key string, c *cell) error {
 		id, ok := register.ParseTxnKey(key)
 		if !ok || !c.Value.Live {

@@ -16,4 +16,19 @@ const (
 	// ruleStatuses: what a transaction wrote is as its status in the views says. Else a part of
 	// it is shown.
 	ruleStatuses
+	// ruleNoGap: an older cell counts only if no later write can have been chosen at the instant.
+	// Otherwise an acknowledged write is missing.
+	ruleNoGap
+	// ruleTooOld: a lineage that does not reach back to the instant decides nothing. Otherwise a
+	// refused write is saved.
+	ruleTooOld
+	// ruleBallots: a quorum agrees only if it holds one ballot. Otherwise a write is saved that
+	// another one has beaten.
+	ruleBallots
+	// ruleForgotten: an empty history proves nothing once deletions may have been forgotten.
+	// Otherwise a key that was deleted after the instant is missing.
+	ruleForgotten
+	// ruleRecent: keys that changed around the instant are decided at once. Otherwise a snapshot
+	// fails halfway because a hot key has moved on.
+	ruleRecent
 )

@@ -5,6 +5,7 @@ package instant
 import "github.com/chord-plugin/chord-plugin/internal/mutation"
 
 // Rules are those that can be taken out.
-var Rules = mutation.New("instantmoved", "instantfew", "instantdoubt", "instanttorn")
+var Rules = mutation.New("instantmoved", "instantfew", "instantdoubt", "instanttorn",
+	"instantgap", "instanttooold", "instantballots", "instantforgotten", "instantlate")
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -22,14 +22,16 @@ var errMoves = errors.New("the member does not stand still")
 // standing is a member that is asked to stand still: that on which instant.Keep runs.
 type standing struct {
 	*process
-	id uint64
-	by *ring.Placement
+	id    uint64
+	by    *ring.Placement
+	since uint64
 }
 
 // view is what a member held, and by which placement.
 type view struct {
 	cells map[string]register.Cell
 	by    *ring.Placement
+	since uint64 // the member's change counter when it was asked to pause
 }
 
 var _ instant.Member = standing{}
@@ -48,7 +50,7 @@ func (s standing) Settle() error {
 
 func (s standing) Stop() error {
 	n, k := s.node, s.node.sim.kernel
-	if n.stands != 0 || n.placement != s.by {
+	if n.stands != 0 || n.placement != s.by || n.views[s.id] != nil { // a duplicate must not replace the view
 		return errMoves
 	}
 	n.stands = s.id
@@ -70,7 +72,7 @@ func (s standing) Cut() error {
 	if s.node.stands != s.id {
 		return errMoves
 	}
-	s.node.views[s.id] = &view{maps.Clone(s.node.disk.cells), s.by}
+	s.node.views[s.id] = &view{maps.Clone(s.node.disk.cells), s.by, s.since}
 	return nil
 }
 
@@ -112,21 +114,31 @@ var (
 // standTries is how often members are asked to stand still together.
 const standTries = 10
 
+// reading is a snapshot that can be read. Its instant lies between paused and resumed.
+type reading struct {
+	*instant.Reading
+	paused, resumed time.Duration
+}
+
 // instantly reads what the ring holds at one instant.
-func (r registers) instantly() (at *instant.Reading, err error) {
+func (r registers) instantly() (at reading, err error) {
 	n := r.node
 	for range standTries {
 		n.sim.nextView++
 		v := views{r, n.sim.nextView, n.placement}
 		var stood []ring.Node
+		at.paused = n.sim.kernel.Now
 		if stood, err = instant.Together(v); err == nil {
-			return instant.Begin(v, stood)
+			at.resumed = n.sim.kernel.Now
+			if at.Reading, err = instant.Begin(v, stood); !errors.Is(err, instant.ErrUndecided) {
+				return at, err
+			}
 		}
 		if err := r.Sleep(10 * time.Millisecond); err != nil {
-			return nil, err
+			return at, err
 		}
 	}
-	return nil, err
+	return at, err
 }
 
 func (v views) Placement() *ring.Placement { return v.by }
@@ -162,7 +174,7 @@ func (v views) StandStill() []ring.Node {
 			return
 		}
 		to.spawn(time.Second, func(p *process) {
-			if instant.Keep(standing{p, v.id, to.placement}) == nil {
+			if instant.Keep(standing{p, v.id, to.placement, to.disk.counter()}) == nil {
 				yes()
 			}
 		})
@@ -181,7 +193,39 @@ func (v views) GoOn() []ring.Node {
 // Fresh: members forget deletions at any time, in runs where they do.
 func (v views) Fresh() bool { return !v.node.sim.forget }
 
-func (v views) Now(key string) (register.Value, error) { return v.Read(key) }
+// Changed reports nothing for every fourth view, whose keys are then decided as they are read.
+func (v views) Changed(members []ring.Node) (keys []string, _ error) {
+	if v.id%4 == 0 {
+		return nil, nil
+	}
+	s, from := v.node.sim, v.node.id
+	answered := map[ring.Node]bool{}
+	v.wait(2*stragglers, func(done func()) {
+		for _, m := range members {
+			s.network.deliver(from, m, true, func(to *node) {
+				var changed []string
+				if kept := to.views[v.id]; kept != nil {
+					changed, _ = to.disk.changesAfter(kept.since)
+				}
+				s.network.deliver(m, from, true, func(*node) {
+					keys = append(keys, changed...)
+					if answered[m] = true; len(answered) == len(members) {
+						done()
+					}
+				})
+			})
+		}
+	})
+	return slices.Clone(keys), nil
+}
+
+func (v views) Now(keys []string) ([]register.Value, error) {
+	values := make([]register.Value, len(keys))
+	return values, v.Each(len(keys), func(i int) (err error) {
+		values[i], err = v.Read(keys[i])
+		return err
+	})
+}
 
 func (v views) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*instant.PageReply {
 	s, from := v.node.sim, v.node.id
@@ -212,12 +256,12 @@ func (v *view) page(q *instant.PageRequest, self ring.Node) *instant.PageReply {
 		if len(q.Keys) > 0 && !slices.Contains(q.Keys, key) || len(q.Keys) == 0 && (key <= q.After || !strings.HasPrefix(key, q.Prefix)) {
 			continue
 		}
-		if cells++; cells > fewCells && len(q.Keys) == 0 {
-			page.More = true
+		if cells++; cells > fewCells {
+			page.More = len(q.Keys) == 0 // as from an older member, which does not say that it left keys out
 			break
 		}
 		c := v.cells[key]
-		whole := len(q.Keys) > 0 || q.Values && listing.First(v.by, self, key, q.Down)
+		whole := q.Values && (len(q.Keys) > 0 || listing.First(v.by, self, key, q.Down))
 		if err := page.Add([]byte(key), register.AppendCell(nil, &c), whole); err != nil {
 			panic(err)
 		}

@@ -21,7 +21,7 @@ type halfway struct {
 func written(data string, at ...uint64) register.Value {
 	v := register.Value{Live: true, Data: []byte(data)}
 	for _, t := range at {
-		v.Lineage = append(v.Lineage, register.Past{Write: register.Ballot{Time: t, Node: 1}})
+		v.Lineage = append(v.Lineage, register.Past{Write: register.Ballot{Time: t, Node: 1}, Op: register.OpID{Time: t - 1, Node: 1}})
 	}
 	return v
 }
@@ -30,7 +30,9 @@ func (h halfway) Placement() *ring.Placement { return h.by }
 
 func (h halfway) Fresh() bool { return true }
 
-func (h halfway) Now(string) (register.Value, error) { return h.now, nil }
+func (h halfway) Changed([]ring.Node) ([]string, error) { return nil, nil }
+
+func (h halfway) Now([]string) ([]register.Value, error) { return []register.Value{h.now}, nil }
 
 func (h halfway) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*instant.PageReply {
 	replies := map[ring.Node]*instant.PageReply{}

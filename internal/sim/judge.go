@@ -31,6 +31,8 @@ type input struct {
 	data, expect int
 	// fence is what a write was made with; zero for none.
 	fence register.Fence
+	// instant is set for a get that a snapshot made: the latest time at which its instant was.
+	instant int64
 }
 
 type output struct {
@@ -43,6 +45,9 @@ type output struct {
 func (i input) String() string {
 	switch i.kind {
 	case opGet:
+		if i.instant != 0 {
+			return "snapshot " + i.key
+		}
 		return "get " + i.key
 	case opStale:
 		return "stale " + i.key
@@ -114,8 +119,38 @@ func judge(history []porcupine.Operation) (decided bool, err error) {
 		case porcupine.Unknown:
 			decided = false
 		}
+		if err := judgeSnapshots(part); err != nil {
+			return true, err
+		}
 	}
 	return decided, judgeIndexes(history)
+}
+
+// judgeSnapshots checks, in the history of one key, what linearizability leaves open because a
+// snapshot's read may end long after its instant. The write that explains what the snapshot has
+// must have started by the instant, and must not have ended before another write started that was
+// acknowledged before the snapshot.
+func judgeSnapshots(ops []porcupine.Operation) error {
+	for _, snapshot := range ops {
+		in, saved := snapshot.Input.(input), snapshot.Output.(output).data
+		if in.instant == 0 {
+			continue
+		}
+		acknowledged := int64(-1) // the latest start of such a write of a value
+		for _, o := range ops {
+			if o.Input.(input).data != 0 && o.Output.(output).ok && o.Return < snapshot.Call {
+				acknowledged = max(acknowledged, o.Call)
+			}
+		}
+		explains := func(o porcupine.Operation) bool {
+			w := o.Input.(input)
+			return w.kind != opGet && w.data == saved && o.Call <= in.instant && o.Return >= acknowledged
+		}
+		if (saved != 0 || acknowledged >= 0) && !slices.ContainsFunc(ops, explains) {
+			return fmt.Errorf("key %q cannot have had the value %d at the instant of a snapshot, %v:\n%s", in.key, saved, time.Duration(in.instant), printed(ops))
+		}
+	}
+	return nil
 }
 
 // judgeStale checks that a stale read saw nothing that was never written to its

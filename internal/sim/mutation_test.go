@@ -34,6 +34,7 @@ type takenOut struct {
 	forced  bool   // more disks break than may
 	old     bool   // disks that are put back
 	money   bool   // transfers by transactions
+	saves   bool   // snapshots
 	limit   uint64 // seeds
 	want    string // in what is found
 	script  string
@@ -111,6 +112,14 @@ var mutations = []takenOut{
 	{rule: "instantfew", money: true, limit: 2000},
 	{rule: "instantdoubt", check: halfwayAtInstant},
 	{rule: "instanttorn", money: true, limit: 2000},
+	{rule: "instantgap", script: "testdata/snapshotlost.txt"},
+	{rule: "instantgap", script: "testdata/snapshotlacks.txt"},
+	{rule: "instantgap", saves: true, limit: 3000},
+	{rule: "instanttooold", script: "testdata/snapshotrefused.txt"},
+	{rule: "instantballots", script: "testdata/snapshotballots.txt"},
+	{rule: "instantforgotten", script: "testdata/snapshotforgotten.txt"},
+	{rule: "instantlate", script: "testdata/snapshotearly.txt"},
+	{rule: "instantdoubt", saves: true, limit: 1000},
 	{rule: "forcedearly", reshape: true, forced: true, limit: 1000},
 	{rule: "forcedbehind", check: forcedWhereLate},
 	{rule: "deadleft", check: copiedWithDead},
@@ -188,7 +197,7 @@ func firstFailing(m takenOut) (uint64, error) {
 					return
 				}
 				err := caught(func() error {
-					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reshape: m.reshape, Repair: m.tend, Forget: m.tend, Fences: m.fences, Transfers: m.money, Restored: m.old, Disaster: m.forced})
+					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reshape: m.reshape, Repair: m.tend, Forget: m.tend, Fences: m.fences, Transfers: m.money, Snapshots: m.saves, Restored: m.old, Disaster: m.forced})
 					return err
 				})
 				mu.Lock()

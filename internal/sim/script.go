@@ -38,7 +38,8 @@ import (
 //	install NODE,... TOKEN.NUMBER   these install an attempt of the fence of the lock l
 //	seal NODE,... TOKEN.NUMBER NODE,...   these learn that it was sealed, by those
 //	settle-fence NODE TOKEN KEY TOKEN.NUMBER NODE,...   if one of the last lists the key
-//	cancel NODE TOKEN
+//	cut NODE NODE,... [changed=KEY,...], save KEY [old] [without=NODE]   a snapshot from those views
+//	churn NODE KEY FIRST COUNT, cancel NODE TOKEN
 //	deliver|drop|unsent|hold [N] [from=NODE] [to=NODE] [kind=KIND] [key=KEY]
 //	release             held messages are in flight again
 //	settle              deliver until nothing is in flight
@@ -71,6 +72,7 @@ type Script struct {
 	history   []porcupine.Operation
 	inForce   []inForce
 	fenced    map[int]bool
+	snapshot  *scriptSnapshot
 	step      int64 // orders the history
 	out       strings.Builder
 }
@@ -155,6 +157,8 @@ func (s *Script) Do(cmd string, args []string) string {
 		for name := range strings.SplitSeq(pos[0], ",") {
 			s.follow(s.node(name))
 		}
+	case "cut", "save", "churn":
+		s.onSnapshot(cmd, pos, opt)
 	case "copy":
 		s.copyAll(s.node(pos[0]), number(pos[1]))
 	default:
@@ -288,6 +292,7 @@ func (s *Script) input(a *actor, do func(a *actor, now register.Now)) {
 		s.printf("%s answers %d: %s", a.name, res.Token, s.resultString(&res))
 		s.record(res.Token, res)
 		a.results[res.Token] = res.Outcome
+		s.snapshot.answered(&res)
 	}
 	if err := a.shard.Err(); err != nil {
 		s.printf("%s stopped: %v", a.name, err)

@@ -36,6 +36,8 @@ type Options struct {
 	// Transfers lets clients move amounts between accounts by transactions, and count
 	// them.
 	Transfers bool
+	// Snapshots lets two clients take snapshots all the time.
+	Snapshots bool
 	// Restored starts members with old copies of their disks now and then.
 	Restored bool
 	// Disaster breaks more disks at the end than the ring can do without, while it changes. An
@@ -61,6 +63,9 @@ type Stats struct {
 	// Transfers that happened, and Audits that counted everything, so many of them at an Instant;
 	// listings of what is Named.
 	Transfers, Audits, Instants, Named int
+	// Snapshots that were read to their end, those of them that met a write InFlight, and those
+	// that GaveUp because they could not decide a key.
+	Snapshots, InFlight, GaveUp int
 	// Restored disks were old copies, of which so many were Caught.
 	Restored, Caught int
 	// Forced rings went on without a quorum, with so many keys Saved.
@@ -100,6 +105,9 @@ func (s *Stats) Add(o Stats) {
 	s.Audits += o.Audits
 	s.Instants += o.Instants
 	s.Named += o.Named
+	s.Snapshots += o.Snapshots
+	s.InFlight += o.InFlight
+	s.GaveUp += o.GaveUp
 	s.Restored += o.Restored
 	s.Caught += o.Caught
 	s.Forced += o.Forced
@@ -228,6 +236,11 @@ func Run(o Options) (Stats, error) {
 		}
 		for _, t := range s.tellers {
 			t.run()
+		}
+	}
+	if o.Snapshots {
+		for range 2 {
+			(&saver{sim: s, until: o.Duration}).run()
 		}
 	}
 	if o.Disaster {

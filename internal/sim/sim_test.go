@@ -48,7 +48,7 @@ func options(n uint64) Options {
 	case 9:
 		return disasterOptions(n)
 	}
-	return Options{Seed: n, Duration: 5 * time.Second, Reshape: true, Repair: true, Forget: n%3 != 0, Fences: true, Transfers: true, Restored: n%2 == 0, Disaster: n%5 == 0}
+	return Options{Seed: n, Duration: 5 * time.Second, Reshape: true, Repair: true, Forget: n%3 != 0, Fences: true, Transfers: true, Snapshots: n%4 == 1, Restored: n%2 == 0, Disaster: n%5 == 0}
 }
 
 // TestChanges runs the ring with clients that change single keys. A failure names its seed:

@@ -206,24 +206,18 @@ func (s *Sim) tally(c *txn.Coordinator, r registers) (sum counted, err error) {
 // tallyInstant counts what there was at an instant, of which the tellers' marks are a part.
 func (s *Sim) tallyInstant(r registers) (sum counted, err error) {
 	sum.marks = make([]*int64, len(s.tellers))
-	at, err := r.instantly()
-	if err != nil {
-		return sum, err
-	}
 	for i := range sum.marks {
 		sum.marks[i] = new(int64)
 	}
-	err = at.Each("\x00", true, func(it *instant.Item) error {
-		n := balance(it.Value.Data)
+	err = r.save(0, func(it *instant.Item) {
 		if slices.Contains(accounts, it.Key) {
-			sum.total += n
+			sum.total += balance(it.Value.Data)
 		}
 		for i, t := range s.tellers {
 			if it.Key == t.mark() {
-				*sum.marks[i] = n
+				*sum.marks[i] = balance(it.Value.Data)
 			}
 		}
-		return nil
 	})
 	if err == nil {
 		s.stats.Instants++

@@ -2,6 +2,7 @@ package txnsim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -52,7 +53,21 @@ func (v *views) Placement() *ring.Placement { return v.placement }
 
 func (v *views) Fresh() bool { return v.e.w.Now-v.at < v.e.w.cfg.Memory }
 
-func (v *views) Now(key string) (register.Value, error) { return v.e.Read(key) }
+// Changed reports about half of the keys, so that some are decided at once and some later.
+func (v *views) Changed([]ring.Node) ([]string, error) {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.e.w.held)), func(string) bool { return v.e.w.Chance(0.7) }), nil
+}
+
+func (v *views) Now(keys []string) (values []register.Value, _ error) {
+	for _, key := range keys {
+		value, err := v.e.Read(key)
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, value)
+	}
+	return values, nil
+}
 
 func (v *views) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*instant.PageReply {
 	replies := map[ring.Node]*instant.PageReply{}

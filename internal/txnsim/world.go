@@ -176,7 +176,7 @@ func (w *world) change(n *node, key string, c register.Change) register.Result {
 	if !changed {
 		return res
 	}
-	next.Lineage = next.Lineage[:1] // nobody here asks for the past
+	next.Lineage = next.Lineage[:min(len(next.Lineage), 16)] // snapshots ask for the past
 	if cur.Live && next.IsTombstone() {
 		w.diedAt[key] = w.Now
 	}

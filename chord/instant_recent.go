@@ -1,0 +1,80 @@
+package chord
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/instant"
+	"github.com/chord-plugin/chord-plugin/internal/listing"
+)
+
+// A snapshot decides the keys that changed around its instant at once. It finds them, and holds
+// back their writers if it must, with the calls that listings use, which older members answer too.
+
+// drainTime is how long writes in flight get to finish after new ones are held back.
+const drainTime = 10 * time.Millisecond
+
+func (r *ringViews) epoch() uint64 { return r.Placement().Configuration().Epoch }
+
+// markChanges notes each member's change counter, from which Changed reports. A member that does
+// not answer in time is left out; the others usually report the same keys.
+func (r *ringViews) markChanges() {
+	req := &listing.ScanRequest{Epoch: r.epoch(), Prefix: r.prefix, Limit: 1}
+	r.counters = askEach(r.ctx, r.asked, r.most, func(ctx context.Context, m ring.Node) (uint64, error) {
+		reply, err := askMember(ctx, r.node, m, callScan, req, r.node.onScan)
+		if err != nil {
+			return 0, err
+		}
+		return reply.Counter, nil
+	})
+}
+
+// Changed implements instant.Ring.
+func (r *ringViews) Changed(members []ring.Node) (keys []string, err error) {
+	replies := askEach(r.ctx, members, standLonger, func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
+		since, ok := r.counters[m]
+		if !ok {
+			return &listing.ChangesReply{}, nil
+		}
+		return askMember(ctx, r.node, m, callChanges, &listing.ChangesRequest{Epoch: r.epoch(), Prefix: r.prefix, Since: since}, r.node.onChanges)
+	})
+	reported := 0
+	for m, reply := range replies {
+		if !reply.OK {
+			continue
+		}
+		reported++
+		r.counters[m] = reply.Counter
+		for i := range reply.Cells {
+			keys = append(keys, reply.Cells[i].Key)
+		}
+	}
+	if reported < len(members) && !r.holdWriters {
+		return nil, fmt.Errorf("a member is too busy to report which keys have changed; if a write to one was in flight, %w", instant.ErrUndecided)
+	}
+	return keys, nil
+}
+
+// Now implements instant.Ring.
+func (r *ringViews) Now(keys []string) ([]register.Value, error) {
+	values := make([]register.Value, len(keys))
+	return values, eachOf(len(keys), func(i int) error {
+		res, err := r.node.read(r.ctx, r.node.ring.Load(), keys[i], false)
+		values[i].Lineage = res.Value.Lineage
+		return err
+	})
+}
+
+// askWritersToWait has all nodes hold back new writes under the prefix for d, or with a negative d
+// release them. A node may refuse, and correctness does not depend on it.
+func (r *ringViews) askWritersToWait(d time.Duration) {
+	r.node.pause.ask(r.prefix, d)
+	req := &listing.ChangesRequest{Epoch: r.epoch(), Prefix: r.prefix, Since: math.MaxUint64, Pause: d}
+	askEach(context.WithoutCancel(r.ctx), r.node.peers.others(), r.most, func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
+		return askMember(ctx, r.node, m, callChanges, req, r.node.onChanges)
+	})
+}

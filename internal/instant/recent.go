@@ -1,0 +1,165 @@
+package instant
+
+import (
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// recentPasses is how often members are asked which keys have changed. The second pass finds the
+// writes that a member held back while it was paused and had not synced yet at the first.
+const recentPasses = 2
+
+// decideRecent decides the keys that changed around the instant. Those are the keys on which
+// views usually differ, and a hot key's lineage reaches back to the instant only for milliseconds.
+// If one cannot be decided, the caller has not seen anything yet and can start again.
+func (x *Reading) decideRecent() error {
+	seen, scarce := map[string]bool{}, map[ring.Node][]string{}
+	for range recentPasses {
+		keys, err := x.Changed(x.members)
+		if err != nil {
+			return err
+		}
+		slices.Sort(keys)
+		keys = slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return seen[key] })
+		for _, key := range keys {
+			seen[key] = true
+		}
+		if err := x.decideAll(keys, scarce); err != nil {
+			return err
+		}
+	}
+	return x.keepData(scarce)
+}
+
+// decideAll remembers a decision for each of the sorted keys on which the views differ. Where
+// no quorum holds the decided write, it adds the key to scarce, under a member that does hold it.
+func (x *Reading) decideAll(keys []string, scarce map[ring.Node][]string) error {
+	ask := map[ring.Node][]string{}
+	for _, key := range keys {
+		group := x.Placement().Group(key)
+		for _, owner := range group.Owners() {
+			if slices.Contains(x.members, owner) {
+				ask[owner] = append(ask[owner], key)
+			}
+		}
+	}
+	held, err := x.lookUp(ask, false)
+	if err != nil {
+		return err
+	}
+	x.members = slices.DeleteFunc(x.members, func(m ring.Node) bool { return ask[m] != nil && held[m] == nil })
+	if err := x.checkViews(); err != nil {
+		return err
+	}
+	var open []string
+	var differing []*copies
+	for _, key := range keys {
+		o := &copies{group: x.Placement().Group(key)}
+		for _, m := range x.members {
+			o.add(m, held[m][key])
+		}
+		if c, ok := o.agreed(); !ok {
+			open, differing = append(open, key), append(differing, o)
+		} else if !o.unanimous() {
+			x.decided.remember(key, c, false) // the quorum may lose a view later
+		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	now, err := x.now(open...)
+	if err != nil {
+		return err
+	}
+	for i, key := range open {
+		c, err := differing[i].resolve(key, &now[i], x.Fresh())
+		if err != nil {
+			return err
+		}
+		x.decided.remember(key, c, true)
+		if c != nil && !c.whole() {
+			holder := differing[i].group.Owner(slices.Index(differing[i].all(), c))
+			scarce[holder] = append(scarce[holder], key)
+		}
+	}
+	return nil
+}
+
+// keepData copies the data of decided keys from the views that hold it, as far as there is room,
+// so that the reading survives the loss of those views.
+func (x *Reading) keepData(keys map[ring.Node][]string) error {
+	if len(x.members) <= x.enough() {
+		return nil // it cannot lose any view
+	}
+	ask := map[ring.Node][]string{}
+	for _, member := range x.members {
+		slices.Sort(keys[member])
+		ask[member] = slices.DeleteFunc(keys[member], func(key string) bool {
+			c := x.decided.byKey[key].cell
+			return c == nil || !x.decided.reserve(c.size+c.new)
+		})
+	}
+	held, err := x.lookUp(ask, true)
+	for _, cells := range held {
+		for key, c := range cells {
+			x.decided.byKey[key] = decision{c, true}
+		}
+	}
+	return err
+}
+
+// lookUp reads sorted keys from the views of members. The result lacks the members that do not
+// answer, and the keys that a view does not hold.
+func (x *Reading) lookUp(keys map[ring.Node][]string, values bool) (map[ring.Node]map[string]*cell, error) {
+	held, ask := map[ring.Node]map[string]*cell{}, map[ring.Node]*PageRequest{}
+	for member, some := range keys {
+		if len(some) > 0 {
+			held[member], ask[member] = map[string]*cell{}, &PageRequest{Keys: some, Values: values}
+		}
+	}
+	for len(ask) > 0 {
+		replies, next := x.Pages(ask), map[ring.Node]*PageRequest{}
+		for member, q := range ask {
+			reply := replies[member]
+			if reply == nil {
+				delete(held, member)
+				continue
+			}
+			rest, err := reply.collect(q, held[member])
+			if err != nil {
+				return nil, err
+			}
+			if len(rest) > 0 {
+				next[member] = &PageRequest{Keys: rest, Values: values}
+			}
+		}
+		ask = next
+	}
+	return held, nil
+}
+
+// collect adds the cells of a reply to a request for keys, and returns the keys to ask for again.
+// A full page ends early, and older members do not say whether it has; but it is never empty.
+func (p *PageReply) collect(q *PageRequest, cells map[string]*cell) (rest []string, err error) {
+	rows, err := p.appendRows(nil)
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	for _, r := range rows {
+		c := &cell{}
+		if err := c.decode(r.told); err != nil {
+			return nil, err
+		}
+		if !q.Values {
+			c.Value.DropData() // older members send it anyway
+		}
+		c.Value.CloneData() // do not keep the page alive
+		cells[string(r.key)] = c
+	}
+	last, found := slices.BinarySearch(q.Keys, max(p.Last, string(rows[len(rows)-1].key)))
+	if !found {
+		return nil, errPage
+	}
+	return q.Keys[last+1:], nil
+}
