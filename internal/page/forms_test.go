@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,7 +54,7 @@ func TestFormsAreBounded(t *testing.T) {
 	status, _, text = post(page, "/ui/keys?key=k", 2<<20)
 	require.Equal(t, 400, status)
 	require.Contains(t, text, "a value may have 512.0 KiB here")
-	status, _, _ = post(page, "/ui/login", smallForm+1)
+	status, _, _ = post(page, "/ui/login", tinyForm+1)
 	require.Equal(t, 400, status)
 	status, _, text = post(page, "/ui/keys?key=k", 600<<10)
 	require.Equal(t, 400, status)
@@ -71,4 +72,52 @@ func TestFormsAreBounded(t *testing.T) {
 	page.forms.values.Release(valueForms)
 	status, _, text = post(page, "/ui/keys?key=k", 100)
 	require.Equal(t, 303, status, text)
+}
+
+// stalled is a body that sends a few bytes, says so when more is asked for, and then waits.
+type stalled struct {
+	begun   bool
+	waiting *sync.WaitGroup
+	end     chan struct{}
+}
+
+func (s *stalled) Read(p []byte) (int, error) {
+	if !s.begun {
+		s.begun = true
+		return copy(p, "end=x"), nil
+	}
+	s.waiting.Done()
+	<-s.end
+	return 0, io.ErrUnexpectedEOF
+}
+
+// Forms that are announced and not sent hold no more room than they have bytes, and a form that
+// breaks off is not acted on.
+func TestStalledFormsTakeNoRoom(t *testing.T) {
+	const each = 2 * smallForms / smallForm
+	page := open(t, three{}).Config.Handler.(*Handler)
+	post := func(path string, body io.Reader) int {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, body)
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		page.ServeHTTP(w, r)
+		return w.Code
+	}
+	var waiting sync.WaitGroup
+	end, statuses := make(chan struct{}), make(chan int)
+	for _, path := range []string{"/ui/login", "/ui/sessions"} {
+		for range each {
+			waiting.Add(1)
+			go func() { statuses <- post(path, &stalled{waiting: &waiting, end: end}) }()
+		}
+	}
+	waiting.Wait()
+	const free = int64(smallForms - each*len("end=x"))
+	require.True(t, page.forms.small.TryAcquire(free))
+	require.Equal(t, http.StatusSeeOther, post("/ui/login", strings.NewReader("token=")), "a login needs no room")
+	close(end)
+	for range 2 * each {
+		require.Equal(t, http.StatusBadRequest, <-statuses)
+	}
+	require.True(t, page.forms.small.TryAcquire(smallForms-free), "all was given back")
 }

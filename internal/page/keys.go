@@ -8,6 +8,7 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +19,8 @@ import (
 const (
 	// pageNames is how many names are listed at a time.
 	pageNames = 50
+	// maxParts is how many parts of a folder's name are links of their own.
+	maxParts = 32
 	// shownBytes is how much of a value is shown.
 	shownBytes = 64 << 10
 	// countedKeys is up to how many keys of a folder are counted before it is deleted. So many go
@@ -60,6 +63,21 @@ type keysView struct {
 
 type part struct{ Name, Folder string }
 
+// partsOf returns the folders that lead to a folder, itself included. Each link repeats all that
+// comes before it, so the first part stands for as many as it takes to stay within maxParts.
+func partsOf(folder string) []part {
+	var parts []part
+	for folder = folderOf(folder); folder != ""; {
+		parent := ""
+		if len(parts) < maxParts-1 {
+			parent = folderOf(folder[:len(folder)-1])
+		}
+		parts, folder = append(parts, part{folder[len(parent) : len(folder)-1], folder}), parent
+	}
+	slices.Reverse(parts)
+	return parts
+}
+
 // folderOf is what a key is in.
 func folderOf(key string) string { return key[:strings.LastIndex(key, "/")+1] }
 
@@ -79,12 +97,7 @@ func (v *visit) showKeys(status int, view *keysView) error {
 		return err
 	}
 	view.frame, f.Body = f, view
-	for at, c := range view.Folder {
-		if c == '/' {
-			folder := view.Folder[:at+1]
-			view.Parts = append(view.Parts, part{strings.TrimSuffix(strings.TrimPrefix(folder, folderOf(folder[:at])), "/"), folder})
-		}
-	}
+	view.Parts = partsOf(view.Folder)
 	after := view.After
 	if view.Key != "" && after == "" { // a page on which the key is
 		after = view.Folder + view.Starts

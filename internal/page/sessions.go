@@ -102,8 +102,8 @@ func (v *visit) locks(sessions []*session) error {
 				return
 			}
 			s.More = page.More
-			for _, it := range page.Items {
-				s.Holds = append(s.Holds, it.Entry)
+			for _, it := range page.Items { // without their values, which are not shown
+				s.Holds = append(s.Holds, &backend.Entry{Key: it.Entry.Key, LockToken: it.Entry.LockToken})
 			}
 		})
 	}

@@ -18,6 +18,7 @@ var functions = template.FuncMap{
 	"seen": seen, "size": size, "percent": func(part float64) string { return fmt.Sprintf("%.0f %%", 100*part) },
 	"figure": figure, "last": lastPart, "folder": func(name string) bool { return strings.HasSuffix(name, "/") }, "number": number, "capital": capital,
 	"since": since, "lasting": lasting, "plural": plural, "grouped": grouped, "bytes": func(n uint64) string { return size(int(min(n, math.MaxInt))) }, "clock": clock, "names": and,
+	"shortBack": shortBack,
 }
 
 var numbers = []string{"no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"}
@@ -148,16 +149,50 @@ func isText(value []byte) bool {
 	return utf8.Valid(value) && !bytes.ContainsFunc(value, func(r rune) bool { return r != '\n' && r != '\t' && unicode.IsControl(r) })
 }
 
-// indented returns JSON as people write it, or "".
+const (
+	// indent is one level of indentation, and maxIndented the most bytes that indenting may yield.
+	indent      = "  "
+	maxIndented = 8 * shownBytes
+	// maxLines is how many lines of a text are compared with another.
+	maxLines = 4000
+)
+
+// indented returns JSON as people write it. It returns "" if the value is not JSON, or would grow
+// too large: each line repeats the indentation of its depth.
 func indented(value []byte) string {
-	if text := bytes.TrimSpace(value); len(text) == 0 || text[0] != '{' && text[0] != '[' {
+	if text := bytes.TrimSpace(value); len(text) == 0 || text[0] != '{' && text[0] != '[' || !fitsIndented(value) {
 		return ""
 	}
 	var b bytes.Buffer
-	if json.Indent(&b, value, "", "  ") != nil {
+	if json.Indent(&b, value, "", indent) != nil {
 		return ""
 	}
 	return b.String()
+}
+
+// fitsIndented reports whether JSON is sure to have maxIndented bytes at most when it is indented.
+func fitsIndented(value []byte) bool {
+	total, depth, quoted := len(value), 0, false
+	for i := 0; i < len(value) && total <= maxIndented; i++ {
+		switch c := value[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == ':':
+			total++
+		case c == '{', c == '[':
+			depth++
+			total += 1 + depth*len(indent)
+		case c == '}', c == ']':
+			depth = max(0, depth-1)
+			fallthrough
+		case c == ',':
+			total += 1 + depth*len(indent)
+		}
+	}
+	return total <= maxIndented
 }
 
 // dump writes bytes in rows of sixteen.
@@ -184,17 +219,25 @@ type line struct {
 	Other        bool
 }
 
-// unlike marks the lines of a text that another one does not have.
+// unlike marks the lines of a text that another one does not have. What follows the first
+// maxLines lines is one piece, and is not marked.
 func unlike(text, other string) []line {
-	there := map[string]bool{}
-	for l := range strings.Lines(other) {
-		there[strings.TrimSuffix(l, "\n")] = true
-	}
 	var lines []line
-	for l := range strings.Lines(text) {
-		l = strings.TrimSuffix(l, "\n")
+	missing := map[string]bool{}
+	for len(lines) < maxLines && text != "" {
+		var l string
+		l, text, _ = strings.Cut(text, "\n")
 		rest := strings.TrimLeft(l, " \t")
-		lines = append(lines, line{l[:len(l)-len(rest)], rest, !there[l]})
+		lines, missing[l] = append(lines, line{Indent: l[:len(l)-len(rest)], Text: rest}), true
+	}
+	for l := range strings.Lines(other) {
+		delete(missing, strings.TrimSuffix(l, "\n"))
+	}
+	for i, l := range lines {
+		lines[i].Other = missing[l.Indent+l.Text]
+	}
+	if text != "" {
+		lines = append(lines, line{Text: strings.TrimSuffix(text, "\n")})
 	}
 	return lines
 }
