@@ -36,6 +36,9 @@ func readPeer(p *memberlist.Node) (Node, error) {
 	if err != nil {
 		return n, err
 	}
+	if len(p.Addr) != net.IPv4len && len(p.Addr) != net.IPv6len {
+		return n, fmt.Errorf("the node's IP address has %d bytes", len(p.Addr))
+	}
 	n.GossipAddr = p.Address()
 	if n.listName() != p.Name {
 		return n, fmt.Errorf("the node calls itself %.80q and its meta says %q", p.Name, n.listName())

@@ -90,7 +90,7 @@ func TestMetricsReachArmon(t *testing.T) {
 
 func TestListLog(t *testing.T) {
 	var b bytes.Buffer
-	l := listLog{hclog.New(&hclog.LoggerOptions{Level: hclog.Trace, Output: &b, DisableTime: true})}
+	l := newListLog(hclog.New(&hclog.LoggerOptions{Level: hclog.Trace, Output: &b, DisableTime: true}))
 	for line, want := range map[string]string{
 		"[ERR] memberlist: Conflicting address\n":   "[ERROR] Conflicting address\n",
 		"[ERROR] memberlist: x":                     "[ERROR] x\n",

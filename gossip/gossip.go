@@ -130,8 +130,8 @@ func open(c Config, over func(*wire) memberlist.Transport) (*Gossip, error) {
 	} else if bind.ip.IsUnspecified() {
 		return nil, fmt.Errorf("gossip bind address %s is every interface; say in the advertise address which one others should call", c.BindAddr)
 	}
-	l := log.New(listLog{g.log.Named("memberlist")}, "", 0)
-	if g.wire, err = listen(bind, len(c.Keys) > 0, l, g.labels); err != nil {
+	l := log.New(newListLog(g.log.Named("memberlist")), "", 0)
+	if g.wire, err = listen(bind, c.Keys, l, g.labels); err != nil {
 		return nil, err
 	}
 	bind.port = g.wire.GetAutoBindPort()

@@ -8,10 +8,30 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/time/rate"
+
+	"github.com/chord-plugin/chord-plugin/internal/printable"
 )
 
 // listLog takes memberlist's lines, "[WARN] memberlist: text", to hclog.
-type listLog struct{ log hclog.Logger }
+type listLog struct {
+	log hclog.Logger
+	// loud limits warnings and errors, since anybody who reaches the port can cause them. Those
+	// over the limit are logged at the level trace.
+	loud *rate.Limiter
+}
+
+const (
+	// After a burst of loudBurst warnings and errors, one is logged every loudInterval.
+	loudBurst    = 30
+	loudInterval = 5 * time.Second
+	// maxLine bounds a line, which may quote what a caller has sent.
+	maxLine = 1024
+)
+
+func newListLog(log hclog.Logger) listLog {
+	return listLog{log, rate.NewLimiter(rate.Every(loudInterval), loudBurst)}
+}
 
 // quiet are memberlist's lines that say what this package says better, or that
 // are no news: each refused node at each message, and pings that were meant for
@@ -48,7 +68,10 @@ func (l listLog) Write(p []byte) (int, error) {
 	if strings.Contains(line, net.ErrClosed.Error()) { // this node has closed it, as when it stops
 		level = hclog.Trace
 	}
-	l.log.Log(level, line)
+	if level >= hclog.Warn && !l.loud.Allow() {
+		level = hclog.Trace
+	}
+	l.log.Log(level, printable.Line(line[:min(len(line), maxLine)]))
 	return len(p), nil
 }
 

@@ -2,29 +2,23 @@ package gossip
 
 import (
 	"bytes"
+	"crypto/cipher"
 	"encoding/binary"
 	"io"
 	"math/rand/v2"
 	"net"
+	"strings"
+	"sync"
 	"testing"
+	"testing/iotest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/internal/mutants"
 )
-
-// wireNode is what memberlist sends of a node.
-type wireNode struct {
-	Name        string
-	Addr        []byte
-	Port        uint16
-	Meta        []byte
-	Incarnation uint32
-	State       int
-	Vsn         []uint8
-}
 
 func message(t testing.TB, kind byte, parts ...any) []byte {
 	b := bytes.NewBuffer([]byte{kind})
@@ -39,7 +33,7 @@ func stateMessage(t testing.TB) []byte {
 	n := Node{ID: testID("x"), Name: "x", Role: RoleMember, Boot: 1}
 	meta, err := encodeMeta(&n)
 	require.NoError(t, err)
-	node := wireNode{Name: n.listName(), Addr: []byte{127, 0, 0, 1}, Port: 1, Meta: meta, Vsn: []uint8{1, 5, 2, 2, 5, 4}}
+	node := stateNode{Name: n.listName(), Addr: []byte{127, 0, 0, 1}, Port: 1, Meta: meta, Vsn: []uint8{1, 5, 2, 2, 5, 4}}
 	return message(t, stateKind, stateHead{Nodes: 2, Join: true}, node, node)
 }
 
@@ -47,49 +41,162 @@ func stateMessage(t testing.TB) []byte {
 func harmful(t testing.TB) map[string][]byte {
 	type length struct{ UserMsgLen uint64 }
 	return map[string][]byte{
-		"a length that cannot be": message(t, 8, length{1 << 62}),
-		"what is to be unpacked":  message(t, packedKind, struct{ Buf []byte }{make([]byte, 1000)}),
-		"too many nodes":          message(t, stateKind, stateHead{Nodes: 1 << 20}),
-		"a node without versions": message(t, stateKind, stateHead{Nodes: 1, Join: true}, wireNode{Name: "x"}),
-		"much else":               message(t, stateKind, stateHead{UserStateLen: 1 << 24}),
-		"a label":                 {244, 3, 'a', 'b', 'c'},
-		"HTTP":                    []byte("GET / HTTP/1.1\r\n\r\n"),
+		"a length that cannot be":    message(t, 8, length{1 << 62}),
+		"what is to be unpacked":     message(t, packedKind, struct{ Buf []byte }{make([]byte, 1000)}),
+		"too many nodes":             message(t, stateKind, stateHead{Nodes: 1 << 20}),
+		"a node without versions":    message(t, stateKind, stateHead{Nodes: 1, Join: true}, stateNode{Name: "x"}),
+		"much else":                  message(t, stateKind, stateHead{UserStateLen: 1 << 24}),
+		"a node as a list":           message(t, stateKind, stateHead{Nodes: 1}, []any{"123456", []byte{127, 0, 0, 1}, 1, nil, 1, 0, []byte{1}}),
+		"a long ping":                message(t, pingKind, struct{ Node string }{strings.Repeat("x", 1<<20)}),
+		"a length without its bytes": {pingKind, 0x81, 0xa4, 'N', 'o', 'd', 'e', 0xdb, 0x7f, 0, 0, 0},
+		"deep nesting":               append([]byte{pingKind}, append(bytes.Repeat([]byte{0x91}, 1000), 0)...),
+		"a label":                    {244, 3, 'a', 'b', 'c'},
+		"HTTP":                       []byte("GET / HTTP/1.1\r\n\r\n"),
 	}
 }
 
-// TestScreened: what is harmful is refused, what nodes send is not, and is there whole.
-func TestScreened(t *testing.T) {
+var testKey = bytes.Repeat([]byte{1}, 32)
+
+func testCiphers(t testing.TB) []cipher.AEAD {
+	keys, err := newCiphers([][]byte{testKey})
+	require.NoError(t, err)
+	return keys
+}
+
+// encrypt returns a packet that is encrypted with testKey.
+func encrypt(t testing.TB, plain, additional []byte) []byte {
+	key := testCiphers(t)[0]
+	nonce := make([]byte, key.NonceSize())
+	return key.Seal(append([]byte{encryptionVersion}, nonce...), nonce, plain, additional)
+}
+
+// encryptStream is encrypt for a connection.
+func encryptStream(t testing.TB, plain []byte) []byte {
+	head := binary.BigEndian.AppendUint32([]byte{secretKind}, uint32(len(encrypt(t, plain, nil))))
+	return append(head, encrypt(t, plain, head)...)
+}
+
+// What is harmful is refused, encrypted or not. What nodes send passes, without what follows it.
+func TestScreenStream(t *testing.T) {
+	keys := testCiphers(t)
 	for name, b := range harmful(t) {
 		for _, answer := range []bool{false, true} {
-			_, err := screened(bytes.NewReader(b), false, answer)
+			_, err := screenStream(bytes.NewReader(b), nil, answer)
+			require.ErrorIs(t, err, errForeign, name)
+			_, err = screenStream(bytes.NewReader(encryptStream(t, b)), keys, answer)
 			require.ErrorIs(t, err, errForeign, name)
 		}
 	}
 	state := stateMessage(t)
-	head, err := screened(bytes.NewReader(state), false, false)
-	require.NoError(t, err)
-	got, err := io.ReadAll(head)
-	require.NoError(t, err)
-	require.Equal(t, state, got)
-	_, err = screened(bytes.NewReader(harmful(t)["a label"]), true, false)
-	require.ErrorIs(t, err, errForeign)
-
-	packed := []byte{packedKind, 1, 2}
-	in := append([]byte{compoundKind, 2, 0, 1, 0, 3, pingKind}, packed...)
-	require.True(t, unpacks(packed, 0))
-	require.True(t, unpacks(in, 0))
-	require.True(t, unpacks(append([]byte{summedKind, 0, 0, 0, 0}, in...), 0))
-	require.False(t, unpacks([]byte{compoundKind, 1, 0, 1, pingKind}, 0))
-	deep := []byte{pingKind}
-	for range 100 {
-		deep = append(binary.BigEndian.AppendUint16([]byte{compoundKind, 1}, uint16(len(deep))), deep...)
+	for _, c := range []struct {
+		sent []byte
+		keys []cipher.AEAD
+	}{{state, nil}, {encryptStream(t, state), keys}} {
+		more := append(bytes.Clone(c.sent), "more"...)
+		for _, r := range []io.Reader{bytes.NewReader(more), iotest.OneByteReader(bytes.NewReader(more))} {
+			got, err := screenStream(r, c.keys, false)
+			require.NoError(t, err)
+			require.Equal(t, c.sent, got)
+		}
 	}
-	require.True(t, unpacks(deep, 0))
+
+	replayed := encryptStream(t, state)
+	replayed[5] = 0
+	tooLong := append(binary.BigEndian.AppendUint32([]byte{secretKind}, maxStream), encryptionVersion)
+	for _, b := range [][]byte{replayed, tooLong, harmful(t)["a label"]} {
+		_, err := screenStream(bytes.NewReader(b), keys, false)
+		require.ErrorIs(t, err, errForeign)
+	}
+}
+
+func compound(parts ...[]byte) []byte {
+	b := []byte{compoundKind, byte(len(parts))}
+	for _, p := range parts {
+		b = binary.BigEndian.AppendUint16(b, uint16(len(p)))
+	}
+	return append(b, bytes.Join(parts, nil)...)
+}
+
+func TestScreenPacket(t *testing.T) {
+	keys := testCiphers(t)
+	ping, packed := message(t, pingKind, struct{ SeqNo int }{1}), []byte{packedKind, 1, 2}
+	summed := func(b []byte) []byte { return append([]byte{summedKind, 0, 0, 0, 0}, b...) }
+	for name, b := range map[string][]byte{
+		"compressed":                 packed,
+		"compressed inside":          summed(compound(ping, packed)),
+		"nested":                     compound(compound(compound(compound(ping)))),
+		"a length without its bytes": compound(harmful(t)["a length without its bytes"]),
+		"cut off":                    compound(ping)[:6],
+		"large":                      append([]byte{userKind}, make([]byte, maxPacket)...),
+	} {
+		_, ok := screenPacket(b, nil)
+		require.False(t, ok, name)
+		_, ok = screenPacket(encrypt(t, b, nil), keys)
+		require.False(t, ok, name)
+	}
+	indirect := message(t, indirectKind, struct{ SeqNo int }{1})
+	good := encrypt(t, summed(compound(ping, indirect, indirect, []byte{userKind, 1})), nil)
+	n, ok := screenPacket(good, keys)
+	require.True(t, ok)
+	require.Equal(t, 2, n)
+}
+
+// A recorded packet needs no key to be sent again with another encryption version, whose padding
+// then is longer than the packet.
+func TestReplayWithOtherVersion(t *testing.T) {
+	replayed := encrypt(t, append([]byte{userKind}, bytes.Repeat([]byte{255}, 31)...), nil)
+	replayed[0] = 0
+	_, ok := screenPacket(replayed, testCiphers(t))
+	require.False(t, ok)
+}
+
+// Callers share one limit on the bytes that are held for them, and a small call still fits when
+// that is used up.
+func TestCallersShareALimit(t *testing.T) {
+	w := &wire{open: map[*conn]struct{}{}, keys: testCiphers(t)}
+	call := func(b []byte) (net.Conn, error) {
+		here, there := net.Pipe()
+		var sending sync.WaitGroup
+		sending.Go(func() { _, _ = there.Write(b) }) // it may be refused halfway
+		defer sending.Wait()
+		defer there.Close()
+		c, err := w.track(here, false)
+		require.NoError(t, err)
+		_, err = c.Read(make([]byte, 1))
+		return c, err
+	}
+	large := append(binary.BigEndian.AppendUint32([]byte{secretKind}, maxStream-5), bytes.Repeat([]byte{encryptionVersion}, maxStream-5)...)
+	var held []net.Conn
+	for range sharedBytes / maxStream {
+		c, err := call(large)
+		require.NoError(t, err)
+		held = append(held, c)
+	}
+	refused, err := call(large)
+	require.ErrorIs(t, err, errCrowded)
+	small, err := call(encryptStream(t, stateMessage(t)))
+	require.NoError(t, err)
+	for _, c := range append(held, refused, small) {
+		require.NoError(t, c.Close())
+	}
+	require.Zero(t, w.shared)
+}
+
+func TestListLogIsBounded(t *testing.T) {
+	var b bytes.Buffer
+	l := newListLog(hclog.New(&hclog.LoggerOptions{Output: &b}))
+	line := []byte("[ERR] memberlist: " + strings.Repeat("x", 4*maxLine))
+	for range 100 * loudBurst {
+		_, err := l.Write(line)
+		require.NoError(t, err)
+	}
+	require.NotZero(t, b.Len())
+	require.Less(t, b.Len(), 2*loudBurst*maxLine)
 }
 
 // TestNonsense: a node lives through whatever arrives at its port, and goes on with the others.
 func TestNonsense(t *testing.T) {
-	for _, keys := range [][][]byte{nil, {bytes.Repeat([]byte{1}, 32)}} {
+	for _, keys := range [][][]byte{nil, {testKey}} {
 		nonsense(t, keys)
 	}
 }
@@ -114,8 +221,9 @@ func nonsense(t *testing.T, keys [][]byte) {
 	}
 	for _, b := range harmful(t) {
 		say(b)
+		say(encryptStream(t, b))
 	}
-	node := wireNode{Name: "x", Addr: []byte{127, 0, 0, 1}, Port: 1, Vsn: []uint8{1, 5, 2, 2, 5, 4}}
+	node := stateNode{Name: "x", Addr: []byte{127, 0, 0, 1}, Port: 1, Vsn: []uint8{1, 5, 2, 2, 5, 4}}
 	for kind := range byte(14) {
 		say(message(t, kind, node))
 	}
@@ -139,12 +247,9 @@ func FuzzScreened(all *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		head, err := screened(bytes.NewReader(b), false, false)
-		if err != nil {
-			return
+		screenPacket(b, nil)
+		if got, err := screenStream(bytes.NewReader(b), nil, false); err == nil {
+			require.True(t, bytes.HasPrefix(b, got))
 		}
-		got, err := io.ReadAll(head)
-		require.NoError(t, err)
-		require.True(t, bytes.HasPrefix(b, got))
 	})
 }

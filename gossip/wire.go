@@ -1,10 +1,11 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
+	"crypto/cipher"
 	"errors"
 	"fmt"
-	"io"
 	"log"
 	"net"
 	"strings"
@@ -14,6 +15,9 @@ import (
 
 	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/memberlist"
+	"golang.org/x/time/rate"
+
+	"github.com/chord-plugin/chord-plugin/internal/fairshare"
 )
 
 const (
@@ -21,6 +25,15 @@ const (
 	maxSevered = 1024
 	// portTries is how often a free port is looked for that UDP and TCP share.
 	portTries = 10
+	// maxStreams is how many others may call at once.
+	maxStreams = 128
+	// Each of them may send ownBytes, which is the state of some two hundred nodes. What they
+	// send beyond that counts against sharedBytes, for all of them together.
+	ownBytes    = 64 << 10
+	sharedBytes = 4 * maxStream
+	// maxIndirect is how many pings a second a node sends on behalf of others. Each holds a
+	// goroutine until it times out.
+	maxIndirect = 500
 )
 
 // wire is memberlist's transport on UDP and TCP, and two things that it lacks:
@@ -28,19 +41,22 @@ const (
 // it can be told to send nothing to a node that has gone to another ring.
 type wire struct {
 	*memberlist.NetTransport
+	log     *log.Logger
 	ctx     context.Context // ends dials
 	cancel  context.CancelFunc
 	streams chan net.Conn
 	packets chan *memberlist.Packet
 	pump    sync.WaitGroup
 	conns   sync.WaitGroup
-	// secret: all that nodes send is encrypted.
-	secret bool
+	// keys decrypt what nodes send; there are none if gossip is not encrypted.
+	keys []cipher.AEAD
+	// callers are the connections that others have made.
+	callers fairshare.Pool
 
 	mu      sync.Mutex
 	closed  bool
 	open    map[*conn]struct{}
-	calls   int                // of others, among them
+	shared  int                // how much of sharedBytes is in use
 	severed map[string]severed // by memberlist's name of the node
 }
 
@@ -50,7 +66,11 @@ type severed struct {
 }
 
 // listen opens both sockets on addr.
-func listen(addr hostPort, secret bool, l *log.Logger, labels []metrics.Label) (*wire, error) {
+func listen(addr hostPort, keys [][]byte, l *log.Logger, labels []metrics.Label) (*wire, error) {
+	ciphers, err := newCiphers(keys)
+	if err != nil {
+		return nil, fmt.Errorf("gossip key: %w", err)
+	}
 	c := &memberlist.NetTransportConfig{
 		BindAddrs:    []string{addr.ip.String()},
 		BindPort:     addr.port,
@@ -62,7 +82,6 @@ func listen(addr hostPort, secret bool, l *log.Logger, labels []metrics.Label) (
 		tries = portTries // the TCP port found may be taken on UDP
 	}
 	var t *memberlist.NetTransport
-	var err error
 	for range tries {
 		if t, err = memberlist.NewNetTransport(c); err == nil {
 			break
@@ -77,9 +96,10 @@ func listen(addr hostPort, secret bool, l *log.Logger, labels []metrics.Label) (
 	}
 	w := &wire{
 		NetTransport: t,
+		log:          l,
 		streams:      make(chan net.Conn),
 		packets:      make(chan *memberlist.Packet),
-		secret:       secret,
+		keys:         ciphers,
 		open:         map[*conn]struct{}{},
 		severed:      map[string]severed{},
 	}
@@ -89,14 +109,18 @@ func listen(addr hostPort, secret bool, l *log.Logger, labels []metrics.Label) (
 	return w, nil
 }
 
-// receive hands each packet on to memberlist.
+// receive hands each packet that passes the screen on to memberlist.
 func (w *wire) receive() {
+	pings := rate.NewLimiter(maxIndirect, maxIndirect)
 	for {
 		select {
 		case p := <-w.NetTransport.PacketCh():
-			if !w.secret && unpacks(p.Buf, 0) {
+			indirect, ok := screenPacket(p.Buf, w.keys)
+			if !ok || !pings.AllowN(time.Now(), indirect) {
+				w.dropped(p.From)
 				continue
 			}
+			p.Buf = bytes.Clone(p.Buf) // a queued message would otherwise hold a buffer of 64 KiB
 			select {
 			case w.packets <- p:
 			case <-w.ctx.Done():
@@ -106,6 +130,11 @@ func (w *wire) receive() {
 			return
 		}
 	}
+}
+
+// dropped logs a packet that memberlist does not get.
+func (w *wire) dropped(from net.Addr) {
+	w.log.Printf("[WARN] Dropped a packet from %s; the sender may have another gossip key, or not be a chord-plugin node", from)
 }
 
 // PacketCh implements memberlist.Transport.
@@ -240,15 +269,12 @@ func (w *wire) track(c net.Conn, called bool) (net.Conn, error) {
 		_ = c.Close() // the caller gets the reason
 		return nil, errWireClosed
 	}
-	if !called && w.calls >= maxStreams {
+	if !called && !w.callers.Admit(c, maxStreams) {
 		_ = c.Close() // the caller tries again
 		return nil, errCrowded
 	}
 	t := &conn{Conn: c, wire: w, called: called}
 	w.open[t] = struct{}{}
-	if !called {
-		w.calls++
-	}
 	w.conns.Add(1)
 	return t, nil
 }
@@ -280,9 +306,34 @@ type conn struct {
 	called bool
 
 	screen  sync.Once
-	head    io.Reader // what was read when the connection was looked at
+	message bytes.Reader // what has passed the screen
 	foreign error
+	// received counts the bytes that a caller has sent. It is guarded by wire.mu.
+	received int
 }
+
+// metered reads from the socket of a connection, within the limit for all callers together.
+type metered struct{ *conn }
+
+func (m metered) Read(b []byte) (int, error) {
+	n, err := m.Conn.Read(b)
+	if m.called {
+		return n, err
+	}
+	w := m.wire
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, open := w.open[m.conn]
+	more := overdraft(m.received+n) - overdraft(m.received)
+	if !open || w.shared+more > sharedBytes {
+		return 0, errCrowded
+	}
+	m.received, w.shared = m.received+n, w.shared+more
+	return n, err
+}
+
+// overdraft is how much of sharedBytes a caller uses who has sent so many bytes.
+func overdraft(received int) int { return max(0, received-ownBytes) }
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
@@ -290,10 +341,9 @@ func (c *conn) Close() error {
 	c.once.Do(func() {
 		c.wire.mu.Lock()
 		delete(c.wire.open, c)
-		if !c.called {
-			c.wire.calls--
-		}
+		c.wire.shared -= overdraft(c.received)
 		c.wire.mu.Unlock()
+		c.wire.callers.Release(c.Conn)
 		c.wire.conns.Done()
 	})
 	return err

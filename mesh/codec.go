@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
+
+	"github.com/chord-plugin/chord-plugin/internal/msgcheck"
 )
 
 // handle is go-msgpack's configuration. WriteExt: the current msgpack, which
@@ -58,8 +60,12 @@ func Marshal(v any) ([]byte, error) {
 	return append([]byte(nil), b...), nil
 }
 
-// Unmarshal decodes what Marshal encodes into *v. It keeps nothing of b.
+// Unmarshal decodes what Marshal encodes into *v. It keeps nothing of b. It refuses a
+// body that is nested too deeply, or that would take far more memory than it has bytes.
 func Unmarshal(b []byte, v any) error {
+	if _, err := msgcheck.Size(b, v); err != nil {
+		return fmt.Errorf("%w body, decoded as %T: %w", ErrMalformed, v, err)
+	}
 	d := unpackers.Get().(*codec.Decoder)
 	defer unpackers.Put(d)
 	d.ResetBytes(b)

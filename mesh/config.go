@@ -95,7 +95,8 @@ type Config struct {
 	// MaxIncoming is the number of connections the node accepts. Default 1024.
 	MaxIncoming int
 	// MaxAwaiting is the number of incoming connections that may be in their
-	// handshake. Default 64.
+	// handshake. When all are taken, a host that has many gives way to one that
+	// has few. Default 64.
 	MaxAwaiting int
 	// MaxFrame is the largest frame in bytes, its 4-byte length not counted.
 	// Default 16 MiB + 64 KiB. All nodes of a ring need the same.

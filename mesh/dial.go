@@ -300,8 +300,8 @@ func (m *Mesh) Awaiting() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var list []string
-	for addr := range m.awaiting {
-		list = append(list, fmt.Sprintf("incoming from %s: handshake", addr.RemoteAddr()))
+	for _, nc := range m.awaiting.Conns() {
+		list = append(list, fmt.Sprintf("incoming from %s: handshake", nc.RemoteAddr()))
 	}
 	for _, cand := range m.candidates {
 		switch {

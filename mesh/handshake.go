@@ -265,13 +265,7 @@ func (m *Mesh) listen() {
 			continue
 		}
 		pause = 0
-		m.mu.Lock()
-		full := len(m.awaiting) >= m.cfg.MaxAwaiting
-		if !full {
-			m.awaiting[nc] = struct{}{}
-		}
-		m.mu.Unlock()
-		if full {
+		if !m.awaiting.Admit(nc, m.cfg.MaxAwaiting) {
 			nc.Close()
 			m.stats.awaitingFull.Add(1)
 			m.warn("", "incoming connection dropped: too many handshakes under way", "limit", m.cfg.MaxAwaiting)
@@ -281,9 +275,7 @@ func (m *Mesh) listen() {
 		go func() {
 			defer m.wg.Done()
 			err := m.accept(nc)
-			m.mu.Lock()
-			delete(m.awaiting, nc)
-			m.mu.Unlock()
+			m.awaiting.Release(nc)
 			if err == nil {
 				return
 			}

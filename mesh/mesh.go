@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/fairshare"
 )
 
 // Mesh is a node's connections to the other nodes of its ring. All methods may
@@ -55,7 +56,7 @@ type Mesh struct {
 	conns       map[ring.Node]*Conn
 	candidates  map[ring.ID]*candidate
 	forgotten   map[ring.ID]time.Duration // when Forget was called
-	awaiting    map[net.Conn]struct{}     // incoming, in their handshake
+	awaiting    fairshare.Pool            // incoming, in their handshake
 	outdated    bool                      // ranking and neighbours are
 	ranking     []ring.ID                 // whom to dial, best first
 	neighbours  map[ring.ID]bool          // successors and fingers
@@ -83,7 +84,7 @@ func New(cfg Config) (*Mesh, error) {
 		loopback:  make(chan loopedSend, loopbackQueue),
 		dialWake:  make(chan struct{}, 1),
 		ringLevel: cfg.RingLevel, returning: cfg.Returning,
-		conns: map[ring.Node]*Conn{}, candidates: map[ring.ID]*candidate{}, forgotten: map[ring.ID]time.Duration{}, awaiting: map[net.Conn]struct{}{},
+		conns: map[ring.Node]*Conn{}, candidates: map[ring.ID]*candidate{}, forgotten: map[ring.ID]time.Duration{},
 		listener: cfg.Listener,
 	}
 	m.changedCond.L = &m.mu

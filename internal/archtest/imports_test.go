@@ -27,8 +27,8 @@ var ours = map[string][]string{
 	"chord/txn":            {"chord/register"},
 	"chord/session":        {"chord/register", "chord/txn"},
 	"chord/store":          {"chord/ring", "chord/register", "internal/beat"},
-	"gossip":               {"chord/ring", "internal/beat"},
-	"mesh":                 {"chord/ring", "internal/beat"},
+	"gossip":               {"chord/ring", "internal/beat", "internal/fairshare", "internal/msgcheck", "internal/printable"},
+	"mesh":                 {"chord/ring", "internal/beat", "internal/fairshare", "internal/msgcheck"},
 	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/beat", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
 	"internal/admission":   {"backend"},
 	"internal/antientropy": {"chord/register", "chord/ring"},
@@ -40,7 +40,7 @@ var ours = map[string][]string{
 	"plugin/proto":         {},
 	"plugin":               {"backend", "backend/locking", "backend/opentx", "internal/admission", "plugin/proto"},
 	"httpapi":              {"backend", "backend/locking", "backend/opentx", "internal/access", "internal/admission", "internal/jsontext", "internal/keylines", "internal/snapshots"},
-	"cmd/chord-plugin":     {"backend", "chord/ring", "httpapi", "internal/agent", "internal/certificates", "internal/jsontext", "internal/keylines", "internal/moving", "internal/savedtext", "internal/snapshots", "internal/wholefile", "plugin"},
+	"cmd/chord-plugin":     {"backend", "chord/ring", "httpapi", "internal/agent", "internal/certificates", "internal/jsontext", "internal/keylines", "internal/moving", "internal/printable", "internal/savedtext", "internal/snapshots", "internal/wholefile", "plugin"},
 	"backend/hosting":      {"backend", "internal/agent", "plugin"},
 }
 
