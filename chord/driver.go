@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -24,9 +25,11 @@ type driver struct {
 	due     time.Duration // when the timer fires; 0 when it is not set
 	closed  bool
 
-	// stands is closed when the driver goes on; nil while it does. What comes meanwhile waits.
-	stands chan struct{}
-	held   []func(now register.Now)
+	// pause is closed when the member's pause for a snapshot ends; nil without one. Inputs that
+	// come meanwhile are held, and resumer gives them to the shard afterwards.
+	pause   <-chan struct{}
+	held    []func(now register.Now)
+	resumer *time.Timer
 }
 
 func newDriver(n *Node, index int, cfg register.Config, placement *ring.Placement) *driver {
@@ -34,14 +37,15 @@ func newDriver(n *Node, index int, cfg register.Config, placement *ring.Placemen
 	d.shard = register.NewShard(cfg, placement)
 	d.timer = time.AfterFunc(time.Hour, d.tick)
 	d.timer.Stop()
+	d.resumer = time.AfterFunc(time.Hour, d.resume)
+	d.resumer.Stop()
 	return d
 }
 
-// input gives the shard one input and carries out what follows: later, if the driver stands
-// still.
+// input gives the shard one input and carries out what follows: later, if the driver is paused.
 func (d *driver) input(f func(now register.Now)) {
 	d.mu.Lock()
-	if d.stands != nil {
+	if d.paused() {
 		d.held = append(d.held, f)
 		d.mu.Unlock()
 		return
@@ -49,10 +53,10 @@ func (d *driver) input(f func(now register.Now)) {
 	d.take(f)
 }
 
-// step is input of a message, which needs memory of its own only while the driver stands still.
+// step is input of a message, which needs memory of its own only while the driver is paused.
 func (d *driver) step(from ring.Node, m *register.Message) {
 	d.mu.Lock()
-	if d.stands != nil {
+	if d.paused() {
 		kept := *m
 		d.held = append(d.held, func(now register.Now) { d.shard.Step(now, from, &kept) })
 		d.mu.Unlock()
@@ -62,16 +66,24 @@ func (d *driver) step(from ring.Node, m *register.Message) {
 }
 
 // look gives the shard one input, which it has taken when look returns: what comes of it may be
-// told. So it waits while the driver stands still.
-func (d *driver) look(f func(now register.Now)) {
+// told. So it waits while the driver is paused, which is for standLonger at most.
+func (d *driver) look(f func(now register.Now)) { d.lookWithin(context.Background(), f) }
+
+// lookWithin is look, but returns false without having called f if ctx ends during a pause.
+func (d *driver) lookWithin(ctx context.Context, f func(now register.Now)) bool {
 	d.mu.Lock()
-	for d.stands != nil {
-		goesOn := d.stands
+	for d.paused() {
+		over := d.pause
 		d.mu.Unlock()
-		<-goesOn
+		select {
+		case <-over:
+		case <-ctx.Done():
+			return false
+		}
 		d.mu.Lock()
 	}
 	d.take(f)
+	return true
 }
 
 // take is input with the lock held, which it releases.
@@ -174,11 +186,17 @@ func (d *driver) synced(upTo uint64, err error) {
 // begin starts an operation and returns its token and where its one result comes: none from a
 // driver that is closed.
 func (d *driver) begin(start func(now register.Now, token uint64)) (token uint64, result <-chan register.Result) {
-	d.look(func(now register.Now) {
+	token, result, _ = d.beginWithin(context.Background(), start)
+	return token, result
+}
+
+// beginWithin is begin, but starts nothing and returns false if ctx ends during a pause.
+func (d *driver) beginWithin(ctx context.Context, start func(now register.Now, token uint64)) (token uint64, result <-chan register.Result, ok bool) {
+	ok = d.lookWithin(ctx, func(now register.Now) {
 		token, result = d.await(1)
 		start(now, token)
 	})
-	return token, result
+	return token, result, ok
 }
 
 // await returns the first of n new tokens, which follow each other, and where the one result of each
@@ -193,24 +211,40 @@ func (d *driver) await(n int) (first uint64, results <-chan register.Result) {
 	return first, c
 }
 
-// stop has the driver stand still until goOn.
-func (d *driver) stop() {
+// stop pauses the driver until over is closed. Whoever closes it calls goOn afterwards. stop waits
+// for the input that the shard is working on, and so perhaps for the disk.
+func (d *driver) stop(over <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stands == nil {
-		d.stands = make(chan struct{})
+	if pending(over) { // otherwise the next pause may have started already
+		d.pause = over
 	}
 }
 
-func (d *driver) goOn() {
+// paused reports whether the driver is paused. The lock is held.
+func (d *driver) paused() bool { return d.pause != nil && pending(d.pause) }
+
+// pending reports whether over is still open.
+func pending(over <-chan struct{}) bool {
+	select {
+	case <-over:
+		return false
+	default:
+		return true
+	}
+}
+
+// goOn has the driver take the inputs that it held during a pause. It does not wait for anything.
+func (d *driver) goOn() { d.resumer.Reset(0) }
+
+func (d *driver) resume() {
 	d.mu.Lock()
-	if d.stands == nil {
+	if d.paused() { // again; the end of that pause resumes
 		d.mu.Unlock()
 		return
 	}
 	held := d.held
-	close(d.stands)
-	d.stands, d.held = nil, nil
+	d.pause, d.held = nil, nil
 	d.mu.Unlock()
 	for _, f := range held {
 		d.input(f)

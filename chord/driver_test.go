@@ -48,8 +48,9 @@ func TestNobodyIsToldWhileStanding(t *testing.T) {
 			return n.enter(ctx, []*ring.Configuration{st.placement.Configuration().Restore("")})
 		}, func() { require.EqualValues(t, 2, st.drivers[0].shard.Epoch()) }},
 	} {
+		over := make(chan struct{})
 		for _, d := range st.drivers {
-			d.stop()
+			d.stop(over)
 		}
 		ended := make(chan error, 1)
 		go func() { ended <- tc.ask(within(t, 10*time.Second)) }()
@@ -59,6 +60,7 @@ func TestNobodyIsToldWhileStanding(t *testing.T) {
 			ended <- err
 		case <-time.After(50 * time.Millisecond):
 		}
+		close(over)
 		for _, d := range st.drivers {
 			d.goOn()
 		}

@@ -31,9 +31,11 @@ const (
 
 // views are what a member keeps of instants.
 type views struct {
+	// mu is needed to end a pause, so nobody holds it while waiting for a driver or the store.
 	mu   sync.Mutex
 	all  map[uint64]*view
-	held uint64 // the view for which the member stands still now; 0 for none
+	held uint64        // the view for which the member is paused now; 0 for none
+	over chan struct{} // closed when that pause ends
 }
 
 type view struct {
@@ -69,6 +71,8 @@ type viewRequest struct {
 
 var errManyViews = errors.New("this member keeps as many views as it may, for others that read the whole ring; try again later")
 
+var errViewID = errors.New("the ID of the view is zero or in use")
+
 var errStoodTooLong = errors.New("this member could not stand still for long enough to keep a view")
 
 func (n *Node) onStandStill(ctx context.Context, req *standRequest) error {
@@ -92,48 +96,69 @@ var _ instant.Member = (*standing)(nil)
 func (s *standing) Settle() error { return s.node.loadedIsDurable(s.ctx) }
 
 func (s *standing) Stop() error {
-	v := &s.node.views
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.held != 0 || v.all[s.ID] != nil || len(v.all)+max(s.Leave, 0) >= maxViews {
-		return errManyViews
-	}
-	v.held = s.ID
-	for _, d := range s.st.drivers {
-		d.stop()
+	over, err := s.node.views.startPause(s.standRequest)
+	if err != nil {
+		return err
 	}
 	time.AfterFunc(min(s.Most, standLonger), s.GoOn)
+	for _, d := range s.st.drivers {
+		d.stop(over)
+	}
 	return nil
+}
+
+// startPause returns the channel that is closed at the end of the pause.
+func (v *views) startPause(req *standRequest) (<-chan struct{}, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if req.ID == 0 || v.all[req.ID] != nil {
+		return nil, errViewID
+	}
+	if v.held != 0 || len(v.all)+max(req.Leave, 0) >= maxViews {
+		return nil, errManyViews
+	}
+	v.held, v.over = req.ID, make(chan struct{})
+	return v.over, nil
 }
 
 func (s *standing) GoOn() { s.node.goOn(s.ID) }
 
 func (s *standing) Cut() error {
+	cut, err := s.node.store.Cut()
+	if err != nil {
+		return err
+	}
+	if !s.keep(cut) {
+		cut.Close()
+		return errStoodTooLong
+	}
+	return nil
+}
+
+// keep makes a cut the view, if the member has been paused until now.
+func (s *standing) keep(cut *store.Cut) bool {
 	v := &s.node.views
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.held != s.ID {
-		return errStoodTooLong
-	}
-	cut, err := s.node.store.Cut()
-	if err != nil {
-		return err
+		return false
 	}
 	if v.all == nil {
 		v.all = map[uint64]*view{}
 	}
 	v.all[s.ID] = &view{cut: cut, st: s.st, timer: time.AfterFunc(viewIdle, func() { s.node.dropView(s.ID) })}
-	return nil
+	return true
 }
 
-// goOn ends the standing still for a view, and reports whether it had not ended.
+// goOn ends the pause for a view, and reports whether it had not ended yet.
 func (n *Node) goOn(id uint64) bool {
 	n.views.mu.Lock()
 	defer n.views.mu.Unlock()
-	if n.views.held != id {
+	if id == 0 || n.views.held != id {
 		return false
 	}
 	n.views.held = 0
+	close(n.views.over)
 	for _, d := range n.ring.Load().drivers {
 		d.goOn()
 	}
