@@ -6,9 +6,11 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/instant"
 )
@@ -39,6 +41,8 @@ type instantPlan struct {
 	prefix string // of the keys that will be read
 	tries  int
 	leave  int // see standRequest
+	// renew is how often all views are renewed while the reading makes progress.
+	renew time.Duration
 	// most is how long members pause at most in this try. With holdWriters, new writes also wait
 	// until the keys in flight are decided.
 	most        time.Duration
@@ -47,8 +51,8 @@ type instantPlan struct {
 
 // The plans of a backup and of a listing.
 var (
-	backupPlan  = instantPlan{tries: standTries}
-	listingPlan = instantPlan{tries: listTries, leave: backupViews}
+	backupPlan  = instantPlan{tries: standTries, renew: viewIdle / 4}
+	listingPlan = instantPlan{tries: listTries, leave: backupViews, renew: viewIdle / 4}
 )
 
 // ringViews are the views that members keep of an instant.
@@ -62,6 +66,9 @@ type ringViews struct {
 	asked    []ring.Node
 	counters map[ring.Node]uint64 // see markChanges
 	at       time.Time            // not after the instant
+
+	kept   []ring.Node // the members with a view
+	active atomic.Bool // the reading has made progress since the views were last renewed
 }
 
 var (
@@ -82,6 +89,25 @@ func (r *ringViews) page(ctx context.Context, m ring.Node, q *instant.PageReques
 		return nil
 	}
 	return reply
+}
+
+// Pages implements instant.Ring.
+func (r *ringViews) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]*instant.PageReply {
+	r.active.Store(true)
+	return r.pagesAhead.Pages(ask)
+}
+
+// keepAlive renews all views until ctx ends. Members drop a view that nobody asks for, but
+// the spare views are needed when a member stops or two others differ. A reading that has stalled
+// renews nothing, so that it cannot pin the members' disk space for ever.
+func (r *ringViews) keepAlive(ctx context.Context) {
+	for pause(ctx, r.renew) == nil {
+		if r.active.Swap(false) {
+			askEach(ctx, r.kept, viewPatience, func(ctx context.Context, m ring.Node) (*instant.PageReply, error) {
+				return r.page(ctx, m, &instant.PageRequest{Prefix: register.TxnPrefix, Limit: 1}), nil
+			})
+		}
+	}
 }
 
 func (r *ringViews) StandStill() []ring.Node {
@@ -211,6 +237,8 @@ func (r *ringViews) open() (*instance, error) {
 	if self := slices.Index(members, r.node.id.Node()); self > 0 {
 		members[0], members[self] = members[self], members[0] // the nearest view
 	}
+	r.kept = members
+	r.pagesAhead.beside(r.keepAlive)
 	reading, err := instant.Begin(r, members)
 	if err != nil {
 		return nil, err
@@ -267,6 +295,9 @@ func (i *instance) each(prefix string, values bool, take func(*instant.Item) err
 	err := i.reading.Each(prefix, values, func(it *instant.Item) error {
 		if i.ctx.Err() != nil {
 			return i.ctx.Err()
+		}
+		if !i.active.Load() {
+			i.active.Store(true)
 		}
 		stopped = take(it)
 		return stopped

@@ -103,6 +103,9 @@ func (r *pageRun) answers(q *instant.PageRequest) bool {
 		slices.Equal(a.Keys, q.Keys) && slices.Equal(a.Down, q.Down)
 }
 
+// beside runs f in the background. close ends its context and waits for it.
+func (p *pagesAhead) beside(f func(ctx context.Context)) { p.wg.Go(func() { f(p.ctx) }) }
+
 // close gives up the pages that nobody has asked for.
 func (p *pagesAhead) close() {
 	p.cancel()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -57,4 +58,38 @@ func TestCallerDoesNotOutwaitItsContext(t *testing.T) {
 	close(over)
 	d.goOn()
 	put(t, n, "k", "v")
+}
+
+// TestSpareViewsAreKeptAlive: a reading renews the views that it does not read, since it needs them
+// when a member stops.
+func TestSpareViewsAreKeptAlive(t *testing.T) {
+	t.Parallel()
+	nodes := openRing(t, 3)
+	eventually(t, func() bool { return nodes[0].atLevel(largeLevel) }, "the ring reaches its level")
+	put(t, nodes[0], "k", "v")
+	plan := backupPlan
+	plan.renew = time.Millisecond
+	for all := false; !all; { // on a busy machine a member may not pause in time
+		require.NoError(t, nodes[0].atInstant(within(t, limit), plan, func(at *instance) error {
+			var timers []*time.Timer
+			for _, n := range nodes {
+				n.views.mu.Lock()
+				if v := n.views.all[at.id]; v != nil {
+					timers = append(timers, v.timer)
+				}
+				n.views.mu.Unlock()
+			}
+			if all = len(timers) == len(nodes) && len(at.kept) == len(nodes); !all {
+				return nil
+			}
+			for _, timer := range timers {
+				timer.Stop() // renewing the view starts it again
+				eventually(t, func() bool {
+					require.NoError(t, at.Each("", true, func(*backend.InstantEntry) error { return nil }))
+					return timer.Stop()
+				}, "the view is renewed")
+			}
+			return nil
+		}))
+	}
 }
