@@ -122,7 +122,7 @@ func parse(config map[string]string, isOpen bool) (*stanza, error) {
 		errs = append(errs, errors.New("data_dir: it is not set, and there are no seeds; name the directory of a member, or the seeds of a ring to be a client of, or set memory = true for a ring of one that is gone with its process"))
 	}
 	if len(errs) > 0 {
-		return nil, backend.Errorf(backend.Invalid, "", "the storage stanza: %w", errors.Join(errs...))
+		return nil, backend.Errorf(backend.Invalid, "", "the storage stanza: %w", agent.RedactError(errors.Join(errs...)))
 	}
 	return s, nil
 }

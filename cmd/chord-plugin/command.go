@@ -39,10 +39,11 @@ func newCommand(s *streams, name, args, synopsis string) *command {
 	return c
 }
 
-// usageError is an error of who typed the command, which ends with exitUsage.
+// usageError is an error of who typed the command, which ends with exitUsage. It may quote
+// their input, so it hides what looks like a secret.
 type usageError struct{ err error }
 
-func (e *usageError) Error() string { return e.err.Error() }
+func (e *usageError) Error() string { return agent.Redact(e.err.Error()) }
 func (e *usageError) Unwrap() error { return e.err }
 
 func usagef(format string, args ...any) error {

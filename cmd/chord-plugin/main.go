@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/cli"
 
+	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -64,6 +65,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 }
 
 func (s *streams) run(args []string) int {
+	s.guard()
 	commands := s.commands()
 	stdout, stderr := s.stdout, s.stderr
 	args = asked(args)
@@ -74,7 +76,7 @@ func (s *streams) run(args []string) int {
 	}
 	if !completing {
 		if wrong := unknownCommand(commands, args[0]); wrong != "" {
-			fmt.Fprintf(stderr, "chord-plugin: %s\n", wrong)
+			fmt.Fprintf(stderr, "chord-plugin: %s\n", agent.Redact(wrong))
 			return exitUsage
 		}
 	}
@@ -120,6 +122,7 @@ func unknownCommand(commands map[string]cli.CommandFactory, first string) string
 		return ""
 	}
 	if strings.HasPrefix(first, "-") {
+		first, _, _ = strings.Cut(first, "=") // its value may be a secret
 		return fmt.Sprintf("the flag %s stands before the command; put it behind, as in: chord-plugin status %s", first, first)
 	}
 	if _, ok := commands[first]; ok {

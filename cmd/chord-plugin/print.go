@@ -1,13 +1,35 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/printable"
 )
+
+// guard makes the streams escape control characters, so that no command can pass on a sequence
+// that somebody else has chosen. Standard output is left alone unless it is a terminal: scripts
+// need values and names as they are.
+func (s *streams) guard() {
+	s.stderr = printable.NewWriter(s.stderr)
+	if terminal(s.stdout) {
+		s.stdout = printable.NewWriter(s.stdout)
+	}
+}
+
+// unguarded returns a stream without its guard, for our own control sequences and for the
+// programs that we run.
+func unguarded(w io.Writer) io.Writer {
+	if guarded, ok := w.(*printable.Writer); ok {
+		return guarded.Raw()
+	}
+	return w
+}
 
 // printJSON prints v as indented JSON.
 func printJSON(w io.Writer, v any) error {
@@ -17,14 +39,13 @@ func printJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// printTable prints rows in aligned columns. An empty field is a dash.
+// printTable prints rows in aligned columns. An empty field is a dash, and one that is
+// not a line of visible text is quoted.
 func printTable(w io.Writer, rows [][]string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		for i, field := range row {
-			if field == "" {
-				row[i] = "-"
-			}
+			row[i] = cmp.Or(printable.Line(field), "-")
 		}
 		if _, err := fmt.Fprintln(t, strings.Join(row, "\t")); err != nil {
 			return err

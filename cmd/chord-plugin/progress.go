@@ -11,6 +11,7 @@ import (
 	"github.com/mattn/go-isatty"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/printable"
 )
 
 const (
@@ -24,6 +25,9 @@ const (
 
 // terminal reports whether somebody sits in front of a stream.
 func terminal(stream any) bool {
+	if w, ok := stream.(io.Writer); ok {
+		stream = unguarded(w)
+	}
 	f, ok := stream.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())
 }
@@ -38,7 +42,7 @@ type progress struct {
 }
 
 func (s *streams) progress() *progress {
-	return &progress{w: s.stderr, terminal: terminal(s.stderr)}
+	return &progress{w: unguarded(s.stderr), terminal: terminal(s.stderr)}
 }
 
 func (p *progress) show(now time.Time, text string) error {
@@ -46,6 +50,7 @@ func (p *progress) show(now time.Time, text string) error {
 		return nil
 	}
 	p.shown, p.at = text, now
+	text = printable.Line(text)
 	if !p.terminal {
 		_, err := fmt.Fprintln(p.w, text)
 		return err

@@ -43,7 +43,7 @@ func (a *asking) watchRing(ctx context.Context, agent *httpapi.Client) error {
 	_, err := a.await(ctx, agent, time.Time{}, func(ring *backend.Ring) (bool, error) {
 		switch {
 		case over: // home, and clear what is below
-			if _, err := io.WriteString(a.stdout, "\x1b[H\x1b[J"); err != nil {
+			if _, err := io.WriteString(unguarded(a.stdout), "\x1b[H\x1b[J"); err != nil {
 				return false, err
 			}
 		case !first && !a.json:

@@ -23,7 +23,7 @@ const lookForMore = 50 * time.Millisecond
 func (h *holding) runLocked(ctx context.Context, program string, args []string) error {
 	cmd := exec.Command(program, args[1:]...)
 	cmd.Args[0] = args[0]
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = h.stdin, h.stdout, h.stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = h.stdin, unguarded(h.stdout), unguarded(h.stderr)
 	cmd.Env = append(cmd.Environ(), "CHORD_LOCK_KEY="+h.lock.Key(), "CHORD_LOCK_SESSION="+h.lock.Session(), "CHORD_LOCK_TOKEN="+strconv.FormatUint(h.lock.Token(), 10))
 	cmd.WaitDelay = h.patience
 	f := newFamily(cmd)

@@ -24,6 +24,9 @@ func (c *Config) complete() error {
 	if !client && !c.given("expect") && len(c.node.Seeds) == 0 {
 		c.node.Expect = 1
 	}
+	if c.alone() && c.emptyFile {
+		return fmt.Errorf("%s: %s has no settings; set data_dir in it, or memory = true for a ring that loses its data when the agent stops", c.label("config"), c.file)
+	}
 	if c.alone() {
 		c.node.Memory = true
 	}
@@ -81,6 +84,15 @@ func there(path string) bool {
 // one member in memory, to try things out.
 func (c *Config) alone() bool {
 	return c.node.Role == chord.RoleMember && !c.given("data_dir") && !c.given("memory") && !c.given("seeds") && !c.given("expect")
+}
+
+// memoryWarning says that a configuration file leaves the data in memory without asking for that,
+// as one does that was cut off. It is empty otherwise.
+func (c *Config) memoryWarning() string {
+	if !c.alone() || c.file == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s sets neither data_dir nor seeds, so this is a ring of one that loses its data when it stops; set data_dir, or memory = true if that is intended", c.file)
 }
 
 // clientSuffix is how many random bytes end the name of a client, of which one

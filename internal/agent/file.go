@@ -33,16 +33,18 @@ func readFile(name string) (Layer, error) {
 	}
 	var file *hcl.File
 	var diags hcl.Diagnostics
+	hint := `write each setting once, on a line of its own, as key = "value"`
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		file, diags = json.Parse(text, name)
+		hint = `write each setting once, as "key": "value", with commas between them`
 	} else {
 		file, diags = hclsyntax.ParseConfig(text, name, hcl.InitialPos)
 	}
 	if diags.HasErrors() {
-		return l, diags
+		return l, syntaxError(diags, hint)
 	}
 	if attributes, diags = file.Body.JustAttributes(); diags.HasErrors() {
-		return l, diags
+		return l, syntaxError(diags, hint)
 	}
 	for _, key := range slices.Sorted(maps.Keys(attributes)) {
 		if key == "config" {
@@ -69,8 +71,8 @@ func written(a *hcl.Attribute) ([]string, error) {
 		return list, nil
 	}
 	var word string
-	if diags := gohcl.DecodeExpression(a.Expr, nil, &word); diags.HasErrors() {
-		return nil, diags
+	if gohcl.DecodeExpression(a.Expr, nil, &word).HasErrors() { // the diagnostic may quote a secret
+		return nil, errors.New("allowed is a text in quotes, a number, true, false, or a list of those, without variables or functions")
 	}
 	return []string{word}, nil
 }

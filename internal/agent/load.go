@@ -22,8 +22,13 @@ type Layer struct {
 // Load reads the configuration from the top Layer (flags, or a host's map), the
 // environment, a file if either names one, and the defaults, in this order of
 // precedence. Every value that is given is checked, also one that another
-// overrides, and all that is wrong is in the error.
+// overrides, and all that is wrong is in the error, which shows no secrets.
 func Load(top Layer, environ []string, place Place) (*Config, error) {
+	c, err := load(top, environ, place)
+	return c, RedactError(err)
+}
+
+func load(top Layer, environ []string, place Place) (*Config, error) {
 	c := &Config{place: place, from: map[string]string{}, values: map[string]string{}}
 	environment, errs := readEnvironment(environ)
 	errs = append(errs, unknownKeys(top)...)
@@ -35,6 +40,7 @@ func Load(top Layer, environ []string, place Place) (*Config, error) {
 			return nil, errors.Join(append(errs, fmt.Errorf("%s: %w", label, err))...)
 		}
 		errs = append(errs, unknownKeys(fromFile)...)
+		c.emptyFile = len(fromFile.Values) == 0
 		layers = append([]Layer{fromFile.trimmed()}, layers...)
 	}
 	for _, s := range Settings {

@@ -61,6 +61,9 @@ func Open(c *Config, logger hclog.Logger, m *Measures, version string) (*Node, e
 	if err := n.audit.open(c.auditLog); err != nil {
 		return nil, err
 	}
+	if warning := c.memoryWarning(); warning != "" {
+		logger.Warn(warning)
+	}
 	var listener net.Listener
 	if c.httpAddr != "" {
 		var err error

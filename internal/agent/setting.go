@@ -178,6 +178,7 @@ var hostDefaults = map[string]string{"gossip_addr": "127.0.0.1:0", "mesh_addr": 
 type Config struct {
 	node             chord.Config
 	file             string
+	emptyFile        bool // file has no settings
 	httpAddr         string
 	httpHosts        []string
 	httpMaxValueSize int
