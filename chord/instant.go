@@ -230,6 +230,9 @@ func (r *ringViews) open() (*instance, error) {
 		}
 	}
 	members, err := instant.Together(r)
+	if errors.Is(err, instant.ErrRestoring) {
+		return nil, beingRestored(r.Placement().Configuration())
+	}
 	if err != nil {
 		return nil, err
 	}

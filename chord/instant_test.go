@@ -289,3 +289,21 @@ func TestPageOfKeysEndsWhenFull(t *testing.T) {
 		return nil
 	}))
 }
+
+// TestNoInstantDuringRestore: a snapshot or a streamed listing that has to try again, and then
+// meets a restore, fails instead of showing a part of it.
+func TestNoInstantDuringRestore(t *testing.T) {
+	t.Parallel()
+	n, ctx := openRing(t, 1)[0], within(t, limit)
+	_, err := n.Restore(ctx, backend.RestoreOptions{}, func(take func(*backend.Entry) error) error {
+		if err := take(&backend.Entry{Key: "first", Value: []byte("v")}); err != nil {
+			return err
+		}
+		// Node's methods are what an Instance's call runs on each try, after its own check.
+		require.ErrorIs(t, n.ReadInstant(ctx, func(backend.Instance) error { return nil }), backend.ErrNotReady)
+		require.ErrorIs(t, n.ListStream(ctx, "", false, func(backend.ListWalk) error { return nil }), backend.ErrNotReady)
+		return take(&backend.Entry{Key: "second", Value: []byte("v")})
+	})
+	require.NoError(t, err)
+	require.NoError(t, n.ReadInstant(ctx, func(backend.Instance) error { return nil }))
+}

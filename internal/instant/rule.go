@@ -31,4 +31,7 @@ const (
 	// ruleRecent: keys that changed around the instant are decided at once. Otherwise a snapshot
 	// fails halfway because a hot key has moved on.
 	ruleRecent
+	// ruleServing: there is no instant in a configuration that names a restore. Otherwise a part of
+	// the restore is saved.
+	ruleServing
 )

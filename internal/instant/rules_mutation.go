@@ -6,6 +6,6 @@ import "github.com/chord-plugin/chord-plugin/internal/mutation"
 
 // Rules are those that can be taken out.
 var Rules = mutation.New("instantmoved", "instantfew", "instantdoubt", "instanttorn",
-	"instantgap", "instanttooold", "instantballots", "instantforgotten", "instantlate")
+	"instantgap", "instanttooold", "instantballots", "instantforgotten", "instantlate", "instantrestoring")
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -50,11 +50,20 @@ type Members interface {
 // ErrMoved: there was no instant at which enough members stood still.
 var ErrMoved = errors.New("too few members stood still together")
 
+// ErrRestoring means that the ring holds only a part of a snapshot that is being restored.
+var ErrRestoring = errors.New("a snapshot is being restored")
+
 // Together has the members stand still together for a moment, and returns those that did: of
 // each key a quorum of the owners. The instant is when the last of them has stopped and none
 // goes on yet.
+//
+// The members that it returns were in the epoch of the placement all that time. So if that
+// configuration serves, no write of a later restore had reached a quorum.
 func Together(m Members) ([]ring.Node, error) {
 	conf := m.Placement().Configuration()
+	if conf.Restoring != "" && holds(ruleServing) {
+		return nil, ErrRestoring
+	}
 	all := len(conf.All())
 	enough := all - conf.Spare()
 	if !holds(ruleViews) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -79,6 +80,28 @@ func halfwayAtInstant() error {
 		if got != c.want || at.UnderWay != (c.views == 2) {
 			return fmt.Errorf("a key holds %q now, and %q at the instant of the change by %d views; under way: %v", c.now.Data, got, c.views, at.UnderWay)
 		}
+	}
+	return nil
+}
+
+// obedient is a ring whose members all pause when they are asked to.
+type obedient struct{ by *ring.Placement }
+
+func (o obedient) Placement() *ring.Placement { return o.by }
+
+func (o obedient) StandStill() []ring.Node { return o.by.Configuration().Nodes() }
+
+func (o obedient) GoOn() []ring.Node { return o.by.Configuration().Nodes() }
+
+// instantWhileRestoring checks that there is an instant before a restore, and none during it.
+func instantWhileRestoring() error {
+	conf := configuration(1, 3)
+	if _, err := instant.Together(obedient{ring.NewPlacement(conf)}); err != nil {
+		return err
+	}
+	conf.Restoring = "a restore"
+	if _, err := instant.Together(obedient{ring.NewPlacement(conf)}); !errors.Is(err, instant.ErrRestoring) {
+		return fmt.Errorf("a snapshot starts while the ring is half restored (error: %v)", err)
 	}
 	return nil
 }

@@ -118,6 +118,7 @@ var mutations = []takenOut{
 	{rule: "instanttooold", script: "testdata/snapshotrefused.txt"},
 	{rule: "instantballots", script: "testdata/snapshotballots.txt"},
 	{rule: "instantforgotten", script: "testdata/snapshotforgotten.txt"},
+	{rule: "instantrestoring", check: instantWhileRestoring},
 	{rule: "instantlate", script: "testdata/snapshotearly.txt"},
 	{rule: "instantdoubt", saves: true, limit: 1000},
 	{rule: "forcedearly", reshape: true, forced: true, limit: 1000},

@@ -16,7 +16,7 @@ import (
 // taken out.
 
 func TestChecks(t *testing.T) {
-	for _, check := range []func() error{halfwayAtInstant, forcedWhereLate, awayWhenSealed, copiedWithDead} {
+	for _, check := range []func() error{halfwayAtInstant, instantWhileRestoring, forcedWhereLate, awayWhenSealed, copiedWithDead} {
 		if err := check(); err != nil {
 			t.Error(err)
 		}
