@@ -47,5 +47,5 @@ func (n *Node) Locks(ctx context.Context, id string) (*backend.ListResult, error
 
 // Locks is Node's.
 func (i *Instance) Locks(ctx context.Context, id string) (*backend.ListResult, error) {
-	return serve(ctx, i, func(n *Node) (*backend.ListResult, error) { return n.Locks(ctx, id) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.ListResult, error) { return n.Locks(ctx, id) })
 }

@@ -266,16 +266,21 @@ func use[R any](ctx context.Context, i *Instance, f func(*Node) (R, error)) (_ R
 	}
 }
 
-// serve is use for what hosts ask: it waits for a ring, and fails while a snapshot is being
-// put in place of what that holds.
-func serve[R any](ctx context.Context, i *Instance, f func(*Node) (R, error)) (R, error) {
-	return use(ctx, i, func(n *Node) (R, error) {
-		if err := n.restored(ctx); err != nil {
-			var none R
+// serveHost is use for what hosts ask. It waits for a ring, fails during a restore, and gives f a
+// context whose operations fail once a restore begins.
+func serveHost[R any](ctx context.Context, i *Instance, f func(context.Context, *Node) (R, error)) (R, error) {
+	return use(ctx, i, func(n *Node) (none R, _ error) {
+		ctx, err := n.forHost(ctx, "")
+		if err != nil {
 			return none, err
 		}
-		return f(n)
+		return f(ctx, n)
 	})
+}
+
+// serve is serveHost for an operation that keeps away from restores by itself.
+func serve[R any](ctx context.Context, i *Instance, f func(*Node) (R, error)) (R, error) {
+	return serveHost(ctx, i, func(_ context.Context, n *Node) (R, error) { return f(n) })
 }
 
 // Capabilities implements backend.Describer.
@@ -286,60 +291,60 @@ func (i *Instance) Limits() backend.Limits { return i.Node().Limits() }
 
 // Get implements backend.Backend.
 func (i *Instance) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
-	return serve(ctx, i, func(n *Node) (*backend.Entry, error) { return n.Get(ctx, key, opts) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.Entry, error) { return n.Get(ctx, key, opts) })
 }
 
 // Put implements backend.Backend.
 func (i *Instance) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
-	return serve(ctx, i, func(n *Node) (uint64, error) { return n.Put(ctx, key, value, opts) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (uint64, error) { return n.Put(ctx, key, value, opts) })
 }
 
 // Delete implements backend.Backend.
 func (i *Instance) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
-	_, err := serve(ctx, i, func(n *Node) (struct{}, error) { return struct{}{}, n.Delete(ctx, key, opts) })
+	_, err := serveHost(ctx, i, func(ctx context.Context, n *Node) (struct{}, error) { return struct{}{}, n.Delete(ctx, key, opts) })
 	return err
 }
 
 // Pop implements backend.Backend.
 func (i *Instance) Pop(ctx context.Context, key string) (*backend.Entry, error) {
-	return serve(ctx, i, func(n *Node) (*backend.Entry, error) { return n.Pop(ctx, key) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.Entry, error) { return n.Pop(ctx, key) })
 }
 
 // PopItem implements backend.Backend.
 func (i *Instance) PopItem(ctx context.Context) (*backend.Entry, error) {
-	return serve(ctx, i, func(n *Node) (*backend.Entry, error) { return n.PopItem(ctx) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.Entry, error) { return n.PopItem(ctx) })
 }
 
 // List implements backend.Backend.
 func (i *Instance) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	return serve(ctx, i, func(n *Node) (*backend.ListResult, error) { return n.List(ctx, q) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.ListResult, error) { return n.List(ctx, q) })
 }
 
 // ListWithin implements backend.BoundedLister.
 func (i *Instance) ListWithin(ctx context.Context, q backend.ListQuery, bytes int) (*backend.ListResult, error) {
-	return serve(ctx, i, func(n *Node) (*backend.ListResult, error) { return n.ListWithin(ctx, q, bytes) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.ListResult, error) { return n.ListWithin(ctx, q, bytes) })
 }
 
 // Txn implements backend.Transactional.
 func (i *Instance) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
-	return serve(ctx, i, func(n *Node) (*backend.TxnResult, error) { return n.Txn(ctx, ops) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.TxnResult, error) { return n.Txn(ctx, ops) })
 }
 
 // Begin implements backend.Transactional. The transaction ends with the node as it
 // is now.
 func (i *Instance) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
-	return serve(ctx, i, func(n *Node) (backend.Tx, error) { return n.Begin(ctx, opts) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (backend.Tx, error) { return n.Begin(ctx, opts) })
 }
 
 // Fence implements backend.Fencer.
 func (i *Instance) Fence(ctx context.Context, f backend.Fence) error {
-	_, err := serve(ctx, i, func(n *Node) (struct{}, error) { return struct{}{}, n.Fence(ctx, f) })
+	_, err := serveHost(ctx, i, func(ctx context.Context, n *Node) (struct{}, error) { return struct{}{}, n.Fence(ctx, f) })
 	return err
 }
 
 // Watch implements backend.Watcher. A call that waits goes on at the next node.
 func (i *Instance) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
-	return serve(ctx, i, func(n *Node) (uint64, error) { return n.Watch(ctx, q) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (uint64, error) { return n.Watch(ctx, q) })
 }
 
 // Keys yields every key under prefix; see backend.Keys.

@@ -93,6 +93,10 @@ func (n *Node) Delete(ctx context.Context, key string, opts backend.DeleteOption
 
 // hostChange is change in its turn. What the ring does for itself waits in no line.
 func (n *Node) hostChange(ctx context.Context, key string, c register.Change) (register.Result, error) {
+	ctx, err := n.forHost(ctx, key)
+	if err != nil {
+		return register.Result{}, err
+	}
 	pass, err := n.admit(ctx, key)
 	if err != nil {
 		return register.Result{}, err

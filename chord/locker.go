@@ -19,7 +19,7 @@ var _ locking.Store = unlocked{}
 
 // CreateSession implements backend.Sessions, as do those below.
 func (u unlocked) CreateSession(ctx context.Context, opts backend.SessionOptions) (*backend.Session, error) {
-	return serve(ctx, u.Instance, func(n *Node) (*backend.Session, error) { return n.CreateSession(ctx, opts) })
+	return serveHost(ctx, u.Instance, func(ctx context.Context, n *Node) (*backend.Session, error) { return n.CreateSession(ctx, opts) })
 }
 
 func (u unlocked) RenewSession(ctx context.Context, id string) (*backend.Session, error) {
@@ -41,5 +41,5 @@ func (u unlocked) Sessions(ctx context.Context) ([]*backend.Session, error) {
 
 // CreateLasting is Node's.
 func (i *Instance) CreateLasting(ctx context.Context, opts backend.SessionOptions, lasts time.Duration) (*backend.Session, error) {
-	return serve(ctx, i, func(n *Node) (*backend.Session, error) { return n.CreateLasting(ctx, opts, lasts) })
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.Session, error) { return n.CreateLasting(ctx, opts, lasts) })
 }

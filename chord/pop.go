@@ -18,6 +18,10 @@ func (n *Node) Pop(ctx context.Context, key string) (*backend.Entry, error) {
 	if err := n.limits.CheckKey(key); err != nil {
 		return nil, err
 	}
+	ctx, err := n.forHost(ctx, key)
+	if err != nil {
+		return nil, err
+	}
 	pass, err := n.admit(ctx, key)
 	if err != nil {
 		return nil, err

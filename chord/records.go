@@ -57,11 +57,14 @@ func (n *Node) Records(ctx context.Context, prefix string) (*backend.ListResult,
 }
 
 // ChangeRecords carries out operations on records, all or none; see
-// backend.Transactional.
+// backend.Transactional. Tokens can be managed during a restore, but a change takes effect only in
+// the term that it began in.
 func (n *Node) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error {
-	if _, err := n.serving(ctx, ""); err != nil {
+	st, err := n.serving(ctx, "")
+	if err != nil {
 		return err
 	}
+	ctx = st.term.bind(ctx) // serving has refused a context of another term
 	ops = slices.Clone(ops)
 	for i := range ops {
 		if err := n.limits.CheckValue(ops[i].Key, ops[i].Value); err != nil {
@@ -69,7 +72,7 @@ func (n *Node) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error {
 		}
 		ops[i].Key = recordPrefix + ops[i].Key
 	}
-	_, err := n.txns.Run(registers{n, ctx}, n.operations(ops))
+	_, err = n.txns.Run(registers{n, ctx}, n.operations(ops))
 	return recordFailure(failure(err, backend.TxnConflict))
 }
 

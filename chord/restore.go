@@ -14,15 +14,7 @@ import (
 
 var _ backend.Restorer = (*Node)(nil)
 
-// restored returns an error while a snapshot is being put in place of what the ring holds.
-func (n *Node) restored(ctx context.Context) error {
-	st, err := n.serving(ctx, "")
-	if err != nil {
-		return err
-	}
-	return beingRestored(st.placement.Configuration())
-}
-
+// beingRestored returns the error that hosts get while a restore owns the ring, or nil.
 func beingRestored(conf *ring.Configuration) error {
 	if conf.Restoring == "" {
 		return nil

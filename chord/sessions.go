@@ -51,12 +51,12 @@ func (n *Node) CreateLasting(ctx context.Context, opts backend.SessionOptions, l
 
 // beginSession gives a session its ID and begins it.
 func (n *Node) beginSession(ctx context.Context, made *backend.Session) (*backend.Session, error) {
-	st, err := n.serving(ctx, "")
+	ctx, err := n.forHost(ctx, "")
 	if err != nil {
 		return nil, err
 	}
 	made.ID = uuid.New()
-	if err := n.roomForSession(ctx, st, made.ID); err != nil {
+	if err := n.roomForSession(ctx, n.ring.Load(), made.ID); err != nil {
 		return nil, err
 	}
 	info, err := session.Create(registers{n, ctx}, made.ID, register.Session{

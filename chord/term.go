@@ -30,6 +30,19 @@ func (t *term) bind(ctx context.Context) context.Context {
 	return context.WithValue(ctx, termKey{}, t)
 }
 
+// forHost waits until the node serves, and binds ctx to the current term unless it is bound
+// already. It fails during a restore.
+func (n *Node) forHost(ctx context.Context, key string) (context.Context, error) {
+	st, err := n.serving(ctx, key)
+	if err == nil {
+		err = beingRestored(st.placement.Configuration())
+	}
+	if err != nil || termOf(ctx) != nil {
+		return ctx, err
+	}
+	return st.term.bind(ctx), nil
+}
+
 // termOf returns the term that ctx is bound to, or nil.
 func termOf(ctx context.Context) *term {
 	t, _ := ctx.Value(termKey{}).(*term)
@@ -46,12 +59,17 @@ func (t *term) number() uint64 {
 
 func (t *term) over() bool { return t != nil && t.next.Load() != nil }
 
+// ending says what ended the term.
+func (t *term) ending() string {
+	if next := t.next.Load(); next != nil && next.Restoring == "" {
+		return "the ring's configuration changed" // a restore ended, or this node skipped epochs
+	}
+	return "a restore of a snapshot took over the ring"
+}
+
 // interrupted is the error of an operation that had no effect because its term is over.
 func (t *term) interrupted(key string) error {
-	if next := t.next.Load(); next != nil && next.Restoring == "" {
-		return backend.Errorf(backend.NotReady, key, "the ring's configuration changed while the operation was under way; nothing was changed, try again")
-	}
-	return backend.Errorf(backend.NotReady, key, "a restore of a snapshot began while the operation was under way; nothing was changed, try again when the restore is over")
+	return backend.Errorf(backend.NotReady, key, "%s while the operation was under way; nothing was changed, try again", t.ending())
 }
 
 // explain corrects the error of a shard, which reports the end of a term as a missing quorum.

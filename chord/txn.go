@@ -24,7 +24,8 @@ func (n *Node) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult
 	if err := n.limits.CheckTxn(ops); err != nil {
 		return nil, err
 	}
-	if _, err := n.serving(ctx, ""); err != nil {
+	ctx, err := n.forHost(ctx, "")
+	if err != nil {
 		return nil, err
 	}
 	todo := n.operations(ops)
@@ -85,19 +86,22 @@ func opResult(verb backend.Verb, res *txn.Result) backend.TxnOpResult {
 // Begin implements backend.Transactional. A transaction may be minutes old when it
 // commits; see txn.Config.Life.
 func (n *Node) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
-	if _, err := n.serving(ctx, ""); err != nil {
+	ctx, err := n.forHost(ctx, "")
+	if err != nil {
 		return nil, err
 	}
 	tx, err := n.txns.Begin(registers{n, ctx}, opts.ReadOnly)
 	if err != nil {
 		return nil, failure(err, backend.TxnConflict)
 	}
-	return &transaction{node: n, free: make(chan struct{}, 1), tx: tx}, nil
+	return &transaction{node: n, term: termOf(ctx), free: make(chan struct{}, 1), tx: tx}, nil
 }
 
 // transaction is an interactive transaction.
 type transaction struct {
 	node *Node
+	// term is the one in which it began. It can read and commit in no other.
+	term *term
 	// free has room for the one call that is under way.
 	free chan struct{}
 	tx   *txn.Tx
@@ -137,7 +141,18 @@ func (t *transaction) call(ctx context.Context, key string, f func(r registers) 
 		return err
 	}
 	defer t.leave()
-	return failure(f(registers{t.node, ctx}), backend.TxnConflict)
+	return t.inTerm(ctx, key, f)
+}
+
+// inTerm runs one call in the transaction's term.
+func (t *transaction) inTerm(ctx context.Context, key string, f func(r registers) error) error {
+	if !t.term.over() {
+		err := failure(f(registers{t.node, t.term.bind(ctx)}), backend.TxnConflict)
+		if code := backend.CodeOf(err); !t.term.over() || code != backend.NotReady && code != backend.NoQuorum {
+			return err
+		}
+	}
+	return backend.Errorf(backend.TxnConflict, key, "%s after the transaction began, so it cannot commit; begin another", t.term.ending())
 }
 
 // Get implements backend.Tx.
@@ -200,20 +215,22 @@ func (t *transaction) Delete(ctx context.Context, key string, opts backend.Delet
 
 // Commit implements backend.Tx.
 func (t *transaction) Commit(ctx context.Context) error {
-	return t.end(ctx, func(r registers) error {
-		_, err := t.tx.Commit(r)
-		return err
+	return t.end(ctx, func() error {
+		return t.inTerm(ctx, "", func(r registers) error {
+			_, err := t.tx.Commit(r)
+			return err
+		})
 	})
 }
 
 // Rollback implements backend.Tx.
 func (t *transaction) Rollback(ctx context.Context) error {
-	return t.end(ctx, func(registers) error { return t.tx.Rollback() })
+	return t.end(ctx, func() error { return failure(t.tx.Rollback(), backend.TxnConflict) })
 }
 
 // end makes the call that is the last, whatever it returns. Where another is under way
 // it waits for its turn, but no longer than ctx lasts.
-func (t *transaction) end(ctx context.Context, f func(r registers) error) error {
+func (t *transaction) end(ctx context.Context, f func() error) error {
 	err := t.enter(ctx, "")
 	if err == nil {
 		defer t.leave()
@@ -224,5 +241,5 @@ func (t *transaction) end(ctx context.Context, f func(r registers) error) error 
 	if err != nil {
 		return err
 	}
-	return failure(f(registers{t.node, ctx}), backend.TxnConflict)
+	return f()
 }
