@@ -205,7 +205,10 @@ func (n *Node) usable(ctx context.Context, key string) error {
 // run drives one operation of a shard to its result, or ends it with ctx.
 func (n *Node) run(ctx context.Context, d *driver, key string, start func(d *driver, now register.Now, token uint64)) (register.Result, error) {
 	n.callers.comes(key)
-	token, result := d.begin(func(now register.Now, token uint64) { start(d, now, token) })
+	token, result, begun := d.beginWithin(ctx, func(now register.Now, token uint64) { start(d, now, token) })
+	if !begun {
+		return register.Result{}, n.outcome(key, &register.Result{Outcome: register.NoQuorum}, ctx.Err())
+	}
 	select {
 	case res := <-result: // perhaps since its time was over, which the shard may know first
 		return res, backend.Because(ctx, n.outcome(key, &res, nil))
