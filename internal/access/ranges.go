@@ -1,0 +1,91 @@
+package access
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file derives from the key rules which parts of the key space a caller may read, so that
+// a listing can step over the other parts instead of reading them.
+
+// MayAny reports whether some name of a resource has at least the given level.
+func (r *Rights) MayAny(need Level, what Resource) bool {
+	if r.all {
+		return true
+	}
+	for _, rules := range []map[string]Level{r.exact[what], r.prefix[what]} {
+		for _, l := range rules {
+			if l >= need {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// A Root is a readable key, or a readable prefix. Rules below a prefix may deny parts of it.
+type Root struct {
+	Name  string
+	Exact bool
+}
+
+// ReadableRoots returns, in key order, disjoint roots that cover every readable key under prefix.
+func (r *Rights) ReadableRoots(prefix string) []Root {
+	if r.all || r.under(Key, prefix) >= Read {
+		return []Root{{Name: prefix}}
+	}
+	var all []Root
+	for name, l := range r.prefix[Key] {
+		if l >= Read && strings.HasPrefix(name, prefix) {
+			all = append(all, Root{Name: name})
+		}
+	}
+	for name, l := range r.exact[Key] {
+		if l >= Read && strings.HasPrefix(name, prefix) {
+			all = append(all, Root{Name: name, Exact: true})
+		}
+	}
+	// The sort is stable, so a prefix precedes the key of the same name.
+	slices.SortStableFunc(all, func(a, b Root) int { return strings.Compare(a.Name, b.Name) })
+	var roots []Root
+	for _, root := range all {
+		if n := len(roots); n == 0 || roots[n-1].Exact || !strings.HasPrefix(root.Name, roots[n-1].Name) {
+			roots = append(roots, root)
+		}
+	}
+	return roots
+}
+
+// NextReadable returns the lowest string from start on that would be readable as a key. It
+// returns false if there is none.
+func (r *Rights) NextReadable(start string) (next string, ok bool) {
+	if r.May(Read, Key, start) {
+		return start, true
+	}
+	// The level changes only where the range of a rule begins or ends.
+	consider := func(boundary string) {
+		if boundary > start && (!ok || boundary < next) && r.May(Read, Key, boundary) {
+			next, ok = boundary, true
+		}
+	}
+	for name := range r.exact[Key] {
+		consider(name)
+		consider(name + "\x00")
+	}
+	for name := range r.prefix[Key] {
+		consider(name)
+		consider(prefixEnd(name))
+	}
+	return next, ok
+}
+
+// prefixEnd returns the lowest string above all that begin with prefix, or "" if there is none.
+func prefixEnd(prefix string) string {
+	end := []byte(prefix)
+	for i := len(end) - 1; i >= 0; i-- {
+		if end[i]++; end[i] != 0 {
+			return string(end[:i+1])
+		}
+	}
+	return ""
+}
