@@ -24,6 +24,13 @@ type recording struct {
 	records *memory.Store
 }
 
+// newRecording adds records to the memory backend of a configuration.
+func newRecording(t *testing.T, c *Config) *recording {
+	records := memory.New(backend.DefaultLimits())
+	t.Cleanup(func() { require.NoError(t, records.Close()) })
+	return &recording{c.Backend.(*memory.Store), records}
+}
+
 func (r *recording) Record(ctx context.Context, name string, _ bool) (*backend.Entry, error) {
 	return r.records.Get(ctx, name, backend.GetOptions{})
 }
@@ -46,12 +53,10 @@ func (r *recording) Locks(ctx context.Context, session string) (*backend.ListRes
 // guarded serves a backend that keeps records, with its first token, and what was changed.
 func guarded(t *testing.T, change func(*Config)) (n *node, root string, changes func() []Change) {
 	t.Helper()
-	records := memory.New(backend.DefaultLimits())
-	t.Cleanup(func() { require.NoError(t, records.Close()) })
 	var mu sync.Mutex
 	var noted []Change
 	n = serve(t, func(c *Config) {
-		c.Backend = &recording{c.Backend.(*memory.Store), records}
+		c.Backend = newRecording(t, c)
 		c.Admin.(*admin).status.Level = 2
 		c.Audit = func(one Change) {
 			mu.Lock()
@@ -114,8 +119,8 @@ func TestEveryEndpointAsks(t *testing.T) {
 		method, path := split(empty)
 		got := n.send(method, path, "")
 		require.Equal(t, 200, got.status, empty)
-		require.Contains(t, []string{"[]", "{}", `{"Items":[],"More":false,"Index":0}`, "null"}, indexless(got.body), empty)
-		require.Equal(t, "true", got.header.Get("X-Consul-Results-Filtered-By-ACLs"), empty)
+		require.Contains(t, []string{"[]", "{}", `{"Items":[],"More":false,"Index":0}`, "null"}, got.body, empty)
+		require.Empty(t, got.header.Get("X-Consul-Results-Filtered-By-ACLs"), "%s: only a caller with a token is told", empty)
 	}
 	require.Equal(t, 404, n.send("GET", "/v1/kv/?recurse", "").status)
 	require.Equal(t, "null", n.send("GET", "/v1/catalog/node/a", "").body)
@@ -146,17 +151,6 @@ func TestEveryEndpointAsks(t *testing.T) {
 func split(line string) (method, path string) {
 	_, _ = fmt.Sscanf(line, "%s %s", &method, &path)
 	return method, path
-}
-
-// indexless is a page with index 0.
-func indexless(body string) string {
-	var page wireList
-	if json.Unmarshal([]byte(body), &page) != nil || page.Items == nil {
-		return body
-	}
-	page.Index = 0
-	text, _ := json.Marshal(page)
-	return string(text)
 }
 
 func TestTokenOfOnePart(t *testing.T) {

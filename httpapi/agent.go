@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"net/http"
 	"os"
@@ -162,7 +163,7 @@ func (h *Handler) members(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	v, err := h.watcherOfNodes(r.Context())
+	v, err := h.viewer(r.Context())
 	if err != nil {
 		return err
 	}
@@ -199,6 +200,9 @@ type wireHealth struct {
 	Problems *[]string `json:"problems,omitempty"`
 }
 
+// healthTimeout bounds the wait for the ring's tokens in a health check, which must answer quickly.
+const healthTimeout = 500 * time.Millisecond
+
 // health answers 200 when this node serves and 503 otherwise.
 func (h *Handler) health(w http.ResponseWriter, r *http.Request) error {
 	status, err := h.cfg.Admin.Status(r.Context())
@@ -211,7 +215,9 @@ func (h *Handler) health(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Retry-After", "1")
 	}
 	out := wireHealth{State: status.State, Reason: status.Reason, Quorum: status.Quorum, MayFail: status.MayFail}
-	if v, err := h.watcherOfNodes(r.Context()); err == nil && v.May(access.Read, access.Agent, status.Name) {
+	ctx, cancel := context.WithTimeout(r.Context(), healthTimeout)
+	defer cancel()
+	if status.Problems != nil && callerOf(ctx).may(ctx, access.Read, access.Agent, status.Name) == nil {
 		out.Problems = status.Problems
 	}
 	return writeJSON(w, r, code, out)
@@ -230,9 +236,6 @@ func (h *Handler) locate(key string) answer {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if key == "" {
 			return errNoKey()
-		}
-		if err := h.may(r.Context(), access.Read, access.Key, key); err != nil {
-			return err
 		}
 		location, err := h.cfg.Admin.Locate(r.Context(), key)
 		if err != nil {

@@ -79,7 +79,7 @@ func (b *bound) renew(id string, lasts time.Duration) {
 func (b *bound) find(ctx context.Context, agent string) error {
 	all, err := b.sessions.Sessions(ctx)
 	for _, s := range all {
-		if sent, ok := readConsulData(s.Data); ok && sent.Agent == agent && !b.renewals.has(s.ID) {
+		if sent, ok := readConsulData(s.Data); ok && sent.boundTo(agent, s) && !b.renewals.has(s.ID) {
 			b.keep(s.ID, 0, s.TTL) // it may be about to end
 		}
 	}

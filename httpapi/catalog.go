@@ -197,14 +197,19 @@ func (c catalog) seenBy(v viewer) catalog {
 	return out
 }
 
-// catalogNamed returns an endpoint whose path ends with the name of something.
-func catalogNamed(view catalogView) map[string]func(*Handler, string) answer {
-	return map[string]func(*Handler, string) answer{http.MethodGet: func(h *Handler, name string) answer {
+// wholeCatalog adapts a view for a path that does not end with a name.
+func wholeCatalog(view catalogView) func(*Handler, string) answer {
+	return func(h *Handler, _ string) answer { return h.catalogOf("", view) }
+}
+
+// namedCatalog adapts a view for a path that ends with a name.
+func namedCatalog(view catalogView) func(*Handler, string) answer {
+	return func(h *Handler, name string) answer {
 		if name == "" {
 			return func(http.ResponseWriter, *http.Request) error { return invalidf("Missing name: it ends the path") }
 		}
 		return h.catalogOf(name, view)
-	}}
+	}
 }
 
 // nodes answers /v1/catalog/nodes.

@@ -138,8 +138,8 @@ func TestIndexIsNeverZeroAndNeverFalls(t *testing.T) {
 		require.Equal(t, 200, n.send("PUT", "/v1/kv/k", "v").status)
 	}
 	require.Equal(t, "4", n.send("GET", "/v1/kv/none", "").header.Get("X-Consul-Index"))
-	require.EqualValues(t, 4, n.handler.seen(2))
-	require.EqualValues(t, 5, n.handler.seen(5))
+	require.EqualValues(t, 4, n.handler.newest.raise(2))
+	require.EqualValues(t, 5, n.handler.newest.raise(5))
 	require.Equal(t, "5", n.send("GET", "/v1/kv/none", "").header.Get("X-Consul-Index"))
 	require.Equal(t, "4", n.send("GET", "/v1/kv/k", "").header.Get("X-Consul-Index"), "a key's index is its CAS index")
 }

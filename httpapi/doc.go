@@ -73,7 +73,8 @@
 // fail. A transaction that lost against others over and over is 409 as well. Value is
 // null but for get, get-or-empty and get-tree. A key that can not be, and an operation of
 // another kind than KV, are 400: it would be no use to try again. A transaction that only
-// reads is as linearizable with ?stale as without.
+// reads is as linearizable with ?stale as without. The trees that one transaction reads may
+// have 64 MiB together, and take turns with large listings.
 //
 // # Sessions and locks
 //
@@ -90,7 +91,9 @@
 //
 // A request with Data, in base64 and also if it is empty, speaks of a session of
 // package backend: it lives for its TTL, and without one until it is destroyed. Data
-// is given back, and Node is not kept then. Client makes all its sessions so.
+// is given back. Such a session belongs to no node, so only the rule session_prefix ""
+// covers it, unless its creator lacks that rule: then it belongs to Node. Client makes all
+// its sessions so.
 //
 // Nothing tells of the end of a session. While somebody waits for a change of them, this
 // server looks once a second, for all who do; so it is with the catalog. The index of
@@ -122,11 +125,18 @@
 //	PUT    /v1/acl/token; GET, PUT, DELETE /v1/acl/token/ACCESSOR; GET /v1/acl/token/self, /v1/acl/tokens
 //	PUT    /v1/acl/policy; GET, PUT, DELETE /v1/acl/policy/ID; GET /v1/acl/policy/name/NAME, /v1/acl/policies
 //
-// What a caller may not do is 403, with a text that begins "Permission denied", an unknown
-// token "ACL not found". In a transaction it is 409 with the numbers of the operations.
-// Listings leave out what the caller may not read, with
-// X-Consul-Results-Filtered-By-ACLs: true. /v1/health, /v1/status, /v1/agent/version and
-// /v1/chord/limits ask for none. A request that waits ends with 403 soon after its token.
+// routes.go declares the right that each route needs. A request without that right is 403
+// before its body is read, with a text that begins "Permission denied", or "ACL not found"
+// for an unknown token. An operation of /v1/txn that is not allowed is 409 with its number.
+// A write with a fence also needs the right to read the lock's key. The commit of an
+// interactive transaction needs the right to all of its writes.
+//
+// Listings, trees and watches of a prefix leave out the keys that the caller may not read, and
+// their indexes do not depend on those keys. A caller with a token gets
+// X-Consul-Results-Filtered-By-ACLs: true whenever its rules do not cover the whole prefix,
+// whether or not such keys exist. /v1/health, /v1/status, /v1/agent/version,
+// /v1/catalog/datacenters and /v1/chord/limits need no token. A request that waits ends with
+// 403 soon after its token loses the right to it.
 //
 // # Snapshots
 //
@@ -164,7 +174,8 @@
 //
 // X-Consul-Index is the modify index of the one key asked for, and for a missing key the
 // newest index that this server has met, which is never 0 and never falls; after ?stale it
-// is 1. That of a prefix is an index of its own, which names what is under it: it grows with
+// is 1. A token that may not read all keys gets the newest index that it was told itself.
+// That of a prefix is an index of its own, which names what is under it: it grows with
 // each change, deletions included, for who passes it on, and every agent knows it. No key
 // has it: to change a key under a condition, take the key's ModifyIndex. A PUT answers with
 // the new modify index in X-Chord-Index, and so does the making of a session; after a lost
@@ -225,7 +236,8 @@
 //	POST /v1/chord/fence         fence_key, fence_token: backend.Fencer's Fence
 //
 // A request in JSON has at most 512 KiB, 16 MiB for /v1/chord/txn, and no fields but
-// those of its struct. A page of a verification is of 10,000 keys at most.
+// those of its struct. One that is not a transaction has at most 4,096 values.
+// A page of a verification is of 10,000 keys at most.
 //
 // A plain PUT takes ?expires_after with a duration, "30s", after which the key is to
 // disappear. PUT and DELETE of keys, tx/put and tx/delete take the fence of a lock as

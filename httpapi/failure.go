@@ -87,10 +87,7 @@ func asError(err error, key string, write bool) error {
 
 // writeError writes err, which holds a *backend.Error.
 func writeError(w http.ResponseWriter, err error) {
-	var e *backend.Error
-	if !errors.As(err, &e) {
-		e = backend.Errorf(backend.Internal, "", "%w", err)
-	}
+	e := wrapped(err)
 	status, ok := statuses[e.Code]
 	if !ok {
 		status = http.StatusInternalServerError
@@ -107,7 +104,16 @@ func writeError(w http.ResponseWriter, err error) {
 		writeOps(w, e.Ops, status)
 		return
 	}
-	http.Error(w, bodyText(e), status)
+	writeText(w, status, bodyText(e))
+}
+
+// wrapped returns err as an error of the backend contract.
+func wrapped(err error) *backend.Error {
+	var e *backend.Error
+	if !errors.As(err, &e) {
+		e = backend.Errorf(backend.Internal, "", "%w", err)
+	}
+	return e
 }
 
 // wireOps is the body of an error that is about operations of a transaction.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/opentx"
@@ -21,15 +21,6 @@ const (
 	DefaultMaxConcurrent  = 1024
 	DefaultRequestTimeout = 30 * time.Second
 	DefaultMaxTimeout     = 10 * time.Minute
-)
-
-const (
-	// maxOperator is how many requests for health, metrics, members and the
-	// ring run at once. They have places of their own so that an operator can
-	// still look at a node whose data places are all taken.
-	maxOperator = 64
-	// writeGrace is how long a response may take to leave after its deadline.
-	writeGrace = 30 * time.Second
 )
 
 // Config says what a Handler serves.
@@ -83,16 +74,19 @@ type Config struct {
 // Handler is the HTTP API of one node. What it does beside requests is to end idle
 // transactions and to renew the sessions that last as long as this node; see Close.
 type Handler struct {
-	cfg      Config // whose Backend is a guard of own
-	own      backend.Backend
-	keeper   *access.Keeper // nil where the backend can keep no tokens
-	log      hclog.Logger
-	mux      *http.ServeMux
-	origin   *http.CrossOriginProtection
-	data     chan struct{}
-	operator chan struct{}
-	waiting  chan struct{}
-	large    chan struct{}
+	cfg                Config // whose Backend is a guard of own
+	own                backend.Backend
+	keeper             *access.Keeper // nil where the backend can keep no tokens
+	log                hclog.Logger
+	router, pageRouter *router
+	origin             *http.CrossOriginProtection
+	data               chan struct{}
+	operator           chan struct{}
+	waiting            chan struct{}
+	blind              chan struct{}
+	large              chan struct{}
+	// txnReads bounds the bytes that transactions with many gets can read at once.
+	txnReads *semaphore.Weighted
 	listings chan struct{}
 	copies   chan struct{}
 	can      backend.Capability // of the backend
@@ -109,7 +103,7 @@ type Handler struct {
 	states   states
 	maxItems int
 	maxBytes int
-	newest   atomic.Uint64
+	newest   newestIndexes
 	requests atomic.Uint64
 	refused  atomic.Uint64
 	snapshot atomic.Pointer[time.Time]
@@ -153,6 +147,8 @@ func New(cfg Config) *Handler {
 		data:     make(chan struct{}, cfg.MaxConcurrent),
 		operator: make(chan struct{}, maxOperator),
 		waiting:  make(chan struct{}, maxWaiting),
+		blind:    make(chan struct{}, maxBlind),
+		txnReads: semaphore.NewWeighted(maxTxnReads),
 		large:    make(chan struct{}, maxLarge),
 		listings: make(chan struct{}, maxListings),
 		copies:   make(chan struct{}, maxSnapshots),
@@ -178,8 +174,7 @@ func New(cfg Config) *Handler {
 	h.registry = newRegistry(h)
 	h.sessionList, h.catalog = newLooked(h.life, h.readSessions), newLooked(h.life, h.readCatalog)
 	h.registry.start()
-	h.newest.Store(1)
-	h.mux = h.routes()
+	h.router, h.pageRouter = newRouter(routeTable(), false), newRouter(routeTable(), true)
 	return h
 }
 
@@ -197,22 +192,6 @@ type Stats struct {
 	Snapshot time.Time
 }
 
-// Kinds are the kinds of requests: "wait" are those that may wait for a change, and "other" those
-// that are for no keys, sessions or services.
-var Kinds = []string{"read", "write", "wait", "other"}
-
-func (h *Handler) kind(r *http.Request) string {
-	switch {
-	case h.waits(r):
-		return "wait"
-	case !isData(r.URL.Path):
-		return "other"
-	case isRead(r.Method):
-		return "read"
-	}
-	return "write"
-}
-
 // Stats returns what was counted so far.
 func (h *Handler) Stats() Stats {
 	s := Stats{Requests: h.requests.Load(), Refused: h.refused.Load(), InFlight: len(h.data), Limit: cap(h.data), Waiting: len(h.waiting), Transactions: h.txs.Len()}
@@ -222,164 +201,9 @@ func (h *Handler) Stats() Stats {
 	return s
 }
 
-// ServeHTTP answers one request.
-func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	start := time.Now()
-	h.requests.Add(1)
-	r = h.identify(r)
-	rec := &recorder{ResponseWriter: w, caller: callerOf(r.Context())}
-	boundBody(rec, r, h.cfg.RequestTimeout)
-	h.admit(rec, r)
-	if h.cfg.Observe != nil && rec.status > 0 {
-		h.cfg.Observe(h.kind(r), rec.status, time.Since(start))
-	}
-	if h.log.IsDebug() {
-		h.log.Debug("request", "method", r.Method, "path", r.URL.Path, "status", rec.status, "took", time.Since(start), "from", r.RemoteAddr)
-	}
-}
-
-// admit finds r a place and passes it on, or refuses it.
-func (h *Handler) admit(w http.ResponseWriter, r *http.Request) {
-	if err := h.checkCaller(r); err != nil {
-		writeError(w, err)
-		return
-	}
-	places := h.operator
-	switch {
-	case h.waits(r):
-		places = h.waiting
-	case isData(r.URL.Path):
-		places = h.data
-	}
-	select {
-	case places <- struct{}{}:
-		defer func() { <-places }()
-	default:
-		h.refused.Add(1)
-		writeError(w, backend.Errorf(backend.NotReady, "", "this node already serves %d requests, its limit; try again", cap(places)))
-		return
-	}
-	h.dispatch(w, r)
-}
-
-// isData tells requests for keys, sessions and services from requests for the node itself.
-func isData(path string) bool {
-	return path == "/v1/kv" || strings.HasPrefix(path, "/v1/kv/") || path == "/v1/txn" ||
-		strings.HasPrefix(path, "/v1/session/") || strings.HasPrefix(path, "/v1/chord/") ||
-		strings.HasPrefix(path, "/v1/catalog/") || strings.HasPrefix(path, "/v1/health/") ||
-		strings.HasPrefix(path, "/v1/acl/") || strings.HasPrefix(path, "/v1/agent/service/") || strings.HasPrefix(path, "/v1/agent/check/")
-}
-
-// needs is a for backends that can do c; others have the request refused.
-func (h *Handler) needs(c backend.Capability, a answer) answer {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		if !h.can.Has(c) {
-			return backend.Errorf(backend.Invalid, "", "the backend of this agent has no %v", c)
-		}
-		return a(w, r)
-	}
-}
-
-// answer writes the response of a request, or returns why it can not.
-type answer func(w http.ResponseWriter, r *http.Request) error
-
-// serve runs a with the request's deadline, which is usual when it names none,
-// and writes its error.
-func (h *Handler) serve(usual time.Duration, a answer) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		timeout, err := h.timeout(r, usual)
-		if err != nil {
-			writeError(w, err)
-			return
-		}
-		w.Header().Set(headerTimeout, timeout.String())
-		// A client that reads slowly must not keep a place for ever. A
-		// ResponseWriter without deadlines is no connection: nothing to bound.
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + writeGrace))
-		boundBody(w, r, min(timeout, h.cfg.RequestTimeout)) // who sends slowly has a place
-		ctx, cancel := context.WithTimeout(r.Context(), timeout)
-		defer cancel()
-		if h.keeper != nil && h.waits(r) {
-			followed, stop := h.keeper.Follow(ctx, callerOf(ctx).secret)
-			defer stop()
-			ctx = followed
-		}
-		if err := a(w, r.WithContext(ctx)); err != nil {
-			if revoked := context.Cause(ctx); backend.CodeOf(revoked) == backend.Unauthorized {
-				err = revoked // it waited, and its token has ended
-			}
-			writeError(w, asError(err, "", !isRead(r.Method)))
-		}
-	})
-}
-
-// boundBody sets how long the body of r may take. net/http reads bodies also
-// when no endpoint asks for them, before it sends the answer.
-func boundBody(w http.ResponseWriter, r *http.Request, timeout time.Duration) {
-	if r.ContentLength != 0 {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(timeout))
-	}
-}
-
-// timeout returns how long r may take: what it asks for, else what is usual.
-func (h *Handler) timeout(r *http.Request, usual time.Duration) (time.Duration, error) {
-	asked := r.Header.Get(headerTimeout)
-	if asked == "" {
-		return usual, nil
-	}
-	d, err := time.ParseDuration(asked)
-	if err != nil || d <= 0 {
-		return 0, backend.Errorf(backend.Invalid, "", "Invalid %s %q: give a duration above 0, for example 1.5s", headerTimeout, asked)
-	}
-	return min(d, h.cfg.MaxTimeout), nil
-}
-
-func isRead(method string) bool { return method == http.MethodGet || method == http.MethodHead }
-
 // limits returns the sizes that the API accepts.
 func (h *Handler) limits() backend.Limits {
 	l := h.cfg.Backend.Limits()
 	l.MaxValueSize = min(l.MaxValueSize, h.cfg.MaxValueSize)
 	return l
 }
-
-// seen notes an index and returns the newest that was ever noted, at least 1.
-func (h *Handler) seen(index uint64) uint64 { return raise(&h.newest, index) }
-
-// raise makes index what n holds, unless that is higher, and returns what it holds.
-func raise(n *atomic.Uint64, index uint64) uint64 {
-	for {
-		highest := n.Load()
-		if index <= highest {
-			return highest
-		}
-		if n.CompareAndSwap(highest, index) {
-			return index
-		}
-	}
-}
-
-// recorder remembers the status for the log.
-type recorder struct {
-	http.ResponseWriter
-	caller *caller
-	status int
-}
-
-func (r *recorder) WriteHeader(status int) {
-	if r.status == 0 {
-		r.status = status
-		r.caller.tell(r.Header())
-	}
-	r.ResponseWriter.WriteHeader(status)
-}
-
-func (r *recorder) Write(b []byte) (int, error) {
-	if r.status == 0 {
-		r.WriteHeader(http.StatusOK)
-	}
-	return r.ResponseWriter.Write(b)
-}
-
-// Unwrap lets http.ResponseController reach the connection.
-func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }

@@ -26,6 +26,9 @@ type lister interface {
 
 // page lists what q asks for, within the limits on one response.
 func (h *Handler) page(ctx context.Context, from lister, q backend.ListQuery) (*backend.ListResult, error) {
+	if callerOf(ctx).blind {
+		return from.List(ctx, q) // The guard answers without the backend.
+	}
 	all := q.Limit <= 0 || q.Limit > h.maxItems
 	if all {
 		q.Limit = h.maxItems
@@ -86,13 +89,19 @@ func (h *Handler) vacate() { <-h.listings }
 
 // part lists the beginning of q, as much as has no more than so many bytes for sure.
 func (h *Handler) part(ctx context.Context, from lister, q backend.ListQuery, bytes int) (*backend.ListResult, error) {
-	limits := h.limits()
+	return from.List(ctx, surelyWithin(q, h.limits(), bytes))
+}
+
+// surelyWithin limits q to as many items as fit into so many bytes whatever their size.
+func surelyWithin(q backend.ListQuery, limits backend.Limits, bytes int) backend.ListQuery {
 	largest := limits.MaxKeySize
 	if q.Values {
 		largest += limits.MaxValueSize
 	}
-	q.Limit = min(q.Limit, max(1, bytes/largest))
-	return from.List(ctx, q)
+	if fit := max(1, bytes/largest); q.Limit <= 0 || q.Limit > fit {
+		q.Limit = fit
+	}
+	return q
 }
 
 // bounded lists q. A listing is one moment's and comes whole. So where the backend can not end it

@@ -17,6 +17,11 @@ type LockLister interface {
 	Locks(ctx context.Context, session string) (*backend.ListResult, error)
 }
 
+// lockFilter is a LockLister that can leave keys out before it cuts the page.
+type lockFilter interface {
+	LocksAmong(ctx context.Context, session string, wanted func(key string) bool) (*backend.ListResult, error)
+}
+
 // locks answers GET /v1/chord/locks/SESSION.
 func (h *Handler) locks(id string) answer {
 	return h.named(id, func(w http.ResponseWriter, r *http.Request) error {
@@ -27,17 +32,36 @@ func (h *Handler) locks(id string) answer {
 		if err := h.mayUse(r.Context(), access.Read, id); err != nil {
 			return err
 		}
-		page, err := lister.Locks(r.Context(), id)
-		if err != nil {
-			return asError(err, "", false)
-		}
 		v, err := h.viewer(r.Context())
 		if err != nil {
 			return err
 		}
-		page.Items = slices.DeleteFunc(page.Items, func(it backend.ListItem) bool { return !v.sees(access.Key, it.Name) })
+		var page *backend.ListResult
+		if v.MayAll(access.Read, access.Key, "") {
+			page, err = lister.Locks(r.Context(), id)
+		} else {
+			v.c.filtered.Store(true)
+			page, err = readableLocks(r.Context(), lister, id, v.Rights)
+		}
+		if err != nil {
+			return asError(err, "", false)
+		}
 		return writePage(w, r, page)
 	})
+}
+
+// readableLocks lists the readable keys that a session holds. Hidden keys neither take their
+// place on the page nor count towards More.
+func readableLocks(ctx context.Context, from LockLister, session string, r *access.Rights) (*backend.ListResult, error) {
+	readable := func(key string) bool { return r.May(access.Read, access.Key, key) }
+	if from, ok := from.(lockFilter); ok {
+		return from.LocksAmong(ctx, session, readable)
+	}
+	page, err := from.Locks(ctx, session)
+	if err != nil {
+		return nil, err
+	}
+	return &backend.ListResult{Items: slices.DeleteFunc(page.Items, func(it backend.ListItem) bool { return !readable(it.Name) })}, nil
 }
 
 // Locks returns the keys that a session holds, from /v1/chord/locks/SESSION.

@@ -64,7 +64,7 @@ func (l *looked[T]) await(ctx context.Context, q query) (T, uint64, error) {
 	if q.index == 0 || err != nil || index > q.index {
 		return state, index, err
 	}
-	over := time.NewTimer(waitOf(q.Values))
+	over := time.NewTimer(waitOf(q.Values) - time.Since(callerOf(ctx).start))
 	defer over.Stop()
 	again := time.NewTicker(lookPause)
 	defer again.Stop()
@@ -93,10 +93,13 @@ func answerOf[T any](l *looked[T], view func(v viewer, state T, q query) any) an
 			return err
 		}
 		c := callerOf(r.Context())
-		if _, err := c.rights(r.Context()); err != nil {
-			return err // before it waits
+		var state T
+		index := uint64(blindIndex)
+		if c.blind {
+			err = c.h.waitBlind(r.Context(), q)
+		} else {
+			state, index, err = l.await(r.Context(), q)
 		}
-		state, index, err := l.await(r.Context(), q)
 		if err != nil {
 			return asError(err, "", false)
 		}

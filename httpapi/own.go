@@ -57,11 +57,11 @@ func (h *Handler) popped(w http.ResponseWriter, r *http.Request, key string, pop
 		return asError(err, key, true)
 	}
 	if e == nil {
-		h.setMeta(w, 0, true)
+		setMeta(w, r, 0, true)
 		writeBody(w, http.StatusNotFound, nil)
 		return nil
 	}
-	h.setMeta(w, e.ModifyIndex, true)
+	setMeta(w, r, e.ModifyIndex, true)
 	return writeJSON(w, r, http.StatusOK, []wireEntry{toWire(e)})
 }
 
@@ -79,7 +79,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	h.setMeta(w, page.Index, true)
+	setMeta(w, r, page.Index, true)
 	return writePage(w, r, page)
 }
 

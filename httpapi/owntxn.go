@@ -54,7 +54,7 @@ func (h *Handler) ownTxn(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	var in wireTxn
-	if err := (form{limit: maxOwnTxn}).read(w, r, &in); err != nil {
+	if err := (form{limit: maxOwnTxn, opsDepth: 2}).read(w, r, &in); err != nil {
 		return err
 	}
 	ops := make([]backend.TxnOp, len(in.Ops))

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -166,9 +165,15 @@ func (h *Handler) blockedState(ctx context.Context, q query, list backend.ListQu
 	if err != nil {
 		return nil, 0, err
 	}
-	name := list.Prefix
-	if !v.MayAll(access.Read, access.Key, list.Prefix) {
-		name = v.Accessor + "\x00" + list.Prefix // who sees a part of it has states of his own
+	if !v.MaySome(list.Prefix) {
+		if err := h.limits().CheckList(list); err != nil {
+			return nil, 0, err
+		}
+		return &backend.ListResult{}, blindIndex, h.waitBlind(ctx, q)
+	}
+	name, partial := list.Prefix, !v.MayAll(access.Read, access.Key, list.Prefix)
+	if partial {
+		name = v.Accessor + "\x00" + list.Prefix // A token that sees a part has its own states.
 	}
 	if q.index == 0 || h.watcher == nil {
 		page, s, err := h.listState(ctx, list, false)
@@ -178,10 +183,8 @@ func (h *Handler) blockedState(ctx context.Context, q query, list backend.ListQu
 		// The state of folded names is another one than that of all keys.
 		return page, h.states.call(name+list.Separator, s, 0, false), nil
 	}
-	wait := waitOf(q.Values)
-	waiting, cancel := context.WithTimeout(ctx, wait+rand.N(wait/waitSpread+1))
+	waiting, cancel := h.waitContext(ctx, q)
 	defer cancel()
-	defer context.AfterFunc(h.life, cancel)() // then the time is over, too
 	seen, sure := h.states.known(name, q.index)
 	if !sure || time.Since(seen.read) > stateAge {
 		var now state
@@ -194,9 +197,17 @@ func (h *Handler) blockedState(ctx context.Context, q query, list backend.ListQu
 		h.states.call(name, now, q.index, false)
 		seen = now
 	}
-	what := backend.WatchQuery{Prefix: list.Prefix, After: seen.from}
+	watcher, what := h.watcher, backend.WatchQuery{Prefix: list.Prefix, After: seen.from}
+	if partial {
+		// The backend's index counts hidden keys too. It only says when to list again, and the
+		// caller never learns it.
+		watcher, what.After = h.own.(backend.Watcher), 0
+		if narrower := commonPrefix(v.ReadableRoots(list.Prefix)); h.limits().CheckPrefix(narrower) == nil {
+			what.Prefix = narrower
+		}
+	}
 	for {
-		at, over, err := h.await(ctx, waiting, what)
+		at, over, err := await(ctx, waiting, watcher, what)
 		if err != nil {
 			return nil, 0, err
 		}

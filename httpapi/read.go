@@ -48,11 +48,11 @@ func (h *Handler) kvGet(key string) answer {
 			known = h.knownLeader(r.Context())
 		}
 		if e == nil {
-			h.setMeta(w, index, known)
+			setMeta(w, r, index, known)
 			writeBody(w, http.StatusNotFound, nil)
 			return nil
 		}
-		h.setMeta(w, index, known)
+		setMeta(w, r, index, known)
 		if q.Has("raw") {
 			writeRaw(w, e.Value)
 			return nil
@@ -81,7 +81,7 @@ func separatorOf(q query) string {
 // blockedPage is page, for a blocking query once something has changed; with the
 // index to answer with.
 func (h *Handler) blockedPage(ctx context.Context, q query, list backend.ListQuery) (page *backend.ListResult, index uint64, err error) {
-	if !h.ordered {
+	if !h.ordered || callerOf(ctx).filtered.Load() {
 		return h.blockedState(ctx, q, list)
 	}
 	index, err = h.blocked(ctx, q, backend.WatchQuery{Prefix: list.Prefix}, func(ctx context.Context) (found, error) {
@@ -96,8 +96,8 @@ func (h *Handler) blockedPage(ctx context.Context, q query, list backend.ListQue
 
 // setMeta sets the headers that Consul's clients read after every read. Index 0
 // stands for nothing found.
-func (h *Handler) setMeta(w http.ResponseWriter, index uint64, known bool) {
-	newest := h.seen(index)
+func setMeta(w http.ResponseWriter, r *http.Request, index uint64, known bool) {
+	newest := callerOf(r.Context()).seen(index)
 	if index == 0 {
 		index = newest
 	}
@@ -108,10 +108,7 @@ func (h *Handler) setMeta(w http.ResponseWriter, index uint64, known bool) {
 // setPageMeta is setMeta for what is under a prefix, whose index may be above all that
 // the ring has.
 func (h *Handler) setPageMeta(w http.ResponseWriter, newest, index uint64) {
-	h.seen(newest)
-	if index == 0 {
-		index = h.seen(0)
-	}
+	h.newest.raise(newest)
 	setIndex(w, index)
 }
 

@@ -193,13 +193,19 @@ func (in *serviceInput) service() (*service, []*check, error) {
 	return s, checks, nil
 }
 
-// add puts a check in. One that is there already stays as it is: a program that registers
-// itself anew has not failed.
-func (r *registered) add(c *check) {
-	if before := r.Checks[c.CheckID]; before != nil && before.ServiceID == c.ServiceID {
-		c.Status, c.Output = before.Status, before.Output
+// addCheck registers a check. To replace one takes the right to the check that is there. A check
+// of the same service keeps its status: a program that registers again has not failed.
+func (h *Handler) addCheck(ctx context.Context, to *registered, c *check) error {
+	if before := to.Checks[c.CheckID]; before != nil {
+		if err := h.mayRegister(ctx, to, before.ServiceID); err != nil {
+			return err
+		}
+		if before.ServiceID == c.ServiceID {
+			c.Status, c.Output = before.Status, before.Output
+		}
 	}
-	r.Checks[c.CheckID] = c
+	to.Checks[c.CheckID] = c
+	return nil
 }
 
 // readLenient reads a request of Consul's clients, which may be empty.
@@ -228,13 +234,20 @@ func (h *Handler) registerService(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	s, checks, err := in.service()
-	if err == nil {
-		err = h.may(r.Context(), access.Write, access.Service, s.Service)
-	}
 	if err != nil {
 		return err
 	}
+	who := callerOf(r.Context())
+	who.changes(s.ID)
+	if err := who.may(r.Context(), access.Write, access.Service, s.Service); err != nil {
+		return err
+	}
 	return h.done(w, r, func(to *registered) error {
+		if to.Services[s.ID] != nil {
+			if err := h.mayRegister(r.Context(), to, s.ID); err != nil {
+				return err
+			}
+		}
 		to.Services[s.ID] = s
 		for id, c := range to.Checks {
 			if c.ServiceID == s.ID && q.Has("replace-existing-checks") && !slices.ContainsFunc(checks, func(now *check) bool { return now.CheckID == id }) {
@@ -242,7 +255,9 @@ func (h *Handler) registerService(w http.ResponseWriter, r *http.Request) error 
 			}
 		}
 		for _, c := range checks {
-			to.add(c)
+			if err := h.addCheck(r.Context(), to, c); err != nil {
+				return err
+			}
 		}
 		return nil
 	})
@@ -258,6 +273,7 @@ func (h *Handler) registerCheck(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	callerOf(r.Context()).changes(c.CheckID)
 	return h.done(w, r, func(to *registered) error {
 		if c.ServiceID != "" && to.Services[c.ServiceID] == nil {
 			return unknownID("service", c.ServiceID)
@@ -265,8 +281,7 @@ func (h *Handler) registerCheck(w http.ResponseWriter, r *http.Request) error {
 		if err := h.mayRegister(r.Context(), to, c.ServiceID); err != nil {
 			return err
 		}
-		to.add(c)
-		return nil
+		return h.addCheck(r.Context(), to, c)
 	})
 }
 
@@ -279,25 +294,25 @@ func unknownID(what, id string) error {
 // a check without one, the node.
 func (h *Handler) mayRegister(ctx context.Context, at *registered, serviceID string) error {
 	if s := at.Services[serviceID]; s != nil {
-		return h.may(ctx, access.Write, access.Service, s.Service)
+		return callerOf(ctx).may(ctx, access.Write, access.Service, s.Service)
 	}
 	name, err := h.nodeName(ctx)
 	if err != nil {
 		return err
 	}
-	return h.may(ctx, access.Write, access.Node, name)
+	return callerOf(ctx).may(ctx, access.Write, access.Node, name)
 }
 
-// registeredAs returns an endpoint for what is registered under the ID that ends the path.
-func registeredAs(do func(h *Handler, id string, w http.ResponseWriter, r *http.Request) error) map[string]func(*Handler, string) answer {
-	return map[string]func(*Handler, string) answer{http.MethodPut: func(h *Handler, id string) answer {
+// withID adapts a handler for the service or check whose ID ends the path.
+func withID(do func(h *Handler, id string, w http.ResponseWriter, r *http.Request) error) func(*Handler, string) answer {
+	return func(h *Handler, id string) answer {
 		return func(w http.ResponseWriter, r *http.Request) error {
 			if id == "" {
 				return invalidf("Missing ID")
 			}
 			return do(h, id, w, r)
 		}
-	}}
+	}
 }
 
 func (h *Handler) deregisterService(id string, w http.ResponseWriter, r *http.Request) error {
@@ -305,12 +320,13 @@ func (h *Handler) deregisterService(id string, w http.ResponseWriter, r *http.Re
 		return err
 	}
 	return h.done(w, r, func(to *registered) error {
+		if to.Services[id] == nil {
+			return unknownID("service", id)
+		}
 		if err := h.mayRegister(r.Context(), to, id); err != nil {
 			return err
 		}
-		if !to.remove(id) {
-			return unknownID("service", id)
-		}
+		to.remove(id)
 		return nil
 	})
 }
@@ -370,7 +386,11 @@ func (h *Handler) heardBy(ctx context.Context, id, status, output string) error 
 		if c == nil {
 			return unknownID("check", id)
 		}
-		if err := h.mayRegister(ctx, to, c.ServiceID); err != nil {
+		err := h.mayRegister(ctx, to, c.ServiceID)
+		if err != nil || c.Status != status { // A heartbeat is not a change.
+			callerOf(ctx).changes(id)
+		}
+		if err != nil {
 			return err
 		}
 		c.Status, c.Output, c.heard = status, output, time.Now()

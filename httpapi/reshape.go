@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/access"
@@ -27,13 +28,11 @@ func (h *Handler) forceLeave(name string) answer {
 		if name == "" {
 			return backend.Errorf(backend.Invalid, "", "Missing node name")
 		}
-		return h.ofRing(access.Write, access.Operator, func(w http.ResponseWriter, r *http.Request) error {
-			if _, err := h.cfg.Admin.Remove(r.Context(), backend.RemoveRequest{Names: []string{name}}); err != nil {
-				return err
-			}
-			writeBody(w, http.StatusOK, nil)
-			return nil
-		})(w, r)
+		if _, err := h.cfg.Admin.Remove(r.Context(), backend.RemoveRequest{Names: []string{name}}); err != nil {
+			return err
+		}
+		writeBody(w, http.StatusOK, nil)
+		return nil
 	}
 }
 
@@ -46,6 +45,7 @@ func (h *Handler) remove(w http.ResponseWriter, r *http.Request) error {
 	if len(req.Names) == 0 {
 		return backend.Errorf(backend.Invalid, "", `names is empty: say which members to remove, as in {"names":["a"]}`)
 	}
+	callerOf(r.Context()).changes(strings.Join(req.Names, ", "))
 	report, err := h.cfg.Admin.Remove(r.Context(), req)
 	if err != nil {
 		return err
@@ -63,7 +63,9 @@ func (h *Handler) verify(w http.ResponseWriter, r *http.Request) error {
 		return backend.Errorf(backend.Invalid, "", "limit is %d: give 1 to %d keys, or 0 for the default", q.Limit, maxVerify)
 	}
 	if q.Repair {
-		if err := h.may(r.Context(), access.Write, access.Operator, ""); err != nil {
+		c := callerOf(r.Context())
+		c.changes("")
+		if err := c.may(r.Context(), access.Write, access.Operator, ""); err != nil {
 			return err
 		}
 	}

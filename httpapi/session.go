@@ -29,7 +29,7 @@ type wireSession struct {
 
 // toWireSession notes the session's index too.
 func (h *Handler) toWireSession(s *backend.Session) wireSession {
-	h.seen(s.CreateIndex)
+	h.newest.raise(s.CreateIndex)
 	w := wireSession{
 		ID: s.ID, Name: s.Name, LockDelay: s.LockDelay, Behavior: s.Behavior,
 		NodeChecks: []string{}, Data: s.Data, CreateIndex: s.CreateIndex, ModifyIndex: s.CreateIndex,
@@ -41,6 +41,8 @@ func (h *Handler) toWireSession(s *backend.Session) wireSession {
 		w.Node, w.TTL = sent.Node, sent.TTL
 		w.LockDelay = max(w.LockDelay, sent.LockDelay)
 		w.NodeChecks = append(w.NodeChecks, sent.NodeChecks...)
+	} else if node, data, ok := readNodeData(s.Data); ok {
+		w.Node, w.Data = node, data
 	}
 	return w
 }
@@ -75,17 +77,32 @@ func (h *Handler) createSession(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s, err := in.session(agent, h.cfg.SessionTTLMin)
-	if err == nil {
-		err = h.may(r.Context(), access.Write, access.Session, cmp.Or(in.Node, agent))
-	}
 	if err != nil {
 		return err
+	}
+	v, err := h.viewer(r.Context())
+	if err != nil {
+		return err
+	}
+	node := cmp.Or(in.Node, agent)
+	if !v.May(access.Write, access.Session, node) {
+		return denied(v.Rights, access.Write, access.Session, node)
+	}
+	if in.Data != nil {
+		// A session with data has no node, unless its own creator could not reach it then.
+		if v.May(access.Write, access.Session, noNode) {
+			node = noNode
+		}
+		if s.Data, err = withNode(node, s.Data); err != nil {
+			return err
+		}
 	}
 	made, err := h.begin(r.Context(), s)
 	if err != nil {
 		return asError(err, "", true)
 	}
-	h.setChanged(w, made.CreateIndex)
+	v.c.changes(made.ID)
+	setChanged(w, r, made.CreateIndex)
 	return writeJSON(w, r, http.StatusOK, wireCreated{ID: made.ID})
 }
 
@@ -141,6 +158,13 @@ func (h *Handler) destroySession(id string) answer {
 		if _, err := parseQuery(r); err != nil {
 			return err
 		}
+		c := callerOf(r.Context())
+		if h.cfg.Audit != nil {
+			// Only an ID that names a session is known not to be a token's secret.
+			if found, _ := h.sessions().Session(r.Context(), id); found != nil {
+				c.changes(id)
+			}
+		}
 		if err := h.mayUse(r.Context(), access.Write, id); err != nil {
 			return err
 		}
@@ -148,30 +172,23 @@ func (h *Handler) destroySession(id string) answer {
 	})
 }
 
-// mayUse returns an error unless the caller may read, or change, a session, if there is one.
+// noNode is the node of a session that was made without one, such as a plugin's. At every agent
+// only the rule session_prefix "" covers it.
+const noNode = ""
+
+// mayUse returns an error if a session exists and the caller lacks the level on its node.
 func (h *Handler) mayUse(ctx context.Context, need access.Level, id string) error {
 	v, err := h.viewer(ctx)
 	if err != nil || v.MayAll(need, access.Session, "") {
 		return err
 	}
-	found, err := h.sessions().Session(ctx, id)
-	if err != nil || found == nil {
+	switch found, err := h.sessions().Session(ctx, id); {
+	case err != nil:
 		return asError(err, "", false)
+	case found != nil:
+		return v.c.may(ctx, need, access.Session, h.toWireSession(found).Node)
 	}
-	node, err := h.nodeOf(ctx, h.toWireSession(found))
-	if err != nil {
-		return err
-	}
-	return h.may(ctx, need, access.Session, node)
-}
-
-// nodeOf returns for which node a session was made. One of the contract has none; it counts
-// as this agent's.
-func (h *Handler) nodeOf(ctx context.Context, s wireSession) (string, error) {
-	if s.Node != "" {
-		return s.Node, nil
-	}
-	return h.nodeName(ctx)
+	return nil
 }
 
 // sessionInfo answers GET /v1/session/info/ID with an array of it, or an empty one.
@@ -180,7 +197,7 @@ func (h *Handler) sessionInfo(id string) answer {
 		return h.sessionsThat(v, all, func(s *wireSession) bool { return s.ID == id })
 	})
 	return h.named(id, func(w http.ResponseWriter, r *http.Request) error {
-		if q, err := parseQuery(r); err != nil || q.index != 0 {
+		if q, err := parseQuery(r); err != nil || q.index != 0 || callerOf(r.Context()).blind {
 			return waiting(w, r)
 		}
 		index := max(h.sessionList.index.Load(), 1) // before the read: a later change has a higher one
@@ -225,7 +242,7 @@ func (h *Handler) nodeSessions(name string) answer {
 func (h *Handler) sessionsThat(v viewer, all []wireSession, wanted func(s *wireSession) bool) []wireSession {
 	out := []wireSession{}
 	for i := range all {
-		if wanted(&all[i]) && v.sees(access.Session, cmp.Or(all[i].Node, h.cfg.NodeName)) {
+		if wanted(&all[i]) && v.sees(access.Session, all[i].Node) {
 			out = append(out, all[i])
 		}
 	}
@@ -238,7 +255,7 @@ func (h *Handler) readSessions(ctx context.Context) (all []wireSession, index ui
 	found, err := h.sessions().Sessions(ctx)
 	all = make([]wireSession, 0, len(found))
 	for _, s := range found {
-		if sent, ok := readConsulData(s.Data); !ok || !sent.Hidden {
+		if sent, ok := readConsulData(s.Data); !ok || !sent.Hidden || !sent.boundTo(sent.Node, s) {
 			all = append(all, h.toWireSession(s))
 			index = max(index, s.CreateIndex)
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,7 +44,7 @@ type sessionInput struct {
 	NodeChecks    *[]string
 	ServiceChecks []struct{ ID string }
 	// Data is ours. Who gives it, also if it is empty, keeps with the session what
-	// it likes, and Node is not kept.
+	// it likes, and the session belongs to no node unless withNode says so.
 	Data                 *[]byte
 	Namespace, Partition string
 }
@@ -73,6 +74,36 @@ type wanted struct {
 func readConsulData(data []byte) (sent sentToConsul, ok bool) {
 	text, ok := bytes.CutPrefix(data, []byte(consulData))
 	return sent, ok && json.Unmarshal(text, &sent) == nil
+}
+
+// boundTo reports whether an agent renews the session s that these notes belong to. Such a
+// session always has a TTL; notes that claim otherwise were not written by an agent.
+func (sent sentToConsul) boundTo(agent string, s *backend.Session) bool {
+	return agent != "" && sent.Agent == agent && s.TTL > 0
+}
+
+// withNode returns what is stored for a session with its creator's data. That is the data itself,
+// unless there is a node to keep with it or it could be taken for the agent's notes. Then it is
+// consulData, the node in JSON, a zero byte and the data. readConsulData does not accept this
+// form, so older agents treat the session as one without a node.
+func withNode(node string, data []byte) ([]byte, error) {
+	if node == noNode && !bytes.HasPrefix(data, []byte(consulData)) {
+		return data, nil
+	}
+	name, _ := json.Marshal(node) // a string
+	stored := slices.Concat([]byte(consulData), name, []byte{0}, data)
+	if over := len(stored) - backend.MaxSessionData; over > 0 {
+		return nil, backend.Errorf(backend.TooLarge, "", "the session's data has %d bytes and may have %d, because the agent stores a header with it", len(data), len(data)-over)
+	}
+	return stored, nil
+}
+
+// readNodeData undoes withNode.
+func readNodeData(stored []byte) (node string, data []byte, ok bool) {
+	rest, marked := bytes.CutPrefix(stored, []byte(consulData))
+	name, data, cut := bytes.Cut(rest, []byte{0})
+	ok = marked && cut && json.Unmarshal(name, &node) == nil
+	return node, data, ok
 }
 
 // session returns the session that is asked for at the agent of that name, whose

@@ -26,7 +26,7 @@ func (h *Handler) statuses(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	v, err := h.watcherOfNodes(r.Context())
+	v, err := h.viewer(r.Context())
 	if err != nil {
 		return err
 	}

@@ -41,9 +41,9 @@ func (h *Handler) beginTx(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, r, http.StatusOK, wireBegun{ID: id})
 }
 
-// inTx is an answer by the transaction that ?id names; last ends it.
-func (h *Handler) inTx(last bool, do func(w http.ResponseWriter, r *http.Request, q query, tx backend.Tx) error) answer {
-	return h.needs(backend.CanTransact, func(w http.ResponseWriter, r *http.Request) error {
+// inTx adapts a handler that works in the transaction which ?id names; last ends the transaction.
+func inTx(last bool, do func(h *Handler, w http.ResponseWriter, r *http.Request, q query, tx backend.Tx) error) func(*Handler, string) answer {
+	return capable(backend.CanTransact, func(h *Handler, w http.ResponseWriter, r *http.Request) error {
 		q, err := parseQuery(r)
 		if err != nil {
 			return err
@@ -53,7 +53,7 @@ func (h *Handler) inTx(last bool, do func(w http.ResponseWriter, r *http.Request
 			return backend.Errorf(backend.TxnDone, "", "the transaction was committed or rolled back, or left alone for %v and rolled back, or begun at another agent; begin a new one", txIdle)
 		}
 		defer done()
-		return do(w, r, q, tx)
+		return do(h, w, r, q, tx)
 	})
 }
 
@@ -64,7 +64,7 @@ func (h *Handler) txGet(w http.ResponseWriter, r *http.Request, q query, tx back
 		return asError(err, key, false)
 	}
 	if e == nil {
-		h.setMeta(w, 0, true)
+		setMeta(w, r, 0, true)
 		writeBody(w, http.StatusNotFound, nil)
 		return nil
 	}

@@ -1,11 +1,14 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/access"
 )
 
 // maxTxnBody is how many bytes the JSON of /v1/txn may have, unless MaxValueSize is
@@ -53,14 +56,8 @@ type consulError struct {
 	What    string
 }
 
-// reading are the verbs that change nothing.
-var reading = []backend.Verb{
-	backend.VerbGet, backend.VerbGetOrEmpty, backend.VerbGetTree,
-	backend.VerbCheckIndex, backend.VerbCheckNotExists, backend.VerbCheckSession,
-}
-
 func onlyReads(ops []backend.TxnOp) bool {
-	return !slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return !slices.Contains(reading, op.Verb) })
+	return !slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return verbTable[op.Verb].level != access.Read })
 }
 
 func (h *Handler) txns() backend.Transactional { return h.cfg.Backend.(backend.Transactional) }
@@ -73,8 +70,8 @@ func (h *Handler) txn(w http.ResponseWriter, r *http.Request) error {
 	}
 	limit := max(maxTxnBody, int64(h.cfg.MaxValueSize))
 	var in []consulOp
-	if err := (form{limit: limit, array: true, lenient: true}).read(w, r, &in); err != nil {
-		if backend.CodeOf(err) == backend.TooLarge {
+	if err := (form{limit: limit, array: true, lenient: true, opsDepth: 1}).read(w, r, &in); err != nil {
+		if errors.Is(err, errBodyTooLarge) {
 			return backend.Errorf(backend.TooLarge, "", "put failed due to value being too large: Value exceeds what a transaction may carry: Request body is too large, max size: %d bytes; split it", limit)
 		}
 		return err
@@ -124,12 +121,39 @@ func (h *Handler) commit(r *http.Request, ops []backend.TxnOp) (*backend.TxnResu
 	if err := h.limits().CheckTxn(ops); err != nil {
 		return nil, err
 	}
+	if err := h.reserveReads(r.Context(), ops); err != nil {
+		return nil, err
+	}
 	res, err := h.txns().Txn(r.Context(), ops)
 	if err != nil {
 		return nil, asError(err, "", !onlyReads(ops))
 	}
 	for _, one := range res.Results {
-		h.seen(one.Entry.ModifyIndex)
+		callerOf(r.Context()).seen(one.Entry.ModifyIndex)
 	}
 	return res, nil
+}
+
+// maxTxnReads is how many bytes of values the transactions with several gets could read together,
+// if each value had the largest size. A short request can ask for 128 values.
+const maxTxnReads = 256 << 20
+
+// reserveReads waits until the gets of a transaction fit into maxTxnReads. The reservation lasts
+// until ctx ends, which is when the response has left.
+func (h *Handler) reserveReads(ctx context.Context, ops []backend.TxnOp) error {
+	gets := 0
+	for _, op := range ops {
+		if op.Verb == backend.VerbGet || op.Verb == backend.VerbGetOrEmpty {
+			gets++
+		}
+	}
+	if gets <= 1 {
+		return nil
+	}
+	bytes := min(int64(gets)*int64(h.limits().MaxValueSize), maxTxnReads)
+	if h.txnReads.Acquire(ctx, bytes) != nil {
+		return backend.Errorf(backend.NotReady, "", "too many transactions with many gets are under way, and this one got no turn in time; try again")
+	}
+	context.AfterFunc(ctx, func() { h.txnReads.Release(bytes) })
+	return nil
 }

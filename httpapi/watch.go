@@ -5,9 +5,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -20,37 +18,7 @@ const (
 	defaultWait = 5 * time.Minute
 	maxWait     = 10 * time.Minute
 	waitSpread  = 16
-	// maxWaiting is how many blocking queries and watches wait at once; a further
-	// one gets 503. They have places of their own: those who wait do not keep
-	// others from reading and writing.
-	maxWaiting = 16384
 )
-
-// waits reports whether r may take long because it waits for a change.
-func (h *Handler) waits(r *http.Request) bool {
-	if !isRead(r.Method) {
-		return false
-	}
-	if h.watcher != nil && r.URL.Path == "/v1/chord/watch" {
-		return true
-	}
-	_, isKV := keyOf(r.URL.Path, "/v1/kv/")
-	looks := func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }
-	if !(isKV && h.watcher != nil) && !slices.ContainsFunc([]string{"/v1/session/", "/v1/catalog/", "/v1/health/"}, looks) {
-		return false
-	}
-	index, err := strconv.ParseUint(r.URL.Query().Get("index"), 10, 64)
-	return err == nil && index > 0 // as parseQuery reads it
-}
-
-// usual is the time that a request of a key may take which names none.
-func (h *Handler) usual(r *http.Request) time.Duration {
-	if !h.waits(r) {
-		return h.cfg.RequestTimeout
-	}
-	wait := waitOf(r.URL.Query())
-	return wait + wait/waitSpread + h.cfg.RequestTimeout
-}
 
 // waitOf returns how long a blocking query is to wait. What is no duration is
 // refused by parseQuery.
@@ -60,6 +28,32 @@ func waitOf(q url.Values) time.Duration {
 		return defaultWait
 	}
 	return min(wait, maxWait)
+}
+
+// waitContext returns a context that ends when a blocking query has waited long enough, or when
+// the server shuts down.
+func (h *Handler) waitContext(ctx context.Context, q query) (context.Context, context.CancelFunc) {
+	wait := waitOf(q.Values)
+	waiting, cancel := context.WithDeadline(ctx, callerOf(ctx).start.Add(wait+rand.N(wait/waitSpread+1)))
+	stop := context.AfterFunc(h.life, cancel)
+	return waiting, func() {
+		stop()
+		cancel()
+	}
+}
+
+// blindIndex is the index of what a caller may see nothing of. It never changes.
+const blindIndex = 1
+
+// waitBlind lets the blocking query of a blind caller wait for its time to pass. Answering at
+// once would make the client ask again at once.
+func (h *Handler) waitBlind(ctx context.Context, q query) error {
+	if q.index == blindIndex {
+		waiting, cancel := h.waitContext(ctx, q)
+		defer cancel()
+		<-waiting.Done()
+	}
+	return ctx.Err()
 }
 
 // found is what a read found: the index of it, 0 where nothing is known of one, and
@@ -77,7 +71,7 @@ type found struct {
 // index, when that is below the caller's. Prefixes are only asked for here where a
 // backend's indexes have one order; else see blockedState.
 func (h *Handler) blocked(ctx context.Context, q query, what backend.WatchQuery, read func(ctx context.Context) (found, error)) (uint64, error) {
-	before := h.seen(0) // before the read: a later change has a higher index
+	before := callerOf(ctx).seen(0) // before the read: a later change has a higher index
 	if q.index == 0 || h.watcher == nil {
 		f, err := read(ctx)
 		if f.index == 0 {
@@ -85,19 +79,17 @@ func (h *Handler) blocked(ctx context.Context, q query, what backend.WatchQuery,
 		}
 		return f.index, err
 	}
-	wait := waitOf(q.Values)
-	waiting, cancel := context.WithTimeout(ctx, wait+rand.N(wait/waitSpread+1))
+	waiting, cancel := h.waitContext(ctx, q)
 	defer cancel()
-	defer context.AfterFunc(h.life, cancel)() // then the time is over, too
 	what.After = q.index
-	at, _, err := h.await(ctx, waiting, what)
+	at, _, err := await(ctx, waiting, h.watcher, what)
 	if err != nil {
 		return 0, err
 	}
 	f, err := h.reread(ctx, read)
 	if err == nil && f.none && at < q.index {
 		what.After = at
-		if at, _, err = h.await(ctx, waiting, what); err != nil {
+		if at, _, err = await(ctx, waiting, h.watcher, what); err != nil {
 			return 0, err
 		}
 		f, err = h.reread(ctx, read)
@@ -112,8 +104,8 @@ func (h *Handler) blocked(ctx context.Context, q query, what backend.WatchQuery,
 }
 
 // await watches until the state is another, or waiting is over.
-func (h *Handler) await(ctx, waiting context.Context, what backend.WatchQuery) (index uint64, over bool, err error) {
-	index, err = h.watcher.Watch(waiting, what)
+func await(ctx, waiting context.Context, watcher backend.Watcher, what backend.WatchQuery) (index uint64, over bool, err error) {
+	index, err = watcher.Watch(waiting, what)
 	if err != nil && ctx.Err() == nil && waiting.Err() != nil && backend.CodeOf(err) == backend.NoQuorum {
 		return what.After, true, nil
 	}
@@ -152,7 +144,11 @@ func (h *Handler) watch(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(h.life, cancel)()
-	index, err := h.watcher.Watch(ctx, what)
+	watch := h.watcher.Watch
+	if callerOf(ctx).filtered.Load() {
+		watch = h.watchReadable
+	}
+	index, err := watch(ctx, what)
 	switch {
 	case err != nil && h.life.Err() != nil && r.Context().Err() == nil:
 		return backend.Errorf(backend.NotReady, what.Key+what.Prefix, "the agent is stopping; watch again, at another one")
@@ -160,6 +156,16 @@ func (h *Handler) watch(w http.ResponseWriter, r *http.Request) error {
 		return asError(err, what.Key+what.Prefix, false)
 	}
 	return writeJSON(w, r, http.StatusOK, wireWatch{Index: index})
+}
+
+// watchReadable watches a prefix of which the caller may read only a part. Its index names the
+// state of the readable keys, and changes of other keys do not end it.
+func (h *Handler) watchReadable(ctx context.Context, what backend.WatchQuery) (uint64, error) {
+	if err := h.limits().CheckWatch(what); err != nil {
+		return 0, err
+	}
+	_, index, err := h.blockedState(ctx, query{index: what.After}, backend.ListQuery{Prefix: what.Prefix})
+	return index, err
 }
 
 // Watch waits with GET /v1/chord/watch. At most maxWatching calls wait at a time;

@@ -56,7 +56,7 @@ func (h *Handler) kvPut(key string) answer {
 		}
 		index, err := h.cfg.Backend.Put(r.Context(), key, value, opts)
 		if err == nil {
-			h.setChanged(w, index)
+			setChanged(w, r, index)
 		}
 		_, conditional := opts.If.Index()
 		return writeOutcome(w, r, key, conditional, err)
@@ -71,7 +71,7 @@ func (h *Handler) hold(op backend.TxnOp) answer {
 		}
 		res, err := h.txns().Txn(r.Context(), []backend.TxnOp{op})
 		if err == nil {
-			h.setChanged(w, res.Results[0].Entry.ModifyIndex)
+			setChanged(w, r, res.Results[0].Entry.ModifyIndex)
 		}
 		return writeOutcome(w, r, op.Key, true, single(err))
 	}
@@ -89,8 +89,8 @@ func single(err error) error {
 }
 
 // setChanged tells the index of a change.
-func (h *Handler) setChanged(w http.ResponseWriter, index uint64) {
-	h.seen(index)
+func setChanged(w http.ResponseWriter, r *http.Request, index uint64) {
+	callerOf(r.Context()).seen(index)
 	w.Header().Set(headerIndex, strconv.FormatUint(index, 10))
 }
 
@@ -111,12 +111,12 @@ func writeOutcome(w http.ResponseWriter, r *http.Request, key string, conditiona
 // readValue reads the body of a PUT, never more than the limit.
 func (h *Handler) readValue(w http.ResponseWriter, r *http.Request, key string) ([]byte, error) {
 	limit := h.limits().MaxValueSize
-	value, over, err := readBody(w, r, int64(limit))
+	value, over, err := readBody(w, r, int64(limit), key)
 	switch {
 	case over > 0:
 		return nil, h.tooLarge(key, over, limit)
 	case err != nil:
-		return nil, backend.Errorf(backend.Invalid, key, "the value did not arrive whole: %w", err)
+		return nil, err
 	}
 	return value, nil
 }

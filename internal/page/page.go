@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/access"
 )
 
 //go:embed assets
@@ -24,6 +25,8 @@ const (
 	// patience is how long the API may take for a page, connection how long the caller may.
 	patience   = 10 * time.Second
 	connection = time.Minute
+	// refusedForm is for how long the rest of a refused form may arrive before the connection closes.
+	refusedForm = 2 * time.Second
 
 	tokenCookie = "chord_token"
 	themeCookie = "chord_theme"
@@ -122,17 +125,22 @@ func (h *Handler) visit(w http.ResponseWriter, r *http.Request, name string) {
 	case view == nil:
 		http.NotFound(w, r)
 		return
-	case r.Method == http.MethodPost:
+	case r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != http.MethodPost:
+		w.Header().Set("Allow", "GET, HEAD, POST")
+		http.Error(w, http.StatusText(http.StatusMethodNotAllowed), http.StatusMethodNotAllowed)
+		return
+	}
+	if err := h.preflight(r, v.token); err != nil {
+		v.refuse(err)
+		return
+	}
+	if r.Method == http.MethodPost {
 		done, err := v.receive(name)
 		if err != nil {
 			v.fail(err)
 			return
 		}
 		defer done()
-	case r.Method != http.MethodGet && r.Method != http.MethodHead:
-		w.Header().Set("Allow", "GET, HEAD, POST")
-		http.Error(w, http.StatusText(http.StatusMethodNotAllowed), http.StatusMethodNotAllowed)
-		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
 	defer cancel()
@@ -140,6 +148,31 @@ func (h *Handler) visit(w http.ResponseWriter, r *http.Request, name string) {
 	if err := view(); err != nil {
 		v.fail(err)
 	}
+}
+
+// preflight asks the API's gate whether the holder of a token may see a view or send a form.
+func (h *Handler) preflight(r *http.Request, token string) error {
+	var decision access.Preflight
+	question := r.Clone(access.WithPreflight(r.Context(), &decision))
+	question.Body, question.ContentLength = http.NoBody, 0
+	// The web UI takes a token from its cookie only.
+	query := r.URL.Query()
+	query.Del("token")
+	question.URL.RawQuery, question.Header = query.Encode(), http.Header{"X-Consul-Token": {token}}
+	h.api.ServeHTTP(&answer{header: http.Header{}}, question)
+	if !decision.Admitted && decision.Err == nil {
+		return backend.Errorf(backend.Internal, "", "the API declares no right for %s %s", r.Method, r.URL.Path)
+	}
+	return decision.Err
+}
+
+// refuse shows why a request was not admitted, without waiting for its form.
+func (v *visit) refuse(err error) {
+	if v.r.ContentLength != 0 && v.r.ProtoMajor == 1 {
+		v.w.Header().Set("Connection", "close")
+		_ = http.NewResponseController(v.w).SetReadDeadline(time.Now().Add(refusedForm))
+	}
+	v.fail(err)
 }
 
 // client returns a client of this agent for the holder of a token.

@@ -1,0 +1,189 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// Change is a change that somebody made, or tried to make, through the API.
+type Change struct {
+	Time time.Time `json:"time"`
+	// Token is the accessor of the caller's token, and TokenName its description, as they were
+	// when the request arrived. Both are empty for an unknown token and in a ring without tokens.
+	Token     string `json:"token,omitempty"`
+	TokenName string `json:"token_name,omitempty"`
+	From      string `json:"from"`
+	// What names the operation: "put", "delete", "PUT /v1/agent/leave".
+	What string `json:"what"`
+	Key  string `json:"key,omitempty"`
+	// Object names the token, policy, session, service, check or members that were changed.
+	Object string `json:"object,omitempty"`
+	// Error says why nothing was changed, or why the outcome is unknown.
+	Error string `json:"error,omitempty"`
+}
+
+// maxAuditText bounds each field of a line in the audit log except the key, in bytes.
+const maxAuditText = 512
+
+// An auditRule says what the requests of a route write to the audit log.
+type auditRule struct {
+	when auditWhen
+	// what names the operation; if it is empty, the method and the path do.
+	what string
+	key  target
+	// showName allows the name that ends the path into the log. Without it, the name could be a
+	// secret that was pasted in the wrong place, and is logged only if the handler confirms it.
+	showName bool
+}
+
+type auditWhen uint8
+
+const (
+	auditNever auditWhen = 1 + iota
+	// auditRefused logs a request if it was refused for lack of a right, or if its handler
+	// reports a change.
+	auditRefused
+	auditAlways
+)
+
+var (
+	unlogged = auditRule{when: auditNever}
+	// logPath logs the method and the whole path.
+	logPath = auditRule{when: auditAlways, showName: true}
+	// logID is logPath for a path that ends with an ID which looks like a secret.
+	logID = auditRule{when: auditAlways}
+	// logRefusals is for requests that usually change nothing, such as renewals.
+	logRefusals = auditRule{when: auditRefused}
+	// logOperations logs each write of a transaction. A transaction that is refused before its
+	// operations are known gets a single line.
+	logOperations = auditRule{when: auditRefused}
+)
+
+// logKey logs an operation on a key.
+func logKey(what string, key target) auditRule {
+	return auditRule{when: auditAlways, what: what, key: key}
+}
+
+// logRefusedKey is logKey for a write in an interactive transaction, which its commit logs.
+func logRefusedKey(what string, key target) auditRule {
+	return auditRule{when: auditRefused, what: what, key: key}
+}
+
+// auditDetails holds what a handler adds to the audit log's record of its request.
+type auditDetails struct {
+	changed     bool
+	key, object string
+	operations  []auditedOperation
+}
+
+// An auditedOperation is one write of a transaction.
+type auditedOperation struct {
+	what, key string
+	// err is the operation's own error, if it has one.
+	err *backend.Error
+}
+
+// changes reports that the request changes the named object. The handler must know that the name
+// is not a secret, for example because it found an object with that ID.
+func (c *caller) changes(object string) {
+	c.audit.changed, c.audit.object = true, object
+}
+
+// writeAudit logs a request that has been answered. The response's headers carry the outcome,
+// also that of a lost cas, which is answered with 200.
+func (c *caller) writeAudit(response http.Header, aborted bool) {
+	if c.h.cfg.Audit == nil || c.endpoint == nil || c.endpoint.audit.when == auditNever {
+		return
+	}
+	err := readError(response)
+	if aborted {
+		err = backend.Errorf(backend.UnknownOutcome, "", "the response was aborted")
+	}
+	c.log(err)
+}
+
+// log writes the lines of a request that ended with err.
+func (c *caller) log(err *backend.Error) {
+	rule := c.endpoint.audit
+	refused := err != nil && err.Code == backend.Unauthorized
+	changed := c.audit.changed || len(c.audit.operations) > 0
+	if c.h.cfg.Audit == nil || rule.when == auditNever || rule.when == auditRefused && !refused && !changed {
+		return
+	}
+	line := Change{Time: time.Now(), From: c.from, Object: clip(c.audit.object, maxAuditText)}
+	if r := c.admitted.Load(); r != nil {
+		line.Token, line.TokenName = r.Accessor, clip(r.Name, maxAuditText)
+	}
+	emit := func(what, key, failure string) {
+		line.What, line.Key, line.Error = clip(what, maxAuditText), clip(key, maxEchoedName), clip(failure, maxAuditText)
+		c.h.cfg.Audit(line)
+	}
+	for _, op := range c.audit.operations {
+		switch {
+		case op.err != nil:
+			emit(op.what, op.key, bodyText(op.err))
+		case err != nil:
+			emit(op.what, op.key, "the transaction failed: "+err.Code.String())
+		default:
+			emit(op.what, op.key, "")
+		}
+	}
+	if len(c.audit.operations) > 0 {
+		return
+	}
+	key, failure := c.audit.key, ""
+	if rule.key != nil {
+		key = cmp.Or(key, rule.key(c))
+	}
+	if err != nil {
+		failure = bodyText(err)
+		if c.name != "" && !c.showsName() {
+			failure = strings.ReplaceAll(failure, c.name, "...")
+		}
+	}
+	emit(cmp.Or(rule.what, c.endpoint.method+" "+c.safePath()), key, failure)
+}
+
+// showsName reports whether the name that ends the path may be logged.
+func (c *caller) showsName() bool {
+	e := c.endpoint
+	return e.audit.showName || e.audit.key != nil || e.lane == keyQueryLane || c.name == c.audit.object
+}
+
+// safePath returns the path of a routed request without anything that could be a secret.
+func (c *caller) safePath() string {
+	switch {
+	case !c.endpoint.named:
+		return c.endpoint.path
+	case c.name == "":
+		return strings.TrimSuffix(c.endpoint.path, "/")
+	case c.showsName():
+		return c.endpoint.path + clip(c.name, maxEchoedName)
+	}
+	return c.endpoint.path + "..."
+}
+
+// loggedPath is safePath for any request. Of a path without a route it keeps the first three
+// segments: Consul's former ACL endpoints, such as /v1/acl/info/SECRET, go on with a secret.
+func (c *caller) loggedPath(r *http.Request) string {
+	if c.endpoint != nil {
+		return c.safePath()
+	}
+	segments := strings.SplitN(r.URL.Path, "/", 5)
+	if len(segments) == 5 {
+		segments[4] = "..."
+	}
+	return clip(strings.Join(segments, "/"), maxAuditText)
+}
+
+// clip shortens text to about limit bytes and marks the cut.
+func clip(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit], "") + "..."
+}

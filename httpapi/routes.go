@@ -1,0 +1,177 @@
+package httpapi
+
+import (
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/access"
+)
+
+// A route declares one endpoint. The gate (gate.go) enforces the declaration, so a handler
+// neither checks the declared right nor writes to the audit log.
+type route struct {
+	// pattern is "METHOD /path". A final "*" stands for a name, which is never cleaned. A final
+	// "?param" restricts the route to requests with that query parameter; the first match wins.
+	pattern string
+	right   requirement
+	audit   auditRule
+	lane    lane
+	// serve returns the handler for the name that ends the path.
+	serve func(h *Handler, name string) answer
+}
+
+// routeTable lists everything that an agent serves over HTTP.
+func routeTable() []route {
+	const (
+		txns     = backend.CanTransact
+		sessions = backend.CanKeepSessions
+	)
+	var (
+		readAgent    = onThisNode(access.Read, access.Agent)
+		readACL      = global(access.Read, access.Tokens)
+		writeACL     = global(access.Write, access.Tokens)
+		operate      = global(access.Write, access.Operator)
+		anyKey       = onAny(access.Read, access.Key)
+		writeAnyKey  = onAny(access.Write, access.Key)
+		seeSessions  = filtered(access.Session)
+		seeNodes     = filtered(access.Node)
+		changeCheck  = either(onAny(access.Write, access.Service), onThisNode(access.Write, access.Node))
+		writeService = onAny(access.Write, access.Service)
+		writeSession = onAny(access.Write, access.Session)
+	)
+	return []route{
+		// Keys.
+		{"GET /v1/kv/*?keys", filteredKeys(pathName), unlogged, keyQueryLane, (*Handler).kvGet},
+		{"GET /v1/kv/*?recurse", filteredKeys(pathName), unlogged, keyQueryLane, (*Handler).kvGet},
+		{"GET /v1/kv/*", onKey(access.Read, pathName), unlogged, keyQueryLane, (*Handler).kvGet},
+		{"PUT /v1/kv/*?acquire", onKey(access.Write, pathName), logKey("txn lock", pathName), dataLane, (*Handler).kvPut},
+		{"PUT /v1/kv/*?release", onKey(access.Write, pathName), logKey("txn unlock", pathName), dataLane, (*Handler).kvPut},
+		{"PUT /v1/kv/*", onKey(access.Write, pathName), logKey("put", pathName), dataLane, (*Handler).kvPut},
+		{"DELETE /v1/kv/*?recurse", onTree(access.Write, pathName), logKey("txn delete-tree", pathName), dataLane, (*Handler).kvDelete},
+		{"DELETE /v1/kv/*", onKey(access.Write, pathName), logKey("delete", pathName), dataLane, (*Handler).kvDelete},
+		{"GET /v1/chord/list", filteredKeys(param("prefix")), unlogged, dataLane, plain((*Handler).list)},
+		{"GET /v1/chord/watch", watchedKeys, unlogged, watchLane, plain((*Handler).watch)},
+		{"POST /v1/chord/pop/*", onKey(access.Write, pathName), logKey("pop", pathName), dataLane, (*Handler).pop},
+		{"POST /v1/chord/popitem", onTree(access.Write, allKeys), logKey("pop", allKeys), dataLane, plain((*Handler).popItem)},
+		{"POST /v1/chord/fence", onKey(access.Write, param("fence_key")), logKey("fence", param("fence_key")), dataLane, capable(backend.CanFence, (*Handler).fence)},
+		{"GET /v1/chord/limits", public, unlogged, dataLane, plain((*Handler).showLimits)},
+
+		// Transactions. Each operation needs the right that verbTable names.
+		{"PUT /v1/txn", anyKey, logOperations, dataLane, capable(txns, (*Handler).txn)},
+		{"POST /v1/chord/txn", anyKey, logOperations, dataLane, capable(txns, (*Handler).ownTxn)},
+		{"POST /v1/chord/tx/begin", anyKey, logRefusals, dataLane, capable(txns, (*Handler).beginTx)},
+		{"POST /v1/chord/tx/get", onKey(access.Read, param("key")), unlogged, dataLane, inTx(false, (*Handler).txGet)},
+		{"POST /v1/chord/tx/list", allOf(anyKey, filteredKeys(param("prefix"))), unlogged, dataLane, inTx(false, (*Handler).txList)},
+		{"POST /v1/chord/tx/put", onKey(access.Write, param("key")), logRefusedKey("tx put", param("key")), dataLane, inTx(false, (*Handler).txPut)},
+		{"POST /v1/chord/tx/delete", onKey(access.Write, param("key")), logRefusedKey("tx delete", param("key")), dataLane, inTx(false, (*Handler).txDelete)},
+		{"POST /v1/chord/tx/commit", anyKey, logOperations, dataLane, inTx(true, (*Handler).txCommit)},
+		{"POST /v1/chord/tx/rollback", anyKey, unlogged, dataLane, inTx(true, (*Handler).txRollback)},
+
+		// Sessions. The handler then checks the node that the stored session belongs to.
+		{"PUT /v1/session/create", writeSession, logID, dataLane, capable(sessions, (*Handler).createSession)},
+		{"PUT /v1/session/renew/*", writeSession, logRefusals, dataLane, (*Handler).renewSession},
+		{"PUT /v1/session/destroy/*", writeSession, logID, dataLane, (*Handler).destroySession},
+		{"GET /v1/session/info/*", seeSessions, unlogged, queryLane, (*Handler).sessionInfo},
+		{"GET /v1/session/node/*", seeSessions, unlogged, queryLane, (*Handler).nodeSessions},
+		{"GET /v1/session/list", seeSessions, unlogged, queryLane, capable(sessions, (*Handler).listSessions)},
+		{"GET /v1/chord/locks/*", onAny(access.Read, access.Session), unlogged, dataLane, (*Handler).locks},
+
+		// Services and checks. The handler then checks the new service and the one it replaces.
+		{"PUT /v1/agent/service/register", writeService, logPath, dataLane, plain((*Handler).registerService)},
+		{"PUT /v1/agent/service/deregister/*", writeService, logPath, dataLane, withID((*Handler).deregisterService)},
+		{"PUT /v1/agent/check/register", changeCheck, logPath, dataLane, plain((*Handler).registerCheck)},
+		{"PUT /v1/agent/check/deregister/*", changeCheck, logPath, dataLane, withID((*Handler).deregisterCheck)},
+		{"PUT /v1/agent/check/update/*", changeCheck, logRefusals, dataLane, withID((*Handler).updateCheck)},
+		{"PUT /v1/agent/check/pass/*", changeCheck, logRefusals, dataLane, withID(toldCheck(passing))},
+		{"PUT /v1/agent/check/warn/*", changeCheck, logRefusals, dataLane, withID(toldCheck(warning))},
+		{"PUT /v1/agent/check/fail/*", changeCheck, logRefusals, dataLane, withID(toldCheck(critical))},
+		{"GET /v1/agent/services", filtered(access.Service), unlogged, operatorLane, plain((*Handler).agentServices)},
+		{"GET /v1/agent/checks", filtered(access.Service, access.Node), unlogged, operatorLane, plain((*Handler).agentChecks)},
+		{"GET /v1/catalog/datacenters", public, unlogged, dataLane, plain((*Handler).datacenters)},
+		{"GET /v1/catalog/nodes", seeNodes, unlogged, queryLane, wholeCatalog(catalog.nodes)},
+		{"GET /v1/catalog/services", seeNodes, unlogged, queryLane, wholeCatalog(catalog.services)},
+		{"GET /v1/catalog/node/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.node)},
+		{"GET /v1/catalog/service/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.service)},
+		{"GET /v1/health/node/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.nodeHealth)},
+		{"GET /v1/health/service/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.serviceHealth)},
+		{"GET /v1/health/state/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.state)},
+
+		// Tokens and policies.
+		{"PUT /v1/acl/bootstrap", firstToken, logID, dataLane, aclPlain((*Handler).bootstrap)},
+		{"GET /v1/acl/token/self", knownToken, unlogged, dataLane, (*Handler).ownToken},
+		{"GET /v1/acl/token/self/*", knownToken, unlogged, dataLane, (*Handler).ownToken},
+		{"GET /v1/acl/tokens", readACL, unlogged, dataLane, aclPlain((*Handler).tokens)},
+		{"GET /v1/acl/token/*", readACL, unlogged, dataLane, managesNamed(access.Read, (*Handler).readToken)},
+		{"PUT /v1/acl/token/*", writeACL, logID, dataLane, managesNamed(access.Write, (*Handler).putToken)},
+		{"DELETE /v1/acl/token/*", writeACL, logID, dataLane, managesNamed(access.Write, (*Handler).deleteToken)},
+		{"GET /v1/acl/policies", readACL, unlogged, dataLane, aclPlain((*Handler).policies)},
+		{"GET /v1/acl/policy/name/*", readACL, unlogged, dataLane, managesNamed(access.Read, (*Handler).readPolicy)},
+		{"GET /v1/acl/policy/*", readACL, unlogged, dataLane, managesNamed(access.Read, (*Handler).readPolicy)},
+		{"PUT /v1/acl/policy/*", writeACL, logID, dataLane, managesNamed(access.Write, (*Handler).putPolicy)},
+		{"DELETE /v1/acl/policy/*", writeACL, logID, dataLane, managesNamed(access.Write, (*Handler).deletePolicy)},
+
+		// The agent and the ring.
+		{"GET /v1/health", public, unlogged, statusLane, plain((*Handler).health)},
+		{"GET /v1/status/leader", public, unlogged, operatorLane, plain((*Handler).leader)},
+		{"GET /v1/status/peers", public, unlogged, operatorLane, plain((*Handler).peers)},
+		{"GET /v1/agent/version", public, unlogged, operatorLane, plain((*Handler).agentVersion)},
+		{"GET /v1/agent/self", readAgent, unlogged, statusLane, plain((*Handler).self)},
+		{"GET /v1/agent/host", readAgent, unlogged, statusLane, plain((*Handler).agentHost)},
+		{"GET /v1/agent/metrics", readAgent, unlogged, statusLane, plain((*Handler).metrics)},
+		{"GET /v1/agent/recent", readAgent, unlogged, statusLane, plain((*Handler).recent)},
+		{"GET /v1/agent/members", seeNodes, unlogged, statusLane, plain((*Handler).members)},
+		{"GET /v1/ring", readAgent, unlogged, statusLane, plain((*Handler).ring)},
+		{"GET /v1/ring/status", readAgent, unlogged, statusLane, plain((*Handler).statuses)},
+		{"GET /v1/ring/locate/*", onKey(access.Read, pathName), unlogged, operatorLane, (*Handler).locate},
+		{"PUT /v1/agent/leave", onThisNode(access.Write, access.Agent), logPath, leaveLane, plain((*Handler).leave)},
+		{"PUT /v1/agent/force-leave/*", operate, logPath, operatorLane, (*Handler).forceLeave},
+		{"POST /v1/ring/remove", operate, logPath, operatorLane, plain((*Handler).remove)},
+		// The cursor and the problems of a verification name keys, sessions and token records.
+		{"POST /v1/ring/verify", allOf(global(access.Read, access.Operator), onTree(access.Read, allKeys), onEvery(access.Read, access.Session), readACL), logRefusals, operatorLane, plain((*Handler).verify)},
+		{"GET /debug/pprof/*", operate, logPath, operatorLane, (*Handler).profile},
+
+		// Snapshots. A whole snapshot contains the tokens.
+		{"GET /v1/snapshot?prefix", onTree(access.Read, param("prefix")), unlogged, streamLane, withStream((*Handler).takeSnapshot)},
+		{"GET /v1/snapshot", allOf(writeACL, onTree(access.Read, allKeys)), logPath, streamLane, withStream((*Handler).takeSnapshot)},
+		{"PUT /v1/snapshot", allOf(writeACL, operate), logPath, streamLane, withStream((*Handler).restoreSnapshot)},
+
+		// The web UI asks the gate before it reads a form. It then does its work through the
+		// routes above, which check the particular key, session or member and log the change.
+		{"GET /ui/", readAgent, unlogged, pageLane, nil},
+		{"GET /ui/now", readAgent, unlogged, pageLane, nil},
+		{"GET /ui/keys", readAgent, unlogged, pageLane, nil},
+		{"GET /ui/value", onKey(access.Read, param("key")), unlogged, pageLane, nil},
+		{"GET /ui/sessions", readAgent, unlogged, pageLane, nil},
+		{"GET /ui/members", readAgent, unlogged, pageLane, nil},
+		{"POST /ui/keys", allOf(readAgent, writeAnyKey), logRefusals, pageLane, nil},
+		{"POST /ui/sessions", allOf(readAgent, writeSession), logRefusals, pageLane, nil},
+		{"POST /ui/members", allOf(readAgent, operate), logRefusals, pageLane, nil},
+		{"POST /ui/login", public, unlogged, pageLane, nil},
+		{"POST /ui/logout", public, unlogged, pageLane, nil},
+		{"POST /ui/theme", public, unlogged, pageLane, nil},
+	}
+}
+
+// A verbRule declares what an operation of a one-shot transaction needs. Operations that need
+// write get a line in the audit log.
+type verbRule struct {
+	level access.Level
+	// tree means that the key is a prefix. To delete a tree takes the right to all of it; a tree
+	// that is read is filtered like a listing.
+	tree bool
+}
+
+// verbTable lists the verbs of transactions. The guard refuses a verb that is missing here.
+var verbTable = map[backend.Verb]verbRule{
+	backend.VerbGet:            {level: access.Read},
+	backend.VerbGetOrEmpty:     {level: access.Read},
+	backend.VerbGetTree:        {level: access.Read, tree: true},
+	backend.VerbCheckIndex:     {level: access.Read},
+	backend.VerbCheckNotExists: {level: access.Read},
+	backend.VerbCheckSession:   {level: access.Read},
+	backend.VerbSet:            {level: access.Write},
+	backend.VerbCAS:            {level: access.Write},
+	backend.VerbDelete:         {level: access.Write},
+	backend.VerbDeleteCAS:      {level: access.Write},
+	backend.VerbDeleteTree:     {level: access.Write, tree: true},
+	backend.VerbLock:           {level: access.Write},
+	backend.VerbUnlock:         {level: access.Write},
+}
