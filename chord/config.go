@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -101,7 +102,9 @@ type Config struct {
 	lingers bool
 	// loses says which messages of registers get lost; for tests.
 	loses func(m register.Message) bool
-	// disk returns the room of the disk that holds a directory.
+	// storeOptions changes the options of the store; tests give it a small disk.
+	storeOptions func(*store.Options)
+	// disk, unless nil, replaces the store's measurement of its disk; for tests.
 	disk  func(dir string) (room, error)
 	level int              // the highest ring level that the node knows; less in tests of an upgrade
 	wall  func() time.Time // the wall clock; tests set it wrong
@@ -131,9 +134,6 @@ func (c *Config) setDefaults() error {
 	}
 	if c.wall == nil {
 		c.wall = time.Now
-	}
-	if c.disk == nil {
-		c.disk = measureDisk
 	}
 	if c.level == 0 {
 		c.level = ring.Level

@@ -5,45 +5,49 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
-// A member whose disk is nearly full takes nothing that is larger than what it has, so that
-// its store does not fail and deletes go on. To the others it is like one that does not
-// answer: they go on without it as long as a key has a quorum of owners with room.
+// A member protects its disk in two stages, so that its store does not fail and deletes go on:
+//
+//   - While the disk is full, it refuses writes that make a value larger.
+//   - While the store is exhausted, which means that its reserve is nearly gone too, it refuses
+//     every write that stores a value. That includes deletes in transactions and fenced deletes,
+//     which store the old value once more until they are decided.
+//
+// To the other members a refusal looks like a lost message. They go on as long as a key has a
+// quorum of owners with free space.
 
-const (
-	// crowdedAt is the part of a disk in use from which on a member warns.
-	crowdedAt = 0.85
-	// A disk is full where less is free than a twentieth of it, but for leastRoom and mostRoom,
-	// and a quarter of a small one: what the store needs to tidy up.
-	leastRoom = 256 << 20
-	mostRoom  = 2 << 30
-)
+// crowdedAt is the share of a disk in use from which a member warns.
+const crowdedAt = 0.85
 
-// room is how much a disk has.
+// room is the space of a disk.
 type room struct{ free, total uint64 }
 
-func (r room) known() bool { return r.total > 0 }
+// full reports whether a member must stop growing.
+func (r room) full() bool { return store.Space{Free: r.free, Total: r.total}.Full() }
 
-// full reports whether a member is to take no more.
-func (r room) full() bool {
-	keep := min(max(r.total/20, leastRoom), mostRoom, r.total/4)
-	return r.known() && r.free < keep
-}
-
-// crowded reports whether somebody is to make room.
+// crowded reports whether an operator should make room.
 func (r room) crowded() bool {
-	return r.known() && (float64(r.total-r.free) > crowdedAt*float64(r.total) || r.full())
+	return float64(r.total-r.free) > crowdedAt*float64(r.total) || r.full()
 }
 
-// lookAtDisk measures the disk and tells the others where that changes something.
+func (n *Node) measureDisk() (room, error) {
+	if n.cfg.disk != nil {
+		return n.cfg.disk(n.cfg.DataDir)
+	}
+	s := n.store.MeasureSpace()
+	return room{s.Free, s.Total}, nil
+}
+
+// lookAtDisk measures the disk, and tells the other nodes when it becomes full or has room again.
 func (n *Node) lookAtDisk() {
 	if n.store == nil || n.cfg.Memory {
 		return
 	}
-	r, err := n.cfg.disk(n.cfg.DataDir)
+	r, err := n.measureDisk()
 	if err != nil {
-		return // nothing is known; what fails in the store says so itself
+		return // the store reports its own failures
 	}
 	before := n.disk.Swap(&r)
 	if was := before != nil && before.full(); was != r.full() {
@@ -52,7 +56,9 @@ func (n *Node) lookAtDisk() {
 		} else {
 			n.log.Info("the disk has room again", "dir", n.cfg.DataDir, "free", r.free)
 		}
-		_ = n.gossip.SetFull(r.full()) // the node says nothing that can not be said
+	}
+	if n.gossip.Self().Full != r.full() {
+		_ = n.gossip.SetFull(r.full()) // a flag cannot make the node's metadata invalid
 	}
 	if m := n.cfg.Metrics; m != nil {
 		m.SetGauge([]string{"disk", "free", "bytes"}, float32(r.free))
@@ -60,33 +66,65 @@ func (n *Node) lookAtDisk() {
 	}
 }
 
+// diskFull reports whether the disk is full. A fast writer fills a disk between two periodic
+// measurements, so it also consults the store, which measures as it writes.
 func (n *Node) diskFull() bool {
 	r := n.disk.Load()
+	if (r == nil || !r.full()) && n.store != nil && n.store.Space().Full() {
+		n.lookAtDisk()
+		r = n.disk.Load()
+	}
 	return r != nil && r.full()
 }
 
-// grows reports whether a key would have more data here than it has.
+// grows reports whether a cell with size bytes of data needs space that a full disk cannot spare.
 func (n *Node) grows(key string, size int) bool {
-	if strings.HasPrefix(key, internalPrefix) {
+	if size == 0 || strings.HasPrefix(key, internalPrefix) {
 		return false // transactions and sessions have to end
+	}
+	if n.store.Exhausted() {
+		return true
 	}
 	cell, _, err := n.store.Load(key)
 	return err == nil && size > cell.Value.Size()
 }
 
-// noRoom returns an error for a change that would fill the disk of this node further.
+// copiesValue reports whether a change without data of its own stores a value again. That is
+// also so for resolving an intent, unless it deletes the key. Readers do without that.
+func (n *Node) copiesValue(key string, c *register.Change) bool {
+	if c.Kind != register.Place && c.Kind != register.Resolve && len(c.Fences) == 0 || strings.HasPrefix(key, internalPrefix) {
+		return false
+	}
+	cell, _, err := n.store.Load(key)
+	kept := cell.Value
+	if c.Kind == register.Resolve && c.Over.Committed {
+		kept = kept.Applied()
+	}
+	return err == nil && len(kept.Data) > 0
+}
+
+// noRoom returns an error for a change that this node's disk has no space for.
 func (n *Node) noRoom(key string, c *register.Change) error {
-	if len(c.Data) == 0 || !n.diskFull() || !n.grows(key, len(c.Data)) {
+	if !n.diskFull() {
 		return nil
 	}
 	r := n.disk.Load()
-	return backend.Errorf(backend.NotReady, key, "the disk of this member is nearly full (%d MiB of %d are free): it stores nothing more until there is room. Delete keys, or give it a larger disk; other members may have room", r.free>>20, r.total>>20)
+	switch {
+	case n.grows(key, len(c.Data)):
+		return backend.Errorf(backend.NotReady, key, "the disk of this member is nearly full (%d MiB of %d are free): it stores nothing more until there is room. Delete keys, or give it a larger disk; other members may have room", r.free>>20, r.total>>20)
+	case !n.store.Exhausted() || !n.copiesValue(key, c):
+		return nil
+	case c.Kind == register.Place:
+		// On this code a recursive delete goes on key by key.
+		return backend.Errorf(backend.TooLarge, key, "the transaction is too large for the space left on the disk of this member; delete keys without a transaction, or give it a larger disk")
+	}
+	return backend.Errorf(backend.NotReady, key, "the disk of this member has no space left for anything but plain deletes; delete keys without a fence or a transaction, or give it a larger disk")
 }
 
-// drops reports whether this node does not take a message, since its disk is full.
+// drops reports whether this node ignores a message because its disk is full.
 func (n *Node) drops(m *register.Message) bool {
 	if !m.Writes() || !n.diskFull() {
 		return false
 	}
-	return m.Size() > 0 && n.grows(m.Key, m.Size())
+	return n.grows(m.Key, m.Size()) || m.Change != nil && n.store.Exhausted() && n.copiesValue(m.Key, m.Change)
 }

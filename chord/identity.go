@@ -48,6 +48,9 @@ func (n *Node) identify() (boot uint64, conf *ring.Configuration, err error) {
 // removed, and did not come to empty it, is emptied: no identity returns.
 func (n *Node) openStore() (err error) {
 	opts := store.Options{Dir: n.cfg.DataDir, Memory: n.cfg.Memory, Logger: n.log.Named("store"), Metrics: n.cfg.Metrics, OnFail: n.fail}
+	if n.cfg.storeOptions != nil {
+		n.cfg.storeOptions(&opts)
+	}
 	if n.store, err = store.Open(opts); err != nil {
 		return err
 	}

@@ -60,15 +60,14 @@ type Node struct {
 	wg     sync.WaitGroup
 	closed atomic.Bool
 
-	views     views
-	lists     sharedLists
-	disk      atomic.Pointer[room] // nil where nothing is known
-	clocks    clocks
-	lags      lags
-	overdue   atomic.Int64  // see lookAtStall
-	syncRate  atomic.Int64  // Config.SyncRate as it is now
-	tidying   *rate.Limiter // of what forgets, in bytes
-	forgotten atomic.Uint64 // cells dropped here: tombstones, and what others own
+	views    views
+	lists    sharedLists
+	disk     atomic.Pointer[room] // nil where nothing is known
+	clocks   clocks
+	lags     lags
+	overdue  atomic.Int64  // see lookAtStall
+	syncRate atomic.Int64  // Config.SyncRate as it is now
+	tidying  *rate.Limiter // of what forgets, in bytes
 
 	activating sync.Mutex
 

@@ -121,7 +121,6 @@ func (n *Node) purge(st *ringState) {
 		if err != nil {
 			return // the store has failed or was closed, and the node with it
 		}
-		n.forgotten.Add(uint64(dropped))
 		if dropped > 0 {
 			n.log.Info("dropped what belongs to others now", "epoch", st.placement.Configuration().Epoch, "keys", dropped)
 		}

@@ -48,13 +48,7 @@ type tombstoneGC struct {
 	passes int
 	// empty is the store's counter before the last pass that met nothing that may have to go one day.
 	empty uint64
-	// dropped is what Node.forgotten was when the disk last got its room back.
-	dropped int
 }
-
-// reclaimAfter is how many dropped cells are worth giving their room back to the
-// disk, which rewrites what is left.
-const reclaimAfter = 20_000
 
 // maxSightings bounds the tombstones that a tombstoneGC knows the age of. Others have
 // to wait until some of these are forgotten.
@@ -143,9 +137,7 @@ func (n *Node) onTombstones(ctx context.Context, req *tombstonesRequest) (*tombs
 	for i, result := range results {
 		select {
 		case res := <-result:
-			if reply.Yes[i] = res.Outcome == register.Done; reply.Yes[i] {
-				n.forgotten.Add(1)
-			}
+			reply.Yes[i] = res.Outcome == register.Done
 		case <-ctx.Done():
 			return nil, &mesh.RemoteError{Code: codeStore, Message: "the disk did not sync in time"}
 		case <-n.ctx.Done():
@@ -159,9 +151,6 @@ func (n *Node) onTombstones(ctx context.Context, req *tombstonesRequest) (*tombs
 func (f *tombstoneGC) run() {
 	for {
 		found, err := f.pass(f.node.ctx)
-		if !found {
-			f.reclaim()
-		}
 		if err != nil && f.node.ctx.Err() == nil {
 			f.node.log.Debug("forgetting is held up", "error", err)
 		}
@@ -171,18 +160,6 @@ func (f *tombstoneGC) run() {
 		}
 		if pause(f.node.ctx, min(rest, max(f.node.cfg.forgetAge, forgetSoon))) != nil {
 			return
-		}
-	}
-}
-
-// reclaim gives the disk its room back when enough was forgotten here, whoever saw
-// to it.
-func (f *tombstoneGC) reclaim() {
-	n := f.node
-	if forgotten := int(n.forgotten.Load()); forgotten-f.dropped >= reclaimAfter {
-		f.dropped = forgotten
-		if err := n.store.Reclaim(n.ctx); err != nil && n.ctx.Err() == nil {
-			n.log.Warn("the disk did not get back what was forgotten", "error", err)
 		}
 	}
 }

@@ -173,8 +173,13 @@ func (s *Store) commitAll() {
 		if len(batch) > 0 {
 			scratch = s.commitBatch(batch, scratch)
 		}
+		written := 0
+		for i := range batch {
+			written += batch[i].bytes
+		}
 		clear(batch)
 		clear(barriers)
+		s.throttle(uint64(written))
 	}
 }
 
@@ -287,12 +292,13 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 				}
 			} else if scratch = appendCellKey(scratch[:0], w.Key); w.Drop {
 				if err = b.Delete(scratch, nil); err == nil {
-					err = s.keepFenced(b, w.Key, nil)
+					err = errors.Join(s.keepFenced(b, w.Key, nil), s.noteGarbage(w.Key, 0))
 				}
 			} else {
 				cells++
+				before := b.Len()
 				if scratch, err = setCell(b, scratch, w.Cell); err == nil {
-					err = errors.Join(index(b, w.Key, &w.Cell.Value), s.keepFenced(b, w.Key, &w.Cell))
+					err = errors.Join(s.noteGarbage(w.Key, b.Len()-before), index(b, w.Key, &w.Cell.Value), s.keepFenced(b, w.Key, &w.Cell))
 				}
 			}
 			if err != nil {
@@ -304,6 +310,7 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 	err := s.apply(b)
 	if err == nil {
 		s.fencedWritten()
+		s.compactor.garbage.publish()
 	}
 	return scratch, err
 }

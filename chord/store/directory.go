@@ -19,6 +19,7 @@ const (
 	formatTmpName = "FORMAT.tmp"
 	lockName      = "LOCK"
 	databaseName  = "db"
+	reserveName   = "reserve"
 )
 
 // directory is a locked data directory.
@@ -28,15 +29,21 @@ type directory struct {
 	lock   io.Closer
 	format format // as it was opened
 
+	reserve *reserve
+
 	writing sync.Mutex // of the file FORMAT, once it is open
 	raised  int        // the format that the file says
+}
+
+func newDirectory(fsys vfs.FS, path string) *directory {
+	return &directory{fs: fsys, path: path, reserve: &reserve{fs: fsys, dir: fsys.PathJoin(path, reserveName)}}
 }
 
 // openDirectory checks, locks and, where it is empty, begins the data directory
 // at path. It changes nothing in a directory that is not ours or of another
 // format.
 func openDirectory(fsys vfs.FS, path string, shards int) (*directory, error) {
-	d := &directory{fs: fsys, path: path}
+	d := newDirectory(fsys, path)
 	if err := d.makeDir(); err != nil {
 		return nil, err
 	}
@@ -178,8 +185,8 @@ func (d *directory) inspect() (ours bool, err error) {
 	slices.Sort(names)
 	for _, name := range names {
 		// A first start that was cut short leaves the first two; a file system of
-		// its own has the third.
-		if name != lockName && name != formatTmpName && name != "lost+found" {
+		// its own has the third; the reserve holds no data.
+		if name != lockName && name != formatTmpName && name != "lost+found" && name != reserveName {
 			return false, fmt.Errorf("data directory %s: it holds %q but no FORMAT file, so it is not a data directory of chord-plugin; name an empty one", d.path, name)
 		}
 	}
@@ -197,6 +204,14 @@ func (d *directory) writeFormat(f format) error {
 }
 
 func (d *directory) replaceFormat(b []byte) error {
+	if err := d.reserve.retry(func() error { return d.renameFormat(b) }); err != nil {
+		return err
+	}
+	return syncDir(d.fs, d.path)
+}
+
+// renameFormat writes a new file and renames it to FORMAT.
+func (d *directory) renameFormat(b []byte) error {
 	tmp := d.join(formatTmpName)
 	f, err := d.fs.Create(tmp, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -209,10 +224,7 @@ func (d *directory) replaceFormat(b []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if err := d.fs.Rename(tmp, d.join(formatName)); err != nil {
-		return err
-	}
-	return syncDir(d.fs, d.path)
+	return d.fs.Rename(tmp, d.join(formatName))
 }
 
 // close releases the lock.
@@ -242,7 +254,7 @@ func (d *directory) explain(doing string, err error) error {
 	case errors.Is(err, syscall.EROFS):
 		hint = "; it is on a read-only file system"
 	case errors.Is(err, syscall.ENOSPC):
-		hint = "; the disk is full"
+		hint = "; the disk is full and the directory has no reserve left: free 64 MiB on it, or enlarge it"
 	}
 	return fmt.Errorf("data directory %s: cannot %s it: %w%s", d.path, doing, err, hint)
 }

@@ -23,7 +23,7 @@ func discard(fsys vfs.FS, path string) error {
 	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	d := &directory{fs: fsys, path: path}
+	d := newDirectory(fsys, path)
 	if ours, err := d.inspect(); err != nil || !ours {
 		return err
 	}
@@ -41,6 +41,10 @@ func discard(fsys vfs.FS, path string) error {
 
 // empty makes the directory a new one, without its database.
 func (d *directory) empty() error {
+	// The reserve goes first, since the new FORMAT file may need its space.
+	if err := d.fs.RemoveAll(d.reserve.dir); err != nil {
+		return d.explain("remove the reserve of", err)
+	}
 	f := d.format
 	f.State = stateNew
 	if err := d.writeFormat(f); err != nil {

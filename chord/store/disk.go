@@ -28,17 +28,24 @@ var errFrozen = errors.New("the disk has failed; this was not written")
 // notes them; an error of anything that changes the disk it notes and hides.
 // From the first noted error on it is frozen: nothing that changes the disk is
 // passed on and all of it seems to succeed. See the package comment.
+//
+// A full disk is an error only once the reserve is used up, and never for a
+// compaction; see disk_compaction.go.
 type disk struct {
 	vfs.FS
 	cause  atomic.Pointer[error]
 	failed chan struct{} // closed after cause is set
 	closed chan struct{} // ends pauses
+
+	volume    *volume
+	abandoned atomic.Pointer[time.Time] // when a compaction last did not fit
+	urgent    atomic.Bool               // a step of the store's own compaction is under way
 }
 
 var _ vfs.FS = (*disk)(nil)
 
-func newDisk(under vfs.FS) *disk {
-	return &disk{FS: under, failed: make(chan struct{}), closed: make(chan struct{})}
+func newDisk(v *volume) *disk {
+	return &disk{FS: v.fs, volume: v, failed: make(chan struct{}), closed: make(chan struct{})}
 }
 
 // err returns why the disk is frozen, or nil.
@@ -74,7 +81,8 @@ func (d *disk) change(op, name string, run func() error) error {
 // open runs an operation that changes the disk and opens a file.
 func (d *disk) open(op, name string, run func() (vfs.File, error)) (vfs.File, error) {
 	if !d.frozen() {
-		f, err := run()
+		var f vfs.File
+		err := d.volume.reserve.retry(func() (err error) { f, err = run(); return err })
 		if err == nil {
 			return &diskFile{File: f, d: d, name: name}, nil
 		}
@@ -100,14 +108,18 @@ func (d *disk) look(op, name string, err error) error {
 // afterwards, and trusts the file system not to keep the marker of a manifest
 // without the manifest.
 func (d *disk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.open("create", name, func() (vfs.File, error) {
-		if strings.HasPrefix(d.PathBase(name), markerPrefix) {
-			if err := syncDir(d.FS, d.PathDir(name)); err != nil {
-				return nil, err
-			}
-		}
-		return d.FS.Create(name, c)
-	})
+	if strings.HasPrefix(d.PathBase(name), markerPrefix) {
+		_ = d.change("create", name, func() error { return syncDir(d.FS, d.PathDir(name)) })
+	}
+	compaction := c == compactionCategory && d.volume.known()
+	if compaction {
+		d.backOff()
+	}
+	f, err := d.open("create", name, func() (vfs.File, error) { return d.FS.Create(name, c) })
+	if file, ok := f.(*diskFile); ok && compaction {
+		return &compactionFile{diskFile: file}, nil
+	}
+	return f, err
 }
 
 func (d *disk) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
@@ -127,7 +139,9 @@ func (d *disk) Link(from, to string) error {
 }
 
 func (d *disk) Rename(from, to string) error {
-	return d.change("rename", from, func() error { return d.FS.Rename(from, to) })
+	return d.change("rename", from, func() error {
+		return d.volume.reserve.retry(func() error { return d.FS.Rename(from, to) })
+	})
 }
 
 func (d *disk) RemoveAll(name string) error {
@@ -179,15 +193,25 @@ type diskFile struct {
 }
 
 func (f *diskFile) Write(p []byte) (int, error) {
-	return len(p), f.d.change("write", f.name, func() error { _, err := f.File.Write(p); return err })
+	return len(p), f.d.change("write", f.name, func() error { return f.writeAll(p) })
+}
+
+// writeAll continues a write that a full disk has cut short, with space from the reserve.
+func (f *diskFile) writeAll(p []byte) error {
+	return f.d.volume.reserve.retry(func() error {
+		n, err := f.File.Write(p)
+		p = p[max(n, 0):]
+		return err
+	})
 }
 
 func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), f.d.change("write", f.name, func() error { _, err := f.File.WriteAt(p, off); return err })
 }
 
+// Preallocate does nothing on a full disk, where the space is needed for other files.
 func (f *diskFile) Preallocate(off, n int64) error {
-	if f.d.frozen() {
+	if v := f.d.volume; f.d.frozen() || v.known() && v.measure().Full() {
 		return nil
 	}
 	return f.File.Preallocate(off, n)

@@ -220,7 +220,7 @@ type unclosable struct{ vfs.File }
 func (unclosable) Close() error { return syscall.EIO }
 
 func TestCloseErrorFreezes(t *testing.T) {
-	d := newDisk(vfs.NewMem())
+	d := newDisk(newVolume(newDirectory(vfs.NewMem(), "")))
 	f := &diskFile{File: unclosable{}, d: d, name: "x.log"}
 	require.NoError(t, f.Close())
 	require.ErrorIs(t, d.err(), syscall.EIO)
@@ -232,7 +232,7 @@ func TestCloseErrorFreezes(t *testing.T) {
 func TestFrozenDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	var ops atomic.Int64
-	d := newDisk(errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error { ops.Add(1); return nil })))
+	d := newDisk(newVolume(newDirectory(errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error { ops.Add(1); return nil })), "")))
 	close(d.closed) // no pauses
 	f, err := d.Create("a", vfs.WriteCategoryUnspecified)
 	require.NoError(t, err)

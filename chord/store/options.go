@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 
 	metrics "github.com/armon/go-metrics"
@@ -30,6 +31,10 @@ const (
 // anew: a directory takes so much of the disk, however little is in it.
 const memTableBytes, memTables = 16 << 20, 3
 
+// tableBytes is the size of a table in the first level, which doubles with each further level, and
+// baseLevelBytes the size of the level below the first. Both are Pebble's defaults.
+const tableBytes, baseLevelBytes = 2 << 20, 64 << 20
+
 // stopWritesL0 is how many tables lie above each other in the first level when
 // writes begin to wait for a compaction.
 const stopWritesL0 = 24
@@ -51,7 +56,7 @@ type Options struct {
 	// Metrics may be nil. The store counts under "store"; its batches up to half a second later.
 	Metrics *metrics.Metrics
 	// MaxBatchBytes bounds what one sync covers. A single Commit above it is a
-	// batch of its own.
+	// batch of its own. On a disk of less than 2 GiB it shrinks with the disk.
 	MaxBatchBytes int
 	// MaxQueueBytes is how much may wait for a sync before Overloaded says so.
 	MaxQueueBytes int
@@ -82,9 +87,6 @@ func (o *Options) complete() error {
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes
 	}
-	if o.memTable == 0 {
-		o.memTable = memTableBytes
-	}
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
@@ -108,6 +110,14 @@ func (o *Options) complete() error {
 	return nil
 }
 
+// fit sets the sizes that depend on the size of the disk.
+func (o *Options) fit(disk Space) {
+	if o.memTable == 0 {
+		o.memTable = disk.scale(memTableBytes)
+	}
+	o.MaxBatchBytes = max(1, int(disk.scale(uint64(o.MaxBatchBytes))))
+}
+
 // pebbleOptions tunes Pebble for a small server that writes one batch at a time,
 // reads by point and asks for many keys that are not there.
 func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options {
@@ -121,10 +131,15 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		MemTableStopWritesThreshold: memTables,
 		L0StopWritesThreshold:       stopWritesL0,
 		MaxOpenFiles:                512,
-		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
+		CompactionConcurrencyRange:  s.compactionConcurrency,
+		LBaseMaxBytes:               int64(s.volume.atOpen.scale(baseLevelBytes)),
 		Logger:                      pebbleLogger{log: s.log, disk: s.disk},
 		EventListener: &pebble.EventListener{
-			BackgroundError: s.disk.fail,
+			BackgroundError: func(err error) {
+				if !errors.Is(err, ErrNoRoom) {
+					s.disk.fail(err)
+				}
+			},
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				s.disk.fail(fmt.Errorf("corrupt data in %s: %w", info.Path, info.Details))
 			},
@@ -135,6 +150,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 			FlushBegin: func(pebble.FlushInfo) { s.unflushed.Store(0) },
 		},
 	}
+	o.TargetFileSizes[0] = int64(s.volume.atOpen.scale(tableBytes))
 	o.Experimental.ReadSamplingMultiplier = -1 // no compactions because of reads
 	// The scheduler of Pebble's tests is the usual one without a goroutine that
 	// looks ten times a second whether a second compaction may run; here that one
@@ -150,6 +166,14 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		o.Levels[i].BlockSizeThreshold = 1
 	}
 	return o
+}
+
+// compactionConcurrency allows a second compaction unless the two would compete for space.
+func (s *Store) compactionConcurrency() (lower, upper int) {
+	if s.Space().low() {
+		return 1, 1
+	}
+	return 1, 2
 }
 
 // pebbleLogger hands Pebble's lines to hclog. What Pebble holds to be fatal makes

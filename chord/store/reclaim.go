@@ -2,27 +2,198 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"sort"
+	"strings"
+	"time"
 )
 
-// Reclaim gives the disk back what dropped cells took: Pebble does so by itself
-// only when more is written. It rewrites the tables that hold cells, in the
-// background of reads and writes, and returns when that is done.
-func (s *Store) Reclaim(ctx context.Context) error {
+// ErrNoRoom says that a compaction was abandoned because its output did not fit on the disk.
+// The store has not failed.
+var ErrNoRoom = errors.New("the disk has too little free space for a compaction")
+
+// stepBytes is about how many bytes of tables one step compacts. A compaction removes its input
+// only after it has written its output, so small steps need little free space.
+const stepBytes = 8 << 20
+
+// keyRange is the range [start, end) of Pebble's keys that one step compacts.
+type keyRange struct {
+	start, end string
+	bytes      uint64 // of the tables that begin in it
+}
+
+// ranges divides all keys into steps.
+func (s *Store) ranges() ([]keyRange, error) {
 	if err := s.use(); err != nil {
-		return fmt.Errorf("store: reclaim: %w", err)
+		return nil, err
 	}
 	defer s.release()
-	err := s.db.Flush() // the deletions may be in memory still
-	if err == nil {
-		lower, upper := cellBounds("", "", true)
-		err = s.db.Compact(ctx, lower, upper, false)
+	levels, err := s.db.SSTables()
+	if err != nil {
+		return nil, err
 	}
-	if err != nil && ctx.Err() == nil {
+	var tables []keyRange
+	for _, t := range slices.Concat(levels...) {
+		tables = append(tables, keyRange{start: string(t.Smallest.UserKey), bytes: t.Size})
+	}
+	slices.SortFunc(tables, func(a, b keyRange) int { return strings.Compare(a.start, b.start) })
+	var ranges []keyRange
+	r := keyRange{start: "\x00", end: "\xff"} // every key begins with a letter
+	for _, t := range tables {
+		if r.bytes >= s.volume.atOpen.scale(stepBytes) && t.start > r.start {
+			ranges = append(ranges, keyRange{r.start, t.start, r.bytes})
+			r.start, r.bytes = t.start, 0
+		}
+		r.bytes += t.bytes
+	}
+	return append(ranges, r), nil
+}
+
+// Reclaim compacts the whole store in small steps and returns when the disk has the space of
+// deleted and overwritten values back. Reads and writes go on meanwhile. Values that an open Cut
+// can read are kept. If some step does not fit on the disk, Reclaim does the others and returns
+// ErrNoRoom.
+func (s *Store) Reclaim(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.running, cancel)()
+	err := s.compactAll(ctx)
+	s.resizeReserve()
+	s.checkExhaustion()
+	if err == nil {
+		return nil
+	}
+	if s.running.Err() != nil {
+		if err = s.disk.err(); err == nil {
+			err = ErrClosed
+		}
+	}
+	return fmt.Errorf("store: reclaim: %w", err)
+}
+
+// compactAll compacts every range. Those with known garbage go first, also when that garbage
+// arises meanwhile, because they make room for the others.
+func (s *Store) compactAll(ctx context.Context) error {
+	todo, err := s.ranges()
+	for err == nil && len(todo) > 0 {
+		var skipped []keyRange
+		for _, r := range todo {
+			if err := s.collect(ctx, eagerRatio, nil); err != nil && !errors.Is(err, ErrNoRoom) {
+				return err
+			}
+			err := s.inTurn(ctx, func() error { return s.compactRange(ctx, r) })
+			if errors.Is(err, ErrNoRoom) {
+				skipped = append(skipped, r)
+			} else if err != nil {
+				return err
+			}
+		}
+		if len(skipped) == len(todo) {
+			return ErrNoRoom
+		}
+		todo = skipped
+	}
+	return err
+}
+
+// collect compacts the ranges in which at least one byte in ratio is garbage, the most rewarding
+// first. It ends early when enough, which may be nil, reports true.
+func (s *Store) collect(ctx context.Context, ratio uint64, enough func() bool) (err error) {
+	// Each step clears a sample, so this bound only ends a race with new deletes.
+	for steps, more := len(s.compactor.garbage.list())+1, true; more && steps > 0; steps-- {
+		stepErr := s.inTurn(ctx, func() error {
+			if more = !s.HasCuts() && (enough == nil || !enough()); !more {
+				return nil
+			}
+			r, found, err := s.mostGarbage(ratio)
+			if more = found; !more {
+				return err
+			}
+			return s.compactRange(ctx, r)
+		})
+		if errors.Is(stepErr, ErrNoRoom) {
+			err = stepErr
+		} else if stepErr != nil {
+			return stepErr
+		}
+	}
+	return err
+}
+
+// mostGarbage returns the range with the largest share of garbage, if that is one in ratio or more.
+func (s *Store) mostGarbage(ratio uint64) (best keyRange, found bool, err error) {
+	samples := s.compactor.garbage.list()
+	if len(samples) == 0 {
+		return best, false, nil
+	}
+	ranges, err := s.ranges()
+	if err != nil {
+		return best, false, err
+	}
+	garbage := make([]uint64, len(ranges))
+	for _, g := range samples {
+		garbage[sort.Search(len(ranges), func(i int) bool { return g.row < ranges[i].end })] += g.bytes
+	}
+	most := 1 / float64(ratio)
+	for i, r := range ranges {
+		// A step has a fixed cost, a flush, so even a tiny range counts as a whole one.
+		if share := float64(garbage[i]) / float64(max(r.bytes, s.volume.atOpen.scale(stepBytes))); share >= most {
+			best, found, most = r, true, share
+		}
+	}
+	return best, found, nil
+}
+
+// inTurn runs one step at a time.
+func (s *Store) inTurn(ctx context.Context, step func() error) error {
+	select {
+	case s.compactor.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-s.compactor.turn }()
+	return step()
+}
+
+// compactRange is one step. It holds usable only for that long, so that Close waits for no more.
+func (s *Store) compactRange(ctx context.Context, r keyRange) error {
+	if err := s.use(); err != nil {
+		return err
+	}
+	defer s.release()
+	s.compactor.garbage.clear(r)
+	s.updateExhaustion()
+	s.disk.urgent.Store(true)
+	err := s.db.Compact(ctx, []byte(r.start), []byte(r.end), false)
+	s.disk.urgent.Store(false)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoRoom) {
 		s.disk.fail(fmt.Errorf("compact: %w", err))
 	}
-	if err != nil {
-		return fmt.Errorf("store: reclaim: %w", err)
+	s.awaitRemovals(ctx)
+	if failed := s.disk.err(); failed != nil {
+		return failed
 	}
-	return s.disk.err()
+	return err
+}
+
+// awaitRemovals waits, for a second at most, until Pebble has removed the tables that it no
+// longer needs. It does that in the background, and the next step needs their space.
+func (s *Store) awaitRemovals(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	for ctx.Err() == nil && s.db.Metrics().Table.ObsoleteCount > 0 {
+		select {
+		case <-time.After(2 * time.Millisecond):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// HasCuts reports whether a Cut is open. A compaction cannot free the values that it can read.
+func (s *Store) HasCuts() bool {
+	s.cutsMu.Lock()
+	defer s.cutsMu.Unlock()
+	return len(s.cuts) > 0
 }

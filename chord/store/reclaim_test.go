@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,10 +38,7 @@ func TestReclaim(t *testing.T) {
 		commit(puts)
 	}
 	require.NoError(t, s.Reclaim(context.Background()))
-	tables := func() uint64 { // without the logs, which are kept to be written anew
-		m := s.db.Metrics()
-		return m.DiskSpaceUsage() - m.WAL.PhysicalSize - m.WAL.ObsoletePhysicalSize
-	}
+	tables := func() uint64 { return uint64(s.db.Metrics().Total().TablesSize) }
 	full := tables()
 	for part := range 39 {
 		var drops []register.Write
@@ -53,18 +49,7 @@ func TestReclaim(t *testing.T) {
 		commit(drops)
 	}
 	require.NoError(t, s.Reclaim(context.Background()))
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.After(20 * time.Second); ; { // old tables are removed in the background
-		if tables()*10 < full {
-			break
-		}
-		select {
-		case <-tick.C:
-		case <-end:
-			t.Fatalf("%d of %d bytes are left", tables(), full)
-		}
-	}
+	require.Less(t, tables()*10, full)
 	left, err := s.Stats()
 	require.NoError(t, err)
 	require.InDelta(t, keys/40, left.Cells, 5) // and rows that are no cells

@@ -52,6 +52,7 @@ type Store struct {
 	log      hclog.Logger
 	disk     *disk
 	dir      *directory
+	volume   *volume
 	identity Identity
 
 	// usable is held for reading by whoever uses db, and for writing to close it.
@@ -68,6 +69,7 @@ type Store struct {
 	changes   changes
 	recent    recent
 	measures  measures
+	compactor compactor
 	expiring  changes       // of those that ExpiringChanges tells of
 	unflushed atomic.Uint64 // cells, and rows of fenced, written since the last flush began
 
@@ -77,7 +79,9 @@ type Store struct {
 	cutsMu sync.Mutex
 	cuts   map[*Cut]bool // the open cuts
 
-	stopCounting context.CancelFunc // ends countFenced
+	// running ends when the store is closed or has failed, and with it all background work.
+	running context.Context
+	stop    context.CancelFunc
 
 	closing sync.Once
 	closed  chan struct{} // ends watch
@@ -104,7 +108,13 @@ func open(opts Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{opts: opts, log: opts.Logger, disk: newDisk(opts.FS), dir: dir, closed: make(chan struct{})}
+	v := newVolume(dir)
+	if v.known() {
+		v.reserve.load()
+	}
+	opts.fit(v.atOpen)
+	s := &Store{opts: opts, log: opts.Logger, disk: newDisk(v), dir: dir, volume: v, closed: make(chan struct{})}
+	s.compactor.init()
 	s.measures.to = opts.Metrics
 	s.commits.init()
 	s.recent.init()
@@ -116,10 +126,12 @@ func open(opts Options) (*Store, error) {
 	}
 	s.changes.init(s.identity.Boot)
 	s.expiring.init(s.identity.Boot)
-	s.wg.Add(3)
-	var counting context.Context
-	counting, s.stopCounting = context.WithCancel(context.Background())
-	go s.countFenced(counting)
+	s.resizeReserve()
+	s.checkExhaustion()
+	s.running, s.stop = context.WithCancel(context.Background())
+	s.wg.Add(4)
+	go s.countFenced(s.running)
+	go s.compactInBackground()
 	go s.commitAll()
 	go s.watch()
 	return s, nil
@@ -324,6 +336,7 @@ func (s *Store) watch() {
 	case <-s.closed:
 		return
 	}
+	s.stop()
 	s.measures.count("failures")
 	if s.opts.OnFail != nil {
 		s.opts.OnFail(s.disk.err())
@@ -362,7 +375,7 @@ func (s *Store) Close() error {
 func (s *Store) close() error {
 	s.commits.close()
 	close(s.closed)
-	s.stopCounting()
+	s.stop()
 	s.wg.Wait()
 	s.measures.report()
 	s.usable.Lock() // after the last read

@@ -55,7 +55,7 @@ var only = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"gossip"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh"},
 	"github.com/klauspost/compress":       {"httpapi"},
-	"github.com/cockroachdb/pebble/v2":    {"chord/store"},
+	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/quotafs"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/moving"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"errors"
+	"math"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/beat"
+)
+
+// The compactor decides when the steps of reclaim.go run. The less space is free, the less garbage
+// justifies a step:
+//
+//	free space   when                             a range is compacted if its garbage is
+//	plenty       every 30 s                       a quarter of it
+//	low          every 5 s and after a memtable   a 32nd of it
+//	critical     before the committer goes on     anything
+//
+// The last row bounds the space that a delete needs. An intent and a fenced delete both store the
+// old value once more, so a large delete writes as much as it deletes. The committer lets it use
+// a quarter of what is left, and then waits until the earlier copies are gone.
+const (
+	lazyRatio      = 4
+	eagerRatio     = 32
+	anyGarbage     = math.MaxUint64
+	lazyInterval   = 30 * time.Second
+	eagerInterval  = 5 * time.Second
+	measureEvery   = 256 << 10 // bytes written
+	fullPassRest   = time.Hour
+	fullPassRetry  = time.Minute
+	exhaustedBelow = 2 * memTableBytes // of usable space, on a large disk
+)
+
+type compactor struct {
+	garbage garbage
+	turn    chan struct{} // holds a token while a step runs
+	wake    chan struct{}
+
+	// Only the committer uses these: the bytes written since it last measured the disk, woke
+	// the compactor, and waited for it.
+	unmeasured, unannounced, uncollected uint64
+}
+
+func (c *compactor) init() {
+	c.turn, c.wake = make(chan struct{}, 1), make(chan struct{}, 1)
+}
+
+// compactInBackground runs until the store is closed or has failed.
+func (s *Store) compactInBackground() {
+	defer s.wg.Done()
+	nextLazy := time.Now().Add(lazyInterval)
+	var nextFullPass time.Time
+	for {
+		select {
+		case <-beat.Next(eagerInterval):
+		case <-s.compactor.wake:
+		case <-s.running.Done():
+			return
+		}
+		var space Space
+		if s.volume.known() {
+			space = s.volume.measure()
+		}
+		var err error
+		switch now := time.Now(); {
+		case space.Full() && now.After(nextFullPass) && !s.HasCuts():
+			// This finds the garbage of which there is no sample, as after a restart.
+			err = s.compactAll(s.running)
+			nextFullPass = time.Now().Add(fullPassRest)
+		case space.low():
+			err = s.collect(s.running, eagerRatio, nil)
+		case now.After(nextLazy):
+			err = s.collect(s.running, lazyRatio, nil)
+			nextLazy = time.Now().Add(lazyInterval)
+		}
+		if errors.Is(err, ErrNoRoom) { // any other error has ended s.running
+			s.log.Warn("a compaction does not fit on the disk; delete more keys, remove other files or enlarge the disk", "dir", s.dir.path)
+			nextFullPass = time.Now().Add(fullPassRetry)
+		}
+		s.resizeReserve()
+		s.checkExhaustion()
+	}
+}
+
+// throttle is called by the committer after each batch. It waits if writes are using up the
+// last free space faster than the compactor frees it.
+func (s *Store) throttle(written uint64) {
+	c := &s.compactor
+	if c.unmeasured += written; c.unmeasured < measureEvery || !s.volume.known() {
+		return
+	}
+	written, c.unmeasured = c.unmeasured, 0
+	space := s.volume.measure()
+	if !space.low() {
+		c.unannounced, c.uncollected = 0, 0
+		return
+	}
+	if c.unannounced += written; c.unannounced >= s.opts.memTable {
+		c.unannounced = 0
+		select {
+		case c.wake <- struct{}{}:
+		default:
+		}
+	}
+	if c.uncollected += written; space.critical() && c.uncollected >= s.volume.usable(space)/4 {
+		c.uncollected = 0
+		s.measures.count("stalls")
+		// After ErrNoRoom, Exhausted stops the large writes. The next batch reports any other error.
+		_ = s.collect(s.running, anyGarbage, func() bool { return !s.volume.measure().critical() })
+	}
+	s.checkExhaustion()
+}
+
+// checkExhaustion updates what Exhausted reports.
+func (s *Store) checkExhaustion() {
+	if s.use() == nil {
+		defer s.release()
+		s.updateExhaustion()
+	}
+}
+
+// updateExhaustion is checkExhaustion for a caller that holds usable.
+func (s *Store) updateExhaustion() {
+	if !s.volume.known() {
+		return
+	}
+	usable, least := s.volume.usable(s.volume.measure()), s.volume.atOpen.scale(exhaustedBelow)
+	if usable < least { // a compaction that is running or has just ended will give space back
+		m := s.db.Metrics()
+		usable += uint64(max(m.Compact.InProgressBytes, 0)) + m.Table.ObsoleteSize
+	}
+	s.volume.exhausted.Store(usable < least)
+}

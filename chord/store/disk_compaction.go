@@ -1,0 +1,75 @@
+package store
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// A compaction is the one write that Pebble can abandon without harm: it removes the output and
+// keeps the input. So a compaction that does not fit gets ErrNoRoom, and the store does not fail.
+
+const (
+	// compactionCategory is how Pebble labels the output of a compaction.
+	compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
+	// noRoomBackoff is the pause after an abandoned compaction, which Pebble would retry at once.
+	noRoomBackoff = 10 * time.Second
+	// backoffPoll is how soon that pause ends when the store asks for a compaction itself.
+	backoffPoll = 50 * time.Millisecond
+)
+
+// backOff delays a compaction after one was abandoned. Pebble prefers the store's own steps, so
+// the pause ends when one of them waits.
+func (d *disk) backOff() {
+	for !d.urgent.Load() && !d.frozen() {
+		if at := d.abandoned.Load(); at == nil || time.Since(*at) > noRoomBackoff {
+			return
+		}
+		select {
+		case <-time.After(backoffPoll):
+		case <-d.closed:
+			return
+		}
+	}
+}
+
+// flushRoom returns the space that a compaction must leave for the log and for flushes. An
+// exhausted store takes no values, so its own steps, which are the way out, may use nearly all.
+func (d *disk) flushRoom() uint64 {
+	room := d.volume.atOpen.scale(memTableBytes * 3 / 2)
+	if d.urgent.Load() && d.volume.exhausted.Load() {
+		return room / 8
+	}
+	return room
+}
+
+// compactionFile is the output of a compaction.
+type compactionFile struct {
+	*diskFile
+	allowance int // bytes that may be written before the disk is measured again
+}
+
+func (f *compactionFile) Write(p []byte) (int, error) {
+	if f.d.frozen() {
+		return len(p), nil
+	}
+	if f.allowance -= len(p); f.allowance < 0 {
+		f.allowance = measureEvery
+		if v := f.d.volume; v.usable(v.measure()) < f.d.flushRoom()+uint64(len(p)) {
+			return 0, f.abandon()
+		}
+	}
+	if err := f.writeAll(p); outOfSpace(err) {
+		return 0, f.abandon()
+	} else if err != nil {
+		f.d.fail(fmt.Errorf("write %s: %w", f.name, err))
+	}
+	return len(p), nil
+}
+
+func (f *compactionFile) abandon() error {
+	now := time.Now()
+	f.d.abandoned.Store(&now)
+	return ErrNoRoom
+}

@@ -1,0 +1,115 @@
+package store
+
+import (
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Pebble schedules compactions by the size of what is written. A small tombstone that hides a
+// large value therefore never causes one. So the committer records where it leaves garbage, and
+// the compactor compacts those places.
+
+const (
+	// garbageQuantum is the least garbage in one sample. Smaller amounts are added up and
+	// attributed to the key that completes the sum.
+	garbageQuantum = 32 << 10
+	// maxGarbageSamples bounds the samples. At the bound, neighbours are merged.
+	maxGarbageSamples = 4096
+	// largeCell is the size from which a new cell gives Pebble reason enough to compact.
+	largeCell = 256 << 10
+)
+
+// garbage estimates how many bytes compactions would free, by key. It is lost at a restart.
+type garbage struct {
+	mu      sync.Mutex
+	samples []garbageSample
+
+	// Only the committer uses these.
+	pending   []garbageSample // of the batch under way
+	carry     uint64          // less than garbageQuantum
+	row, cell []byte          // buffers
+}
+
+type garbageSample struct {
+	row   string // the key in Pebble
+	bytes uint64
+}
+
+// add records garbage of the batch under way.
+func (g *garbage) add(row []byte, bytes uint64) {
+	if g.carry += bytes; g.carry >= garbageQuantum {
+		g.pending = append(g.pending, garbageSample{string(row), g.carry})
+		g.carry = 0
+	}
+}
+
+// publish shows the compactor the garbage of a batch, which a compaction can free only now
+// that the batch is applied.
+func (g *garbage) publish() {
+	if len(g.pending) == 0 {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, sample := range g.pending {
+		if len(g.samples) == maxGarbageSamples {
+			g.halve()
+		}
+		g.samples = append(g.samples, sample)
+	}
+	g.pending = g.pending[:0]
+}
+
+// halve merges each pair of neighbours into the larger of the two.
+func (g *garbage) halve() {
+	slices.SortFunc(g.samples, func(a, b garbageSample) int { return strings.Compare(a.row, b.row) })
+	half := len(g.samples) / 2
+	for i := range half {
+		a, b := g.samples[2*i], g.samples[2*i+1]
+		if a.bytes < b.bytes {
+			a.row = b.row
+		}
+		g.samples[i] = garbageSample{a.row, a.bytes + b.bytes}
+	}
+	g.samples = slices.Delete(g.samples, half, len(g.samples))
+}
+
+// list returns a copy of the samples.
+func (g *garbage) list() []garbageSample {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Clone(g.samples)
+}
+
+// clear drops the samples of a range that is about to be compacted.
+func (g *garbage) clear(r keyRange) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.samples = slices.DeleteFunc(g.samples, func(s garbageSample) bool { return r.start <= s.row && s.row < r.end })
+}
+
+// noteGarbage records the garbage that a new row of newSize bytes leaves and that Pebble would not
+// collect in time. With space to spare, that is the amount by which the row shrinks. With little
+// space, it is the whole old row. Only the committer calls it, before it applies the batch.
+func (s *Store) noteGarbage(key string, newSize int) error {
+	if s.Space().low() {
+		newSize = 0
+	} else if newSize >= largeCell {
+		return nil // this saves a lookup for each large put
+	}
+	g := &s.compactor.garbage
+	g.row = appendCellKey(g.row[:0], key)
+	var cached bool
+	g.cell, cached = s.recent.cells.HasGet(g.cell[:0], g.row[1:])
+	oldSize := len(g.cell)
+	if !cached {
+		if _, err := s.lookup(g.row, func(cell []byte) error { oldSize = len(cell); return nil }); err != nil {
+			return err
+		}
+	}
+	if oldSize > 0 {
+		g.add(g.row, uint64(max(len(g.row)+oldSize-newSize, 0)))
+	}
+	return nil
+}

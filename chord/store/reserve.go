@@ -1,0 +1,134 @@
+package store
+
+import (
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// reservePiece is the size of one file of the reserve.
+const reservePiece = 4 << 20
+
+// reserve is a directory of files that only occupy space. When a write finds the disk full,
+// the store removes one of them and writes again, so it can start, delete and compact even
+// after another program has filled the disk. The reserve is given up piece by piece, because
+// that program would take whatever the store does not use at once.
+type reserve struct {
+	fs  vfs.FS
+	dir string
+
+	mu     sync.Mutex
+	pieces []string // paths
+	count  atomic.Uint64
+}
+
+// reserveTarget returns the size of the reserve for a store with so many bytes in tables. It
+// covers a replay of the log and the largest compaction, both of which grow with the store.
+func reserveTarget(disk Space, tables uint64) uint64 {
+	return min(48<<20+tables, 128<<20+tables/16, 1<<30, disk.Total/8)
+}
+
+// load finds the pieces of an earlier run. It removes those that hold no space, as after a
+// crash or in a copy of the data directory.
+func (r *reserve) load() {
+	names, _ := r.fs.List(r.dir) // without a reserve the store still works
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range names {
+		if path := r.fs.PathJoin(r.dir, name); r.whole(path) {
+			r.pieces = append(r.pieces, path)
+		} else {
+			_ = r.fs.Remove(path)
+		}
+	}
+	r.count.Store(uint64(len(r.pieces)))
+}
+
+func (r *reserve) whole(path string) bool {
+	info, err := r.fs.Stat(path)
+	return err == nil && max(allocated(info), uint64(info.Size())) >= reservePiece
+}
+
+func (r *reserve) bytes() uint64 { return r.count.Load() * reservePiece }
+
+// grow adds one piece.
+func (r *reserve) grow() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.fs.MkdirAll(r.dir, databaseMode); err != nil {
+		return err
+	}
+	var path string
+	for n := len(r.pieces); path == "" || slices.Contains(r.pieces, path); n++ {
+		path = r.fs.PathJoin(r.dir, strconv.Itoa(n))
+	}
+	f, err := r.fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	if f.Preallocate(0, reservePiece) != nil || !r.whole(path) {
+		_, err = io.CopyN(f, rand.Reader, reservePiece) // a file system may compress zeros
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, r.fs.Remove(path))
+	}
+	r.pieces = append(r.pieces, path)
+	r.count.Add(1)
+	return nil
+}
+
+// shrink gives one piece back to the file system, and reports whether there was one.
+func (r *reserve) shrink() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.pieces) == 0 {
+		return false
+	}
+	last := len(r.pieces) - 1
+	if err := r.fs.Remove(r.pieces[last]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	r.pieces = r.pieces[:last]
+	r.count.Store(uint64(last))
+	return true
+}
+
+// retry runs an operation again while it finds the disk full and the reserve has a piece to
+// give. The operation must be safe to repeat, which a sync is not.
+func (r *reserve) retry(run func() error) error {
+	for {
+		if err := run(); !outOfSpace(err) || !r.shrink() {
+			return err
+		}
+	}
+}
+
+func outOfSpace(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// resizeReserve brings the reserve to its target, as far as the disk has space for that.
+func (s *Store) resizeReserve() {
+	if !s.volume.known() || s.use() != nil {
+		return
+	}
+	defer s.release()
+	r := s.volume.reserve
+	target := reserveTarget(s.volume.measure(), uint64(s.db.Metrics().Total().TablesSize))
+	for r.bytes() > target && r.shrink() {
+	}
+	for r.bytes()+reservePiece <= target && !s.volume.measure().critical() {
+		if err := r.grow(); err != nil {
+			s.log.Debug("cannot extend the disk reserve", "error", err)
+			return
+		}
+	}
+}

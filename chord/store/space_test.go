@@ -1,0 +1,149 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/quotafs"
+)
+
+const (
+	quota     = 96 << 20
+	bulkBytes = 100_000
+	bulkKeys  = 300
+)
+
+func bulkKey(i int) string { return fmt.Sprintf("bulk/%04d", i) }
+
+// bulkCell returns a cell that says n and does not compress.
+func bulkCell(n int) register.Cell {
+	c := cellOf(uint64(n), bulkBytes)
+	_, _ = rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(c.Value.Data[8:])
+	return c
+}
+
+// openWithBulk returns a store that holds 30 MB, written in random order, on a small disk.
+func openWithBulk(t *testing.T) (*Store, *quotafs.FS) {
+	disk := quotafs.New(quota)
+	s := mustOpen(t, Options{Dir: "data", FS: disk, CacheBytes: 1 << 20})
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(bulkKeys) {
+		put(t, s, bulkKey(i), bulkCell(i))
+	}
+	return s, disk
+}
+
+func bury(t *testing.T, s *Store, from, to int) {
+	for i := from; i < to; i++ {
+		put(t, s, bulkKey(i), register.Cell{Accepted: register.Ballot{Time: 1 << 20, Node: 7}})
+	}
+}
+
+func requireBulk(t *testing.T, s *Store, from, to int) {
+	t.Helper()
+	for i := from; i < to; i++ {
+		c, _, err := s.Load(bulkKey(i))
+		require.NoError(t, err)
+		require.Equal(t, bulkCell(i).Value.Data, c.Value.Data, bulkKey(i))
+	}
+}
+
+func tableSpace(s *Store) int64 { return s.db.Metrics().Total().TablesSize }
+
+// TestStartsOnADiskWithoutAFreeByte crashes a store with writes in its log, fills the disk and
+// then starts, deletes and compacts.
+func TestStartsOnADiskWithoutAFreeByte(t *testing.T) {
+	s, disk := openWithBulk(t)
+	s.disk.fail(errors.New("crash"))
+	require.ErrorIs(t, s.Close(), ErrFailed)
+	disk.SetFree(0)
+
+	s = mustOpen(t, Options{Dir: "data", FS: disk, CacheBytes: 1 << 20})
+	requireBulk(t, s, 0, bulkKeys)
+	bury(t, s, 10, bulkKeys)
+	require.NoError(t, s.Reclaim(t.Context()))
+	require.Less(t, tableSpace(s), int64(20*bulkBytes))
+	requireBulk(t, s, 0, 10)
+	require.EqualValues(t, quota/8, s.volume.reserve.bytes(), "the reserve is whole again")
+}
+
+// TestRewritesNeedBoundedSpace writes every value again, as intents do, after another program
+// has filled the disk. The values take more than twice the reserve.
+func TestRewritesNeedBoundedSpace(t *testing.T) {
+	s, disk := openWithBulk(t)
+	require.NoError(t, s.Reclaim(t.Context()))
+	disk.SetFree(0)
+	for i := range bulkKeys {
+		put(t, s, bulkKey(i), bulkCell(i))
+	}
+	require.False(t, s.Exhausted())
+	requireBulk(t, s, 0, bulkKeys)
+}
+
+// TestCompactionThatDoesNotFitIsAbandoned checks that the store outlives it and loses nothing.
+func TestCompactionThatDoesNotFitIsAbandoned(t *testing.T) {
+	s, disk := openWithBulk(t)
+	require.NoError(t, s.Reclaim(t.Context()))
+	for s.volume.reserve.shrink() {
+	}
+	bury(t, s, 0, 1)
+	disk.SetFree(100 << 10)
+	require.ErrorIs(t, s.Reclaim(t.Context()), ErrNoRoom)
+	require.NoError(t, s.Failed())
+	require.True(t, s.Exhausted())
+	requireBulk(t, s, 1, bulkKeys)
+
+	disk.SetFree(40 << 20)
+	require.NoError(t, s.Reclaim(t.Context()))
+	require.False(t, s.Exhausted())
+}
+
+// TestFewLargeDeletesAreCollected checks that freed bytes decide, not the number of deletes, and
+// that nothing is compacted while a cut still reads the values.
+func TestFewLargeDeletesAreCollected(t *testing.T) {
+	s, _ := openWithBulk(t)
+	require.NoError(t, s.Reclaim(t.Context()))
+	cut, err := s.Cut()
+	require.NoError(t, err)
+	bury(t, s, 100, 200)
+	require.NoError(t, s.collect(t.Context(), lazyRatio, nil))
+	require.NotEmpty(t, s.compactor.garbage.list())
+	cut.Close()
+	require.NoError(t, s.collect(t.Context(), lazyRatio, nil))
+	require.InDelta(t, 200*bulkBytes, tableSpace(s), 10*bulkBytes)
+	requireBulk(t, s, 0, 100)
+	requireBulk(t, s, 200, bulkKeys)
+}
+
+// TestFullDiskIsCompactedAfterARestart checks that garbage from before the start is found.
+func TestFullDiskIsCompactedAfterARestart(t *testing.T) {
+	s, disk := openWithBulk(t)
+	require.NoError(t, s.Reclaim(t.Context()))
+	bury(t, s, 0, bulkKeys)
+	require.NoError(t, s.Close())
+	disk.SetFree(1 << 20)
+	s = mustOpen(t, Options{Dir: "data", FS: disk})
+	s.compactor.wake <- struct{}{}
+	require.Eventually(t, func() bool { return tableSpace(s) < bulkBytes }, deadline, 10*time.Millisecond)
+}
+
+// TestGarbageSamplesAreBounded also checks that merging them loses no bytes.
+func TestGarbageSamplesAreBounded(t *testing.T) {
+	var g garbage
+	const keys = 5 * maxGarbageSamples
+	for i := range keys {
+		g.add([]byte(bulkKey(i)), garbageQuantum)
+		g.publish()
+	}
+	require.LessOrEqual(t, len(g.samples), maxGarbageSamples)
+	var total uint64
+	for _, s := range g.samples {
+		total += s.bytes
+	}
+	require.EqualValues(t, keys*garbageQuantum, total)
+}
