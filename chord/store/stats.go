@@ -15,7 +15,8 @@ type Stats struct {
 	// written again counts again until a flush or a compaction has merged the two,
 	// so it is rather too high.
 	Cells uint64
-	// DiskBytes is what the database takes on the disk.
+	// DiskBytes is the disk space that the data directory occupies, as du counts it: tables,
+	// preallocated logs and the reserve.
 	DiskBytes uint64
 }
 
@@ -26,7 +27,11 @@ func (s *Store) Stats() (Stats, error) {
 		return Stats{}, fmt.Errorf("store: stats: %w", err)
 	}
 	defer s.release()
-	st := Stats{Cells: s.unflushed.Load(), DiskBytes: s.db.Metrics().DiskSpaceUsage()}
+	size, err := allocatedUnder(s.dir.fs, s.dir.path)
+	if err != nil {
+		return Stats{}, fmt.Errorf("store: stats: %w", err)
+	}
+	st := Stats{Cells: s.unflushed.Load(), DiskBytes: size}
 	levels, err := s.db.SSTables(pebble.WithProperties())
 	if err != nil {
 		s.disk.fail(fmt.Errorf("read the properties of the tables: %w", err))
