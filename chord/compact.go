@@ -1,0 +1,66 @@
+package chord
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+)
+
+var (
+	_ backend.Compactor = (*Node)(nil)
+	_ backend.Compactor = (*Instance)(nil)
+)
+
+// cutPoll is how often Compact checks whether the snapshots that it waits for have ended.
+const cutPoll = 100 * time.Millisecond
+
+// Compact implements backend.Compactor. It needs no quorum.
+func (n *Node) Compact(ctx context.Context) (*backend.CompactReport, error) {
+	if n.store == nil {
+		return nil, backend.Errorf(backend.Invalid, "", "%q is a client and stores nothing; compact a member instead", n.cfg.Name)
+	}
+	before, err := n.store.Stats()
+	if err != nil {
+		return nil, compactFailure(err)
+	}
+	for n.store.HasCuts() {
+		if err := pause(ctx, cutPoll); err != nil {
+			return nil, backend.Errorf(backend.NotReady, "", "a snapshot or a long listing still reads the old values; compact again when it has ended: %w", err)
+		}
+	}
+	err = n.store.Reclaim(ctx)
+	n.lookAtDisk() // writes resume now, not at the next periodic measurement
+	if err != nil {
+		return nil, compactFailure(err)
+	}
+	after, err := n.store.Stats()
+	if err != nil {
+		return nil, compactFailure(err)
+	}
+	report := &backend.CompactReport{Name: n.cfg.Name, BytesBefore: before.DiskBytes, BytesAfter: after.DiskBytes}
+	if r := n.disk.Load(); r != nil {
+		report.DiskFree, report.DiskTotal, report.Full = r.free, r.total, r.full()
+	}
+	n.log.Info("compacted the data directory", "before", report.BytesBefore, "after", report.BytesAfter)
+	return report, nil
+}
+
+func compactFailure(err error) error {
+	switch {
+	case errors.Is(err, store.ErrNoRoom):
+		return backend.Errorf(backend.NotReady, "", "a part of the store was not compacted; delete more keys, remove other files or enlarge the disk, then compact again: %w", store.ErrNoRoom)
+	case errors.Is(err, store.ErrClosed):
+		return backend.Errorf(backend.Closed, "", "the member stopped during the compaction: %w", err)
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return backend.Errorf(backend.NotReady, "", "the compaction was not finished in time; what it freed stays free, so compact again with a longer timeout: %w", err)
+	}
+	return backend.Errorf(backend.Internal, "", "the compaction failed: %w", err)
+}
+
+// Compact implements backend.Compactor.
+func (i *Instance) Compact(ctx context.Context) (*backend.CompactReport, error) {
+	return use(ctx, i, func(n *Node) (*backend.CompactReport, error) { return n.Compact(ctx) })
+}
