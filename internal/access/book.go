@@ -47,7 +47,7 @@ func readBook(page *backend.ListResult, before *book) (*book, error) {
 	for _, it := range page.Items {
 		if r := before.record(it.Name); r != nil && modifyIndex(r) == it.Entry.ModifyIndex {
 			b.add(it.Name, r)
-		} else if err := b.take(it.Name, it.Entry); err != nil {
+		} else if err := b.take(it.Name, it.Entry); err != nil && b.record(it.Name) == nil {
 			return nil, err
 		}
 	}
@@ -120,6 +120,7 @@ func (b *book) rightsOf(t *Token) *Rights {
 func (b *book) merge(t *Token) *grant {
 	g, name := &grant{}, cmp.Or(t.Description, t.Accessor)
 	var all []*rules
+	unreadable := false
 	for _, id := range t.Policies {
 		p := b.policies[id]
 		g.policies = append(g.policies, p)
@@ -127,9 +128,14 @@ func (b *book) merge(t *Token) *grant {
 		case p == nil:
 		case p.all:
 			g.rights = Everything(t.Accessor, name)
+		case p.rules == nil:
+			unreadable = true
 		default:
 			all = append(all, p.rules)
 		}
+	}
+	if unreadable { // it may deny what the others allow
+		all = nil
 	}
 	if g.rights == nil {
 		g.rights = newRights(t.Accessor, name, all)

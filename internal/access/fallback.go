@@ -212,7 +212,7 @@ func (f *fallback) read(name string) (record, error) {
 	case e == nil, stale && seen && newest == nil:
 	case stale && newest == nil && f.base != nil && e.ModifyIndex <= f.base.version: // deleted before the book
 	case newest == nil || e.ModifyIndex > modifyIndex(newest):
-		if newest, err = decode(name, e); err != nil {
+		if newest, err = decode(name, e); newest == nil {
 			return nil, err
 		}
 		f.records[name] = newest

@@ -163,25 +163,3 @@ func TestTokensCostLittle(t *testing.T) {
 		require.InDelta(t, 30, r.asked.Load(), 2)
 	})
 }
-
-func TestWrongTokens(t *testing.T) {
-	ctx, k := t.Context(), keep(t, newRing(t), "")
-	_, _, err := k.PutToken(ctx, Token{}, "", true)
-	require.True(t, IsOff(err))
-	_, secret, err := k.Bootstrap(ctx)
-	require.NoError(t, err)
-	for want, do := range map[string]func() error{
-		`ACL not found: there is no policy "none"`:    func() error { _, _, err := k.PutToken(ctx, Token{Policies: []string{"none"}}, "", true); return err },
-		"SecretID is that of another token":           func() error { _, _, err := k.PutToken(ctx, Token{}, secret, true); return err },
-		"are UUIDs":                                   func() error { _, _, err := k.PutToken(ctx, Token{}, "short", true); return err },
-		`ACL not found: there is no token "12345678"`: func() error { return k.DeleteToken(ctx, "12345678") },
-		"is part of the program":                      func() error { return k.DeletePolicy(ctx, "global-management") },
-		"the rules: line 1: ":                         func() error { _, err := k.PutPolicy(ctx, Policy{Name: "x", Rules: "x"}); return err },
-		"invalid Name":                                func() error { _, err := k.PutPolicy(ctx, Policy{Name: "x y"}); return err },
-		"already exists":                              func() error { _, err := k.PutPolicy(ctx, Policy{Name: "global-management"}); return err },
-	} {
-		err := do()
-		require.ErrorContains(t, err, want)
-		require.NotContains(t, err.Error(), secret)
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -38,15 +39,30 @@ const (
 	MaxPolicies     = 1_000
 	maxDescription  = 1024
 	maxPoliciesEach = 64
+	maxDatacenters  = 64
 )
 
 // Policy is a text of rules with a name.
 type Policy struct {
-	ID, Name, Description, Rules string
+	ID, Name, Description string
+	// Rules are as the user wrote them.
+	Rules string
+	// Datacenters, unless empty, are the only ones in which the policy has an effect.
+	Datacenters []string
 
 	index, created uint64
-	rules          *rules
-	all            bool
+	enforced       string // see storedPolicy
+	// rules are nil if the stored ones cannot be read. Its tokens may then do nothing.
+	rules *rules
+	all   bool
+}
+
+// Datacenter is the name that the ring has for Consul's clients.
+const Datacenter = "dc1"
+
+// Applies reports whether the policy has an effect in this ring.
+func (p *Policy) Applies() bool {
+	return len(p.Datacenters) == 0 || slices.Contains(p.Datacenters, Datacenter)
 }
 
 // Indexes returns when the policy was made and last changed.
@@ -61,6 +77,8 @@ type Token struct {
 	Created  time.Time
 	// Expires is when it is of no use any more; zero for never.
 	Expires time.Time
+	// Local is Consul's mark of a token for one datacenter, which every token here is.
+	Local bool `json:",omitempty"`
 
 	hash           string
 	index, created uint64
@@ -80,7 +98,7 @@ func hashOf(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-var isID = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
+var isID = regexp.MustCompile(`(?i)^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
 
 // policyName is what Consul allows too.
 var policyName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,128}$`)
@@ -106,19 +124,23 @@ func modifyIndex(r record) uint64 {
 	return modify
 }
 
-// decode reads the record of a token or policy. It returns nil for any other name.
+// decode reads the record of a token or policy. It returns nil for any other name. A policy
+// whose rules cannot be read is returned along with the error.
 func decode(name string, e *backend.Entry) (r record, err error) {
 	if strings.HasPrefix(name, policyRecord) {
 		p := &Policy{index: e.ModifyIndex, created: e.CreateIndex}
-		if r, err = p, json.Unmarshal(e.Value, p); err == nil {
-			p.rules, err = parse(p.Rules)
+		if err = json.Unmarshal(e.Value, p); err == nil {
+			r = p
+			p.rules, err = parseStored(p.enforced)
 		}
 	} else if hash, ok := strings.CutPrefix(name, tokenRecord); ok {
 		t := &Token{hash: hash, index: e.ModifyIndex, created: e.CreateIndex, grant: &atomic.Pointer[grant]{}}
-		r, err = t, json.Unmarshal(e.Value, t)
+		if err = json.Unmarshal(e.Value, t); err == nil {
+			r = t
+		}
 	}
 	if err != nil {
-		return nil, backend.Errorf(backend.Internal, "", "the ring's record %s cannot be read: %w", name, err)
+		err = backend.Errorf(backend.Internal, "", "the ring's record %s cannot be read: %w", name, err)
 	}
-	return r, nil
+	return r, err
 }

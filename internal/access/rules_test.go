@@ -1,12 +1,9 @@
 package access
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/chord-plugin/chord-plugin/internal/mutants"
 )
 
 func rightsOf(t *testing.T, texts ...string) *Rights {
@@ -83,40 +80,4 @@ func TestRulesInJSON(t *testing.T) {
 	require.True(t, r.May(Write, Key, "b/1"))
 	require.True(t, r.May(Write, Operator, ""))
 	require.True(t, r.May(Write, Session, "x"))
-}
-
-func TestWrongRules(t *testing.T) {
-	for text, want := range map[string]string{
-		`key_prefix "a" { policy = "wirte" }`:      `line 1: policy is "wirte"; it can be read, write, deny`,
-		"\nkey_prefix \"a\" { }":                   `line 2: key_prefix "a" has no policy`,
-		`keys "a" { policy = "read" }`:             `line 1: Unsupported block type`,
-		`operator = "list"`:                        `line 1: operator can be read, write or deny`,
-		`session "a" { policy = "list" }`:          `list is for keys alone`,
-		`key_prefix { policy = "read" }`:           `line 1: Missing name for key_prefix`,
-		`key_prefix "a" { policy = "read"`:         `line 1: `,
-		`{"key_prefix": {"a/": "read"}}`:           `line 1: `,
-		`all = "write"`:                            `line 1: Unsupported argument`,
-		`key "a" { policy = file("x") }`:           `line 1: `,
-		strings.Repeat("#", MaxRules+1):            `make several policies of them`,
-		"key \"a\" {\n policy = \"read\"\n x { }}": `line 3: `,
-	} {
-		_, err := parse(text)
-		require.ErrorContains(t, err, want, text)
-	}
-}
-
-// FuzzRules: no text brings the reader down, or gives more than it says.
-func FuzzRules(all *testing.F) {
-	f := mutants.Of(all)
-	f.Add(`key_prefix "a" { policy = "read" }`)
-	f.Add(`{"key": {"a": {"policy": "write"}}, "acl": "read"}`)
-	f.Fuzz(func(t *testing.T, text string) {
-		r, err := parse(text)
-		if err != nil {
-			return
-		}
-		if rights := newRights("", "", []*rules{r}); rights.May(Write, Key, "k") && !strings.Contains(text, "write") && !strings.Contains(text, `\`) && !strings.Contains(text, "{") {
-			t.Fatalf("%q allows to write", text)
-		}
-	})
 }

@@ -1,0 +1,123 @@
+package access
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/uuid"
+)
+
+// Policies returns all policies, sorted by name.
+func (k *Keeper) Policies(ctx context.Context) ([]*Policy, error) {
+	b, err := k.managed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]*Policy, 0, len(b.policies))
+	for _, p := range b.policies {
+		all = append(all, p)
+	}
+	slices.SortFunc(all, func(a, b *Policy) int { return strings.Compare(a.Name, b.Name) })
+	return all, nil
+}
+
+// Policy returns the policy that has an ID or a name.
+func (k *Keeper) Policy(ctx context.Context, name string) (*Policy, error) {
+	b, err := k.managed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return b.policy(name)
+}
+
+func (b *book) policy(name string) (*Policy, error) {
+	if p := b.policies[name]; p != nil {
+		return p, nil
+	}
+	for _, p := range b.policies {
+		if p.Name == name {
+			return p, nil
+		}
+	}
+	return nil, ErrNoPolicy
+}
+
+// PutPolicy creates a policy, or replaces the one that has its ID.
+func (k *Keeper) PutPolicy(ctx context.Context, want Policy) (*Policy, error) {
+	if err := want.check(); err != nil {
+		return nil, err
+	}
+	var p Policy
+	err := k.edit(ctx, func(b *book) (op backend.TxnOp, err error) {
+		p = want
+		before := b.policies[p.ID]
+		switch {
+		case p.ID != "" && before == nil:
+			return op, ErrNoPolicy
+		case before != nil && before.created == 1:
+			return op, invalidf("the policy %s is built in and cannot be changed", before.Name)
+		case before == nil && len(b.policies) >= MaxPolicies:
+			return op, backend.Errorf(backend.TooLarge, "", "the ring has %d policies, its limit; delete some", len(b.policies))
+		case before == nil:
+			p.ID = uuid.New()
+		default:
+			p.index = before.index
+		}
+		if other, err := b.policy(p.Name); err == nil && other.ID != p.ID {
+			return op, invalidf("Invalid Policy: A Policy with Name %q already exists", p.Name)
+		}
+		if p.enforced, err = p.compile(before); err != nil {
+			return op, invalidf("Invalid Policy: the rules: %w", err)
+		}
+		return set(policyRecord+p.ID, &p)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if stored := k.known.Load().policies[p.ID]; stored != nil && stored.index > p.index {
+		return stored, nil // with its indexes
+	}
+	return &p, nil
+}
+
+func (p *Policy) check() error {
+	switch {
+	case !policyName.MatchString(p.Name):
+		return invalidf("Invalid Policy: invalid Name. Only alphanumeric characters, a '-' and '_' are allowed, 1 to 128 of them")
+	case len(p.Datacenters) > maxDatacenters || slices.ContainsFunc(p.Datacenters, func(name string) bool { return !policyName.MatchString(name) }):
+		return invalidf("Invalid Policy: Datacenters takes up to %d names of letters, digits, '-' and '_'; this ring is %s", maxDatacenters, Datacenter)
+	}
+	return checkDescription(p.Description)
+}
+
+// compile returns the text that agents enforce. Rules that are written back unchanged keep the
+// meaning they were stored with, even if an earlier version read them differently.
+func (p *Policy) compile(before *Policy) (string, error) {
+	if before != nil && before.rules != nil && before.Rules == p.Rules && before.Applies() == p.Applies() {
+		return before.enforced, nil
+	}
+	r, err := parse(p.Rules)
+	if err != nil {
+		return "", err
+	}
+	if !p.Applies() {
+		r = newRules()
+	}
+	return r.render()
+}
+
+// DeletePolicy deletes a policy. Its tokens lose its rules within seconds.
+func (k *Keeper) DeletePolicy(ctx context.Context, name string) error {
+	return k.edit(ctx, func(b *book) (op backend.TxnOp, _ error) {
+		p, err := b.policy(name)
+		if err != nil {
+			return op, err
+		}
+		if p.created == 1 {
+			return op, invalidf("the policy %s is built in and cannot be deleted", p.Name)
+		}
+		return backend.TxnOp{Verb: backend.VerbDelete, Key: policyRecord + p.ID}, nil
+	})
+}

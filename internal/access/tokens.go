@@ -1,0 +1,275 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/uuid"
+)
+
+// Bootstrap turns tokens on for the whole ring, and returns the first one, which may do
+// everything, with its secret.
+func (k *Keeper) Bootstrap(ctx context.Context) (*Token, string, error) {
+	return k.BootstrapWith(ctx, "")
+}
+
+// BootstrapWith is Bootstrap with a secret of the caller's choice, unless that is empty.
+func (k *Keeper) BootstrapWith(ctx context.Context, secret string) (*Token, string, error) {
+	if known := k.recent(); known != nil && known.on {
+		return nil, "", known.bootstrapped() // anybody may ask, so the ring is not asked
+	}
+	if err := checkID("BootstrapSecret", secret); err != nil {
+		return nil, "", err
+	}
+	secret = cmp.Or(secret, uuid.New())
+	t := &Token{Accessor: uuid.New(), Description: "Bootstrap Token (Global Management)", Policies: []string{ManagementPolicy}, Created: time.Now().UTC(), hash: hashOf(secret)}
+	err := k.commit(ctx, func(b *book) ([]backend.TxnOp, error) {
+		if b.on {
+			return nil, b.bootstrapped()
+		}
+		op, err := set(tokenRecord+t.hash, t)
+		return []backend.TxnOp{op}, err
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return k.withIndexes(t), secret, nil
+}
+
+func (b *book) bootstrapped() error {
+	return backend.Errorf(backend.Unauthorized, "", "Permission denied: ACL bootstrap no longer allowed (reset index: %d): the ring has tokens; if the first one is lost, create another with an agent's recovery_token", b.version)
+}
+
+// recent returns the book if requests may be judged by it, and otherwise nil.
+func (k *Keeper) recent() *book {
+	if known := k.known.Load(); known != nil && between(known.at, time.Now()) < maxAge {
+		return known.book
+	}
+	return nil
+}
+
+// withIndexes returns the stored version of a token that was just written, if it is known yet.
+func (k *Keeper) withIndexes(t *Token) *Token {
+	if stored := k.known.Load().tokens[t.hash]; stored != nil && stored.index > t.index {
+		return stored
+	}
+	return t
+}
+
+// reservedIDs begins the IDs of built-in tokens and policies.
+const reservedIDs = "00000000-0000-0000-0000-0000000000"
+
+// checkID checks an accessor or secret that a caller has chosen; empty is none.
+func checkID(field, id string) error {
+	switch {
+	case id != "" && !isID.MatchString(id):
+		return invalidf("Invalid Token: %s is not a valid UUID; give one, or leave the field out", field)
+	case strings.HasPrefix(id, reservedIDs):
+		return invalidf("Invalid Token: %s begins with %s, which is reserved", field, reservedIDs)
+	}
+	return nil
+}
+
+// Tokens returns all tokens, the oldest first.
+func (k *Keeper) Tokens(ctx context.Context) ([]*Token, error) {
+	b, err := k.managed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]*Token, 0, len(b.tokens))
+	for _, t := range b.tokens {
+		all = append(all, t)
+	}
+	slices.SortFunc(all, func(a, b *Token) int {
+		return cmp.Or(a.Created.Compare(b.Created), strings.Compare(a.Accessor, b.Accessor))
+	})
+	return all, nil
+}
+
+// Self returns the token of a secret. Anybody may ask, so it answers from memory if it can.
+func (k *Keeper) Self(ctx context.Context, secret string) (*Token, error) {
+	if _, err := k.Of(ctx, secret); err != nil {
+		return nil, err
+	}
+	b := k.recent()
+	if b == nil {
+		known, err := k.latest(ctx)
+		if err != nil {
+			return nil, err
+		}
+		b = known.book
+	}
+	hash := callerHash(secret)
+	switch t := b.tokens[hash]; {
+	case !b.on:
+		return nil, errOff
+	case hash == anonymousHash:
+		return b.token(AnonymousToken)
+	case t == nil || t.expired(time.Now()):
+		return nil, ErrUnknown
+	default:
+		return t, nil
+	}
+}
+
+// Token returns the token that an accessor names, or that a prefix of one does.
+func (k *Keeper) Token(ctx context.Context, accessor string) (*Token, error) {
+	b, err := k.managed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return b.token(accessor)
+}
+
+// leastPrefix is how much of an accessor names it, if no other begins so.
+const leastPrefix = 8
+
+func (b *book) token(accessor string) (*Token, error) {
+	var found []*Token
+	for _, t := range b.tokens {
+		if t.Accessor == accessor {
+			return t, nil
+		}
+		if len(accessor) >= leastPrefix && strings.HasPrefix(t.Accessor, accessor) {
+			found = append(found, t)
+		}
+	}
+	switch {
+	case len(found) > 1:
+		return nil, invalidf("several accessors begin with %q; write more of it", accessor)
+	case len(found) == 1:
+		return found[0], nil
+	case accessor == AnonymousToken:
+		return &Token{Accessor: AnonymousToken, Description: "Anonymous Token", hash: anonymousHash}, nil
+	}
+	return nil, ErrNoToken
+}
+
+// PoliciesOf returns those policies of a token that exist. The token must come from this keeper.
+func (k *Keeper) PoliciesOf(t *Token) []*Policy {
+	b := k.known.Load()
+	var all []*Policy
+	for _, id := range t.Policies {
+		if p := b.policies[id]; p != nil {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// PutToken creates a token and returns it with its secret, or updates the one that has its
+// accessor. The policies are named by ID or name. A new token gets a random secret unless one is
+// given. An update may repeat the secret and the expiry or leave them out, but cannot change them.
+func (k *Keeper) PutToken(ctx context.Context, want Token, secret string, isNew bool) (*Token, string, error) {
+	err := checkDescription(want.Description)
+	if isNew {
+		err = cmp.Or(err, checkID("AccessorID", want.Accessor), checkID("SecretID", secret))
+		want.Accessor, secret = cmp.Or(want.Accessor, uuid.New()), cmp.Or(secret, uuid.New())
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	var t *Token
+	err = k.edit(ctx, func(b *book) (op backend.TxnOp, err error) {
+		if isNew {
+			t, err = b.newToken(want, secret)
+		} else {
+			t, err = b.updatedToken(want, secret)
+		}
+		if err == nil {
+			t.Policies, err = b.policyIDs(want.Policies)
+		}
+		if err != nil {
+			return op, err
+		}
+		return set(tokenRecord+t.hash, t)
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return k.withIndexes(t), secret, nil
+}
+
+// newToken completes a token that is to be created. Accessors are public, so no ID may be both
+// an accessor and a secret.
+func (b *book) newToken(t Token, secret string) (*Token, error) {
+	inUse := func(id string) bool {
+		_, err := b.token(id)
+		return err == nil || b.tokens[hashOf(id)] != nil
+	}
+	t.Created, t.hash = time.Now().UTC(), hashOf(secret)
+	switch {
+	case len(b.tokens) >= MaxTokens:
+		return nil, backend.Errorf(backend.TooLarge, "", "the ring has %d tokens, its limit; delete some", len(b.tokens))
+	case inUse(secret):
+		return nil, invalidf("Invalid Token: SecretID is already in use")
+	case inUse(t.Accessor):
+		return nil, invalidf("Invalid Token: AccessorID is already in use")
+	case t.Accessor == secret:
+		return nil, invalidf("Invalid Token: AccessorID and SecretID must differ")
+	case t.expired(t.Created):
+		return nil, invalidf("the token would expire at %s, which is in the past", t.Expires.UTC().Format(time.RFC3339))
+	}
+	return &t, nil
+}
+
+// updatedToken returns the next version of a token, or an error if want changes what is fixed.
+func (b *book) updatedToken(want Token, secret string) (*Token, error) {
+	before, err := b.token(want.Accessor)
+	switch {
+	case err != nil:
+		return nil, err
+	case secret != "" && hashOf(secret) != before.hash:
+		return nil, invalidf("Changing a token's SecretID is not permitted; create a new token and delete this one")
+	case !want.Expires.IsZero() && !want.Expires.Equal(before.Expires):
+		return nil, invalidf("Cannot change expiration time of %s; create a new token and delete this one", before.Accessor)
+	case want.Local != before.Local:
+		return nil, invalidf("cannot toggle local mode of %s; create a new token and delete this one", before.Accessor)
+	}
+	t := *before
+	t.Description = want.Description
+	return &t, nil
+}
+
+// mayBeSecret matches a UUID, or the beginning of one.
+var mayBeSecret = regexp.MustCompile(`(?i)[0-9a-f]{8}-[0-9a-f]{4}[0-9a-f-]*`)
+
+// WithoutSecrets returns a caller's text for an error message, with everything that may be a secret
+// hidden.
+func WithoutSecrets(text string) string { return mayBeSecret.ReplaceAllString(text, "<hidden>") }
+
+// policyIDs resolves the names and IDs of a token's policies.
+func (b *book) policyIDs(names []string) (ids []string, _ error) {
+	for i, name := range names {
+		p, err := b.policy(name)
+		switch {
+		case err != nil:
+			return nil, invalidf("No such ACL policy with name or ID %q (number %d of the token's Policies); create it first", excerpt(name), i+1)
+		case !slices.Contains(ids, p.ID):
+			ids = append(ids, p.ID)
+		}
+		if len(ids) > maxPoliciesEach {
+			return nil, invalidf("a token may have %d policies", maxPoliciesEach)
+		}
+	}
+	return ids, nil
+}
+
+// DeleteToken deletes a token. Every agent refuses it within seconds.
+func (k *Keeper) DeleteToken(ctx context.Context, accessor string) error {
+	return k.edit(ctx, func(b *book) (op backend.TxnOp, _ error) {
+		t, err := b.token(accessor)
+		if err != nil {
+			return op, err
+		}
+		if t.Accessor == AnonymousToken {
+			return op, invalidf("Delete operation not permitted on the anonymous token; take its policies away")
+		}
+		return backend.TxnOp{Verb: backend.VerbDelete, Key: tokenRecord + t.hash}, nil
+	})
+}
