@@ -1,9 +1,10 @@
 package httpapi
 
 import (
-	"bytes"
-	"encoding/json"
+	"cmp"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -40,82 +41,38 @@ type Policy struct {
 	CreateIndex, ModifyIndex uint64
 }
 
-// tokenInput is what makes or changes a token.
-type tokenInput struct {
-	AccessorID, SecretID, Description string
-	Policies                          []PolicyLink
-	ExpirationTime                    *time.Time
-	ExpirationTTL                     json.RawMessage
-
-	Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies json.RawMessage
-}
-
-// lifetime returns when the token is to expire; zero for never.
-func (in *tokenInput) lifetime(now time.Time) (time.Time, error) {
-	var until time.Time
-	if in.ExpirationTime != nil {
-		until = *in.ExpirationTime
-	}
-	if text := bytes.TrimSpace(in.ExpirationTTL); len(text) > 0 && string(text) != "null" {
-		var ttl time.Duration
-		var word string
-		err := json.Unmarshal(text, &ttl)
-		if err != nil {
-			if err = json.Unmarshal(text, &word); err == nil && word != "" {
-				ttl, err = time.ParseDuration(word)
-			}
-		}
-		if err != nil {
-			return until, invalidf("Invalid ExpirationTTL %s: give a duration, for example \"24h\"", text)
-		}
-		if ttl != 0 {
-			until = now.Add(ttl)
-		}
-	}
-	if !until.IsZero() && !until.After(now) {
-		return until, invalidf("the token would expire at %s, which is over", until.UTC().Format(time.RFC3339))
-	}
-	return until, nil
-}
-
-// token returns the token that is asked for.
-func (in *tokenInput) token() (access.Token, error) {
-	for _, one := range []struct {
-		name  string
-		field json.RawMessage
-	}{{"Roles", in.Roles}, {"ServiceIdentities", in.ServiceIdentities}, {"NodeIdentities", in.NodeIdentities}, {"TemplatedPolicies", in.TemplatedPolicies}} {
-		if given(one.field) {
-			return access.Token{}, invalidf("Invalid Token: %s do not exist here; give the token Policies", one.name)
-		}
-	}
-	t := access.Token{Accessor: in.AccessorID, Description: in.Description}
-	for _, p := range in.Policies {
-		name := p.ID
-		if name == "" {
-			name = p.Name
-		}
-		t.Policies = append(t.Policies, name)
-	}
-	var err error
-	t.Expires, err = in.lifetime(time.Now())
-	return t, err
+// expandedToken is a token with its policies in full, for ?expanded.
+type expandedToken struct {
+	Token
+	ExpandedPolicies                          []Policy
+	AgentACLDefaultPolicy, AgentACLDownPolicy string
+	ResolvedByAgent                           string
 }
 
 // acl is an answer about tokens and policies. Without tokens it is what Consul says then.
 func (h *Handler) acl(a answer) answer {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		if _, err := parseQuery(r); err != nil {
+		if err := checkACLParameters(r); err != nil {
 			return err
 		}
 		if h.keeper == nil {
 			http.Error(w, notServed, http.StatusNotFound)
 			return nil
 		}
-		err := a(w, r)
-		if access.IsOff(err) {
-			return &statusError{http.StatusUnauthorized, backend.Errorf(backend.Unauthorized, "", "ACL support disabled")}
+		if isRead(r.Method) {
+			w.Header().Set("X-Consul-KnownLeader", "true")
+			w.Header().Set("X-Consul-LastContact", "0")
 		}
-		return err
+		switch err := a(w, r.WithContext(access.OnBehalfOf(r.Context(), callerOf(r.Context()).secret))); {
+		case access.IsOff(err):
+			return &statusError{http.StatusUnauthorized, backend.Errorf(backend.Unauthorized, "", "ACL support disabled")}
+		case err == access.ErrNoPolicy:
+			return &statusError{http.StatusNotFound, access.ErrNoPolicy}
+		case err == access.ErrNoToken && !isRead(r.Method): // Consul answers a read with 403
+			return &statusError{http.StatusNotFound, access.ErrNoToken}
+		default:
+			return err
+		}
 	}
 }
 
@@ -140,10 +97,17 @@ func managesNamed(need access.Level, do func(h *Handler, w http.ResponseWriter, 
 // leastTokens is the ring level from which on every member asks for tokens.
 const leastTokens = 2
 
+// maxBootstrap bounds the body of a bootstrap, which anybody may send.
+const maxBootstrap = 1 << 10
+
 // bootstrap answers PUT /v1/acl/bootstrap with the first token, from which on the whole ring
 // asks for one.
 func (h *Handler) bootstrap(w http.ResponseWriter, r *http.Request) error {
 	if _, err := callerOf(r.Context()).rights(r.Context()); err != nil && backend.CodeOf(err) == backend.Unauthorized && !h.keeper.On() {
+		return err
+	}
+	var in bootstrapInput
+	if err := (form{limit: maxBootstrap, optional: true}).read(w, r, &in); err != nil {
 		return err
 	}
 	status, err := h.cfg.Admin.Status(r.Context())
@@ -153,57 +117,67 @@ func (h *Handler) bootstrap(w http.ResponseWriter, r *http.Request) error {
 	if status.RingID != "" && status.Level < leastTokens {
 		return backend.Errorf(backend.NotReady, "", "the ring has level %d, and tokens need %d: an older version would let everybody in; upgrade the nodes that chord-plugin ring names", status.Level, leastTokens)
 	}
-	t, secret, err := h.keeper.Bootstrap(r.Context())
+	t, secret, err := h.keeper.BootstrapWith(r.Context(), in.BootstrapSecret)
 	h.note(r.Context(), "PUT /v1/acl/bootstrap", "", err)
 	if err != nil {
 		return err
 	}
-	return h.writeToken(w, r, t, secret)
+	// Consul's older clients look for the secret in ID.
+	return writeJSON(w, r, http.StatusOK, struct {
+		ID string
+		Token
+	}{secret, h.toToken(t, secret)})
 }
 
-// writeToken writes a token with the names of its policies.
 func (h *Handler) writeToken(w http.ResponseWriter, r *http.Request, t *access.Token, secret string) error {
-	names, err := h.keeper.PolicyNames(r.Context())
+	if !r.URL.Query().Has("expanded") {
+		return writeJSON(w, r, http.StatusOK, h.toToken(t, secret))
+	}
+	name, err := h.nodeName(r.Context())
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, r, http.StatusOK, toToken(t, secret, names))
+	out := expandedToken{Token: h.toToken(t, secret), AgentACLDefaultPolicy: "deny", AgentACLDownPolicy: "extend-cache", ResolvedByAgent: name}
+	for _, p := range h.keeper.PoliciesOf(t) {
+		out.ExpandedPolicies = append(out.ExpandedPolicies, toPolicy(p))
+	}
+	return writeJSON(w, r, http.StatusOK, out)
 }
 
-func toToken(t *access.Token, secret string, names map[string]string) Token {
-	out := Token{AccessorID: t.Accessor, SecretID: secret, Description: t.Description, Policies: []PolicyLink{}, CreateTime: t.Created, Hash: t.Hash()}
+func (h *Handler) toToken(t *access.Token, secret string) Token {
+	out := Token{AccessorID: t.Accessor, SecretID: secret, Description: t.Description, Policies: []PolicyLink{}, Local: t.Local, CreateTime: t.Created, Hash: t.Hash()}
 	out.CreateIndex, out.ModifyIndex = t.Indexes()
 	if !t.Expires.IsZero() {
 		out.ExpirationTime = &t.Expires
 	}
-	for _, id := range t.Policies {
-		if name, ok := names[id]; ok {
-			out.Policies = append(out.Policies, PolicyLink{ID: id, Name: name})
-		}
+	for _, p := range h.keeper.PoliciesOf(t) {
+		out.Policies = append(out.Policies, PolicyLink{ID: p.ID, Name: p.Name})
 	}
 	return out
 }
 
-// tokens answers GET /v1/acl/tokens.
+// tokens answers GET /v1/acl/tokens. With ?policy it lists only the tokens that have that policy.
 func (h *Handler) tokens(w http.ResponseWriter, r *http.Request) error {
 	all, err := h.keeper.Tokens(r.Context())
 	if err != nil {
 		return err
 	}
-	names, err := h.keeper.PolicyNames(r.Context())
-	if err != nil {
-		return err
-	}
-	out := make([]Token, len(all))
-	for i, t := range all {
-		out[i] = toToken(t, "", names)
+	policy, out := r.URL.Query().Get("policy"), []Token{}
+	for _, t := range all {
+		one := h.toToken(t, "")
+		if policy == "" || slices.ContainsFunc(one.Policies, func(p PolicyLink) bool { return p.ID == policy || p.Name == policy }) {
+			out = append(out, one)
+		}
 	}
 	return writeJSON(w, r, http.StatusOK, out)
 }
 
-// ownToken answers GET /v1/acl/token/self. To know the secret is enough.
+// ownToken answers GET /v1/acl/token/self. Knowing the secret is enough.
 func (h *Handler) ownToken(string) answer {
 	return h.acl(func(w http.ResponseWriter, r *http.Request) error {
+		if r.URL.Query().Has("expanded") {
+			return invalidf(`Invalid query parameter: "expanded" takes the right to read policies; read the token by its accessor`)
+		}
 		secret := callerOf(r.Context()).secret
 		t, err := h.keeper.Self(r.Context(), secret)
 		if err != nil {
@@ -221,25 +195,33 @@ func (h *Handler) readToken(w http.ResponseWriter, r *http.Request, accessor str
 	return h.writeToken(w, r, t, hiddenSecret)
 }
 
-// putToken makes a token, or changes that of an accessor.
-func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor string) error {
+// putToken creates a token, or updates the one that an accessor names.
+func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor string) (err error) {
+	if strings.HasSuffix(accessor, "/clone") {
+		return invalidf("clone is not supported here; read the token and create one with the same Policies")
+	}
 	var in tokenInput
-	if err := (form{limit: maxDocument, lenient: true, optional: accessor == ""}).read(w, r, &in); err != nil {
+	if err := (form{limit: maxDocument, optional: accessor == ""}).read(w, r, &in); err != nil {
 		return err
 	}
-	want, err := in.token()
+	var before *access.Token
+	if accessor != "" {
+		if before, err = h.keeper.Token(r.Context(), accessor); err != nil {
+			return err
+		}
+		if in.SecretID == hiddenSecret { // as it was read
+			in.SecretID = ""
+		}
+	}
+	want, err := in.token(before)
 	if err != nil {
 		return err
 	}
-	isNew := accessor == ""
-	if !isNew {
-		want.Accessor, in.SecretID = accessor, hiddenSecret
-	}
-	t, secret, err := h.keeper.PutToken(r.Context(), want, in.SecretID, isNew)
+	t, secret, err := h.keeper.PutToken(r.Context(), want, in.SecretID, before == nil)
 	if err != nil {
 		return err
 	}
-	return h.writeToken(w, r, t, secret)
+	return h.writeToken(w, r, t, cmp.Or(secret, hiddenSecret))
 }
 
 func (h *Handler) deleteToken(w http.ResponseWriter, r *http.Request, accessor string) error {
@@ -249,12 +231,9 @@ func (h *Handler) deleteToken(w http.ResponseWriter, r *http.Request, accessor s
 	return writeJSON(w, r, http.StatusOK, true)
 }
 
-func toPolicy(p *access.Policy, rules bool) Policy {
-	out := Policy{ID: p.ID, Name: p.Name, Description: p.Description}
+func toPolicy(p *access.Policy) Policy {
+	out := Policy{ID: p.ID, Name: p.Name, Description: p.Description, Rules: p.Rules, Datacenters: p.Datacenters}
 	out.CreateIndex, out.ModifyIndex = p.Indexes()
-	if rules {
-		out.Rules = p.Rules
-	}
 	return out
 }
 
@@ -266,7 +245,8 @@ func (h *Handler) policies(w http.ResponseWriter, r *http.Request) error {
 	}
 	out := make([]Policy, len(all))
 	for i, p := range all {
-		out[i] = toPolicy(p, false)
+		out[i] = toPolicy(p)
+		out[i].Rules = ""
 	}
 	return writeJSON(w, r, http.StatusOK, out)
 }
@@ -276,20 +256,24 @@ func (h *Handler) readPolicy(w http.ResponseWriter, r *http.Request, name string
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, r, http.StatusOK, toPolicy(p, true))
+	return writeJSON(w, r, http.StatusOK, toPolicy(p))
 }
 
-// putPolicy makes a policy, or changes that of an ID.
+// putPolicy creates a policy, or replaces the one that has an ID.
 func (h *Handler) putPolicy(w http.ResponseWriter, r *http.Request, id string) error {
-	var in Policy
-	if err := (form{limit: maxDocument, lenient: true}).read(w, r, &in); err != nil {
+	var in policyInput
+	if err := document.read(w, r, &in); err != nil {
 		return err
 	}
-	p, err := h.keeper.PutPolicy(r.Context(), access.Policy{ID: id, Name: in.Name, Description: in.Description, Rules: in.Rules})
+	want, err := in.policy(id)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, r, http.StatusOK, toPolicy(p, true))
+	p, err := h.keeper.PutPolicy(r.Context(), want)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, r, http.StatusOK, toPolicy(p))
 }
 
 func (h *Handler) deletePolicy(w http.ResponseWriter, r *http.Request, name string) error {

@@ -59,6 +59,7 @@ func (c *Client) CreateToken(ctx context.Context, req TokenRequest) (*Token, err
 // ChangeToken gives a token another description and other policies, with PUT
 // /v1/acl/token/ACCESSOR.
 func (c *Client) ChangeToken(ctx context.Context, accessor string, req TokenRequest) (*Token, error) {
+	req.SecretID, req.ExpiresAfter = "", 0
 	var t Token
 	err := c.send(ctx, aclCall(http.MethodPut, "token/", accessor), req.wire(), &t)
 	return t.unhidden(), err

@@ -46,7 +46,7 @@ Tokens that have the policy may do as it says within seconds.`
 			}
 			for _, before := range all {
 				if before.Name == p.Name {
-					if p.ID = before.ID; len(c.given("description")) == 0 {
+					if p.ID, p.Datacenters = before.ID, before.Datacenters; len(c.given("description")) == 0 {
 						p.Description = before.Description
 					}
 				}
