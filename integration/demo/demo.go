@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// limit bounds the whole demo.
-	limit = 2 * time.Minute
+	// limit bounds the whole demo, and each wait in it. It takes seconds on an idle machine; the
+	// limit only ends one that hangs.
+	limit = 10 * time.Minute
 	// aroundKills is how long after the kills an operation counts as around them.
 	aroundKills = 2 * time.Second
 	// listEvery is how many keys are written between two listings.
@@ -58,7 +59,7 @@ func (d *demo) play(ctx context.Context) error {
 // start starts the members.
 func (d *demo) start(ctx context.Context) (err error) {
 	begun := time.Now()
-	if d.ring, err = cluster.New(cluster.Config{Binary: d.binary, Dir: d.dir, Members: 5}); err != nil {
+	if d.ring, err = cluster.New(cluster.Config{Binary: d.binary, Dir: d.dir, Members: 5, Patience: limit}); err != nil {
 		return err
 	}
 	if err := d.ring.Start(ctx); err != nil {
@@ -73,6 +74,7 @@ func (d *demo) load(ctx context.Context) (err error) {
 	begun := time.Now()
 	d.plugin, err = plugin.Open(ctx, plugin.Config{
 		Path:          d.binary,
+		StartTimeout:  limit,
 		Configuration: map[string]string{"role": "client", "seeds": strings.Join(d.ring.Seeds(), ",")},
 		Logger:        hclog.NewNullLogger(),
 	})
@@ -114,8 +116,11 @@ func (d *demo) write(ctx context.Context) error {
 		if err := d.host.put(ctx, i); err != nil {
 			return err
 		}
-		if right, err := d.host.get(ctx, i); err != nil || !right {
-			return errors.Join(err, fmt.Errorf("key %q is not what was just written", keyOf(i)))
+		switch right, err := d.host.get(ctx, i); {
+		case err != nil:
+			return err
+		case !right:
+			return fmt.Errorf("key %q is not what was just written", keyOf(i))
 		}
 		if i%listEvery == listEvery-1 {
 			_, err := d.host.list(ctx)

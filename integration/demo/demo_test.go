@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -98,12 +100,20 @@ func (d *doubtful) Put(ctx context.Context, key string, value []byte, opts backe
 	return d.Backend.Put(ctx, key, value, opts)
 }
 
+// Attempts that fail at once are repeated for as long as the demo may take, and no longer.
 func TestTriesAgain(t *testing.T) {
-	s := &store{backend: &doubtful{Backend: memory.New(backend.DefaultLimits()), times: map[string]int{}, most: 2}, measure: &measure{}}
-	require.NoError(t, s.put(t.Context(), 1))
-	require.EqualValues(t, 2, s.retried.Load())
-	s.backend = &doubtful{Backend: memory.New(backend.DefaultLimits()), times: map[string]int{}, most: maxAttempts}
-	require.ErrorContains(t, s.put(t.Context(), 1), "after 5 attempts: unknown outcome")
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		d := &doubtful{Backend: memory.New(backend.DefaultLimits()), times: map[string]int{}, most: 100}
+		defer d.Close() // always nil
+		s := &store{backend: d, measure: &measure{}}
+		require.NoError(t, s.put(ctx, 1))
+		require.EqualValues(t, 100, s.retried.Load())
+		d.most = math.MaxInt
+		require.ErrorContains(t, s.put(ctx, 1), "attempts: unknown outcome")
+		require.Error(t, ctx.Err())
+	})
 }
 
 func TestFigures(t *testing.T) {

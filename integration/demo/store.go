@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// opTimeout bounds one attempt at an operation.
-	opTimeout = 5 * time.Second
-	// maxAttempts is how often an operation is tried.
-	maxAttempts = 5
+	// The timeout of an attempt doubles from firstTimeout to lastTimeout, since a busy node refuses
+	// what it does not expect to finish in time. So does the pause between two attempts.
+	firstTimeout, lastTimeout = 5 * time.Second, time.Minute
+	firstPause, lastPause     = 10 * time.Millisecond, time.Second
 	// prefix begins the demo's keys.
 	prefix = "demo/"
 )
@@ -30,27 +30,33 @@ type store struct {
 func keyOf(i int) string   { return fmt.Sprintf("%s%05d", prefix, i) }
 func valueOf(i int) string { return fmt.Sprintf("the value of key %d", i) }
 
-// do carries out an operation, again when the contract says that this may help.
-func (s *store) do(ctx context.Context, kind string, f func(context.Context) error) (err error) {
+// do carries out an operation. Where the contract says that another attempt may help, it retries
+// until ctx ends: a count of attempts would be used up within moments on a busy machine.
+func (s *store) do(ctx context.Context, kind string, f func(context.Context) error) error {
 	begin := time.Now()
-	for range maxAttempts {
-		attempt, cancel := context.WithTimeout(ctx, opTimeout)
-		err = f(attempt)
+	timeout, pause := firstTimeout, firstPause
+	for attempts := 1; ; attempts++ {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		err := f(attempt)
 		cancel()
-		switch backend.CodeOf(err) {
-		case 0:
+		if err == nil {
 			s.measure.add(kind, begin)
 			return nil
+		}
+		switch backend.CodeOf(err) {
 		case backend.UnknownOutcome, backend.NoQuorum, backend.NotReady:
-			if ctx.Err() != nil {
-				return err
-			}
-			s.retried.Add(1)
+		case backend.Conflict: // a listing that met too many writes
 		default:
 			return err
 		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return fmt.Errorf("after %d attempts: %w", attempts, err)
+		}
+		s.retried.Add(1)
+		timeout, pause = min(2*timeout, lastTimeout), min(2*pause, lastPause)
 	}
-	return fmt.Errorf("after %d attempts: %w", maxAttempts, err)
 }
 
 func (s *store) put(ctx context.Context, i int) error {
