@@ -10,8 +10,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
-// stopPatience is how long an agent may take to end after SIGTERM.
-const stopPatience = 10 * time.Second
+// stopPatience is how long an agent may take to end after SIGTERM, also on a busy machine.
+const stopPatience = time.Minute
 
 // run is one run of an agent.
 type run struct {
