@@ -49,7 +49,8 @@ type expandedToken struct {
 	ResolvedByAgent                           string
 }
 
-// acl is an answer about tokens and policies. Without tokens it is what Consul says then.
+// acl wraps every handler of tokens and policies, once the gate has admitted the caller. It
+// checks the query, and gives errors the statuses that Consul's clients expect.
 func (h *Handler) acl(a answer) answer {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if err := checkACLParameters(r); err != nil {
@@ -76,36 +77,37 @@ func (h *Handler) acl(a answer) answer {
 	}
 }
 
-// manages is acl for who may read, or change, who may do what.
-func (h *Handler) manages(need access.Level, a answer) answer {
-	return h.acl(h.ofRing(need, access.Tokens, a))
+// aclPlain is acl for a route whose path has no name.
+func aclPlain(m method) func(*Handler, string) answer {
+	return func(h *Handler, name string) answer { return h.acl(plain(m)(h, name)) }
 }
 
-// managesNamed is manages for an endpoint whose path ends with a name. Without one a PUT
-// makes something new.
-func managesNamed(need access.Level, do func(h *Handler, w http.ResponseWriter, r *http.Request, name string) error) func(*Handler, string) answer {
+// aclNamed is acl for a route whose path ends with a name. Without one, a PUT creates an object.
+func aclNamed(do func(h *Handler, w http.ResponseWriter, r *http.Request, name string) error) func(*Handler, string) answer {
 	return func(h *Handler, name string) answer {
-		return h.manages(need, func(w http.ResponseWriter, r *http.Request) error {
+		return h.acl(func(w http.ResponseWriter, r *http.Request) error {
 			if name == "" && r.Method != http.MethodPut {
-				return invalidf("Missing ID: it ends the path")
+				return invalidf("Missing ID: put it at the end of the path")
 			}
 			return do(h, w, r, name)
 		})
 	}
 }
 
+// noRoles refuses a request about roles. Consul's clients would take a 404 for a missing role.
+func (*Handler) noRoles(http.ResponseWriter, *http.Request) error {
+	return invalidf("roles are not supported here; give the token Policies")
+}
+
 // leastTokens is the ring level from which on every member asks for tokens.
 const leastTokens = 2
 
-// maxBootstrap bounds the body of a bootstrap, which anybody may send.
+// maxBootstrap bounds the body of a bootstrap, which takes no token.
 const maxBootstrap = 1 << 10
 
 // bootstrap answers PUT /v1/acl/bootstrap with the first token, from which on the whole ring
 // asks for one.
 func (h *Handler) bootstrap(w http.ResponseWriter, r *http.Request) error {
-	if _, err := callerOf(r.Context()).rights(r.Context()); err != nil && backend.CodeOf(err) == backend.Unauthorized && !h.keeper.On() {
-		return err
-	}
 	var in bootstrapInput
 	if err := (form{limit: maxBootstrap, optional: true}).read(w, r, &in); err != nil {
 		return err
@@ -118,10 +120,10 @@ func (h *Handler) bootstrap(w http.ResponseWriter, r *http.Request) error {
 		return backend.Errorf(backend.NotReady, "", "the ring has level %d, and tokens need %d: an older version would let everybody in; upgrade the nodes that chord-plugin ring names", status.Level, leastTokens)
 	}
 	t, secret, err := h.keeper.BootstrapWith(r.Context(), in.BootstrapSecret)
-	h.note(r.Context(), "PUT /v1/acl/bootstrap", "", err)
 	if err != nil {
 		return err
 	}
+	callerOf(r.Context()).changes(t.Accessor)
 	// Consul's older clients look for the secret in ID.
 	return writeJSON(w, r, http.StatusOK, struct {
 		ID string
@@ -209,6 +211,7 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 		if before, err = h.keeper.Token(r.Context(), accessor); err != nil {
 			return err
 		}
+		callerOf(r.Context()).changes(before.Accessor)
 		if in.SecretID == hiddenSecret { // as it was read
 			in.SecretID = ""
 		}
@@ -221,11 +224,17 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 	if err != nil {
 		return err
 	}
+	callerOf(r.Context()).changes(t.Accessor)
 	return h.writeToken(w, r, t, cmp.Or(secret, hiddenSecret))
 }
 
 func (h *Handler) deleteToken(w http.ResponseWriter, r *http.Request, accessor string) error {
-	if err := h.keeper.DeleteToken(r.Context(), accessor); err != nil {
+	t, err := h.keeper.Token(r.Context(), accessor)
+	if err != nil {
+		return err
+	}
+	callerOf(r.Context()).changes(t.Accessor)
+	if err := h.keeper.DeleteToken(r.Context(), t.Accessor); err != nil {
 		return err
 	}
 	return writeJSON(w, r, http.StatusOK, true)
@@ -273,11 +282,17 @@ func (h *Handler) putPolicy(w http.ResponseWriter, r *http.Request, id string) e
 	if err != nil {
 		return err
 	}
+	callerOf(r.Context()).changes(p.ID)
 	return writeJSON(w, r, http.StatusOK, toPolicy(p))
 }
 
 func (h *Handler) deletePolicy(w http.ResponseWriter, r *http.Request, name string) error {
-	if err := h.keeper.DeletePolicy(r.Context(), name); err != nil {
+	p, err := h.keeper.Policy(r.Context(), name)
+	if err != nil {
+		return err
+	}
+	callerOf(r.Context()).changes(p.ID)
+	if err := h.keeper.DeletePolicy(r.Context(), p.ID); err != nil {
 		return err
 	}
 	return writeJSON(w, r, http.StatusOK, true)

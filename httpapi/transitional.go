@@ -18,7 +18,3 @@ func (h *Handler) may(ctx context.Context, need access.Level, what access.Resour
 }
 
 func (h *Handler) setMeta(w http.ResponseWriter, _ uint64, _ bool) { setIndex(w, h.newest.raise(0)) }
-
-func aclPlain(m method) func(*Handler, string) answer {
-	return func(h *Handler, name string) answer { return h.acl(plain(m)(h, name)) }
-}
