@@ -99,6 +99,8 @@ func TestWrongACLRequests(t *testing.T) {
 		{400, "local mode", "PUT", token, `{"Local": true}`},
 		{400, "AccessorID", "PUT", token, `{"AccessorID": "` + m.root + `"}`},
 		{400, "clone", "PUT", token + "/clone", `{}`},
+		{400, "roles are not supported", "PUT", "role", `{}`},
+		{400, "roles are not supported", "GET", "role/name/x", ""},
 		{400, "cannot both be set", "PUT", "token", `{"ExpirationTTL": 1000000000, "ExpirationTime": "2200-01-01T00:00:00Z"}`},
 		{400, "ExpirationTTL", "PUT", "token", `{"ExpirationTTL": "-1h"}`},
 		{400, "No such ACL policy", "PUT", "token", `{"Policies": [{"ID": "` + m.root + `"}]}`},
@@ -173,4 +175,37 @@ func TestBootstrapSecret(t *testing.T) {
 	require.Subset(t, m.ok("PUT", "bootstrap", `{"BootstrapSecret": "`+chosenSecret+`"}`), map[string]any{"SecretID": chosenSecret, "ID": chosenSecret})
 	require.Equal(t, 200, n.send("PUT", "/v1/kv/k", "v", headerToken, chosenSecret).status)
 	require.Equal(t, 403, n.send("PUT", "/v1/kv/k", "v").status)
+}
+
+func TestAuditNamesACLObjects(t *testing.T) {
+	n, root, changes := guarded(t, nil)
+	m := manager{n, root}
+	changes()
+	id := m.ok("PUT", "policy", `{"Name": "app"}`)["ID"].(string)
+	m.ok("PUT", "token", `{"AccessorID": "`+chosenAccessor+`", "SecretID": "`+chosenSecret+`"}`)
+	for _, path := range []string{"token/" + chosenSecret, "token/" + chosenAccessor[:8], "policy/app"} {
+		n.send("DELETE", "/v1/acl/"+path, "", headerToken, root)
+	}
+	var objects []string
+	for _, line := range changes() {
+		require.NotContains(t, line.What+line.Error, chosenSecret)
+		objects = append(objects, line.Object)
+	}
+	require.Equal(t, []string{id, chosenAccessor, "", chosenAccessor, id}, objects)
+}
+
+func TestClientTellsWhatWasHidden(t *testing.T) {
+	m := managing(t)
+	narrow := m.tokenFor(m.root, "app", `key_prefix "app/" { policy = "read" }`)
+	for _, one := range []struct {
+		token, prefix string
+		want          Hidden
+	}{{m.root, "", HiddenNothing}, {narrow, "app/", HiddenNothing}, {narrow, "", HiddenByRules}, {"", "", HiddenUntold}} {
+		c, err := NewClient(ClientConfig{Addr: m.URL, Token: one.token})
+		require.NoError(t, err)
+		_, err = c.List(t.Context(), backend.ListQuery{Prefix: one.prefix})
+		require.NoError(t, err)
+		require.Equal(t, one.want, c.Hidden())
+		require.NoError(t, c.Close())
+	}
 }

@@ -40,6 +40,8 @@ type call struct {
 	kind string
 	// key is named in errors.
 	key string
+	// private ends the path and is never repeated, because it may be a secret given by mistake.
+	private string
 	// named says that the path ends with the key.
 	named bool
 	// missing says that 404 with Consul's headers means "no such key".
@@ -59,6 +61,14 @@ type call struct {
 }
 
 func (c call) writes() bool { return !c.harmless && !isRead(c.method) }
+
+// redact returns a text for an error without the call's private name.
+func (c call) redact(text string) string {
+	if c.private == "" {
+		return text
+	}
+	return strings.ReplaceAll(text, c.private, "...")
+}
 
 // unknown is the error of a call that may have happened.
 func (c call) unknown(what string, cause error) *backend.Error {
@@ -203,6 +213,7 @@ func (c *Client) request(ctx context.Context, what call, timeout time.Duration) 
 	if err != nil {
 		return nil, c.broken(ctx, what, sent.Load(), err)
 	}
+	c.noteHidden(resp.Header)
 	return resp, nil
 }
 
@@ -292,7 +303,7 @@ func (c *Client) refusal(what call, got *reply) *backend.Error {
 		}
 	}
 	return backend.Errorf(code, what.key, "%s answered %d to %s %s, which is not what a chord-plugin agent of this version answers; check "+howToAddress+": %s",
-		c.where(), got.status, what.method, what.path, text)
+		c.where(), got.status, what.method, what.redact(what.path), what.redact(text))
 }
 
 // decode reads a JSON body into v.
@@ -305,5 +316,5 @@ func (c *Client) decode(what call, got *reply, v any) error {
 	if what.writes() {
 		code = backend.UnknownOutcome
 	}
-	return backend.Errorf(code, what.key, "read what %s answered to %s %s: %w", c.base.Host, what.method, what.path, err)
+	return backend.Errorf(code, what.key, "read what %s answered to %s %s: %w", c.base.Host, what.method, what.redact(what.path), err)
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -73,6 +74,7 @@ type Client struct {
 	watching    *http.Client // for what waits
 	maxResponse int64
 	gate        admission.Gate
+	hidden      atomic.Uint32 // a Hidden
 
 	// life ends with Close.
 	life context.Context

@@ -41,7 +41,7 @@ func (r *TokenRequest) wire() any {
 const lookAtTokens = "list the tokens and policies to see what holds"
 
 func aclCall(method, path, name string) call {
-	return call{method: method, path: "/v1/acl/" + path + name, doubt: lookAtTokens}
+	return call{method: method, path: "/v1/acl/" + path + name, private: name, doubt: lookAtTokens}
 }
 
 // Bootstrap turns tokens on for the whole ring, with PUT /v1/acl/bootstrap. It returns the
@@ -129,4 +129,30 @@ func (c *Client) DeletePolicy(ctx context.Context, name string) error {
 func (c *Client) Check(ctx context.Context) error {
 	var wire wireLimits
 	return c.ask(ctx, call{method: http.MethodGet, path: "/v1/chord/limits"}, &wire)
+}
+
+// Hidden says whether tokens may have kept something out of a client's answers.
+type Hidden uint32
+
+// The values of Hidden.
+const (
+	// HiddenNothing: no answer was filtered.
+	HiddenNothing Hidden = iota
+	// HiddenByRules: the client's token may not read all that it asked for.
+	HiddenByRules
+	// HiddenUntold: the ring has tokens and the client has none. Agents do not tell such a
+	// caller whether an answer was filtered.
+	HiddenUntold
+)
+
+// Hidden reports on all the answers that the client has received so far.
+func (c *Client) Hidden() Hidden { return Hidden(c.hidden.Load()) }
+
+func (c *Client) noteHidden(header http.Header) {
+	switch {
+	case header.Get("X-Consul-Results-Filtered-By-ACLs") == "true":
+		c.hidden.Store(uint32(HiddenByRules))
+	case header.Get("X-Consul-Default-ACL-Policy") == "deny" && (c.secret == "" || c.secret == "anonymous"):
+		c.hidden.Store(uint32(HiddenUntold))
+	}
 }

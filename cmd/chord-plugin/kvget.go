@@ -102,6 +102,9 @@ func noKey(ctx context.Context, agent *httpapi.Client, key string) error {
 // printTree prints what a query finds: with values as KEY:VALUE, as consul kv get does.
 func (a *asking) printTree(ctx context.Context, agent *httpapi.Client, q backend.ListQuery) error {
 	all, err := list(ctx, agent, q)
+	if err == nil {
+		err = a.explainHidden(ctx, agent, "keys", len(all))
+	}
 	if err != nil {
 		return err
 	}

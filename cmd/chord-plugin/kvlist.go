@@ -39,6 +39,9 @@ longer one is made of pages, each of which does.`
 				q.Prefix = args[0]
 			}
 			all, err := list(ctx, agent, q)
+			if err == nil {
+				err = a.explainHidden(ctx, agent, "keys", len(all))
+			}
 			if err != nil {
 				return err
 			}

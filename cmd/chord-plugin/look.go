@@ -19,6 +19,9 @@ func newMembers(s *streams) *command {
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 			members, err := agent.Members(ctx)
+			if err == nil {
+				err = a.explainHidden(ctx, agent, "nodes", len(members))
+			}
 			if err != nil {
 				return err
 			}

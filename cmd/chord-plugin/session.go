@@ -140,6 +140,9 @@ func newSessionDestroy(s *streams) *command {
 func newSessionInfo(s *streams) *command {
 	c := newSessionCommand(s, "info", "shows a session", func(ctx context.Context, a *asking, agent *httpapi.Client, id string) error {
 		found, err := agent.Session(ctx, id)
+		if err == nil && found == nil {
+			err = a.explainHidden(ctx, agent, "sessions", 0)
+		}
 		switch {
 		case err != nil:
 			return err
@@ -164,6 +167,9 @@ func newSessionList(s *streams) *command {
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 			all, err := agent.Sessions(ctx)
+			if err == nil {
+				err = a.explainHidden(ctx, agent, "sessions", len(all))
+			}
 			if err != nil {
 				return err
 			}

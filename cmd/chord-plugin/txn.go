@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,6 +83,11 @@ The results are printed, those of get, get-or-empty and get-tree with values.`
 			res, err := agent.Txn(ctx, ops)
 			if err != nil {
 				return explainOps(err)
+			}
+			if slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return op.Verb == backend.VerbGetTree }) {
+				if err := a.explainHidden(ctx, agent, "keys", len(res.Results)); err != nil {
+					return err
+				}
 			}
 			return a.printResults(res)
 		})
