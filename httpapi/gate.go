@@ -8,6 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/access"
+	"github.com/chord-plugin/chord-plugin/internal/connlimit"
 )
 
 // Every request passes the gate in this order: find the route, check its right, take a slot, run
@@ -67,6 +68,7 @@ func (h *Handler) pass(w http.ResponseWriter, r *http.Request, c *caller) (serve
 		select {
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
+			connlimit.Admit(r.Context())
 		default:
 			h.refused.Add(1)
 			err = backend.Errorf(backend.NotReady, "", "this node already serves %d requests, its limit; try again", cap(slots))
