@@ -2,6 +2,7 @@ package chord
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -14,14 +15,26 @@ const maxLocks = 100
 // Locks returns the keys that a live session holds, in order and without their values. Where
 // there are many these are the first ones, and there is More.
 func (n *Node) Locks(ctx context.Context, id string) (*backend.ListResult, error) {
+	return n.LocksAmong(ctx, id, nil)
+}
+
+// LocksAmong is Locks for the keys that wanted accepts; nil accepts all. The other keys have no
+// effect on the result.
+func (n *Node) LocksAmong(ctx context.Context, id string, wanted func(key string) bool) (*backend.ListResult, error) {
 	if err := backend.CheckSessionID(id); err != nil {
 		return nil, err
 	}
-	keys, more, err := n.naming(ctx, sessionID(id), maxLocks)
+	limit := maxLocks
+	if wanted != nil {
+		limit = math.MaxInt
+	}
+	keys, more, err := n.naming(ctx, sessionID(id), limit)
 	if err != nil {
 		return nil, sessionFailure(id, err)
 	}
-	keys = slices.DeleteFunc(keys, func(key string) bool { return strings.HasPrefix(key, internalPrefix) })
+	keys = slices.DeleteFunc(keys, func(key string) bool {
+		return strings.HasPrefix(key, internalPrefix) || wanted != nil && !wanted(key)
+	})
 	if len(keys) > maxLocks {
 		keys, more = keys[:maxLocks], true
 	}
@@ -47,5 +60,10 @@ func (n *Node) Locks(ctx context.Context, id string) (*backend.ListResult, error
 
 // Locks is Node's.
 func (i *Instance) Locks(ctx context.Context, id string) (*backend.ListResult, error) {
-	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.ListResult, error) { return n.Locks(ctx, id) })
+	return i.LocksAmong(ctx, id, nil)
+}
+
+// LocksAmong is Node's.
+func (i *Instance) LocksAmong(ctx context.Context, id string, wanted func(key string) bool) (*backend.ListResult, error) {
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (*backend.ListResult, error) { return n.LocksAmong(ctx, id, wanted) })
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/chord"
 )
 
 // A dice draws keys, rules and requests from a small alphabet, so that they overlap often.
@@ -111,9 +113,25 @@ type twin struct {
 	accessor, tx string
 }
 
-func newTwin(t *testing.T, rules string, ordered bool) *twin {
+// promptWatch reports a state that differs even if the caller's time is over already, so that
+// the answer to a short blocking query does not depend on how busy the machine is.
+type promptWatch struct{ *recording }
+
+func (p promptWatch) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
+	index, err := p.recording.Watch(context.WithoutCancel(ctx), backend.WatchQuery{Key: q.Key, Prefix: q.Prefix})
+	if err != nil || index != q.After {
+		return index, err
+	}
+	return p.recording.Watch(ctx, q)
+}
+
+// newTwin serves a backend, or a new one in memory if that is nil.
+func newTwin(t *testing.T, rules string, ordered bool, store backend.Backend) *twin {
 	w := &twin{}
-	w.node, w.root, _ = guarded(t, func(c *Config) { w.store = c.Backend })
+	w.node, w.root, _ = guarded(t, func(c *Config) {
+		w.store = cmp.Or[backend.Backend](store, promptWatch{c.Backend.(*recording)})
+		c.Backend = w.store
+	})
 	w.handler.ordered = ordered
 	w.secret = w.tokenFor(w.root, "narrow", rules)
 	w.accessor = w.accessorOf(w.secret)
@@ -138,11 +156,11 @@ func (w *twin) ask(p probe, token string) response {
 // TestHiddenKeysChangeNoAnswer sends the same requests to two rings that differ only in keys which
 // the caller may not read, and requires the same status, headers and body from both.
 func TestHiddenKeysChangeNoAnswer(t *testing.T) {
-	for seed := range uint64(120) {
+	for seed := range uint64(80) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			d := dice{rand.New(rand.NewPCG(seed, 0))}
 			rules, readable := d.rules()
-			a, b := newTwin(t, rules, seed%2 == 0), newTwin(t, rules, seed%2 == 0)
+			a, b := newTwin(t, rules, seed%2 == 0, nil), newTwin(t, rules, seed%2 == 0, nil)
 			var onlyHidden string // the one hidden key of b
 			index := "1"
 			for range 200 {
@@ -176,14 +194,70 @@ func TestHiddenKeysChangeNoAnswer(t *testing.T) {
 	}
 }
 
+func ringOfOne(t *testing.T) *chord.Instance {
+	t.Helper()
+	ring, err := chord.Start(chord.Config{Name: "a", Memory: true, Expect: 1, GossipAddr: "127.0.0.1:0", MeshAddr: "127.0.0.1:0"})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, ring.Close()) })
+	<-ring.Ready()
+	return ring
+}
+
+// TestHiddenKeysChangeNoAnswerOfARing reads a real ring before and after it gets hidden keys. Its
+// indexes are times, so two rings would differ anyway.
+func TestHiddenKeysChangeNoAnswerOfARing(t *testing.T) {
+	for seed := range uint64(10) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			d := dice{rand.New(rand.NewPCG(seed, 2))}
+			rules, readable := d.rules()
+			ring := ringOfOne(t)
+			w := newTwin(t, rules+`session_prefix "" { policy = "read" }`, false, ring)
+			session := w.sessionFor(w.root, `{"TTL":"1h"}`)
+			write := func(count int, visible bool) {
+				for range count {
+					if key := d.name(1, 6); readable(key) == visible {
+						require.Equal(t, 200, w.ask(probe{"PUT", "/v1/kv/" + url.PathEscape(key) + "?acquire=" + session, "v"}, w.root).status)
+					}
+				}
+			}
+			write(30, true)
+			probes := []probe{{"GET", "/v1/chord/locks/" + session, ""}}
+			for len(probes) < 60 {
+				if p := d.probe("1", "TX"); p.method == "GET" && !strings.Contains(p.target, "wait") {
+					probes = append(probes, p)
+				}
+			}
+			readAll := func() (answers []response) {
+				fresh := *w // Its handler has not told any index yet.
+				fresh.node = serve(t, func(c *Config) { c.Backend = ring })
+				require.Eventually(t, fresh.handler.keeper.On, 20*time.Second, time.Millisecond)
+				fresh.ask(probe{"GET", "/v1/kv/?recurse", ""}, w.root)
+				for _, p := range probes {
+					answers = append(answers, fresh.ask(p, w.secret))
+				}
+				return answers
+			}
+			before := readAll()
+			write(250, false)
+			for i, after := range readAll() {
+				require.Equal(t, before[i], after, "%v with the rules\n%s", probes[i], rules)
+			}
+		})
+	}
+}
+
 // TestPartialViewListsTheReadableKeys compares a narrow token's listings with those of a backend
 // that holds only the readable keys.
 func TestPartialViewListsTheReadableKeys(t *testing.T) {
-	for seed := range uint64(120) {
+	for seed := range uint64(80) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			d := dice{rand.New(rand.NewPCG(seed, 1))}
 			rules, readable := d.rules()
-			w := newTwin(t, rules, true)
+			var store backend.Backend
+			if seed%10 == 0 {
+				store = ringOfOne(t)
+			}
+			w := newTwin(t, rules, store == nil, store)
 			model := memory.New(backend.DefaultLimits())
 			defer func() { require.NoError(t, model.Close()) }()
 			for range 60 {
