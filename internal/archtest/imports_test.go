@@ -39,7 +39,7 @@ var ours = map[string][]string{
 	"internal/transfer":    {"chord/register", "chord/ring"},
 	"plugin/proto":         {},
 	"plugin":               {"backend", "backend/locking", "backend/opentx", "internal/admission", "plugin/proto"},
-	"httpapi":              {"backend", "backend/locking", "backend/opentx", "internal/access", "internal/admission", "internal/jsontext", "internal/keylines", "internal/snapshots"},
+	"httpapi":              {"backend", "backend/locking", "backend/opentx", "internal/access", "internal/admission", "internal/connlimit", "internal/jsontext", "internal/keylines", "internal/snapshots"},
 	"cmd/chord-plugin":     {"backend", "chord/ring", "httpapi", "internal/agent", "internal/certificates", "internal/jsontext", "internal/keylines", "internal/moving", "internal/printable", "internal/savedtext", "internal/snapshots", "internal/wholefile", "plugin"},
 	"backend/hosting":      {"backend", "internal/agent", "plugin"},
 }
