@@ -9,7 +9,8 @@ import (
 // holds: for backups.
 type Instant interface {
 	// ReadInstant calls do with what there was at one instant of the call. Writers wait for a
-	// tenth of a second at most meanwhile, and not while do reads.
+	// moment before that, usually milliseconds, and not while do reads. Where it cannot determine a
+	// key's value at the instant, it or Each fails with NotReady.
 	ReadInstant(ctx context.Context, do func(at Instance) error) error
 }
 

@@ -47,6 +47,7 @@ type instantPlan struct {
 	// until the keys in flight are decided.
 	most        time.Duration
 	holdWriters bool
+	late        bool // half of the tries are over
 }
 
 // The plans of a backup and of a listing.
@@ -164,6 +165,7 @@ func (n *Node) atInstant(ctx context.Context, plan instantPlan, do func(at *inst
 		if plan.most = standMost; try > standTries/2 {
 			plan.most = standLonger
 		}
+		plan.late = try > plan.tries/2
 		started := time.Now()
 		at, err := n.openInstant(ctx, plan)
 		if err == nil {

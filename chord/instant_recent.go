@@ -53,8 +53,10 @@ func (r *ringViews) Changed(members []ring.Node) (keys []string, err error) {
 			keys = append(keys, reply.Cells[i].Key)
 		}
 	}
-	if reported < len(members) && !r.holdWriters {
-		return nil, fmt.Errorf("a member is too busy to report which keys have changed; if a write to one was in flight, %w", instant.ErrUndecided)
+	// A key is missed only if none of its owners with a view reports it. A later try goes on anyway,
+	// so that a ring that is always this busy can still be saved.
+	if len(members)-reported > r.Placement().Configuration().Spare() && !r.late {
+		return nil, fmt.Errorf("the members are too busy to report which keys have changed; if a write to one was in flight, %w", instant.ErrUndecided)
 	}
 	return keys, nil
 }
