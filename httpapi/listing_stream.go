@@ -19,7 +19,8 @@ import (
 
 const (
 	// A listing is long with more than these parts of the items, or of the bytes, that may be in memory.
-	longItems = 32
+	// A snapshot pauses every member, also for other prefixes, so it is not for ordinary listings.
+	longItems = 8
 	longBytes = 4
 )
 
