@@ -69,6 +69,9 @@ type Config struct {
 	// Expect is how many members found a ring together; 0 never founds one. It
 	// is ignored by a node that has a ring.
 	Expect int
+	// IntendedMembers, if 1 or 2, says that the ring may be so small. With 0 it is a
+	// problem in the status when the ring has shrunk until it cannot lose a member.
+	IntendedMembers int
 	// Replicas is the number of copies of a key, 1 to 5, of a ring that is to be
 	// founded; 0 is 5. A ring that exists has its own, and a number that
 	// contradicts it is refused.
@@ -169,6 +172,8 @@ func (c *Config) setDefaults() error {
 		return fmt.Errorf("seeds: there are none; a client needs the gossip address of a member")
 	case c.Role == RoleMember && c.Expect == 0 && len(c.Seeds) == 0 && c.Memory:
 		return fmt.Errorf("expect: it is 0 and there are no seeds; say how many members found the ring, or whom to join")
+	case c.IntendedMembers < 0 || c.IntendedMembers >= leastTolerant:
+		return fmt.Errorf("intended_members: it is %d; allowed are 1 and 2", c.IntendedMembers)
 	case c.Expect < 0 || c.Expect > ring.MaxMembers:
 		return fmt.Errorf("expect: it is %d; allowed are 0 to %d", c.Expect, ring.MaxMembers)
 	case c.Replicas < 0 || c.Replicas > ring.MaxReplicas:

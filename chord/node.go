@@ -60,14 +60,15 @@ type Node struct {
 	wg     sync.WaitGroup
 	closed atomic.Bool
 
-	views    views
-	lists    sharedLists
-	disk     atomic.Pointer[room] // nil where nothing is known
-	clocks   clocks
-	lags     lags
-	overdue  atomic.Int64  // see lookAtStall
-	syncRate atomic.Int64  // Config.SyncRate as it is now
-	tidying  *rate.Limiter // of what forgets, in bytes
+	views     views
+	lists     sharedLists
+	disk      atomic.Pointer[room] // nil where nothing is known
+	clocks    clocks
+	shrinkage shrinkage
+	lags      lags
+	overdue   atomic.Int64  // see lookAtStall
+	syncRate  atomic.Int64  // Config.SyncRate as it is now
+	tidying   *rate.Limiter // of what forgets, in bytes
 
 	activating sync.Mutex
 
@@ -101,6 +102,7 @@ func Open(cfg Config) (_ *Node, err error) {
 		ready:   make(chan struct{}), done: make(chan struct{}), opened: make(chan struct{}), reason: "starting",
 	}
 	n.syncRate.Store(int64(cfg.SyncRate))
+	n.SetIntendedMembers(cfg.IntendedMembers)
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	defer func() {
 		close(n.opened)

@@ -47,6 +47,7 @@ func (n *Node) checkUp() {
 				stopped = false
 			}
 		}
+		n.gaugeShrunk()
 		said = n.sayOnce(said)
 		select {
 		case <-beat.Next(checkInterval):
@@ -101,6 +102,9 @@ func beingForced(conf *ring.Configuration) bool { return conf.Forced && conf.Joi
 func (n *Node) lasting() (all []problem) {
 	add := func(kind, format string, args ...any) {
 		all = append(all, problem{kind, fmt.Sprintf(format, args...)})
+	}
+	if members := n.shrunk(); members > 0 {
+		all = append(all, shrunkProblem(members))
 	}
 	for _, s := range n.gossip.Strangers() {
 		where := "calls this one"

@@ -16,6 +16,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: As many members are gone as the ring can do without
+      - alert: ChordRingHasShrunk
+        expr: max by (job) (chord_ring_shrunk) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The ring has shrunk, and the next failure stops it
+          description: Add members until there are three. If the size is intended, set intended_members at each member.
       - alert: ChordStoreFailed
         expr: increase(chord_store_failures[15m]) > 0
         labels: {severity: critical}

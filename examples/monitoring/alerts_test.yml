@@ -29,6 +29,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: chord, instance: b}
             exp_annotations: {summary: b does not answer}
+  - name: a ring of three drops a dead member, and later gets a new one
+    interval: 1m
+    input_series:
+      - {series: 'chord_may_fail{job="chord",instance="a"}', values: "0x30 1x10"}
+      - {series: 'chord_members{job="chord",instance="a"}', values: "3x10 2x19 3x10"}
+      - {series: 'chord_ring_shrunk{job="chord",instance="a"}', values: "0x10 1x19 0x10"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: ChordNextFailureStopsKeys}
+      - eval_time: 20m
+        alertname: ChordRingHasShrunk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chord}
+            exp_annotations:
+              summary: The ring has shrunk, and the next failure stops it
+              description: Add members until there are three. If the size is intended, set intended_members at each member.
+      - {eval_time: 35m, alertname: ChordRingHasShrunk}
   - name: the first failure counts, since the series was there before
     interval: 1m
     input_series:

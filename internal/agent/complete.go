@@ -49,7 +49,7 @@ func (c *Config) complete() error {
 	case c.place == Embedded && c.given("log_level"):
 		return fmt.Errorf("%s: a node in the host's process logs at the host's level; leave it out", c.from["log_level"])
 	}
-	for _, key := range []string{"data_dir", "memory", "expect", "replicas", "tokens", "leave_on_stop", "dead_member_reap_after", "sync_rate", "repair_rate"} {
+	for _, key := range []string{"data_dir", "memory", "expect", "intended_members", "replicas", "tokens", "leave_on_stop", "dead_member_reap_after", "sync_rate", "repair_rate"} {
 		if client && c.given(key) {
 			return fmt.Errorf("%s: the role is client, which keeps no keys and founds no ring; leave %s out, or set role = \"member\"", c.from[key], key)
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // live are the settings that a node takes while it runs.
-var live = []string{"log_level", "sync_rate", "repair_rate", "audit_log"}
+var live = []string{"log_level", "sync_rate", "repair_rate", "intended_members", "audit_log"}
 
 // Reload has a node that runs take what has changed in its settings, as far as that can be
 // without a restart, and look at its certificates. It logs what was done.
@@ -30,6 +30,7 @@ func (n *Node) Reload(c *Config, log hclog.Logger) {
 	n.mu.Unlock()
 	log.SetLevel(c.Level())
 	n.SetRates(c.node.SyncRate, c.node.RepairRate)
+	n.SetIntendedMembers(c.node.IntendedMembers)
 	if n.audits {
 		if err := n.audit.open(c.auditLog); err != nil { // also to begin a new file where it was moved away
 			log.Error("the audit log goes on where it was", "error", err)

@@ -57,6 +57,7 @@ var AllSeries = []Series{
 	{"members_alive", gauge, "those that are alive", "below `chord_members`", func(s *nodeState) (float64, bool) { return float64(s.Alive), true }},
 	{"ring_epoch", gauge, "number of the ring's configuration", "", func(s *nodeState) (float64, bool) { return float64(s.Epoch), true }},
 	{"ring_changing", gauge, "1 while a change of the ring is under way", "1 for an hour", func(s *nodeState) (float64, bool) { return truth(s.Change != ""), true }},
+	{"ring_shrunk", gauge, "1 while the ring has shrunk until it cannot lose a member, unless `intended_members` accepts that", "1", nil},
 	{"keys", gauge, "keys stored here, with those deleted lately", "", func(s *nodeState) (float64, bool) { return float64(s.Keys), true }},
 	{"data_bytes", gauge, "size of the data directory", "", func(s *nodeState) (float64, bool) { return float64(s.DiskBytes), true }},
 	{"copies_behind", gauge, "members with which this one still has to compare", "above 0 for an hour", func(s *nodeState) (float64, bool) {

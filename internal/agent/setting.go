@@ -106,6 +106,8 @@ var Settings = []*Setting{
 		doc: "gossip addresses of nodes to meet; those of all members are best"},
 	{Key: "expect", kind: integer(0, ring.MaxMembers, "", func(c *Config) *int { return &c.node.Expect }), fallback: "1 without seeds; with seeds 0, which never founds a ring",
 		doc: "how many members found the ring together; the same at each of them. It plays no part once there is a ring"},
+	{Key: "intended_members", kind: integer(1, 2, "", func(c *Config) *int { return &c.node.IntendedMembers }), fallback: "none",
+		doc: "accepts that the ring has shrunk to so few members that it cannot lose one, which status, health and the metrics otherwise report as a problem"},
 	{Key: "replicas", kind: integer(1, ring.MaxReplicas, "", func(c *Config) *int { return &c.node.Replicas }), fallback: "what the ring has; 5 when one is founded",
 		doc: "how many copies of a key the ring keeps; the same at each founder"},
 	{Key: "tokens", kind: integer(1, ring.MaxTokens, "", func(c *Config) *int { return &c.node.Tokens }), fallback: "what the ring has; 64 when one is founded",
