@@ -25,3 +25,12 @@ type CompactReport struct {
 	// Full says that the member still refuses to store more.
 	Full bool `json:"full"`
 }
+
+// SpaceChecker is a backend whose transactions store the values that they delete once more until
+// they commit. A caller that does not need atomicity asks it before it deletes a tree.
+type SpaceChecker interface {
+	// HasRoomToRewrite reports false if a disk is full and the values under prefix are so large
+	// that deleting them key by key is the quicker way out. It is advice: the transaction is
+	// safe either way.
+	HasRoomToRewrite(ctx context.Context, prefix string) (bool, error)
+}

@@ -3,15 +3,20 @@ package chord
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/gossip"
 )
 
 var (
-	_ backend.Compactor = (*Node)(nil)
-	_ backend.Compactor = (*Instance)(nil)
+	_ backend.Compactor    = (*Node)(nil)
+	_ backend.Compactor    = (*Instance)(nil)
+	_ backend.SpaceChecker = (*Node)(nil)
+	_ backend.SpaceChecker = (*Instance)(nil)
 )
 
 // cutPoll is how often Compact checks whether the snapshots that it waits for have ended.
@@ -55,7 +60,7 @@ func compactFailure(err error) error {
 	case errors.Is(err, store.ErrClosed):
 		return backend.Errorf(backend.Closed, "", "the member stopped during the compaction: %w", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return backend.Errorf(backend.NotReady, "", "the compaction was not finished in time; what it freed stays free, so compact again with a longer timeout: %w", err)
+		return backend.Errorf(backend.UnknownOutcome, "", "the compaction was not finished in time; what it freed stays free, so compact again with a longer timeout: %w", err)
 	}
 	return backend.Errorf(backend.Internal, "", "the compaction failed: %w", err)
 }
@@ -63,4 +68,36 @@ func compactFailure(err error) error {
 // Compact implements backend.Compactor.
 func (i *Instance) Compact(ctx context.Context) (*backend.CompactReport, error) {
 	return use(ctx, i, func(n *Node) (*backend.CompactReport, error) { return n.Compact(ctx) })
+}
+
+// fullDiskRewrite is how many bytes of values a transaction should rewrite on a full disk. Beyond
+// that it waits for compactions again and again, and may outlast its caller's timeout.
+const fullDiskRewrite = 32 << 20
+
+// HasRoomToRewrite implements backend.SpaceChecker. It reads values only while a disk is full.
+func (n *Node) HasRoomToRewrite(ctx context.Context, prefix string) (bool, error) {
+	if !n.diskFull() && !slices.ContainsFunc(n.gossip.Members(), func(g gossip.Node) bool { return g.Full && g.State == gossip.Alive }) {
+		return true, nil
+	}
+	q := backend.ListQuery{Prefix: prefix, Values: true, Limit: max(1, fullDiskRewrite/n.limits.MaxValueSize)}
+	for keys, bytes := 0, 0; ; {
+		page, err := n.List(ctx, q)
+		if err != nil {
+			return false, err
+		}
+		for _, item := range page.Items {
+			keys, bytes, q.After = keys+1, bytes+len(item.Entry.Value), item.Name
+		}
+		if bytes > fullDiskRewrite || keys > txn.MaxTree {
+			return false, nil
+		}
+		if !page.More || len(page.Items) == 0 {
+			return true, nil
+		}
+	}
+}
+
+// HasRoomToRewrite implements backend.SpaceChecker.
+func (i *Instance) HasRoomToRewrite(ctx context.Context, prefix string) (bool, error) {
+	return use(ctx, i, func(n *Node) (bool, error) { return n.HasRoomToRewrite(ctx, prefix) })
 }

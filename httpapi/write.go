@@ -177,9 +177,16 @@ func (h *Handler) kvDelete(key string) answer {
 }
 
 // deleteTree deletes every key under prefix, in one transaction if the backend has
-// them and the tree is not too large for one.
+// them and the tree is not too large for one, or for a full disk.
 func (h *Handler) deleteTree(ctx context.Context, prefix string, opts backend.DeleteOptions) error {
-	if h.can.Has(backend.CanTransact) {
+	atomic := h.can.Has(backend.CanTransact)
+	if space, ok := h.own.(backend.SpaceChecker); ok && atomic {
+		var err error
+		if atomic, err = space.HasRoomToRewrite(ctx, prefix); err != nil {
+			return asError(err, prefix, false)
+		}
+	}
+	if atomic {
 		_, err := h.txns().Txn(ctx, []backend.TxnOp{{Verb: backend.VerbDeleteTree, Key: prefix, Fence: opts.Fence}})
 		switch {
 		case err == nil:
