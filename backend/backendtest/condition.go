@@ -24,7 +24,7 @@ var conditionCases = []testCase{
 		second, err := c.putIf("k", "second", backend.IfIndex(first))
 		require.NoError(c, err)
 		require.Greater(c, second, first)
-		for _, wrong := range []uint64{first, second + 1, 0, 1<<53 - 1} {
+		for _, wrong := range []uint64{first, second + 1, 0, 1<<53 - 1, 1 << 53, 1<<64 - 1} {
 			_, err = c.putIf("k", "wrong", backend.IfIndex(wrong))
 			e := c.fails(err, backend.Conflict, c.key("k"))
 			require.Contains(c, []uint64{0, second}, e.Index, "the key's index, where the backend says it")
@@ -37,7 +37,7 @@ var conditionCases = []testCase{
 	{"Delete IfIndex removes that version only", func(c *check) {
 		first := c.put("k", "first")
 		second := c.put("k", "second")
-		for _, wrong := range []uint64{first, second + 1, 0} {
+		for _, wrong := range []uint64{first, second + 1, 0, 1<<64 - 1} {
 			c.fails(c.deleteIf("k", backend.IfIndex(wrong)), backend.Conflict, c.key("k"))
 		}
 		require.Equal(c, "second", string(c.get("k").Value))

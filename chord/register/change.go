@@ -289,6 +289,9 @@ const (
 	// Fenced: a newer fence of a lock is known than the change carries; it had no
 	// effect and never will.
 	Fenced
+	// Invalid: a field of the change is out of the range that can be stored and sent; it had no
+	// effect and never will. Only the node where an operation begins answers it, so it never travels.
+	Invalid
 )
 
 func (o Outcome) String() string {
@@ -311,6 +314,8 @@ func (o Outcome) String() string {
 		return "oversized"
 	case Fenced:
 		return "fenced"
+	case Invalid:
+		return "invalid"
 	}
 	return fmt.Sprintf("outcome %d", uint8(o))
 }

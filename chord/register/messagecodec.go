@@ -1,6 +1,7 @@
 package register
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 )
@@ -185,7 +186,7 @@ func appendChange(dst []byte, c *Change) []byte {
 	dst = append(dst, kind)
 	dst = binary.AppendUvarint(dst, c.Flags)
 	dst = appendBool(dst, c.If)
-	dst = binary.AppendUvarint(dst, c.Index)
+	dst = binary.AppendUvarint(dst, min(c.Index, MaxTime)) // no key has either, so the condition fails alike
 	if more {
 		dst = append(dst, flags)
 		dst = binary.AppendUvarint(dst, uint64(c.Expires))
@@ -201,13 +202,28 @@ func appendChange(dst []byte, c *Change) []byte {
 	return append(dst, c.Data...)
 }
 
-func (c *Change) flags() (flags byte) {
-	for bit, set := range map[byte]bool{changeTake: c.Take, changeRemove: c.Remove, changeGuard: c.Guard, changeFresh: c.Fresh, changeCommitted: c.Over.Committed, changeTell: c.Tell} {
+func (c *Change) flags() byte {
+	bit := func(set bool, flag byte) byte {
 		if set {
-			flags |= bit
+			return flag
 		}
+		return 0
 	}
-	return flags
+	return bit(c.Take, changeTake) | bit(c.Remove, changeRemove) | bit(c.Guard, changeGuard) | bit(c.Fresh, changeFresh) |
+		bit(c.Over.Committed, changeCommitted) | bit(c.Tell, changeTell)
+}
+
+// encodable reports whether c is read back as it was written. All that a caller can put into a
+// cell comes from its change and is read by the same code, so the cell can be read too. It asks
+// the decoder itself, and so covers every field and limit that is added later.
+func (c *Change) encodable() bool {
+	head := *c
+	head.Data = nil // any bytes will do
+	var room [2][128]byte
+	written := appendChange(room[0][:0], &head)
+	d := decoder{b: written}
+	read := d.change()
+	return d.err == nil && read.Kind == c.Kind && read.Data == nil && bytes.Equal(written, appendChange(room[1][:0], &read))
 }
 
 func (d *decoder) change() Change {

@@ -1,6 +1,7 @@
 package register
 
 import (
+	"math"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -71,6 +72,10 @@ func (s *Shard) Submit(now Now, token uint64, key string, c Change, timeout time
 }
 
 func (s *Shard) submit(o *op, timeout time.Duration) {
+	if o.origin == 0 && o.change.writes() && !o.change.encodable() { // a forwarded one was decoded
+		s.answerOp(o, Result{Outcome: Invalid})
+		return
+	}
 	if len(s.ops) >= s.cfg.MaxWaiting && !frees(o.key) && o.settle.Key == "" {
 		s.answerOp(o, Result{Outcome: Overloaded})
 		return
@@ -81,13 +86,18 @@ func (s *Shard) submit(o *op, timeout time.Duration) {
 		s.callers[o.token] = func() { s.end(o) }
 	}
 	if timeout > 0 {
-		s.timers.set(&o.expiry, s.now.Mono+timeout, func() { s.end(o) })
+		s.timers.set(&o.expiry, s.deadline(timeout), func() { s.end(o) })
 	}
 	if o.id.IsZero() && o.change.writes() {
 		s.name(o)
 		return
 	}
 	s.dispatch(o)
+}
+
+// deadline returns when a timeout from now is over, or the latest time that there is.
+func (s *Shard) deadline(timeout time.Duration) time.Duration {
+	return s.now.Mono + min(timeout, math.MaxInt64-max(s.now.Mono, 0))
 }
 
 // name gives the operation its ID: a timestamp below every stamp that it will be

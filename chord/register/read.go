@@ -47,7 +47,7 @@ func (s *Shard) ReadIn(now Now, token, term uint64, key string, stale bool, time
 	s.reads[r.number] = r
 	s.callers[token] = func() { s.endRead(r) }
 	if timeout > 0 {
-		s.timers.set(&r.expiry, s.now.Mono+timeout, func() { s.endRead(r) })
+		s.timers.set(&r.expiry, s.deadline(timeout), func() { s.endRead(r) })
 	}
 	s.ask(r)
 	s.drain()
