@@ -41,8 +41,8 @@ func TestLevelRisesWithTheLastMember(t *testing.T) {
 	require.EqualValues(t, 1, status(t, nodes[0]).Epoch)
 	require.NoError(t, client.Close())
 	for _, n := range nodes {
-		eventually(t, func() bool { return n.atLevel(2) }, "%s works by level 2", n.cfg.Name)
-		require.Equal(t, 2, status(t, n).Level)
+		eventually(t, func() bool { return n.atLevel(ring.Level) }, "%s works by the newest level", n.cfg.Name)
+		require.Equal(t, ring.Level, status(t, n).Level)
 		require.EqualValues(t, 2, status(t, n).Epoch, "it rises in one change")
 		require.Equal(t, "v", get(t, n, "k"))
 	}
@@ -55,7 +55,7 @@ func TestLevelRisesWithTheLastMember(t *testing.T) {
 		cfg.Name, cfg.Seeds, cfg.level = "late"+string(cfg.Role), []string{nodes[0].GossipAddr()}, 1
 		late := openNode(t, cfg)
 		eventually(t, func() bool {
-			return strings.Contains(status(t, late).Reason, "the ring has level 2, which the version of this node does not know; run chord-plugin 0.2.0 or newer")
+			return strings.Contains(status(t, late).Reason, "the ring has level 3, which the version of this node does not know; run chord-plugin 0.3.0 or newer")
 		}, "it is told")
 	}
 }

@@ -172,8 +172,8 @@ func TestDecodeConfigurationRefuses(t *testing.T) {
 		want string
 	}{
 		{"nothing", nil, "no bytes"},
-		{"a level to come", append([]byte{Level + 1}, good[1:]...), "level 3; this build knows levels up to 2; run a newer version"},
-		{"a level to come in the fields", replace(`"level":2`, `"level":3`), "the ring has level 3, and this build knows levels up to 2; run a newer version"},
+		{"a level to come", append([]byte{Level + 1}, good[1:]...), "level 4; this build knows levels up to 3; run a newer version"},
+		{"a level to come in the fields", replace(`"level":3`, `"level":4`), "the ring has level 4, and this build knows levels up to 3; run a newer version"},
 		{"two levels", append([]byte{Level - 1}, good[1:]...), "not written as Encode writes it"},
 		{"JSON without a level", good[1:], "level 123"},
 		{"the level alone", good[:1], "EOF"},

@@ -6,10 +6,10 @@ import "fmt"
 // members may send and store: what a build of a lower level would refuse, drop or
 // misread waits until the ring has the level of those that know it. It rises by
 // itself once all members do, and never falls.
-const Level = 2
+const Level = 3
 
 // since holds the first version that knows each level.
-var since = [Level + 1]string{1: "0.1.0", 2: "0.2.0"}
+var since = [Level + 1]string{1: "0.1.0", 2: "0.2.0", 3: "0.3.0"}
 
 // Understood returns the level that a node knows which said this: one of the first
 // version says nothing.

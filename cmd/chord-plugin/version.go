@@ -10,10 +10,10 @@ import (
 
 // version is told to other nodes, to hosts and to people. A release sets it:
 // make package VERSION=1.2.3. So does who installs a release of the module with go install.
-var version = "0.2.0-dev"
+var version = "0.3.0-dev"
 
 func init() {
-	if info, ok := debug.ReadBuildInfo(); ok && version == "0.2.0-dev" && released.MatchString(info.Main.Version) {
+	if info, ok := debug.ReadBuildInfo(); ok && version == "0.3.0-dev" && released.MatchString(info.Main.Version) {
 		version = info.Main.Version[1:]
 	}
 }
