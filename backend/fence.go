@@ -14,13 +14,47 @@ type Fencer interface {
 	// Fence makes every write fail with Fenced, from the moment it returns, that
 	// carries an older token of the same lock, whichever member it comes through;
 	// nothing that such a write left half done surfaces later. Writes that carry no
-	// fence, or one of another lock, are not concerned. A fence is durable and has
-	// no end.
+	// fence, or one of another lock, are not concerned. A fence is durable and lasts
+	// until an operator drops it; see FenceAdmin.
 	//
 	// It fails with LockLost unless f is that of the present holder, and with Fenced
 	// when a newer one is in force; for more than MaxFences locks with TooLarge. The
 	// new holder of a lock calls it before it does anything else.
 	Fence(ctx context.Context, f Fence) error
+}
+
+// FenceAdmin is a Fencer whose fences an operator can list and drop.
+type FenceAdmin interface {
+	// Fences returns all fences, sorted by key.
+	Fences(ctx context.Context) ([]FenceInfo, error)
+
+	// DropFence removes the fence of a lock, which frees one of the MaxFences places, and reports
+	// whether there was one. From the call on, writes with the tokens of former holders may succeed
+	// again, as if Fence had never been called for the lock; so may one that a former holder left
+	// unfinished. The fence of a holder who takes the lock meanwhile is not affected.
+	//
+	// It fails with Conflict while the lock is held. After UnknownOutcome, call it again.
+	DropFence(ctx context.Context, key string) (dropped bool, err error)
+}
+
+// FenceInfo describes the fence of a lock.
+type FenceInfo struct {
+	// Key is the key of the lock.
+	Key string
+	// Token is the oldest token whose writes are accepted.
+	Token uint64
+	// Held says that somebody holds the lock.
+	Held bool
+}
+
+// TooManyFences returns the error of Fence for a lock that would be one more than MaxFences.
+func TooManyFences(key string) error {
+	return Errorf(TooLarge, key, "there are fences for %d locks, which is the limit; drop those of locks that are no longer used with `chord-plugin fence drop KEY`", MaxFences)
+}
+
+// FenceInUse returns the error of DropFence for a lock that is held.
+func FenceInUse(key string) error {
+	return Errorf(Conflict, key, "the lock is held, so its fence cannot be dropped; stop the holder or destroy its session first")
 }
 
 // Fence is the right to write that comes with a lock. The zero value is none.

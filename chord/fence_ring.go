@@ -50,8 +50,8 @@ func (n *Node) Fence(ctx context.Context, f backend.Fence) error {
 		return err
 	case v.Holder() == "" || v.Token != f.Token:
 		return backend.Errorf(backend.LockLost, f.Key, "token %d does not hold the lock; take it again", f.Token)
-	case n.fences.inForce(f.Key) == 0 && len(n.fences.table()) >= backend.MaxFences:
-		return backend.Errorf(backend.TooLarge, f.Key, "there are fences for %d locks, which is the limit; use fewer locks for fencing", backend.MaxFences)
+	case n.fences.inForce(f.Key) == 0 && n.fences.locks() >= backend.MaxFences:
+		return backend.TooManyFences(f.Key)
 	}
 	r := fencing{registers: registers{n, ctx}}
 	err = fence.Raise(r, f.Key, f.Token)
@@ -89,7 +89,7 @@ type fencing struct {
 	limit time.Duration
 }
 
-var _ fence.Ring = fencing{}
+var _ fence.DropRing = fencing{}
 
 // fencing is for work that no caller waits for. It ends when it has not got on for limit.
 func (n *Node) fencing(ctx context.Context, limit time.Duration) (fencing, context.CancelFunc) {
@@ -111,6 +111,21 @@ func (f fencing) goesOn() {
 func (f fencing) Placement() *ring.Placement { return f.node.ring.Load().placement }
 
 func (f fencing) Install(member ring.Node, e register.FenceEntry) (epoch uint64, known register.FenceEntry, err error) {
+	reply, known, err := f.install(member, e)
+	return reply.Epoch, known, err
+}
+
+// Confirm implements fence.DropRing. A bound that is too far ahead counts as no answer: as the
+// floor of all members it would make them refuse every ballot.
+func (f fencing) Confirm(member ring.Node, e register.FenceEntry) (epoch uint64, known register.FenceEntry, bound uint64, err error) {
+	reply, known, err := f.install(member, e)
+	if ahead := time.Until(register.TimeOf(reply.Bound)); err == nil && ahead > f.node.cfg.MaxClockDrift {
+		err = &register.DriftError{Ahead: ahead, Max: f.node.cfg.MaxClockDrift}
+	}
+	return reply.Epoch, known, reply.Bound, err
+}
+
+func (f fencing) install(member ring.Node, e register.FenceEntry) (_ installFenceReply, known register.FenceEntry, err error) {
 	limit := installTime
 	if member != f.node.id.Node() && !f.node.peers.usable(member) {
 		limit = installDown
@@ -120,10 +135,10 @@ func (f fencing) Install(member ring.Node, e register.FenceEntry) (epoch uint64,
 	req := installFenceRequest{Entry: register.AppendFenceEntry(nil, &e)}
 	reply, err := askMember(ctx, f.node, member, callInstallFence, &req, f.node.onInstallFence)
 	if err != nil {
-		return 0, known, err
+		return installFenceReply{}, known, err
 	}
 	known, err = register.DecodeFenceEntry(reply.Known)
-	return reply.Epoch, known, err
+	return *reply, known, err
 }
 
 func (f fencing) Settle(key string, e register.FenceEntry) error {
@@ -159,6 +174,8 @@ type installFenceReply struct {
 
 	Epoch uint64
 	Known []byte
+	// Bound is the highest register.Shard.Bound of the member.
+	Bound uint64
 }
 
 func (n *Node) onInstallFence(ctx context.Context, req *installFenceRequest) (*installFenceReply, error) {
@@ -172,6 +189,7 @@ func (n *Node) onInstallFence(ctx context.Context, req *installFenceRequest) (*i
 	}
 	epoch := st.placement.Configuration().Epoch
 	between := false
+	var bound uint64
 	n.fences.note([]register.FenceEntry{e})
 	known := register.FenceEntry{Key: e.Key}
 	for _, d := range st.drivers {
@@ -179,6 +197,7 @@ func (n *Node) onInstallFence(ctx context.Context, req *installFenceRequest) (*i
 			d.shard.Fence(now, []register.FenceEntry{e})
 			of := d.shard.FenceOf(e.Key)
 			known.Merge(&of)
+			bound = max(bound, d.shard.Bound())
 			between = between || d.shard.Epoch() != epoch
 		})
 	}
@@ -191,16 +210,10 @@ func (n *Node) onInstallFence(ctx context.Context, req *installFenceRequest) (*i
 	if _, err := n.owner(epoch); err != nil || between {
 		return nil, &mesh.RemoteError{Code: codeStaleEpoch, Message: fmt.Sprintf("epoch %d has passed", epoch)}
 	}
-	if !n.fences.has(&e) {
+	if !n.fences.hadRoomFor(e.Key) {
 		return nil, &mesh.RemoteError{Code: codeRefused, Message: fmt.Sprintf("this member keeps fences for %d locks, which is the limit", register.MaxFences)}
 	}
-	return &installFenceReply{Epoch: epoch, Known: register.AppendFenceEntry(nil, &known)}, nil
-}
-
-// has reports whether the table has the entry, or a newer one.
-func (f *fences) has(e *register.FenceEntry) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	have, ok := f.known[e.Key]
-	return ok && !have.Merge(e)
+	// If drops have gone on meanwhile the store may have ignored the entry, and the caller must see that.
+	known.Merge(&register.FenceEntry{Key: e.Key, Drop: n.fences.drop()})
+	return &installFenceReply{Epoch: epoch, Known: register.AppendFenceEntry(nil, &known), Bound: bound}, nil
 }

@@ -52,11 +52,33 @@ func newFences(n *Node) *fences {
 	return f
 }
 
-// table returns all entries.
+// table returns all entries, including that of the latest drop.
 func (f *fences) table() []register.FenceEntry {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.known.Entries()
+}
+
+// locks returns how many locks have a fence.
+func (f *fences) locks() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.known.Locks()
+}
+
+// hadRoomFor reports whether the table took the entry of a lock that it was given, or had no need to.
+func (f *fences) hadRoomFor(lock string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_, ok := f.known[lock]
+	return ok || f.known.Locks() < register.MaxFences
+}
+
+// drop returns the latest drop that is known.
+func (f *fences) drop() register.FenceDrop {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.known.Drop()
 }
 
 func (f *fences) note(entries []register.FenceEntry) {
@@ -240,12 +262,8 @@ func (f *fences) spread() {
 // ask reads the register of a lock's fence, which is the authority, and learns what
 // it says: who is no member is told by nobody.
 func (f *fences) ask(ctx context.Context, lock string) error {
-	v, err := f.node.value(ctx, register.FenceKey(lock), false)
-	if err != nil || !v.Live {
-		return err
-	}
-	e, err := register.DecodeFenceEntry(v.Data)
-	if err != nil {
+	e, err := fence.Load(registers{f.node, ctx}, lock)
+	if err != nil || e.Empty() && e.Drop.Step == 0 {
 		return err
 	}
 	return f.learn(f.node.ring.Load(), []register.FenceEntry{e})
@@ -280,7 +298,10 @@ func (f *fences) complete() {
 func (f *fences) completeOne(lock string) {
 	r, cancel := f.node.fencing(f.node.ctx, completeTime)
 	defer cancel()
-	err := fence.Complete(r, lock)
+	err := fence.FinishDrop(r, lock)
+	if err == nil {
+		err = fence.Complete(r, lock)
+	}
 	if err == nil {
 		err = f.ask(r.ctx, lock)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/stretchr/testify/require"
@@ -110,6 +112,23 @@ var fenceCases = []testCase{
 		_, err = c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: fence})
 		c.fails(err, backend.Fenced, c.key("k"))
 	}},
+	{"a fence lasts until it is dropped", func(c *check) {
+		first, old := c.fencing("lock")
+		c.unlock(first)
+		second, fence := c.fencing("lock")
+		admin, drops := c.b.(backend.FenceAdmin)
+		if drops {
+			require.Equal(c, []backend.FenceInfo{{Key: fence.Key, Token: fence.Token, Held: true}}, c.fences(admin))
+			_, err := admin.DropFence(c.ctx, fence.Key)
+			c.fails(err, backend.Conflict, fence.Key)
+		}
+		c.unlock(second)
+		_, err := c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: old})
+		c.fails(err, backend.Fenced, c.key("k"))
+		if drops {
+			c.dropsFence(admin, fence, old)
+		}
+	}},
 	{"a fence that can be none is invalid", func(c *check) {
 		for _, fence := range []backend.Fence{{Token: 1}, {Key: c.key("lock")}, {Key: "/lock", Token: 1}} {
 			c.fails(c.fence(fence), backend.Invalid, "")
@@ -193,6 +212,34 @@ func (c *check) fencing(name string) (backend.Lock, backend.Fence) {
 	require.Equal(c, backend.Fence{Key: l.Key(), Token: l.Token()}, fence)
 	require.NoError(c, c.fence(fence))
 	return l, fence
+}
+
+// fences returns the fences of this case's locks.
+func (c *check) fences(admin backend.FenceAdmin) []backend.FenceInfo {
+	c.Helper()
+	all, err := admin.Fences(c.ctx)
+	require.NoError(c, err)
+	return slices.DeleteFunc(all, func(f backend.FenceInfo) bool { return !strings.HasPrefix(f.Key, c.prefix) })
+}
+
+// dropsFence checks the drop of a fence whose lock is free, and which has made old outdated.
+func (c *check) dropsFence(admin backend.FenceAdmin, fence, old backend.Fence) {
+	require.Equal(c, []backend.FenceInfo{{Key: fence.Key, Token: fence.Token}}, c.fences(admin))
+	for _, want := range []bool{true, false} {
+		dropped, err := admin.DropFence(c.ctx, fence.Key)
+		require.NoError(c, err)
+		require.Equal(c, want, dropped)
+		require.Empty(c, c.fences(admin))
+	}
+	_, err := admin.DropFence(c.ctx, "")
+	c.fails(err, backend.Invalid, "")
+	_, err = c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: old})
+	require.NoError(c, err, "the fence is gone")
+
+	next, _ := c.fencing("lock")
+	defer c.unlock(next)
+	_, err = c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: fence})
+	c.fails(err, backend.Fenced, c.key("k"))
 }
 
 func (c *check) fence(f backend.Fence) error { return c.b.(backend.Fencer).Fence(c.ctx, f) }

@@ -2,9 +2,13 @@ package memory
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
+
+var _ backend.FenceAdmin = (*Store)(nil)
 
 // Fence refuses the writes of former holders from now on.
 func (s *Store) Fence(ctx context.Context, f backend.Fence) error {
@@ -29,10 +33,56 @@ func (s *Store) Fence(ctx context.Context, f backend.Fence) error {
 		return backend.Errorf(backend.LockLost, f.Key, "token %d does not hold the lock; take it again", f.Token)
 	}
 	if _, known := s.fences[f.Key]; !known && len(s.fences) == backend.MaxFences {
-		return backend.Errorf(backend.TooLarge, f.Key, "there are fences for %d locks, which is the limit; use fewer locks for fencing", backend.MaxFences)
+		return backend.TooManyFences(f.Key)
 	}
 	s.fences[f.Key] = f.Token
 	return nil
+}
+
+// Fences returns all fences, sorted by key.
+func (s *Store) Fences(ctx context.Context) ([]backend.FenceInfo, error) {
+	if err := checkContext(ctx, ""); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.checkOpen(""); err != nil {
+		return nil, err
+	}
+	all := make([]backend.FenceInfo, 0, len(s.fences))
+	for _, key := range slices.Sorted(maps.Keys(s.fences)) {
+		all = append(all, backend.FenceInfo{Key: key, Token: s.fences[key], Held: s.isHeld(key)})
+	}
+	return all, nil
+}
+
+// DropFence removes the fence of a lock that nobody holds.
+func (s *Store) DropFence(ctx context.Context, key string) (bool, error) {
+	if err := s.limits.CheckKey(key); err != nil {
+		return false, err
+	}
+	if err := checkContext(ctx, key); err != nil {
+		return false, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.checkOpen(key); err != nil {
+		return false, err
+	}
+	if _, known := s.fences[key]; !known {
+		return false, nil
+	}
+	if s.isHeld(key) {
+		return false, backend.FenceInUse(key)
+	}
+	delete(s.fences, key)
+	return true, nil
+}
+
+// isHeld reports whether a session holds key. The caller holds mu.
+func (s *Store) isHeld(key string) bool {
+	e := s.entries[key]
+	return e != nil && e.Session != ""
 }
 
 // checkFence returns a Fenced error if a write of key may not happen. The caller

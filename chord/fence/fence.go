@@ -11,7 +11,8 @@ import (
 )
 
 var (
-	// ErrNewer says that a newer fence of the lock is in force, or about to be.
+	// ErrNewer says that a newer fence of the lock is in force, or about to be, or that the
+	// fence was dropped while it was being raised.
 	ErrNewer = errors.New("a newer fence of the lock is in force")
 	// errAgain: somebody else made an attempt, or the ring changed.
 	errAgain = errors.New("another attempt was made")
@@ -117,38 +118,20 @@ func Complete(r Ring, lock string) error {
 	}
 }
 
-// load reads the fence register of a lock.
-func load(r Ring, lock string) (e register.FenceEntry, index uint64, err error) {
-	v, err := r.Read(register.FenceKey(lock))
-	if err != nil || !v.Live {
-		return register.FenceEntry{Key: lock}, 0, err
-	}
-	e, err = register.DecodeFenceEntry(v.Data)
-	return e, v.Index(), err
-}
-
-// store replaces what load found.
-func store(r Ring, e register.FenceEntry, index uint64) (uint64, error) {
-	res, err := r.Change(register.FenceKey(e.Key), register.Change{Kind: register.Put, Data: register.AppendFenceEntry(nil, &e), If: true, Index: index})
-	if err == nil && res.Outcome != register.Done {
-		err = errAgain
-	}
-	return res.Index, err
-}
-
 // raise makes one attempt.
 func raise(r Ring, lock string, token uint64) error {
 	e, index, err := load(r, lock)
 	switch {
 	case err != nil:
 		return err
-	case e.InForce() > token:
+	case e.InForce() > token, e.Drop.Covers(lock, token):
 		return ErrNewer
 	case e.Sealed.Token == token:
 		spread(r, e)
 		return nil
 	case e.Try.Token != token:
-		e.Try = register.Attempt{Token: token}
+		// A dropped fence leaves its passes in cells, so a later attempt must not have the same name.
+		e.Try = register.Attempt{Token: token, Number: e.Drop.Step << 32}
 	}
 	e.Try.Number++
 	if index, err = store(r, e, index); err != nil {
@@ -176,26 +159,39 @@ func raise(r Ring, lock string, token uint64) error {
 }
 
 // install has all but at most f members of each side install an attempt, in one
-// epoch, and returns who did.
+// epoch and at one step of dropping, and returns who did.
 func install(r Ring, conf *ring.Configuration, e register.FenceEntry) ([]ring.Node, error) {
 	members := conf.All()
 	ok := make([]bool, len(members))
-	newer := make([]bool, len(members))
+	knows := make([]register.FenceEntry, len(members))
 	_ = r.Each(len(members), func(i int) error { // who can not be reached is one of the f
 		epoch, known, err := r.Install(members[i].ID.Node(), e)
-		ok[i] = err == nil && epoch == conf.Epoch && known.Try == e.Try && known.Sealed.Compare(e.Try) < 0
-		newer[i] = err == nil && known.InForce() > e.Try.Token
+		ok[i] = err == nil && epoch == conf.Epoch && known.Try == e.Try && known.Sealed.Compare(e.Try) < 0 && known.Drop == e.Drop
+		if err == nil {
+			knows[i] = known
+		}
 		return nil
 	})
 	var by []ring.Node
 	for i, m := range members {
-		if newer[i] {
+		if knows[i].InForce() > e.Try.Token {
 			return nil, ErrNewer
 		}
 		if ok[i] {
 			by = append(by, m.ID.Node())
 		}
 	}
+	if err := catchUp(r, e.Drop, knows); err != nil {
+		return nil, err
+	}
+	if err := allButF(conf, by); err != nil {
+		return nil, err
+	}
+	return by, nil
+}
+
+// allButF returns an error if more than f members of a side are not among by.
+func allButF(conf *ring.Configuration, by []ring.Node) error {
 	for _, side := range conf.Sides() {
 		missing := 0
 		for _, m := range side.Members {
@@ -208,13 +204,13 @@ func install(r Ring, conf *ring.Configuration, e register.FenceEntry) ([]ring.No
 			enough = 2*missing < len(side.Members)
 		}
 		if !enough {
-			return nil, fmt.Errorf("only %d of %d members installed the fence", len(side.Members)-missing, len(side.Members))
+			return fmt.Errorf("only %d of %d members installed the fence", len(side.Members)-missing, len(side.Members))
 		}
 	}
-	return by, nil
+	return nil
 }
 
-// spread tells all members that a fence is sealed. It is of no concern for safety:
+// spread tells all members that a fence is sealed, or dropped. It is of no concern for safety:
 // who was not told asks when it needs to know.
 func spread(r Ring, e register.FenceEntry) {
 	members := r.Placement().Configuration().All()

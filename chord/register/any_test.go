@@ -113,6 +113,9 @@ func anyEntry(t *rapid.T) FenceEntry {
 	if e.Try == (Attempt{}) {
 		e.Try.Token = 1
 	}
+	if rapid.Bool().Draw(t, "after a drop") {
+		e.Drop = FenceDrop{Step: rapid.Uint64Min(1).Draw(t, "step"), Lock: hashLock(anyFence(t).Key), Token: anyTime(t), Floor: anyTime(t)}
+	}
 	for range rapid.IntRange(0, 9).Draw(t, "by") {
 		e.By = append(e.By, ring.Node(rapid.Uint64().Draw(t, "node")))
 	}

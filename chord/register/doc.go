@@ -63,4 +63,6 @@
 //
 // A newer token is another attempt. What is dead by the seal before it stays dead,
 // since whoever settles knows that seal: it stands in the same register.
+//
+// Package fence says how a fence is dropped; see also FenceDrop.
 package register

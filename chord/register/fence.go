@@ -33,7 +33,7 @@ func FenceKey(lock string) string { return FencePrefix + lock }
 
 // frees reports whether operations on a key are what others may wait for, so that
 // they must not wait for those.
-func frees(key string) bool { return strings.HasPrefix(key, FencePrefix) }
+func frees(key string) bool { return strings.HasPrefix(key, FencePrefix) || key == DropKey }
 
 // Attempt is one attempt to bring a fence into force: the token, and which of the
 // attempts for that token. They are numbered by the fence's own register, so that
@@ -54,7 +54,8 @@ type Tag struct {
 	Pass Attempt
 }
 
-// FenceEntry is what is known of the fence of a lock. It only grows: see Merge.
+// FenceEntry is what is known of the fence of a lock. It only grows (see Merge), unless the
+// fence is dropped.
 type FenceEntry struct {
 	// Key is the lock's.
 	Key string
@@ -67,7 +68,12 @@ type FenceEntry struct {
 	// By are the members that had installed Sealed when it looked for what there is to
 	// settle.
 	By []ring.Node
+	// Drop is the latest drop, of any fence, that was known where the entry comes from.
+	Drop FenceDrop
 }
+
+// Empty reports whether the entry has no attempt.
+func (e *FenceEntry) Empty() bool { return e.Try == Attempt{} && e.Sealed == Attempt{} }
 
 // newest returns the attempt in force: of the two the later.
 func (e *FenceEntry) newest() Attempt {
@@ -77,9 +83,12 @@ func (e *FenceEntry) newest() Attempt {
 	return e.Sealed
 }
 
-// Merge takes over what is newer in o, and reports whether anything was.
+// Merge takes over what is newer in o, and reports whether an attempt was.
 func (e *FenceEntry) Merge(o *FenceEntry) (changed bool) {
 	e.Key = o.Key
+	if e.Drop.Step < o.Drop.Step {
+		e.Drop = o.Drop
+	}
 	if e.Try.Compare(o.Try) < 0 {
 		e.Try, changed = o.Try, true
 	}
@@ -92,18 +101,21 @@ func (e *FenceEntry) Merge(o *FenceEntry) (changed bool) {
 // InForce returns the newest token.
 func (e *FenceEntry) InForce() uint64 { return e.newest().Token }
 
-// Fences is what is known of fences, by lock.
+// Fences is what is known of fences, by lock. Once a fence was dropped it also has an entry for
+// DropKey.
 type Fences map[string]FenceEntry
 
-// Learn merges an entry and reports whether anything in it was new.
+// Learn merges an entry and reports whether anything in it was new. An entry that tells of a later
+// drop changes all others too, and may remove some.
 func (f Fences) Learn(e *FenceEntry) bool {
+	changed := f.advance(e.Drop)
+	drop := f.Drop()
 	have, ok := f[e.Key]
-	if !ok && len(f) >= MaxFences {
-		return false
+	if drop.obsoletes(e.Drop) || !ok && f.Locks() >= MaxFences {
+		return changed
 	}
-	changed := have.Merge(e)
-	if changed {
-		f[e.Key] = have
+	if left := drop.Apply(*e); have.Merge(&left) {
+		f[e.Key], changed = have, true
 	}
 	return changed
 }
@@ -123,7 +135,7 @@ type verdict uint8
 const (
 	// tagFine: no newer fence is known.
 	tagFine verdict = 1 + iota
-	// tagOpen: a newer fence is being brought into force.
+	// tagOpen: a newer fence is being brought into force, or dropped.
 	tagOpen
 	// tagDead: the write never took effect and never will.
 	tagDead
@@ -138,7 +150,7 @@ func (f Fences) of(t *Tag, reporter ring.Node) verdict {
 	switch {
 	case !ok || t.Token >= e.newest().Token:
 		return tagFine
-	case t.Token >= e.Sealed.Token:
+	case t.Token >= e.Sealed.Token, e.dropping():
 		return tagOpen
 	case t.Pass == e.Sealed, slices.Contains(e.By, reporter):
 		return tagKept

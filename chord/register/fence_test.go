@@ -59,7 +59,7 @@ func TestDecodersRefuseFences(t *testing.T) {
 		{"a promise of a base that was accepted later", "on top of is newer", decodePromise(Ballot{MaxTime, 1})},
 		{"an entry without an attempt", "a fence without a lock or an attempt", decodeEntry(AppendFenceEntry(nil, &FenceEntry{Key: "l"}))},
 		{"more after an entry", "1 bytes too many", decodeEntry(append(slices.Clone(entry), 0))},
-		{"an entry of a version to come", "fence of encoding version 2", decodeEntry(append([]byte{2}, entry[1:]...))},
+		{"an entry of a version to come", "fence of encoding version 3", decodeEntry(append([]byte{3}, entry[1:]...))},
 	} {
 		if tt.err == nil || !strings.Contains(tt.err.Error(), tt.want) {
 			t.Errorf("%s: %v; want %q", tt.name, tt.err, tt.want)

@@ -11,18 +11,31 @@ import (
 // maxEncodedNodes bounds what a decoder believes of FenceEntry.By.
 const maxEncodedNodes = 1 << 16
 
-const entryVersion = 1
+// The versions of the encoding of a FenceEntry. Only rings of level 3 and above have entryWithDrop.
+const (
+	entryPlain    = 1
+	entryWithDrop = 2
+)
 
 // AppendFenceEntry appends the encoding of e to dst: version 1, key (length,
 // bytes), token and number of Try and of Sealed, then the number of nodes of By and
-// each of them.
+// each of them. Version 2 goes on with step, lock (16 bytes), token and floor of Drop, and
+// need not have an attempt.
 func AppendFenceEntry(dst []byte, e *FenceEntry) []byte {
-	dst = appendString(append(dst, entryVersion), e.Key)
+	version := byte(entryPlain)
+	if e.Drop != (FenceDrop{}) || e.Key == DropKey {
+		version = entryWithDrop
+	}
+	dst = appendString(append(dst, version), e.Key)
 	dst = appendAttempt(dst, e.Try)
 	dst = appendAttempt(dst, e.Sealed)
 	dst = binary.AppendUvarint(dst, uint64(len(e.By)))
 	for _, node := range e.By {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(node))
+	}
+	if version == entryWithDrop {
+		dst = append(binary.AppendUvarint(dst, e.Drop.Step), e.Drop.Lock[:]...)
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, e.Drop.Token), e.Drop.Floor)
 	}
 	return dst
 }
@@ -41,8 +54,9 @@ func DecodeFenceEntry(b []byte) (FenceEntry, error) {
 }
 
 func (d *decoder) entry() FenceEntry {
-	if v := d.byte(); d.err == nil && v != entryVersion {
-		d.fail(fmt.Errorf("fence of encoding version %d; this build reads version %d", v, entryVersion))
+	version := d.byte()
+	if d.err == nil && version != entryPlain && version != entryWithDrop {
+		d.fail(fmt.Errorf("fence of encoding version %d; this build reads versions up to %d", version, entryWithDrop))
 	}
 	e := FenceEntry{Key: d.string(), Try: d.attempt(), Sealed: d.attempt()}
 	n := d.uvarint()
@@ -53,7 +67,12 @@ func (d *decoder) entry() FenceEntry {
 	for range n {
 		e.By = append(e.By, ring.Node(d.node()))
 	}
-	if d.err == nil && (e.Key == "" || e.Try == (Attempt{}) && e.Sealed == (Attempt{})) {
+	if version == entryWithDrop {
+		e.Drop.Step = d.uvarint()
+		copy(e.Drop.Lock[:], d.bytes(uint64(len(e.Drop.Lock))))
+		e.Drop.Token, e.Drop.Floor = d.time(), d.time()
+	}
+	if d.err == nil && (e.Key == "" || e.Empty() && e.Drop.Step == 0 && e.Key != DropKey) {
 		d.fail(errors.New("a fence without a lock or an attempt"))
 	}
 	return e

@@ -106,7 +106,7 @@ func (s *Shard) Settle(now Now, token uint64, key string, e FenceEntry, timeout 
 	if !s.begin(now) {
 		return
 	}
-	s.fences.Learn(&e)
+	s.learn(&e)
 	if known := s.fences[e.Key]; known.Try != e.Try || known.Sealed.Compare(e.Try) >= 0 {
 		s.answerCaller(Result{Token: token, Outcome: Refused})
 	} else {
@@ -129,19 +129,24 @@ func (s *Shard) Fence(now Now, entries []FenceEntry) {
 		return
 	}
 	for i := range entries {
-		s.fences.Learn(&entries[i])
+		s.learn(&entries[i])
 	}
 	s.drain()
 }
 
-// FenceOf returns what the shard knows of the fence of a lock.
-func (s *Shard) FenceOf(lock string) FenceEntry { return s.fences[lock] }
+// FenceOf returns what the shard knows of the fence of a lock, and of drops.
+func (s *Shard) FenceOf(lock string) FenceEntry {
+	if e, ok := s.fences[lock]; ok {
+		return e
+	}
+	return FenceEntry{Key: lock, Drop: s.fences.Drop()}
+}
 
 // hear takes entries that came with a message, and hands on what was new.
 func (s *Shard) hear(entries []FenceEntry) {
 	for i := range entries {
-		if s.fences.Learn(&entries[i]) {
-			s.ready.Learned = append(s.ready.Learned, s.fences[entries[i].Key])
+		if s.learn(&entries[i]) {
+			s.ready.Learned = append(s.ready.Learned, s.FenceOf(entries[i].Key))
 		}
 	}
 }

@@ -228,7 +228,7 @@ func (c *Change) encodable() bool {
 
 func (d *decoder) change() Change {
 	kind := d.byte()
-	c := Change{Kind: Kind(kind &^ changeMore), Flags: d.uvarint(), If: d.bool(), Index: d.time()}
+	c := Change{Kind: Kind(kind &^ changeMore), Flags: d.uvarint(), If: d.bool(), Index: min(d.uvarint(), MaxTime)}
 	if c.Kind < Identity || c.Kind > Beat {
 		d.fail(fmt.Errorf("unknown change %d; a newer build sent this", c.Kind))
 	}

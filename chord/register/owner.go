@@ -60,8 +60,8 @@ func (s *Shard) onPrepare(from ring.Node, m *Message) {
 	promise := Message{Kind: MsgPromise, Key: m.Key, Round: m.Round, Ballot: m.Ballot, Cell: cell}
 	if cell.IsZero() || len(cell.Value.Tags) > 0 {
 		promise.Forgot = s.acceptor.forgot
-		promise.Fences = s.fences.about(&cell.Value)
 	}
+	promise.Fences = s.fences.forPromise(&cell.Value)
 	s.sendAfter(seq, from, promise)
 }
 

@@ -74,4 +74,12 @@ const (
 	ruleTermEnds
 	// At the end of a term a proposer hands forwarded operations back: only their origin knows their term.
 	ruleHandBack
+	// A table ignores entries from before the previous drop: else a dropped fence comes back.
+	ruleObsolete
+	// While a fence is being dropped nothing is dead by it: an owner that is further may have accepted the write.
+	ruleUndecided
+	// Every promise tells of the latest drop: else a proposer that missed it takes a chosen write for dead.
+	rulePromiseDrop
+	// A drop raises the floor: else a write that a round took for dead is chosen afterwards.
+	ruleDropFloor
 )

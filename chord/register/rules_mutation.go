@@ -9,6 +9,7 @@ var Rules = mutation.New(
 	"noevictfloor", "amnesia", "reissue", "reapply", "noreadback", "deadshortcut", "accnotpromise", "nowindow", "noepoch", "mergebelowfloor", "nobound", "nogcfloor", "forgetfate", "nogone", "forgetstamp", "aebelowpromise", "forgetjoint",
 	"firstonly", "deadagain", "noundo", "untagged", "buildondoubt", "mixedbatch", "nowastagged", "adoptdead", "settleuntagged", "unprepared", "uncertain", "latenothing",
 	"anysighting", "laststamp", "anyterm", "outliveterm", "keepforwarded",
+	"dropforgotten", "dropdead", "dropuntold", "dropfloor",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

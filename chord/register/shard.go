@@ -105,7 +105,7 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 		reads:  map[uint64]*read{}, forwards: map[uint64]*op{}, owed: map[uint64]*op{}, peers: map[ring.Node]peer{},
 	}
 	for i := range cfg.Fences {
-		s.fences.Learn(&cfg.Fences[i])
+		s.learn(&cfg.Fences[i])
 	}
 	// An answer to a question of before a restart must not meet a question of
 	// after it that has the same number.

@@ -48,18 +48,17 @@ func (s *Store) KeepFences(entries []register.FenceEntry) error {
 	f.keep.Lock()
 	defer f.keep.Unlock()
 	f.mu.Lock()
-	next := maps.Clone(f.known)
+	before := f.known
 	f.mu.Unlock()
-	changed := map[string]bool{}
+	next := maps.Clone(before)
+	changed := false
 	for i := range entries {
-		if next.Learn(&entries[i]) {
-			changed[entries[i].Key] = true
-		}
+		changed = next.Learn(&entries[i]) || changed
 	}
-	if len(changed) == 0 {
+	if !changed {
 		return nil
 	}
-	if err := s.keepFences(next, changed); err != nil {
+	if err := s.keepFences(before, next); err != nil {
 		return fmt.Errorf("store: keep fences: %w", err)
 	}
 	f.mu.Lock()
@@ -68,14 +67,24 @@ func (s *Store) KeepFences(entries []register.FenceEntry) error {
 	return nil
 }
 
-func (s *Store) keepFences(next register.Fences, changed map[string]bool) error {
+// keepFences writes the difference between two tables in one batch. A drop changes every row.
+func (s *Store) keepFences(before, next register.Fences) error {
 	if err := s.use(); err != nil {
 		return err
 	}
 	defer s.release()
 	batch := s.db.NewBatch()
-	for lock := range changed {
-		e := next[lock]
+	for lock := range before {
+		if _, kept := next[lock]; !kept {
+			if err := batch.Delete(fenceKey(lock), nil); err != nil {
+				return err
+			}
+		}
+	}
+	for lock, e := range next {
+		if was, ok := before[lock]; ok && was.Try == e.Try && was.Sealed == e.Sealed && was.Drop == e.Drop {
+			continue
+		}
 		if err := batch.Set(fenceKey(lock), register.AppendFenceEntry(nil, &e), nil); err != nil {
 			return err
 		}

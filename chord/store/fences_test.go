@@ -10,7 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// TestFences: the table of fences only grows, and is there after a crash.
+// TestFences: the table of fences keeps what is newest, and is there after a crash.
 func TestFences(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := mustOpen(t, small(fs))
@@ -26,4 +26,23 @@ func TestFences(t *testing.T) {
 	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
 	again := mustOpen(t, small(crashed))
 	require.Equal(t, want, again.Fences())
+}
+
+// TestDroppedFenceStaysGone: a drop removes the row, and neither a crash nor an old entry brings it
+// back, also after the table has forgotten that drop for the next one.
+func TestDroppedFenceStaysGone(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	s := mustOpen(t, small(fs))
+	at := register.Attempt{Token: 7, Number: 1}
+	gone, stays := register.FenceEntry{Key: "gone", Try: at, Sealed: at}, register.FenceEntry{Key: "stays", Try: at, Sealed: at}
+	require.NoError(t, s.KeepFences([]register.FenceEntry{gone, stays}))
+	first := register.FenceDrop{}.Begin("gone", 7).End(9)
+	for _, drop := range []register.FenceDrop{first, first.Begin("other", 8).End(10)} {
+		require.NoError(t, s.KeepFences([]register.FenceEntry{drop.Entry()}))
+		require.NoError(t, s.KeepFences([]register.FenceEntry{gone}))
+		stays.Drop = drop
+		want := []register.FenceEntry{drop.Entry(), stays}
+		require.Equal(t, want, s.Fences())
+		require.Equal(t, want, mustOpen(t, small(fs.CrashClone(vfs.CrashCloneCfg{}))).Fences())
+	}
 }

@@ -131,10 +131,18 @@ func (f fencing) ask(member ring.Node, at func(to *node, reply func(answer func(
 }
 
 func (f fencing) Install(member ring.Node, e register.FenceEntry) (epoch uint64, known register.FenceEntry, err error) {
-	err = f.ask(member, func(to *node, reply func(func())) {
-		to.install(e, func(at uint64, of register.FenceEntry) { reply(func() { epoch, known = at, of }) })
-	})
+	epoch, known, _, err = f.Confirm(member, e)
 	return epoch, known, err
+}
+
+func (f fencing) Confirm(member ring.Node, e register.FenceEntry) (epoch uint64, known register.FenceEntry, bound uint64, err error) {
+	err = f.ask(member, func(to *node, reply func(func())) {
+		to.install(e, func(at uint64, of register.FenceEntry) {
+			promised := to.shard.Bound()
+			reply(func() { epoch, known, bound = at, of, promised })
+		})
+	})
+	return epoch, known, bound, err
 }
 
 // Sums is true in every other run, whatever else happens in it.
@@ -243,12 +251,11 @@ func (n *node) complete(lock string) {
 	n.completing[lock] = true
 	n.spawn(10*time.Second, func(p *process) {
 		f := fencing{p}
+		_ = fence.FinishDrop(f, lock)
 		_ = fence.Complete(f, lock)
 		// A client owns nothing and is told nothing.
-		if v, err := f.Read(register.FenceKey(lock)); err == nil && v.Live {
-			if e, err := register.DecodeFenceEntry(v.Data); err == nil {
-				n.do(func(now register.Now) { n.shard.Fence(now, []register.FenceEntry{e}) })
-			}
+		if e, err := fence.Load(f, lock); err == nil {
+			n.know([]register.FenceEntry{e}, nil)
 		}
 		delete(n.completing, lock)
 	})

@@ -62,3 +62,19 @@ func TestFencesCostNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestFenceDrops is TestFences with operators who drop the fences:
+//
+//	go test ./internal/sim -run TestFenceDrops -seed N -seeds 1
+func TestFenceDrops(t *testing.T) {
+	runs := max(*seeds/2, 1)
+	total := runSeeds(t, *seed, runs, func(n uint64) Options {
+		o := fenceOptions(n)
+		o.Drops = true
+		return o
+	})
+	t.Logf("%d seeds: %+v", runs, total)
+	if runs >= 50 && (total.FenceDrops < int(runs)/2 || total.Fences < int(runs) || total.Fenced < int(runs)/2) {
+		t.Errorf("only %d fences dropped, %d raised, and %d writes fenced", total.FenceDrops, total.Fences, total.Fenced)
+	}
+}

@@ -17,10 +17,12 @@ import (
 // the change's index is the token.
 var lockKeys = []string{"\x00lock 1", "\x00lock 2"}
 
-// inForce says that a fence was in force at a time.
+// inForce says that a fence was in force at a time; with dropped, that somebody began to drop
+// it then, with all older ones.
 type inForce struct {
-	fence register.Fence
-	at    time.Duration
+	fence   register.Fence
+	at      time.Duration
+	dropped bool
 }
 
 // holder is a client that takes a lock, brings its fence into force and writes with
@@ -99,7 +101,7 @@ func (h *holder) raise() {
 		switch {
 		case err == nil:
 			s.stats.Fences++
-			s.inForce = append(s.inForce, inForce{register.Fence{Key: h.lock, Token: h.token}, s.kernel.Now})
+			s.inForce = append(s.inForce, inForce{fence: register.Fence{Key: h.lock, Token: h.token}, at: s.kernel.Now})
 			h.look(0)
 		case errors.Is(err, fence.ErrNewer):
 			h.after(100*time.Millisecond, h.write) // although it has lost
@@ -173,19 +175,22 @@ func (h *holder) write() {
 }
 
 // heedFences returns the history as it is to be judged: a write that took effect
-// did so before a newer fence was in force. Its error names one that can not have,
-// or that was seen although its caller was told that it would not be.
+// did so before a newer fence was in force, or after a drop of that fence began. Its error names
+// one that can not have, or that was seen although its caller was told that it would not be.
 func heedFences(history []porcupine.Operation, fences []inForce, fenced map[int]bool) ([]porcupine.Operation, error) {
 	history = slices.DeleteFunc(slices.Clone(history), func(o porcupine.Operation) bool {
 		return o.Input.(input).kind == opStale && fenced[o.Output.(output).data] // one owner had it for a while
 	})
-	seen := map[int]bool{}
+	seen := map[int]int64{} // by data, when it was first
 	for _, o := range history {
 		in, out := o.Input.(input), o.Output.(output)
 		if in.kind == opStale || in.kind != opGet && in.kind != opPop || out.data == 0 {
 			continue
 		}
-		if seen[out.data] = true; fenced[out.data] {
+		if at, ok := seen[out.data]; !ok || o.Return < at {
+			seen[out.data] = o.Return
+		}
+		if fenced[out.data] {
 			return history, fmt.Errorf("key %q: %d was seen, and its writer was told that it was fenced", in.key, out.data)
 		}
 	}
@@ -193,11 +198,15 @@ func heedFences(history []porcupine.Operation, fences []inForce, fenced map[int]
 	for i := range history {
 		o := &history[i]
 		in, out := o.Input.(input), o.Output.(output)
-		if in.fence.Token == 0 || out.unknown && !seen[in.data] {
+		latest, wasSeen := seen[in.data]
+		if in.fence.Token == 0 || out.unknown && !wasSeen {
 			continue
 		}
+		if !wasSeen || o.Return < latest {
+			latest = o.Return
+		}
 		for _, f := range fences {
-			if f.fence.Key != in.fence.Key || f.fence.Token <= in.fence.Token {
+			if f.dropped || f.fence.Key != in.fence.Key || f.fence.Token <= in.fence.Token || droppedBy(fences, f.fence, latest) {
 				continue
 			}
 			if int64(f.at) < o.Call {

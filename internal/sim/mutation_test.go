@@ -31,6 +31,7 @@ type takenOut struct {
 	reshape bool
 	tend    bool // repair and forget
 	fences  bool
+	drops   bool
 	forced  bool   // more disks break than may
 	old     bool   // disks that are put back
 	money   bool   // transfers by transactions
@@ -99,6 +100,10 @@ var mutations = []takenOut{
 	{rule: "nosettle", fences: true, limit: 4000},
 	{rule: "volatilefence", fences: true, limit: 4000},
 	{rule: "unfencedjoiner", fences: true, reshape: true, limit: 4000},
+	{rule: "dropforgotten", fences: true, drops: true, tend: true, limit: 2000},
+	{rule: "dropdead", script: "testdata/dropdead.txt"},
+	{rule: "dropuntold", script: "testdata/dropuntold.txt"},
+	{rule: "dropfloor", script: "testdata/dropfloor.txt"},
 	{rule: "createlate", money: true, limit: 300},
 	{rule: "novalidate", money: true, limit: 300},
 	{rule: "forgetfirst", money: true, limit: 300},
@@ -198,7 +203,7 @@ func firstFailing(m takenOut) (uint64, error) {
 					return
 				}
 				err := caught(func() error {
-					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reshape: m.reshape, Repair: m.tend, Forget: m.tend, Fences: m.fences, Transfers: m.money, Snapshots: m.saves, Restored: m.old, Disaster: m.forced})
+					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reshape: m.reshape, Repair: m.tend, Forget: m.tend, Fences: m.fences, Drops: m.drops, Transfers: m.money, Snapshots: m.saves, Restored: m.old, Disaster: m.forced})
 					return err
 				})
 				mu.Lock()

@@ -38,6 +38,7 @@ import (
 //	install NODE,... TOKEN.NUMBER   these install an attempt of the fence of the lock l
 //	seal NODE,... TOKEN.NUMBER NODE,...   these learn that it was sealed, by those
 //	settle-fence NODE TOKEN KEY TOKEN.NUMBER NODE,...   if one of the last lists the key
+//	begin-drop NODE,... TOKEN, end-drop NODE,... TOKEN NODE,...   with the floor of the last
 //	cut NODE NODE,... [changed=KEY,...], save KEY [old] [without=NODE]   a snapshot from those views
 //	churn NODE KEY FIRST COUNT, cancel NODE TOKEN
 //	deliver|drop|unsent|hold [N] [from=NODE] [to=NODE] [kind=KIND] [key=KEY]
@@ -147,7 +148,7 @@ func (s *Script) Do(cmd string, args []string) string {
 		} else {
 			s.printf("linearizable")
 		}
-	case "install", "seal", "settle-fence":
+	case "install", "seal", "settle-fence", "begin-drop", "end-drop":
 		s.fence(cmd, pos)
 	case "next", "enter", "epochs", "adopt", "look", "take", "raise", "purge", "forgettable", "forget", "rewrite":
 		s.reshape(cmd, pos, opt)

@@ -29,7 +29,17 @@ func (s *Script) fence(cmd string, pos []string) {
 	case "seal":
 		e := register.FenceEntry{Key: scriptLock, Try: try(pos[1]), Sealed: try(pos[1]), By: s.ids(pos[2])}
 		tell(pos[0], e)
-		s.inForce = append(s.inForce, inForce{register.Fence{Key: scriptLock, Token: e.Sealed.Token}, time.Duration(s.step)})
+		s.inForce = append(s.inForce, inForce{fence: register.Fence{Key: scriptLock, Token: e.Sealed.Token}, at: time.Duration(s.step)})
+	case "begin-drop":
+		d := register.FenceDrop{}.Begin(scriptLock, number(pos[1]))
+		tell(pos[0], d.Entry())
+		s.inForce = append(s.inForce, inForce{fence: register.Fence{Key: scriptLock, Token: d.Token}, at: time.Duration(s.step), dropped: true})
+	case "end-drop":
+		var floor uint64
+		for _, id := range s.ids(pos[2]) {
+			floor = max(floor, s.byID[id].shard.Bound())
+		}
+		tell(pos[0], register.FenceDrop{}.Begin(scriptLock, number(pos[1])).End(floor).Entry())
 	case "settle-fence":
 		key := pos[2]
 		lists := func(node ring.Node) bool {

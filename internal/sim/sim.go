@@ -33,6 +33,8 @@ type Options struct {
 	// Fences lets clients take locks, bring their fences into force, and write with
 	// them, also when others hold the locks by then.
 	Fences bool
+	// Drops lets operators drop those fences.
+	Drops bool
 	// Transfers lets clients move amounts between accounts by transactions, and count
 	// them.
 	Transfers bool
@@ -60,6 +62,8 @@ type Stats struct {
 	// Fences that were brought into force, the keys that were settled for them,
 	// the writes that ended as fenced, and the Accepts that were refused.
 	Fences, Settled, Fenced, Refused int
+	// FenceDrops are the fences that were dropped.
+	FenceDrops int
 	// Transfers that happened, and Audits that counted everything, so many of them at an Instant;
 	// listings of what is Named.
 	Transfers, Audits, Instants, Named int
@@ -98,6 +102,7 @@ func (s *Stats) Add(o Stats) {
 	s.Learnt += o.Learnt
 	s.Undecided += o.Undecided
 	s.Fences += o.Fences
+	s.FenceDrops += o.FenceDrops
 	s.Settled += o.Settled
 	s.Fenced += o.Fenced
 	s.Refused += o.Refused
@@ -227,6 +232,12 @@ func Run(o Options) (Stats, error) {
 		for id := range 3 + k.Rand.IntN(3) {
 			h := &holder{client: client{sim: s, id: 20 + id, until: o.Duration, seen: map[string]version{}}, lock: lockKeys[k.Rand.IntN(len(lockKeys))]}
 			h.run()
+		}
+	}
+	if o.Drops {
+		for _, lock := range lockKeys {
+			d := &dropper{holder: holder{client: client{sim: s, until: o.Duration}, lock: lock}}
+			d.run()
 		}
 	}
 	if o.Transfers {

@@ -1,0 +1,137 @@
+package chord
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/fence"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/listing"
+)
+
+// levelDrops is the level of a ring whose nodes can all read entries that tell of a dropped fence.
+const levelDrops = 3
+
+var (
+	_ backend.FenceAdmin = (*Node)(nil)
+	_ backend.FenceAdmin = (*Instance)(nil)
+)
+
+// Fences implements backend.FenceAdmin.
+func (n *Node) Fences(ctx context.Context) ([]backend.FenceInfo, error) {
+	// The table has what the registers lack while a drop is unfinished, or after a forced removal.
+	if err := n.fences.ask(ctx, register.DropKey); err != nil {
+		return nil, recordFailure(err)
+	}
+	tokens := map[string]uint64{}
+	for _, e := range n.fences.table() {
+		if !e.Empty() {
+			tokens[e.Key] = e.InForce()
+		}
+	}
+	page, err := n.list(ctx, listing.Query{ListQuery: backend.ListQuery{Prefix: register.FencePrefix, Values: true}})
+	if err != nil {
+		return nil, recordFailure(err)
+	}
+	for _, it := range page.Items {
+		e, err := register.DecodeFenceEntry(it.Entry.Value)
+		if err != nil {
+			return nil, backend.Errorf(backend.Internal, "", "list the fences: %w", err)
+		}
+		tokens[e.Key] = max(tokens[e.Key], e.InForce())
+	}
+	all := make([]backend.FenceInfo, 0, len(tokens))
+	for key, token := range tokens {
+		all = append(all, backend.FenceInfo{Key: key, Token: token})
+	}
+	slices.SortFunc(all, func(a, b backend.FenceInfo) int { return strings.Compare(a.Key, b.Key) })
+	err = eachOf(len(all), func(i int) error {
+		v, err := n.seen(ctx, all[i].Key, false)
+		all[i].Held = v.Holder() != ""
+		return err
+	})
+	if err != nil {
+		return nil, recordFailure(err) // the caller may not be allowed to know the key
+	}
+	return all, nil
+}
+
+// DropFence implements backend.FenceAdmin. It needs every member, and ring level 3.
+func (n *Node) DropFence(ctx context.Context, key string) (bool, error) {
+	if err := n.limits.CheckKey(key); err != nil {
+		return false, err
+	}
+	st, err := n.serving(ctx, key)
+	if err != nil {
+		return false, err
+	}
+	// The token is read first: if the lock is free afterwards, no later holder has this token.
+	if err := n.fences.ask(ctx, key); err != nil {
+		return false, recordFailure(err)
+	}
+	token, latest := n.fences.inForce(key), n.fences.drop()
+	unfinished := latest.UnderWay() && latest.Covers(key, token)
+	if unfinished {
+		token = latest.Token // the lock's register may be gone already
+	}
+	if token == 0 {
+		return false, nil
+	}
+	v, err := n.seen(ctx, key, false)
+	switch {
+	case err != nil:
+		return false, err
+	case v.Holder() != "":
+		return false, backend.FenceInUse(key)
+	}
+	if !unfinished {
+		if err := n.mayBeginDrop(st.placement.Configuration(), key); err != nil {
+			return false, err
+		}
+	}
+	err = fence.Drop(fencing{registers: registers{n, ctx}}, key, token)
+	var below *backend.Error
+	switch {
+	case errors.As(err, &below) && below.Code == backend.Closed:
+		return false, below
+	case err != nil:
+		return false, &backend.Error{Code: backend.UnknownOutcome, Key: key, Message: "the drop of the fence did not finish; see which members are down and drop it again", Cause: err}
+	}
+	n.log.Info("dropped the fence of a lock", "lock", key, "token", token)
+	_ = n.fences.ask(ctx, key) // so that a client knows it too; the fence is gone whether or not
+	return true, nil
+}
+
+// mayBeginDrop returns an error if it is already known that a drop would have to wait.
+func (n *Node) mayBeginDrop(conf *ring.Configuration, key string) error {
+	if conf.Level < levelDrops {
+		return backend.Errorf(backend.NotReady, key, "dropping a fence needs ring level %d, and the ring has level %d; run %s on all members and clients", levelDrops, conf.Level, ring.Needs(levelDrops))
+	}
+	if conf.Joint() {
+		return backend.Errorf(backend.NotReady, key, "a fence cannot be dropped while members join or leave; try again when that is done")
+	}
+	var down []string
+	for _, m := range conf.All() {
+		if node := m.ID.Node(); node != n.id.Node() && !n.peers.usable(node) {
+			down = append(down, m.Name)
+		}
+	}
+	if len(down) > 0 {
+		return backend.Errorf(backend.NotReady, key, "dropping a fence needs every member; start or remove those that do not answer: %s", strings.Join(down, ", "))
+	}
+	return nil
+}
+
+// Fences implements backend.FenceAdmin.
+func (i *Instance) Fences(ctx context.Context) ([]backend.FenceInfo, error) {
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) ([]backend.FenceInfo, error) { return n.Fences(ctx) })
+}
+
+// DropFence implements backend.FenceAdmin.
+func (i *Instance) DropFence(ctx context.Context, key string) (bool, error) {
+	return serveHost(ctx, i, func(ctx context.Context, n *Node) (bool, error) { return n.DropFence(ctx, key) })
+}

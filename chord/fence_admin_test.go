@@ -1,0 +1,115 @@
+package chord
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+)
+
+// raiseAndUnlock takes a lock, raises its fence and releases the lock.
+func raiseAndUnlock(t *testing.T, n *Node, key string) (backend.Fence, error) {
+	t.Helper()
+	ctx := within(t, limit)
+	s, err := n.CreateSession(ctx, backend.SessionOptions{LockDelay: backend.NoLockDelay})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, n.DestroySession(ctx, s.ID)) }()
+	res, err := n.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbLock, Key: key, Session: s.ID}})
+	require.NoError(t, err)
+	f := backend.Fence{Key: key, Token: res.Results[0].Entry.LockToken}
+	return f, n.Fence(ctx, f)
+}
+
+func mustDropFence(t *testing.T, n *Node, key string) {
+	t.Helper()
+	eventually(t, func() bool { // on a busy machine a member may seem to be down
+		dropped, err := n.DropFence(within(t, limit), key)
+		if backend.CodeOf(err) == backend.NotReady {
+			return false
+		}
+		require.NoError(t, err)
+		require.True(t, dropped)
+		return true
+	}, "the fence of %s is dropped", key)
+}
+
+// TestDropFreesAPlaceForGood: neither a table from before the drop nor a restart brings a fence back.
+func TestDropFreesAPlaceForGood(t *testing.T) {
+	t.Parallel()
+	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) { cfg.Memory, cfg.DataDir = false, dirs[i] })
+	var others []register.FenceEntry
+	for i := range backend.MaxFences - 2 {
+		at := register.Attempt{Token: 5, Number: 1}
+		others = append(others, register.FenceEntry{Key: fmt.Sprint("other/", i), Try: at, Sealed: at})
+	}
+	for _, n := range nodes {
+		waitReady(t, n)
+		require.NoError(t, n.fences.learn(n.ring.Load(), others))
+	}
+	for _, key := range []string{"first", "second"} {
+		_, err := raiseAndUnlock(t, nodes[0], key)
+		require.NoError(t, err)
+	}
+	_, err := raiseAndUnlock(t, nodes[0], "new")
+	require.Equal(t, backend.TooLarge, backend.CodeOf(err))
+	require.ErrorContains(t, err, "chord-plugin fence drop")
+
+	before := nodes[0].fences.carry()
+	mustDropFence(t, nodes[1], "first")
+	mustDropFence(t, nodes[2], "second")
+	require.NoError(t, nodes[0].Close())
+	nodes[0] = openNode(t, Config{Name: "m0", DataDir: dirs[0], Seeds: []string{nodes[1].GossipAddr()}})
+	waitReady(t, nodes[0])
+	for _, n := range nodes {
+		require.NoError(t, n.fences.receive(n.ring.Load(), before))
+		all, err := n.Fences(within(t, limit))
+		require.NoError(t, err)
+		require.Len(t, all, len(others), n.cfg.Name)
+	}
+	_, err = raiseAndUnlock(t, nodes[0], "new")
+	require.NoError(t, err)
+}
+
+func TestDropSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	old := openNode(t, Config{Name: "old", Memory: true, Expect: 1, level: levelDrops - 1})
+	waitReady(t, old)
+	_, err := raiseAndUnlock(t, old, "lock")
+	require.NoError(t, err)
+	_, err = old.DropFence(within(t, limit), "lock")
+	require.Equal(t, backend.NotReady, backend.CodeOf(err))
+	require.ErrorContains(t, err, "needs ring level 3")
+
+	nodes := openRing(t, 3)
+	f, err := raiseAndUnlock(t, nodes[0], "lock")
+	require.NoError(t, err)
+	require.NoError(t, nodes[2].Close())
+	eventually(t, func() bool { return !nodes[0].peers.usable(nodes[2].id.Node()) }, "m2 is missed")
+	_, err = nodes[0].DropFence(within(t, limit), "lock")
+	require.Equal(t, backend.NotReady, backend.CodeOf(err))
+	require.ErrorContains(t, err, "m2")
+	f.Token--
+	_, err = nodes[0].Put(within(t, limit), "k", nil, backend.PutOptions{Fence: f})
+	require.Equal(t, backend.Fenced, backend.CodeOf(err))
+}
+
+// TestUnfinishedDropEndsWithoutAllMembers: a member that fails after a drop has begun blocks nothing.
+func TestUnfinishedDropEndsWithoutAllMembers(t *testing.T) {
+	t.Parallel()
+	nodes := openRing(t, 3)
+	f, err := raiseAndUnlock(t, nodes[0], "lock")
+	require.NoError(t, err)
+	begun := register.FenceEntry{Key: "lock", Drop: register.FenceDrop{}.Begin("lock", f.Token)}
+	_, err = nodes[0].change(within(t, limit), register.DropKey, register.Change{Kind: register.Put, Data: register.AppendFenceEntry(nil, &begun)})
+	require.NoError(t, err)
+	require.NoError(t, nodes[2].Close())
+
+	mustDropFence(t, nodes[1], "lock")
+	all, err := nodes[0].Fences(within(t, limit))
+	require.NoError(t, err)
+	require.Empty(t, all)
+}

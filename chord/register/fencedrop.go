@@ -1,0 +1,130 @@
+package register
+
+import (
+	"crypto/sha256"
+	"maps"
+)
+
+// DropKey is the key of the register that holds the ring's latest FenceDrop, as the data of a
+// FenceEntry without attempts. A table of fences keeps such an entry under the same key.
+const DropKey = "\x00drops"
+
+// FenceDrop is the state of the latest drop of a fence. Fences are dropped one at a time, and
+// nothing else is remembered of earlier drops. Package fence has the procedure and says why it is
+// safe. The zero value is the state of a ring that has dropped none.
+type FenceDrop struct {
+	// Step grows by one when a drop begins, which makes it odd, and by one when the drop ends.
+	Step uint64
+	// Lock and Token select what is dropped: the lock's attempts with tokens up to Token.
+	Lock  LockHash
+	Token uint64
+	// Floor is a timestamp above every round that can have declared a write dead by a fence that is
+	// gone. No owner accepts a ballot up to it.
+	Floor uint64
+}
+
+// LockHash stands for the key of a lock, which may be long.
+type LockHash [16]byte
+
+func hashLock(lock string) LockHash {
+	sum := sha256.Sum256([]byte(lock))
+	return LockHash(sum[:len(LockHash{})])
+}
+
+// Begin returns the state in which the next drop has begun.
+func (d FenceDrop) Begin(lock string, token uint64) FenceDrop {
+	return FenceDrop{Step: d.Step + 1, Lock: hashLock(lock), Token: token, Floor: d.Floor}
+}
+
+// End returns the state in which a drop that is under way has ended.
+func (d FenceDrop) End(floor uint64) FenceDrop {
+	return FenceDrop{Step: d.Step + 1, Lock: d.Lock, Token: d.Token, Floor: max(d.Floor, floor)}
+}
+
+// UnderWay reports whether the drop has begun and not ended.
+func (d FenceDrop) UnderWay() bool { return d.Step%2 == 1 }
+
+// Covers reports whether the drop applies to a token of a lock.
+func (d FenceDrop) Covers(lock string, token uint64) bool {
+	return d.Step > 0 && token <= d.Token && hashLock(lock) == d.Lock
+}
+
+// Entry returns the entry that carries the drop alone.
+func (d FenceDrop) Entry() FenceEntry { return FenceEntry{Key: DropKey, Drop: d} }
+
+// Without returns an entry without the attempts that the drop covers.
+func (d FenceDrop) Without(e FenceEntry) FenceEntry {
+	if d.Covers(e.Key, e.Try.Token) {
+		e.Try = Attempt{}
+	}
+	if d.Covers(e.Key, e.Sealed.Token) {
+		e.Sealed, e.By = Attempt{}, nil
+	}
+	return e
+}
+
+// Apply returns what an entry is at this step.
+func (d FenceDrop) Apply(e FenceEntry) FenceEntry {
+	if e.Drop = d; d.UnderWay() {
+		return e
+	}
+	return d.Without(e)
+}
+
+// obsoletes reports whether what was known at an earlier step may include a fence that a drop
+// before d has removed. Every member had passed that step when d began.
+func (d FenceDrop) obsoletes(earlier FenceDrop) bool {
+	return d.Step > 0 && earlier.Step < (d.Step-1)&^1 && holds(ruleObsolete)
+}
+
+// Drop returns the latest drop that the table knows of.
+func (f Fences) Drop() FenceDrop { return f[DropKey].Drop }
+
+// Locks returns the number of locks that have an entry.
+func (f Fences) Locks() int {
+	if _, ok := f[DropKey]; ok {
+		return len(f) - 1
+	}
+	return len(f)
+}
+
+// advance moves the table to a later step, and reports whether d was one.
+func (f Fences) advance(d FenceDrop) bool {
+	known := f.Drop()
+	if d.Step <= known.Step {
+		return false
+	}
+	if d.obsoletes(known) {
+		clear(f) // a client, or a member that joins: both learn again what they need
+	}
+	for lock, e := range f {
+		f[lock] = d.Apply(e)
+	}
+	maps.DeleteFunc(f, func(_ string, e FenceEntry) bool { return e.Empty() })
+	f[DropKey] = d.Entry()
+	return true
+}
+
+// dropping reports whether the sealed attempt is being dropped. Until the drop has ended, some
+// owners may accept older tokens again while others refuse them.
+func (e *FenceEntry) dropping() bool {
+	return e.Drop.UnderWay() && e.Drop.Covers(e.Key, e.Sealed.Token) && holds(ruleUndecided)
+}
+
+// forPromise returns the entries that go with a promise of a value. Each carries the latest drop,
+// so a proposer that has a quorum never judges by a fence that is gone.
+func (f Fences) forPromise(v *Value) []FenceEntry {
+	entries := f.about(v)
+	if d := f.Drop(); len(entries) == 0 && d.Step > 0 && holds(rulePromiseDrop) {
+		return []FenceEntry{d.Entry()}
+	}
+	return entries
+}
+
+// learn takes an entry into the shard's table, and reports whether anything in it was new.
+func (s *Shard) learn(e *FenceEntry) bool {
+	if floor := e.Drop.Floor; floor > 0 && holds(ruleDropFloor) {
+		s.acceptor.floor = maxBallot(s.acceptor.floor, ceiling(floor))
+	}
+	return s.fences.Learn(e)
+}
