@@ -7,7 +7,20 @@ import (
 	"strconv"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/access"
 )
+
+var _ backend.FenceAdmin = (*Client)(nil)
+
+// wireFence is a backend.FenceInfo in JSON.
+type wireFence struct {
+	Key   string
+	Token uint64
+	Held  bool
+}
+
+// fenceDropped is the answer to a drop. Dropped is false if the lock had no fence.
+type fenceDropped struct{ Dropped bool }
 
 // fence answers POST /v1/chord/fence with true.
 func (h *Handler) fence(w http.ResponseWriter, r *http.Request) error {
@@ -28,6 +41,77 @@ func (c *Client) Fence(ctx context.Context, f backend.Fence) error {
 	setFence(what.query, f)
 	_, err := c.change(ctx, what)
 	return err
+}
+
+func (h *Handler) fenceAdmin() (backend.FenceAdmin, error) {
+	admin, ok := h.own.(backend.FenceAdmin)
+	if !ok {
+		return nil, backend.Errorf(backend.Invalid, "", "the backend of this agent cannot list or drop fences")
+	}
+	return admin, nil
+}
+
+// listFences answers GET /v1/chord/fences with the fences of the locks that the caller may read.
+func (h *Handler) listFences(w http.ResponseWriter, r *http.Request) error {
+	admin, err := h.fenceAdmin()
+	if err != nil {
+		return err
+	}
+	all, err := admin.Fences(r.Context())
+	if err != nil {
+		return err
+	}
+	v, err := h.viewer(r.Context())
+	if err != nil {
+		return err
+	}
+	if !v.MayAll(access.Read, access.Key, "") {
+		v.c.filtered.Store(true) // whether or not a fence is left out
+	}
+	shown := []wireFence{}
+	for _, f := range all {
+		if v.May(access.Read, access.Key, f.Key) {
+			shown = append(shown, wireFence(f))
+		}
+	}
+	return writeJSON(w, r, http.StatusOK, shown)
+}
+
+// dropFence answers DELETE /v1/chord/fences/KEY.
+func (h *Handler) dropFence(key string) answer {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		admin, err := h.fenceAdmin()
+		if err != nil {
+			return err
+		}
+		dropped, err := admin.DropFence(r.Context(), key)
+		if err != nil {
+			return asError(err, key, true)
+		}
+		return writeJSON(w, r, http.StatusOK, fenceDropped{dropped})
+	}
+}
+
+// Fences lists the fences with GET /v1/chord/fences.
+func (c *Client) Fences(ctx context.Context) ([]backend.FenceInfo, error) {
+	var got []wireFence
+	if err := c.ask(ctx, call{method: http.MethodGet, path: "/v1/chord/fences"}, &got); err != nil {
+		return nil, err
+	}
+	all := make([]backend.FenceInfo, len(got))
+	for i, f := range got {
+		all[i] = backend.FenceInfo(f)
+	}
+	return all, nil
+}
+
+// DropFence drops the fence of a lock with DELETE /v1/chord/fences/KEY.
+func (c *Client) DropFence(ctx context.Context, key string) (bool, error) {
+	what := callOf(http.MethodDelete, "/v1/chord/fences/", key)
+	what.doubt = "drop the fence again"
+	var got fenceDropped
+	err := c.ask(ctx, what, &got)
+	return got.Dropped, err
 }
 
 // setFence sets what query.fence reads.

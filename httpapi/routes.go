@@ -52,6 +52,9 @@ func routeTable() []route {
 		{"POST /v1/chord/pop/*", onKey(access.Write, pathName), logKey("pop", pathName), dataLane, (*Handler).pop},
 		{"POST /v1/chord/popitem", onTree(access.Write, allKeys), logKey("pop", allKeys), dataLane, plain((*Handler).popItem)},
 		{"POST /v1/chord/fence", onKey(access.Write, param("fence_key")), logKey("fence", param("fence_key")), dataLane, capable(backend.CanFence, (*Handler).fence)},
+		{"GET /v1/chord/fences", global(access.Read, access.Operator), unlogged, dataLane, plain((*Handler).listFences)},
+		// The answer to a drop tells whether the lock is held, so its key must be readable.
+		{"DELETE /v1/chord/fences/*", allOf(operate, onKey(access.Read, pathName)), logKey("fence drop", pathName), dataLane, (*Handler).dropFence},
 		{"GET /v1/chord/limits", public, unlogged, dataLane, plain((*Handler).showLimits)},
 
 		// Transactions. Each operation needs the right that verbTable names.

@@ -50,10 +50,11 @@ func usagef(format string, args ...any) error {
 	return &usageError{fmt.Errorf(format, args...)}
 }
 
-// errNoKey and errNoSession end with exitNoKey.
+// errNoKey, errNoSession and errNoFence end with exitNoKey.
 var (
 	errNoKey     = errors.New("there is no such key")
 	errNoSession = errors.New("there is no such session")
+	errNoFence   = errors.New("the lock has no fence")
 )
 
 // exitCode is the end of a command that passes on the code of another program,
@@ -80,7 +81,7 @@ func (c *command) Run(args []string) int {
 	switch {
 	case errors.As(err, &usage):
 		return exitUsage
-	case errors.Is(err, errNoKey), errors.Is(err, errNoSession):
+	case errors.Is(err, errNoKey), errors.Is(err, errNoSession), errors.Is(err, errNoFence):
 		return exitNoKey
 	}
 	return exitFailed
