@@ -15,6 +15,13 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/jsontext"
 )
 
+const (
+	// readBuffer is how much is read at a time, in bytes.
+	readBuffer = 64 << 10
+	// maxBlank bounds all empty lines together, in bytes, so that endless ones are refused.
+	maxBlank = 16 << 20
+)
+
 // anyLine is one of the three, by which of the first three fields it has.
 type anyLine struct {
 	Format  *string `json:"format"`
@@ -44,15 +51,23 @@ func (e *LineError) Unwrap() error { return e.Err }
 // LineErrors, io.EOF where the text ends too early, ErrTooLong, or those of in; those of take
 // are returned as they are.
 func Read(in io.Reader, take func(line int, e *Entry) error) error {
-	s := bufio.NewScanner(in)
-	s.Buffer(nil, MaxLine)
-	s.Split(wholeLines)
+	lines := bufio.NewReaderSize(in, readBuffer)
 	r := lineReader{sum: sha256.New()}
-	for n := 1; s.Scan() && s.Err() == nil; n++ { // with an error it is a part of a line
-		if len(bytes.TrimSpace(s.Bytes())) == 0 {
-			continue // editors leave such lines behind, mostly at the end
+	blank := 0
+	for n := 1; ; n++ {
+		text, err := nextLine(lines)
+		switch {
+		case err == io.EOF && r.ended:
+			return nil
+		case err != nil:
+			return err
+		case len(bytes.TrimSpace(text)) == 0: // editors leave such lines behind, mostly at the end
+			if blank += len(text); blank > maxBlank {
+				return &LineError{n, errors.New("the empty lines up to here take more than 16 MiB")}
+			}
+			continue
 		}
-		e, err := r.line(s.Bytes())
+		e, err := r.line(text)
 		if err != nil {
 			return &LineError{n, err}
 		}
@@ -62,26 +77,26 @@ func Read(in io.Reader, take func(line int, e *Entry) error) error {
 			}
 		}
 	}
-	switch err := s.Err(); {
-	case errors.Is(err, bufio.ErrTooLong):
-		return ErrTooLong
-	case err != nil:
-		return err
-	case !r.ended:
-		return io.EOF
-	}
-	return nil
 }
 
-// wholeLines splits behind every newline.
-func wholeLines(data []byte, atEOF bool) (advance int, token []byte, err error) {
-	if i := bytes.IndexByte(data, '\n'); i >= 0 {
-		return i + 1, data[:i+1], nil
+// nextLine returns a line with its newline, if it has one. It is valid until the next call.
+func nextLine(r *bufio.Reader) ([]byte, error) {
+	line, err := r.ReadSlice('\n')
+	if err == bufio.ErrBufferFull {
+		parts, size := [][]byte{bytes.Clone(line)}, len(line)
+		for err == bufio.ErrBufferFull {
+			line, err = r.ReadSlice('\n')
+			if size += len(line); size >= MaxLine {
+				return nil, ErrTooLong
+			}
+			parts = append(parts, bytes.Clone(line))
+		}
+		line = bytes.Join(parts, nil)
 	}
-	if atEOF && len(data) > 0 {
-		return len(data), data, nil
+	if err == io.EOF && len(line) > 0 {
+		return line, nil
 	}
-	return 0, nil, nil
+	return line, err
 }
 
 type lineReader struct {
@@ -107,7 +122,7 @@ func (r *lineReader) line(text []byte) (*Entry, error) {
 	case !r.begun && (err != nil || l.Format == nil):
 		return nil, fmt.Errorf(`it is not {"format":%q}, so this is not json of chord-plugin export`, Format)
 	case !r.begun && *l.Format != Format:
-		return nil, fmt.Errorf("the format is %q, and this version reads %q", *l.Format, Format)
+		return nil, fmt.Errorf("the format is %.50q, and this version reads %q", *l.Format, Format)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, fmt.Errorf("it is cut off: %w", err)
 	case err == nil:
@@ -115,7 +130,7 @@ func (r *lineReader) line(text []byte) (*Entry, error) {
 	}
 	switch {
 	case err != nil && l.Key != nil:
-		return nil, fmt.Errorf("key %q: %w", *l.Key, err)
+		return nil, fmt.Errorf("key %.200q: %w", *l.Key, err)
 	case err != nil:
 		return nil, err
 	case r.ended:
@@ -135,7 +150,7 @@ func (r *lineReader) line(text []byte) (*Entry, error) {
 	e := &Entry{Key: *l.Key, Value: *l.Value, Flags: l.Flags, State: l.State, Record: l.Record}
 	if l.Expires != "" {
 		if e.Expires, err = time.ParseDuration(l.Expires); err != nil || e.Expires <= 0 {
-			return nil, fmt.Errorf("key %q: expires is %q; allowed is a duration such as 1m30s", *l.Key, l.Expires)
+			return nil, fmt.Errorf("key %.200q: expires is %.50q; allowed is a duration such as 1m30s", *l.Key, l.Expires)
 		}
 	}
 	return e, nil
@@ -147,7 +162,7 @@ func (r *lineReader) end(l *anyLine) error {
 		return fmt.Errorf("it says that there are %d keys, and there are %d", *l.Keys, r.keys)
 	}
 	if got := hex.EncodeToString(r.sum.Sum(nil)); l.SHA256 != "" && l.SHA256 != got {
-		return fmt.Errorf("the lines before were changed: their SHA-256 is %s, and should be %s", got, l.SHA256)
+		return fmt.Errorf("the lines before were changed: their SHA-256 is %s, and should be %.64s", got, l.SHA256)
 	}
 	return nil
 }

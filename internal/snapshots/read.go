@@ -10,12 +10,32 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/chord-plugin/chord-plugin/internal/keylines"
 )
 
-// maxSmall bounds the small files in a snapshot, in bytes.
-const maxSmall = 64 << 10
+const (
+	// maxSmall bounds the small files in a snapshot, in bytes.
+	maxSmall = 64 << 10
+	// maxPackaging bounds all that a snapshot unpacks to besides its keys, in bytes.
+	maxPackaging = 1 << 20
+)
+
+// bounded is a reader that fails once it has given a number of bytes.
+type bounded struct {
+	r    io.Reader
+	left int64
+}
+
+func (b *bounded) Read(p []byte) (int, error) {
+	if b.left <= 0 {
+		return 0, errors.New("it unpacks to more than it says that it holds")
+	}
+	n, err := b.r.Read(p)
+	b.left -= int64(n)
+	return n, err
+}
 
 // ErrDamaged is wrapped by the error of a snapshot that is not what was written.
 var ErrDamaged = errors.New("the snapshot is damaged or cut off")
@@ -51,16 +71,19 @@ func read(r io.Reader, begin func(*Info) error, take func(line int, e *keylines.
 	if err != nil {
 		return nil, err
 	}
-	all := tar.NewReader(packed)
+	unpacked := &bounded{packed, maxPackaging}
+	all := tar.NewReader(unpacked)
 	sums := map[string]string{}
+	var size int64 // of the file that is being read
 	next := func(name string, use func(r io.Reader) error) error {
 		head, err := all.Next()
 		if err != nil {
 			return fmt.Errorf("look for %s: %w", name, err)
 		}
 		if head.Name != name {
-			return fmt.Errorf("it has %q in the place of %s: is it a snapshot of chord-plugin?", head.Name, name)
+			return fmt.Errorf("it has %.50q in the place of %s: is it a snapshot of chord-plugin?", head.Name, name)
 		}
+		size = head.Size
 		h := sha256.New()
 		if err := use(io.TeeReader(all, h)); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -94,13 +117,15 @@ func read(r io.Reader, begin func(*Info) error, take func(line int, e *keylines.
 	if err := begin(&meta.Chord); err != nil {
 		return &meta.Chord, err
 	}
-	keys, records := 0, 0
+	var seen tally
 	if err := next(stateFile, func(r io.Reader) error {
+		if size != meta.Size {
+			return fmt.Errorf("it has %d bytes, and %s says %d", size, metaFile, meta.Size)
+		}
+		unpacked.left += min(size, math.MaxInt64-maxPackaging)
 		err := keylines.Read(r, func(line int, e *keylines.Entry) error {
-			if e.Record {
-				records++
-			} else {
-				keys++
+			if err := seen.add(e, &meta.Chord); err != nil {
+				return &keylines.LineError{Line: line, Err: err}
 			}
 			return take(line, e)
 		})
@@ -121,11 +146,33 @@ func read(r io.Reader, begin func(*Info) error, take func(line int, e *keylines.
 	if _, err := all.Next(); !errors.Is(err, io.EOF) {
 		return &meta.Chord, fmt.Errorf("something follows %s", sumsFile)
 	}
-	if _, err := io.Copy(io.Discard, packed); err != nil { // whose own sum is at the end
+	if _, err := io.Copy(io.Discard, unpacked); err != nil { // whose own sum is at the end
 		return &meta.Chord, err
 	}
-	if keys != meta.Chord.Keys || records != meta.Chord.Records {
-		return &meta.Chord, fmt.Errorf("it says that it has %d keys, and has %d", meta.Chord.Keys, keys)
+	if seen.keys != meta.Chord.Keys || seen.records != meta.Chord.Records {
+		return &meta.Chord, fmt.Errorf("it says that it has %d keys and %d records, and has %d and %d", meta.Chord.Keys, meta.Chord.Records, seen.keys, seen.records)
 	}
 	return &meta.Chord, nil
+}
+
+// tally counts entries, to refuse a snapshot at the first one that it did not announce.
+type tally struct {
+	keys, records int
+	bytes         int64
+	last          string
+}
+
+func (t *tally) add(e *keylines.Entry, said *Info) error {
+	switch {
+	case e.Record:
+		t.records++
+	case t.keys > 0 && e.Key == t.last:
+		return fmt.Errorf("key %.200q is there twice", e.Key)
+	default:
+		t.keys, t.bytes, t.last = t.keys+1, t.bytes+int64(len(e.Value)), e.Key
+	}
+	if t.keys > said.Keys || t.records > said.Records || t.bytes > said.Bytes {
+		return fmt.Errorf("it holds more than %s says", metaFile)
+	}
+	return nil
 }

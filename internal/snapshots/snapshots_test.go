@@ -2,8 +2,10 @@ package snapshots
 
 import (
 	"bytes"
+	"compress/gzip"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -59,7 +61,7 @@ func TestThereAndBack(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 500, keys)
 	require.Equal(t, 1, records)
-	require.Equal(t, &Info{RingID: "r", Agent: "test", Time: time.UnixMilli(1e12).UTC(), Keys: 500, Records: 1, Bytes: 64750, Fleeting: 1}, info)
+	require.Equal(t, &Info{RingID: "r", Agent: "test", Time: time.UnixMilli(1e12).UTC(), Keys: 500, Records: 1, Bytes: 64750, Fleeting: 1, LongestKey: 8, LargestValue: 299}, info)
 	var first *keylines.Entry
 	_, err = Read(bytes.NewReader(packed(t, 0, true)), nil, func(e *keylines.Entry) error { first = e; return nil })
 	require.NoError(t, err)
@@ -71,7 +73,15 @@ func TestThereAndBack(t *testing.T) {
 	require.Equal(t, stop, err)
 }
 
-// TestDamage: no flipped bit, and no end that is missing, goes unnoticed.
+func gunzipped(t *testing.T, packed []byte) []byte {
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	require.NoError(t, err)
+	text, err := io.ReadAll(r)
+	require.NoError(t, err)
+	return text
+}
+
+// TestDamage: no flipped bit that changes the content, and no end that is missing, goes unnoticed.
 func TestDamage(t *testing.T) {
 	whole := packed(t, 200, false)
 	none := func(*keylines.Entry) error { return nil }
@@ -84,7 +94,11 @@ func TestDamage(t *testing.T) {
 		}
 		text[at] ^= 1 << r.IntN(8)
 		_, err := Read(bytes.NewReader(text), nil, none)
-		require.ErrorIs(t, err, ErrDamaged, "byte %d", at)
+		if err == nil { // some bits are padding, or choose between copies of the same text
+			require.Equal(t, gunzipped(t, whole), gunzipped(t, text), "byte %d", at)
+		} else {
+			require.ErrorIs(t, err, ErrDamaged, "byte %d", at)
+		}
 		_, err = Read(bytes.NewReader(whole[:at]), nil, none)
 		require.ErrorIs(t, err, ErrDamaged, "%d bytes", at)
 	}

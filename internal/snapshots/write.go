@@ -48,6 +48,10 @@ type Info struct {
 	Bytes         int64
 	// Fleeting keys were left out: they go with the session that holds them.
 	Fleeting int
+	// LongestKey and LargestValue, in bytes, tell in advance whether a ring can take all keys. Older
+	// snapshots do not have them.
+	LongestKey   int `json:",omitempty"`
+	LargestValue int `json:",omitempty"`
 }
 
 // Source is what is to be written.
@@ -79,6 +83,7 @@ func (s *Source) Write(w io.Writer) error {
 		}
 		meta.Chord.Keys++
 		meta.Chord.Bytes += int64(e.Size)
+		meta.Chord.LongestKey, meta.Chord.LargestValue = max(meta.Chord.LongestKey, len(e.Key)), max(meta.Chord.LargestValue, e.Size)
 		return measured.Put(s.line(e), e.Size)
 	})
 	if err != nil {
