@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/instant"
 	"github.com/chord-plugin/chord-plugin/internal/listing"
 )
 
@@ -54,6 +55,18 @@ func (n *Node) Records(ctx context.Context, prefix string) (*backend.ListResult,
 		it.Entry.Key = it.Name
 	}
 	return page, nil
+}
+
+// Records returns the ring's records as they were at the instant, so that a snapshot's tokens
+// belong to its keys.
+func (i *instance) Records() (*backend.ListResult, error) {
+	page := &backend.ListResult{}
+	err := i.reading.Each(recordPrefix, true, func(it *instant.Item) error {
+		name := strings.TrimPrefix(it.Key, recordPrefix)
+		page.Items = append(page.Items, backend.ListItem{Name: name, Entry: ownEntry(name, &it.Value)})
+		return nil
+	})
+	return page, recordFailure(instantFailure(i.ctx, err))
 }
 
 // ChangeRecords carries out operations on records, all or none; see

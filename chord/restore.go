@@ -41,10 +41,7 @@ func (n *Node) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptio
 	req := restore.Request{Name: restoreName(n.cfg.Name), Replace: opts.Replace}
 	req.Entries = func(take func(*backend.Entry) error) error {
 		return entries(func(e *backend.Entry) error {
-			if err := n.limits.CheckKey(e.Key); err != nil {
-				return err
-			}
-			if err := n.limits.CheckValue(e.Key, e.Value); err != nil {
+			if err := n.limits.CheckPut(e.Key, e.Value, backend.PutOptions{ExpiresAfter: e.ExpiresAfter}); err != nil {
 				return err
 			}
 			return take(e)

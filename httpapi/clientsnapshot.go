@@ -54,7 +54,7 @@ type RestoreRequest struct {
 // serves nothing until all is there; see backend.Restorer.
 func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, error) {
 	what := call{method: http.MethodPut, path: "/v1/snapshot", query: url.Values{}, waits: true, doubt: "see chord-plugin status, and restore again", stream: req.Snapshot}
-	for name, given := range map[string]bool{"replace": req.Replace, "tokens": req.Tokens, "abandon": req.Snapshot == nil} {
+	for name, given := range map[string]bool{"replace": req.Replace, "tokens": req.Tokens, "keys-only": !req.Tokens, "abandon": req.Snapshot == nil} {
 		if given {
 			what.query.Set(name, "")
 		}

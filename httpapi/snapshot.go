@@ -2,12 +2,10 @@ package httpapi
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -21,9 +19,6 @@ const (
 	maxSnapshots = 4
 	// snapshotBuffer is how much of one is sent at a time, in bytes.
 	snapshotBuffer = 64 << 10
-	// checkedFirst is how large a snapshot may be to be read to its end before anything is
-	// changed, in bytes.
-	checkedFirst = 64 << 20
 )
 
 // steady is a connection that nobody bounds but for how long the other side may stand still.
@@ -65,13 +60,16 @@ func (h *Handler) streamed(a func(s *steady, r *http.Request) error) http.Handle
 			defer stop()
 			ctx = followed
 		}
-		var err error
-		select {
-		case h.copies <- struct{}{}:
-			defer func() { <-h.copies }()
-			err = a(s, r.WithContext(ctx))
-		default:
-			err = backend.Errorf(backend.NotReady, "", "this agent takes or restores %d snapshots already; try again", cap(h.copies))
+		// The token is followed from here on, and may have changed since the gate looked.
+		err := callerOf(ctx).admit(r.Context(), h.cfg.RequestTimeout)
+		if err == nil {
+			select {
+			case h.copies <- struct{}{}:
+				defer func() { <-h.copies }()
+				err = a(s, r.WithContext(ctx))
+			default:
+				err = backend.Errorf(backend.NotReady, "", "this agent takes or restores %d snapshots already; try again", cap(h.copies))
+			}
 		}
 		if err == nil {
 			return
@@ -110,23 +108,33 @@ func (h *Handler) takeSnapshot(s *steady, r *http.Request) error {
 	if !ok {
 		return backend.Errorf(backend.Invalid, "", "the backend of this agent has no snapshots")
 	}
-	whole := !q.Has("prefix")
-	err = h.mayTake(r.Context(), whole, q.Get("prefix"))
-	if err == nil && r.Method == http.MethodGet {
-		src := &snapshots.Source{All: q.Has("all"), Info: snapshots.Info{Prefix: q.Get("prefix")}}
-		err = from.ReadInstant(r.Context(), func(at backend.Instance) error {
-			src.Instance = at
-			return h.sendSnapshot(s, r, src, whole)
-		})
+	if r.Method != http.MethodGet {
+		return nil
 	}
-	if whole {
-		if err == nil && r.Method == http.MethodGet {
-			now := time.Now()
-			h.snapshot.Store(&now)
-		}
-		h.note(r.Context(), "GET /v1/snapshot", "", err)
+	whole := !q.Has("prefix")
+	src := &snapshots.Source{All: q.Has("all"), Info: snapshots.Info{Prefix: q.Get("prefix")}}
+	err = from.ReadInstant(r.Context(), func(at backend.Instance) error {
+		src.Instance = at
+		return h.sendSnapshot(s, r, src, whole)
+	})
+	if err == nil && whole {
+		now := time.Now()
+		h.snapshot.Store(&now)
 	}
 	return err
+}
+
+// recordsAt returns the ring's records: those of the instant, if the backend can tell them.
+func (h *Handler) recordsAt(ctx context.Context, at backend.Instance) (*backend.ListResult, error) {
+	if at, ok := at.(interface {
+		Records() (*backend.ListResult, error)
+	}); ok {
+		return at.Records()
+	}
+	if records, ok := h.own.(Recorder); ok {
+		return records.Records(ctx, "")
+	}
+	return &backend.ListResult{}, nil
 }
 
 func (h *Handler) sendSnapshot(s *steady, r *http.Request, src *snapshots.Source, whole bool) error {
@@ -135,8 +143,8 @@ func (h *Handler) sendSnapshot(s *steady, r *http.Request, src *snapshots.Source
 		return err
 	}
 	src.RingID, src.Agent = status.RingID, status.Version
-	if records, ok := h.own.(Recorder); ok && whole {
-		page, err := records.Records(r.Context(), "")
+	if whole {
+		page, err := h.recordsAt(r.Context(), src.Instance)
 		if err != nil {
 			return err
 		}
@@ -144,100 +152,11 @@ func (h *Handler) sendSnapshot(s *steady, r *http.Request, src *snapshots.Source
 			src.Records = append(src.Records, &keylines.Entry{Key: it.Name, Value: it.Entry.Value, Record: true})
 		}
 	}
-	h.setMeta(s, 0, true)
+	setMeta(s, r, 0, true)
 	s.Header().Set("Content-Type", "application/x-gzip")
 	w := bufio.NewWriterSize(s, snapshotBuffer)
 	if err := src.Write(w); err != nil {
 		return err
 	}
 	return w.Flush()
-}
-
-// Restored says what came out of a snapshot.
-type Restored struct {
-	Keys, Tokens int
-}
-
-// restoreSnapshot answers PUT /v1/snapshot.
-func (h *Handler) restoreSnapshot(s *steady, r *http.Request) error {
-	q, err := parseQuery(r)
-	if err != nil {
-		return err
-	}
-	into, ok := h.own.(backend.Restorer)
-	if !ok {
-		return backend.Errorf(backend.Invalid, "", "the backend of this agent has no snapshots")
-	}
-	return h.ofRing(access.Write, access.Tokens, func(_ http.ResponseWriter, r *http.Request) error {
-		if err := h.may(r.Context(), access.Write, access.Operator, ""); err != nil {
-			return err
-		}
-		var done Restored
-		read := func(func(*backend.Entry) error) error { return nil }
-		if !q.Has("abandon") {
-			from, err := checked(s)
-			if err != nil {
-				return damaged(err)
-			}
-			read = func(take func(*backend.Entry) error) (err error) {
-				done.Tokens, err = h.restoreFrom(r.Context(), from, q.Has("tokens"), take)
-				return err
-			}
-		}
-		if done.Keys, err = into.Restore(r.Context(), backend.RestoreOptions{Replace: q.Has("replace")}, read); err != nil {
-			return damaged(err)
-		}
-		s.Header().Set(headerKeys, strconv.Itoa(done.Keys))
-		s.Header().Set(headerTokens, strconv.Itoa(done.Tokens))
-		writeBody(s, http.StatusOK, nil) // Consul's client does not close a longer one
-		return nil
-	})(s, r)
-}
-
-// damaged has the error of a snapshot that can not be read be the caller's.
-func damaged(err error) error {
-	if errors.Is(err, snapshots.ErrDamaged) {
-		return backend.Errorf(backend.Invalid, "", "%w", err)
-	}
-	return err
-}
-
-// checked returns a snapshot from its beginning. One that is small was read to its end by
-// then, and of any other the head.
-func checked(body io.Reader) (io.Reader, error) {
-	head, err := io.ReadAll(io.LimitReader(body, checkedFirst+1))
-	if err != nil {
-		return nil, backend.Errorf(backend.Invalid, "", "the snapshot did not arrive whole; nothing was changed: %w", err)
-	}
-	enough := errors.New("the rest is to come")
-	begin := func(i *snapshots.Info) error {
-		switch {
-		case i.Prefix != "":
-			return backend.Errorf(backend.Invalid, "", "the snapshot has only keys that begin with %q; nothing was changed", i.Prefix)
-		case len(head) > checkedFirst:
-			return enough
-		}
-		return nil
-	}
-	_, err = snapshots.Read(bytes.NewReader(head), begin, func(*keylines.Entry) error { return nil })
-	if err != nil && !errors.Is(err, enough) {
-		return nil, err
-	}
-	return io.MultiReader(bytes.NewReader(head), body), nil
-}
-
-// restoreFrom hands out what a snapshot holds, and returns how many tokens were restored.
-func (h *Handler) restoreFrom(ctx context.Context, from io.Reader, tokens bool, take func(*backend.Entry) error) (int, error) {
-	records := map[string][]byte{}
-	_, err := snapshots.Read(from, nil, func(e *keylines.Entry) error {
-		if e.Record {
-			records[e.Key] = e.Value
-			return nil
-		}
-		return take(&backend.Entry{Key: e.Key, Value: e.Value, Flags: e.Flags, ExpiresAfter: e.Expires})
-	})
-	if err != nil || !tokens || h.keeper == nil {
-		return 0, err
-	}
-	return h.keeper.Restore(ctx, records)
 }

@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -11,9 +10,21 @@ import (
 // restoreBatch is how many records are written at once.
 const restoreBatch = backend.MaxTxnOps / 2
 
-// Restore takes in the records of a ring by name, as they were, and returns how many tokens
-// those are. Tokens that there are stay good; a policy of the same name gets the rules that it
-// had.
+// MaxRecords and MaxRecordsBytes bound the records that a restore holds in memory. A ring may have
+// more than MaxTokens, since a restore adds to those that it has.
+const (
+	MaxRecords      = 10 * (MaxTokens + MaxPolicies)
+	MaxRecordsBytes = 256 << 20
+)
+
+// CheckRecord returns an error if Restore could not read a record.
+func CheckRecord(name string, value []byte) error {
+	_, err := decode(name, &backend.Entry{Value: value})
+	return err
+}
+
+// Restore adds the records of a snapshot, given by name, and returns how many tokens they are.
+// The ring's own tokens stay valid. A policy with the name of one in the snapshot gets its rules.
 func (k *Keeper) Restore(ctx context.Context, records map[string][]byte) (tokens int, err error) {
 	from := newBook()
 	for name, value := range records {
@@ -24,7 +35,7 @@ func (k *Keeper) Restore(ctx context.Context, records map[string][]byte) (tokens
 	if !from.on {
 		return 0, nil
 	}
-	known, err := k.look(ctx, time.Now())
+	known, err := k.latest(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -56,12 +67,21 @@ func (k *Keeper) Restore(ctx context.Context, records map[string][]byte) (tokens
 			return 0, err
 		}
 	}
+	change := func(ops []backend.TxnOp) error {
+		return k.change(ctx, func(*book) ([]backend.TxnOp, error) { return slices.Clone(ops), nil })
+	}
+	// Agents notice only what goes through change. But the first change turns tokens on, which must
+	// wait until all are there: a restore that dies in between would lock everybody out.
+	write := change
+	if !known.on {
+		write = func(ops []backend.TxnOp) error { return k.write(ctx, ops) }
+	}
 	for batch := range slices.Chunk(ops, restoreBatch) {
-		if err := k.write(ctx, batch); err != nil {
+		if err := write(batch); err != nil {
 			return 0, err
 		}
 	}
-	return len(from.tokens), k.change(ctx, func(*book) ([]backend.TxnOp, error) { return nil, nil })
+	return len(from.tokens), change(nil)
 }
 
 // write carries out operations that depend on nothing.
