@@ -86,7 +86,7 @@ func (a *asking) saveOne(ctx context.Context, files series, keep int) error {
 		return err
 	}
 	if a.json {
-		err = a.printSnapshot(name, info, nil)
+		err = a.printSnapshot(a.stdout, name, info, nil)
 	} else {
 		_, err = fmt.Fprintf(a.stdout, "%s: %s, %s\n", name, count(info.Keys, "key"), size(float64(info.Bytes)))
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -22,6 +23,10 @@ const (
 	snapshotTimeout = 12 * time.Hour
 	// maxParts is how many first parts of keys are told apart.
 	maxParts = 100
+	// maxPartName is how many bytes of such a part are kept.
+	maxPartName = 4096
+	// standardStream stands for standard input or output in place of a file.
+	standardStream = "-"
 )
 
 func newSnapshot(s *streams) *command {
@@ -34,13 +39,16 @@ func (c *command) snapshotFlags() *asking {
 
 func newSnapshotSave(s *streams) *command {
 	c := newCommand(s, "snapshot save", "FILE", "writes all that the ring holds at one instant to a file")
-	c.text = `Writers wait for a tenth of a second at most. Tokens and policies are in it, and so the
-command needs a token that may manage them. Left out are sessions, who holds a lock,
-and keys that are deleted when a session ends. The file is written beside its place,
-read back, and only then there under its name.
+	c.text = `Writers usually wait for less than a tenth of a second. The snapshot includes tokens and
+policies, so the command needs a token that may manage them. It leaves out sessions,
+the holders of locks, and keys that are deleted when their session ends. The file gets
+its name only after it has been read back and checked.
 
-With -every the command goes on until it is stopped. The time stands in the name then,
-as in ring-20261224T180000Z.snap for ring.snap, and of such files -keep stay.`
+With - as FILE the snapshot goes to standard output, and the summary to standard error.
+It is complete only if the exit code is 0.
+
+With -every the command runs until it is stopped, and puts the time into each file's
+name: ring-20261224T180000Z.snap for ring.snap.`
 	c.least, c.most = 1, 1
 	a := c.snapshotFlags()
 	overwrite := c.flags.Bool("overwrite", false, "replace the file if there is one")
@@ -54,13 +62,19 @@ as in ring-20261224T180000Z.snap for ring.snap, and of such files -keep stay.`
 			return usagef("-keep: it is %d; allowed is 1 or more, with -every", *keep)
 		case *every > 0 && *overwrite:
 			return usagef("-every gives each file a name of its own; leave -overwrite out")
+		case args[0] == standardStream && (*every > 0 || *overwrite):
+			return usagef("-every and -overwrite need a FILE, and - means standard output")
+		case args[0] == standardStream && terminal(s.stdout):
+			return usagef("a snapshot is not text, and standard output is a terminal; redirect it, or name a FILE")
+		case args[0] == standardStream:
+			return a.pipeSnapshot(ctx)
 		}
 		if *every == 0 {
 			info, err := a.saveSnapshot(ctx, args[0], *overwrite)
 			if err != nil {
 				return err
 			}
-			return a.printSnapshot(args[0], info, nil)
+			return a.printSnapshot(a.stdout, args[0], info, nil)
 		}
 		return a.saveEvery(ctx, args[0], *every, *keep)
 	}
@@ -77,33 +91,82 @@ func (a *asking) saveSnapshot(ctx context.Context, path string, overwrite bool) 
 				return err
 			}
 			defer from.Close() // it was only read
-			_, err = io.Copy(w, &watchedReader{Reader: from, show: p, what: "saved"})
+			_, err = io.Copy(w, &watchedReader{Reader: from, ctx: ctx, show: p, what: "saved"})
 			return err
 		}, func(path string) (err error) {
-			info, err = readSnapshot(path, p, func(*keylines.Entry) error { return nil })
+			info, err = a.readSnapshot(ctx, path, p, skipEntry)
 			return err
 		})
 	})
 	return info, errors.Join(err, p.end())
 }
 
-// readSnapshot reads a file to its end.
-func readSnapshot(path string, p *progress, take func(*keylines.Entry) error) (*snapshots.Info, error) {
+// pipeSnapshot writes a snapshot to standard output, and checks it on the way.
+func (a *asking) pipeSnapshot(ctx context.Context) error {
+	p := a.progress()
+	var info *snapshots.Info
+	err := a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+		from, err := agent.Snapshot(ctx, httpapi.SnapshotQuery{})
+		if err != nil {
+			return err
+		}
+		defer from.Close() // it was only read
+		if info, err = copySnapshot(a.stdout, &watchedReader{Reader: from, ctx: ctx, show: p, what: "saved"}); err != nil {
+			return fmt.Errorf("the output is not a complete snapshot: %w", err)
+		}
+		return nil
+	})
+	if err = errors.Join(err, p.end()); err != nil {
+		return err
+	}
+	return a.printSnapshot(a.stderr, standardStream, info, nil)
+}
+
+// copySnapshot checks a snapshot while it copies it.
+func copySnapshot(to io.Writer, from io.Reader) (*snapshots.Info, error) {
+	w := bufio.NewWriterSize(to, 64<<10)
+	info, err := snapshots.Read(io.TeeReader(from, w), nil, skipEntry)
+	if failed := w.Flush(); failed != nil { // which Read takes for damage
+		return nil, failed
+	}
+	return info, err
+}
+
+func skipEntry(*keylines.Entry) error { return nil }
+
+// openSnapshot opens a file, or standard input for "-", and returns what messages call it.
+func (s *streams) openSnapshot(path string) (in io.Reader, name string, done func(), err error) {
+	if path == standardStream {
+		if terminal(s.stdin) {
+			return nil, "", nil, usagef("- means standard input, which is a terminal; pipe a snapshot in, or name a FILE")
+		}
+		return s.stdin, "standard input", func() {}, nil
+	}
 	f, err := os.Open(path)
+	if err != nil {
+		return nil, "", nil, err
+	}
+	return f, path, func() { f.Close() }, nil // it is only read
+}
+
+// readSnapshot reads a snapshot to its end.
+func (s *streams) readSnapshot(ctx context.Context, path string, p *progress, take func(*keylines.Entry) error) (*snapshots.Info, error) {
+	in, name, done, err := s.openSnapshot(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // it was only read
-	info, err := snapshots.Read(&watchedReader{Reader: f, show: p, what: "checked"}, nil, take)
+	defer done()
+	info, err := snapshots.Read(&watchedReader{Reader: in, ctx: ctx, show: p, what: "checked"}, nil, take)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", name, cmp.Or(ctx.Err(), err))
 	}
 	return info, nil
 }
 
-// watchedReader shows how much was read.
+// watchedReader shows how much was read, and stops when ctx ends.
 type watchedReader struct {
 	io.Reader
+	ctx  context.Context
 	show *progress
 	what string
 	read int64
@@ -111,6 +174,9 @@ type watchedReader struct {
 }
 
 func (r *watchedReader) Read(b []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
+		return 0, err
+	}
 	n, err := r.Reader.Read(b)
 	r.read += int64(n)
 	if now := time.Now(); r.last.IsZero() {
@@ -124,12 +190,13 @@ func (r *watchedReader) Read(b []byte) (int, error) {
 
 func newSnapshotInspect(s *streams) *command {
 	c := newCommand(s, "snapshot inspect", "FILE", "checks a snapshot and says what is in it")
-	c.text = `It asks no agent. Keys are counted by what stands before their first slash.`
+	c.text = `It needs no agent. Keys are counted by the part before their first slash. With - as FILE
+it reads standard input.`
 	c.least, c.most = 1, 1
 	json := c.flags.Bool("json", false, "print JSON")
-	c.run = func(_ context.Context, args []string) error {
+	c.run = func(ctx context.Context, args []string) error {
 		a, p, parts := &asking{streams: s, json: *json}, c.progress(), map[string]*snapshotPart{}
-		info, err := readSnapshot(args[0], p, func(e *keylines.Entry) error {
+		info, err := s.readSnapshot(ctx, args[0], p, func(e *keylines.Entry) error {
 			if e.Record {
 				return nil
 			}
@@ -137,6 +204,7 @@ func newSnapshotInspect(s *streams) *command {
 			if deep {
 				name += "/"
 			}
+			name = strings.Clone(name[:min(len(name), maxPartName)])
 			if parts[name] == nil && len(parts) >= maxParts {
 				name = "" // the rest
 			}
@@ -157,7 +225,7 @@ func newSnapshotInspect(s *streams) *command {
 		slices.SortFunc(all, func(x, y *snapshotPart) int {
 			return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.Name, y.Name))
 		})
-		return a.printSnapshot(args[0], info, all)
+		return a.printSnapshot(a.stdout, args[0], info, all)
 	}
 	return c
 }
@@ -169,9 +237,9 @@ type snapshotPart struct {
 	Bytes int64  `json:"bytes"`
 }
 
-func (a *asking) printSnapshot(path string, info *snapshots.Info, parts []*snapshotPart) error {
+func (a *asking) printSnapshot(w io.Writer, path string, info *snapshots.Info, parts []*snapshotPart) error {
 	if a.json {
-		return printJSON(a.stdout, struct {
+		return printJSON(w, struct {
 			Path string `json:"path"`
 			*snapshots.Info
 			Parts []*snapshotPart `json:"parts,omitempty"`
@@ -183,10 +251,10 @@ func (a *asking) printSnapshot(path string, info *snapshots.Info, parts []*snaps
 	}
 	prefix := ""
 	if info.Prefix != "" {
-		prefix = fmt.Sprintf("%q, and it can not be restored", info.Prefix)
+		prefix = fmt.Sprintf("%q, and it cannot be restored", info.Prefix)
 	}
-	if err := printPairs(a.stdout, [][2]string{
-		{"whole", "yes, its SHA-256 are right"}, {"taken", info.Time.Local().Format(time.DateTime)}, {"ring", info.RingID}, {"version", info.Agent},
+	if err := printPairs(w, [][2]string{
+		{"whole", "yes, its SHA-256 sums match"}, {"taken", info.Time.Local().Format(time.DateTime)}, {"ring", info.RingID}, {"version", info.Agent},
 		{"only under", prefix}, {"keys", fmt.Sprint(info.Keys)}, {"values", size(float64(info.Bytes))},
 		{"records", fmt.Sprintf("%d, of tokens and policies", info.Records)}, {"left out", left},
 	}); err != nil || len(parts) == 0 {
@@ -196,83 +264,5 @@ func (a *asking) printSnapshot(path string, info *snapshots.Info, parts []*snaps
 	for _, part := range parts {
 		rows = append(rows, []string{cmp.Or(part.Name, "(others)"), fmt.Sprint(part.Keys), size(float64(part.Bytes))})
 	}
-	return printTable(a.stdout, rows)
-}
-
-func newSnapshotRestore(s *streams) *command {
-	c := newCommand(s, "snapshot restore", "FILE", "puts a snapshot in place of what the ring holds")
-	c.text = `The ring may have other members, and any number of them. It serves nothing until all is
-there. Nobody holds a lock then, and every key has a new index. A ring that holds keys
-is refused without -replace, which deletes them: save them first.
-
-FILE is read to its end before anything is changed. If the restore of an empty ring
-fails, it is empty again; else run the command again, or with -abandon in place of
-FILE, which leaves an empty ring.`
-	c.most = 1
-	a := c.snapshotFlags().changing()
-	req := httpapi.RestoreRequest{}
-	c.flags.BoolVar(&req.Replace, "replace", false, "delete the keys that the ring has")
-	c.flags.BoolVar(&req.Tokens, "tokens", false, "restore tokens and policies too; those that the ring has stay")
-	abandon := c.flags.Bool("abandon", false, "end a restore that was cut off: the ring is empty then")
-	c.run = func(ctx context.Context, args []string) error {
-		switch {
-		case *abandon == (len(args) == 1):
-			return usagef("name a FILE, or give -abandon\nUsage: %s", c.line())
-		case *abandon:
-			return a.restoreSnapshot(ctx, req)
-		}
-		p := a.progress()
-		_, err := readSnapshot(args[0], p, func(*keylines.Entry) error { return nil })
-		if err = errors.Join(err, p.end()); err != nil {
-			return fmt.Errorf("nothing was changed: %w", err)
-		}
-		f, err := os.Open(args[0])
-		if err != nil {
-			return err
-		}
-		defer f.Close() // it was only read
-		req.Snapshot = f
-		return errors.Join(a.restoreSnapshot(ctx, req), p.end())
-	}
-	return c
-}
-
-// watchKeys shows how many keys the agent stores, until stop.
-func (a *asking) watchKeys(ctx context.Context, agent *httpapi.Client) (stop func() error) {
-	ctx, cancel := context.WithCancel(ctx)
-	ended, p := make(chan error), a.progress()
-	go func() {
-		tick := time.NewTicker(movingEvery)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				ended <- p.end()
-				return
-			}
-			if status, err := agent.Status(ctx); err == nil {
-				_ = p.show(time.Now(), fmt.Sprintf("the agent stores about %d keys", status.Keys)) // it goes on where nobody can be told
-			}
-		}
-	}()
-	return func() error {
-		cancel()
-		return <-ended
-	}
-}
-
-func (a *asking) restoreSnapshot(ctx context.Context, req httpapi.RestoreRequest) error {
-	return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-		stop := a.watchKeys(ctx, agent)
-		done, err := agent.Restore(ctx, req)
-		if err = errors.Join(err, stop()); err != nil {
-			return err
-		}
-		if a.json {
-			return printJSON(a.stdout, map[string]int{"keys": done.Keys, "tokens": done.Tokens})
-		}
-		_, err = fmt.Fprintf(a.stdout, "restored: %s, %s\n", count(done.Keys, "key"), count(done.Tokens, "token"))
-		return err
-	})
+	return printTable(w, rows)
 }

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/snapshots"
+)
+
+func newSnapshotRestore(s *streams) *command {
+	c := newCommand(s, "snapshot restore", "FILE", "puts a snapshot in place of what the ring holds")
+	c.text = `The ring may have any members. It serves nothing until the restore is complete. Then
+nobody holds a lock, and every key has a new index. A ring that holds keys is refused
+without -replace, which deletes them: save them first. Tokens and policies are restored
+only with -tokens.
+
+FILE is checked to its end before anything is changed. With - as FILE the snapshot comes
+from standard input, and is kept in an encrypted temporary file meanwhile.
+
+If a restore into an empty ring fails, the ring is empty again. Otherwise run the command
+again, or with -abandon in place of FILE, which leaves an empty ring.`
+	c.most = 1
+	a := c.snapshotFlags().changing()
+	req := httpapi.RestoreRequest{}
+	c.flags.BoolVar(&req.Replace, "replace", false, "delete the keys that the ring has")
+	c.flags.BoolVar(&req.Tokens, "tokens", false, "restore tokens and policies too; those that the ring has stay")
+	abandon := c.flags.Bool("abandon", false, "end a restore that was cut off: the ring is empty then")
+	c.run = func(ctx context.Context, args []string) error {
+		switch {
+		case *abandon == (len(args) == 1):
+			return usagef("name a FILE, or give -abandon\nUsage: %s", c.line())
+		case *abandon:
+			return a.restoreSnapshot(ctx, req, leftOut{})
+		}
+		in, name, done, err := s.openSnapshot(args[0])
+		if err != nil {
+			return err
+		}
+		defer done()
+		again, err := rereadable(in)
+		if err != nil {
+			return fmt.Errorf("nothing was changed: %w", err)
+		}
+		defer again.close()
+		p := a.progress()
+		info, err := copySnapshot(again.keep, &watchedReader{Reader: in, ctx: ctx, show: p, what: "checked"})
+		if err = errors.Join(cmp.Or(ctx.Err(), err), p.end()); err != nil {
+			return fmt.Errorf("nothing was changed: %s: %w", name, err)
+		}
+		req.Snapshot = again.read
+		return a.restoreSnapshot(ctx, req, leftOutOf(info, req.Tokens))
+	}
+	return c
+}
+
+// leftOut is what the saved ring had, and the restored one does not get.
+type leftOut struct {
+	// Records are those of tokens and policies.
+	Records int `json:"records"`
+	// SessionKeys were to be deleted with their session, and so are not in the snapshot.
+	SessionKeys int `json:"session_keys"`
+}
+
+func leftOutOf(info *snapshots.Info, tokens bool) leftOut {
+	if tokens {
+		return leftOut{SessionKeys: info.Fleeting}
+	}
+	return leftOut{Records: info.Records, SessionKeys: info.Fleeting}
+}
+
+// watchKeys shows how many keys the agent stores, until stop.
+func (a *asking) watchKeys(ctx context.Context, agent *httpapi.Client) (stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	ended, p := make(chan error), a.progress()
+	go func() {
+		tick := time.NewTicker(movingEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				ended <- p.end()
+				return
+			}
+			if status, err := agent.Status(ctx); err == nil {
+				_ = p.show(time.Now(), fmt.Sprintf("the agent stores about %d keys", status.Keys)) // it goes on where nobody can be told
+			}
+		}
+	}()
+	return func() error {
+		cancel()
+		return <-ended
+	}
+}
+
+func (a *asking) restoreSnapshot(ctx context.Context, req httpapi.RestoreRequest, left leftOut) error {
+	return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+		stop := a.watchKeys(ctx, agent)
+		done, err := agent.Restore(ctx, req)
+		if err = errors.Join(err, stop()); err != nil {
+			return err
+		}
+		if a.json {
+			return printJSON(a.stdout, map[string]any{"keys": done.Keys, "tokens": done.Tokens, "left_out": left})
+		}
+		text := fmt.Sprintf("restored: %s, %s\n", count(done.Keys, "key"), count(done.Tokens, "token"))
+		if left.Records > 0 {
+			text += "left out: the snapshot's tokens and policies, since -tokens was not given\n"
+		}
+		if left.SessionKeys > 0 {
+			text += fmt.Sprintf("left out: %s that would have been deleted with a session\n", count(left.SessionKeys, "key"))
+		}
+		_, err = io.WriteString(a.stdout, text)
+		return err
+	})
+}
