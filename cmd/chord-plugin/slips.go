@@ -20,7 +20,7 @@ var elsewhere = map[string]string{
 }
 
 // commandGroups are the commands that only hold others together.
-var commandGroups = []string{"kv", "session", "token", "policy", "snapshot", "tls"}
+var commandGroups = []string{"kv", "session", "token", "policy", "snapshot", "tls", "fence"}
 
 // meant returns the command that somebody probably meant by a word, or "". Within a
 // group, such as kv, it is one of that.
