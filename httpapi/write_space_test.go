@@ -8,11 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
 
 // cramped has no room to rewrite anything, and counts its transactions.
 type cramped struct {
-	*recording
+	*memory.Store
 	txns atomic.Int32
 }
 
@@ -20,13 +21,13 @@ func (c *cramped) HasRoomToRewrite(context.Context, string) (bool, error) { retu
 
 func (c *cramped) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	c.txns.Add(1)
-	return c.recording.Txn(ctx, ops)
+	return c.Store.Txn(ctx, ops)
 }
 
 func TestRecursiveDeleteWithoutRoomGoesKeyByKey(t *testing.T) {
 	var store *cramped
 	n := serve(t, func(cfg *Config) {
-		store = &cramped{recording: cfg.Backend.(*recording)}
+		store = &cramped{Store: cfg.Backend.(*memory.Store)}
 		cfg.Backend = store
 	})
 	for _, key := range []string{"tree/a", "tree/b", "other"} {
