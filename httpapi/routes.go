@@ -130,6 +130,7 @@ func routeTable() []route {
 		{"GET /v1/ring/locate/*", onKey(access.Read, pathName), unlogged, operatorLane, (*Handler).locate},
 		{"PUT /v1/agent/leave", onThisNode(access.Write, access.Agent), logPath, leaveLane, plain((*Handler).leave)},
 		{"PUT /v1/agent/force-leave/*", operate, logPath, operatorLane, (*Handler).forceLeave},
+		{"POST /v1/agent/compact", operate, logPath, operatorLane, plain((*Handler).compact)},
 		{"POST /v1/ring/remove", operate, logPath, operatorLane, plain((*Handler).remove)},
 		// The cursor and the problems of a verification name keys, sessions and token records.
 		{"POST /v1/ring/verify", allOf(global(access.Read, access.Operator), onTree(access.Read, allKeys), onEvery(access.Read, access.Session), readACL), logRefusals, operatorLane, plain((*Handler).verify)},

@@ -35,7 +35,7 @@ func TestForeignServer(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(`[{"key":"a","value":"","flags":0}]`), 0o600))
 	for _, line := range []string{
 		"kv put k v", "kv delete k", "kv delete -recurse k", "txn", "session create", "session destroy s", "session renew s",
-		"lock k -- true", "lock -value v k -- true", "import consul-export " + file, "leave", "remove n", "remove -force -yes n", "verify -repair",
+		"lock k -- true", "lock -value v k -- true", "import consul-export " + file, "leave", "remove n", "remove -force -yes n", "verify -repair", "compact",
 	} {
 		var stdout, stderr bytes.Buffer
 		args := append(strings.Fields(line), "-http-addr", consul.URL)

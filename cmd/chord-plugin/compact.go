@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/httpapi"
+)
+
+// compactTimeout lets a large store be rewritten on a slow disk.
+const compactTimeout = time.Hour
+
+func newCompact(s *streams) *command {
+	c := newCommand(s, "compact", "", "frees the disk space of deleted values on the agent's member")
+	c.text = `A member frees this space by itself within minutes; this command does it now. It
+compacts one member, so run it for each. The member serves meanwhile, and works
+in steps that fit on a full disk. If you interrupt the command, the space freed
+so far stays free.
+
+A value that was deleted with a fence keeps its space until its tombstone is
+removed, a few minutes later.`
+	a := askingFlagsFor(s, c.flags, compactTimeout, "give up after this `DURATION`. Default: "+compactTimeout.String()).changing()
+	c.run = func(ctx context.Context, _ []string) error {
+		return a.with(func(agent *httpapi.Client) error {
+			report, err := each(ctx, a, agent.Compact)
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return printJSON(c.stdout, report)
+			}
+			_, err = fmt.Fprintln(c.stdout, compactText(report))
+			return err
+		})
+	}
+	return c
+}
+
+func compactText(r *backend.CompactReport) string {
+	text := fmt.Sprintf("compacted %q from %s to %s", r.Name, size(float64(r.BytesBefore)), size(float64(r.BytesAfter)))
+	if r.DiskTotal > 0 {
+		text += fmt.Sprintf("; %s of %s are free", size(float64(r.DiskFree)), size(float64(r.DiskTotal)))
+	}
+	if r.Full {
+		text += "\nthe disk is still too full for writes: delete more keys, remove other files or enlarge it"
+	}
+	return text
+}
