@@ -57,8 +57,11 @@ func readSnapshot(path string, take take) error {
 		}
 	}
 	// The checksum of gzip is behind all that it packs.
-	if _, err := io.Copy(io.Discard, unpacked); err != nil {
+	switch n, err := io.Copy(io.Discard, io.LimitReader(unpacked, maxSnapshotFile+1)); {
+	case err != nil:
 		return cutOff(path, err)
+	case n > maxSnapshotFile:
+		return fmt.Errorf("%s is not a snapshot of Vault: more than %d bytes follow its last file", path, maxSnapshotFile)
 	}
 	return s.check()
 }
