@@ -19,6 +19,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/listing"
 	"github.com/chord-plugin/chord-plugin/internal/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/restart"
+	"github.com/chord-plugin/chord-plugin/internal/restore"
 	"github.com/chord-plugin/chord-plugin/internal/tombstone"
 	"github.com/chord-plugin/chord-plugin/internal/transfer"
 )
@@ -36,6 +37,7 @@ type takenOut struct {
 	old     bool   // disks that are put back
 	money   bool   // transfers by transactions
 	saves   bool   // snapshots
+	restore bool   // restores of snapshots
 	limit   uint64 // seeds
 	want    string // in what is found
 	script  string
@@ -134,6 +136,14 @@ var mutations = []takenOut{
 	{rule: "oldmarks", old: true, limit: 1000},
 	{rule: "earlyin", old: true, limit: 1000},
 	{rule: "earlytell", old: true, limit: 1000},
+	{rule: "anyterm", restore: true, limit: 3000, want: lin},
+	{rule: "outliveterm", restore: true, limit: 3000, want: lin},
+	{rule: "anyowner", restore: true, limit: 3000, want: lin},
+	{rule: "checkserving", restore: true, limit: 3000, want: lin},
+	{rule: "trustchecker", restore: true, limit: 3000, want: lin},
+	{rule: "leftovers", restore: true, limit: 3000, want: lin},
+	{rule: "oldfences", restore: true, limit: 3000, want: lin},
+	{rule: "keepforwarded", check: forwardedIntoRestore},
 	{rule: "learnunheld", script: "testdata/learnunheld.txt"},
 }
 
@@ -144,7 +154,7 @@ var only = flag.String("rule", "", "the only rule that TestMutations takes out")
 // run is clean with the rule in place.
 func TestMutations(t *testing.T) {
 	defer breakRule("")
-	for _, rule := range slices.Concat(register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), listing.Rules.Names(), instant.Rules.Names(), rules.Names()) {
+	for _, rule := range slices.Concat(register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), restore.Rules.Names(), listing.Rules.Names(), instant.Rules.Names(), rules.Names()) {
 		if !slices.ContainsFunc(mutations, func(m takenOut) bool { return m.rule == rule }) {
 			t.Errorf("nothing shows that the rule %s is missed", rule)
 		}
@@ -203,6 +213,10 @@ func firstFailing(m takenOut) (uint64, error) {
 					return
 				}
 				err := caught(func() error {
+					if m.restore {
+						_, err := Run(restoreOptions(n))
+						return err
+					}
 					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reshape: m.reshape, Repair: m.tend, Forget: m.tend, Fences: m.fences, Drops: m.drops, Transfers: m.money, Snapshots: m.saves, Restored: m.old, Disaster: m.forced})
 					return err
 				})

@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/mutation"
 	"github.com/chord-plugin/chord-plugin/internal/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/restart"
+	"github.com/chord-plugin/chord-plugin/internal/restore"
 	"github.com/chord-plugin/chord-plugin/internal/tombstone"
 	"github.com/chord-plugin/chord-plugin/internal/transfer"
 )
@@ -21,7 +22,7 @@ var rules = mutation.New("nojoint", "nofence", "volatilefence", "unfencedjoiner"
 // breakRule takes the named rule out of every node of this process; "" puts all
 // rules back. Of those of transactions only some show here; see internal/txnsim.
 func breakRule(name string) {
-	mutation.Break(name, register.Rules, fence.Rules, txn.Rules, tombstone.Rules, transfer.Rules, reconfig.Rules, restart.Rules, listing.Rules, instant.Rules, rules)
+	mutation.Break(name, register.Rules, fence.Rules, txn.Rules, tombstone.Rules, transfer.Rules, reconfig.Rules, restart.Rules, restore.Rules, listing.Rules, instant.Rules, rules)
 }
 
 func holds(r rule) bool { return rules.Holds(int(r)) }

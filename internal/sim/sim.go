@@ -45,6 +45,9 @@ type Options struct {
 	// Disaster breaks more disks at the end than the ring can do without, while it changes. An
 	// operator then has the others go on.
 	Disaster bool
+	// Restores runs another workload in place of the clients: snapshots are restored, and overtake
+	// each other, while hosts read and write.
+	Restores bool
 }
 
 // Stats count what happened in a run.
@@ -74,6 +77,8 @@ type Stats struct {
 	Restored, Caught int
 	// Forced rings went on without a quorum, with so many keys Saved.
 	Forced, Saved int
+	// Restores of snapshots that succeeded, and those that were Overtaken by another.
+	Restores, Overtaken int
 	// Slowest is the longest that an operation took that began after all faults
 	// had ended, in simulated time.
 	Slowest time.Duration
@@ -117,6 +122,8 @@ func (s *Stats) Add(o Stats) {
 	s.Caught += o.Caught
 	s.Forced += o.Forced
 	s.Saved += o.Saved
+	s.Restores += o.Restores
+	s.Overtaken += o.Overtaken
 	s.Slowest = max(s.Slowest, o.Slowest)
 }
 
@@ -174,7 +181,7 @@ const settle = 20 * time.Second
 // Run runs one simulation to its end and judges it.
 func Run(o Options) (Stats, error) {
 	k := &kernel.Kernel{Rand: rand.New(rand.NewPCG(o.Seed, 0x6368))}
-	s := &Sim{seed: o.Seed, reshape: o.Reshape, repair: o.Repair, forget: o.Forget, restored: o.Restored, transfers: o.Transfers, kernel: k, placements: map[uint64]*ring.Placement{}, forced: map[string]*ring.Placement{}, unknown: map[string]int{}, fenced: map[int]bool{}, think: 60 * time.Millisecond, stalls: 0.02, calm: 400 * time.Millisecond, began: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
+	s := &Sim{seed: o.Seed, reshape: o.Reshape || o.Restores, repair: o.Repair, forget: o.Forget, restored: o.Restored, transfers: o.Transfers, kernel: k, placements: map[uint64]*ring.Placement{}, forced: map[string]*ring.Placement{}, unknown: map[string]int{}, fenced: map[int]bool{}, think: 60 * time.Millisecond, stalls: 0.02, calm: 400 * time.Millisecond, began: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
 	s.network = &network{k: k, nodes: map[ring.Node]*node{}, cut: map[[2]ring.Node]bool{}, stats: &s.stats, late: 0.02}
 	s.network.loss = []float64{0, 0.01, 0.05, 0.15}[k.Rand.IntN(4)]
 	s.register = register.Config{
@@ -189,7 +196,7 @@ func Run(o Options) (Stats, error) {
 	if k.Chance(0.2) {
 		s.register.MaxWaiting = 1 + k.Rand.IntN(3)
 	}
-	if o.Transfers {
+	if o.Transfers || o.Restores {
 		s.register.MaxWaiting = 0 // a transaction does several things at a time
 	}
 	if !o.Hot && k.Chance(0.1) { // each restart moves a clock by MarkStep, which adds up
@@ -220,10 +227,16 @@ func Run(o Options) (Stats, error) {
 			d.until += 2 * calmTime
 			s.changing = d
 		}
-		d.run()
+		if o.Reshape {
+			d.run()
+		}
 		d.gossip()
 	}
 	s.tend(o.Duration + settle - 5*time.Second)
+	if o.Restores {
+		err := s.restores(o.Duration) // which counts
+		return s.stats, err
+	}
 	for id := range clients {
 		c := &client{sim: s, id: id, until: o.Duration, seen: map[string]version{}}
 		c.run()
