@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -81,6 +82,9 @@ func (s *streams) readRules(name string) (string, error) {
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s can not be read: %w", name, err)
+	}
+	if len(bytes.TrimSpace(text)) == 0 { // as a failed command leaves it
+		return "", fmt.Errorf("%s is empty, and nothing was changed; for a policy without rules write {}", name)
 	}
 	return string(text), nil
 }

@@ -55,6 +55,7 @@ func TestWrongRules(t *testing.T) {
 		`key_prefix "a" { policy = "wirte" }`:                   `line 1: policy is "wirte"; it can be read, write, deny`,
 		"\nkey_prefix \"a\" { }":                                `line 2: key_prefix "a" has no policy`,
 		`keys "a" { policy = "read" }`:                          `line 1: there is no rule "keys"`,
+		"// why\n{\"acl\": \"read\"}":                           `cannot have comments`,
 		`acl_prefix = "read"`:                                   `there is no rule "acl_prefix"`,
 		`operator = "list"`:                                     `line 1: operator can be read, write or deny`,
 		`operator "a" { policy = "read" }`:                      `operator takes a level in quotes`,

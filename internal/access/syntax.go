@@ -100,6 +100,8 @@ func hint(src []byte, offset int) string {
 	switch c := []rune(string(src[offset:min(offset+4, len(src))]))[0]; c {
 	case '\'', '‘', '’', '“', '”', '„':
 		return fmt.Sprintf(` %q; write strings in straight double quotes`, c)
+	case ':':
+		return ` ':'; HCL assigns with "=", and JSON must begin with "{" and cannot have comments`
 	default:
 		return fmt.Sprintf(" at %q", c)
 	}
