@@ -1,0 +1,76 @@
+package clients
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/integration/cluster"
+)
+
+// TestConsulsClientManagesTokens makes the calls that Terraform's provider makes with this client,
+// and compares what that provider compares.
+func TestConsulsClientManagesTokens(t *testing.T) {
+	ring, err := cluster.New(cluster.Config{Binary: agentBinary, Dir: t.TempDir(), Members: 1, Patience: time.Minute})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, ring.Close()) })
+	require.NoError(t, ring.Start(t.Context()))
+	const secret = "9e3b6c10-52d7-4a8f-b1e4-6f0a7d2c8e95"
+	client, err := api.NewClient(&api.Config{Address: ring.Members[0].HTTPAddr, Token: secret, Transport: &http.Transport{DisableKeepAlives: true}})
+	require.NoError(t, err)
+	acl, query, write := client.ACL(), &api.QueryOptions{Datacenter: "dc1"}, &api.WriteOptions{Datacenter: "dc1"}
+	require.EventuallyWithT(t, func(t *assert.CollectT) { // a new ring raises its level first
+		_, _, err := acl.BootstrapWithToken(secret)
+		require.NoError(t, err)
+	}, time.Minute, 50*time.Millisecond)
+
+	wantPolicy := api.ACLPolicy{Name: "app", Description: "d", Datacenters: []string{"dc1"}, Rules: "service \"a\" { policy = \"write\" intentions = \"read\" }\n"}
+	policy, _, err := acl.PolicyCreate(&wantPolicy, write)
+	require.NoError(t, err)
+	_, _, err = acl.PolicyUpdate(policy, write)
+	require.NoError(t, err)
+	policy, _, err = acl.PolicyRead(policy.ID, query)
+	require.NoError(t, err)
+	require.Equal(t, wantPolicy, api.ACLPolicy{Name: policy.Name, Description: policy.Description, Datacenters: policy.Datacenters, Rules: policy.Rules})
+
+	const expiry = "2200-01-02T03:04:05+02:00"
+	expires, err := time.Parse(time.RFC3339, expiry)
+	require.NoError(t, err)
+	wantToken := &api.ACLToken{Description: "d", Local: true, ExpirationTime: &expires, Policies: []*api.ACLLink{{Name: "global-read-only"}}}
+	token, _, err := acl.TokenCreate(wantToken, write)
+	require.NoError(t, err)
+	wantToken.AccessorID = token.AccessorID
+	_, _, err = acl.TokenUpdate(wantToken, write)
+	require.NoError(t, err)
+
+	// A policy attachment sends the token back as it was read.
+	token, _, err = acl.TokenRead(token.AccessorID, query)
+	require.NoError(t, err)
+	token.Policies = append(token.Policies, &api.ACLLink{Name: "app"})
+	_, _, err = acl.TokenUpdate(token, write)
+	require.NoError(t, err)
+	expanded, _, err := acl.TokenReadExpanded(token.AccessorID, query)
+	require.NoError(t, err)
+	require.True(t, expanded.Local)
+	require.Equal(t, expiry, expanded.ExpirationTime.Format(time.RFC3339))
+	require.Equal(t, wantPolicy.Rules, expanded.ExpandedPolicies[1].Rules)
+	listed, _, err := acl.TokenListFiltered(api.ACLTokenFilterOptions{Policy: policy.ID}, query)
+	require.NoError(t, err)
+	require.Len(t, listed, 1)
+
+	_, err = acl.TokenDelete(token.AccessorID, write)
+	require.NoError(t, err)
+	_, err = acl.PolicyDelete(policy.ID, write)
+	require.NoError(t, err)
+	_, _, err = acl.TokenRead(token.AccessorID, query)
+	require.ErrorContains(t, err, "ACL not found")
+	_, _, err = acl.PolicyRead(policy.ID, query)
+	require.ErrorContains(t, err, "ACL not found")
+	policy, _, err = acl.PolicyReadByName("app", query)
+	require.NoError(t, err)
+	require.Nil(t, policy)
+}
