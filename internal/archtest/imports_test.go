@@ -60,7 +60,7 @@ var only = map[string][]string{
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/moving"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
 	"github.com/hashicorp/cli":            {"cmd/chord-plugin"},
-	"github.com/hashicorp/hcl/v2":         {"internal/access", "internal/agent"},
+	"github.com/hashicorp/hcl":            {"internal/access", "internal/agent"},
 	"github.com/anishathalye/porcupine":   {"backend/backendtest", "internal/sim", "internal/txnsim", "integration"},
 	"github.com/prometheus/client_golang": {"internal/agent"},
 }
