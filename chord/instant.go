@@ -23,6 +23,9 @@ const (
 	// listings leave for backups.
 	listTries   = 4
 	backupViews = 2
+	// aheadPages is instantPlan.ahead for a backup: about 100,000 keys, which take a fraction of a
+	// second. A listing over HTTP needs none, as it reads all keys before it sends any.
+	aheadPages = 25
 	// standPause is the first pause between two tries. It grows.
 	standPause = 20 * time.Millisecond
 	// viewPatience is how long a member may take for a page.
@@ -41,6 +44,8 @@ type instantPlan struct {
 	prefix string // of the keys that will be read
 	tries  int
 	leave  int // see standRequest
+	// ahead is how many pages of all views are compared before the caller sees anything.
+	ahead int
 	// renew is how often all views are renewed while the reading makes progress.
 	renew time.Duration
 	// most is how long members pause at most in this try. With holdWriters, new writes also wait
@@ -52,7 +57,7 @@ type instantPlan struct {
 
 // The plans of a backup and of a listing.
 var (
-	backupPlan  = instantPlan{tries: standTries, renew: viewIdle / 4}
+	backupPlan  = instantPlan{tries: standTries, ahead: aheadPages, renew: viewIdle / 4}
 	listingPlan = instantPlan{tries: listTries, leave: backupViews, renew: viewIdle / 4}
 )
 
@@ -215,10 +220,14 @@ func (n *Node) openInstant(ctx context.Context, plan instantPlan) (*instance, er
 	r := &ringViews{instantPlan: plan, node: n, ctx: ctx, id: rand.Uint64() | 1, st: st, asked: n.prompt(st), at: time.Now()}
 	r.pagesAhead = newPagesAhead(ctx, r.page)
 	at, err := r.open()
+	if err == nil && plan.ahead > 0 {
+		err = at.reading.DecideAhead(plan.prefix, plan.ahead)
+	}
 	if err != nil {
 		r.close()
+		return nil, err
 	}
-	return at, err
+	return at, nil
 }
 
 // open pauses the members and decides the keys that were in flight.

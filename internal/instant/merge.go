@@ -72,6 +72,8 @@ type merge struct {
 	streams []*stream
 	// done is the last key that is.
 	done string
+	// fills counts how often pages were asked for.
+	fills int
 }
 
 // enough is how many views it takes.
@@ -91,15 +93,26 @@ func (x *Reading) checkViews() error {
 // errNoQuorum means that the views which are being read differ, and that there are more.
 var errNoQuorum = errors.New("no quorum of these views agrees")
 
-// decide returns what the current key held; nil for nothing.
-func (m *merge) decide(key string) (*cell, error) {
-	if !slices.ContainsFunc(m.streams, func(s *stream) bool { return s.held != m.streams[0].held }) {
-		return m.streams[0].held, nil // a quorum of the owners is among them, whoever those are
-	}
+// same reports whether all streams told the same of the current key.
+func (m *merge) same() bool {
+	return !slices.ContainsFunc(m.streams, func(s *stream) bool { return s.held != m.streams[0].held })
+}
+
+// copies returns what the streams hold of the current key.
+func (m *merge) copies(key string) copies {
 	o := copies{group: m.Placement().Group(key)}
 	for _, s := range m.streams {
 		o.add(s.member, s.held)
 	}
+	return o
+}
+
+// decide returns what the current key held; nil for nothing.
+func (m *merge) decide(key string) (*cell, error) {
+	if m.same() {
+		return m.streams[0].held, nil // a quorum of the owners is among them, whoever those are
+	}
+	o := m.copies(key)
 	c, ok := o.agreed()
 	switch d, known := m.decided.byKey[key]; {
 	case ok:
@@ -181,6 +194,7 @@ func (m *merge) fill() error {
 			}
 		}
 		replies := m.Pages(ask)
+		m.fills++
 		lost := func(member ring.Node) bool { return ask[member] != nil && replies[member] == nil }
 		m.members = slices.DeleteFunc(m.members, lost)
 		m.streams = slices.DeleteFunc(m.streams, func(s *stream) bool { return lost(s.member) })

@@ -130,7 +130,10 @@ func (r registers) instantly() (at reading, err error) {
 		at.paused = n.sim.kernel.Now
 		if stood, err = instant.Together(v); err == nil {
 			at.resumed = n.sim.kernel.Now
-			if at.Reading, err = instant.Begin(v, stood); !errors.Is(err, instant.ErrUndecided) {
+			if at.Reading, err = instant.Begin(v, stood); err == nil && v.id%5 < 2 {
+				err = at.DecideAhead("", int(v.id%3))
+			}
+			if !errors.Is(err, instant.ErrUndecided) {
 				return at, err
 			}
 		}

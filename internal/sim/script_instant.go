@@ -44,7 +44,8 @@ func (s *Script) onSnapshot(cmd string, pos []string, opt map[string]string) {
 	}
 }
 
-// cut is the command that starts a snapshot from the views of some members.
+// cut is the command that starts a snapshot from the views of some members. With "ahead" it
+// compares them at once, as a backup does.
 func (s *Script) cut(pos []string, opt map[string]string) {
 	snap := &scriptSnapshot{script: s, reader: s.node(pos[0]), by: s.placement, views: map[ring.Node]*view{}, started: s.step}
 	snap.token = snapshotTokens * uint64(s.step)
@@ -59,7 +60,10 @@ func (s *Script) cut(pos []string, opt map[string]string) {
 	}
 	s.snapshot = snap
 	var err error
-	if snap.reading, err = instant.Begin(snap, members); err != nil {
+	if snap.reading, err = instant.Begin(snap, members); err == nil && slices.Contains(pos, "ahead") {
+		err = snap.reading.DecideAhead("", 1)
+	}
+	if err != nil {
 		s.printf("the snapshot fails: %v", err)
 	}
 }
