@@ -17,11 +17,18 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/connlimit"
 	"github.com/chord-plugin/chord-plugin/internal/page"
 )
 
-// httpGrace is how long a stopping node lets requests end.
-const httpGrace = 2 * time.Second
+const (
+	// httpGrace is how long a stopping node lets requests end.
+	httpGrace = 2 * time.Second
+	// maxWaitingConns bounds the HTTP connections that have no request under way. maxUnadmittedBytes
+	// bounds their unfinished headers, together with the requests that are not admitted yet.
+	maxWaitingConns    = 8192
+	maxUnadmittedBytes = 32 << 20
+)
 
 // Node is a running node of the ring with its HTTP API, if it has one. It is
 // the plugin.Stopper and backend.Admin that a host gets.
@@ -122,6 +129,7 @@ func Open(c *Config, logger hclog.Logger, m *Measures, version string) (*Node, e
 	if c.ui {
 		n.server.Handler = page.New(n.api)
 	}
+	listener = connlimit.Apply(n.server, listener, connlimit.Limits{Conns: maxWaitingConns, Bytes: maxUnadmittedBytes})
 	if c.httpCertificate == nil {
 		n.serving.Go(func() { n.served <- n.server.Serve(listener) })
 		return n, nil
