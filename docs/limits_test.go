@@ -26,7 +26,7 @@ func TestLimits(t *testing.T) {
 		fmt.Sprintf("| members of a ring; copies of a key | %s; %d |", thousands(ring.MaxMembers), ring.MaxReplicas),
 		fmt.Sprintf("| TTL of a session; its lock delay | %.0f s to %.0f h, or none; up to %.0f minute |", backend.MinTTL.Seconds(), backend.MaxTTL.Hours(), backend.MaxLockDelay.Minutes()),
 		fmt.Sprintf("| name of a session; its data | %d bytes; %d KiB |", backend.MaxSessionName, backend.MaxSessionData/kib),
-		fmt.Sprintf("| locks with a fence | %s |", thousands(backend.MaxFences)),
+		fmt.Sprintf("| locks with a fence | %s;", thousands(backend.MaxFences)),
 		fmt.Sprintf("| writes | %d operations, %d MiB of values | %d MiB of keys and values; a key counts for %d bytes at least |",
 			backend.MaxTxnOps, backend.MaxTxnSize/mib, backend.MaxTxSize/mib, backend.MinTxWrite),
 		fmt.Sprintf("| deletes of a whole tree | %s keys |", thousands(backend.MaxTxnTree)),

@@ -41,7 +41,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	r.must(cluster.Wait(r.ctx, "the level of the new version", func(ctx context.Context) error {
 		for _, m := range r.Members {
-			if s, err := m.Status(ctx); err != nil || s.Level != 2 {
+			if s, err := m.Status(ctx); err != nil || s.Level != 3 {
 				return fmt.Errorf("%s: %+v, %w", m.Name, s, err)
 			}
 		}

@@ -17,6 +17,7 @@ type Backend interface {
 	backend.Sessions
 	backend.Locker
 	backend.Fencer
+	backend.FenceAdmin
 	backend.Describer
 }
 
@@ -41,6 +42,7 @@ type hooks struct {
 	all     func(ctx context.Context) ([]*backend.Session, error)
 	lock    func(ctx context.Context, opts backend.LockOptions) (backend.Lock, error)
 	fence   func(ctx context.Context, f backend.Fence) error
+	drop    func(ctx context.Context, key string) (bool, error)
 }
 
 func (h *hooks) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
@@ -160,6 +162,13 @@ func (h *hooks) Fence(ctx context.Context, f backend.Fence) error {
 		return h.fence(ctx, f)
 	}
 	return h.Backend.Fence(ctx, f)
+}
+
+func (h *hooks) DropFence(ctx context.Context, key string) (bool, error) {
+	if h.drop != nil {
+		return h.drop(ctx, key)
+	}
+	return h.Backend.DropFence(ctx, key)
 }
 
 // entry changes what Get returns.

@@ -145,6 +145,12 @@ var fenceFaults = []fault{
 			return f, nil
 		})
 	}},
+	{name: "the drop of a held lock's fence is not refused", caught: []string{"a fence lasts until it is dropped"}, breaks: func(h *hooks) {
+		h.drop = func(ctx context.Context, key string) (bool, error) {
+			dropped, err := h.Backend.DropFence(ctx, key)
+			return dropped, ignore(err, backend.Conflict)
+		}
+	}},
 	{name: "anybody can fence", caught: []string{"only the present holder can fence"}, breaks: func(h *hooks) {
 		h.fence = func(ctx context.Context, f backend.Fence) error {
 			return ignore(h.Backend.Fence(ctx, f), backend.LockLost)
@@ -163,7 +169,7 @@ var fenceFaults = []fault{
 			return f, nil
 		})
 	}},
-	{name: "a fence that can be none is no fence", caught: []string{"a fence that can be none is invalid"}, breaks: func(h *hooks) {
+	{name: "a fence that can be none is no fence", caught: []string{"a fence that can be none is invalid", "a token that no lock can have is invalid"}, breaks: func(h *hooks) {
 		h.fenced(func(key string, f backend.Fence) (backend.Fence, error) {
 			if h.Limits().CheckFence(key, f) != nil {
 				return backend.Fence{}, nil
