@@ -39,7 +39,7 @@ import (
 //	seal NODE,... TOKEN.NUMBER NODE,...   these learn that it was sealed, by those
 //	settle-fence NODE TOKEN KEY TOKEN.NUMBER NODE,...   if one of the last lists the key
 //	begin-drop NODE,... TOKEN, end-drop NODE,... TOKEN NODE,...   with the floor of the last
-//	cut NODE NODE,... [changed=KEY,...], save KEY [old] [without=NODE]   a snapshot from those views
+//	cut NODE NODE,... [changed=KEY,...] [ahead], save KEY [old] [without=NODE]   a snapshot from those views
 //	churn NODE KEY FIRST COUNT, cancel NODE TOKEN
 //	deliver|drop|unsent|hold [N] [from=NODE] [to=NODE] [kind=KIND] [key=KEY]
 //	release             held messages are in flight again
