@@ -134,14 +134,18 @@ func (c *caller) lookUp(ctx context.Context) (*access.Rights, error) {
 	return c.h.keeper.Of(ctx, c.secret)
 }
 
-// ringless reports whether the request asks about the state of a node that has never had a ring.
-// Such a node has no tokens to check and no data, and its operator needs to see why it waits.
+// ringless reports whether the request asks about the state of a node that has not entered a ring
+// and has no tokens on its disk. Its operator needs to see why it waits.
 func (c *caller) ringless(ctx context.Context) bool {
 	if lane := c.endpoint.lane; lane != statusLane && lane != pageLane || c.h.keeper.On() {
 		return false
 	}
 	status, err := c.h.cfg.Admin.Status(ctx)
-	return err == nil && status.RingID == ""
+	if err != nil || status.RingID != "" {
+		return false
+	}
+	disk, ok := c.h.own.(interface{ MayHaveRecords(context.Context) bool })
+	return !ok || !disk.MayHaveRecords(ctx)
 }
 
 func (c *caller) showsRecoveryToken() bool {

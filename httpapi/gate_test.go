@@ -318,15 +318,20 @@ func TestBlindCallerCostsTheRingNothing(t *testing.T) {
 }
 
 // unanswering is a backend whose records cannot be read, as after a restart without a quorum.
-type unanswering struct{ *recording }
+type unanswering struct {
+	*recording
+	onDisk bool
+}
 
-func (unanswering) Record(context.Context, string, bool) (*backend.Entry, error) {
+func (u *unanswering) MayHaveRecords(context.Context) bool { return u.onDisk }
+
+func (*unanswering) Record(context.Context, string, bool) (*backend.Entry, error) {
 	return nil, backend.Errorf(backend.NoQuorum, "", "no owner answers")
 }
 
 func TestUnknownTokensOpenNoStatus(t *testing.T) {
 	n := serve(t, func(c *Config) {
-		c.Backend, c.Guarded, c.RecoveryToken = unanswering{newRecording(t, c)}, true, "the recovery token"
+		c.Backend, c.Guarded, c.RecoveryToken = &unanswering{recording: newRecording(t, c)}, true, "the recovery token"
 	})
 	status := func(path, from, token string) int {
 		r := httptest.NewRequest("GET", path, nil)
@@ -347,5 +352,9 @@ func TestUnknownTokensOpenNoStatus(t *testing.T) {
 		require.Equal(t, 200, status(path, "127.0.0.1:1", ""), path)
 		require.Equal(t, 403, status(path, "192.0.2.1:1", ""), path)
 		require.Equal(t, 200, status(path, "192.0.2.1:1", "the recovery token"), path)
+	}
+	n.handler.own.(*unanswering).onDisk = true // A member that restarts does not.
+	for _, path := range paths {
+		require.Equal(t, 503, status(path, "127.0.0.1:1", ""), path)
 	}
 }
