@@ -146,12 +146,14 @@
 // for what is to be looked at: indexes, holders of locks, and keys that end with their session.
 // If it breaks off the connection does, without the last chunk.
 //
-// PUT /v1/snapshot restores one, and answers with nothing when the ring serves it; X-Chord-Keys
-// and X-Chord-Tokens say how many there were. It needs the rights to write acl and operator. ?replace deletes the keys that there are, else
-// a ring with keys is 400. ?tokens restores tokens and policies. ?abandon takes no body and
-// leaves an empty ring. A snapshot of up to 64 MiB is read to its end before anything is
-// changed; check a larger one yourself before you give ?replace. Neither has a deadline: it goes
-// on as long as bytes do.
+// PUT /v1/snapshot restores one, and answers with an empty body when the ring serves it;
+// X-Chord-Keys and X-Chord-Tokens count what was restored. It needs the rights to write acl and
+// operator. Without parameters it fills an empty ring with keys, tokens and policies; a ring
+// with keys is 400. ?keys-only leaves tokens and policies out. ?replace deletes the existing
+// keys first, and restores tokens and policies only with ?tokens. ?abandon takes no body and
+// leaves an empty ring. A snapshot of up to 64 MiB is checked to its end before anything is
+// changed; check a larger one yourself before you give ?replace. Neither request has a deadline
+// as long as bytes flow.
 //
 // # Browsers
 //
@@ -234,6 +236,9 @@
 //	POST /v1/chord/tx/commit     id
 //	POST /v1/chord/tx/rollback   id
 //	POST /v1/chord/fence         fence_key, fence_token: backend.Fencer's Fence
+//	GET  /v1/chord/fences        the fences of readable locks: [{"Key":"","Token":0,"Held":false}]
+//	DELETE /v1/chord/fences/KEY  drops a fence: {"Dropped":true}, false if there was none
+//	POST /v1/agent/compact       backend.Compactor's Compact; backend.CompactReport
 //
 // A request in JSON has at most 512 KiB, 16 MiB for /v1/chord/txn, and no fields but
 // those of its struct. One that is not a transaction has at most 4,096 values.
