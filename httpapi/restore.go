@@ -106,7 +106,11 @@ func (h *Handler) restoreSnapshot(s *steady, r *http.Request) error {
 		}
 		return err
 	}
-	if done.Keys, err = restoreInto(ctx, into, backend.RestoreOptions{Replace: q.replace}, keys, records); err != nil {
+	done.Keys, err = restoreInto(ctx, into, backend.RestoreOptions{Replace: q.replace}, keys, records)
+	switch {
+	case q.abandon && backend.CodeOf(err) == backend.Invalid: // whose advice to replace would lose the keys
+		return backend.Errorf(backend.Invalid, "", "the ring holds keys; nothing was changed. It serves them, so there is no restore to abandon")
+	case err != nil:
 		return err
 	}
 	h.log.Info("restored a snapshot", "keys", done.Keys, "tokens", done.Tokens, "from", r.RemoteAddr)

@@ -73,7 +73,7 @@ func TestRestoreParameters(t *testing.T) {
 	n, root, _ := restorableRing(t)
 	require.Equal(t, 200, n.send("PUT", "/v1/kv/mine", "v", headerToken, root).status)
 	for query, want := range map[string]string{
-		"?replace=false": "it holds keys", "?replace=no": "Invalid ?replace", "?replace&tokens&keys-only": "Cannot specify",
+		"?abandon": "no restore to abandon", "?replace=false": "it holds keys", "?replace=no": "Invalid ?replace", "?replace&tokens&keys-only": "Cannot specify",
 	} {
 		got := n.send("PUT", "/v1/snapshot"+query, snapshot, headerToken, root)
 		require.Equal(t, 400, got.status, query)
