@@ -29,12 +29,13 @@ var ours = map[string][]string{
 	"chord/store":          {"chord/ring", "chord/register", "internal/beat"},
 	"gossip":               {"chord/ring", "internal/beat", "internal/fairshare", "internal/msgcheck", "internal/printable"},
 	"mesh":                 {"chord/ring", "internal/beat", "internal/fairshare", "internal/msgcheck"},
-	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/beat", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer", "internal/uuid"},
+	"chord":                {"backend", "backend/locking", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store", "gossip", "mesh", "internal/admission", "internal/antientropy", "internal/beat", "internal/instant", "internal/listing", "internal/reconfig", "internal/restart", "internal/restore", "internal/tombstone", "internal/transfer", "internal/uuid"},
 	"internal/admission":   {"backend"},
 	"internal/antientropy": {"chord/register", "chord/ring"},
 	"internal/listing":     {"backend", "chord/register", "chord/ring", "chord/txn"},
 	"internal/reconfig":    {"chord/ring"},
 	"internal/restart":     {"chord/ring"},
+	"internal/restore":     {"backend", "chord/fence", "chord/register", "chord/ring", "chord/txn", "internal/listing"},
 	"internal/tombstone":   {"chord/register", "chord/ring"},
 	"internal/transfer":    {"chord/register", "chord/ring"},
 	"plugin/proto":         {},
@@ -46,7 +47,7 @@ var ours = map[string][]string{
 
 // pure packages import the standard library only, and of it nothing that waits,
 // reads or writes.
-var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "internal/antientropy", "internal/listing", "internal/reconfig", "internal/restart", "internal/tombstone", "internal/transfer"}
+var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "internal/antientropy", "internal/listing", "internal/reconfig", "internal/restart", "internal/restore", "internal/tombstone", "internal/transfer"}
 
 var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/tzdata", "sync/atomic"}
 
