@@ -59,8 +59,8 @@ func TestBadDirectories(t *testing.T) {
 		{name: "huge FORMAT", make: func(t *testing.T, dir string) { write(t, dir+"/FORMAT", strings.Repeat("x", 5000)) }, want: "more than 4096 bytes"},
 		{name: "empty FORMAT", make: func(t *testing.T, dir string) { write(t, dir+"/FORMAT", "") }, want: "it is not a FORMAT file of chord-plugin"},
 		{name: "newer", make: func(t *testing.T, dir string) {
-			write(t, dir+"/FORMAT", `{"product":"chord-plugin data","format":3,"news":true}`+"\n")
-		}, want: "it has format 3 and this build reads formats up to 2; start the version that wrote it, or a newer one"},
+			write(t, dir+"/FORMAT", fmt.Sprintf(`{"product":"chord-plugin data","format":%d,"news":true}`+"\n", newestFormat+1))
+		}, want: fmt.Sprintf("it has format %d and this build reads formats up to %d; start the version that wrote it, or a newer one", newestFormat+1, newestFormat)},
 		{name: "no shards", make: func(t *testing.T, dir string) {
 			write(t, dir+"/FORMAT", `{"product":"chord-plugin data","format":1,"shards":0,"state":"new"}`+"\n")
 		}, want: "0 shards; allowed are 1 to 1024"},
