@@ -147,6 +147,7 @@ func (s *Store) openDatabase() error {
 	var err error
 	if ready {
 		s.makePrivate()
+		s.trimLogs()
 		err = s.checkLog()
 	} else {
 		err = s.createDatabase(cache)
