@@ -2,10 +2,12 @@ package chord
 
 import (
 	"strings"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/gossip"
 )
 
 // A member protects its disk in two stages, so that its store does not fail and deletes go on:
@@ -20,6 +22,9 @@ import (
 
 // crowdedAt is the share of a disk in use from which a member warns.
 const crowdedAt = 0.85
+
+// strandedAge is the age from which a write is no longer being retried for its caller.
+const strandedAge = 30 * time.Second
 
 // room is the space of a disk.
 type room struct{ free, total uint64 }
@@ -126,5 +131,26 @@ func (n *Node) drops(m *register.Message) bool {
 	if !m.Writes() || !n.diskFull() {
 		return false
 	}
-	return n.grows(m.Key, m.Size()) || m.Change != nil && n.store.Exhausted() && n.copiesValue(m.Key, m.Change)
+	if n.store.Exhausted() {
+		return n.grows(m.Key, m.Size()) || m.Change != nil && n.copiesValue(m.Key, m.Change)
+	}
+	return n.grows(m.Key, m.Size()) && !n.stranded(m)
+}
+
+// stranded reports whether a message proposes an old write again that cannot be chosen without
+// full members. Until it is chosen, nobody can read its key or list the folder, and so nobody
+// could delete that folder to make room.
+func (n *Node) stranded(m *register.Message) bool {
+	st := n.ring.Load()
+	if st == nil || m.Kind != register.MsgAccept || n.cfg.wall().Sub(register.TimeOf(m.Cell.Value.Write().Time)) < strandedAge {
+		return false
+	}
+	owners := st.placement.Group(m.Key)
+	var roomy uint16
+	for _, g := range n.gossip.Members() {
+		if i := owners.Index(g.ID.Node()); i >= 0 && g.ID != n.id && !g.Full && g.State == gossip.Alive && n.peers.usable(g.ID.Node()) {
+			roomy |= 1 << i
+		}
+	}
+	return !owners.Quorum(roomy)
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -152,4 +155,40 @@ func TestExhaustedMemberTakesPlainDeletes(t *testing.T) {
 	n.lookAtDisk()
 	_, err = putBulk(t, n, 0)
 	require.NoError(t, err)
+}
+
+// TestRefusedWriteDoesNotBlockATreeDelete has one member down and one full. A put then reaches only
+// the third, and nobody can list the key until the full member accepts it too.
+func TestRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	var ahead atomic.Int64
+	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
+		cfg.Memory, cfg.DataDir = false, t.TempDir()
+		cfg.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		cfg.disk = func(string) (room, error) {
+			if i == 1 && full.Load() {
+				return room{1, 100 << 30}, nil
+			}
+			return room{50 << 30, 100 << 30}, nil
+		}
+	})
+	for _, n := range nodes {
+		waitReady(t, n)
+	}
+	put(t, nodes[0], "bulk/old", "v")
+	require.NoError(t, nodes[2].Close())
+	full.Store(true)
+	nodes[1].lookAtDisk()
+	eventually(t, func() bool { return strings.Contains(troubles(t, nodes[0]), "nearly full") }, "the other member knows")
+	eventually(t, func() bool {
+		_, err := nodes[0].Put(within(t, 500*time.Millisecond), "bulk/new", []byte("v"), backend.PutOptions{})
+		require.Error(t, err)
+		cell, _, err := nodes[0].store.Load("bulk/new")
+		return err == nil && cell.Value.Live
+	}, "one owner stores the value")
+
+	ahead.Store(int64(2 * strandedAge))
+	eventually(t, func() bool { return deleteBulkTree(within(t, slack), nodes[0]) == nil }, "the tree is deleted")
+	requireNoBulk(t, nodes[0])
 }
