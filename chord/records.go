@@ -16,7 +16,8 @@ const recordPrefix = "\x00access/"
 
 // Record returns a record of the ring, nil where there is none. A stale one is read from one
 // owner, this member if it is one, and needs no quorum. That fails with TxnConflict if the copy
-// has a change of which it does not know whether it committed.
+// has a change of which it does not know whether it committed, and with NoQuorum if the copy
+// may only lack the record because it is incomplete.
 func (n *Node) Record(ctx context.Context, name string, stale bool) (*backend.Entry, error) {
 	key := recordPrefix + name
 	// A slow disk does not hold up records: without them nobody could ask what is wrong.
@@ -40,7 +41,21 @@ func (n *Node) Record(ctx context.Context, name string, stale bool) (*backend.En
 	if err != nil {
 		return nil, recordFailure(err)
 	}
+	if stale && !v.Live && n.mayReadNewOwner(st, key) {
+		return nil, backend.Errorf(backend.NoQuorum, "", "the record's new owners may not have copied it yet")
+	}
 	return ownEntry(name, &v), nil
+}
+
+// mayReadNewOwner reports whether a stale read of a key may be answered by an owner that is still
+// copying, such as a member whose directory was emptied.
+func (n *Node) mayReadNewOwner(st *ringState, key string) bool {
+	if !st.placement.Configuration().Joint() {
+		return false
+	}
+	owners := st.placement.Group(key)
+	established := owners.Old()
+	return established.Index(n.id.Node()) < 0
 }
 
 // Records returns the records whose names begin with prefix, as they are at one moment.

@@ -1,0 +1,31 @@
+package chord
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// TestEmptiedMemberVouchesForNoMissingRecord: a member that is still copying must not take its
+// empty directory for a ring without tokens. An established member's copy counts.
+func TestEmptiedMemberVouchesForNoMissingRecord(t *testing.T) {
+	t.Parallel()
+	nodes := openMembers(t, 3, 3, func(_ int, c *Config) { c.ReapAfter = time.Hour })
+	for _, n := range nodes {
+		waitReady(t, n)
+	}
+	fill(t, nodes, numbered("k/", 2000))
+	loses(t, nodes[0], nodes[2])
+	emptied := openNode(t, Config{Name: "m2", Memory: true, Seeds: []string{nodes[0].GossipAddr()}, SyncRate: minRate})
+	eventually(t, func() bool { st := emptied.ring.Load(); return st != nil && st.placement.Configuration().Joint() }, "it does not join")
+	require.NoError(t, nodes[1].Close())
+
+	_, err := emptied.Record(within(t, limit), "state", true)
+	require.Equal(t, backend.NoQuorum, backend.CodeOf(err), "%v", err)
+	e, err := nodes[0].Record(within(t, limit), "state", true)
+	require.NoError(t, err)
+	require.Nil(t, e)
+}
