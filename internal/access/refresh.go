@@ -149,14 +149,6 @@ func (k *Keeper) latest(ctx context.Context) (*knowledge, error) {
 	}
 }
 
-// look returns what the ring kept at some moment after since.
-func (k *Keeper) look(ctx context.Context, since time.Time) (*knowledge, error) {
-	if known := k.known.Load(); known != nil && known.at.After(since) {
-		return known, nil
-	}
-	return k.latest(ctx)
-}
-
 // await waits for the attempt after last.
 func (k *Keeper) await(ctx context.Context, last *attempt) error {
 	select {
