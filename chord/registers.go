@@ -31,6 +31,8 @@ func (r registers) Change(key string, c register.Change) (register.Result, error
 	switch res.Outcome {
 	case register.Refused, register.Held, register.Oversized, register.Fenced:
 		return res, nil
+	case register.Invalid:
+		return res, backend.Errorf(backend.Invalid, key, "the change has a field that is out of range, so it cannot be stored; nothing was changed")
 	}
 	if backend.CodeOf(err) == backend.UnknownOutcome {
 		err = fmt.Errorf("%w: %w", txn.ErrUnknown, err)
