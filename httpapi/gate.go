@@ -56,7 +56,7 @@ func (h *Handler) pass(w http.ResponseWriter, r *http.Request, c *caller) (serve
 	defer func() { c.writeAudit(w.Header(), aborted) }()
 	timeout, err := h.vet(r, c)
 	if err == nil && c.endpoint == nil {
-		skipBody(w, r)
+		prepareRefusal(w, r)
 		unrouted(w, r, endpoints)
 		return false
 	}
@@ -75,7 +75,7 @@ func (h *Handler) pass(w http.ResponseWriter, r *http.Request, c *caller) (serve
 		}
 	}
 	if err != nil {
-		skipBody(w, r)
+		prepareRefusal(w, r)
 		writeError(w, asError(err, "", false))
 		return false
 	}
@@ -177,6 +177,12 @@ func boundBody(w http.ResponseWriter, r *http.Request, timeout time.Duration) {
 	if r.ContentLength != 0 {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(timeout))
 	}
+}
+
+// prepareRefusal keeps a client from holding on to a request that no handler serves.
+func prepareRefusal(w http.ResponseWriter, r *http.Request) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeGrace))
+	skipBody(w, r)
 }
 
 // skipBody keeps net/http from waiting for an unread body before it sends the answer. The price

@@ -107,11 +107,16 @@ func (t *tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		t.release(request)
 		// net/http keeps the request until the answer has left and an unread body has arrived.
 		// The connection's next state ends this charge.
-		if r.ProtoMajor == 1 && !c.evicted {
+		if r.ProtoMajor == 1 {
 			t.charge(&c.received, cost)
 		}
 	})
 	t.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), requestKey{}, request)))
+	if r.ProtoMajor > 1 {
+		// A stream whose client opens no window keeps its request after the handler has returned.
+		t.update(func() { t.charge(request, cost-request.bytes) })
+		_ = http.NewResponseController(w).Flush() // If it fails, the stream is over.
+	}
 }
 
 func costOf(r *http.Request) int {
@@ -164,6 +169,9 @@ func (t *tracker) forget(c *conn) {
 }
 
 func (t *tracker) charge(c *charge, bytes int) {
+	if c.conn.evicted {
+		return // Its end must not evict others.
+	}
 	if c.element == nil {
 		c.element = t.charges.PushBack(c)
 	}

@@ -2,6 +2,8 @@ package connlimit
 
 import (
 	"bufio"
+	"bytes"
+	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
@@ -12,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 )
 
 const timeout = 20 * time.Second
@@ -99,11 +103,11 @@ func TestUnfinishedHeadersShareABudget(t *testing.T) {
 }
 
 func TestBodiesDoNotCount(t *testing.T) {
-	for _, http2 := range []bool{false, true} {
+	for _, h2 := range []bool{false, true} {
 		s, l := serve(t, Limits{Conns: 10, Bytes: 256 << 10}, func(_ http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 		})
-		s.EnableHTTP2 = http2
+		s.EnableHTTP2 = h2
 		s.StartTLS()
 		for range 3 {
 			resp, err := s.Client().Post(s.URL, "", strings.NewReader(strings.Repeat("a", 1<<20)))
@@ -135,4 +139,34 @@ func TestRequestsThatWereNotAdmittedShareABudget(t *testing.T) {
 	requireServed(t, conns[2], "x")
 	l.await(t, 2, 0)
 	requireServed(t, conns[0], "x")
+}
+
+// TestStreamsWithoutAWindowShareABudget opens HTTP/2 streams whose answers cannot leave.
+func TestStreamsWithoutAWindowShareABudget(t *testing.T) {
+	s, l := serve(t, Limits{Conns: 10, Bytes: 10 * requestCost}, func(w http.ResponseWriter, r *http.Request) {
+		Admit(r.Context())
+		_, _ = io.WriteString(w, "an answer")
+	})
+	s.EnableHTTP2 = true
+	s.StartTLS()
+	config := s.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
+	config.NextProtos = []string{"h2"}
+	c, err := tls.Dial("tcp", l.Addr().String(), config)
+	require.NoError(t, err)
+	defer c.Close()
+	require.NoError(t, c.SetDeadline(time.Now().Add(timeout)))
+	var sent, block bytes.Buffer
+	sent.WriteString(http2.ClientPreface)
+	frames, fields := http2.NewFramer(&sent, nil), hpack.NewEncoder(&block)
+	require.NoError(t, frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0}))
+	for stream := uint32(1); stream < 40; stream += 2 {
+		block.Reset()
+		for name, value := range map[string]string{":method": "GET", ":scheme": "https", ":path": "/", ":authority": "a"} {
+			require.NoError(t, fields.WriteField(hpack.HeaderField{Name: name, Value: value}))
+		}
+		require.NoError(t, frames.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}))
+	}
+	_, err = sent.WriteTo(c)
+	require.NoError(t, err)
+	requireClosed(t, c)
 }
