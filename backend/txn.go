@@ -210,7 +210,7 @@ func CheckTxSize(key string, size int) error {
 func (l Limits) checkOp(op TxnOp) *Error {
 	verb, ok := verbs[op.Verb]
 	if !ok {
-		return Errorf(Invalid, op.Key, "there is no verb %q; the verbs are %v", op.Verb, Verbs())
+		return Errorf(Invalid, op.Key, "there is no verb %.64q; the verbs are %v", op.Verb, Verbs())
 	}
 	check := l.CheckKey
 	if verb.tree {

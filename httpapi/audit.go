@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/access"
 )
 
 // Change is a change that somebody made, or tried to make, through the API.
@@ -29,14 +30,19 @@ type Change struct {
 // maxAuditText bounds each field of a line in the audit log except the key, in bytes.
 const maxAuditText = 512
 
+// minSecret is the length from which the caller's token is removed from a logged error. A shorter
+// one could match ordinary words.
+const minSecret = 16
+
 // An auditRule says what the requests of a route write to the audit log.
 type auditRule struct {
 	when auditWhen
 	// what names the operation; if it is empty, the method and the path do.
 	what string
 	key  target
-	// showName allows the name that ends the path into the log. Without it, the name could be a
-	// secret that was pasted in the wrong place, and is logged only if the handler confirms it.
+	// showName allows the name that ends the path into the log unless it has the shape of a secret,
+	// which could have been pasted there by mistake. Other names are logged only if the handler
+	// confirms them.
 	showName bool
 }
 
@@ -119,6 +125,9 @@ func (c *caller) log(err *backend.Error) {
 		line.Token, line.TokenName = r.Accessor, clip(r.Name, maxAuditText)
 	}
 	emit := func(what, key, failure string) {
+		if len(c.secret) >= minSecret {
+			failure = strings.ReplaceAll(failure, c.secret, "...")
+		}
 		line.What, line.Key, line.Error = clip(what, maxAuditText), clip(key, maxEchoedName), clip(failure, maxAuditText)
 		c.h.cfg.Audit(line)
 	}
@@ -151,7 +160,7 @@ func (c *caller) log(err *backend.Error) {
 // showsName reports whether the name that ends the path may be logged.
 func (c *caller) showsName() bool {
 	e := c.endpoint
-	return e.audit.showName || e.audit.key != nil || e.lane == keyQueryLane || c.name == c.audit.object
+	return e.audit.showName && access.WithoutSecrets(c.name) == c.name || e.audit.key != nil || e.lane == keyQueryLane || c.name == c.audit.object
 }
 
 // safePath returns the path of a routed request without anything that could be a secret.

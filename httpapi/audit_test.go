@@ -56,7 +56,7 @@ func TestAuditLines(t *testing.T) {
 		{"PUT /v1/agent/service/register", `{"Name":"web","Check":{"TTL":"1h"}}`, []string{"PUT /v1/agent/service/register web"}},
 		{"PUT /v1/agent/check/pass/service:web", "", []string{"PUT /v1/agent/check/pass/service:web service:web"}},
 		{"PUT /v1/agent/check/pass/service:web", "", nil},
-		{"PUT /v1/agent/service/deregister/web", "", []string{"PUT /v1/agent/service/deregister/web"}},
+		{"PUT /v1/agent/service/deregister/web", "", []string{"PUT /v1/agent/service/deregister/web web"}},
 		{"POST /v1/ring/verify", `{}`, nil},
 		{"POST /v1/ring/verify", `{"repair":true}`, []string{"POST /v1/ring/verify"}},
 		{"POST /v1/ring/remove", `{"names":["b"]}`, []string{"POST /v1/ring/remove b"}},
@@ -113,7 +113,7 @@ func TestMisplacedSecretIsNotLogged(t *testing.T) {
 	n, root, changes := guarded(t, func(c *Config) { c.Logger = hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Debug}) })
 	requests := []string{"GET /v1/acl/info/", "PUT /v1/acl/destroy/"}
 	for _, r := range routeTable() {
-		if e := parseRoute(r); e.named && (strings.HasPrefix(e.path, "/v1/acl/") || strings.Contains(e.path, "session") || strings.Contains(e.path, "locks")) {
+		if e := parseRoute(r); e.named && e.audit.key == nil && e.path != "/v1/kv/" {
 			requests = append(requests, e.method+" "+e.path)
 		}
 	}
@@ -123,6 +123,7 @@ func TestMisplacedSecretIsNotLogged(t *testing.T) {
 			n.send(method, path+root+"?token="+token, "{}")
 		}
 	}
+	n.send("PUT", "/v1/kv/k?cas=1&acquire=x&token="+root, "")
 	n.Close()
 	lines, err := json.Marshal(changes())
 	require.NoError(t, err)

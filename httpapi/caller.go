@@ -48,6 +48,8 @@ type caller struct {
 	blind bool
 	// filtered reports that the caller may not see all that the request lists.
 	filtered atomic.Bool
+	// endsWithNever reports that the handler has added the operation never to a transaction.
+	endsWithNever bool
 
 	audit auditDetails
 }

@@ -1,9 +1,12 @@
 package httpapi
 
 import (
+	"fmt"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -45,7 +48,9 @@ func TestTreesAreBoundedLikeListings(t *testing.T) {
 	for range maxListings {
 		n.handler.listings <- struct{}{}
 	}
-	require.Equal(t, 503, n.send("PUT", "/v1/txn", trees(1), headerTimeout, "20ms").status, "a tree waits for its turn")
+	require.Equal(t, 503, n.send("PUT", "/v1/txn", trees(1), headerTimeout, "20ms").status, "a large tree waits for its turn")
+	require.Equal(t, 200, n.send("PUT", "/v1/kv/t/k", "v").status)
+	require.Equal(t, 200, n.send("PUT", "/v1/txn", trees(1)).status, "a small one does not")
 }
 
 func TestTransactionsWithManyGetsTakeTurns(t *testing.T) {
@@ -57,4 +62,37 @@ func TestTransactionsWithManyGetsTakeTurns(t *testing.T) {
 	n.handler.txnReads.Release(maxTxnReads)
 	require.Equal(t, 200, n.send("PUT", "/v1/txn", "["+get+","+get+"]").status)
 	require.NoError(t, n.handler.txnReads.Acquire(t.Context(), maxTxnReads), "the reservation ends with the request")
+}
+
+func TestErrorsDoNotRepeatLargeInput(t *testing.T) {
+	n := serve(t, nil)
+	long := strings.Repeat("x", 1<<20)
+	for _, op := range []string{`{"Verb":"%s","Key":"k"}`, `{"Verb":"no","Key":"%s"}`, `{"%s":1}`, `{"Verb":"lock","Key":"k","Session":"%s"}`} {
+		got := n.send("POST", "/v1/chord/txn", `{"Ops":[`+fmt.Sprintf(op, long)+`]}`)
+		require.NotEqual(t, 200, got.status, op)
+		require.Less(t, len(got.body)+len(fmt.Sprint(got.header)), 40<<10, op)
+	}
+}
+
+func TestOptionsForTheWholeServerIsNotAwaited(t *testing.T) {
+	status, _ := readAnswer(t, serve(t, nil).openRequest("OPTIONS *", "", 100))
+	require.Equal(t, 404, status)
+}
+
+func TestWaitingQueryHoldsNoListingSlot(t *testing.T) {
+	var lists atomic.Int64
+	n, root, _ := guarded(t, func(c *Config) { c.Backend = countedLists{c.Backend.(*recording), &lists} })
+	n.handler.maxBytes = 3200
+	token := n.tokenFor(root, "app", `key_prefix "" { policy = "read" }`+"\n"+`key "hidden" { policy = "deny" }`)
+	require.Equal(t, 200, n.send("PUT", "/v1/kv/large", strings.Repeat("v", 1000), headerToken, root).status)
+	index := n.send("GET", "/v1/kv/?recurse", "", headerToken, token).header.Get("X-Consul-Index")
+	answer := make(chan response, 1)
+	go func() { answer <- n.send("GET", "/v1/kv/?recurse&index="+index, "", headerToken, token) }()
+	for range 2 * maxListings {
+		before := lists.Load()
+		require.Equal(t, 200, n.send("PUT", "/v1/kv/hidden", "v", headerToken, root).status)
+		require.Eventually(t, func() bool { return lists.Load() > before && len(n.handler.listings) == 0 }, 20*time.Second, time.Millisecond)
+	}
+	require.Equal(t, 200, n.send("PUT", "/v1/kv/new", "v", headerToken, root).status)
+	require.Contains(t, (<-answer).body, `"Key":"new"`)
 }

@@ -31,6 +31,9 @@ const (
 // maxErrorHeader bounds a message in a header, in bytes before it is encoded.
 const maxErrorHeader = 4096
 
+// maxErrorBody bounds the body of an error, which may repeat a part of the request.
+const maxErrorBody = 16 << 10
+
 // statuses are the HTTP statuses of the codes; the package comment has them as
 // a table. A code that is not here is 500.
 var statuses = map[backend.Code]int{
@@ -104,7 +107,7 @@ func writeError(w http.ResponseWriter, err error) {
 		writeOps(w, e.Ops, status)
 		return
 	}
-	writeText(w, status, bodyText(e))
+	writeText(w, status, clip(bodyText(e), maxErrorBody))
 }
 
 // wrapped returns err as an error of the backend contract.
@@ -130,6 +133,7 @@ type wireOpError struct {
 func writeOps(w http.ResponseWriter, ops []backend.OpError, status int) {
 	out := wireOps{Ops: make([]wireOpError, len(ops))}
 	for i, op := range ops {
+		op.Key, op.Message = clip(op.Key, maxEchoedName), clip(op.Message, maxErrorHeader)
 		out.Ops[i] = wireOpError(op)
 	}
 	body, _ := json.Marshal(out) // numbers and strings
@@ -152,7 +156,7 @@ func readOps(e *backend.Error, got *reply) {
 func setErrorHeaders(header http.Header, e *backend.Error) {
 	header.Set(headerCode, e.Code.String())
 	if e.Key != "" {
-		header.Set(headerKey, url.QueryEscape(e.Key))
+		header.Set(headerKey, url.QueryEscape(clip(e.Key, maxErrorHeader)))
 	}
 	message := e.Message
 	if len(message) > maxErrorHeader {

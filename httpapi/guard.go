@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/access"
@@ -41,6 +42,23 @@ func mayUseFence(r *access.Rights, fence backend.Fence) error {
 		return denied(r, access.Read, access.Key, fence.Key)
 	}
 	return nil
+}
+
+// concealed returns err without its key and message if it is about a key that the caller may not
+// read. A listing or a transaction can meet such a key in a denied range.
+func concealed(ctx context.Context, err error) error {
+	var e *backend.Error
+	if !errors.As(err, &e) || e.Key == "" || len(e.Ops) > 0 {
+		return err
+	}
+	switch e.Code {
+	case backend.Invalid, backend.TooLarge, backend.Unauthorized:
+		return err // These repeat what the caller sent.
+	}
+	if r := callerOf(ctx).admitted.Load(); r.May(access.Read, access.Key, e.Key) {
+		return err
+	}
+	return &backend.Error{Code: e.Code, Message: "a key in the range that was read kept the request from succeeding; try again", Answered: e.Answered, Owners: e.Owners}
 }
 
 func (g guard) Limits() backend.Limits { return g.own.Limits() }
@@ -130,5 +148,5 @@ func (g guard) listWithin(ctx context.Context, q backend.ListQuery, bytes int) (
 	default:
 		page, err = partialView{r, g.own, g.h.limits(), bytes}.list(ctx, q)
 	}
-	return page, true, err
+	return page, true, concealed(ctx, err)
 }

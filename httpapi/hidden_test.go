@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -282,12 +283,22 @@ func TestPartialViewListsTheReadableKeys(t *testing.T) {
 				require.Equal(t, want.Names(), got.Names(), "%+v with the rules\n%s", q, rules)
 				require.Equal(t, want.More, got.More, "%+v with the rules\n%s", q, rules)
 
+				if !strings.Contains(rules, `"read"`) && !strings.Contains(rules, `"write"`) {
+					continue // A token without a right to any key may not use transactions.
+				}
+				var inTx wireList
+				answer := w.ask(probe{"POST", "/v1/chord/tx/list?id=TX&" + listParams(q), ""}, w.secret)
+				require.NoError(t, json.Unmarshal([]byte(answer.body), &inTx), answer.body)
+				listed := []string{}
+				for _, it := range inTx.Items {
+					listed = append(listed, cmp.Or(string(it.RawName), it.Name))
+				}
+				require.Equal(t, want.Names(), listed, "%+v in a transaction with the rules\n%s", q, rules)
+				require.Equal(t, want.More, inTx.More, "%+v in a transaction with the rules\n%s", q, rules)
+
 				want, err = model.List(t.Context(), backend.ListQuery{Prefix: q.Prefix})
 				require.NoError(t, err)
 				tree, err := c.Txn(t.Context(), []backend.TxnOp{{Verb: backend.VerbGetTree, Key: q.Prefix}})
-				if backend.CodeOf(err) == backend.Unauthorized && !strings.Contains(rules, `"read"`) && !strings.Contains(rules, `"write"`) {
-					continue // A token without a right to any key may not send transactions.
-				}
 				require.NoError(t, err)
 				names := []string{}
 				for _, one := range tree.Results {
@@ -302,19 +313,19 @@ func TestPartialViewListsTheReadableKeys(t *testing.T) {
 // countedLists counts the items that listings read from a backend.
 type countedLists struct {
 	*recording
-	items *int
+	items *atomic.Int64
 }
 
 func (c countedLists) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	page, err := c.recording.List(ctx, q)
 	if err == nil {
-		*c.items += len(page.Items)
+		c.items.Add(int64(len(page.Items)))
 	}
 	return page, err
 }
 
 func TestListingSkipsADeniedRange(t *testing.T) {
-	var read int
+	var read atomic.Int64
 	var store backend.Backend
 	n, root, _ := guarded(t, func(c *Config) { store, c.Backend = c.Backend, countedLists{c.Backend.(*recording), &read} })
 	token := n.tokenFor(root, "app", `key_prefix "" { policy = "read" }`+"\n"+`key_prefix "m/" { policy = "deny" }`)
@@ -325,7 +336,7 @@ func TestListingSkipsADeniedRange(t *testing.T) {
 		}
 	}
 	require.Contains(t, n.send("GET", "/v1/chord/list?after=a&limit=2", "", headerToken, token).body, `"Items":[{"Name":"z"}],"More":false`)
-	require.Less(t, read, 10)
+	require.Less(t, read.Load(), int64(10))
 }
 
 func TestHiddenChangeEndsNoWait(t *testing.T) {
@@ -368,4 +379,30 @@ func TestVerifyNeedsEveryNameThatItShows(t *testing.T) {
 	token := n.tokenFor(root, "all", strings.Join(rules, "\n"))
 	require.Equal(t, 200, n.send("POST", "/v1/ring/verify", "{}", headerToken, token).status)
 	require.Equal(t, 403, n.send("POST", "/v1/ring/verify", `{"repair":true}`, headerToken, token).status)
+}
+
+// TestConflictNamesNoHiddenKey lets a hidden key appear in what a transaction has listed.
+func TestConflictNamesNoHiddenKey(t *testing.T) {
+	const rules = `key_prefix "app/" { policy = "write" }
+key_prefix "app/denied/" { policy = "deny" }
+key_prefix "web/" { policy = "read" }`
+	for key, status := range map[string]int{"vault/master": 200, "app/denied/master": 409} {
+		w := newTwin(t, rules, false, ringOfOne(t))
+		require.Equal(t, 200, w.ask(probe{"POST", "/v1/chord/tx/list?id=TX", ""}, w.secret).status)
+		require.Equal(t, 200, w.ask(probe{"PUT", "/v1/kv/" + key, "v"}, w.root).status)
+		require.Equal(t, 200, w.ask(probe{"POST", "/v1/chord/tx/put?id=TX&key=app/k", "v"}, w.secret).status)
+		got := w.ask(probe{"POST", "/v1/chord/tx/commit?id=TX", ""}, w.secret)
+		require.Equal(t, status, got.status, key)
+		require.NotContains(t, fmt.Sprint(got), "master")
+	}
+}
+
+func TestPlaceholderOperationIsNoProbe(t *testing.T) {
+	n, root, _ := guarded(t, nil)
+	token := n.tokenFor(root, "app", `key_prefix "app/" { policy = "write" }`)
+	op := fmt.Sprintf(`{"KV":{"Verb":%q,"Key":%q,"Index":%d}}`, never.Verb, never.Key, never.Index)
+	for _, ops := range []string{op, op + `,{"KV":{"Verb":"none"}}`} {
+		require.Contains(t, n.send("PUT", "/v1/txn", "["+ops+"]", headerToken, token).body, "Permission denied")
+	}
+	require.NotContains(t, n.send("PUT", "/v1/txn", `[{"KV":{"Verb":"set","Key":"app/k"}},{"KV":{"Verb":"none"}}]`, headerToken, token).body, "Permission denied")
 }

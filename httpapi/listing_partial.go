@@ -16,9 +16,11 @@ func (h *Handler) listReadable(ctx context.Context, from lister, q backend.ListQ
 	case err != nil:
 		return nil, err
 	case r.MayAll(access.Read, access.Key, q.Prefix):
-		return from.List(ctx, q)
+		page, err := from.List(ctx, q)
+		return page, concealed(ctx, err)
 	}
-	return partialView{r, from, h.limits(), h.maxBytes}.list(ctx, q)
+	page, err := partialView{r, from, h.limits(), h.maxBytes}.list(ctx, q)
+	return page, concealed(ctx, err)
 }
 
 // A partialView lists a prefix of which the caller may read only a part. Its results are those
@@ -40,7 +42,11 @@ func (v partialView) list(ctx context.Context, q backend.ListQuery) (*backend.Li
 		return nil, err
 	}
 	res, size := &backend.ListResult{}, 0
-	err := v.walk(ctx, q, func(it *backend.ListItem) bool {
+	walk := v.walk
+	if _, inTx := v.from.(backend.Tx); inTx {
+		walk = v.walkRoots
+	}
+	err := walk(ctx, q, func(it *backend.ListItem) bool {
 		n := len(res.Items)
 		if size += it.Size(); n > 0 && (n == q.Limit || size > v.bytes) {
 			res.More = true
@@ -85,6 +91,77 @@ func (v partialView) walk(ctx context.Context, q backend.ListQuery, take func(*b
 		}
 	}
 	return nil
+}
+
+// walkRoots is walk for a transaction. It reads one readable root after the other, so that the keys
+// between them cannot make the transaction conflict. The commit makes the reads one instant's.
+func (v partialView) walkRoots(ctx context.Context, q backend.ListQuery, take func(*backend.ListItem) bool) error {
+	last, more := q.After, true
+	// offer folds a readable key, and passes it on unless its name has been listed.
+	offer := func(it *backend.ListItem) bool {
+		if name, folded := q.Fold(it.Name); name > last {
+			if last = name; folded {
+				it = &backend.ListItem{Name: name, Folded: true}
+			}
+			more = take(it)
+		}
+		return more
+	}
+	for _, root := range v.rights.ReadableRoots(q.Prefix) {
+		if !more {
+			break
+		}
+		if err := v.walkRoot(ctx, root, q, &last, offer); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// walkRoot offers the readable keys of a root that follow the name last, until offer returns false.
+// It skips the rest of a folder once the folder has been listed.
+func (v partialView) walkRoot(ctx context.Context, root access.Root, q backend.ListQuery, last *string, offer func(*backend.ListItem) bool) error {
+	if root.Exact {
+		if v.limits.CheckKey(root.Name) != nil || root.Name <= *last {
+			return nil
+		}
+		e, err := v.from.(backend.Tx).Get(ctx, root.Name)
+		if e != nil {
+			if !q.Values {
+				e = nil
+			}
+			offer(&backend.ListItem{Name: root.Name, Entry: e})
+		}
+		return err
+	}
+	if v.limits.CheckPrefix(root.Name) != nil {
+		return nil
+	}
+	keys := backend.ListQuery{Prefix: root.Name, After: *last, Values: q.Values}
+	if q.Limit > 0 {
+		keys.Limit = q.Limit + 1
+	}
+	for {
+		if folder, folded := q.Fold(*last); folded && strings.HasPrefix(folder, q.Prefix) {
+			keys.After = max(keys.After, folder+"\xff")
+		}
+		if !v.skipDenied(&keys) {
+			return nil
+		}
+		page, err := listBounded(ctx, v.from, keys, v.limits, v.bytes)
+		if err != nil {
+			return err
+		}
+		for i := range page.Items {
+			it := &page.Items[i]
+			if keys.After = it.Name; v.rights.May(access.Read, access.Key, it.Name) && !offer(it) {
+				return nil
+			}
+		}
+		if !page.More || len(page.Items) == 0 {
+			return nil
+		}
+	}
 }
 
 // skipDenied moves q.After to the end of the denied range that it lies in, if any. It reports

@@ -62,7 +62,7 @@ func (h *Handler) streamer(ctx context.Context, prefix string) backend.StreamLis
 
 // indexOfAll names a state for a caller who sees all of it, and has seen none before.
 func (h *Handler) indexOfAll(q backend.ListQuery, s state) uint64 {
-	return h.states.call(q.Prefix+q.Separator, s, 0, false)
+	return h.states.call(stateName(q.Prefix, q.Separator), s, 0, false)
 }
 
 // errInMemory: a listing in memory is the better answer.

@@ -158,6 +158,15 @@ func (s *states) call(prefix string, now state, seen uint64, anew bool) uint64 {
 	return now.index
 }
 
+// stateName returns the name under which the state of folded names is remembered. No prefix holds
+// a control character, so it is not the name of another prefix.
+func stateName(prefix, separator string) string {
+	if separator == "" {
+		return prefix
+	}
+	return prefix + "\x01" + separator
+}
+
 // blockedState lists what is under a prefix, for a blocking query once that is not what the
 // caller has seen or the time is over, with the index to answer with.
 func (h *Handler) blockedState(ctx context.Context, q query, list backend.ListQuery) (page *backend.ListResult, index uint64, err error) {
@@ -181,14 +190,21 @@ func (h *Handler) blockedState(ctx context.Context, q query, list backend.ListQu
 			return nil, 0, err
 		}
 		// The state of folded names is another one than that of all keys.
-		return page, h.states.call(name+list.Separator, s, 0, false), nil
+		return page, h.states.call(stateName(name, list.Separator), s, 0, false), nil
 	}
 	waiting, cancel := h.waitContext(ctx, q)
 	defer cancel()
+	// A large page holds a slot until its context ends. One that is not sent must not keep it.
+	discard := func() {}
+	relist := func() (*backend.ListResult, state, error) {
+		listing, cancel := context.WithCancel(ctx)
+		discard = cancel
+		return h.relist(listing, list)
+	}
 	seen, sure := h.states.known(name, q.index)
 	if !sure || time.Since(seen.read) > stateAge {
 		var now state
-		if page, now, err = h.relist(ctx, list); err != nil {
+		if page, now, err = relist(); err != nil {
 			return nil, 0, err
 		}
 		if !now.fits(q.index) || sure && now.hash != seen.hash {
@@ -207,11 +223,12 @@ func (h *Handler) blockedState(ctx context.Context, q query, list backend.ListQu
 		}
 	}
 	for {
+		discard()
 		at, over, err := await(ctx, waiting, watcher, what)
 		if err != nil {
-			return nil, 0, err
+			return nil, 0, concealed(ctx, err)
 		}
-		page, now, err := h.relist(ctx, list)
+		page, now, err := relist()
 		if err != nil {
 			return nil, 0, err
 		}

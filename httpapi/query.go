@@ -59,15 +59,14 @@ func parseQuery(r *http.Request) (query, error) {
 
 // exclusive returns an error when more than one of names was given.
 func (q query) exclusive(names ...string) error {
-	found := false
+	given := url.Values{} // The whole query may hold a token.
 	for _, name := range names {
-		if !q.Has(name) {
-			continue
+		if q.Has(name) {
+			given.Set(name, q.Get(name))
 		}
-		if found {
-			return backend.Errorf(backend.Invalid, "", "Conflicting flags: %v", q.Encode())
-		}
-		found = true
+	}
+	if len(given) > 1 {
+		return backend.Errorf(backend.Invalid, "", "Conflicting flags: %v", given.Encode())
 	}
 	return nil
 }

@@ -323,6 +323,7 @@ func (h *Handler) deregisterService(id string, w http.ResponseWriter, r *http.Re
 		if to.Services[id] == nil {
 			return unknownID("service", id)
 		}
+		callerOf(r.Context()).changes(id)
 		if err := h.mayRegister(r.Context(), to, id); err != nil {
 			return err
 		}
@@ -339,6 +340,7 @@ func (h *Handler) deregisterCheck(id string, w http.ResponseWriter, r *http.Requ
 		if to.Checks[id] == nil {
 			return unknownID("check", id)
 		}
+		callerOf(r.Context()).changes(id)
 		if err := h.mayRegister(r.Context(), to, to.Checks[id].ServiceID); err != nil {
 			return err
 		}

@@ -81,6 +81,7 @@ func (h *Handler) txn(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	try := attempted(ops)
+	callerOf(r.Context()).endsWithNever = len(try.hopeless) > 0
 	if len(try.ops) == 0 && len(ops) > 0 {
 		return try.write(w, r, &backend.Error{Code: backend.Invalid})
 	}
@@ -118,6 +119,9 @@ func toOps(in []consulOp) ([]backend.TxnOp, error) {
 
 // commit carries out a transaction and notes the indexes that it gives.
 func (h *Handler) commit(r *http.Request, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if !onlyReads(ops) {
+		callerOf(r.Context()).changes("") // It is logged even if it does not get as far as the guard.
+	}
 	if err := h.limits().CheckTxn(ops); err != nil {
 		return nil, err
 	}

@@ -28,10 +28,6 @@ type attempt struct {
 // never is an operation that always fails: no change has that index.
 var never = backend.TxnOp{Verb: backend.VerbCheckIndex, Key: "-", Index: math.MaxUint64}
 
-func isNever(op backend.TxnOp) bool {
-	return op.Verb == never.Verb && op.Key == never.Key && op.Index == never.Index
-}
-
 // attempted returns what is to be carried out of a transaction, which is nothing where
 // nothing could be.
 func attempted(ops []backend.TxnOp) attempt {
@@ -55,7 +51,7 @@ func attempted(ops []backend.TxnOp) attempt {
 func hopeless(op backend.TxnOp) string {
 	switch {
 	case !slices.Contains(backend.Verbs(), op.Verb):
-		return fmt.Sprintf("unknown KV verb %q; the verbs are %v", op.Verb, backend.Verbs())
+		return fmt.Sprintf("unknown KV verb %.64q; the verbs are %v", op.Verb, backend.Verbs())
 	case op.Key == "" && op.Verb != backend.VerbGetTree && op.Verb != backend.VerbDeleteTree:
 		return "Must provide key"
 	case op.Session == "" && (op.Verb == backend.VerbLock || op.Verb == backend.VerbUnlock):
