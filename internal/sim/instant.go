@@ -104,6 +104,8 @@ type views struct {
 	registers
 	id uint64
 	by *ring.Placement
+	// cuts is when each member kept its view. Only the judge knows that.
+	cuts map[ring.Node]time.Duration
 }
 
 var (
@@ -114,10 +116,11 @@ var (
 // standTries is how often members are asked to stand still together.
 const standTries = 10
 
-// reading is a snapshot that can be read. Its instant lies between paused and resumed.
+// reading is a snapshot that can be read.
 type reading struct {
 	*instant.Reading
-	paused, resumed time.Duration
+	// when is its instant: the last of its members kept its view then, and none had resumed.
+	when time.Duration
 }
 
 // instantly reads what the ring holds at one instant.
@@ -125,11 +128,12 @@ func (r registers) instantly() (at reading, err error) {
 	n := r.node
 	for range standTries {
 		n.sim.nextView++
-		v := views{r, n.sim.nextView, n.placement}
+		v := views{r, n.sim.nextView, n.placement, map[ring.Node]time.Duration{}}
 		var stood []ring.Node
-		at.paused = n.sim.kernel.Now
 		if stood, err = instant.Together(v); err == nil {
-			at.resumed = n.sim.kernel.Now
+			for _, member := range stood {
+				at.when = max(at.when, v.cuts[member])
+			}
 			if at.Reading, err = instant.Begin(v, stood); err == nil && v.id%5 < 2 {
 				err = at.DecideAhead("", int(v.id%3))
 			}
@@ -150,6 +154,10 @@ func (v views) Placement() *ring.Placement { return v.by }
 func (v views) asked(within time.Duration, at func(to *node, yes func())) (said []ring.Node) {
 	s, from, all, over := v.node.sim, v.node.id, v.by.Configuration().All(), false
 	all = slices.DeleteFunc(all, func(m ring.Member) bool { return !lists{v.registers, v.by}.Usable(m.ID.Node()) })
+	if conf := v.by.Configuration(); v.id%2 == 1 && conf.Spare() > 0 && len(all) == len(conf.All()) {
+		slow := int(v.id / 2 % uint64(len(all))) // as a node leaves out a member that is slow
+		all = slices.Delete(all, slow, slow+1)
+	}
 	v.wait(within, func(done func()) {
 		for _, m := range all {
 			id := m.ID.Node()
@@ -178,6 +186,7 @@ func (v views) StandStill() []ring.Node {
 		}
 		to.spawn(time.Second, func(p *process) {
 			if instant.Keep(standing{p, v.id, to.placement, to.disk.counter()}) == nil {
+				v.cuts[to.id] = to.sim.kernel.Now
 				yes()
 			}
 		})

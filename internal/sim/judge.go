@@ -31,7 +31,7 @@ type input struct {
 	data, expect int
 	// fence is what a write was made with; zero for none.
 	fence register.Fence
-	// instant is set for a get that a snapshot made: the latest time at which its instant was.
+	// instant is set for a get that a snapshot made: the time of its instant.
 	instant int64
 }
 

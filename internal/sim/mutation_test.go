@@ -115,13 +115,12 @@ var mutations = []takenOut{
 	{rule: "listone", money: true, limit: 2000},
 	{rule: "listkeysonly", money: true, limit: 1000},
 	{rule: "listtorn", money: true, limit: 2000},
-	{rule: "instantmoved", money: true, limit: 5000},
+	{rule: "instantmoved", saves: true, hot: true, limit: 2000},
 	{rule: "instantfew", money: true, limit: 2000},
 	{rule: "instantdoubt", check: halfwayAtInstant},
 	{rule: "instanttorn", money: true, limit: 2000},
 	{rule: "instantgap", script: "testdata/snapshotlost.txt"},
 	{rule: "instantgap", script: "testdata/snapshotlacks.txt"},
-	{rule: "instantgap", saves: true, limit: 3000},
 	{rule: "instanttooold", script: "testdata/snapshotrefused.txt"},
 	{rule: "instantballots", script: "testdata/snapshotballots.txt"},
 	{rule: "instantforgotten", script: "testdata/snapshotforgotten.txt"},
@@ -214,7 +213,9 @@ func firstFailing(m takenOut) (uint64, error) {
 				}
 				err := caught(func() error {
 					if m.restore {
-						_, err := Run(restoreOptions(n))
+						o := restoreOptions(n)
+						o.Snapshots = m.saves
+						_, err := Run(o)
 						return err
 					}
 					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reshape: m.reshape, Repair: m.tend, Forget: m.tend, Fences: m.fences, Drops: m.drops, Transfers: m.money, Snapshots: m.saves, Restored: m.old, Disaster: m.forced})

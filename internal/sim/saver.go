@@ -52,7 +52,7 @@ func (c *saver) run() {
 // save takes a snapshot, reads it after a delay and passes each key to take. What it has of the
 // clients' keys goes into the history, as one read of each key.
 //
-// Those reads end with the instant. If a write was in flight then, they end with the snapshot,
+// Those reads happen at the instant. If a write was in flight then, they end with the snapshot,
 // because that write may have taken effect later; judgeSnapshots checks the rest.
 func (r registers) save(delay time.Duration, take func(*instant.Item)) error {
 	s := r.node.sim
@@ -73,15 +73,15 @@ func (r registers) save(delay time.Duration, take func(*instant.Item)) error {
 		return err
 	}
 	s.stats.Snapshots++
-	end := at.resumed
+	end := at.when
 	if at.UnderWay {
 		s.stats.InFlight++
 		end = s.kernel.Now
 	}
 	for _, key := range s.everyKey {
 		v := saved[key]
-		in := input{kind: opGet, key: key, instant: int64(max(at.resumed, 1))}
-		s.recordUntil(saverID, at.paused, int64(end), in, output{data: v.data, index: v.index})
+		in := input{kind: opGet, key: key, instant: int64(max(at.when, 1))}
+		s.recordUntil(saverID, at.when, int64(end), in, output{data: v.data, index: v.index})
 	}
 	return nil
 }

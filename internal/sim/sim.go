@@ -135,6 +135,7 @@ type Sim struct {
 	forget    bool
 	restored  bool
 	transfers bool
+	snapshots bool
 	kernel    *kernel.Kernel
 	network   *network
 	nodes     []*node
@@ -181,7 +182,7 @@ const settle = 20 * time.Second
 // Run runs one simulation to its end and judges it.
 func Run(o Options) (Stats, error) {
 	k := &kernel.Kernel{Rand: rand.New(rand.NewPCG(o.Seed, 0x6368))}
-	s := &Sim{seed: o.Seed, reshape: o.Reshape || o.Restores, repair: o.Repair, forget: o.Forget, restored: o.Restored, transfers: o.Transfers, kernel: k, placements: map[uint64]*ring.Placement{}, forced: map[string]*ring.Placement{}, unknown: map[string]int{}, fenced: map[int]bool{}, think: 60 * time.Millisecond, stalls: 0.02, calm: 400 * time.Millisecond, began: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
+	s := &Sim{seed: o.Seed, reshape: o.Reshape || o.Restores, repair: o.Repair, forget: o.Forget, restored: o.Restored, transfers: o.Transfers, snapshots: o.Snapshots, kernel: k, placements: map[uint64]*ring.Placement{}, forced: map[string]*ring.Placement{}, unknown: map[string]int{}, fenced: map[int]bool{}, think: 60 * time.Millisecond, stalls: 0.02, calm: 400 * time.Millisecond, began: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
 	s.network = &network{k: k, nodes: map[ring.Node]*node{}, cut: map[[2]ring.Node]bool{}, stats: &s.stats, late: 0.02}
 	s.network.loss = []float64{0, 0.01, 0.05, 0.15}[k.Rand.IntN(4)]
 	s.register = register.Config{
