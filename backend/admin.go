@@ -54,7 +54,7 @@ type Status struct {
 	Members int `json:"members"`
 	// Keys counts the cells stored here, tombstones included, roughly.
 	Keys uint64 `json:"keys"`
-	// DiskBytes is the size of the data directory, roughly.
+	// DiskBytes is the disk space that the data directory occupies, as du counts it.
 	DiskBytes uint64 `json:"disk_bytes"`
 	// DiskFree and DiskTotal are those of the disk; 0 where that is not known.
 	DiskFree  uint64 `json:"disk_free,omitempty"`

@@ -17,7 +17,8 @@ type deletedTree struct {
 func newDelete(s *streams) *command {
 	c := newCommand(s, "kv delete", "KEY", "deletes a key")
 	c.text = `Deleting a key that does not exist is no error. With -recurse it deletes every key that
-begins with KEY, as a/ for all in the folder a; thousands of keys go one by one.`
+begins with KEY, as a/ for all in the folder a; thousands of keys go one by one, and
+so do more than 32 MiB of values while a disk is full.`
 	c.least, c.most = 1, 1
 	a := askingFlags(s, c.flags).changing()
 	var cas condition
