@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/instant"
@@ -66,8 +67,11 @@ func (r *ringViews) Now(keys []string) ([]register.Value, error) {
 	values := make([]register.Value, len(keys))
 	return values, eachOf(len(keys), func(i int) error {
 		res, err := r.node.read(r.ctx, r.node.ring.Load(), keys[i], false)
+		if err != nil { // without the key, which may lie outside of what the caller may read
+			return backend.Errorf(backend.CodeOf(err), "", "a key cannot be read; see which members are down or overloaded")
+		}
 		values[i].Lineage = res.Value.Lineage
-		return err
+		return nil
 	})
 }
 

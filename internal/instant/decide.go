@@ -10,7 +10,7 @@ import (
 )
 
 // ErrUndecided means that a key's value at the instant cannot be determined. A new instant
-// usually can be read.
+// usually can be read. The error does not name the key, which the caller may not be allowed to see.
 var ErrUndecided = errors.New("its value at the instant cannot be determined; try again")
 
 // copies are the cells that the views of a key's owners hold.
@@ -96,9 +96,9 @@ func (o *copies) holding(write register.Ballot) (found *cell) {
 // was chosen at the instant. That write therefore has no higher stamp than the newest cell.
 // Going back through the writes that took effect, those with higher stamps can be skipped. The first
 // other write may be the chosen one: it is the answer if a view holds it, and otherwise there is none.
-func (o *copies) resolve(key string, now *register.Value, fresh bool) (*cell, error) {
+func (o *copies) resolve(now *register.Value, fresh bool) (*cell, error) {
 	undecided := func(why string) (*cell, error) {
-		return nil, fmt.Errorf("a write to key %q was in flight and %s, so %w", key, why, ErrUndecided)
+		return nil, fmt.Errorf("a write to a key was in flight and %s, so %w", why, ErrUndecided)
 	}
 	// absent is the answer if the key was created, at the earliest, after the instant. Unless the
 	// lineage shows that, an earlier life of the key may have been deleted and forgotten since.

@@ -125,7 +125,7 @@ func (m *merge) decide(key string) (*cell, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c, err = o.resolve(key, &now[0], m.Fresh()); err != nil {
+		if c, err = o.resolve(&now[0], m.Fresh()); err != nil {
 			return nil, err
 		}
 		m.UnderWay = true

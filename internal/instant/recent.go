@@ -73,7 +73,7 @@ func (x *Reading) decideAll(keys []string, scarce map[ring.Node][]string) error 
 		return err
 	}
 	for i, key := range open {
-		c, err := differing[i].resolve(key, &now[i], x.Fresh())
+		c, err := differing[i].resolve(&now[i], x.Fresh())
 		if err != nil {
 			return err
 		}
