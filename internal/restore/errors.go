@@ -8,7 +8,7 @@ import (
 )
 
 // ErrOvertaken is wrapped by the error of a restore that lost the ring to another one.
-var ErrOvertaken = errors.New("another restore has taken over the ring, so this one has stopped and changes nothing more")
+var ErrOvertaken = errors.New("another restore has taken over the ring, so this one has stopped and changes nothing more; see chord-plugin status")
 
 func overtaken() error { return backend.Errorf(backend.Conflict, "", "%w", ErrOvertaken) }
 

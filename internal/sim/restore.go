@@ -132,9 +132,15 @@ func (r restoreRing) Propose(cur *ring.Configuration, name string) error {
 	return r.node.newDriver().Restore(steps{r.fencing}, cur, name)
 }
 
-// Announce waits in some runs: nothing may depend on it.
+// Announce tells the other nodes of the epoch, as the mesh does. While there are faults it leaves
+// some to gossip, which is slow here: nothing may depend on it.
 func (r restoreRing) Announce() {
-	r.wait(time.Duration(r.node.sim.seed%3)*100*time.Millisecond, func(func()) {})
+	s, from := r.node.sim, r.node.id
+	for _, to := range s.nodes {
+		if to != r.node && (s.kernel.Now > s.faulty || s.kernel.Chance(0.8)) {
+			s.network.reach(from, to.id, false, func(to *node) { to.askChain(from) })
+		}
+	}
 }
 
 func (r restoreRing) In(term uint64, do func(restore.Registers) error) error {

@@ -365,6 +365,13 @@ func (w *restoreWorkload) finale() error {
 	if err := w.shaped(); err != nil {
 		return err
 	}
+	if err := w.lastSteps(n); err == nil || n.conf().Restoring == "" {
+		return err
+	}
+	return w.lastSteps(n) // the last proposal of a restore that crashed may have been chosen only now
+}
+
+func (w *restoreWorkload) lastSteps(n *node) error {
 	err := errNoAnswer
 	if n.conf().Restoring != "" {
 		w.restore(n, true, func(got error) { err = got })
