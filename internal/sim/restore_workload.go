@@ -55,6 +55,7 @@ func (s *Sim) restores(until time.Duration) error {
 	if k.Chance(0.5) {
 		w.holder(nil, 0)
 	}
+	w.saver()
 	k.After(first, w.operator)
 	s.run(until + time.Second) // by when the faults have ended
 	w.drain()
