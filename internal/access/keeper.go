@@ -47,6 +47,7 @@ type Keeper struct {
 	wake     chan struct{}             // asks for a refresh at once
 	used     atomic.Bool               // a request came since the last refresh
 	hurried  atomic.Pointer[time.Time] // when an unknown token last caused a refresh
+	turn     chan struct{}             // holds a value while this agent changes the records
 
 	mu        sync.Mutex
 	followers map[*follower]struct{}
@@ -61,7 +62,7 @@ type knowledge struct {
 // New returns a keeper, which the caller must close. Recovery is a secret that may do
 // everything at this agent, even without a quorum; empty for none.
 func New(store Store, recovery string) *Keeper {
-	k := &Keeper{store: store, started: time.Now(), wake: make(chan struct{}, 1), followers: map[*follower]struct{}{}}
+	k := &Keeper{store: store, started: time.Now(), wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), followers: map[*follower]struct{}{}}
 	if recovery != "" {
 		k.recovery, k.recoveryRights = hashOf(recovery), Everything("recovery", "the recovery token")
 	}

@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"encoding/json"
+	"math/rand/v2"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -10,7 +11,9 @@ import (
 
 const (
 	// maxTries is how often a change is tried that others get ahead of.
-	maxTries = 10
+	maxTries = 30
+	// retryPause bounds the random pause before the second try. It grows with each further one.
+	retryPause = 10 * time.Millisecond
 	// expiredFor is how long a token that has expired is still shown.
 	expiredFor = 24 * time.Hour
 	// maxSwept is how many such tokens one change takes along.
@@ -42,9 +45,15 @@ func (k *Keeper) change(ctx context.Context, do func(b *book) ([]backend.TxnOp, 
 }
 
 // commit applies the operations that do derives from the ring's records, and tries again if
-// another change came first.
+// another agent's change came first. Any two changes conflict, so those of one agent take turns.
 func (k *Keeper) commit(ctx context.Context, do func(b *book) ([]backend.TxnOp, error)) error {
-	for try := 0; ; try++ {
+	select {
+	case k.turn <- struct{}{}:
+		defer func() { <-k.turn }()
+	case <-ctx.Done():
+		return errContended
+	}
+	for try := 1; try <= maxTries; try++ {
 		known, err := k.latest(ctx)
 		if err != nil {
 			return err
@@ -60,16 +69,23 @@ func (k *Keeper) commit(ctx context.Context, do func(b *book) ([]backend.TxnOp, 
 		ops = append(ops, backend.TxnOp{Verb: backend.VerbCAS, Key: stateRecord, Value: now, Index: known.version})
 		ops = append(ops, known.sweep(time.Now())...)
 		err = k.store.ChangeRecords(ctx, ops)
-		code := backend.CodeOf(err)
-		if (code == backend.Conflict || code == backend.TxnConflict) && try < maxTries {
-			continue
-		}
 		if err == nil {
 			_, _ = k.latest(ctx) // if this fails, a later refresh finds the change
+			return nil
 		}
-		return err
+		if code := backend.CodeOf(err); code != backend.Conflict && code != backend.TxnConflict {
+			return err
+		}
+		select {
+		case <-time.After(rand.N(time.Duration(try) * retryPause)):
+		case <-ctx.Done():
+			return errContended
+		}
 	}
+	return errContended
 }
+
+var errContended = backend.Errorf(backend.NotReady, "", "other changes of tokens or policies were in the way, and this one was not made; try again")
 
 // sweep deletes tokens that expired long ago.
 func (b *book) sweep(now time.Time) (ops []backend.TxnOp) {

@@ -1,8 +1,10 @@
 package access
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -118,5 +120,35 @@ func TestChangeOnBehalfOfDeletedToken(t *testing.T) {
 		_, _, err := s.agent.PutToken(OnBehalfOf(s.Context(), secret), Token{Policies: []string{ManagementPolicy}}, "", true)
 		require.Equal(s, ErrUnknown, err)
 		require.ErrorContains(s, s.agent.DeletePolicy(OnBehalfOf(s.Context(), s.secret), "limit"), "lacks permission 'acl:write'")
+	})
+}
+
+func TestConcurrentChanges(t *testing.T) {
+	inScene(t, "all succeed, at one agent and at several", func(s *scene) {
+		s.link.set(func(f *faults) { f.latency = 10 * time.Millisecond })
+		agents := []*Keeper{s.agent, keep(s.T, s.link, ""), keep(s.T, s.link, "")}
+		errs := make([]error, 90)
+		var wg sync.WaitGroup
+		for i := range errs {
+			wg.Go(func() { _, _, errs[i] = agents[i%len(agents)].PutToken(s.Context(), Token{}, "", true) })
+		}
+		wg.Wait()
+		for _, err := range errs {
+			require.NoError(s, err)
+		}
+		all, err := s.manager.Tokens(s.Context())
+		require.NoError(s, err)
+		require.Len(s, all, 2+len(errs))
+	})
+	inScene(t, "one that runs out of time in the queue says so and has no effect", func(s *scene) {
+		s.link.set(func(f *faults) { f.latency = time.Second })
+		var wg sync.WaitGroup
+		wg.Go(func() { _, _, _ = s.agent.PutToken(s.Context(), Token{}, "", true) })
+		after(time.Millisecond)
+		ctx, cancel := context.WithTimeout(s.Context(), 100*time.Millisecond)
+		defer cancel()
+		require.Equal(s, backend.NotReady, backend.CodeOf(s.agent.DeleteToken(ctx, s.accessor)))
+		wg.Wait()
+		s.expect("allowed", s.secret, "app/k")
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -67,6 +68,8 @@ type faults struct {
 	inDoubt string
 	// frozen, unless nil, holds up reads until it is closed, whatever their deadline.
 	frozen chan struct{}
+	// latency is how long a change takes to reach the ring.
+	latency time.Duration
 }
 
 func linkTo(r *ring) *link { return &link{faults: faults{ring: r}} }
@@ -109,7 +112,9 @@ func (l *link) Records(ctx context.Context, prefix string) (*backend.ListResult,
 }
 
 func (l *link) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error {
-	return l.now().ring.ChangeRecords(ctx, ops)
+	f := l.now()
+	after(f.latency)
+	return f.ring.ChangeRecords(ctx, ops)
 }
 
 // copyOf returns the records of a ring as they are now.
