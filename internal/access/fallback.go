@@ -3,7 +3,7 @@ package access
 import (
 	"context"
 	"errors"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
@@ -159,7 +159,10 @@ func (f *fallback) settle(hash string, v *verdict) {
 
 // lookUp reads a token and its policies.
 func (f *fallback) lookUp(hash string) (*Rights, error) {
-	found, err := f.read(tokenRecord + hash)
+	f.mu.Lock()
+	stale := !f.quorum
+	f.mu.Unlock()
+	found, err := f.read(tokenRecord+hash, stale)
 	if err != nil {
 		return nil, err
 	}
@@ -167,11 +170,14 @@ func (f *fallback) lookUp(hash string) (*Rights, error) {
 	b.on = true
 	if t, ok := found.(*Token); ok {
 		b.tokens[hash] = t
+		if slices.Contains(t.Policies, ManagementPolicy) { // no other policy can limit it
+			return b.holder(hash)
+		}
 		policies, errs := make([]record, len(t.Policies)), make([]error, len(t.Policies))
 		var wg sync.WaitGroup
 		for i, id := range t.Policies {
 			if b.policies[id] == nil {
-				wg.Go(func() { policies[i], errs[i] = f.read(policyRecord + id) })
+				wg.Go(func() { policies[i], errs[i] = f.read(policyRecord+id, stale) })
 			}
 		}
 		wg.Wait()
@@ -182,15 +188,28 @@ func (f *fallback) lookUp(hash string) (*Rights, error) {
 			if p, ok := policies[i].(*Policy); ok {
 				b.policies[id] = p
 			}
+			// A copy that lacks a policy may be behind, and without its deny rules the token could do more.
+			if stale && b.policies[id] == nil && !f.knownDeleted(hash, id) {
+				return nil, errOutage
+			}
 		}
 	}
 	return b.holder(hash)
 }
 
+// knownDeleted reports whether a policy of a token was already deleted in the last book.
+func (f *fallback) knownDeleted(hash, id string) bool {
+	if f.base == nil || f.base.policies[id] != nil {
+		return false
+	}
+	t := f.base.tokens[hash]
+	return t != nil && slices.Contains(t.Policies, id)
+}
+
 // read returns the newest version of a record that can be had; nil if there is none.
-func (f *fallback) read(name string) (record, error) {
+func (f *fallback) read(name string, stale bool) (record, error) {
 	f.mu.Lock()
-	stale, standsIn := !f.quorum, f.base != nil && !f.outdated
+	standsIn := f.base != nil && !f.outdated
 	f.mu.Unlock()
 	timeout := readTimeout
 	if standsIn {
@@ -216,10 +235,6 @@ func (f *fallback) read(name string) (record, error) {
 			return nil, err
 		}
 		f.records[name] = newest
-	}
-	// A copy that lacks a policy may be behind, and without its deny rules a token could do more.
-	if stale && newest == nil && strings.HasPrefix(name, policyRecord) && f.base != nil && f.base.record(name) != nil {
-		return nil, errOutage
 	}
 	return newest, nil
 }
