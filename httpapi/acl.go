@@ -94,9 +94,22 @@ func aclNamed(do func(h *Handler, w http.ResponseWriter, r *http.Request, name s
 	}
 }
 
-// noRoles refuses a request about roles. Consul's clients would take a 404 for a missing role.
-func (*Handler) noRoles(http.ResponseWriter, *http.Request) error {
-	return invalidf("roles are not supported here; give the token Policies")
+// The handlers for the parts of Consul's ACL API that do not exist here.
+var (
+	noRoles        = unsupported("roles", "give the token Policies")
+	noAuthMethods  = unsupported("auth methods", "create a token with chord-plugin token create")
+	noBindingRules = unsupported("binding rules", "create a token with chord-plugin token create")
+	noTemplates    = unsupported("templated policies", "write the rules in a policy")
+)
+
+// unsupported refuses a feature by name. Consul's clients would take a 404 for a missing object.
+func unsupported(feature, advice string) func(*Handler, string) answer {
+	return func(*Handler, string) answer {
+		return func(w http.ResponseWriter, r *http.Request) error {
+			skipBody(w, r)
+			return invalidf("%s are not supported here; %s", feature, advice)
+		}
+	}
 }
 
 // leastTokens is the ring level from which on every member asks for tokens.

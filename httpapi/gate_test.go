@@ -26,6 +26,7 @@ import (
 var openRoutes = []string{
 	"GET /v1/health", "GET /v1/status/leader", "GET /v1/status/peers", "GET /v1/agent/version",
 	"GET /v1/chord/limits", "GET /v1/catalog/datacenters", "POST /ui/login", "POST /ui/logout", "POST /ui/theme",
+	"POST /v1/acl/login", "POST /v1/acl/logout", "POST /v1/acl/oidc/*",
 }
 
 // filteredRoutes admit every known token and show it only what it may read.
