@@ -101,6 +101,20 @@ func TestStoredPolicies(t *testing.T) {
 		after(maxAge)
 		s.expect("allowed", s.secret, "app/k")
 	})
+	inScene(t, "costly stored rules do not keep a snapshot from being restored", func(s *scene) {
+		s.storeAsBefore(`acl = 1 + 1 == 2 ? "read" : "deny"`)
+		records := map[string][]byte{}
+		for name, e := range copyOf(s.T, s.ring) {
+			require.NoError(s, CheckRecord(name, e.Value))
+			records[name] = e.Value
+		}
+		s.agent = keep(s.T, newRing(s.T), "")
+		_, err := s.agent.Restore(s.Context(), records)
+		require.NoError(s, err)
+		s.expect("allowed", s.root, "k")
+		s.expect("denied", s.secret, "app/k")
+		require.Error(s, CheckRecord(policyRecord+s.limit.ID, []byte(`{"Rules": "no rules"}`)))
+	})
 	inScene(t, "earlier versions find rules that they read the same way", func(s *scene) {
 		text := `key "${a}" { policy = "write", } acl = "READ"`
 		for datacenter, want := range map[string]string{Datacenter: `{"acl":"read","key":{"${a}":{"policy":"write"}}}`, "staging": `{}`} {

@@ -125,13 +125,15 @@ func modifyIndex(r record) uint64 {
 }
 
 // decode reads the record of a token or policy. It returns nil for any other name. A policy
-// whose rules cannot be read is returned along with the error.
+// whose rules cannot be read is returned without them, along with the error if it is damaged.
 func decode(name string, e *backend.Entry) (r record, err error) {
 	if strings.HasPrefix(name, policyRecord) {
 		p := &Policy{index: e.ModifyIndex, created: e.CreateIndex}
 		if err = json.Unmarshal(e.Value, p); err == nil {
 			r = p
-			p.rules, err = parseStored(p.enforced)
+			if p.rules, err = parseStored(p.enforced); err == errTooCostly {
+				err = nil // an earlier version accepted them, so the record is not damaged
+			}
 		}
 	} else if hash, ok := strings.CutPrefix(name, tokenRecord); ok {
 		t := &Token{hash: hash, index: e.ModifyIndex, created: e.CreateIndex, grant: &atomic.Pointer[grant]{}}
