@@ -125,6 +125,7 @@ var mutations = []takenOut{
 	{rule: "instantballots", script: "testdata/snapshotballots.txt"},
 	{rule: "instantforgotten", script: "testdata/snapshotforgotten.txt"},
 	{rule: "instantrestoring", check: instantWhileRestoring},
+	{rule: "instantrestoring", saves: true, restore: true, limit: 200},
 	{rule: "instantlate", script: "testdata/snapshotearly.txt"},
 	{rule: "instantdoubt", saves: true, limit: 1000},
 	{rule: "forcedearly", reshape: true, forced: true, limit: 1000},

@@ -26,3 +26,17 @@ func TestSnapshots(t *testing.T) {
 		t.Errorf("%d snapshots succeeded, %d of them met a write in flight, and %d gave up", total.Snapshots, total.InFlight, total.GaveUp)
 	}
 }
+
+// TestSnapshotsBetweenRestores: no snapshot has a part of a restore, or the emptiness before one.
+func TestSnapshotsBetweenRestores(t *testing.T) {
+	count := max(*seeds/10, 1)
+	total := runSeeds(t, *seed, count, func(n uint64) Options {
+		o := restoreOptions(n)
+		o.Snapshots = true
+		return o
+	})
+	t.Logf("%d seeds: %+v", count, total)
+	if n := int(count); n >= 30 && (total.Snapshots < n || total.Restores < n/3) {
+		t.Errorf("only %d snapshots and %d restores in %d seeds", total.Snapshots, total.Restores, n)
+	}
+}
