@@ -192,3 +192,21 @@ func TestRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	eventually(t, func() bool { return deleteBulkTree(within(t, slack), nodes[0]) == nil }, "the tree is deleted")
 	requireNoBulk(t, nodes[0])
 }
+
+// TestDeleteDuringASnapshotSparesTheMember has no garbage to free, since a cut reads the old values.
+// The transaction must be refused before it uses up the disk.
+func TestDeleteDuringASnapshotSparesTheMember(t *testing.T) {
+	nodes, disks := openOnSmallDisks(t, 1)
+	n := nodes[0]
+	keys := fillDisk(t, n)
+	cut, err := n.store.Cut()
+	require.NoError(t, err)
+	defer cut.Close()
+	disks[0].SetFree(0)
+	n.lookAtDisk()
+	require.ErrorIs(t, deleteBulkTree(within(t, limit), n), backend.ErrTooLarge)
+	for _, key := range keys {
+		require.NoError(t, n.Delete(within(t, limit), key, backend.DeleteOptions{}))
+	}
+	requireNoBulk(t, n)
+}

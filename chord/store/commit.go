@@ -73,6 +73,12 @@ func (q *queue) close() {
 	q.late.Wait()
 }
 
+func (q *queue) queuedBytes() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return uint64(q.bytes)
+}
+
 // refused answers ErrClosed from another goroutine and reports true where the
 // queue is closed. It is called with the lock held.
 func (q *queue) refused(answer func(error)) bool {

@@ -124,10 +124,15 @@ func (s *Store) updateExhaustion() {
 	if !s.volume.known() {
 		return
 	}
-	usable, least := s.volume.usable(s.volume.measure()), s.volume.atOpen.scale(exhaustedBelow)
-	if usable < least { // a compaction that is running or has just ended will give space back
-		m := s.db.Metrics()
-		usable += uint64(max(m.Compact.InProgressBytes, 0)) + m.Table.ObsoleteSize
+	space := s.volume.measure()
+	if !space.Full() {
+		s.volume.exhausted.Store(false)
+		return
 	}
-	s.volume.exhausted.Store(usable < least)
+	m := s.db.Metrics()
+	// A compaction that is running or has just ended will give space back.
+	usable := s.volume.usable(space) + uint64(max(m.Compact.InProgressBytes, 0)) + m.Table.ObsoleteSize
+	// What is in the log still has to be flushed, and what is queued also to be logged.
+	owed := m.WAL.Size + 2*s.commits.queuedBytes()
+	s.volume.exhausted.Store(usable < s.volume.atOpen.scale(exhaustedBelow)+owed)
 }
