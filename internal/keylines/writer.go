@@ -8,9 +8,12 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"hash"
 	"io"
 	"time"
+	"unicode/utf8"
 )
 
 // Format is the first version of the format, in which no line has more than a key, its value,
@@ -76,6 +79,30 @@ func (e *Entry) line() entryLine {
 	return line
 }
 
+const (
+	// maxEscaped is how many bytes JSON takes at most for one byte of text.
+	maxEscaped = len(`\u0000`)
+	// maxFields bounds what a line takes beside its key, value and session, in bytes.
+	maxFields = 512
+)
+
+// check returns an error unless the entry's line is read back as the entry.
+func (e *Entry) check() error {
+	var session string
+	if e.State != nil {
+		session = e.State.Session
+	}
+	switch {
+	case !utf8.ValidString(e.Key) || !utf8.ValidString(session):
+		return errors.New("its name or session is not UTF-8, which JSON cannot hold")
+	case e.Expires < 0:
+		return fmt.Errorf("its lifetime is %v, which is negative", e.Expires)
+	case base64.StdEncoding.EncodedLen(len(e.Value))+maxEscaped*(len(e.Key)+len(session))+maxFields >= MaxLine:
+		return ErrTooLong
+	}
+	return nil
+}
+
 // Writer writes entries. The head comes by itself.
 type Writer struct {
 	w     *bufio.Writer
@@ -107,8 +134,11 @@ func (l *Writer) begin() error {
 	return l.lines.Encode(headLine{Format})
 }
 
-// Put writes an entry.
+// Put writes an entry. It refuses one that Read would refuse, or return changed.
 func (l *Writer) Put(e *Entry) error {
+	if err := e.check(); err != nil {
+		return fmt.Errorf("key %.200q: %w", e.Key, err)
+	}
 	if err := l.begin(); err != nil {
 		return err
 	}
