@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"time"
+	"unicode/utf8"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -158,6 +159,9 @@ var (
 func checkDescription(text string) error {
 	if len(text) > maxDescription {
 		return invalidf("Description has %d bytes, and may have %d", len(text), maxDescription)
+	}
+	if !utf8.ValidString(text) {
+		return invalidf("Description must be valid UTF-8")
 	}
 	return nil
 }

@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
@@ -71,10 +74,28 @@ func (r *rules) render() (string, error) {
 	if err := enc.Encode(all); err != nil {
 		return "", err
 	}
-	if text.Len() > MaxRules {
-		return "", fmt.Errorf("the rules take %d bytes when stored, and may take %d; split them into several policies", text.Len(), MaxRules)
+	stored := beforeDelimiter.ReplaceAllStringFunc(text.String(), escapeFirst)
+	if len(stored) > MaxRules {
+		return "", fmt.Errorf("the rules take %d bytes when stored, and may take %d; split them into several policies", len(stored), MaxRules)
 	}
-	return text.String(), nil
+	if back, err := parseStored(stored); err != nil || !reflect.DeepEqual(r, back) {
+		return "", errors.New("they cannot be stored without changing their meaning; look for unusual characters in names")
+	}
+	return stored, nil
+}
+
+// beforeDelimiter matches a character outside ASCII and the quote or backslash after it. HCL 2 scans
+// JSON by grapheme clusters, so it overlooks a delimiter that follows a character such as U+0600.
+var beforeDelimiter = regexp.MustCompile(`[^[:ascii:]]["\\]`)
+
+// escapeFirst writes the first character of a text as a JSON escape.
+func escapeFirst(text string) string {
+	first, size := utf8.DecodeRuneInString(text)
+	var escaped []byte
+	for _, unit := range utf16.AppendRune(nil, first) {
+		escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+	}
+	return string(escaped) + text[size:]
 }
 
 // storedSchema lists what stored rules may contain.

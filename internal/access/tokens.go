@@ -166,7 +166,7 @@ func (k *Keeper) PoliciesOf(t *Token) []*Policy {
 // accessor. The policies are named by ID or name. A new token gets a random secret unless one is
 // given. An update may repeat the secret and the expiry or leave them out, but cannot change them.
 func (k *Keeper) PutToken(ctx context.Context, want Token, secret string, isNew bool) (*Token, string, error) {
-	err := checkDescription(want.Description)
+	err := want.check()
 	if isNew {
 		err = cmp.Or(err, checkID("AccessorID", want.Accessor), checkID("SecretID", secret))
 		want.Accessor, secret = cmp.Or(want.Accessor, uuid.New()), cmp.Or(secret, uuid.New())
@@ -193,6 +193,14 @@ func (k *Keeper) PutToken(ctx context.Context, want Token, secret string, isNew 
 		return nil, "", err
 	}
 	return k.withIndexes(t), secret, nil
+}
+
+// check returns an error unless the fields that a caller sets can be stored.
+func (t *Token) check() error {
+	if _, err := t.Expires.MarshalJSON(); err != nil {
+		return invalidf("Invalid Token: the expiration time cannot be written in RFC 3339; give one in UTC before the year 10000")
+	}
+	return checkDescription(t.Description)
 }
 
 // newToken completes a token that is to be created. Accessors are public, so no ID may be both
