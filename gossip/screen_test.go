@@ -253,3 +253,22 @@ func FuzzScreened(all *testing.F) {
 		}
 	})
 }
+
+// The state of as many nodes as there may be passes, with the longest metadata.
+func TestLargestStatePasses(t *testing.T) {
+	n := biggest()
+	meta, err := encodeMeta(&n)
+	require.NoError(t, err)
+	parts := []any{stateHead{Nodes: MaxNodes + MaxGone, UserStateLen: maxUserState}}
+	for range MaxNodes + MaxGone {
+		parts = append(parts, stateNode{Name: n.listName(), Addr: net.IPv6loopback, Port: 65535, Meta: meta, Incarnation: 1 << 31, Vsn: []uint8{1, 5, 2, 2, 5, 4}})
+	}
+	state := append(message(t, stateKind, parts...), make([]byte, maxUserState)...)
+	got, err := screenStream(bytes.NewReader(state), nil, false)
+	require.NoError(t, err)
+	require.Equal(t, len(state), len(got))
+	encrypted := encryptStream(t, state)
+	got, err = screenStream(bytes.NewReader(encrypted), testCiphers(t), false)
+	require.NoError(t, err)
+	require.Equal(t, len(encrypted), len(got))
+}
