@@ -33,6 +33,9 @@ const (
 // the storage cannot be reached or scanned, it names every key that it knows, and then every key
 // that the host reads, until the storage is back.
 //
+// The host must not cache what it read before the call. A key may be named as soon as a read of it
+// returns, so the host must hold the same lock to read and cache a key as to drop it.
+//
 // Follow returns after the first scan of the storage, which it retries until the store is
 // closed, and then continues in the background. It keeps the names of all keys in memory and
 // scans the whole storage after each change, because a watch does not say which key changed.
@@ -43,14 +46,16 @@ func (s *Store) Follow(changed func(keys ...string)) { s.FollowOutages(changed, 
 // them turns out to have changed, it also goes to changed. The two are never called concurrently.
 func (s *Store) FollowOutages(changed, unverified func(keys ...string)) {
 	f := &follower{s: s, host: newInvalidator(changed, unverified)}
+	s.mu.Lock()
+	all := append(slices.Clone(s.invalidators()), f.host)
+	s.followers.Store(&all) // before the first scan, which can miss a key that is read meanwhile
+	s.mu.Unlock()
 	f.next()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.life.Err() != nil {
 		return
 	}
-	all := append(slices.Clone(s.invalidators()), f.host)
-	s.followers.Store(&all)
 	s.running.Go(func() { f.host.run(s.life) })
 	s.running.Go(f.probe)
 	s.running.Go(func() {

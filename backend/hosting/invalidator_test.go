@@ -98,6 +98,22 @@ func TestLateReadIsInvalidated(t *testing.T) {
 	})
 }
 
+// The first scan may take long, and it does not see a key that is deleted meanwhile.
+func TestReadDuringFirstScanIsInvalidated(t *testing.T) {
+	u := &unreadable{takes: followPause / 2}
+	following(t, u, func(t *testing.T, s *Store, r *record) {
+		u.put(t, "deleted")
+		go s.Follow(r.changed)
+		synctest.Wait()
+		_, err := s.Get(t.Context(), "deleted")
+		require.NoError(t, err)
+		require.NoError(t, u.Delete(t.Context(), "deleted", backend.DeleteOptions{}))
+		pass(time.Minute)
+		named, _ := r.take()
+		require.Equal(t, []string{"deleted"}, named)
+	})
+}
+
 // OpenBao reads some keys again when they are invalidated. That must not invalidate them again.
 func TestReloadDoesNotLoop(t *testing.T) {
 	u := &unreadable{}
