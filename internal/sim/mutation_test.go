@@ -141,7 +141,7 @@ var mutations = []takenOut{
 	{rule: "anyowner", restore: true, limit: 3000, want: lin},
 	{rule: "checkserving", restore: true, limit: 3000, want: lin},
 	{rule: "trustchecker", restore: true, limit: 3000, want: lin},
-	{rule: "leftovers", restore: true, limit: 3000, want: lin},
+	{rule: "leftovers", restore: true, limit: 3000},
 	{rule: "oldfences", restore: true, limit: 3000, want: lin},
 	{rule: "keepforwarded", check: forwardedIntoRestore},
 	{rule: "learnunheld", script: "testdata/learnunheld.txt"},

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // contents says what each of restoreKeys holds; 0 is nothing.
@@ -144,4 +146,23 @@ func judgeRestores(events []*event) (decided bool, err error) {
 		return false, nil
 	}
 	return true, nil
+}
+
+// leftover returns a key that a snapshot lacks although the newest cell of its owners has a value,
+// or "". Hosts would seldom see such a value, since it takes an unlucky quorum to choose it.
+func (s *Sim) leftover(at *node, snapshot contents) string {
+	for i, key := range restoreKeys {
+		var newest register.Cell
+		lost := false
+		group := at.placement.Group(key)
+		for _, id := range group.Owners() {
+			if n := s.network.nodes[id]; n != nil && newest.Accepted.Less(n.disk.cells[key].Accepted) {
+				newest, lost = n.disk.cells[key], n.dead()
+			}
+		}
+		if snapshot[i] == 0 && newest.Value.Live && !lost {
+			return key
+		}
+	}
+	return ""
 }

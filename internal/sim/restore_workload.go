@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/fence"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/listing"
 	"github.com/chord-plugin/chord-plugin/internal/restore"
@@ -210,9 +211,12 @@ func (w *restoreWorkload) list(r termRegisters) error {
 	return nil
 }
 
-// put writes or deletes a key, and returns the outcome if it is known.
+// put writes or deletes any key, and returns the outcome if it is known.
 func (w *restoreWorkload) put(r termRegisters, began time.Duration, remove bool, fences []register.Fence) register.Outcome {
-	i := w.kernel.Rand.IntN(len(restoreKeys))
+	return w.putKey(r, w.kernel.Rand.IntN(len(restoreKeys)), began, remove, fences)
+}
+
+func (w *restoreWorkload) putKey(r termRegisters, i int, began time.Duration, remove bool, fences []register.Fence) register.Outcome {
 	e := w.begin(event{kind: writeEvent, began: began})
 	c := register.Change{Kind: register.Delete, Fences: fences}
 	if e.keys[i] = true; !remove {
@@ -282,7 +286,16 @@ func (w *restoreWorkload) operator() {
 		patience = k.Between(0, time.Second)
 	}
 	w.repeat(patience, func(n *node, done func()) {
-		w.restore(n, k.Chance(w.replaces), func(error) { k.After(k.Between(0, w.serving), done) })
+		begin := func() {
+			if n.up {
+				w.restore(n, k.Chance(w.replaces), func(error) { k.After(k.Between(0, w.serving), done) })
+			}
+		}
+		if w.replaces > 0 && k.Chance(0.4) {
+			w.tear(n, begin)
+		} else {
+			begin()
+		}
 	}, w.operator)
 }
 
@@ -299,7 +312,7 @@ func (w *restoreWorkload) restore(n *node, replace bool, done func(error)) {
 		}
 	}
 	w.spawn(n, restoreTime, func(p *process) {
-		complete := false
+		complete, leftover := false, ""
 		r := restoreRing{registers{fencing{p}}, func(name string) {
 			if complete && name == "" && e.opened == 0 {
 				e.opened = k.Now
@@ -325,12 +338,15 @@ func (w *restoreWorkload) restore(n *node, replace bool, done func(error)) {
 				return nil
 			},
 			Finish: func(uint64) error {
-				complete = true
+				complete, leftover = true, w.leftover(n, e.data)
 				return nil
 			},
 		})
 		switch {
 		case err == nil:
+			if leftover != "" {
+				w.violate("a restore left a write of %q that can still be chosen", leftover)
+			}
 			w.stats.Restores++
 			w.ended(e, happened)
 		case backend.CodeOf(err) == backend.Invalid:
@@ -339,6 +355,41 @@ func (w *restoreWorkload) restore(n *node, replace bool, done func(error)) {
 			w.stats.Overtaken++
 		}
 		done(err)
+	})
+}
+
+// tear leaves a write that only the key's first owner has accepted, on top of a deletion, and then
+// calls next. Random faults seldom leave one just before a restore.
+func (w *restoreWorkload) tear(asked *node, next func()) {
+	k := w.kernel
+	i := k.Rand.IntN(len(restoreKeys))
+	group := asked.placement.Group(restoreKeys[i])
+	n, began, torn := w.network.nodes[group.Owner(0)], k.Now, false
+	if n == nil || !n.up {
+		next()
+		return
+	}
+	isolate := func(cut bool) {
+		for _, other := range w.nodes {
+			w.network.cut[[2]ring.Node{n.id, other.id}] = cut && other != n
+		}
+	}
+	w.asHost(n, func() {
+		if !torn {
+			next()
+		}
+	}, func(r termRegisters) {
+		if w.putKey(r, i, began, false, nil) != register.Done || w.putKey(r, i, began, true, nil) != register.Done || k.Now > w.until {
+			return
+		}
+		torn = true
+		isolate(true) // its next ballot is promised, so it accepts its own write at once
+		w.crashSoon(n)
+		k.After(100*time.Millisecond, func() {
+			isolate(false)
+			next()
+		})
+		w.putKey(r, i, began, false, nil)
 	})
 }
 
