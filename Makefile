@@ -14,7 +14,7 @@ BENCHTIME ?= 200ms
 SDK09    := -modfile=sdk09.mod -tags vaultsdk09
 RACETIMED := ^(TestRelayAllPairs|TestNodeBetweenTwoRingsSettlesForOne|TestWatchRounds)$$
 HOSTARGS := -skip ^TestLong
-RELEASED := 0ea9599bcb06ad7d753edd0dfd7332280ee22d6f
+RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42
 PROFILE  := cmd/chord-plugin/cpu.pprof
 PGO      ?= $(PROFILE)
 SIMS     := ./internal/sim ./internal/txnsim
@@ -124,13 +124,16 @@ soak: build ## MINUTES=n of joins, leaves, kills, freezes, cuts and wipes at ran
 integration: build ## rings of real processes: kills, freezes, partitions, full disks; one after the other
 	$(GO) test -count 1 -timeout 20m -parallel 2 ./integration
 
-upgrade-test: build ## members of version 0.1.0 become members of this one, under writes
-	@set -e; rm -rf bin/source bin/released; mkdir -p bin/source; \
-	if git cat-file -e $(RELEASED)^{commit} 2>/dev/null; then \
-		git archive $(RELEASED) | tar -x -C bin/source; (cd bin/source && $(GO) build -o ../released ./cmd/chord-plugin); \
-		export INTEGRATION_RELEASED=$(abspath bin/released); \
-	else echo "the history does not reach back to version 0.1.0 (a shallow clone?): only the data that it wrote is upgraded"; fi; \
-	rm -rf bin/source; \
+upgrade-test: build ## members of each earlier version become members of this one, under writes
+	@set -e; rm -rf bin/source bin/released; export INTEGRATION_RELEASED=$(abspath bin/released); \
+	for r in $(RELEASED); do \
+		if ! git cat-file -e $${r#*=}^{commit} 2>/dev/null; then \
+			echo "the history does not reach back to version $${r%=*} (a shallow clone?): only the data that earlier versions wrote is upgraded"; \
+			unset INTEGRATION_RELEASED; break; \
+		fi; \
+		mkdir -p bin/source; git archive $${r#*=} | tar -x -C bin/source; \
+		(cd bin/source && $(GO) build -o ../released/$${r%=*} ./cmd/chord-plugin); rm -rf bin/source; \
+	done; \
 	INTEGRATION_BINARY=$(abspath $(BIN)) $(GO) test -count 1 -timeout 5m -v -run TestUpgrade ./integration
 
 hosts-fast: ## the adapters for Vault (both SDKs) and OpenBao, with the SDKs' own suites but the slowest

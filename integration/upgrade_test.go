@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,15 +14,24 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/released"
 )
 
-// TestUpgrade takes over the data of three members of version 0.1.0, upgrades the members
-// one at a time under writes, and finds everything. With INTEGRATION_RELEASED, the binary
-// of that version, as in make upgrade-test, they run it first; without it what it wrote is
-// all that is old.
+// TestUpgrade takes over the data of three members of each earlier version, upgrades the members
+// one at a time under writes, and finds everything. If INTEGRATION_RELEASED names a directory with
+// a binary for each version, as in make upgrade-test, they run that first; without it what it wrote
+// is all that is old.
 func TestUpgrade(t *testing.T) {
-	old := os.Getenv("INTEGRATION_RELEASED")
+	for _, rel := range released.All {
+		var old string
+		if dir := os.Getenv("INTEGRATION_RELEASED"); dir != "" {
+			old = filepath.Join(dir, rel.Version)
+		}
+		t.Run(rel.Version, func(t *testing.T) { upgrade(t, rel, old) })
+	}
+}
+
+func upgrade(t *testing.T, rel released.Release, old string) {
 	r := startRing(t, func(c *cluster.Config) {
 		c.Members = 3
-		require.NoError(t, released.Unpack(c.Dir))
+		require.NoError(t, rel.Unpack(c.Dir))
 	}, func(c *cluster.Config) {
 		if old != "" {
 			c.Binary = old
@@ -32,8 +42,9 @@ func TestUpgrade(t *testing.T) {
 		if old != "" {
 			s, err := m.Status(r.ctx)
 			r.must(err)
-			require.Zero(t, s.Level, "version 0.1.0 does not tell it")
+			require.Equal(t, rel.Level, max(s.Level, 1), "the level waits for the last member") // 0.1.0 tells none
 		}
+		raiseFences(r)
 		r.must(m.Stop())
 		m.Binary = binary
 		r.must(m.Restart(r.ctx))
@@ -49,8 +60,15 @@ func TestUpgrade(t *testing.T) {
 	}))
 	r.judge(l.Stop())
 	for _, target := range r.targets() {
-		requireReleased(r, target.Backend)
+		requireReleased(r, rel, target.Backend)
 	}
+	admin := r.targets()[0].Backend.(backend.FenceAdmin)
+	r.must(cluster.Wait(r.ctx, "the drop of a fence", func(ctx context.Context) error {
+		_, err := admin.DropFence(ctx, upgradeLock)
+		return err
+	}))
+	_, err := r.targets()[1].Backend.Put(r.ctx, "outdated", nil, backend.PutOptions{Fence: backend.Fence{Key: upgradeLock, Token: 1}})
+	r.must(err)
 	if old == "" {
 		return
 	}
@@ -60,14 +78,42 @@ func TestUpgrade(t *testing.T) {
 	m.Binary = old
 	r.must(m.Start())
 	<-m.Done()
-	require.True(t, m.Said("it has format 2 and this build reads format 1; start the build that wrote it, nothing was changed"), m.Tail(5))
+	require.True(t, m.Said("it has format 3 and this build reads format"), m.Tail(5))
 	m.Binary = binary
 	r.must(m.Restart(r.ctx))
-	requireReleased(r, r.targets(m)[0].Backend)
+	requireReleased(r, rel, r.targets(m)[0].Backend)
+}
+
+// upgradeLock is the lock of raiseFences.
+const upgradeLock = "upgrade/lock"
+
+// raiseFences raises a fence through each member, whichever version it runs, and sees the next one
+// refuse the token before.
+func raiseFences(r *ring) {
+	r.t.Helper()
+	targets := r.targets()
+	for i, at := range targets {
+		var f backend.Fence
+		sessions := at.Backend.(backend.Sessions)
+		s, err := sessions.CreateSession(r.ctx, backend.SessionOptions{LockDelay: backend.NoLockDelay})
+		r.must(err)
+		r.must(cluster.Wait(r.ctx, "a fence through "+at.Name, func(ctx context.Context) error {
+			res, err := at.Backend.(backend.Transactional).Txn(ctx, []backend.TxnOp{{Verb: backend.VerbLock, Key: upgradeLock, Session: s.ID}})
+			if err != nil {
+				return err
+			}
+			f = backend.Fence{Key: upgradeLock, Token: res.Results[0].Entry.LockToken}
+			return at.Backend.(backend.Fencer).Fence(ctx, f)
+		}))
+		r.must(sessions.DestroySession(r.ctx, s.ID))
+		f.Token--
+		_, err = targets[(i+1)%len(targets)].Backend.Put(r.ctx, "outdated", nil, backend.PutOptions{Fence: f})
+		require.Equal(r.t, backend.Fenced, backend.CodeOf(err), err)
+	}
 }
 
 // requireReleased looks for what is in the released data directories.
-func requireReleased(r *ring, b backend.Backend) {
+func requireReleased(r *ring, rel released.Release, b backend.Backend) {
 	r.t.Helper()
 	want := map[string]string{"empty": "", "overwritten": "version 9", "lock": "the holder", "fenced": "under the fence", "expiring": "for a day"}
 	for i := 1; i <= 50; i++ {
@@ -89,7 +135,7 @@ func requireReleased(r *ring, b backend.Backend) {
 	require.EqualValues(r.t, 7, flagged.Flags)
 	lock, err := b.Get(r.ctx, "lock", backend.GetOptions{})
 	r.must(err)
-	require.Equal(r.t, released.Session, lock.Session)
+	require.Equal(r.t, rel.Session, lock.Session)
 	for w := 1; w <= 4; w++ {
 		page, err := b.List(r.ctx, backend.ListQuery{Prefix: fmt.Sprintf("together/%d/", w), Values: true})
 		r.must(err)

@@ -9,17 +9,24 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/released"
 )
 
-// TestReleasedDirectoryOpens reads a data directory as version 0.1.0 left it when it was
+// TestReleasedDirectoryOpens reads a data directory as each earlier version left it when it was
 // killed, with cells of every kind.
 func TestReleasedDirectoryOpens(t *testing.T) {
+	for _, rel := range released.All {
+		t.Run(rel.Version, func(t *testing.T) { openReleased(t, rel) })
+	}
+}
+
+func openReleased(t *testing.T, rel released.Release) {
 	dir := t.TempDir()
-	require.NoError(t, released.Unpack(dir))
+	require.NoError(t, rel.Unpack(dir))
 	kinds := map[string]int{}
 	for _, member := range []string{"a", "b", "c"} {
 		s := mustOpen(t, Options{Dir: filepath.Join(dir, member)})
 		conf, ok := s.Configuration()
 		require.True(t, ok)
-		require.Equal(t, 1, conf.Level)
+		require.Equal(t, rel.Level, conf.Level)
+		require.Equal(t, rel.Level, s.Identity().Format)
 		require.Equal(t, []string{"a", "b", "c"}, conf.Names())
 		page, err := s.Scan(t.Context(), ScanOptions{Internal: true, Values: true, Limit: 100_000})
 		require.NoError(t, err)

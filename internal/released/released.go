@@ -1,4 +1,4 @@
-// Package released holds what the released version 0.1.0 wrote, for tests of what
+// Package released holds what earlier versions wrote, for tests of what
 // has to go on working.
 package released
 
@@ -6,24 +6,38 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
-	_ "embed"
+	"embed"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
 )
 
-// directories are the data directories of the members a, b and c of one ring, made by
-// the script beside this file.
-//
-//go:embed 0.1.0.tar.gz
-var directories []byte
+// A Release is an earlier version, with the data directories that the members a, b and c of one
+// ring left when they were killed. The script beside this file made them.
+type Release struct {
+	Version string
+	// Level is that of the ring, and the format of the directories.
+	Level int
+	// Session holds the key "lock".
+	Session string
+}
 
-// Session is the session that holds the key "lock" in the data directories.
-const Session = "13600d30-2e04-45aa-b44c-f1762be2efa8"
+// All are the releases, the oldest first.
+var All = []Release{
+	{Version: "0.1.0", Level: 1, Session: "13600d30-2e04-45aa-b44c-f1762be2efa8"},
+	{Version: "0.2.0", Level: 2, Session: "a88af7e3-dede-48a0-a6fe-d7a42e9df950"},
+}
+
+//go:embed *.tar.gz
+var archives embed.FS
 
 // Unpack writes the data directories a, b and c into dir.
-func Unpack(dir string) error {
+func (rel Release) Unpack(dir string) error {
+	directories, err := archives.ReadFile(rel.Version + ".tar.gz")
+	if err != nil {
+		return err
+	}
 	z, err := gzip.NewReader(bytes.NewReader(directories))
 	if err != nil {
 		return err
