@@ -98,6 +98,10 @@ func (d *driver) take(f func(now register.Now)) {
 	f(d.node.now())
 	ready := d.shard.Ready()
 	out.msgs = ready.Messages
+	if ready.Drop != nil && d.node.store != nil {
+		// A store that fails here takes no more writes, and tells the node.
+		_ = d.node.store.KeepFences([]register.FenceEntry{*ready.Drop})
+	}
 	if len(ready.Writes) > 0 {
 		d.node.store.Commit(d.index, ready.Writes, d.synced) // in order, so under the lock
 	}

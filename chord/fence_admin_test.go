@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/fence"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -112,4 +113,56 @@ func TestUnfinishedDropEndsWithoutAllMembers(t *testing.T) {
 	all, err := nodes[0].Fences(within(t, limit))
 	require.NoError(t, err)
 	require.Empty(t, all)
+}
+
+// TestDropIsDurableBeforeWhatItAdmits: a shard can hear of a drop before the rest of its member. If the
+// member then crashed with a former holder's write on its disk and the fence in its table, it would
+// judge that write by a seal that is older than the write.
+func TestDropIsDurableBeforeWhatItAdmits(t *testing.T) {
+	t.Parallel()
+	n := openRing(t, 1)[0]
+	f, err := raiseAndUnlock(t, n, "lock")
+	require.NoError(t, err)
+	ended := register.FenceDrop{}.Begin("lock", f.Token).End(0).Entry()
+	d := n.driver(n.ring.Load(), "k")
+	d.look(func(now register.Now) { d.shard.Fence(now, []register.FenceEntry{ended}) })
+
+	f.Token--
+	_, err = n.change(within(t, limit), "k", register.Change{Kind: register.Put, Fences: fencesOf(f)})
+	require.NoError(t, err)
+	require.Equal(t, []register.FenceEntry{ended}, n.store.Fences())
+}
+
+// TestRestoreAmidDrops: a restore brings no dropped fence back, does not wait for an operator to finish
+// a drop, and raises a fence that such a drop does not remove.
+func TestRestoreAmidDrops(t *testing.T) {
+	t.Parallel()
+	nodes := openRing(t, 3)
+	ctx := within(t, 6*limit)
+	_, err := raiseAndUnlock(t, nodes[0], "dropped")
+	require.NoError(t, err)
+	mustDropFence(t, nodes[0], "dropped")
+	old, err := raiseAndUnlock(t, nodes[0], "lock")
+	require.NoError(t, err)
+	_, err = nodes[0].Put(ctx, "k", nil, backend.PutOptions{Fence: old})
+	require.NoError(t, err)
+	last, err := raiseAndUnlock(t, nodes[0], "lock")
+	require.NoError(t, err)
+	begun := register.FenceEntry{Key: "lock", Drop: nodes[0].fences.drop().Begin("lock", last.Token)}
+	_, err = nodes[0].change(ctx, register.DropKey, register.Change{Kind: register.Put, Data: register.AppendFenceEntry(nil, &begun)})
+	require.NoError(t, err)
+	require.NoError(t, nodes[0].fences.ask(ctx, "lock"))
+
+	_, err = nodes[1].Restore(ctx, replacing, backup("saved", nil))
+	require.NoError(t, err)
+	require.NoError(t, fence.FinishDrop(fencing{registers: registers{nodes[2], ctx}}, "lock"))
+	for _, n := range nodes {
+		all, err := n.Fences(ctx)
+		require.NoError(t, err)
+		require.Len(t, all, 1)
+		require.Equal(t, "lock", all[0].Key)
+		require.Greater(t, all[0].Token, last.Token)
+	}
+	_, err = nodes[1].Put(ctx, "k", nil, backend.PutOptions{Fence: last})
+	require.Equal(t, backend.Fenced, backend.CodeOf(err))
 }

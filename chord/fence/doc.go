@@ -26,6 +26,15 @@
 // So a round either knows of the drop, or was promised before and lies below the floor, as does any
 // write that it took for dead. No owner that has removed the fence accepts such a write.
 //
+// A member also judges its own cells by its table, without a quorum: it takes the tags off those that
+// a seal vouches for before it passes them on. So a drop is on its disk before any write that the drop
+// admits (see register.Ready), or a crash would leave a seal that vouches for a later write.
+//
+// A member that joins may accept such a write and then copy the old entry. No seal names it, so it
+// takes the write for dead, which only makes it ask a quorum. A forced removal reverts such a write, but
+// first merges the tables of all survivors. If none of them knows of the drop, at most f members are
+// left, and the operator has confirmed that acknowledged writes to any key may be lost.
+//
 // No tombstone is kept. Every entry carries the step at which it was true, and a table translates
 // entries across one drop, whose lock and token it knows. It ignores older ones; a table that is
 // itself older is emptied. Neither loses a fence: all members had passed that step when the drop

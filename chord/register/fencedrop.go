@@ -126,5 +126,9 @@ func (s *Shard) learn(e *FenceEntry) bool {
 	if floor := e.Drop.Floor; floor > 0 && holds(ruleDropFloor) {
 		s.acceptor.floor = maxBallot(s.acceptor.floor, ceiling(floor))
 	}
+	if e.Drop.Step > s.fences.Drop().Step {
+		drop := e.Drop.Entry()
+		s.ready.Drop = &drop
+	}
 	return s.fences.Learn(e)
 }

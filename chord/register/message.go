@@ -144,6 +144,9 @@ type Mark struct {
 // Messages and Results may be delivered at once, also before the writes are
 // durable: what depends on a write is held back until Synced reports it.
 type Ready struct {
+	// Drop is set when the shard has learned of a later step of dropping a fence. It must be durable
+	// before any of Writes, or of later ones, which may be of a lock's former holder again.
+	Drop     *FenceEntry
 	Writes   []Write
 	Messages []Envelope
 	Results  []Result
@@ -173,6 +176,6 @@ type Refusal struct {
 
 // Empty reports whether there is nothing to do.
 func (r *Ready) Empty() bool {
-	return len(r.Writes) == 0 && len(r.Messages) == 0 && len(r.Results) == 0 && len(r.Newer) == 0 &&
+	return r.Drop == nil && len(r.Writes) == 0 && len(r.Messages) == 0 && len(r.Results) == 0 && len(r.Newer) == 0 &&
 		len(r.Learned) == 0 && len(r.Unsealed) == 0 && len(r.Refused) == 0 && len(r.Fenced) == 0
 }

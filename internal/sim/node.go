@@ -133,6 +133,9 @@ func (n *node) do(input func(now register.Now)) {
 	}
 	input(n.time())
 	r := n.shard.Ready()
+	if n.disk != nil && r.Drop != nil {
+		n.disk.fence([]register.FenceEntry{*r.Drop}, nil)
+	}
 	if n.disk != nil && len(r.Writes) > 0 {
 		n.disk.write(r.Writes)
 	}
