@@ -98,7 +98,7 @@ var mutations = []takenOut{
 	{rule: "settleuntagged", script: "testdata/fencehalfsettled.txt"},
 	{rule: "lateinstall", fences: true, limit: 4000},
 	{rule: "unprepared", limit: 500, want: lin},
-	{rule: "fencemajority", fences: true, limit: 4000},
+	{rule: "fencemajority", check: fencedWithoutAQuorum},
 	{rule: "nosettle", fences: true, limit: 4000},
 	{rule: "volatilefence", fences: true, limit: 4000},
 	{rule: "unfencedjoiner", fences: true, reshape: true, limit: 4000},
