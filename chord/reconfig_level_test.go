@@ -60,6 +60,34 @@ func TestLevelRisesWithTheLastMember(t *testing.T) {
 	}
 }
 
+// TestLevelStopsAtWhatAClientKnows: members that skip a version do not shut out a client that runs it.
+func TestLevelStopsAtWhatAClientKnows(t *testing.T) {
+	t.Parallel()
+	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
+		if cfg.Memory, cfg.DataDir = false, dirs[i]; i == 0 {
+			cfg.level = 1
+		}
+	})
+	for _, n := range nodes {
+		waitReady(t, n)
+	}
+	seeds := []string{nodes[1].GossipAddr()}
+	client := openNode(t, Config{Name: "between", Role: RoleClient, Seeds: seeds, level: 2, Version: "0.2.0"})
+	waitReady(t, client)
+	for _, n := range nodes {
+		eventually(t, func() bool { return len(n.gossip.Members()) == 4 }, "%s knows the client", n.cfg.Name)
+	}
+	require.NoError(t, nodes[0].Close())
+	waitReady(t, openNode(t, Config{Name: "m0", DataDir: dirs[0], Seeds: seeds}))
+
+	eventually(t, func() bool { return nodes[1].atLevel(2) }, "the level rises")
+	require.Equal(t, 2, status(t, nodes[1]).Level)
+	put(t, client, "k", "v")
+	require.NoError(t, client.Close())
+	eventually(t, func() bool { return nodes[1].atLevel(ring.Level) }, "it rises again without the client")
+}
+
 // TestFoundingTakesTheLowestLevel: new members alone begin with all that they can do.
 func TestFoundingTakesTheLowestLevel(t *testing.T) {
 	t.Parallel()

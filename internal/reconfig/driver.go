@@ -26,7 +26,7 @@ type Ring interface {
 	// Ask asks the members of a configuration how far they are. Who does not answer in time
 	// is left out.
 	Ask(*ring.Configuration) map[ring.ID]Answer
-	// Raises reports whether the ring could have a higher level, as far as gossip tells.
+	// Raises reports whether the ring could have the next level, as far as gossip tells.
 	Raises(*ring.Configuration) bool
 	// Read reads the ring's register. It returns nil where the founded configuration was
 	// never changed.
@@ -206,7 +206,7 @@ func (d *Driver) dueToLook(now time.Time, pause time.Duration) bool {
 	return true
 }
 
-// raise gives the ring the highest level that all of its members know.
+// raise gives the ring the highest level that all of its members and clients know.
 func (d *Driver) raise(r Ring, conf *ring.Configuration) error {
 	if conf.Level >= d.Level || !r.Raises(conf) {
 		return nil
@@ -219,6 +219,9 @@ func (d *Driver) raise(r Ring, conf *ring.Configuration) error {
 			return nil
 		}
 		level = min(level, ring.Understood(a.Level))
+	}
+	for level > conf.Level+1 && !r.Raises(conf.Raise(level-1)) {
+		level-- // a client may know the next level and not the one after it
 	}
 	if level <= conf.Level {
 		return nil
