@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"strconv"
-	"strings"
 )
 
 // Pebble takes what is not as it was written in the newest log for the log's end,
@@ -45,8 +43,7 @@ func (s *Store) checkLog() error {
 	}
 	newest, name := uint64(0), ""
 	for _, n := range names {
-		digits, isLog := strings.CutSuffix(n, logSuffix)
-		if number, err := strconv.ParseUint(digits, 10, 64); isLog && err == nil && number >= newest {
+		if number, isLog := fileNumber(n, logSuffix); isLog && number >= newest {
 			newest, name = number, n
 		}
 	}

@@ -5,11 +5,8 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -132,21 +129,6 @@ func (s *Store) resizeReserve() {
 		if err := r.grow(); err != nil {
 			s.log.Debug("cannot extend the disk reserve", "error", err)
 			return
-		}
-	}
-}
-
-// trimLogs is the last resort for opening a directory without a reserve on a full disk, such as
-// one of an older version. It frees the space that is preallocated behind the end of each log.
-func (s *Store) trimLogs() {
-	if s.opts.FS != vfs.Default || s.volume.reserve.bytes() > 0 || !s.Space().critical() {
-		return
-	}
-	dir := s.dir.join(databaseName)
-	entries, _ := os.ReadDir(dir) // opening the database reports what is wrong with it
-	for _, entry := range entries {
-		if info, err := entry.Info(); err == nil && strings.HasSuffix(entry.Name(), logSuffix) {
-			_ = os.Truncate(filepath.Join(dir, entry.Name()), info.Size())
 		}
 	}
 }

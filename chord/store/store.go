@@ -147,8 +147,9 @@ func (s *Store) openDatabase() error {
 	var err error
 	if ready {
 		s.makePrivate()
-		s.trimLogs()
-		err = s.checkLog()
+		if err = s.checkLog(); err == nil {
+			err = s.removeLeftovers(cache)
+		}
 	} else {
 		err = s.createDatabase(cache)
 	}
