@@ -39,7 +39,7 @@ type disk struct {
 
 	volume    *volume
 	abandoned atomic.Pointer[time.Time] // when a compaction last did not fit
-	urgent    atomic.Bool               // a step of the store's own compaction is under way
+	step      atomic.Pointer[step]      // the one under way, or nil
 }
 
 var _ vfs.FS = (*disk)(nil)

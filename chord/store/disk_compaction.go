@@ -1,7 +1,10 @@
 package store
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -17,15 +20,40 @@ const (
 	noRoomBackoff = 10 * time.Second
 	// backoffPoll is how soon that pause ends when the store asks for a compaction itself.
 	backoffPoll = 50 * time.Millisecond
+	// stepAttempts is how many compactions may be abandoned while a step waits for its own.
+	stepAttempts = 3
 )
 
-// backOff delays a compaction after one was abandoned. Pebble prefers the store's own steps, so
-// the pause ends when one of them waits.
+// step is a compaction that the store has asked for. Pebble runs its own compactions first, so one
+// of those that never fits would keep the step waiting for ever. The step gives up instead.
+type step struct {
+	abandoned atomic.Int32
+	giveUp    context.CancelCauseFunc
+}
+
+// runStep runs compact as a step. Only one runs at a time.
+func (d *disk) runStep(ctx context.Context, compact func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	d.step.Store(&step{giveUp: cancel})
+	defer d.step.Store(nil)
+	err := compact(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), ErrNoRoom) {
+		return ErrNoRoom
+	}
+	return err
+}
+
+// abandonedWithin reports whether a compaction did not fit in the last period.
+func (d *disk) abandonedWithin(period time.Duration) bool {
+	at := d.abandoned.Load()
+	return at != nil && time.Since(*at) <= period
+}
+
+// backOff delays a compaction after one was abandoned. A step may be waiting behind it, so
+// the pause ends when one begins.
 func (d *disk) backOff() {
-	for !d.urgent.Load() && !d.frozen() {
-		if at := d.abandoned.Load(); at == nil || time.Since(*at) > noRoomBackoff {
-			return
-		}
+	for d.step.Load() == nil && !d.frozen() && d.abandonedWithin(noRoomBackoff) {
 		select {
 		case <-time.After(backoffPoll):
 		case <-d.closed:
@@ -38,7 +66,7 @@ func (d *disk) backOff() {
 // exhausted store takes no values, so its own steps, which are the way out, may use nearly all.
 func (d *disk) flushRoom() uint64 {
 	room := d.volume.atOpen.scale(memTableBytes * 3 / 2)
-	if d.urgent.Load() && d.volume.exhausted.Load() {
+	if d.step.Load() != nil && d.volume.exhausted.Load() {
 		return room / 8
 	}
 	return room
@@ -71,5 +99,8 @@ func (f *compactionFile) Write(p []byte) (int, error) {
 func (f *compactionFile) abandon() error {
 	now := time.Now()
 	f.d.abandoned.Store(&now)
+	if s := f.d.step.Load(); s != nil && s.abandoned.Add(1) >= stepAttempts {
+		s.giveUp(ErrNoRoom)
+	}
 	return ErrNoRoom
 }

@@ -165,9 +165,12 @@ func (s *Store) compactRange(ctx context.Context, r keyRange) error {
 	defer s.release()
 	s.compactor.garbage.clear(r)
 	s.updateExhaustion()
-	s.disk.urgent.Store(true)
-	err := s.db.Compact(ctx, []byte(r.start), []byte(r.end), false)
-	s.disk.urgent.Store(false)
+	if s.clogged() {
+		return ErrNoRoom
+	}
+	err := s.disk.runStep(ctx, func(ctx context.Context) error {
+		return s.db.Compact(ctx, []byte(r.start), []byte(r.end), false)
+	})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoRoom) {
 		s.disk.fail(fmt.Errorf("compact: %w", err))
 	}
@@ -176,6 +179,15 @@ func (s *Store) compactRange(ctx context.Context, r keyRange) error {
 		return failed
 	}
 	return err
+}
+
+// clogged reports whether steps must pause. Each begins with a flush, and while no compaction fits,
+// those tables pile up until Pebble stops all writes, deletes included. Pebble keeps trying its own
+// compaction, which clears the pile once there is space.
+func (s *Store) clogged() bool {
+	const margin = 4 // for the flushes of full memtables
+	return s.disk.abandonedWithin(2*noRoomBackoff) && s.volume.measure().Full() &&
+		s.db.Metrics().Levels[0].Sublevels >= stopWritesL0-margin
 }
 
 // awaitRemovals waits, for a second at most, until Pebble has removed the tables that it no

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -146,4 +147,27 @@ func TestGarbageSamplesAreBounded(t *testing.T) {
 		total += s.bytes
 	}
 	require.EqualValues(t, keys*garbageQuantum, total)
+}
+
+// TestDeletesGoOnWhileNoCompactionFits has Pebble retry a compaction of its own, which it prefers
+// to the store's steps. The steps must give up, and their flushes must not pile up until Pebble
+// stops all writes.
+func TestDeletesGoOnWhileNoCompactionFits(t *testing.T) {
+	s, disk := openWithBulk(t)
+	require.NoError(t, s.Reclaim(t.Context()))
+	for s.volume.reserve.shrink() {
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), deadline)
+	defer cancel()
+	for range stopWritesL0 + 2 {
+		disk.SetFree(100 << 10)
+		bury(t, s, 0, 1)
+		all := keyRange{start: "\x00", end: "\xff"}
+		require.ErrorIs(t, s.inTurn(ctx, func() error { return s.compactRange(ctx, all) }), ErrNoRoom)
+	}
+	require.Less(t, int(s.db.Metrics().Levels[0].Sublevels), stopWritesL0)
+
+	disk.SetFree(40 << 20)
+	require.NoError(t, s.Reclaim(ctx))
+	requireBulk(t, s, 1, bulkKeys)
 }
