@@ -8,6 +8,8 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // ErrNoRoom says that a compaction was abandoned because its output did not fit on the disk.
@@ -163,10 +165,15 @@ func (s *Store) compactRange(ctx context.Context, r keyRange) error {
 		return err
 	}
 	defer s.release()
-	s.compactor.garbage.clear(r)
+	if !s.HasCuts() { // otherwise the garbage may outlive this step
+		s.compactor.garbage.clear(r)
+	}
 	s.updateExhaustion()
 	if s.clogged() {
 		return ErrNoRoom
+	}
+	if err := s.touchPinned(r); err != nil {
+		return err
 	}
 	err := s.disk.runStep(ctx, func(ctx context.Context) error {
 		return s.db.Compact(ctx, []byte(r.start), []byte(r.end), false)
@@ -179,6 +186,26 @@ func (s *Store) compactRange(ctx context.Context, r keyRange) error {
 		return failed
 	}
 	return err
+}
+
+// touchPinned makes the next compaction of a range rewrite its tables if they hold values that were
+// kept for a cut. Pebble rewrites a table of the last level only when something newer overlaps it.
+// So this deletes Pebble's range keys there, which changes nothing: the store has none.
+func (s *Store) touchPinned(r keyRange) error {
+	start, end := []byte(r.start), []byte(r.end)
+	levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(start, end))
+	if err != nil {
+		s.disk.fail(fmt.Errorf("read the properties of the tables: %w", err))
+		return s.disk.err()
+	}
+	if !slices.ContainsFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool { return t.Properties.SnapshotPinnedKeys > 0 }) {
+		return nil
+	}
+	b := s.db.NewBatch()
+	if err := b.RangeKeyDelete(start, end, nil); err != nil {
+		return errors.Join(err, b.Close())
+	}
+	return s.apply(b)
 }
 
 // clogged reports whether steps must pause. Each begins with a flush, and while no compaction fits,

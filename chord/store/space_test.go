@@ -171,3 +171,24 @@ func TestDeletesGoOnWhileNoCompactionFits(t *testing.T) {
 	require.NoError(t, s.Reclaim(ctx))
 	requireBulk(t, s, 1, bulkKeys)
 }
+
+// TestValuesKeptForACutAreFreed lets a compaction move deleted values into the last level while a
+// cut reads them. Pebble never compacts that level by itself.
+func TestValuesKeptForACutAreFreed(t *testing.T) {
+	s, _ := openWithBulk(t)
+	cut, err := s.Cut()
+	require.NoError(t, err)
+	bury(t, s, 10, bulkKeys)
+	require.NoError(t, s.Reclaim(t.Context()))
+	require.Greater(t, tableSpace(s), int64(bulkKeys*bulkBytes))
+	cut.Close()
+
+	require.NoError(t, s.collect(t.Context(), lazyRatio, nil))
+	require.Less(t, tableSpace(s), int64(bulkKeys*bulkBytes/4), "by itself")
+	require.NoError(t, s.Reclaim(t.Context()))
+	require.Less(t, tableSpace(s), int64(11*bulkBytes))
+	requireBulk(t, s, 0, 10)
+	_, found, err := s.Load(bulkKey(10))
+	require.NoError(t, err)
+	require.True(t, found, "the tombstone stays")
+}
