@@ -20,15 +20,16 @@ import (
 // old value once more, so a large delete writes as much as it deletes. The committer lets it use
 // a quarter of what is left, and then waits until the earlier copies are gone.
 const (
-	lazyRatio      = 4
-	eagerRatio     = 32
-	anyGarbage     = math.MaxUint64
-	lazyInterval   = 30 * time.Second
-	eagerInterval  = 5 * time.Second
-	measureEvery   = 256 << 10 // bytes written
-	fullPassRest   = time.Hour
-	fullPassRetry  = time.Minute
-	exhaustedBelow = 2 * memTableBytes // of usable space, on a large disk
+	lazyRatio       = 4
+	eagerRatio      = 32
+	anyGarbage      = math.MaxUint64
+	lazyInterval    = 30 * time.Second
+	eagerInterval   = 5 * time.Second
+	longestThrottle = time.Second
+	measureEvery    = 256 << 10 // bytes written
+	fullPassRest    = time.Hour
+	fullPassRetry   = time.Minute
+	exhaustedBelow  = 2 * memTableBytes // of usable space, on a large disk
 )
 
 type compactor struct {
@@ -103,12 +104,28 @@ func (s *Store) throttle(written uint64) {
 		}
 	}
 	if c.uncollected += written; space.critical() && c.uncollected >= s.volume.usable(space)/4 {
-		c.uncollected = 0
 		s.measures.count("stalls")
-		// After ErrNoRoom, Exhausted stops the large writes. The next batch reports any other error.
-		_ = s.collect(s.running, anyGarbage, func() bool { return !s.volume.measure().critical() })
+		if s.makeRoom(longestThrottle) {
+			c.uncollected = 0
+		}
 	}
 	s.checkExhaustion()
+}
+
+// makeRoom runs steps until space is no longer critical or no garbage is known, and then reports
+// true. After limit it begins no further step: small deletes and reads wait for the committer too,
+// and a member whose committer does not return says that its disk has stalled.
+func (s *Store) makeRoom(limit time.Duration) (done bool) {
+	start, first, done := time.Now(), true, true
+	// After ErrNoRoom, Exhausted stops the large writes. The next batch reports any other error.
+	_ = s.collect(s.running, anyGarbage, func() bool {
+		if !s.volume.measure().critical() {
+			return true
+		}
+		done, first = first || time.Since(start) < limit, false
+		return !done
+	})
+	return done
 }
 
 // checkExhaustion updates what Exhausted reports.

@@ -192,3 +192,16 @@ func TestValuesKeptForACutAreFreed(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, found, "the tombstone stays")
 }
+
+// TestCommitterDoesNotWaitForAllGarbage has garbage in every range of a disk that stays full.
+func TestCommitterDoesNotWaitForAllGarbage(t *testing.T) {
+	s, disk := openWithBulk(t)
+	require.NoError(t, s.Reclaim(t.Context()))
+	for i := 0; i < bulkKeys; i += 10 {
+		bury(t, s, i, i+1)
+	}
+	disk.SetFree(2 << 20)
+	require.False(t, s.makeRoom(0), "it returns after one step")
+	require.True(t, s.makeRoom(deadline))
+	require.Empty(t, s.compactor.garbage.list())
+}
