@@ -11,6 +11,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/access"
 )
 
 // A long listing is read from a snapshot and is never in memory as items. Its index depends on
@@ -51,10 +52,14 @@ func (h *Handler) kvList(w http.ResponseWriter, r *http.Request, asked query, q 
 	return h.writePage(w, r, q, page, index)
 }
 
-// streamer returns who lists from snapshots, nil unless there is one and the caller may read all
-// under the prefix.
+// streamer returns the backend if it can list from a snapshot and the caller may read everything
+// under the prefix, and nil otherwise.
 func (h *Handler) streamer(ctx context.Context, prefix string) backend.StreamLister {
-	if from, ok := h.own.(backend.StreamLister); ok && !h.ordered && h.mayTake(ctx, false, prefix) == nil {
+	from, ok := h.own.(backend.StreamLister)
+	if !ok || h.ordered {
+		return nil
+	}
+	if r, err := callerOf(ctx).rights(ctx); err == nil && r.MayAll(access.Read, access.Key, prefix) {
 		return from
 	}
 	return nil

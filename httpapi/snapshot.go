@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/access"
 	"github.com/chord-plugin/chord-plugin/internal/keylines"
 	"github.com/chord-plugin/chord-plugin/internal/snapshots"
 )
@@ -81,21 +80,6 @@ func (h *Handler) streamed(a func(s *steady, r *http.Request) error) http.Handle
 		}
 		writeError(w, asError(err, "", !isRead(r.Method)))
 	})
-}
-
-// mayTake returns an error unless the caller may have the keys under a prefix, or with whole
-// all that the ring holds, tokens included.
-func (h *Handler) mayTake(ctx context.Context, whole bool, prefix string) error {
-	r, err := callerOf(ctx).rights(ctx)
-	switch {
-	case err != nil:
-		return err
-	case whole && !r.May(access.Write, access.Tokens, ""):
-		return denied(r, access.Write, access.Tokens, "")
-	case !r.MayAll(access.Read, access.Key, prefix):
-		return denied(r, access.Read, access.Key, prefix)
-	}
-	return nil
 }
 
 // takeSnapshot answers GET /v1/snapshot.

@@ -164,7 +164,7 @@ func (k *Keeper) hurry(ctx context.Context, now time.Time) bool {
 }
 
 // between returns the time from a to b. The wall clock counts too, because the monotonic clock
-// stands still while the machine is suspended.
+// does not advance while the machine is suspended.
 func between(a, b time.Time) time.Duration {
 	return max(b.Sub(a), b.Round(0).Sub(a.Round(0)))
 }
