@@ -56,9 +56,8 @@ func (e *entrant) Install(conf *ring.Configuration) error {
 func (e *entrant) Reconfigure(conf *ring.Configuration) {
 	st := e.node.ring.Load()
 	e.next = e.node.newState(conf, st.drivers)
-	if conf.Continues(st.placement.Configuration()) {
-		e.next.term = st.term
-	} else {
+	continues := conf.Continues(st.placement.Configuration())
+	if !continues {
 		st.term.next.Store(conf) // before any shard answers by it
 	}
 	for _, d := range e.next.drivers {
@@ -66,7 +65,12 @@ func (e *entrant) Reconfigure(conf *ring.Configuration) {
 			if d.shard.Epoch() < conf.Epoch { // else: from a try that was cut short
 				d.shard.Reconfigure(now, e.next.placement)
 			}
+			// After such a try the shards may have begun the term in an epoch that the node skips.
+			e.next.term.epoch = d.shard.Term()
 		})
+	}
+	if continues {
+		e.next.term = st.term
 	}
 }
 

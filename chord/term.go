@@ -17,7 +17,7 @@ import (
 // deletes a key only at the index that it saw, and cleaning up after a session or a transaction
 // touches only keys that name it.
 type term struct {
-	// epoch is the first one of the term that the node entered; see register.Shard.Term.
+	// epoch is the first one of the term that the node's shards entered; see register.Shard.Term.
 	epoch uint64
 	// next is the configuration that ended the term, or nil.
 	next atomic.Pointer[ring.Configuration]
