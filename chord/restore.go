@@ -24,18 +24,22 @@ func beingRestored(conf *ring.Configuration) error {
 
 // Restore implements backend.Restorer.
 func (n *Node) Restore(ctx context.Context, opts backend.RestoreOptions, entries func(take func(*backend.Entry) error) error) (keys int, err error) {
-	return n.RestoreWithRecords(ctx, opts, entries, nil)
+	keys, _, err = n.RestoreWithRecords(ctx, opts, entries, nil)
+	return keys, err
 }
 
 // RestoreWithRecords is Restore for a snapshot that has records too. It calls records when all
 // keys are written, before the ring serves again. ChangeRecords with the context that records is
 // given takes effect only while this restore owns the ring.
-func (n *Node) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions, entries func(take func(*backend.Entry) error) error, records func(ctx context.Context) error) (keys int, err error) {
+//
+// It also returns the names of the members that were down. Each may hold an unacknowledged write
+// from before the restore, which can still appear under a key that the snapshot lacks.
+func (n *Node) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions, entries func(take func(*backend.Entry) error) error, records func(ctx context.Context) error) (keys int, missed []string, err error) {
 	if _, err := n.serving(ctx, ""); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	if !n.atLevel(largeLevel) {
-		return 0, backend.Errorf(backend.NotReady, "", "members of an older version would serve a half-restored ring; upgrade them first (see the ring's level)")
+		return 0, nil, backend.Errorf(backend.NotReady, "", "members of an older version would serve a half-restored ring; upgrade them first (see the ring's level)")
 	}
 	r := restoreRing{n, ctx}
 	req := restore.Request{Name: restoreName(n.cfg.Name), Replace: opts.Replace}
@@ -52,9 +56,11 @@ func (n *Node) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptio
 	}
 	res, err := restore.Run(r, req)
 	for _, member := range res.Missed {
-		n.log.Warn("a member was down during the restore; an unacknowledged write that only it accepted may still appear, unless it starts with an empty data directory", "member", n.nameOf(member))
+		name := n.nameOf(member)
+		missed = append(missed, name)
+		n.log.Warn("a member was down during the restore; an unacknowledged write that only it accepted may still appear, unless it starts with an empty data directory", "member", name)
 	}
-	return res.Keys, err
+	return res.Keys, missed, err
 }
 
 // restoreName returns a new name for a restore, which tells operators when and where it began.
@@ -66,10 +72,11 @@ func restoreName(node string) string {
 
 // Restore is Node's.
 func (i *Instance) Restore(ctx context.Context, opts backend.RestoreOptions, entries func(take func(*backend.Entry) error) error) (keys int, err error) {
-	return i.RestoreWithRecords(ctx, opts, entries, nil)
+	keys, _, err = i.RestoreWithRecords(ctx, opts, entries, nil)
+	return keys, err
 }
 
 // RestoreWithRecords is Node's.
-func (i *Instance) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions, entries func(take func(*backend.Entry) error) error, records func(ctx context.Context) error) (keys int, err error) {
+func (i *Instance) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions, entries func(take func(*backend.Entry) error) error, records func(ctx context.Context) error) (keys int, missed []string, err error) {
 	return i.Node().RestoreWithRecords(ctx, opts, entries, records) // no second try: entries can be read only once
 }

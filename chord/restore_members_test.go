@@ -39,8 +39,9 @@ func TestRestoreAtAClientWhileAMemberIsDown(t *testing.T) {
 	waitReady(t, client)
 	put(t, client, "old", "old")
 	require.NoError(t, nodes[2].Close())
-	_, err := client.Restore(within(t, 3*limit), replacing, backup("saved", nil))
+	_, missed, err := client.RestoreWithRecords(within(t, 3*limit), replacing, backup("saved", nil), nil)
 	require.NoError(t, err)
+	require.Contains(t, missed, "m2")
 	require.Equal(t, map[string]int{"saved": backupKeys}, served(t, hostAt(t, client)))
 }
 

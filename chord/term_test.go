@@ -165,7 +165,7 @@ func TestOvertakenRestoreWritesNoRecords(t *testing.T) {
 	t.Parallel()
 	nodes := openRing(t, 3)
 	ctx := within(t, 3*limit)
-	_, err := nodes[0].RestoreWithRecords(ctx, replacing, backup("first", nil), func(owning context.Context) error {
+	_, _, err := nodes[0].RestoreWithRecords(ctx, replacing, backup("first", nil), func(owning context.Context) error {
 		_, err := nodes[1].Restore(ctx, replacing, backup("second", nil))
 		require.NoError(t, err)
 		return nodes[0].ChangeRecords(owning, []backend.TxnOp{{Verb: backend.VerbSet, Key: "token"}})

@@ -63,7 +63,7 @@ func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, er
 	if err != nil {
 		return nil, err
 	}
-	done := &Restored{}
+	done := &Restored{missed: resp.header.Get(headerMissed)}
 	done.Keys, err = strconv.Atoi(resp.header.Get(headerKeys))
 	if err == nil {
 		done.Tokens, err = strconv.Atoi(resp.header.Get(headerTokens))

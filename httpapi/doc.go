@@ -153,7 +153,8 @@
 // keys first, and restores tokens and policies only with ?tokens. ?abandon takes no body and
 // leaves an empty ring. A snapshot of up to 64 MiB is checked to its end before anything is
 // changed; check a larger one yourself before you give ?replace. Neither request has a deadline
-// as long as bytes flow.
+// as long as bytes flow. If members were down during a restore, X-Chord-Missed-Members has their
+// names, percent-encoded and separated by spaces; see Restored.MissedMembers.
 //
 // # Browsers
 //

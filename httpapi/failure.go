@@ -24,6 +24,7 @@ const (
 	headerOps      = "X-Chord-Error-Ops"
 	headerKeys     = "X-Chord-Keys"
 	headerTokens   = "X-Chord-Tokens"
+	headerMissed   = "X-Chord-Missed-Members"
 
 	headerToken = "X-Consul-Token"
 )

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/access"
@@ -21,6 +23,29 @@ const checkedFirst = 64 << 20
 // Restored says what came out of a snapshot.
 type Restored struct {
 	Keys, Tokens int
+	// missed is the value of headerMissed. A slice would make Restored incomparable.
+	missed string
+}
+
+// MissedMembers returns the names of the members that were down during the restore. Each may hold an
+// unacknowledged write from before it, which can still appear under a key that the snapshot lacks.
+func (r *Restored) MissedMembers() (names []string) {
+	for name := range strings.FieldsSeq(r.missed) {
+		if plain, err := url.PathUnescape(name); err == nil {
+			name = plain
+		}
+		names = append(names, name)
+	}
+	return names
+}
+
+// encodeMissed returns the value of headerMissed: percent-encoded names, separated by spaces.
+func encodeMissed(names []string) string {
+	encoded := make([]string, len(names))
+	for i, name := range names {
+		encoded[i] = url.PathEscape(name)
+	}
+	return strings.Join(encoded, " ")
 }
 
 // entries hands out the keys of a snapshot; see backend.Restorer.
@@ -28,8 +53,9 @@ type entries = func(take func(*backend.Entry) error) error
 
 // recordRestorer is a backend.Restorer that writes records as part of a restore: it calls records
 // after all keys, with a context whose changes take effect only while that restore owns the ring.
+// It names the members that were down.
 type recordRestorer interface {
-	RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions, keys entries, records func(context.Context) error) (int, error)
+	RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions, keys entries, records func(context.Context) error) (restored int, missed []string, err error)
 }
 
 // restoreQuery holds the parameters of PUT /v1/snapshot.
@@ -106,7 +132,8 @@ func (h *Handler) restoreSnapshot(s *steady, r *http.Request) error {
 		}
 		return err
 	}
-	done.Keys, err = restoreInto(ctx, into, backend.RestoreOptions{Replace: q.replace}, keys, records)
+	var missed []string
+	done.Keys, missed, err = restoreInto(ctx, into, backend.RestoreOptions{Replace: q.replace}, keys, records)
 	switch {
 	case q.abandon && backend.CodeOf(err) == backend.Invalid: // whose advice to replace would lose the keys
 		return backend.Errorf(backend.Invalid, "", "the ring holds keys; nothing was changed. It serves them, so there is no restore to abandon")
@@ -119,21 +146,25 @@ func (h *Handler) restoreSnapshot(s *steady, r *http.Request) error {
 	}
 	s.Header().Set(headerKeys, strconv.Itoa(done.Keys))
 	s.Header().Set(headerTokens, strconv.Itoa(done.Tokens))
+	if len(missed) > 0 {
+		s.Header().Set(headerMissed, encodeMissed(missed))
+	}
 	writeBody(s, http.StatusOK, nil) // Consul's client does not close a longer one
 	return nil
 }
 
 // restoreInto restores keys and then records, before the backend serves again.
-func restoreInto(ctx context.Context, into backend.Restorer, opts backend.RestoreOptions, keys entries, records func(context.Context) error) (int, error) {
+func restoreInto(ctx context.Context, into backend.Restorer, opts backend.RestoreOptions, keys entries, records func(context.Context) error) (restored int, missed []string, err error) {
 	if into, ok := into.(recordRestorer); ok {
 		return into.RestoreWithRecords(ctx, opts, keys, records)
 	}
-	return into.Restore(ctx, opts, func(take func(*backend.Entry) error) error {
+	restored, err = into.Restore(ctx, opts, func(take func(*backend.Entry) error) error {
 		if err := keys(take); err != nil {
 			return err
 		}
 		return records(ctx)
 	})
+	return restored, nil, err
 }
 
 // upload is a snapshot in the body of a request.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
@@ -98,6 +99,13 @@ func (a *asking) watchKeys(ctx context.Context, agent *httpapi.Client) (stop fun
 	}
 }
 
+// missedWarning takes the names of the members that a restore could not clear.
+const missedWarning = `warning: down during the restore: %s
+A write from before the restore that was never acknowledged may have reached only such a
+member. It can still appear, under a key that the snapshot lacks. To rule that out, start
+the member with an empty data directory (see "Replace a member's data" in docs/backups.md).
+`
+
 func (a *asking) restoreSnapshot(ctx context.Context, req httpapi.RestoreRequest, left leftOut) error {
 	return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 		stop := a.watchKeys(ctx, agent)
@@ -105,8 +113,12 @@ func (a *asking) restoreSnapshot(ctx context.Context, req httpapi.RestoreRequest
 		if err = errors.Join(err, stop()); err != nil {
 			return err
 		}
+		missed := append([]string{}, done.MissedMembers()...) // never null in JSON
+		if len(missed) > 0 {
+			fmt.Fprintf(a.stderr, missedWarning, strings.Join(missed, ", "))
+		}
 		if a.json {
-			return printJSON(a.stdout, map[string]any{"keys": done.Keys, "tokens": done.Tokens, "left_out": left})
+			return printJSON(a.stdout, map[string]any{"keys": done.Keys, "tokens": done.Tokens, "left_out": left, "missed_members": missed})
 		}
 		text := fmt.Sprintf("restored: %s, %s\n", count(done.Keys, "key"), count(done.Tokens, "token"))
 		if left.Records > 0 {
