@@ -163,11 +163,14 @@ func (x *run) rename(name string, patience time.Duration) error {
 			return overtaken()
 		}
 		if why != nil {
-			if x.Now() > end || x.Sleep(retryPause) != nil {
-				return why
+			if x.Now() <= end && x.Sleep(retryPause) == nil {
+				why = nil
+				continue
 			}
-			why = nil
-			continue
+			if proposed > conf.Epoch && conf.Restoring == "" { // a minority may have accepted the name
+				return annotate(why, "", "; no key was changed, but the ring may still stop for this restore: if chord-plugin status says so, run it again")
+			}
+			return why
 		}
 		if conf.Joint() {
 			why = backend.Errorf(backend.NotReady, "", "a change of the ring is under way; restore when it is over")
