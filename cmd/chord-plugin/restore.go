@@ -24,7 +24,9 @@ FILE is checked to its end before anything is changed. With - as FILE the snapsh
 from standard input, and is kept in an encrypted temporary file meanwhile.
 
 If a restore into an empty ring fails, the ring is empty again. Otherwise run the command
-again, or with -abandon in place of FILE, which leaves an empty ring.`
+again, or give the restore up with -abandon alone, which deletes what it has written and
+leaves an empty ring. That never deletes the keys of a ring that serves, unless you add
+-replace.`
 	c.most = 1
 	a := c.snapshotFlags().changing()
 	req := httpapi.RestoreRequest{}
