@@ -3,10 +3,15 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
+
+// treeTimeout is the default timeout of a recursive delete. On full disks it may have to wait for
+// compactions, and half a minute for a write that too few owners had room for.
+const treeTimeout = 2 * time.Minute
 
 // deletedTree is what a recursive delete prints with -json.
 type deletedTree struct {
@@ -20,7 +25,8 @@ func newDelete(s *streams) *command {
 begins with KEY, as a/ for all in the folder a; thousands of keys go one by one, and
 so do more than 32 MiB of values while a disk is full.`
 	c.least, c.most = 1, 1
-	a := askingFlags(s, c.flags).changing()
+	a := askingFlagsFor(s, c.flags, defaultTimeout,
+		fmt.Sprintf("give up after this `DURATION`. Default: %v, with -recurse %v", defaultTimeout, treeTimeout)).changing()
 	var cas condition
 	c.flags.Var(&cas, "cas", casUsage)
 	recurse := c.flags.Bool("recurse", false, "delete every key that begins with KEY")
@@ -33,6 +39,9 @@ so do more than 32 MiB of values while a disk is full.`
 			return usagef("-yes: it confirms -recurse with an empty KEY; leave it out")
 		case *recurse && args[0] == "" && !*yes:
 			return usagef("KEY is empty, and every key begins so; to delete all that there is add -yes")
+		}
+		if *recurse && len(c.given("timeout")) == 0 {
+			a.timeout = treeTimeout
 		}
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 			if *recurse {
