@@ -40,6 +40,8 @@ type disk struct {
 	volume    *volume
 	abandoned atomic.Pointer[time.Time] // when a compaction last did not fit
 	step      atomic.Pointer[step]      // the one under way, or nil
+	compacted atomic.Pointer[time.Time] // when a compaction last wrote, roughly
+	starved   atomic.Int32              // writes that wait for the space of compactions
 }
 
 var _ vfs.FS = (*disk)(nil)
@@ -193,14 +195,18 @@ type diskFile struct {
 }
 
 func (f *diskFile) Write(p []byte) (int, error) {
-	return len(p), f.d.change("write", f.name, func() error { return f.writeAll(p) })
+	rest := p
+	return len(p), f.d.change("write", f.name, func() error {
+		return f.d.evictCompactions(func() error { return f.writeAll(&rest) })
+	})
 }
 
-// writeAll continues a write that a full disk has cut short, with space from the reserve.
-func (f *diskFile) writeAll(p []byte) error {
+// writeAll continues a write that a full disk has cut short, with space from the reserve. It
+// leaves in p what was not written.
+func (f *diskFile) writeAll(p *[]byte) error {
 	return f.d.volume.reserve.retry(func() error {
-		n, err := f.File.Write(p)
-		p = p[max(n, 0):]
+		n, err := f.File.Write(*p)
+		*p = (*p)[max(n, 0):]
 		return err
 	})
 }

@@ -22,6 +22,10 @@ const (
 	backoffPoll = 50 * time.Millisecond
 	// stepAttempts is how many compactions may be abandoned while a step waits for its own.
 	stepAttempts = 3
+	// removalPoll is how often the store checks whether Pebble has removed files.
+	removalPoll = 2 * time.Millisecond
+	// evictionTime is how long a compaction may take to end and to have its files removed.
+	evictionTime = 5 * time.Second
 )
 
 // step is a compaction that the store has asked for. Pebble runs its own compactions first, so one
@@ -72,6 +76,22 @@ func (d *disk) flushRoom() uint64 {
 	return room
 }
 
+// evictCompactions runs a write that cannot be abandoned, such as a flush. If that finds the disk
+// full while a compaction holds space, it has compactions abandoned and continues when Pebble has
+// removed their files.
+func (d *disk) evictCompactions(write func() error) error {
+	err := write()
+	if at := d.compacted.Load(); !outOfSpace(err) || at == nil || time.Since(*at) > evictionTime {
+		return err
+	}
+	d.starved.Add(1)
+	defer d.starved.Add(-1)
+	for start := time.Now(); outOfSpace(err) && !d.frozen() && time.Since(start) < evictionTime; err = write() {
+		<-time.After(removalPoll)
+	}
+	return err
+}
+
 // compactionFile is the output of a compaction.
 type compactionFile struct {
 	*diskFile
@@ -82,13 +102,19 @@ func (f *compactionFile) Write(p []byte) (int, error) {
 	if f.d.frozen() {
 		return len(p), nil
 	}
+	if f.d.starved.Load() > 0 {
+		return 0, f.abandon()
+	}
 	if f.allowance -= len(p); f.allowance < 0 {
 		f.allowance = measureEvery
+		now := time.Now()
+		f.d.compacted.Store(&now)
 		if v := f.d.volume; v.usable(v.measure()) < f.d.flushRoom()+uint64(len(p)) {
 			return 0, f.abandon()
 		}
 	}
-	if err := f.writeAll(p); outOfSpace(err) {
+	rest := p
+	if err := f.writeAll(&rest); outOfSpace(err) {
 		return 0, f.abandon()
 	} else if err != nil {
 		f.d.fail(fmt.Errorf("write %s: %w", f.name, err))

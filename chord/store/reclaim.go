@@ -224,7 +224,7 @@ func (s *Store) awaitRemovals(ctx context.Context) {
 	defer cancel()
 	for ctx.Err() == nil && s.db.Metrics().Table.ObsoleteCount > 0 {
 		select {
-		case <-time.After(2 * time.Millisecond):
+		case <-time.After(removalPoll):
 		case <-ctx.Done():
 		}
 	}

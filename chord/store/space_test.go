@@ -205,3 +205,27 @@ func TestCommitterDoesNotWaitForAllGarbage(t *testing.T) {
 	require.True(t, s.makeRoom(deadline))
 	require.Empty(t, s.compactor.garbage.list())
 }
+
+// TestFlushTakesTheSpaceOfACompaction plays Pebble: a flush finds the disk full of a compaction's
+// output, which is removed only after the compaction has been abandoned.
+func TestFlushTakesTheSpaceOfACompaction(t *testing.T) {
+	quotaFS := quotafs.New(quota)
+	d := newDisk(newVolume(newDirectory(quotaFS, "")))
+	output, err := d.Create("output", compactionCategory)
+	require.NoError(t, err)
+	_, err = output.Write(make([]byte, 1<<20))
+	require.NoError(t, err)
+	quotaFS.SetFree(0)
+
+	flushed := make(chan error, 1)
+	go func() {
+		table, _ := d.Create("table", "flush")
+		_, _ = table.Write(make([]byte, 1<<19))
+		flushed <- errors.Join(table.Close(), d.err())
+	}()
+	require.Eventually(t, func() bool { return d.starved.Load() > 0 || d.frozen() }, deadline, time.Millisecond)
+	_, err = output.Write([]byte("more"))
+	require.ErrorIs(t, err, ErrNoRoom)
+	require.NoError(t, errors.Join(output.Close(), d.Remove("output")))
+	require.NoError(t, wait(t, flushed))
+}
