@@ -105,7 +105,7 @@ func (r *ringViews) Pages(ask map[ring.Node]*instant.PageRequest) map[ring.Node]
 
 // keepAlive renews all views until ctx ends. Members drop a view that nobody asks for, but
 // the spare views are needed when a member stops or two others differ. A reading that has stalled
-// renews nothing, so that it cannot pin the members' disk space for ever.
+// renews nothing, so that it cannot pin the members' disk space forever.
 func (r *ringViews) keepAlive(ctx context.Context) {
 	for pause(ctx, r.renew) == nil {
 		if r.active.Swap(false) {
@@ -215,7 +215,7 @@ func (n *Node) openInstant(ctx context.Context, plan instantPlan) (*instance, er
 		return nil, err
 	}
 	if !n.atLevel(largeLevel) {
-		return nil, backend.Errorf(backend.Invalid, "", "members of an older version can not take part; upgrade them first (see the ring's level)")
+		return nil, backend.Errorf(backend.Invalid, "", "members of an older version cannot take part; upgrade them first (see the ring's level)")
 	}
 	r := &ringViews{instantPlan: plan, node: n, ctx: ctx, id: rand.Uint64() | 1, st: st, asked: n.prompt(st), at: time.Now()}
 	r.pagesAhead = newPagesAhead(ctx, r.page)
