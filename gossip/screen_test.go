@@ -215,7 +215,7 @@ func nonsense(t *testing.T, keys [][]byte) {
 		defer c.Close()
 		_, _ = c.Write(b) // it may be refused by then
 		_, _ = udp.Write(b)
-		require.NoError(t, c.(*net.TCPConn).CloseWrite())
+		_ = c.(*net.TCPConn).CloseWrite() // This fails if the node has reset the connection.
 		require.NoError(t, c.SetReadDeadline(time.Now().Add(10*time.Second)))
 		_, _ = io.Copy(io.Discard, c) // until it has been dealt with
 	}

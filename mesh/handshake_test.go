@@ -304,7 +304,7 @@ func TestStrangers(t *testing.T) {
 			require.NoError(t, err)
 			_, err = io.WriteString(nc, tc.sends)
 			require.NoError(t, err)
-			require.NoError(t, nc.(*net.TCPConn).CloseWrite())
+			_ = nc.(*net.TCPConn).CloseWrite() // This fails if the mesh has reset the connection.
 			eventually(t, func() bool { return contains(log.String(), tc.text) }, tc.text)
 			nc.Close()
 
@@ -316,7 +316,7 @@ func TestStrangers(t *testing.T) {
 			require.NoError(t, err)
 			_, err = io.WriteString(nc, tc.sends)
 			require.NoError(t, err)
-			require.NoError(t, nc.(*net.TCPConn).CloseWrite())
+			_ = nc.(*net.TCPConn).CloseWrite() // This fails if the mesh has reset the connection.
 			eventually(t, func() bool { return contains(fmt.Sprint(m.Awaiting()), tc.text) }, "Awaiting says so")
 			nc.Close()
 		})
