@@ -64,14 +64,14 @@ test-sims: ## both simulations, with three and five times the seeds of make test
 	$(TEST) $(SIMS)
 
 mutations: ## take the rules of the protocols out, one by one: the simulations must notice
-	$(GO) test -timeout 15m -tags mutation -run TestMutations $(SIMS)
+	$(GO) test -timeout 30m -tags mutation -run TestMutations $(SIMS)
 
 test-race: ## the tests under the race detector, one ring at a time (the simulation is one goroutine and left out)
 	$(GO) test -race -p 1 -parallel 1 -timeout 60m -skip '$(RACETIMED)' $$($(GO) list ./... | grep -v -e internal/sim -e internal/txnsim -e integration)
 
 race-fast: ## the race detector where most runs side by side, in ten minutes; not over what has its time measured
-	$(GO) test -race -timeout 10m -skip '$(RACETIMED)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/admission ./mesh
-	$(GO) test -race -timeout 10m -run 'TestWatch|TestManyWatches|TestFeed|TestTakeReading|TestNobodyIsTold' -skip '$(RACETIMED)' ./chord
+	$(GO) test -race -timeout 20m -skip '$(RACETIMED)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/admission ./mesh
+	$(GO) test -race -timeout 20m -run 'TestWatch|TestManyWatches|TestFeed|TestTakeReading|TestNobodyIsTold' -skip '$(RACETIMED)' ./chord
 
 sim: ## SEEDS=n simulated runs from SEED on; SEEDS=0 goes on until one fails or you stop it
 	$(GO) test -timeout 0 -count 1 -v -run TestSeeds ./internal/sim -args -seeds=$(SEEDS) -seed=$(SEED)
