@@ -84,7 +84,7 @@ func shrunkProblem(members int) problem {
 		left = "1 member, which holds the only copy of each key"
 	}
 	return problem{"shrunk", fmt.Sprintf(
-		"the ring has shrunk to %s. Add members until there are %d. If this size is intended, set intended_members = %d at each member; SIGHUP applies it",
+		"the ring has shrunk to %s. Add members until there are %d. If this size is intended, set intended_members = %d at each member (an agent applies it on SIGHUP, a plugin when its host restarts)",
 		left, leastTolerant, members)}
 }
 
