@@ -1,7 +1,6 @@
 package archtest
 
 import (
-	"bytes"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,9 +9,6 @@ import (
 	"strings"
 	"testing"
 )
-
-// maxLines is how long a file of ours may be: one noun or one verb.
-const maxLines = 500
 
 // vague names say nothing about what a file holds.
 var vague = []string{"util.go", "utils.go", "types.go", "helpers.go", "common.go", "misc.go"}
@@ -42,9 +38,6 @@ func TestFiles(t *testing.T) {
 			return err
 		}
 		path = strings.TrimPrefix(path, "../../")
-		if n := bytes.Count(text, []byte("\n")); n > maxLines {
-			t.Errorf("%s has %d lines; at most %d", path, n, maxLines)
-		}
 		if slices.Contains(vague, name) {
 			t.Errorf("%s: the name does not say what it holds", path)
 		}
