@@ -1,0 +1,158 @@
+package chord
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/antientropy"
+	"github.com/chord-plugin/chord-plugin/internal/instant"
+	"github.com/chord-plugin/chord-plugin/internal/listing"
+	"github.com/chord-plugin/chord-plugin/internal/wiretest"
+	"github.com/chord-plugin/chord-plugin/mesh"
+)
+
+// A goldenCall ties the types of a call's request and reply to a golden file. The file is named
+// after the call's number and name and mentions no Go type, so types can be renamed and moved.
+type goldenCall struct {
+	number mesh.Type
+	file   string
+	check  func(f *wiretest.File)
+}
+
+func pinCall[Request, Reply any](number mesh.Type, name string) goldenCall {
+	return goldenCall{number, fmt.Sprintf("%02d-%s", number, name), func(f *wiretest.File) {
+		wiretest.Reflective[Request](mesh.Marshal, mesh.Unmarshal).Struct(f, "request")
+		wiretest.Reflective[Reply](mesh.Marshal, mesh.Unmarshal).Struct(f, "reply")
+	}}
+}
+
+// goldenCalls lists every call with the types that its handler decodes and returns.
+var goldenCalls = []goldenCall{
+	pinCall[[]byte, []byte](callConfiguration, "configuration"),
+	pinCall[prepareRing, promiseRing](callPrepareRing, "prepare-ring"),
+	pinCall[acceptRing, []byte](callAcceptRing, "accept-ring"),
+	pinCall[listing.ScanRequest, listing.ScanReply](callScan, "scan"),
+	pinCall[listing.ChangesRequest, listing.ChangesReply](callChanges, "changes"),
+	pinCall[string, inspectReply](callInspect, "inspect"),
+	pinCall[chainRequest, chainReply](callChain, "chain"),
+	pinCall[changeRequest, []byte](callChangeRing, "change-ring"),
+	pinCall[[]byte, progressReply](callProgress, "progress"),
+	pinCall[imposeRequest, []byte](callImpose, "impose"),
+	pinCall[pageRequest, pageReply](callPage, "page"),
+	pinCall[cellsRequest, cellsReply](callCells, "cells"),
+	pinCall[livesRequest, livesReply](callLives, "lives"),
+	pinCall[digestRequest, digestReply](callDigest, "digest"),
+	pinCall[comparedRequest, []byte](callCompared, "compared"),
+	pinCall[adoptRequest, adoptReply](callAdopt, "adopt"),
+	pinCall[tombstonesRequest, tombstonesReply](callTombstones, "tombstones"),
+	pinCall[feedRequest, feedReply](callFeed, "feed"),
+	pinCall[heldRequest, heldReply](callHeld, "held"),
+	pinCall[installFenceRequest, installFenceReply](callInstallFence, "install-fence"),
+	pinCall[fencedRequest, fencedReply](callFenced, "fenced"),
+	pinCall[struct{}, sessionsReply](callSessions, "sessions"),
+	pinCall[fencedSumsRequest, fencedSumsReply](callFencedSums, "fenced-sums"),
+	pinCall[standRequest, []byte](callStandStill, "stand-still"),
+	pinCall[goOnRequest, goOnReply](callGoOn, "go-on"),
+	pinCall[struct{}, backend.Status](callStatus, "status"),
+	pinCall[viewRequest, instant.PageReply](callView, "view"),
+}
+
+func TestWireCalls(t *testing.T) {
+	var want, got []string
+	for _, call := range goldenCalls {
+		wiretest.Check(t, "calls/"+call.file, call.check)
+		want = append(want, call.file+".txt")
+	}
+	files, err := os.ReadDir(filepath.Join(wiretest.Dir, "calls"))
+	require.NoError(t, err)
+	for _, file := range files {
+		got = append(got, file.Name())
+	}
+	require.ElementsMatch(t, want, got, "a call was removed or renumbered, but older members still make it")
+}
+
+// TestWireReadsOlderFenceReply decodes the reply of a member that does not send Bound yet.
+func TestWireReadsOlderFenceReply(t *testing.T) {
+	var reply installFenceReply
+	require.NoError(t, mesh.Unmarshal([]byte("\x92\x07\xc4\x05known"), &reply))
+	require.Equal(t, installFenceReply{Epoch: 7, Known: []byte("known")}, reply)
+}
+
+func TestWireCoversEveryHandler(t *testing.T) {
+	node := openNode(t, Config{Name: "member", Memory: true, Expect: 1})
+	// The mesh does not export its tables of handlers. They do not change after it has started.
+	registered := func(table string) (numbers []int) {
+		handlers := reflect.ValueOf(node.mesh).Elem().FieldByName(table)
+		for i := range handlers.Len() {
+			if !handlers.Index(i).IsNil() {
+				numbers = append(numbers, i)
+			}
+		}
+		return numbers
+	}
+	var pinned []int
+	for _, call := range goldenCalls {
+		pinned = append(pinned, int(call.number))
+	}
+	require.ElementsMatch(t, pinned, registered("calls"), "every registered call needs an entry in goldenCalls")
+	require.Equal(t, []int{int(sendRegister)}, registered("sends"), "a new one-way message needs a golden test, as in package register")
+}
+
+// TestWireNumbers pins the constants that are sent as numbers.
+func TestWireNumbers(t *testing.T) {
+	wiretest.Check(t, "numbers", func(f *wiretest.File) {
+		f.Text("register message", fmt.Sprintf("%d", sendRegister))
+		f.Text("error codes", fmt.Sprint([]uint32{codeNotReady, codeStaleEpoch, codeStore, codeRefused}))
+		f.Text("selections of a page", fmt.Sprintf("%d", []which{whichAll, whichNew, whichBoth}))
+	})
+}
+
+// TestWirePayloads pins the formats that calls carry in byte slices. Package register pins those
+// of cells and fence entries.
+func TestWirePayloads(t *testing.T) {
+	wiretest.Check(t, "payloads", func(f *wiretest.File) {
+		wiretest.Reflective[ring.Member](json.Marshal, json.Unmarshal).Filled(f, "member")
+
+		wiretest.Codec[ring.Configuration]{
+			Encode: func(c *ring.Configuration) ([]byte, error) { return c.Encode(), nil },
+			// DecodeConfiguration would refuse the filled value, which is not a valid ring.
+			Decode: func(b []byte) (c ring.Configuration, err error) {
+				err = json.Unmarshal(b[1:], &c)
+				return c, err
+			},
+			Adjust: func(c *ring.Configuration) { c.Level = 2 },
+		}.Filled(f, "configuration")
+
+		wiretest.Codec[[]antientropy.Note]{
+			Encode: func(notes *[]antientropy.Note) (b []byte, _ error) {
+				for _, n := range *notes {
+					b = antientropy.AppendNote(b, []byte(n.Key), n.Accepted(), n.Live)
+				}
+				return b, nil
+			},
+			Decode: func(b []byte) ([]antientropy.Note, error) { return antientropy.Unpack(b, 0) },
+		}.Filled(f, "packed notes")
+
+		cell := register.Cell{Accepted: register.Ballot{Time: 9, Node: 1}, Value: register.Value{
+			Live: true, Data: []byte("data"), Flags: 2, Create: 3,
+			Lineage: []register.Past{{Write: register.Ballot{Time: 8, Node: 4}, Op: register.Ballot{Time: 7, Node: 5}}},
+		}}
+		var page instant.PageReply
+		for _, intent := range []*register.Intent{nil, new(wiretest.Fill[register.Intent]())} {
+			cell.Value.Intent = intent
+			for _, whole := range []bool{true, false} {
+				require.NoError(t, page.Add([]byte("key"), register.AppendCell(nil, &cell), whole))
+			}
+		}
+		f.Bytes("rows of a snapshot view", page.Rows)
+	})
+}
