@@ -1,11 +1,9 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -95,21 +93,9 @@ func TestAuditGrowsWithTheRequest(t *testing.T) {
 	require.Less(t, len(line.Key)+len(line.Error), 3000)
 }
 
-// lockedBuffer is a buffer that a server's goroutines can log to.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
 // TestMisplacedSecretIsNotLogged puts a secret where each route expects an ID.
 func TestMisplacedSecretIsNotLogged(t *testing.T) {
-	var log lockedBuffer
+	var log lineBuffer
 	n, root, changes := guarded(t, func(c *Config) { c.Logger = hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Debug}) })
 	requests := []string{"GET /v1/acl/info/", "PUT /v1/acl/destroy/"}
 	for _, r := range routeTable() {
@@ -129,6 +115,6 @@ func TestMisplacedSecretIsNotLogged(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(lines), "DELETE /v1/acl/token/...")
 	require.NotContains(t, string(lines), root)
-	require.Contains(t, log.b.String(), "/v1/acl/info/...")
-	require.NotContains(t, log.b.String(), root)
+	require.Contains(t, log.String(), "/v1/acl/info/...")
+	require.NotContains(t, log.String(), root)
 }
