@@ -51,34 +51,38 @@ type rejoinEnv struct {
 	yields       bool
 	incarnation  restart.Incarnation
 	began        time.Time
+	returning    returningMembers
 }
 
 // awaitGossip waits until gossip has had the chance to learn of other incarnations of this member. It does
 // not wait for unreachable seeds once another member has responded.
 func (r *rejoinEnv) awaitGossip() error {
-	c, timeouts := r.bootstrapper.core, restart.DefaultTimeouts
-	for {
-		limit := timeouts.OpenAfter
-		for _, g := range c.Gossip.Members() {
-			if _, member := r.conf.Member(g.ID); !member || g.ID == c.ID || g.State != gossip.Alive {
-				continue
-			}
-			if !g.Returning {
-				return nil
-			}
-			limit = timeouts.OpenEarlyAfter // a member that has just restarted may know of no other
-		}
-		if r.Now() >= limit {
-			return nil
-		}
+	c := r.bootstrapper.core
+	for r.Now() < seedTimeout(r.conf, c.ID, c.Gossip.Members()) {
 		select {
 		case <-c.Gossip.SeedsTried():
 			return nil
-		case <-time.After(timeouts.Interval):
+		case <-time.After(restart.DefaultTimeouts.Interval):
 		case <-c.Context().Done():
 			return c.Context().Err()
 		}
 	}
+	return nil
+}
+
+// seedTimeout returns how long the member self waits for its seeds, given the nodes that gossip lists.
+func seedTimeout(conf *ring.Configuration, self ring.ID, nodes []gossip.Node) time.Duration {
+	timeout := restart.DefaultTimeouts.OpenAfter
+	for _, g := range nodes {
+		if _, member := conf.Member(g.ID); !member || g.ID == self || g.State != gossip.Alive {
+			continue
+		}
+		if !g.Returning {
+			return 0
+		}
+		timeout = restart.DefaultTimeouts.OpenEarlyAfter // a member that has just restarted may know of no other
+	}
+	return timeout
 }
 
 func (r *rejoinEnv) Now() time.Duration { return time.Since(r.began) }
@@ -111,11 +115,29 @@ func (r *rejoinEnv) DirState() restart.DirState {
 // has declared a previous incarnation dead.
 func (r *rejoinEnv) dialReturning() {
 	c := r.bootstrapper.core
-	for _, g := range c.Gossip.Returning() {
-		if g.Role == gossip.RoleMember && g.MeshAddr != "" && !c.Mesh.Connected(g.ID.Node()) {
-			c.Mesh.HandlePeers([]mesh.Peer{{ID: g.ID, Name: g.Name, Addr: g.MeshAddr, Role: mesh.RoleMember, RingID: g.RingID, Epoch: g.Epoch}})
+	if peers := r.returning.update(c.Gossip.Returning()); len(peers) > 0 {
+		c.Mesh.HandlePeers(peers)
+	}
+}
+
+// returningMembers is the set of restarted members that the mesh has been told about. The mesh retries a
+// failed dial by itself, and telling it again would reset its backoff.
+type returningMembers map[gossip.Node]bool
+
+// update replaces the set with the members among nodes, and returns those that are new.
+func (r *returningMembers) update(nodes []gossip.Node) (added []mesh.Peer) {
+	known := *r
+	*r = returningMembers{}
+	for _, g := range nodes {
+		if g.Role != gossip.RoleMember || g.MeshAddr == "" {
+			continue
+		}
+		(*r)[g] = true
+		if !known[g] {
+			added = append(added, mesh.Peer{ID: g.ID, Name: g.Name, Addr: g.MeshAddr, Role: mesh.RoleMember, RingID: g.RingID, Epoch: g.Epoch})
 		}
 	}
+	return added
 }
 
 func (r *rejoinEnv) Ask(members []ring.ID) (map[ring.ID]restart.Seen, error) {
