@@ -926,7 +926,9 @@ func (s *Shard) limitWaitForSuspects(r *round) {
 	if expected := s.reachable(&r.group) &^ s.silentOwners(&r.group); expected&^(r.yes|r.no) != 0 {
 		return
 	}
-	s.timers.shorten(&r.timer, s.now.Mono+max(4*s.roundLatency, s.cfg.Hedge)<<min(r.queue.tries, maxDoublings), func() {
+	// Earlier timeouts may have inflated the estimate, and another one here would keep it inflated.
+	wait := max(min(4*s.roundLatency, s.cfg.Attempt), s.cfg.Hedge)
+	s.timers.shorten(&r.timer, s.now.Mono+wait<<min(r.queue.tries, maxDoublings), func() {
 		if r.group.Tally(r.yes, r.no) == ring.VotePending {
 			s.retryRound(r, true)
 		} else {
