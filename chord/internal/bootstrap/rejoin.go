@@ -98,7 +98,7 @@ func (r *rejoinEnv) Alive() (ids []ring.ID) {
 	conf := r.Configuration()
 	for _, g := range r.bootstrapper.core.Gossip.Members() {
 		_, member := conf.Member(g.ID)
-		alive := g.State == gossip.Alive || g.State == gossip.Suspect && r.bootstrapper.core.Mesh.Connected(g.ID.Node())
+		alive := g.State == gossip.Alive || g.State == gossip.Suspect && r.bootstrapper.core.Peers.Alive(g.ID.Node())
 		if g.ID != r.bootstrapper.core.ID && alive && (member || g.Role == gossip.RoleMember && g.RingID == conf.RingID) {
 			ids = append(ids, g.ID)
 		}

@@ -101,9 +101,8 @@ func (r *Restart) Rejoin(m Member) error {
 	had := m.DirState()
 	open, admitted := false, false
 	for began := m.Now(); ; {
-		alive := m.Alive()
 		var ask []ring.ID
-		for _, id := range append(others(m.Configuration(), self), alive...) {
+		for _, id := range append(others(m.Configuration(), self), m.Alive()...) {
 			if !r.answered[id] && !slices.Contains(ask, id) {
 				ask = append(ask, id)
 			}
@@ -129,7 +128,8 @@ func (r *Restart) Rejoin(m Member) error {
 				answered++
 			}
 		}
-		all := !slices.ContainsFunc(alive, func(id ring.ID) bool { return !r.answered[id] })
+		// Ask may have waited for a member that gossip has given up on in the meantime.
+		all := !slices.ContainsFunc(m.Alive(), func(id ring.ID) bool { return !r.answered[id] })
 		waited := m.Now() - began
 		mayOpen := open || all && answered >= ring.Majority(len(members)) || all && len(r.answered) > 0 && waited > p.OpenEarlyAfter || waited > p.OpenAfter
 		if !admitted && mayOpen && (Enough(conf, self, func(id ring.ID) bool { return r.answered[id] }) || !holds(ruleEnough)) {

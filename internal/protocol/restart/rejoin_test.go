@@ -20,7 +20,10 @@ type fakeMember struct {
 	// answersAt maps the members that answer to the time from which they do.
 	answersAt map[ring.ID]time.Duration
 	seen      map[ring.ID]Seen
-	outcome   string
+	// cut lists the members that are connected but do not answer. Asking one takes a second, after which
+	// gossip no longer considers it alive.
+	cut     []ring.ID
+	outcome string
 }
 
 func (m *fakeMember) Now() time.Duration                 { return m.now }
@@ -44,6 +47,10 @@ func (m *fakeMember) Ask(members []ring.ID) (map[ring.ID]Seen, error) {
 			answers[id] = m.seen[id]
 		}
 	}
+	if len(m.cut) > 0 {
+		m.now += time.Second
+		m.alive = slices.DeleteFunc(slices.Clone(m.alive), func(id ring.ID) bool { return slices.Contains(m.cut, id) })
+	}
 	return answers, nil
 }
 
@@ -60,12 +67,14 @@ func (m *fakeMember) Sleep(d time.Duration) error {
 //	+  answers at once
 //	-  is down
 //	?  is alive according to gossip, but never answers
+//	/  is cut off just after it has connected
 //	!  answers after two seconds, and knows of a later incarnation
 func TestRejoin(t *testing.T) {
 	for _, c := range []struct{ zones, peers, want string }{
 		{"", "S++++", "admitted at 0s"},
 		{"", "S++--", "admitted at 1.05s"},
 		{"", "S++??", "admitted at 3.05s"},
+		{"", "S+++/", "admitted at 1s"},
 		{"", "S+---", "waiting at 1m0s"},
 		{"", "S++-!", "rejected at 2s"},
 		{"", "-----S+++", "waiting at 1m0s"},
@@ -92,6 +101,8 @@ func TestRejoin(t *testing.T) {
 					r.Self = member.ID
 				case '+':
 					m.answersAt[member.ID] = 0
+				case '/':
+					m.cut = append(m.cut, member.ID)
 				case '!':
 					m.answersAt[member.ID], m.seen[member.ID] = 2*time.Second, Seen{Last: Incarnation{Boot: 3}}
 				}
