@@ -80,6 +80,7 @@ func (b *Bootstrapper) onIncarnation(from ring.Node, req *IncarnationRequest) *I
 	if !known {
 		return reply
 	}
+	b.core.Peers.SetRejoining(from, req.Returning)
 	sender := gossip.Node{ID: id, Boot: req.Self.Boot, Started: req.Self.Started, GossipAddr: req.GossipAddr}
 	if admitted {
 		b.core.Mesh.MarkPeerAdmitted(sender.ID, sender.Boot)

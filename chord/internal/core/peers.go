@@ -44,6 +44,8 @@ type peerState struct {
 	full         bool // its disk is full, so it rejects writes that grow a value
 	// stalled is set while the node's disk does not respond.
 	stalled bool
+	// rejoining is set while the node is connected but not admitted, and ignores requests about keys.
+	rejoining bool
 	// seen holds the node's incarnations, as reported by gossip, and the marks that it has announced.
 	seen restart.Seen
 }
@@ -77,7 +79,7 @@ func (p *Peers) OnConnection(peer mesh.Peer, up bool) {
 	if up {
 		s.lost = time.Time{}
 	} else {
-		s.lost = time.Now()
+		s.lost, s.rejoining = time.Now(), false
 	}
 	p.mu.Unlock()
 	p.Wake()
@@ -108,6 +110,17 @@ func (p *Peers) OnGossip(g gossip.Node) {
 		}
 	}
 	p.Wake()
+}
+
+// SetRejoining records whether a member is waiting to be admitted. The shards treat it as unreachable until
+// then, so that its admission restarts the rounds that it has ignored.
+func (p *Peers) SetRejoining(node ring.Node, rejoining bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s := p.all[node]; s != nil && s.rejoining != rejoining {
+		s.rejoining = rejoining
+		p.Wake()
+	}
 }
 
 // LaterIncarnation returns the number of the incarnation that has superseded a node's incarnation start, or
@@ -189,7 +202,7 @@ func (p *Peers) Notify() {
 			}
 			continue
 		}
-		if down := p.unreachable(s) || s.full || s.stalled || !p.core.InQuorum(); down != s.reportedDown {
+		if down := p.unreachable(s) || s.full || s.stalled || s.rejoining || !p.core.InQuorum(); down != s.reportedDown {
 			s.reportedDown = down
 			changes = append(changes, change{node, !down})
 		}

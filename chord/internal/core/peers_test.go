@@ -29,3 +29,17 @@ func TestResponsiveSuspectIsReachable(t *testing.T) {
 	ringtest.Eventually(t, func() bool { return unreachable(gossip.Suspect) }, "the silent suspect counts as unreachable")
 	require.Less(t, time.Since(silent), 10*time.Second)
 }
+
+// TestRejoiningMemberIsUnreachable checks that the shards are told when a connected member is admitted.
+// They would otherwise retry only after timeouts, which double while it ignores their requests.
+func TestRejoiningMemberIsUnreachable(t *testing.T) {
+	nodes := ringtest.Open(t, ringtest.Options{Members: 2}, func(n *ringtest.Node) *ringtest.Node { return n })
+	peers, b := nodes[0].Core.Peers, nodes[1].Core.ID
+	for _, rejoining := range []bool{false, true, false} {
+		ringtest.Eventually(t, func() bool {
+			peers.SetRejoining(b.Node(), rejoining)
+			peers.Notify()
+			return peers.ReportedDown(b) == rejoining
+		}, "the shards avoid the member only while it rejoins")
+	}
+}
