@@ -17,7 +17,7 @@ type copyProgress struct {
 
 // finish ends a joint configuration once enough members have entered it and copied their keys, and so have
 // all others that are worth waiting for. It rolls the change back if a joining member is down or makes no
-// progress.
+// progress, or if the operator has withdrawn a change of zones that makes none.
 func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 	answers := r.PollProgress(conf)
 	d.mu.Lock()
@@ -59,6 +59,12 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 		d.Log.Warn("rolling back the ring change: its zones do not tolerate the members that are down", "members", names(d.Down.Members(&conf.New)), "epoch", conf.Epoch)
 		return d.rollBack(r, conf)
 	}
+	if !ok {
+		if moves := withdrawnMoves(conf, r.Zones(), answers); len(moves) > 0 && d.blockedByStalls(conf, p, now) {
+			d.Log.Warn("rolling back the ring change: it makes no progress, and members have their previous zone setting again", "withdrawn", describeMoves(moves), "epoch", conf.Epoch)
+			return d.rollBack(r, conf)
+		}
+	}
 	for _, side := range conf.Sides() {
 		if !ok && !side.Covers(d.Down.up) {
 			return fmt.Errorf("epoch %d is waiting for %s: more members are down than the ring tolerates; start them, or see remove -force", conf.Epoch, names(d.Down.Members(side)))
@@ -76,6 +82,27 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 func (d *Driver) strandedByZones(conf *ring.Configuration) bool {
 	return conf.New.HasZones() && conf.Old.Covers(d.Down.up) &&
 		!conf.New.Covers(func(m ring.Member) bool { return d.Down.Downtime(m.ID) <= d.JoinerDownTimeout })
+}
+
+// withdrawnMoves returns the moves of a joint configuration whose members have their previous zone setting
+// again. Gossip and the member's answer must agree: gossip may describe an earlier incarnation, and a member
+// that is still rejoining answers without a zone.
+func withdrawnMoves(conf *ring.Configuration, announced map[ring.ID]string, answers map[ring.ID]MemberProgress) []Move {
+	return slices.DeleteFunc(movesOf(conf), func(m Move) bool {
+		zone, alive := announced[m.ID]
+		a, answered := answers[m.ID]
+		return !alive || !answered || zone != m.From || a.Zone != m.From
+	})
+}
+
+// blockedByStalls reports whether the live members cover Old, while the change cannot finish without members
+// whose copying has stalled.
+func (d *Driver) blockedByStalls(conf *ring.Configuration, p ring.Progress, now time.Time) bool {
+	stalled := map[ring.ID]bool{}
+	for _, m := range conf.New.Members {
+		stalled[m.ID] = !p.Synced[m.ID] && d.stalled(m.ID, now)
+	}
+	return conf.Old.Covers(d.Down.up) && !conf.New.Covers(func(m ring.Member) bool { return !stalled[m.ID] })
 }
 
 // describeWaiting returns a member's name, followed by what blocks its copying.
