@@ -85,6 +85,29 @@ func TestReconnectToRestartedMember(t *testing.T) {
 	waitConverged(t, time.Minute, a, start(t, c))
 }
 
+// TestReconnectToForgottenMember checks that a dead member is found at its address once memberlist has
+// forgotten it. Until then memberlist's own gossip may find it too. Here memberlist has never heard of the
+// member, and no rejoin round is due, so only reconnect can.
+func TestReconnectToForgottenMember(t *testing.T) {
+	t.Parallel()
+	for name, boot := range map[string]uint64{"partition has healed": 1, "member has restarted": 2} {
+		t.Run(name, func(t *testing.T) {
+			c := testConfig("b")
+			c.Boot = boot
+			a, _ := startWithoutRejoin(t, testConfig("a"))
+			b, _ := startWithoutRejoin(t, c)
+			<-a.SeedsTried()
+			dead := b.Self()
+			dead.Boot = 1
+			a.Gossip.mu.Lock()
+			a.table.set(dead, time.Now())
+			a.table.markDead(&dead, time.Now())
+			a.Gossip.mu.Unlock()
+			waitConverged(t, time.Minute, a, b)
+		})
+	}
+}
+
 // TestTableKeepsReturning checks that a returning incarnation takes over when its predecessor is declared
 // dead, in whichever order the two were seen. Two restarted members may need each other to be admitted.
 func TestTableKeepsReturning(t *testing.T) {
