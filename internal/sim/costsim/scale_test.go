@@ -29,9 +29,9 @@ const (
 	linkDelay, syncTime  = 500 * time.Microsecond, 500 * time.Microsecond
 )
 
-// The total of all N members may be maxTotal times that of five members. The busiest member may do
-// maxBusiest * 5/N of the work of the busiest of five. It exceeds the average because virtual nodes divide
-// the ring unevenly, and because 1,000 keys are a small sample.
+// Limits for a ring of N members, relative to a ring of five. maxTotal bounds the growth of the total cost.
+// maxBusiest bounds how far the busiest member may exceed its ideal share of 5/N. It allows for virtual nodes
+// dividing the ring unevenly, and for 1,000 keys being a small sample.
 const maxTotal, maxBusiest = 1.05, 1.5
 
 // TestScaleOut checks that the work of each member falls about as 5/N, and that docs/benchmarks.md has the
