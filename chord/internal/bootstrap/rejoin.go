@@ -20,7 +20,7 @@ import (
 // rejoin activates the stored configuration of a restarted member. The member counts toward quorums once
 // the others confirm that they have seen neither a later incarnation of it nor higher marks.
 func (b *Bootstrapper) rejoin(conf *ring.Configuration, yields bool, start *restart.Restart) {
-	r := &rejoinEnv{bootstrapper: b, conf: conf, yields: yields, incarnation: start.Incarnation, began: time.Now()}
+	r := &rejoinEnv{bootstrapper: b, view: b.core.Gossip, conf: conf, yields: yields, incarnation: start.Incarnation, began: time.Now()}
 	b.core.SetReason("member is rejoining: checking whether another process is using this data directory or a copy of it")
 	if r.awaitGossip() != nil {
 		return
@@ -47,6 +47,7 @@ var errNodeFailed = errors.New("the node has failed")
 // rejoinEnv is the environment in which restart.Restart.Rejoin runs.
 type rejoinEnv struct {
 	bootstrapper *Bootstrapper
+	view         gossipView
 	conf         *ring.Configuration // the stored configuration
 	yields       bool
 	incarnation  restart.Incarnation
@@ -54,13 +55,20 @@ type rejoinEnv struct {
 	returning    returningMembers
 }
 
+// gossipView is what a rejoining member learns about other nodes from gossip.Gossip.
+type gossipView interface {
+	Members() []gossip.Node
+	Returning() []gossip.Node
+	SeedsTried() <-chan struct{}
+}
+
 // awaitGossip waits until gossip has had the chance to learn of other incarnations of this member. It does
 // not wait for unreachable seeds once another member has responded.
 func (r *rejoinEnv) awaitGossip() error {
 	c := r.bootstrapper.core
-	for r.Now() < seedTimeout(r.conf, c.ID, c.Gossip.Members()) {
+	for r.Now() < seedTimeout(r.conf, c.ID, r.view.Members()) {
 		select {
-		case <-c.Gossip.SeedsTried():
+		case <-r.view.SeedsTried():
 			return nil
 		case <-time.After(restart.DefaultTimeouts.Interval):
 		case <-c.Context().Done():
@@ -96,7 +104,7 @@ func (r *rejoinEnv) Configuration() *ring.Configuration {
 
 func (r *rejoinEnv) Alive() (ids []ring.ID) {
 	conf := r.Configuration()
-	for _, g := range r.bootstrapper.core.Gossip.Members() {
+	for _, g := range r.view.Members() {
 		_, member := conf.Member(g.ID)
 		alive := g.State == gossip.Alive || g.State == gossip.Suspect && r.bootstrapper.core.Peers.Alive(g.ID.Node())
 		if g.ID != r.bootstrapper.core.ID && alive && (member || g.Role == gossip.RoleMember && g.RingID == conf.RingID) {
@@ -115,7 +123,7 @@ func (r *rejoinEnv) DirState() restart.DirState {
 // has declared a previous incarnation dead.
 func (r *rejoinEnv) dialReturning() {
 	c := r.bootstrapper.core
-	if peers := r.returning.update(c.Gossip.Returning()); len(peers) > 0 {
+	if peers := r.returning.update(r.view.Returning()); len(peers) > 0 {
 		c.Mesh.HandlePeers(peers)
 	}
 }
