@@ -19,6 +19,8 @@ type ZoneAdmin interface {
 type ZoneReport struct {
 	// Zones is sorted by name. It is empty if the ring has no zones.
 	Zones []ZoneMembers `json:"zones"`
+	// Down names the zones in which no member is reachable from this node, sorted.
+	Down []string `json:"down,omitempty"`
 	// Copies is the number of copies of each key.
 	Copies int `json:"copies"`
 	// Pending lists the differences between the members' settings and the ring's zones, each with advice.

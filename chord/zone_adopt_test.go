@@ -136,6 +136,7 @@ func TestAdoptionWaitsForConfirmation(t *testing.T) {
 	awaitMembers(t, append(nodes, client), "m0", "m1", "m2", "m3")
 	change := awaitZoneReport(t, client, "the adoption of zones is waiting for confirmation").Unconfirmed
 	require.Equal(t, []int{4, 3, 4}, []int{change.CopiesBefore, change.CopiesAfter, len(change.Moves)})
+	eventually(t, func() bool { return strings.Contains(problems(t, client), change.ID) }, "the client's status shows the change")
 	_, err = confirmZones(t, client, "1a2b3c4d")
 	require.Equal(t, backend.Conflict, backend.CodeOf(err))
 	require.EqualValues(t, 3, status(t, nodes[0]).Epoch)

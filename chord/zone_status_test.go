@@ -43,6 +43,11 @@ func TestBlockedJoinsAreProblems(t *testing.T) {
 	seeds := []string{nodes[0].GossipAddr()}
 	none := openNode(t, Config{Name: "none", Memory: true, Seeds: seeds})
 	eventually(t, func() bool { return strings.Contains(problems(t, none), "it has no zone") }, "the joiner reports its missing zone")
-	openNode(t, Config{Name: "third", Zone: "c", Memory: true, Seeds: seeds})
+	require.NoError(t, none.Close())
+	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: seeds})
+	third := openNode(t, Config{Name: "third", Zone: "c", Memory: true, Seeds: seeds})
 	eventually(t, func() bool { return strings.Contains(problems(t, nodes[0]), "zones confirm") }, "a member asks for confirmation")
+	eventually(t, func() bool { return strings.Contains(problems(t, client), "zones confirm") }, "a client asks for confirmation")
+	require.NoError(t, third.Close())
+	eventually(t, func() bool { return !strings.Contains(problems(t, client), "zones confirm") }, "the client notices that the join was withdrawn")
 }

@@ -36,6 +36,11 @@ func addClientFlags(s *streams, f *flag.FlagSet) *clientFlags {
 	return addClientFlagsTimeout(s, f, defaultTimeout, "Time out after this `DURATION`. Default: "+defaultTimeout.String())
 }
 
+// addPollingFlags is like addClientFlags, for a command that polls the agent for as long as it responds.
+func addPollingFlags(s *streams, f *flag.FlagSet) *clientFlags {
+	return addClientFlagsTimeout(s, f, defaultTimeout, "Time out if the agent is unresponsive for this `DURATION`. Default: "+defaultTimeout.String())
+}
+
 // addClientFlagsTimeout is like addClientFlags, with a command-specific default timeout.
 func addClientFlagsTimeout(s *streams, f *flag.FlagSet, timeout time.Duration, usage string) *clientFlags {
 	a := addConnectionFlags(s, f, timeout, usage)

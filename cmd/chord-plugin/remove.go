@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -13,9 +12,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
-
-// maxAnswer is the maximum length of the answer to a prompt, in bytes.
-const maxAnswer = 1 << 10
 
 // removeCommand holds the flags of the remove command.
 type removeCommand struct {
@@ -35,7 +31,7 @@ for confirmation. Every remaining member must be reachable.
 
 A removed member that returns discards its data and joins as a new member.`
 	c.minArgs, c.maxArgs = 1, ring.MaxMembers
-	r := &removeCommand{clientFlags: addClientFlagsTimeout(s, c.flags, defaultTimeout, "Time out if the agent is unresponsive for this `DURATION`. Default: "+defaultTimeout.String())}
+	r := &removeCommand{clientFlags: addPollingFlags(s, c.flags)}
 	c.flags.BoolVar(&r.force, "force", false, "Remove the members even though the ring has lost its quorum")
 	c.flags.BoolVar(&r.yes, "yes", false, "Skip the confirmation prompt of -force")
 	c.flags.BoolVar(&r.noWait, "no-wait", false, "Exit as soon as the removal has started")
@@ -118,32 +114,6 @@ func riskText(names []string, report *backend.RemoveReport) string {
 		b.WriteString("No acknowledged writes will be lost: enough owners of every key remain.\n")
 	}
 	return b.String()
-}
-
-// readLine reads a line from standard input. If ctx is canceled first, the reading goroutine stays blocked
-// until the process exits.
-func (s *streams) readLine(ctx context.Context) (string, error) {
-	type answer struct {
-		line string
-		err  error
-	}
-	typed := make(chan answer, 1)
-	go func() {
-		line, err := bufio.NewReader(io.LimitReader(s.stdin, maxAnswer)).ReadString('\n')
-		if err == io.EOF && line != "" {
-			err = nil
-		}
-		typed <- answer{strings.TrimSpace(line), err}
-	}()
-	select {
-	case a := <-typed:
-		if a.err != nil {
-			return "", fmt.Errorf("read the answer: %w", a.err)
-		}
-		return a.line, nil
-	case <-ctx.Done():
-		return "", ctx.Err()
-	}
 }
 
 // wait displays the progress of a removal until it completes, and returns the resulting ring.

@@ -20,7 +20,7 @@ ring with zones, ZONE is the zone by which the member's keys are placed.
 
 The configuration is "final" between changes and "joint" during one. While it is
 joint, both the old and the new owners are responsible for each key.`
-	a := addClientFlagsTimeout(s, c.flags, defaultTimeout, "Time out if the agent is unresponsive for this `DURATION`. Default: "+defaultTimeout.String())
+	a := addPollingFlags(s, c.flags)
 	watch := c.flags.Bool("watch", false, "Refresh every second until the configuration is final")
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.withClient(func(agent *httpapi.Client) error {

@@ -16,8 +16,9 @@ import (
 
 func newZones(s *streams) *command {
 	c := newCommand(s, "zones", "", "List the ring's zones and pending changes to them")
-	c.text = `Shows the zones by which the ring places its keys. It also shows each member whose
-zone setting is not in force, and any change that waits for zones confirm.`
+	c.text = `Shows the zones by which the ring places its keys, and which of them are down. It
+also shows each member whose zone setting is not in force, and any change that waits
+for zones confirm.`
 	a := addClientFlags(s, c.flags)
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
@@ -43,6 +44,9 @@ func printZoneReport(w io.Writer, report *backend.ZoneReport) error {
 		summary = "\n" + count(len(report.Zones), "zone")
 	}
 	lines := []string{fmt.Sprintf("%s; copies of each key: %d", summary, report.Copies)}
+	for _, zone := range report.Down {
+		lines = append(lines, fmt.Sprintf("! zone %s is down; chord-plugin status shows what that means for the ring", printable.Line(zone)))
+	}
 	for _, text := range report.Pending {
 		lines = append(lines, "pending: "+printable.Line(text))
 	}
@@ -83,7 +87,7 @@ ID names the change, as status and zones show it. The confirmation applies to no
 other change. Without ID, the command shows the change that is waiting and asks.
 It then waits for the members to copy their keys, and shows the progress.`
 	c.maxArgs = 1
-	z := &zonesConfirmCommand{clientFlags: addClientFlagsTimeout(s, c.flags, defaultTimeout, "Time out if the agent is unresponsive for this `DURATION`. Default: "+defaultTimeout.String())}
+	z := &zonesConfirmCommand{clientFlags: addPollingFlags(s, c.flags)}
 	c.flags.BoolVar(&z.yes, "yes", false, "Confirm whichever change is waiting, without asking")
 	c.flags.BoolVar(&z.noWait, "no-wait", false, "Exit as soon as the change has started")
 	c.run = func(ctx context.Context, args []string) error {
@@ -134,21 +138,6 @@ func (z *zonesConfirmCommand) run(ctx context.Context, agent *httpapi.Client, ar
 	}
 	_, err = fmt.Fprintln(z.stdout, result)
 	return err
-}
-
-// askYes returns an error unless the user types yes.
-func (s *streams) askYes(ctx context.Context) error {
-	if _, err := io.WriteString(s.stderr, "Type yes to continue: "); err != nil {
-		return err
-	}
-	answer, err := s.readLine(ctx)
-	if err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
-	}
-	if answer != "yes" {
-		return fmt.Errorf("the answer was %q, not \"yes\"; nothing was changed", answer)
-	}
-	return nil
 }
 
 // show prints the consequences of a change.

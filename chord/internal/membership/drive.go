@@ -90,6 +90,7 @@ func (r *Reconfigurer) step() error {
 		if r.core.Role == mesh.RoleMember && !r.driver.Leaving() {
 			return r.requestJoin(conf)
 		}
+		r.pollUnconfirmed(conf)
 		return nil
 	}
 	if conf.Joint() {

@@ -71,7 +71,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 	if r.core.InQuorum() { // a process that runs on a copy of the data directory must not move the member
 		reply.Zone = r.core.Zone
 	}
-	if c := r.UnconfirmedChange(); c != nil {
+	if c := r.localUnconfirmed(); c != nil {
 		if reply.Unconfirmed, err = json.Marshal(c); err != nil {
 			return nil, err
 		}

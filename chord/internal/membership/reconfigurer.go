@@ -70,6 +70,9 @@ type Reconfigurer struct {
 	epochFollower *epochFollower
 	syncRate      atomic.Int64 // the current value of opts.SyncRate
 
+	// polled is the result of the last pollUnconfirmed. It is nil on a member.
+	polled atomic.Pointer[unconfirmedPoll]
+
 	// activating is held while the node activates its first configuration or enters a later one.
 	activating sync.Mutex
 

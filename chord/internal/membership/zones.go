@@ -32,6 +32,11 @@ func (r *Reconfigurer) Zones(ctx context.Context) (*backend.ZoneReport, error) {
 	}
 	conf := st.Placement.Configuration()
 	report := &backend.ZoneReport{Zones: zoneMembers(&conf.New), Copies: conf.New.Copies()}
+	for _, z := range conf.New.Zones() {
+		if len(r.core.DownMembers(&ring.Side{Members: z.Members})) == len(z.Members) {
+			report.Down = append(report.Down, z.Name)
+		}
+	}
 	if report.Unconfirmed, err = r.findUnconfirmed(ctx, conf); err != nil {
 		report.Pending = append(report.Pending, err.Error())
 	}
@@ -80,8 +85,8 @@ func (r *Reconfigurer) describeZoneDiff(conf *ring.Configuration, unconfirmed bo
 	return lines
 }
 
-// UnconfirmedChange returns the change that waits for the operator at this member, or nil.
-func (r *Reconfigurer) UnconfirmedChange() *backend.ZoneChange {
+// localUnconfirmed returns the change that waits for the operator at this member, or nil.
+func (r *Reconfigurer) localUnconfirmed() *backend.ZoneChange {
 	u := r.driver.Unconfirmed()
 	if u == nil || u.Epoch != r.core.State().Placement.Configuration().Epoch {
 		return nil
@@ -96,7 +101,7 @@ func (r *Reconfigurer) UnconfirmedChange() *backend.ZoneChange {
 
 // findUnconfirmed returns the change that waits for the operator here or at another member, or nil.
 func (r *Reconfigurer) findUnconfirmed(ctx context.Context, conf *ring.Configuration) (*backend.ZoneChange, error) {
-	if c := r.UnconfirmedChange(); c != nil || conf.Level < ring.ZoneLevel || conf.Joint() {
+	if c := r.localUnconfirmed(); c != nil || conf.Level < ring.ZoneLevel || conf.Joint() {
 		return c, nil
 	}
 	replies, answered := r.RequestProgress(ctx, conf, nil), false
