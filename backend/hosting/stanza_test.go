@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"bytes"
+	"context"
 	"maps"
 	"os"
 	"strings"
@@ -116,6 +117,20 @@ func TestSettingsErrors(t *testing.T) {
 	require.ErrorContains(t, err, "max_value_size")
 	_, err = New(newMemory(), map[string]string{"name": "n"}, nil)
 	require.ErrorContains(t, err, "name: the backend is already open")
+}
+
+func TestZoneReachesTheNode(t *testing.T) {
+	for _, stanza := range []map[string]string{{"mode": "embedded"}, {"plugin_path": ringPlugin}} {
+		stanza["memory"], stanza["zone"] = "true", "eu-west-1a"
+		s, err := Open(stanza, nil)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, s.Close()) })
+		status, err := withBackend(t.Context(), s, "", func(ctx context.Context, b backend.Backend) (*backend.Status, error) {
+			return b.(backend.Admin).Status(ctx)
+		})
+		require.NoError(t, err)
+		require.Equal(t, "eu-west-1a", status.Zone, stanza)
+	}
 }
 
 func TestKeysAreNotSettings(t *testing.T) {
