@@ -12,9 +12,9 @@
 //
 // # Where to start
 //
-// A write starts at Shard.Submit in proposer.go, which follows it through the key's queue, the prepare and
-// accept phases, and the reply to the caller. forward.go chooses the proposer and forwards the change if
-// that is another node. acceptor.go holds the owners' side, and change.go the change functions. A read
+// A write starts at Shard.Submit in op.go. proposer.go follows it from the key's queue through the prepare
+// and accept phases to the reply to the caller. forward.go chooses the proposer and forwards the change
+// if that is another node. acceptor.go holds the owners' side, and change.go the change functions. A read
 // starts at Shard.Read in read.go, and asks the nearest owners first (distance.go).
 //
 // A change is indeterminate if it may have been accepted, but no quorum has acknowledged it. lineage.go

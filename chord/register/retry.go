@@ -1,0 +1,214 @@
+package register
+
+import (
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// This file holds what a proposer does when a round fails: rejections, retries and timeouts.
+
+// perKiB is the time allowed for sending one KiB of data to all owners, which assumes 5 MB/s.
+const perKiB = 200 * time.Microsecond
+
+// onRefuse counts an owner's rejection. The rejection of an Accept is final. The rejection of a Prepare
+// means that a higher ballot exists.
+func (s *Shard) onRefuse(from ring.Node, m *Message) {
+	r := s.rounds[m.Round]
+	if r == nil || r.phase == phaseConfirm || m.Ballot == r.ballot {
+		return // an equal ballot means a duplicate of a Prepare that was already promised
+	}
+	i := r.group.Index(from)
+	if i < 0 {
+		return
+	}
+	if err := s.clock.observe(m.Ballot.Time, s.now.Wall); err != nil {
+		r.drift |= 1 << i
+	}
+	s.voteNo(r, from)
+}
+
+// onStale handles the notice that a request came from an older epoch and was not processed.
+func (s *Shard) onStale(from ring.Node, m *Message) {
+	if r := s.rounds[m.Round]; r != nil {
+		s.voteNo(r, from)
+		return
+	}
+	s.forwardFailed(m.Round, false)
+}
+
+// onDrift handles a message that was not processed because the clocks of the two nodes are too far apart.
+func (s *Shard) onDrift(from ring.Node, m *Message) {
+	if r := s.rounds[m.Round]; r != nil {
+		if i := r.group.Index(from); i >= 0 && (m.Kind == MsgDrift || r.phase != phaseAccept) {
+			r.drift |= 1 << i
+			s.voteNo(r, from)
+		}
+		return
+	}
+	if m.Kind == MsgDrift || m.Kind == MsgExpired && !m.Doubt {
+		s.forwardFailed(m.Round, false)
+	}
+}
+
+// voteNo counts an owner against the round, and retries the round if a quorum is no longer possible.
+func (s *Shard) voteNo(r *round, from ring.Node) {
+	i := r.group.Index(from)
+	if i < 0 || r.yes>>i&1 == 1 {
+		return
+	}
+	r.no |= 1 << i
+	if r.group.Tally(r.yes, r.no) == ring.VoteLost {
+		r.drifted = r.group.Tally(0, r.drift) == ring.VoteLost
+		s.retryRound(r, true)
+		return
+	}
+	s.continueIfAllAnswered(r)
+	s.limitWaitForSuspects(r)
+}
+
+// retryRound ends a round that has failed, and requeues its operations. It retries immediately if the
+// owners rejected a first try on the fast path, and otherwise after a backoff.
+func (s *Shard) retryRound(r *round, refused bool) {
+	q := r.queue
+	fastPath := r.phase == phaseConfirm || r.skippedPrepare
+	for i, o := range r.ops {
+		o.answered, o.owners = r.replyCount()
+		if r.mayHaveWritten(o) {
+			o.indeterminate = true
+			o.sent = append(o.sent, sentRound{r.stamp(s.cfg.Self, i), r.results[i]})
+			if len(o.sent) > maxSent {
+				o.sent = o.sent[1:]
+			}
+		}
+	}
+	s.endRound(r)
+	drifted := r.drifted
+	q.mustPrepare = true
+	var again []*op
+	for _, o := range r.ops {
+		switch {
+		case o.ended:
+		case drifted && !o.indeterminate:
+			s.finish(o, Result{Outcome: Drifted, Answered: o.answered, Owners: o.owners})
+		default:
+			again = append(again, o)
+		}
+	}
+	q.ops = append(again, q.ops...)
+	if len(q.ops) == 0 {
+		s.dropIfEmpty(q)
+		return
+	}
+	s.queues[q.name] = q
+	if fastPath && refused && q.tries == 0 {
+		q.tries++
+		s.startRound(q)
+		return
+	}
+	s.timers.set(&q.backoff, s.now.Mono+s.backoff(q.tries), func() { s.startRound(q) })
+	q.tries++
+}
+
+// backoff returns the delay before the next try. It grows exponentially, with a random jitter of 50% in
+// either direction.
+func (s *Shard) backoff(tries int) time.Duration {
+	mean := s.cfg.Backoff << min(tries, 5)
+	return mean/2 + time.Duration(s.cfg.Rand.Int64N(int64(mean)))
+}
+
+// onRoundTimeout handles a round that has timed out. If the round has a quorum of promises and was only
+// waiting for the remaining owners to report that they have no cell either, it continues. Otherwise it is
+// retried.
+func (s *Shard) onRoundTimeout(r *round) {
+	if r.phase == phasePrepare && r.group.Tally(r.yes, r.no) == ring.VoteWon {
+		s.onPrepared(r)
+		return
+	}
+	s.raiseLatencyEstimate(r)
+	s.retryRound(r, false)
+}
+
+// maxDoublings is the maximum number of times that a round's timeout is doubled.
+const maxDoublings = 3
+
+// roundTimeout returns how long a round may take. The timeout grows with each failed try, with the current
+// latency of rounds, and with the time needed to send the round's data to every owner over a slow link.
+func (s *Shard) roundTimeout(q *queue, bytes int) time.Duration {
+	timeout := min(4*s.roundLatency, s.cfg.Attempt<<maxDoublings)
+	return max(s.cfg.Attempt<<min(q.tries, maxDoublings), timeout) + time.Duration(bytes>>10)*perKiB<<min(q.tries, 4)
+}
+
+// raiseLatencyEstimate raises the latency estimate after a round has timed out although a quorum seems
+// reachable. A retry discards all of the round's progress, so without longer timeouts hardly any round
+// would finish on an overloaded machine.
+func (s *Shard) raiseLatencyEstimate(r *round) {
+	if s.quorumUsable(&r.group) {
+		s.roundLatency = min(2*s.roundLatency+s.cfg.Attempt/4, s.cfg.Attempt<<maxDoublings)
+	}
+}
+
+// reachable returns the set of owners that are believed to be reachable.
+func (s *Shard) reachable(g *ring.Group) (up uint16) {
+	for i, o := range g.Owners() {
+		if !s.peers[o].unreachable {
+			up |= 1 << i
+		}
+	}
+	return up
+}
+
+// quorumUsable reports whether a quorum of owners is believed to be reachable. If not, a round begins with
+// a Prepare, which leaves nothing indeterminate if it fails.
+func (s *Shard) quorumUsable(g *ring.Group) bool { return g.Quorum(s.reachable(g)) }
+
+// restoresQuorum reports whether node, which has become reachable again, is the owner that makes a quorum
+// possible.
+func (s *Shard) restoresQuorum(q *queue, node ring.Node) bool {
+	g := s.owners(q)
+	i, up := g.Index(node), s.reachable(&g)
+	return i >= 0 && g.Quorum(up) && !g.Quorum(up&^(1<<i))
+}
+
+// resetTimeout restores the normal timeout for the rounds of a queue, because failures without a quorum say
+// nothing about latency. It also shortens the timeout of a prepare phase in progress, whose request may
+// have been lost while the nodes reconnected.
+func (s *Shard) resetTimeout(q *queue) {
+	q.tries = 0
+	if r := q.round; r != nil && r.phase == phasePrepare {
+		s.timers.shorten(&r.timer, s.now.Mono+s.roundTimeout(q, r.bytes), r.timer.fire)
+	}
+}
+
+// shouldRestartFor reports whether the round should restart now that node is reachable again. That requires
+// that node has not answered, and that the round has sent nothing that could be accepted. If the request
+// was sent, the reply gets half of the round's timeout first: on a busy machine nodes often appear to
+// disconnect and return, and each reply may carry a large value.
+func (r *round) shouldRestartFor(node ring.Node, now time.Duration) bool {
+	i := r.group.Index(node)
+	if i < 0 || r.phase != phasePrepare || (r.yes|r.no&^r.unsent)>>i&1 == 1 {
+		return false
+	}
+	return r.unsent>>i&1 == 1 || now-r.began >= r.timeout/2
+}
+
+// limitWaitForSuspects shortens the timeout of a round that an owner has rejected and that now depends on
+// owners that seem unreachable. A new round may succeed without them. It does nothing if the round has
+// ended.
+func (s *Shard) limitWaitForSuspects(r *round) {
+	if s.rounds[r.number] != r || r.no&^r.unsent == 0 || r.group.Tally(r.yes, r.no) != ring.VotePending {
+		return
+	}
+	if expected := s.reachable(&r.group) &^ s.silentOwners(&r.group); expected&^(r.yes|r.no) != 0 {
+		return
+	}
+	// Earlier timeouts may have inflated the estimate, and another one here would keep it inflated.
+	wait := max(min(4*s.roundLatency, s.cfg.Attempt), s.cfg.Hedge)
+	s.timers.shorten(&r.timer, s.now.Mono+wait<<min(r.queue.tries, maxDoublings), func() {
+		if r.group.Tally(r.yes, r.no) == ring.VotePending {
+			s.retryRound(r, true)
+		} else {
+			s.onRoundTimeout(r)
+		}
+	})
+}
