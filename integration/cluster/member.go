@@ -52,11 +52,22 @@ type Member struct {
 
 // advertiseAddr returns the gossip address at which other nodes reach the member.
 func (m *Member) advertiseAddr() string {
-	if m.proxy != nil {
-		return m.proxy.gossipAddr()
-	}
-	return m.GossipAddr
+	gossip, _ := m.Advertised()
+	return gossip
 }
+
+// Advertised returns the gossip and mesh addresses at which other nodes reach the member.
+func (m *Member) Advertised() (gossip, mesh string) {
+	if m.proxy != nil {
+		return m.proxy.gossipAddr(), m.proxy.meshAddr()
+	}
+	return m.GossipAddr, m.MeshAddr
+}
+
+// Attach makes the Network treat a process that the caller has started, such as a plugin, as this member.
+// The process must listen on the member's addresses and advertise those of Advertised, and the caller stops
+// it. Attach all processes before the first partition or delay, which identifies each connection for good.
+func (m *Member) Attach(pid int) { m.pid.Store(int64(pid)) }
 
 // Args returns the arguments that the member is started with.
 func (m *Member) Args() []string {

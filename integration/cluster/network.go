@@ -29,6 +29,8 @@ type Network struct {
 	mu      sync.Mutex
 	groups  map[*Member]int // empty if there is no partition
 	changed chan struct{}   // closed and replaced when groups changes
+	// linkDelays holds the one-way delay from a sender to a receiver. See DelayBetween.
+	linkDelays map[[2]*Member]time.Duration
 }
 
 // newNetwork gives each member a proxy.
@@ -36,7 +38,7 @@ func newNetwork(members []*Member) (*Network, error) {
 	if err := checkProcfs(); err != nil {
 		return nil, err
 	}
-	n := &Network{members: members, closed: make(chan struct{}), changed: make(chan struct{})}
+	n := &Network{members: members, closed: make(chan struct{}), changed: make(chan struct{}), linkDelays: map[[2]*Member]time.Duration{}}
 	for _, m := range members {
 		p, err := newProxy(n, m)
 		if err != nil {
@@ -68,6 +70,23 @@ func (n *Network) Cut(groups ...[]*Member) {
 func (n *Network) Delay(m *Member, d time.Duration) {
 	n.disturbed.Store(true)
 	m.proxy.delay.Store(int64(d))
+}
+
+// DelayBetween sets the one-way latency between two members, for TCP and UDP in both directions. Zero
+// removes it. It adds to the latency that Delay sets, and does not apply to the TCP handshake. It may be
+// called before the members start.
+func (n *Network) DelayBetween(a, b *Member, oneWay time.Duration) {
+	n.disturbed.Store(true)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.linkDelays[[2]*Member{a, b}], n.linkDelays[[2]*Member{b, a}] = oneWay, oneWay
+}
+
+// linkDelay returns the latency that DelayBetween has set. A nil member has none.
+func (n *Network) linkDelay(a, b *Member) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.linkDelays[[2]*Member{a, b}]
 }
 
 // Heal removes the partition.

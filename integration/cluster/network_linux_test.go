@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestNetwork partitions two members. This process plays the first, and an echo server plays the second.
+// TestNetwork partitions and delays two members. This process plays the first, and an echo server plays the second.
 func TestNetwork(t *testing.T) {
 	c, err := New(Config{Binary: "x", Dir: t.TempDir(), Members: 3, Proxied: true})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	a, b := c.Members[0], c.Members[1]
-	a.pid.Store(int64(os.Getpid()))
+	a.Attach(os.Getpid())
 	require.Contains(t, strings.Join(a.Args(), " "), b.proxy.gossipAddr(), "other members must be reached through their proxies")
 
 	packets, err := net.ListenPacket("udp", b.GossipAddr)
@@ -97,4 +97,15 @@ func TestNetwork(t *testing.T) {
 	require.Error(t, packet("four", never))
 	c.Network.Heal()
 	require.NoError(t, packet("five", soon))
+
+	const oneWay = 20 * time.Millisecond
+	c.Network.DelayBetween(a, c.Members[2], time.Hour) // must not affect the link to b
+	c.Network.DelayBetween(b, a, oneWay)
+	start := time.Now()
+	fmt.Fprintln(before, "six")
+	require.NoError(t, echo(before, beforeLines, "six", soon))
+	require.GreaterOrEqual(t, time.Since(start), 2*oneWay)
+	start = time.Now()
+	require.NoError(t, packet("six", soon))
+	require.GreaterOrEqual(t, time.Since(start), oneWay)
 }

@@ -18,7 +18,9 @@ const (
 	// dialTimeout bounds the proxy's connection attempt to its member.
 	dialTimeout = time.Second
 	// maxChunks limits how many reads may be in flight on one connection.
-	maxChunks = 64
+	maxChunks = 256
+	// maxDelayedPackets limits how many UDP packets may be in flight to one member. Further ones are lost.
+	maxDelayedPackets = 256
 )
 
 // proxy forwards gossip and mesh traffic to one member.
@@ -77,6 +79,7 @@ func (p *proxy) serve() {
 // forwardPackets relays UDP packets to the member, sending them from the sender's advertised address.
 func (p *proxy) forwardPackets() {
 	b := make([]byte, maxPacket)
+	inFlight := make(chan struct{}, maxDelayedPackets)
 	for {
 		n, from, err := p.packets.ReadFrom(b)
 		if errors.Is(err, net.ErrClosed) {
@@ -93,7 +96,21 @@ func (p *proxy) forwardPackets() {
 		if sender != nil {
 			out = sender.proxy.packets
 		}
-		_, _ = out.WriteTo(b[:n], p.target) // UDP may lose packets
+		delay := p.network.linkDelay(sender, p.member)
+		if delay == 0 {
+			_, _ = out.WriteTo(b[:n], p.target) // UDP may lose packets
+			continue
+		}
+		select {
+		case inFlight <- struct{}{}:
+			packet, due := bytes.Clone(b[:n]), time.Now().Add(delay)
+			p.network.wg.Go(func() {
+				sleepUntil(due)
+				_, _ = out.WriteTo(packet, p.target) // UDP may lose packets
+				<-inFlight
+			})
+		default:
+		}
 	}
 }
 
@@ -143,7 +160,7 @@ func (p *proxy) read(from net.Conn, sender func() *Member, chunks chan<- chunk) 
 		n, err := from.Read(b)
 		delay := p.delay.Load()
 		if m := sender(); m != nil {
-			delay += m.proxy.delay.Load()
+			delay += m.proxy.delay.Load() + int64(p.network.linkDelay(m, p.member))
 		}
 		chunks <- chunk{bytes.Clone(b[:n]), err, time.Now().Add(time.Duration(delay))}
 		if err != nil {
@@ -161,7 +178,7 @@ func (p *proxy) copy(to, from net.Conn, sender func() *Member) {
 		}
 	}()
 	for next := range chunks {
-		time.Sleep(time.Until(next.due))
+		sleepUntil(next.due)
 		if !p.network.waitConnected(sender(), p.member) {
 			return
 		}
