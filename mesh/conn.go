@@ -45,11 +45,14 @@ type Conn struct {
 
 	rtt      atomic.Int64 // smoothed, in nanoseconds; 0 if not measured yet
 	lastRTT  atomic.Int64 // the last sample, in nanoseconds
+	minRTT   atomic.Int64 // the shortest of samples, in nanoseconds
 	lastRead atomic.Int64 // when bytes last arrived, on Mesh.now's clock
 	writing  atomic.Int64 // when the current write began; 0 if there is none
 	sent     atomic.Bool  // a frame other than a ping or pong was sent since lastRead
 	// pingedAt is when the first ping since the last read was sent. Only keepAlive uses it.
 	pingedAt time.Duration
+	// samples holds the latest round-trip times, newest first. Only the reader uses it.
+	samples []time.Duration
 
 	mu       sync.Mutex
 	cond     sync.Cond // signals work for the writer

@@ -16,6 +16,8 @@ const (
 	// busyPings is the number of peers pinged in the other rounds, unless the node is idle or more peers
 	// owe a response. It is fixed so that the cost does not grow with the mesh.
 	busyPings = 4
+	// rttSamples is the number of recent pings that MinRTT considers.
+	rttSamples = 5
 )
 
 // keepAlive runs once per KeepAlive interval. It pings peers, closes connections that are silent or
@@ -82,6 +84,10 @@ func (c *Conn) keepAlive(now time.Duration, due bool) {
 		}
 		c.pingedAt = now
 	}
+	c.ping(now)
+}
+
+func (c *Conn) ping(now time.Duration) {
 	// If the queue is full, data is already on its way and no ping is needed.
 	_ = c.enqueue(&outgoing{kind: kindPing, request: uint64(now)})
 }
@@ -98,6 +104,8 @@ func (c *Conn) pong(sent time.Duration) {
 		return // not a ping from this node
 	}
 	c.lastRTT.Store(int64(sample))
+	c.samples = slices.Insert(c.samples[:min(len(c.samples), rttSamples-1)], 0, sample)
+	c.minRTT.Store(int64(slices.Min(c.samples)))
 	rtt := time.Duration(c.rtt.Load())
 	if rtt == 0 {
 		rtt = sample

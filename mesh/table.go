@@ -59,6 +59,16 @@ func (m *Mesh) LastRTT(to ring.Node) time.Duration {
 	return 0
 }
 
+// MinRTT returns the shortest round-trip time of the last few pings on the direct connection to a node, or 0
+// if there is none. Load can only delay a ping, so the minimum reflects the distance. The first ping is sent
+// as soon as the connection opens.
+func (m *Mesh) MinRTT(to ring.Node) time.Duration {
+	if c := m.table.Load().direct[to]; c != nil {
+		return time.Duration(c.minRTT.Load())
+	}
+	return 0
+}
+
 // Connected reports whether there is a direct connection to the node.
 func (m *Mesh) Connected(to ring.Node) bool { return m.table.Load().direct[to] != nil }
 
@@ -104,6 +114,7 @@ func (m *Mesh) connUp(c *Conn) *RefusedError {
 	m.queueNotify(c.node)
 	m.wakeDialer()
 	m.meter(c)
+	c.ping(m.now()) // timers depend on the round-trip time, so do not wait for the keepalive
 	m.wg.Add(2)
 	go c.writeLoop()
 	go c.readLoop()

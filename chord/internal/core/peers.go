@@ -24,6 +24,7 @@ type Peers struct {
 	slow      atomic.Pointer[[]ring.Node] // members whose link or disk is much slower than the median
 	nearby    atomic.Pointer[[]ring.Node] // slow members that share a far site with this node
 	distances atomic.Pointer[register.Distances]
+	trips     atomic.Pointer[proximity.RoundTrips]
 
 	notifyMu  sync.Mutex        // orders the notifications to the shards
 	proximity proximity.Tracker // guarded by notifyMu
@@ -185,7 +186,7 @@ func (p *Peers) run() {
 }
 
 // Notify reports to the shards the members whose reachability has changed since the last call. It also
-// updates the distances, and forgets nodes that are not members and are gone.
+// updates the distances and round trips, and forgets nodes that are not members and are gone.
 func (p *Peers) Notify() {
 	type change struct {
 		node ring.Node
@@ -212,6 +213,7 @@ func (p *Peers) Notify() {
 		p.core.hooks.OnReachable(c.node, c.up)
 	}
 	p.updateDistances()
+	p.updateRoundTrips()
 }
 
 func (p *Peers) unreachable(s *peerState) bool {
