@@ -175,7 +175,7 @@ func (s *Shard) owns(key string) bool {
 }
 
 func (s *Shard) onPrepare(from ring.Node, m *Message) {
-	if !s.owns(m.Key) {
+	if !s.owns(m.Key) || s.parkPrepare(from, m) {
 		return
 	}
 	if m.Ballot.Time > s.durableMark {
@@ -210,7 +210,7 @@ func (s *Shard) onPrepare(from ring.Node, m *Message) {
 }
 
 func (s *Shard) onAccept(from ring.Node, m *Message) {
-	if !s.owns(m.Key) {
+	if !s.owns(m.Key) || s.parkAccept(from, m) {
 		return
 	}
 	if from != s.cfg.Self {
@@ -252,7 +252,7 @@ func (s *Shard) onAccept(from ring.Node, m *Message) {
 // ballot must be above the local cell and not below the promise. A member that was down thus catches up on
 // the keys that are read through it.
 func (s *Shard) readRepair(key string, cell *Cell) {
-	if s.clock.observe(max(cell.Accepted.Time, cell.Value.Write().Time), s.now.Wall) != nil {
+	if s.clock.observe(max(cell.Accepted.Time, cell.Value.Write().Time), s.now.Wall) != nil || s.blocksCell(key, &cell.Value) {
 		return
 	}
 	have, _, ok := s.load(key)
@@ -278,7 +278,7 @@ func (s *Shard) addPending(key string, cell Cell, seq uint64) {
 }
 
 func (s *Shard) onRead(from ring.Node, m *Message) {
-	if !s.owns(m.Key) {
+	if !s.owns(m.Key) || s.parkRead(from, m) {
 		return
 	}
 	cell, seq, ok := s.load(m.Key)

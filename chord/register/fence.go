@@ -33,7 +33,9 @@ func FenceKey(lock string) string { return FencePrefix + lock }
 
 // unblocksOthers reports whether other operations may be waiting for operations on key. Such operations are
 // exempt from MaxWaiting, so that their waiters cannot block them.
-func unblocksOthers(key string) bool { return strings.HasPrefix(key, FencePrefix) || key == DropKey }
+func unblocksOthers(key string) bool {
+	return strings.HasPrefix(key, FencePrefix) || strings.HasPrefix(key, VotePrefix) || key == DropKey
+}
 
 // Attempt identifies one attempt to put a fence into force: the token, and a number among the attempts for
 // that token. The fence's register assigns the numbers, so attempts are unique. The zero value means no

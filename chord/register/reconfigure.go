@@ -117,7 +117,7 @@ func (s *Shard) Adopt(now Now, token uint64, epoch uint64, key string, cell Cell
 		return
 	}
 	have, seq, ok := s.load(key)
-	if !ok {
+	if !ok || s.parkCopy(token, key, &have, &cell, func() { s.Adopt(s.now, token, epoch, key, cell) }) {
 		return
 	}
 	s.fences.Clean(0, &cell.Value)
@@ -247,7 +247,7 @@ func (s *Shard) Learn(now Now, token uint64, epoch uint64, key string, cell Cell
 		return
 	}
 	have, seq, ok := s.load(key)
-	if !ok {
+	if !ok || s.parkCopy(token, key, &have, &cell, func() { s.Learn(s.now, token, epoch, key, cell) }) {
 		return
 	}
 	cell.Value = cell.Value.settled()

@@ -51,6 +51,34 @@ const (
 	// Nothing is forgotten in a joint epoch, because a member that learns chosen cells in that epoch could
 	// bring the value back.
 	ruleForgetFinal
+	// An owner votes only if its cell is the base. Otherwise the transaction could overwrite a newer value.
+	ruleVoteBase
+	// An owner votes only above its promise, which another proposer may rely on.
+	ruleVotePromise
+	// An owner refuses a vote that conflicts with an open one. Otherwise both could commit on the same base.
+	ruleVoteConflict
+	// An owner refuses a vote that needs a session unless the session is live.
+	ruleVoteSession
+	// An owner refuses a vote with an outdated fence, because the cells that it writes have no tags.
+	ruleVoteFence
+	// An owner refuses a new key's lineage that reaches below what it has forgotten. Otherwise an
+	// indeterminate change could take effect twice.
+	ruleVoteForgot
+	// Reads wait for an open vote that writes the key, because the transaction may have been acknowledged.
+	ruleHoldReads
+	// So do Prepares. Otherwise a proposer could build on the base.
+	ruleHoldPrepares
+	// So do Accepts. Otherwise a value that was prepared earlier could be chosen and then overwritten.
+	ruleHoldAccepts
+	// Accepts also wait for a vote that only reads the key. Otherwise no instant may exist at which all of
+	// the transaction's reads were current.
+	ruleHoldReadSet
+	// For the same reason, the end of a session waits for the votes that need it.
+	ruleHoldSession
+	// Copied cells wait as Accepts do.
+	ruleHoldCopies
+	// A tombstone is not collected while an open vote writes the key, which could bring the value back.
+	ruleHoldForget
 	// An owner that knows of a fence rejects every Accept of an outdated write, even if another proposer
 	// repeats it.
 	ruleFirstOnly

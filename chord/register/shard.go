@@ -35,6 +35,7 @@ type Shard struct {
 	parked                   []func() // callbacks that wait for a higher mark
 
 	acceptor     acceptor
+	held         holdTable // the keys of open votes
 	fences       Fences
 	pending      map[string]pendingCell
 	unsynced     []pendingKey // the writes in pending, and superseded ones, in order

@@ -17,12 +17,12 @@ import (
 // Forgettable reports whether this owner can no longer send or accept anything for key that is older than
 // the tombstone accepted at ballot. That is the case if it durably holds exactly that tombstone, or durably
 // holds nothing and has a floor at or above ballot, as it does after Forget. Forgettable returns false in
-// another epoch, in a joint epoch (see Learn), and if this node does not own key.
+// another epoch, in a joint epoch (see Learn), if this node does not own key, and if an open vote writes it.
 func (s *Shard) Forgettable(epoch uint64, key string, ballot Ballot) bool {
 	if s.err != nil || epoch != s.epoch || s.joint() && holds(ruleForgetFinal) || ballot.IsZero() || !s.owns(key) {
 		return false
 	}
-	if _, pending := s.pending[key]; pending {
+	if _, pending := s.pending[key]; pending || s.writeHeld(key) && holds(ruleHoldForget) {
 		return false
 	}
 	cell, _, ok := s.load(key)
@@ -53,7 +53,7 @@ func (s *Shard) forget(token, epoch uint64, key string, ballot Ballot) {
 		answer(Refused)
 		return
 	}
-	if _, pending := s.pending[key]; pending {
+	if _, pending := s.pending[key]; pending || s.writeHeld(key) && holds(ruleHoldForget) {
 		answer(Refused)
 		return
 	}
