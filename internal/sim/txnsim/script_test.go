@@ -1,8 +1,10 @@
 package txnsim
 
 import (
+	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 
@@ -129,6 +131,49 @@ func (o inOrder) Each(n int, do func(i int) error) error {
 // TestListIsAtomic runs listOfTwoMoments with all rules enabled.
 func TestListIsAtomic(t *testing.T) {
 	if err := listOfTwoMoments(); err != nil {
+		t.Error(err)
+	}
+}
+
+// tornScanPort is a port whose first scan reads a/ again after between has run, as a scan does for keys on
+// which the owners disagree.
+type tornScanPort struct {
+	*port
+	between func()
+}
+
+func (p *tornScanPort) Scan(q txn.Range) (txn.ScanResult, error) {
+	pic, err := p.port.Scan(q)
+	if do := p.between; do != nil && err == nil {
+		p.between = nil
+		do()
+		pic.Keys[0].Value, err = p.Read(pic.Keys[0].Key)
+	}
+	return pic, err
+}
+
+// TestListSeesDeletionUnderIntent has a transaction set a/1 and delete b/2 during a listing. The deletion is
+// applied by the Place of a second transaction, which then aborts. The age of the tombstone must count from
+// that last change. Otherwise it is collected at once, and the listing never learns that b/2 has changed.
+func TestListSeesDeletionUnderIntent(t *testing.T) {
+	err := script(nil, func(r *run, e *port) error {
+		err := errors.Join(change(e, "a/1", data(1)), change(e, "b/2", data(1)), e.Sleep(4*r.cfg.Memory))
+		torn := &tornScanPort{port: e, between: func() {
+			_, bad := e.n.c.Run(noBackgroundPort{e}, []txn.Op{{Verb: txn.Set, Key: "a/1", Data: data(2)}, {Verb: txn.Delete, Key: "b/2"}})
+			first := register.Ended{Txn: r.values["b/2"].Intent.Txn, Committed: true}
+			start, _ := e.NewID()
+			second := txn.ID{Start: start}
+			r.world.change(e.n, "b/2", register.Change{Kind: register.Place, Txn: second, Over: first, Data: data(3)})
+			r.world.change(e.n, "b/2", register.Change{Kind: register.Resolve, Over: register.Ended{Txn: second}})
+			err = errors.Join(err, bad, e.Sleep(60*time.Millisecond)) // the collector runs
+		}}
+		results, bad := e.n.c.Run(torn, []txn.Op{{Verb: txn.GetTree}})
+		if len(results) != 1 || number(&results[0].Value) != 2 {
+			t.Errorf("the listing shows half of a transaction: %d keys", len(results))
+		}
+		return errors.Join(err, bad)
+	})
+	if err != nil {
 		t.Error(err)
 	}
 }

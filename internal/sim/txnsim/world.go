@@ -26,7 +26,7 @@ type world struct {
 	crashRate  float64 // probability that a process crashes during a call
 
 	values map[string]register.Value
-	// last is the highest stamp that each key has had, and deletedAt is when it became a tombstone.
+	// last is the highest stamp that each key has had, and deletedAt is when its tombstone last changed.
 	last      map[string]uint64
 	deletedAt map[string]time.Duration
 	// members hold the copies that listings read. copies is the number of owners per key.
@@ -183,7 +183,7 @@ func (w *world) change(n *node, key string, c register.Change) register.Result {
 		return res
 	}
 	next.Lineage = next.Lineage[:min(len(next.Lineage), 16)] // snapshots need the recent lineage
-	if cur.Live && next.IsTombstone() {
+	if next.IsTombstone() {
 		w.deletedAt[key] = w.Now
 	}
 	w.values[key] = next
