@@ -221,16 +221,23 @@ func (k *commit) create(r Registers) error {
 	return nil
 }
 
-// place stores the intents. It places the first key's intent alone, so that transactions on the same keys
-// conflict before they hold anything, and then places the others concurrently. Transactions cannot
-// deadlock, because only a younger one waits for an older one.
+// place stores the intents, all at once. Rivals that do so each take some of the keys, and abort each other
+// after most of the work is done. If a key is hot, its intent is therefore placed first and alone, so that
+// they conflict before they hold anything. Transactions cannot deadlock, because only a younger one waits
+// for an older one.
 func (k *commit) place(r Registers) error {
-	if err := k.placeOne(r, 0); err != nil {
-		return err
+	hot := k.c.firstHot(r, k.keys)
+	if hot >= 0 {
+		if err := k.placeOne(r, hot); err != nil {
+			return err
+		}
 	}
-	err := r.Each(len(k.keys)-1, func(i int) error {
+	err := r.Each(len(k.keys), func(i int) error {
+		if i == hot {
+			return nil
+		}
 		k.ensureHeartbeat(r)
-		err := k.placeOne(r, i+1)
+		err := k.placeOne(r, i)
 		if err != nil {
 			k.fail(err)
 		}
@@ -301,6 +308,7 @@ func (k *commit) placeOne(r Registers, i int) error {
 			k.values[i] = res.Value
 			return nil
 		case register.Refused:
+			k.c.markHot(r, key)
 			return conflict(key, "the key changed since the transaction read it; try again")
 		case register.Oversized:
 			return tooLarge(key, "put failed due to value being too large: the new value does not fit together with the old one; write it outside a transaction, or delete the old value first")
@@ -315,6 +323,9 @@ func (k *commit) placeOne(r Registers, i int) error {
 		// The conflict is urgent if this transaction has read the key, because that read becomes invalid if
 		// the other transaction commits.
 		over, settled, err := k.c.resolveConflict(r, by, k.id, w.If)
+		if !over.Committed { // a committed intent may be from the caller's own previous transaction
+			k.c.markHot(r, key)
+		}
 		switch {
 		case err != nil:
 			return unavailable(key, err)

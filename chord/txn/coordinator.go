@@ -87,6 +87,7 @@ type ID = register.TxnID
 type Coordinator struct {
 	cfg         Config
 	heartbeater heartbeater
+	hot         hotKeys
 
 	mu           sync.Mutex
 	observations map[ID]observation

@@ -91,16 +91,14 @@ func (tx *Tx) dependOn(session string) {
 	}
 }
 
-// validateSessions checks again the sessions that the transaction depends on, and the holders of all keys
-// that it read. A session that is live now was live throughout, and likewise a lock delay that is still
-// running.
-func (tx *Tx) validateSessions(r Registers) error {
-	if !holds(ruleSessionAtCommit) {
-		return nil
-	}
+// liveSessions returns the sessions that must be live at the commit, in order: those that the transaction
+// depends on, and the holders of all keys that it read.
+func (tx *Tx) liveSessions() []string {
 	all := slices.Clone(tx.sessions)
 	for _, v := range tx.reads {
-		all = append(all, v.Holder())
+		if holder := v.Holder(); holder != "" {
+			all = append(all, holder)
+		}
 	}
 	for i := range tx.ranges {
 		for j := range tx.ranges[i].keys {
@@ -109,22 +107,25 @@ func (tx *Tx) validateSessions(r Registers) error {
 			}
 		}
 	}
-	slices.Sort(all) // map iteration order is random
-	ended, err := tx.c.Ended(r, all)
-	if err != nil {
-		return err
-	}
-	if len(ended) > 0 {
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// checkLive returns a conflict if a session has ended. One that is live now was live throughout.
+func (c *Coordinator) checkLive(r Registers, session string) error {
+	alive, err := c.Alive(r, session)
+	if err == nil && !alive {
 		return conflict("", "a session that the transaction depends on has ended; try again")
 	}
-	for _, id := range tx.delays {
-		s, err := tx.c.session(r, id)
-		if err != nil {
-			return err
-		}
-		if !s.InLockDelay() {
-			return conflict("", "a lock delay ended during the transaction; try again")
-		}
+	return err
+}
+
+// checkLockDelay returns a conflict if the lock delay of a session is over. One that is running now was
+// running throughout.
+func (c *Coordinator) checkLockDelay(r Registers, session string) error {
+	s, err := c.session(r, session)
+	if err == nil && !s.InLockDelay() {
+		return conflict("", "a lock delay ended during the transaction; try again")
 	}
-	return nil
+	return err
 }

@@ -36,16 +36,15 @@ func (k *commit) validate(r Registers) error {
 		k.ensureHeartbeat(r)
 		return k.validateRange(r, piece)
 	})
-	if err == nil {
-		err = k.failed()
-	}
 	if err != nil {
 		return err
 	}
-	return k.tx.validateSessions(r)
+	return k.failed()
 }
 
-// recheck calls key for each of keys, and piece for each piece of the listed ranges.
+// recheck calls key for each of keys and piece for each piece of the listed ranges, and checks the sessions
+// that the transaction depends on. Each check shows by itself that its subject held when recheck began, so
+// all of them run concurrently.
 func (tx *Tx) recheck(r Registers, keys []string, key func(key string) error, piece func(piece *rangeRead) error) error {
 	var pieces []rangeRead
 	for i := range tx.ranges {
@@ -53,11 +52,21 @@ func (tx *Tx) recheck(r Registers, keys []string, key func(key string) error, pi
 			pieces = append(pieces, tx.ranges[i].pieces()...)
 		}
 	}
-	return r.Each(len(keys)+len(pieces), func(i int) error {
+	var live, delays []string
+	if holds(ruleSessionAtCommit) {
+		live, delays = tx.liveSessions(), tx.delays
+	}
+	return r.Each(len(keys)+len(pieces)+len(live)+len(delays), func(i int) error {
 		if i < len(keys) {
 			return key(keys[i])
 		}
-		return piece(&pieces[i-len(keys)])
+		if i -= len(keys); i < len(pieces) {
+			return piece(&pieces[i])
+		}
+		if i -= len(pieces); i < len(live) {
+			return tx.c.checkLive(r, live[i])
+		}
+		return tx.c.checkLockDelay(r, delays[i-len(live)])
 	})
 }
 
@@ -162,13 +171,10 @@ func (tx *Tx) validateReadOnly(r Registers) error {
 		}
 		return err
 	}, func(piece *rangeRead) error { return tx.validateReadOnlyRange(r, piece) })
-	if err == nil {
-		err = tx.c.checkDuration(r, began)
-	}
 	if err != nil {
 		return err
 	}
-	return tx.validateSessions(r)
+	return tx.c.checkDuration(r, began)
 }
 
 // checkDuration returns a conflict if so much time has passed since began that a key could have been
@@ -186,7 +192,7 @@ func (tx *Tx) validateReadOnlyRange(r Registers, read *rangeRead) error {
 		if err != nil {
 			return unavailable(read.q.Prefix, err)
 		}
-		_, settled, err := tx.c.resolveScan(r, &pic)
+		_, settled, err := tx.c.resolveScanIntents(r, &pic) // recheck covers the holders
 		if err != nil {
 			return unavailable(read.q.Prefix, err)
 		}

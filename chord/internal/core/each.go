@@ -14,9 +14,20 @@ const (
 
 // ForEach calls f concurrently for 0 to n-1, and returns the error with the lowest index. No call starts
 // after one has failed.
-func ForEach(n int, f func(i int) error) error {
+func ForEach(n int, f func(i int) error) error { return forEach(n, minWorkers, f) }
+
+// ForEachAtOnce is like ForEach, but starts all calls at once, unless there are more than limit. It suits
+// calls that a caller is waiting for, and that spend their time on the network.
+func ForEachAtOnce(n, limit int, f func(i int) error) error {
+	if n > limit {
+		return ForEach(n, f)
+	}
+	return forEach(n, limit, f)
+}
+
+func forEach(n, workers int, f func(i int) error) error {
 	e := &workerPool{f: f, errs: make([]error, n)}
-	e.workers = min(max(n, 1), minWorkers)
+	e.workers = min(max(n, 1), workers)
 	e.wg.Add(e.workers)
 	for range e.workers - 1 {
 		go e.work()

@@ -54,9 +54,13 @@ func (r Registers) Change(key string, c register.Change) (register.Result, error
 // the same ID.
 const idShard = 0
 
-// maxIDAttempts is how many IDs NewID tries in order to find one whose status has this node as its first
-// owner. Changes to that status then need no forwarding.
-const maxIDAttempts = 8
+// idAttemptsPerMember times the number of members, but at most maxIDAttempts, is how many IDs NewID tries in
+// order to find one whose status has this node as its first owner. Changes to that status then need no
+// forwarding. On average it takes one try per member, and fails once in 3,000 calls.
+const (
+	idAttemptsPerMember = 8
+	maxIDAttempts       = 1024
+)
 
 // NewID implements txn.Registers.
 func (r Registers) NewID() (register.Ballot, error) {
@@ -67,10 +71,11 @@ func (r Registers) NewID() (register.Ballot, error) {
 	if err != nil {
 		return register.Ballot{}, err
 	}
+	attempts := min(idAttemptsPerMember*len(st.Placement.Configuration().New.Members), maxIDAttempts)
 	for i := 1; ; i++ {
 		res, err := r.replica.runOnDriver(r.Ctx, r.replica.Drivers()[idShard], "", func(shard *register.Shard, now register.Now, token uint64) { shard.NewID(now, token) })
 		id := register.Ballot{Time: res.Index, Node: r.replica.core.ID.Node()}
-		if err != nil || !st.Member || i == maxIDAttempts || r.replica.core.OwnerRank(st, txn.ID{Start: id}.Key()) == 0 {
+		if err != nil || !st.Member || i >= attempts || r.replica.core.OwnerRank(st, txn.ID{Start: id}.Key()) == 0 {
 			return id, err
 		}
 	}
@@ -96,10 +101,10 @@ func (r Registers) Sleep(d time.Duration) error {
 	}
 }
 
-// Each implements txn.Registers.
+// Each implements txn.Registers. The calls of a small transaction all share one round trip.
 func (r Registers) Each(n int, do func(i int) error) error {
 	errs := make([]error, n)
-	_ = core.ForEach(n, func(i int) error { // keep going after a failure
+	_ = core.ForEachAtOnce(n, txn.MaxOps, func(i int) error { // keep going after a failure
 		errs[i] = do(i)
 		return nil
 	})
