@@ -56,7 +56,7 @@ func (s *Shard) Check(now Now, ballot Ballot, c *Claim, have *Cell) Objection {
 		return BallotRejected
 	case s.HeldAgainst(c):
 		return KeyHeld
-	case c.Session && !isLiveSession(&have.Value) && holds(ruleVoteSession):
+	case c.Session && !have.Value.IsLiveSession() && holds(ruleVoteSession):
 		return BaseDiffers
 	case c.Session:
 		return 0

@@ -61,12 +61,7 @@ func (s *Shard) blocksCell(key string, v *Value) bool {
 	case h.readers > 0:
 		return holds(ruleHoldReadSet)
 	}
-	return !isLiveSession(v) && holds(ruleHoldSession)
-}
-
-func isLiveSession(v *Value) bool {
-	session, err := SessionOf(v)
-	return err == nil && session.State == SessionLive
+	return !v.IsLiveSession() && holds(ruleHoldSession)
 }
 
 // parkRead makes a Read wait if an open vote writes its key, and reports whether it did. This node's own

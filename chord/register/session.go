@@ -94,6 +94,12 @@ func SessionOf(v *Value) (Session, error) {
 	return s, nil
 }
 
+// IsLiveSession reports whether v is the register of a live session.
+func (v *Value) IsLiveSession() bool {
+	s, err := SessionOf(v)
+	return err == nil && s.State == SessionLive
+}
+
 // nextSession applies Renew or End to the session in v. It returns the resulting session and whether it
 // changed. Data that is not a valid session is left unchanged.
 func (c *Change) nextSession(v *Value) (s Session, changed bool) {

@@ -1,0 +1,77 @@
+package vote
+
+import "slices"
+
+// barrier waits for the votes that were open when it was created.
+type barrier struct {
+	prefix string
+	upTo   uint64 // see Member.count
+	left   int
+	done   func()
+}
+
+func (b *barrier) covers(v *vote) bool { return v.number <= b.upTo && v.writesUnder(b.prefix) }
+
+// Barrier calls done once the store shows the outcome of all votes that are open now and write a key under
+// prefix. That may be before Barrier returns. done must not call the Member. cancel releases the barrier.
+func (m *Member) Barrier(prefix string, done func()) (cancel func()) {
+	b := &barrier{prefix: prefix, upTo: m.count, done: done}
+	for _, v := range m.votes {
+		if b.covers(v) && holds(ruleBarrier) {
+			b.left++
+		}
+	}
+	if b.left == 0 {
+		done()
+		return func() {}
+	}
+	m.barriers = append(m.barriers, b)
+	return func() { m.barriers = slices.DeleteFunc(m.barriers, func(other *barrier) bool { return other == b }) }
+}
+
+// passBarriers notifies whatever waits for a vote whose closing has become durable.
+func (m *Member) passBarriers(v *vote) {
+	m.barriers = slices.DeleteFunc(m.barriers, func(b *barrier) bool {
+		if b.covers(v) {
+			b.left--
+		}
+		if b.left == 0 {
+			b.done()
+		}
+		return b.left == 0
+	})
+	if len(m.votes) == 0 {
+		for _, s := range m.draining {
+			s.done()
+		}
+		m.draining = nil
+	}
+}
+
+// suspension is a call of Suspend that waits for open votes.
+type suspension struct{ done func() }
+
+// Suspend calls done once this member has no open vote, and keeps it so until resume is called, once. That
+// may be before Suspend returns. done must not call the Member.
+//
+// The member stops starting votes at once. It keeps voting for other coordinators until it has no open vote,
+// because a refusal would make them write a status, which waits for members that have already paused.
+func (m *Member) Suspend(done func()) (resume func()) {
+	s := &suspension{done}
+	if m.suspensions++; len(m.votes) == 0 || !holds(ruleSuspend) {
+		done()
+	} else {
+		m.draining = append(m.draining, s)
+	}
+	return func() {
+		m.draining = slices.DeleteFunc(m.draining, func(other *suspension) bool { return other == s })
+		if m.suspensions--; m.suspensions == 0 {
+			m.wake(resumption)
+		}
+	}
+}
+
+// suspended reports whether the member must refuse all votes.
+func (m *Member) suspended() bool {
+	return m.suspensions > 0 && len(m.votes) == 0 && holds(ruleSuspend)
+}

@@ -1,0 +1,168 @@
+package vote
+
+import (
+	"slices"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// This file collects the members' votes on a bundle that this member has sent, and decides the outcome.
+
+// minGrace is how long the coordinator waits at least for the remaining members once a majority has replied.
+// Waiting is cheaper than a status.
+const minGrace = 10 * time.Millisecond
+
+// tally is the coordinator's state of a vote.
+type tally struct {
+	request *Request
+	after   []register.Value
+	// refused includes the members that were never sent the bundle.
+	voted, refused []ring.Node
+	// graceEnd is when the coordinator stops waiting for the remaining members. It is 0 until a majority has
+	// replied.
+	graceEnd time.Duration
+}
+
+// majorityUsable reports whether enough members are believed to respond.
+func (m *Member) majorityUsable() bool {
+	usable := 0
+	for _, member := range m.voters {
+		if member == m.self || m.usable(member) {
+			usable++
+		}
+	}
+	return usable >= ring.Majority(len(m.voters))
+}
+
+func (m *Member) usable(member ring.Node) bool {
+	_, usable := m.env.Peer(member)
+	return usable
+}
+
+// solicit sends a bundle to the other members. One that seems to be down is left out, so that the status need
+// not be kept until it returns.
+func (m *Member) solicit(v *vote, body []byte) {
+	for _, member := range v.Members {
+		if member != m.self && (!m.usable(member) || !m.env.Send(member, body)) {
+			v.tally.refused = append(v.tally.refused, member)
+		}
+	}
+	m.decide(v)
+}
+
+// awaits reports whether the coordinator of v is waiting for the reply of a member.
+func (v *vote) awaits(member ring.Node) bool {
+	return v != nil && v.tally != nil && slices.Contains(v.Members, member) &&
+		!slices.Contains(v.tally.voted, member) && !slices.Contains(v.tally.refused, member)
+}
+
+func (m *Member) onVoted(from ring.Node, ballot register.Ballot) {
+	if v := m.find(ballot); v.awaits(from) {
+		v.tally.voted = append(v.tally.voted, from)
+		m.decide(v)
+	}
+}
+
+func (m *Member) onRefused(from ring.Node, msg *Message) {
+	m.peerTime, m.peerForgot = max(m.peerTime, msg.Time), higher(m.peerForgot, msg.Forgot)
+	if v := m.find(msg.Ballot); v.awaits(from) {
+		v.tally.refused = append(v.tally.refused, from)
+		m.decide(v)
+	} else if c := m.cleanups[msg.Ballot]; c != nil && slices.Contains(c.pending, from) {
+		if c.vote != nil && c.committed {
+			m.repair(c.vote, from)
+		}
+		m.onClosed(from, msg.Ballot)
+	}
+}
+
+// decide acts on the replies so far.
+func (m *Member) decide(v *vote) {
+	t, all, majority := v.tally, len(v.Members), ring.Majority(len(v.Members))
+	switch {
+	case m.forced():
+	case len(t.voted) == all, len(t.voted) >= majority && !holds(ruleUnanimous):
+		m.recordOpenTime(v)
+		m.conclude(v, true)
+	case all-len(t.refused) < majority, len(t.refused) > 0 && !holds(ruleNoMajority):
+		m.conclude(v, false)
+	case v.hasStatus, len(t.voted)+len(t.refused) < majority:
+	case len(t.voted) >= majority && len(t.refused) > 0:
+		m.propose(v, true) // the vote cannot be unanimous anymore
+	case len(t.voted) >= majority:
+		if !m.worthWaiting(v) {
+			m.propose(v, true)
+		}
+	case !slices.ContainsFunc(v.Members, func(member ring.Node) bool { return v.awaits(member) && (member == m.self || m.usable(member)) }):
+		m.propose(v, false)
+	}
+}
+
+// worthWaiting reports whether the remaining members are expected to vote before a status could be chosen,
+// which takes about as long as the majority took. If so, onDue is called when that time is up.
+func (m *Member) worthWaiting(v *vote) bool {
+	t, now := v.tally, m.now()
+	if t.graceEnd == 0 {
+		t.graceEnd = now + max(now-v.opened, minGrace)
+	}
+	for _, member := range v.Members {
+		if !v.awaits(member) || member == m.self {
+			continue
+		}
+		if roundTrip, usable := m.env.Peer(member); !usable || v.opened+roundTrip > t.graceEnd {
+			return false
+		}
+	}
+	v.due = m.wakeAt(t.graceEnd)
+	return now < t.graceEnd
+}
+
+// conclude closes this member's vote with an outcome that it has established, and has the others close theirs.
+func (m *Member) conclude(v *vote, committed bool) {
+	others := slices.DeleteFunc(slices.Clone(v.Members), func(member ring.Node) bool {
+		return member == m.self || v.tally != nil && slices.Contains(v.tally.refused, member)
+	})
+	msg := Message{Kind: MsgClose, Ballot: v.ballot, Committed: committed}
+	var synced func()
+	if v.hasStatus {
+		msg.Key = v.firstWritten()
+		m.startCleanup(&cleanup{ballot: v.ballot, vote: v, committed: committed, pending: append(slices.Clone(others), m.self)})
+		synced = func() { m.onClosed(m.self, v.ballot) }
+	}
+	// The others are told first, so that they have closed the vote before the next one on its keys arrives.
+	for _, member := range others {
+		m.send(member, msg)
+	}
+	if v.tally != nil && committed {
+		m.repair(v, v.tally.refused...)
+	}
+	m.close(v, committed, synced)
+}
+
+// repair sends a committed bundle to members that have not voted.
+func (m *Member) repair(v *vote, members ...ring.Node) {
+	if len(members) == 0 {
+		return
+	}
+	body := AppendMessage(nil, &Message{Kind: MsgRepair, Epoch: v.epoch, Ballot: v.ballot, Bundle: v.Bundle})
+	for _, member := range members {
+		m.env.Send(member, body)
+	}
+}
+
+// answer reports the outcome of a vote to its caller.
+func (m *Member) answer(v *vote, committed bool) {
+	switch t := v.tally; {
+	case !committed:
+		m.stats.Aborted++
+		t.request.end(register.Held, nil)
+	case len(t.voted) == len(v.Members):
+		m.stats.Unanimous++
+		t.request.end(register.Done, t.after)
+	default:
+		m.stats.ByStatus++
+		t.request.end(register.Done, t.after)
+	}
+}

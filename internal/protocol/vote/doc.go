@@ -1,0 +1,59 @@
+// Package vote commits a small transaction in one round trip, in a ring of level 3 in which every member owns
+// every key. The package is pure: a Member takes one input at a time, and acts only through its Env.
+//
+// # Voting
+//
+// The coordinator is the caller's member. It applies the transaction to its own cells and sends every member
+// a bundle: a new ballot, the new values, and the ballot of each cell that it used, the base. A member votes
+// for the bundle if it has the same bases, has promised nothing as high for a written key, and has no
+// conflicting vote (register.Shard.Check). It syncs the bundle before it replies. Otherwise it refuses at
+// once. Bundles are delivered at most once, so a refusal is final.
+//
+// An open vote holds its keys (register.Shard.Hold) until the member learns the outcome. It then closes the
+// vote: one atomic write removes the bundle and, after a commit, stores the cells at the bundle's ballot.
+//
+//	replies                          the coordinator
+//	all members voted                commits
+//	no majority can vote anymore     aborts
+//	otherwise                        proposes an outcome to the status register, and follows what is chosen
+//
+// A transaction commits only if a majority held its votes at one instant. Every quorum then meets a hold, so
+// the bases were current, and that instant is the transaction's place in the serial order.
+//
+// # Settling
+//
+// A member whose vote stays open asks the others. Each has voted, has applied the bundle, or has not and
+// promises that it never will. One that has applied it, or a majority of votes, means commit. Any other
+// answers from a majority mean abort. The member proposes that outcome to the status register, which is
+// written once. The coordinator proposes at the bundle's ballot without a Prepare, because all others have
+// seen that ballot and use higher ones.
+//
+// The status is deleted only after every member that may have voted has closed its vote for good. A member
+// with an open vote therefore always finds the first outcome. A majority would not be enough: a remaining
+// voter could conclude abort, and confirm its base to a reader that has heard the same from a member that
+// refused.
+//
+// After a unanimous vote there is no status. Any majority then leads to commit until a majority has applied
+// the bundle, because nothing can overwrite its cells before that. Later a member may conclude abort. It is
+// then one of a minority that missed a write, and no member has shown the base since the commit.
+//
+// # Barriers
+//
+// Whatever reads a member's store without going through its shards must first wait for the votes that are
+// open (Member.Barrier): the questions of a listing, the search for a session's keys, the copy of a ring
+// change, and the confirmation of a fence. Fences are checked only at the vote, so the cells need no tags. A
+// snapshot needs an instant without any open vote (Member.Suspend).
+//
+// # Ring changes
+//
+// Nobody votes in a joint epoch, and votes of the previous epoch are settled as usual. If the change ends
+// with other members, the copy has passed barriers at a majority and includes every committed transaction,
+// so a member that still has a vote drops it.
+//
+// A forced removal has no quorum for the status. Each survivor asks all of the others, and follows one that
+// has applied the bundle or holds its status. Otherwise it commits if all surviving members voted, because
+// the vote may have been unanimous. Survivors may disagree, but cells are applied atomically and the copy
+// takes the highest, so the transaction commits if any of them applies it. If the survivors are no majority,
+// a transaction that the lost members refused can commit in this way, and one whose status only they held
+// can be lost.
+package vote

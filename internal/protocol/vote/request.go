@@ -1,0 +1,226 @@
+package vote
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+)
+
+// This file turns a caller's batch into a bundle, once no vote of this member is in its way.
+
+// Request is a caller's transaction.
+type Request struct {
+	Batch *register.Batch
+	// Term is the term in which the batch may take effect; see register.Shard.SubmitIn.
+	Term uint64
+	// Done receives the outcome, once. It must not call the Member.
+	//
+	//	Done      The batch committed. after holds the Head of each accessed key.
+	//	Refused   This member's cells do not meet the batch's conditions. No other member was asked.
+	//	Held      An intent, a holder or another vote is in the way, or the other members did not vote for it.
+	//	NoQuorum  Members cannot vote on the batch now, or Cancel ended it before it was sent.
+	//	Unknown   The batch may have committed, or may still commit.
+	//
+	// Only Done and Unknown have any effect.
+	Done func(outcome register.Outcome, after []register.Value)
+
+	claims   []register.Claim
+	keys     []string
+	deadline time.Duration // of waiting for other votes
+	sent     bool
+	ended    bool
+}
+
+func (r *Request) end(outcome register.Outcome, after []register.Value) {
+	if !r.ended {
+		r.ended = true
+		r.Done(outcome, after)
+	}
+}
+
+// Commit starts a transaction.
+func (m *Member) Commit(r *Request) {
+	b := r.Batch
+	if !b.Valid() {
+		r.end(register.NoQuorum, nil)
+		return
+	}
+	r.claims = make([]register.Claim, 0, len(b.Accesses)+len(b.Sessions))
+	for i := range b.Accesses {
+		c := register.Claim{Key: b.Accesses[i].Key}
+		if b.Accesses[i].Change != nil {
+			c.Value = unknownValue
+		}
+		r.claims = append(r.claims, c)
+	}
+	for _, id := range b.Sessions {
+		r.claims = append(r.claims, register.Claim{Key: register.SessionKey(id), Session: true})
+	}
+	r.keys = (&Bundle{Claims: r.claims}).keys()
+	m.start(r)
+}
+
+// unknownValue marks a claim as a write until its value has been computed.
+var unknownValue = &register.Value{}
+
+// Cancel ends a request whose caller has stopped waiting. A vote in progress continues.
+func (m *Member) Cancel(r *Request) {
+	if r.sent {
+		r.end(register.Unknown, nil)
+	} else {
+		r.end(register.NoQuorum, nil)
+	}
+}
+
+// resumption is the key in Member.waiting of the requests that wait for the end of a suspension.
+const resumption = ""
+
+// start sends a request to the members, makes it wait, or ends it.
+func (m *Member) start(r *Request) {
+	switch {
+	case r.ended:
+		return
+	case m.voters == nil || !m.hasCapacity(register.MaxBatchData) || !m.majorityUsable():
+		r.end(register.NoQuorum, nil)
+		return
+	case m.suspensions > 0:
+		m.wait(r, resumption)
+		return
+	}
+	shards := m.env.Lock(r.keys)
+	for i, s := range shards {
+		if s.HeldAgainst(&r.claims[i]) {
+			m.env.Unlock(Write{}, nil)
+			m.wait(r, r.keys[i])
+			return
+		}
+	}
+	cells, outcome := m.load(r, shards)
+	if outcome != register.Done {
+		m.env.Unlock(Write{}, nil)
+		r.end(outcome, nil)
+		return
+	}
+	ballot, ok := m.issue(shards)
+	if !ok {
+		m.env.Unlock(Write{}, func() { m.start(r) })
+		return
+	}
+	msg, after, outcome := m.bundle(r, shards, cells, ballot)
+	if outcome != register.Done {
+		m.env.Unlock(Write{}, nil)
+		r.end(outcome, nil)
+		return
+	}
+	body := AppendMessage(nil, msg)
+	v := m.open(msg, r.keys, shards, len(body))
+	v.tally, r.sent = &tally{request: r, after: after}, true
+	m.env.Unlock(Write{Ballot: ballot, Vote: body}, func() { m.onVoted(m.self, ballot) })
+	m.solicit(v, body)
+}
+
+// load returns a request's cells in the locked shards, and moves the shards' clocks past them. The outcome is
+// Done unless the request cannot continue.
+func (m *Member) load(r *Request, shards []*register.Shard) ([]register.Cell, register.Outcome) {
+	cells, now := make([]register.Cell, len(shards)), m.env.Now()
+	for i, s := range shards {
+		cell, ok := s.Peek(r.keys[i])
+		termOver := r.Term != register.AnyTerm && r.Term != s.Term()
+		if !ok || termOver || s.Epoch() != m.conf.Epoch || s.Outdated(r.Batch.Fences) || !s.Observe(now, max(cell.Accepted.Time, cell.Value.Write().Time)) {
+			return nil, register.NoQuorum
+		}
+		if r.claims[i].Session && !cell.Value.IsLiveSession() {
+			return nil, register.Refused
+		}
+		cells[i] = cell
+	}
+	return cells, register.Done
+}
+
+// issue returns a ballot that none of the locked shards has used or will use. It also reserves the timestamp
+// before it, as the ID of the operation. If it returns false, the shards must sync their marks first.
+func (m *Member) issue(shards []*register.Shard) (ballot register.Ballot, ok bool) {
+	now := m.env.Now()
+	if !shards[0].Observe(now, max(m.peerTime, m.peerForgot.Time)) {
+		m.peerTime, m.peerForgot = 0, register.Ballot{} // that member's clock is too far ahead
+	}
+	last := now.Wall
+	for _, s := range shards {
+		last = max(last, s.Clock(), s.Bound())
+	}
+	ok = true
+	for _, s := range shards {
+		ok = s.ReserveTime(last+2) && ok
+	}
+	return register.Ballot{Time: last + 2, Node: m.self}, ok
+}
+
+// bundle applies a request to the cells of the locked shards. If the outcome is Done, this member can vote for
+// the result.
+func (m *Member) bundle(r *Request, shards []*register.Shard, cells []register.Cell, ballot register.Ballot) (msg *Message, after []register.Value, outcome register.Outcome) {
+	cur := make([]register.Value, len(r.Batch.Accesses))
+	for i := range cur {
+		if cur[i] = cells[i].Value; cells[i].IsZero() {
+			cur[i] = shards[i].Missing(ballot.Time, m.peerForgot)
+		}
+	}
+	next, outcome := r.Batch.Apply(cur, register.Past{Write: ballot, Op: register.OpID{Time: ballot.Time - 1, Node: m.self}})
+	if outcome != register.Done {
+		return nil, nil, outcome
+	}
+	for i, v := range next {
+		r.claims[i].Base, r.claims[i].Value = cells[i].Accepted, v
+		if v == nil {
+			v = &cur[i]
+		}
+		cur[i] = v.Head()
+	}
+	msg = &Message{Kind: MsgVote, Epoch: m.conf.Epoch, Ballot: ballot, Bundle: &Bundle{Members: m.voters, Fences: r.Batch.Fences, Claims: r.claims}}
+	if !m.check(msg, shards, cells, &Message{}) {
+		return nil, nil, register.Held
+	}
+	return msg, cur, register.Done
+}
+
+// wait queues a request until this member's votes on key have closed. Votes of other coordinators may hold
+// the key forever, so the wait is bounded.
+func (m *Member) wait(r *Request, key string) {
+	if r.deadline == 0 {
+		r.deadline = m.now() + m.patience()
+	}
+	m.wakeAt(r.deadline)
+	m.waiting[key] = append(m.waiting[key], r)
+}
+
+// wake starts the requests that wait for any of keys, in order, until one has to wait for the same key again.
+func (m *Member) wake(keys ...string) {
+	for _, key := range keys {
+		queue := m.waiting[key]
+		delete(m.waiting, key)
+		for i, r := range queue {
+			if m.start(r); len(m.waiting[key]) > 0 {
+				m.waiting[key] = append(m.waiting[key], queue[i+1:]...)
+				break
+			}
+		}
+	}
+}
+
+// expireRequests ends the requests that have waited for too long.
+func (m *Member) expireRequests(now time.Duration) {
+	for _, key := range slices.Sorted(maps.Keys(m.waiting)) {
+		m.waiting[key] = slices.DeleteFunc(m.waiting[key], func(r *Request) bool {
+			if r.deadline <= now {
+				r.end(register.Held, nil)
+			} else {
+				m.wakeAt(r.deadline)
+			}
+			return r.ended
+		})
+		if len(m.waiting[key]) == 0 {
+			delete(m.waiting, key)
+		}
+	}
+}

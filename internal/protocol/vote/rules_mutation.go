@@ -1,0 +1,13 @@
+//go:build mutation
+
+package vote
+
+import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+
+// Rules lists the rules that can be disabled.
+var Rules = mutation.New(
+	"votevolatile", "votemajority", "voteonerefusal", "votenever", "voteapplied", "voteforgetstatus", "votelowballot",
+	"voteepoch", "votebarrier", "votesuspend", "votedropearly", "voteforceddrop", "voteforcedkeep",
+)
+
+func holds(r rule) bool { return Rules.Holds(int(r)) }

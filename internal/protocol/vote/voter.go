@@ -1,0 +1,152 @@
+package vote
+
+import (
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// This file holds what every member does with a bundle: it votes or refuses, and later closes its vote.
+
+func (m *Member) onVote(from ring.Node, msg *Message, body []byte) {
+	if m.votes[msg.Ballot] != nil || msg.Ballot.Node != from {
+		return
+	}
+	refusal := Message{Kind: MsgRefused, Ballot: msg.Ballot}
+	sameRing := msg.Epoch == m.conf.Epoch && slices.Equal(msg.Bundle.Members, m.voters) || !holds(ruleEpoch)
+	if !sameRing || m.suspended() || !m.hasCapacity(len(body)) {
+		m.send(from, refusal)
+		return
+	}
+	keys := msg.Bundle.keys()
+	shards := m.env.Lock(keys)
+	if !m.check(msg, shards, nil, &refusal) {
+		m.env.Unlock(Write{}, nil)
+		m.send(from, refusal)
+		return
+	}
+	v := m.open(msg, keys, shards, len(body))
+	m.env.Unlock(Write{Ballot: v.ballot, Vote: body}, func() { m.send(from, Message{Kind: MsgVoted, Ballot: v.ballot}) })
+}
+
+func (m *Member) hasCapacity(size int) bool {
+	return len(m.votes) < MaxOpen && m.bytes+size <= MaxOpenBytes && m.env.HasCapacity()
+}
+
+// check reports whether the locked shards can vote for a bundle. cells holds their cells, or is nil if they
+// have not been loaded. If a ballot is rejected, check adds the bounds that the coordinator needs to refusal.
+func (m *Member) check(msg *Message, shards []*register.Shard, cells []register.Cell, refusal *Message) bool {
+	now := m.env.Now()
+	for i, s := range shards {
+		if s.Epoch() != msg.Epoch && holds(ruleEpoch) || s.Outdated(msg.Bundle.Fences) {
+			return false
+		}
+		c := &msg.Bundle.Claims[i]
+		var have register.Cell
+		if cells != nil {
+			have = cells[i]
+		} else if cell, ok := s.Peek(c.Key); ok {
+			have = cell
+		} else {
+			return false
+		}
+		switch s.Check(now, msg.Ballot, c, &have) {
+		case 0:
+		case register.BallotRejected:
+			for _, s := range shards {
+				refusal.Time, refusal.Forgot = max(refusal.Time, s.Clock(), s.Bound()), higher(refusal.Forgot, s.Forgot())
+			}
+			return false
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+func higher(a, b register.Ballot) register.Ballot {
+	if a.Less(b) {
+		return b
+	}
+	return a
+}
+
+// open holds the keys of a bundle in the locked shards, and records the vote.
+func (m *Member) open(msg *Message, keys []string, shards []*register.Shard, size int) *vote {
+	for i, s := range shards {
+		s.Hold(msg.Ballot, &msg.Bundle.Claims[i])
+	}
+	m.count++
+	v := &vote{Bundle: msg.Bundle, ballot: msg.Ballot, epoch: msg.Epoch, keys: keys, size: size, number: m.count, opened: m.now()}
+	m.votes[v.ballot] = v
+	m.bytes += size
+	v.due = m.wakeAt(v.opened + m.settleDelay(v))
+	return v
+}
+
+func (m *Member) onClose(from ring.Node, msg *Message) {
+	if msg.Epoch > m.conf.Epoch {
+		return // the status may have been deleted and created again in an epoch in which this vote no longer exists
+	}
+	var reply func()
+	if msg.Key != "" {
+		reply = func() { m.send(from, Message{Kind: MsgClosed, Ballot: msg.Ballot}) }
+	}
+	switch v := m.find(msg.Ballot); {
+	case v != nil:
+		if from == v.ballot.Node {
+			m.recordOpenTime(v)
+		}
+		m.close(v, msg.Committed, reply)
+	case reply != nil:
+		if !m.preempt(m.env.Lock([]string{msg.Key})[0], msg) {
+			reply = nil
+		}
+		m.env.Unlock(Write{}, reply)
+	}
+}
+
+// preempt makes a locked shard refuse the bundle that msg is about, which may still be on its way. If it
+// returns true, that is final once the shard's writes are durable.
+func (m *Member) preempt(s *register.Shard, msg *Message) bool {
+	return !holds(ruleNever) || s.Preempt(m.env.Now(), msg.Key, msg.Ballot)
+}
+
+// close ends a vote with its outcome. Unless synced is nil, it is called once that is durable.
+func (m *Member) close(v *vote, committed bool, synced func()) {
+	v.closed = true
+	shards, now := m.env.Lock(v.keys), m.env.Now()
+	for i, s := range shards {
+		s.Release(now, v.ballot, &v.Claims[i], committed)
+	}
+	m.env.Unlock(Write{Ballot: v.ballot}, func() {
+		delete(m.votes, v.ballot)
+		m.bytes -= v.size
+		m.passBarriers(v)
+		if synced != nil {
+			synced()
+		}
+	})
+	if v.tally != nil {
+		m.answer(v, committed)
+	}
+	if len(m.waiting) > 0 {
+		m.wake(v.keys...)
+	}
+}
+
+// onRepair stores the cells of a transaction that committed without this member. Otherwise the member would
+// refuse all later transactions on those keys too.
+func (m *Member) onRepair(msg *Message) {
+	if !m.env.HasCapacity() || m.suspended() {
+		return
+	}
+	shards, now := m.env.Lock(msg.Bundle.keys()), m.env.Now()
+	for i, s := range shards {
+		if c := &msg.Bundle.Claims[i]; c.Value != nil && s.Epoch() == msg.Epoch {
+			s.Repair(now, c.Key, &register.Cell{Accepted: msg.Ballot, Value: *c.Value})
+		}
+	}
+	m.env.Unlock(Write{}, nil)
+}
