@@ -14,19 +14,27 @@ func (b *barrier) covers(v *vote) bool { return v.number <= b.upTo && v.writesUn
 
 // Barrier calls done once the store shows the outcome of all votes that are open now and write a key under
 // prefix. That may be before Barrier returns. done must not call the Member. cancel releases the barrier.
-func (m *Member) Barrier(prefix string, done func()) (cancel func()) {
-	b := &barrier{prefix: prefix, upTo: m.count, done: done}
+//
+// ok is false if the Member is not in epoch by then. It may have dropped a committed vote, so the caller must
+// not answer for that epoch.
+func (m *Member) Barrier(epoch uint64, prefix string, done func(ok bool)) (cancel func()) {
+	b := &barrier{prefix: prefix, upTo: m.count, done: m.inEpoch(epoch, done)}
 	for _, v := range m.votes {
 		if b.covers(v) && holds(ruleBarrier) {
 			b.left++
 		}
 	}
 	if b.left == 0 {
-		done()
+		b.done()
 		return func() {}
 	}
 	m.barriers = append(m.barriers, b)
 	return func() { m.barriers = slices.DeleteFunc(m.barriers, func(other *barrier) bool { return other == b }) }
+}
+
+// inEpoch returns a function that tells done whether the Member is in epoch.
+func (m *Member) inEpoch(epoch uint64, done func(ok bool)) func() {
+	return func() { done(m.conf.Epoch == epoch || !holds(ruleBarrierEpoch)) }
 }
 
 // passBarriers notifies whatever waits for a vote whose closing has become durable.
@@ -52,14 +60,14 @@ func (m *Member) passBarriers(v *vote) {
 type suspension struct{ done func() }
 
 // Suspend calls done once this member has no open vote, and keeps it so until resume is called, once. That
-// may be before Suspend returns. done must not call the Member.
+// may be before Suspend returns. done must not call the Member, and ok is as for Barrier.
 //
 // The member stops starting votes at once. It keeps voting for other coordinators until it has no open vote,
 // because a refusal would make them write a status, which waits for members that have already paused.
-func (m *Member) Suspend(done func()) (resume func()) {
-	s := &suspension{done}
+func (m *Member) Suspend(epoch uint64, done func(ok bool)) (resume func()) {
+	s := &suspension{m.inEpoch(epoch, done)}
 	if m.suspensions++; len(m.votes) == 0 || !holds(ruleSuspend) {
-		done()
+		s.done()
 	} else {
 		m.draining = append(m.draining, s)
 	}

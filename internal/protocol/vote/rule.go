@@ -25,6 +25,8 @@ const (
 	ruleEpoch
 	// A barrier waits for the open votes.
 	ruleBarrier
+	// A barrier fails if the member has left the caller's epoch, because it may have dropped a committed vote.
+	ruleBarrierEpoch
 	// A member is suspended only once it has no open vote, and it refuses new ones until it resumes.
 	ruleSuspend
 	// A ring change that is in progress or was rolled back keeps the votes, which may have committed.

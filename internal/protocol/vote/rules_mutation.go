@@ -7,7 +7,7 @@ import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 // Rules lists the rules that can be disabled.
 var Rules = mutation.New(
 	"votevolatile", "votemajority", "voteonerefusal", "votenever", "voteapplied", "voteforgetstatus", "votelowballot",
-	"voteepoch", "votebarrier", "votesuspend", "votedropearly", "voteforceddrop", "voteforcedkeep",
+	"voteepoch", "votebarrier", "votebarrierepoch", "votesuspend", "votedropearly", "voteforceddrop", "voteforcedkeep",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }
