@@ -29,6 +29,9 @@ type Access struct {
 	Read  bool
 	Stamp uint64
 	Live  bool
+	// Write, unless it is zero, also requires that the value is the result of this very write. The stamp
+	// alone does not identify a value that may never be chosen.
+	Write Ballot
 	// Change is the write in the form that Place takes, or nil if the key is only read. Its Kind, its
 	// condition and its fences are ignored.
 	Change *Change
@@ -76,6 +79,9 @@ func (b *Batch) Apply(cur []Value, w Past) ([]*Value, Outcome) {
 			return nil, Held
 		}
 		if collected := !a.Live && !v.Live && v.Stamp() == 0; a.Read && a.Stamp != v.Stamp() && !collected {
+			return nil, Refused
+		}
+		if !a.Write.IsZero() && a.Write != v.Write() {
 			return nil, Refused
 		}
 	}

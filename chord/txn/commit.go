@@ -25,7 +25,21 @@ func (tx *Tx) Commit(r Registers) (map[string]register.Value, error) {
 		return nil, tx.validateReadOnly(r)
 	case len(keys) == 1 && !tx.validates():
 		return tx.commitOne(r, keys[0])
-	case tx.guards:
+	}
+	if v := voterOf(r); v != nil && !tx.intentsOnly {
+		if after, end, err := tx.commitByVote(r, v); err != nil || end == committed {
+			return after, err
+		}
+	}
+	return tx.commitByIntents(r, keys)
+}
+
+// commitByIntents commits a transaction that writes the given keys through intents and a status.
+func (tx *Tx) commitByIntents(r Registers, keys []string) (map[string]register.Value, error) {
+	if err := tx.assignID(r); err != nil {
+		return nil, err
+	}
+	if tx.guards {
 		for key := range tx.reads {
 			if _, ok := tx.writes[key]; !ok {
 				tx.writes[key] = register.Change{Guard: true}
@@ -226,7 +240,7 @@ func (k *commit) create(r Registers) error {
 // they conflict before they hold anything. Transactions cannot deadlock, because only a younger one waits
 // for an older one.
 func (k *commit) place(r Registers) error {
-	hot := k.c.firstHot(r, k.keys)
+	hot := slices.IndexFunc(k.keys, func(key string) bool { return k.c.isHot(r, key) })
 	if hot >= 0 {
 		if err := k.placeOne(r, hot); err != nil {
 			return err
@@ -409,5 +423,5 @@ func (k *commit) resolveIndeterminate(r Registers, cause error) (map[string]regi
 		}
 	}
 	k.writeSet.later(r, k.writeSet.finish)
-	return nil, &Error{Kind: Unknown, Message: "the transaction may have committed; read its keys before you retry", Cause: cause}
+	return nil, mayHaveCommitted(cause)
 }

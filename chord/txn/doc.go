@@ -7,7 +7,11 @@
 // all of them. A node that finds an intent reads the status and resolves the intent accordingly. The older
 // transaction wins a conflict (wound-wait; Rosenkrantz et al. 1978).
 //
-// A commit has six steps:
+// If the Registers are also a Voter, a small transaction without listings first tries to commit in one
+// round trip, by a vote of the members. A one-shot transaction then reads this member's own values, which the
+// vote checks. Intents are the fallback, and guarantee progress.
+//
+// A commit through intents has six steps:
 //
 //  1. Create the status as PENDING, with the list of written keys.
 //  2. Place the intents, each with a conditional change.

@@ -78,6 +78,10 @@ func unavailable(key string, err error) error {
 	return &Error{Kind: Unavailable, Key: key, Message: "too few owners answered; nothing was changed", Cause: err}
 }
 
+func mayHaveCommitted(cause error) error {
+	return &Error{Kind: Unknown, Message: "the transaction may have committed; read its keys before you retry", Cause: cause}
+}
+
 func conflict(key, message string) error { return &Error{Kind: Conflict, Key: key, Message: message} }
 
 func tooLarge(key, format string, args ...any) error {

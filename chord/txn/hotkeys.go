@@ -28,13 +28,7 @@ func (c *Coordinator) markHot(r Registers, key string) {
 	c.hot.slot(key).Store(int64(r.Now() + c.cfg.Timeout))
 }
 
-// firstHot returns the index of the first hot key, or -1 if there is none.
-func (c *Coordinator) firstHot(r Registers, keys []string) int {
-	now := r.Now()
-	for i, key := range keys {
-		if now < time.Duration(c.hot.slot(key).Load()) {
-			return i
-		}
-	}
-	return -1
+// isHot reports whether a key is hot.
+func (c *Coordinator) isHot(r Registers, key string) bool {
+	return r.Now() < time.Duration(c.hot.slot(key).Load())
 }

@@ -62,11 +62,23 @@ func (o *oneShot) session(id string) (register.Session, error) {
 		return s, nil
 	}
 	o.tx.readSessions = o.multiOp
-	s, err := o.tx.c.session(o.r, id)
+	s, err := o.readSession(id)
 	if err == nil {
 		o.sessions[id] = s
 	}
 	return s, err
+}
+
+// readSession reads a session. If it only peeks, the read is recorded like that of a key, for the vote.
+func (o *oneShot) readSession(id string) (register.Session, error) {
+	if o.tx.peeker == nil {
+		return o.tx.c.session(o.r, id)
+	}
+	v, err := o.tx.read(o.r, register.SessionKey(id))
+	if err != nil {
+		return register.Session{}, err
+	}
+	return register.SessionOf(&v)
 }
 
 // lockChange returns the change that a checked Lock or Unlock writes over v.

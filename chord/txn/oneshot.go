@@ -16,17 +16,18 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 	if len(ops) == 1 && ops[0].isSingleChange() {
 		return c.runOne(r, &ops[0])
 	}
-	var id ID
-	if slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.writes() }) {
-		start, err := r.NewID()
-		if err != nil {
-			return nil, unavailable("", err)
+	end := needsReads
+	if v := voterOf(r); v != nil && fitsVote(ops) {
+		var results []Result
+		var err error
+		if results, end, err = c.runOnPeeks(r, v, ops); err != nil || end == committed {
+			return results, err
 		}
-		id.Start = start
 	}
+	var id ID
 	began, pause := r.Now(), c.cfg.Pause
 	for {
-		results, err := c.attempt(r, &id, ops)
+		results, err := c.attempt(r, &id, ops, end == needsIntents)
 		if KindOf(err) != Conflict {
 			return results, err
 		}
@@ -44,6 +45,12 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 			return nil, unavailable("", err)
 		}
 	}
+}
+
+// fitsVote reports whether the operations write, and name all of their keys.
+func fitsVote(ops []Op) bool {
+	return slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.writes() }) &&
+		!slices.ContainsFunc(ops, func(op Op) bool { return op.Verb == GetTree || op.Verb == DeleteTree })
 }
 
 // isSingleChange reports whether the operation can run as one change to one register.
@@ -104,19 +111,23 @@ type oneShot struct {
 	sessions map[string]register.Session
 }
 
-// attempt runs the operations once and commits them. If the commit retries internally, attempt updates id
-// to match.
-func (c *Coordinator) attempt(r Registers, id *ID, ops []Op) ([]Result, error) {
-	o := &oneShot{tx: c.begin(r, *id), r: r, multiOp: len(ops) > 1, sessions: map[string]register.Session{}}
+func (c *Coordinator) newOneShot(r Registers, id ID, ops []Op) *oneShot {
+	o := &oneShot{tx: c.begin(r, id), r: r, multiOp: len(ops) > 1, sessions: map[string]register.Session{}}
+	o.tx.oneShot = true
+	return o
+}
+
+// attempt runs the operations once and commits them. It updates id if the commit assigns it or retries
+// internally. Only the first attempt may try a vote, because only intents let the oldest transaction win.
+func (c *Coordinator) attempt(r Registers, id *ID, ops []Op, intentsOnly bool) ([]Result, error) {
+	o := c.newOneShot(r, *id, ops)
 	defer func() { *id = o.tx.id }()
-	o.tx.oneShot, o.tx.guards = true, id.Attempt > 0
+	o.tx.guards, o.tx.intentsOnly = id.Attempt > 0, id.Attempt > 0 || intentsOnly
 	if err := o.prefetch(ops); err != nil {
 		return nil, err
 	}
-	for i := range ops {
-		if err := o.run(i, &ops[i]); err != nil {
-			return nil, err
-		}
+	if err := o.runAll(ops); err != nil {
+		return nil, err
 	}
 	if len(o.failed) > 0 {
 		if err := o.tx.validateReadOnly(r); err != nil {
@@ -128,6 +139,21 @@ func (c *Coordinator) attempt(r Registers, id *ID, ops []Op) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	return o.resultsAfter(after), nil
+}
+
+// runAll runs the operations in order.
+func (o *oneShot) runAll(ops []Op) error {
+	for i := range ops {
+		if err := o.run(i, &ops[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resultsAfter returns the results, given the values that the written keys have after the commit.
+func (o *oneShot) resultsAfter(after map[string]register.Value) []Result {
 	for _, i := range o.own {
 		res := &o.results[i]
 		if v, ok := after[res.Key]; ok && v.Live { // otherwise the key was created and deleted again
@@ -135,7 +161,7 @@ func (c *Coordinator) attempt(r Registers, id *ID, ops []Op) ([]Result, error) {
 			res.Value = v
 		}
 	}
-	return o.results, nil
+	return o.results
 }
 
 // prefetch reads concurrently all keys that the operations will inspect.

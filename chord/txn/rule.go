@@ -84,4 +84,19 @@ const (
 	// A commit carries the fence of every lock that it was written under, because the holder may have lost
 	// only one of them.
 	ruleEachFence
+	// A vote checks the keys that were only read, because they may have changed.
+	ruleVoteReads
+	// A vote checks the sessions that the transaction depends on, because one may have ended.
+	ruleVoteSessions
+	// A vote carries the transaction's fences, because the lock may have been lost.
+	ruleVoteFences
+	// A condition that fails on this member's own values is evaluated again on real reads, because the member
+	// may be behind.
+	rulePeekedFault
+	// A vote checks that a value that was peeked at is the result of the same write, because a value that is
+	// never chosen can have the stamp of the one that is.
+	rulePeekedWrite
+	// A vote checks the session of a lock's former holder, because this member may not know of its lock
+	// delay.
+	rulePeekedDelay
 )

@@ -11,6 +11,7 @@ var Rules = mutation.New(
 	"deadholder", "listdeadholder", "noalive", "sessionatcommit", "nolockdelay", "locktombstone",
 	"movedpending", "movedfrozen", "heldread",
 	"partslate", "partfirst", "deaf", "nudgeislife", "nomemory", "onefence",
+	"batchnoreads", "batchnosessions", "batchnofences", "peekedfault", "peekedstamp", "peekeddelay",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -23,6 +23,10 @@ type Tx struct {
 	// guards makes the commit place guard intents on the keys that were only read. The oldest of many
 	// contending transactions then wins, no matter how many others write the keys that it reads.
 	guards bool
+	// intentsOnly keeps the commit from trying a vote.
+	intentsOnly bool
+	// peeker, if set, answers the reads. They then count only if a vote confirms them.
+	peeker *peeker
 
 	// reads holds the values that were read, without lineage and intents, and dataDropped marks those that
 	// are kept without data. ranges holds the listings, and wholePrefixes indexes those that cover an
@@ -56,14 +60,25 @@ type Tx struct {
 func (c *Coordinator) Begin(r Registers, readOnly bool) (*Tx, error) {
 	tx := c.begin(r, ID{})
 	tx.readOnly = readOnly
-	if !readOnly {
-		start, err := r.NewID()
-		if err != nil {
-			return nil, unavailable("", err)
+	if !readOnly && voterOf(r) == nil { // a vote needs no ID
+		if err := tx.assignID(r); err != nil {
+			return nil, err
 		}
-		tx.id.Start = start
 	}
 	return tx, nil
+}
+
+// assignID gives the transaction its ID, and so its age, unless it has one.
+func (tx *Tx) assignID(r Registers) error {
+	if !tx.id.Start.IsZero() {
+		return nil
+	}
+	start, err := r.NewID()
+	if err != nil {
+		return unavailable("", err)
+	}
+	tx.id.Start = start
+	return nil
 }
 
 func (c *Coordinator) begin(r Registers, id ID) *Tx {
@@ -110,7 +125,7 @@ func (tx *Tx) read(r Registers, key string) (register.Value, error) {
 	if again && !tx.dataDropped[key] {
 		return before, nil
 	}
-	v, err := tx.c.read(r, key, tx.oneShot)
+	v, err := tx.fetch(r, key)
 	if err == nil && again && !versionOf(&before).unchanged(&v) {
 		err = conflict(key, "the key changed since the transaction read it; try again")
 	}
@@ -121,6 +136,14 @@ func (tx *Tx) read(r Registers, key string) (register.Value, error) {
 		return v, nil
 	}
 	return v, tx.recordRead(key, v)
+}
+
+// fetch returns the value that hosts see at a key.
+func (tx *Tx) fetch(r Registers, key string) (register.Value, error) {
+	if tx.peeker != nil {
+		return tx.peeker.read(key)
+	}
+	return tx.c.read(r, key, tx.oneShot)
 }
 
 // recordRead records a read. An interactive transaction keeps the data of only its first reads, because it

@@ -18,6 +18,7 @@ func scenario(t *testing.T, seeds uint64, setUp func(r *run) func(e *port, o **o
 	var total Stats
 	for n := uint64(1); n <= seeds; n++ {
 		r := newRun(n, 2*time.Second)
+		r.voting = votesIn(n)
 		work := setUp(r)
 		r.faulty, r.crashRate = true, []float64{0, 0.004, 0.02}[n%3]
 		if err := r.clients(5, work); err != nil {
@@ -27,8 +28,8 @@ func scenario(t *testing.T, seeds uint64, setUp func(r *run) func(e *port, o **o
 		total.Add(r.stats)
 	}
 	t.Logf("%d seeds: %+v", seeds, total)
-	if total.Commits < int(seeds)*5 {
-		t.Errorf("only %d commits in %d seeds", total.Commits, seeds)
+	if total.Commits+total.Votes < int(seeds)*5 {
+		t.Errorf("only %d commits in %d seeds", total.Commits+total.Votes, seeds)
 	}
 }
 

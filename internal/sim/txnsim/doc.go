@@ -12,5 +12,7 @@
 //   - RunLists is a long list-append workload on many keys, checked by package history. Keys move between
 //     members, and clients write with the fences of several locks.
 //
+// In half of the seeds, transactions commit by votes as well as through intents.
+//
 // With Options.Zones, listings read up to nine members in three zones, which fail in turn.
 package txnsim

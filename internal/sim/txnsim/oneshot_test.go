@@ -37,7 +37,13 @@ func withoutFaults(t *testing.T, body func(e *port)) {
 
 // TestVerbs runs each verb alone and with others, to cover the single-key and the multi-key path.
 func TestVerbs(t *testing.T) {
+	t.Run("intents", func(t *testing.T) { testVerbs(t, false) })
+	t.Run("votes", func(t *testing.T) { testVerbs(t, true) })
+}
+
+func testVerbs(t *testing.T, voting bool) {
 	withoutFaults(t, func(e *port) {
+		e.w.voting, e.w.oldMembers = voting, false
 		for _, id := range []string{"s", "z", "d"} {
 			if _, err := session.Create(e, id, register.Session{TTL: time.Minute, Delay: time.Second, Delete: id == "d"}); err != nil {
 				t.Fatal(err)
@@ -93,7 +99,7 @@ func TestVerbs(t *testing.T) {
 			return txn.Op{Verb: verb, Key: key, Data: []byte(session), Session: session}
 		}
 
-		// A single write is one register change, and several use intents. The results have the same form.
+		// A single write is one register change, and several use intents or a vote. The results have the same form.
 		one := run(op(txn.Set, "a", "1"))[0].Value
 		two := run(op(txn.Set, "b", "1"), op(txn.Set, "c", "1"))
 		for key, v := range map[string]register.Value{"a": one, "b": two[0].Value, "c": two[1].Value} {

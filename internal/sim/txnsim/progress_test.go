@@ -61,8 +61,15 @@ func disjointWriters(t *testing.T, indeterminateRate float64) {
 // TestContendedOneShotsAllCommit runs many one-shot transactions that write the same keys in different
 // orders and read another. Each must commit within its retry limit.
 func TestContendedOneShotsAllCommit(t *testing.T) {
-	for _, clients := range []int{5, 20, 60} {
+	for _, c := range []struct {
+		clients int
+		voting  bool
+	}{{5, false}, {20, false}, {60, false}, {20, true}} {
+		clients := c.clients
 		r := newRun(uint64(clients), 5*time.Second)
+		if c.voting {
+			r.voting, r.oldMembers = true, false
+		}
 		r.cfg = txn.Config{Timeout: 5 * time.Second, Life: time.Minute, Moment: 20 * time.Millisecond, Pause: time.Millisecond}
 		for n := range r.nodes {
 			r.restart(n)

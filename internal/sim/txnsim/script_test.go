@@ -177,3 +177,43 @@ func TestListSeesDeletionUnderIntent(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// latePlacePort is a port whose first Place is indeterminate, and arrives only when deliver is called. It
+// discards background work, so that the status stays.
+type latePlacePort struct {
+	noBackgroundPort
+	deliver func()
+}
+
+func (p *latePlacePort) Change(key string, c register.Change) (register.Result, error) {
+	if p.deliver == nil && c.Kind == register.Place && key == "a" {
+		p.deliver = func() { p.w.change(p.n, key, c) }
+		return register.Result{}, txn.ErrUnknown
+	}
+	return p.port.Change(key, c)
+}
+
+// placeArrivesLate is a schedule in which an indeterminate Place arrives after its transaction has committed
+// and the key has been overwritten. The transaction's write must not come back.
+func placeArrivesLate() error {
+	return script(nil, func(_ *run, e *port) error {
+		late := &latePlacePort{noBackgroundPort: noBackgroundPort{e}}
+		_, err := e.n.c.Run(late, []txn.Op{set("a", 1), set("b", 1)})
+		if err = errors.Join(err, change(e, "a", data(2))); err != nil {
+			return err
+		}
+		late.deliver()
+		v, err := e.n.c.Read(e, "a")
+		if err == nil && number(&v) != 2 {
+			err = errors.New("a transaction's write was applied twice")
+		}
+		return err
+	})
+}
+
+// TestLatePlaceIsIgnored runs placeArrivesLate with all rules enabled.
+func TestLatePlaceIsIgnored(t *testing.T) {
+	if err := placeArrivesLate(); err != nil {
+		t.Error(err)
+	}
+}

@@ -24,7 +24,7 @@ func TestSeeds(t *testing.T) {
 	if total.Operations < int(*seeds)*20 {
 		t.Errorf("only %d operations in %d seeds: the clients make too little progress", total.Operations, *seeds)
 	}
-	if *seeds >= 100 && (total.Crashes == 0 || total.IndeterminateCalls == 0 || total.Nudges == 0 || total.Pushes == 0 || total.Orphans == 0 || total.Revalidations == 0) {
+	if *seeds >= 100 && (total.Crashes == 0 || total.IndeterminateCalls == 0 || total.Nudges == 0 || total.Pushes == 0 || total.Orphans == 0 || total.Revalidations == 0 || total.Votes == 0 || total.LostVotes == 0) {
 		t.Errorf("some events never happened: %+v", total)
 	}
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {

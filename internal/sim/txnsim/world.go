@@ -23,9 +23,13 @@ type world struct {
 	rarity float64
 	// oldMembers is set while some members do not support large transactions.
 	oldMembers bool
-	crashRate  float64 // probability that a process crashes during a call
+	// voting is set if the members can vote, once none of them is old.
+	voting    bool
+	crashRate float64 // probability that a process crashes during a call
 
 	values map[string]register.Value
+	// previous holds the value of each key before its last change.
+	previous map[string]register.Value
 	// last is the highest stamp that each key has had, and deletedAt is when its tombstone last changed.
 	last      map[string]uint64
 	deletedAt map[string]time.Duration
@@ -66,6 +70,8 @@ type Stats struct {
 	Fences, Fenced, Refused, RingChanges                                                                                                                int
 	// ZoneOutages counts the outages of a zone, and OutageScans the pages that listings gathered during one.
 	ZoneOutages, OutageScans int
+	// Votes counts the votes that committed a transaction, and LostVotes the others.
+	Votes, LostVotes int
 }
 
 // Add adds the counters of o to s.
@@ -95,6 +101,8 @@ func (s *Stats) Add(o Stats) {
 	s.RingChanges += o.RingChanges
 	s.ZoneOutages += o.ZoneOutages
 	s.OutageScans += o.OutageScans
+	s.Votes += o.Votes
+	s.LostVotes += o.LostVotes
 }
 
 // run runs events until limit, or until done returns true.
@@ -105,7 +113,7 @@ func (w *world) run(limit time.Duration, done func() bool) {
 
 func newWorld(seed uint64) *world {
 	w := &world{
-		Kernel: scheduler.Kernel{Rand: rand.New(rand.NewPCG(seed, 7))}, rarity: 1, values: map[string]register.Value{},
+		Kernel: scheduler.Kernel{Rand: rand.New(rand.NewPCG(seed, 7))}, rarity: 1, values: map[string]register.Value{}, previous: map[string]register.Value{},
 		last: map[string]uint64{}, deletedAt: map[string]time.Duration{}, primary: map[string]int{}, fences: map[string][]uint64{},
 	}
 	w.cfg = txn.Config{
@@ -179,22 +187,27 @@ func (w *world) change(n *node, key string, c register.Change) register.Result {
 	ballot := register.Ballot{Time: stamp, Node: ring.Node(n.number + 1)}
 	next, changed, res := c.Apply(cur, register.Past{Write: ballot, Op: ballot})
 	w.count(&c, &cur, changed)
-	if !changed {
-		return res
+	if changed {
+		w.store(w.acting, key, &c, next)
 	}
+	return res
+}
+
+// store makes next the value of a key. It is the result of the change c, which the port e made.
+func (w *world) store(e *port, key string, c *register.Change, next register.Value) {
+	cur := w.values[key]
 	next.Lineage = next.Lineage[:min(len(next.Lineage), 16)] // snapshots need the recent lineage
 	if next.IsTombstone() {
 		w.deletedAt[key] = w.Now
 	}
-	w.values[key] = next
+	w.values[key], w.previous[key] = next, cur
 	w.replicate(key, next)
 	if w.changedBy != nil {
-		w.changedBy(w.acting, key, &c, &cur, &next)
+		w.changedBy(e, key, c, &cur, &next)
 	}
 	if _, ok := w.primary[key]; !ok {
 		w.primary[key] = w.Rand.IntN(members)
 	}
-	return res
 }
 
 // count updates the statistics for a change.
