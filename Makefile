@@ -218,11 +218,12 @@ bench-compare: ## Compare the microbenchmarks with those of commit BASE, using b
 bench-program:
 	@cd bench && $(GO) build -o ../bin/bench .
 
-# Without flags, bench-peers also writes its results into docs/benchmarks.md.
+# Without flags, bench-peers and bench-distance also write their results into docs/benchmarks.md.
 bench-peers: ARGS ?= $(or $(PEERS),-page docs/benchmarks.md -commit $$(git rev-parse --short HEAD))
+bench-distance: ARGS ?= -page docs/benchmarks.md -commit $$(git rev-parse --short HEAD)
 bench-scale: SUITEARGS = -keys $(KEYS)
 
-bench-%: build bench-program ## Run peers, plugin, reshape, snapshot, scale, strain or vault (ARGS=-h lists its flags)
+bench-%: build bench-program ## Run peers, distance, plugin, reshape, snapshot, scale, strain or vault (ARGS=-h lists its flags)
 	@bin/bench $* -bin $(BIN) $(SUITEARGS) $(ARGS)
 
 # A brief run of each suite. The vault suite is covered by vault-test.

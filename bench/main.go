@@ -1,7 +1,7 @@
 // Command bench runs the project's end-to-end benchmarks, one suite per
 // subcommand:
 //
-//	bench peers|plugin|reshape|snapshot|scale|strain|vault [flags]
+//	bench peers|distance|plugin|reshape|snapshot|scale|strain|vault [flags]
 //
 // Run it from the root of the repository; `make bench-SUITE` builds and runs it.
 // docs/benchmarks.md describes the methods and lists the results. The program is
@@ -22,6 +22,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/chord-plugin/chord-plugin/bench/internal/distance"
 	"github.com/chord-plugin/chord-plugin/bench/internal/peers"
 	"github.com/chord-plugin/chord-plugin/bench/internal/plugin"
 	"github.com/chord-plugin/chord-plugin/bench/internal/reshape"
@@ -34,6 +35,7 @@ import (
 
 var suites = []suite.Suite{
 	peers.Suite,
+	distance.Suite,
 	plugin.Suite,
 	reshape.Suite,
 	snapshot.Suite,

@@ -41,21 +41,21 @@ func (g *gateway) do(ctx context.Context, path string, request object, out any) 
 		return err
 	}
 	addr, _ := g.next(ctx) // round-robin routing never fails
-	missing, err := g.call(ctx, http.MethodPost, "http://"+addr+"/v3/kv/"+path, body, out)
+	missing, err := g.call(ctx, http.MethodPost, "http://"+addr+"/v3/"+path, body, out)
 	if missing {
-		return fmt.Errorf("%s has no /v3/kv/%s", addr, path)
+		return fmt.Errorf("%s has no /v3/%s", addr, path)
 	}
 	return err
 }
 
 func (g *gateway) Get(ctx context.Context, key string) (Entry, error) {
 	var f rangeResponse
-	err := g.do(ctx, "range", object{"key": []byte(key)}, &f)
+	err := g.do(ctx, "kv/range", object{"key": []byte(key)}, &f)
 	return f.entry(), err
 }
 
 func (g *gateway) Put(ctx context.Context, key string, value []byte) error {
-	return g.do(ctx, "put", object{"key": []byte(key), "value": value}, &struct{}{})
+	return g.do(ctx, "kv/put", object{"key": []byte(key), "value": value}, &struct{}{})
 }
 
 func (g *gateway) Swap(ctx context.Context, key string, value []byte, index uint64) (held bool, now *Entry, err error) {
@@ -65,7 +65,7 @@ func (g *gateway) Swap(ctx context.Context, key string, value []byte, index uint
 			Range rangeResponse `json:"response_range"`
 		}
 	}
-	err = g.do(ctx, "txn", object{
+	err = g.do(ctx, "kv/txn", object{
 		"compare": []object{{"key": []byte(key), "target": "MOD", "result": "EQUAL", "mod_revision": fmt.Sprint(index)}},
 		"success": []object{{"request_put": object{"key": []byte(key), "value": value}}},
 		"failure": []object{{"request_range": object{"key": []byte(key)}}},
@@ -86,7 +86,7 @@ func (g *gateway) Names(ctx context.Context, prefix string) (int, error) {
 			Key []byte `json:"key"`
 		} `json:"kvs"`
 	}
-	err := g.do(ctx, "range", object{
+	err := g.do(ctx, "kv/range", object{
 		"key": []byte(prefix), "range_end": []byte(clientv3.GetPrefixRangeEnd(prefix)), "keys_only": true,
 	}, &f)
 	return len(f.Kvs), err
@@ -97,5 +97,5 @@ func (g *gateway) Txn(ctx context.Context, keys []string, value []byte) error {
 	for _, key := range keys {
 		puts = append(puts, object{"request_put": object{"key": []byte(key), "value": value}})
 	}
-	return g.do(ctx, "txn", object{"success": puts}, &struct{}{})
+	return g.do(ctx, "kv/txn", object{"success": puts}, &struct{}{})
 }

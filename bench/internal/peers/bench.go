@@ -93,6 +93,14 @@ func (b *bench) runStage(ctx context.Context, s stage, dir string, round int) (e
 		}
 		for i := range all {
 			r := all[(i+n+round)%len(all)]
+			if w.locks {
+				if r.lockless {
+					continue
+				}
+				if err := b.prepare(ctx, r, lockSetup.name); err != nil {
+					return fmt.Errorf("%s, acquire a lock: %w", r.kind.title, err)
+				}
+			}
 			m, err := b.measure(ctx, r, w)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", r.kind.title, w.title, err)

@@ -4,14 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"go.etcd.io/etcd/server/v3/etcdmain"
-
+	"github.com/chord-plugin/chord-plugin/bench/internal/etcd"
 	"github.com/chord-plugin/chord-plugin/bench/raftkv"
 )
 
 // The role is the first argument of a child process.
 const (
-	roleEtcd = "peers-etcd"
 	roleRaft = "peers-raft"
 	roleNode = "peers-node"
 )
@@ -23,9 +21,6 @@ func runChild(args []string) (isChild bool, err error) {
 		return false, nil
 	}
 	switch args[0] {
-	case roleEtcd:
-		etcdmain.Main(args)
-		return true, nil
 	case roleRaft:
 		var cfg raftkv.Config
 		if err := json.Unmarshal([]byte(args[1]), &cfg); err != nil {
@@ -39,5 +34,5 @@ func runChild(args []string) (isChild bool, err error) {
 		}
 		return true, runNode(cfg)
 	}
-	return false, nil
+	return etcd.RunChild(args)
 }

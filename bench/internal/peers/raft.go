@@ -49,7 +49,7 @@ func startRaft(ctx context.Context, cfg systemConfig) (_ *system, err error) {
 		return nil, errors.Join(err, store.Close())
 	}
 	return &system{
-		members: s.members, runJob: runLocally(store),
+		members: s.members, runJob: runLocally(store), lockless: true,
 		victim: func(ctx context.Context) (int, error) {
 			addr, err := leads(ctx)
 			return max(0, slices.Index(clients, addr)), err

@@ -84,9 +84,13 @@ func (r results) median(workload, system string, key metric) (float64, bool) {
 // ratio divides one system's metric by the other's within each round, and
 // returns the median and whether it was measured.
 func (r results) ratio(workload, system, other string, key metric) (float64, bool) {
-	others := r[workload][other]
+	return medianRatio(r[workload][system], r[workload][other], key)
+}
+
+// medianRatio is like results.ratio for any two series of rounds.
+func medianRatio(rounds, others []metrics, key metric) (float64, bool) {
 	var ratios []float64
-	for round, m := range r[workload][system] {
+	for round, m := range rounds {
 		if x, ok := m[key]; ok && round < len(others) && others[round][key] != 0 {
 			ratios = append(ratios, x/others[round][key])
 		}

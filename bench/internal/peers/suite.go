@@ -15,7 +15,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/bench/internal/etcd"
+	"github.com/chord-plugin/chord-plugin/bench/internal/page"
 	"github.com/chord-plugin/chord-plugin/bench/internal/suite"
+)
+
+// These marker lines start the generated parts of a page. The headline is optional.
+const (
+	headlineStart = "<!-- make bench-peers writes the headline from here -->\n"
+	resultsStart  = "<!-- make bench-peers writes from here -->\n"
 )
 
 // Suite is the subcommand.
@@ -34,7 +42,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	flags.Float64Var(&b.scale, "scale", 1, "`factor` for the number of keys")
 	systems := flags.String("systems", "", "comma-separated `systems` to measure (default "+strings.Join(systemNames(), ",")+")")
 	workloads := flags.String("workloads", "", "comma-separated `workloads` to run (default "+strings.Join(workloadNames(), ",")+")")
-	page := flags.String("page", "", "Markdown `file` to write the results into")
+	pagePath := flags.String("page", "", "Markdown `file` to write the results into")
 	profile := flags.String("profile", "", "write a CPU profile of the ring's members to this `file`, for profile-guided optimization")
 	commit := flags.String("commit", "", "`commit` to name in the results")
 	return func(ctx context.Context, out io.Writer) error {
@@ -44,7 +52,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 		b.progress = out
 		return suite.WithTempDir(func(dir string) error {
 			b.dir = dir
-			return b.runAndReport(ctx, *commit, *page, *profile)
+			return b.runAndReport(ctx, *commit, *pagePath, *profile)
 		})
 	}
 }
@@ -54,10 +62,10 @@ func (b *bench) configure(systems, workloads string) (err error) {
 	if b.rounds < 1 || b.slice <= 0 || b.scale <= 0 {
 		return suite.Usagef("-rounds, -slice and -scale must be positive")
 	}
-	if b.workloads, err = choose("workload", workloads, workloadNames()); err != nil {
+	if b.workloads, err = suite.Choose("workload", workloads, workloadNames()); err != nil {
 		return err
 	}
-	names, err := choose("system", systems, systemNames())
+	names, err := suite.Choose("system", systems, systemNames())
 	if err != nil {
 		return err
 	}
@@ -67,17 +75,17 @@ func (b *bench) configure(systems, workloads string) (err error) {
 }
 
 // runAndReport runs the benchmark and prints the results. It also writes them to
-// page, and a CPU profile to profile, unless those paths are empty.
-func (b *bench) runAndReport(ctx context.Context, commit, page, profile string) error {
-	if page != "" { // fail now rather than after the run
-		if err := checkPage(page); err != nil {
+// pagePath, and a CPU profile to profile, unless those paths are empty.
+func (b *bench) runAndReport(ctx context.Context, commit, pagePath, profile string) error {
+	if pagePath != "" { // fail now rather than after the run
+		if err := page.Check(pagePath, resultsStart); err != nil {
 			return err
 		}
 	}
 	if profile != "" {
 		b.profiler = &profiler{}
 	}
-	hardware, err := machine()
+	hardware, err := page.Machine()
 	if err != nil {
 		return err
 	}
@@ -89,8 +97,9 @@ func (b *bench) runAndReport(ctx context.Context, commit, page, profile string) 
 		fmt.Fprintf(&text, "The key sets have %v times as many keys as the titles say.\n", b.scale)
 	}
 	b.writeTables(&text)
-	if err == nil && page != "" {
-		err = updatePage(page, b.format(headline, nil).Markdown(), text.String())
+	if err == nil && pagePath != "" {
+		err = page.Update(pagePath, page.Section{Start: resultsStart, Text: text.String()},
+			page.Section{Start: headlineStart, Text: "\n" + b.format(headline, nil).Markdown(), Optional: true})
 	}
 	if err == nil && profile != "" {
 		err = b.profiler.write(profile)
@@ -99,18 +108,10 @@ func (b *bench) runAndReport(ctx context.Context, commit, page, profile string) 
 	return err
 }
 
-// choose parses a comma-separated selection from all. An empty list selects all.
-func choose(what, list string, all []string) ([]string, error) {
-	if list == "" {
-		return all, nil
-	}
-	names := strings.Split(list, ",")
-	for _, name := range names {
-		if !slices.Contains(all, name) {
-			return nil, suite.Usagef("unknown %s %q; choose from %s", what, name, strings.Join(all, ", "))
-		}
-	}
-	return names, nil
+// versions describes the versions of the systems that the ring is compared with.
+func versions() string {
+	return fmt.Sprintf("Compared with etcd %s, and hashicorp/raft %s with raft-boltdb %s",
+		page.Version(etcd.Module), page.Version("github.com/hashicorp/raft"), page.Version("github.com/hashicorp/raft-boltdb/v2"))
 }
 
 func systemNames() (names []string) {

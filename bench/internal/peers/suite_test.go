@@ -11,6 +11,7 @@ import (
 	"github.com/google/pprof/profile"
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/bench/internal/page"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 
@@ -26,13 +27,13 @@ func TestMain(m *testing.M) {
 
 // Every system runs every workload briefly, and the page gets a result for each.
 func TestSuite(t *testing.T) {
-	page := filepath.Join(t.TempDir(), "page.md")
-	require.NoError(t, os.WriteFile(page, []byte("before\n"+headlineStart+"old\n"+sectionEnd+resultsStart+"old\n"+sectionEnd+"after\n"), 0o600))
+	path := filepath.Join(t.TempDir(), "page.md")
+	require.NoError(t, os.WriteFile(path, []byte("before\n"+headlineStart+"old\n"+page.SectionEnd+resultsStart+"old\n"+page.SectionEnd+"after\n"), 0o600))
 	var out bytes.Buffer
-	err := Suite.Run(t.Context(), []string{"-bin", binary, "-rounds", "1", "-slice", "10ms", "-scale", "0.002", "-commit", "abc", "-page", page}, &out)
+	err := Suite.Run(t.Context(), []string{"-bin", binary, "-rounds", "1", "-slice", "10ms", "-scale", "0.002", "-commit", "abc", "-page", path}, &out)
 	t.Logf("\n%s", &out)
 	require.NoError(t, err)
-	text, err := os.ReadFile(page)
+	text, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Regexp(t, `(?s)^before\n.*Commit abc.*\nafter\n$`, string(text))
 	require.NotRegexp(t, `\bold\b|NaN|Inf`, string(text))
@@ -47,8 +48,10 @@ func TestSuite(t *testing.T) {
 			line, _, _ := strings.Cut(rest, "\n")
 			cells := strings.Split(line, "|")
 			require.Len(t, cells, len(kinds())+len(comparisons)+1, r.title)
-			for _, cell := range cells[:len(kinds())] {
-				require.NotEmpty(t, strings.TrimSpace(cell), r.title)
+			w, _ := findWorkload(r.workload)
+			for i, k := range kinds() {
+				skipped := w.locks && k.name == "raft-http"
+				require.Equal(t, skipped, strings.TrimSpace(cells[i]) == "", "%s, %s", r.title, k.title)
 			}
 		}
 	}

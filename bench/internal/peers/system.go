@@ -31,6 +31,8 @@ type system struct {
 	close  func() error
 	// profileAddr is the HTTP address of a member that serves CPU profiles, or empty.
 	profileAddr string
+	// lockless is set if the system has no locks.
+	lockless bool
 }
 
 // member is the process and the data directory of one member.

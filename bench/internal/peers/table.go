@@ -80,10 +80,25 @@ func (b *bench) writeTables(out io.Writer) {
 			fmt.Fprint(out, "\n", formatted.Markdown())
 		}
 	}
+	b.writeLockCost(out)
 	for _, k := range b.kinds {
 		if n := b.results.totalRetries(k.name); n > 0 {
 			fmt.Fprintf(out, "\nOperations that failed and were retried with %s: %d.\n", k.title, n)
 		}
+	}
+}
+
+// writeLockCost compares the CPU time of a put that checks a lock with that of a plain put, if both were
+// measured.
+func (b *bench) writeLockCost(out io.Writer) {
+	header, cells := []string{"Relative to a plain put"}, []string{"CPU time of a put that checks a lock, 64 clients"}
+	for _, k := range b.kinds {
+		if ratio, measured := medianRatio(b.results["locked-64"][k.name], b.results["put-64"][k.name], cpu); measured {
+			header, cells = append(header, k.title), append(cells, measure.Number(ratio))
+		}
+	}
+	if len(cells) > 1 {
+		fmt.Fprint(out, "\n", measure.Table{header, cells}.Markdown())
 	}
 }
 

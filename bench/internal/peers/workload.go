@@ -32,6 +32,8 @@ type workload struct {
 	unscaled bool
 	// needs names a workload that must have run once before.
 	needs string
+	// locks marks a workload that checks a lock. A system without locks skips it.
+	locks bool
 	// mode is zero for an ordinary measurement.
 	mode mode
 	do   func(ctx context.Context, c *client) error
@@ -58,6 +60,8 @@ type stage struct {
 
 var fill = workload{name: "keys", clients: fillClients, count: keys, mode: setupOnly, do: putNew("keys")}
 
+var lockSetup = workload{name: "lock", clients: 1, count: 1, unscaled: true, mode: setupOnly, do: acquireLock}
+
 // selfCheck runs on every system before anything is measured.
 var selfCheck = workload{name: "check", clients: 1, count: 1, unscaled: true, mode: setupOnly, do: check}
 
@@ -68,6 +72,8 @@ func stages() []stage {
 			fill,
 			{name: "put-1", title: "put, 1 client", clients: 1, needs: "keys", do: put},
 			{name: "put-64", title: "put, 64 clients", clients: 64, needs: "keys", do: put},
+			lockSetup,
+			{name: "locked-64", title: "put that checks a lock, 64 clients", clients: 64, needs: "keys", locks: true, do: putLocked},
 			{name: "get-1", title: "get, 1 client", clients: 1, needs: "keys", do: get},
 			{name: "get-64", title: "get, 64 clients", clients: 64, needs: "keys", do: get},
 			{name: "names-1", title: "list 1,000 keys, 1 client", clients: 1, needs: "keys", do: listGroup},
@@ -121,6 +127,8 @@ type client struct {
 	n int
 	// scale multiplies the sizes of the key sets.
 	scale float64
+	// lock is set by the first putLocked.
+	lock kv.Lock
 }
 
 // scaled returns n*scale, but at least 1.

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -58,6 +59,20 @@ func (s Suite) Run(ctx context.Context, args []string, out io.Writer) error {
 // BinaryFlag defines -bin, the chord-plugin binary to measure.
 func BinaryFlag(flags *flag.FlagSet, path *string) {
 	flags.StringVar(path, "bin", "bin/chord-plugin", "`path` of the chord-plugin binary")
+}
+
+// Choose parses a comma-separated selection from all. An empty list selects all.
+func Choose(what, list string, all []string) ([]string, error) {
+	if list == "" {
+		return all, nil
+	}
+	names := strings.Split(list, ",")
+	for _, name := range names {
+		if !slices.Contains(all, name) {
+			return nil, Usagef("unknown %s %q; choose from %s", what, name, strings.Join(all, ", "))
+		}
+	}
+	return names, nil
 }
 
 // IntsFlag defines a flag for a comma-separated list of positive integers. The
