@@ -4,11 +4,12 @@ package costsim
 type Cost struct {
 	// Messages counts the messages sent and received. A member's messages to itself are free.
 	Messages int
-	// NetworkBytes is the encoded size of those messages, without the mesh's frame headers.
+	// NetworkBytes is the encoded size of those messages, without the mesh's frame headers. The messages of
+	// listings have no size.
 	NetworkBytes int
 	// Syncs counts disk syncs. Writes that arrive during a sync share the next one, as in the store.
 	Syncs int
-	// DiskBytes is the size of the keys and encoded cells written, without the storage engine's overhead.
+	// DiskBytes is the size of the keys, encoded cells and votes written, without the storage engine's overhead.
 	DiskBytes int
 }
 

@@ -1,9 +1,11 @@
-// Package costsim counts what operations cost a healthy ring: messages, syncs and bytes at each member, and
-// latency in simulated time. It runs the production register shards and placement, and passes every message
-// through its wire encoding. It injects no faults; package ringsim does that.
+// Package costsim counts what operations cost: messages, syncs and bytes at each member, and latency in
+// simulated time. It runs the production register shards, votes, transactions and listings, and passes every
+// message of the registers and votes through its wire encoding. The only fault that it injects is a member
+// that stops; package ringsim has the others.
 //
 // Links and disks have fixed delays, and computation takes no time. An operation's latency therefore gives
 // its round trips if only the links have a delay, and its consecutive syncs if only the disks have one.
 //
-// Only the registers are simulated. Gossip, keepalives, anti-entropy and relays are not.
+// Gossip, keepalives, anti-entropy, relays and the collection of tombstones are not simulated. Every node
+// knows its distance to the others from the start.
 package costsim

@@ -2,10 +2,7 @@ package costsim
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,8 +15,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
-
-var update = flag.Bool("update", false, "rewrite the scale-out table in docs/benchmarks.md")
 
 // The workload, which docs/benchmarks.md describes.
 const (
@@ -61,7 +56,7 @@ func TestScaleOut(t *testing.T) {
 		}
 	}
 	t.Log("\n" + table.Text())
-	checkPage(t, table)
+	checkPage(t, "benchmarks.md", table)
 }
 
 // runPuts returns the cost of the workload at the given number of puts per second. The members take turns
@@ -105,20 +100,4 @@ func percent(x float64) string { return fmt.Sprintf("%.1f%%", 100*x) }
 // cell formats a count, and its percentage of the count with five members.
 func cell(count, five int) string {
 	return fmt.Sprintf("%s (%.0f%%)", measure.Number(float64(count)), 100*float64(count)/float64(five))
-}
-
-// checkPage compares table with the one in docs/benchmarks.md, or replaces that one if -update is set.
-func checkPage(t *testing.T, table measure.Table) {
-	t.Helper()
-	const path = "../../../docs/benchmarks.md"
-	page, err := os.ReadFile(path)
-	require.NoError(t, err)
-	at := regexp.MustCompile(`(?m)^\| members \| zones \|.*\n(\|.*\n)*`).FindIndex(page)
-	require.NotNil(t, at, "%s has no scale-out table", path)
-	if *update {
-		require.NoError(t, os.WriteFile(path, slices.Concat(page[:at[0]], []byte(table.Markdown()), page[at[1]:]), 0o644))
-		return
-	}
-	require.Equal(t, string(page[at[0]:at[1]]), table.Markdown(),
-		"the cost of a put has changed; if that is intended, run: go test ./internal/sim/costsim -update")
 }
