@@ -94,12 +94,7 @@ func (c *client) change(n *node, key string, x float64, timeout time.Duration, a
 		in.kind, in.expect = opCas, c.seen[key].data
 		ch.If, ch.Index = true, c.seen[key].index
 	}
-	call := k.Now
-	token := n.submit(key, ch, timeout, func(res register.Result) {
-		c.changed(in, call, res)
-		again()
-	})
-	if k.Chance(0.02) { // the caller cancels
+	if token := c.submitOrVote(n, in, ch, timeout, again); token != 0 && k.Chance(0.02) { // the caller cancels
 		boot := n.boot
 		k.After(k.Between(0, 20*time.Millisecond), func() {
 			if n.up && n.boot == boot {

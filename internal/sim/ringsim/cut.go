@@ -189,10 +189,13 @@ func (v cutEnv) Pause() []ring.Node {
 			return
 		}
 		to.spawn(time.Second, func(p *process) {
-			if cut.PauseAndView(pauseEnv{p, v.id, to.placement, to.disk.counter()}) == nil {
+			member := pauseEnv{p, v.id, to.placement, to.disk.counter()}
+			resume, ok := p.suspendVotes(v.by.Configuration().Epoch)
+			if ok && cut.PauseAndView(member) == nil {
 				v.cuts[to.id] = to.sim.kernel.Now
 				yes()
 			}
+			resume()
 		})
 	})
 }

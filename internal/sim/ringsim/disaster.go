@@ -26,6 +26,7 @@ func (s *Sim) disaster() error {
 	s.run(s.kernel.Between(drainTime, 2*drainTime))
 	s.driveUntil = s.kernel.Now + time.Hour
 	s.changer.until = 0
+	s.voteUntilDisaster()
 	running, _ := s.members()
 	for _, n := range running {
 		if s.kernel.Chance(0.6) {
@@ -46,6 +47,7 @@ func (s *Sim) disaster() error {
 		return nil
 	}
 	saved, seen, epoch := s.survivingCells(survivors), slices.Clone(s.history), s.newest().Configuration().Epoch
+	votes := s.recoverableVotes(survivors)
 	if away != nil && away.up {
 		operable = append([]*node{away}, operable...)
 	}
@@ -57,7 +59,10 @@ func (s *Sim) disaster() error {
 	}
 	s.stats.Forced++
 	if s.placements[epoch+1] != nil { // the member that returned restored a quorum, which continued the change
-		saved = nil
+		saved, votes = nil, nil
+	}
+	if err := s.checkLastVotes(votes, survivors[0]); err != nil {
+		return err
 	}
 	for _, key := range s.allKeys {
 		if err := s.checkSurvived(survivors, key, saved[key]); err != nil {
@@ -65,7 +70,7 @@ func (s *Sim) disaster() error {
 		}
 	}
 	s.finishRingChanges()
-	err := s.checkFinalHolder()
+	err := errors.Join(s.checkVotesEnded(), s.checkFinalHolder())
 	s.killProcesses()
 	return errors.Join(err, s.violation, s.checkClients(seen))
 }

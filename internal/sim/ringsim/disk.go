@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/transfer"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
 
 // disk holds a node's durable state. One sync runs at a time, and covers all queued writes (group commit).
@@ -19,6 +20,8 @@ type disk struct {
 	mark  register.Mark
 	// fences is the fence table.
 	fences register.Fences
+	// votes holds the open votes.
+	votes map[register.Ballot][]byte
 	// chain holds the configurations that the node has installed, oldest first.
 	chain []*ring.Configuration
 	// copied is the node's progress in copying the keys that it will own.
@@ -41,12 +44,14 @@ type copyProgress struct {
 }
 
 // diskWrite is one entry in the disk's ordered queue: a shard's write, a configuration, fence entries, copy
-// progress, or an empty entry that acts as a barrier.
+// progress, a vote, or an empty entry that acts as a barrier.
 type diskWrite struct {
 	write   register.Write
 	install *ring.Configuration
 	fences  []register.FenceEntry
 	copied  *copyProgress
+	vote    vote.Write
+	joined  bool   // a crash keeps the entry only if it keeps the next one
 	done    func() // called once the entry is durable
 }
 
@@ -62,6 +67,18 @@ func (d *disk) write(ws []register.Write) {
 	for _, w := range ws {
 		d.queue = append(d.queue, diskWrite{write: w})
 	}
+	d.sync()
+}
+
+// writeVote makes a shard's writes and a change of the stored votes durable, atomically.
+func (d *disk) writeVote(ws []register.Write, v vote.Write, done func()) {
+	if len(ws) == 0 && v.Ballot.IsZero() && done == nil {
+		return
+	}
+	for _, w := range ws {
+		d.queue = append(d.queue, diskWrite{write: w, joined: true})
+	}
+	d.queue = append(d.queue, diskWrite{vote: v, done: done})
 	d.sync()
 }
 
@@ -150,6 +167,13 @@ func (d *disk) apply(items []diskWrite) {
 			d.copied = *it.copied
 		case it.install != nil:
 			d.chain = append(d.chain, it.install)
+		case it.vote.Vote != nil:
+			if d.votes == nil {
+				d.votes = map[register.Ballot][]byte{}
+			}
+			d.votes[it.vote.Ballot] = it.vote.Vote
+		case !it.vote.Ballot.IsZero():
+			delete(d.votes, it.vote.Ballot)
 		case w.Seq == 0:
 		case w.Mark != nil:
 			d.mark = *w.Mark
@@ -178,7 +202,11 @@ func (d *disk) changesAfter(counter uint64) (keys []string, known bool) {
 
 func (d *disk) crash() {
 	if n := len(d.syncing); n > 0 {
-		d.apply(d.syncing[:d.node.sim.kernel.Rand.IntN(n+1)])
+		kept := d.node.sim.kernel.Rand.IntN(n + 1)
+		for kept > 0 && d.syncing[kept-1].joined {
+			kept--
+		}
+		d.apply(d.syncing[:kept])
 	}
 	d.syncing, d.queue, d.changed = nil, nil, nil
 }

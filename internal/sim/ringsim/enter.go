@@ -145,6 +145,7 @@ func (e enterEnv) Reconfigure(conf *ring.Configuration) {
 			n.shard.Reconfigure(now, p)
 		}
 	})
+	e.reconfigureVotes(conf)
 }
 
 func (e enterEnv) Flush() error {

@@ -49,9 +49,11 @@ func (n *node) install(e register.FenceEntry, reply func(epoch uint64, known reg
 		return // the node is between two configurations
 	}
 	n.learnFences([]register.FenceEntry{e}, func() {
-		if n.up && n.shard.Epoch() == epoch && n.conf().Epoch == epoch {
-			reply(epoch, n.shard.FenceOf(e.Key))
-		}
+		n.afterVotes(ruleFenceBarrier, epoch, "", func() {
+			if n.up && n.shard.Epoch() == epoch && n.conf().Epoch == epoch {
+				reply(epoch, n.shard.FenceOf(e.Key))
+			}
+		})
 	})
 }
 

@@ -25,15 +25,15 @@ func (s *Sim) finalChecks() error {
 			}
 		}
 	}
-	if err := s.checkZones(s.finalReads, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkScans); err != nil {
+	if err := s.checkZones(s.checkVotesEnded, s.finalReads, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkScans, s.checkVotesCommit); err != nil {
 		return err
 	}
-	for _, step := range []func() error{s.checkConfiguration, s.finalReads, s.checkDurable, s.checkInSync, s.checkTombstonesCollected, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkNothingNewer, s.checkInSync, s.finalDeletes, s.checkIsolated} {
+	for _, step := range []func() error{s.checkConfiguration, s.checkVotesEnded, s.finalReads, s.finalListReads, s.checkDurable, s.checkInSync, s.checkTombstonesCollected, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkVotesCommit, s.checkNothingNewer, s.checkInSync, s.finalDeletes, s.checkIsolated} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	return nil
+	return s.violation
 }
 
 // up returns the running nodes, except those that the final outage of a zone cuts off.

@@ -90,29 +90,45 @@ const (
 	maxPageCells = 3
 )
 
-// gather queries members concurrently. Only members in the listing's epoch reply.
-func gather[R any](l listEnv, members []ring.Node, enough listing.Enough, at func(to *node) R) (map[ring.Node]R, error) {
-	s, from, epoch := l.node.sim, l.node.id, l.placement.Configuration().Epoch
+// afterVotes serves a question about prefix at a member that is in the listing's epoch, once its open votes
+// have closed.
+func (l listEnv) afterVotes(r rule, prefix string) func(to *node, serve func()) {
+	epoch := l.placement.Configuration().Epoch
+	return func(to *node, serve func()) {
+		inEpoch := func() bool { return to.conf().Epoch == epoch && to.shard.Epoch() == epoch }
+		if to.disk == nil || !inEpoch() {
+			return
+		}
+		to.afterVotes(r, epoch, prefix, func() {
+			if inEpoch() {
+				serve()
+			}
+		})
+	}
+}
+
+// gather queries members concurrently. Each answers if and when admit lets it.
+func gather[R any](l listEnv, members []ring.Node, enough listing.Enough, admit func(to *node, serve func()), at func(to *node) R) (map[ring.Node]R, error) {
+	s, from := l.node.sim, l.node.id
 	answers := map[ring.Node]R{}
 	l.wait(requestTimeout, func(done func()) {
 		for _, m := range members {
 			s.network.deliver(from, m, false, func(to *node) {
-				if to.disk == nil || to.conf().Epoch != epoch || to.shard.Epoch() != epoch {
-					return
-				}
-				a := at(to)
-				s.network.deliver(m, from, false, func(*node) {
-					if answers == nil {
-						return // late reply
-					}
-					had := enough(listing.RepliedIn(answers))
-					answers[m] = a
-					switch {
-					case len(answers) == len(members):
-						done()
-					case !had && enough(listing.RepliedIn(answers)):
-						s.kernel.After(stragglerTimeout, done)
-					}
+				admit(to, func() {
+					a := at(to)
+					s.network.deliver(m, from, false, func(*node) {
+						if answers == nil {
+							return // late reply
+						}
+						had := enough(listing.RepliedIn(answers))
+						answers[m] = a
+						switch {
+						case len(answers) == len(members):
+							done()
+						case !had && enough(listing.RepliedIn(answers)):
+							s.kernel.After(stragglerTimeout, done)
+						}
+					})
 				})
 			})
 		}
@@ -138,11 +154,12 @@ func (l listEnv) Pages(members []ring.Node, enough listing.Enough, q *listing.Sc
 	if q.Values && !q.Sums {
 		down = listing.PreferZone(l.placement.Configuration(), l.node.zoneSetting, down)
 	}
-	return gather(l, members, enough, func(to *node) *listing.ScanReply { return l.member(to, down).Page(q) })
+	return gather(l, members, enough, l.afterVotes(ruleScanBarrier, q.Prefix), func(to *node) *listing.ScanReply { return l.member(to, down).Page(q) })
 }
 
 func (l listEnv) Changes(members []ring.Node, q func(member ring.Node) *listing.ChangesRequest) (map[ring.Node]*listing.ChangesReply, error) {
-	return gather(l, members, listing.AllOf(members), func(to *node) *listing.ChangesReply {
+	admit := func(to *node, serve func()) { l.afterVotes(ruleChangesBarrier, q(to.id).Prefix)(to, serve) }
+	return gather(l, members, listing.AllOf(members), admit, func(to *node) *listing.ChangesReply {
 		req := q(to.id)
 		keys, known := to.disk.changesAfter(req.Since)
 		if !known {

@@ -166,11 +166,7 @@ func (h *lockHolder) write() {
 	key := h.sim.keys[k.Rand.IntN(len(h.sim.keys))]
 	in := input{kind: opPut, key: key, data: h.sim.nextData, fence: register.Fence{Key: h.lock, Token: h.token}}
 	ch := register.Change{Kind: register.Put, Data: encodeData(in.data), Fences: []register.Fence{in.fence}}
-	call := k.Now
-	n.submit(key, ch, k.Between(50*time.Millisecond, 2*time.Second), func(res register.Result) {
-		h.changed(in, call, res)
-		h.after(pause, h.write)
-	})
+	h.submitOrVote(n, in, ch, k.Between(50*time.Millisecond, 2*time.Second), func() { h.after(pause, h.write) })
 }
 
 // applyFences tightens a history for the checker: a fenced write that took effect must have done so before

@@ -13,7 +13,7 @@ func longRun(t *testing.T, first uint64) {
 	var total Stats
 	began, lastLog := time.Now(), time.Now()
 	for n := first; !t.Failed(); n += batch {
-		total.Add(runSeeds(t, n, batch, options))
+		total.Add(runEach(t, n, batch, runSeed))
 		if time.Since(lastLog) > time.Minute || t.Failed() {
 			lastLog = time.Now()
 			t.Logf("%d seeds from %d on in %v: %+v", n+batch-first, first, time.Since(began).Round(time.Second), total)

@@ -24,6 +24,7 @@ type node struct {
 	boot  int
 	disk  *disk
 	shard *register.Shard
+	voter *voter // nil without a disk or without Options.Votes
 	skew  time.Duration
 	rate  float64 // speed of the wall clock
 	calls map[uint64]func(register.Result)
@@ -92,6 +93,9 @@ func (n *node) start() {
 	}
 	n.shard = register.NewShard(cfg, n.sim.quorumPlacement(n.placement))
 	n.rankMembers()
+	if n.sim.votes != nil && n.disk != nil {
+		n.startVoter()
+	}
 	if n.admitted = true; n.sim.staleDisks && n.disk != nil {
 		n.rejoin()
 	}
@@ -141,7 +145,11 @@ func (n *node) do(input func(now register.Now)) {
 		return
 	}
 	input(n.time())
-	r := n.shard.Ready()
+	n.dispatch(n.shard.Ready())
+}
+
+// dispatch processes the output of the shard.
+func (n *node) dispatch(r register.Ready) {
 	if n.disk != nil && r.Drop != nil {
 		n.disk.fence([]register.FenceEntry{*r.Drop}, nil)
 	}

@@ -186,6 +186,9 @@ func (r reconfigEnv) Write(by reconfig.QuorumKind, conf *ring.Configuration, ind
 		} else if s.kernel.Chance(0.2) {
 			conf.New.Replicas = 1 + s.kernel.Rand.IntN(ring.MaxReplicas)
 		}
+		if s.votes != nil && s.kernel.Chance(0.7) {
+			conf.New.Replicas = ring.MaxReplicas
+		}
 		if !s.survivable(conf) {
 			return false, errRisky
 		}

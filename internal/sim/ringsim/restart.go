@@ -21,7 +21,7 @@ type backup struct {
 // clone copies the durable state.
 func (d *disk) clone() *disk {
 	return &disk{
-		node: d.node, cells: maps.Clone(d.cells), mark: d.mark, fences: maps.Clone(d.fences), chain: slices.Clone(d.chain), copied: d.copied, starts: d.starts, had: d.had,
+		node: d.node, cells: maps.Clone(d.cells), mark: d.mark, fences: maps.Clone(d.fences), votes: maps.Clone(d.votes), chain: slices.Clone(d.chain), copied: d.copied, starts: d.starts, had: d.had,
 	}
 }
 

@@ -68,6 +68,9 @@ func (s *Sim) runRestores(until time.Duration) error {
 	if err == nil {
 		err = w.finalChecks()
 	}
+	if err == nil {
+		err = s.checkVotesEnded()
+	}
 	s.killProcesses()
 	decided, checkErr := checkRestores(w.events)
 	if !decided {

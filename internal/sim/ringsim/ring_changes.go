@@ -31,7 +31,11 @@ func (d *ringChanger) run() {
 	if k.Chance(0.05) {
 		d.renew(d.sim.nodes[k.Rand.IntN(len(d.sim.nodes))])
 	}
-	k.After(k.Between(20*time.Millisecond, 100*time.Millisecond), d.run)
+	pause := k.Between(20*time.Millisecond, 100*time.Millisecond)
+	if d.sim.votes != nil {
+		pause *= 4 // members vote only between ring changes
+	}
+	k.After(pause, d.run)
 }
 
 // request asks for n to join if it is outside the ring, and to leave if it is inside. If n is down, it asks

@@ -16,4 +16,18 @@ const (
 	// A joining member receives the fence table before any cells. Otherwise it could accept writes from
 	// former lock holders.
 	ruleFenceJoin
+	// A member waits for its open votes before it answers a listing's scan or its question about changes.
+	// Otherwise the listing could miss a committed transaction.
+	ruleScanBarrier
+	ruleChangesBarrier
+	// A member waits for its open votes before it confirms a fence. Otherwise a former lock holder's vote could
+	// commit afterward.
+	ruleFenceBarrier
+	// In a joint epoch, a member waits for its open votes before it serves a copy and before it starts its own.
+	// Otherwise the new owners could miss a committed transaction.
+	ruleSourceBarrier
+	ruleCopierBarrier
+	// A member suspends its votes before it pauses for a cut. Otherwise its view could miss a committed
+	// transaction.
+	ruleCutSuspends
 )

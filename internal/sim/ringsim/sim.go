@@ -50,6 +50,9 @@ type Options struct {
 	// Disaster, the last such outage outlasts all other faults. With Reconfigure or Restores, rings also adopt
 	// zones and members move between them.
 	Zones bool
+	// Votes makes every member own every key most of the time, and has clients and transactions commit by
+	// votes. It adds clients that end sessions and that append to lists, and crashes coordinators.
+	Votes bool
 }
 
 // Stats counts what happened in a run.
@@ -95,6 +98,12 @@ type Stats struct {
 	// Adoptions counts the rings that adopted zones, Moves the members that changed their zone, and Confirmed
 	// the changes that lowered the number of copies because of the zones.
 	Adoptions, Moves, Confirmed int
+	// UnanimousVotes, StatusVotes and AbortedVotes count the outcomes that coordinators saw. SettledVotes counts
+	// the votes that a member had to settle, and RestoredVotes those that were open at a start.
+	UnanimousVotes, StatusVotes, AbortedVotes, SettledVotes, RestoredVotes int
+	// Barriers counts the barriers at members with an open vote, ListOperations the appenders' successful
+	// operations, and SavedVotes the unanimous votes that were found after a disaster.
+	Barriers, ListOperations, SavedVotes int
 	// Slowest is the highest latency, in simulated time, of an operation that began after the last fault.
 	Slowest time.Duration
 }
@@ -152,6 +161,14 @@ func (s *Stats) Add(o Stats) {
 	s.Adoptions += o.Adoptions
 	s.Moves += o.Moves
 	s.Confirmed += o.Confirmed
+	s.UnanimousVotes += o.UnanimousVotes
+	s.StatusVotes += o.StatusVotes
+	s.AbortedVotes += o.AbortedVotes
+	s.SettledVotes += o.SettledVotes
+	s.RestoredVotes += o.RestoredVotes
+	s.Barriers += o.Barriers
+	s.ListOperations += o.ListOperations
+	s.SavedVotes += o.SavedVotes
 	s.Slowest = max(s.Slowest, o.Slowest)
 }
 
@@ -166,6 +183,7 @@ type Sim struct {
 	snapshots     bool
 	restores      bool
 	zones         *zoneState // nil without Options.Zones
+	votes         *voteState // nil without Options.Votes
 	kernel        *scheduler.Kernel
 	network       *network
 	nodes         []*node
@@ -248,6 +266,9 @@ func Run(o Options) (Stats, error) {
 		s.faultsUntil, s.driveUntil = o.Duration, o.Duration+settleTime-5*time.Second
 		s.chooseTimeouts()
 	}
+	if o.Votes {
+		s.votes = s.newVoteState(o.Duration)
+	}
 	s.populate(o.Zones)
 	f := &faults{sim: s, crash: k.Chance(0.7), cut: k.Chance(0.6), clocks: k.Chance(0.5), disks: k.Chance(0.3), until: o.Duration}
 	f.run()
@@ -273,6 +294,9 @@ func Run(o Options) (Stats, error) {
 			(&zoneOperator{sim: s, moves: k.Chance(0.4), until: o.Duration}).run()
 		}
 	}
+	if o.Votes {
+		s.votes.chooseFaults()
+	}
 	s.startMaintenance(o.Duration + settleTime - 5*time.Second)
 	if o.Restores {
 		err := s.runRestores(o.Duration) // updates s.stats
@@ -281,6 +305,9 @@ func Run(o Options) (Stats, error) {
 	for id := range clients {
 		c := &client{sim: s, id: id, until: o.Duration, seen: map[string]version{}}
 		c.run()
+	}
+	if o.Votes {
+		s.votes.startWorkload()
 	}
 	if o.Fences {
 		for id := range 3 + k.Rand.IntN(3) {
@@ -328,7 +355,7 @@ func (s *Sim) checkClients(history []porcupine.Operation) error {
 	if !decided {
 		s.stats.Undecided++
 	}
-	return errors.Join(checkErr, outlived)
+	return errors.Join(checkErr, outlived, s.checkAppends())
 }
 
 // populate creates the members and up to two client nodes. If the ring is reconfigured, it also creates up
@@ -340,6 +367,8 @@ func (s *Sim) populate(zones bool) {
 	cfg.New.Replicas = []int{1, 3, 3, 5, 5, 5}[k.Rand.IntN(6)]
 	if zones {
 		members = s.chooseZones(cfg)
+	} else if s.votes != nil {
+		members = s.votes.chooseRing(cfg)
 	}
 	nodes := members + k.Rand.IntN(3)
 	joiners := 0
@@ -356,7 +385,7 @@ func (s *Sim) populate(zones bool) {
 		}
 	}
 	cfg.Sort()
-	if all := cfg.New.Members; !s.reconfigure && len(all) > 1 && k.Chance(0.25) { // stay in the middle of a ring change
+	if all := cfg.New.Members; !s.reconfigure && s.votes == nil && len(all) > 1 && k.Chance(0.25) { // stay in the middle of a ring change
 		cfg.Epoch = 2
 		cfg.Old = &ring.Side{Replicas: 1 + k.Rand.IntN(5), Members: slices.Clone(all[:1+k.Rand.IntN(len(all))])}
 		cfg.New.Members = slices.Clone(all[k.Rand.IntN(len(all)):])

@@ -2,6 +2,7 @@ package ringsim
 
 import (
 	"flag"
+	"fmt"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ var (
 )
 
 // TestSeeds combines all workloads and faults in half of its seeds, some of them with zones, and runs a
-// single workload in the other half. To rerun a failed seed:
+// single workload in the other half. Every fifth seed has a second run, with votes. To rerun a failed seed:
 //
 //	go test ./internal/sim/ringsim -run TestSeeds -seed N -seeds 1
 func TestSeeds(t *testing.T) {
@@ -22,16 +23,29 @@ func TestSeeds(t *testing.T) {
 		longRun(t, *seed)
 		return
 	}
-	total := runSeeds(t, *seed, *seeds, options)
+	total := runEach(t, *seed, *seeds, runSeed)
 	t.Logf("%d seeds: %+v", *seeds, total)
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
 		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, *seeds)
 	}
-	for what, n := range map[string]int{"transfers": total.Transfers, "instants": total.CutAudits, "fences": total.Fences, "final configurations": total.Final, "forced configurations": total.Forced, "stale disks": total.StaleDetected, "outages of a zone": total.Outlasted} {
+	for what, n := range map[string]int{"transfers": total.Transfers, "instants": total.CutAudits, "fences": total.Fences, "final configurations": total.Final, "forced configurations": total.Forced, "stale disks": total.StaleDetected, "outages of a zone": total.Outlasted, "votes": total.UnanimousVotes} {
 		if *seeds >= 300 && n == 0 {
 			t.Errorf("no %s in %d seeds", what, *seeds)
 		}
 	}
+}
+
+// runSeed runs seed n of TestSeeds.
+func runSeed(n uint64) (Stats, error) {
+	stats, err := Run(options(n))
+	if err != nil || n%5 != 0 {
+		return stats, err
+	}
+	withVotes, err := Run(voteOptions(n / 5))
+	if stats.Add(withVotes); err != nil {
+		err = fmt.Errorf("with votes, as seed %d of TestVotes: %w", n/5, err)
+	}
+	return stats, err
 }
 
 // options returns the options for seed n of TestSeeds. Of every 300 seeds, each of five workloads gets 30
@@ -91,9 +105,14 @@ func changeOptions(n uint64) Options {
 }
 
 // runSeeds runs count seeds from first on, two at a time, and reports those that fail.
-func runSeeds(t *testing.T, first, count uint64, options func(seed uint64) Options) (total Stats) {
+func runSeeds(t *testing.T, first, count uint64, options func(seed uint64) Options) Stats {
 	t.Helper()
-	scheduler.EachSeed(first, count, func(n uint64) (Stats, error) { return Run(options(n)) }, func(n uint64, stats Stats, err error) {
+	return runEach(t, first, count, func(n uint64) (Stats, error) { return Run(options(n)) })
+}
+
+func runEach(t *testing.T, first, count uint64, run func(seed uint64) (Stats, error)) (total Stats) {
+	t.Helper()
+	scheduler.EachSeed(first, count, run, func(n uint64, stats Stats, err error) {
 		total.Add(stats)
 		if err != nil {
 			t.Errorf("seed %d: %v", n, err)
@@ -115,5 +134,9 @@ func TestSameSeedSameRun(t *testing.T) {
 	a, _ := Run(zoneOptions(6))
 	if b, _ := Run(zoneOptions(6)); a != b {
 		t.Errorf("with zones: %+v, then %+v", a, b)
+	}
+	a, _ = Run(voteOptions(30))
+	if b, _ := Run(voteOptions(30)); a != b {
+		t.Errorf("with votes: %+v, then %+v", a, b)
 	}
 }

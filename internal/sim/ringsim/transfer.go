@@ -36,6 +36,9 @@ func (n *node) startCopy() {
 		from = n.disk.copied.Progress
 	}
 	n.spawn(time.Hour, func(p *process) {
+		if n.voter != nil && !p.wait(time.Hour, func(done func()) { n.afterVotes(ruleCopierBarrier, c.Epoch, "", done) }) {
+			return
+		}
 		if transfer.Copy(transferEnv{fenceEnv{p}, c}, n.placement, n.id, from) == nil && n.conf() == c {
 			n.copied = true
 		}
@@ -46,8 +49,8 @@ func (n *node) startCopy() {
 func (c transferEnv) over() bool { return c.node.conf() != c.conf }
 
 // requestInEpoch sends a request to a member, which replies only if it has entered the epoch. The reply
-// also carries the member's fence table.
-func (c transferEnv) requestInEpoch(member ring.Node, at func(to *node) (answer func())) error {
+// also carries the member's fence table. If the request reads cells, it first waits for the member's votes.
+func (c transferEnv) requestInEpoch(member ring.Node, readsCells bool, at func(to *node) (answer func())) error {
 	if c.over() {
 		return errEpochOver
 	}
@@ -55,18 +58,25 @@ func (c transferEnv) requestInEpoch(member ring.Node, at func(to *node) (answer 
 		if to.conf().Epoch != c.conf.Epoch && holds(ruleFence) {
 			return // a node serves no data for an epoch that it has not entered
 		}
-		answer, entries := at(to), to.fenceTable()
-		reply(func() {
-			if holds(ruleFenceJoin) {
-				c.node.learnFences(entries, nil)
-			}
-			answer()
-		})
+		serve := func() {
+			answer, entries := at(to), to.fenceTable()
+			reply(func() {
+				if holds(ruleFenceJoin) {
+					c.node.learnFences(entries, nil)
+				}
+				answer()
+			})
+		}
+		if readsCells {
+			to.afterVotes(ruleSourceBarrier, c.conf.Epoch, "", serve)
+		} else {
+			serve()
+		}
 	})
 }
 
 func (c transferEnv) Handshake(member ring.Node) (bound, keys uint64, err error) {
-	err = c.requestInEpoch(member, func(to *node) func() {
+	err = c.requestInEpoch(member, false, func(to *node) func() {
 		b := to.shard.Bound()
 		return func() { bound = b }
 	})
@@ -76,7 +86,7 @@ func (c transferEnv) Handshake(member ring.Node) (bound, keys uint64, err error)
 // Page returns one page of keys. Pages are small in some runs, so that a copy needs several.
 func (c transferEnv) Page(member ring.Node, after string, _ time.Duration) (page transfer.Page, err error) {
 	caller, limit := c.node.full, 1+c.node.sim.seed%8
-	err = c.requestInEpoch(member, func(to *node) func() {
+	err = c.requestInEpoch(member, true, func(to *node) func() {
 		var p transfer.Page
 		for _, key := range slices.Sorted(maps.Keys(to.disk.cells)) {
 			if key <= after {
@@ -98,7 +108,7 @@ func (c transferEnv) Page(member ring.Node, after string, _ time.Duration) (page
 }
 
 func (c transferEnv) Cells(member ring.Node, keys []string) (cells []*register.Cell, err error) {
-	err = c.requestInEpoch(member, func(to *node) func() {
+	err = c.requestInEpoch(member, true, func(to *node) func() {
 		var some []*register.Cell
 		for _, key := range keys[:min(len(keys), pageCells)] {
 			if cell, ok := to.disk.cells[key]; ok {

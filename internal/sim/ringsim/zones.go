@@ -42,6 +42,9 @@ func (s *Sim) chooseZones(first *ring.Configuration) (members int) {
 		reapAfter: s.reapAfter, removals: map[ring.ID]bool{}, confirmed: map[uint64]bool{},
 	}
 	first.New.Replicas = []int{3, 4, 5, 5, 5, 5}[k.Rand.IntN(6)]
+	if s.votes != nil {
+		s.zones.layout, first.New.Replicas = s.votes.chooseLayout(), ring.MaxReplicas
+	}
 	if !s.zones.adopting {
 		first.Level = ring.Level
 	}

@@ -1,0 +1,187 @@
+package ringsim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
+)
+
+// This file sets up a run with Options.Votes, and has its ordinary clients write through votes.
+
+// voteState is the state of a run with Options.Votes.
+type voteState struct {
+	sim   *Sim
+	until time.Duration // when faults stop
+	// share is the fraction of the clients' writes that are votes, dying that of the votes whose coordinator
+	// crashes, and wrongPeers that of the wrong answers of voter.Peer.
+	share, dying, wrongPeers float64
+	roundTrip                time.Duration // see voter.Peer
+	// session is the newest session that was created, or "". It may have ended.
+	session  string
+	sessions int
+	appends  []*history.Txn // see appender
+	last     []*lastVote
+}
+
+func (s *Sim) newVoteState(until time.Duration) *voteState {
+	k := s.kernel
+	return &voteState{
+		sim: s, until: until,
+		share:      []float64{0.2, 0.5, 0.9}[k.Rand.IntN(3)],
+		dying:      []float64{0, 0.01, 0.05}[k.Rand.IntN(3)],
+		wrongPeers: []float64{0, 0.02, 0.1}[k.Rand.IntN(3)],
+		roundTrip:  []time.Duration{0, 10 * time.Millisecond, 40 * time.Millisecond}[k.Rand.IntN(3)],
+	}
+}
+
+// faulty returns true with probability p while faults are active.
+func (v *voteState) faulty(p float64) bool {
+	return v.sim.kernel.Now < v.until && v.sim.kernel.Chance(p)
+}
+
+// chooseRing makes every member of the first configuration own every key, and returns their number. A ring
+// that can change occasionally has to raise its level first.
+func (v *voteState) chooseRing(first *ring.Configuration) (members int) {
+	k := v.sim.kernel
+	first.Level, first.New.Replicas = ring.Level, ring.MaxReplicas
+	if v.sim.reconfigure && k.Chance(0.1) {
+		first.Level--
+	}
+	return []int{1, 2, 3, 3, 3, 3, 4, 5, 5, 5}[k.Rand.IntN(10)]
+}
+
+// chooseLayout returns a layout of zones in which every member can own every key.
+func (v *voteState) chooseLayout() []int {
+	small := [][]int{{1, 1, 1}, {2, 2, 1}, {3, 2}, {2, 1, 1, 1}}
+	return small[v.sim.kernel.Rand.IntN(len(small))]
+}
+
+// chooseFaults makes stalls and losses rarer in most runs. At their usual rates, few votes are unanimous.
+func (v *voteState) chooseFaults() {
+	s, k := v.sim, v.sim.kernel
+	if k.Chance(0.2) {
+		return
+	}
+	s.stalls = []float64{0, 0.001, 0.004}[k.Rand.IntN(3)]
+	s.network.loss = []float64{0, 0.005, 0.02, 0.05}[k.Rand.IntN(4)]
+	s.network.late = []float64{0.002, 0.02}[k.Rand.IntN(2)]
+}
+
+// startWorkload starts the clients that exist only in a run with votes.
+func (v *voteState) startWorkload() {
+	v.nextSession()
+	for id := range v.sim.kernel.Rand.IntN(4) {
+		(&appender{sim: v.sim, id: id}).run()
+	}
+}
+
+// submitOrVote makes a client's write and records it. In a run with votes, some writes are votes, for which the
+// token is 0.
+func (c *client) submitOrVote(n *node, in input, ch register.Change, timeout time.Duration, again func()) (token uint64) {
+	s, call := c.sim, c.sim.kernel.Now
+	if n.canVote() && ch.Kind != register.Pop && s.kernel.Chance(s.votes.share) {
+		c.vote(n, in, ch, timeout, again)
+		return 0
+	}
+	return n.submit(in.key, ch, timeout, func(res register.Result) {
+		c.changed(in, call, res)
+		again()
+	})
+}
+
+// vote makes a write as a batch, which may also read another key or need a session.
+func (c *client) vote(n *node, in input, ch register.Change, timeout time.Duration, again func()) {
+	s, k := c.sim, c.sim.kernel
+	b := &register.Batch{Fences: ch.Fences, Accesses: []register.Access{{
+		Key: in.key, Read: ch.If, Stamp: ch.Index, Live: ch.Index != 0,
+		Change: &register.Change{Data: ch.Data, Remove: ch.Kind == register.Delete},
+	}}}
+	other, saw := s.keys[k.Rand.IntN(len(s.keys))], version{}
+	reads := other != in.key && k.Chance(0.5)
+	if reads {
+		v := n.peek(other)
+		b.Accesses, saw = append(b.Accesses, accessOf(other, &v)), versionOf(&v)
+		sortAccesses(b)
+	}
+	if id := s.votes.session; id != "" && in.kind == opPut && in.data != 0 && len(ch.Fences) == 0 && k.Chance(0.5) {
+		b.Sessions, in.fence = []string{id}, sessionFence(id, register.SessionLive)
+	}
+	if k.Chance(0.02) { // the caller cancels
+		timeout = k.Between(0, 20*time.Millisecond)
+	}
+	call := k.Now
+	n.commit(b, register.AnyTerm, timeout, func(got voteResult) {
+		res := register.Result{Outcome: got.outcome}
+		switch got.outcome {
+		case register.Done:
+			res.Index = got.after[slices.IndexFunc(b.Accesses, func(a register.Access) bool { return a.Key == in.key })].Stamp()
+			if reads {
+				s.record(c.id, call, input{kind: opGet, key: other}, output{data: saw.data, index: saw.index})
+			}
+		case register.Refused:
+			res.Outcome = register.NoQuorum // the member's own cell proves nothing about the key
+		}
+		c.changed(in, call, res)
+		again()
+	})
+}
+
+// accessOf returns the access that requires key to still have the value v.
+func accessOf(key string, v *register.Value) register.Access {
+	a := register.Access{Key: key, Read: true, Stamp: v.Stamp(), Live: v.Live}
+	if v.Live {
+		a.Write = v.Write()
+	}
+	return a
+}
+
+func sortAccesses(b *register.Batch) {
+	slices.SortFunc(b.Accesses, func(x, y register.Access) int { return strings.Compare(x.Key, y.Key) })
+}
+
+// sessionFence describes a state of a session as a fence, so that applyFences checks that a write that needs
+// the session takes effect before the session ends.
+func sessionFence(id string, state register.SessionState) register.Fence {
+	return register.Fence{Key: register.SessionKey(id), Token: uint64(state)}
+}
+
+// nextSession creates a session, renews it a few times, ends it and deletes it, and then starts over.
+func (v *voteState) nextSession() {
+	s := v.sim
+	v.sessions++
+	id := fmt.Sprint(v.sessions)
+	steps := []register.Change{{Kind: register.Put, If: true, Data: register.AppendSession(nil, &register.Session{State: register.SessionLive})}}
+	steps = append(steps, slices.Repeat([]register.Change{{Kind: register.Renew}}, s.kernel.Rand.IntN(4))...)
+	v.changeSession(id, append(steps, register.Change{Kind: register.End}, register.Change{Kind: register.Delete}))
+}
+
+// changeSession repeats each of steps until it is decided.
+func (v *voteState) changeSession(id string, steps []register.Change) {
+	s, k := v.sim, v.sim.kernel
+	next := func() { k.After(k.Between(0, 100*time.Millisecond), func() { v.changeSession(id, steps) }) }
+	switch n := s.randomNode(); {
+	case k.Now > v.until:
+	case len(steps) == 0:
+		v.nextSession()
+	case n == nil:
+		next()
+	default:
+		n.submit(register.SessionKey(id), steps[0], time.Second, func(res register.Result) {
+			switch {
+			case steps[0].Kind == register.Put && res.Outcome != register.Done:
+				steps = nil // a late attempt could revive the session after its deletion
+			case res.Outcome == register.Done:
+				if v.session = id; steps[0].Kind == register.End {
+					s.fenceEvents = append(s.fenceEvents, fenceEvent{fence: sessionFence(id, register.SessionEnded), at: k.Now})
+				}
+				steps = steps[1:]
+			}
+			next()
+		})
+	}
+}
