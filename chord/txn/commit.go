@@ -40,8 +40,8 @@ func (tx *Tx) commitByIntents(r Registers, keys []string) (map[string]register.V
 		return nil, err
 	}
 	if tx.guards {
-		for key := range tx.reads {
-			if _, ok := tx.writes[key]; !ok {
+		for key, v := range tx.reads {
+			if _, ok := tx.writes[key]; !ok && (v.Holder() == "" || slices.Contains(tx.contested, key)) {
 				tx.writes[key] = register.Change{Guard: true}
 			}
 		}

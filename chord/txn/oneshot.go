@@ -25,17 +25,24 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 		}
 	}
 	var id ID
+	var contested []string
 	began, pause := r.Now(), c.cfg.Pause
 	for {
-		results, err := c.attempt(r, &id, ops, end == needsIntents)
-		if KindOf(err) != Conflict {
+		o := c.newOneShot(r, id, ops)
+		// Only the first attempt may try a vote, because only intents let the oldest transaction win.
+		o.tx.intentsOnly = id.Attempt > 0 || end == needsIntents
+		o.tx.guards, o.tx.contested = id.Attempt > 0, contested
+		results, err := o.attempt(ops)
+		var e *Error
+		if !errors.As(err, &e) || e.Kind != Conflict {
 			return results, err
 		}
+		id = o.tx.id // the commit assigns it, and counts its own retries in it
 		if id.Attempt++; id.Attempt >= maxAttempts || r.Now()-began > c.cfg.Memory {
 			return nil, err
 		}
-		var e *Error
-		if errors.As(err, &e) && !e.by.IsZero() {
+		contested = append(contested, e.Key)
+		if !e.by.IsZero() {
 			err = c.await(r, e.by, id)
 		} else {
 			err = r.Sleep(pause)
@@ -117,12 +124,8 @@ func (c *Coordinator) newOneShot(r Registers, id ID, ops []Op) *oneShot {
 	return o
 }
 
-// attempt runs the operations once and commits them. It updates id if the commit assigns it or retries
-// internally. Only the first attempt may try a vote, because only intents let the oldest transaction win.
-func (c *Coordinator) attempt(r Registers, id *ID, ops []Op, intentsOnly bool) ([]Result, error) {
-	o := c.newOneShot(r, *id, ops)
-	defer func() { *id = o.tx.id }()
-	o.tx.guards, o.tx.intentsOnly = id.Attempt > 0, id.Attempt > 0 || intentsOnly
+// attempt runs the operations once, on linearizable reads, and commits them.
+func (o *oneShot) attempt(ops []Op) ([]Result, error) {
 	if err := o.prefetch(ops); err != nil {
 		return nil, err
 	}
@@ -130,12 +133,12 @@ func (c *Coordinator) attempt(r Registers, id *ID, ops []Op, intentsOnly bool) (
 		return nil, err
 	}
 	if len(o.failed) > 0 {
-		if err := o.tx.validateReadOnly(r); err != nil {
+		if err := o.tx.validateReadOnly(o.r); err != nil {
 			return nil, err
 		}
 		return nil, &Failed{o.failed}
 	}
-	after, err := o.tx.Commit(r)
+	after, err := o.tx.Commit(o.r)
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,10 @@ type Tx struct {
 	oneShot bool
 	// guards makes the commit place guard intents on the keys that were only read. The oldest of many
 	// contending transactions then wins, no matter how many others write the keys that it reads.
-	guards bool
+	// A key that a session holds gets a guard only if it is in contested, the keys on which earlier attempts
+	// lost. Otherwise the writers that check one lock would conflict with each other there.
+	guards    bool
+	contested []string
 	// intentsOnly keeps the commit from trying a vote.
 	intentsOnly bool
 	// peeker, if set, answers the reads. They then count only if a vote confirms them.

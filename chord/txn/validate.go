@@ -103,9 +103,9 @@ func (k *commit) readVersion(key string) version {
 
 // resolveForeignIntent resolves another transaction's intent on a key that was read. The younger of the two
 // transactions aborts. It reports whether there was such an intent, in which case the key must be read
-// again.
+// again. A guard changes nothing, so it does not conflict with a read.
 func (k *commit) resolveForeignIntent(r Registers, key string, in *register.Intent) (again bool, err error) {
-	if in == nil || in.Txn == k.id || !holds(ruleOthersIntents) {
+	if in == nil || in.Txn == k.id || in.Guard || !holds(ruleOthersIntents) {
 		return false, nil
 	}
 	over, settled, err := k.c.resolveConflict(r, in.Txn, k.id, true)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/session"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
@@ -93,6 +94,49 @@ func TestContendedOneShotsAllCommit(t *testing.T) {
 		t.Logf("%d clients: %d transactions, the slowest %v, %+v", clients, done, slowest, r.stats)
 		if err != nil {
 			t.Error(err)
+		}
+		r.close()
+	}
+}
+
+// TestLockChecksDoNotConflict runs writers that all check one lock, while its session is renewed. Some of
+// them contend for one key. The others must not notice: each of their writes takes one vote, or one attempt
+// through intents.
+func TestLockChecksDoNotConflict(t *testing.T) {
+	const contenders = 4
+	for _, voting := range []bool{false, true} {
+		r := newRun(1, time.Second)
+		r.cfg = txn.Config{Timeout: 5 * time.Second}
+		for n := range r.nodes {
+			r.restart(n)
+		}
+		r.cfg.Memory, r.minTimeout = time.Minute, time.Minute
+		r.voting, r.oldMembers = voting, false
+		r.onError = func(err error) { r.violate("an operation failed: %w", err) }
+		live := register.AppendSession(nil, &register.Session{State: register.SessionLive})
+		r.world.change(r.nodes[0], register.SessionKey("s"), register.Change{Kind: register.Put, Data: live})
+		r.world.change(r.nodes[0], "lock", register.Change{Kind: register.Put, Data: data(1), Take: true, Holding: register.Holding{Session: "s"}})
+		r.changedBy = func(_ *port, key string, c *register.Change, _, _ *register.Value) {
+			if key == "lock" || key[0] == 'k' && c.Kind == register.Place && (voting || c.Txn.Attempt > 0) {
+				r.violate("a conflict on another key caused a %v of %q", c.Kind, key)
+			}
+		}
+		writes := 0
+		err := r.clients(20, func(e *port, _ **operation) (err error) {
+			key := fmt.Sprint("k/", e.client)
+			switch {
+			case e.client < contenders:
+				key = "busy"
+			case e.client == contenders:
+				_, err = session.Renew(e, "s")
+				return err
+			}
+			writes++
+			_, err = e.n.c.Run(e, []txn.Op{{Verb: txn.CheckSession, Key: "lock", Session: "s"}, {Verb: txn.GetOrEmpty, Key: key}, set(key, 1)})
+			return err
+		})
+		if err != nil || writes < 100 || r.stats.Pushes+r.stats.LostVotes == 0 {
+			t.Errorf("voting %v: %d writes, %d aborts, %d lost votes: %v", voting, writes, r.stats.Pushes, r.stats.LostVotes, err)
 		}
 		r.close()
 	}
