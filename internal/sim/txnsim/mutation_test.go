@@ -23,7 +23,7 @@ var only = flag.String("rule", "", "run the mutation tests for this rule only")
 // limits is the number of seeds within which each disabled rule must be detected.
 var limits = map[string]uint64{
 	"createlate": 100, "novalidate": 100, "forgetfirst": 1000, "nolistcheck": 100, "ignoreintent": 1000, "onepass": 100, "statusafter": 1000,
-	"nonudge": 20000, "absentold": 5000, "statusperkey": 20000, "applyearly": 100, "movedpending": 20000, "movedfrozen": 5000, "partslate": 5000,
+	"nonudge": 20000, "absentold": 5000, "statusperkey": 20000, "applyearly": 100, "movedfrozen": 5000,
 
 	"deadholder": 2000, "listdeadholder": 2000, "noalive": 2000, "sessionatcommit": 2000, "nolockdelay": 2000,
 	"otherclock": 2000, "anyindex": 2000, "noslack": 2000, "enduncond": 2000,
@@ -44,7 +44,7 @@ var sessionRules = append([]string{"deadholder", "listdeadholder", "noalive", "s
 
 // scripts holds the schedules for rules that random runs are unlikely to detect.
 var scripts = map[string]func() error{"manymoments": listOfTwoMoments, "locktombstone": lockOfTombstone, "blindindex": sweptUnderIntent, "forgetunswept": sweptUnderIntent, "heldread": holderEndsUnread, "deaf": slowCommit, "nudgeislife": nudgedAfterCrash, "partfirst": crashAtEachStep, "nomemory": tombstoneCollectedMidway,
-	"placeagain": placeArrivesLate, "batchnosessions": sessionEndsBeforeVote, "peekeddelay": lockDelayUnseen}
+	"placeagain": placeArrivesLate, "movedpending": commitDuringListing, "partslate": crashAfterCommit, "batchnosessions": sessionEndsBeforeVote, "peekeddelay": lockDelayUnseen}
 
 // breakRule disables a rule. The rule "blindindex", that members also index the sessions of intents,
 // belongs to the node rather than to the protocol packages.

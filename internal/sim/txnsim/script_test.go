@@ -211,9 +211,45 @@ func placeArrivesLate() error {
 	})
 }
 
-// TestLatePlaceIsIgnored runs placeArrivesLate with all rules enabled.
-func TestLatePlaceIsIgnored(t *testing.T) {
-	if err := placeArrivesLate(); err != nil {
-		t.Error(err)
+// commitDuringListing is a schedule in which a listing has read b/2 when a transaction that writes it
+// commits. Its intent stays. The listing then reads a later value of a/1, so it must not show the old b/2.
+func commitDuringListing() error {
+	return script(nil, func(_ *run, e *port) error {
+		err := errors.Join(change(e, "a/1", data(1)), change(e, "b/2", data(1)), e.Sleep(time.Second))
+		torn := &tornScanPort{port: e, between: func() {
+			_, bad := e.n.c.Run(noBackgroundPort{e}, []txn.Op{set("b/2", 2), set("c", 2)})
+			err = errors.Join(err, bad, change(e, "a/1", data(2)))
+		}}
+		snap, bad := e.n.c.Snapshot(torn, txn.Range{Values: true})
+		if bad == nil && number(&snap.Keys[1].Value) != 2 {
+			bad = errors.New("the listing shows a write, but not a transaction that committed before it")
+		}
+		return errors.Join(err, bad)
+	})
+}
+
+// crashAfterCommit is a schedule in which a coordinator crashes right after it has committed a transaction
+// whose keys are listed in parts. Recovery must find and apply the intents.
+func crashAfterCommit() error {
+	return script(nil, func(r *run, e *port) error {
+		r.cfg.Named, r.oldMembers = 1, false
+		r.restart(0)
+		_, err := e.n.c.Run(noBackgroundPort{e}, []txn.Op{set("a", 1), set("b", 1)})
+		for range 2 { // the first sweep only notices the transaction
+			err = errors.Join(err, e.n.sweeper.SweepFound(e, r.statuses(), time.Minute), e.Sleep(2*r.cfg.Timeout))
+		}
+		if a := r.values["a"]; err == nil && number(&a) != 1 {
+			err = errors.New("recovery did not apply a committed transaction")
+		}
+		return err
+	})
+}
+
+// TestIntentScripts runs the schedules above with all rules enabled.
+func TestIntentScripts(t *testing.T) {
+	for name, run := range map[string]func() error{"placeArrivesLate": placeArrivesLate, "commitDuringListing": commitDuringListing, "crashAfterCommit": crashAfterCommit} {
+		if err := run(); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
