@@ -73,7 +73,7 @@ type Bundle struct {
 
 // keys returns the key of each claim.
 func (b *Bundle) keys() []string {
-	keys := make([]string, len(b.Claims))
+	keys := make([]string, len(b.Claims), len(b.Claims)+1) // with room for issuerKey
 	for i := range b.Claims {
 		keys[i] = b.Claims[i].Key
 	}

@@ -89,7 +89,8 @@ func (m *Member) start(r *Request) {
 		m.wait(r, resumption)
 		return
 	}
-	shards := m.env.Lock(r.keys)
+	locked := m.env.Lock(append(r.keys, issuerKey))
+	shards := locked[:len(r.keys)]
 	for i, s := range shards {
 		if s.HeldAgainst(&r.claims[i]) {
 			m.env.Unlock(Write{}, nil)
@@ -103,7 +104,10 @@ func (m *Member) start(r *Request) {
 		r.end(outcome, nil)
 		return
 	}
-	ballot, ok := m.issue(shards)
+	if !holds(ruleUniqueBallot) {
+		locked = shards
+	}
+	ballot, ok := m.issue(locked)
 	if !ok {
 		m.env.Unlock(Write{}, func() { m.start(r) })
 		return
@@ -138,6 +142,10 @@ func (m *Member) load(r *Request, shards []*register.Shard) ([]register.Cell, re
 	}
 	return cells, register.Done
 }
+
+// issuerKey selects a shard that takes part in issuing every ballot. A ballot identifies a transaction, and the
+// shards of two transactions with different keys could otherwise issue the same one.
+const issuerKey = register.VotePrefix
 
 // issue returns a ballot that none of the locked shards has used or will use. It also reserves the timestamp
 // before it, as the ID of the operation. If it returns false, the shards must sync their marks first.

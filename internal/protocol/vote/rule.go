@@ -7,6 +7,8 @@ type rule uint8
 const (
 	// A vote survives a restart, because the caller may have been told that the transaction committed.
 	ruleDurable rule = iota
+	// No two transactions have the same ballot, or the votes for one would count for the other.
+	ruleUniqueBallot
 	// The coordinator commits without a status only if all members voted. Otherwise a majority without the
 	// coordinator could not tell that it had committed.
 	ruleUnanimous

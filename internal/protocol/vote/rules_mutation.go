@@ -6,7 +6,7 @@ import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 
 // Rules lists the rules that can be disabled.
 var Rules = mutation.New(
-	"votevolatile", "votemajority", "voteonerefusal", "votenever", "voteapplied", "voteforgetstatus", "votelowballot",
+	"votevolatile", "votesameballot", "votemajority", "voteonerefusal", "votenever", "voteapplied", "voteforgetstatus", "votelowballot",
 	"voteepoch", "votebarrier", "votebarrierepoch", "votesuspend", "votedropearly", "voteforceddrop", "voteforcedkeep",
 )
 
