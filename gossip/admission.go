@@ -215,11 +215,12 @@ func (h delegate) AckPayload() []byte {
 }
 
 // NotifyPingComplete implements memberlist.PingDelegate.
-func (h delegate) NotifyPingComplete(p *memberlist.Node, _ time.Duration, payload []byte) {
+func (h delegate) NotifyPingComplete(p *memberlist.Node, rtt time.Duration, payload []byte) {
 	n, err := decodePeer(p)
 	if err != nil {
 		return // NotifyAlive has refused and logged it
 	}
+	h.g.transport.distances.record(n.GossipAddr, rtt)
 	h.g.recordPing(&n, true)
 	if id := ring.RingID(payload); isRingID(id) {
 		n.RingID = id
@@ -310,7 +311,7 @@ func (h delegate) NodeMeta(limit int) []byte {
 	return b
 }
 
-// udpAddr returns the address of a node for memberlist.Ping.
+// udpAddr resolves the address of a node.
 func udpAddr(addr string) (*net.UDPAddr, error) {
 	a, err := resolve("peer's", addr)
 	if err != nil {

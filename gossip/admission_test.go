@@ -315,7 +315,7 @@ func TestSupersededNodeStopsAfterPartition(t *testing.T) {
 	var cut *partitioner
 	a := start(t, testConfig("a"))
 	c := start(t, testConfig("c", a))
-	b := startOver(t, testConfig("b", a), func(w *transport) memberlist.Transport {
+	b := startOver(t, testConfig("b", a), func(w *transport) memberlist.NodeAwareTransport {
 		cut = &partitioner{transport: w}
 		return cut
 	})

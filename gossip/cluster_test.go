@@ -59,10 +59,10 @@ func testConfig(name string, seeds ...*peer) Config {
 }
 
 func start(t *testing.T, c Config) *peer {
-	return startOver(t, c, func(w *transport) memberlist.Transport { return w })
+	return startOver(t, c, func(w *transport) memberlist.NodeAwareTransport { return w })
 }
 
-func startOver(t *testing.T, c Config, over func(*transport) memberlist.Transport) *peer {
+func startOver(t *testing.T, c Config, over func(*transport) memberlist.NodeAwareTransport) *peer {
 	t.Helper()
 	p := &peer{log: &buffer{}}
 	c.Logger = hclog.New(&hclog.LoggerOptions{Name: c.Name, Level: hclog.Debug, Output: p.log})

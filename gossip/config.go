@@ -60,8 +60,9 @@ type Config struct {
 	// RejoinInterval is how often to contact missing nodes, with a jitter of 50%. Zero selects the
 	// profile's value: 1 s for local, 15 s for lan, 30 s for wan.
 	RejoinInterval time.Duration
-	// Profile is "local", "lan" or "wan". It trades the speed of failure detection against tolerance of a
-	// slow network. The default is local on a loopback address and lan otherwise.
+	// Profile is "local", "lan" or "wan". It trades the speed of failure detection against tolerance of
+	// packet loss and pauses. All profiles adapt to distance. The default is local on a loopback address
+	// and lan otherwise.
 	Profile string
 	// Busy reports whether any operation has waited for other nodes since the previous call. While it
 	// returns false, this node rarely probes the others. It is called often and must not block. Nil means

@@ -10,6 +10,7 @@
 //   - Admission control, which refuses nodes of other rings (admission.go).
 //   - An observable Suspect state. memberlist does not expose its own, so each node also pings the others
 //     itself (probe.go).
+//   - Timeouts that follow the measured distance to each node (distance.go and ping.go).
 //   - A distinction between Left and Dead (leave.go).
 //   - Automatic rejoin for a node that is alone or has lost a member (rejoin.go and reconnect.go).
 //   - Detection of duplicate names and identities (conflict.go).

@@ -29,6 +29,8 @@ type Gossip struct {
 	listName  string
 	list      *memberlist.Memberlist
 	transport *transport
+	sender    memberlist.NodeAwareTransport // transport, as wrapped for memberlist
+	advertise hostPort
 	events    *eventQueue
 	busy      func() bool
 	silence   func(ring.Node) (time.Duration, bool)
@@ -63,11 +65,11 @@ type Gossip struct {
 // New starts listening and gossiping. It returns before any other node has been contacted, and joins
 // Config.Seeds in the background. An error names the invalid field or the address that is in use.
 func New(c Config) (*Gossip, error) {
-	return open(c, func(w *transport) memberlist.Transport { return w })
+	return open(c, func(w *transport) memberlist.NodeAwareTransport { return w })
 }
 
 // open is like New, but lets the caller wrap the transport.
-func open(c Config, over func(*transport) memberlist.Transport) (*Gossip, error) {
+func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossip, error) {
 	if err := c.check(); err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
@@ -128,7 +130,9 @@ func open(c Config, over func(*transport) memberlist.Transport) (*Gossip, error)
 	} else if bind.ip.IsUnspecified() {
 		return nil, fmt.Errorf("gossip bind address %s is every interface; set the advertise address to the one that other nodes should use", c.BindAddr)
 	}
-	l := log.New(newLogAdapter(g.log.Named("memberlist")), "", 0)
+	adapter := newLogAdapter(g.log.Named("memberlist"))
+	adapter.distant = func() bool { return g.transport.distances.anyBeyond(p.list.ProbeTimeout) }
+	l := log.New(adapter, "", 0)
 	if g.transport, err = listen(bind, c.Keys, l, g.labels); err != nil {
 		return nil, err
 	}
@@ -136,11 +140,12 @@ func open(c Config, over func(*transport) memberlist.Transport) (*Gossip, error)
 	if advertise.port == 0 {
 		advertise.port = bind.port
 	}
-	g.self.GossipAddr = advertise.String()
+	g.advertise, g.self.GossipAddr = advertise, advertise.String()
 
 	m := p.list
 	m.Name = g.listName
-	m.Transport = over(g.transport)
+	g.sender = over(g.transport)
+	m.Transport = g.sender
 	m.BindAddr, m.BindPort = bind.ip.String(), bind.port
 	m.AdvertiseAddr, m.AdvertisePort = advertise.ip.String(), advertise.port
 	if len(c.Keys) > 0 {

@@ -106,7 +106,7 @@ func TestRestartIsBackAtOnce(t *testing.T) {
 
 func TestPartitionHeals(t *testing.T) {
 	var cuts []*partitioner
-	over := func(w *transport) memberlist.Transport {
+	over := func(w *transport) memberlist.NodeAwareTransport {
 		c := &partitioner{transport: w}
 		cuts = append(cuts, c)
 		return c

@@ -19,6 +19,8 @@ type logAdapter struct {
 	// warnings rate-limits warnings and errors, because anyone who can reach the port can cause them. Lines
 	// over the limit are logged at trace level.
 	warnings *rate.Limiter
+	// distant, unless nil, reports whether any node is too far away to answer memberlist's probes in time.
+	distant func() bool
 }
 
 const (
@@ -30,7 +32,7 @@ const (
 )
 
 func newLogAdapter(log hclog.Logger) logAdapter {
-	return logAdapter{log, rate.NewLimiter(rate.Every(warnInterval), warnBurst)}
+	return logAdapter{log: log, warnings: rate.NewLimiter(rate.Every(warnInterval), warnBurst)}
 }
 
 // demotedLines are the prefixes of memberlist's lines that are logged at trace level. Either this package
@@ -64,6 +66,9 @@ func (l logAdapter) Write(p []byte) (int, error) {
 		if strings.HasPrefix(line, q) {
 			level = hclog.Trace
 		}
+	}
+	if strings.HasPrefix(line, "Was able to connect to") && l.distant != nil && l.distant() {
+		level = hclog.Trace // memberlist suspects that UDP is blocked, but the ack was only late
 	}
 	if strings.Contains(line, net.ErrClosed.Error()) { // closed by this node, as during shutdown
 		level = hclog.Trace

@@ -124,19 +124,3 @@ func (g *Gossip) recordPing(n *Node, acked bool) {
 		g.notify(n.ID)
 	}
 }
-
-// ping reports whether a node responds within the profile's probe timeout.
-func (g *Gossip) ping(n *Node) bool { return g.pingAddr(n.GossipAddr, n.listName()) }
-
-// pingAddr pings the node with a memberlist name at an address. Any node responds to the empty name.
-func (g *Gossip) pingAddr(gossipAddr, listName string) bool {
-	if g.ctx.Err() != nil {
-		return false
-	}
-	addr, err := udpAddr(gossipAddr)
-	if err != nil {
-		return false
-	}
-	_, err = g.list.Ping(listName, addr)
-	return err == nil
-}

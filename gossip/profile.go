@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// profile is a set of timings for one kind of network.
+// profile is a set of timings for one kind of network. The distance adds to its timeouts; see distance.go.
 type profile struct {
 	list   *memberlist.Config
 	rejoin time.Duration

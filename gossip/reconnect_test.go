@@ -35,7 +35,7 @@ func (d *gatedDialer) DialAddressTimeout(a memberlist.Address, timeout time.Dura
 func TestSeedsAreJoinedConcurrently(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, testConfig("a")), start(t, testConfig("b"))
-	c := startOver(t, testConfig("c", a, b), func(w *transport) memberlist.Transport {
+	c := startOver(t, testConfig("c", a, b), func(w *transport) memberlist.NodeAwareTransport {
 		return &gatedDialer{transport: w, missing: 2, open: make(chan struct{})}
 	})
 	waitConverged(t, time.Minute, a, b, c)
@@ -46,7 +46,7 @@ func startWithoutRejoin(t *testing.T, c Config) (*peer, *partitioner) {
 	t.Helper()
 	c.RejoinInterval = 24 * time.Hour
 	var cut *partitioner
-	p := startOver(t, c, func(w *transport) memberlist.Transport {
+	p := startOver(t, c, func(w *transport) memberlist.NodeAwareTransport {
 		cut = &partitioner{transport: w}
 		return cut
 	})

@@ -36,9 +36,9 @@ const (
 	maxIndirect = 500
 )
 
-// transport extends memberlist's UDP and TCP transport in two ways. It tracks open connections, so that
-// Close can close them and wait for them. And it can drop all packets to a node that has moved to another
-// ring.
+// transport extends memberlist's UDP and TCP transport in three ways. It tracks open connections, so that
+// Close can close them and wait for them. It can drop all packets to a node that has moved to another ring.
+// And it measures round-trip times, and extends the timeouts that are too short for them.
 type transport struct {
 	*memberlist.NetTransport
 	log     *log.Logger
@@ -52,6 +52,9 @@ type transport struct {
 	keys []cipher.AEAD
 	// inbound holds the connections opened by other nodes.
 	inbound fairshare.Pool
+
+	pings     pendingPings
+	distances distances
 
 	mu      sync.Mutex
 	closed  bool
@@ -115,7 +118,7 @@ func (w *transport) receive() {
 	for {
 		select {
 		case p := <-w.NetTransport.PacketCh():
-			indirect, ok := validatePacket(p.Buf, w.keys)
+			indirect, ok := validatePacket(p.Buf, w.keys, w.onAck)
 			if !ok || !pings.AllowN(time.Now(), indirect) {
 				w.logDropped(p.From)
 				continue
@@ -145,7 +148,7 @@ func (w *transport) accept() {
 	for {
 		select {
 		case c := <-w.NetTransport.StreamCh():
-			t, err := w.track(c, false)
+			t, err := w.track(c, "")
 			if err != nil {
 				continue // shutting down or over the limit; track has closed the connection
 			}
@@ -184,12 +187,12 @@ func (w *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (w *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	d := net.Dialer{Timeout: timeout}
+	d := net.Dialer{Timeout: max(timeout, w.distances.minStreamTimeout(a.Addr))}
 	c, err := d.DialContext(w.ctx, "tcp", a.Addr)
 	if err != nil {
 		return nil, err
 	}
-	return w.track(c, true)
+	return w.track(c, a.Addr)
 }
 
 // WriteTo implements memberlist.Transport.
@@ -261,8 +264,9 @@ var (
 	errTooManyConns = errors.New("too many concurrent gossip connections")
 )
 
-// track registers an inbound or outbound connection.
-func (w *transport) track(c net.Conn, outbound bool) (net.Conn, error) {
+// track registers a connection. dialed is the address of an outbound one, and empty for an inbound one.
+func (w *transport) track(c net.Conn, dialed string) (net.Conn, error) {
+	outbound := dialed != ""
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -273,7 +277,7 @@ func (w *transport) track(c net.Conn, outbound bool) (net.Conn, error) {
 		_ = c.Close() // the peer will retry
 		return nil, errTooManyConns
 	}
-	t := &conn{Conn: c, transport: w, outbound: outbound}
+	t := &conn{Conn: c, transport: w, outbound: outbound, dialed: dialed}
 	w.open[t] = struct{}{}
 	w.conns.Add(1)
 	return t, nil
@@ -304,6 +308,9 @@ type conn struct {
 	once      sync.Once
 	// outbound means that this node opened the connection.
 	outbound bool
+	dialed   string
+	// asked is when an outbound connection's request was written. It is zero once the response has begun.
+	asked time.Time
 
 	validate sync.Once
 	message  bytes.Reader // the validated message
@@ -312,12 +319,32 @@ type conn struct {
 	received int
 }
 
+// SetDeadline implements net.Conn. It leaves an outbound connection enough time for the distance.
+func (c *conn) SetDeadline(t time.Time) error {
+	if c.outbound && !t.IsZero() {
+		t = time.Now().Add(max(time.Until(t), c.transport.distances.minStreamTimeout(c.dialed)))
+	}
+	return c.Conn.SetDeadline(t)
+}
+
+// Write implements net.Conn.
+func (c *conn) Write(b []byte) (int, error) {
+	if c.outbound {
+		c.asked = time.Now()
+	}
+	return c.Conn.Write(b)
+}
+
 // meteredReader reads from a connection's socket, within the budget shared by all inbound connections.
 type meteredReader struct{ *conn }
 
 func (m meteredReader) Read(b []byte) (int, error) {
 	n, err := m.Conn.Read(b)
 	if m.outbound {
+		if n > 0 && !m.asked.IsZero() {
+			m.transport.distances.record(m.dialed, time.Since(m.asked))
+			m.asked = time.Time{}
+		}
 		return n, err
 	}
 	w := m.transport

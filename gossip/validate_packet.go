@@ -46,8 +46,8 @@ func decrypt(keys []cipher.AEAD, b, additional []byte) (plain []byte, ok bool) {
 }
 
 // validatePacket reports whether a UDP packet is safe for memberlist to read, and how many indirect pings
-// it requests.
-func validatePacket(b []byte, keys []cipher.AEAD) (indirect int, ok bool) {
+// it requests. It calls onAck with the body of each well-formed ack.
+func validatePacket(b []byte, keys []cipher.AEAD, onAck func(body []byte)) (indirect int, ok bool) {
 	if len(b) == 0 || len(b) > maxPacket {
 		return 0, false
 	}
@@ -59,12 +59,12 @@ func validatePacket(b []byte, keys []cipher.AEAD) (indirect int, ok bool) {
 			return 0, true // memberlist fails too, and logs that the keys differ
 		}
 	}
-	return validateMessage(b, 0)
+	return validateMessage(b, 0, onAck)
 }
 
 // validateMessage validates one message of a packet, which may contain others. It rejects compressed
 // messages, which our nodes never send.
-func validateMessage(b []byte, depth int) (indirect int, ok bool) {
+func validateMessage(b []byte, depth int, onAck func(body []byte)) (indirect int, ok bool) {
 	if len(b) < 2 || depth == maxNested {
 		return 0, false
 	}
@@ -76,9 +76,12 @@ func validateMessage(b []byte, depth int) (indirect int, ok bool) {
 			indirect = 1
 		}
 		_, err := msgcheck.Size(body, nil)
+		if kind == ackKind && err == nil {
+			onAck(body)
+		}
 		return indirect, err == nil
 	case checksumKind:
-		return validateMessage(body[min(4, len(body)):], depth+1)
+		return validateMessage(body[min(4, len(body)):], depth+1, onAck)
 	case compoundKind:
 		count, sizes := int(body[0]), body[1:]
 		if len(sizes) < 2*count {
@@ -90,7 +93,7 @@ func validateMessage(b []byte, depth int) (indirect int, ok bool) {
 			if size > len(rest) {
 				return 0, false
 			}
-			n, ok := validateMessage(rest[:size], depth+1)
+			n, ok := validateMessage(rest[:size], depth+1, onAck)
 			if !ok {
 				return 0, false
 			}

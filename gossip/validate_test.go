@@ -130,14 +130,14 @@ func TestValidatePacket(t *testing.T) {
 		"truncated":                  compound(ping)[:6],
 		"large":                      append([]byte{userKind}, make([]byte, maxPacket)...),
 	} {
-		_, ok := validatePacket(b, nil)
+		_, ok := validatePacket(b, nil, new(transport).onAck)
 		require.False(t, ok, name)
-		_, ok = validatePacket(encrypt(t, b, nil), keys)
+		_, ok = validatePacket(encrypt(t, b, nil), keys, new(transport).onAck)
 		require.False(t, ok, name)
 	}
 	indirect := message(t, indirectKind, struct{ SeqNo int }{1})
 	good := encrypt(t, summed(compound(ping, indirect, indirect, []byte{userKind, 1})), nil)
-	n, ok := validatePacket(good, keys)
+	n, ok := validatePacket(good, keys, new(transport).onAck)
 	require.True(t, ok)
 	require.Equal(t, 2, n)
 }
@@ -147,7 +147,7 @@ func TestValidatePacket(t *testing.T) {
 func TestReplayWithOtherVersion(t *testing.T) {
 	replayed := encrypt(t, append([]byte{userKind}, bytes.Repeat([]byte{255}, 31)...), nil)
 	replayed[0] = 0
-	_, ok := validatePacket(replayed, testCiphers(t))
+	_, ok := validatePacket(replayed, testCiphers(t), new(transport).onAck)
 	require.False(t, ok)
 }
 
@@ -161,7 +161,7 @@ func TestInboundConnsShareABudget(t *testing.T) {
 		sending.Go(func() { _, _ = there.Write(b) }) // it may be refused halfway
 		defer sending.Wait()
 		defer there.Close()
-		c, err := w.track(here, false)
+		c, err := w.track(here, "")
 		require.NoError(t, err)
 		_, err = c.Read(make([]byte, 1))
 		return c, err
@@ -249,7 +249,7 @@ func FuzzValidate(all *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		validatePacket(b, nil)
+		validatePacket(b, nil, new(transport).onAck)
 		if got, err := validateStream(bytes.NewReader(b), nil, false); err == nil {
 			require.True(t, bytes.HasPrefix(b, got))
 		}

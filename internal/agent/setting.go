@@ -123,7 +123,7 @@ var Settings = []*Setting{
 	{Key: "repair_rate", def: "4MiB", kind: rate(func(c *Config) *int { return &c.node.RepairRate }),
 		doc: "Maximum rate of the continuous anti-entropy repair, in bytes per second"},
 	{Key: "profile", kind: choice(func(c *Config) *string { return &c.node.GossipProfile }, "local", "lan", "wan"), fallback: "local if gossip_addr is loopback, otherwise lan",
-		doc: "Network profile, which determines how quickly failures are detected and how much latency is tolerated"},
+		doc: "Network profile, which determines how quickly failures are detected and how much packet loss is tolerated. Every profile adapts to the distance between members"},
 	{Key: "max_value_size", def: "8388608", kind: integer(1, 15<<20, " bytes", func(c *Config) *int { return &c.node.MaxValueSize }),
 		doc: "Maximum size of a value in bytes, the same on every node"},
 	{Key: "http_max_value_size", def: "524288", kind: integer(1, 15<<20, " bytes", func(c *Config) *int { return &c.httpMaxValueSize }),
