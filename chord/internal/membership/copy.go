@@ -33,6 +33,7 @@ type keyCopier struct {
 	checkpointed time.Time     // when the progress was last saved in the store
 	unpaced      atomic.Int64  // bytes scanned or fetched but not yet charged to the pacer
 	idle         atomic.Bool   // neither this member nor its sources are serving requests
+	cellBytes    atomic.Int64  // mean size of the cells in the last reply; 0 before the first
 
 	pacerMu     sync.Mutex // guards pacer
 	largeCellMu sync.Mutex // held by the lane that is fetching a large cell
@@ -43,16 +44,8 @@ type keyCopier struct {
 	busy     map[ring.Node]bool // the members that were serving requests at their last reply
 }
 
-const (
-	// busyPageKeys is how many keys a source member scans per page. It is small so that requests do not
-	// wait long for that member's CPU. idlePageKeys applies while the members are idle.
-	busyPageKeys = 100
-	idlePageKeys = 2 * repair.IdleLanes * repair.MaxCells
-	// typicalCellBytes estimates the bytes that it takes to copy one key.
-	typicalCellBytes = 1 << 10
-	// checkpointInterval is how often the copy's progress is saved in the store.
-	checkpointInterval = 2 * time.Second
-)
+// checkpointInterval is how often the copy's progress is saved in the store.
+const checkpointInterval = 2 * time.Second
 
 var errDiskFull = errors.New("its disk is nearly full")
 
@@ -132,20 +125,16 @@ func (s *keyCopier) Handshake(member ring.Node) (bound, keys uint64, err error) 
 	return page.Bound, page.Total, nil
 }
 
-// pageLimit returns how many keys a member should scan per page. Progress is known only after each page, so
-// under a rate limit a page takes about a second at most.
-func (s *keyCopier) pageLimit() int {
-	if !s.idle.Load() {
-		return busyPageKeys
-	}
-	if rate := s.reconfigurer.syncRate.Load(); rate > 0 {
-		return int(min(max(rate/typicalCellBytes, busyPageKeys), idlePageKeys))
-	}
-	return idlePageKeys
+// roundTrip returns the round-trip time that each range takes, because it waits for all live sources.
+func (s *keyCopier) roundTrip() time.Duration { return s.reconfigurer.core.Peers.RoundTrips().Farthest }
+
+// batch returns the size of the next requests.
+func (s *keyCopier) batch() batch {
+	return batchFor(s.idle.Load(), s.roundTrip(), s.reconfigurer.syncRate.Load(), s.cellBytes.Load())
 }
 
 func (s *keyCopier) Page(member ring.Node, after string, timeout time.Duration) (transfer.Page, error) {
-	limit := s.pageLimit()
+	limit := s.batch().pageKeys
 	s.unpaced.Add(int64(limit * core.KeyCost))
 	reply, err := s.requestPage(member, timeout, &repair.PageRequest{After: after, Limit: limit})
 	if err != nil {
@@ -159,7 +148,8 @@ func (s *keyCopier) Page(member ring.Node, after string, timeout time.Duration) 
 }
 
 func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, error) {
-	got, err := s.reconfigurer.repair.FetchCells(s.ctx, s.epoch(), member, keys[:min(len(keys), repair.MaxCells)], s.idle.Load())
+	b := s.batch()
+	got, err := s.reconfigurer.repair.FetchCells(s.ctx, s.epoch(), member, keys[:min(len(keys), b.cells)], b.lanes > 1)
 	if errors.Is(err, repair.ErrLargeCell) {
 		s.largeCellMu.Lock()
 		got, err = s.reconfigurer.repair.FetchCells(s.ctx, s.epoch(), member, keys[:1], false)
@@ -172,6 +162,7 @@ func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, er
 		return nil, err
 	}
 	cells := make([]*register.Cell, len(got.Cells))
+	size := 0
 	for i, b := range got.Cells {
 		if len(b) == 0 {
 			continue
@@ -181,8 +172,10 @@ func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, er
 			return nil, fmt.Errorf("key %q: %w", keys[i], err)
 		}
 		cells[i] = &cell
-		s.unpaced.Add(int64(len(b)))
+		size += len(b)
 	}
+	s.unpaced.Add(int64(size))
+	s.cellBytes.Store(int64(size / len(cells)))
 	return cells, nil
 }
 
@@ -266,12 +259,7 @@ func (s *keyCopier) Blocked(err error) {
 	}
 }
 
-func (s *keyCopier) Lanes() int {
-	if s.idle.Load() {
-		return repair.IdleLanes
-	}
-	return 1
-}
+func (s *keyCopier) Lanes() int { return s.batch().lanes }
 
 func (s *keyCopier) Each(n int, do func(i int)) {
 	var wg sync.WaitGroup
@@ -296,7 +284,7 @@ func (s *keyCopier) throttle() error {
 	}
 	s.pacerMu.Lock()
 	defer s.pacerMu.Unlock()
-	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), s.idle.Load() && s.reconfigurer.core.Activity.Idle())
+	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), s.idle.Load() && s.reconfigurer.core.Activity.Idle(), s.roundTrip())
 }
 
 func (s *keyCopier) Sleep(d time.Duration) error { return core.Sleep(s.ctx, d) }

@@ -32,8 +32,8 @@ func newPacer(bytesPerSecond *atomic.Int64) *pacer {
 }
 
 // spend paces the copy after a unit of work that moved n bytes. idle means that no requests are being
-// served. It is not safe for concurrent use.
-func (p *pacer) spend(ctx context.Context, n int, idle bool) error {
+// served. The unit may include a round trip, which is not work. spend is not safe for concurrent use.
+func (p *pacer) spend(ctx context.Context, n int, idle bool, roundTrip time.Duration) error {
 	if now := p.rate.Load(); now != p.limitRate {
 		if p.limitRate, p.limit = now, nil; now > 0 {
 			p.limit = core.NewLimiter(int(now))
@@ -42,8 +42,8 @@ func (p *pacer) spend(ctx context.Context, n int, idle bool) error {
 	if p.limit != nil {
 		return core.Throttle(ctx, p.limit, n)
 	}
-	if !idle {
-		if err := core.Sleep(ctx, min(sleepFactor*time.Since(p.since), maxSleep)); err != nil {
+	if worked := time.Since(p.since) - roundTrip; !idle && worked > 0 {
+		if err := core.Sleep(ctx, min(sleepFactor*worked, maxSleep)); err != nil {
 			return err
 		}
 	}

@@ -192,7 +192,8 @@ func (r *Repairer) loadKeys(ctx context.Context, keys []string, f func(key strin
 	return r.core.AwaitDurable(ctx)
 }
 
-// IdleLanes is how many requests for cells a copying member has in flight while the members are idle.
+// IdleLanes is how many requests for cells a copying member has in flight while the members are idle or
+// far apart.
 const IdleLanes = 8
 
 // CellsRequest asks a member for complete cells.

@@ -164,6 +164,7 @@ func (c *copier) fetchPages() error {
 		for _, g := range c.sources {
 			switch {
 			case g.covers(c.After):
+				g.refill(c)
 			case g.skip > 0 && !needed:
 				g.skip--
 				skipped = true

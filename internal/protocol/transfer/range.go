@@ -25,7 +25,7 @@ func (n *newest) add(holder ring.Node, accepted register.Ballot) {
 	}
 }
 
-// piece is the set of keys in a range that are copied from one source.
+// piece is a set of keys in a range that are copied from one source.
 type piece struct {
 	from *source
 	keys []*newest
@@ -33,9 +33,9 @@ type piece struct {
 
 // lane is a part of a range that is copied concurrently with the other parts.
 type lane struct {
-	keys []*newest
-	err  error
-	by   *source // the source that failed, or nil if this member did
+	pieces []piece
+	err    error
+	by     *source // the source that failed, or nil if this member did
 }
 
 // copyRange copies the newest cells up to the key upTo, or all remaining cells if more is false. A source
@@ -43,19 +43,18 @@ type lane struct {
 func (c *copier) copyRange(upTo string, more bool) error {
 	found, consumed := c.newestUpTo(upTo, more)
 	maxLanes := c.r.Lanes()
-	var lanes []lane
-	for keys := range slices.Chunk(found, max((len(found)+maxLanes-1)/maxLanes, 1)) {
-		lanes = append(lanes, lane{keys: keys})
-	}
+	lanes := c.assignLanes(found, maxLanes)
+	// The sources' pages end at different keys, and a range ends with the first of them. Refilling only that
+	// source would take a round trip for each page of each source, so all that run low are refilled together.
 	var ahead []*source
-	for _, g := range c.sources {
-		if maxLanes > 1 && more && g.covers(c.After) && !g.covers(upTo) {
+	for i, g := range c.sources {
+		if maxLanes > 1 && more && g.covers(c.After) && g.runsLow(consumed[i]) {
 			ahead = append(ahead, g)
 		}
 	}
 	c.r.Each(len(ahead)+len(lanes), func(i int) {
 		if i < len(ahead) {
-			ahead[i].prefetch(c, upTo)
+			ahead[i].prefetch(c, ahead[i].next)
 		} else {
 			c.copyLane(&lanes[i-len(ahead)])
 		}
@@ -73,6 +72,29 @@ func (c *copier) copyRange(upTo string, more bool) error {
 		g.notes = g.notes[consumed[i]:]
 	}
 	return nil
+}
+
+// assignLanes divides the keys of a range among at most maxLanes lanes. Each key is copied from the first
+// source that holds its newest cell. A lane takes a round trip for each of its sources, so it gets only one
+// unless there are more sources than lanes.
+func (c *copier) assignLanes(found []*newest, maxLanes int) (lanes []lane) {
+	bySource := map[ring.Node][]*newest{}
+	for _, n := range found {
+		bySource[n.holders[0]] = append(bySource[n.holders[0]], n)
+	}
+	full := max(maxLanes-len(bySource)+1, 1) // the last piece of each source may be partial
+	size, count := (len(found)+full-1)/full, 0
+	for _, g := range c.sources {
+		for keys := range slices.Chunk(bySource[g.node], max(size, 1)) {
+			if count < maxLanes {
+				lanes = append(lanes, lane{})
+			}
+			l := &lanes[count%maxLanes]
+			l.pieces = append(l.pieces, piece{g, keys})
+			count++
+		}
+	}
+	return lanes
 }
 
 // newestUpTo returns the keys of a range in order, and the number of notes that it consumed from each
@@ -119,35 +141,32 @@ func keysOf(found []*newest) []string {
 
 // copyLane copies the cells of a lane that this member lacks.
 func (c *copier) copyLane(l *lane) {
-	var pieces []piece
-	pieces, l.err = c.missing(l.keys)
-	for i := range pieces {
-		if l.err = c.copyPiece(&pieces[i]); l.err != nil {
-			l.by = pieces[i].from
+	for i := range l.pieces {
+		if l.pieces[i].keys, l.err = c.missing(l.pieces[i].keys); l.err != nil {
+			return
+		}
+	}
+	for i := range l.pieces {
+		if l.err = c.copyPiece(&l.pieces[i]); l.err != nil {
+			l.by = l.pieces[i].from
 			return
 		}
 	}
 }
 
-// missing returns the keys whose newest cell this member lacks, grouped by source.
-func (c *copier) missing(found []*newest) (pieces []piece, err error) {
+// missing returns the keys whose newest cell this member lacks.
+func (c *copier) missing(found []*newest) (wanted []*newest, err error) {
 	have, err := c.r.Accepted(keysOf(found))
 	if err != nil {
 		return nil, err
 	}
-	wanted := map[ring.Node][]*newest{}
 	for i, n := range found {
 		if have[i].Less(n.Accepted) {
 			n.Key = strings.Clone(n.Key) // or a retained key would keep its whole page in memory
-			wanted[n.holders[0]] = append(wanted[n.holders[0]], n)
+			wanted = append(wanted, n)
 		}
 	}
-	for _, g := range c.sources {
-		if keys := wanted[g.node]; len(keys) > 0 {
-			pieces = append(pieces, piece{g, keys})
-		}
-	}
-	return pieces, nil
+	return wanted, nil
 }
 
 // copyPiece copies the cells of a piece.

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -14,6 +15,7 @@ type source struct {
 	bound uint64
 
 	notes      []Note
+	pageNotes  int    // number of notes in its last page
 	next       string // its pages cover all keys up to this one
 	end        bool   // it has sent its last page
 	err        error  // error of the last request
@@ -82,12 +84,51 @@ func (g *source) nextPage(c *copier) error {
 	if g.prefetched = nil; err != nil {
 		return err
 	}
-	if page.More && page.Next <= c.After || !ascending(c.After, page.Notes) {
-		return fmt.Errorf("the page after %q, which ends at %q, is out of order", c.After, page.Next)
+	if err := page.check(c.After); err != nil {
+		return err
 	}
-	g.scanned = max(g.scanned, c.Part*g.keys) + float64(page.Scanned) // it may have been skipped for some ranges
-	g.notes, g.next, g.end = page.Notes, page.Next, !page.More
+	g.notes = nil
+	g.add(c, &page)
 	return nil
+}
+
+// check returns an error unless the page can follow a key.
+func (p *Page) check(after string) error {
+	if p.More && p.Next <= after || !ascending(after, p.Notes) {
+		return fmt.Errorf("the page after %q, which ends at %q, is out of order", after, p.Next)
+	}
+	return nil
+}
+
+// add appends a page to the source's notes.
+func (g *source) add(c *copier, page *Page) {
+	g.scanned = max(g.scanned, c.Part*g.keys) + float64(page.Scanned) // it may have been skipped for some ranges
+	if len(g.notes) == 0 {
+		g.notes = page.Notes
+	} else {
+		g.notes = slices.Concat(g.notes, page.Notes)
+	}
+	g.pageNotes, g.next, g.end = len(page.Notes), page.Next, !page.More
+}
+
+// runsLow reports whether the source's next page should be prefetched, given the number of notes that the
+// current range consumes. A source therefore holds less than two pages.
+func (g *source) runsLow(consumed int) bool {
+	return !g.end && g.prefetched == nil && len(g.notes)-consumed < max(g.pageNotes, 1)
+}
+
+// refill appends the prefetched page of a source that still covers c.After. nextPage reports an error in that
+// page once the copy needs it.
+func (g *source) refill(c *copier) {
+	p := g.prefetched
+	if p == nil || p.err != nil || p.page.check(p.after) != nil {
+		return
+	}
+	if n := len(g.notes); n > 0 && g.notes[n-1].Key > p.after {
+		return // the previous page went beyond its end, so a key could appear twice
+	}
+	g.prefetched = nil
+	g.add(c, &p.page)
 }
 
 // ascending reports whether the keys of notes are strictly ascending and all above from.
@@ -101,7 +142,7 @@ func ascending(from string, notes []Note) bool {
 	return true
 }
 
-// prefetch requests the page after a key. nextPage uses it once the copy has reached that key.
+// prefetch requests the page after a key. refill or nextPage uses it.
 func (g *source) prefetch(c *copier, after string) {
 	page, err := c.r.Page(g.node, after, min(minPageTimeout<<g.failed, maxPageTimeout))
 	g.prefetched = &pageResult{after, page, err}
