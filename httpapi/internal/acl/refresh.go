@@ -75,6 +75,7 @@ func (res *Resolver) refresh(before *refreshResult) *refreshResult {
 	quorum := err == nil
 	var b *aclSnapshot
 	if quorum {
+		res.readTime.Store(int64(min(time.Since(began), readTimeout/2)))
 		b, err = res.load(state, known, listTimeout<<min(before.misses, 4))
 	}
 	if err == nil {

@@ -68,3 +68,21 @@ func TestRestoreOutwaitsOtherAgents(t *testing.T) {
 		require.Equal(t, ErrRightsReduced, context.Cause(watching))
 	})
 }
+
+// A token that one agent has just created works at another, also if each read takes longer than newTokenWait.
+func TestNewTokenAtDistantAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRing(t)
+		near, l := newResolver(t, r, ""), linkTo(r)
+		_, _, err := near.Bootstrap(t.Context())
+		require.NoError(t, err)
+		l.set(func(f *faults) { f.roundTrip = 300 * time.Millisecond })
+		far := newResolver(t, l, "")
+		for range 20 { // at different phases of the periodic refresh
+			after(2*refreshInterval + 130*time.Millisecond)
+			_, secret := admin(t, near)
+			_, err := far.Resolve(t.Context(), secret)
+			require.NoError(t, err)
+		}
+	})
+}

@@ -25,8 +25,11 @@ type Store interface {
 const (
 	// maxAge is the maximum age of a snapshot that may authorize a request.
 	maxAge = 3 * time.Second
-	// newTokenWait is how long a request with an unknown token waits for an early refresh.
-	newTokenWait = 250 * time.Millisecond
+	// newTokenWait is how long a request with an unknown token waits for an early refresh. The time of
+	// newTokenReads reads is added, for distant members: a refresh in progress has to end, and the next one
+	// reads the state and lists the records.
+	newTokenWait  = 250 * time.Millisecond
+	newTokenReads = 4
 )
 
 // A Resolver maps secrets to rights, and manages tokens and policies. It refreshes its snapshot in the
@@ -47,6 +50,7 @@ type Resolver struct {
 	wake       chan struct{}                 // requests an immediate refresh
 	used       atomic.Bool                   // a request has arrived since the last refresh
 	lastEarly  atomic.Pointer[time.Time]     // when an unknown token last caused a refresh
+	readTime   atomic.Int64                  // duration of the last read from a quorum, at most readTimeout/2
 	changeLock chan struct{}                 // held while this agent changes the records
 
 	mu        sync.Mutex
@@ -157,7 +161,7 @@ func (res *Resolver) refreshEarly(ctx context.Context, now time.Time) bool {
 	if before != nil && now.Sub(*before) < refreshInterval || !res.lastEarly.CompareAndSwap(before, new(now)) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, newTokenWait)
+	ctx, cancel := context.WithTimeout(ctx, newTokenWait+newTokenReads*time.Duration(res.readTime.Load()))
 	defer cancel()
 	_, err := res.latest(ctx)
 	return err == nil

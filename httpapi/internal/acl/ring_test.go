@@ -70,6 +70,8 @@ type faults struct {
 	frozen chan struct{}
 	// latency is how long a change takes to reach the ring.
 	latency time.Duration
+	// roundTrip is how long the answer to a read or a listing takes.
+	roundTrip time.Duration
 }
 
 func linkTo(r *ring) *link { return &link{faults: faults{ring: r}} }
@@ -100,6 +102,7 @@ func (l *link) Record(ctx context.Context, name string, stale bool) (*backend.En
 	case stale && f.copies != nil:
 		return f.copies[name], nil
 	}
+	defer after(f.roundTrip)
 	return f.ring.Record(ctx, name, stale)
 }
 
@@ -108,6 +111,7 @@ func (l *link) Records(ctx context.Context, prefix string) (*backend.ListResult,
 	if f.cutOff || f.noListing {
 		return nil, errNoQuorum
 	}
+	defer after(f.roundTrip)
 	return f.ring.Records(ctx, prefix)
 }
 
