@@ -4,6 +4,7 @@ GO        ?= go
 SEEDS     ?= 2000
 SEED      ?= 1
 MINUTES   ?= 10
+DELAY     ?= 0
 FUZZTIME  ?= 10s
 COUNT     ?= 3
 KEYS      ?= 1000000
@@ -144,8 +145,8 @@ apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no
 integration: build ## Test rings of agents under kills, freezes, partitions and full disks
 	$(GOTEST) -count 1 -timeout 20m -parallel 2 ./integration
 
-soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats a schedule)
-	$(GOTEST) -timeout 0 -count 1 -v -run TestSoak ./integration/soak -args -minutes=$(MINUTES) -seed=$(SEED) -binary=$(abspath $(BIN))
+soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats a schedule, DELAY=20ms adds distance)
+	$(GOTEST) -timeout 0 -count 1 -v -run TestSoak ./integration/soak -args -minutes=$(MINUTES) -seed=$(SEED) -delay=$(DELAY) -binary=$(abspath $(BIN))
 
 RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42
 

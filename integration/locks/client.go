@@ -181,6 +181,10 @@ func (c *client) step(h *hold) {
 		c.read(at, ledgerKey(h.lock, c.rng.IntN(c.cfg.Ledger)))
 		return
 	}
+	if c.capabilities.Has(backend.CanTransact) && c.rng.IntN(3) == 0 {
+		c.writeAllChecked(h)
+		return
+	}
 	c.write(at, h, c.entry(h))
 }
 
@@ -338,9 +342,13 @@ func (c *client) freeze(h *hold, s *session) {
 	for _, d := range delays {
 		o := c.entry(h)
 		at, ok := c.Any(c.rng)
+		write := c.write
+		if c.capabilities.Has(backend.CanTransact) && c.rng.IntN(3) == 0 {
+			write = c.writeChecked
+		}
 		wg.Go(func() {
 			if ok && c.Pause(d) {
-				c.write(at, h, o)
+				write(at, h, o)
 			}
 		})
 	}

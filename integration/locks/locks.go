@@ -1,7 +1,8 @@
 // Package locks is a workload that checks locks for mutual exclusion and fencing. Clients contend for locks
 // at all members of a ring, and the holder of a lock writes to that lock's ledger. Some holders never
 // release their lock, and some keep writing long after they have lost it. The workload checks that no lock
-// ever has two holders, and that no write succeeds after the next holder has raised its fence.
+// ever has two holders, and that no write succeeds after the next holder has raised its fence. Some
+// writes check the lock's session in a transaction instead of relying on the fence, as Vault's do.
 package locks
 
 import (
@@ -71,6 +72,9 @@ type counts struct {
 	taken, unlocked, destroyed, vanished, frozen int
 	// stale counts the writes made under a lost lock, and refused those of them that were fenced.
 	stale, refused int
+	// checked counts the writes that checked the lock's session and succeeded, and checkFailed those that
+	// found the lock lost.
+	checked, checkFailed int
 	// fences counts the fences raised.
 	fences int
 	wait   time.Duration // longest wait for a lock

@@ -35,6 +35,7 @@ type faultyStore struct {
 	lock  func(ctx context.Context, opts backend.LockOptions) (backend.Lock, error)
 	fence func(ctx context.Context, f backend.Fence) error
 	put   func(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error)
+	txn   func(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error)
 	renew func(ctx context.Context, id string) (*backend.Session, error)
 
 	mu  sync.Mutex
@@ -75,6 +76,13 @@ func (f *faultyStore) Put(ctx context.Context, key string, value []byte, opts ba
 	return f.store.Put(ctx, key, value, opts)
 }
 
+func (f *faultyStore) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if f.txn != nil {
+		return f.txn(ctx, ops)
+	}
+	return f.store.Txn(ctx, ops)
+}
+
 func (f *faultyStore) RenewSession(ctx context.Context, id string) (*backend.Session, error) {
 	f.wait()
 	if f.renew != nil {
@@ -108,7 +116,7 @@ func TestCorrectStore(t *testing.T) {
 	require.Greater(t, n.taken, 100)
 	for what, got := range map[string]int{
 		"unlocked": n.unlocked, "destroyed": n.destroyed, "vanished": n.vanished, "frozen": n.frozen,
-		"fences": n.fences, "stale": n.stale, "refused": n.refused,
+		"fences": n.fences, "stale": n.stale, "refused": n.refused, "checked": n.checked, "check failed": n.checkFailed,
 	} {
 		require.Greater(t, got, 5, what)
 	}
@@ -217,6 +225,17 @@ func TestFaults(t *testing.T) {
 				return 0, backend.Errorf(backend.UnknownOutcome, key, "injected failure")
 			}
 		}, "not linearizable"},
+		"a session check that is ignored": {func(f *faultyStore) {
+			f.txn = func(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+				return f.store.Txn(ctx, ops[len(ops)-1:])
+			}
+		}, "not linearizable"},
+		"a session check that fails for the holder": {func(f *faultyStore) {
+			f.txn = func(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+				ops[0].Session = ""
+				return f.store.Txn(ctx, ops)
+			}
+		}, "CHECK FAILED"},
 		"a holder that is refused": {func(f *faultyStore) {
 			f.put = func(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
 				if opts.Fence.Token%5 == 0 {

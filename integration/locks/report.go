@@ -37,8 +37,8 @@ func (l *Locks) Stop() *Report {
 // String summarizes the report on one line.
 func (r *Report) String() string {
 	n := r.locks.count
-	return fmt.Sprintf("%d locks acquired in %.1f s, longest wait %.1f s; %d unlocked, %d sessions destroyed, %d holders vanished, %d froze; %d fences; %d writes under a lost lock, %d of them rejected",
-		n.taken, r.Ended.Seconds(), n.wait.Seconds(), n.unlocked, n.destroyed, n.vanished, n.frozen, n.fences, n.stale, n.refused)
+	return fmt.Sprintf("%d locks acquired in %.1f s, longest wait %.1f s; %d unlocked, %d sessions destroyed, %d holders vanished, %d froze; %d fences; %d writes under a lost lock, %d of them rejected; %d writes with check-session, %d more rejected",
+		n.taken, r.Ended.Seconds(), n.wait.Seconds(), n.unlocked, n.destroyed, n.vanished, n.frozen, n.fences, n.stale, n.refused, n.checked, n.checkFailed)
 }
 
 // Judge acquires each lock at each of the given targets and reads all ledgers there. It returns an error if

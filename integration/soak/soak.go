@@ -50,8 +50,9 @@ const (
 	ballast     = 1500
 	ballastSize = 4 << 10
 	syncRate    = 2 << 20
-	// loaders is the number of goroutines that write and read the ballast.
-	loaders = 8
+	// loaders is the number of goroutines that write and read the ballast. distantLoaders applies if the
+	// members have delays.
+	loaders, distantLoaders = 8, 64
 	// tailLines is the number of lines shown from each log after a failure.
 	tailLines = 60
 )
@@ -64,6 +65,8 @@ type Config struct {
 	Seed uint64
 	// Duration is how long new scenarios are started.
 	Duration time.Duration
+	// Delay is the one-way delay between members. Members of the same zone have none.
+	Delay time.Duration
 	// Say is called with a timestamped line for each event.
 	Say func(line string)
 }
@@ -96,6 +99,9 @@ type soak struct {
 
 // Run runs a soak test, and returns an error if the ring misbehaves.
 func Run(ctx context.Context, cfg Config) (err error) {
+	if cfg.Delay < 0 {
+		return fmt.Errorf("the delay %v must not be negative", cfg.Delay)
+	}
 	s := &soak{cfg: cfg, state: map[*cluster.Member]state{}, ran: map[string]int{}, started: time.Now()}
 	layout := cluster.Config{
 		Binary: cfg.Binary, Dir: cfg.Dir, Members: maxMembers, Founders: initialMembers, Proxied: true,
@@ -107,7 +113,8 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if s.ring, err = cluster.New(layout); err != nil {
 		return err
 	}
-	s.logf("seed %d, %v", cfg.Seed, cfg.Duration)
+	s.logf("seed %d, %v, one-way delay %v", cfg.Seed, cfg.Duration, cfg.Delay)
+	s.delayLinks()
 	for _, zone := range layout.Zones {
 		members, _ := cluster.SplitZone(s.ring.Members, zone)
 		s.logf("zone %s: %s", zone, names(members))
@@ -139,6 +146,17 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	return s.check(ctx, checks)
+}
+
+// delayLinks puts the configured delay between all members that do not share a zone.
+func (s *soak) delayLinks() {
+	for i, a := range s.ring.Members {
+		for _, b := range s.ring.Members[:i] {
+			if s.cfg.Delay > 0 && (a.Zone == "" || a.Zone != b.Zone) {
+				s.ring.Network.DelayBetween(a, b, s.cfg.Delay)
+			}
+		}
+	}
 }
 
 // runScenarios runs scenarios until the time is up, and then restarts the members that are down. It draws
@@ -303,10 +321,14 @@ func (s *soak) eachBallastKey(ctx context.Context, members []*cluster.Member, f 
 		return err
 	}
 	var wg sync.WaitGroup
-	errs := make([]error, loaders)
-	for w := range loaders {
+	workers := loaders
+	if s.cfg.Delay > 0 {
+		workers = distantLoaders
+	}
+	errs := make([]error, workers)
+	for w := range workers {
 		wg.Go(func() {
-			for i := w; i < ballast && errs[w] == nil; i += loaders {
+			for i := w; i < ballast && errs[w] == nil; i += workers {
 				ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 				errs[w] = f(ctx, targets[i%len(targets)].Backend, fmt.Sprintf("ballast/%d", i))
 				cancel()
