@@ -52,7 +52,7 @@ type peerState struct {
 }
 
 // suspectSilence is how long a node that gossip suspects must have been silent to count as unreachable. On
-// a busy machine, gossip often suspects nodes that answer every request.
+// a busy machine, gossip often suspects nodes that answer every request. The round trip to the node is added.
 const suspectSilence = 500 * time.Millisecond
 
 // lostGrace is how long a broken connection makes a node unreachable while gossip still considers it alive.
@@ -220,7 +220,7 @@ func (p *Peers) unreachable(s *peerState) bool {
 	switch s.gossip {
 	case gossip.Suspect:
 		silence, connected := p.core.Mesh.Silence(s.id.Node())
-		return !connected || silence > suspectSilence
+		return !connected || silence > suspectSilence+p.RoundTrip(s.id.Node())
 	case gossip.Dead, gossip.Left:
 		return true
 	}

@@ -19,12 +19,15 @@ const (
 	minStragglerWait = 25 * time.Millisecond
 	// jointStragglerWait replaces minStragglerWait during a ring change. A joining member has few keys and
 	// answers first. Without a member that has all keys no quorum agrees, and each key costs a separate
-	// request.
+	// request. The round trip to the farthest member is added to it.
 	jointStragglerWait = 250 * time.Millisecond
 	// MemberTimeout bounds one request to a member, so that a member that freezes after its first answer is
 	// left out of the next attempt. It doubles, up to MaxMemberTimeout, while too few members answer.
 	MemberTimeout    = time.Second
 	MaxMemberTimeout = 30 * time.Second
+	// answerTrips is how many round trips Gather adds to a member's timeout. A large answer takes several
+	// while TCP's congestion window grows.
+	answerTrips = 4
 	// retryDelay is the wait before the next attempt when too few members answered.
 	retryDelay = 100 * time.Millisecond
 )
@@ -41,7 +44,7 @@ type Poll struct {
 	// not sent the current one.
 	last    []ring.Node
 	skipped int
-	// Timeout is how long to wait for one member's answer.
+	// Timeout is how long to wait for one member's answer, not counting the distance.
 	Timeout time.Duration
 	// key is the key or prefix that errors name.
 	key string
@@ -81,9 +84,10 @@ func Gather[R any](ctx context.Context, p *Poll, targets []ring.Node, enough lis
 		}
 	}
 	answers := make(chan answer, len(targets))
+	timeout := p.core.Peers.RoundTrips().Extend(p.Timeout, answerTrips)
 	for _, m := range targets {
 		wg.Go(func() {
-			one, cancel := context.WithTimeout(ctx, p.Timeout)
+			one, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			reply, err := call(one, m)
 			answers <- answer{m, reply, err}
@@ -140,7 +144,7 @@ func Gather[R any](ctx context.Context, p *Poll, targets []ring.Node, enough lis
 // stragglerWait returns the minimum time to wait for the targets that have not answered yet.
 func (p *Poll) stragglerWait(pending map[ring.Node]bool) time.Duration {
 	if p.joint && anyOf(pending, p.core.Peers.Usable) {
-		return jointStragglerWait
+		return p.core.Peers.RoundTrips().Extend(jointStragglerWait, 1)
 	}
 	return minStragglerWait
 }

@@ -18,8 +18,8 @@ import (
 
 const (
 	// installTimeout bounds the request to one member to install a fence. installDownTimeout applies if the
-	// member appears to be down, because other operations are waiting. settleTimeout bounds the settling of
-	// one key.
+	// member appears to be down, because other operations are waiting. The round trip to the member is added
+	// to both. settleTimeout bounds the settling of one key.
 	installTimeout     = 2 * time.Second
 	installDownTimeout = 300 * time.Millisecond
 	settleTimeout      = 5 * time.Second
@@ -143,7 +143,7 @@ func (r Ring) install(member ring.Node, e register.FenceEntry) (_ InstallReply, 
 	if member != r.fencer.core.ID.Node() && !r.fencer.core.Peers.Usable(member) {
 		limit = installDownTimeout
 	}
-	ctx, cancel := context.WithTimeout(r.Ctx, limit)
+	ctx, cancel := context.WithTimeout(r.Ctx, limit+r.fencer.core.Peers.RoundTrip(member))
 	defer cancel()
 	req := InstallRequest{Entry: register.AppendFenceEntry(nil, &e)}
 	reply, err := core.Call(ctx, r.fencer.core, member, core.CallInstallFence, &req, r.fencer.onInstallFence)

@@ -98,6 +98,11 @@ func (r *Reconfigurer) step() error {
 	} else {
 		r.stopCopy()
 	}
+	// The member whose turn it is polls the others, and reads and writes the register. A joiner has to
+	// discover the ring and connect before it can ask. Only Step reads these timeouts.
+	trips := r.core.Peers.RoundTrips()
+	r.driver.TurnDelay = trips.Extend(reconfig.DefaultTimeouts.TurnDelay, 2+decideTrips)
+	r.driver.JoinBatchDelay = trips.Extend(reconfig.DefaultTimeouts.JoinBatchDelay, 2)
 	return r.driver.Step(stepEnv{r})
 }
 

@@ -16,6 +16,9 @@ import (
 // decideTimeout bounds a write of the ring's register, or entering the configuration that it holds.
 const decideTimeout = 10 * time.Second
 
+// decideTrips is how many round trips an operation on the ring's register may take without a fault.
+const decideTrips = 4
+
 // stepEnv is the environment in which reconfig.Driver.Step runs.
 type stepEnv struct{ reconfigurer *Reconfigurer }
 
@@ -66,7 +69,7 @@ func (s stepEnv) CanRaiseLevel(conf *ring.Configuration) bool {
 }
 
 func (s stepEnv) Read(by reconfig.QuorumKind, within time.Duration) (*ring.Configuration, uint64, error) {
-	ctx, cancel := context.WithTimeout(s.reconfigurer.core.Context(), within)
+	ctx, cancel := context.WithTimeout(s.reconfigurer.core.Context(), s.reconfigurer.core.Peers.RoundTrips().Extend(within, decideTrips))
 	defer cancel()
 	if by == reconfig.OldAlone {
 		return s.reconfigurer.submitByOld(ctx, register.Change{Kind: register.Identity})

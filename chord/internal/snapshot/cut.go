@@ -89,8 +89,8 @@ func (s *Snapshotter) ListStream(ctx context.Context, prefix string, values bool
 // together or a key in flight cannot be decided.
 func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *ringCut) error) error {
 	for try := 1; ; try++ {
-		if plan.maxPause = shortPause; try > backupTries/2 {
-			plan.maxPause = longPause
+		if plan.maxPause = s.extend(shortPause, 1); try > backupTries/2 {
+			plan.maxPause = s.extend(longPause, 1)
 		}
 		plan.late = try > plan.tries/2
 		started := time.Now()
@@ -109,7 +109,7 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		backoff := time.Duration(try) * retryDelay
 		backoff = backoff/2 + rand.N(backoff)
 		if plan.holdWriters { // nodes refuse to hold writers back again any sooner
-			backoff += replica.PauseCooldown * min(time.Since(started), longPause)
+			backoff += replica.PauseCooldown * min(time.Since(started), s.maxHold())
 		}
 		if core.Sleep(ctx, backoff) != nil {
 			return backend.Errorf(backend.NoQuorum, "", "timed out before there was a consistent view of the ring: %w", err)
@@ -117,6 +117,15 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		plan.holdWriters = plan.holdWriters || undecided
 	}
 }
+
+// extend adds round trips to the farthest member to a timeout.
+func (s *Snapshotter) extend(base time.Duration, trips int) time.Duration {
+	return s.core.Peers.RoundTrips().Extend(base, trips)
+}
+
+// maxHold returns the longest time for which a try holds back new writes. It takes a round trip each to
+// hold them, let them drain, pause, resume and find the keys in flight.
+func (s *Snapshotter) maxHold() time.Duration { return min(s.extend(longPause, 5), listing.MaxPause) }
 
 // tryCut makes one attempt to take a cut. The caller must close the result.
 func (s *Snapshotter) tryCut(ctx context.Context, plan cutPlan) (*ringCut, error) {
@@ -255,9 +264,9 @@ func (r *ringViews) resume(drop bool) []ring.Node {
 func (r *ringViews) open() (*ringCut, error) {
 	r.markChanges()
 	if r.holdWriters {
-		r.holdWrites(longPause)
+		r.holdWrites(r.snapshotter.maxHold())
 		defer r.holdWrites(-1)
-		if err := core.Sleep(r.ctx, drainTime); err != nil {
+		if err := core.Sleep(r.ctx, r.snapshotter.extend(drainTime, 1)); err != nil {
 			return nil, err
 		}
 	}

@@ -35,7 +35,7 @@ func (r *ringViews) markChanges() {
 
 // Changed implements cut.Ring.
 func (r *ringViews) Changed(members []ring.Node) (keys []string, err error) {
-	replies := core.CallEach(r.ctx, members, longPause, func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
+	replies := core.CallEach(r.ctx, members, r.snapshotter.extend(longPause, 1), func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
 		since, ok := r.counters[m]
 		if !ok {
 			return &listing.ChangesReply{}, nil

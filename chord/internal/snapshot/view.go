@@ -15,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/proximity"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -22,7 +23,8 @@ import (
 
 const (
 	// shortPause is the longest that a member normally pauses. Its writers wait in the meantime. Later
-	// tries use longPause, for members that are too far apart for the short one.
+	// tries use longPause, for members that are too busy for the short one. The coordinator adds the round
+	// trip to the farthest member, whose answer it awaits before it resumes the others.
 	shortPause = 90 * time.Millisecond
 	longPause  = 500 * time.Millisecond
 	// maxViews is how many views a member keeps at once. viewIdleTimeout is how long it keeps a view that
@@ -102,7 +104,7 @@ func (s *pauseEnv) Pause() error {
 	if err != nil {
 		return err
 	}
-	time.AfterFunc(min(s.Most, longPause), s.Resume)
+	time.AfterFunc(min(s.Most, longPause+proximity.MaxRoundTrip), s.Resume)
 	for _, d := range s.snapshotter.replica.Drivers() {
 		d.Pause(over)
 	}
