@@ -45,7 +45,7 @@ type Config struct {
 	// also limits how long a one-shot transaction is retried. Default 1 min.
 	Memory time.Duration
 	// Moment is the grace period that a reader or an older writer gives a pending transaction before
-	// interfering with it. Default 20 ms.
+	// interfering with it. Distance extends it; see Coordinator.SetRoundTripFunc. Default 20 ms.
 	Moment time.Duration
 	// Pause is the initial interval for polling a conflicting transaction. The interval grows up to Moment.
 	// Default 1 ms.
@@ -86,6 +86,7 @@ type ID = register.TxnID
 // Coordinator runs transactions and reads for one node. It is safe for concurrent use.
 type Coordinator struct {
 	cfg         Config
+	roundTrip   func() time.Duration // may be nil
 	heartbeater heartbeater
 	hot         hotKeys
 

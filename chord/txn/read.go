@@ -59,7 +59,7 @@ func (c *Coordinator) resolveIntent(r Registers, key string, cell register.Value
 			return hostView(&cell), nil
 		}
 		by := cell.Intent.Txn
-		inGrace := waited < c.cfg.Moment
+		inGrace := waited < c.grace()
 		st, err := readStatus(r, by)
 		if err == nil && st.State == register.Pending && st.Validates && !inGrace {
 			st, err = c.readAndNudge(r, by)
@@ -84,7 +84,7 @@ func (c *Coordinator) resolveIntent(r Registers, key string, cell register.Value
 			if err := r.Sleep(pause); err != nil {
 				return register.Value{}, unavailable(key, err)
 			}
-			waited += pause
+			waited += pause + c.trips(2) // each poll reads the status and the key
 		}
 		// The transaction may have finished, applied its intents and deleted its status, so read the key
 		// again.
@@ -115,7 +115,7 @@ func (c *Coordinator) readAndNudge(r Registers, id ID) (register.Status, error) 
 		if err != nil || st.State != register.Pending || !st.Validates || !holds(ruleNudge) {
 			return st, err
 		}
-		stuck := c.silentFor(id, &st, r.Now()) >= stuckMoments*c.cfg.Moment // its coordinator may have died
+		stuck := c.silentFor(id, &st, r.Now()) >= stuckMoments*c.cfg.Moment+c.trips(graceTrips) // its coordinator may have died
 		if st.Nudges < freeNudges || stuck || waited >= c.cfg.Moment<<min(st.Nudges-freeNudges+1, maxNudgeBackoff) {
 			return changeStatus(r, id, register.Change{Kind: register.Nudge})
 		}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -50,6 +51,7 @@ func New(c *core.Core, opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
+	txns.SetRoundTripFunc(func() time.Duration { return c.Peers.RoundTrips().Farthest })
 	return &Replica{core: c, opts: opts, txns: txns}, nil
 }
 

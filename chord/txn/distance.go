@@ -1,0 +1,22 @@
+package txn
+
+import "time"
+
+// graceTrips is how many round trips a small transaction needs from its first intent to its commit point.
+const graceTrips = 4
+
+// SetRoundTripFunc makes the coordinator extend Config.Moment by the time that a transaction needs between
+// distant members. roundTrip returns the current round-trip time, and must not block. SetRoundTripFunc must be
+// called before the coordinator is used.
+func (c *Coordinator) SetRoundTripFunc(roundTrip func() time.Duration) { c.roundTrip = roundTrip }
+
+// trips returns the duration of n round trips.
+func (c *Coordinator) trips(n int) time.Duration {
+	if c.roundTrip == nil {
+		return 0
+	}
+	return time.Duration(n) * c.roundTrip()
+}
+
+// grace returns how long a pending transaction is left alone.
+func (c *Coordinator) grace() time.Duration { return c.cfg.Moment + c.trips(graceTrips) }
