@@ -2,6 +2,7 @@ package txn
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -30,8 +31,9 @@ const (
 	// maxVotes limits the votes of a transaction that may cost a round trip. Rivals can all lose a vote,
 	// whereas intents always let the oldest win.
 	maxVotes = 2
-	// maxPeeks limits how often a one-shot transaction runs on this member's own values.
-	maxPeeks = 8
+	// maxPeeks limits how often a one-shot transaction runs on this member's own values. A run is
+	// repeated only if another writer has changed them, and costs no round trip.
+	maxPeeks = 64
 )
 
 // voterOf returns r as a Voter, or nil if it cannot vote now.
@@ -77,6 +79,7 @@ const (
 // no round trip for reading.
 func (c *Coordinator) runOnPeeks(r Registers, v Voter, ops []Op) ([]Result, ending, error) {
 	var holders []string
+	var refused *peeker
 	votes := 0
 	for range maxPeeks {
 		o := c.newOneShot(r, ID{}, ops)
@@ -85,7 +88,8 @@ func (c *Coordinator) runOnPeeks(r Registers, v Voter, ops []Op) ([]Result, endi
 		if len(o.failed) > 0 && !holds(rulePeekedFault) {
 			return nil, needsReads, &Failed{o.failed}
 		}
-		if err != nil || len(o.failed) > 0 {
+		// If the values that were refused are still there, this member takes a session for ended.
+		if err != nil || len(o.failed) > 0 || refused != nil && maps.Equal(refused.writes, o.tx.peeker.writes) {
 			return nil, needsReads, nil
 		}
 		b := o.tx.batch(holders)
@@ -96,8 +100,10 @@ func (c *Coordinator) runOnPeeks(r Registers, v Voter, ops []Op) ([]Result, endi
 		case outcome == register.Done:
 			return o.resultsAfter(after), committed, nil
 		case outcome == register.Refused: // a key has changed while the vote waited for its turn
+			refused = o.tx.peeker
 			continue
 		}
+		refused = nil
 		if votes++; !c.worthAnotherVote(r, b, outcome, votes) {
 			return nil, needsIntents, nil
 		}

@@ -116,6 +116,10 @@ func TestCallsOfVotes(t *testing.T) {
 			bad := oneShot(txn.Op{Verb: txn.Get, Key: "b"}, set("a", 2))(r, p)
 			return errors.Join(err, bad)
 		}},
+		{"the lock's session is not live at this member", "vrrv", func(r *run, p *votePort) error {
+			p.outcomes = []register.Outcome{register.Refused}
+			return oneShot(checkLock, set("a", 2))(r, p)
+		}},
 		{"a blind write of a held key", "vrrrv", oneShot(set("a", 2), set("lock", 2))},
 		{"one vote is lost", "vrrv", losing(register.Held)},
 		{"two votes are lost", "vrrvicccc", losing(register.Held, register.Held)},
