@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -46,9 +47,21 @@ func (l *Lister) Query(ctx context.Context, q listing.Query) (*backend.ListResul
 	return res, nil
 }
 
+type scanLimitKey struct{}
+
+// WithScanLimit returns a context in which ScanRange fails with TooLarge if it would have to receive more
+// than the given number of bytes to read the values of a range.
+func WithScanLimit(ctx context.Context, bytes int) context.Context {
+	return context.WithValue(ctx, scanLimitKey{}, bytes)
+}
+
 // ScanRange reads a range of keys for a transaction.
 func (l *Lister) ScanRange(ctx context.Context, q txn.Range) (txn.ScanResult, error) {
-	return listing.Scan(l.OpenRing(ctx, q.Prefix), l.replica.Coordinator(), q)
+	limit := 0
+	if q.Values {
+		limit, _ = ctx.Value(scanLimitKey{}).(int)
+	}
+	return listing.ScanWithin(l.OpenRing(ctx, q.Prefix), l.replica.Coordinator(), q, limit)
 }
 
 // listingRing implements listing.Ring for one attempt of a listing.
@@ -59,7 +72,7 @@ type listingRing struct {
 	st     *core.RingState
 }
 
-var _ listing.Ring = listingRing{}
+var _ listing.WitnessRing = listingRing{}
 
 // OpenRing returns a function that provides the ring for each attempt of a listing. The timeout for a
 // member doubles after each attempt in which too few answered.
@@ -97,7 +110,47 @@ func (r listingRing) Pages(members []ring.Node, enough listing.Enough, q *listin
 		req.Down = listing.PreferZone(r.st.Placement.Configuration(), r.lister.core.Zone, req.Down)
 	}
 	return core.Gather(r.Ctx, r.Poll, members, enough, func(ctx context.Context, m ring.Node) (*listing.ScanReply, error) {
-		return core.Call(ctx, r.lister.core, m, core.CallScan, &req, r.lister.scanLocal)
+		return r.page(ctx, m, &req)
+	})
+}
+
+// page requests a page from one member.
+func (r listingRing) page(ctx context.Context, member ring.Node, q *listing.ScanRequest) (*listing.ScanReply, error) {
+	return core.Call(ctx, r.lister.core, member, core.CallScan, q, r.lister.scanLocal)
+}
+
+const (
+	// nearTimeout is how long a listing waits for the near members before it asks all members at once.
+	nearTimeout = 100 * time.Millisecond
+	// Once a far member agrees, a listing waits for the others for minGrace, plus the time that this member
+	// took divided by graceDivisor. Members that are equally far thus still take part, which helps the listing
+	// to converge if keys change.
+	minGrace     = time.Millisecond
+	graceDivisor = 16
+)
+
+func (r listingRing) NearPages(members []ring.Node, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
+	return core.Gather(r.Ctx, r.Poll, members, listing.AllOf(nil), func(ctx context.Context, m ring.Node) (*listing.ScanReply, error) {
+		ctx, cancel := context.WithTimeout(ctx, nearTimeout)
+		defer cancel()
+		return r.page(ctx, m, q)
+	})
+}
+
+func (r listingRing) FarPages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest, agrees func(*listing.ScanReply) bool) (map[ring.Node]*listing.ScanReply, error) {
+	began := time.Now()
+	graceOver, endGrace := context.WithCancel(context.Background())
+	defer endGrace()
+	startGrace := sync.OnceFunc(func() { time.AfterFunc(minGrace+time.Since(began)/graceDivisor, endGrace) })
+	return core.Gather(r.Ctx, r.Poll, members, enough, func(ctx context.Context, m ring.Node) (*listing.ScanReply, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(graceOver, cancel)()
+		reply, err := r.page(ctx, m, q)
+		if err == nil && agrees(reply) {
+			startGrace()
+		}
+		return reply, err
 	})
 }
 

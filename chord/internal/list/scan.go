@@ -2,6 +2,7 @@ package list
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
@@ -25,7 +26,8 @@ const (
 
 // OnScan answers another node's listing with a page of this member's cells, or with their checksum.
 func (l *Lister) OnScan(ctx context.Context, req *listing.ScanRequest) (*listing.ScanReply, error) {
-	return l.scanInEpoch(req, func(st *core.RingState) (*listing.ScanReply, error) {
+	l.core.Activity.RecordPrefix(req.Prefix)
+	return answer(l, req.Epoch, func(st *core.RingState) (*listing.ScanReply, error) {
 		if req.Sums {
 			return l.scanSum(ctx, st, req)
 		}
@@ -41,7 +43,8 @@ const scanSlab = 256
 
 // scanLocal is OnScan for this node's own listings. It does not encode the cells.
 func (l *Lister) scanLocal(ctx context.Context, req *listing.ScanRequest) (*listing.ScanReply, error) {
-	return l.scanInEpoch(req, func(st *core.RingState) (*listing.ScanReply, error) {
+	l.core.Activity.RecordPrefix(req.Prefix)
+	return answer(l, req.Epoch, func(st *core.RingState) (*listing.ScanReply, error) {
 		var slab []register.Cell
 		sum := listing.NewChecksummer()
 		reply, err := l.scanPage(ctx, st, req, func(row *store.Row, whole bool) (listing.Cell, error) {
@@ -70,19 +73,19 @@ func (l *Lister) scanLocal(ctx context.Context, req *listing.ScanRequest) (*list
 	})
 }
 
-// scanInEpoch calls scan, and returns its reply only if the node was in the request's epoch throughout.
-func (l *Lister) scanInEpoch(req *listing.ScanRequest, scan func(st *core.RingState) (*listing.ScanReply, error)) (*listing.ScanReply, error) {
-	l.core.Activity.RecordPrefix(req.Prefix)
-	st, err := l.core.RequireOwner(req.Epoch)
+// answer calls read, and returns its reply only if the node was in the request's epoch throughout. Every
+// request that reads this member's cells or changes passes through it, including those of its own listings.
+func answer[Reply any](l *Lister, epoch uint64, read func(st *core.RingState) (*Reply, error)) (*Reply, error) {
+	st, err := l.core.RequireOwner(epoch)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := scan(st)
+	reply, err := read(st)
 	if err != nil {
 		return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
 	}
-	// If the epoch ended during the scan, newer writes may have gone to other owners.
-	if _, err := l.core.RequireOwner(req.Epoch); err != nil {
+	// If the epoch ended during the read, newer writes may have gone to other owners.
+	if _, err := l.core.RequireOwner(epoch); err != nil {
 		return nil, err
 	}
 	return reply, nil
@@ -106,7 +109,8 @@ func (l *Lister) scanPage(ctx context.Context, st *core.RingState, req *listing.
 	return reply, nil
 }
 
-// scanSum returns the checksum of the page that scanLocal would return.
+// scanSum returns the checksum of the page that scanLocal would return. The listing may use this member as
+// its witness, so the page must be the member's durable state at one instant. A single Skim ensures that.
 func (l *Lister) scanSum(ctx context.Context, st *core.RingState, req *listing.ScanRequest) (*listing.ScanReply, error) {
 	sum := listing.NewChecksummer()
 	page, err := l.skimPage(ctx, st, req, func(row *store.Row, _ bool) error {
@@ -142,12 +146,17 @@ func (l *Lister) OnChanges(ctx context.Context, req *listing.ChangesRequest) (*l
 	if req.Pause != 0 { // a client owns no keys, but has writers to pause
 		l.replica.PauseWrites(req.Prefix, req.Pause)
 	}
-	if _, err := l.core.RequireOwner(req.Epoch); err != nil {
-		return nil, err
-	}
-	if req.Pause < 0 {
+	if req.Pause < 0 || req.Since == math.MaxUint64 {
+		if _, err := l.core.RequireOwner(req.Epoch); err != nil {
+			return nil, err
+		}
 		return &listing.ChangesReply{}, nil
 	}
+	return answer(l, req.Epoch, func(*core.RingState) (*listing.ChangesReply, error) { return l.loadChanges(ctx, req) })
+}
+
+// loadChanges returns the changed cells, which are durable when it returns.
+func (l *Lister) loadChanges(ctx context.Context, req *listing.ChangesRequest) (*listing.ChangesReply, error) {
 	keys, counter, ok := l.core.Store.Changes(req.Prefix, req.After, req.Since)
 	if !ok || len(keys) > maxChanges {
 		return &listing.ChangesReply{}, nil
@@ -157,7 +166,7 @@ func (l *Lister) OnChanges(ctx context.Context, req *listing.ChangesRequest) (*l
 	for _, key := range keys {
 		cell, _, err := l.core.Store.Load(key)
 		if err != nil {
-			return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
+			return nil, err
 		}
 		sc := listing.Encode(key, &cell, req.Values)
 		if size += len(sc.Cell); size > MaxPageBytes {
@@ -167,11 +176,8 @@ func (l *Lister) OnChanges(ctx context.Context, req *listing.ChangesRequest) (*l
 	}
 	if len(keys) > 0 {
 		if err := l.core.AwaitDurable(ctx); err != nil {
-			return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
+			return nil, err
 		}
-	}
-	if _, err := l.core.RequireOwner(req.Epoch); err != nil { // see scanInEpoch
-		return nil, err
 	}
 	return reply, nil
 }

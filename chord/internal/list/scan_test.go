@@ -59,6 +59,23 @@ func TestScanOfAnotherEpoch(t *testing.T) {
 	}
 }
 
+// TestSumIsOfOneState checks that a write during a scan does not show in its checksum. A listing relies on
+// that when it asks its witness only once.
+func TestSumIsOfOneState(t *testing.T) {
+	n := openRing(t, 1)[0]
+	keys := ringtest.Keys("k", 1000)
+	n.Fill(t, keys)
+	sum := func(ctx context.Context) []byte {
+		reply, err := n.list.OnScan(ctx, &listing.ScanRequest{Epoch: n.Core.State().Placement.Configuration().Epoch, Sums: true})
+		require.NoError(t, err)
+		return reply.Sum
+	}
+	before := sum(t.Context())
+	during := sum(hookContext{t.Context(), new(sync.Once), func() { n.Put(t, keys[len(keys)-1], "new") }})
+	require.Equal(t, before, during)
+	require.NotEqual(t, before, sum(t.Context()))
+}
+
 // TestScanFitsAFrame checks that a page ends before the first value that does not fit, however large the
 // values are.
 func TestScanFitsAFrame(t *testing.T) {

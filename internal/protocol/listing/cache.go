@@ -28,8 +28,8 @@ const (
 )
 
 // ListCached is like List, for a query that is repeated. kept is the cache that the previous call returned, or
-// nil, and must not be used concurrently. next is nil if the answers are too large to cache. The values in
-// the result belong to the cache.
+// nil, and must not be used concurrently. next is nil if the answers are too large to cache, or if a new
+// listing is likely to be faster. The values in the result belong to the cache.
 func ListCached(open RingFunc, c *txn.Coordinator, q Query, kept *Cache) (res *backend.ListResult, next *Cache, err error) {
 	if kept != nil {
 		r, err := open(0)
@@ -47,7 +47,8 @@ func ListCached(open RingFunc, c *txn.Coordinator, q Query, kept *Cache) (res *b
 		}
 	}
 	err = retry(open, c, q, func(l *listing) (err error) {
-		if res, err = l.list(); err == nil {
+		// After a write, cached answers need two round trips: one to fetch the change, and one to confirm it.
+		if res, err = l.list(); err == nil && (l.instant == nil || !l.instant.distant) {
 			next = (&Cache{l: l, until: l.Now() + cacheTTL}).measured()
 		}
 		return err
@@ -96,8 +97,12 @@ func (k *Cache) measured() *Cache {
 func (l *listing) resume(r Ring) (*backend.ListResult, error) {
 	l.Ring, l.retried, l.paused = r, false, 0
 	l.states, l.orphans, l.unsettled = nil, nil, map[string]int{}
-	if _, err := l.refresh(); err != nil {
+	moves, err := l.refresh()
+	if err != nil {
 		return nil, err
+	}
+	if len(moves)+len(l.disputed) == 0 || !holds(ruleCacheUnchanged) {
+		l.instant = &instant{} // just before the request for changes
 	}
 	l.resumed = true
 	return l.list()

@@ -45,17 +45,19 @@ func (l *listing) catchUp() error {
 	return err
 }
 
+// changesRequest returns the request for a member's changes since its last answer.
+func (l *listing) changesRequest(member ring.Node) *ChangesRequest {
+	return &ChangesRequest{Epoch: l.epoch(), Prefix: l.q.Prefix, After: l.from, Since: l.answers[member].counter, Values: l.q.Values}
+}
+
 // refresh asks the members for the changes since their last answers, and merges them. It returns the keys
 // that may have changed by the time the request was sent.
 func (l *listing) refresh() (moves []txn.KeyChange, err error) {
-	l.caughtUp = l.Now()
-	epoch := l.epoch()
+	l.caughtUp, l.instant = l.Now(), nil
 	if l.paused > 0 {
 		l.PauseWriters(l.q.Prefix, l.paused)
 	}
-	replies, err := l.Changes(l.participants(), func(m ring.Node) *ChangesRequest {
-		return &ChangesRequest{Epoch: epoch, Prefix: l.q.Prefix, After: l.from, Since: l.answers[m].counter, Values: l.q.Values}
-	})
+	replies, err := l.Changes(l.participants(), l.changesRequest)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +78,7 @@ func (l *listing) refresh() (moves []txn.KeyChange, err error) {
 				continue
 			}
 			l.unshare(c.Key)
-			if err := a.take(c); err != nil {
+			if err := l.take(a, c); err != nil {
 				return nil, err
 			}
 			changed[c.Key] = true

@@ -18,10 +18,18 @@ import (
 // checksum are asked for their cells only if too few members remain without them.
 
 // fetchPages requests a page from each of the given members.
-func (l *listing) fetchPages(ask []ring.Node, enough Enough, req *ScanRequest) (map[ring.Node]*ScanReply, error) {
+func (l *listing) fetchPages(ask []ring.Node, enough Enough, req *ScanRequest) (replies map[ring.Node]*ScanReply, err error) {
 	self, conf := l.Self(), l.Placement().Configuration()
 	req.Sums = !conf.Joint() && conf.New.FullyReplicated() && len(ask) > 1 && slices.Contains(ask, self)
-	replies, err := l.Pages(ask, enough, req)
+	if holds(ruleInstantOnePage) {
+		l.instant = nil
+	}
+	if r, ok := l.Ring.(WitnessRing); ok && req.Sums && l.seeksWitness {
+		replies, err = l.witnessedPages(r, enough, req)
+	} else {
+		replies, err = l.Pages(ask, enough, req)
+	}
+	l.seeksWitness = false
 	if err != nil || !req.Sums {
 		return replies, err
 	}

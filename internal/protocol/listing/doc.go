@@ -20,6 +20,9 @@
 // live then was also live at the instant. The key of a session that has ended is released, and counts as
 // changed.
 //
+// If every member owns every key, one member of the quorum need not be asked for changes, which saves the
+// second round trip if all the others are near; see witness.go.
+//
 // List is atomic in this way. Scan and Stamps are not: they return each key as of some instant during
 // the call.
 package listing

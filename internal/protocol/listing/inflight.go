@@ -20,7 +20,7 @@ func (l *listing) readDisputed() error {
 	cells := make([]register.Cell, len(keys))
 	if err := l.Each(len(keys), func(i int) (err error) {
 		v := &cells[i].Value
-		if *v, err = l.Read(keys[i]); l.q.Values {
+		if *v, err = l.readValue(keys[i]); l.q.Values {
 			v.CloneData()
 		} else {
 			v.DropData()

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -70,6 +71,10 @@ type listing struct {
 	q Query
 
 	members []ring.Node
+	// seeksWitness is set if the next page is the first of the first try. instant is set while the answers
+	// are known to belong to one instant; see witness.go.
+	seeksWitness bool
+	instant      *instant
 	// resumed is set if the listing starts from cached answers.
 	resumed bool
 	// retried is set after the first try. paused is the length of the pause requested from writers.
@@ -83,6 +88,10 @@ type listing struct {
 	ended bool
 	// page is the cell limit of the last page, and bytes is the approximate size of the result so far.
 	page, bytes int
+	// received is the size of the cells that have arrived, and maxReceived is its limit; see ScanWithin.
+	// receivedMu guards received, because keys are read concurrently.
+	receivedMu            sync.Mutex
+	received, maxReceived int
 	// caughtUp is when the members were last asked for changes.
 	caughtUp time.Duration
 	// until, if not empty, is the last key of the range. Later keys under the prefix are ignored.
@@ -136,7 +145,7 @@ func retry(open RingFunc, c *txn.Coordinator, q Query, try func(l *listing) erro
 			return err
 		}
 		l := newListing(r, c, q)
-		l.retried = n > 0
+		l.retried, l.seeksWitness = n > 0, n+missed == 0
 		switch err = try(l); {
 		case err == nil:
 			return nil
@@ -210,6 +219,11 @@ func (l *listing) list() (*backend.ListResult, error) {
 		again, err := l.decide()
 		if err != nil {
 			return nil, err
+		}
+		if res, err := l.resultAtInstant(again); err != nil {
+			return nil, err
+		} else if res != nil {
+			return res, l.fetchMissing(res)
 		}
 		asking := l.Now()
 		moves, err := l.refresh()

@@ -109,6 +109,14 @@ func trim(c *register.Cell, whole bool) {
 	}
 }
 
+// size returns the approximate size of the key and the cell.
+func (c *Cell) size() int {
+	if c.local.cell != nil {
+		return len(c.Key) + c.local.cell.Value.Size()
+	}
+	return len(c.Key) + len(c.Cell)
+}
+
 func (c *Cell) held() (heldCell, error) {
 	if c.isLocal {
 		return c.local, nil

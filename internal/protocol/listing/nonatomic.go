@@ -4,15 +4,22 @@ import (
 	"errors"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 // Scan returns the keys in a range, each with a value on which a quorum of its owners agrees. It
 // implements txn.Registers.Scan.
-func Scan(open RingFunc, c *txn.Coordinator, q txn.Range) (res txn.ScanResult, err error) {
+func Scan(open RingFunc, c *txn.Coordinator, q txn.Range) (txn.ScanResult, error) {
+	return ScanWithin(open, c, q, 0)
+}
+
+// ScanWithin is like Scan, but fails with TooLarge once it has received more than the given number of bytes,
+// unless that is 0. Tombstones and the copies of different members count too.
+func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res txn.ScanResult, err error) {
 	query := Query{ListQuery: backend.ListQuery{Prefix: q.Prefix, After: q.After, Limit: q.Limit, Values: q.Values}}
 	err = retry(open, c, query, func(l *listing) (err error) {
-		l.until = q.UpTo
+		l.until, l.maxReceived = q.UpTo, bytes
 		res, err = l.scanResult()
 		return err
 	})
@@ -46,10 +53,32 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 	}
 	return res, l.Each(len(missing), func(i int) error {
 		kv := &res.Keys[missing[i]]
-		v, err := l.Read(kv.Key)
+		v, err := l.readValue(kv.Key)
 		kv.Value = v // if the key has changed since, use its current value
 		return err
 	})
+}
+
+// receive counts bytes against the limit of ScanWithin. It is safe for concurrent use.
+func (l *listing) receive(bytes int) error {
+	if l.maxReceived == 0 {
+		return nil
+	}
+	l.receivedMu.Lock()
+	defer l.receivedMu.Unlock()
+	if l.received += bytes; l.received > l.maxReceived {
+		return backend.Errorf(backend.TooLarge, l.q.Prefix, "reading the keys under this prefix takes more than %d bytes; use a narrower prefix", l.maxReceived)
+	}
+	return nil
+}
+
+// readValue reads a key individually, and counts its size against the limit of ScanWithin.
+func (l *listing) readValue(key string) (register.Value, error) {
+	v, err := l.Read(key)
+	if err == nil {
+		err = l.receive(v.Size())
+	}
+	return v, err
 }
 
 // countLive counts the keys that exist or have an intent.
@@ -64,7 +93,14 @@ func (l *listing) countLive() (n int) {
 
 // moved returns the keys that may have changed since they were last read.
 func (l *listing) moved() ([]txn.KeyChange, bool, error) {
-	moves, err := l.refresh()
+	var moves []txn.KeyChange
+	moved, ok, err := l.movedByInstant()
+	if ok && len(moved) == 0 {
+		return nil, true, nil
+	}
+	if err == nil {
+		moves, err = l.refresh()
+	}
 	if errors.Is(err, errUnsettled) || errors.Is(err, ErrTooFewMembers) {
 		return nil, false, nil
 	}

@@ -15,4 +15,20 @@ const (
 	ruleUnchanged
 	// Members are in sync only if they have accepted the same ballots, not merely the same keys.
 	ruleSameBallots
+	// The near members answer before the witness is asked. Otherwise they may have received a cell only after
+	// its instant.
+	ruleNearBefore
+	// The near members are asked for changes after the witness has answered. Otherwise they may have helped
+	// to choose a newer cell before its instant.
+	ruleNearAfter
+	// Only one member of the quorum is asked just once. Two would answer at different instants.
+	ruleOneWitness
+	// The instant of a witness applies only to a listing of one page. It reads each page at another instant.
+	ruleInstantOnePage
+	// A listing that finds intents asks all members for changes, because its instant is the one at which it
+	// reads the statuses. A transaction may have placed more intents and committed by then.
+	ruleInstantNoIntents
+	// Cached answers are confirmed by a single request for changes only if it reports none. The members
+	// report their changes at different instants.
+	ruleCacheUnchanged
 )

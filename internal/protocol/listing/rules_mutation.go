@@ -5,6 +5,7 @@ package listing
 import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 
 // Rules lists the rules that can be disabled.
-var Rules = mutation.New("listfew", "listone", "listtorn", "listkeysonly")
+var Rules = mutation.New("listfew", "listone", "listtorn", "listkeysonly",
+	"listnearlate", "listnearonce", "listtwofar", "listfarpages", "listfarintents", "listcachemoved")
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

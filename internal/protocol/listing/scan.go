@@ -69,7 +69,7 @@ func (l *listing) scan() error {
 			if l.beyond(c.Key) {
 				break // not all answers reach this far, so the next page repeats it
 			}
-			if err := a.take(c); err != nil {
+			if err := l.take(a, c); err != nil {
 				return err
 			}
 			keys = append(keys, c.Key)
@@ -92,6 +92,9 @@ func (l *listing) addInSyncPage(cells []Cell) error {
 		}
 		cell, err := cells[i].held()
 		if err != nil {
+			return err
+		}
+		if err := l.receive(cells[i].size()); err != nil {
 			return err
 		}
 		piece = append(piece, knownKey{key, cell, true})
@@ -147,9 +150,12 @@ func (l *listing) pageSize() int {
 	return l.page
 }
 
-func (a *memberAnswer) take(c *Cell) (err error) {
-	a.cells[c.Key], err = c.held()
-	return err
+// take adds a cell to a member's answer.
+func (l *listing) take(a *memberAnswer, c *Cell) (err error) {
+	if a.cells[c.Key], err = c.held(); err != nil {
+		return err
+	}
+	return l.receive(c.size())
 }
 
 // skip moves the scan past a folded group that is already in the result.

@@ -21,4 +21,7 @@ func TestTransfers(t *testing.T) {
 	if *seeds >= 100 && (total.Transfers < 2*int(*seeds) || total.Audits < 4*int(*seeds) || total.KeyListings < int(*seeds)/5) {
 		t.Errorf("only %d transfers, %d audits and %d listings without values", total.Transfers, total.Audits, total.KeyListings)
 	}
+	if *seeds >= 100 && total.WitnessListings < int(*seeds)/25 {
+		t.Errorf("only %d listings used a witness", total.WitnessListings)
+	}
 }

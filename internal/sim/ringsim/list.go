@@ -3,6 +3,7 @@ package ringsim
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -19,7 +20,7 @@ type listEnv struct {
 	placement *ring.Placement
 }
 
-var _ listing.Ring = listEnv{}
+var _ listing.WitnessRing = listEnv{}
 
 // open returns a listing environment for the node's current placement.
 func (r txnEnv) open(int) (listing.Ring, error) {
@@ -85,10 +86,21 @@ func (l listEnv) Usable(member ring.Node) bool {
 const (
 	// stragglerTimeout is how long a listing waits for the remaining members once enough have answered.
 	stragglerTimeout = 20 * time.Millisecond
+	// nearTimeout is how long a listing waits for the near members.
+	nearTimeout = 50 * time.Millisecond
 	// maxPageCells is the maximum number of cells per page. It is small so that listings need several
 	// pages.
 	maxPageCells = 3
 )
+
+// listPageCells returns the maximum number of cells in a page of a listing. In half of the runs the keys of a
+// workload fit into one page, so that a listing can use a witness.
+func (s *Sim) listPageCells() int {
+	if s.seed/4%2 == 1 {
+		return 4 * maxPageCells
+	}
+	return maxPageCells
+}
 
 // afterVotes serves a question about prefix at a member that is in the listing's epoch, once its open votes
 // have closed.
@@ -109,9 +121,14 @@ func (l listEnv) afterVotes(r rule, prefix string) func(to *node, serve func()) 
 
 // gather queries members concurrently. Each answers if and when admit lets it.
 func gather[R any](l listEnv, members []ring.Node, enough listing.Enough, admit func(to *node, serve func()), at func(to *node) R) (map[ring.Node]R, error) {
+	return gatherUntil(l, members, enough, requestTimeout, func(R) bool { return false }, admit, at)
+}
+
+// gatherUntil is like gather, but ends after timeout, or with a reply for which last is true.
+func gatherUntil[R any](l listEnv, members []ring.Node, enough listing.Enough, timeout time.Duration, last func(R) bool, admit func(to *node, serve func()), at func(to *node) R) (map[ring.Node]R, error) {
 	s, from := l.node.sim, l.node.id
 	answers := map[ring.Node]R{}
-	l.wait(requestTimeout, func(done func()) {
+	l.wait(timeout, func(done func()) {
 		for _, m := range members {
 			s.network.deliver(from, m, false, func(to *node) {
 				admit(to, func() {
@@ -123,7 +140,7 @@ func gather[R any](l listEnv, members []ring.Node, enough listing.Enough, admit 
 						had := enough(listing.RepliedIn(answers))
 						answers[m] = a
 						switch {
-						case len(answers) == len(members):
+						case len(answers) == len(members), last(a):
 							done()
 						case !had && enough(listing.RepliedIn(answers)):
 							s.kernel.After(stragglerTimeout, done)
@@ -144,20 +161,41 @@ func gather[R any](l listEnv, members []ring.Node, enough listing.Enough, admit 
 // member returns the fake that answers listing requests from a node's disk.
 func (l listEnv) member(to *node, down []ring.Node) *fakelist.Member {
 	return &fakelist.Member{
-		Cells: to.disk.cells, Counter: to.disk.counter(), MaxCells: maxPageCells, Local: to.id == l.node.id,
+		Cells: to.disk.cells, Counter: to.disk.counter(), MaxCells: to.sim.listPageCells(), Local: to.id == l.node.id,
 		First: func(key string) bool { return listing.SendsData(l.placement, to.id, key, down) },
 	}
 }
 
 func (l listEnv) Pages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
-	down := q.Down
+	return l.pages(members, enough, *q, requestTimeout, noneAgrees)
+}
+
+func (l listEnv) NearPages(members []ring.Node, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
+	return l.pages(members, listing.AllOf(nil), *q, nearTimeout, noneAgrees)
+}
+
+func (l listEnv) FarPages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest, agrees func(*listing.ScanReply) bool) (map[ring.Node]*listing.ScanReply, error) {
+	return l.pages(members, enough, *q, requestTimeout, agrees)
+}
+
+func noneAgrees(*listing.ScanReply) bool { return false }
+
+// pages requests a page from members, until timeout or until one of them agrees.
+func (l listEnv) pages(members []ring.Node, enough listing.Enough, q listing.ScanRequest, timeout time.Duration, agrees func(*listing.ScanReply) bool) (map[ring.Node]*listing.ScanReply, error) {
 	if q.Values && !q.Sums {
-		down = listing.PreferZone(l.placement.Configuration(), l.node.zoneSetting, down)
+		q.Down = listing.PreferZone(l.placement.Configuration(), l.node.zoneSetting, q.Down)
 	}
-	return gather(l, members, enough, l.afterVotes(ruleScanBarrier, q.Prefix), func(to *node) *listing.ScanReply { return l.member(to, down).Page(q) })
+	return gatherUntil(l, members, enough, timeout, agrees, l.afterVotes(ruleScanBarrier, q.Prefix), func(to *node) *listing.ScanReply {
+		m := l.member(to, q.Down)
+		m.OpenVotes = to.voter != nil && !to.voter.member.Quiet(q.Epoch, q.Prefix)
+		return m.Page(&q)
+	})
 }
 
 func (l listEnv) Changes(members []ring.Node, q func(member ring.Node) *listing.ChangesRequest) (map[ring.Node]*listing.ChangesReply, error) {
+	if !listing.Covering(l.placement.Configuration())(func(m ring.Node) bool { return slices.Contains(members, m) }) {
+		l.node.sim.stats.WitnessListings++
+	}
 	admit := func(to *node, serve func()) { l.afterVotes(ruleChangesBarrier, q(to.id).Prefix)(to, serve) }
 	return gather(l, members, listing.AllOf(members), admit, func(to *node) *listing.ChangesReply {
 		req := q(to.id)

@@ -75,6 +75,8 @@ type Stats struct {
 	// Transfers counts committed transfers. Audits counts completed audits, and CutAudits those of them
 	// that read a consistent cut. KeyListings counts listings without values.
 	Transfers, Audits, CutAudits, KeyListings int
+	// WitnessListings counts the listings that asked only the near members for changes.
+	WitnessListings int
 	// Snapshots counts the snapshots that were read completely, and InFlight those of them that met a write
 	// in flight. GaveUp counts the snapshots that failed because they could not decide a key.
 	Snapshots, InFlight, GaveUp int
@@ -139,6 +141,7 @@ func (s *Stats) Add(o Stats) {
 	s.Audits += o.Audits
 	s.CutAudits += o.CutAudits
 	s.KeyListings += o.KeyListings
+	s.WitnessListings += o.WitnessListings
 	s.Snapshots += o.Snapshots
 	s.InFlight += o.InFlight
 	s.GaveUp += o.GaveUp

@@ -70,7 +70,7 @@ type listEnv struct {
 	placed *ring.Placement
 }
 
-var _ listing.Ring = listEnv{}
+var _ listing.WitnessRing = listEnv{}
 
 // Scan implements txn.Registers.
 func (e *port) Scan(q txn.Range) (txn.ScanResult, error) {
@@ -124,6 +124,14 @@ func (l listEnv) answers(id ring.Node, m *member, down []ring.Node) *fakelist.Me
 
 func (l listEnv) Pages(targets []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
 	return gather(l, targets, enough, func(id ring.Node, m *member) *listing.ScanReply { return l.answers(id, m, q.Down).Page(q) })
+}
+
+func (l listEnv) NearPages(targets []ring.Node, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
+	return l.Pages(targets, listing.AllOf(nil), q)
+}
+
+func (l listEnv) FarPages(targets []ring.Node, enough listing.Enough, q *listing.ScanRequest, _ func(*listing.ScanReply) bool) (map[ring.Node]*listing.ScanReply, error) {
+	return l.Pages(targets, enough, q)
 }
 
 func (l listEnv) Changes(targets []ring.Node, q func(member ring.Node) *listing.ChangesRequest) (map[ring.Node]*listing.ChangesReply, error) {
