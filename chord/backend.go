@@ -6,23 +6,25 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 )
 
 var (
-	_ backend.Admin         = (*Node)(nil)
-	_ backend.Backend       = (*Node)(nil)
-	_ backend.BoundedLister = (*Node)(nil)
-	_ backend.Compactor     = (*Node)(nil)
-	_ backend.Describer     = (*Node)(nil)
-	_ backend.FenceAdmin    = (*Node)(nil)
-	_ backend.Fencer        = (*Node)(nil)
-	_ backend.Instant       = (*Node)(nil)
-	_ backend.Restorer      = (*Node)(nil)
-	_ backend.Sessions      = (*Node)(nil)
-	_ backend.SpaceChecker  = (*Node)(nil)
-	_ backend.StreamLister  = (*Node)(nil)
-	_ backend.Transactional = (*Node)(nil)
-	_ backend.Watcher       = (*Node)(nil)
+	_ backend.Admin                = (*Node)(nil)
+	_ backend.Backend              = (*Node)(nil)
+	_ backend.BoundedLister        = (*Node)(nil)
+	_ backend.BoundedTransactional = (*Node)(nil)
+	_ backend.Compactor            = (*Node)(nil)
+	_ backend.Describer            = (*Node)(nil)
+	_ backend.FenceAdmin           = (*Node)(nil)
+	_ backend.Fencer               = (*Node)(nil)
+	_ backend.Instant              = (*Node)(nil)
+	_ backend.Restorer             = (*Node)(nil)
+	_ backend.Sessions             = (*Node)(nil)
+	_ backend.SpaceChecker         = (*Node)(nil)
+	_ backend.StreamLister         = (*Node)(nil)
+	_ backend.Transactional        = (*Node)(nil)
+	_ backend.Watcher              = (*Node)(nil)
 )
 
 // Limits implements backend.Backend.
@@ -94,6 +96,11 @@ func (n *Node) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) 
 // Txn implements backend.Transactional.
 func (n *Node) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	return n.kv.Txn(ctx, ops)
+}
+
+// TxnWithin implements backend.BoundedTransactional.
+func (n *Node) TxnWithin(ctx context.Context, ops []backend.TxnOp, treeBytes int) (*backend.TxnResult, error) {
+	return n.kv.Txn(list.WithScanLimit(ctx, treeBytes), ops)
 }
 
 // Begin implements backend.Transactional. A transaction may be minutes old when it

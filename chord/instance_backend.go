@@ -68,6 +68,13 @@ func (i *Instance) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRe
 	return withBoundNode(ctx, i, func(ctx context.Context, n *Node) (*backend.TxnResult, error) { return n.Txn(ctx, ops) })
 }
 
+// TxnWithin implements backend.BoundedTransactional.
+func (i *Instance) TxnWithin(ctx context.Context, ops []backend.TxnOp, treeBytes int) (*backend.TxnResult, error) {
+	return withBoundNode(ctx, i, func(ctx context.Context, n *Node) (*backend.TxnResult, error) {
+		return n.TxnWithin(ctx, ops, treeBytes)
+	})
+}
+
 // Begin implements backend.Transactional. The transaction does not survive a replacement of the node.
 func (i *Instance) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
 	return withBoundNode(ctx, i, func(ctx context.Context, n *Node) (backend.Tx, error) { return n.Begin(ctx, opts) })

@@ -88,9 +88,6 @@ func (g aclBackend) txnWithTrees(ctx context.Context, r *acl.Rights, ops []backe
 	if len(narrowed) > backend.MaxTxnOps {
 		return nil, backend.Errorf(backend.TooLarge, "", "the transaction has too many operations: each get-tree counts once for every separate key or prefix under it that the token may read, which makes %d, and the limit is %d; use narrower prefixes", len(narrowed), backend.MaxTxnOps)
 	}
-	if err := g.admitTrees(ctx, narrowed); err != nil {
-		return nil, err
-	}
 	for _, op := range ops {
 		if op.Verb == backend.VerbGetTree && !r.MayAll(acl.Read, acl.Key, op.Key) {
 			callerOf(ctx).filtered.Store(true)
@@ -99,7 +96,7 @@ func (g aclBackend) txnWithTrees(ctx context.Context, r *acl.Rights, ops []backe
 	if len(narrowed) == 0 {
 		return &backend.TxnResult{}, nil
 	}
-	res, err := g.inner.(backend.Transactional).Txn(ctx, narrowed)
+	res, err := g.runTrees(ctx, narrowed)
 	if e := (*backend.Error)(nil); errors.As(err, &e) && len(e.Ops) > 0 {
 		renumbered := *e
 		renumbered.Ops = slices.Clone(e.Ops)
@@ -145,6 +142,27 @@ func narrowTrees(r *acl.Rights, limits backend.Limits, ops []backend.TxnOp) (nar
 		}
 	}
 	return narrowed, origin
+}
+
+// runTrees runs a transaction whose trees must fit into a response. Measuring them takes an extra listing,
+// so it first runs the transaction on the condition that they are small, if the backend supports that.
+func (g aclBackend) runTrees(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if bounded, ok := g.inner.(backend.BoundedTransactional); ok {
+		trees := 0
+		for _, op := range ops {
+			if op.Verb == backend.VerbGetTree {
+				trees++
+			}
+		}
+		res, err := bounded.TxnWithin(ctx, ops, max(1, g.h.maxBytes/smallListing/max(1, trees)))
+		if backend.CodeOf(err) != backend.TooLarge {
+			return res, err
+		}
+	}
+	if err := g.admitTrees(ctx, ops); err != nil {
+		return nil, err
+	}
+	return g.inner.(backend.Transactional).Txn(ctx, ops)
 }
 
 // admitTrees returns TooLarge if the get-tree operations would read more than a response may hold. Unless
