@@ -117,7 +117,7 @@ func (l *Lister) scanSum(ctx context.Context, st *core.RingState, req *listing.S
 		sum.Add(row.Key, row.Accepted)
 		return nil
 	})
-	return &listing.ScanReply{Counter: page.Counter, Sum: sum.Sum(page.More)}, err
+	return listing.SumReply(sum.Sum(page.More), page.Counter, true), err
 }
 
 // skimPage calls visit for each row of a page. The page ends before it exceeds the limit on cells or bytes,

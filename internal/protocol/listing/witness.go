@@ -17,6 +17,10 @@ import (
 // The witness answers with the checksum of a page. Every version that sends checksums reads the page from
 // one snapshot of its store, and replies once that snapshot is durable. A ChangesReply cannot replace it,
 // because a member loads the changed cells one at a time.
+//
+// An open vote may belong to a transaction that has been acknowledged, although no page shows it yet. Every
+// member waits for the votes that are open when a request arrives. That suffices for the members that are
+// asked again, but the witness may vote again before it reads its page, so it reports whether it has.
 
 // A WitnessRing is a Ring that can treat near and far members differently. On any other Ring, a first
 // listing takes two round trips.
@@ -93,7 +97,9 @@ func (l *listing) witnessedPages(r WitnessRing, enough Enough, req *ScanRequest)
 		later, _ := r.NearPages(near, req)
 		maps.Copy(replies, later)
 	}
-	if slices.ContainsFunc(far, func(m ring.Node) bool { return agrees(farReplies[m]) }) {
+	if slices.ContainsFunc(far, func(m ring.Node) bool {
+		return agrees(farReplies[m]) && (farReplies[m].settled() || !holds(ruleWitnessSettled))
+	}) {
 		l.instant = &instant{near: near, distant: l.Now()-asked > distantRatio*(asked-began)}
 	}
 	maps.Copy(replies, farReplies)

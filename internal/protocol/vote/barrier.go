@@ -32,6 +32,13 @@ func (m *Member) Barrier(epoch uint64, prefix string, done func(ok bool)) (cance
 	return func() { m.barriers = slices.DeleteFunc(m.barriers, func(other *barrier) bool { return other == b }) }
 }
 
+// Quiet reports whether a Barrier would pass at once, and with ok set.
+func (m *Member) Quiet(epoch uint64, prefix string) (quiet bool) {
+	cancel := m.Barrier(epoch, prefix, func(ok bool) { quiet = ok })
+	cancel()
+	return quiet
+}
+
 // inEpoch returns a function that tells done whether the Member is in epoch.
 func (m *Member) inEpoch(epoch uint64, done func(ok bool)) func() {
 	return func() { done(m.conf.Epoch == epoch || !holds(ruleBarrierEpoch)) }

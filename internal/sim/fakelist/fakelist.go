@@ -18,6 +18,8 @@ type Member struct {
 	MaxCells int
 	// Local is set if this member is the one running the listing.
 	Local bool
+	// OpenVotes is set if the member has an open vote that writes a key under the prefix.
+	OpenVotes bool
 	// First reports whether this member is the one that sends the value of key.
 	First func(key string) bool
 }
@@ -54,7 +56,7 @@ func (m *Member) Page(q *listing.ScanRequest) *listing.ScanReply {
 		p.Sum = sum.Sum(p.More)
 	}
 	if q.Sums && !m.Local {
-		p.Cells = nil
+		return listing.SumReply(p.Sum, p.Counter, !m.OpenVotes)
 	}
 	return p
 }

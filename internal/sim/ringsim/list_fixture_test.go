@@ -19,8 +19,9 @@ import (
 // scheduledKeys are the keys of a scheduledRing.
 var scheduledKeys = []string{"x", "y"}
 
-// A schedule says which writes arrive before each answer of a member to a listing, counting from 1. "x:a0"
-// means that the write of key x becomes durable at member a0.
+// A schedule says which writes arrive before each answer of a member to a listing, counting from 1. Those at 0
+// arrive before the listing begins. "x:a0" means that the write of key x becomes durable at member a0. "x?a0"
+// means that a0 votes for it, after it has waited for its earlier votes.
 type schedule map[int]string
 
 // scheduledRing is a ring in which each key has one write in flight, from the value "old" to "new". Members
@@ -54,6 +55,7 @@ type scheduledMember struct {
 	ring.Member
 	cells   map[string]register.Cell
 	changed []string
+	voted   []string // the keys of open and closed votes
 	down    bool
 }
 
@@ -87,6 +89,10 @@ func (r *scheduledRing) member(name string) *scheduledMember {
 // deliver applies writes, given as in a schedule, and records what is then chosen.
 func (r *scheduledRing) deliver(writes string) {
 	for write := range strings.FieldsSeq(writes) {
+		if key, name, ok := strings.Cut(write, "?"); ok {
+			r.member(name).voted = append(r.member(name).voted, key)
+			continue
+		}
 		key, name, _ := strings.Cut(write, ":")
 		cell := versionedCell(2, "new")
 		if !r.intentsOf.IsZero() {
@@ -106,14 +112,31 @@ func (r *scheduledRing) deliver(writes string) {
 	r.chosen = append(r.chosen, chosen)
 }
 
-// holders counts the members that have accepted the write of a key.
+// holders counts the members that have accepted the write of a key, or voted for it.
 func (r *scheduledRing) holders(key string) (n int) {
 	for _, m := range r.members {
-		if slices.Contains(m.changed, key) {
+		if slices.Contains(m.changed, key) || slices.Contains(m.voted, key) {
 			n++
 		}
 	}
 	return n
+}
+
+// openVotes returns the keys of the votes that the member has not closed.
+func (m *scheduledMember) openVotes() []string {
+	return slices.DeleteFunc(slices.Clone(m.voted), func(key string) bool { return slices.Contains(m.changed, key) })
+}
+
+// closeVotes lets the open votes of a member commit, and closes them at that member alone.
+func (r *scheduledRing) closeVotes(m *scheduledMember) {
+	for _, key := range m.openVotes() {
+		for _, other := range slices.Backward(r.members) {
+			if r.holders(key) < ring.Majority(len(r.members)) {
+				r.deliver(key + "?" + other.Name)
+			}
+		}
+		r.deliver(key + ":" + m.Name)
+	}
 }
 
 // askScheduled asks members in turn, until answer reports that its reply is the last.
@@ -129,10 +152,11 @@ func askScheduled[R any](r *scheduledRing, members []ring.Node, enough listing.E
 			continue
 		}
 		r.answers++
+		r.closeVotes(m)
 		r.deliver(r.schedule[r.answers])
 		reply, last := answer(m, &fakelist.Member{
 			Cells: m.cells, Counter: uint64(len(m.changed)), MaxCells: r.pageCells, Local: m == r.self,
-			First: func(string) bool { return true },
+			OpenVotes: len(m.openVotes()) > 0, First: func(string) bool { return true },
 		})
 		if replies[m.ID.Node()] = reply; last && enough(listing.RepliedIn(replies)) {
 			break
@@ -265,6 +289,7 @@ func listInTransaction(r *scheduledRing) (written string, err error) {
 // instant during the listing.
 func (r *scheduledRing) checkAtomic(list scheduledListing, s schedule) error {
 	r.schedule, r.answers, r.chosen = s, 0, nil
+	r.deliver(s[0])
 	written, err := list(r)
 	if err == nil && !slices.Contains(r.chosen, written) {
 		err = fmt.Errorf("a listing shows the writes of %q, but those of %q were chosen in turn; schedule %v", written, slices.Compact(r.chosen), s)

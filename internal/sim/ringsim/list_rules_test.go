@@ -26,10 +26,11 @@ func checkListingSchedules() error {
 		cached    bool
 		schedule  schedule
 	}{
-		{"the near member has missed a write", threeZones, 2, false, schedule{1: "x:b0 x:c0"}},
+		{"the near member has missed a write", threeZones, 2, false, schedule{0: "x:b0 x:c0"}},
 		{"the near member changes after its answer", threeZones, 2, false, schedule{1: "x:a0", 2: "y:a0 y:c0 x:b0"}},
 		{"the neighbor changes after its answer", pairedZones, 2, false, schedule{1: "x:a0 x:a1", 3: "y:a1 y:b1 y:c0 x:b0"}},
 		{"the near member catches up with a far one", threeZones, 2, false, schedule{2: "x:b0", 4: "y:b0 y:c0 x:a0"}},
+		{"the far members vote before they read their pages", threeZones, 2, false, schedule{1: "x:a0", 2: "y?b0 y?c0 x:b0"}},
 		{"the far members change between two pages", threeZones, 1, false, schedule{1: "y:a0", 4: "x:b0 x:c0 y:b0 y:c0"}},
 		{"the members change while they update a cache", threeZones, 2, true, schedule{1: "y:a0", 3: "x:a0 x:b0 y:c0"}},
 	} {
@@ -67,7 +68,8 @@ func checkListingDuringCommit() error {
 
 func TestListingDuringCommit(t *testing.T) { require.NoError(t, checkListingDuringCommit()) }
 
-// TestListingRandomSchedules lets each write reach each member before a random answer, or never.
+// TestListingRandomSchedules lets each write reach each member before a random answer, or never. In half of
+// the runs, one of the writes is by votes.
 func TestListingRandomSchedules(t *testing.T) {
 	const runs = 4000
 	random := rand.New(rand.NewPCG(1, 1))
@@ -80,10 +82,10 @@ func TestListingRandomSchedules(t *testing.T) {
 			require.NoError(t, r.checkAtomic(list, nil)) // fills the cache
 		}
 		s := schedule{}
-		for _, key := range scheduledKeys {
+		for _, write := range []string{"x:", []string{"y:", "y?"}[random.IntN(2)]} {
 			for _, m := range r.members {
 				if before := random.IntN(2*len(r.members) + 4); before > 2 {
-					s[max(1, before-5)] += " " + key + ":" + m.Name
+					s[max(0, before-5)] += " " + write + m.Name
 				}
 			}
 		}

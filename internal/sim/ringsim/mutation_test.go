@@ -120,6 +120,7 @@ var mutations = []mutant{
 	{rule: "listnearlate", check: checkListingSchedules},
 	{rule: "listnearonce", check: checkListingSchedules},
 	{rule: "listtwofar", check: checkListingSchedules},
+	{rule: "listfarvotes", check: checkListingSchedules},
 	{rule: "listfarpages", check: checkListingSchedules},
 	{rule: "listcachemoved", check: checkListingSchedules},
 	{rule: "listfarintents", check: checkListingDuringCommit},
