@@ -110,7 +110,11 @@ func (b *bench) runGroup(ctx context.Context, group []*deployment, measuring sch
 		defer func() {
 			err = errors.Join(err, concurrently(context.WithoutCancel(ctx), group, func(_ context.Context, d *deployment) error { return d.close() }))
 		}()
-		if err := concurrently(ctx, group, func(ctx context.Context, d *deployment) error { return d.start(ctx, b.binary, dir) }); err != nil {
+		// No process may start yet: between fork and exec, it would keep open a port that is being probed.
+		if err := inTurn(ctx, group, func(_ context.Context, d *deployment) error { return d.create(b.binary, dir) }); err != nil {
+			return err
+		}
+		if err := concurrently(ctx, group, func(ctx context.Context, d *deployment) error { return d.start(ctx, b.binary) }); err != nil {
 			return err
 		}
 		for _, s := range b.states {

@@ -34,15 +34,18 @@ type deployment struct {
 
 func (d *deployment) String() string { return fmt.Sprintf("%v; %s", d.scenario, d.system.title) }
 
-// start starts the members in a new directory under dir. The caller must call close, even after an error.
-func (d *deployment) start(ctx context.Context, binary, dir string) (err error) {
+// create sets up the proxies, and a new directory under dir. The caller must call close.
+func (d *deployment) create(binary, dir string) (err error) {
 	if dir, err = os.MkdirTemp(dir, ""); err != nil {
 		return err
 	}
 	l := d.scenario.layout
-	if d.cluster, err = cluster.New(cluster.Config{Binary: binary, Dir: dir, Members: l.members, Zones: l.zones, Proxied: true}); err != nil {
-		return err
-	}
+	d.cluster, err = cluster.New(cluster.Config{Binary: binary, Dir: dir, Members: l.members, Zones: l.zones, Proxied: true})
+	return err
+}
+
+// start starts the members and delays their links.
+func (d *deployment) start(ctx context.Context, binary string) error {
 	for _, place := range d.cluster.Members {
 		m, err := d.system.start(ctx, binary, d.cluster, place)
 		if err != nil {
