@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/prometheus/procfs"
 )
@@ -23,12 +24,14 @@ func (n *Network) dialer(c net.Conn) *Member {
 	if !ok || inode == 0 {
 		return nil // already closed
 	}
-	// Connections that arrive during a scan wait for it and share its result, so scans cannot pile up.
+	// Connections that arrive during a scan wait for it and share its result, so scans cannot pile up. A
+	// socket that a later scan has missed was closed in the meantime, and does not need another one.
+	arrived := time.Now()
 	n.socketsMu.Lock()
 	defer n.socketsMu.Unlock()
 	target := fmt.Sprintf("socket:[%d]", inode)
-	if n.sockets[target] == nil {
-		n.sockets = map[string]*Member{}
+	if n.sockets[target] == nil && n.scanned.Before(arrived) {
+		n.sockets, n.scanned = map[string]*Member{}, time.Now()
 		for _, m := range n.members {
 			for _, open := range openFiles(int(m.pid.Load())) {
 				n.sockets[open] = m

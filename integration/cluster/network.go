@@ -25,6 +25,7 @@ type Network struct {
 
 	socketsMu sync.Mutex
 	sockets   map[string]*Member // the members' open files at the last scan, by link target
+	scanned   time.Time          // when the last scan began
 
 	mu      sync.Mutex
 	groups  map[*Member]int // empty if there is no partition
