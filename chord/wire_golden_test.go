@@ -152,13 +152,14 @@ func TestWireCoversEveryHandler(t *testing.T) {
 		pinned = append(pinned, int(call.number))
 	}
 	require.ElementsMatch(t, pinned, registered("calls"), "every registered call needs an entry in goldenCalls")
-	require.Equal(t, []int{int(core.SendRegister)}, registered("sends"), "a new one-way message needs a golden test, as in package register")
+	require.Equal(t, []int{int(core.SendRegister), int(core.SendVote)}, registered("sends"), "a new one-way message needs a golden test, as in package register")
 }
 
 // TestWireNumbers pins the constants that are sent as numbers.
 func TestWireNumbers(t *testing.T) {
 	wiretest.Check(t, "numbers", func(f *wiretest.File) {
 		f.Text("register message", fmt.Sprintf("%d", core.SendRegister))
+		f.Text("vote message", fmt.Sprintf("%d", core.SendVote))
 		f.Text("error codes", fmt.Sprint([]uint32{core.CodeNotReady, core.CodeStaleEpoch, core.CodeStore, core.CodeRefused}))
 		f.Text("selections of a page", fmt.Sprintf("%d", []repair.Selection{repair.SelectAll, repair.SelectNew, repair.SelectShared}))
 	})

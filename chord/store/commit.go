@@ -29,13 +29,16 @@ const maxScratch = 1 << 20
 // retainBatch makes Pebble reuse the memory of a batch that holds a few 1 MiB values.
 var retainBatch = pebble.WithMaxRetainedSizeBytes(4 << 20)
 
-// request is one call to Commit.
+// request is one call to Commit, or a part of a call to CommitVote.
 type request struct {
 	shard  int
 	writes []register.Write
 	stale  [][]byte // index rows to remove; if set, writes is empty
+	vote   voteWrite
 	bytes  int
 	done   func(upTo uint64, err error)
+	// withNext is set if the next request must be in the same batch.
+	withNext bool
 }
 
 // complete calls done with the sequence number of the last write.
@@ -55,7 +58,7 @@ type commitQueue struct {
 	barriers     []func(error)
 	bytes        int           // size of requests plus the in-flight batch
 	inFlight     chan struct{} // closed when the in-flight batch is durable or has failed; nil if there is none
-	lastRequests int           // number of requests in the last batch
+	lastRequests int           // number of calls whose requests were in the last batch
 	lastSync     time.Duration // sync latency of the last batch
 	quickest     time.Duration // see MinSyncLatency
 	since        time.Time     // when the committer took its current batch; zero if it has none
@@ -105,6 +108,10 @@ func (q *commitQueue) rejectIfClosed(done func(error)) bool {
 // Commit accepts writes even when the store is Overloaded, because a shard cannot take them back. A mark
 // below the durable mark is not written.
 func (s *Store) Commit(shard int, writes []register.Write, done func(upTo uint64, err error)) {
+	s.commits.add(s.newRequest(shard, writes, done))
+}
+
+func (s *Store) newRequest(shard int, writes []register.Write, done func(upTo uint64, err error)) request {
 	if shard < 0 || shard >= s.Shards() {
 		panic(fmt.Sprintf("store: shard %d of %d", shard, s.Shards()))
 	}
@@ -113,11 +120,17 @@ func (s *Store) Commit(shard int, writes []register.Write, done func(upTo uint64
 		w := &writes[i]
 		r.bytes += 64 + len(w.Key) + w.Cell.Value.Size() + 40*len(w.Cell.Value.Lineage)
 	}
-	q := &s.commits
+	return r
+}
+
+// add queues consecutive requests.
+func (q *commitQueue) add(requests ...request) {
 	q.mu.Lock()
-	if !q.rejectIfClosed(r.complete) {
-		q.requests = append(q.requests, r)
-		q.bytes += r.bytes
+	for _, r := range requests {
+		if !q.rejectIfClosed(r.complete) {
+			q.requests = append(q.requests, r)
+			q.bytes += r.bytes
+		}
 	}
 	q.mu.Unlock()
 	q.wake.Signal()
@@ -189,7 +202,7 @@ func (s *Store) commitLoop() {
 }
 
 // take waits for work and moves it into batch and barriers. It takes up to limit bytes of requests, but
-// always at least one. It returns false once the queue is closed and empty.
+// always those of at least one call. It returns false once the queue is closed and empty.
 func (q *commitQueue) take(batch []request, barriers []func(error), limit int) ([]request, []func(error), bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -206,9 +219,11 @@ func (q *commitQueue) take(batch []request, barriers []func(error), limit int) (
 		time.Sleep(wait)
 		q.mu.Lock()
 	}
-	n, bytes := 0, 0
-	for n < len(q.requests) && (n == 0 || bytes+q.requests[n].bytes <= limit) {
-		bytes += q.requests[n].bytes
+	n, calls, bytes := 0, 0, 0
+	for n < len(q.requests) && (n == 0 || q.requests[n-1].withNext || bytes+q.requests[n].bytes <= limit) {
+		if bytes += q.requests[n].bytes; !q.requests[n].withNext {
+			calls++
+		}
 		n++
 	}
 	batch = append(batch, q.requests[:n]...)
@@ -217,7 +232,7 @@ func (q *commitQueue) take(batch []request, barriers []func(error), limit int) (
 	clear(q.barriers)
 	q.barriers = q.barriers[:0]
 	if n > 0 {
-		q.lastRequests, q.inFlight, q.since = n, make(chan struct{}), time.Now()
+		q.lastRequests, q.inFlight, q.since = calls, make(chan struct{}), time.Now()
 	}
 	return batch, barriers, true
 }
@@ -283,6 +298,9 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 	for i := range batch {
 		if err := s.prune(b, batch[i].stale); err != nil {
 			s.disk.fail(fmt.Errorf("remove stale index rows: %w", err))
+		}
+		if err := batch[i].vote.addTo(b); err != nil {
+			s.disk.fail(fmt.Errorf("write a vote: %w", err))
 		}
 	}
 	for i := range batch {

@@ -1,6 +1,7 @@
 // Package store is a member's durable storage: a Pebble database with group commit and fail-stop handling
-// of disk errors. It holds the cells of the member's keys, the marks of its shards, the ring's
-// configurations, and the member's identity and boot count. No other package depends on Pebble.
+// of disk errors. It holds the cells of the member's keys, the marks of its shards, its open votes on
+// transactions, the ring's configurations, and the member's identity and boot count. No other package
+// depends on Pebble.
 //
 // # Durability
 //

@@ -92,6 +92,7 @@ const (
 	tableIndex         = 'x' // -> version 1, indexVersion, the boot up to which the indexes are complete; during a rebuild, the last key done
 	tableFenced        = 'g' // + part of the key, 2 bytes big-endian, key -> time and node of the accepted ballot, 8 bytes big-endian each
 	tableCopied        = 'p' // -> version 1, epoch, bound, part (the bits of a float64), 8 bytes big-endian each, the last key
+	tableVote          = 'v' // + time and node of the ballot, 8 bytes big-endian each -> an open vote, as a vote.MsgVote; from format 3 on
 	tableReturning     = 'b' // -> version 1, the boot and the marks of RejoinState, the last boot, 8 bytes big-endian each
 )
 

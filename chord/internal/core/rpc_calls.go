@@ -8,6 +8,8 @@ import "github.com/chord-plugin/chord-plugin/mesh"
 const (
 	// SendRegister carries a register.Message.
 	SendRegister mesh.Type = 1
+	// SendVote carries a vote.Message. It is sent only at level 3.
+	SendVote mesh.Type = 2
 )
 
 // Types of calls.

@@ -212,6 +212,9 @@ func (f *Fencer) onInstallFence(ctx context.Context, req *InstallRequest) (*Inst
 			epochChanged = epochChanged || shard.Epoch() != epoch
 		})
 	}
+	if err := f.replica.AwaitVotes(ctx, epoch, ""); err != nil { // they may carry an older token
+		return nil, err
+	}
 	if err := f.core.Flush(ctx); err != nil { // make the shards' earlier accepts durable
 		return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
 	}

@@ -75,7 +75,7 @@ func (s *txnRecovery) run() {
 // isStatusOrSession reports whether key is a transaction status or a session. txnRecovery collects their
 // tombstones.
 func isStatusOrSession(key string) bool {
-	return strings.HasPrefix(key, register.TxnPrefix) || strings.HasPrefix(key, register.SessionPrefix)
+	return strings.HasPrefix(key, register.TxnPrefix) || strings.HasPrefix(key, register.VotePrefix) || strings.HasPrefix(key, register.SessionPrefix)
 }
 
 // scanPage processes one page of statuses and sessions. It reports whether the next page should follow
@@ -97,6 +97,7 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 	}
 	var found []txn.Found
 	var old []tombstone.Deletion
+	var votes []int // the indexes of the statuses of votes
 	for i := range page.Cells {
 		c := &page.Cells[i]
 		if !c.Cell.Value.Live {
@@ -105,12 +106,14 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 			}
 		} else if f, ok := txn.FoundAt(c.Key, &c.Cell.Value); ok && collector.core.OwnerRank(st, c.Key) == 0 {
 			found = append(found, f)
+		} else if s.isLeftoverVote(st, c.Key, &c.Cell) {
+			votes = append(votes, i)
 		}
 	}
 	if s.after = ""; page.More {
 		s.after = page.Cells[len(page.Cells)-1].Key
 	}
-	finishErr := s.finish(ctx, found)
+	finishErr := errors.Join(s.finish(ctx, found), s.sweepVotes(ctx, &page, votes))
 	if !page.More {
 		s.txns.EndPass()
 		s.tombstoneGC.endPass()
@@ -127,4 +130,22 @@ func (s *txnRecovery) finish(ctx context.Context, found []txn.Found) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	return s.txns.SweepFound(s.collector.replica.Registers(ctx), found, recoveryStartLimit)
+}
+
+// isLeftoverVote reports whether a cell is the status of a vote that this member should delete, because the
+// member that wrote it has had the time to do so.
+func (s *txnRecovery) isLeftoverVote(st *core.RingState, key string, cell *register.Cell) bool {
+	c := s.collector.core
+	age := c.Wall().Sub(register.TimeOf(cell.Value.Write().Time))
+	return strings.HasPrefix(key, register.VotePrefix) && age > recoveryInterval && c.OwnerRank(st, key) == 0
+}
+
+// sweepVotes deletes the statuses of votes at the given indexes of a page.
+func (s *txnRecovery) sweepVotes(ctx context.Context, page *store.ScanResult, indexes []int) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	return core.ForEach(len(indexes), func(i int) error {
+		c := &page.Cells[indexes[i]]
+		return s.collector.replica.SweepVote(ctx, c.Key, &c.Cell.Value)
+	})
 }

@@ -93,7 +93,7 @@ func (s *Service) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error 
 
 // MayHaveRecords reports whether the data directory belongs to a ring that may have records, such
 // as tokens. Unlike Record it answers before the node serves. It is false for a node that has never
-// been in a ring, and for a member that owns every key and holds no record.
+// been in a ring, and for a member that owns every key and holds neither a record nor an open vote.
 func (s *Service) MayHaveRecords(ctx context.Context) bool {
 	if s.core.Store == nil {
 		return false
@@ -105,6 +105,9 @@ func (s *Service) MayHaveRecords(ctx context.Context) bool {
 	ownsPart := func(side *ring.Side) bool { return !side.FullyReplicated() || !side.Has(s.core.ID) }
 	if slices.ContainsFunc(conf.Sides(), ownsPart) {
 		return true // Other members may own the records.
+	}
+	if votes, err := s.core.Store.Votes(); err != nil || len(votes) > 0 {
+		return true // An open vote may write the first record.
 	}
 	found, err := s.core.Store.Scan(ctx, store.ScanOptions{Prefix: core.AccessPrefix, Limit: 1})
 	return err != nil || len(found.Cells) > 0

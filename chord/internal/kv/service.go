@@ -17,6 +17,7 @@ import (
 
 // Replica is the part of replica.Replica that this package uses.
 type Replica interface {
+	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Admit(ctx context.Context, key string) (*admission.Pass, error)
 	AdmitAndWrite(ctx context.Context, key string, c register.Change) (register.Result, error)
 	Coordinator() *txn.Coordinator

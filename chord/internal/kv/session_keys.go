@@ -51,6 +51,9 @@ func (s *Service) onSessionKeys(ctx context.Context, req *SessionKeysRequest) (*
 	if _, err := s.core.RequireOwner(req.Epoch); err != nil {
 		return nil, err
 	}
+	if err := s.replica.AwaitVotes(ctx, req.Epoch, ""); err != nil { // one may give the session a key
+		return nil, err
+	}
 	opts := store.HeldOptions{Session: req.Session, Limit: sessionKeysPageSize}
 	if req.After != "" {
 		opts.After = store.Held{Session: req.Session, Key: req.After}

@@ -57,7 +57,10 @@ func (r *Reconfigurer) activateLocked(conf *ring.Configuration) error {
 		}
 	}
 	st := r.core.NewState(conf)
-	r.replica.OpenShards(st.Placement, r.fencing.Entries())
+	if err := r.replica.OpenShards(st.Placement, r.fencing.Entries()); err != nil {
+		r.core.Fail(err)
+		return err
+	}
 	r.core.Mesh.SetLevel(conf.Level)
 	r.core.SetState(st)
 	r.core.Mesh.SetRing(conf.RingID, conf.Epoch)

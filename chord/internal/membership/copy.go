@@ -61,7 +61,8 @@ func startKeyCopier(r *Reconfigurer, st *core.RingState) *keyCopier {
 func (s *keyCopier) run() {
 	conf := s.st.Placement.Configuration()
 	if conf.New.Has(s.reconfigurer.core.ID) {
-		if transfer.Copy(s, s.st.Placement, s.reconfigurer.core.ID.Node(), s.loadCheckpoint()) != nil {
+		// The copy counts this member among its sources.
+		if s.reconfigurer.replica.AwaitVotes(s.ctx, conf.Epoch, "") != nil || transfer.Copy(s, s.st.Placement, s.reconfigurer.core.ID.Node(), s.loadCheckpoint()) != nil {
 			return // the epoch has ended or the node is stopping
 		}
 	}

@@ -71,6 +71,7 @@ func (e *enterEnv) Reconfigure(conf *ring.Configuration) {
 			e.next.Term.Epoch = shard.Term()
 		})
 	}
+	e.reconfigurer.replica.ReconfigureVotes(conf)
 	if continues {
 		e.next.Term = st.Term
 	}

@@ -19,10 +19,12 @@ import (
 
 // Replica is the part of replica.Replica that this package uses.
 type Replica interface {
+	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Driver(key string) *replica.Driver
 	Drivers() []*replica.Driver
-	OpenShards(placement *ring.Placement, fences []register.FenceEntry)
+	OpenShards(placement *ring.Placement, fences []register.FenceEntry) error
 	Read(ctx context.Context, key string, stale bool) (register.Result, error)
+	ReconfigureVotes(conf *ring.Configuration)
 	RunOnShard(ctx context.Context, key string, start func(shard *register.Shard, now register.Now, token uint64)) (register.Result, error)
 	Write(ctx context.Context, key string, c register.Change) (register.Result, error)
 }

@@ -90,6 +90,11 @@ func (r *Repairer) onPage(ctx context.Context, req *PageRequest) (*PageReply, er
 	if err != nil {
 		return nil, err
 	}
+	if st.Placement.Configuration().Joint() { // the copy must include the transactions of the previous epoch
+		if err := r.replica.AwaitVotes(ctx, req.Epoch, ""); err != nil {
+			return nil, err
+		}
+	}
 	id, err := ring.IDFromBytes(req.For)
 	if err != nil {
 		return nil, err

@@ -3,5 +3,6 @@
 // its output to the store and the mesh.
 //
 // A host's write enters at AdmitAndWrite (write.go), a read at ReadCommitted (read.go), and a message from
-// another node at onRegister (shards.go). Transactions reach the registers through Registers.
+// another node at onRegister (shards.go). Transactions reach the registers through Registers. Members
+// vote on small ones (votes.go), which locks several shards at once (vote_driver.go).
 package replica

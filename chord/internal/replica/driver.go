@@ -96,19 +96,32 @@ func (d *Driver) applyLocked(f func(shard *register.Shard, now register.Now)) {
 		d.mu.Unlock()
 		return
 	}
-	out := outboxes.Get().(*outbox)
+	out := d.beginInput()
 	defer out.release()
+	f(d.shard, d.replica.core.Now())
+	if writes := d.endInput(out); len(writes) > 0 {
+		d.replica.core.Store.Commit(d.index, writes, d.synced) // under the lock, to keep writes in order
+	}
+	d.mu.Unlock()
+	d.dispatch(out)
+}
+
+// beginInput prepares the shard for an input. The caller must hold d.mu, and must release the outbox.
+func (d *Driver) beginInput() *outbox {
+	out := outboxes.Get().(*outbox)
 	d.shard.Reuse(out.msgs)
 	d.shard.SetDistances(d.replica.core.Peers.Distances())
-	f(d.shard, d.replica.core.Now())
+	return out
+}
+
+// endInput moves the shard's output to out and delivers its results. It returns the writes, which the caller
+// must commit before it releases d.mu.
+func (d *Driver) endInput(out *outbox) []register.Write {
 	ready := d.shard.Ready()
-	out.msgs = ready.Messages
+	out.ready, out.msgs = ready, ready.Messages
 	if ready.Drop != nil && d.replica.core.Store != nil {
 		// If this fails, the store rejects all further writes and notifies the node.
 		_ = d.replica.core.Store.SaveFences([]register.FenceEntry{*ready.Drop})
-	}
-	if len(ready.Writes) > 0 {
-		d.replica.core.Store.Commit(d.index, ready.Writes, d.synced) // under the lock, to keep writes in order
 	}
 	for _, res := range ready.Results {
 		if c := d.callers[res.Token]; c != nil {
@@ -117,18 +130,23 @@ func (d *Driver) applyLocked(f func(shard *register.Shard, now register.Now)) {
 		}
 	}
 	d.armTimer()
-	d.mu.Unlock()
-	if len(ready.Newer) > 0 {
-		d.replica.hooks.OnBehind(ready.Newer)
+	return ready.Writes
+}
+
+// dispatch passes the rest of an input's output to the hooks and the mesh. The caller must not hold d.mu.
+func (d *Driver) dispatch(out *outbox) {
+	if len(out.ready.Newer) > 0 {
+		d.replica.hooks.OnBehind(out.ready.Newer)
 	}
-	d.replica.hooks.OnReady(ready)
+	d.replica.hooks.OnReady(out.ready)
 	d.send(out)
 }
 
-// outbox holds the messages that one input produced, and a buffer to encode them in.
+// outbox holds the output of one input, its messages, and a buffer to encode them in.
 type outbox struct {
-	msgs []register.Envelope
-	body []byte
+	ready register.Ready
+	msgs  []register.Envelope
+	body  []byte
 }
 
 var outboxes = sync.Pool{New: func() any { return new(outbox) }}
@@ -139,6 +157,7 @@ const maxPooledMessages, maxPooledBody = 256, 128 << 10
 func (o *outbox) release() {
 	if cap(o.msgs) <= maxPooledMessages && cap(o.body) <= maxPooledBody {
 		clear(o.msgs)
+		o.ready = register.Ready{}
 		outboxes.Put(o)
 	}
 }

@@ -18,7 +18,10 @@ type Registers struct {
 	Ctx     context.Context
 }
 
-var _ txn.Registers = Registers{}
+var (
+	_ txn.Registers = Registers{}
+	_ txn.Voter     = Registers{}
+)
 
 // Registers returns the ring's registers for operations that end with ctx.
 func (r *Replica) Registers(ctx context.Context) Registers {

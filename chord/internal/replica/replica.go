@@ -38,7 +38,8 @@ type Replica struct {
 	opts  Options
 	hooks Hooks
 
-	shards atomic.Pointer[[]*Driver] // nil until the node has a configuration
+	shards atomic.Pointer[[]*Driver]  // nil until the node has a configuration
+	votes  atomic.Pointer[voteDriver] // nil until then too, and always on a client
 	txns   *txn.Coordinator
 	gate   admission.Gate // admits hosts' operations on single keys
 	pause  writePause
@@ -58,8 +59,11 @@ func New(c *core.Core, opts Options) (*Replica, error) {
 // SetHooks sets the hooks. It must be called before the shards are opened.
 func (r *Replica) SetHooks(hooks Hooks) { r.hooks = hooks }
 
-// RegisterHandlers registers the replica's message handler with the mesh.
-func (r *Replica) RegisterHandlers() { r.core.Mesh.HandleSend(core.SendRegister, r.onRegister) }
+// RegisterHandlers registers the replica's message handlers with the mesh.
+func (r *Replica) RegisterHandlers() {
+	r.core.Mesh.HandleSend(core.SendRegister, r.onRegister)
+	r.core.Mesh.HandleSend(core.SendVote, r.onVote)
+}
 
 // Coordinator returns the node's transaction coordinator.
 func (r *Replica) Coordinator() *txn.Coordinator { return r.txns }

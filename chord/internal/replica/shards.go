@@ -8,9 +8,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
-// OpenShards creates the shards and their drivers. It is called once, before the node's first
-// configuration is published.
-func (r *Replica) OpenShards(placement *ring.Placement, fences []register.FenceEntry) {
+// OpenShards creates the shards and their drivers, and restores the member's open votes. It is called once,
+// before the node's first configuration is published.
+func (r *Replica) OpenShards(placement *ring.Placement, fences []register.FenceEntry) error {
 	count := store.DefaultShards
 	if r.core.Store != nil {
 		count = r.core.Store.Shards()
@@ -23,7 +23,15 @@ func (r *Replica) OpenShards(placement *ring.Placement, fences []register.FenceE
 		}
 		drivers[i] = newDriver(r, i, cfg, placement)
 	}
+	if r.core.Store != nil {
+		votes, err := newVoteDriver(r, drivers, placement.Configuration())
+		if err != nil {
+			return err
+		}
+		r.votes.Store(votes)
+	}
 	r.shards.Store(&drivers)
+	return nil
 }
 
 // storeCells adapts the store to the interface through which a shard loads cells.
@@ -48,10 +56,17 @@ func (r *Replica) Driver(key string) *Driver {
 	return drivers[store.ShardOf(key, len(drivers))]
 }
 
-// SetReachable tells all shards whether to prefer a member.
+// SetReachable tells all shards and the votes whether to prefer a member.
 func (r *Replica) SetReachable(member ring.Node, up bool) {
 	for _, d := range r.Drivers() {
 		d.Apply(func(shard *register.Shard, now register.Now) { shard.Reachable(now, member, up) })
+	}
+	if d := r.votes.Load(); d != nil {
+		d.post(func() {
+			if delete(d.down, member); !up {
+				d.down[member] = true
+			}
+		})
 	}
 }
 

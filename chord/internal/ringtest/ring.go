@@ -132,7 +132,7 @@ func (n *Node) activate(t testing.TB, conf *ring.Configuration) {
 	}
 	st := c.NewState(conf)
 	st.MarkPurged()
-	n.Replica.OpenShards(st.Placement, nil)
+	require.NoError(t, n.Replica.OpenShards(st.Placement, nil))
 	c.Mesh.SetLevel(conf.Level)
 	c.SetInQuorum(true)
 	c.SetState(st)

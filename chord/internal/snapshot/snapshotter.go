@@ -20,6 +20,7 @@ type Replica interface {
 	PauseWrites(prefix string, d time.Duration)
 	Read(ctx context.Context, key string, stale bool) (register.Result, error)
 	Registers(ctx context.Context) replica.Registers
+	SuspendVotes(ctx context.Context, epoch uint64) (resume func(), err error)
 }
 
 // Lister is the part of list.Lister that this package uses.

@@ -36,10 +36,11 @@ const (
 // views holds a member's read-only views of its store, one for each cut.
 type views struct {
 	// mu is needed to end a pause, so it must not be held while waiting for a driver or the store.
-	mu        sync.Mutex
-	all       map[uint64]*view
-	pausedFor uint64        // the view for which the member is paused now; 0 for none
-	resumed   chan struct{} // closed when that pause ends
+	mu          sync.Mutex
+	all         map[uint64]*view
+	pausedFor   uint64        // the view for which the member is paused now; 0 for none
+	resumed     chan struct{} // closed when that pause ends
+	resumeVotes func()        // called then too
 }
 
 type view struct {
@@ -100,8 +101,14 @@ var _ cut.Member = (*pauseEnv)(nil)
 func (s *pauseEnv) Settle() error { return s.snapshotter.core.AwaitDurable(s.ctx) }
 
 func (s *pauseEnv) Pause() error {
-	over, err := s.snapshotter.views.startPause(s.PauseRequest)
+	// A view does not show an open vote, although its transaction may have been acknowledged.
+	resumeVotes, err := s.snapshotter.replica.SuspendVotes(s.ctx, s.Epoch)
 	if err != nil {
+		return err
+	}
+	over, err := s.snapshotter.views.startPause(s.PauseRequest, resumeVotes)
+	if err != nil {
+		resumeVotes()
 		return err
 	}
 	time.AfterFunc(min(s.Most, longPause+proximity.MaxRoundTrip), s.Resume)
@@ -112,7 +119,7 @@ func (s *pauseEnv) Pause() error {
 }
 
 // startPause registers a pause and returns a channel that is closed when it ends.
-func (v *views) startPause(req *PauseRequest) (<-chan struct{}, error) {
+func (v *views) startPause(req *PauseRequest, resumeVotes func()) (<-chan struct{}, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if req.ID == 0 || v.all[req.ID] != nil {
@@ -121,7 +128,7 @@ func (v *views) startPause(req *PauseRequest) (<-chan struct{}, error) {
 	if v.pausedFor != 0 || len(v.all)+max(req.Leave, 0) >= maxViews {
 		return nil, errTooManyViews
 	}
-	v.pausedFor, v.resumed = req.ID, make(chan struct{})
+	v.pausedFor, v.resumed, v.resumeVotes = req.ID, make(chan struct{}), resumeVotes
 	return v.resumed, nil
 }
 
@@ -163,6 +170,7 @@ func (s *Snapshotter) resume(id uint64) bool {
 	}
 	s.views.pausedFor = 0
 	close(s.views.resumed)
+	s.views.resumeVotes()
 	for _, d := range s.replica.Drivers() {
 		d.Resume()
 	}

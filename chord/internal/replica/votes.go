@@ -1,0 +1,156 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
+	"github.com/chord-plugin/chord-plugin/mesh"
+)
+
+// This file offers the member's votes on transactions (internal/protocol/vote) to the other components. A client
+// has none.
+
+// CanVote implements txn.Voter.
+func (r Registers) CanVote() bool {
+	d := r.replica.votes.Load()
+	return d != nil && d.possible.Load() && r.replica.core.InQuorum()
+}
+
+// Peek implements txn.Voter.
+func (r Registers) Peek(key string) (v register.Value, err error) {
+	var ok bool
+	r.replica.Driver(key).applyAndWaitContext(r.Ctx, func(shard *register.Shard, _ register.Now) {
+		var cell register.Cell
+		cell, ok = shard.Peek(key)
+		v = cell.Value
+	})
+	if !ok {
+		return v, r.replica.resultError(key, &register.Result{Outcome: register.NoQuorum}, r.Ctx.Err())
+	}
+	return v, nil
+}
+
+// Vote implements txn.Voter.
+func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, error) {
+	c, d := r.replica.core, r.replica.votes.Load()
+	if err := c.CheckDiskStall(""); err != nil {
+		return nil, 0, err
+	}
+	for i := range b.Accesses {
+		a := &b.Accesses[i]
+		if c.Activity.RecordKey(a.Key); a.Change != nil {
+			r.replica.pause.wait(r.Ctx, c.Done(), a.Key, &register.Change{Kind: register.Put})
+		}
+	}
+	if _, err := c.WaitReady(r.Ctx, ""); err != nil {
+		return nil, 0, err
+	}
+	type result struct {
+		outcome register.Outcome
+		after   []register.Value
+	}
+	results := make(chan result, 1)
+	req := &vote.Request{Batch: b, Term: core.TermOf(r.Ctx).Number(), Done: func(outcome register.Outcome, after []register.Value) {
+		results <- result{outcome, after}
+	}}
+	d.post(func() { d.member.Commit(req) })
+	res, cause := await(r.Ctx, c, results)
+	if cause != nil {
+		d.post(func() { d.member.Cancel(req) })
+		var err error
+		if res, err = await(context.Background(), c, results); err != nil {
+			res.outcome = register.Unknown
+		}
+	}
+	switch {
+	case res.outcome == register.Unknown:
+		return nil, 0, fmt.Errorf("%w: %w", txn.ErrUnknown, r.replica.resultError("", &register.Result{Outcome: register.Unknown}, cause))
+	case res.outcome != register.Done && cause != nil:
+		return nil, 0, &backend.Error{Code: backend.NoQuorum, Message: "the request timed out or was canceled while waiting for another transaction; nothing was changed", Cause: cause}
+	}
+	return res.after, res.outcome, nil
+}
+
+// onVote passes a message from another member to the vote driver.
+func (r *Replica) onVote(from ring.Node, body []byte) {
+	if d := r.votes.Load(); d != nil && r.core.State() != nil && r.core.InQuorum() {
+		d.onMessage(from, body)
+	}
+}
+
+// AwaitVotes waits until the store shows the outcome of the open votes that write keys under prefix. A handler
+// that answers from the store must call it first, because those transactions may have been acknowledged. It
+// fails if the member is not in epoch.
+func (r *Replica) AwaitVotes(ctx context.Context, epoch uint64, prefix string) error {
+	d := r.votes.Load()
+	if d == nil || d.isIdleIn(epoch) {
+		return nil
+	}
+	passed := make(chan bool, 1)
+	var cancel func()
+	d.post(func() { cancel = d.member.Barrier(epoch, prefix, func(ok bool) { passed <- ok }) })
+	ok, err := await(ctx, r.core, passed)
+	if err != nil {
+		d.post(func() { cancel() })
+	}
+	return barrierError(epoch, ok, err)
+}
+
+// SuspendVotes waits until the member has no open vote, and keeps it so until resume is called, once. It fails
+// if the member is not in epoch.
+func (r *Replica) SuspendVotes(ctx context.Context, epoch uint64) (resume func(), err error) {
+	d := r.votes.Load()
+	drained := make(chan bool, 1)
+	var end func()
+	d.post(func() { end = d.member.Suspend(epoch, func(ok bool) { drained <- ok }) })
+	resume = func() { d.post(func() { end() }) }
+	ok, err := await(ctx, r.core, drained)
+	if err := barrierError(epoch, ok, err); err != nil {
+		resume()
+		return nil, err
+	}
+	return resume, nil
+}
+
+// barrierError returns the error for a handler whose wait for votes has ended with ok and err.
+func barrierError(epoch uint64, ok bool, err error) error {
+	switch {
+	case err != nil:
+		return &mesh.RemoteError{Code: core.CodeNotReady, Message: "this member is still waiting for the outcome of a transaction: " + err.Error()}
+	case !ok:
+		return &mesh.RemoteError{Code: core.CodeStaleEpoch, Message: fmt.Sprintf("epoch %d has passed", epoch)}
+	}
+	return nil
+}
+
+// ReconfigureVotes moves the member's votes to a configuration that all shards have entered. The writes that
+// this causes have been submitted to the store when it returns, unless the node is stopping.
+func (r *Replica) ReconfigureVotes(conf *ring.Configuration) {
+	d := r.votes.Load()
+	if d == nil {
+		return
+	}
+	done := make(chan struct{})
+	d.post(func() {
+		d.member.Reconfigure(conf)
+		d.epoch = conf.Epoch
+		d.possible.Store(vote.Possible(conf, r.core.ID.Node()))
+		close(done)
+	})
+	_, _ = await(context.Background(), r.core, done)
+}
+
+// SweepVote tries to delete the status of a vote that was left behind. local is this member's value of key.
+func (r *Replica) SweepVote(ctx context.Context, key string, local *register.Value) error {
+	d := r.votes.Load()
+	done := make(chan struct{})
+	d.post(func() { d.member.Sweep(key, local, func() { close(done) }) })
+	_, err := await(ctx, r.core, done)
+	return err
+}
