@@ -18,6 +18,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -114,6 +115,8 @@ type Config struct {
 	actDurable bool
 	// dropMessage selects incoming register messages to drop.
 	dropMessage func(m register.Message) bool
+	// dropVote selects incoming messages about votes to drop.
+	dropVote func(kind vote.Kind) bool
 	// storeOptions modifies the store's options, for example to simulate a small disk.
 	storeOptions func(*store.Options)
 	// measureDisk, unless nil, replaces the store's measurement of its disk.

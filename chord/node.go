@@ -55,7 +55,7 @@ func Open(cfg Config) (_ *Node, err error) {
 		Log:    cfg.Logger, Metrics: cfg.Metrics,
 		NewRemovedError: func(reason string) error { return &RemovedError{Reason: reason} },
 	})}
-	n.replica, err = replica.New(n.core, replica.Options{Txns: cfg.txns, Drop: cfg.dropMessage})
+	n.replica, err = replica.New(n.core, replica.Options{Txns: cfg.txns, Drop: cfg.dropMessage, DropVote: cfg.dropVote})
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -30,6 +31,7 @@ func countTxnState(t testing.TB, n *Node) (intents, statuses int) {
 			after = c.Key
 			v := c.Cell.Value
 			_, status := register.ParseTxnKey(c.Key)
+			status = status || strings.HasPrefix(c.Key, register.VotePrefix)
 			if intents+statuses == 0 && (v.Intent != nil || status && v.Live) { // once one is confirmed, local copies are good enough
 				if chosen, err := n.replica.ReadRegister(within(t, testTimeout), c.Key, false); err == nil {
 					v = chosen

@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
 
 // Options are the settings of a replica. Only tests change them.
@@ -18,6 +19,8 @@ type Options struct {
 	Txns txn.Config
 	// Drop, unless nil, selects incoming messages to drop.
 	Drop func(m register.Message) bool
+	// DropVote does the same for the messages about votes.
+	DropVote func(kind vote.Kind) bool
 }
 
 // Hooks let the replica notify the components above it. They are set before the shards are

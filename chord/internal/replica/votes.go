@@ -79,6 +79,9 @@ func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, 
 
 // onVote passes a message from another member to the vote driver.
 func (r *Replica) onVote(from ring.Node, body []byte) {
+	if r.opts.DropVote != nil && len(body) > 0 && r.opts.DropVote(vote.Kind(body[0])) {
+		return
+	}
 	if d := r.votes.Load(); d != nil && r.core.State() != nil && r.core.InQuorum() {
 		d.onMessage(from, body)
 	}

@@ -1,0 +1,204 @@
+package chord
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
+)
+
+// openVoteRing is a ring of three in which m0 has acknowledged a transaction and stopped, while the votes of
+// m1 and m2 are still open. The transaction set x/1 and x/2 to "new".
+type openVoteRing struct {
+	nodes   []*Node
+	configs []Config
+	// stalled keeps the members from learning the outcome of a vote.
+	stalled atomic.Bool
+}
+
+func newOpenVoteRing(t *testing.T, inMemory bool) *openVoteRing {
+	t.Helper()
+	r := &openVoteRing{}
+	r.nodes = openMembers(t, 3, 3, func(_ int, cfg *Config) {
+		if cfg.Memory = inMemory; !inMemory {
+			cfg.DataDir = t.TempDir()
+		}
+		cfg.ReapAfter = time.Hour
+		cfg.dropVote = func(kind vote.Kind) bool {
+			return r.stalled.Load() && (kind == vote.MsgClose || kind == vote.MsgPosition || kind == vote.MsgRepair)
+		}
+		r.configs = append(r.configs, *cfg)
+	})
+	for _, n := range r.nodes {
+		waitReady(t, n)
+	}
+	// On a busy machine a member may miss a vote, so try until both have one.
+	eventually(t, func() bool {
+		r.stalled.Store(false)
+		_, err := r.nodes[0].Txn(within(t, testTimeout), setOps("old", "x/1", "x/2"))
+		require.NoError(t, err)
+		eventually(t, func() bool { return !slices.ContainsFunc(r.nodes, func(n *Node) bool { return hasOpenVote(t, n) }) }, "earlier votes are closed")
+		r.stalled.Store(true)
+		set := &register.Change{Data: []byte("new")}
+		batch := &register.Batch{Accesses: []register.Access{{Key: "x/1", Change: set}, {Key: "x/2", Change: set}}}
+		_, outcome, err := r.nodes[0].replica.Registers(within(t, testTimeout)).Vote(batch)
+		require.NoError(t, err)
+		return outcome == register.Done && hasOpenVote(t, r.nodes[1]) && hasOpenVote(t, r.nodes[2])
+	}, "m1 and m2 have open votes")
+	require.NoError(t, r.nodes[0].Close())
+	return r
+}
+
+func hasOpenVote(t *testing.T, n *Node) bool {
+	t.Helper()
+	votes, err := n.core.Store.Votes()
+	require.NoError(t, err)
+	return len(votes) > 0
+}
+
+// requireCommitted checks that reads at n return the transaction's values.
+func requireCommitted(t *testing.T, n *Node) {
+	t.Helper()
+	require.Equal(t, []string{"new", "new"}, []string{get(t, n, "x/1"), get(t, n, "x/2")})
+}
+
+// snapshotValues returns the values under x/ in a snapshot.
+func snapshotValues(t *testing.T, n *Node) (values []string) {
+	t.Helper()
+	require.NoError(t, n.ReadInstant(within(t, testTimeout), func(at backend.Instance) error {
+		values = nil
+		return at.Each("x/", true, func(e *backend.InstantEntry) error {
+			values = append(values, string(e.Value))
+			return nil
+		})
+	}))
+	return values
+}
+
+// TestOpenVotesHideNoAcknowledgedTransaction starts each kind of operation while the only records of an
+// acknowledged transaction are open votes.
+func TestOpenVotesHideNoAcknowledgedTransaction(t *testing.T) {
+	t.Parallel()
+	for name, check := range map[string]func(t *testing.T, n *Node){
+		"get": requireCommitted,
+		"compare-and-set": func(t *testing.T, n *Node) {
+			e, err := n.Get(within(t, testTimeout), "x/1", backend.GetOptions{Stale: true})
+			require.NoError(t, err)
+			_, err = n.Txn(within(t, testTimeout), []backend.TxnOp{{Verb: backend.VerbCAS, Key: "x/1", Index: e.ModifyIndex, Value: []byte("new")}})
+			require.Equal(t, string(e.Value) == "new", err == nil, "the index of %q gave %v", e.Value, err)
+		},
+		"list": func(t *testing.T, n *Node) {
+			res, err := n.List(within(t, testTimeout), backend.ListQuery{Prefix: "x/", Values: true})
+			require.NoError(t, err)
+			require.Equal(t, "new new", fmt.Sprintf("%s %s", res.Items[0].Entry.Value, res.Items[1].Entry.Value))
+		},
+		"snapshot": func(t *testing.T, n *Node) {
+			require.Equal(t, []string{"new", "new"}, snapshotValues(t, n))
+		},
+		"fence": func(t *testing.T, n *Node) {
+			lockAndFence(t, hostAt(t, n), "lock")
+			require.False(t, hasOpenVote(t, n), "the vote could carry an older token")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newOpenVoteRing(t, true)
+			r.stalled.Store(false)
+			check(t, r.nodes[1])
+			requireCommitted(t, r.nodes[2])
+		})
+	}
+}
+
+// TestOpenVotesSurviveRestart also checks that the status is deleted once the coordinator has returned.
+func TestOpenVotesSurviveRestart(t *testing.T) {
+	t.Parallel()
+	r := newOpenVoteRing(t, false)
+	require.NoError(t, r.nodes[1].Close())
+	require.NoError(t, r.nodes[2].Close())
+	r.stalled.Store(false)
+	var seeds []string
+	reopen := func(i int) {
+		r.configs[i].Seeds = seeds
+		r.nodes[i] = openNode(t, r.configs[i])
+		seeds = append(seeds, r.nodes[i].GossipAddr())
+	}
+	reopen(1)
+	reopen(2)
+	waitReady(t, r.nodes[1])
+	requireCommitted(t, r.nodes[1])
+	reopen(0)
+	waitReady(t, r.nodes[0])
+	awaitTxnCleanup(t, r.nodes)
+	requireCommitted(t, r.nodes[0])
+}
+
+func TestRingChangeWaitsForOpenVotes(t *testing.T) {
+	t.Parallel()
+	r := newOpenVoteRing(t, true)
+	joiner := join(t, r.nodes[1], "m3")[0]
+	eventually(t, func() bool { return r.nodes[1].core.State().Placement.Configuration().Joint() }, "the join starts")
+	r.stalled.Store(false)
+	awaitMembers(t, []*Node{r.nodes[1], r.nodes[2], joiner}, "m0", "m1", "m2", "m3")
+	cell, _, err := joiner.core.Store.Load("x/2")
+	require.NoError(t, err)
+	require.Equal(t, "new", string(cell.Value.Data))
+	requireCommitted(t, joiner)
+}
+
+func TestForcedRemovalCommitsOpenVote(t *testing.T) {
+	t.Parallel()
+	r := newOpenVoteRing(t, true)
+	survivor := r.nodes[1]
+	closeAndAwaitDead(t, survivor, r.nodes[0])
+	closeAndAwaitDead(t, survivor, r.nodes[2])
+	require.True(t, hasOpenVote(t, survivor))
+	_, err := survivor.Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0", "m2"}, Force: true, Confirm: true})
+	require.NoError(t, err)
+	awaitMembers(t, []*Node{survivor}, "m1")
+	requireCommitted(t, survivor)
+	_, err = survivor.Txn(within(t, testTimeout), setOps("later", "x/1", "x/2"))
+	require.NoError(t, err)
+}
+
+// TestSnapshotDuringVotesWithAMemberDown takes snapshots while every transaction needs a status, which in turn
+// needs both of the members that are pausing.
+func TestSnapshotDuringVotesWithAMemberDown(t *testing.T) {
+	t.Parallel()
+	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.ReapAfter = time.Hour })
+	for _, n := range nodes {
+		waitReady(t, n)
+	}
+	closeAndAwaitDead(t, nodes[0], nodes[2])
+	var stop atomic.Bool
+	const writers = 8
+	errs := make(chan error, writers)
+	var commits atomic.Int64
+	for w := range writers {
+		go func() {
+			var err error
+			for i := 0; err == nil && !stop.Load(); i++ {
+				_, err = nodes[1].Txn(t.Context(), setOps(fmt.Sprint(i), fmt.Sprintf("x/%d/a", w), fmt.Sprintf("x/%d/b", w)))
+				commits.Add(1)
+			}
+			errs <- err
+		}()
+	}
+	for range 3 {
+		before := commits.Load()
+		eventually(t, func() bool { return commits.Load() > before+2*writers }, "transactions commit")
+		for pair := range slices.Chunk(snapshotValues(t, nodes[0]), 2) {
+			require.Equal(t, []string{pair[0], pair[0]}, pair)
+		}
+	}
+	stop.Store(true)
+	for range writers {
+		require.NoError(t, <-errs)
+	}
+}
