@@ -89,8 +89,8 @@ func (s *Snapshotter) ListStream(ctx context.Context, prefix string, values bool
 // together or a key in flight cannot be decided.
 func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *ringCut) error) error {
 	for try := 1; ; try++ {
-		if plan.maxPause = s.extend(shortPause, 1); try > backupTries/2 {
-			plan.maxPause = s.extend(longPause, 1)
+		if plan.maxPause = s.extend(shortPause, pauseTrips); try > backupTries/2 {
+			plan.maxPause = s.extend(longPause, pauseTrips)
 		}
 		plan.late = try > plan.tries/2
 		started := time.Now()

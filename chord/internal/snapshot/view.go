@@ -27,6 +27,9 @@ const (
 	// trip to the farthest member, whose answer it awaits before it resumes the others.
 	shortPause = 90 * time.Millisecond
 	longPause  = 500 * time.Millisecond
+	// pauseTrips is how many round trips are added to a pause: one to pause and resume the members, and three
+	// in which the last of them closes its open votes.
+	pauseTrips = 4
 	// maxViews is how many views a member keeps at once. viewIdleTimeout is how long it keeps a view that
 	// is not being read.
 	maxViews        = 4
@@ -111,7 +114,7 @@ func (s *pauseEnv) Pause() error {
 		resumeVotes()
 		return err
 	}
-	time.AfterFunc(min(s.Most, longPause+proximity.MaxRoundTrip), s.Resume)
+	time.AfterFunc(min(s.Most, longPause+pauseTrips*proximity.MaxRoundTrip), s.Resume)
 	for _, d := range s.snapshotter.replica.Drivers() {
 		d.Pause(over)
 	}
