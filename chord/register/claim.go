@@ -24,7 +24,7 @@ type Objection uint8
 
 // The objections.
 const (
-	// KeyHeld means that another open vote is in the way.
+	// KeyHeld means that another open vote is in the way, or that it is a proposer's turn to write the key.
 	KeyHeld Objection = 1 + iota
 	// BaseDiffers means that the owner has another cell, or that the session is not live there.
 	BaseDiffers
@@ -43,7 +43,7 @@ func (s *Shard) Peek(key string) (Cell, bool) {
 	return cell, ok
 }
 
-// HeldAgainst reports whether Check would object to c with KeyHeld.
+// HeldAgainst reports whether an open vote is in the way of c.
 func (s *Shard) HeldAgainst(c *Claim) bool {
 	return s.held.byKey[c.Key].conflicts(c) && holds(ruleVoteConflict)
 }
@@ -54,7 +54,7 @@ func (s *Shard) Check(now Now, ballot Ballot, c *Claim, have *Cell) Objection {
 	switch {
 	case !s.Observe(now, ballot.Time), ballot.Time+ticks(s.cfg.MaxDrift) < now.Wall:
 		return BallotRejected
-	case s.HeldAgainst(c):
+	case s.HeldAgainst(c), c.Value != nil && s.yields(c.Key, have.Accepted):
 		return KeyHeld
 	case c.Session && !have.Value.IsLiveSession() && holds(ruleVoteSession):
 		return BaseDiffers

@@ -1,6 +1,10 @@
 package register
 
-import "github.com/chord-plugin/chord-plugin/chord/ring"
+import (
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
 
 // This file holds the keys of open votes; internal/protocol/vote has the protocol. While a member's vote
 // for a transaction is open, the transaction may already have committed. Whatever would reveal or replace
@@ -14,18 +18,49 @@ import "github.com/chord-plugin/chord-plugin/chord/ring"
 // maxHeldBytes limits the data of the requests that wait for the votes of one shard.
 const maxHeldBytes = 32 << 20
 
+// maxYielded limits the keys of one shard on which votes yield to a proposer.
+const maxYielded = 1024
+
 // hold counts the open votes on one key.
 type hold struct {
 	writers, readers, sessions int
 	// waiting holds the requests to repeat when the last of those votes closes, and bytes their size.
 	waiting []func()
 	bytes   int
+	// proposed is set if an Accept or an offer is among them.
+	proposed bool
 }
 
 // holdTable holds the keys of a shard's open votes.
 type holdTable struct {
 	byKey          map[string]*hold
 	waiting, bytes int // totals of all holds
+	yielded        map[string]yield
+}
+
+// yield records that a proposer has lost a round to a vote. A vote needs one round trip and always has the
+// newest ballot, so a series of votes on the key would preempt every further round too. The owner therefore
+// refuses to vote on writes to the key until it accepts another cell, or the proposer has had time to retry.
+type yield struct {
+	cell  Ballot // of the vote
+	until time.Duration
+}
+
+// yieldKey starts a yield, unless the cell that a vote has just stored at ballot has been replaced already.
+func (s *Shard) yieldKey(key string, ballot Ballot) {
+	if s.pending[key].cell.Accepted != ballot {
+		return
+	}
+	if s.held.yielded == nil || len(s.held.yielded) >= maxYielded {
+		s.held.yielded = map[string]yield{}
+	}
+	s.held.yielded[key] = yield{ballot, s.now.Mono + s.cfg.Attempt}
+}
+
+// yields reports whether votes must not write key, whose cell has the ballot accepted.
+func (s *Shard) yields(key string, accepted Ballot) bool {
+	y, ok := s.held.yielded[key]
+	return ok && y.cell == accepted && s.now.Mono < y.until
 }
 
 // count returns the counter that a claim belongs to.
@@ -91,6 +126,7 @@ func (s *Shard) parkAccept(from ring.Node, m *Message) bool {
 	if !s.blocksCell(m.Key, &m.Cell.Value) {
 		return false
 	}
+	s.held.byKey[m.Key].proposed = true
 	s.parkMessage(from, m)
 	return true
 }
@@ -160,6 +196,9 @@ func (s *Shard) Release(now Now, ballot Ballot, c *Claim, committed bool) {
 	s.held.waiting, s.held.bytes = s.held.waiting-len(h.waiting), s.held.bytes-h.bytes
 	for _, retry := range h.waiting {
 		retry()
+	}
+	if h.proposed && committed && c.Value != nil {
+		s.yieldKey(c.Key, ballot)
 	}
 	s.drain()
 }
