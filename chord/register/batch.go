@@ -13,7 +13,7 @@ const (
 // Batch is a small transaction in the form in which members vote on it. It takes effect only if all of its
 // conditions hold at one instant.
 type Batch struct {
-	// Accesses are sorted by key, without duplicates. At least one of them has a Change.
+	// Accesses are sorted by key, without duplicates or empty keys. At least one of them has a Change.
 	Accesses []Access
 	// Sessions lists the sessions that must be live, sorted and without duplicates. It must include the
 	// holder of each accessed key. A renewal of these sessions does not conflict with the batch.
@@ -43,7 +43,7 @@ func (b *Batch) Valid() bool {
 	for i := range b.Accesses {
 		a := &b.Accesses[i]
 		size += len(a.Key)
-		if i > 0 && a.Key <= b.Accesses[i-1].Key {
+		if a.Key == "" || i > 0 && a.Key <= b.Accesses[i-1].Key {
 			return false
 		}
 		if a.Change != nil {
