@@ -70,6 +70,7 @@ type Member struct {
 	count uint64 // votes opened so far
 
 	waiting  map[string][]*Request // by the key whose hold they wait for
+	waiters  int                   // requests in waiting
 	cleanups map[register.Ballot]*cleanup
 	barriers []*barrier
 	// suspensions counts the calls of Suspend that have not resumed, and draining holds those that still

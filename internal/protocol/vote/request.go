@@ -74,6 +74,9 @@ func (m *Member) Cancel(r *Request) {
 	}
 }
 
+// maxWaiting limits the requests that wait for this member's votes or for the end of a suspension.
+const maxWaiting = MaxOpen
+
 // resumption is the key in Member.waiting of the requests that wait for the end of a suspension.
 const resumption = ""
 
@@ -195,6 +198,11 @@ func (m *Member) bundle(r *Request, shards []*register.Shard, cells []register.C
 // wait queues a request until this member's votes on key have closed. Votes of other coordinators may hold
 // the key forever, so the wait is bounded.
 func (m *Member) wait(r *Request, key string) {
+	if m.waiters >= maxWaiting {
+		r.end(register.NoQuorum, nil)
+		return
+	}
+	m.waiters++
 	if r.deadline == 0 {
 		r.deadline = m.now() + m.patience()
 	}
@@ -208,6 +216,7 @@ func (m *Member) wake(keys ...string) {
 		queue := m.waiting[key]
 		delete(m.waiting, key)
 		for i, r := range queue {
+			m.waiters--
 			if m.start(r); len(m.waiting[key]) > 0 {
 				m.waiting[key] = append(m.waiting[key], queue[i+1:]...)
 				break
@@ -224,6 +233,9 @@ func (m *Member) expireRequests(now time.Duration) {
 				r.end(register.Held, nil)
 			} else {
 				m.wakeAt(r.deadline)
+			}
+			if r.ended {
+				m.waiters--
 			}
 			return r.ended
 		})

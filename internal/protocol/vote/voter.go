@@ -115,8 +115,13 @@ func (m *Member) preempt(s *register.Shard, msg *Message) bool {
 
 // close ends a vote with its outcome. Unless synced is nil, it is called once that is durable.
 func (m *Member) close(v *vote, committed bool, synced func()) {
-	v.closed = true
 	shards, now := m.env.Lock(v.keys), m.env.Now()
+	if slices.ContainsFunc(shards, func(s *register.Shard) bool { return s.Err() != nil }) {
+		// A stopped shard cannot store its cells, so the vote must still be there after the restart.
+		m.env.Unlock(Write{}, nil)
+		return
+	}
+	v.closed = true
 	for i, s := range shards {
 		s.Release(now, v.ballot, &v.Claims[i], committed)
 	}
