@@ -132,7 +132,7 @@ func (w *world) verdict() error {
 		return fmt.Errorf("a call never returns:%s", &w.history)
 	}
 	for _, n := range w.members() {
-		if n.Open() > 0 || len(n.storedVotes) > 0 || n.bytes != 0 || len(n.waiting) > 0 || len(n.cleanups) > 0 {
+		if n.Open() > 0 || len(n.storedVotes) > 0 || n.bytes != 0 || len(n.waiting) > 0 || n.waiters != 0 || len(n.cleanups) > 0 {
 			return fmt.Errorf("%s is never done with its votes:%s", n.name, &w.history)
 		}
 	}

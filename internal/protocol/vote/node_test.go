@@ -18,6 +18,8 @@ const (
 	// The keys of world.key are spread over the first keyShards shards. All other keys share the last one.
 	keyShards = 3
 	numShards = keyShards + 1
+	// maxPromises is low, so that promises are evicted.
+	maxPromises = 8
 	// statusTimeout limits the operations on a status.
 	statusTimeout = 5 * time.Second
 )
@@ -29,12 +31,11 @@ type node struct {
 	id   ring.ID
 	self ring.Node
 
-	config  register.Config // the limits of its shards, from the next start
-	skew    time.Duration   // of its wall clock
-	stalled bool            // its disk does not sync
-	full    bool            // its disk has no capacity
-	down    bool            // the others believe that it does not respond
-	lost    bool            // it never runs again
+	skew    time.Duration // of its wall clock
+	stalled bool          // its disk does not sync
+	full    bool          // its disk has no capacity
+	down    bool          // the others believe that it does not respond
+	lost    bool          // it never runs again
 
 	// The durable state.
 	entered     *ring.Configuration
@@ -72,10 +73,9 @@ func (n *node) restart() {
 	n.process = &process{callers: map[uint64]func(register.Result){}}
 	placement := ring.NewPlacement(n.entered)
 	for i := range n.shards {
-		cfg := n.config
-		cfg.Self, cfg.Cells, cfg.Mark, cfg.Fences = n.self, n, n.marks[i], n.fences
-		cfg.Rand = rand.New(rand.NewPCG(n.w.random.Uint64(), 0))
-		n.shards[i] = register.NewShard(cfg, placement)
+		n.shards[i] = register.NewShard(register.Config{
+			Self: n.self, Cells: n, Mark: n.marks[i], Fences: n.fences, MaxPromises: maxPromises, Rand: rand.New(rand.NewPCG(n.w.random.Uint64(), 0)),
+		}, placement)
 	}
 	var stored [][]byte
 	for _, ballot := range slices.SortedFunc(maps.Keys(n.storedVotes), register.Ballot.Compare) {
@@ -250,12 +250,16 @@ func (n *node) timeOut() {
 // enter moves the node through the configurations that it has missed.
 func (n *node) enter() {
 	for _, conf := range n.w.confs[n.entered.Epoch:] {
-		n.entered = conf
-		placement := ring.NewPlacement(conf)
-		n.eachShard(func(s *register.Shard) { s.Reconfigure(n.Now(), placement) })
+		n.enterShards(conf)
 		n.Reconfigure(conf)
 		n.work()
 	}
+}
+
+func (n *node) enterShards(conf *ring.Configuration) {
+	n.entered = conf
+	placement := ring.NewPlacement(conf)
+	n.eachShard(func(s *register.Shard) { s.Reconfigure(n.Now(), placement) })
 }
 
 // adopt copies the cell of key from another node, as anti-entropy and ring changes do.

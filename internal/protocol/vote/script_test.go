@@ -1,6 +1,7 @@
 package vote
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -262,8 +263,8 @@ var scripts = []script{
 		w.lose(w.B, w.A, client)
 		// A never had the key. Evicted promises raise its floor, so the others may forget the tombstone.
 		w.now += time.Second
-		for i := range 5000 {
-			w.A.shard(k).Preempt(w.A.Now(), string(rune(i)), register.Ballot{Time: w.A.Now().Wall, Node: w.A.self})
+		for i := range maxPromises + 1 {
+			w.A.shard(k).Preempt(w.A.Now(), fmt.Sprint("other", i), register.Ballot{Time: w.A.Now().Wall, Node: w.A.self})
 		}
 		w.A.dispatch(diskBatch{})
 		w.forget(k, w.B, w.C)
