@@ -54,7 +54,7 @@ func (s *Shard) Check(now Now, ballot Ballot, c *Claim, have *Cell) Objection {
 	switch {
 	case !s.Observe(now, ballot.Time), ballot.Time+ticks(s.cfg.MaxDrift) < now.Wall:
 		return BallotRejected
-	case s.HeldAgainst(c), c.Value != nil && s.yields(c.Key, have.Accepted):
+	case s.HeldAgainst(c), c.Value != nil && s.isYielded(c.Key, have.Accepted):
 		return KeyHeld
 	case c.Session && !have.Value.IsLiveSession() && holds(ruleVoteSession):
 		return BaseDiffers

@@ -57,8 +57,8 @@ func (s *Shard) yieldKey(key string, ballot Ballot) {
 	s.held.yielded[key] = yield{ballot, s.now.Mono + s.cfg.Attempt}
 }
 
-// yields reports whether votes must not write key, whose cell has the ballot accepted.
-func (s *Shard) yields(key string, accepted Ballot) bool {
+// isYielded reports whether votes must not write key, whose cell has the ballot accepted.
+func (s *Shard) isYielded(key string, accepted Ballot) bool {
 	y, ok := s.held.yielded[key]
 	return ok && y.cell == accepted && s.now.Mono < y.until
 }
