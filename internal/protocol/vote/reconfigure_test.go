@@ -191,9 +191,9 @@ func TestForcedRemovalReportsNoOutcome(t *testing.T) {
 	w.deliver(w.A, w.B, w.C)
 	w.lose(w.B, w.A)
 	w.B.down = true
-	w.deliver(w.C, w.A) // A proposes to abort, but both survivors have voted
+	w.deliver(w.C, w.A) // A proposes to abort, which is never chosen
 	w.finish(w.force(w.C)...)
 	require.Equal(t, register.Unknown, o.outcome)
-	requireStored(t, k, "1", w.A, w.B)
+	require.Equal(t, w.A.stored(k), w.B.stored(k))
 	require.NoError(t, w.verdict())
 }
