@@ -37,9 +37,10 @@
 //     and calls Propose through replica.Registers (replica/registers.go).
 //  4. Propose checks the disk, waits while a listing has paused writes, and submits the change to the key's
 //     register.Shard.
-//  5. The shard forwards the change to the key's proposer, which is usually its first owner
-//     (register/forward.go). The proposer runs a prepare round, unless it holds a promise from the previous
-//     write, and then an accept round (register/proposer.go).
+//  5. The shard proposes the change itself if this node owns the key and no other node is writing it, and
+//     otherwise forwards it (register/route.go). The proposer collects promises, unless it holds them from
+//     the previous write, and sends the value (register/proposer.go). Often one round trip does both
+//     (register/offer.go).
 //  6. A shard does no I/O. After each input, its Driver (replica/driver.go) passes the shard's writes to
 //     store.Store.Commit and its messages to mesh.Mesh.Send.
 //  7. At each owner, onRegister (replica/shards.go) feeds the message to the shard, which acknowledges an

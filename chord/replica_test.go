@@ -105,21 +105,12 @@ func TestUnencodableChangeFailsOnlyItsCaller(t *testing.T) {
 // the key is lost.
 func TestPopWithoutItsProposer(t *testing.T) {
 	t.Parallel()
-	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) {
-		cfg.dropMessage = func(m register.Message) bool { return m.Kind == register.MsgResult && m.Key == "k" }
+	first := openRing(t, 3)[0]
+	other := openNode(t, Config{ // a client, because an owner proposes by itself
+		Name: "client", Role: RoleClient, Seeds: []string{first.GossipAddr()},
+		dropMessage: func(m register.Message) bool { return m.Kind == register.MsgResult && m.Key == "k" },
 	})
-	for _, n := range nodes {
-		waitReady(t, n)
-	}
-	owners := nodes[0].core.State().Placement.Group("k")
-	var first, other *Node
-	for _, n := range nodes {
-		if owners.Index(n.core.ID.Node()) == 0 {
-			first = n
-		} else {
-			other = n
-		}
-	}
+	waitReady(t, other)
 	put(t, first, "k", "v")
 	e, err := other.Pop(within(t, testTimeout), "k")
 	require.NoError(t, err)

@@ -5,7 +5,7 @@ import (
 )
 
 // This file holds the acceptor: the table of promises, and the handlers with which an owner
-// answers Prepare, Accept and Read.
+// answers Prepare, Accept and Read. offer.go has the handler for Offer.
 
 // acceptor keeps the promises of one shard. Accepted values are stored in cells. The table of promises is
 // bounded, and evicting a promise raises the floor.
@@ -24,22 +24,8 @@ type acceptor struct {
 	max int
 	// explicit holds the promises by key, and order lists them from oldest to newest. An entry of order is
 	// ignored if its ballot is no longer the key's promise.
-	explicit map[string]promise
+	explicit map[string]Ballot
 	order    []promiseEntry
-}
-
-// promise is an owner's explicit promise for a key.
-type promise struct {
-	Ballot
-	// shared is set if several nodes have proposed since the key was last idle.
-	shared bool
-}
-
-func (p promise) idle(at uint64) bool { return p.Time+ticks(idleAfter) <= at }
-
-// replacedBy returns the promise of b that replaces p.
-func (p promise) replacedBy(b Ballot) promise {
-	return promise{b, !p.idle(b.Time) && (p.shared || p.Node != b.Node)}
 }
 
 type promiseEntry struct {
@@ -48,7 +34,7 @@ type promiseEntry struct {
 }
 
 func newAcceptor(mark Mark, max int) acceptor {
-	a := acceptor{max: max, explicit: map[string]promise{}}
+	a := acceptor{max: max, explicit: map[string]Ballot{}}
 	if mark.HighWater > 0 && holds(ruleAmnesia) {
 		a.floor = ceiling(mark.HighWater)
 		a.forgot = a.floor // anything up to the mark may have been forgotten
@@ -57,7 +43,7 @@ func newAcceptor(mark Mark, max int) acceptor {
 }
 
 func (a *acceptor) promised(key string, accepted Ballot) Ballot {
-	p := maxBallot(a.floor, a.explicit[key].Ballot)
+	p := maxBallot(a.floor, a.explicit[key])
 	if holds(ruleAcceptedPromises) {
 		p = maxBallot(p, accepted)
 	}
@@ -90,19 +76,19 @@ func (a *acceptor) accept(key string, b, accepted, next Ballot) (promised Ballot
 // accepted at or above b.
 func (a *acceptor) isLatestPromise(key string, b Ballot) bool {
 	p, ok := a.explicit[key]
-	return ok && p.Ballot == b
+	return ok && p == b
 }
 
 // noteAccepted records that a cell was accepted at b, possibly without an Accept message. It discards an
 // explicit promise up to b, which is now redundant.
 func (a *acceptor) noteAccepted(key string, b Ballot) {
-	if p, ok := a.explicit[key]; ok && !b.Less(p.Ballot) {
+	if p, ok := a.explicit[key]; ok && !b.Less(p) {
 		delete(a.explicit, key)
 	}
 }
 
 func (a *acceptor) promise(key string, b Ballot) {
-	a.explicit[key] = a.explicit[key].replacedBy(b)
+	a.explicit[key] = b
 	a.top = maxBallot(a.top, b)
 	a.order = append(a.order, promiseEntry{key, b})
 	a.evict()
@@ -129,7 +115,7 @@ func (a *acceptor) evict() {
 	for len(a.explicit) > a.max {
 		oldest := a.order[0]
 		a.order = a.order[1:]
-		if a.explicit[oldest.key].Ballot != oldest.ballot {
+		if a.explicit[oldest.key] != oldest.ballot {
 			continue
 		}
 		delete(a.explicit, oldest.key)
@@ -140,7 +126,7 @@ func (a *acceptor) evict() {
 	if len(a.order) > 2*a.max+16 {
 		live := make([]promiseEntry, 0, len(a.explicit))
 		for _, p := range a.order {
-			if a.explicit[p.key].Ballot == p.ballot {
+			if a.explicit[p.key] == p.ballot {
 				live = append(live, p)
 			}
 		}
@@ -178,7 +164,7 @@ func (s *Shard) onPrepare(from ring.Node, m *Message) {
 	if !s.owns(m.Key) || s.parkPrepare(from, m) {
 		return
 	}
-	if m.Ballot.Time > s.durableMark {
+	if m.Ballot.Time > s.durableMark && holds(rulePromiseMark) {
 		// The durable mark must cover the promise before another node learns of it.
 		if len(s.parked) >= s.cfg.MaxWaiting {
 			return // the disk is stalled; the proposer will retry
@@ -201,11 +187,15 @@ func (s *Shard) onPrepare(from ring.Node, m *Message) {
 		s.send(from, Message{Kind: MsgRefuse, Key: m.Key, Round: m.Round, Ballot: promised})
 		return
 	}
+	s.observePrepare(from, m.Key)
 	promise := Message{Kind: MsgPromise, Key: m.Key, Round: m.Round, Ballot: m.Ballot, Cell: cell}
 	if cell.IsZero() || len(cell.Value.Tags) > 0 {
 		promise.Forgot = s.acceptor.forgot
 	}
 	promise.Fences = s.fences.forPromise(&cell.Value)
+	if !holds(rulePromiseSynced) {
+		seq = 0
+	}
 	s.sendAfter(seq, from, promise)
 }
 
@@ -216,15 +206,21 @@ func (s *Shard) onAccept(from ring.Node, m *Message) {
 	if from != s.cfg.Self {
 		s.observeProposal(m.Key, &m.Cell.Value)
 	}
-	b := m.Cell.Accepted
 	var accepted Ballot
-	if !s.acceptor.isLatestPromise(m.Key, b) { // otherwise the cell need not be loaded
+	if !s.acceptor.isLatestPromise(m.Key, m.Cell.Accepted) { // otherwise the cell need not be loaded
 		cell, _, ok := s.load(m.Key)
 		if !ok {
 			return
 		}
 		accepted = cell.Accepted
 	}
+	s.acceptCell(from, m, accepted)
+}
+
+// acceptCell accepts the cell of an Accept or an Offer, unless a fence or a promise forbids it. accepted is
+// the ballot of this owner's cell.
+func (s *Shard) acceptCell(from ring.Node, m *Message, accepted Ballot) {
+	b := m.Cell.Accepted
 	if t, by, refused := s.fences.refuses(&m.Cell.Value, from); refused {
 		s.ready.Refused = append(s.ready.Refused, Refusal{Key: m.Key, From: from, Fence: t.Fence, InForce: by.InForce()})
 		s.send(from, Message{Kind: MsgRefuse, Key: m.Key, Round: m.Round, Fences: []FenceEntry{by}})

@@ -14,7 +14,8 @@ type Cells interface {
 	Load(key string) (Cell, error)
 }
 
-// Config configures a Shard. Numeric fields that are zero take their defaults.
+// Config configures a Shard. Numeric fields that are zero take their defaults. The timeouts grow with
+// the distance between the members; see Shard.SetRoundTrips.
 type Config struct {
 	// Self is this node.
 	Self ring.Node

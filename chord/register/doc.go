@@ -13,9 +13,10 @@
 // # Where to start
 //
 // A write starts at Shard.Submit in op.go. proposer.go follows it from the key's queue through the prepare
-// and accept phases to the reply to the caller. forward.go chooses the proposer and forwards the change
-// if that is another node. acceptor.go holds the owners' side, and change.go the change functions. A read
-// starts at Shard.Read in read.go, and asks the nearest owners first (distance.go).
+// and accept phases to the reply to the caller. route.go chooses the proposer, and forward.go forwards
+// the change if that is another node. offer.go merges the two phases into one round trip. acceptor.go holds
+// the owners' side, and change.go the change functions. A read starts at Shard.Read in read.go, and asks the
+// nearest owners first (distance.go).
 //
 // A change is indeterminate if it may have been accepted, but no quorum has acknowledged it. lineage.go
 // resolves such changes.

@@ -7,76 +7,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// Any node may propose a change, but concurrent proposers preempt each other's rounds and leave changes
-// indeterminate. All nodes therefore choose the same proposer: the first owner of the key that is
-// responsive.
-//
-// A caller that writes with a fence holds a lock, and is most likely the key's only writer. If its node is
-// an owner, that node proposes by itself, which saves the round trip to the primary. The other owners
-// notice this from their promises and forward their changes to it. Nodes that are not owners cannot notice
-// it, so the primary passes their reads on and proposes their writes. The key then has had two proposers,
-// and returns to the primary until it becomes idle.
-
-// maxForwards is the number of times that an operation is forwarded before its origin proposes it itself.
-const maxForwards = 3
-
-// idleAfter is the time without a proposal after which a key counts as idle.
-const idleAfter = 10 * time.Second
-
-// proposer returns the node that should propose an operation, which may be this node.
-func (s *Shard) proposer(o *op) ring.Node {
-	self := s.cfg.Self
-	if o.force || o.byOld { // a Forward cannot carry these options
-		return self
-	}
-	if o.origin != 0 && o.change.writes() { // the window was granted to this node alone
-		return self
-	}
-	g := s.placement.Group(o.key)
-	// If no quorum seems reachable, no other node can do better, and a failed Prepare from this node leaves
-	// nothing indeterminate.
-	if o.indeterminate || o.forwards >= maxForwards || !s.quorumUsable(&g) {
-		return self
-	}
-	if o.origin != 0 && g.Owner(0) != self { // or a read could be forwarded in a loop
-		return self
-	}
-	if sole := s.soleProposer(o); g.Index(self) >= 0 && g.Index(sole) >= 0 && s.usable(sole) && !s.inSilentZone(sole) {
-		return sole
-	}
-	if o.origin != 0 {
-		return self
-	}
-	for _, owner := range g.Owners() {
-		if s.usable(owner) && !s.inSilentZone(owner) {
-			return owner
-		}
-	}
-	for _, owner := range g.Owners() {
-		if s.usable(owner) {
-			return owner
-		}
-	}
-	return self
-}
-
-// soleProposer returns the only node that has proposed for the operation's key since it was last idle, as
-// far as this owner knows. For a fenced change to an idle key it returns this node. It returns 0 if there
-// is no sole proposer.
-func (s *Shard) soleProposer(o *op) ring.Node {
-	if len(s.fences) == 0 {
-		return 0 // no caller uses fences
-	}
-	switch p := s.acceptor.explicit[o.key]; {
-	case p.idle(s.now.Wall) && len(o.change.Fences) > 0:
-		return s.cfg.Self
-	case p.idle(s.now.Wall) || p.shared:
-		return 0
-	default:
-		return p.Node
-	}
-}
-
 // Forwarding hands an operation from its origin to the key's proposer, which keeps all changes to the key
 // in one queue. A delayed proposer must never apply an operation that the origin has already resolved by
 // itself. Clocks cannot guarantee that, but ballots can. The proposer may use only ballots up to
@@ -86,20 +16,30 @@ func (s *Shard) soleProposer(o *op) ring.Node {
 
 // forward sends o to an owner and starts the timeout for its reply.
 func (s *Shard) forward(o *op, to ring.Node) {
-	o.to, o.forward, o.began = to, s.nextNumber(), s.now.Mono
-	o.forwards++
-	if o.change.writes() && o.forwards > 1 {
-		// Open a new window, which needs a new ID. The previous proposer never used the old one.
-		ts, ok := s.issue(1, func() { s.enqueue(o) })
-		if !ok {
-			o.forward = 0
-			return
-		}
-		o.id = OpID{Time: ts, Node: s.cfg.Self}
+	if o.change.writes() && o.forwards > 0 {
+		s.forwardAnew(o, to)
+		return
 	}
+	o.forwards++
+	s.sendForward(o, to)
+}
+
+// forwardAnew is forward for a change whose ID may be too old to leave a window. It assigns a new ID, so no
+// owner may ever accept the change under the old one.
+func (s *Shard) forwardAnew(o *op, to ring.Node) {
+	o.forwards++
+	if ts, ok := s.issue(1, func() { s.enqueue(o) }); ok {
+		o.id, o.observations = OpID{Time: ts, Node: s.cfg.Self}, nil
+		s.sendForward(o, to)
+	}
+}
+
+func (s *Shard) sendForward(o *op, to ring.Node) {
+	o.to, o.forward, o.began = to, s.nextNumber(), s.now.Mono
 	var until uint64
 	if o.change.writes() {
 		until = o.id.Time + ticks(s.window(&o.change))
+		s.forwarded[o.key] = append(s.forwarded[o.key], o)
 	}
 	o.until = until
 	var timeout time.Duration
@@ -128,7 +68,7 @@ func (s *Shard) forwardTimeout(o *op) time.Duration {
 	if o.change.Kind == Pop {
 		minTimeout *= popTimeoutFactor
 	}
-	timeout := min(max(4*s.forwardLatency, minTimeout), s.cfg.ForwardMax)
+	timeout := min(max(4*s.forwardLatency, s.contendedTime(), minTimeout), s.cfg.ForwardMax)
 	if o.expiry.index != 0 {
 		timeout = min(timeout, max((o.expiry.at-s.now.Mono)/3, minTimeout))
 	}
@@ -136,7 +76,9 @@ func (s *Shard) forwardTimeout(o *op) time.Duration {
 }
 
 // window returns how long another proposer may take for a change; see Config.Window.
-func (s *Shard) window(c *Change) time.Duration { return s.cfg.Window + transferTime(c) }
+func (s *Shard) window(c *Change) time.Duration {
+	return max(s.cfg.Window, min(s.contendedTime(), s.cfg.ForwardMax, s.cfg.MaxDrift/2)) + transferTime(c)
+}
 
 // transferTime returns the time allowed for the data of a change to reach another proposer, and from there
 // the owners.
@@ -202,10 +144,16 @@ func (s *Shard) forwardFailed(number uint64, delivered bool) {
 	own()
 }
 
+// takeBack stops waiting for the reply to the outstanding Forward of o.
 func (s *Shard) takeBack(o *op) {
 	delete(s.forwards, o.forward)
 	s.timers.stop(&o.waiting)
 	o.forward = 0
+	if others := slices.DeleteFunc(s.forwarded[o.key], func(other *op) bool { return other == o }); len(others) > 0 {
+		s.forwarded[o.key] = others
+	} else {
+		delete(s.forwarded, o.key)
+	}
 }
 
 // passWindow advances the clock past a window that was granted to another node.

@@ -142,7 +142,7 @@ func anyIntent(t *rapid.T) *Intent {
 // anyMessage draws a message with the fields of its kind set.
 func anyMessage(t *rapid.T) Message {
 	m := Message{
-		Kind: MessageKind(rapid.IntRange(int(MsgPrepare), int(MsgDrift)).Draw(t, "kind")),
+		Kind: MessageKind(rapid.IntRange(int(MsgPrepare), int(MsgDecline)).Draw(t, "kind")),
 		Key:  rapid.SampledFrom([]string{"", "k", "other"}).Draw(t, "key"), Epoch: rapid.Uint64().Draw(t, "epoch"),
 		Round: rapid.Uint64().Draw(t, "round"), Time: anyTime(t),
 	}
@@ -162,6 +162,11 @@ func anyMessage(t *rapid.T) Message {
 	case MsgAccept:
 		m.Next, m.Cell = anyBallot(t), anyCell(t)
 		m.Ballot = m.Cell.Accepted
+	case MsgOffer:
+		m.Base, m.Forgot, m.Next, m.Cell = anyBallot(t), anyBallot(t), anyBallot(t), anyCell(t)
+		m.Ballot = m.Cell.Accepted
+	case MsgDecline:
+		m.Ballot, m.Forgot = anyBallot(t), anyBallot(t)
 	case MsgRead:
 		m.Digest = rapid.Bool().Draw(t, "digest")
 	case MsgCell:

@@ -63,28 +63,48 @@ type observation struct {
 // the newest values may never be built on.
 const maxObservations = 8
 
-// observeProposal shows a value that another node proposes to the local operations that are in a round or
-// indeterminate. They can then track a key that changes more often than its lineage records.
+// observeProposal shows a value that another node proposes to the local operations that are forwarded, in
+// a round or indeterminate. They can then track a key that changes more often than its lineage records.
 func (s *Shard) observeProposal(key string, v *Value) {
+	for _, o := range s.forwarded[key] {
+		o.observe(v, true)
+	}
 	q := s.queues[key]
 	if q == nil {
 		return
 	}
+	q.contended = true
 	for _, o := range q.ops {
 		if o.indeterminate {
 			o.observe(v, true)
 		}
 	}
 	if r := q.round; r != nil {
+		r.observeOwnValue()
 		for _, o := range r.ops {
 			o.observe(v, o.indeterminate || r.phase == phaseAccept)
 		}
 	}
 }
 
+// observeOwnValue shows the value that a round has proposed to its operations. A value that is built on it
+// lists only the last of a large batch. Rounds that succeed undisturbed skip this work.
+func (r *round) observeOwnValue() {
+	if r.phase != phaseAccept || r.observed {
+		return
+	}
+	r.observed = true
+	for _, o := range r.ops {
+		o.observe(&r.value, true)
+	}
+}
+
 // observe records the fate of o according to v. If o has not been sent, it cannot be in any value that a
 // round at this node can find, because an origin that has taken it back uses ballots above the window.
 func (o *op) observe(v *Value, sent bool) {
+	if slices.ContainsFunc(o.observations, func(s observation) bool { return s.write == v.Write() }) {
+		return
+	}
 	f, at := fateNotApplied, Ballot{}
 	if sent {
 		f, at = v.fateOf(o)

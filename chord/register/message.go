@@ -22,8 +22,8 @@ const (
 	MsgAccept
 	// MsgAccepted reports that the cell at Ballot is durable, and that Next is promised unless it is zero.
 	MsgAccepted
-	// MsgRefuse rejects a Prepare or an Accept. Either Ballot is the current promise, or Fences holds the
-	// entry that outdates the value's tags.
+	// MsgRefuse rejects a Prepare, an Accept or an Offer. Either Ballot is the current promise, or Fences
+	// holds the entry that outdates the value's tags.
 	MsgRefuse
 	// MsgRead requests the accepted cell, or only its ballot if Digest is set.
 	MsgRead
@@ -41,12 +41,19 @@ const (
 	MsgStale
 	// MsgDrift reports that the requester's clock is too far ahead.
 	MsgDrift
+	// MsgOffer is an Accept whose ballot lacks only the receiver's promise. The other promises reported the
+	// cell accepted at Base or, if Base is zero, no cell. The value's lineage then begins at Forgot. Like an
+	// Accept, an Offer is sent at most once. It requires ring level 3.
+	MsgOffer
+	// MsgDecline rejects the Offer at Ballot, because the acceptor holds another cell or has forgotten more.
+	// It includes Forgot.
+	MsgDecline
 )
 
 var messageNames = [...]string{
 	MsgPrepare: "prepare", MsgPromise: "promise", MsgAccept: "accept", MsgAccepted: "accepted", MsgRefuse: "refuse",
 	MsgRead: "read", MsgCell: "cell", MsgForward: "forward", MsgResult: "result", MsgExpired: "expired",
-	MsgStale: "stale", MsgDrift: "drift",
+	MsgStale: "stale", MsgDrift: "drift", MsgOffer: "offer", MsgDecline: "decline",
 }
 
 func (k MessageKind) String() string {
@@ -70,6 +77,8 @@ type Message struct {
 	Ballot Ballot
 	// Next is the ballot to promise along with an Accept; see MsgAccept.
 	Next Ballot
+	// Base is the ballot of the cell that an offered value is built on; see MsgOffer.
+	Base Ballot
 	// Digest means that the cell's value is omitted.
 	Digest bool
 	// Cell is the accepted or proposed cell.
@@ -93,7 +102,7 @@ type Message struct {
 
 // Writes reports whether the message asks its receiver to make something durable.
 func (m *Message) Writes() bool {
-	return m.Kind == MsgPrepare || m.Kind == MsgAccept || m.Kind == MsgForward
+	return m.Kind == MsgPrepare || m.Kind == MsgAccept || m.Kind == MsgOffer || m.Kind == MsgForward
 }
 
 // Size returns the approximate number of data bytes in the message.

@@ -38,6 +38,15 @@ func AppendMessage(dst []byte, m *Message) []byte {
 		dst = appendBallot(dst, m.Next)
 		dst = appendBallot(dst, m.Cell.Accepted)
 		dst = appendValue(dst, &m.Cell.Value)
+	case MsgOffer:
+		dst = appendBallot(dst, m.Base)
+		dst = appendBallot(dst, m.Forgot)
+		dst = appendBallot(dst, m.Next)
+		dst = appendBallot(dst, m.Cell.Accepted)
+		dst = appendValue(dst, &m.Cell.Value)
+	case MsgDecline:
+		dst = appendBallot(dst, m.Ballot)
+		dst = appendBallot(dst, m.Forgot)
 	case MsgRead:
 		dst = appendBool(dst, m.Digest)
 	case MsgCell:
@@ -97,6 +106,15 @@ func DecodeMessage(b []byte) (Message, error) {
 		m.Next = d.ballot()
 		d.cell(&m.Cell)
 		m.Ballot = m.Cell.Accepted
+	case MsgOffer:
+		m.Base = d.ballot()
+		m.Forgot = d.ballot()
+		m.Next = d.ballot()
+		d.cell(&m.Cell)
+		m.Ballot = m.Cell.Accepted
+	case MsgDecline:
+		m.Ballot = d.ballot()
+		m.Forgot = d.ballot()
 	case MsgRead:
 		m.Digest = d.bool()
 	case MsgCell:

@@ -72,7 +72,7 @@ func TestEncodeUnknownKindPanics(t *testing.T) {
 
 func FuzzDecodeMessage(all *testing.F) {
 	f := fuzzseed.Of(all)
-	for kind := MsgPrepare; kind <= MsgDrift; kind++ {
+	for kind := MsgPrepare; kind <= MsgDecline; kind++ {
 		m := Message{Kind: kind, Key: "k", Epoch: 1, Round: 1 << 60, Time: 5, Ballot: Ballot{4, 1}, Next: Ballot{5, 1}}
 		m.Cell = Cell{Accepted: Ballot{4, 1}, Value: Value{Live: true, Data: []byte("v"), Lineage: []Past{{Ballot{3, 1}, Ballot{2, 1}}, {}}}}
 		m.Op, m.Until, m.Timeout, m.Change = Ballot{2, 1}, 9, 1e9, &Change{Kind: Put, Data: []byte("v"), If: true, Index: 3}

@@ -110,7 +110,7 @@ func (s *Shard) assignID(o *op) {
 	}
 }
 
-// dispatch routes the operation to the key's proposer, so that all changes to a key meet in one queue.
+// dispatch routes the operation to its proposer; see route.go.
 func (s *Shard) dispatch(o *op) {
 	if o.ended || s.finishIfFenced(o) {
 		return
@@ -150,8 +150,7 @@ func (s *Shard) retire(o *op) {
 	s.timers.stop(&o.expiry)
 	s.timers.stop(&o.waiting)
 	if o.forward != 0 {
-		delete(s.forwards, o.forward)
-		o.forward = 0
+		s.takeBack(o)
 	}
 	for _, number := range o.lateForwards {
 		delete(s.lateForwards, number)
@@ -208,7 +207,7 @@ func (s *Shard) abandon(o *op) {
 		return
 	}
 	res := s.abandonedResult(o)
-	if o.forward != 0 && s.now.Mono-o.began >= s.cfg.ForwardMin {
+	if o.forward != 0 && s.now.Mono-o.began >= s.cfg.ForwardMin+2*s.pings.farthest {
 		s.avoid(o.to) // or all callers with deadlines below the forward timeout would keep waiting for it
 	}
 	s.finish(o, res)

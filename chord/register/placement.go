@@ -14,6 +14,8 @@ type placement struct {
 	// readOrder lists this member, followed by its predecessors on the ring, if every member owns every
 	// key. Otherwise it is empty.
 	readOrder ring.Group
+	// neighbors lists the other members of this member's zone.
+	neighbors []ring.Node
 }
 
 const (
@@ -25,7 +27,7 @@ const (
 )
 
 func newPlacement(p *ring.Placement, self ring.Node) placement {
-	q := placement{Placement: p, recent: map[string]ring.Group{}, before: map[string]ring.Group{}}
+	q := placement{Placement: p, recent: map[string]ring.Group{}, before: map[string]ring.Group{}, neighbors: neighborsOf(p.Configuration(), self)}
 	if conf := p.Configuration(); !conf.Joint() && p.OwnsAll(self) {
 		all := conf.Nodes()
 		slices.Reverse(all)

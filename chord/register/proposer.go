@@ -9,11 +9,12 @@ import (
 
 // This file holds the phases of a round. A write passes through the proposer in this order:
 //
-//  1. Submit creates an op (op.go). dispatch either forwards it to another node (forward.go) or calls
-//     enqueue (queue.go).
+//  1. Submit creates an op (op.go). dispatch chooses its proposer (route.go), and either forwards it
+//     (forward.go) or calls enqueue (queue.go).
 //  2. startRound takes a batch of changes from the key's queue and issues a ballot.
 //  3. prepare collects promises, and onPrepared applies the changes (apply.go) to the newest cell among
-//     them. tryFastPath skips this step if the ballot is already reserved (reservation.go).
+//     them. tryFastPath skips this step if the ballot is already reserved (reservation.go), and
+//     tryOffer merges it with the next one (offer.go).
 //  4. accept sends the new value to the owners (acceptor.go), and onAccepted counts their replies.
 //  5. Once a quorum has accepted the value, onChosen calls finish, which delivers each result.
 //
@@ -40,6 +41,13 @@ func (s *Shard) startRound(q *queue) {
 		cell = c
 		// Every stamp of the round must be above the value that it builds on.
 		s.clock.last = max(s.clock.last, cell.Accepted.Time, cell.Value.Write().Time)
+		if s.handOver(q, &cell); len(q.ops) == 0 {
+			s.dropIfEmpty(q)
+			return
+		}
+	}
+	if s.awaitsRival(q) {
+		return
 	}
 	n := min(len(q.ops), maxBatch)
 	// Issue n stamps, the round's ballot, and the next ballot.
@@ -63,7 +71,7 @@ func (s *Shard) startRound(q *queue) {
 	for _, o := range r.ops {
 		r.bytes += o.change.size()
 	}
-	r.began, r.timeout = s.now.Mono, s.roundTimeout(q, r.bytes)
+	r.began, r.asked, r.timeout = s.now.Mono, s.now.Mono, s.roundTimeout(q, r.bytes)
 	s.timers.set(&r.timer, r.began+r.timeout, func() { s.onRoundTimeout(r) })
 	if owner && !q.mustPrepare && !q.byOld && !r.hasIndeterminate() && !r.forced() && s.quorumUsable(&r.group) && s.tryFastPath(r, cell) {
 		return
@@ -74,10 +82,13 @@ func (s *Shard) startRound(q *queue) {
 // tryFastPath is the first try of a proposer that is also an owner, and whose own cell is therefore
 // probably the chosen one. If the changes modify nothing, it only asks the owners to confirm that cell. If
 // the owners have reserved a ballot for this node on top of that same cell, or no other node knows the key,
-// it sends the Accept immediately. It returns false if a Prepare is needed.
+// it sends the Accept immediately. Otherwise it tries an offer. It returns false if a Prepare is needed.
 func (s *Shard) tryFastPath(r *round, cell Cell) bool {
 	reservation, reserved := s.reservations.take(r.queue.key)
 	reserved = reserved && reservation.accepted == cell.Accepted
+	if reserved && s.offersEnabled() && reservation.next.Less(s.acceptor.promised(r.queue.key, cell.Accepted)) {
+		reserved = false // the other owners have probably made the higher promise too
+	}
 	v, changed, _ := s.apply(r, cell)
 	switch {
 	case changed && !reserved && cell.IsZero() && (r.isFirst() || !holds(ruleFirst)):
@@ -87,7 +98,7 @@ func (s *Shard) tryFastPath(r *round, cell Cell) bool {
 		r.ballot, r.skippedPrepare = reservation.next, true
 		s.accept(r, v)
 	case changed:
-		return false
+		return s.tryOffer(r)
 	default:
 		if reserved {
 			s.reservations.put(r.queue.key, reservation)
@@ -108,7 +119,7 @@ func (s *Shard) onConfirm(r *round, from ring.Node, accepted Ballot) {
 		s.voteNo(r, from)
 		// Another owner may never answer, and a Prepare could succeed without it.
 		if s.rounds[r.number] == r {
-			s.timers.shorten(&r.timer, s.now.Mono+s.cfg.Hedge, func() { s.retryRound(r, true) })
+			s.timers.shorten(&r.timer, s.now.Mono+s.hedge(), func() { s.retryRound(r, true) })
 		}
 		return
 	}
@@ -129,7 +140,7 @@ func (s *Shard) prepare(r *round) {
 
 func (s *Shard) onPromise(from ring.Node, m *Message) {
 	r := s.rounds[m.Round]
-	if r == nil || r.phase != phasePrepare || m.Ballot != r.ballot {
+	if r == nil || r.phase != phasePrepare && r.phase != phaseNear || m.Ballot != r.ballot {
 		return
 	}
 	i := r.group.Index(from)
@@ -142,11 +153,18 @@ func (s *Shard) onPromise(from ring.Node, m *Message) {
 		return
 	}
 	r.yes |= 1 << i
-	r.accepted[i], r.cells[i] = m.Cell.Accepted, m.Cell
+	r.accepted[i] = m.Cell.Accepted
 	if r.base.Accepted.Less(m.Cell.Accepted) {
 		r.base = m.Cell
 	}
 	r.forgot = maxBallot(r.forgot, m.Forgot)
+	if r.phase == phaseNear {
+		if r.yes == r.offer.near {
+			s.onNearPrepared(r)
+		}
+		return
+	}
+	r.cells[i] = m.Cell
 	if r.group.Tally(r.yes, r.no) == ring.VoteWon && (r.allAnswered() || !r.base.IsZero() || !r.forced()) {
 		s.onPrepared(r)
 	}
@@ -192,7 +210,7 @@ func (s *Shard) onPrepared(r *round) {
 	s.accept(r, v)
 }
 
-// accept sends the round's value to all owners.
+// accept sends the round's value to all owners, or offers it.
 func (s *Shard) accept(r *round, v Value) {
 	if !r.base.Accepted.Less(r.ballot) || len(r.base.Value.Lineage) > 0 && r.first <= r.base.Value.Write().Time {
 		panic(fmt.Sprintf("register: round %v on top of %v", r.ballot, r.base.Accepted))
@@ -207,10 +225,19 @@ func (s *Shard) accept(r *round, v Value) {
 			o.minStamp = r.first
 		}
 	}
-	r.phase = phaseAccept
+	r.phase, r.value, r.asked = phaseAccept, v, s.now.Mono
 	r.yes, r.no, r.drift, r.unsent = 0, 0, 0, 0
-	s.sendAll(&r.group, Message{Kind: MsgAccept, Key: r.queue.key, Round: r.number, Ballot: r.ballot, Next: r.next, Cell: Cell{Accepted: r.ballot, Value: v}})
-	s.timers.set(&r.timer, s.now.Mono+s.roundTimeout(r.queue, v.Size()), func() {
+	if r.offer.takers != 0 {
+		s.sendOffer(r)
+	} else {
+		s.sendAll(&r.group, r.acceptMessage())
+	}
+	s.awaitAccepted(r)
+}
+
+// awaitAccepted starts the timeout for the replies to a round's Accepts or Offers.
+func (s *Shard) awaitAccepted(r *round) {
+	s.timers.set(&r.timer, s.now.Mono+s.roundTimeout(r.queue, r.value.Size()), func() {
 		s.raiseLatencyEstimate(r)
 		s.retryRound(r, false)
 	})
@@ -223,6 +250,10 @@ func (s *Shard) onAccepted(from ring.Node, m *Message) {
 	}
 	if i := r.group.Index(from); i >= 0 {
 		r.yes |= 1 << i
+		if r.offer.open() {
+			s.sendDeferred(r)
+			s.awaitAccepted(r)
+		}
 		if m.Next == r.next {
 			r.promised |= 1 << i
 		}
@@ -241,8 +272,9 @@ func (s *Shard) onAccepted(from ring.Node, m *Message) {
 func (s *Shard) onChosen(r *round) {
 	q := r.queue
 	s.roundLatency += (s.now.Mono - r.began - s.roundLatency) / 8
+	s.observePhase(s.now.Mono - r.asked)
 	s.endRound(r)
-	q.mustPrepare, q.tries = false, 0
+	q.mustPrepare, q.tries, q.yields = false, 0, 0
 	if r.settling {
 		q.ops = append(slices.DeleteFunc(r.ops, func(o *op) bool { return o.ended }), q.ops...)
 		s.queues[q.name] = q

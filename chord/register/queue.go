@@ -2,6 +2,7 @@ package register
 
 import (
 	"slices"
+	"time"
 )
 
 const (
@@ -23,9 +24,15 @@ type queue struct {
 	// mustPrepare makes the next round begin with a Prepare, because the last round did not find the owners
 	// in the expected state.
 	mustPrepare bool
-	tries       int
-	backoff     timer
-	turns       turns
+	// contended is set once the queue has met another proposer; see handOver.
+	contended bool
+	// yieldUntil is when the round that another node is preparing should have ended, and yields counts
+	// the waits for such rounds; see awaitsRival.
+	yieldUntil time.Duration
+	yields     int
+	tries      int
+	backoff    timer
+	turns      turns
 }
 
 // enqueue queues an operation to be proposed by this node.

@@ -75,7 +75,7 @@ func (s *Shard) sendReads(r *read) {
 		s.readAll(r)
 		return
 	}
-	s.timers.set(&r.hedge, s.now.Mono+s.cfg.Hedge, func() { s.readAll(r) })
+	s.timers.set(&r.hedge, s.now.Mono+s.hedge(), func() { s.readAll(r) })
 }
 
 // readAll asks all owners for their complete cells.
@@ -88,7 +88,7 @@ func (s *Shard) readAll(r *read) {
 	for _, o := range r.group.Owners() {
 		s.send(o, Message{Kind: MsgRead, Key: r.key, Round: r.number})
 	}
-	s.timers.set(&r.hedge, s.now.Mono+2*s.cfg.Hedge, func() { s.escalateRead(r) })
+	s.timers.set(&r.hedge, s.now.Mono+2*s.cfg.Hedge+s.pings.farthest, func() { s.escalateRead(r) })
 }
 
 // escalateRead turns a read on which the owners disagree into an identity change.

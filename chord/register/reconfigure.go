@@ -127,7 +127,7 @@ func (s *Shard) Adopt(now Now, token uint64, epoch uint64, key string, cell Cell
 	}
 	promised := s.acceptor.promised(key, have.Accepted)
 	if !holds(ruleMergeFloor) {
-		promised = s.acceptor.explicit[key].Ballot
+		promised = s.acceptor.explicit[key]
 	}
 	if !holds(ruleMergePromise) {
 		promised = have.Accepted

@@ -27,7 +27,7 @@ func TestBrokenDiskStopsTheShard(t *testing.T) {
 // TestStale checks that a request from an older epoch is rejected, that one from a newer epoch is buffered,
 // and that MsgStale replies end a round immediately.
 func TestStale(t *testing.T) {
-	a := newHarness(t, Config{})
+	a := newPreparingHarness(t)
 	ask := func(epoch uint64) {
 		a.do(func() {
 			a.Step(a.now, a.peers[0], &Message{Kind: MsgPrepare, Key: "k", Epoch: epoch, Round: 5, Time: wall, Ballot: Ballot{wall, a.peers[0]}})
@@ -79,7 +79,7 @@ func TestStale(t *testing.T) {
 }
 
 func TestRepliesFromNonOwnersAreIgnored(t *testing.T) {
-	a := newHarness(t, Config{})
+	a := newPreparingHarness(t)
 	a.submit(1, Change{Kind: Put})
 	for _, kind := range []MessageKind{MsgPromise, MsgRefuse, MsgAccepted, MsgCell, MsgStale, MsgDrift} {
 		m := Message{Kind: kind, Key: "k", Epoch: 1, Round: a.lastNumber, Time: a.clock.Last(), Ballot: ceiling(MaxTime)}

@@ -40,7 +40,7 @@ func (s *Shard) onStale(from ring.Node, m *Message) {
 // onDrift handles a message that was not processed because the clocks of the two nodes are too far apart.
 func (s *Shard) onDrift(from ring.Node, m *Message) {
 	if r := s.rounds[m.Round]; r != nil {
-		if i := r.group.Index(from); i >= 0 && (m.Kind == MsgDrift || r.phase != phaseAccept) {
+		if i := r.group.Index(from); i >= 0 && (m.Kind == MsgDrift || m.Kind == MsgDecline || r.phase != phaseAccept) {
 			r.drift |= 1 << i
 			s.voteNo(r, from)
 		}
@@ -58,11 +58,12 @@ func (s *Shard) voteNo(r *round, from ring.Node) {
 		return
 	}
 	r.no |= 1 << i
-	if r.group.Tally(r.yes, r.no) == ring.VoteLost {
+	if r.phase == phaseNear || r.offerRejected() || r.group.Tally(r.yes, r.no) == ring.VoteLost {
 		r.drifted = r.group.Tally(0, r.drift) == ring.VoteLost
 		s.retryRound(r, true)
 		return
 	}
+	s.limitWaitForTakers(r)
 	s.continueIfAllAnswered(r)
 	s.limitWaitForSuspects(r)
 }
@@ -71,7 +72,9 @@ func (s *Shard) voteNo(r *round, from ring.Node) {
 // owners rejected a first try on the fast path, and otherwise after a backoff.
 func (s *Shard) retryRound(r *round, refused bool) {
 	q := r.queue
-	fastPath := r.phase == phaseConfirm || r.skippedPrepare
+	fastPath := r.phase == phaseConfirm || r.skippedPrepare || r.offer.takers != 0
+	q.contended = q.contended || refused && r.no&^(r.unsent|r.drift) != 0
+	r.observeOwnValue()
 	for i, o := range r.ops {
 		o.answered, o.owners = r.replyCount()
 		if r.mayHaveWritten(o) {
@@ -113,9 +116,32 @@ func (s *Shard) retryRound(r *round, refused bool) {
 // backoff returns the delay before the next try. It grows exponentially, with a random jitter of 50% in
 // either direction.
 func (s *Shard) backoff(tries int) time.Duration {
-	mean := s.cfg.Backoff << min(tries, 5)
+	mean := max(s.cfg.Backoff<<min(tries, 5), s.roundTime()/2)
 	return mean/2 + time.Duration(s.cfg.Rand.Int64N(int64(mean)))
 }
+
+// observePrepare notes that this owner has promised a ballot for key to a node, whose Accept should follow
+// one round time later.
+func (s *Shard) observePrepare(from ring.Node, key string) {
+	if q := s.queues[key]; q != nil && from != s.cfg.Self && s.offersEnabled() {
+		q.yieldUntil = s.now.Mono + s.roundTime()*5/4
+	}
+}
+
+// awaitsRival delays a queue's retry while another node's round is in progress, and reports whether it did. Owners
+// that began at the same time must each finish a round to resolve their indeterminate changes. They take
+// turns in this way, instead of preempting each other.
+func (s *Shard) awaitsRival(q *queue) bool {
+	if !q.mustPrepare || q.yieldUntil <= s.now.Mono || q.yields >= maxYields {
+		return false
+	}
+	s.timers.set(&q.backoff, q.yieldUntil, func() { s.startRound(q) })
+	q.yields++
+	return true
+}
+
+// maxYields is the number of times that a queue yields to others before it has finished a round itself.
+const maxYields = 2 * ring.MaxReplicas
 
 // onRoundTimeout handles a round that has timed out. If the round has a quorum of promises and was only
 // waiting for the remaining owners to report that they have no cell either, it continues. Otherwise it is
@@ -135,7 +161,7 @@ const maxDoublings = 3
 // roundTimeout returns how long a round may take. The timeout grows with each failed try, with the current
 // latency of rounds, and with the time needed to send the round's data to every owner over a slow link.
 func (s *Shard) roundTimeout(q *queue, bytes int) time.Duration {
-	timeout := min(4*s.roundLatency, s.cfg.Attempt<<maxDoublings)
+	timeout := min(4*max(s.roundLatency, s.pings.majority), s.cfg.Attempt<<maxDoublings)
 	return max(s.cfg.Attempt<<min(q.tries, maxDoublings), timeout) + time.Duration(bytes>>10)*perKiB<<min(q.tries, 4)
 }
 
@@ -203,7 +229,7 @@ func (s *Shard) limitWaitForSuspects(r *round) {
 		return
 	}
 	// Earlier timeouts may have inflated the estimate, and another one here would keep it inflated.
-	wait := max(min(4*s.roundLatency, s.cfg.Attempt), s.cfg.Hedge)
+	wait := max(min(4*s.roundLatency, s.cfg.Attempt), s.hedge())
 	s.timers.shorten(&r.timer, s.now.Mono+wait<<min(r.queue.tries, maxDoublings), func() {
 		if r.group.Tally(r.yes, r.no) == ring.VotePending {
 			s.retryRound(r, true)

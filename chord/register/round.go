@@ -19,6 +19,8 @@ const (
 	phasePrepare
 	// phaseAccept waits for a quorum to accept the value (phase 2).
 	phaseAccept
+	// phaseNear replaces phasePrepare before an offer. It waits for the promises of the near owners.
+	phaseNear
 )
 
 // round is one ballot of one key, carrying a batch of changes.
@@ -37,6 +39,10 @@ type round struct {
 	// round reserved its ballot.
 	skippedPrepare bool
 	base           Cell // the cell that the changes were applied to
+	offer          offer
+	// value is the proposed value, in phaseAccept. observed is set once the operations have observed it.
+	value    Value
+	observed bool
 	// settling is set if the round only gets base chosen, which must happen before anything is built on it.
 	settling bool
 	// dead is set if a promise reported a dead write.
@@ -57,6 +63,7 @@ type round struct {
 	accepted [ring.MaxGroup]Ballot
 	cells    []Cell // the cells reported in phasePrepare
 	began    time.Duration
+	asked    time.Duration // when the current phase began
 	bytes    int           // data that the round may have to send or receive
 	timeout  time.Duration // how long the round may take
 	timer    timer
@@ -105,12 +112,17 @@ func (r *round) fences() []Fence {
 	return nil
 }
 
-// mayHaveWritten reports whether an owner may have accepted, or may still accept, an Accept with o's
-// change. An owner that has rejected an Accept never accepts it later.
+// mayHaveWritten reports whether an owner may have accepted, or may still accept, an Accept or an Offer
+// with o's change. An owner that has rejected such a message never accepts it later.
 func (r *round) mayHaveWritten(o *op) bool {
-	if r.phase != phaseAccept || r.no == r.group.All() {
+	if r.phase != phaseAccept || r.no == r.group.All() || r.offerRejected() || r.offer.open() && !holds(ruleOfferDoubt) {
 		return false
 	}
 	i := slices.Index(r.ops, o)
 	return i >= 0 && r.wrote[i]
+}
+
+// acceptMessage returns the Accept of a round in phaseAccept.
+func (r *round) acceptMessage() Message {
+	return Message{Kind: MsgAccept, Key: r.queue.key, Round: r.number, Ballot: r.ballot, Next: r.next, Cell: Cell{Accepted: r.ballot, Value: r.value}}
 }

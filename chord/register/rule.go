@@ -137,4 +137,39 @@ const (
 	rulePromiseDrop
 	// A drop raises the floor. Otherwise a write that a round considered dead could be chosen later.
 	ruleDropFloor
+	// The near owners accept an offered value only after a taker has. Otherwise a value that is built on an
+	// outdated cell could hide the chosen one.
+	ruleAcceptLast
+	// An owner declines an offer if its cell is newer than the base. Otherwise the offer could overwrite a
+	// chosen value.
+	ruleTakerBase
+	// All near owners hold the base, for the same reason.
+	ruleNearBase
+	// An owner declines an offer if its cell is older than the base. Otherwise the base may not be chosen,
+	// and may be a dead write.
+	ruleBaseChosen
+	// A promise reports only a durable cell. Otherwise an offer's base may not be chosen.
+	rulePromiseSynced
+	// The promise of a near owner binds it. Otherwise it could help to choose a lower ballot, whose value the
+	// offer would hide.
+	ruleNearBinds
+	// An owner promises only ballots below its durable mark. Otherwise a restart would release it.
+	rulePromiseMark
+	// An owner rejects an offer below its promise. Otherwise the offer could be chosen and then overwritten by
+	// a value that is not built on it.
+	ruleTakerPromise
+	// The near owners and the taker form a quorum. Otherwise all of them could have missed a chosen value.
+	ruleOfferQuorum
+	// In a joint configuration, they form a quorum of both sides. Otherwise they could all have missed a value
+	// that New has chosen since.
+	ruleOfferJoint
+	// A round that follows an offer has a new ballot. Otherwise a late offer could put a second value at the
+	// same ballot.
+	ruleOfferBallot
+	// The changes of an offer are indeterminate unless all takers have rejected it. Otherwise a retry could
+	// apply them twice.
+	ruleOfferDoubt
+	// An owner without a cell declines an offer whose lineage begins below what the owner has forgotten.
+	// Otherwise a forgotten change would count as never applied, and could take effect twice.
+	ruleOfferForgot
 )

@@ -12,6 +12,8 @@ var Rules = mutation.New(
 	"firstonly", "deadagain", "noundo", "untagged", "buildondoubt", "mixedbatch", "nowastagged", "adoptdead", "settleuntagged", "unprepared", "uncertain", "latenothing",
 	"anysighting", "laststamp", "anyterm", "outliveterm", "keepforwarded",
 	"dropforgotten", "dropdead", "dropuntold", "dropfloor",
+	"offerfirst", "offerstale", "offernear", "offerunchosen", "offerunsynced", "offerunbound", "offerunmarked", "offerbelow",
+	"offerminority", "offeroneside", "offerballot", "offercertain", "offerforgot",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -2,6 +2,7 @@ package register
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -52,6 +53,7 @@ type Shard struct {
 	rounds         map[uint64]*round  // by number
 	reads          map[uint64]*read   // by number
 	forwards       map[uint64]*op     // by number
+	forwarded      map[string][]*op   // the writes in forwards, by key, oldest first
 	lateForwards   map[uint64]*op     // by each number in op.lateForwards
 	overdue        [64]overdueForward // the most recent ones, indexed by number
 	lastNumber     uint64             // last number used; starts at a random value
@@ -62,6 +64,9 @@ type Shard struct {
 	distances      Distances          // see SetDistances
 	roundLatency   time.Duration      // usual duration of a round
 	forwardLatency time.Duration      // usual response time of a forwarded operation
+	phaseLatency   time.Duration      // usual duration of a round's last phase; see roundTime
+	pings          pings              // see SetRoundTrips
+	takersForgot   Ballot             // highest Forgot of any Decline
 	timers         timers
 
 	local []Envelope
@@ -107,6 +112,7 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 		ops:     map[uint64]*op{}, callers: map[uint64]func(){}, queues: map[string]*queue{}, rounds: map[uint64]*round{},
 		reservations: newReservations(cfg.MaxPromises),
 		reads:        map[uint64]*read{}, forwards: map[uint64]*op{}, lateForwards: map[uint64]*op{}, peers: map[ring.Node]peer{},
+		forwarded: map[string][]*op{},
 	}
 	for i := range cfg.Fences {
 		s.learnFence(&cfg.Fences[i])
@@ -181,7 +187,7 @@ func (s *Shard) Unsent(now Now, env *Envelope) {
 		return
 	}
 	switch env.Msg.Kind {
-	case MsgPrepare, MsgAccept:
+	case MsgPrepare, MsgAccept, MsgOffer:
 		if r := s.rounds[env.Msg.Round]; r != nil {
 			if i := r.group.Index(env.To); i >= 0 {
 				r.unsent |= 1 << i
@@ -303,7 +309,7 @@ func (s *Shard) drain() {
 
 // step dispatches one message, which may be from this shard itself.
 func (s *Shard) step(from ring.Node, m *Message) {
-	isRequest := m.Kind == MsgPrepare || m.Kind == MsgAccept || m.Kind == MsgRead || m.Kind == MsgForward
+	isRequest := m.Writes() || m.Kind == MsgRead
 	if err := s.clock.observe(m.Time, s.now.Wall); err != nil && m.Kind != MsgResult {
 		if isRequest {
 			s.send(from, Message{Kind: MsgDrift, Key: m.Key, Round: m.Round})
@@ -331,6 +337,8 @@ func (s *Shard) step(from ring.Node, m *Message) {
 		s.onPrepare(from, m)
 	case MsgAccept:
 		s.onAccept(from, m)
+	case MsgOffer:
+		s.onOffer(from, m)
 	case MsgRead:
 		s.onRead(from, m)
 	case MsgForward:
@@ -341,6 +349,8 @@ func (s *Shard) step(from ring.Node, m *Message) {
 		s.onAccepted(from, m)
 	case MsgRefuse:
 		s.onRefuse(from, m)
+	case MsgDecline:
+		s.onDecline(from, m)
 	case MsgCell:
 		s.onCell(from, m)
 	case MsgResult:
@@ -361,10 +371,15 @@ func (s *Shard) send(to ring.Node, m Message) {
 }
 
 // sendAll sends a message to every owner in a group.
-func (s *Shard) sendAll(g *ring.Group, m Message) {
-	s.ready.Messages = slices.Grow(s.ready.Messages, g.Len())
-	for _, o := range g.Owners() {
-		s.send(o, m)
+func (s *Shard) sendAll(g *ring.Group, m Message) { s.sendTo(g, g.All(), m) }
+
+// sendTo sends a message to a set of owners.
+func (s *Shard) sendTo(g *ring.Group, set uint16, m Message) {
+	s.ready.Messages = slices.Grow(s.ready.Messages, bits.OnesCount16(set))
+	for i, o := range g.Owners() {
+		if set>>i&1 == 1 {
+			s.send(o, m)
+		}
 	}
 }
 

@@ -43,7 +43,18 @@ type harness struct {
 
 func newHarness(t testing.TB, cfg Config) *harness {
 	t.Helper()
-	c := &ring.Configuration{RingID: ring.RingID(strings.Repeat("0", 32)), Epoch: 1, Level: ring.Level, New: ring.Side{Replicas: 3}}
+	return newHarnessAt(t, ring.Level, cfg)
+}
+
+// newPreparingHarness returns a primary whose ring has no offers, so that its rounds begin with a Prepare.
+func newPreparingHarness(t testing.TB) *harness {
+	t.Helper()
+	return newHarnessAt(t, offerLevel-1, Config{})
+}
+
+func newHarnessAt(t testing.TB, level int, cfg Config) *harness {
+	t.Helper()
+	c := &ring.Configuration{RingID: ring.RingID(strings.Repeat("0", 32)), Epoch: 1, Level: level, New: ring.Side{Replicas: 3}}
 	for i := range 3 {
 		c.New.Members = append(c.New.Members, ring.Member{ID: ring.NodeID(fmt.Appendf(nil, "member %d", i)), Name: fmt.Sprint(i), Tokens: 8})
 	}
@@ -102,7 +113,7 @@ func (a *harness) answer() {
 		switch env.Msg.Kind {
 		case MsgPrepare:
 			m.Kind = MsgPromise
-		case MsgAccept:
+		case MsgAccept, MsgOffer:
 			m.Kind = MsgAccepted
 		case MsgRead:
 			m.Kind = MsgCell
@@ -119,13 +130,18 @@ var states = []struct {
 	make func(t testing.TB) *harness
 }{
 	{"fresh", func(t testing.TB) *harness { return newHarness(t, Config{}) }},
-	{"preparing", func(t testing.TB) *harness {
+	{"offering", func(t testing.TB) *harness {
 		a := newHarness(t, Config{})
 		a.submit(1, Change{Kind: Put})
 		return a
 	}},
+	{"preparing", func(t testing.TB) *harness {
+		a := newPreparingHarness(t)
+		a.submit(1, Change{Kind: Put})
+		return a
+	}},
 	{"accepting", func(t testing.TB) *harness {
-		a := newHarness(t, Config{})
+		a := newPreparingHarness(t)
 		a.submit(1, Change{Kind: Put})
 		a.answer()
 		return a
@@ -138,7 +154,7 @@ var states = []struct {
 		return a
 	}},
 	{"indeterminate", func(t testing.TB) *harness {
-		a := newHarness(t, Config{})
+		a := newPreparingHarness(t)
 		a.submit(1, Change{Kind: Pop})
 		a.submit(2, Change{Kind: Put})
 		a.answer()
@@ -195,12 +211,12 @@ func plausibleMessage(t *rapid.T, a *harness) Message {
 	m.Epoch = rapid.SampledFrom([]uint64{1, 1, 1, 1, 0, 2}).Draw(t, "epoch")
 	m.Time = a.clock.Last() + rapid.Uint64Range(0, 1<<20).Draw(t, "ahead")
 	m.Round = a.lastNumber - rapid.Uint64Range(0, 3).Draw(t, "round")
-	for _, b := range []*Ballot{&m.Ballot, &m.Next, &m.Cell.Accepted, &m.Op, &m.Forgot} {
+	for _, b := range []*Ballot{&m.Ballot, &m.Next, &m.Cell.Accepted, &m.Op, &m.Forgot, &m.Base} {
 		if rapid.Bool().Draw(t, "near") {
 			ballot(b)
 		}
 	}
-	if m.Kind == MsgPromise || m.Kind == MsgAccepted { // use the ballot of an existing round
+	if m.Kind == MsgPromise || m.Kind == MsgAccepted || m.Kind == MsgDecline { // use the ballot of an existing round
 		for _, r := range sortedKeys(a.rounds) {
 			m.Ballot = a.rounds[r].ballot
 		}
@@ -334,7 +350,7 @@ func TestIndeterminateCommit(t *testing.T) {
 		{Pending, Committed, false}, {Committed, Committed, false}, {Aborted, Aborted, false},
 		{Pending, Absent, true}, {Committed, Committed, true}, {Aborted, Aborted, true},
 	} {
-		a := newHarness(t, Config{})
+		a := newPreparingHarness(t)
 		status := func(at uint64, state State) Cell {
 			v := Value{Live: true, Create: at, Data: AppendStatus(nil, &Status{State: state})}
 			for i := range uint64(maxLineage) {

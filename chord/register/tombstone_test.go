@@ -136,14 +136,14 @@ func TestForwardTooLate(t *testing.T) {
 	if m := forward(wall); m.Kind != MsgExpired || m.Doubt || m.Round != 5 || a.Busy() != 0 {
 		t.Errorf("%+v, %d busy", m, a.Busy())
 	}
-	if m := forward(wall + ticks(time.Second)); m.Kind != MsgPrepare || a.Busy() != 1 {
+	if m := forward(wall + ticks(time.Second)); m.Kind != MsgOffer || a.Busy() != 1 {
 		t.Errorf("%+v, %d busy", m, a.Busy())
 	}
 }
 
 // TestPromiseThatForgotTooMuch checks that a promise is ignored if its Forgot is not below its ballot.
 func TestPromiseThatForgotTooMuch(t *testing.T) {
-	a := newHarness(t, Config{})
+	a := newPreparingHarness(t)
 	a.submit(1, Change{Kind: Put})
 	r := a.rounds[a.lastNumber]
 	for _, forgot := range []Ballot{ceiling(MaxTime), r.ballot, {r.ballot.Time - 1, 0}} {

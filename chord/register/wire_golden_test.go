@@ -41,6 +41,10 @@ func goldenMessage(kind MessageKind, all *Message) Message {
 		m.Ballot, m.Cell, m.Forgot, m.Fences = all.Ballot, all.Cell, all.Forgot, all.Fences
 	case MsgAccept:
 		m.Ballot, m.Cell, m.Next = all.Cell.Accepted, all.Cell, all.Next
+	case MsgOffer:
+		m.Ballot, m.Cell, m.Next, m.Base, m.Forgot = all.Cell.Accepted, all.Cell, all.Next, all.Base, all.Forgot
+	case MsgDecline:
+		m.Ballot, m.Forgot = all.Ballot, all.Forgot
 	case MsgAccepted:
 		m.Ballot, m.Next = all.Ballot, all.Next
 	case MsgRefuse:
@@ -70,7 +74,7 @@ func TestWireMessages(t *testing.T) {
 		wiretest.Check(t, fmt.Sprintf("message-%02d-%s", uint8(kind), kind), func(f *wiretest.File) {
 			codec := wiretest.Appending(AppendMessage, DecodeMessage, func(m *Message) { *m = goldenMessage(kind, m) })
 			switch kind {
-			case MsgPromise, MsgAccept, MsgResult:
+			case MsgPromise, MsgAccept, MsgOffer, MsgResult:
 				// TestWireCell covers each flag of the value that these carry.
 				m := wiretest.Fill[Message]()
 				codec.Value(f, "filled", goldenMessage(kind, &m))

@@ -22,22 +22,8 @@ type silentZone struct {
 // suspectZoneOf suspects the zone of a member for Config.Avoid, unless it has none or this node is a member
 // in the same zone.
 func (s *Shard) suspectZoneOf(node ring.Node) {
-	conf := s.placement.Configuration()
-	if !conf.New.HasZones() {
-		return
-	}
-	all := conf.All()
-	i := slices.IndexFunc(all, func(m ring.Member) bool { return m.ID.Node() == node })
-	if i < 0 || all[i].Zone == "" {
-		return
-	}
-	var members []ring.Node
-	for _, m := range all {
-		if m.Zone == all[i].Zone {
-			members = append(members, m.ID.Node())
-		}
-	}
-	if !slices.Contains(members, s.cfg.Self) {
+	members := zoneMembers(s.placement.Configuration(), node)
+	if len(members) > 0 && !slices.Contains(members, s.cfg.Self) {
 		s.silent = silentZone{members: members, until: s.now.Mono + s.cfg.Avoid}
 	}
 }
@@ -55,4 +41,27 @@ func (s *Shard) silentOwners(g *ring.Group) (set uint16) {
 		}
 	}
 	return set
+}
+
+// neighborsOf returns the other members of a member's zone.
+func neighborsOf(conf *ring.Configuration, node ring.Node) []ring.Node {
+	return slices.DeleteFunc(zoneMembers(conf, node), func(m ring.Node) bool { return m == node })
+}
+
+// zoneMembers returns the members of a node's zone, or nil if it has none or is not a member.
+func zoneMembers(conf *ring.Configuration, node ring.Node) (members []ring.Node) {
+	if !conf.New.HasZones() {
+		return nil
+	}
+	all := conf.All()
+	i := slices.IndexFunc(all, func(m ring.Member) bool { return m.ID.Node() == node })
+	if i < 0 || all[i].Zone == "" {
+		return nil
+	}
+	for _, m := range all {
+		if m.Zone == all[i].Zone {
+			members = append(members, m.ID.Node())
+		}
+	}
+	return members
 }

@@ -111,6 +111,8 @@ func (d *Driver) beginInput() *outbox {
 	out := outboxes.Get().(*outbox)
 	d.shard.Reuse(out.msgs)
 	d.shard.SetDistances(d.replica.core.Peers.Distances())
+	trips := d.replica.core.Peers.RoundTrips()
+	d.shard.SetRoundTrips(trips.Majority, trips.Farthest)
 	return out
 }
 
@@ -180,7 +182,7 @@ func (d *Driver) send(out *outbox) {
 // encodes only once.
 func sameRequest(a, b *register.Message) bool {
 	switch a.Kind {
-	case register.MsgPrepare, register.MsgAccept, register.MsgRead:
+	case register.MsgPrepare, register.MsgAccept, register.MsgOffer, register.MsgRead:
 		return a.Kind == b.Kind && a.Round == b.Round && a.Digest == b.Digest && a.Time == b.Time
 	}
 	return false

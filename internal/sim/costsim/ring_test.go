@@ -45,10 +45,10 @@ func TestSingleOperations(t *testing.T) {
 		require.Equal(t, roundTrips*roundTrip+syncs*sync, op.Latency, name)
 		require.Equal(t, messages, total.Messages/2, name)
 	}
-	// In an idle ring, the caller's member, the primary and the other owners first sync their marks.
-	check("first put: forward, prepare, accept", r.Change(0, other, "k", put), 3, 4, 2+8+8)
-	check("next put: forward, accept", r.Change(0, other, "k", put), 2, 1, 2+8)
-	check("put at the primary: accept", r.Change(0, primary, "k", put), 1, 1, 8)
+	// In an idle ring, the caller's member and then the other owners first sync their marks.
+	check("first put: prepare, accept", r.Change(0, other, "k", put), 2, 3, 8+8)
+	check("next put: accept", r.Change(0, other, "k", put), 1, 1, 8)
+	check("put at the primary: prepare, accept", r.Change(0, primary, "k", put), 2, 1, 8+8)
 	get := r.Read(0, other, "k")
 	check("get: read at two more owners", get, 1, 0, 4)
 	require.Equal(t, put.Data, get.Result.Value.Data)
@@ -66,7 +66,7 @@ func TestDelayPerLink(t *testing.T) {
 		op := r.Change(0, primaryOf(r, key), key, put)
 		r.Run()
 		oneWay := map[string]time.Duration{"a": near, "b": far}[r.Placement.Owners(key)[0].Zone]
-		require.Equal(t, 4*oneWay, op.Latency, "two round trips to the nearest majority")
+		require.Equal(t, 2*oneWay, op.Latency, "one round trip to the nearest majority")
 	}
 }
 

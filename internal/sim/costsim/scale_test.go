@@ -24,10 +24,11 @@ const (
 	linkDelay, syncTime  = 500 * time.Microsecond, 500 * time.Microsecond
 )
 
-// Limits for a ring of N members, relative to a ring of five. maxTotal bounds the growth of the total cost.
-// maxBusiest bounds how far the busiest member may exceed its ideal share of 5/N. It allows for virtual nodes
-// dividing the ring unevenly, and for 1,000 keys being a small sample.
-const maxTotal, maxBusiest = 1.05, 1.5
+// Limits for a ring of N members, relative to a ring of five. maxTotal bounds the growth of the total cost:
+// a member that does not own a key forwards the put, which adds two messages and one copy of the value.
+// maxBusiest bounds how far the busiest member may exceed its ideal share of 5/N. It also allows for virtual
+// nodes dividing the ring unevenly, and for 1,000 keys being a small sample.
+const maxTotal, maxBusiest = 1.16, 1.6
 
 // TestScaleOut checks that the work of each member falls about as 5/N, and that docs/benchmarks.md has the
 // current counts.

@@ -1,6 +1,7 @@
 package ringsim
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -8,8 +9,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/sim/scheduler"
 )
 
-// network delays, duplicates and drops messages. It never duplicates an Accept or a Forward, because the
-// real transport never repeats a frame.
+// network delays, duplicates and drops messages. It never duplicates an Accept, an Offer or a Forward,
+// because the real transport never repeats a frame.
 type network struct {
 	k     *scheduler.Kernel
 	nodes map[ring.Node]*node
@@ -23,7 +24,17 @@ type network struct {
 
 // send delivers a message between shards.
 func (n *network) send(from *node, env register.Envelope) {
-	once := env.Msg.Kind == register.MsgAccept || env.Msg.Kind == register.MsgForward
+	kind := env.Msg.Kind
+	once := kind == register.MsgAccept || kind == register.MsgOffer || kind == register.MsgForward
+	switch kind {
+	case register.MsgOffer:
+		n.stats.Offers++
+		if p := from.sim.placements[env.Msg.Epoch]; p != nil && p.Configuration().Level < 3 {
+			panic(fmt.Sprintf("node %s sent an offer at ring level %d", from.name, p.Configuration().Level))
+		}
+	case register.MsgDecline:
+		n.stats.Declines++
+	}
 	// Encode and decode the message, so that the codec is tested too.
 	bytes := register.AppendMessage(nil, &env.Msg)
 	sender := from.id

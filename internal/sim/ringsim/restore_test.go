@@ -68,7 +68,8 @@ func checkForwardIntoRestore() error {
 		}
 		return forwarded
 	}
-	origin := shards[owners[1]]
+	origin := register.NewShard(register.Config{Self: 77}, serving) // a client, because an owner proposes by itself
+	shards[77], disks[77], owners = origin, &scriptNode{}, append(owners, 77)
 	origin.SubmitIn(now, 1, origin.Term(), "k", register.Change{Kind: register.Put, Data: encodeData(1)}, 0)
 	if !exchange(true) {
 		return errors.New("the write was not forwarded")

@@ -23,7 +23,7 @@ import (
 // first, in ownership order; client nodes are x, y and z. In a list of nodes, one of the zones east, west and
 // north stands for its members.
 //
-//	ring members=N replicas=R [clients=N] [old=N] [outside=N] [zones=N+N+N] [SETTING=VALUE ...]
+//	ring members=N replicas=R [clients=N] [old=N] [outside=N] [zones=N+N+N] [level=N] [SETTING=VALUE ...]
 //	next [join=NODE,...] [remove=NODE,...] [replicas=N] [zones=NODE:ZONE,...] [back]
 //	                    create the next configuration, which no node uses yet
 //	enter NODE,...      switch these nodes to their next configuration
@@ -52,6 +52,7 @@ import (
 //	clock NODE D        move the wall clock forward or back
 //	reachable NODE,... OF,... yes|no
 //	slow NODE [OF ...]
+//	nearest NODE OF     make OF nearer to the node than all others
 //	cells KEY, promises, mark NODE, busy, judge
 //	trace yes|no        whether to print deliveries and syncs
 type Script struct {
@@ -215,6 +216,8 @@ func (s *Script) onNode(cmd string, a *scriptNode, pos []string) {
 			slow = append(slow, s.node(name).id)
 		}
 		a.shard.SetSlow(slow)
+	case "nearest":
+		a.shard.SetDistances(register.Distances{s.node(pos[0]).id: 0})
 	case "reachable":
 		for _, of := range s.ids(pos[0]) {
 			s.input(a, func(a *scriptNode, now register.Now) { a.shard.Reachable(now, of, pos[1] == "yes") })

@@ -119,6 +119,13 @@ func (s *Script) flightString(f flight) string {
 		}
 	case register.MsgAccept:
 		t += " " + s.cell(&m.Cell) + ", then " + s.ballot(m.Next)
+	case register.MsgOffer:
+		t += " " + s.cell(&m.Cell) + " on " + s.ballot(m.Base) + ", then " + s.ballot(m.Next)
+	case register.MsgDecline:
+		t += " " + s.ballot(m.Ballot)
+		if !m.Forgot.IsZero() {
+			t += ", forgot up to " + s.ballot(m.Forgot)
+		}
 	case register.MsgAccepted:
 		t += " " + s.ballot(m.Ballot) + ", promised " + s.ballot(m.Next)
 	case register.MsgRead:

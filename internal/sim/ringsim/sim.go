@@ -58,6 +58,8 @@ type Options struct {
 // Stats counts what happened in a run.
 type Stats struct {
 	Operations, Failed, Unknown, Overloaded, Stale, Messages, Lost, Crashes, Cuts, DeadDisks int
+	// Offers and Declines count the messages of those kinds.
+	Offers, Declines int
 	// Joint, Final and Aborted count the configurations entered. Adopted and Dropped count the cells that
 	// ring changes copied and purged. Renewed counts the nodes that were wiped and given a new identity.
 	Joint, Final, Aborted, Adopted, Dropped, Renewed int
@@ -117,6 +119,8 @@ func (s *Stats) Add(o Stats) {
 	s.Unknown += o.Unknown
 	s.Messages += o.Messages
 	s.Lost += o.Lost
+	s.Offers += o.Offers
+	s.Declines += o.Declines
 	s.Crashes += o.Crashes
 	s.Cuts += o.Cuts
 	s.Overloaded += o.Overloaded
@@ -366,7 +370,7 @@ func (s *Sim) checkClients(history []porcupine.Operation) error {
 func (s *Sim) populate(zones bool) {
 	k := s.kernel
 	members := 1 + k.Rand.IntN(7)
-	cfg := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: 1 + k.Rand.IntN(ring.Level)}
+	cfg := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: min(1+k.Rand.IntN(ring.Level+2), ring.Level)}
 	cfg.New.Replicas = []int{1, 3, 3, 5, 5, 5}[k.Rand.IntN(6)]
 	if zones {
 		members = s.chooseZones(cfg)

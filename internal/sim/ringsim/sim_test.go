@@ -28,7 +28,7 @@ func TestSeeds(t *testing.T) {
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
 		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, *seeds)
 	}
-	for what, n := range map[string]int{"transfers": total.Transfers, "instants": total.CutAudits, "fences": total.Fences, "final configurations": total.Final, "forced configurations": total.Forced, "stale disks": total.StaleDetected, "outages of a zone": total.Outlasted, "votes": total.UnanimousVotes} {
+	for what, n := range map[string]int{"offers": total.Offers, "declined offers": total.Declines, "transfers": total.Transfers, "instants": total.CutAudits, "fences": total.Fences, "final configurations": total.Final, "forced configurations": total.Forced, "stale disks": total.StaleDetected, "outages of a zone": total.Outlasted, "votes": total.UnanimousVotes} {
 		if *seeds >= 300 && n == 0 {
 			t.Errorf("no %s in %d seeds", what, *seeds)
 		}

@@ -1,0 +1,147 @@
+package register
+
+import (
+	"slices"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// This file chooses the node that proposes an operation.
+//
+// Any node may propose, but concurrent proposers preempt each other's rounds and leave changes indeterminate.
+// The changes to a contended key therefore meet at its primary: the first owner that is responsive. Most keys
+// have one writer at a time, though, and an owner can change such a key in one round trip (offer.go). An
+// owner therefore proposes for its own callers, and for the nodes nearest to it, until it notices another
+// proposer. It then hands the waiting changes over to the primary. In a ring without offers, all changes go
+// to the primary.
+
+// maxForwards is the number of times that an operation is forwarded before its origin proposes it itself.
+const maxForwards = 3
+
+// proposer returns the node that should propose an operation, which may be this node.
+func (s *Shard) proposer(o *op) ring.Node {
+	self := s.cfg.Self
+	if o.force || o.byOld { // a Forward cannot carry these options
+		return self
+	}
+	if o.origin != 0 && o.change.writes() { // the window was granted to this node alone
+		return self
+	}
+	g := s.placement.Group(o.key)
+	// If no quorum seems reachable, no other node can do better, and a failed Prepare from this node leaves
+	// nothing indeterminate.
+	if o.indeterminate || o.forwards >= maxForwards || !s.quorumUsable(&g) {
+		return self
+	}
+	if o.origin != 0 && g.Owner(0) != self { // or a read could be forwarded in a loop
+		return self
+	}
+	if s.offersEnabled() {
+		if to := s.shortcut(o, &g); to != 0 {
+			return to
+		}
+	}
+	if o.origin != 0 {
+		return self
+	}
+	return s.primary(&g)
+}
+
+// primary returns the first usable owner, or this node if there is none.
+func (s *Shard) primary(g *ring.Group) ring.Node {
+	for _, owner := range g.Owners() {
+		if s.usable(owner) && !s.inSilentZone(owner) {
+			return owner
+		}
+	}
+	for _, owner := range g.Owners() {
+		if s.usable(owner) {
+			return owner
+		}
+	}
+	return s.cfg.Self
+}
+
+// shortcut returns an owner that is a better proposer for an operation than the primary, or 0.
+func (s *Shard) shortcut(o *op, g *ring.Group) ring.Node {
+	available := func(node ring.Node) bool { return s.readable(node) && !s.inSilentZone(node) }
+	forwarded := s.forwarded[o.key]
+	switch {
+	case !o.change.writes():
+		// A round at any other node would preempt the one that is writing the key.
+		p := s.acceptor.explicit[o.key]
+		if s.isRecent(p.Time) && g.Index(p.Node) >= 0 && (p.Node == s.cfg.Self || s.responsive(p.Node) && !s.inSilentZone(p.Node)) {
+			return p.Node
+		}
+	case s.cfg.Cells != nil && g.Index(s.cfg.Self) >= 0:
+		if q := s.queues[o.key]; len(forwarded) == 0 && (q == nil || !q.contended) {
+			return s.cfg.Self
+		}
+	case o.forwards > 0: // an owner has handed it back, or was unreachable
+	case len(forwarded) > 0:
+		if to := forwarded[len(forwarded)-1].to; available(to) {
+			return to
+		}
+	default:
+		order := s.distances.nearestFirst(g)
+		for _, i := range order[:g.Len()] {
+			if owner := g.Owner(int(i)); available(owner) {
+				return owner
+			}
+		}
+	}
+	return 0
+}
+
+// minContention is the shortest time for which a write marks its key as contended.
+const minContention = 20 * time.Millisecond
+
+// isRecent reports whether a timestamp is within the last four round times. A forwarded change takes two.
+func (s *Shard) isRecent(ts uint64) bool {
+	return ts+ticks(max(4*s.roundTime(), 2*s.forwardLatency, minContention)) > s.now.Wall
+}
+
+// showsContention reports whether the lineage of v has a recent write that another node proposed, for a
+// caller at any node but origin.
+func (s *Shard) showsContention(v *Value, origin ring.Node) bool {
+	for _, p := range v.Lineage {
+		if p.Op.IsZero() || !s.isRecent(p.Write.Time) {
+			break
+		}
+		if p.Write.Node != s.cfg.Self && p.Op.Node != origin {
+			return true
+		}
+	}
+	return false
+}
+
+// handOver passes the waiting changes of a contended key to its primary. cell is this node's cell, which
+// serves only as a hint. Indeterminate changes stay, because only a round of this node can resolve them.
+func (s *Shard) handOver(q *queue, cell *Cell) {
+	if !s.offersEnabled() || len(q.ops) == 0 {
+		return
+	}
+	if q.contended = q.contended || s.showsContention(&cell.Value, q.ops[0].id.Node); !q.contended {
+		return
+	}
+	g := s.placement.Group(q.key)
+	if s.primary(&g) == s.cfg.Self || !s.quorumUsable(&g) {
+		return
+	}
+	for _, o := range slices.Clone(q.ops) {
+		if !o.change.writes() || o.indeterminate {
+			continue
+		}
+		if o.origin != 0 {
+			// Only the origin can grant a window to the primary. An origin that is an owner has chosen this
+			// node as the primary, and would choose it again.
+			if g.Index(o.origin) < 0 {
+				s.returnToOrigin(o)
+			}
+		} else if to := s.proposer(o); to != s.cfg.Self {
+			q.ops = slices.DeleteFunc(q.ops, func(other *op) bool { return other == o })
+			s.forwardAnew(o, to)
+		}
+	}
+}
