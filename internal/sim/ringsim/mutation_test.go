@@ -40,6 +40,7 @@ type mutant struct {
 	snapshots   bool   // snapshots
 	restore     bool   // snapshot restores
 	zones       bool   // the options of TestZones
+	votes       bool   // votes
 	limit       uint64 // maximum number of seeds
 	want        string // substring of the expected error
 	script      string
@@ -171,21 +172,52 @@ var mutations = []mutant{
 	{rule: "nozonecap", script: "testdata/zonecap.txt"},
 	{rule: "countzones", script: "testdata/zoneweight.txt"},
 	{rule: "learnunheld", script: "testdata/learnunheld.txt"},
+	{rule: "votebase", votes: true, limit: 100},
+	{rule: "votepromise", votes: true, limit: 100},
+	{rule: "voteconflict", votes: true, limit: 100},
+	{rule: "votesession", votes: true, limit: 100},
+	{rule: "votefence", votes: true, fences: true, limit: 100},
+	{rule: "voteforgot", votes: true, maintenance: true, limit: 100},
+	{rule: "holdreads", votes: true, limit: 100},
+	{rule: "holdprepares", votes: true, limit: 100},
+	{rule: "holdaccepts", votes: true, limit: 100},
+	{rule: "holdreadset", votes: true, limit: 100},
+	{rule: "holdsession", votes: true, limit: 100},
+	{rule: "holdcopies", votes: true, maintenance: true, limit: 100},
+	{rule: "holdforget", votes: true, maintenance: true, limit: 100},
+	{rule: "votevolatile", votes: true, limit: 100},
+	{rule: "votemajority", votes: true, limit: 100},
+	{rule: "voteonerefusal", votes: true, limit: 100},
+	{rule: "votenever", votes: true, limit: 100},
+	{rule: "voteapplied", votes: true, limit: 100},
+	{rule: "voteforgetstatus", votes: true, limit: 100},
+	{rule: "voteepoch", votes: true, reconfigure: true, limit: 100},
+	{rule: "votebarrier", votes: true, limit: 100},
+	{rule: "votesuspend", votes: true, snapshots: true, limit: 100},
+	{rule: "votedropearly", votes: true, reconfigure: true, limit: 100},
+	{rule: "voteforceddrop", votes: true, reconfigure: true, forced: true, limit: 100},
+	{rule: "scanovervotes", votes: true, limit: 100},
+	{rule: "changesovervotes", votes: true, limit: 100},
+	{rule: "fenceovervotes", votes: true, fences: true, limit: 100},
+	{rule: "serveovervotes", votes: true, reconfigure: true, limit: 100},
+	{rule: "copyovervotes", votes: true, reconfigure: true, limit: 100},
+	{rule: "cutovervotes", votes: true, snapshots: true, limit: 100},
 }
 
-var only = flag.String("rule", "", "run TestMutations for this rule only")
+var only = flag.String("rule", "", "run TestMutations only for these comma-separated rules")
 
 // TestMutations disables one protocol rule at a time. It expects a history that is not linearizable or a
 // violated invariant, and expects the same run to pass with the rule enabled.
 func TestMutations(t *testing.T) {
 	defer breakRule("")
 	for _, rule := range slices.Concat(ring.Rules.Names(), register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), restore.Rules.Names(), listing.Rules.Names(), cut.Rules.Names(), rules.Names()) {
-		if !slices.ContainsFunc(mutations, func(m mutant) bool { return m.rule == rule }) {
+		scripted := strings.HasPrefix(rule, "vote") || strings.HasPrefix(rule, "hold") // in package vote
+		if !scripted && !slices.ContainsFunc(mutations, func(m mutant) bool { return m.rule == rule }) {
 			t.Errorf("no mutation test covers the rule %s", rule)
 		}
 	}
 	for _, m := range mutations {
-		if *only != "" && m.rule != *only {
+		if *only != "" && !slices.Contains(strings.Split(*only, ","), m.rule) {
 			continue
 		}
 		how := m.script
@@ -248,7 +280,7 @@ func firstFailing(m mutant) (uint64, error) {
 						_, err := Run(o)
 						return err
 					}
-					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reconfigure: m.reconfigure, Repair: m.maintenance, Forget: m.maintenance, Fences: m.fences, Drops: m.drops, Transfers: m.transfers, Snapshots: m.snapshots, StaleDisks: m.staleDisks, Disaster: m.forced})
+					_, err := Run(Options{Seed: n, Duration: 4 * time.Second, Hot: m.hot, Reconfigure: m.reconfigure, Repair: m.maintenance, Forget: m.maintenance, Fences: m.fences, Drops: m.drops, Transfers: m.transfers, Snapshots: m.snapshots, StaleDisks: m.staleDisks, Disaster: m.forced, Votes: m.votes})
 					return err
 				})
 				mu.Lock()

@@ -33,7 +33,7 @@ func (d *ringChanger) run() {
 	}
 	pause := k.Between(20*time.Millisecond, 100*time.Millisecond)
 	if d.sim.votes != nil {
-		pause *= 4 // members vote only between ring changes
+		pause *= time.Duration(1 + d.sim.seed/2%4) // members vote only between ring changes
 	}
 	k.After(pause, d.run)
 }

@@ -81,6 +81,15 @@ func (v *voter) input(run func()) {
 	}
 }
 
+// step gives the member a message.
+func (v *voter) step(from ring.Node, body []byte) {
+	v.input(func() {
+		if err := v.member.Step(from, body); err != nil {
+			panic(err)
+		}
+	})
+}
+
 // count adds what the member has done since the last call to the run's Stats.
 func (v *voter) count() {
 	now, total := v.member.Stats(), &v.node.sim.stats
@@ -122,13 +131,12 @@ func (v *voter) Send(to ring.Node, body []byte) bool {
 		return false
 	}
 	body = slices.Clone(body)
-	s.network.deliver(from, to, true, func(at *node) {
-		peer := at.voter
-		peer.input(func() {
-			if err := peer.member.Step(from, body); err != nil {
-				panic(err)
-			}
-		})
+	msg, err := vote.DecodeMessage(body)
+	if err != nil {
+		panic(err)
+	}
+	s.votes.disturb(msg.Kind, func() {
+		s.network.deliver(from, to, true, func(at *node) { at.voter.step(from, body) })
 	})
 	return true
 }

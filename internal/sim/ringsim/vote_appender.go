@@ -22,6 +22,9 @@ var listKeys = []string{listPrefix + "1", listPrefix + "2", listPrefix + "3", li
 type appender struct {
 	sim *Sim
 	id  int
+	// kept is the cache of the last listing, which ran at the given incarnation of a node.
+	kept   *listing.Cache
+	keptAt *register.Shard
 }
 
 const appendTimeout = 2 * time.Second
@@ -149,15 +152,20 @@ func (a *appender) readAll(t *history.Txn, found map[string][]byte) {
 
 func (a *appender) list(r txnEnv) {
 	t, found := a.begin(), map[string][]byte{}
-	res, err := listing.List(r.open, r.node.coordinator(), listing.Query{
+	kept := a.kept
+	if a.kept = nil; a.keptAt != r.node.shard {
+		kept = nil
+	}
+	res, next, err := listing.ListCached(r.open, r.node.coordinator(), listing.Query{
 		ListQuery: backend.ListQuery{Prefix: listPrefix, Values: true},
 		Entry: func(key string, v *register.Value) *backend.Entry {
 			return &backend.Entry{Key: key, Value: slices.Clone(v.Data)}
 		},
-	})
+	}, kept)
 	if err != nil {
 		return
 	}
+	a.kept, a.keptAt = next, r.node.shard
 	for _, it := range res.Items {
 		found[it.Name] = it.Entry.Value
 	}

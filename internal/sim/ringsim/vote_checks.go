@@ -71,6 +71,7 @@ func (s *Sim) voteUntilDisaster() {
 		return
 	}
 	k := s.kernel
+	s.stalls = 0
 	for i := range 8 {
 		if n := s.randomNode(); n != nil && n.canVote() {
 			last, b := &lastVote{conf: n.conf()}, &register.Batch{}
@@ -81,14 +82,10 @@ func (s *Sim) voteUntilDisaster() {
 			s.votes.last = append(s.votes.last, last)
 			n.commit(b, register.AnyTerm, time.Minute, func(res voteResult) { last.voteResult = res })
 		}
-		s.run(k.Between(0, 10*time.Millisecond))
+		s.run(k.Between(0, 6*time.Millisecond))
 	}
 	for _, n := range s.nodes { // the outcomes that are on their way must not outlive their senders
-		if n.canVote() {
-			for _, to := range s.nodes {
-				s.network.cut[[2]ring.Node{n.id, to.id}] = true
-			}
-		}
+		s.isolate(n, true)
 	}
 	k.After(50*time.Millisecond, func() { clear(s.network.cut) })
 }

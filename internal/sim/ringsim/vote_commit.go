@@ -38,7 +38,9 @@ func (n *node) commit(b *register.Batch, term uint64, timeout time.Duration, don
 		if ended {
 			s.violate("a vote at node %s ended twice", n.name)
 		}
-		ended = true
+		if ended = true; outcome == register.Done {
+			s.votes.maybeSilence(n)
+		}
 		res := voteResult{outcome, after, outcome == register.Done && v.member.Stats().Unanimous > v.counted.Unanimous}
 		k.After(0, func() {
 			if v.alive() {
@@ -49,13 +51,7 @@ func (n *node) commit(b *register.Batch, term uint64, timeout time.Duration, don
 	}}
 	v.input(func() { v.member.Commit(r) })
 	k.After(timeout, func() { v.input(func() { v.member.Cancel(r) }) })
-	if s.votes.faulty(s.votes.dying) {
-		k.After(k.Between(0, 40*time.Millisecond), func() {
-			if v.alive() && k.Now < s.votes.until {
-				s.restart(n)
-			}
-		})
-	}
+	s.votes.maybeCrash(v)
 }
 
 var _ txn.Voter = txnEnv{}

@@ -17,10 +17,8 @@ import (
 type voteState struct {
 	sim   *Sim
 	until time.Duration // when faults stop
-	// share is the fraction of the clients' writes that are votes, dying that of the votes whose coordinator
-	// crashes, and wrongPeers that of the wrong answers of voter.Peer.
-	share, dying, wrongPeers float64
-	roundTrip                time.Duration // see voter.Peer
+	voteFaults
+	share float64 // the fraction of the clients' writes that are votes
 	// session is the newest session that was created, or "". It may have ended.
 	session  string
 	sessions int
@@ -29,19 +27,7 @@ type voteState struct {
 }
 
 func (s *Sim) newVoteState(until time.Duration) *voteState {
-	k := s.kernel
-	return &voteState{
-		sim: s, until: until,
-		share:      []float64{0.2, 0.5, 0.9}[k.Rand.IntN(3)],
-		dying:      []float64{0, 0.01, 0.05}[k.Rand.IntN(3)],
-		wrongPeers: []float64{0, 0.02, 0.1}[k.Rand.IntN(3)],
-		roundTrip:  []time.Duration{0, 10 * time.Millisecond, 40 * time.Millisecond}[k.Rand.IntN(3)],
-	}
-}
-
-// faulty returns true with probability p while faults are active.
-func (v *voteState) faulty(p float64) bool {
-	return v.sim.kernel.Now < v.until && v.sim.kernel.Chance(p)
+	return &voteState{sim: s, until: until, share: []float64{0.2, 0.5, 0.9}[s.kernel.Rand.IntN(3)]}
 }
 
 // chooseRing makes every member of the first configuration own every key, and returns their number. A ring
@@ -61,22 +47,13 @@ func (v *voteState) chooseLayout() []int {
 	return small[v.sim.kernel.Rand.IntN(len(small))]
 }
 
-// chooseFaults makes stalls and losses rarer in most runs. At their usual rates, few votes are unanimous.
-func (v *voteState) chooseFaults() {
-	s, k := v.sim, v.sim.kernel
-	if k.Chance(0.2) {
-		return
-	}
-	s.stalls = []float64{0, 0.001, 0.004}[k.Rand.IntN(3)]
-	s.network.loss = []float64{0, 0.005, 0.02, 0.05}[k.Rand.IntN(4)]
-	s.network.late = []float64{0.002, 0.02}[k.Rand.IntN(2)]
-}
-
 // startWorkload starts the clients that exist only in a run with votes.
 func (v *voteState) startWorkload() {
+	s := v.sim
+	s.thinkTime = min(s.thinkTime, s.kernel.Between(10*time.Millisecond, 60*time.Millisecond))
 	v.nextSession()
-	for id := range v.sim.kernel.Rand.IntN(4) {
-		(&appender{sim: v.sim, id: id}).run()
+	for id := range s.kernel.Rand.IntN(6) {
+		(&appender{sim: s, id: id}).run()
 	}
 }
 
