@@ -1,7 +1,7 @@
 package txn
 
 import (
-	"sync/atomic"
+	"sync"
 	"time"
 )
 
@@ -11,11 +11,12 @@ const hotSlots = 4096
 // hotKeys remembers the keys on which this node's transactions have recently met a rival. It is only a hint:
 // keys that share a slot are hot together, which costs a commit one round of calls.
 type hotKeys struct {
-	until [hotSlots]atomic.Int64
+	mu    sync.Mutex
+	until [hotSlots]time.Duration
 }
 
 // slot returns the slot of a key. It uses FNV-1a, because a simulation needs the same slots in every run.
-func (h *hotKeys) slot(key string) *atomic.Int64 {
+func (h *hotKeys) slot(key string) *time.Duration {
 	sum := uint32(2166136261)
 	for i := range len(key) {
 		sum = (sum ^ uint32(key[i])) * 16777619
@@ -25,10 +26,16 @@ func (h *hotKeys) slot(key string) *atomic.Int64 {
 
 // markHot makes a key hot for Config.Timeout.
 func (c *Coordinator) markHot(r Registers, key string) {
-	c.hot.slot(key).Store(int64(r.Now() + c.cfg.Timeout))
+	until := r.Now() + c.cfg.Timeout
+	c.hot.mu.Lock()
+	defer c.hot.mu.Unlock()
+	*c.hot.slot(key) = until
 }
 
 // isHot reports whether a key is hot.
 func (c *Coordinator) isHot(r Registers, key string) bool {
-	return r.Now() < time.Duration(c.hot.slot(key).Load())
+	now := r.Now()
+	c.hot.mu.Lock()
+	defer c.hot.mu.Unlock()
+	return now < *c.hot.slot(key)
 }
