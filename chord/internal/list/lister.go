@@ -12,10 +12,12 @@ import (
 
 // Replica is the part of replica.Replica that this package uses.
 type Replica interface {
+	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Coordinator() *txn.Coordinator
 	PauseWrites(prefix string, d time.Duration)
 	Registers(ctx context.Context) replica.Registers
 	RunOnShard(ctx context.Context, key string, start func(shard *register.Shard, now register.Now, token uint64)) (register.Result, error)
+	VotesQuiet(ctx context.Context, epoch uint64, prefix string) bool
 }
 
 // Lister lists keys for local callers, and answers the listings of other nodes.

@@ -27,7 +27,7 @@ const (
 // OnScan answers another node's listing with a page of this member's cells, or with their checksum.
 func (l *Lister) OnScan(ctx context.Context, req *listing.ScanRequest) (*listing.ScanReply, error) {
 	l.core.Activity.RecordPrefix(req.Prefix)
-	return answer(l, req.Epoch, func(st *core.RingState) (*listing.ScanReply, error) {
+	return answer(ctx, l, req.Epoch, req.Prefix, func(st *core.RingState) (*listing.ScanReply, error) {
 		if req.Sums {
 			return l.scanSum(ctx, st, req)
 		}
@@ -44,7 +44,7 @@ const scanSlab = 256
 // scanLocal is OnScan for this node's own listings. It does not encode the cells.
 func (l *Lister) scanLocal(ctx context.Context, req *listing.ScanRequest) (*listing.ScanReply, error) {
 	l.core.Activity.RecordPrefix(req.Prefix)
-	return answer(l, req.Epoch, func(st *core.RingState) (*listing.ScanReply, error) {
+	return answer(ctx, l, req.Epoch, req.Prefix, func(st *core.RingState) (*listing.ScanReply, error) {
 		var slab []register.Cell
 		sum := listing.NewChecksummer()
 		reply, err := l.scanPage(ctx, st, req, func(row *store.Row, whole bool) (listing.Cell, error) {
@@ -73,11 +73,15 @@ func (l *Lister) scanLocal(ctx context.Context, req *listing.ScanRequest) (*list
 	})
 }
 
-// answer calls read, and returns its reply only if the node was in the request's epoch throughout. Every
-// request that reads this member's cells or changes passes through it, including those of its own listings.
-func answer[Reply any](l *Lister, epoch uint64, read func(st *core.RingState) (*Reply, error)) (*Reply, error) {
+// answer calls read once the open votes under prefix have closed, and returns its reply only if the node was in
+// the request's epoch throughout. Every request that reads this member's cells or changes passes through it,
+// including those of its own listings.
+func answer[Reply any](ctx context.Context, l *Lister, epoch uint64, prefix string, read func(st *core.RingState) (*Reply, error)) (*Reply, error) {
 	st, err := l.core.RequireOwner(epoch)
 	if err != nil {
+		return nil, err
+	}
+	if err := l.replica.AwaitVotes(ctx, epoch, prefix); err != nil {
 		return nil, err
 	}
 	reply, err := read(st)
@@ -117,7 +121,20 @@ func (l *Lister) scanSum(ctx context.Context, st *core.RingState, req *listing.S
 		sum.Add(row.Key, row.Accepted)
 		return nil
 	})
-	return listing.SumReply(sum.Sum(page.More), page.Counter, true), err
+	if err != nil {
+		return nil, err
+	}
+	return listing.SumReply(sum.Sum(page.More), page.Counter, l.settled(ctx, req, page)), nil
+}
+
+// settled reports whether no vote that wrote a key of the page was open while the page was read. Such a vote
+// is either still open, or has since changed that key, so the two must be checked in this order.
+func (l *Lister) settled(ctx context.Context, req *listing.ScanRequest, page store.Skimmed) bool {
+	if !l.replica.VotesQuiet(ctx, req.Epoch, req.Prefix) {
+		return false
+	}
+	keys, _, ok := l.core.Store.Changes(req.Prefix, req.After, page.Counter)
+	return ok && (len(keys) == 0 || page.More && keys[0] > page.Next)
 }
 
 // skimPage calls visit for each row of a page. The page ends before it exceeds the limit on cells or bytes,
@@ -152,7 +169,7 @@ func (l *Lister) OnChanges(ctx context.Context, req *listing.ChangesRequest) (*l
 		}
 		return &listing.ChangesReply{}, nil
 	}
-	return answer(l, req.Epoch, func(*core.RingState) (*listing.ChangesReply, error) { return l.loadChanges(ctx, req) })
+	return answer(ctx, l, req.Epoch, req.Prefix, func(*core.RingState) (*listing.ChangesReply, error) { return l.loadChanges(ctx, req) })
 }
 
 // loadChanges returns the changed cells, which are durable when it returns.

@@ -2,9 +2,12 @@ package list
 
 import (
 	"context"
+	"errors"
+	"math"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -63,6 +66,7 @@ func TestScanOfAnotherEpoch(t *testing.T) {
 // that when it asks its witness only once.
 func TestSumIsOfOneState(t *testing.T) {
 	n := openRing(t, 1)[0]
+	n.list.replica = &fakeVotes{Replica: n.Replica, quiet: func() bool { return true }}
 	keys := ringtest.Keys("k", 1000)
 	n.Fill(t, keys)
 	sum := func(ctx context.Context) []byte {
@@ -74,6 +78,62 @@ func TestSumIsOfOneState(t *testing.T) {
 	during := sum(hookContext{t.Context(), new(sync.Once), func() { n.Put(t, keys[len(keys)-1], "new") }})
 	require.Equal(t, before, during)
 	require.NotEqual(t, before, sum(t.Context()))
+}
+
+// fakeVotes is a Replica whose barriers end at once with err, and that calls quiet to check for open votes.
+type fakeVotes struct {
+	Replica
+	err   error
+	quiet func() bool
+}
+
+func (v *fakeVotes) AwaitVotes(context.Context, uint64, string) error { return v.err }
+
+func (v *fakeVotes) VotesQuiet(context.Context, uint64, string) bool { return v.quiet() }
+
+func TestEveryRequestAwaitsVotes(t *testing.T) {
+	n := openRing(t, 1)[0]
+	open := errors.New("a vote is still open")
+	n.list.replica = &fakeVotes{Replica: n.Replica, err: open}
+	ctx, epoch := t.Context(), n.Core.State().Placement.Configuration().Epoch
+	for _, sums := range []bool{false, true} {
+		_, err := n.list.OnScan(ctx, &listing.ScanRequest{Epoch: epoch, Sums: sums})
+		require.ErrorIs(t, err, open)
+		_, err = n.list.scanLocal(ctx, &listing.ScanRequest{Epoch: epoch, Sums: sums})
+		require.ErrorIs(t, err, open)
+	}
+	_, err := n.list.OnChanges(ctx, &listing.ChangesRequest{Epoch: epoch, Since: n.Core.Store.Counter()})
+	require.ErrorIs(t, err, open)
+	_, err = n.list.OnChanges(ctx, &listing.ChangesRequest{Epoch: epoch, Since: math.MaxUint64, Pause: time.Millisecond})
+	require.NoError(t, err, "a request that only pauses writers reads nothing")
+}
+
+// TestSumReportsVotesDuringScan checks that a member does not offer to be a witness if a vote may have been
+// open while it read the page.
+func TestSumReportsVotesDuringScan(t *testing.T) {
+	n := openRing(t, 1)[0]
+	n.Fill(t, []string{"k/1", "k/2"})
+	closes := func(key string) func() bool {
+		return func() bool {
+			n.Put(t, key, "new")
+			return true
+		}
+	}
+	for name, c := range map[string]struct {
+		quiet   func() bool
+		settled bool
+	}{
+		"no vote":                  {func() bool { return true }, true},
+		"still open":               {func() bool { return false }, false},
+		"closed after the scan":    {closes("k/1"), false},
+		"closed beyond the page":   {closes("k/2"), true},
+		"closed on another prefix": {closes("j"), true},
+	} {
+		n.list.replica = &fakeVotes{Replica: n.Replica, quiet: c.quiet}
+		reply, err := n.list.OnScan(t.Context(), &listing.ScanRequest{Epoch: n.Core.State().Placement.Configuration().Epoch, Prefix: "k/", Limit: 1, Sums: true})
+		require.NoError(t, err)
+		require.Equal(t, listing.SumReply(reply.Sum, reply.Counter, c.settled), reply, name)
+	}
 }
 
 // TestScanFitsAFrame checks that a page ends before the first value that does not fit, however large the

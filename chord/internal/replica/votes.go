@@ -105,6 +105,18 @@ func (r *Replica) AwaitVotes(ctx context.Context, epoch uint64, prefix string) e
 	return barrierError(epoch, ok, err)
 }
 
+// VotesQuiet reports whether AwaitVotes would succeed without waiting for a vote. It is false if ctx ends.
+func (r *Replica) VotesQuiet(ctx context.Context, epoch uint64, prefix string) bool {
+	d := r.votes.Load()
+	if d == nil || d.isIdleIn(epoch) {
+		return true
+	}
+	result := make(chan bool, 1)
+	d.post(func() { result <- d.member.Quiet(epoch, prefix) })
+	quiet, err := await(ctx, r.core, result)
+	return quiet && err == nil
+}
+
 // SuspendVotes waits until the member has no open vote, and keeps it so until resume is called, once. It fails
 // if the member is not in epoch.
 func (r *Replica) SuspendVotes(ctx context.Context, epoch uint64) (resume func(), err error) {
