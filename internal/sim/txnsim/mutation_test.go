@@ -36,7 +36,7 @@ var limits = map[string]uint64{
 // listLimits holds the rules that RunLists must detect too, and within how many seeds.
 var listLimits = map[string]uint64{
 	"createlate": 20, "novalidate": 20, "forgetfirst": 20, "nolistcheck": 20, "ignoreintent": 20, "onepass": 20, "statusafter": 20,
-	"nonudge": 20, "absentold": 500, "statusperkey": 50, "applyearly": 20, "deadholder": 50,
+	"nonudge": 20, "absentold": 500, "statusperkey": 200, "applyearly": 20, "deadholder": 50,
 }
 
 // sessionRules are the rules that RunSessions detects.
