@@ -88,7 +88,21 @@ func (s *Shard) readAll(r *read) {
 	for _, o := range r.group.Owners() {
 		s.send(o, Message{Kind: MsgRead, Key: r.key, Round: r.number})
 	}
-	s.timers.set(&r.hedge, s.now.Mono+2*s.cfg.Hedge+s.pings.farthest, func() { s.escalateRead(r) })
+	s.timers.set(&r.hedge, s.now.Mono+2*s.cfg.Hedge+s.pings.farthest, func() { s.onReadTimeout(r) })
+}
+
+// settleTrips is about how many round trips the members need to settle the vote of a dead coordinator.
+const settleTrips = 8
+
+// onReadTimeout escalates a read that all owners have had time to answer. If no quorum has answered, a vote
+// may hold the key, and the read gets time for that to be settled. An identity change would wait for the vote
+// as well, or for a primary that has died with it.
+func (s *Shard) onReadTimeout(r *read) {
+	if wait := settleTrips * s.pings.farthest; wait > 0 && s.offersEnabled() && !r.stale && !r.group.Quorum(r.replied) {
+		s.timers.set(&r.hedge, s.now.Mono+wait, func() { s.escalateRead(r) })
+		return
+	}
+	s.escalateRead(r)
 }
 
 // escalateRead turns a read on which the owners disagree into an identity change.
