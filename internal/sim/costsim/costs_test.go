@@ -1,6 +1,7 @@
 package costsim
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -56,23 +57,26 @@ var (
 	slowDisks = delays{near: 2 * time.Microsecond, far: 4 * time.Microsecond, sync: time.Millisecond}
 )
 
-// open returns an idle ring. It has a client in the first zone, and one outside of all zones.
+// open returns an idle ring. It has a client in the first zone, and one outside of all zones. Below level 3 the
+// members are in the same places, but do not know their zones.
 func (l *layout) open(t *testing.T, d delays, seed uint64) *Ring {
 	t.Helper()
-	var zones []string
-	if l.level == ring.Level { // otherwise the ring has none, and each member is far from all other nodes
-		zones = []string{"a", "b", "c"}
+	zones := []string{"a", "b", "c"}
+	cfg := Config{Members: l.members, Clients: []string{"a", "elsewhere"}, Level: l.level, Fence: fence, Sync: d.sync, Seed: seed}
+	if l.level >= 3 {
+		cfg.Zones = zones
 	}
-	return newRing(t, Config{
-		Members: l.members, Zones: zones, Clients: []string{"a", "elsewhere"},
-		Level: l.level, Fence: fence, Sync: d.sync, Seed: seed,
-		Delay: func(from, to ring.Member) time.Duration {
-			if from.Zone != "" && from.Zone == to.Zone {
-				return d.near / 2
-			}
-			return d.far / 2
-		},
-	})
+	zoneByName := map[string]string{}
+	for i := range l.members {
+		zoneByName[memberName(i)] = zones[i%len(zones)]
+	}
+	cfg.Delay = func(from, to ring.Member) time.Duration {
+		if cmp.Or(from.Zone, zoneByName[from.Name]) == cmp.Or(to.Zone, zoneByName[to.Name]) {
+			return d.near / 2
+		}
+		return d.far / 2
+	}
+	return newRing(t, cfg)
 }
 
 // outages returns the sets of members that are down in turn: none, each member, and each pair.
@@ -103,9 +107,9 @@ func (l *layout) column(r *Ring, caller int, down []int) string {
 	var byOutage [3]string // by the number of members that are down
 	switch {
 	case slices.Contains(down, caller):
-	case len(zone) == 0:
+	case caller == l.members+1:
 		byOutage[0] = farClient
-	case caller >= l.members:
+	case caller == l.members:
 		byOutage[0] = client
 	case l != five:
 		byOutage = [3]string{member, memberOneDown}
@@ -130,8 +134,11 @@ type count struct {
 
 func (c count) String() string { return fmt.Sprintf("%g / %d / %d", c.trips, c.syncs, c.messages) }
 
-// counts holds the highest counts of the operations in a layout, by operation and column.
-type counts map[[2]string]count
+// place is a cell of a layout's table.
+type place struct{ op, column string }
+
+// counts holds the highest counts of the operations in a layout.
+type counts map[place]count
 
 // count runs every operation at every node during every outage.
 func (l *layout) count(t *testing.T) counts {
@@ -143,17 +150,17 @@ func (l *layout) count(t *testing.T) counts {
 				continue
 			}
 			l.sample(t, slowLinks, op, down, func(column string, took time.Duration, messages int) {
-				c := all[[2]string{op.name, column}]
+				c := all[place{op.name, column}]
 				c.trips, c.messages = max(c.trips, math.Round(2*float64(took)/float64(slowLinks.far))/2), max(c.messages, messages)
-				all[[2]string{op.name, column}] = c
+				all[place{op.name, column}] = c
 			})
 			if op.crashes { // timeouts dominate its latency
 				continue
 			}
 			l.sample(t, slowDisks, op, down, func(column string, took time.Duration, _ int) {
-				c := all[[2]string{op.name, column}]
+				c := all[place{op.name, column}]
 				c.syncs = max(c.syncs, int(took/slowDisks.sync))
-				all[[2]string{op.name, column}] = c
+				all[place{op.name, column}] = c
 			})
 		}
 	}
@@ -177,8 +184,11 @@ func (l *layout) sample(t *testing.T, d delays, op operation, down []int, record
 			if op.crashes {
 				r = open()
 			}
-			s := &sample{Ring: r, t: t, caller: caller, other: primary, key: keyAt(r, primary, fmt.Sprint(caller, "/", primary))}
-			for s.other = (primary + caller/2) % l.members; s.other == caller || slices.Contains(down, s.other); {
+			s := &sample{Ring: r, t: t, caller: caller, other: (primary + 1) % l.members, key: keyAt(r, primary, fmt.Sprint(caller, "/", primary))}
+			if op.crashes {
+				s.other = primary
+			}
+			for s.other == caller || slices.Contains(down, s.other) {
 				s.other = (s.other + 1) % l.members
 			}
 			r.Idle(rest)
@@ -216,7 +226,7 @@ func (l *layout) table(all counts) string {
 	for _, op := range operations {
 		row := []string{op.name}
 		for _, column := range l.columns {
-			switch c, ok := all[[2]string{op.name, column}]; {
+			switch c, ok := all[place{op.name, column}]; {
 			case !ok:
 				row = append(row, "-")
 			case op.crashes:
@@ -235,7 +245,7 @@ The messages include those that follow the reply to the caller. TestCosts writes
 `
 
 // TestCosts counts the round trips, syncs and messages of each operation. It compares them with
-// testdata/costs.txt, and with the goals, which -update does not change.
+// the goals, which -update does not change, and with testdata/costs.txt and docs/guarantees.md.
 func TestCosts(t *testing.T) {
 	all := map[*layout]counts{}
 	tables := []string{legend}
@@ -243,5 +253,7 @@ func TestCosts(t *testing.T) {
 		all[l] = l.count(t)
 		tables = append(tables, l.table(all[l]))
 	}
+	checkGoals(t, all)
 	checkFile(t, "testdata/costs.txt", strings.Join(tables, "\n"))
+	checkPage(t, "guarantees.md", roundTripTable(all))
 }

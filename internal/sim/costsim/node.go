@@ -102,7 +102,7 @@ func (n *node) roundTrip(to *node) time.Duration {
 // pings is the number of measurements from which a node ranks the members.
 const pings = 16
 
-// measureDistances tells the shards what the node's pings would.
+// measureDistances tells the shards and the coordinator what the node's pings would.
 func (n *node) measureDistances() {
 	var tracker proximity.Tracker
 	var distances register.Distances
@@ -115,8 +115,17 @@ func (n *node) measureDistances() {
 		}
 		distances = tracker.Update(n.info.Zone, others)
 	}
+	var live []time.Duration
+	for _, m := range n.ring.members {
+		if !m.unreachable {
+			live = append(live, n.roundTrip(m))
+		}
+	}
+	trips := proximity.Summarize(live, len(n.ring.members))
+	n.txns.SetRoundTripFunc(func() time.Duration { return trips.Farthest })
 	for _, d := range n.drivers {
 		d.shard.SetDistances(distances)
+		d.shard.SetRoundTrips(trips.Majority, trips.Farthest)
 	}
 }
 

@@ -71,7 +71,7 @@ func New(cfg Config) (*Ring, error) {
 		return ring.Member{ID: ring.NodeID(fmt.Appendf(nil, "%s/%d", name, cfg.Seed)), Name: name, Addr: name + ":7947"}
 	}
 	for i := range cfg.Members {
-		m := named(fmt.Sprintf("m%d", i))
+		m := named(memberName(i))
 		m.Tokens = ring.DefaultTokens
 		if len(cfg.Zones) > 0 {
 			m.Zone = cfg.Zones[i%len(cfg.Zones)]
@@ -106,6 +106,9 @@ func New(cfg Config) (*Ring, error) {
 	}
 	return r, nil
 }
+
+// memberName returns the name of the member that gets the ith zone.
+func memberName(i int) string { return fmt.Sprintf("m%d", i) }
 
 // Change schedules a change of key, which a caller submits at a node after the given delay.
 func (r *Ring) Change(after time.Duration, node int, key string, c register.Change) *Op {

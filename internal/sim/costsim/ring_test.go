@@ -70,6 +70,29 @@ func TestDelayPerLink(t *testing.T) {
 	}
 }
 
+// TestVoteWithDistantMember checks that a coordinator waits for a distant member only if that is quicker than
+// writing a status.
+func TestVoteWithDistantMember(t *testing.T) {
+	const near = 40 * time.Millisecond
+	for far, want := range map[time.Duration]time.Duration{near * 3 / 2: near * 3 / 2, near * 5: 2 * near} {
+		distant := memberName(2)
+		r := newRing(t, Config{Members: 3, Delay: func(from, to ring.Member) time.Duration {
+			if from.Name == distant || to.Name == distant {
+				return far / 2
+			}
+			return near / 2
+		}})
+		caller := slices.IndexFunc(r.members, func(m *node) bool { return m.info.Name != distant })
+		var took time.Duration
+		(&sample{Ring: r, t: t}).run(caller, func(c Caller) error {
+			err := setAll(c, []string{"a", "b"})
+			took = c.Now()
+			return err
+		})
+		require.Equal(t, want, took, "with a round trip of %v to the distant member", far)
+	}
+}
+
 func TestWritesShareSyncs(t *testing.T) {
 	r := newRing(t, Config{Members: 1, Sync: time.Millisecond})
 	syncs := func() int {

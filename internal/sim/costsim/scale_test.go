@@ -25,10 +25,11 @@ const (
 )
 
 // Limits for a ring of N members, relative to a ring of five. maxTotal bounds the growth of the total cost:
-// a member that does not own a key forwards the put, which adds two messages and one copy of the value.
+// a member that does not own a key forwards the put, which adds two messages and one copy of the value. With
+// zones, more puts also start at an owner that is alone in its zone, and so need a Prepare.
 // maxBusiest bounds how far the busiest member may exceed its ideal share of 5/N. It also allows for virtual
 // nodes dividing the ring unevenly, and for 1,000 keys being a small sample.
-const maxTotal, maxBusiest = 1.16, 1.6
+const maxTotal, maxBusiest = 1.25, 1.6
 
 // TestScaleOut checks that the work of each member falls about as 5/N, and that docs/benchmarks.md has the
 // current counts.
