@@ -234,11 +234,18 @@ type Sim struct {
 // operation timeout.
 const settleTime = 20 * time.Second
 
-// Run runs one simulation to completion and returns any violation that it finds.
-func Run(o Options) (Stats, error) {
+// newSim returns a simulation without nodes.
+func newSim(o Options) *Sim {
 	k := &scheduler.Kernel{Rand: rand.New(rand.NewPCG(o.Seed, 0x6368))}
 	s := &Sim{seed: o.Seed, reconfigure: o.Reconfigure || o.Restores, repair: o.Repair, forget: o.Forget, staleDisks: o.StaleDisks, transfers: o.Transfers, snapshots: o.Snapshots, restores: o.Restores, kernel: k, placements: map[uint64]*ring.Placement{}, forced: map[string]*ring.Placement{}, unknown: map[string]int{}, fenced: map[int]bool{}, thinkTime: 60 * time.Millisecond, stalls: 0.02, faultInterval: 400 * time.Millisecond, began: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
 	s.network = &network{k: k, nodes: map[ring.Node]*node{}, cut: map[[2]ring.Node]bool{}, stats: &s.stats, late: 0.02}
+	return s
+}
+
+// Run runs one simulation to completion and returns any violation that it finds.
+func Run(o Options) (Stats, error) {
+	s := newSim(o)
+	k := s.kernel
 	s.network.loss = []float64{0, 0.01, 0.05, 0.15}[k.Rand.IntN(4)]
 	s.register = register.Config{
 		MaxPromises: 2 + k.Rand.IntN(6),
@@ -405,6 +412,11 @@ func (s *Sim) populate(zones bool) {
 	} else if k.Chance(0.7) {
 		s.spareDisks = 0 // a ring with a broken disk can rarely spare a zone as well
 	}
+	s.startRing(cfg)
+}
+
+// startRing starts all nodes in the first configuration.
+func (s *Sim) startRing(cfg *ring.Configuration) {
 	if err := cfg.Validate(); err != nil {
 		panic(err)
 	}

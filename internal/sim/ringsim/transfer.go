@@ -31,7 +31,7 @@ func (n *node) startCopy() {
 	if !c.New.Has(n.full) {
 		return
 	}
-	from := transfer.Progress{}
+	by, from := n.placement, transfer.Progress{}
 	if n.disk.copied.epoch == c.Epoch {
 		from = n.disk.copied.Progress
 	}
@@ -39,7 +39,7 @@ func (n *node) startCopy() {
 		if n.voter != nil && !p.wait(time.Hour, func(done func()) { n.afterVotes(ruleCopierBarrier, c.Epoch, "", done) }) {
 			return
 		}
-		if transfer.Copy(transferEnv{fenceEnv{p}, c}, n.placement, n.id, from) == nil && n.conf() == c {
+		if transfer.Copy(transferEnv{fenceEnv{p}, c}, by, n.id, from) == nil && n.conf() == c {
 			n.copied = true
 		}
 	})

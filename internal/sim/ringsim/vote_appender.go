@@ -62,7 +62,7 @@ func (a *appender) run() {
 		}
 		next()
 	})
-	k.After(300*time.Millisecond, next) // do not wait for a slow operation or a crashed node
+	k.After(60*time.Millisecond, next) // do not wait for a slow operation or a crashed node
 }
 
 // begin records a transaction, which is indeterminate until it ends.

@@ -72,7 +72,8 @@ func (s *Sim) voteUntilDisaster() {
 	}
 	k := s.kernel
 	s.stalls = 0
-	for i := range 8 {
+	s.run(k.Between(0, time.Second)) // a ring change may end
+	for i := range 16 {
 		if n := s.randomNode(); n != nil && n.canVote() {
 			last, b := &lastVote{conf: n.conf()}, &register.Batch{}
 			for j := range last.keys {

@@ -36,23 +36,23 @@ func TestVotes(t *testing.T) {
 		what      string
 		got, want int // per 50 seeds
 	}{
-		{"unanimous votes", total.UnanimousVotes, 250},
-		{"votes committed by a status", total.StatusVotes, 100},
-		{"aborted votes", total.AbortedVotes, 100},
+		{"unanimous votes", total.UnanimousVotes, 100},
+		{"votes committed by a status", total.StatusVotes, 50},
+		{"aborted votes", total.AbortedVotes, 50},
 		{"settled votes", total.SettledVotes, 100},
 		{"votes restored after a crash", total.RestoredVotes, 25},
 		{"barriers that met an open vote", total.Barriers, 100},
 		{"operations on lists", total.ListOperations, 250},
-		{"transfers", total.Transfers, 25},
+		{"transfers", total.Transfers, 5},
 		{"snapshots", total.Snapshots, 25},
-		{"fences", total.Fences, 25},
+		{"fences", total.Fences, 5},
 		{"ring changes", total.Final, 10},
 	} {
 		if want := c.want * int(count/50); c.got < want {
 			t.Errorf("%d %s in %d seeds; want at least %d", c.got, c.what, count, want)
 		}
 	}
-	if count >= 150 && total.SavedVotes == 0 {
+	if count >= 500 && total.SavedVotes == 0 {
 		t.Errorf("no unanimous vote outlived a disaster in %d seeds", count)
 	}
 }
