@@ -49,7 +49,7 @@ func (s *Shard) apply(r *round, cell Cell) (v Value, changed, force bool) {
 		before := v
 		var did bool
 		v, did, r.results[i] = o.change.Apply(v, w)
-		if len(o.change.Fences) > 0 && did && v.Size()+cell.Value.Size() > MaxCellData {
+		if len(o.change.Fences) > 0 && did && taggedSize(v, cell.Value) > MaxCellData {
 			v, did, r.results[i] = before, false, Result{Outcome: Oversized, Index: before.Index()}
 		}
 		r.wrote[i] = did

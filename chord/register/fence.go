@@ -278,6 +278,12 @@ func (v Value) tagged(fences []Fence, base *Cell) Value {
 	return v
 }
 
+// taggedSize returns the size that v has once it is tagged over base. Their earlier Undo cells are discarded.
+func taggedSize(v, base Value) int {
+	v.Undo, base.Undo = nil, nil
+	return v.Size() + base.Size()
+}
+
 // Concerns reports whether a node that puts a fence of lock into force must verify that all owners hold the
 // same cell. That is the case if the value was written with a fence of that lock, or may have replaced such
 // a value.

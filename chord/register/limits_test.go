@@ -77,3 +77,27 @@ func TestAnswersToReadsDoNotPileUp(t *testing.T) {
 		t.Fatalf("%d answers were kept", len(a.sent))
 	}
 }
+
+// The Undo cell of the value that a fenced write replaces is discarded, so it does not count toward the limit.
+func TestFencedWritesOfLargestValues(t *testing.T) {
+	for _, level := range []int{offerLevel - 1, offerLevel} {
+		a := newHarnessAt(t, level, Config{})
+		data := make([]byte, MaxCellData/2+1)
+		for i, step := range []struct {
+			size int
+			want Outcome
+		}{{MaxCellData / 2, Done}, {MaxCellData / 2, Done}, {MaxCellData / 2, Done}, {MaxCellData/2 + 1, Oversized}, {1, Done}} {
+			a.got = nil
+			a.submit(1, Change{Kind: Put, Data: data[:step.size], Fences: []Fence{{"l", 1}}})
+			for len(a.sent) > 0 {
+				a.answerWith(a.disk.byKey["k"])
+			}
+			if len(a.got) != 1 {
+				t.Fatalf("level %d, write %d: %d results", level, i, len(a.got))
+			}
+			if got := a.got[0].Outcome; got != step.want {
+				t.Errorf("level %d, write %d of %d bytes: %v, want %v", level, i, step.size, got, step.want)
+			}
+		}
+	}
+}

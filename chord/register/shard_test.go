@@ -105,18 +105,21 @@ func (a *harness) after(d time.Duration) {
 }
 
 // answer makes every peer reply to its requests like an owner without cells.
-func (a *harness) answer() {
+func (a *harness) answer() { a.answerWith(Cell{}) }
+
+// answerWith is like answer, for owners that hold cell.
+func (a *harness) answerWith(cell Cell) {
 	sent := a.sent
 	a.sent = nil
 	for _, env := range sent {
 		m := Message{Key: env.Msg.Key, Epoch: 1, Round: env.Msg.Round, Time: env.Msg.Time, Ballot: env.Msg.Ballot, Next: env.Msg.Next, Digest: env.Msg.Digest}
 		switch env.Msg.Kind {
 		case MsgPrepare:
-			m.Kind = MsgPromise
+			m.Kind, m.Cell = MsgPromise, cell
 		case MsgAccept, MsgOffer:
 			m.Kind = MsgAccepted
 		case MsgRead:
-			m.Kind = MsgCell
+			m.Kind, m.Cell = MsgCell, cell
 		default:
 			continue
 		}
