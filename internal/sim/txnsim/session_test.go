@@ -160,6 +160,25 @@ func TestScripts(t *testing.T) {
 	}
 }
 
+// TestLockCheckOfEndedSession checks the lock of a session that has ended, while the key still names it. The
+// check must fail whether the transaction would commit, writes the lock itself, or has another fault.
+func TestLockCheckOfEndedSession(t *testing.T) {
+	check := txn.Op{Verb: txn.CheckSession, Key: "lock", Session: "s"}
+	for _, ops := range [][]txn.Op{{check}, {check, set("a", 1)}, {check, set("lock", 2)}, {check, {Verb: txn.CAS, Key: "a", Index: 1}}} {
+		err := script(map[string]register.Session{"s": {}}, func(r *run, e *port) error {
+			err := errors.Join(lockBy(e, e.n, "lock", "s"), e.Sleep(time.Second), session.Destroy(e.n.c, noBackgroundPort{e}, "s", nil))
+			_, bad := e.n.c.Run(e, ops)
+			if a := r.values["a"]; a.Live {
+				t.Errorf("%v: the transaction committed", ops)
+			}
+			return errors.Join(err, wantFault(bad, txn.FaultNotHeld))
+		})
+		if err != nil {
+			t.Errorf("%v: %v", ops, err)
+		}
+	}
+}
+
 // statusRecorder is a port that records whether each new transaction status has Validates set.
 type statusRecorder struct {
 	*port
