@@ -228,6 +228,10 @@ func (tx *Tx) refresh(r Registers, b *register.Batch) (holders []string, err err
 			return tx.c.checkLive(r, live[i-len(b.Accesses)])
 		}
 		a := &b.Accesses[i]
+		if id, ok := register.ParseSessionKey(a.Key); ok { // a former holder, which an error must not name
+			_, err := tx.c.session(r, id)
+			return err
+		}
 		v, err := tx.c.read(r, a.Key, true)
 		switch {
 		case err != nil:
