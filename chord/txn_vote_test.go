@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
@@ -23,7 +24,8 @@ type openVoteRing struct {
 	stalled atomic.Bool
 }
 
-func newOpenVoteRing(t *testing.T, inMemory bool) *openVoteRing {
+// newOpenVoteRing returns such a ring. Its transaction also sets the given internal keys, which must be sorted.
+func newOpenVoteRing(t *testing.T, inMemory bool, internal ...string) *openVoteRing {
 	t.Helper()
 	r := &openVoteRing{}
 	r.nodes = openMembers(t, 3, 3, func(_ int, cfg *Config) {
@@ -47,7 +49,10 @@ func newOpenVoteRing(t *testing.T, inMemory bool) *openVoteRing {
 		eventually(t, func() bool { return !slices.ContainsFunc(r.nodes, func(n *Node) bool { return hasOpenVote(t, n) }) }, "earlier votes are closed")
 		r.stalled.Store(true)
 		set := &register.Change{Data: []byte("new")}
-		batch := &register.Batch{Accesses: []register.Access{{Key: "x/1", Change: set}, {Key: "x/2", Change: set}}}
+		batch := &register.Batch{}
+		for _, key := range slices.Concat(internal, []string{"x/1", "x/2"}) {
+			batch.Accesses = append(batch.Accesses, register.Access{Key: key, Change: set})
+		}
 		_, outcome, err := r.nodes[0].replica.Registers(within(t, testTimeout)).Vote(batch)
 		require.NoError(t, err)
 		return outcome == register.Done && hasOpenVote(t, r.nodes[1]) && hasOpenVote(t, r.nodes[2])
@@ -114,6 +119,36 @@ func TestOpenVotesHideNoAcknowledgedTransaction(t *testing.T) {
 			requireCommitted(t, r.nodes[2])
 		})
 	}
+}
+
+// TestStaleRecordReportsOpenVote checks that a member without a quorum does not vouch for a record that an
+// acknowledged transaction may have changed, such as a token that was deleted.
+func TestStaleRecordReportsOpenVote(t *testing.T) {
+	t.Parallel()
+	r := newOpenVoteRing(t, true, core.AccessPrefix+"token")
+	require.NoError(t, r.nodes[2].Close())
+	_, err := r.nodes[1].Record(within(t, testTimeout), "token", true)
+	require.Equal(t, backend.TxnConflict, backend.CodeOf(err), "%v", err)
+	_, err = r.nodes[1].Record(within(t, testTimeout), "other", true)
+	require.NoError(t, err)
+}
+
+// TestVotesCountAsActivity checks that a member that only votes is not idle. It would rarely probe its peers,
+// and so be slow to notice the death of a coordinator.
+func TestVotesCountAsActivity(t *testing.T) {
+	t.Parallel()
+	nodes := openMembers(t, 3, 3, func(int, *Config) {})
+	for _, n := range nodes {
+		waitReady(t, n)
+	}
+	active, tries := nodes[1].core.Activity.NewProbe(), 0
+	eventually(t, func() bool {
+		tries++
+		batch := &register.Batch{Accesses: []register.Access{{Key: fmt.Sprint("x/", tries), Change: &register.Change{}}}}
+		_, _, err := nodes[0].replica.Registers(within(t, testTimeout)).Vote(batch)
+		require.NoError(t, err)
+		return active()
+	}, "m1 counts a vote")
 }
 
 // TestOpenVotesSurviveRestart also checks that the status is deleted once the coordinator has returned.

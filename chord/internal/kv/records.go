@@ -26,12 +26,16 @@ func (s *Service) Record(ctx context.Context, name string, stale bool) (*backend
 	if err == nil && st == nil {
 		st, err = s.core.WaitReady(ctx, key)
 	}
+	changing := false
+	if err == nil && stale { // before the read, which shows the outcome of a vote that has closed since
+		changing, err = s.replica.VoteMayChange(ctx, key)
+	}
 	if err != nil {
 		return nil, core.WithoutKey(err)
 	}
 	res, err := s.replica.Read(ctx, key, stale)
 	v := res.Value
-	if err == nil && v.Intent != nil {
+	if err == nil && (v.Intent != nil || changing) {
 		if stale {
 			return nil, backend.Errorf(backend.TxnConflict, "", "the record is being changed, and only a quorum knows the outcome")
 		}

@@ -24,6 +24,7 @@ type Replica interface {
 	Read(ctx context.Context, key string, stale bool) (register.Result, error)
 	ReadCommitted(ctx context.Context, key string, stale bool) (register.Value, error)
 	Registers(ctx context.Context) replica.Registers
+	VoteMayChange(ctx context.Context, key string) (bool, error)
 	Write(ctx context.Context, key string, c register.Change) (register.Result, error)
 }
 

@@ -170,6 +170,7 @@ func (d *voteDriver) Now() register.Now { return d.replica.core.Now() }
 func (d *voteDriver) Lock(keys []string) []*register.Shard {
 	shards := make([]*register.Shard, len(keys))
 	for i, key := range keys {
+		d.replica.core.Activity.RecordKey(key)
 		driver := d.drivers[store.ShardOf(key, len(d.drivers))]
 		if shards[i] = driver.shard; !slices.Contains(d.locked, driver) {
 			d.locked = append(d.locked, driver)

@@ -43,8 +43,7 @@ func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, 
 		return nil, 0, err
 	}
 	for i := range b.Accesses {
-		a := &b.Accesses[i]
-		if c.Activity.RecordKey(a.Key); a.Change != nil {
+		if a := &b.Accesses[i]; a.Change != nil {
 			r.replica.pause.wait(r.Ctx, c.Done(), a.Key, &register.Change{Kind: register.Put})
 		}
 	}
@@ -85,6 +84,15 @@ func (r *Replica) onVote(from ring.Node, body []byte) {
 	if d := r.votes.Load(); d != nil && r.core.State() != nil && r.core.InQuorum() {
 		d.onMessage(from, body)
 	}
+}
+
+// VoteMayChange reports whether key may be about to change because of an open vote of this member. A stale read
+// does not show that, although the transaction may have been acknowledged.
+func (r *Replica) VoteMayChange(ctx context.Context, key string) (held bool, err error) {
+	if !r.Driver(key).applyAndWaitContext(ctx, func(shard *register.Shard, _ register.Now) { held = shard.HeldAgainst(&register.Claim{Key: key}) }) {
+		return false, r.resultError(key, &register.Result{Outcome: register.NoQuorum}, ctx.Err())
+	}
+	return held, nil
 }
 
 // AwaitVotes waits until the store shows the outcome of the open votes that write keys under prefix. A handler
