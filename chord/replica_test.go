@@ -2,6 +2,8 @@ package chord
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -116,4 +118,36 @@ func TestPopWithoutItsProposer(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "v", string(e.Value))
 	require.Empty(t, get(t, first, "k"))
+}
+
+// TestEveryMemberOffers checks that each member of a ring at the newest level proposes for its own callers.
+func TestEveryMemberOffers(t *testing.T) {
+	t.Parallel()
+	var offered sync.Map // the set of nodes that have sent an offer
+	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) {
+		cfg.dropMessage = func(m register.Message) bool {
+			if m.Kind == register.MsgOffer {
+				offered.Store(m.Ballot.Node, true)
+			}
+			return false
+		}
+	})
+	for _, n := range nodes {
+		waitReady(t, n)
+		eventually(t, func() bool { return n.core.AtLevel(ring.Level) }, "the ring's level has risen")
+	}
+	for _, n := range nodes {
+		// The keys have another primary. A put may prepare instead, for example while a peer seems unreachable.
+		keys := slices.DeleteFunc(numberedKeys(n.ID().String(), 100), func(key string) bool {
+			return n.core.State().Placement.Owners(key)[0].ID == n.ID()
+		})
+		for _, key := range keys {
+			put(t, n, key, "v")
+			if _, ok := offered.Load(n.ID().Node()); ok {
+				break
+			}
+		}
+		_, ok := offered.Load(n.ID().Node())
+		require.True(t, ok, "no offer in %d puts", len(keys))
+	}
 }

@@ -122,7 +122,16 @@ func (s *Shard) onNearPrepared(r *round) {
 // key must begin there, before the takers can be asked. A higher guess would be declined less often, but would
 // leave the outcome of other nodes' recent changes to the key unknown.
 func (s *Shard) guessForgot() Ballot {
-	return maxBallot(s.takersForgot, ceiling(s.now.Wall-min(ticks(lineageAge), s.now.Wall)))
+	return maxBallot(s.takersForgot, s.ballotAgo(lineageAge))
+}
+
+// forgotMargin is how close to the present a guess moves once it has proved too low. A taker that is
+// collecting tombstones forgets more with each one, so its last report alone would soon be too low again.
+const forgotMargin = 5 * time.Second
+
+// ballotAgo returns the highest ballot of the time d ago.
+func (s *Shard) ballotAgo(d time.Duration) Ballot {
+	return ceiling(s.now.Wall - min(ticks(d), s.now.Wall))
 }
 
 // sendOffer sends the round's value to the takers.
@@ -197,8 +206,8 @@ func (s *Shard) canTake(m *Message, cell *Cell) bool {
 // even after the round has ended. Otherwise the owner would decline every later offer, until anti-entropy
 // repaired its cell.
 func (s *Shard) onDecline(from ring.Node, m *Message) {
-	if m.Forgot.Time <= m.Time {
-		s.takersForgot = maxBallot(s.takersForgot, m.Forgot)
+	if m.Forgot.Time <= m.Time && s.guessForgot().Less(m.Forgot) {
+		s.takersForgot = maxBallot(m.Forgot, s.ballotAgo(forgotMargin))
 	}
 	r := s.rounds[m.Round]
 	if r == nil {

@@ -66,7 +66,7 @@ type Shard struct {
 	forwardLatency time.Duration      // usual response time of a forwarded operation
 	phaseLatency   time.Duration      // usual duration of a round's last phase; see roundTime
 	pings          pings              // see SetRoundTrips
-	takersForgot   Ballot             // highest Forgot of any Decline
+	takersForgot   Ballot             // see guessForgot
 	timers         timers
 
 	local []Envelope
