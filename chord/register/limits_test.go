@@ -101,3 +101,22 @@ func TestFencedWritesOfLargestValues(t *testing.T) {
 		}
 	}
 }
+
+// TestResultWithinLineageLimit checks the result of a forwarded read that ends a full batch. It sees the
+// batch's writes on top of the longest lineage, before the round trims them.
+func TestResultWithinLineageLimit(t *testing.T) {
+	a := newHarness(t, Config{})
+	for token := range uint64(3 * maxBatch) { // the first has a round to itself
+		a.submit(token, Change{Kind: Put})
+	}
+	a.do(func() {
+		a.Step(a.now, a.peers[0], &Message{Kind: MsgForward, Key: "k", Epoch: 1, Round: 9, Change: &Change{Kind: Identity}})
+	})
+	for a.Busy() > 0 {
+		a.answer()
+	}
+	reply := a.sent[len(a.sent)-1].Msg
+	if m, err := DecodeMessage(AppendMessage(nil, &reply)); err != nil || m.Kind != MsgResult || !m.Result.Value.Live {
+		t.Fatalf("%v: %v", m.Kind, err)
+	}
+}

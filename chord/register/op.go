@@ -165,6 +165,8 @@ func (s *Shard) answerOp(o *op, res Result) {
 	res.Value = res.Value.forCaller()
 	if o.origin != 0 {
 		answer := res // copied here so that local results do not escape to the heap
+		// A value from the middle of a batch has not been trimmed yet.
+		answer.Value.Lineage = res.Value.Lineage[:min(len(res.Value.Lineage), maxEncodedLineage)]
 		s.send(o.origin, Message{Kind: MsgResult, Key: o.key, Round: o.originRound, Result: &answer})
 		return
 	}
