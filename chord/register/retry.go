@@ -73,7 +73,12 @@ func (s *Shard) voteNo(r *round, from ring.Node) {
 func (s *Shard) retryRound(r *round, refused bool) {
 	q := r.queue
 	fastPath := r.phase == phaseConfirm || r.skippedPrepare || r.offer.takers != 0
-	q.contended = q.contended || refused && r.no&^(r.unsent|r.drift) != 0
+	if refused && r.no&^(r.unsent|r.drift) != 0 {
+		q.contended = true
+		if r.phase != phaseNear {
+			s.observeRejection(s.now.Mono - r.asked)
+		}
+	}
 	r.observeOwnValue()
 	for i, o := range r.ops {
 		o.answered, o.owners = r.replyCount()

@@ -1,18 +1,27 @@
 package register
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // The timeouts in Config suit a LAN. This file extends them by the distance between the members, which a
 // shard knows from the transport's pings before it has run a round of its own.
 
-// pings holds the round-trip times of the network. They are 0 if unknown.
+// pings holds the round-trip times of the network.
 type pings struct {
 	majority, farthest time.Duration
 }
 
+// unmeasuredTrip stands in for the round-trip time to the farthest member until the first ping has returned.
+// Giving up on a distant proposer too early would leave changes indeterminate.
+const unmeasuredTrip = 250 * time.Millisecond
+
 // SetRoundTrips tells the shard the network's round-trip times to the nearest majority of the members and to
 // the farthest member, or 0 if they are unknown. They affect only timeouts and the choice of a proposer.
-func (s *Shard) SetRoundTrips(majority, farthest time.Duration) { s.pings = pings{majority, farthest} }
+func (s *Shard) SetRoundTrips(majority, farthest time.Duration) {
+	s.pings = pings{majority, cmp.Or(farthest, unmeasuredTrip)}
+}
 
 // roundTime returns how long a quorum usually takes to answer a request.
 func (s *Shard) roundTime() time.Duration { return max(s.pings.majority, s.phaseLatency) }
@@ -20,8 +29,20 @@ func (s *Shard) roundTime() time.Duration { return max(s.pings.majority, s.phase
 // observePhase updates the round time from a phase that has succeeded. Unlike roundLatency, the estimate does
 // not grow with timeouts, so an outage does not make a node wait longer for a failed proposer.
 func (s *Shard) observePhase(took time.Duration) {
-	if s.offersEnabled() { // otherwise forwards are frequent, and forwardLatency suffices
-		s.phaseLatency += (min(took, s.cfg.Attempt) - s.phaseLatency) / 8
+	if !s.offersEnabled() { // forwards are then frequent, and forwardLatency suffices
+		return
+	}
+	if took = min(took, s.cfg.Attempt); s.roundTime() == 0 {
+		s.phaseLatency = took
+	}
+	s.phaseLatency += (took - s.phaseLatency) / 8
+}
+
+// observeRejection takes the first round time from a rejected round, if there is no other estimate. Competing
+// proposers need one to take turns, and may not finish a round without it.
+func (s *Shard) observeRejection(took time.Duration) {
+	if s.offersEnabled() && s.roundTime() == 0 {
+		s.phaseLatency = min(took, s.cfg.Attempt)
 	}
 }
 
