@@ -196,7 +196,7 @@ func (m *Member) bundle(r *Request, shards []*register.Shard, cells []register.C
 }
 
 // wait queues a request until this member's votes on key have closed. Votes of other coordinators may hold
-// the key forever, so the wait is bounded.
+// the key forever, so the wait is bounded unless the queue advances.
 func (m *Member) wait(r *Request, key string) {
 	if m.waiters >= maxWaiting {
 		r.end(register.NoQuorum, nil)
@@ -215,11 +215,19 @@ func (m *Member) wake(keys ...string) {
 	for _, key := range keys {
 		queue := m.waiting[key]
 		delete(m.waiting, key)
+		advanced := false
 		for i, r := range queue {
 			m.waiters--
 			if m.start(r); len(m.waiting[key]) > 0 {
 				m.waiting[key] = append(m.waiting[key], queue[i+1:]...)
 				break
+			}
+			advanced = advanced || r.sent
+		}
+		if advanced { // nobody is starving, and intents would be slower than the rest of the queue
+			deadline := m.now() + m.patience()
+			for _, r := range m.waiting[key] {
+				r.deadline = deadline
 			}
 		}
 	}
