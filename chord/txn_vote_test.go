@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -75,49 +76,62 @@ func requireCommitted(t *testing.T, n *Node) {
 }
 
 // snapshotValues returns the values under x/ in a snapshot.
-func snapshotValues(t *testing.T, n *Node) (values []string) {
-	t.Helper()
-	require.NoError(t, n.ReadInstant(within(t, testTimeout), func(at backend.Instance) error {
+func snapshotValues(ctx context.Context, n *Node) (values []string, err error) {
+	err = n.ReadInstant(ctx, func(at backend.Instance) error {
 		values = nil
 		return at.Each("x/", true, func(e *backend.InstantEntry) error {
 			values = append(values, string(e.Value))
 			return nil
 		})
-	}))
-	return values
+	})
+	return values, err
 }
 
-// TestOpenVotesHideNoAcknowledgedTransaction starts each kind of operation while the only records of an
-// acknowledged transaction are open votes.
+// TestOpenVotesHideNoAcknowledgedTransaction runs each kind of operation while the only records of an
+// acknowledged transaction are open votes. It must not end before they are settled.
 func TestOpenVotesHideNoAcknowledgedTransaction(t *testing.T) {
 	t.Parallel()
-	for name, check := range map[string]func(t *testing.T, n *Node){
-		"get": requireCommitted,
-		"compare-and-set": func(t *testing.T, n *Node) {
-			e, err := n.Get(within(t, testTimeout), "x/1", backend.GetOptions{Stale: true})
-			require.NoError(t, err)
-			_, err = n.Txn(within(t, testTimeout), []backend.TxnOp{{Verb: backend.VerbCAS, Key: "x/1", Index: e.ModifyIndex, Value: []byte("new")}})
-			require.Equal(t, string(e.Value) == "new", err == nil, "the index of %q gave %v", e.Value, err)
+	committed := []string{"new", "new"}
+	operations := map[string]func(ctx context.Context, n *Node) error{
+		"get": func(ctx context.Context, n *Node) error {
+			e, err := n.Get(ctx, "x/1", backend.GetOptions{})
+			if err == nil {
+				require.Equal(t, "new", string(e.Value))
+			}
+			return err
 		},
-		"list": func(t *testing.T, n *Node) {
-			res, err := n.List(within(t, testTimeout), backend.ListQuery{Prefix: "x/", Values: true})
-			require.NoError(t, err)
-			require.Equal(t, "new new", fmt.Sprintf("%s %s", res.Items[0].Entry.Value, res.Items[1].Entry.Value))
+		"list": func(ctx context.Context, n *Node) error {
+			res, err := n.List(ctx, backend.ListQuery{Prefix: "x/", Values: true})
+			if err == nil {
+				require.Equal(t, committed, []string{string(res.Items[0].Entry.Value), string(res.Items[1].Entry.Value)})
+			}
+			return err
 		},
-		"snapshot": func(t *testing.T, n *Node) {
-			require.Equal(t, []string{"new", "new"}, snapshotValues(t, n))
+		"snapshot": func(ctx context.Context, n *Node) error {
+			values, err := snapshotValues(ctx, n)
+			if err == nil {
+				require.Equal(t, committed, values)
+			}
+			return err
 		},
-		"fence": func(t *testing.T, n *Node) {
-			lockAndFence(t, hostAt(t, n), "lock")
-			require.False(t, hasOpenVote(t, n), "the vote could carry an older token")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newOpenVoteRing(t, true)
-			r.stalled.Store(false)
-			check(t, r.nodes[1])
-			requireCommitted(t, r.nodes[2])
-		})
+	}
+	r := newOpenVoteRing(t, true)
+	n := r.nodes[1]
+	host := hostAt(t, n)
+	lock, err := host.Lock(within(t, testTimeout), backend.LockOptions{Key: "lock"})
+	require.NoError(t, err)
+	// The votes could carry an older token.
+	operations["fence"] = func(ctx context.Context, _ *Node) error { return host.Fence(ctx, backend.FenceOf(lock)) }
+
+	for name, run := range operations {
+		require.Error(t, run(within(t, 300*time.Millisecond), n), name)
+	}
+	stale, err := n.Get(within(t, testTimeout), "x/1", backend.GetOptions{Stale: true})
+	require.NoError(t, err)
+	require.Equal(t, "old", string(stale.Value), "a stale read does not wait")
+	r.stalled.Store(false)
+	for name, run := range operations {
+		require.NoError(t, run(within(t, testTimeout), n), name)
 	}
 }
 
@@ -228,7 +242,9 @@ func TestSnapshotDuringVotesWithAMemberDown(t *testing.T) {
 	for range 3 {
 		before := commits.Load()
 		eventually(t, func() bool { return commits.Load() > before+2*writers }, "transactions commit")
-		for pair := range slices.Chunk(snapshotValues(t, nodes[0]), 2) {
+		values, err := snapshotValues(within(t, testTimeout), nodes[0])
+		require.NoError(t, err)
+		for pair := range slices.Chunk(values, 2) {
 			require.Equal(t, []string{pair[0], pair[0]}, pair)
 		}
 	}

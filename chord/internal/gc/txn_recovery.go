@@ -132,12 +132,15 @@ func (s *txnRecovery) finish(ctx context.Context, found []txn.Found) error {
 	return s.txns.SweepFound(s.collector.replica.Registers(ctx), found, recoveryStartLimit)
 }
 
-// isLeftoverVote reports whether a cell is the status of a vote that this member should delete, because the
-// member that wrote it has had the time to do so.
+// isLeftoverVote reports whether a cell is the status of a vote that this member should delete. The member that
+// wrote it gets the first turn, and then each owner, because the first may have been down and not have it.
 func (s *txnRecovery) isLeftoverVote(st *core.RingState, key string, cell *register.Cell) bool {
+	if !strings.HasPrefix(key, register.VotePrefix) {
+		return false
+	}
 	c := s.collector.core
-	age := c.Wall().Sub(register.TimeOf(cell.Value.Write().Time))
-	return strings.HasPrefix(key, register.VotePrefix) && age > recoveryInterval && c.OwnerRank(st, key) == 0
+	rank, age := c.OwnerRank(st, key), c.Wall().Sub(register.TimeOf(cell.Value.Write().Time))
+	return rank >= 0 && age > time.Duration(1+2*rank)*recoveryInterval
 }
 
 // sweepVotes deletes the statuses of votes at the given indexes of a page.
