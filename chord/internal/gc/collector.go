@@ -18,7 +18,7 @@ type Replica interface {
 	Coordinator() *txn.Coordinator
 	Driver(key string) *replica.Driver
 	Registers(ctx context.Context) replica.Registers
-	SweepVote(ctx context.Context, key string, local *register.Value) error
+	SweepVote(ctx context.Context, key string) error
 }
 
 // Repairer is the part of repair.Repairer that this package uses.

@@ -97,7 +97,7 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 	}
 	var found []txn.Found
 	var old []tombstone.Deletion
-	var votes []int // the indexes of the statuses of votes
+	var votes []string
 	for i := range page.Cells {
 		c := &page.Cells[i]
 		if !c.Cell.Value.Live {
@@ -107,13 +107,13 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 		} else if f, ok := txn.FoundAt(c.Key, &c.Cell.Value); ok && collector.core.OwnerRank(st, c.Key) == 0 {
 			found = append(found, f)
 		} else if s.isLeftoverVote(st, c.Key, &c.Cell) {
-			votes = append(votes, i)
+			votes = append(votes, c.Key)
 		}
 	}
 	if s.after = ""; page.More {
 		s.after = page.Cells[len(page.Cells)-1].Key
 	}
-	finishErr := errors.Join(s.finish(ctx, found), s.sweepVotes(ctx, &page, votes))
+	finishErr := errors.Join(s.finish(ctx, found), s.sweepVotes(ctx, votes))
 	if !page.More {
 		s.txns.EndPass()
 		s.tombstoneGC.endPass()
@@ -143,12 +143,9 @@ func (s *txnRecovery) isLeftoverVote(st *core.RingState, key string, cell *regis
 	return rank >= 0 && age > time.Duration(1+2*rank)*recoveryInterval
 }
 
-// sweepVotes deletes the statuses of votes at the given indexes of a page.
-func (s *txnRecovery) sweepVotes(ctx context.Context, page *store.ScanResult, indexes []int) error {
+// sweepVotes deletes the statuses of votes under the given keys.
+func (s *txnRecovery) sweepVotes(ctx context.Context, keys []string) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	return core.ForEach(len(indexes), func(i int) error {
-		c := &page.Cells[indexes[i]]
-		return s.collector.replica.SweepVote(ctx, c.Key, &c.Cell.Value)
-	})
+	return core.ForEach(len(keys), func(i int) error { return s.collector.replica.SweepVote(ctx, keys[i]) })
 }

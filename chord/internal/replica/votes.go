@@ -169,11 +169,15 @@ func (r *Replica) ReconfigureVotes(conf *ring.Configuration) {
 	_, _ = await(context.Background(), r.core, done)
 }
 
-// SweepVote tries to delete the status of a vote that was left behind. local is this member's value of key.
-func (r *Replica) SweepVote(ctx context.Context, key string, local *register.Value) error {
+// SweepVote tries to delete the status of a vote that was left behind.
+func (r *Replica) SweepVote(ctx context.Context, key string) error {
+	local, err := r.Registers(ctx).Peek(key)
+	if err != nil {
+		return err
+	}
 	d := r.votes.Load()
 	done := make(chan struct{})
-	d.post(func() { d.member.Sweep(key, local, func() { close(done) }) })
-	_, err := await(ctx, r.core, done)
+	d.post(func() { d.member.Sweep(key, &local, func() { close(done) }) })
+	_, err = await(ctx, r.core, done)
 	return err
 }

@@ -30,7 +30,7 @@ var allowedImports = map[string][]string{
 	"gossip":              {"chord/ring", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
 	"mesh":                {"chord/ring", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck"},
 	"chord": {
-		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/protocol/restart",
+		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/protocol/restart", "internal/protocol/vote",
 		"chord/internal/core", "chord/internal/replica", "chord/internal/list", "chord/internal/fencing", "chord/internal/repair", "chord/internal/kv",
 		"chord/internal/watch", "chord/internal/gc", "chord/internal/membership", "chord/internal/bootstrap", "chord/internal/snapshot", "chord/internal/health",
 	},
