@@ -99,14 +99,14 @@ func (s *Sim) allOwnersUp(key string) bool {
 	return !slices.ContainsFunc(g.Owners(), func(o ring.Node) bool { return !s.network.nodes[o].up })
 }
 
-// live reports whether any owner of key holds a value. An owner that still has an older tombstone must then
+// live reports whether any owner of key holds a value or an intent. An owner with an older tombstone must then
 // be repaired rather than collect it.
 func (s *Sim) live(key string) bool {
 	g := s.placement.Group(key)
 	return slices.ContainsFunc(g.Owners(), func(o ring.Node) bool {
 		d := s.network.nodes[o].disk
 		c := d.cells[key]
-		return d.fences.Vouched(o, &c).Value.Live
+		return !d.fences.Vouched(o, &c).Value.IsTombstone()
 	})
 }
 
