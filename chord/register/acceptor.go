@@ -205,6 +205,7 @@ func (s *Shard) onAccept(from ring.Node, m *Message) {
 	}
 	if from != s.cfg.Self {
 		s.observeProposal(m.Key, &m.Cell.Value)
+		s.followRival(m)
 	}
 	var accepted Ballot
 	if !s.acceptor.isLatestPromise(m.Key, m.Cell.Accepted) { // otherwise the cell need not be loaded

@@ -19,7 +19,7 @@
 // nearest owners first (distance.go).
 //
 // A change is indeterminate if it may have been accepted, but no quorum has acknowledged it. lineage.go
-// resolves such changes.
+// resolves such changes, and rival.go does so for a proposer that cannot win a round.
 //
 // # Fences
 //

@@ -24,8 +24,8 @@ func (s *Shard) forward(o *op, to ring.Node) {
 	s.sendForward(o, to)
 }
 
-// forwardAnew is forward for a change whose ID may be too old to leave a window. It assigns a new ID, so no
-// owner may ever accept the change under the old one.
+// forwardAnew is forward for a change whose ID may be too old to leave a window. It assigns a new ID, so the
+// change must never be chosen under the old one.
 func (s *Shard) forwardAnew(o *op, to ring.Node) {
 	o.forwards++
 	if ts, ok := s.issue(1, func() { s.enqueue(o) }); ok {

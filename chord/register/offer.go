@@ -175,6 +175,7 @@ func (s *Shard) onOffer(from ring.Node, m *Message) {
 		return
 	}
 	s.observeProposal(m.Key, &m.Cell.Value)
+	s.followRival(m)
 	cell, _, ok := s.load(m.Key)
 	if !ok {
 		return

@@ -26,6 +26,7 @@ type queue struct {
 	mustPrepare bool
 	// contended is set once the queue has met another proposer; see handOver.
 	contended bool
+	rival     *rival // nil until another node proposes a value
 	// yieldUntil is when the round that another node is preparing should have ended, and yields counts
 	// the waits for such rounds; see awaitsRival.
 	yieldUntil time.Duration

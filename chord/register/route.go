@@ -117,7 +117,7 @@ func (s *Shard) showsContention(v *Value, origin ring.Node) bool {
 }
 
 // handOver passes the waiting changes of a contended key to its primary. cell is this node's cell, which
-// serves only as a hint. Indeterminate changes stay, because only a round of this node can resolve them.
+// serves only as a hint. Indeterminate changes stay until this node has resolved them.
 func (s *Shard) handOver(q *queue, cell *Cell) {
 	if !s.offersEnabled() || len(q.ops) == 0 {
 		return
@@ -130,7 +130,10 @@ func (s *Shard) handOver(q *queue, cell *Cell) {
 		return
 	}
 	for _, o := range slices.Clone(q.ops) {
-		if !o.change.writes() || o.indeterminate {
+		if o.indeterminate {
+			s.resolveByRival(q, o)
+		}
+		if o.ended || !o.change.writes() || o.indeterminate {
 			continue
 		}
 		if o.origin != 0 {

@@ -172,4 +172,9 @@ const (
 	// An owner without a cell declines an offer whose lineage begins below what the owner has forgotten.
 	// Otherwise a forgotten change would count as never applied, and could take effect twice.
 	ruleOfferForgot
+	// Another node's value resolves an indeterminate change only if it is known to be chosen. Otherwise the
+	// change could still surface, and take effect twice.
+	ruleRivalChosen
+	// For the same reason, a chosen value rules out only the changes with lower stamps.
+	ruleRivalNewer
 )

@@ -14,6 +14,7 @@ var Rules = mutation.New(
 	"dropforgotten", "dropdead", "dropuntold", "dropfloor",
 	"offerfirst", "offerstale", "offernear", "offerunchosen", "offerunsynced", "offerunbound", "offerunmarked", "offerbelow",
 	"offerminority", "offeroneside", "offerballot", "offercertain", "offerforgot",
+	"rivalunchosen", "rivalolder",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

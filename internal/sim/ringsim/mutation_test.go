@@ -76,6 +76,8 @@ var mutations = []mutant{
 	{rule: "offerballot", script: "testdata/offerballot.txt"},
 	{rule: "offercertain", script: "testdata/offercertain.txt"},
 	{rule: "offerforgot", script: "testdata/offerforgot.txt"},
+	{rule: "rivalunchosen", script: "testdata/rivalunchosen.txt"},
+	{rule: "rivalolder", script: "testdata/rivalolder.txt"},
 	{rule: "nojoint", reconfigure: true, limit: 50},
 	{rule: "nosync", reconfigure: true, limit: 50},
 	{rule: "copyfew", reconfigure: true, limit: 500},
