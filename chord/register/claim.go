@@ -149,5 +149,6 @@ func (v *Value) Includes(write Ballot) bool {
 func (s *Shard) Repair(now Now, key string, cell *Cell) {
 	if s.begin(now) {
 		s.readRepair(key, cell)
+		s.followVote(key, &cell.Value)
 	}
 }

@@ -187,6 +187,7 @@ func (s *Shard) Release(now Now, ballot Ballot, c *Claim, committed bool) {
 	if committed && c.Value != nil {
 		s.clock.last = max(s.clock.last, ballot.Time)
 		s.storeCell(c.Key, Cell{Accepted: ballot, Value: *c.Value})
+		s.followVote(c.Key, c.Value)
 	}
 	h := s.held.byKey[c.Key]
 	if *h.count(c)--; h.writers+h.readers+h.sessions > 0 {

@@ -32,6 +32,14 @@ func (s *Shard) followRival(m *Message) {
 	}
 }
 
+// followVote records a value that a vote has committed. It is chosen, and preempts rounds like any rival.
+func (s *Shard) followVote(key string, v *Value) {
+	s.observeProposal(key, v)
+	if q := s.queues[key]; q != nil {
+		q.rival = &rival{chosen: *v}
+	}
+}
+
 // resolveByRival tries to resolve a waiting indeterminate change from a value that a rival got chosen. It ends
 // a change that this value is built on. If the value is newer than the change and lacks it, so does every
 // later one, because stamps only grow along a lineage. The change is then no longer indeterminate.
