@@ -14,7 +14,7 @@
 // the handles that those return, such as a replica.Driver.
 //
 //	core        identity, ring configuration, life cycle, peers, disk state and RPC helpers
-//	replica     the register shards: reads, writes and admission control
+//	replica     the register shards: reads, writes, votes on transactions, and admission control
 //	list        listings
 //	fencing     fencing tokens
 //	repair      anti-entropy, copying of cells, and verify
@@ -50,11 +50,14 @@
 //
 //  1. kv.Service.Txn or Begin (kv/txn.go) validates the request and translates its operations for
 //     txn.Coordinator (txn/oneshot.go, txn/tx.go). A lone set or delete is then an ordinary write.
-//  2. To commit, the coordinator writes a status record, places an intent on each key, validates its reads,
+//  2. If every member owns every key, a member first tries to commit by a vote (txn/vote.go). It hands the
+//     transaction to its vote.Member (replica/votes.go), which sends it to all members in one message. If the
+//     coordinator dies, the other members settle the vote.
+//  3. Otherwise the coordinator writes a status record, places an intent on each key, validates its reads,
 //     and marks the status as committed (txn/commit.go). It then applies the intents and deletes the status.
-//  3. The coordinator reads and changes registers through replica.Registers (replica/registers.go). Each
+//     If the coordinator dies, a reader or gc (gc/txn_recovery.go) finishes the transaction.
+//  4. The coordinator reads and changes registers through replica.Registers (replica/registers.go). Each
 //     change continues at step 4 of a put. A range of keys is read by a listing (list/list.go).
-//  4. If the coordinator dies, a reader or gc (gc/txn_recovery.go) finishes the transaction.
 //
 // # The path of a ring change
 //
