@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,7 +30,6 @@ func countTxnState(t testing.TB, n *Node) (intents, statuses int) {
 			after = c.Key
 			v := c.Cell.Value
 			_, status := register.ParseTxnKey(c.Key)
-			status = status || strings.HasPrefix(c.Key, register.VotePrefix)
 			if intents+statuses == 0 && (v.Intent != nil || status && v.Live) { // once one is confirmed, local copies are good enough
 				if chosen, err := n.replica.ReadRegister(within(t, testTimeout), c.Key, false); err == nil {
 					v = chosen
@@ -49,14 +47,14 @@ func countTxnState(t testing.TB, n *Node) (intents, statuses int) {
 	return intents, statuses
 }
 
-// awaitTxnCleanup waits until no member holds an intent or a status record.
+// awaitTxnCleanup waits until no member holds an intent, its status record or an open vote.
 func awaitTxnCleanup(t testing.TB, members []*Node) {
 	t.Helper()
 	for _, n := range members {
 		eventually(t, func() bool {
 			intents, statuses := countTxnState(t, n)
-			return intents+statuses == 0
-		}, "%s holds no intents or status records", n.cfg.Name)
+			return intents+statuses == 0 && !hasOpenVote(t, n)
+		}, "%s holds no intents, status records or open votes", n.cfg.Name)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
 
@@ -62,7 +63,7 @@ func newOpenVoteRing(t *testing.T, inMemory bool, internal ...string) *openVoteR
 	return r
 }
 
-func hasOpenVote(t *testing.T, n *Node) bool {
+func hasOpenVote(t testing.TB, n *Node) bool {
 	t.Helper()
 	votes, err := n.core.Store.Votes()
 	require.NoError(t, err)
@@ -182,9 +183,19 @@ func TestOpenVotesSurviveRestart(t *testing.T) {
 	reopen(2)
 	waitReady(t, r.nodes[1])
 	requireCommitted(t, r.nodes[1])
+	hasStatus := func(n *Node) bool {
+		res, err := n.core.Store.Scan(t.Context(), store.ScanOptions{Prefix: register.VotePrefix})
+		require.NoError(t, err)
+		return slices.ContainsFunc(res.Cells, func(c store.KeyCell) bool {
+			v, err := n.replica.ReadRegister(within(t, testTimeout), c.Key, false)
+			require.NoError(t, err)
+			return v.Live
+		})
+	}
+	require.True(t, hasStatus(r.nodes[1]), "m0 may still have an open vote")
 	reopen(0)
 	waitReady(t, r.nodes[0])
-	awaitTxnCleanup(t, r.nodes)
+	eventually(t, func() bool { return !slices.ContainsFunc(r.nodes, hasStatus) }, "the status is deleted")
 	requireCommitted(t, r.nodes[0])
 }
 

@@ -52,9 +52,8 @@ func TestFencesAddNoMessages(t *testing.T) {
 		}
 		return counts
 	}
-	// The first write sends a Prepare and an Accept to two peers, which reply. Later writes need only the
-	// Accepts.
-	want := []int{8, 4, 4, 4}
+	// The first write sends an offer to two peers, which reply. Later writes send Accepts.
+	want := []int{4, 4, 4, 4}
 	for _, fences := range [][]string{{"", "", "", ""}, {"1", "1", "1", "1"}, {"1", "", "2", "1"}, {"", "5", "", "6"}} {
 		if got := count(fences...); !slices.Equal(got, want) {
 			t.Errorf("writes with the fences %q take %v messages; want %v", fences, got, want)
