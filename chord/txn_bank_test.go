@@ -125,7 +125,8 @@ func (b *bank) start(nodes []*Node) (stop func()) {
 		n := nodes[w%len(nodes)]
 		wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
-				one, done := context.WithTimeout(ctx, testTimeout)
+				// A canceled commit could leave an intent that stays until its key is read.
+				one, done := context.WithTimeout(context.WithoutCancel(ctx), testTimeout)
 				from := rand.IntN(accounts)
 				to := (from + 1 + rand.IntN(accounts-1)) % accounts
 				var err error
