@@ -25,7 +25,7 @@ func TestPauseEndsWhileAShardIsStuck(t *testing.T) {
 		t.Fatal("the test needs two shards")
 	}
 	first, last := n.Replica.Drivers()[0], n.Replica.Drivers()[len(n.Replica.Drivers())-1]
-	s := &pauseEnv{n.snapshot, t.Context(), st, &PauseRequest{ID: 1, Most: longPause}}
+	s := &pauseEnv{n.snapshot, t.Context(), st, &PauseRequest{ID: 1, Epoch: st.Placement.Configuration().Epoch, Most: longPause}}
 	stopped := make(chan error)
 	stuck, unstick := make(chan struct{}), make(chan struct{})
 	go last.Apply(func(*register.Shard, register.Now) {
