@@ -236,4 +236,4 @@ peers-test: bench-test
 
 profile: build bench-program ## Regenerate the CPU profile for profile-guided optimization, after a change to a hot path
 	@bin/bench peers -bin $(BIN) -profile $(PROFILE) -systems ring-http,ring-plugin -rounds 1 -slice 5s \
-		-workloads put-1,put-64,get-1,get-64,names-64,counter,txn-2,put-64-of-5,get-64-of-5,new,names-many
+		-workloads put-1,put-64,get-1,get-64,names-64,counter,locked-64,txn-2,txn-16,put-64-of-5,get-64-of-5,new,names-many
