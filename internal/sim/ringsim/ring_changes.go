@@ -110,6 +110,12 @@ func (s *Sim) tolerates(c *ring.Configuration, doomed ...*node) bool {
 		n := s.network.nodes[m.ID.Node()] // nil if it has a new identity
 		return n == nil || n.dead() || n.stale != nil || n.lost() || slices.Contains(doomed, n)
 	}
+	if s.staleDisks && c.Joint() && !c.Old.ZoneAware() && !c.New.ZoneAware() {
+		// A member that restarts needs a majority of the old and new members together; see restart.Enough.
+		if all := c.All(); len(slices.DeleteFunc(c.All(), down)) < ring.Majority(len(all)) {
+			return false
+		}
+	}
 	return !slices.ContainsFunc(c.Sides(), func(side *ring.Side) bool { return !mustSurvive(side, down) })
 }
 
