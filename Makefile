@@ -121,7 +121,7 @@ test-race: ## Run the tests under the race detector
 race-fast:
 	$(GOTEST) -race -timeout 20m -skip '$(RACETIMED)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
 		$(addprefix ./chord/internal/,core replica list watch snapshot)
-	$(GOTEST) -race -timeout 20m -run 'TestWatch|TestNobodyIsTold' -skip '$(RACETIMED)' ./chord
+	$(GOTEST) -race -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes' -skip '$(RACETIMED)' ./chord
 
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
 	$(GO) test -timeout 0 -count 1 -v -run TestSeeds ./internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
