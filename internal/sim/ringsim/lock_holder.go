@@ -242,13 +242,16 @@ func (s *Sim) checkFinalHolder() error {
 				return err
 			}
 		}
+		var raiseErr error
 		err := s.await("the last fence", func(done func(register.Result)) {
 			up[(i+1)%len(up)].raiseFence(lock, tokens[1], maxLatency, func(err error) {
-				if err == nil {
-					done(register.Result{Outcome: register.Done})
-				}
+				raiseErr = err
+				done(register.Result{Outcome: register.Done})
 			})
 		}, func(time.Duration, register.Result) error { return nil })
+		if raiseErr != nil {
+			return fmt.Errorf("the last fence, with token %d: %w", tokens[1], raiseErr)
+		}
 		if err != nil {
 			return err
 		}
