@@ -156,6 +156,7 @@ func (s *Shard) Bound() uint64 { return maxBallot(s.acceptor.floor, s.acceptor.t
 // this node succeeds. Without it, a proposer with a slow clock could get a value chosen below a cell that
 // was prepared, and accepted by some owner, before the ring changed. The result is Done once the promise
 // survives a restart. Adopting a cell afterward costs a ballot round, so RaiseFloor should be called last.
+// In a forced configuration, the promise also covers the fencing tokens that the shard knows of.
 func (s *Shard) RaiseFloor(now Now, token uint64, bound uint64) {
 	if !s.begin(now) {
 		return
@@ -164,8 +165,24 @@ func (s *Shard) RaiseFloor(now Now, token uint64, bound uint64) {
 		s.answerCaller(Result{Token: token, Outcome: Drifted})
 		return
 	}
+	if s.placement.Configuration().Forced {
+		bound = max(bound, s.observeTokens())
+	}
 	s.raise(token, bound)
 	s.drain()
+}
+
+// observeTokens moves the clock up to the tokens in the fence table, and returns the newest one. A forced
+// removal can lose a lock, and all promises for it, while its fence survives. The next holder's token must
+// still be newer than that fence. A token beyond MaxDrift is skipped, so that one lock cannot block the
+// recovery of the ring.
+func (s *Shard) observeTokens() (newest uint64) {
+	for _, e := range s.fences {
+		if token := max(e.InForce(), e.Drop.Token); s.clock.observe(token, s.now.Wall) == nil {
+			newest = max(newest, token)
+		}
+	}
+	return newest
 }
 
 func (s *Shard) raise(token uint64, bound uint64) {

@@ -60,6 +60,41 @@ func TestRaiseFloor(t *testing.T) {
 	}
 }
 
+// TestRaiseFloorCoversFences checks that a lock that a forced removal has lost cannot get a token below its
+// surviving fence.
+func TestRaiseFloorCoversFences(t *testing.T) {
+	token := wall + ticks(time.Minute)
+	fence := func(lock string, token uint64) FenceEntry {
+		return FenceEntry{Key: lock, Try: Attempt{Token: token, Number: 1}}
+	}
+	for _, test := range []struct {
+		name   string
+		forced bool
+		fences []FenceEntry
+		want   uint64
+	}{
+		{"ordinary change", false, []FenceEntry{fence("a", token)}, wall},
+		{"forced", true, []FenceEntry{fence("a", token-1), fence("b", token)}, token},
+		{"older fence", true, []FenceEntry{fence("a", wall-1)}, wall},
+		{"drop in progress", true, []FenceEntry{FenceDrop{}.Begin("a", token).Entry()}, token},
+		{"beyond the drift limit", true, []FenceEntry{fence("a", token), fence("b", wall+ticks(time.Hour))}, token},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			a := newHarness(t, Config{Fences: test.fences})
+			if test.forced {
+				a.do(func() { a.Reconfigure(a.now, ring.NewPlacement(a.placement.Configuration().Force(nil))) })
+			}
+			a.RaiseFloor(a.now, 7, wall)
+			for r := a.Ready(); len(r.Writes) > 0; r = a.Ready() {
+				a.Synced(a.now, r.Writes[len(r.Writes)-1].Seq)
+			}
+			if a.Bound() != test.want || a.Clock() != test.want {
+				t.Errorf("bound %d and clock %d, want %d", a.Bound(), a.Clock(), test.want)
+			}
+		})
+	}
+}
+
 func TestReconfigureToOldEpochPanics(t *testing.T) {
 	a := newHarness(t, Config{})
 	defer func() {
