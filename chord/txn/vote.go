@@ -17,13 +17,13 @@ type Voter interface {
 	// Peek returns this member's own value of a key, without a round trip. The value may be stale, or may
 	// never be chosen. Only a Vote that ends as Done proves it.
 	Peek(key string) (register.Value, error)
-	// Vote commits a valid batch. All outcomes but Done mean that it has no effect and never will, and so
-	// does an error, unless it wraps ErrUnknown.
+	// Vote validates and commits a batch. All outcomes but Done mean that it has no effect and never will, and
+	// so does an error, unless it wraps ErrUnknown.
 	//
 	//   - Done: after[i] is the Head of the value that the key of b.Accesses[i] has after the commit.
 	//   - Refused: at this member, a key does not match its read, or a session is not live.
 	//   - Held: an intent, a rival or a holder that b does not list is in the way, or this member is behind.
-	//   - NoQuorum: the members cannot vote on b now.
+	//   - NoQuorum: b is not valid, or the members cannot vote on it now.
 	Vote(b *register.Batch) (after []register.Value, outcome register.Outcome, err error)
 }
 
@@ -165,10 +165,10 @@ func vote(v Voter, b *register.Batch) (map[string]register.Value, register.Outco
 	return after, outcome, nil
 }
 
-// batch returns the transaction as a batch, or nil if it does not fit into one. holders are the sessions that
-// are known to hold keys that it writes without reading them.
+// batch returns the transaction as a batch, or nil if it clearly does not fit into one. The Voter checks the
+// exact limits. holders are the sessions that are known to hold keys that it writes without reading them.
 func (tx *Tx) batch(holders []string) *register.Batch {
-	if len(tx.ranges) > 0 || max(len(tx.reads), len(tx.writes)) > register.MaxBatchKeys {
+	if len(tx.writes) == 0 || len(tx.ranges) > 0 || max(len(tx.reads), len(tx.writes)) > register.MaxBatchKeys {
 		return nil
 	}
 	b := &register.Batch{Accesses: make([]register.Access, 0, len(tx.reads)+len(tx.writes)), Sessions: append(tx.liveSessions(), holders...)}
@@ -198,9 +198,6 @@ func (tx *Tx) batch(holders []string) *register.Batch {
 	slices.SortFunc(b.Accesses, func(x, y register.Access) int { return strings.Compare(x.Key, y.Key) })
 	if !holds(ruleVoteSessions) {
 		b.Sessions = slices.DeleteFunc(b.Sessions, func(id string) bool { return slices.Contains(tx.sessions, id) })
-	}
-	if !b.Valid() {
-		return nil
 	}
 	return b
 }

@@ -20,7 +20,7 @@ type Request struct {
 	//	Done      The batch committed. after holds the Head of each accessed key.
 	//	Refused   This member's cells do not meet the batch's conditions. No other member was asked.
 	//	Held      An intent, a holder or another vote is in the way, or the other members did not vote for it.
-	//	NoQuorum  Members cannot vote on the batch now, or Cancel ended it before it was sent.
+	//	NoQuorum  The batch is not valid, members cannot vote on it now, or Cancel ended it before it was sent.
 	//	Unknown   The batch may have committed, or may still commit.
 	//
 	// Only Done and Unknown have any effect.
@@ -40,7 +40,8 @@ func (r *Request) end(outcome register.Outcome, after []register.Value) {
 	}
 }
 
-// Commit starts a transaction.
+// Commit starts a transaction. It validates the batch, because a member could not restart with a stored vote
+// that it cannot decode.
 func (m *Member) Commit(r *Request) {
 	b := r.Batch
 	if !b.Valid() {

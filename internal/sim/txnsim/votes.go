@@ -43,7 +43,7 @@ func (e *port) Peek(key string) (register.Value, error) {
 // Vote implements txn.Voter.
 func (e *port) Vote(b *register.Batch) (after []register.Value, outcome register.Outcome, err error) {
 	if !b.Valid() {
-		panic("txnsim: vote on an invalid batch")
+		return nil, register.NoQuorum, nil
 	}
 	w := e.w
 	err = e.call(true, func() {

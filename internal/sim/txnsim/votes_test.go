@@ -128,7 +128,7 @@ func TestCallsOfVotes(t *testing.T) {
 			p.outcomes = []register.Outcome{register.NoQuorum}
 			return oneShot(checkLock, set("a", 2))(r, p)
 		}},
-		{"too large", "icccc", oneShot(set("a", 2), txn.Op{Verb: txn.Set, Key: "b", Data: make([]byte, register.MaxBatchData)})},
+		{"too large", "vicccc", oneShot(set("a", 2), txn.Op{Verb: txn.Set, Key: "b", Data: make([]byte, register.MaxBatchData)})}, // the vote fails without a round trip
 		{"interactive", "rv", interactive},
 		{"interactive, at a member that is behind", "rvrrrv", func(r *run, p *votePort) error {
 			p.outcomes = []register.Outcome{register.Refused}
