@@ -66,7 +66,10 @@ func (m *Member) onVoted(from ring.Node, ballot register.Ballot) {
 }
 
 func (m *Member) onRefused(from ring.Node, msg *Message) {
-	m.peerTime, m.peerForgot = max(m.peerTime, msg.Time), higher(m.peerForgot, msg.Forgot)
+	m.peerTime = max(m.peerTime, msg.Time)
+	if m.peerForgot.Less(msg.Forgot) {
+		m.peerForgot = msg.Forgot
+	}
 	if v := m.find(msg.Ballot); v.awaits(from) {
 		v.tally.refused = append(v.tally.refused, from)
 		m.decide(v)

@@ -55,7 +55,10 @@ func (m *Member) check(msg *Message, shards []*register.Shard, cells []register.
 		case 0:
 		case register.BallotRejected:
 			for _, s := range shards {
-				refusal.Time, refusal.Forgot = max(refusal.Time, s.Clock(), s.Bound()), higher(refusal.Forgot, s.Forgot())
+				refusal.Time = max(refusal.Time, s.Clock(), s.Bound())
+				if refusal.Forgot.Less(s.Forgot()) {
+					refusal.Forgot = s.Forgot()
+				}
 			}
 			return false
 		default:
@@ -63,13 +66,6 @@ func (m *Member) check(msg *Message, shards []*register.Shard, cells []register.
 		}
 	}
 	return true
-}
-
-func higher(a, b register.Ballot) register.Ballot {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }
 
 // open holds the keys of a bundle in the locked shards, and records the vote.
