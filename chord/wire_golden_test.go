@@ -135,6 +135,26 @@ func TestWireReadsOlderFenceReply(t *testing.T) {
 	require.Equal(t, fencing.InstallReply{Epoch: 7, Known: []byte("known")}, reply)
 }
 
+// TestWireExchangesOlderScanReply passes a checksum to and from a member that does not know HadOpenVote yet.
+func TestWireExchangesOlderScanReply(t *testing.T) {
+	var reply listing.ScanReply
+	require.NoError(t, mesh.Unmarshal([]byte("\x94\xc0\xc2\x07\xc4\x03sum"), &reply))
+	require.Equal(t, listing.ScanReply{Counter: 7, Sum: []byte("sum")}, reply)
+
+	type olderReply struct {
+		Cells   []listing.Cell
+		More    bool
+		Counter uint64
+		Sum     []byte
+	}
+	reply.HadOpenVote = true
+	body, err := mesh.Marshal(&reply)
+	require.NoError(t, err)
+	var older olderReply
+	require.NoError(t, mesh.Unmarshal(body, &older))
+	require.Equal(t, olderReply{Counter: 7, Sum: []byte("sum")}, older)
+}
+
 func TestWireCoversEveryHandler(t *testing.T) {
 	node := openNode(t, Config{Name: "member", Memory: true, Expect: 1})
 	// The mesh does not export its tables of handlers. They do not change after it has started.

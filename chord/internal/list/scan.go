@@ -124,17 +124,17 @@ func (l *Lister) scanSum(ctx context.Context, st *core.RingState, req *listing.S
 	if err != nil {
 		return nil, err
 	}
-	return listing.SumReply(sum.Sum(page.More), page.Counter, l.settled(ctx, req, page)), nil
+	return &listing.ScanReply{Sum: sum.Sum(page.More), Counter: page.Counter, HadOpenVote: l.hadOpenVote(ctx, req, page)}, nil
 }
 
-// settled reports whether no vote that wrote a key of the page was open while the page was read. Such a vote
-// is either still open, or has since changed that key, so the two must be checked in this order.
-func (l *Lister) settled(ctx context.Context, req *listing.ScanRequest, page store.Skimmed) bool {
+// hadOpenVote reports whether a vote that wrote a key of the page may have been open while the page was read.
+// Such a vote is either still open, or has since changed that key, so the two must be checked in this order.
+func (l *Lister) hadOpenVote(ctx context.Context, req *listing.ScanRequest, page store.Skimmed) bool {
 	if !l.replica.VotesQuiet(ctx, req.Epoch, req.Prefix) {
-		return false
+		return true
 	}
 	keys, _, ok := l.core.Store.Changes(req.Prefix, req.After, page.Counter)
-	return ok && (len(keys) == 0 || page.More && keys[0] > page.Next)
+	return !ok || len(keys) > 0 && (!page.More || keys[0] <= page.Next)
 }
 
 // skimPage calls visit for each row of a page. The page ends before it exceeds the limit on cells or bytes,

@@ -120,19 +120,19 @@ func TestSumReportsVotesDuringScan(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		quiet   func() bool
-		settled bool
+		quiet       func() bool
+		hadOpenVote bool
 	}{
-		"no vote":                  {func() bool { return true }, true},
-		"still open":               {func() bool { return false }, false},
-		"closed after the scan":    {closes("k/1"), false},
-		"closed beyond the page":   {closes("k/2"), true},
-		"closed on another prefix": {closes("j"), true},
+		"no vote":                  {func() bool { return true }, false},
+		"still open":               {func() bool { return false }, true},
+		"closed after the scan":    {closes("k/1"), true},
+		"closed beyond the page":   {closes("k/2"), false},
+		"closed on another prefix": {closes("j"), false},
 	} {
 		n.list.replica = &fakeVotes{Replica: n.Replica, quiet: c.quiet}
 		reply, err := n.list.OnScan(t.Context(), &listing.ScanRequest{Epoch: n.Core.State().Placement.Configuration().Epoch, Prefix: "k/", Limit: 1, Sums: true})
 		require.NoError(t, err)
-		require.Equal(t, listing.SumReply(reply.Sum, reply.Counter, c.settled), reply, name)
+		require.Equal(t, &listing.ScanReply{Sum: reply.Sum, Counter: reply.Counter, HadOpenVote: c.hadOpenVote}, reply, name)
 	}
 }
 

@@ -33,23 +33,16 @@ type ScanReply struct {
 	_struct bool `codec:",toarray"`
 
 	Cells []Cell
-	// More means that further pages follow. A reply with only a Sum includes that in the checksum, and uses the
-	// field as SumReply describes.
+	// More means that further pages follow. A reply with only a Sum includes that in the checksum instead.
 	More    bool
 	Counter uint64
 	// Sum is the checksum of the page, if it was requested; see Checksummer.
 	Sum []byte
+	// HadOpenVote, in a reply with only a Sum, means that the member may have had an open vote on a key of the
+	// page at the instant that the page shows, so it cannot be a witness. Versions without votes neither send
+	// nor read it.
+	HadOpenVote bool
 }
-
-// SumReply returns the reply that holds only the checksum of a page. settled means that the member had no open
-// vote on a key of the page at the instant that the page shows, so that it can be a witness. Otherwise More is
-// set. Versions without votes leave it unset and ignore it.
-func SumReply(sum []byte, counter uint64, settled bool) *ScanReply {
-	return &ScanReply{Sum: sum, Counter: counter, More: !settled}
-}
-
-// settled reports whether a SumReply can be that of a witness.
-func (r *ScanReply) settled() bool { return !r.More }
 
 // Cell is the cell that a member has accepted for a key.
 type Cell struct {

@@ -24,7 +24,7 @@ const (
 	// Only one member of the quorum is asked just once. Two would answer at different instants.
 	ruleOneWitness
 	// A member with an open vote is no witness, because that transaction may have committed before its instant.
-	ruleWitnessSettled
+	ruleWitnessNoOpenVote
 	// The instant of a witness applies only to a listing of one page. It reads each page at another instant.
 	ruleInstantOnePage
 	// A listing that finds intents asks all members for changes, because its instant is the one at which it

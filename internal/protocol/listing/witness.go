@@ -98,7 +98,7 @@ func (l *listing) witnessedPages(r WitnessRing, enough Enough, req *ScanRequest)
 		maps.Copy(replies, later)
 	}
 	if slices.ContainsFunc(far, func(m ring.Node) bool {
-		return agrees(farReplies[m]) && (farReplies[m].settled() || !holds(ruleWitnessSettled))
+		return agrees(farReplies[m]) && (!farReplies[m].HadOpenVote || !holds(ruleWitnessNoOpenVote))
 	}) {
 		l.instant = &instant{near: near, distant: l.Now()-asked > distantRatio*(asked-began)}
 	}

@@ -56,7 +56,7 @@ func (m *Member) Page(q *listing.ScanRequest) *listing.ScanReply {
 		p.Sum = sum.Sum(p.More)
 	}
 	if q.Sums && !m.Local {
-		return listing.SumReply(p.Sum, p.Counter, !m.OpenVotes)
+		return &listing.ScanReply{Sum: p.Sum, Counter: p.Counter, HadOpenVote: m.OpenVotes}
 	}
 	return p
 }
