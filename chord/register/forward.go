@@ -38,7 +38,8 @@ func (s *Shard) sendForward(o *op, to ring.Node) {
 	o.to, o.forward, o.began = to, s.nextNumber(), s.now.Mono
 	var until uint64
 	if o.change.writes() {
-		until = o.id.Time + ticks(s.window(&o.change))
+		o.window = s.window(o)
+		until = o.id.Time + ticks(o.window)
 		s.forwarded[o.key] = append(s.forwarded[o.key], o)
 	}
 	o.until = until
@@ -69,15 +70,23 @@ func (s *Shard) forwardTimeout(o *op) time.Duration {
 		minTimeout *= popTimeoutFactor
 	}
 	timeout := min(max(4*s.forwardLatency, s.contendedTime(), minTimeout), s.cfg.ForwardMax)
-	if o.expiry.index != 0 {
-		timeout = min(timeout, max((o.expiry.at-s.now.Mono)/3, minTimeout))
-	}
-	return timeout + transferTime(&o.change)
+	return max(s.leaveTimeForRetry(o, timeout), min(timeout, minTimeout)) + transferTime(&o.change)
 }
 
-// window returns how long another proposer may take for a change; see Config.Window.
-func (s *Shard) window(c *Change) time.Duration {
-	return max(s.cfg.Window, min(s.contendedTime(), s.cfg.ForwardMax, s.cfg.MaxDrift/2)) + transferTime(c)
+// window returns how long another proposer may take for a change; see Config.Window. Like the timeout, it
+// shrinks if the caller's deadline is near, because forwardFailed may have to wait for it to pass.
+func (s *Shard) window(o *op) time.Duration {
+	window := min(s.contendedTime(), s.cfg.ForwardMax, s.cfg.MaxDrift/2)
+	return max(s.leaveTimeForRetry(o, window), s.cfg.Window) + transferTime(&o.change)
+}
+
+// leaveTimeForRetry limits a wait to a third of the time until the deadline of o. After the timeout of a
+// Forward and its window, the last third remains for a local retry.
+func (s *Shard) leaveTimeForRetry(o *op, wait time.Duration) time.Duration {
+	if o.expiry.index == 0 {
+		return wait
+	}
+	return min(wait, (o.expiry.at-s.now.Mono)/3)
 }
 
 // transferTime returns the time allowed for the data of a change to reach another proposer, and from there
@@ -135,10 +144,10 @@ func (s *Shard) forwardFailed(number uint64, delivered bool) {
 		o.until = 0
 		s.dispatch(o)
 	}
-	if window := s.window(&o.change); s.clock.last > s.now.Wall+2*ticks(window) {
+	if s.clock.last > s.now.Wall+2*ticks(o.window) {
 		// The logical clock is already ahead of the wall clock. Wait for the window to pass instead of
 		// skipping it, or unresponsive nodes could push the clock forward without bound.
-		s.timers.set(&o.waiting, s.now.Mono+window, own)
+		s.timers.set(&o.waiting, s.now.Mono+o.window, own)
 		return
 	}
 	own()

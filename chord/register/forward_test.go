@@ -50,3 +50,26 @@ func TestLateAnswer(t *testing.T) {
 		})
 	}
 }
+
+// TestWindowLeavesTimeForRetry forwards a change to a proposer that never answers, from a node whose wall
+// clock is behind and which therefore waits for the window to pass. However slow its rounds have been, the
+// node must propose the change itself before the deadline, and its clock must not gain on the wall clock.
+func TestWindowLeavesTimeForRetry(t *testing.T) {
+	const step, lead = 10 * time.Millisecond, time.Minute
+	for _, timeout := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second, 10 * time.Second} {
+		t.Run(timeout.String(), func(t *testing.T) {
+			a := newHarness(t, Config{Self: 77})
+			a.phaseLatency, a.clock.last = a.cfg.Attempt, wall+ticks(lead)
+			a.do(func() { a.Submit(a.now, 1, "k", Change{Kind: Put}, timeout) })
+			forward := a.sent[0].Msg
+			require.Equal(t, MsgForward, forward.Kind)
+			for a.sent = nil; len(a.sent) == 0 && len(a.got) == 0; {
+				a.after(step)
+			}
+			require.Empty(t, a.got, "the change ended without a round of its origin")
+			require.Equal(t, MsgPrepare, a.sent[0].Msg.Kind)
+			require.Greater(t, a.sent[0].Msg.Ballot.Time, forward.Until)
+			require.LessOrEqual(t, a.Clock(), a.now.Wall+ticks(lead))
+		})
+	}
+}

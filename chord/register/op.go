@@ -28,6 +28,8 @@ type op struct {
 	byOld bool
 	// until bounds the ballots that may carry the operation. 0 means no bound.
 	until uint64
+	// window is the length of the window that the last Forward granted.
+	window time.Duration
 	// indeterminate is set if this node or another may have sent an Accept that contains the operation.
 	indeterminate bool
 	// sent holds the operation's result in each of this node's rounds that may have been accepted.
