@@ -124,7 +124,7 @@ func (f *faults) spreadRumor() {
 func (f *faults) heal() {
 	clear(f.sim.network.cut)
 	f.sim.network.loss, f.sim.network.late = 0, 0
-	f.sim.stalls = 0.02
+	f.sim.stalls, f.sim.healed = 0.02, true
 	for _, n := range f.sim.nodes {
 		if f.sim.register.MaxDrift != 0 {
 			n.skew = 0 // an operator corrects the clocks

@@ -187,8 +187,20 @@ func (r rejoinEnv) Rejected(by ring.ID, why *restart.StaleError) error {
 	} else {
 		n.sim.stats.StaleDetected++
 	}
-	n.destroy()
+	n.stopStale()
 	return errDeadline
+}
+
+// detectionTime is how long failure detectors take to report a member that has stopped.
+const detectionTime = time.Second
+
+// stopStale destroys a member with a stale disk. If the faults have ended, heal has announced it as up, and
+// nothing else would correct that.
+func (n *node) stopStale() {
+	if s := n.sim; s.healed {
+		s.kernel.After(detectionTime, s.announceReachability)
+	}
+	n.destroy()
 }
 
 // destroy stops a member permanently.
@@ -210,7 +222,7 @@ func (r rejoinEnv) Admit() error {
 			return o == nil || o.boot != n.stale.witnesses[o]
 		}
 		if restart.Enough(n.conf(), n.full, unaware) {
-			n.destroy()
+			n.stopStale()
 			return errDeadline
 		}
 		n.sim.violate("node %s was admitted with a stale disk, although too few of its peers were unaware of a newer state", n.name)

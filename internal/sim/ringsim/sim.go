@@ -203,6 +203,7 @@ type Sim struct {
 	thinkTime     time.Duration  // longest pause between a client's operations
 	stalls        float64        // probability that a sync stalls
 	faultInterval time.Duration  // longest pause between faults
+	healed        bool           // the faults have ended
 	began         time.Time
 	nextData      int
 	nextView      uint64
