@@ -29,6 +29,42 @@ func (b boundedTrees) TxnWithin(ctx context.Context, ops []backend.TxnOp, treeBy
 	return b.Txn(ctx, ops)
 }
 
+// oversizedTxns is a backend that counts its transactions, and fails each of them with TooLarge.
+type oversizedTxns struct {
+	backend.Backend
+	backend.Transactional
+	runs int
+}
+
+func (b *oversizedTxns) Txn(context.Context, []backend.TxnOp) (*backend.TxnResult, error) {
+	b.runs++
+	return nil, backend.Errorf(backend.TooLarge, "", "the transaction is too large")
+}
+
+func (b *oversizedTxns) TxnWithin(ctx context.Context, ops []backend.TxnOp, _ int) (*backend.TxnResult, error) {
+	return b.Txn(ctx, ops)
+}
+
+func TestTxnIsRepeatedOnlyForItsTrees(t *testing.T) {
+	inner := &oversizedTxns{}
+	n := serve(t, func(c *Config) { inner.Backend = c.Backend })
+	g := aclBackend{inner: inner, h: n.handler}
+	tree := backend.TxnOp{Verb: backend.VerbGetTree, Key: "t/"}
+	for name, c := range map[string]struct {
+		ops  []backend.TxnOp
+		runs int
+	}{
+		"a tree":                     {[]backend.TxnOp{tree}, 2},
+		"a tree narrowed to one key": {[]backend.TxnOp{{Verb: backend.VerbGetOrEmpty, Key: "t/k"}}, 1},
+		"an oversized value":         {[]backend.TxnOp{tree, {Verb: backend.VerbSet, Key: "k", Value: make([]byte, backend.MaxTxnSize+1)}}, 1},
+	} {
+		inner.runs = 0
+		_, err := g.runTrees(t.Context(), c.ops)
+		require.Equal(t, backend.TooLarge, backend.CodeOf(err), name)
+		require.Equal(t, c.runs, inner.runs, name)
+	}
+}
+
 func TestSmallTreesAreNotMeasured(t *testing.T) {
 	var listed atomic.Int64
 	n := serve(t, func(c *Config) { c.Backend = boundedTrees{countedLists{apitest.NewRecorder(t, c.Backend), &listed}} })

@@ -155,7 +155,8 @@ func (g aclBackend) runTrees(ctx context.Context, ops []backend.TxnOp) (*backend
 			}
 		}
 		res, err := bounded.TxnWithin(ctx, ops, max(1, g.h.maxBytes/smallListing/max(1, trees)))
-		if backend.CodeOf(err) != backend.TooLarge {
+		// Lifting the bound helps only if there is a tree, and the operations themselves are within the limits.
+		if backend.CodeOf(err) != backend.TooLarge || trees == 0 || g.Limits().CheckTxn(ops) != nil {
 			return res, err
 		}
 	}
