@@ -34,6 +34,9 @@ type Config struct {
 	// Storage returns the storage stanza of each server, counting from 0. If it is set, the servers have no
 	// plugins. Default: the chord backend, with the servers' plugins forming one ring.
 	Storage func(server int) string
+	// Stanza holds extra lines for the default storage stanza, each of the form `key = value`. They must not
+	// repeat a key that the fleet sets. With `mode = "embedded"`, the servers have no plugins. Default: none.
+	Stanza string
 	// Settings are extra lines for every server's configuration file. Default: none.
 	Settings string
 	// Patience is the timeout for a server to reach an awaited state. Default: DefaultPatience.

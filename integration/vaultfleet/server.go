@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -20,6 +21,9 @@ const healthTimeout = 2 * time.Second
 
 // stopTimeout is how long a process may take to exit after SIGTERM.
 const stopTimeout = 30 * time.Second
+
+// embeddedMode matches the line of a storage stanza that runs the member in the server's own process.
+var embeddedMode = regexp.MustCompile(`(?m)^\s*mode\s*=\s*"embedded"`)
 
 // Server is one Vault server. Its name, directory and addresses persist across restarts of its process and
 // its plugin. The methods that start, stop or freeze it are not safe for concurrent use.
@@ -67,8 +71,11 @@ func (s *Server) writeConfig(i int) error {
 	if s.fleet.cfg.Storage != nil {
 		storage = s.fleet.cfg.Storage(i)
 	} else {
+		extra := s.fleet.cfg.Stanza
+		if s.hasPlugin() {
+			extra = fmt.Sprintf("  plugin_path = %q\n%s", s.fleet.cfg.Plugin, extra)
+		}
 		storage = fmt.Sprintf(`storage "chord" {
-  plugin_path = %q
   name        = %q
   data_dir    = %q
   gossip_addr = %q
@@ -76,7 +83,8 @@ func (s *Server) writeConfig(i int) error {
   http_addr   = %q
   seeds       = %s
   expect      = %d
-}`, s.fleet.cfg.Plugin, s.Name, filepath.Join(s.fleet.cfg.Dir, s.Name), s.gossipAddr, s.meshAddr, s.RingAddr, s.fleet.Seeds(), len(s.fleet.Servers))
+%s
+}`, s.Name, filepath.Join(s.fleet.cfg.Dir, s.Name), s.gossipAddr, s.meshAddr, s.RingAddr, s.fleet.Seeds(), len(s.fleet.Servers), extra)
 	}
 	text := fmt.Sprintf(`%s
 listener "tcp" {
@@ -90,6 +98,11 @@ disable_mlock = true
 %s
 `, storage, s.Addr, s.clusterAddr, s.Addr, s.clusterAddr, s.fleet.cfg.Settings)
 	return os.WriteFile(s.config, []byte(text), 0o600)
+}
+
+// hasPlugin reports whether the server starts a plugin process.
+func (s *Server) hasPlugin() bool {
+	return s.fleet.cfg.Storage == nil && !embeddedMode.MatchString(s.fleet.cfg.Stanza)
 }
 
 // PID returns the ID of the server's process.
@@ -110,7 +123,7 @@ func (s *Server) PluginPID() (int, error) {
 // Kill sends SIGKILL to the server and waits for it to exit. It returns the PID of the plugin, or 0 if
 // there is none. The plugin must notice and exit by itself; see WaitGone.
 func (s *Server) Kill() (plugin int, err error) {
-	if s.fleet.cfg.Storage == nil {
+	if s.hasPlugin() {
 		if plugin, err = s.PluginPID(); err != nil {
 			return 0, err
 		}

@@ -12,4 +12,13 @@ import (
 func TestInvalidFlags(t *testing.T) {
 	require.ErrorContains(t, Suite.Run(t.Context(), []string{"-secrets=0"}, io.Discard), "must be positive")
 	require.ErrorContains(t, Suite.Run(t.Context(), []string{"-module", t.TempDir()}, io.Discard), "no Go module in")
+	for want, args := range map[string][]string{
+		`unknown storage "etcd"`: {"-storages=raft,etcd"},
+		`unknown workload ""`:    {"-workloads=reads,"},
+		"only to the adapter":    {"-server=vault", "-stanza=standby_reads = false"},
+		"key = value":            {"-stanza=embedded"},
+		"executable files":       {"-server", t.TempDir()},
+	} {
+		require.ErrorContains(t, Suite.Run(t.Context(), args, io.Discard), want)
+	}
 }

@@ -25,7 +25,8 @@ type storageKind struct {
 	joins bool
 }
 
-var kinds = []storageKind{
+// allKinds lists the baseline, Raft, first.
+var allKinds = []storageKind{
 	{name: "Raft", joins: true, prepare: func(_ context.Context, s *system, _ *Config) (func(int) string, error) {
 		for i := range servers {
 			if err := os.Mkdir(s.data(i), 0o700); err != nil {
@@ -52,22 +53,24 @@ var kinds = []storageKind{
 // system is three Vault servers and their storage.
 type system struct {
 	*vaultfleet.Fleet
-	name   string
+	kind   storageKind
 	dir    string
 	agents *cluster.Cluster // nil if the storage has no agents
-	// plugins reports whether each server has a plugin process.
-	plugins bool
-	active  *vaultfleet.Server
-	cfg     *Config
-	client  *http.Client
+	active *vaultfleet.Server
+	cfg    *Config
+	client *http.Client
+	// filled reports whether fill has written the secrets.
+	filled bool
+	// credentials is the body of an AppRole login.
+	credentials []byte
 }
 
 func (s *system) data(server int) string { return filepath.Join(s.dir, fmt.Sprint("data-", server+1)) }
 
-// startSystem starts the servers and writes the initial secrets. The caller must close a non-nil system
+// startSystem starts the servers and prepares the workloads. The caller must close a non-nil system
 // even after an error.
-func startSystem(ctx context.Context, cfg *Config, k storageKind) (*system, error) {
-	s := &system{name: k.name, dir: filepath.Join(cfg.Dir, k.name), cfg: cfg}
+func startSystem(ctx context.Context, cfg *Config, k storageKind, workloads []workload) (*system, error) {
+	s := &system{kind: k, dir: filepath.Join(cfg.Dir, k.name), cfg: cfg}
 	s.client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: cfg.Clients}}
 	if err := os.Mkdir(s.dir, 0o700); err != nil {
 		return nil, err
@@ -76,8 +79,7 @@ func startSystem(ctx context.Context, cfg *Config, k storageKind) (*system, erro
 	if err != nil {
 		return s, err
 	}
-	s.plugins = storage == nil
-	if s.Fleet, err = vaultfleet.New(vaultfleet.Config{Vault: cfg.Vault, Plugin: cfg.Plugin, Dir: s.dir, Servers: servers, Storage: storage}); err != nil {
+	if s.Fleet, err = vaultfleet.New(vaultfleet.Config{Vault: cfg.Vault, Plugin: cfg.Plugin, Dir: s.dir, Servers: servers, Storage: storage, Stanza: cfg.Stanza}); err != nil {
 		return s, err
 	}
 	if err := s.Start(ctx); err != nil {
@@ -105,7 +107,36 @@ func startSystem(ctx context.Context, cfg *Config, k storageKind) (*system, erro
 	if err := s.Mount(ctx, s.active); err != nil {
 		return s, err
 	}
-	return s, s.fill(ctx)
+	for _, w := range workloads {
+		if err := w.prepare(s, ctx); err != nil {
+			return s, fmt.Errorf("prepare %s: %w", w.name, err)
+		}
+	}
+	return s, nil
+}
+
+// waitVoters waits until all servers vote in Raft. A server joins as a non-voter and is promoted after ten
+// seconds or more. Until then, the leader commits writes without it.
+func (s *system) waitVoters(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, vaultfleet.DefaultPatience)
+	defer cancel()
+	return process.Wait(ctx, "all servers to be Raft voters", func(ctx context.Context) error {
+		a, err := s.active.Must(ctx, s.Root, http.MethodGet, "sys/storage/raft/configuration", nil)
+		if err != nil {
+			return err
+		}
+		peers, _ := a.Get("data", "config", "servers").([]any)
+		voters := 0
+		for _, peer := range peers {
+			if fields, _ := peer.(map[string]any); fields["voter"] == true {
+				voters++
+			}
+		}
+		if voters < servers {
+			return fmt.Errorf("%d of %d servers vote", voters, servers)
+		}
+		return nil
+	})
 }
 
 func (s *system) close() (err error) {
@@ -123,14 +154,11 @@ func (s *system) close() (err error) {
 func (s *system) cpuTime() (time.Duration, error) {
 	var pids []int
 	for _, server := range s.Servers {
-		pids = append(pids, server.PID())
-		if s.plugins {
-			plugin, err := server.PluginPID()
-			if err != nil {
-				return 0, err
-			}
-			pids = append(pids, plugin)
+		plugins, err := process.Children(server.PID())
+		if err != nil {
+			return 0, err
 		}
+		pids = append(append(pids, server.PID()), plugins...)
 	}
 	if s.agents != nil {
 		pids = append(pids, s.agents.PIDs()...)

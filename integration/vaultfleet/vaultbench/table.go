@@ -25,9 +25,12 @@ type resultKey struct{ workload, system string }
 type round map[resultKey]metrics
 
 // resultTable lists the median over the rounds of each metric, and of its ratio
-// to the baseline within a round.
-func resultTable(rounds []round) measure.Table {
+// to Raft within a round if Raft was measured.
+func resultTable(kinds []storageKind, workloads []workload, rounds []round) measure.Table {
 	baseline, others := kinds[0], kinds[1:]
+	if baseline.name != allKinds[0].name {
+		others = nil
+	}
 	header := []string{""}
 	for _, k := range kinds {
 		header = append(header, k.name)

@@ -1,5 +1,5 @@
-// Package vaultbench measures the write and read throughput of three real Vault servers on three kinds of
-// storage: Vault's own Raft storage, the adapter, and the stock "consul" storage pointed at a ring of
+// Package vaultbench measures the throughput of three real Vault or OpenBao servers on up to three kinds of
+// storage: their own Raft storage, the adapter, and Vault's stock "consul" storage pointed at a ring of
 // agents.
 //
 // `bench vault` runs it at full size. Its smoke test is in integration/hosts/vault, where Vault is built.
@@ -15,7 +15,7 @@ import (
 
 // Config describes a run.
 type Config struct {
-	// Vault and Plugin are the binaries that vaultfleet.Build returns. Required.
+	// Vault and Plugin are the absolute paths of the server and of chord-plugin. Required.
 	Vault, Plugin string
 	// Dir holds the data, configuration files and logs. It must exist, and the caller removes it. Required.
 	Dir string
@@ -23,12 +23,26 @@ type Config struct {
 	// Secrets secrets are written beforehand. All must be positive.
 	Clients, Rounds, Secrets int
 	Time                     time.Duration
+	// Storages is a comma-separated list of raft, adapter and stock, or "all". Default: all.
+	Storages string
+	// Workloads is a comma-separated list of serial-writes, writes, busy-writes, reads, v1-writes,
+	// certificates, logins and lists, or "all". Default: writes and reads.
+	Workloads string
+	// Stanza holds extra lines for the adapter's storage stanza; see vaultfleet.Config. Default: none.
+	Stanza string
+	// WaitForVoters delays the first round until all servers on Raft storage are voters, which takes ten
+	// seconds or more. Without it, Raft may commit the first writes on one server alone.
+	WaitForVoters bool
 	// Progress receives each result as soon as it is measured.
 	Progress io.Writer
 }
 
 // Run runs the benchmark and returns a Markdown table.
 func Run(ctx context.Context, cfg Config) (table string, err error) {
+	kinds, workloads, err := cfg.selection()
+	if err != nil {
+		return "", err
+	}
 	var all []*system
 	defer func() {
 		for _, s := range all {
@@ -36,7 +50,7 @@ func Run(ctx context.Context, cfg Config) (table string, err error) {
 		}
 	}()
 	for _, k := range kinds {
-		s, err := startSystem(ctx, &cfg, k)
+		s, err := startSystem(ctx, &cfg, k, workloads)
 		if s != nil {
 			all = append(all, s)
 		}
@@ -44,21 +58,28 @@ func Run(ctx context.Context, cfg Config) (table string, err error) {
 			return "", fmt.Errorf("%s: %w", k.name, err)
 		}
 	}
+	for _, s := range all {
+		if cfg.WaitForVoters && s.kind.joins {
+			if err := s.waitVoters(ctx); err != nil {
+				return "", fmt.Errorf("%s: %w", s.kind.name, err)
+			}
+		}
+	}
 	var rounds []round
 	for n := range cfg.Rounds {
 		r := round{}
-		for i := range all {
-			s := all[(i+n)%len(all)] // rotate the order between rounds
-			for _, w := range workloads {
+		for _, w := range workloads {
+			for i := range all {
+				s := all[(i+n)%len(all)] // rotate the order between rounds
 				f, err := s.measure(ctx, w)
 				if err != nil {
-					return "", fmt.Errorf("%s, %s: %w", s.name, w.name, err)
+					return "", fmt.Errorf("%s, %s: %w", s.kind.name, w.name, err)
 				}
-				r[resultKey{w.name, s.name}] = f
-				fmt.Fprintf(cfg.Progress, "round %d: %s, %s: %.0f/s, %.2f ms of CPU each, median latency %.2f ms\n", n+1, s.name, w.name, f[rate], f[cpu], f[medianLatency])
+				r[resultKey{w.name, s.kind.name}] = f
+				fmt.Fprintf(cfg.Progress, "round %d: %s, %s: %.0f/s, %.2f ms of CPU each, median latency %.2f ms\n", n+1, s.kind.name, w.name, f[rate], f[cpu], f[medianLatency])
 			}
 		}
 		rounds = append(rounds, r)
 	}
-	return resultTable(rounds).Markdown(), nil
+	return resultTable(kinds, workloads, rounds).Markdown(), nil
 }
