@@ -12,8 +12,8 @@ import (
 // that could still take effect, and with UnknownOutcome otherwise. If the context has no deadline, the call
 // waits indefinitely.
 //
-// A backend offers optional features by implementing Transactional, Watcher, Sessions, Locker and Fencer;
-// see CapabilitiesOf.
+// A backend offers optional features by implementing Transactional, Watcher, ChangeFeed, Sessions, Locker
+// and Fencer; see CapabilitiesOf.
 type Backend interface {
 	// Get returns the entry for key, or nil if the key does not exist.
 	Get(ctx context.Context, key string, opts GetOptions) (*Entry, error)

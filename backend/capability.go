@@ -19,12 +19,17 @@ const (
 	CanFence Capability = 1 << 4
 	// CanExpire means that the backend honors PutOptions.ExpiresAfter.
 	CanExpire Capability = 1 << 5
+	// CanReportChanges means that the backend implements ChangeFeed.
+	CanReportChanges Capability = 1 << 6
 
-	// AllCapabilities is the set of all capabilities that this version defines.
+	// AllCapabilities is the set of the first six capabilities. It does not grow, so a backend that is
+	// required to have them all keeps meeting that requirement.
 	AllCapabilities = CanTransact | CanWatch | CanKeepSessions | CanLock | CanFence | CanExpire
+	// KnownCapabilities is the set of all capabilities that this version defines.
+	KnownCapabilities = AllCapabilities | CanReportChanges
 )
 
-var capabilityNames = []string{"transactions", "watches", "sessions", "locks", "fences", "expiry"}
+var capabilityNames = []string{"transactions", "watches", "sessions", "locks", "fences", "expiry", "change feed"}
 
 // Has reports whether c includes every capability in want.
 func (c Capability) Has(want Capability) bool { return c&want == want }
@@ -69,6 +74,8 @@ func CapabilitiesOf(b Backend) Capability {
 	add(ok, CanLock)
 	_, ok = b.(Fencer)
 	add(ok, CanFence)
+	_, ok = b.(ChangeFeed)
+	add(ok, CanReportChanges)
 	if d, ok := b.(Describer); ok {
 		c = (c | CanExpire) & d.Capabilities()
 	}

@@ -43,6 +43,12 @@ const (
 	Unauthorized Code = 14
 	// Internal means a bug in chord-plugin or a failure of the underlying system.
 	Internal Code = 15
+	// TooOld means that the changes since a cursor are no longer known. Get a new cursor, and then read the
+	// keys again.
+	TooOld Code = 16
+	// Unsupported means that the store does not offer the operation yet, because some of its nodes run an
+	// earlier version. The operation becomes available when the upgrade is complete.
+	Unsupported Code = 17
 )
 
 var codeNames = map[Code]string{
@@ -50,6 +56,7 @@ var codeNames = map[Code]string{
 	UnknownOutcome: "unknown outcome", TxnConflict: "transaction conflict", TxnReadOnly: "transaction is read-only",
 	TxnDone: "transaction is done", Fenced: "fenced", SessionInvalid: "session invalid", LockLost: "lock lost",
 	NotReady: "not ready", Closed: "closed", Unauthorized: "unauthorized", Internal: "internal",
+	TooOld: "cursor too old", Unsupported: "unsupported",
 }
 
 // String returns the name of the code.
@@ -138,6 +145,8 @@ var (
 	ErrClosed         = &Error{Code: Closed}
 	ErrUnauthorized   = &Error{Code: Unauthorized}
 	ErrInternal       = &Error{Code: Internal}
+	ErrTooOld         = &Error{Code: TooOld}
+	ErrUnsupported    = &Error{Code: Unsupported}
 )
 
 // CodeOf returns the code of err. It returns 0 for nil and Internal for an error without a code.

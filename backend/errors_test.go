@@ -33,6 +33,8 @@ var codes = []struct {
 	{Closed, 13, "closed", ErrClosed},
 	{Unauthorized, 14, "unauthorized", ErrUnauthorized},
 	{Internal, 15, "internal", ErrInternal},
+	{TooOld, 16, "cursor too old", ErrTooOld},
+	{Unsupported, 17, "unsupported", ErrUnsupported},
 }
 
 func TestCodesAreStable(t *testing.T) {
