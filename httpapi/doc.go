@@ -202,9 +202,10 @@
 //	401 ACLs are not enabled
 //	404 no such key, no such endpoint     405 wrong method, with Allow
 //	409 conflict outside cas, transaction conflict or done, fenced, lock lost
-//	413 too large
+//	410 cursor too old                    413 too large
 //	500 unknown outcome, internal, session invalid, non-numeric flags or cas,
 //	    invalid TTL, Behavior or check, datacenter other than dc1
+//	501 unsupported until the ring has been upgraded
 //	503 no quorum, not ready, closed, too many requests; with Retry-After
 //
 // A lost quorum returns 503, whereas Consul returns 500 "No cluster leader". Load balancers understand 503,

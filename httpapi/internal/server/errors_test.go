@@ -54,7 +54,7 @@ func TestErrorsRoundTrip(t *testing.T) {
 		{Message: "nobody answered", Owners: 5},
 		{Key: "k", Message: "another was faster", Index: 1<<64 - 1},
 	}
-	for code := backend.Code(1); code <= backend.Internal+2; code++ {
+	for code := backend.Code(1); code <= backend.Unsupported+2; code++ {
 		for i, sample := range samples {
 			sample.Code = code
 			want = &sample
@@ -74,6 +74,7 @@ func TestStatusOfEveryCode(t *testing.T) {
 		backend.Invalid: 400, backend.TooLarge: 413, backend.Conflict: 409, backend.NoQuorum: 503, backend.UnknownOutcome: 500,
 		backend.TxnConflict: 409, backend.TxnReadOnly: 400, backend.TxnDone: 409, backend.Fenced: 409, backend.SessionInvalid: 500,
 		backend.LockLost: 409, backend.NotReady: 503, backend.Closed: 503, backend.Unauthorized: 403, backend.Internal: 500,
+		backend.TooOld: 410, backend.Unsupported: 501,
 	}
 	var code backend.Code
 	s := &apitest.Scripted{OnGet: func(_ context.Context, key string) (*backend.Entry, error) {

@@ -35,6 +35,8 @@ var StatusByCode = map[backend.Code]int{
 	backend.Closed:         http.StatusServiceUnavailable,
 	backend.Unauthorized:   http.StatusForbidden,
 	backend.Internal:       http.StatusInternalServerError,
+	backend.TooOld:         http.StatusGone,
+	backend.Unsupported:    http.StatusNotImplemented,
 }
 
 // codes maps the names that appear in headers to error codes.
