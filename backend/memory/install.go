@@ -30,8 +30,8 @@ func (s *Store) checkIndexes(key string, n int) error {
 }
 
 // install stores e at key, or removes the existing key if e is nil, and returns the index of the change. It
-// notifies a holder that lost the key before anyone can observe the change, and wakes the key's watchers.
-// The caller holds mu for writing and has called checkIndexes.
+// notifies a holder that lost the key before anyone can observe the change, logs the change, and wakes the
+// key's watchers. The caller holds mu for writing and has called checkIndexes.
 func (s *Store) install(key string, e *backend.Entry) uint64 {
 	s.index++
 	old := s.entries[key]
@@ -55,7 +55,7 @@ func (s *Store) install(key string, e *backend.Entry) uint64 {
 	index := s.index
 	s.scheduleExpiry(key, e)
 	s.updateHolders(key, old, e)
-	s.waiters.wake(key)
+	s.waiters.wake(key, s.log.add(key))
 	return index
 }
 

@@ -132,12 +132,12 @@ func (s *Store) endSession(id string) {
 			s.cancel(s.delays[key])
 			s.delays[key] = s.after(found.LockDelay, func() {
 				delete(s.delays, key)
-				s.waiters.wake(key)
+				s.waiters.wakeKey(key)
 			})
 		}
 		s.install(key, free)
 	}
-	s.waiters.wake(sessionKey(id))
+	s.waiters.wakeKey(sessionKey(id))
 }
 
 // sessionKey returns the pseudo-key that is signaled when a session ends. It cannot collide with a real

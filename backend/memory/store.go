@@ -17,12 +17,14 @@ const maxIndex = 1<<53 - 1
 const noIndex = 1
 
 // Store is an in-memory backend.Backend with all capabilities. Besides its callers' data it holds little:
-// only the newest maxDeleted tombstones. Create one with New.
+// only the newest maxDeleted tombstones and the keys of the latest changes. Create one with New.
 //
 // Entries are never modified in place, so an entry that was read under mu may be copied later.
 type Store struct {
 	limits backend.Limits
 	clock  Clock
+	// id identifies the store in its cursors.
+	id uint64
 
 	mu     sync.RWMutex
 	closed bool
@@ -41,6 +43,7 @@ type Store struct {
 	forgotten   uint64
 	// expiries holds the alarms of the keys that have a lifetime.
 	expiries map[string]*alarm
+	log      changeLog
 
 	sessions map[string]*session
 	// delays holds the keys that are in a lock delay.
@@ -74,6 +77,7 @@ func New(limits backend.Limits) *Store { return NewWithClock(limits, machineCloc
 func NewWithClock(limits backend.Limits, clock Clock) *Store {
 	return &Store{
 		limits: limits, clock: clock, done: make(chan struct{}), index: noIndex,
+		id: newStoreID(), log: changeLog{size: DefaultChangeLogSize},
 		entries: map[string]*backend.Entry{}, deleted: map[string]uint64{}, expiries: map[string]*alarm{},
 		sessions: map[string]*session{}, delays: map[string]*alarm{}, handles: map[string]map[*lock]struct{}{},
 		fences: map[string]uint64{}, alarms: map[*alarm]struct{}{},
@@ -81,8 +85,8 @@ func NewWithClock(limits backend.Limits, clock Clock) *Store {
 	}
 }
 
-// Capabilities returns backend.AllCapabilities.
-func (s *Store) Capabilities() backend.Capability { return backend.AllCapabilities }
+// Capabilities returns backend.KnownCapabilities.
+func (s *Store) Capabilities() backend.Capability { return backend.KnownCapabilities }
 
 // Get returns a copy of the entry for key, or nil. There is only one copy of the data, so even a stale read
 // is linearizable.
@@ -193,7 +197,7 @@ func (s *Store) Close() error {
 		for a := range s.alarms {
 			s.cancel(a)
 		}
-		s.entries, s.keys, s.deleted, s.deletedKeys = nil, nil, nil, nil
+		s.entries, s.keys, s.deleted, s.deletedKeys, s.log.keys = nil, nil, nil, nil, nil
 		s.sessions, s.handles, s.fences, s.expiries, s.delays = nil, nil, nil, nil, nil
 	}
 	s.mu.Unlock()

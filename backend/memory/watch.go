@@ -80,6 +80,10 @@ func (s *Store) wait(ctx context.Context, w *waiter) {
 type waiter struct {
 	woken chan struct{}
 	keys  []string
+	// position is, for a prefix, the end of the change log just before the waiter was woken.
+	position uint64
+	// removed means that the waiter is no longer registered.
+	removed bool
 }
 
 // waiters is the set of waiting calls. The store's mu guards it.
@@ -122,13 +126,12 @@ func (ws *waiters) add(keys []string) (*waiter, error) {
 	return &waiter{woken: make(chan struct{}), keys: keys}, nil
 }
 
-// remove unregisters w unless it has been woken.
+// remove unregisters w if it is still registered.
 func (ws *waiters) remove(w *waiter) {
-	select {
-	case <-w.woken:
+	if w.removed {
 		return
-	default:
 	}
+	w.removed = true
 	ws.count--
 	delete(ws.prefixes, w)
 	for _, key := range w.keys {
@@ -139,17 +142,29 @@ func (ws *waiters) remove(w *waiter) {
 	}
 }
 
-// wake wakes every waiter for key.
-func (ws *waiters) wake(key string) {
-	for w := range ws.keys[key] {
-		ws.remove(w)
-		close(w.woken)
-	}
+// wake wakes every waiter for key, whose change has the given position in the change log.
+func (ws *waiters) wake(key string, position uint64) {
+	ws.wakeKey(key)
 	for w, prefix := range ws.prefixes {
 		if strings.HasPrefix(key, prefix) {
-			ws.remove(w)
-			close(w.woken)
+			ws.wakeOne(w, position)
 		}
+	}
+}
+
+// wakeKey wakes the waiters for exactly key, and none that waits for a prefix.
+func (ws *waiters) wakeKey(key string) {
+	for w := range ws.keys[key] {
+		ws.wakeOne(w, 0)
+	}
+}
+
+// wakeOne wakes w if it is still registered.
+func (ws *waiters) wakeOne(w *waiter, position uint64) {
+	if !w.removed {
+		ws.remove(w)
+		w.position = position
+		close(w.woken)
 	}
 }
 
