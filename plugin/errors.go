@@ -40,6 +40,8 @@ var statusCodes = map[backend.Code]codes.Code{
 	backend.Closed:         codes.Unavailable,
 	backend.Unauthorized:   codes.PermissionDenied,
 	backend.Internal:       codes.Internal,
+	backend.TooOld:         codes.OutOfRange,
+	backend.Unsupported:    codes.Unimplemented,
 }
 
 // effect says whether a call that ends without an answer may have changed anything.

@@ -57,7 +57,7 @@ func TestErrorsWithoutACode(t *testing.T) {
 
 // An unknown code from a newer peer, including 0, becomes Internal with the number in the message.
 func TestErrorsOfANewerPeer(t *testing.T) {
-	for _, code := range []uint32{0, 16, 1<<32 - 1} {
+	for _, code := range []uint32{0, 1000, 1<<32 - 1} {
 		st, err := status.New(codes.Internal, "").WithDetails(&proto.Error{Code: code, Key: []byte("k"), Message: "new", Answered: 1, Owners: 3})
 		require.NoError(t, err)
 		want := &backend.Error{Code: backend.Internal, Key: "k", Answered: 1, Owners: 3,
