@@ -261,6 +261,7 @@ func (q *commitQueue) inFlightDone() <-chan struct{} {
 // commitBatch makes a batch durable and completes its requests. It returns the encoding buffer for reuse.
 func (s *Store) commitBatch(batch []request, scratch []byte) []byte {
 	start := time.Now()
+	s.changes.writing.Lock()
 	scratch, err := s.writeBatch(batch, scratch[:0])
 	took := time.Since(start)
 	bytes, writes := 0, 0
@@ -274,6 +275,7 @@ func (s *Store) commitBatch(batch []request, scratch []byte) []byte {
 		s.changes.add(batch, func(*register.Write) bool { return true })
 		s.expiring.add(batch, isExpiring)
 	}
+	s.changes.writing.Unlock()
 	s.commits.finish(bytes, took)
 	s.metrics.add(batchStats{took, writes, bytes})
 	for i := range batch {
@@ -327,9 +329,12 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 			}
 		}
 	}
+	scratch, err := s.logBatch(b, batch, scratch)
+	if err != nil {
+		s.disk.fail(fmt.Errorf("write the change log: %w", err))
+	}
 	s.unflushed.Add(uint64(cells))
-	err := s.apply(b)
-	if err == nil {
+	if err = s.apply(b); err == nil {
 		s.publishFenced()
 		s.compactor.garbage.publish()
 	}

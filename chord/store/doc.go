@@ -1,7 +1,7 @@
 // Package store is a member's durable storage: a Pebble database with group commit and fail-stop handling
 // of disk errors. It holds the cells of the member's keys, the marks of its shards, its open votes on
-// transactions, the ring's configurations, and the member's identity and boot count. No other package
-// depends on Pebble.
+// transactions, a log of the cells that it has written, the ring's configurations, and the member's identity
+// and boot count. No other package depends on Pebble.
 //
 // # Durability
 //
@@ -15,7 +15,7 @@
 //   - Load may return a cell that is not synced yet. It is meant only for the shard, which tracks its own
 //     unsynced writes and holds back anything that depends on them.
 //   - Scan waits for the batch that is in flight when the scan ends. Its cells are safe to expose.
-//   - Changes reports a key only after its write is durable.
+//   - Changes and ReadLog report a key only after its write is durable.
 //   - Barrier provides the same wait for any other read.
 //
 // # Disk failures

@@ -67,6 +67,7 @@ type Options struct {
 	OnFail func(error)
 
 	memTable uint64 // tests use a small one
+	logBytes uint64 // size of the change log; tests use a small one
 	// noCompactions disables automatic compactions. When pebble.Open fails late, it frees the file cache
 	// under a running compaction, which then panics. The test of failing opens avoids that with this
 	// option.
@@ -114,6 +115,13 @@ func (o *Options) scaleToDisk(disk Space) {
 	if o.memTable == 0 {
 		o.memTable = disk.scale(memTableBytes)
 	}
+	switch {
+	case o.logBytes != 0:
+	case o.Memory:
+		o.logBytes = memoryLogBytes
+	default:
+		o.logBytes = disk.scale(logBytes)
+	}
 	o.MaxBatchBytes = max(1, int(disk.scale(uint64(o.MaxBatchBytes))))
 }
 
@@ -150,6 +158,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		},
 	}
 	o.TargetFileSizes[0] = int64(s.volume.atOpen.scale(tableBytes))
+	o.Experimental.SpanPolicyFunc = s.changes.tableSpan
 	o.Experimental.ReadSamplingMultiplier = -1 // no read-triggered compactions
 	// Pebble's test scheduler is the default scheduler minus a goroutine that checks ten times a second
 	// whether a second compaction may run. Here, that compaction waits for the first instead. A failed

@@ -171,7 +171,7 @@ func TestChangesAreBounded(t *testing.T) {
 	start := s.changes.current()
 	require.EqualValues(t, uint64(3)<<40, start)
 	for i := range MaxChanges + 10 {
-		s.changes.push(fmt.Sprintf("%06d", i))
+		s.changes.push(change{key: fmt.Sprintf("%06d", i)})
 	}
 	_, counter, ok := s.Changes("", "", start+9)
 	require.False(t, ok)
@@ -188,11 +188,11 @@ func TestChangesAreBounded(t *testing.T) {
 
 	long := strings.Repeat("k", 2048)
 	for range MaxChanges {
-		s.changes.push(long)
+		s.changes.push(change{key: long})
 		require.LessOrEqual(t, s.changes.bytes, MaxChangesBytes)
 	}
 	require.EqualValues(t, MaxChangesBytes/2048, s.changes.counter-s.changes.oldest+1)
-	s.changes.push(strings.Repeat("k", MaxChangesBytes+1)) // an oversized key is kept on its own
+	s.changes.push(change{key: strings.Repeat("k", MaxChangesBytes+1)}) // an oversized key is kept on its own
 	require.Equal(t, s.changes.oldest, s.changes.counter)
 }
 

@@ -9,9 +9,9 @@ import (
 // Stats describes the contents of a store.
 type Stats struct {
 	// Cells estimates the number of cells, including tombstones and internal keys. It is the number of
-	// entries in Pebble's tables, minus two per deletion, plus the cells written since the last flush
-	// began, minus the rows of the fenced index. An overwritten key counts again until a flush or
-	// compaction merges the versions, so the estimate tends to be high.
+	// entries in Pebble's tables other than those of the change log, minus two per deletion, plus the cells
+	// written since the last flush began, minus the rows of the fenced index. An overwritten key counts
+	// again until a flush or compaction merges the versions, so the estimate tends to be high.
 	Cells uint64
 	// DiskBytes is the disk space that the data directory occupies, as du counts it: tables,
 	// preallocated logs and the reserve.
@@ -37,7 +37,7 @@ func (s *Store) Stats() (Stats, error) {
 	}
 	for _, tables := range levels {
 		for _, t := range tables {
-			if p := t.Properties; p.NumEntries > 2*p.NumDeletions {
+			if p := t.Properties; p.NumEntries > 2*p.NumDeletions && !isLogKey(t.Smallest.UserKey) {
 				st.Cells += p.NumEntries - 2*p.NumDeletions
 			}
 		}

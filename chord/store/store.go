@@ -68,7 +68,7 @@ type Store struct {
 	cache     cellCache
 	metrics   metricsBuffer
 	compactor compactor
-	expiring  changeLog     // backs ExpiringChanges
+	expiring  recentChanges // backs ExpiringChanges
 	unflushed atomic.Uint64 // cells and fenced index rows written since the last flush began
 
 	rejoin RejoinState // as of the first start since the member was last admitted
@@ -121,7 +121,6 @@ func open(opts Options) (*Store, error) {
 	if err := dir.markReady(); err != nil {
 		return nil, errors.Join(err, s.closeDatabase(), dir.close())
 	}
-	s.changes.init(s.identity.Boot)
 	s.expiring.init(s.identity.Boot)
 	s.resizeReserve()
 	s.checkExhaustion()
@@ -223,7 +222,7 @@ func (s *Store) closeDatabase() error {
 	return err
 }
 
-// load reads the identity, marks, fences, configurations and indexes, and increments the boot count.
+// load reads the identity, marks, fences, configurations, indexes and change log, and increments the boot count.
 func (s *Store) load(ready bool) error {
 	if err := s.loadIdentity(ready); err != nil {
 		return err
@@ -245,7 +244,7 @@ func (s *Store) load(ready bool) error {
 	}
 	s.identity.Boot++
 	b := s.db.NewBatch()
-	err := errors.Join(b.Set(identityKey, encodeIdentity(s.identity), nil), b.Set(indexKey, encodeIndex(s.identity.Boot), nil), s.recordRejoin(b))
+	err := errors.Join(b.Set(identityKey, encodeIdentity(s.identity), nil), b.Set(indexKey, encodeIndex(s.identity.Boot), nil), s.recordRejoin(b), s.loadLog(b))
 	if err != nil {
 		return errors.Join(err, b.Close())
 	}
