@@ -21,7 +21,7 @@ const lockable = backend.CanTransact | backend.CanWatch | backend.CanKeepSession
 
 // capabilitiesOf returns the capabilities of a client whose plugin announced info.
 func capabilitiesOf(info *proto.InfoReply) backend.Capability {
-	can := backend.Capability(info.GetContract()) & backend.AllCapabilities &^ backend.CanLock
+	can := backend.Capability(info.GetContract()) & backend.KnownCapabilities &^ backend.CanLock
 	if slices.Contains(info.GetCapabilities(), capabilityWatch) {
 		can |= backend.CanWatch
 	}

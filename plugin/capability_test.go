@@ -22,7 +22,7 @@ func TestCapabilitiesOf(t *testing.T) {
 	}{
 		{0, nil, 0},
 		{0, []string{"admin", "watch", "new"}, backend.CanWatch}, // The plugin predates the capability bits.
-		{1<<32 - 1, nil, backend.AllCapabilities},
+		{1<<32 - 1, nil, backend.KnownCapabilities},
 		{1 << 31, nil, 0},
 		{backend.CanLock, nil, 0},
 		{backend.CanTransact | backend.CanKeepSessions, nil, backend.CanTransact | backend.CanKeepSessions},
@@ -43,8 +43,8 @@ func (l limited) Capabilities() backend.Capability { return l.can }
 
 // Neither side claims or performs what the plugin's backend does not support.
 func TestUnsupportedCapabilities(t *testing.T) {
-	for bit := backend.Capability(1); bit&backend.AllCapabilities != 0; bit <<= 1 {
-		can := backend.AllCapabilities &^ bit
+	for bit := backend.Capability(1); bit&backend.KnownCapabilities != 0; bit <<= 1 {
+		can := backend.KnownCapabilities &^ bit
 		c, rpc := connect(t, limited{memory.New(backend.DefaultLimits()), can}, nil)
 		if lockable.Has(bit) {
 			can &^= backend.CanLock
@@ -114,6 +114,11 @@ func callsOf(t *testing.T, c *Client, rpc proto.BackendClient) map[backend.Capab
 	add(backend.CanWatch, "Watch", err)
 	_, err = rpc.Watch(live, &proto.WatchRequest{Key: []byte("/")})
 	add(backend.CanWatch, "rpc Watch", err)
+
+	_, err = c.Changes(ctx, backend.ChangesQuery{})
+	add(backend.CanReportChanges, "Changes", err)
+	_, err = receiveChanges(rpc.Changes(live, &proto.ChangesRequest{Prefix: []byte("/")}))
+	add(backend.CanReportChanges, "rpc Changes", err)
 
 	_, err = c.CreateSession(ctx, backend.SessionOptions{})
 	add(backend.CanKeepSessions, "CreateSession", err)

@@ -49,7 +49,7 @@ type Client struct {
 	closing context.CancelFunc
 	// gone holds the reason that the plugin is unusable, or nil while it is usable.
 	gone atomic.Pointer[string]
-	// watches counts the Watch calls in progress.
+	// watches counts the calls in progress that maxWatches limits.
 	watches atomic.Int64
 	// calling is read-locked by every call in progress.
 	calling sync.RWMutex
@@ -66,6 +66,7 @@ var (
 	_ backend.Transactional = (*Client)(nil)
 	_ backend.Sessions      = (*Client)(nil)
 	_ backend.Locker        = (*Client)(nil)
+	_ backend.ChangeFeed    = (*Client)(nil)
 
 	_ backend.Describer = (*Client)(nil)
 )

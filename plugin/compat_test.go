@@ -300,6 +300,7 @@ func TestOldPlugin(t *testing.T) {
 	for name, call := range map[string]func() error{
 		"transactions": func() error { _, err := c.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: "a/k"}}); return err },
 		"watches":      func() error { _, err := c.Watch(ctx, backend.WatchQuery{Key: "a/k"}); return err },
+		"change feed":  func() error { _, err := c.Changes(ctx, backend.ChangesQuery{}); return err },
 		"sessions":     func() error { _, err := c.CreateSession(ctx, backend.SessionOptions{}); return err },
 		"locks":        func() error { _, err := c.Lock(ctx, backend.LockOptions{Key: "a/k"}); return err },
 		"fences":       func() error { _, err := c.Put(ctx, "a/k", nil, backend.PutOptions{Fence: fence}); return err },

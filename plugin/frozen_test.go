@@ -48,7 +48,7 @@ func TestNumbersAreFrozen(t *testing.T) {
 	require.Equal(t, 64<<20, maxMessageSize)
 	require.Equal(t, "admin reshape watch", capabilityAdmin+" "+capabilityReshape+" "+capabilityWatch)
 
-	capabilities := []string{"transactions", "watches", "sessions", "locks", "fences", "expiry"}
+	capabilities := []string{"transactions", "watches", "sessions", "locks", "fences", "expiry", "change feed"}
 	for bit, name := range capabilities {
 		require.Equal(t, name, backend.Capability(1<<bit).String())
 	}
@@ -61,6 +61,7 @@ func TestNumbersAreFrozen(t *testing.T) {
 		7: {"transaction is read-only", codes.FailedPrecondition}, 8: {"transaction is done", codes.FailedPrecondition}, 9: {"fenced", codes.FailedPrecondition},
 		10: {"session invalid", codes.NotFound}, 11: {"lock lost", codes.Aborted}, 12: {"not ready", codes.Unavailable},
 		13: {"closed", codes.Unavailable}, 14: {"unauthorized", codes.PermissionDenied}, 15: {"internal", codes.Internal},
+		16: {"cursor too old", codes.OutOfRange}, 17: {"unsupported", codes.Unimplemented},
 	} {
 		require.Equal(t, was.name, code.String())
 		require.Equal(t, was.grpc, statusCodes[code], code)

@@ -48,8 +48,8 @@ const (
 	messageOverhead = 1 << 20
 	// maxCalls is the maximum number of concurrent calls from one host. Further calls wait in the host.
 	maxCalls = 4096
-	// maxWatches limits a client's concurrent Watch calls, to leave capacity for other calls. Watches are
-	// long-lived, and each held lock uses one.
+	// maxWatches limits a client's concurrent calls of Watch and waiting calls of Changes, to leave capacity
+	// for other calls. They are long-lived, and each held lock uses one.
 	maxWatches = maxCalls / 2
 
 	// streamWindow and connWindow are the flow control windows of one call and of the whole connection. By

@@ -45,5 +45,5 @@ func TestConformanceInProcess(t *testing.T) {
 	backendtest.RunWith(t, func(t *testing.T) backend.Backend {
 		c, _ := connect(t, memory.NewWithClock(backend.DefaultLimits(), &clock), &clock)
 		return c
-	}, backendtest.Options{Must: backend.AllCapabilities, Advance: clock.Advance, Patience: 2 * time.Second})
+	}, backendtest.Options{Must: backend.KnownCapabilities, Advance: clock.Advance, Patience: 2 * time.Second})
 }

@@ -20,18 +20,29 @@ func (s *service) Watch(ctx context.Context, req *proto.WatchRequest) (*proto.Wa
 }
 
 // Watch waits for a change; see backend.Watcher. It fails with Invalid if the plugin does not support
-// watches, and with NotReady if 2,048 watches are already waiting, including those that monitor locks.
+// watches, and with NotReady if 2,048 calls of Watch and Changes are already waiting, including the watches
+// that monitor locks.
 func (c *Client) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	if err := c.require(backend.CanWatch, q.Key); err != nil {
 		return 0, err
 	}
-	if c.watches.Add(1) > maxWatches {
-		c.watches.Add(-1)
-		return 0, backend.Errorf(backend.NotReady, q.Key, "the limit of %d concurrent watches is reached; cancel some", maxWatches)
+	if err := c.beginWaiting(q.Key); err != nil {
+		return 0, err
 	}
-	defer c.watches.Add(-1)
+	defer c.endWaiting()
 	return invoke(ctx, c, reads, q.Key, func(ctx context.Context) (uint64, error) {
 		r, err := c.rpc.Watch(ctx, &proto.WatchRequest{Key: []byte(q.Key), Prefix: []byte(q.Prefix), After: q.After})
 		return r.GetIndex(), err
 	})
 }
+
+// beginWaiting counts a call that waits for a change against maxWatches. endWaiting undoes that.
+func (c *Client) beginWaiting(key string) error {
+	if c.watches.Add(1) > maxWatches {
+		c.endWaiting()
+		return backend.Errorf(backend.NotReady, key, "the limit of %d concurrent watches and waits for changes is reached; cancel some", maxWatches)
+	}
+	return nil
+}
+
+func (c *Client) endWaiting() { c.watches.Add(-1) }

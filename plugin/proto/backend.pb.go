@@ -15,7 +15,7 @@
 // reaches the backend, which rejects it with an error that names it.
 //
 // Sizes. Both sides send and accept messages of up to 64 MiB. A value must fit in one message.
-// Listings, transactions and their results are streamed and may be larger.
+// Listings, changed keys, transactions and their results are streamed and may be larger.
 //
 // Durations. Durations are in nanoseconds, so they are never rounded in transit.
 //
@@ -527,6 +527,7 @@ type InfoReply struct {
 	//	 8  locks (which the protocol does not carry)
 	//	16  fences
 	//	32  expiry
+	//	64  change feed
 	//
 	// A plugin without fences or expiry ignores the corresponding fields, so a host must refuse to
 	// send them. The value is 0 before Configure, and from a plugin that predates this field.
@@ -3443,6 +3444,144 @@ func (*FenceReply) Descriptor() ([]byte, []int) {
 	return file_backend_proto_rawDescGZIP(), []int{60}
 }
 
+type ChangesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Report only keys that begin with this prefix. The empty prefix matches all keys.
+	Prefix []byte `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// The cursor of an earlier result for the same prefix. If it is empty, the plugin immediately
+	// returns a first cursor and no keys.
+	Cursor []byte `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// How long to wait for a change if there is none to report, from 0 to 10 minutes. After that the
+	// call succeeds with no keys. The call's deadline must leave time for the wait.
+	WaitNs        int64 `protobuf:"varint,3,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangesRequest) Reset() {
+	*x = ChangesRequest{}
+	mi := &file_backend_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangesRequest) ProtoMessage() {}
+
+func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
+func (*ChangesRequest) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *ChangesRequest) GetPrefix() []byte {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+func (x *ChangesRequest) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *ChangesRequest) GetWaitNs() int64 {
+	if x != nil {
+		return x.WaitNs
+	}
+	return 0
+}
+
+type ChangesChunk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In byte order and without duplicates, across all chunks. There are at most 4,096 in all.
+	Keys [][]byte `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// This is the last chunk.
+	Last bool `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	// Set in the last chunk: the cursor for the next call. It is opaque, and consists of at most
+	// 8,192 ASCII letters, digits, '-' and '_'.
+	Cursor []byte `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Set in the last chunk if the result is not complete. The host should call again immediately.
+	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangesChunk) Reset() {
+	*x = ChangesChunk{}
+	mi := &file_backend_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangesChunk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangesChunk) ProtoMessage() {}
+
+func (x *ChangesChunk) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangesChunk.ProtoReflect.Descriptor instead.
+func (*ChangesChunk) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *ChangesChunk) GetKeys() [][]byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ChangesChunk) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *ChangesChunk) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *ChangesChunk) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
 type Document struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -3452,7 +3591,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_backend_proto_msgTypes[61]
+	mi := &file_backend_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3603,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[61]
+	mi := &file_backend_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3616,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{61}
+	return file_backend_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Document) GetJson() []byte {
@@ -3507,6 +3646,8 @@ type Error struct {
 	//	13 Closed          the backend was closed
 	//	14 Unauthorized    the credentials do not permit the request
 	//	15 Internal        the backend or the underlying system failed
+	//	16 TooOld          the changes since the cursor are no longer known
+	//	17 Unsupported     the store does not offer the call until all its nodes are upgraded
 	//
 	// A receiver treats an unknown code as Internal.
 	Code uint32 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
@@ -3526,7 +3667,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_backend_proto_msgTypes[62]
+	mi := &file_backend_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3538,7 +3679,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[62]
+	mi := &file_backend_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3551,7 +3692,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{62}
+	return file_backend_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Error) GetCode() uint32 {
@@ -3811,7 +3952,16 @@ const file_backend_proto_rawDesc = "" +
 	"\fFenceRequest\x12+\n" +
 	"\x05fence\x18\x01 \x01(\v2\x15.chordplugin.v1.FenceR\x05fence\"\f\n" +
 	"\n" +
-	"FenceReply\"\x1e\n" +
+	"FenceReply\"Y\n" +
+	"\x0eChangesRequest\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\fR\x06cursor\x12\x17\n" +
+	"\await_ns\x18\x03 \x01(\x03R\x06waitNs\"b\n" +
+	"\fChangesChunk\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\fR\x04keys\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\x12\x16\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\"\x1e\n" +
 	"\bDocument\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"\x91\x01\n" +
 	"\x05Error\x12\x12\n" +
@@ -3820,7 +3970,7 @@ const file_backend_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x1a\n" +
 	"\banswered\x18\x04 \x01(\rR\banswered\x12\x16\n" +
 	"\x06owners\x18\x05 \x01(\rR\x06owners\x12\x14\n" +
-	"\x05index\x18\x06 \x01(\x04R\x05index2\xfa\x10\n" +
+	"\x05index\x18\x06 \x01(\x04R\x05index2\xc5\x11\n" +
 	"\aBackend\x12M\n" +
 	"\tConfigure\x12 .chordplugin.v1.ConfigureRequest\x1a\x1e.chordplugin.v1.ConfigureReply\x12>\n" +
 	"\x04Info\x12\x1b.chordplugin.v1.InfoRequest\x1a\x19.chordplugin.v1.InfoReply\x12A\n" +
@@ -3852,7 +4002,8 @@ const file_backend_proto_rawDesc = "" +
 	"\x0eDestroySession\x12%.chordplugin.v1.DestroySessionRequest\x1a#.chordplugin.v1.DestroySessionReply\x12G\n" +
 	"\aSession\x12\x1e.chordplugin.v1.SessionRequest\x1a\x1c.chordplugin.v1.SessionReply\x12L\n" +
 	"\bSessions\x12\x1f.chordplugin.v1.SessionsRequest\x1a\x1d.chordplugin.v1.SessionsChunk0\x01\x12A\n" +
-	"\x05Fence\x12\x1c.chordplugin.v1.FenceRequest\x1a\x1a.chordplugin.v1.FenceReply2G\n" +
+	"\x05Fence\x12\x1c.chordplugin.v1.FenceRequest\x1a\x1a.chordplugin.v1.FenceReply\x12I\n" +
+	"\aChanges\x12\x1e.chordplugin.v1.ChangesRequest\x1a\x1c.chordplugin.v1.ChangesChunk0\x012G\n" +
 	"\aBundler\x12<\n" +
 	"\x06Bundle\x12\x15.chordplugin.v1.Calls\x1a\x17.chordplugin.v1.Answers(\x010\x01B9Z7github.com/chord-plugin/chord-plugin/plugin/proto;protob\x06proto3"
 
@@ -3868,7 +4019,7 @@ func file_backend_proto_rawDescGZIP() []byte {
 	return file_backend_proto_rawDescData
 }
 
-var file_backend_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_backend_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_backend_proto_goTypes = []any{
 	(*Calls)(nil),                 // 0: chordplugin.v1.Calls
 	(*Call)(nil),                  // 1: chordplugin.v1.Call
@@ -3931,9 +4082,11 @@ var file_backend_proto_goTypes = []any{
 	(*SessionsChunk)(nil),         // 58: chordplugin.v1.SessionsChunk
 	(*FenceRequest)(nil),          // 59: chordplugin.v1.FenceRequest
 	(*FenceReply)(nil),            // 60: chordplugin.v1.FenceReply
-	(*Document)(nil),              // 61: chordplugin.v1.Document
-	(*Error)(nil),                 // 62: chordplugin.v1.Error
-	nil,                           // 63: chordplugin.v1.ConfigureRequest.ConfigEntry
+	(*ChangesRequest)(nil),        // 61: chordplugin.v1.ChangesRequest
+	(*ChangesChunk)(nil),          // 62: chordplugin.v1.ChangesChunk
+	(*Document)(nil),              // 63: chordplugin.v1.Document
+	(*Error)(nil),                 // 64: chordplugin.v1.Error
+	nil,                           // 65: chordplugin.v1.ConfigureRequest.ConfigEntry
 }
 var file_backend_proto_depIdxs = []int32{
 	1,  // 0: chordplugin.v1.Calls.calls:type_name -> chordplugin.v1.Call
@@ -3941,9 +4094,9 @@ var file_backend_proto_depIdxs = []int32{
 	15, // 2: chordplugin.v1.Call.put:type_name -> chordplugin.v1.PutRequest
 	17, // 3: chordplugin.v1.Call.delete:type_name -> chordplugin.v1.DeleteRequest
 	3,  // 4: chordplugin.v1.Answers.answers:type_name -> chordplugin.v1.Answer
-	62, // 5: chordplugin.v1.Answer.error:type_name -> chordplugin.v1.Error
+	64, // 5: chordplugin.v1.Answer.error:type_name -> chordplugin.v1.Error
 	11, // 6: chordplugin.v1.Answer.entry:type_name -> chordplugin.v1.Entry
-	63, // 7: chordplugin.v1.ConfigureRequest.config:type_name -> chordplugin.v1.ConfigureRequest.ConfigEntry
+	65, // 7: chordplugin.v1.ConfigureRequest.config:type_name -> chordplugin.v1.ConfigureRequest.ConfigEntry
 	7,  // 8: chordplugin.v1.ConfigureReply.info:type_name -> chordplugin.v1.InfoReply
 	8,  // 9: chordplugin.v1.ConfigureReply.limits:type_name -> chordplugin.v1.Limits
 	11, // 10: chordplugin.v1.GetReply.entry:type_name -> chordplugin.v1.Entry
@@ -3993,41 +4146,43 @@ var file_backend_proto_depIdxs = []int32{
 	54, // 54: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
 	57, // 55: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
 	59, // 56: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
-	0,  // 57: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
-	5,  // 58: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
-	7,  // 59: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
-	10, // 60: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
-	14, // 61: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
-	16, // 62: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
-	18, // 63: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
-	21, // 64: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
-	21, // 65: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
-	23, // 66: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
-	61, // 67: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
-	61, // 68: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
-	61, // 69: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
-	61, // 70: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
-	30, // 71: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
-	61, // 72: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
-	61, // 73: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
-	34, // 74: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
-	36, // 75: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
-	40, // 76: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
-	14, // 77: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
-	23, // 78: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
-	44, // 79: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
-	18, // 80: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
-	47, // 81: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
-	49, // 82: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
-	55, // 83: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
-	55, // 84: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
-	53, // 85: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
-	55, // 86: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
-	58, // 87: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
-	60, // 88: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
-	2,  // 89: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
-	58, // [58:90] is the sub-list for method output_type
-	26, // [26:58] is the sub-list for method input_type
+	61, // 57: chordplugin.v1.Backend.Changes:input_type -> chordplugin.v1.ChangesRequest
+	0,  // 58: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
+	5,  // 59: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
+	7,  // 60: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
+	10, // 61: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
+	14, // 62: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
+	16, // 63: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
+	18, // 64: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
+	21, // 65: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
+	21, // 66: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
+	23, // 67: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
+	63, // 68: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
+	63, // 69: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
+	63, // 70: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
+	63, // 71: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
+	30, // 72: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
+	63, // 73: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
+	63, // 74: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
+	34, // 75: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
+	36, // 76: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
+	40, // 77: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
+	14, // 78: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
+	23, // 79: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
+	44, // 80: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
+	18, // 81: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
+	47, // 82: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
+	49, // 83: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
+	55, // 84: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
+	55, // 85: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
+	53, // 86: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
+	55, // 87: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
+	58, // 88: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
+	60, // 89: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
+	62, // 90: chordplugin.v1.Backend.Changes:output_type -> chordplugin.v1.ChangesChunk
+	2,  // 91: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
+	59, // [59:92] is the sub-list for method output_type
+	26, // [26:59] is the sub-list for method input_type
 	26, // [26:26] is the sub-list for extension type_name
 	26, // [26:26] is the sub-list for extension extendee
 	0,  // [0:26] is the sub-list for field type_name
@@ -4053,7 +4208,7 @@ func file_backend_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backend_proto_rawDesc), len(file_backend_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   64,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

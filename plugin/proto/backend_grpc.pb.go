@@ -15,7 +15,7 @@
 // reaches the backend, which rejects it with an error that names it.
 //
 // Sizes. Both sides send and accept messages of up to 64 MiB. A value must fit in one message.
-// Listings, transactions and their results are streamed and may be larger.
+// Listings, changed keys, transactions and their results are streamed and may be larger.
 //
 // Durations. Durations are in nanoseconds, so they are never rounded in transit.
 //
@@ -100,6 +100,7 @@ const (
 	Backend_Session_FullMethodName        = "/chordplugin.v1.Backend/Session"
 	Backend_Sessions_FullMethodName       = "/chordplugin.v1.Backend/Sessions"
 	Backend_Fence_FullMethodName          = "/chordplugin.v1.Backend/Fence"
+	Backend_Changes_FullMethodName        = "/chordplugin.v1.Backend/Changes"
 )
 
 // BackendClient is the client API for Backend service.
@@ -192,6 +193,12 @@ type BackendClient interface {
 	Sessions(ctx context.Context, in *SessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SessionsChunk], error)
 	// Fence makes every later write that carries an older token of the same lock fail with Fenced.
 	Fence(ctx context.Context, in *FenceRequest, opts ...grpc.CallOption) (*FenceReply, error)
+	// Changes streams the keys under a prefix that were created, modified or deleted since a cursor,
+	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
+	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
+	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
+	// store is being upgraded from a version without a change feed.
+	Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ChangesChunk], error)
 }
 
 type backendClient struct {
@@ -542,6 +549,25 @@ func (c *backendClient) Fence(ctx context.Context, in *FenceRequest, opts ...grp
 	return out, nil
 }
 
+func (c *backendClient) Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ChangesChunk], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Backend_ServiceDesc.Streams[4], Backend_Changes_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ChangesRequest, ChangesChunk]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Backend_ChangesClient = grpc.ServerStreamingClient[ChangesChunk]
+
 // BackendServer is the server API for Backend service.
 // All implementations must embed UnimplementedBackendServer
 // for forward compatibility.
@@ -632,6 +658,12 @@ type BackendServer interface {
 	Sessions(*SessionsRequest, grpc.ServerStreamingServer[SessionsChunk]) error
 	// Fence makes every later write that carries an older token of the same lock fail with Fenced.
 	Fence(context.Context, *FenceRequest) (*FenceReply, error)
+	// Changes streams the keys under a prefix that were created, modified or deleted since a cursor,
+	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
+	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
+	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
+	// store is being upgraded from a version without a change feed.
+	Changes(*ChangesRequest, grpc.ServerStreamingServer[ChangesChunk]) error
 	mustEmbedUnimplementedBackendServer()
 }
 
@@ -734,6 +766,9 @@ func (UnimplementedBackendServer) Sessions(*SessionsRequest, grpc.ServerStreamin
 }
 func (UnimplementedBackendServer) Fence(context.Context, *FenceRequest) (*FenceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Fence not implemented")
+}
+func (UnimplementedBackendServer) Changes(*ChangesRequest, grpc.ServerStreamingServer[ChangesChunk]) error {
+	return status.Error(codes.Unimplemented, "method Changes not implemented")
 }
 func (UnimplementedBackendServer) mustEmbedUnimplementedBackendServer() {}
 func (UnimplementedBackendServer) testEmbeddedByValue()                 {}
@@ -1282,6 +1317,17 @@ func _Backend_Fence_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Backend_Changes_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ChangesRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(BackendServer).Changes(m, &grpc.GenericServerStream[ChangesRequest, ChangesChunk]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Backend_ChangesServer = grpc.ServerStreamingServer[ChangesChunk]
+
 // Backend_ServiceDesc is the grpc.ServiceDesc for Backend service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1418,6 +1464,11 @@ var Backend_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Sessions",
 			Handler:       _Backend_Sessions_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Changes",
+			Handler:       _Backend_Changes_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -1,0 +1,83 @@
+package plugin
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/plugin/proto"
+)
+
+// Changes sends the keys that changed since a cursor, in chunks.
+func (s *service) Changes(req *proto.ChangesRequest, stream grpc.ServerStreamingServer[proto.ChangesChunk]) error {
+	q := backend.ChangesQuery{Prefix: string(req.GetPrefix()), Cursor: backend.Cursor(req.GetCursor()), Wait: time.Duration(req.GetWaitNs())}
+	r, err := withBackend(stream.Context(), s, reads, func(ctx context.Context, b backend.Backend) (*backend.ChangesResult, error) {
+		feed, err := asCapable[backend.ChangeFeed](b, backend.CanReportChanges, q.Prefix)
+		if err != nil {
+			return nil, err
+		}
+		return feed.Changes(ctx, q)
+	})
+	if err != nil {
+		return err
+	}
+	size := func(key *string) int { return len(*key) + itemOverhead }
+	return sendChunks(r.Keys, size, func(keys []string, last bool) error {
+		chunk := &proto.ChangesChunk{Keys: make([][]byte, len(keys))}
+		for i, key := range keys {
+			chunk.Keys[i] = []byte(key)
+		}
+		if last {
+			chunk.Last, chunk.Cursor, chunk.More = true, []byte(r.Cursor), r.More
+		}
+		return stream.Send(chunk)
+	})
+}
+
+// Changes returns the keys that changed since a cursor; see backend.ChangeFeed. It fails with Invalid if the
+// plugin has no change feed. A call that may wait counts toward the same limit as Watch.
+func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	if err := c.require(backend.CanReportChanges, q.Prefix); err != nil {
+		return nil, err
+	}
+	if err := c.limits.CheckChanges(q); err != nil {
+		return nil, err
+	}
+	if q.Wait > 0 && q.Cursor != "" {
+		if err := c.beginWaiting(q.Prefix); err != nil {
+			return nil, err
+		}
+		defer c.endWaiting()
+	}
+	return invoke(ctx, c, reads, q.Prefix, func(ctx context.Context) (*backend.ChangesResult, error) {
+		return receiveChanges(c.rpc.Changes(ctx, &proto.ChangesRequest{Prefix: []byte(q.Prefix), Cursor: []byte(q.Cursor), WaitNs: int64(q.Wait)}))
+	})
+}
+
+// errNoCursor rejects a result without a cursor. A caller that passed the empty cursor on would start over,
+// and miss changes without noticing.
+var errNoCursor = errors.New("plugin: the changed keys came without a cursor")
+
+// receiveChanges assembles the result of Changes from its chunks.
+func receiveChanges(stream grpc.ServerStreamingClient[proto.ChangesChunk], err error) (*backend.ChangesResult, error) {
+	if err != nil {
+		return nil, err
+	}
+	r := &backend.ChangesResult{}
+	err = receiveChunks(stream.Recv, func(chunk *proto.ChangesChunk) {
+		for _, key := range chunk.GetKeys() {
+			r.Keys = append(r.Keys, string(key))
+		}
+		r.Cursor, r.More = backend.Cursor(chunk.GetCursor()), chunk.GetMore()
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Cursor == "":
+		return nil, errNoCursor
+	}
+	return r, nil
+}
