@@ -14,6 +14,7 @@ type Backend interface {
 	backend.Backend
 	backend.Transactional
 	backend.Watcher
+	backend.ChangeFeed
 	backend.Sessions
 	backend.Locker
 	backend.Fencer
@@ -35,6 +36,7 @@ type hooks struct {
 	txn     func(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error)
 	begin   func(ctx context.Context, opts backend.TxOptions) (backend.Tx, error)
 	watch   func(ctx context.Context, q backend.WatchQuery) (uint64, error)
+	changes func(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error)
 	create  func(ctx context.Context, opts backend.SessionOptions) (*backend.Session, error)
 	renew   func(ctx context.Context, id string) (*backend.Session, error)
 	destroy func(ctx context.Context, id string) error
@@ -113,6 +115,13 @@ func (h *hooks) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error)
 		return h.watch(ctx, q)
 	}
 	return h.Backend.Watch(ctx, q)
+}
+
+func (h *hooks) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	if h.changes != nil {
+		return h.changes(ctx, q)
+	}
+	return h.Backend.Changes(ctx, q)
 }
 
 func (h *hooks) CreateSession(ctx context.Context, opts backend.SessionOptions) (*backend.Session, error) {

@@ -139,6 +139,7 @@ func groups() []group {
 		locks    = backend.CanLock | sessions
 		fences   = backend.CanFence | locks | transact
 		expire   = backend.CanExpire
+		changes  = backend.CanReportChanges
 	)
 	return []group{
 		{cases: slices.Concat(popCases, singleCases, conditionCases, listCases, pageCases,
@@ -158,6 +159,10 @@ func groups() []group {
 		{needs: expire | locks, cases: expireLockCases},
 		{needs: expire | watch | transact, timed: true, cases: expireTimeCases},
 		{needs: transact | watch | locks | fences, cases: optionalShutdownCases},
+		{needs: changes, cases: changesCases},
+		{needs: changes | sessions | transact, cases: changesLockVerbCases},
+		{needs: changes | expire, timed: true, cases: changesExpireCases},
+		{needs: changes | transact, cases: slices.Concat(changesTxnCases, changesPageCases)},
 	}
 }
 

@@ -38,7 +38,7 @@ type bench struct{ clock memory.ManualClock }
 func (b *bench) open() *memory.Store { return memory.NewWithClock(smallLimits, &b.clock) }
 
 func (b *bench) options() Options {
-	return Options{Must: backend.AllCapabilities, Advance: b.clock.Advance}
+	return Options{Must: backend.KnownCapabilities, Advance: b.clock.Advance}
 }
 
 func TestMemoryPasses(t *testing.T) {
@@ -48,7 +48,7 @@ func TestMemoryPasses(t *testing.T) {
 
 // The timed cases also pass on the machine's clock, which synctest fast-forwards.
 func TestMemoryPassesInRealTime(t *testing.T) {
-	opts := Options{Must: backend.AllCapabilities, Patience: time.Second}
+	opts := Options{Must: backend.KnownCapabilities, Patience: time.Second}
 	for _, g := range groups() {
 		for _, cs := range g.cases {
 			if !g.timed {
@@ -96,7 +96,7 @@ type fault struct {
 }
 
 func faults() []fault {
-	return slices.Concat(keyFaults, conditionFaults, popFaults, listFaults, shutdownFaults, txnFaults, txFaults, watchFaults, sessionFaults, lockFaults, fenceFaults, expireFaults)
+	return slices.Concat(keyFaults, conditionFaults, popFaults, listFaults, shutdownFaults, txnFaults, txFaults, watchFaults, sessionFaults, lockFaults, fenceFaults, expireFaults, changesFaults)
 }
 
 func TestFaultsAreCaught(t *testing.T) {
@@ -207,7 +207,7 @@ func (w weak) Capabilities() backend.Capability { return w.can }
 
 func TestOptionsRequire(t *testing.T) {
 	var b bench
-	const most = backend.AllCapabilities &^ backend.CanFence
+	const most = backend.KnownCapabilities &^ backend.CanFence
 	passes := func(can backend.Capability, opts Options) bool {
 		r := &recorder{TB: t}
 		done := make(chan struct{})
@@ -239,9 +239,9 @@ func TestOptionsAllow(t *testing.T) {
 		return n
 	}
 	require.Equal(t, len(groups()[0].cases), count(0, Options{Patience: 1}))
-	require.Equal(t, len(cases()), count(backend.AllCapabilities, Options{Patience: 1}))
-	require.Equal(t, len(cases()), count(backend.AllCapabilities, b.options()))
-	timed := len(sessionTimeCases) + len(lockVerbTimeCases) + len(lockTimeCases) + len(expireTimeCases)
-	require.Equal(t, len(cases())-timed, count(backend.AllCapabilities, Options{}))
+	require.Equal(t, len(cases()), count(backend.KnownCapabilities, Options{Patience: 1}))
+	require.Equal(t, len(cases()), count(backend.KnownCapabilities, b.options()))
+	timed := len(sessionTimeCases) + len(lockVerbTimeCases) + len(lockTimeCases) + len(expireTimeCases) + len(changesExpireCases)
+	require.Equal(t, len(cases())-timed, count(backend.KnownCapabilities, Options{}))
 	require.Equal(t, len(groups()[0].cases)+len(watchCases), count(backend.CanWatch, Options{}))
 }

@@ -24,7 +24,7 @@ func TestConformanceWithSmallLimits(t *testing.T) {
 func conforms(t *testing.T, limits backend.Limits) {
 	var clock ManualClock
 	backendtest.RunWith(t, func(*testing.T) backend.Backend { return NewWithClock(limits, &clock) },
-		backendtest.Options{Must: backend.AllCapabilities, Advance: clock.Advance})
+		backendtest.Options{Must: backend.KnownCapabilities, Advance: clock.Advance})
 }
 
 func TestCodeAndCauseOfADoneContext(t *testing.T) {
