@@ -67,6 +67,15 @@ type Lock interface {
 	Unlock(ctx context.Context) error
 }
 
+// A LossReporter is a Lock that can say why it was lost. The locks of rings, plugins and HTTP clients
+// implement it.
+type LossReporter interface {
+	// Err returns nil while the lock is held. Once Lost is closed, it returns an error whose message gives
+	// the reason. The code is Closed if the backend was closed or its process has exited, and LockLost
+	// otherwise.
+	Err() error
+}
+
 // LockValue reports whether a session holds key as a lock and, if so, returns its value. The caller need
 // not be the holder.
 func LockValue(ctx context.Context, b Backend, key string) (value []byte, held bool, err error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -32,6 +33,8 @@ type Lock struct {
 	// acquiring is set while a call to Lock is in progress.
 	acquiring bool
 	held      backend.Lock
+	// givenUp is set once the host has called Unlock while held was still held.
+	givenUp *atomic.Bool
 	// fence is the fence of the most recent acquisition.
 	fence backend.Fence
 }
@@ -61,7 +64,8 @@ func (l *Lock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	if held == nil {
 		return nil, err
 	}
-	l.held, l.fence = held, backend.FenceOf(held)
+	l.held, l.fence, l.givenUp = held, backend.FenceOf(held), new(atomic.Bool)
+	l.s.logWhenLost(held, l.givenUp)
 	if l.s.capabilities.Has(backend.CanFence) {
 		l.s.setFence(l.fence, false)
 	}
@@ -74,6 +78,37 @@ func (s *Store) warnIfMultipleStores() {
 	if n := openStores.Load(); s.counted && n > 1 {
 		s.log.Warn("this process has opened several storages of chord-plugin, and only the writes through the one with the lock are fenced: use one stanza for storage and ha_storage", "opened", n)
 	}
+}
+
+// logWhenLost logs why a lock is lost, unless the host gives it up or closes the store. Hosts only see a
+// channel close, so their own log line has no reason.
+func (s *Store) logWhenLost(held backend.Lock, givenUp *atomic.Bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closeCtx.Err() != nil {
+		return
+	}
+	s.running.Go(func() {
+		select {
+		case <-held.Lost():
+		case <-s.closeCtx.Done():
+		}
+		if s.closeCtx.Err() == nil && !givenUp.Load() {
+			s.log.Error("this server has lost its lock", "key", held.Key(), "session", held.Session(), "reason", s.lossReason(held))
+		}
+	})
+}
+
+// lossReason returns why a lock was lost.
+func (s *Store) lossReason(held backend.Lock) string {
+	var e *backend.Error
+	switch r, ok := held.(backend.LossReporter); {
+	case !ok || !errors.As(r.Err(), &e):
+		return "the storage does not report the reason"
+	case e.Code == backend.Closed && s.restarts:
+		return "the storage plugin has exited"
+	}
+	return e.Message
 }
 
 // destroyWhenLost destroys the session of a lock once the lock is lost. A plugin that was killed cannot do
@@ -210,10 +245,13 @@ func (l *Lock) acquireOn(ctx context.Context, b backend.Backend) (backend.Lock, 
 // ends, which takes about session_ttl at most.
 func (l *Lock) Unlock() error {
 	l.mu.Lock()
-	held := l.held
+	held, givenUp := l.held, l.givenUp
 	l.mu.Unlock()
 	if held == nil {
 		return nil
+	}
+	if !isLost(held) {
+		givenUp.Store(true)
 	}
 	return l.release(held)
 }

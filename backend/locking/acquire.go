@@ -139,7 +139,7 @@ func (w *waiter) try(ctx context.Context, op backend.TxnOp, renew bool) (*lock, 
 	res, err := w.k.store.Txn(ctx, []backend.TxnOp{op})
 	if backend.CodeOf(err) == backend.SessionInvalid {
 		w.k.mu.Lock()
-		w.k.markEnded(w.s)
+		w.k.markEnded(w.s, lossEnded)
 		w.k.mu.Unlock()
 	}
 	if err != nil {

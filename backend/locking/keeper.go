@@ -87,9 +87,12 @@ func (k *Keeper) RenewSession(ctx context.Context, id string) (*backend.Session,
 	if s := k.sessions[id]; s != nil {
 		switch {
 		case err == nil:
+			s.renewErr = nil
 			k.extend(s, sent)
 		case backend.CodeOf(err) == backend.SessionInvalid:
-			k.markEnded(s)
+			k.markEnded(s, lossEnded)
+		default:
+			s.renewErr = err
 		}
 	}
 	return renewed, err
@@ -101,7 +104,7 @@ func (k *Keeper) DestroySession(ctx context.Context, id string) error {
 	k.mu.Lock()
 	k.destroying[id]++
 	if s := k.sessions[id]; s != nil {
-		k.loseAll(s)
+		k.loseAll(s, lossDestroyed)
 	}
 	k.mu.Unlock()
 	err := k.store.DestroySession(ctx, id)
@@ -111,7 +114,7 @@ func (k *Keeper) DestroySession(ctx context.Context, id string) error {
 		delete(k.destroying, id)
 	}
 	if s := k.sessions[id]; s != nil && (err == nil || backend.CodeOf(err) == backend.UnknownOutcome) {
-		k.markEnded(s) // Nobody may rely on the session any longer.
+		k.markEnded(s, lossDestroyed) // Nobody may rely on the session any longer.
 	}
 	return err
 }
@@ -132,7 +135,7 @@ func (k *Keeper) Close() {
 	k.mu.Lock()
 	k.closed = true
 	for _, s := range k.sessions {
-		k.loseAll(s)
+		k.loseAll(s, lossClosed)
 		s.stop()
 	}
 	k.mu.Unlock()

@@ -236,7 +236,7 @@ func TestLateEventsAfterSessionEnd(t *testing.T) {
 
 	clock.rung = true // The timer has fired and is waiting for mu.
 	k.mu.Lock()
-	k.markEnded(s)
+	k.markEnded(s, lossEnded)
 	k.extend(s, k.clock.Now())
 	k.mu.Unlock()
 	clock.alarms[0]()

@@ -17,6 +17,8 @@ type lock struct {
 	// index is the modify index that the key had when it was locked.
 	index uint64
 	lost  chan struct{}
+	// loss is set, under the keeper's mu, before lost is closed.
+	loss loss
 	// ctx is canceled when the lock is lost.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -38,8 +40,12 @@ func (k *Keeper) hold(w *waiter, e *backend.Entry) *lock {
 }
 
 // lose marks l as lost if it is held. The caller holds mu.
-func (k *Keeper) lose(l *lock) {
+func (k *Keeper) lose(l *lock, why loss) {
 	if _, held := l.s.locks[l]; held {
+		// A process that was paused may notice the consequences of an expiry before its timer fires.
+		if l.loss = why; k.expired(l.s) {
+			l.loss = lossOfExpiry(l.s)
+		}
 		delete(l.s.locks, l)
 		close(l.lost)
 		l.cancel()
@@ -55,11 +61,14 @@ func (l *lock) watch() {
 		p.start()
 		_, watched := l.k.store.Watch(l.ctx, backend.WatchQuery{Key: l.key, After: after})
 		e, err := l.k.store.Get(l.ctx, l.key, backend.GetOptions{})
-		if backend.CodeOf(err) == backend.Closed || err == nil && !l.holds(e) {
-			l.markLost()
+		switch {
+		case backend.CodeOf(err) == backend.Closed:
+			l.markLost(lossClosed)
 			return
-		}
-		if err == nil {
+		case err == nil && !l.holds(e):
+			l.markLost(lossOfKey(e))
+			return
+		case err == nil:
 			after = e.ModifyIndex
 		}
 		if err != nil || watched != nil { // Fall back to polling.
@@ -74,12 +83,12 @@ func (l *lock) watch() {
 func (l *lock) holds(e *backend.Entry) bool { return e != nil && e.LockToken == l.token }
 
 // markLost marks every handle of this acquisition as lost. A session may lock a key twice.
-func (l *lock) markLost() {
+func (l *lock) markLost(why loss) {
 	l.k.mu.Lock()
 	defer l.k.mu.Unlock()
 	for other := range l.s.locks {
 		if other.key == l.key && other.token == l.token {
-			l.k.lose(other)
+			l.k.lose(other, why)
 		}
 	}
 }
@@ -89,7 +98,7 @@ func (l *lock) held() bool {
 	l.k.mu.Lock()
 	defer l.k.mu.Unlock()
 	if l.k.overdue(l.s) {
-		l.k.loseAll(l.s)
+		l.k.loseAll(l.s, lossEnded)
 	}
 	_, held := l.s.locks[l]
 	return held
@@ -132,7 +141,7 @@ func (l *lock) Unlock(ctx context.Context) error {
 		pendingAt, err = l.release(ctx, pendingAt)
 		switch code := backend.CodeOf(err); {
 		case err == nil:
-			l.markLost()
+			l.markLost(lossUnlocked)
 			if l.own {
 				select {
 				case <-l.s.gone:
@@ -141,7 +150,7 @@ func (l *lock) Unlock(ctx context.Context) error {
 			}
 			return nil
 		case code == backend.LockLost:
-			l.markLost()
+			l.markLost(lossReleased)
 			return err
 		case ctx.Err() != nil: // Reported below.
 		case code == backend.Conflict: // Another writer changed the value.

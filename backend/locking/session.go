@@ -20,6 +20,8 @@ type session struct {
 	locks map[*lock]struct{}
 	// deadline is the earliest time at which the session may expire, if it has a TTL.
 	deadline time.Duration
+	// renewErr is the error of the latest renewal that ended, or nil if that renewal succeeded.
+	renewErr error
 	// expiry and renewal stop the timers for the deadline and the next renewal. Each is nil if its timer is
 	// not set.
 	expiry, renewal func()
@@ -136,14 +138,17 @@ func (k *Keeper) expire(s *session) {
 		s.expiry = k.after(left, func() { k.expire(s) })
 		return
 	}
-	k.loseAll(s)
+	k.loseAll(s, lossOfExpiry(s))
 }
 
 // overdue reports whether s may have ended. It reads the clock rather than relying on the timer, because
 // this process may have been suspended. The caller holds mu.
 func (k *Keeper) overdue(s *session) bool {
-	return s.ctx.Err() != nil || k.destroying[s.id] > 0 || s.ttl > 0 && k.clock.Now() >= s.deadline
+	return s.ctx.Err() != nil || k.destroying[s.id] > 0 || k.expired(s)
 }
+
+// expired reports whether s has reached its deadline. The caller holds mu.
+func (k *Keeper) expired(s *session) bool { return s.ttl > 0 && k.clock.Now() >= s.deadline }
 
 // ended reports whether s has ended for a reason other than Close.
 func (k *Keeper) ended(s *session) bool {
@@ -178,16 +183,16 @@ func (s *session) stop() {
 }
 
 // markEnded records that s has ended permanently. The caller holds mu.
-func (k *Keeper) markEnded(s *session) {
+func (k *Keeper) markEnded(s *session, why loss) {
 	s.cancel()
 	s.stop()
-	k.loseAll(s)
+	k.loseAll(s, why)
 }
 
 // loseAll marks all locks of s as lost. The caller holds mu.
-func (k *Keeper) loseAll(s *session) {
+func (k *Keeper) loseAll(s *session, why loss) {
 	for l := range s.locks {
-		k.lose(l)
+		k.lose(l, why)
 	}
 }
 
