@@ -10,28 +10,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// Error texts that hosts match on.
-const (
-	textKeyTooLarge = "put failed due to key being too large"
-	textFenced      = "lock has changed ownership before attempting write"
-)
-
 // separator folds names into folders.
 const separator = "/"
 
-// hostError adds the text that hosts match on to the error of a write. The text for an oversized value is
-// already part of the error from package backend.
-func (s *Store) hostError(key string, err error) error {
-	switch code := backend.CodeOf(err); {
-	case code == backend.TooLarge && len(key) > s.limits.MaxKeySize:
-		return fmt.Errorf("%s: %w", textKeyTooLarge, err)
-	case code == backend.Fenced:
-		return fmt.Errorf("%s: %w", textFenced, err)
-	}
-	return err
-}
-
-// Get returns the entry for key, or nil if the key does not exist.
+// Get returns the entry for key, or nil if the key does not exist or is too long to exist.
 func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	e, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
 		return b.Get(ctx, key, backend.GetOptions{})
@@ -39,7 +21,7 @@ func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	if err == nil {
 		s.ServedEntry(ctx, key, e)
 	}
-	return e, err
+	return e, s.IgnoreLongKey(key, err)
 }
 
 // Put stores value at key. Unless unfenced is set, it fails with backend.Fenced if someone else has since
@@ -70,7 +52,7 @@ func (s *Store) Delete(ctx context.Context, key string, unfenced bool) error {
 func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]string, error) {
 	r, err := s.Snapshot(ctx, Query(prefix, after, limit))
 	if err != nil {
-		return nil, err
+		return nil, s.IgnoreLongKey(prefix, err)
 	}
 	names := Names(r, prefix)
 	s.ServedNames(ctx, prefix, names)

@@ -129,7 +129,7 @@ func (t *readOnly) List(ctx context.Context, prefix string) ([]string, error) {
 func (t *readOnly) ListPage(ctx context.Context, prefix, after string, limit int) ([]string, error) {
 	names, err := t.listPage(ctx, prefix, after, limit)
 	t.s.ServedNames(ctx, prefix, names)
-	return names, err
+	return names, t.s.IgnoreLongKey(prefix, err)
 }
 
 func (t *readOnly) listPage(ctx context.Context, prefix, after string, limit int) ([]string, error) {

@@ -20,7 +20,7 @@ var (
 type transactions struct{ s *hosting.Store }
 
 func (b transactions) BeginTx(ctx context.Context) (physical.Transaction, error) {
-	return &transaction{b.s.Begin(false)}, ctx.Err()
+	return &transaction{b.s, b.s.Begin(false)}, ctx.Err()
 }
 
 func (b transactions) BeginReadOnlyTx(ctx context.Context) (physical.Transaction, error) {
@@ -42,7 +42,10 @@ func txError(err error) error {
 
 // A transaction is a read-write transaction. Two reads may reflect different instants. If anything that was
 // read has changed by the end, Commit or an earlier read fails.
-type transaction struct{ tx *hosting.Tx }
+type transaction struct {
+	s  *hosting.Store
+	tx *hosting.Tx
+}
 
 func (t *transaction) Put(ctx context.Context, e *physical.Entry) error {
 	return txError(t.tx.Put(e.Key, e.Value, physical.IsUnfencedWrite(ctx)))
@@ -50,7 +53,7 @@ func (t *transaction) Put(ctx context.Context, e *physical.Entry) error {
 
 func (t *transaction) Get(ctx context.Context, key string) (*physical.Entry, error) {
 	e, err := t.tx.Get(ctx, key)
-	return physicalEntry(e), txError(err)
+	return physicalEntry(e), txError(t.s.IgnoreLongKey(key, err))
 }
 
 func (t *transaction) Delete(ctx context.Context, key string) error {
@@ -64,7 +67,7 @@ func (t *transaction) List(ctx context.Context, prefix string) ([]string, error)
 func (t *transaction) ListPage(ctx context.Context, prefix, after string, limit int) ([]string, error) {
 	r, err := t.tx.List(ctx, hosting.Query(prefix, after, limit))
 	if err != nil {
-		return nil, txError(err)
+		return nil, txError(t.s.IgnoreLongKey(prefix, err))
 	}
 	return hosting.Names(r, prefix), nil
 }

@@ -60,6 +60,29 @@ func TestTooLarge(t *testing.T) {
 	require.NoError(t, b.Put(ctx, &physical.Entry{Key: "k", Value: make([]byte, 10)}))
 }
 
+// A path that is too long does not exist, which Vault answers with 404. The error of a write wraps the text
+// of logical.ErrInvalidRequest, which Vault answers with 400.
+func TestLongPathIsTheClientsError(t *testing.T) {
+	b := storageOver(t, newMemory())
+	ctx, long := t.Context(), &physical.Entry{Key: strings.Repeat("k", backend.DefaultMaxKeySize+1)}
+	e, err := b.Get(ctx, long.Key)
+	require.NoError(t, err)
+	require.Nil(t, e)
+	names, err := b.List(ctx, long.Key+"/")
+	require.NoError(t, err)
+	require.Empty(t, names)
+	for _, err := range []error{
+		b.Put(ctx, long),
+		b.Delete(ctx, long.Key),
+		b.(physical.Transactional).Transaction(ctx, []*physical.TxnEntry{{Operation: physical.PutOperation, Entry: long}}),
+	} {
+		require.ErrorIs(t, err, backend.ErrTooLarge)
+		var wrapper interface{ WrappedErrors() []error }
+		require.ErrorAs(t, err, &wrapper)
+		require.EqualError(t, wrapper.WrappedErrors()[0], "invalid request")
+	}
+}
+
 // A value larger than gRPC's default message size works.
 func TestLargeValue(t *testing.T) {
 	b := open(t, map[string]string{"plugin_path": memoryPlugin, "memory": "true"})
