@@ -17,9 +17,9 @@ const START_MS = 30_000; // the timeout for starting the plugin, and again for c
 const GRACE_MS = 250; // the host waits this long past the deadline, so that the plugin's answer can arrive
 const LIMITS = { 'grpc.max_receive_message_length': 64 << 20, 'grpc.max_send_message_length': 64 << 20 };
 const CODES = ['', 'Invalid', 'TooLarge', 'Conflict', 'NoQuorum', 'UnknownOutcome', 'TxnConflict', 'TxnReadOnly', 'TxnDone',
-  'Fenced', 'SessionInvalid', 'LockLost', 'NotReady', 'Closed', 'Unauthorized', 'Internal'];
-const CAPABILITIES = ['transactions', 'watches', 'sessions', 'locks', 'fences', 'expiry']; // the bits of InfoReply.contract
-const READS = ['Info', 'Get', 'List', 'Watch', 'Begin', 'TxGet', 'TxList', 'Rollback', 'Session', 'Sessions'];
+  'Fenced', 'SessionInvalid', 'LockLost', 'NotReady', 'Closed', 'Unauthorized', 'Internal', 'TooOld', 'Unsupported'];
+const CAPABILITIES = ['transactions', 'watches', 'sessions', 'locks', 'fences', 'expiry', 'change feed']; // the bits of InfoReply.contract
+const READS = ['Info', 'Get', 'List', 'Watch', 'Changes', 'Begin', 'TxGet', 'TxList', 'Rollback', 'Session', 'Sessions'];
 
 // 64-bit integers are decoded as strings, because they may not fit in a JavaScript number.
 const definition = protoLoader.loadSync(['../../../plugin/proto/backend.proto', 'status.proto'].map((f) => path.join(__dirname, f)), { longs: String, defaults: true });

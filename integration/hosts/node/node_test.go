@@ -77,7 +77,7 @@ func TestRing(t *testing.T) {
 
 	out, log, err := run(t, binary, "name=node", "role=client", "seeds="+seeds)
 	require.NoError(t, err, log)
-	require.Equal(t, `protocol 1: transactions, watches, sessions, locks, fences, expiry
+	require.Equal(t, `protocol 1: transactions, watches, sessions, locks, fences, expiry, change feed
 refused: Conflict, key node/greeting
 get: hello, ring
 list: node/deep/ node/greeting node/gö
@@ -90,6 +90,26 @@ closed
 	r, err := store.List(ctx, backend.ListQuery{Prefix: "node/"})
 	require.NoError(t, err)
 	require.Equal(t, []string{"node/deep/er", "node/gö"}, r.Names())
+}
+
+// The host can follow the change feed, and knows its error codes.
+func TestChanges(t *testing.T) {
+	const script = `(async () => {
+  const chord = await require('./chord.js').Chord.open(process.argv[1], {}, { needs: ['change feed'] });
+  const put = (key) => chord.call('Put', { key: Buffer.from(key) });
+  const changes = (cursor) => chord.call('Changes', { prefix: Buffer.from('app/'), cursor, waitNs: '5000000000' });
+  const [{ cursor }] = await changes();
+  await put('other');
+  await put('app/k');
+  console.log((await changes(cursor)).flatMap((chunk) => chunk.keys).join(' '));
+  for (const key of ['error/16', 'error/17']) await put(key).catch((err) => console.log(err.code));
+  await chord.close();
+})()`
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "node", "-e", script, testPlugin).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Equal(t, "app/k\nTooOld\nUnsupported\n", string(out))
 }
 
 // The documentation shows the example's actual output.
