@@ -7,22 +7,29 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // openLogged opens a store whose log is on disk.
 func openLogged(t testing.TB, opts Options) *Store {
 	t.Helper()
 	s := mustOpen(t, opts)
-	conf := configuration(1, 1)
-	conf.Level = logFormat
-	require.NoError(t, s.Install(conf))
+	require.NoError(t, s.Install(configurationAt(logFormat)))
 	return s
+}
+
+// configurationAt returns a first configuration of the given level.
+func configurationAt(level int) *ring.Configuration {
+	conf := configuration(1, 1)
+	conf.Level = level
+	return conf
 }
 
 func reopen(t testing.TB, s *Store, opts Options) *Store {
@@ -128,9 +135,7 @@ func TestLogBeginsAtLevel3(t *testing.T) {
 	requireLost(t, s, first)
 	before := s.LogEnd()
 	put(t, s, "b", cellOf(2, 0))
-	conf := configuration(1, 1)
-	conf.Level = logFormat
-	require.NoError(t, s.Install(conf))
+	require.NoError(t, s.Install(configurationAt(logFormat)))
 	after := s.LogEnd()
 	put(t, s, "c", cellOf(3, 0))
 	s = reopen(t, s, opts)
@@ -322,4 +327,25 @@ func TestLogIsNotCountedAsCells(t *testing.T) {
 	require.NoError(t, err)
 	require.Positive(t, st.Cells)
 	require.Less(t, st.Cells, uint64(20))
+}
+
+// Pebble frees the space of trimmed rows without being asked to.
+func TestTrimmingFreesDiskSpace(t *testing.T) {
+	opts := small(vfs.NewMem())
+	opts.logBytes = 1 << 20
+	s := openLogged(t, opts)
+	random := rand.NewChaCha8([32]byte{}) // keys that do not compress
+	writes := make([]register.Write, 64)
+	for i := range writes {
+		key := make([]byte, 256)
+		_, _ = random.Read(key)
+		writes[i] = register.Write{Key: string(key), Cell: cellOf(1, 0)}
+	}
+	for range 1000 { // 16 times the size of the log
+		require.NoError(t, commit(t, s, 0, writes...))
+	}
+	require.Eventually(t, func() bool {
+		size, err := s.db.EstimateDiskUsage([]byte{tableLog}, []byte{tableLog + 1})
+		return err == nil && size < 2*opts.logBytes
+	}, deadline, time.Millisecond)
 }
