@@ -56,6 +56,8 @@ type call struct {
 	noRetry bool
 	// longRunning is set if the call may take long. Such calls use a separate connection pool.
 	longRunning bool
+	// wait is how long the call asks the agent to wait. It extends the timeout of a call without a deadline.
+	wait time.Duration
 	// stream is a body that is read while it is sent.
 	stream io.Reader
 	// advice tells the user how to resolve an unknown outcome. The default is to read the key.
@@ -105,7 +107,7 @@ func (c *Client) do(ctx context.Context, spec call) (*reply, error) {
 	}
 	for {
 		start := time.Now()
-		timeout := DefaultMaxTimeout
+		timeout := DefaultMaxTimeout + spec.wait
 		deadline, bounded := ctx.Deadline()
 		if bounded {
 			left := time.Until(deadline)

@@ -27,7 +27,7 @@ func conforms(t *testing.T, limits backend.Limits) {
 		c.Keeper.Close()
 		c.Keeper = locking.New(sessionClient{c}, &clock)
 		return c
-	}, backendtest.Options{Must: backend.AllCapabilities, Advance: clock.Advance, Patience: 2 * time.Second})
+	}, backendtest.Options{Must: backend.KnownCapabilities, Advance: clock.Advance, Patience: 2 * time.Second})
 }
 
 // TestConformanceWithoutTransactions uses an agent whose backend supports only watches.

@@ -138,6 +138,9 @@
 // /v1/agent/version, /v1/catalog/datacenters and /v1/chord/limits need no token. A blocking request ends
 // with 403 soon after its token loses the required permission.
 //
+// The change feed omits unreadable keys too, but denies a caller that may read nothing under the prefix. A
+// token that may not read all keys gets encrypted cursors, which only this API accepts.
+//
 // # Snapshots
 //
 // GET /v1/snapshot returns the ring's contents at a single point in time. Like Consul's snapshots, it is a
@@ -230,6 +233,8 @@
 //	GET  /v1/chord/limits        backend.Limits as this API applies them, and its
 //	                             backend.Capability as a number
 //	GET  /v1/chord/watch         key or prefix, after: backend.Watcher's Watch
+//	GET  /v1/chord/changes       prefix, cursor, wait: backend.ChangeFeed's Changes;
+//	                             {"Keys":[],"Cursor":"...","More":false}
 //	POST /v1/chord/pop/KEY       reads and deletes a key; 404 if it does not exist
 //	POST /v1/chord/popitem       the same for an arbitrary key
 //	POST /v1/chord/txn           backend.Transactional's Txn: {"Ops":[{"Verb":"set",
@@ -263,5 +268,6 @@
 //
 // The header X-Chord-Timeout, a Go duration such as "1.5s", says how long the caller will wait. It sets the
 // deadline of the backend call, capped at Config.MaxTimeout, and the response reports the granted value in
-// the same header. The request's body must still arrive within Config.RequestTimeout.
+// the same header. The request's body must still arrive within Config.RequestTimeout. For /v1/chord/changes,
+// the wait is added to the cap and to the default.
 package httpapi

@@ -52,6 +52,7 @@ type Resolver struct {
 	lastEarly  atomic.Pointer[time.Time]     // when an unknown token last caused a refresh
 	readTime   atomic.Int64                  // duration of the last read from a quorum, at most readTimeout/2
 	changeLock chan struct{}                 // held while this agent changes the records
+	cursorKey  atomic.Pointer[cursorKey]     // nil until a cursor has been sealed or opened
 
 	mu        sync.Mutex
 	followers map[*follower]struct{}

@@ -85,7 +85,7 @@ func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (to
 	return len(from.tokens), change(nil)
 }
 
-// write applies unconditional operations, and retries after conflicts.
+// write applies operations without a change of the state record, and retries if other transactions conflict.
 func (res *Resolver) write(ctx context.Context, ops []backend.TxnOp) error {
 	for try := 0; ; try++ {
 		err := res.store.ChangeRecords(ctx, ops)

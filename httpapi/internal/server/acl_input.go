@@ -16,8 +16,8 @@ import (
 // Token and policy requests are parsed strictly. A field or parameter that is not listed here is rejected
 // by name, so that nothing that affects access is silently dropped.
 
-// commonParameters are allowed in every request under /v1/acl/. Reads are always consistent, which also
-// satisfies stale, and wait only bounds a blocking query.
+// commonParameters are allowed in every request under /v1/acl/, and in the change feed. Reads are always
+// consistent, which also satisfies stale, and wait only bounds a blocking query.
 var commonParameters = []string{"token", "pretty", "dc", "datacenter", "ns", "partition", "stale", "consistent", "wait"}
 
 // checkACLParameters rejects the query parameters that the endpoint of r would not honor.

@@ -51,6 +51,7 @@ type TestClient interface {
 	backend.Admin
 	backend.Describer
 	backend.Watcher
+	backend.ChangeFeed
 	backend.Transactional
 	backend.Sessions
 	backend.Locker

@@ -110,7 +110,7 @@ func (h *Handler) validate(r *http.Request, c *caller) (time.Duration, error) {
 	if err != nil || d <= 0 {
 		return 0, backend.Errorf(backend.Invalid, "", "Invalid %s %q: give a duration above 0, for example 1.5s", wire.HeaderTimeout, wire.Clip(asked, 64))
 	}
-	return min(d, h.cfg.MaxTimeout), nil
+	return min(d, c.maxTimeout()), nil
 }
 
 // admit checks the requirement that the route declares. The timeout matters only while the agent does not

@@ -44,14 +44,14 @@ var filteredRoutes = []string{
 var selfRoutes = []string{"GET /v1/acl/token/self", "GET /v1/acl/token/self/*"}
 
 // keyRoutes are the routes for which the right to write under one prefix is enough, if the
-// request stays under it. The value is true if the key is not known before the body is read.
+// request stays under it. The value is true if the path and ?key do not name the key.
 var keyRoutes = map[string]bool{
 	"GET /v1/kv/*": false, "PUT /v1/kv/*": false, "PUT /v1/kv/*?acquire": false, "PUT /v1/kv/*?release": false,
 	"DELETE /v1/kv/*": false, "DELETE /v1/kv/*?recurse": false, "GET /v1/chord/watch": false, "POST /v1/chord/pop/*": false,
 	"POST /v1/chord/fence": false, "GET /v1/ring/locate/*": false, "GET /v1/snapshot?prefix": false, "GET /ui/value": false,
 	"POST /v1/chord/tx/get": false, "POST /v1/chord/tx/put": false, "POST /v1/chord/tx/delete": false,
 	"PUT /v1/txn": true, "POST /v1/chord/txn": true, "POST /v1/chord/tx/begin": true, "POST /v1/chord/tx/list": true,
-	"POST /v1/chord/tx/commit": true, "POST /v1/chord/tx/rollback": true,
+	"POST /v1/chord/tx/commit": true, "POST /v1/chord/tx/rollback": true, "GET /v1/chord/changes": true,
 }
 
 // unreadBody is a request body that fails the test if it is read.

@@ -31,6 +31,8 @@ const (
 	keyQueryLane
 	// watchLane is for reads that always block.
 	watchLane
+	// changesLane is dataLane for the change feed, which blocks when a request has a cursor and a wait.
+	changesLane
 	// operatorLane is for the node and the ring.
 	operatorLane
 	// statusLane is operatorLane for routes that a node also serves before it has joined a ring.
@@ -51,6 +53,8 @@ func (c *caller) blocks() bool {
 	switch lane := c.endpoint.lane; {
 	case lane == watchLane:
 		return c.h.watcher != nil
+	case lane == changesLane:
+		return changesWait(c.query) > 0
 	case lane == queryLane, lane == keyQueryLane && c.h.watcher != nil:
 		index, err := strconv.ParseUint(c.query.Get("index"), 10, 64)
 		return err == nil && index > 0 // as wire.ParseQuery reads it
@@ -89,9 +93,20 @@ func (c *caller) defaultTimeout() time.Duration {
 	switch lane := c.endpoint.lane; {
 	case lane == leaveLane: // Consul's clients do not say how long they wait.
 		return c.h.cfg.MaxTimeout
+	case lane == changesLane:
+		return changesWait(c.query) + c.h.cfg.RequestTimeout
 	case lane != watchLane && c.blocks():
 		wait := waitOf(c.query)
 		return wait + wait/waitSpread + c.h.cfg.RequestTimeout
 	}
 	return c.h.cfg.RequestTimeout
+}
+
+// maxTimeout returns the longest timeout that a request may ask for. The change feed's wait is added,
+// because that call must not time out before its wait has passed.
+func (c *caller) maxTimeout() time.Duration {
+	if c.endpoint.lane == changesLane {
+		return changesWait(c.query) + c.h.cfg.MaxTimeout
+	}
+	return c.h.cfg.MaxTimeout
 }

@@ -121,6 +121,14 @@ func filteredKeys(prefix target) requirement {
 	})
 }
 
+// someKeys is like filteredKeys, but denies a caller that may read nothing under the prefix.
+func someKeys(prefix target) requirement {
+	return allOf(func(ctx context.Context, c *caller) error {
+		_, err := rightsUnder(ctx, prefix(c))
+		return err
+	}, filteredKeys(prefix))
+}
+
 // watchedKeys is the requirement for a watch, which names either a key or a prefix.
 func watchedKeys(ctx context.Context, c *caller) error {
 	if key := param("key"); key(c) != "" {

@@ -50,6 +50,7 @@ func routeTable() []route {
 		{"DELETE /v1/kv/*", onKey(acl.Write, pathName), logKey("delete", pathName), dataLane, (*Handler).kvDelete},
 		{"GET /v1/chord/list", filteredKeys(param("prefix")), unlogged, dataLane, plain((*Handler).list)},
 		{"GET /v1/chord/watch", watchedKeys, unlogged, watchLane, plain((*Handler).watch)},
+		{"GET /v1/chord/changes", someKeys(param("prefix")), unlogged, changesLane, plain((*Handler).changes)},
 		{"POST /v1/chord/pop/*", onKey(acl.Write, pathName), logKey("pop", pathName), dataLane, (*Handler).pop},
 		{"POST /v1/chord/popitem", onTree(acl.Write, allKeys), logKey("pop", allKeys), dataLane, plain((*Handler).popItem)},
 		{"POST /v1/chord/fence", onKey(acl.Write, param("fence_key")), logKey("fence", param("fence_key")), dataLane, capable(backend.CanFence, (*Handler).fence)},
