@@ -72,21 +72,9 @@ func (a *clientFlags) withClient(f func(agent *httpapi.Client) error) error {
 	if a.timeout <= 0 {
 		return usagef("-timeout: invalid value %v; expected a positive duration, such as 10s", a.timeout)
 	}
-	addr, from := a.address()
-	_, bare, ok := strings.Cut(addr, "://")
-	if !ok {
-		bare = addr
-	}
-	if right := agent.Bracketed(bare); right != "" {
-		return usagef("invalid agent address %q (%s); put an IPv6 address in brackets, as in %s", addr, from, right)
-	}
-	cfg := httpapi.ClientConfig{Addr: addr, From: from}
-	if err := a.credentials.apply(a.environ, &cfg); err != nil {
-		return &usageError{err}
-	}
-	agent, err := httpapi.NewClient(cfg)
+	agent, err := a.newClient(a.address())
 	if err != nil {
-		return &usageError{err}
+		return err
 	}
 	defer agent.Close() // always nil
 	if a.verifyServer {
@@ -97,6 +85,27 @@ func (a *clientFlags) withClient(f func(agent *httpapi.Client) error) error {
 		}
 	}
 	return f(agent)
+}
+
+// newClient returns a client for the agent at addr, with the command's credentials. from names the source of
+// the address.
+func (a *clientFlags) newClient(addr, from string) (*httpapi.Client, error) {
+	_, bare, ok := strings.Cut(addr, "://")
+	if !ok {
+		bare = addr
+	}
+	if right := agent.Bracketed(bare); right != "" {
+		return nil, usagef("invalid agent address %q (%s); put an IPv6 address in brackets, as in %s", addr, from, right)
+	}
+	cfg := httpapi.ClientConfig{Addr: addr, From: from}
+	if err := a.credentials.apply(a.environ, &cfg); err != nil {
+		return nil, &usageError{err}
+	}
+	client, err := httpapi.NewClient(cfg)
+	if err != nil {
+		return nil, &usageError{err}
+	}
+	return client, nil
 }
 
 // address returns the agent's address and the source of that address. CHORD_HTTP_ADDR is an agent's listen

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
@@ -82,6 +83,8 @@ func (c *command) Run(args []string) int {
 		return exitUsage
 	case errors.Is(err, errNoKey), errors.Is(err, errNoSession), errors.Is(err, errNoFence):
 		return exitNoKey
+	case errors.Is(err, backend.ErrTooOld):
+		return exitTooOld
 	}
 	return exitFailed
 }

@@ -6,7 +6,7 @@ import (
 )
 
 func newKV(s *streams) *command {
-	return newGroup(s, "kv", "Read and write keys", "get", "put", "delete", "list")
+	return newGroup(s, "kv", "Read and write keys", "get", "put", "delete", "list", "watch")
 }
 
 // newGroup returns the command that runs when a group, such as kv, is invoked without a valid subcommand.

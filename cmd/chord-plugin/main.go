@@ -25,6 +25,7 @@ const (
 	exitFailed = 1
 	exitUsage  = 2
 	exitNoKey  = 3
+	exitTooOld = 4
 )
 
 func main() {
@@ -103,7 +104,7 @@ type streams struct {
 func (s *streams) commands() map[string]cli.CommandFactory {
 	all := map[string]cli.CommandFactory{}
 	for _, newOne := range []func(*streams) *command{
-		newAgent, newKV, newGet, newPut, newDelete, newList, newTxn,
+		newAgent, newKV, newGet, newPut, newDelete, newList, newWatch, newTxn,
 		newSession, newSessionCreate, newSessionRenew, newSessionDestroy, newSessionInfo, newSessionList, newLock, newFence, newFenceList, newFenceDrop,
 		newMembers, newRing, newLocate, newStatus, newLeave, newRemove, newZones, newZonesConfirm, newVerify, newCompact, newImport, newExport, newSnapshot, newSnapshotSave, newSnapshotInspect, newSnapshotRestore, newKeygen,
 		newTLS, newTLSCA, newTLSCertificate, newToken, newTokenBootstrap, newTokenCreate, newTokenList, newTokenInfo, newTokenUpdate, newTokenDelete,

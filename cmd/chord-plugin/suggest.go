@@ -14,6 +14,7 @@ import (
 var synonyms = map[string]string{
 	"set": "kv put", "write": "kv put", "store": "kv put", "read": "kv get", "cat": "kv get", "show": "kv get",
 	"del": "kv delete", "rm": "kv delete", "remove-key": "kv delete", "ls": "kv list", "keys": "kv list", "scan": "kv list",
+	"changes": "kv watch", "follow": "kv watch", "tail": "kv watch",
 	"server": "agent", "start": "agent", "run": "agent", "serve": "agent", "join": "agent", "up": "agent",
 	"stop": "leave", "quit": "leave", "force-leave": "remove", "nodes": "members", "peers": "members", "info": "status", "health": "status",
 	"backup": "snapshot save", "dump": "export", "restore": "snapshot restore", "load": "import", "transaction": "txn", "check": "verify", "repair": "verify", "genkey": "keygen",
