@@ -37,6 +37,7 @@ var allowedImports = map[string][]string{
 	"internal/base/admission":       {"backend"},
 	"internal/protocol/antientropy": {"chord/register", "chord/ring"},
 	"internal/protocol/cut":         {"chord/register", "chord/ring"},
+	"internal/protocol/feed":        {"backend", "chord/register", "chord/ring", "internal/protocol/listing"},
 	"internal/protocol/listing":     {"backend", "chord/register", "chord/ring", "chord/txn"},
 	"internal/protocol/vote":        {"chord/register", "chord/ring"},
 	"internal/protocol/proximity":   {"chord/register", "chord/ring"},
@@ -59,7 +60,7 @@ var allowedImports = map[string][]string{
 
 // pure lists the packages that may import neither third-party libraries nor the standard packages in
 // impure, which block or perform I/O.
-var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "internal/protocol/antientropy", "internal/protocol/cut", "internal/protocol/listing", "internal/protocol/proximity", "internal/protocol/reconfig", "internal/protocol/restart", "internal/protocol/restore", "internal/protocol/tombstone", "internal/protocol/transfer", "internal/protocol/vote"}
+var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "internal/protocol/antientropy", "internal/protocol/cut", "internal/protocol/feed", "internal/protocol/listing", "internal/protocol/proximity", "internal/protocol/reconfig", "internal/protocol/restart", "internal/protocol/restore", "internal/protocol/tombstone", "internal/protocol/transfer", "internal/protocol/vote"}
 
 var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/tzdata", "sync/atomic"}
 

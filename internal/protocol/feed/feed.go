@@ -1,0 +1,170 @@
+package feed
+
+import (
+	"errors"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// Level is the ring level from which all members have a log.
+const Level = 3
+
+const (
+	// settleAfter, plus settleTrips round trips, is how long an entry may stay unsettled before a call runs an
+	// identity round. Until then its write may be in flight, and the round would preempt it.
+	settleAfter = 250 * time.Millisecond
+	settleTrips = 4
+	// maxSilence is how long a call that has nothing to report works through the logs before it returns More.
+	maxSilence = 250 * time.Millisecond
+	// giveUpAfter is how long a call waits for a member that only this cursor needs, before it fails with TooOld.
+	giveUpAfter = 3 * time.Second
+	// The pause before a step is repeated doubles from minPause to maxPause.
+	minPause = 2 * time.Millisecond
+	maxPause = 100 * time.Millisecond
+)
+
+// Query is the argument of Changes.
+type Query struct {
+	Scope Scope
+	// Cursor is nil in the first call.
+	Cursor *Cursor
+	// Wait is how long to wait for a key to report.
+	Wait time.Duration
+}
+
+// Result is the result of Changes. backend.ChangesResult describes the fields.
+type Result struct {
+	Keys   []string
+	Cursor *Cursor
+	More   bool
+}
+
+// Changes returns the keys that have changed since a cursor; see backend.ChangeFeed. It retries while too few
+// members answer, until a method of r fails.
+func Changes(r Ring, q Query) (*Result, error) {
+	c := &call{Ring: r, scope: q.Scope, cursor: q.Cursor}
+	if q.Cursor == nil {
+		if err := c.retry(c.first); err != nil {
+			return nil, err
+		}
+		return &Result{Cursor: c.cursor}, nil
+	}
+	end := r.Now() + q.Wait
+	for pause := minPause; ; c.steps++ {
+		c.waiting = r.Now() < end
+		var s *step
+		if err := c.retry(func(placement *ring.Placement) error {
+			s = c.newStep(placement, c.cursor)
+			return s.run()
+		}); err != nil {
+			return nil, err
+		}
+		c.cursor = s.next
+		var err error
+		switch {
+		case len(s.keys) > 0, !c.waiting && (s.complete || s.advanced && r.Now()-end > maxSilence):
+			return &Result{Keys: sortedKeys(s.keys), Cursor: c.cursor, More: !s.complete}, nil
+		case s.busy:
+			pause = minPause
+		case !c.waiting:
+			err = r.Sleep(pause)
+			pause = min(2*pause, maxPause)
+		default:
+			if err = c.await(s, end); err == nil && s.complete && r.Now() >= end {
+				return &Result{Cursor: c.cursor}, nil
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// call is the state of one call of Changes.
+type call struct {
+	Ring
+	scope  Scope
+	cursor *Cursor
+	// waiting is set until the query's Wait has passed. steps counts the steps that had nothing to report.
+	waiting bool
+	steps   int
+}
+
+var (
+	// errTooFew means that too few members answered, and the step must be repeated.
+	errTooFew = errors.New("too few members answered")
+	// errAbsent means that the ring has a quorum, but the cursor needs a member that did not answer.
+	errAbsent = errors.New("a member that the cursor needs did not answer")
+	// errRewound means that the cursor has new positions, with which the step must be repeated.
+	errRewound = errors.New("the cursor was rewound")
+)
+
+// retry calls try with the node's current configuration until it has had enough answers.
+func (c *call) retry(try func(placement *ring.Placement) error) error {
+	absentSince := c.Now()
+	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		placement, err := c.Placement()
+		if err != nil {
+			return err
+		}
+		if err := c.check(placement.Configuration()); err != nil {
+			return err
+		}
+		switch err := try(placement); err {
+		case errTooFew:
+			absentSince = c.Now()
+		case errAbsent:
+			if c.Now()-absentSince >= giveUpAfter {
+				return c.tooOld("a member that has a log of the changes since the cursor is down")
+			}
+		case errRewound:
+		default:
+			return err
+		}
+		if err := c.Sleep(pause); err != nil {
+			return err
+		}
+	}
+}
+
+// check returns an error if the call cannot succeed in a configuration.
+func (c *call) check(conf *ring.Configuration) error {
+	if c.cursor != nil {
+		if err := c.cursor.checkOwner(conf, c.scope); err != nil {
+			return err
+		}
+	}
+	switch {
+	case conf.Level < Level:
+		return backend.Errorf(backend.Unsupported, c.scope.Prefix, "the change feed needs ring level %d, and this ring has level %d; upgrade all members and clients to %s, and the level rises by itself", Level, conf.Level, ring.VersionsFor(Level))
+	case interruption(conf) == "":
+		return nil
+	case c.cursor == nil || c.cursor.epoch > conf.Epoch: // in the second case, this node is behind
+		return backend.Errorf(backend.NotReady, c.scope.Prefix, "the ring serves nothing during %s; try again", interruption(conf))
+	}
+	return c.checkUninterrupted(conf)
+}
+
+func (c *call) tooOld(reason string) error {
+	return backend.Errorf(backend.TooOld, c.scope.Prefix, "the cursor is too old: %s; get a new cursor, and then read the keys again", reason)
+}
+
+// await waits, at most until end, for a reason to repeat a step that had nothing to report.
+func (c *call) await(s *step, end time.Duration) error {
+	d := end - c.Now()
+	if s.unfinished || len(c.cursor.pending) > 0 { // no entry announces a commit, or that a write was abandoned
+		d = min(d, c.settleTime())
+	}
+	if d <= 0 {
+		return nil
+	}
+	read := s.ends()
+	quiet, err := c.Await(s.conf.Epoch, read, d)
+	c.cursor = c.cursor.skip(read, quiet)
+	return err
+}
+
+// settleTime returns how long an entry may stay unsettled; see settleAfter.
+func (c *call) settleTime() time.Duration { return settleAfter + settleTrips*c.RoundTrip() }

@@ -1,0 +1,5 @@
+//go:build !mutation
+
+package feed
+
+func holds(rule) bool { return true }
