@@ -2,262 +2,168 @@ package hosting
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 const (
-	// scanInterval is the minimum time between two full scans of the storage.
-	scanInterval = time.Second
-	// longScan is how long a scan may run before a watch is started alongside it. A watch is guaranteed to
-	// miss nothing only if its index is passed back within 20 s.
-	longScan = 10 * time.Second
-	// followErrorAfter is how long scans may keep failing before the log level rises from warning to error.
-	followErrorAfter = time.Minute
-	// probeInterval is the time between two checks that the storage answers, and probeTimeout is how long
-	// one may take. A watch cannot tell a quiet storage from an unreachable one.
-	probeInterval = 2 * time.Second
-	probeTimeout  = 4 * time.Second
-	// probePrefix is what a check lists. A listing needs a quorum of every part of the ring,
-	// whether or not any key has the prefix.
+	// maxLag is how long a host may rely on its caches after the start of the last complete call of the
+	// change feed.
+	maxLag = 5 * time.Second
+	// changesWait is how long a call waits for a change. On an idle storage, the lag reaches twice that.
+	changesWait = time.Second
+	// changesTimeout bounds a call with a cursor, so that one stuck call does not prolong an outage.
+	changesTimeout = 10 * time.Second
+	// batchPause is the pause between two complete calls. It limits what a follower costs under write load.
+	// The active server ignores invalidations, so it can pause for longer.
+	batchPause       = 15 * time.Millisecond
+	activeBatchPause = 250 * time.Millisecond
+	// minRetryPause and maxRetryPause bound the exponential backoff after a failed call.
+	minRetryPause = 50 * time.Millisecond
+	maxRetryPause = time.Second
+	// probePrefix is a prefix without keys, for calls that only test what the storage answers.
 	probePrefix = "chord-standby-probe/"
 )
 
-// Follow calls changed with the keys that a host must drop from its caches: those that anybody
-// has changed, created or deleted, and those of which this store has returned a version that no
-// longer exists. It misses none. It may name a key that has not changed, or no key at all. When
-// the storage cannot be reached or scanned, it names every key that it knows, and then every key
-// that the host reads, until the storage is back.
+// Follow calls changed with the keys that a host must drop from its caches: those that anybody has changed,
+// created or deleted, and those of which this store has returned a version that no longer exists. It misses
+// none. It may name a key that has not changed, or no key at all.
 //
-// The host must not cache what it read before the call. A key may be named as soon as a read of it
-// returns, so the host must hold the same lock to read and cache a key as to drop it.
+// If Follow has been unable to tell what changed for five seconds, it names every key that the host has
+// read or written, and then every key that the host reads, until it has caught up. For that purpose it
+// remembers up to 32 MiB of key names, and names the oldest when it has to forget them. If the storage no
+// longer knows what changed in the meantime, Follow also names every key that exists.
 //
-// Follow returns after the first scan of the storage, which it retries until the store is
-// closed, and then continues in the background. It keeps the names of all keys in memory and
-// scans the whole storage after each change, because a watch does not say which key changed.
+// The host must not cache what it read before the call. A key may be named as soon as a read of it returns,
+// so the host must hold the same lock to read and cache a key as to drop it.
+//
+// Follow returns once it cannot miss a change, or when the store is closed, and continues in the
+// background. It uses the storage's change feed. While the storage has none, Follow keeps the names of all
+// keys in memory and scans the whole storage after each change.
 func (s *Store) Follow(changed func(keys ...string)) { s.FollowOutages(changed, changed) }
 
-// FollowOutages is Follow for a host that treats an outage differently from a change. Keys that
-// are named only because the storage cannot be reached or scanned go to unverified. If one of
-// them turns out to have changed, it also goes to changed. The two are never called concurrently.
+// FollowOutages is Follow for a host that treats an outage differently from a change. Keys that are named
+// only because Follow cannot tell what changed go to unverified. If one of them turns out to have changed,
+// it also goes to changed. The two are never called concurrently.
 func (s *Store) FollowOutages(changed, unverified func(keys ...string)) {
-	f := &follower{s: s, host: newInvalidator(changed, unverified)}
-	s.mu.Lock()
-	all := append(slices.Clone(s.invalidators()), f.host)
-	s.followers.Store(&all) // before the first scan, which can miss a key that is read meanwhile
-	s.mu.Unlock()
-	f.next()
+	v := newInvalidator(s, StandbyOptions{Changed: changed, Unverified: unverified}, false)
+	s.startFollower(v, true)
+	v.awaitStart(s.closeCtx)
+}
+
+// A follower reads the change feed and passes the keys to an invalidator.
+type follower struct {
+	s    *Store
+	host *invalidator
+	// mayRescan allows the follower to scan a storage that has no change feed.
+	mayRescan bool
+	// cursor is empty at the start, and after the feed has lost track of the changes.
+	cursor backend.Cursor
+	// confirmed is when the last complete call began.
+	confirmed time.Time
+}
+
+// startFollower reports reads and changes to v until the store is closed.
+func (s *Store) startFollower(v *invalidator, mayRescan bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeCtx.Err() != nil {
 		return
 	}
-	s.running.Go(func() { f.host.run(s.closeCtx) })
-	s.running.Go(f.probe)
-	s.running.Go(func() {
-		for s.closeCtx.Err() == nil {
-			f.next()
-		}
-	})
+	all := append([]*invalidator{v}, s.invalidators()...)
+	s.followers.Store(&all)
+	f := &follower{s: s, host: v, mayRescan: mayRescan}
+	s.running.Go(func() { v.run(s.closeCtx) })
+	s.running.Go(func() { f.run(s.closeCtx) })
 }
 
-// A follower is the state of one call to Follow.
-type follower struct {
-	s    *Store
-	host *invalidator
-	// after is the watch index from before the last successful scan, and seen holds the modify index of
-	// every key in that scan.
-	after uint64
-	seen  map[string]uint64
-	// rescan is set if the storage changed, or may have changed, during the last scan.
-	rescan bool
-	// failing is when the scans began to fail, or zero.
-	failing time.Time
-}
-
-// next polls until it succeeds or the store is closed, and reports the changed keys. Except on the first
-// call, it takes at least scanInterval.
-func (f *follower) next() {
-	for f.s.closeCtx.Err() == nil {
-		pause := time.NewTimer(scanInterval)
-		first := f.after == 0
-		index, now, err := f.poll()
-		switch {
-		case f.s.closeCtx.Err() != nil:
-		case err != nil:
-			f.failed(err)
-		default:
-			var different []string
-			if !first {
-				different = changedKeys(f.seen, now)
-			}
-			f.host.scanned(now, different)
-			f.host.setOutage(scanFails, false)
-			f.after, f.seen, f.failing = index, now, time.Time{}
+func (f *follower) run(ctx context.Context) {
+	for retry := minRetryPause; ctx.Err() == nil; {
+		step := f.next
+		if f.cursor == "" {
+			step = f.start
 		}
-		if !first || err != nil {
-			select {
-			case <-pause.C:
-			case <-f.s.closeCtx.Done():
-			}
-		}
-		pause.Stop()
+		err := step(ctx)
 		if err == nil {
-			return
+			retry = minRetryPause
+			continue
 		}
+		f.host.failed(err)
+		sleep(ctx, retry)
+		retry = min(2*retry, maxRetryPause)
 	}
 }
 
-// probe checks that the storage answers, until the store is closed.
-func (f *follower) probe() {
-	pause := time.NewTimer(probeInterval)
-	defer pause.Stop()
-	for down := false; ; pause.Reset(probeInterval) {
-		select {
-		case <-pause.C:
-		case <-f.s.closeCtx.Done():
-			return
-		}
-		ctx, cancel := context.WithTimeout(f.s.closeCtx, probeTimeout)
-		_, err := withBackend(ctx, f.s, probePrefix, func(ctx context.Context, b backend.Backend) (*backend.ListResult, error) {
-			return b.List(ctx, backend.ListQuery{Prefix: probePrefix, Limit: 1})
-		})
-		cancel()
-		switch {
-		case f.s.closeCtx.Err() != nil:
-			return
-		case err != nil && !down:
-			f.s.log.Warn("standby_reads: the storage does not answer; cached keys are invalidated until it does", "error", err)
-		case err == nil && down:
-			f.s.log.Info("standby_reads: the storage answers again")
-		}
-		down = err != nil
-		f.host.setOutage(unreachable, down)
-	}
-}
-
-// failed reports a failed watch or scan. The host cannot trust its caches until one succeeds.
-func (f *follower) failed(err error) {
-	if f.after != 0 {
-		f.host.setOutage(scanFails, true)
-	}
-	if f.failing.IsZero() {
-		f.failing = time.Now()
-	}
-	log, since := f.s.log.Warn, time.Since(f.failing)
-	if since >= followErrorAfter {
-		log = f.s.log.Error
-	}
-	what := "standby_reads: cannot determine which keys changed; retrying, and treating all known keys as changed until then"
-	if f.after == 0 {
-		what = "standby_reads: cannot read the storage, and the host does not start until the first scan succeeds; retrying"
-	}
-	log(what, "failing_for", since.Round(time.Second), "error", err)
-}
-
-// poll waits for a change, and returns its index and the modify index of every key after the change. If the
-// watch times out, poll returns the previous scan.
-func (f *follower) poll() (index uint64, now map[string]uint64, err error) {
-	index = f.after
-	if !f.rescan {
-		var timedOut bool
-		if index, timedOut, err = f.watch(f.s.closeCtx, f.after); timedOut {
-			return f.after, f.seen, nil
-		}
-		if err != nil {
-			return 0, nil, err
-		}
-	}
-	done := f.watchDuringScan(index)
-	now, err = f.scan()
-	last, woken := done()
-	if f.rescan = woken && err == nil; f.rescan {
-		index = last
-	}
-	return index, now, err
-}
-
-// watch waits up to the operation timeout for a change after the given index. timedOut reports that there
-// was none.
-func (f *follower) watch(ctx context.Context, after uint64) (index uint64, timedOut bool, err error) {
+// start gets a first cursor. Anything that the host has read until then may be out of date.
+func (f *follower) start(ctx context.Context) error {
 	began := time.Now()
-	index, err = withBackend(ctx, f.s, "", func(ctx context.Context, b backend.Backend) (uint64, error) {
-		watcher, ok := b.(backend.Watcher)
-		if !ok {
-			return 0, backend.Errorf(backend.Invalid, "", "the storage does not support watches")
+	r, err := f.s.changes(ctx, backend.ChangesQuery{})
+	switch {
+	case backend.CodeOf(err) == backend.Unsupported && f.mayRescan:
+		f.cursor = rescanUntilFeed(ctx, f.s, f.host)
+		return nil
+	case backend.CodeOf(err) == backend.Unsupported:
+		return backend.Errorf(backend.Unsupported, "", "finish the upgrade of the ring, or restart this server so that it forwards all requests: %w", err)
+	case err != nil:
+		return err
+	}
+	if err := f.host.startOver(ctx); err != nil {
+		return err
+	}
+	f.cursor = r.Cursor
+	f.host.confirm(began)
+	return nil
+}
+
+// next makes one call with the cursor.
+func (f *follower) next(ctx context.Context) error {
+	q, began := backend.ChangesQuery{Cursor: f.cursor}, time.Now()
+	if began.Sub(f.confirmed) < 2*changesWait { // A follower that is behind has no time to wait.
+		q.Wait = changesWait
+	}
+	bounded, cancel := context.WithTimeout(ctx, changesTimeout)
+	r, err := f.s.changes(bounded, q)
+	cancel()
+	if err != nil {
+		switch backend.CodeOf(err) {
+		case backend.TooOld, backend.Invalid, backend.Unsupported: // The cursor will never work again.
+			f.cursor = ""
+			f.host.suspend(err)
 		}
-		return watcher.Watch(ctx, backend.WatchQuery{After: after})
+		return err
+	}
+	f.host.name(ctx, r.Keys)
+	f.cursor = r.Cursor
+	if r.More {
+		return nil
+	}
+	f.confirmed = began
+	f.host.confirm(began)
+	if f.host.ignored() {
+		sleep(ctx, activeBatchPause)
+	} else {
+		sleep(ctx, batchPause)
+	}
+	return nil
+}
+
+// changes calls the change feed. It fails with Unsupported if the current backend has none.
+func (s *Store) changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	return withBackend(ctx, s, q.Prefix, func(ctx context.Context, b backend.Backend) (*backend.ChangesResult, error) {
+		if !backend.CapabilitiesOf(b).Has(backend.CanReportChanges) { // A restarted plugin may be another version.
+			return nil, backend.Errorf(backend.Unsupported, q.Prefix, "the storage plugin has no change feed; upgrade it")
+		}
+		return b.(backend.ChangeFeed).Changes(ctx, q)
 	})
-	timedOut = after > 0 && backend.CodeOf(err) == backend.NoQuorum && time.Since(began) > f.s.stanza.timeout/2
-	return index, timedOut, err
 }
 
-// watchDuringScan keeps watching in the background if a scan takes longer than longScan. The returned
-// function stops the watch, and reports the latest index and whether anything may have changed.
-func (f *follower) watchDuringScan(index uint64) (done func() (last uint64, woken bool)) {
-	ctx, cancel := context.WithCancel(f.s.closeCtx)
-	ended := make(chan struct{})
-	woken := false
-	go func() {
-		defer close(ended)
-		pause := time.NewTimer(longScan)
-		defer pause.Stop()
-		for {
-			select {
-			case <-pause.C:
-			case <-ctx.Done():
-				return
-			}
-			if now, timedOut, err := f.watch(ctx, index); err == nil {
-				index, woken = now, true
-			} else if !timedOut && ctx.Err() == nil {
-				woken = true // A failed watch may have missed a change.
-			}
-			pause.Reset(scanInterval)
-		}
-	}()
-	return func() (uint64, bool) {
-		cancel()
-		<-ended
-		return index, woken
+// sleep returns after d, or when ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
 	}
-}
-
-// scan returns the modify index of every key. Each page has its own timeout, so the scan as a whole may
-// take as long as it needs.
-func (f *follower) scan() (map[string]uint64, error) {
-	now := map[string]uint64{}
-	for q := (backend.ListQuery{Values: true, Limit: FirstPage}); ; {
-		r, err := f.s.Snapshot(f.s.closeCtx, q)
-		if err != nil {
-			return nil, err
-		}
-		for _, it := range r.Items {
-			now[it.Name] = it.Entry.ModifyIndex
-			q.After = it.Name
-		}
-		if !r.More || len(r.Items) == 0 {
-			return now, nil
-		}
-		q.Limit = backend.NextPage(r, q)
-	}
-}
-
-// changedKeys returns the keys that differ between two scans, sorted.
-func changedKeys(old, now map[string]uint64) []string {
-	different := map[string]bool{}
-	for key, index := range now {
-		if old[key] != index {
-			different[key] = true
-		}
-	}
-	for key := range old {
-		if _, ok := now[key]; !ok {
-			different[key] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(different))
 }

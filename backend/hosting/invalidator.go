@@ -2,9 +2,9 @@ package hosting
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -12,97 +12,150 @@ import (
 )
 
 const (
-	// maxPendingBytes bounds the keys that reads have queued for invalidation. A read that
-	// finds the queue full waits until it has been handed to the host.
+	// maxPendingBytes bounds the keys that are queued for invalidation. Whoever finds the queue full waits
+	// until it has been handed to the host.
 	maxPendingBytes = 8 << 20
 	// pendingOverhead is what a queued key costs besides its bytes.
 	pendingOverhead = 64
+	// flushInterval is the time between two flushes of the keys that are not urgent.
+	flushInterval = time.Second
+	// firstNudge is the delay of the first call without keys that follows a call with keys; see run.
+	firstNudge = 5 * time.Millisecond
+	// maxReminders is how often a changed key is named if the host should reload it but does not. One
+	// reminder is needed for each level of namespaces that OpenBao has yet to load.
+	maxReminders = 16
+	// outageLogInterval is the time between two log entries about an outage.
+	outageLogInterval = time.Minute
 )
 
-// An invalidator decides which keys a host must drop from its caches.
+// errBehind is the cause of an outage in which no call has failed.
+var errBehind = errors.New("the storage does not answer in time, or keys change faster than this server can follow")
+
+// An invalidator tells a host which keys to drop from its caches. A follower gives it the changed keys, and
+// confirms up to which time it has named them all. The store gives it the keys that the host reads.
 //
-// Comparing two scans finds every key whose cached version matches the earlier scan. It
-// cannot find a version that no scan saw: one that was created and deleted between two
-// scans, or one that a slow read returns after a later scan. So every read is compared with
-// the last scan when it returns, and its key is queued unless the two agree. At any time,
-// each version that the host holds therefore either matches the last scan or is queued.
-//
-// A read that agrees with the scan is not queued. That matters, because OpenBao answers the
-// invalidation of a mount or a namespace by reading it again, which would never end.
+// If the last confirmed time is more than maxLag ago, an outage begins: the invalidator names everything that
+// the host may have cached, and then whatever it reads. One goroutine makes all calls to the host, and it
+// never waits for the storage.
 type invalidator struct {
-	changed, unverified func(keys ...string)
+	s    *Store
+	host StandbyOptions
+	// standby is set if the host behaves as FollowAsStandby describes.
+	standby bool
 	// wake asks run to flush before its next tick.
 	wake chan struct{}
+	// started is closed after the first confirmation.
+	started chan struct{}
 
 	mu sync.Mutex
-	// scan has the modify index of every key in the last scan. It is replaced, never modified.
-	scan map[string]uint64
-	// pending are the queued keys: true if the key is known to differ from what the host
-	// holds, false if that cannot be checked. size is their cost in bytes.
+	// pending are the queued keys: true if the key may have changed, false if it is merely unverified. size
+	// is their cost in bytes, and flushed is closed when pending is emptied.
 	pending map[string]bool
 	size    int
-	// flushed is closed when pending is emptied.
 	flushed chan struct{}
-	// outages are the reasons why changes may go unnoticed at the moment. dropAll is set from
-	// the start of an outage until the next flush.
-	outages outage
-	dropAll bool
+	// cached are the keys that the host may hold, and used is set once the host has read anything.
+	cached keySet
+	used   bool
+	// named records when keys were last named, in order to detect reads that were under way at the time.
+	named namings
+	// outdated, if not nil, is another test for a version that the host is about to get; see rescan.go.
+	outdated func(key string, version uint64) bool
+	// reminders counts how often each key that the host has yet to reload will still be named.
+	reminders map[string]int
+
+	// The changes before confirmed have been queued, and those before delivered have been given to the host.
+	// Both are reset by suspend, which also counts suspensions.
+	confirmed, delivered time.Time
+	suspensions          int
+	// following is nil during an outage, and unfollow cancels it when one begins.
+	following context.Context
+	unfollow  context.CancelFunc
+	// cause is the follower's last error since it confirmed. outageBegan and logged are when the outage began
+	// and when it was last logged.
+	cause               error
+	outageBegan, logged time.Time
 }
 
-// An outage is a set of reasons why a follower cannot tell what has changed.
-type outage uint8
-
-const (
-	scanFails outage = 1 << iota
-	unreachable
-)
-
-func newInvalidator(changed, unverified func(keys ...string)) *invalidator {
+func newInvalidator(s *Store, host StandbyOptions, standby bool) *invalidator {
+	never := func(string) bool { return false }
+	if host.Reloads == nil {
+		host.Reloads = never
+	}
+	if host.OnlyCached == nil {
+		host.OnlyCached = never
+	}
 	return &invalidator{
-		changed: changed, unverified: unverified,
-		wake: make(chan struct{}, 1), pending: map[string]bool{}, flushed: make(chan struct{}),
+		s: s, host: host, standby: standby, wake: make(chan struct{}, 1), started: make(chan struct{}),
+		pending: map[string]bool{}, flushed: make(chan struct{}), reminders: map[string]int{},
+		cached: newKeySet(), named: newNamings(), outageBegan: time.Now(),
+	}
+}
+
+// ignored reports whether the host ignores invalidations at the moment, because it is the active server.
+func (v *invalidator) ignored() bool { return v.standby && v.s.isActive() }
+
+// awaitStart returns after the first confirmation, or when ctx ends.
+func (v *invalidator) awaitStart(ctx context.Context) {
+	select {
+	case <-v.started:
+	case <-ctx.Done():
 	}
 }
 
 // run calls the host with the queued keys until ctx ends.
+//
+// OpenBao leaves keys in its own queue until the next call if its dispatcher is busy when they arrive, or
+// has not started yet. So a standby also gets calls without keys, at intervals that grow to flushInterval.
 func (v *invalidator) run(ctx context.Context) {
-	tick := time.NewTimer(scanInterval)
+	tick, expiry, nudge := time.NewTicker(flushInterval), time.NewTimer(maxLag), time.NewTimer(flushInterval)
 	defer tick.Stop()
-	for called := false; ; tick.Reset(scanInterval) {
+	defer expiry.Stop()
+	defer nudge.Stop()
+	for delay := flushInterval; ; {
 		select {
 		case <-v.wake:
+		case <-expiry.C:
 		case <-tick.C:
+			v.remind()
+		case <-nudge.C:
+			if v.standby {
+				v.host.Changed()
+				delay = min(2*delay, flushInterval)
+				nudge.Reset(delay)
+			}
+			continue
 		case <-ctx.Done():
 			return
 		}
-		changed, unverified := v.take()
-		if len(unverified) > 0 {
-			v.unverified(unverified...)
+		called, left := v.flush()
+		if called {
+			delay = firstNudge
+			nudge.Reset(delay)
 		}
-		// OpenBao leaves keys in its queue until the next call if its dispatcher is busy
-		// when they arrive, so a call without keys follows the last one with keys.
-		if len(changed) > 0 || called {
-			v.changed(changed...)
+		if left > 0 {
+			expiry.Reset(left)
 		}
-		called = len(changed)+len(unverified) > 0
 	}
 }
 
-// take empties the queue and returns its keys, sorted.
-func (v *invalidator) take() (changed, unverified []string) {
+// flush hands the queue to the host. It reports whether there were any keys, and the time that is left until
+// an outage begins.
+func (v *invalidator) flush() (called bool, left time.Duration) {
 	v.mu.Lock()
-	pending, scan, all := v.pending, v.scan, v.dropAll
-	v.pending, v.size, v.dropAll = map[string]bool{}, 0, false
-	close(v.flushed)
-	v.flushed = make(chan struct{})
-	v.mu.Unlock()
-	if all {
-		for key := range scan {
-			if !pending[key] {
-				pending[key] = false
-			}
-		}
+	if v.following != nil && lag(v.confirmed) >= maxLag {
+		v.beginOutage()
 	}
+	pending, confirmed, suspensions := v.pending, v.confirmed, v.suspensions
+	if len(pending) > 0 {
+		v.pending, v.size = map[string]bool{}, 0
+		close(v.flushed)
+		v.flushed = make(chan struct{})
+	} else {
+		pending = nil
+	}
+	v.mu.Unlock()
+
+	var changed, unverified []string
 	for _, key := range slices.Sorted(maps.Keys(pending)) {
 		if pending[key] {
 			changed = append(changed, key)
@@ -110,7 +163,97 @@ func (v *invalidator) take() (changed, unverified []string) {
 			unverified = append(unverified, key)
 		}
 	}
-	return changed, unverified
+	if len(unverified) > 0 {
+		v.host.Unverified(unverified...)
+	}
+	if len(changed) > 0 {
+		v.host.Changed(changed...)
+	}
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if suspensions == v.suspensions {
+		v.delivered = confirmed
+	}
+	left = maxLag - lag(v.delivered)
+	switch {
+	case v.following != nil:
+		left = max(left, time.Nanosecond) // If the host was slow, the next flush begins an outage.
+	case left > 0:
+		v.endOutage()
+	default:
+		v.logOutage()
+	}
+	return len(pending) > 0, left
+}
+
+// lag returns the time since t. The monotonic clock stands still while the machine is suspended, and the
+// wall clock can be set back, so lag uses whichever has advanced more.
+func lag(t time.Time) time.Duration {
+	now := time.Now()
+	return max(now.Sub(t), now.Round(0).Sub(t))
+}
+
+// beginOutage queues everything that the host may have cached. The keys stay in v.cached, because the host
+// need not drop them. The caller holds v.mu.
+func (v *invalidator) beginOutage() {
+	v.unfollow()
+	v.following, v.outageBegan, v.logged = nil, time.Now(), time.Now()
+	for key := range v.cached.evictable() {
+		v.queue(key, false)
+	}
+	v.s.log.Warn("standby_reads: cannot tell which keys have changed; cached keys are invalidated until this server has caught up", "error", v.outageCause())
+}
+
+// endOutage lets the host rely on its caches. The caller holds v.mu.
+func (v *invalidator) endOutage() {
+	v.following, v.unfollow = context.WithCancel(context.Background())
+	if !v.logged.IsZero() {
+		v.s.log.Info("standby_reads: this server has caught up with the changes", "after", time.Since(v.outageBegan).Round(time.Millisecond))
+	}
+	select {
+	case <-v.started:
+	default:
+		close(v.started)
+	}
+}
+
+// logOutage logs an outage that continues, or a start that takes long. The caller holds v.mu.
+func (v *invalidator) logOutage() {
+	log, since := v.s.log.Error, time.Since(v.outageBegan)
+	switch {
+	case v.logged.IsZero() && since >= maxLag:
+		log = v.s.log.Warn
+	case v.logged.IsZero(), time.Since(v.logged) < outageLogInterval:
+		return
+	}
+	v.logged = time.Now()
+	log("standby_reads: still cannot tell which keys have changed; retrying", "failing_for", since.Round(time.Second), "error", v.outageCause())
+}
+
+// outageCause returns the reason for the current outage. The caller holds v.mu.
+func (v *invalidator) outageCause() error {
+	if v.cause == nil {
+		return errBehind
+	}
+	return v.cause
+}
+
+// remind queues the keys that the host should have reloaded by now.
+func (v *invalidator) remind() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.following == nil { // The reload would fail.
+		return
+	}
+	for key, left := range v.reminders {
+		if left < maxReminders { // Otherwise, the key may have been named just now.
+			v.queue(key, true)
+		}
+		if v.reminders[key]--; left == 1 {
+			delete(v.reminders, key)
+		}
+	}
 }
 
 func (v *invalidator) flushSoon() {
@@ -121,111 +264,144 @@ func (v *invalidator) flushSoon() {
 }
 
 // queue adds a key to the queue. The caller holds v.mu.
-func (v *invalidator) queue(key string, differs bool) {
-	differed, queued := v.pending[key]
+func (v *invalidator) queue(key string, changed bool) {
+	was, queued := v.pending[key]
 	if !queued {
 		v.size += len(key) + pendingOverhead
 	}
-	v.pending[key] = differs || differed
+	v.pending[key] = changed || was
 }
 
-// scanned installs a scan, and queues the keys in which it differs from the previous one.
-func (v *invalidator) scanned(scan map[string]uint64, different []string) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.scan = scan
-	for _, key := range different {
-		v.queue(key, true)
-	}
-	if len(different) > 0 {
-		v.flushSoon()
+// queueChanged queues a key that the host must drop. The caller holds v.mu.
+func (v *invalidator) queueChanged(key string) {
+	v.queue(key, true)
+	v.cached.remove(key)
+	if v.host.Reloads(key) && !v.ignored() {
+		v.reminders[key] = maxReminders
 	}
 }
 
-// setOutage records whether one reason for an outage applies.
-func (v *invalidator) setOutage(reason outage, applies bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if !applies {
-		v.outages &^= reason
+// awaitRoom waits until the queue is below its limit. If the host does not drain it in time, the caller
+// exceeds the limit rather than lose a key. The caller holds v.mu, which awaitRoom releases while it waits.
+func (v *invalidator) awaitRoom(ctx context.Context) {
+	if v.size < maxPendingBytes {
 		return
 	}
-	if v.outages == 0 {
-		v.dropAll = true
-		v.flushSoon()
-	}
-	v.outages |= reason
-}
-
-// served records that the host is about to get a key. agrees reports whether the host's
-// version matches a modify index of the scan, which is 0 for a key that the scan lacks.
-func (v *invalidator) served(ctx context.Context, s *Store, key string, agrees func(index uint64) bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for v.size >= maxPendingBytes && ctx.Err() == nil && s.closeCtx.Err() == nil {
+	ctx, cancel := v.s.withTimeout(ctx)
+	defer cancel()
+	for v.size >= maxPendingBytes && ctx.Err() == nil && v.s.closeCtx.Err() == nil {
 		flushed := v.flushed
 		v.mu.Unlock()
 		v.flushSoon()
-		wait, cancel := s.withTimeout(ctx)
 		select {
 		case <-flushed:
-		case <-wait.Done():
-			ctx = wait // The host is not draining the queue. Exceed the limit rather than lose this key.
-		case <-s.closeCtx.Done():
+		case <-ctx.Done():
+		case <-v.s.closeCtx.Done():
 		}
-		cancel()
 		v.mu.Lock()
 	}
-	if differs := !agrees(v.scan[key]); differs || v.outages != 0 {
-		v.queue(key, differs)
-	}
 }
 
-// invalidators returns the invalidator of each call to Follow.
-func (s *Store) invalidators() []*invalidator {
-	if all := s.followers.Load(); all != nil {
-		return *all
+// name queues keys that have changed. A read that begins afterwards must find the change.
+func (v *invalidator) name(ctx context.Context, keys []string) {
+	if len(keys) == 0 {
+		return
 	}
-	return nil
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.awaitRoom(ctx)
+	now := v.s.clock.Add(1)
+	for _, key := range keys {
+		v.named.record(key, now)
+		v.queueChanged(key)
+	}
+	v.flushSoon()
 }
 
-// servedVersion records that the host gets a key with a modify index, 0 if it is missing.
-func (s *Store) servedVersion(ctx context.Context, key string, index uint64) {
-	for _, v := range s.invalidators() {
-		v.served(ctx, s, key, func(scanned uint64) bool { return scanned == index })
-	}
+// confirm records that all changes before t have been named.
+func (v *invalidator) confirm(t time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.confirmed, v.cause = t, nil
+	v.flushSoon()
 }
 
-// ServedEntry tells Follow that the host gets e for key; e is nil if the key is missing. The
-// methods of Store and Tx do that themselves, except for Snapshot. An adapter calls it when it
-// answers from a Snapshot or from an entry that it read earlier.
-func (s *Store) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
-	var index uint64
-	if e != nil {
-		index = e.ModifyIndex
-	}
-	s.servedVersion(ctx, key, index)
+// failed records why the follower cannot confirm anything at the moment.
+func (v *invalidator) failed(err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.cause = err
 }
 
-// ServedNames is ServedEntry for a listing, whose names are relative to prefix. Folders are
-// skipped: they are not keys, and a host learns what is in one by listing it.
-func (s *Store) ServedNames(ctx context.Context, prefix string, names []string) {
-	for _, v := range s.invalidators() {
-		for _, name := range names {
-			if !strings.HasSuffix(name, separator) {
-				v.served(ctx, s, prefix+name, func(scanned uint64) bool { return scanned != 0 })
-			}
+// suspend begins an outage immediately, because the follower has missed changes.
+func (v *invalidator) suspend(err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.confirmed, v.delivered, v.cause = time.Time{}, time.Time{}, err
+	v.suspensions++
+	if v.following != nil {
+		v.beginOutage()
+	}
+	v.flushSoon()
+}
+
+// startOver names every key that may have changed while the follower had no cursor: those that the host
+// holds, and those that exist, since the host learns of some new keys only when they are named.
+func (v *invalidator) startOver(ctx context.Context) error {
+	v.mu.Lock()
+	v.named.recordAll(v.s.clock.Add(1))
+	for _, key := range v.cached.all() {
+		v.queueChanged(key)
+	}
+	used := v.used
+	v.mu.Unlock()
+	v.flushSoon()
+	if !used || v.ignored() {
+		return nil
+	}
+	v.s.log.Warn("standby_reads: changes were missed; invalidating all keys")
+	for q := (backend.ListQuery{Limit: backend.PageSize}); ; {
+		r, err := v.s.Snapshot(ctx, q)
+		if err != nil {
+			return err
 		}
+		v.name(ctx, slices.DeleteFunc(r.Names(), v.host.OnlyCached))
+		if !r.More || len(r.Items) == 0 {
+			return nil
+		}
+		q.After = r.Items[len(r.Items)-1].Name
 	}
 }
 
-// servedItems is ServedEntry for the items of a listing.
-func (s *Store) servedItems(ctx context.Context, items []backend.ListItem) {
-	for _, it := range items {
-		if it.Entry != nil {
-			s.ServedEntry(ctx, it.Name, it.Entry)
-		} else if !it.Folded {
-			s.ServedNames(ctx, "", []string{it.Name})
-		}
+// served records that the host is about to get a version of a key, from a read that began at the store's
+// clock value since.
+func (v *invalidator) served(ctx context.Context, key string, version, since uint64) {
+	if v.ignored() {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.awaitRoom(ctx)
+	v.used = true
+	switch {
+	case v.named.last(key) > since:
+		v.queueChanged(key)
+		v.flushSoon()
+		return
+	case v.outdated != nil && v.outdated(key, version):
+		v.queueChanged(key) // Not urgent: a reload may differ from the last scan too.
+		return
+	case v.standby && version == listed:
+		return
+	}
+	reloads := v.host.Reloads(key)
+	if reloads {
+		delete(v.reminders, key)
+	} else if v.following == nil {
+		v.queue(key, false) // Not urgent: a host may answer by reading the key again.
+	}
+	v.cached.add(key, reloads && version != missing)
+	for v.cached.size > maxCachedBytes {
+		v.queue(v.cached.evict(), true)
 	}
 }

@@ -299,6 +299,7 @@ func (s *Store) Register(l *Lock) error {
 	if fence == (backend.Fence{}) {
 		return backend.Errorf(backend.Invalid, l.key, "the lock was never held, or the storage does not support fences; acquire the lock first")
 	}
+	s.writes.setActive(l)
 	s.setFence(fence, true)
 	return nil
 }

@@ -54,6 +54,13 @@ type Store struct {
 	running sync.WaitGroup
 	// followers has an entry for each call of Follow. It is replaced under mu, never modified.
 	followers atomic.Pointer[[]*invalidator]
+	// clock advances whenever a follower names keys; see Reads.
+	clock atomic.Uint64
+	// writes knows the writes in progress; see InterceptWrites.
+	writes writeTracker
+	// standbyReads is the result of StandbyReads.
+	standbyReads     bool
+	standbyReadsOnce sync.Once
 
 	mu sync.Mutex
 	// current is nil while the plugin is restarting. changed is closed when current changes.
@@ -295,9 +302,6 @@ func (s *Store) Capabilities() backend.Capability { return s.capabilities }
 
 // HAEnabled returns the value of the stanza key ha_enabled.
 func (s *Store) HAEnabled() bool { return s.stanza.haEnabled }
-
-// StandbyReads returns the value of the stanza key standby_reads.
-func (s *Store) StandbyReads() bool { return s.stanza.standbyReads }
 
 // Close closes the backend and ends the plugin's process. It is not an error to close twice, or to close
 // after the plugin has died.

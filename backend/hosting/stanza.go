@@ -28,6 +28,9 @@ const (
 	ModeEmbedded Mode = "embedded"
 )
 
+// standbyReadsAuto is the value of standby_reads that leaves the choice to Store.StandbyReads.
+const standbyReadsAuto = "auto"
+
 // A Key is a key of the stanza that is not a setting of the node.
 type Key struct {
 	Name string
@@ -65,18 +68,29 @@ var keys = []Key{
 	{"ha_enabled", "true", "whether the host may use the storage for high availability: true or false", boolean(func(s *stanza) *bool { return &s.haEnabled })},
 	{"session_ttl", "10s", "how long a lock outlives a host whose machine fails, 10s to 24h; if only the host's process dies, the plugin releases the lock immediately", duration(backend.MinTTL, backend.MaxTTL, func(s *stanza) *time.Duration { return &s.sessionTTL })},
 	{"lock_delay", "0s", "how long the lock stays unavailable after that, 0s to 1m; the default is 15s if the storage lacks fences, which reject late writes from a former holder", duration(0, backend.MaxLockDelay, func(s *stanza) *time.Duration { return &s.lockDelay })},
-	{"standby_reads", "false", "whether standbys are notified of every changed key, so that they can serve reads (OpenBao): true or false; each standby scans the whole storage after a change, at most once per second", boolean(func(s *stanza) *bool { return &s.standbyReads })},
+	{"standby_reads", standbyReadsAuto, "whether standbys are notified of every changed key, so that they can serve reads (OpenBao): true, false, or auto for true if the ring has a change feed; with true and no change feed, each server scans the whole storage after a change, at most once per second", func(s *stanza, v string) error {
+		if s.standbyReads = nil; v == standbyReadsAuto {
+			return nil
+		}
+		on, err := strconv.ParseBool(v)
+		if err != nil {
+			return errors.New("expected true or false, or auto")
+		}
+		s.standbyReads = &on
+		return nil
+	}},
 }
 
 // stanza is a parsed storage stanza.
 type stanza struct {
-	mode         Mode
-	plugin       plugin.Config
-	timeout      time.Duration
-	haEnabled    bool
-	sessionTTL   time.Duration
-	lockDelay    time.Duration
-	standbyReads bool
+	mode       Mode
+	plugin     plugin.Config
+	timeout    time.Duration
+	haEnabled  bool
+	sessionTTL time.Duration
+	lockDelay  time.Duration
+	// standbyReads is nil for auto.
+	standbyReads *bool
 	// given holds the keys that the host set explicitly.
 	given map[string]bool
 }

@@ -15,30 +15,38 @@ const separator = "/"
 
 // Get returns the entry for key, or nil if the key does not exist or is too long to exist.
 func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
-	e, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
-		return b.Get(ctx, key, backend.GetOptions{})
-	})
+	reads := s.BeginReads()
+	e, err := s.get(ctx, key)
 	if err == nil {
-		s.ServedEntry(ctx, key, e)
+		reads.ServedEntry(ctx, key, e)
 	}
 	return e, s.IgnoreLongKey(key, err)
+}
+
+// get is Get for an entry that the host does not see.
+func (s *Store) get(ctx context.Context, key string) (*backend.Entry, error) {
+	return withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
+		return b.Get(ctx, key, backend.GetOptions{})
+	})
 }
 
 // Put stores value at key. Unless unfenced is set, it fails with backend.Fenced if someone else has since
 // acquired the lock that this host held or registered.
 func (s *Store) Put(ctx context.Context, key string, value []byte, unfenced bool) error {
-	fence := s.writeFence(unfenced)
+	defer s.writes.begin(ctx, key)()
+	fence, reads := s.writeFence(unfenced), s.BeginReads()
 	index, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (uint64, error) {
 		return b.Put(ctx, key, value, backend.PutOptions{Fence: fence})
 	})
 	if err == nil {
-		s.servedVersion(ctx, key, index) // Hosts cache what they write.
+		reads.served(ctx, key, index) // Hosts cache what they write.
 	}
 	return s.hostError(key, err)
 }
 
 // Delete removes key. A missing key is not an error. Fencing works as in Put.
 func (s *Store) Delete(ctx context.Context, key string, unfenced bool) error {
+	defer s.writes.begin(ctx, key)()
 	fence := s.writeFence(unfenced)
 	_, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (struct{}, error) {
 		return struct{}{}, b.Delete(ctx, key, backend.DeleteOptions{Fence: fence})
@@ -50,12 +58,13 @@ func (s *Store) Delete(ctx context.Context, key string, unfenced bool) error {
 // a slash. If after is not empty, only strictly greater names are returned. A positive limit caps their
 // number.
 func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]string, error) {
+	reads := s.BeginReads()
 	r, err := s.Snapshot(ctx, Query(prefix, after, limit))
 	if err != nil {
 		return nil, s.IgnoreLongKey(prefix, err)
 	}
 	names := Names(r, prefix)
-	s.ServedNames(ctx, prefix, names)
+	reads.ServedNames(ctx, prefix, names)
 	return names, nil
 }
 

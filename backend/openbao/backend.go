@@ -32,14 +32,17 @@ func Factory(config map[string]string, logger hclog.Logger) (physical.Backend, e
 //   - physical.HABackend and physical.RedirectDetect if it has locks
 //   - physical.FencingHABackend if it also has fences
 //   - physical.TransactionalBackend if it has transactions
-//   - physical.CacheInvalidationBackend if it has locks and watches and the stanza sets standby_reads
+//   - physical.CacheInvalidationBackend if it has locks, and watches or a change feed, and
+//     hosting.Store.StandbyReads is true
 //
 // The result is always an io.Closer.
 func New(s *hosting.Store) physical.Backend {
 	can := s.Capabilities()
 	locks, transacts := can.Has(backend.CanLock), can.Has(backend.CanTransact)
-	fences, follows := can.Has(backend.CanLock|backend.CanFence), can.Has(backend.CanWatch) && s.StandbyReads()
-	switch b, h, f, t, i := (storage{s}), (ha{s}), (fencing{s}), (transactions{s}), (invalidation{s}); {
+	fences := can.Has(backend.CanLock | backend.CanFence)
+	follows := s.StandbyReads() && (can.Has(backend.CanWatch) || can.Has(backend.CanReportChanges))
+	reads := &standbyReads{s: s}
+	switch b, h, f, t, i := (storage{s, reads}), (ha{s}), (fencing{s}), (transactions{s}), (invalidation{reads}); {
 	case fences && transacts && follows:
 		return struct {
 			storage
@@ -103,14 +106,17 @@ func New(s *hosting.Store) physical.Backend {
 }
 
 // storage implements the methods that every backend supports.
-type storage struct{ s *hosting.Store }
+type storage struct {
+	s     *hosting.Store
+	reads *standbyReads
+}
 
 func (b storage) Put(ctx context.Context, e *physical.Entry) error {
 	return b.s.Put(ctx, e.Key, e.Value, physical.IsUnfencedWrite(ctx))
 }
 
 func (b storage) Get(ctx context.Context, key string) (*physical.Entry, error) {
-	e, err := b.s.Get(ctx, key)
+	e, err := b.reads.get(ctx, key)
 	return physicalEntry(e), err
 }
 

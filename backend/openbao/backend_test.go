@@ -140,12 +140,16 @@ func TestInvalidation(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	shared := newMemory()
-	active, standby := storageOver(t, shared, nil), storageOver(t, shared, map[string]string{"standby_reads": "true"})
+	active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
 	for _, key := range []string{"a", "b", "c"} {
 		require.NoError(t, active.Put(ctx, &physical.Entry{Key: key}))
 	}
 	changed := make(chan []string, 8)
-	standby.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) { changed <- keys })
+	standby.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
+		if len(keys) > 0 {
+			changed <- keys
+		}
+	})
 	require.NoError(t, active.Put(ctx, &physical.Entry{Key: "a"}))
 	require.NoError(t, active.Delete(ctx, "b"))
 	require.NoError(t, active.Put(ctx, &physical.Entry{Key: "d"}))

@@ -2,6 +2,8 @@ package openbao
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -9,14 +11,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	metrics "github.com/hashicorp/go-metrics/compat"
+	"github.com/openbao/openbao/sdk/v2/logical"
 	"github.com/openbao/openbao/sdk/v2/physical"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
-
-var standbyStanza = map[string]string{"standby_reads": "true"}
 
 // elapse advances synctest's fake clock by d.
 func elapse(d time.Duration) {
@@ -30,7 +31,7 @@ func TestRevokedTokenLeavesTheCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const token = "sys/token/id/h1"
 		ctx, shared := t.Context(), newMemory()
-		active, standby := storageOver(t, shared, nil), storageOver(t, shared, standbyStanza)
+		active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
 		cache := physical.NewCache(standby, 0, hclog.NewNullLogger(), &metrics.BlackholeSink{})
 		cache.SetEnabled(true)
 		standby.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
@@ -75,7 +76,7 @@ func hooked(b physical.Backend) (invalidated func() []string) {
 func TestOldSnapshotIsInvalidated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, shared := t.Context(), newMemory()
-		active, standby := storageOver(t, shared, nil), storageOver(t, shared, standbyStanza)
+		active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
 		require.NoError(t, active.Put(ctx, &physical.Entry{Key: "a/k"}))
 		invalidated := hooked(standby)
 		tx, err := standby.(physical.TransactionalBackend).BeginReadOnlyTx(ctx)
@@ -95,34 +96,52 @@ func TestOldSnapshotIsInvalidated(t *testing.T) {
 	})
 }
 
-// partitioned is a backend whose listings fail once cut is closed.
+// partitioned is a backend whose change feed fails once cut is closed.
 type partitioned struct {
 	*memory.Store
 	cut chan struct{}
 }
 
-func (p partitioned) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+func (p partitioned) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 	select {
 	case <-p.cut:
 		return nil, backend.Errorf(backend.NoQuorum, q.Prefix, "too few members")
 	default:
-		return p.Store.List(ctx, q)
+		return p.Store.Changes(ctx, q)
 	}
 }
 
-// Without a quorum a standby drops the keys that authorize requests, but none that OpenBao would have to
-// reload at once.
+// Without a quorum a standby drops the keys that authorize requests, and drops them first. It drops none that
+// OpenBao would have to reload at once.
 func TestOutageKeepsTheCoreRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dropped := []string{"auth/u/role/r", "logical/u/secret", "namespaces/n/sys/token/id/h", "sys/policy/p", "sys/token/id/h"}
-		kept := []string{"core/audit", "core/mounts/u", "core/namespaces/n", "namespaces/n/core/auth/u", "sys/quotas/config"}
-		p := partitioned{newMemory(), make(chan struct{})}
-		standby := storageOver(t, p, standbyStanza)
-		for _, key := range append(kept, dropped...) {
-			require.NoError(t, standby.Put(t.Context(), &physical.Entry{Key: key}))
+		dropped := []string{"namespaces/n/sys/token/id/h", "sys/policy/p", "sys/token/id/h", "auth/u/role/r", "logical/u/secret"}
+		kept := []string{
+			"core/audit", "core/keyring", "core/mounts/u", "core/namespaces/n", "logical/u/packer/buckets/7",
+			"namespaces/n/core/auth/u", "sys/login-mfa/method/m", "sys/quotas/config",
 		}
+		p := partitioned{newMemory(), make(chan struct{})}
+		standby := storageOver(t, p, nil)
 		invalidated := hooked(standby)
+		for _, key := range append(kept, dropped...) {
+			_, err := standby.Get(requestContext(t), key)
+			require.NoError(t, err)
+		}
 		close(p.cut)
 		require.Equal(t, dropped, invalidated())
+
+		_, err := standby.Get(requestContext(t), "sys/token/id/h")
+		status := http.StatusInternalServerError
+		logical.AdjustErrorStatusCode(&status, fmt.Errorf("error performing token check: %w", err))
+		require.Equal(t, http.StatusServiceUnavailable, status)
+		_, err = standby.Get(requestContext(t), "core/seal-config")
+		require.NoError(t, err, "a server can be unsealed and asked for its status")
+		_, err = standby.Get(t.Context(), "logical/u/packer/buckets/7")
+		require.NoError(t, err, "OpenBao's own reads are not refused")
 	})
+}
+
+// requestContext returns a context like that of a client's request.
+func requestContext(t *testing.T) context.Context {
+	return context.WithValue(t.Context(), logical.CtxKeyInFlightRequestID{}, "id")
 }

@@ -1,0 +1,117 @@
+package hosting
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// A version of a key is its modify index, or one of these.
+const (
+	missing uint64 = 0
+	// listed is the version of a key of which the host gets only the name.
+	listed uint64 = math.MaxUint64
+)
+
+func versionOf(e *backend.Entry) uint64 {
+	if e == nil {
+		return missing
+	}
+	return e.ModifyIndex
+}
+
+// matches reports whether a version that the host got agrees with the current one.
+func matches(got, current uint64) bool {
+	return got == current || got == listed && current != missing
+}
+
+// invalidators returns the invalidator of each call to Follow.
+func (s *Store) invalidators() []*invalidator {
+	if all := s.followers.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// followed reports whether any host needs to know what it has read.
+func (s *Store) followed() bool {
+	return slices.ContainsFunc(s.invalidators(), func(v *invalidator) bool { return !v.ignored() })
+}
+
+// Reads tells Follow what the host gets from reads that began after a call to BeginReads. Follow names a key
+// again if it has named it since then, because the host may be getting the older version.
+//
+// The methods of Store and Tx do that themselves, except for Snapshot. An adapter uses Reads when it answers
+// from a Snapshot or from an entry that it read earlier.
+type Reads struct {
+	s     *Store
+	since uint64
+}
+
+// BeginReads marks the start of one or more reads.
+func (s *Store) BeginReads() Reads { return Reads{s, s.clock.Load()} }
+
+func (r Reads) served(ctx context.Context, key string, version uint64) {
+	for _, v := range r.s.invalidators() {
+		v.served(ctx, key, version, r.since)
+	}
+}
+
+// ServedEntry records that the host gets e for key; e is nil if the key is missing.
+func (r Reads) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
+	r.served(ctx, key, versionOf(e))
+}
+
+// ServedNames is ServedEntry for a listing, whose names are relative to prefix. Folders are skipped: they
+// are not keys, and a host learns what is in one by listing it.
+func (r Reads) ServedNames(ctx context.Context, prefix string, names []string) {
+	r.s.eachKey(prefix, names, func(key string) { r.served(ctx, key, listed) })
+}
+
+// servedItems is ServedEntry for the items of a listing.
+func (s *Store) servedItems(ctx context.Context, items []backend.ListItem) {
+	for _, it := range items {
+		if it.Entry != nil {
+			s.ServedEntry(ctx, it.Name, it.Entry)
+		} else if !it.Folded {
+			s.ServedNames(ctx, "", []string{it.Name})
+		}
+	}
+}
+
+// eachKey calls f with the keys among the names of a listing, unless nothing follows the store.
+func (s *Store) eachKey(prefix string, names []string, f func(key string)) {
+	if !s.followed() {
+		return
+	}
+	for _, name := range names {
+		if !strings.HasSuffix(name, separator) {
+			f(prefix + name)
+		}
+	}
+}
+
+// ServedEntry is Reads.ServedEntry for a read that began at an unknown time. While Follow is running, it
+// reads the key again to compare the versions, so prefer BeginReads.
+func (s *Store) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
+	s.servedAtUnknownTime(ctx, key, versionOf(e))
+}
+
+// ServedNames is Reads.ServedNames for a listing that began at an unknown time; see Store.ServedEntry.
+func (s *Store) ServedNames(ctx context.Context, prefix string, names []string) {
+	s.eachKey(prefix, names, func(key string) { s.servedAtUnknownTime(ctx, key, listed) })
+}
+
+func (s *Store) servedAtUnknownTime(ctx context.Context, key string, version uint64) {
+	if !s.followed() {
+		return
+	}
+	reads := s.BeginReads()
+	if e, err := s.get(ctx, key); err != nil || !matches(version, versionOf(e)) {
+		reads.since = 0
+	}
+	reads.served(ctx, key, version)
+}

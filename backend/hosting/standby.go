@@ -1,0 +1,110 @@
+package hosting
+
+import (
+	"context"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// feedProbeTimeout is how long StandbyReads waits to learn whether the ring has a change feed.
+const feedProbeTimeout = time.Second
+
+// StandbyReads reports whether the host should let its standbys serve reads. That is the value of the stanza
+// key standby_reads, if it is set. Otherwise it is true unless high availability is disabled, or the storage
+// is known to have no change feed. A ring that does not answer within a second, such as one that has not
+// formed yet, is assumed to have one.
+//
+// Hosts cannot change their choice while they run, so the first call decides and logs the result.
+func (s *Store) StandbyReads() bool {
+	s.standbyReadsOnce.Do(func() { s.standbyReads = s.chooseStandbyReads() })
+	return s.standbyReads
+}
+
+func (s *Store) chooseStandbyReads() bool {
+	if s.stanza.standbyReads != nil {
+		return *s.stanza.standbyReads
+	}
+	if !s.HAEnabled() || !s.capabilities.Has(backend.CanLock) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(s.closeCtx, feedProbeTimeout)
+	defer cancel()
+	if _, err := s.changes(ctx, backend.ChangesQuery{Prefix: probePrefix}); backend.CodeOf(err) == backend.Unsupported {
+		s.log.Warn("standby reads are off, because the storage has no change feed yet; restart this server after the upgrade to turn them on", "reason", err)
+		return false
+	}
+	s.log.Info("standby reads are on; set standby_reads = false to forward all requests to the active server")
+	return true
+}
+
+// StandbyOptions describes a host to FollowAsStandby.
+type StandbyOptions struct {
+	// Changed and Unverified are the arguments of FollowOutages. Both are required.
+	Changed, Unverified func(keys ...string)
+	// Reloads reports whether the host keeps a key in memory permanently, and reads it whenever it is named.
+	// After a change, such a key is named every second, up to 16 times, until the host has read it. It is not
+	// named because of an outage, or to save memory. Nil means false.
+	Reloads func(key string) bool
+	// OnlyCached reports whether a change of a key matters only if the host has read that key. Such a key is
+	// not named merely because it exists after changes were missed. Nil means false.
+	OnlyCached func(key string) bool
+}
+
+// A Standby follows the changes for a server that answers requests while another one is active.
+type Standby struct{ v *invalidator }
+
+// FollowAsStandby is FollowOutages for a host that caches no listings, and that ignores invalidations while
+// the lock that it has registered is held. The host must clear its caches when it stops being active.
+//
+// Unless the stanza sets standby_reads to true, FollowAsStandby never scans the storage, but treats the lack
+// of a change feed as an outage. It then also returns within five seconds, and names all keys later if it has
+// missed changes.
+func (s *Store) FollowAsStandby(opts StandbyOptions) *Standby {
+	v, ctx := newInvalidator(s, opts, true), s.closeCtx
+	asked := s.stanza.standbyReads != nil && *s.stanza.standbyReads
+	s.startFollower(v, asked)
+	if !asked {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxLag)
+		defer cancel()
+	}
+	v.awaitStart(ctx)
+	return &Standby{v}
+}
+
+// Get is Store.Get on behalf of a client's request. Unless this server is active, it fails with NotReady
+// during an outage, because the rest of what the host knows may be out of date. A read that is under way when
+// an outage begins fails too, so that it holds no lock that the host needs to drop keys from its cache.
+func (b *Standby) Get(ctx context.Context, key string) (*backend.Entry, error) {
+	v := b.v
+	if v.ignored() {
+		return v.s.Get(ctx, key)
+	}
+	v.mu.Lock()
+	following, delivered := v.following, v.delivered
+	v.mu.Unlock()
+	if following == nil || lag(delivered) >= maxLag { // After a pause of the process, run may not have noticed yet.
+		return nil, b.refusal()
+	}
+	bounded, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(following, cancel)()
+	e, err := v.s.Get(bounded, key)
+	if err != nil && following.Err() != nil {
+		return nil, b.refusal()
+	}
+	return e, err
+}
+
+// refusal returns the error of Get. Clients see it before they are authenticated, so it has no details.
+func (b *Standby) refusal() error {
+	return backend.Errorf(backend.NotReady, "", "this standby cannot tell whether its data is current; send the request to another server, and see this server's log")
+}
+
+// isActive reports whether the lock that the host has registered is held.
+func (s *Store) isActive() bool {
+	s.writes.mu.Lock()
+	defer s.writes.mu.Unlock()
+	return s.writes.active != nil && s.writes.active.believedHeld()
+}

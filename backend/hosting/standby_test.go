@@ -1,0 +1,167 @@
+package hosting
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+func TestStandbyReadsDefault(t *testing.T) {
+	for name, test := range map[string]struct {
+		stanza map[string]string
+		fault  feedFault
+		want   bool
+		log    string
+	}{
+		"feed":            {nil, feedWorks, true, "standby reads are on"},
+		"auto":            {map[string]string{"standby_reads": "auto"}, feedWorks, true, "standby reads are on"},
+		"no ring yet":     {nil, feedFails, true, "standby reads are on"},
+		"no feed":         {nil, feedMissing, false, "restart this server after the upgrade"},
+		"no HA":           {map[string]string{"ha_enabled": "false"}, feedWorks, false, ""},
+		"false":           {map[string]string{"standby_reads": "false"}, feedWorks, false, ""},
+		"true, no feed":   {map[string]string{"standby_reads": "true"}, feedMissing, true, ""},
+		"true, with feed": {map[string]string{"standby_reads": "true"}, feedWorks, true, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			following(t, test.stanza, func(t *testing.T, f *faulty, s *Store, r *record) {
+				f.set(test.fault)
+				require.Equal(t, test.want, s.StandbyReads())
+				f.set(feedWorks)
+				require.Equal(t, test.want, s.StandbyReads(), "the first call decides")
+				_, log := r.take()
+				require.Contains(t, log, test.log)
+				require.Equal(t, test.log == "", f.changes.Load() == 0)
+			})
+		})
+	}
+}
+
+// standby follows as a host that reloads the keys under table/.
+func standby(s *Store, r *record) *Standby {
+	return s.FollowAsStandby(StandbyOptions{
+		Changed: r.changed, Unverified: r.changed,
+		Reloads:    func(key string) bool { return strings.HasPrefix(key, "table/") },
+		OnlyCached: func(key string) bool { return strings.HasPrefix(key, "token/") },
+	})
+}
+
+// A standby that finds no feed after all does not scan unless it was asked to. It refuses requests, and
+// starts to serve them when the feed appears.
+func TestStandbyWithoutFeed(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		f.set(feedMissing)
+		began := time.Now()
+		b := standby(s, r)
+		require.Equal(t, maxLag, time.Since(began))
+		read(t, s, "table/a")
+		write(t, f, "table/b", "token/t")
+		elapse(time.Minute)
+		_, err := b.Get(t.Context(), "k")
+		require.ErrorIs(t, err, backend.ErrNotReady)
+		require.Zero(t, f.lists.Load())
+		_, log := r.take()
+		require.Contains(t, log, "finish the upgrade of the ring")
+
+		f.set(feedWorks)
+		elapse(maxRetryPause)
+		require.Equal(t, []string{"table/a", "table/b"}, r.keys())
+		_, err = b.Get(t.Context(), "k")
+		require.NoError(t, err)
+	})
+}
+
+func TestStandbyRefusesInAnOutage(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		write(t, f, "table/a")
+		b := standby(s, r)
+		read(t, s, "table/a", "token/t")
+		f.set(feedHangs)
+		f.getDelay.Store(int64(time.Hour))
+		began := time.Now()
+		for range 2 { // The first read is under way when the outage begins.
+			_, err := b.Get(t.Context(), "k")
+			require.ErrorIs(t, err, backend.ErrNotReady)
+			require.Equal(t, maxLag, time.Since(began))
+		}
+		elapse(time.Minute)
+		require.Equal(t, []string{"token/t"}, r.keys())
+
+		f.set(feedWorks)
+		f.getDelay.Store(0)
+		elapse(time.Second)
+		_, err := b.Get(t.Context(), "k")
+		require.NoError(t, err)
+	})
+}
+
+// A request is refused as soon as the time is up, even if the goroutine that names keys has not run, as
+// after a pause of the process.
+func TestStandbyRefusesBeforeItHasInvalidated(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
+		resume := make(chan struct{})
+		defer close(resume)
+		stuck := func(...string) { <-resume }
+		b := s.FollowAsStandby(StandbyOptions{Changed: stuck, Unverified: stuck})
+		write(t, f, "k")
+		elapse(maxLag)
+		_, err := b.Get(t.Context(), "k")
+		require.ErrorIs(t, err, backend.ErrNotReady)
+	})
+}
+
+// The active server is the only writer, so it needs no feed, and no record of its reads.
+func TestActiveServerDoesNotRefuse(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		b, lock := standby(s, r), s.NewLock("lock", "v")
+		_, err := lock.Lock(nil)
+		require.NoError(t, err)
+		require.NoError(t, s.Register(lock))
+		f.set(feedFails)
+		elapse(2 * maxLag)
+		_, err = b.Get(t.Context(), "k")
+		require.NoError(t, err)
+		require.Empty(t, b.v.cached.byKey)
+
+		require.NoError(t, lock.Unlock())
+		_, err = b.Get(t.Context(), "k")
+		require.ErrorIs(t, err, backend.ErrNotReady)
+	})
+}
+
+// OpenBao skips a namespace whose parent it has not loaded yet, and keeps an identity that it fails to read.
+func TestStandbyIsRemindedToReload(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		standby(s, r)
+		write(t, f, "table/child", "table/ignored", "table/parent")
+		elapse(batchPause)
+		require.Equal(t, []string{"table/child", "table/ignored", "table/parent"}, r.keys())
+		read(t, s, "table/parent")
+		elapse(2 * flushInterval)
+		require.Equal(t, []string{"table/child", "table/ignored"}, r.keys())
+		read(t, s, "table/child")
+		elapse(maxReminders * flushInterval)
+		require.Equal(t, []string{"table/ignored"}, r.keys())
+		elapse(time.Minute)
+		require.Empty(t, r.keys())
+	})
+}
+
+// OpenBao can leave keys in its queue until the next call of its hook.
+func TestStandbyIsNudged(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
+		calls := make(chan int, 100)
+		hook := func(keys ...string) { calls <- len(keys) }
+		s.FollowAsStandby(StandbyOptions{Changed: hook, Unverified: hook})
+		elapse(changesWait / 2)
+		write(t, f, "k")
+		elapse(firstNudge)
+		require.Len(t, calls, 2)
+		require.Equal(t, []int{1, 0}, []int{<-calls, <-calls})
+		elapse(time.Minute)
+		require.InDelta(t, 65, len(calls), 3)
+	})
+}
