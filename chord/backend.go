@@ -14,6 +14,7 @@ var (
 	_ backend.Backend              = (*Node)(nil)
 	_ backend.BoundedLister        = (*Node)(nil)
 	_ backend.BoundedTransactional = (*Node)(nil)
+	_ backend.ChangeFeed           = (*Node)(nil)
 	_ backend.Compactor            = (*Node)(nil)
 	_ backend.Describer            = (*Node)(nil)
 	_ backend.FenceAdmin           = (*Node)(nil)
@@ -32,7 +33,7 @@ func (n *Node) Limits() backend.Limits { return n.core.Limits }
 
 // Capabilities implements backend.Describer.
 func (n *Node) Capabilities() backend.Capability {
-	return backend.AllCapabilities
+	return backend.KnownCapabilities
 }
 
 // Get implements backend.Backend.
@@ -91,6 +92,12 @@ func (n *Node) Items(ctx context.Context, prefix string) iter.Seq2[*backend.Entr
 // Watch implements backend.Watcher.
 func (n *Node) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	return n.watch.Watch(ctx, q)
+}
+
+// Changes implements backend.ChangeFeed. It fails with Unsupported below ring level 3, and in a ring of more
+// than 128 members.
+func (n *Node) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	return n.feed.Changes(ctx, q)
 }
 
 // Txn implements backend.Transactional.

@@ -10,7 +10,7 @@ import (
 
 // conformanceOptions requires every capability and allows a TTL to expire late. An owner waits an extra
 // 1/64 of the TTL and then until its next check, and a busy machine adds to both delays.
-var conformanceOptions = backendtest.Options{Must: backend.AllCapabilities, Patience: 15 * time.Second}
+var conformanceOptions = backendtest.Options{Must: backend.KnownCapabilities, Patience: 15 * time.Second}
 
 func TestRingConformance(t *testing.T) {
 	t.Run("one member", func(t *testing.T) {

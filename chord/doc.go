@@ -19,6 +19,7 @@
 //	fencing     fencing tokens
 //	repair      anti-entropy, copying of cells, and verify
 //	kv          a host's operations on keys, transactions and sessions; expiry
+//	feed        the change feed
 //	watch       blocking reads
 //	gc          tombstone collection, transaction recovery and compaction
 //	membership  ring changes: join, leave, remove and rebalancing

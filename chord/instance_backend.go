@@ -10,6 +10,7 @@ import (
 var (
 	_ backend.Admin         = (*Instance)(nil)
 	_ backend.Backend       = (*Instance)(nil)
+	_ backend.ChangeFeed    = (*Instance)(nil)
 	_ backend.Compactor     = (*Instance)(nil)
 	_ backend.Describer     = (*Instance)(nil)
 	_ backend.FenceAdmin    = (*Instance)(nil)
@@ -89,6 +90,11 @@ func (i *Instance) Fence(ctx context.Context, f backend.Fence) error {
 // Watch implements backend.Watcher. If the node is replaced, a waiting call continues on the new one.
 func (i *Instance) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	return withBoundNode(ctx, i, func(ctx context.Context, n *Node) (uint64, error) { return n.Watch(ctx, q) })
+}
+
+// Changes implements backend.ChangeFeed. If the node is replaced, a waiting call continues on the new one.
+func (i *Instance) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	return withNode(ctx, i, func(n *Node) (*backend.ChangesResult, error) { return n.Changes(ctx, q) })
 }
 
 // Keys yields every key under prefix; see backend.Keys.

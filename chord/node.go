@@ -7,6 +7,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/gc"
 	"github.com/chord-plugin/chord-plugin/chord/internal/health"
@@ -34,6 +35,7 @@ type Node struct {
 	fencing    *fencing.Fencer
 	repair     *repair.Repairer
 	kv         *kv.Service
+	feed       *feed.Feed
 	watch      *watch.Watcher
 	gc         *gc.Collector
 	membership *membership.Reconfigurer
@@ -93,6 +95,7 @@ func (n *Node) wire(self *bootstrap.Identity) {
 	n.fencing = fencing.New(c, n.replica, n.list)
 	n.repair = repair.New(c, n.replica, n.fencing, cfg.RepairRate)
 	n.kv = kv.New(c, n.replica, n.list, n.fencing, kv.Options{ExpiryClock: cfg.expiryClock, MaxSessions: cfg.maxSessions})
+	n.feed = feed.New(c, n.replica)
 	n.watch = watch.New(c, n.replica, n.list)
 	n.gc = gc.New(c, n.replica, n.repair, gc.Options{TombstoneAge: cfg.tombstoneAge, Rate: cfg.RepairRate})
 	n.membership = membership.New(c, n.replica, n.fencing, n.repair, n.watch, membership.Options{
@@ -135,6 +138,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 	n.fencing.RegisterHandlers()
 	n.repair.RegisterHandlers()
 	n.kv.RegisterHandlers()
+	n.feed.RegisterHandlers()
 	n.watch.RegisterHandlers()
 	n.gc.RegisterHandlers()
 	n.membership.RegisterHandlers()
@@ -177,6 +181,7 @@ func (n *Node) start() error {
 	n.gc.Start()
 	n.kv.Start()
 	n.repair.Start()
+	n.feed.Start()
 	n.watch.Start()
 	n.fencing.Start()
 	n.health.Start()

@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/gc"
 	"github.com/chord-plugin/chord-plugin/chord/internal/health"
@@ -25,6 +26,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/antientropy"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
+	feedprotocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/wiretest"
 	"github.com/chord-plugin/chord-plugin/mesh"
@@ -112,6 +114,9 @@ var goldenCalls = []goldenCall{
 	pinCall[snapshot.ResumeRequest, snapshot.ResumeReply](core.CallResume, "go-on"),
 	pinStatus(),
 	pinCall[snapshot.ViewRequest, cut.PageReply](core.CallView, "view"),
+	pinCall[feedprotocol.LogRequest, feedprotocol.LogReply](core.CallLog, "log"),
+	pinCall[feedprotocol.CellsRequest, feedprotocol.CellsReply](core.CallLogCells, "log-cells"),
+	pinCall[feed.TailRequest, feed.TailReply](core.CallLogTail, "log-tail"),
 }
 
 func TestWireCalls(t *testing.T) {

@@ -42,6 +42,10 @@ const (
 	_ // reserved: a member may know it as another form of CallView
 	CallStatus
 	CallView
+	// The calls of the change feed are sent only at level 3.
+	CallLog
+	CallLogCells
+	CallLogTail
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have

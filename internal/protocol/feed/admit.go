@@ -14,9 +14,8 @@ import (
 // briefPage is the number of cells that a step scans if its caller is waiting for the result.
 const briefPage = 1024
 
-// first gives the call a first cursor, with a position at every responsive member.
-func (c *call) first(placement *ring.Placement) error {
-	s := c.newStep(placement, newCursor(placement.Configuration(), c.scope))
+// runFirst is like run, for a first cursor. It gives every responsive member a position.
+func (s *step) runFirst() error {
 	if err := s.Logs(s.members, func(m ring.Node) *LogRequest { return s.request(m, 0) }, func(m ring.Node, reply *LogReply) Wait {
 		if s.take(m, reply); !s.isCurrent() {
 			return WaitAll
@@ -47,7 +46,6 @@ func (c *call) first(placement *ring.Placement) error {
 	if !s.suffices(func(m ring.Node) bool { return s.next.places[m].state == counted }) {
 		return errTooFew
 	}
-	c.cursor = s.next
 	return nil
 }
 

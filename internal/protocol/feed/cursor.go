@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash/crc32"
-	"maps"
 	"slices"
 	"time"
 
@@ -87,19 +86,6 @@ func (c *Cursor) cloneFor(members []ring.Node) *Cursor {
 	next.places, next.pending = make(map[ring.Node]place, len(members)), slices.Clone(c.pending)
 	for _, m := range members {
 		if p, ok := c.places[m]; ok {
-			next.places[m] = p
-		}
-	}
-	return &next
-}
-
-// skip returns a cursor whose positions have moved from read to quiet; see Ring.Await.
-func (c *Cursor) skip(read, quiet map[ring.Node]Position) *Cursor {
-	next := *c
-	next.places = maps.Clone(c.places)
-	for m, to := range quiet {
-		if p, ok := next.places[m]; ok && p.at == read[m] && to.Number > p.at.Number {
-			p.at = to
 			next.places[m] = p
 		}
 	}

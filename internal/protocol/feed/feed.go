@@ -39,6 +39,8 @@ type Result struct {
 	Keys   []string
 	Cursor *Cursor
 	More   bool
+	// Idle tells a caller that does its own waiting when to call again.
+	Idle *Idle
 }
 
 // Changes returns the keys that have changed since a cursor; see backend.ChangeFeed. It retries while too few
@@ -46,10 +48,14 @@ type Result struct {
 func Changes(r Ring, q Query) (*Result, error) {
 	c := &call{Ring: r, scope: q.Scope, cursor: q.Cursor}
 	if q.Cursor == nil {
-		if err := c.retry(c.first); err != nil {
+		var s *step
+		if err := c.retry(func(placement *ring.Placement) error {
+			s = c.newStep(placement, newCursor(placement.Configuration(), c.scope))
+			return s.runFirst()
+		}); err != nil {
 			return nil, err
 		}
-		return &Result{Cursor: c.cursor}, nil
+		return &Result{Cursor: s.next, Idle: s.idle()}, nil
 	}
 	end := r.Now() + q.Wait
 	for pause := minPause; ; c.steps++ {
@@ -65,15 +71,16 @@ func Changes(r Ring, q Query) (*Result, error) {
 		var err error
 		switch {
 		case len(s.keys) > 0, !c.waiting && (s.complete || s.advanced && r.Now()-end > maxSilence):
-			return &Result{Keys: sortedKeys(s.keys), Cursor: c.cursor, More: !s.complete}, nil
+			return &Result{Keys: sortedKeys(s.keys), Cursor: c.cursor, More: !s.complete, Idle: s.idle()}, nil
 		case s.busy:
 			pause = minPause
 		case !c.waiting:
 			err = r.Sleep(pause)
 			pause = min(2*pause, maxPause)
 		default:
-			if err = c.await(s, end); err == nil && s.complete && r.Now() >= end {
-				return &Result{Cursor: c.cursor}, nil
+			idle := s.idle()
+			if err = c.await(idle, end); err == nil && s.complete && r.Now() >= end {
+				return &Result{Cursor: c.cursor, Idle: idle}, nil
 			}
 		}
 		if err != nil {
@@ -139,6 +146,8 @@ func (c *call) check(conf *ring.Configuration) error {
 	switch {
 	case conf.Level < Level:
 		return backend.Errorf(backend.Unsupported, c.scope.Prefix, "the change feed needs ring level %d, and this ring has level %d; upgrade all members and clients to %s, and the level rises by itself", Level, conf.Level, ring.VersionsFor(Level))
+	case len(conf.Nodes()) > MaxMembers:
+		return backend.Errorf(backend.Unsupported, c.scope.Prefix, "the change feed supports rings of up to %d members, and this ring has %d", MaxMembers, len(conf.Nodes()))
 	case interruption(conf) == "":
 		return nil
 	case c.cursor == nil || c.cursor.epoch > conf.Epoch: // in the second case, this node is behind
@@ -152,17 +161,16 @@ func (c *call) tooOld(reason string) error {
 }
 
 // await waits, at most until end, for a reason to repeat a step that had nothing to report.
-func (c *call) await(s *step, end time.Duration) error {
+func (c *call) await(idle *Idle, end time.Duration) error {
 	d := end - c.Now()
-	if s.unfinished || len(c.cursor.pending) > 0 { // no entry announces a commit, or that a write was abandoned
-		d = min(d, c.settleTime())
+	if idle.Retry > 0 {
+		d = min(d, idle.Retry)
 	}
 	if d <= 0 {
 		return nil
 	}
-	read := s.ends()
-	quiet, err := c.Await(s.conf.Epoch, read, d)
-	c.cursor = c.cursor.skip(read, quiet)
+	quiet, err := c.Await(idle, d)
+	c.cursor = c.cursor.Skip(idle, quiet)
 	return err
 }
 

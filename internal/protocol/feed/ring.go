@@ -30,10 +30,10 @@ type Ring interface {
 	// Cells is like Logs.
 	Cells(members []ring.Node, request *CellsRequest, receive func(member ring.Node, reply *CellsReply) Wait) error
 
-	// Await waits until a member may have an entry in the call's scope after its position in read, or until the
-	// node's configuration is no longer that of epoch, but at most for d. It may return earlier. For any of those
-	// members, it may return a later position up to which the log is known to have no such entry.
-	Await(epoch uint64, read map[ring.Node]Position, d time.Duration) (quiet map[ring.Node]Position, err error)
+	// Await waits until a member may have an entry in the call's scope after its position in idle.Read, or until
+	// the node's configuration is no longer that of idle.Epoch, but at most for d. It may return earlier. For any
+	// member with a position in idle, it may return a later one up to which the log is known to have no such entry.
+	Await(idle *Idle, d time.Duration) (quiet map[ring.Node]Position, err error)
 }
 
 // Wait says how long to wait for the members that have not answered yet. It affects only latency and progress.

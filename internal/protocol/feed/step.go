@@ -368,15 +368,6 @@ func (s *step) finish() {
 	s.countScanned()
 }
 
-// ends returns the positions at which the step found the logs to end.
-func (s *step) ends() map[ring.Node]Position {
-	ends := make(map[ring.Node]Position, len(s.logs))
-	for m, log := range s.logs {
-		ends[m] = log.next
-	}
-	return ends
-}
-
 // A call returns once it has enough answers, so a member that is always a little slower would never be heard, and
 // its log would eventually be trimmed beyond its position. A call therefore waits for all members once the
 // cursor's neglect has reached maxNeglect. Each entry in scope adds 1 to it, as do skimmedPerEntry other entries.

@@ -25,7 +25,7 @@ type component struct{ name, typ string }
 // components lists the parts of chord.Node from the bottom up.
 var components = []component{
 	{"core", "Core"}, {"replica", "Replica"}, {"list", "Lister"}, {"fencing", "Fencer"},
-	{"repair", "Repairer"}, {"kv", "Service"}, {"watch", "Watcher"}, {"gc", "Collector"},
+	{"repair", "Repairer"}, {"kv", "Service"}, {"feed", "Feed"}, {"watch", "Watcher"}, {"gc", "Collector"},
 	{"membership", "Reconfigurer"}, {"bootstrap", "Bootstrapper"}, {"snapshot", "Snapshotter"}, {"health", "Monitor"},
 }
 

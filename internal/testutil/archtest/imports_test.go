@@ -32,7 +32,7 @@ var allowedImports = map[string][]string{
 	"chord": {
 		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/protocol/restart", "internal/protocol/vote",
 		"chord/internal/core", "chord/internal/replica", "chord/internal/list", "chord/internal/fencing", "chord/internal/repair", "chord/internal/kv",
-		"chord/internal/watch", "chord/internal/gc", "chord/internal/membership", "chord/internal/bootstrap", "chord/internal/snapshot", "chord/internal/health",
+		"chord/internal/feed", "chord/internal/watch", "chord/internal/gc", "chord/internal/membership", "chord/internal/bootstrap", "chord/internal/snapshot", "chord/internal/health",
 	},
 	"internal/base/admission":       {"backend"},
 	"internal/protocol/antientropy": {"chord/register", "chord/ring"},

@@ -1,0 +1,103 @@
+package feed
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
+)
+
+const (
+	// maxCalls limits the calls of Changes in progress on one node.
+	maxCalls = 200_000
+	// maxRounds limits the rounds of requests that a node has in flight. One write can wake many more calls than
+	// a member has handlers.
+	maxRounds = 512
+)
+
+// Replica is the part of replica.Replica that this package uses.
+type Replica interface {
+	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
+	Registers(ctx context.Context) replica.Registers
+	RunOnShard(ctx context.Context, key string, start func(shard *register.Shard, now register.Now, token uint64)) (register.Result, error)
+}
+
+// Feed reports changes to local callers, and answers the requests of other nodes.
+type Feed struct {
+	core    *core.Core
+	replica Replica
+	tails   *tails
+
+	calls atomic.Int64
+	// rounds holds a token for each round of requests in flight.
+	rounds chan struct{}
+}
+
+// New returns a feed that nobody waits on yet.
+func New(c *core.Core, replica Replica) *Feed {
+	return &Feed{core: c, replica: replica, tails: newTails(c), rounds: make(chan struct{}, maxRounds)}
+}
+
+// RegisterHandlers registers the feed's RPC handlers with the mesh.
+func (f *Feed) RegisterHandlers() {
+	core.HandleCall(f.core, core.CallLog, f.onLog)
+	core.HandleCall(f.core, core.CallLogCells, f.onCells)
+	core.HandleCall(f.core, core.CallLogTail, f.tails.onTail)
+}
+
+// Start starts the goroutine that serves waiting calls until the node stops.
+func (f *Feed) Start() { f.core.Go(f.tails.run) }
+
+// Changes implements backend.ChangeFeed.
+func (f *Feed) Changes(ctx context.Context, q backend.ChangesQuery) (_ *backend.ChangesResult, err error) {
+	if err := f.core.Limits.CheckChanges(q); err != nil {
+		return nil, err
+	}
+	query := protocol.Query{Scope: protocol.Scope{Prefix: q.Prefix}, Wait: q.Wait}
+	if q.Cursor != "" {
+		if query.Cursor, err = protocol.DecodeCursor(q.Cursor); err != nil {
+			return nil, err
+		}
+	}
+	defer f.countCalls(-1)
+	if f.countCalls(1) > maxCalls {
+		return nil, backend.Errorf(backend.NotReady, q.Prefix, "this node has reached its limit of %d calls that wait for changes; use another node, or follow a common prefix", maxCalls)
+	}
+	res, err := f.newRing(ctx, query.Scope).changes(query)
+	if err != nil {
+		return nil, err
+	}
+	return &backend.ChangesResult{Keys: res.Keys, Cursor: res.Cursor.Encode(), More: res.More}, nil
+}
+
+// countCalls adds to the number of calls in progress, and returns the sum.
+func (f *Feed) countCalls(delta int64) int64 {
+	calls := f.calls.Add(delta)
+	if m := f.core.Metrics; m != nil {
+		m.SetGauge([]string{"feed", "calls"}, float32(calls))
+	}
+	return calls
+}
+
+// changes runs the protocol, and converts its errors to those of backend.ChangeFeed.
+func (r *callRing) changes(q protocol.Query) (*protocol.Result, error) {
+	res, err := protocol.Changes(r, q)
+	if err == nil {
+		return res, nil
+	}
+	c := r.feed.core
+	if stopped := c.CheckOpen(context.Background(), q.Scope.Prefix); stopped != nil {
+		return nil, stopped
+	}
+	switch code := backend.CodeOf(err); {
+	case code == backend.NoQuorum, code == backend.UnknownOutcome: // an identity round changes nothing
+		return nil, r.noQuorumError()
+	case code == backend.TooOld && c.Metrics != nil:
+		c.Metrics.IncrCounter([]string{"feed", "too_old"}, 1)
+	}
+	return nil, core.WithoutKey(core.ToBackendError(err, backend.NotReady))
+}

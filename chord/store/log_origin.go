@@ -1,0 +1,16 @@
+package store
+
+// firstBoot is the boot count of a store that was just created.
+const firstBoot = 1
+
+// LogOrigin returns the position before the first cell that the store ever wrote. It returns false if the log
+// does not reach back that far, because it was trimmed or began later.
+func (s *Store) LogOrigin() (LogPosition, bool) {
+	l := &s.changes
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.segments) == 0 || l.segments[0].start != firstBoot<<bootBits {
+		return LogPosition{}, false
+	}
+	return LogPosition{Log: l.segments[0].log, Number: l.segments[0].start}, true
+}
