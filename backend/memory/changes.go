@@ -105,7 +105,9 @@ func (s *Store) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.C
 // changesSince returns the changes under prefix at or after a position. The caller holds mu.
 func (s *Store) changesSince(prefix string, from uint64) (*backend.ChangesResult, error) {
 	if from < s.log.first {
-		return nil, backend.Errorf(backend.TooOld, prefix, "the cursor is %d changes behind, but the store remembers only the last %d; get a new cursor and read the keys again", s.log.end()-from, len(s.log.keys))
+		// The message must not say how far behind the cursor is, because that counts changes to keys that the
+		// caller may not be allowed to read.
+		return nil, backend.Errorf(backend.TooOld, prefix, "the store remembers only the last %d changes, and the cursor is further behind; get a new cursor and read the keys again", s.log.size)
 	}
 	keys, next := s.log.read(prefix, from)
 	return &backend.ChangesResult{Keys: keys, Cursor: s.cursor(prefix, next), More: next < s.log.end()}, nil

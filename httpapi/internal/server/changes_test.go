@@ -320,3 +320,17 @@ func TestTooOldReachesANarrowToken(t *testing.T) {
 	require.ErrorIs(t, err, backend.ErrTooOld)
 	require.Equal(t, want, err)
 }
+
+// A token could otherwise count the writes to hidden keys by repeating a call with an expired cursor.
+func TestTooOldDoesNotCountHiddenChanges(t *testing.T) {
+	var store *memory.Store
+	n, root, _ := serveWithACLs(t, func(c *Config) { store = c.Backend.(*apitest.Recorder).Store })
+	store.SetChangeLogSize(2)
+	f := n.follow(n.TokenFor(root, "app", partialRules), "app/")
+	n.putKeys(numberedKeys("app/hidden", 10)...)
+	_, before := f.call(0)
+	require.ErrorIs(t, before, backend.ErrTooOld)
+	n.putKeys("app/hidden")
+	_, after := f.call(0)
+	require.Equal(t, before, after)
+}
