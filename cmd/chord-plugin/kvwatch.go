@@ -215,6 +215,10 @@ func (w *watch) advance(cursor backend.Cursor) error {
 		return err
 	}
 	if w.file != "" {
+		// After a machine crash, the saved cursor must not be ahead of the saved lines.
+		if err := syncOutput(w.stdout); err != nil {
+			return err
+		}
 		if err := w.file.write(cursor); err != nil {
 			return fmt.Errorf("-cursor-file: %w", err)
 		}

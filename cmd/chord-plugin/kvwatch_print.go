@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -90,8 +91,12 @@ func (p *changePrinter) format(to *bytes.Buffer, change changeJSON) {
 }
 
 func (p *changePrinter) write(lines *bytes.Buffer) error {
-	if _, err := lines.WriteTo(p.w); err != nil {
-		return fmt.Errorf("print the changes: %w", err)
+	text := lines.Bytes()
+	if len(text) == 0 {
+		return nil
+	}
+	if n, err := p.w.Write(text); err != nil {
+		return fmt.Errorf("print the changes: %w", errors.Join(err, removePartialLine(p.w, text[:n])))
 	}
 	return nil
 }
