@@ -67,15 +67,21 @@ type follower struct {
 // startFollower reports reads and changes to v until the store is closed.
 func (s *Store) startFollower(v *invalidator, mayRescan bool) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closeCtx.Err() != nil {
-		return
-	}
 	all := append([]*invalidator{v}, s.invalidators()...)
 	s.followers.Store(&all)
+	s.mu.Unlock()
 	f := &follower{s: s, host: v, mayRescan: mayRescan}
-	s.running.Go(func() { v.run(s.closeCtx) })
-	s.running.Go(func() { f.run(s.closeCtx) })
+	s.spawn(v.run)
+	s.spawn(f.run)
+}
+
+// spawn runs f in a goroutine that Close cancels and waits for. It does nothing if the store is closed.
+func (s *Store) spawn(f func(context.Context)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closeCtx.Err() == nil {
+		s.running.Go(func() { f(s.closeCtx) })
+	}
 }
 
 func (f *follower) run(ctx context.Context) {
@@ -104,7 +110,7 @@ func (f *follower) start(ctx context.Context) error {
 		f.cursor = rescanUntilFeed(ctx, f.s, f.host)
 		return nil
 	case backend.CodeOf(err) == backend.Unsupported:
-		return backend.Errorf(backend.Unsupported, "", "finish the upgrade of the ring, or restart this server so that it forwards all requests: %w", err)
+		return backend.Errorf(backend.Unsupported, "", "standby reads begin when you finish the upgrade of the ring: %w", err)
 	case err != nil:
 		return err
 	}

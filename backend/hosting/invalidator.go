@@ -94,6 +94,13 @@ func newInvalidator(s *Store, host StandbyOptions, standby bool) *invalidator {
 // ignored reports whether the host ignores invalidations at the moment, because it is the active server.
 func (v *invalidator) ignored() bool { return v.standby && v.s.isActive() }
 
+// current reports whether the host may rely on its caches. If so, following ends when an outage begins.
+func (v *invalidator) current() (following context.Context, ok bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.following, v.following != nil && lag(v.delivered) < maxLag // After a pause of the process, run may not have noticed yet.
+}
+
 // awaitStart returns after the first confirmation, or when ctx ends.
 func (v *invalidator) awaitStart(ctx context.Context) {
 	select {

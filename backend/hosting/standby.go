@@ -2,13 +2,20 @@ package hosting
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// feedProbeTimeout is how long StandbyReads waits to learn whether the ring has a change feed.
-const feedProbeTimeout = time.Second
+const (
+	// feedProbeTimeout is how long StandbyReads waits to learn whether the ring has a change feed.
+	feedProbeTimeout = time.Second
+	// readProbeInterval is the time between two of the reads on which Standby.CanForward is based, and
+	// readProbeTimeout bounds each of them.
+	readProbeInterval = 500 * time.Millisecond
+	readProbeTimeout  = 2 * time.Second
+)
 
 // StandbyReads reports whether the host should let its standbys serve reads. That is the value of the stanza
 // key standby_reads, if it is set. Otherwise it is true unless high availability is disabled, or the storage
@@ -52,7 +59,11 @@ type StandbyOptions struct {
 }
 
 // A Standby follows the changes for a server that answers requests while another one is active.
-type Standby struct{ v *invalidator }
+type Standby struct {
+	v *invalidator
+	// canForward is set if there is an outage, and the last read that probed the storage succeeded.
+	canForward atomic.Bool
+}
 
 // FollowAsStandby is FollowOutages for a host that caches no listings, and that ignores invalidations while
 // the lock that it has registered is held. The host must clear its caches when it stops being active.
@@ -63,14 +74,34 @@ type Standby struct{ v *invalidator }
 func (s *Store) FollowAsStandby(opts StandbyOptions) *Standby {
 	v, ctx := newInvalidator(s, opts, true), s.closeCtx
 	asked := s.stanza.standbyReads != nil && *s.stanza.standbyReads
+	b := &Standby{v: v}
 	s.startFollower(v, asked)
+	s.spawn(b.probeReads)
 	if !asked {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, maxLag)
 		defer cancel()
 	}
 	v.awaitStart(ctx)
-	return &Standby{v}
+	return b
+}
+
+// CanForward reports whether the storage answers reads in spite of an outage. The host can then look up the
+// active server and forward a request that Get has refused. Otherwise, that lookup would only time out.
+func (b *Standby) CanForward() bool { return b.canForward.Load() }
+
+// probeReads keeps canForward up to date until ctx ends. It reads only during an outage.
+func (b *Standby) probeReads(ctx context.Context) {
+	for ; ctx.Err() == nil; sleep(ctx, readProbeInterval) {
+		if _, ok := b.v.current(); ok || b.v.ignored() {
+			b.canForward.Store(false)
+			continue
+		}
+		bounded, cancel := context.WithTimeout(ctx, readProbeTimeout)
+		_, err := b.v.s.get(bounded, probePrefix+"key")
+		cancel()
+		b.canForward.Store(err == nil)
+	}
 }
 
 // Get is Store.Get on behalf of a client's request. Unless this server is active, it fails with NotReady
@@ -81,10 +112,8 @@ func (b *Standby) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	if v.ignored() {
 		return v.s.Get(ctx, key)
 	}
-	v.mu.Lock()
-	following, delivered := v.following, v.delivered
-	v.mu.Unlock()
-	if following == nil || lag(delivered) >= maxLag { // After a pause of the process, run may not have noticed yet.
+	following, ok := v.current()
+	if !ok {
 		return nil, b.refusal()
 	}
 	bounded, cancel := context.WithCancel(ctx)

@@ -62,6 +62,7 @@ func TestStandbyWithoutFeed(t *testing.T) {
 		elapse(time.Minute)
 		_, err := b.Get(t.Context(), "k")
 		require.ErrorIs(t, err, backend.ErrNotReady)
+		require.True(t, b.CanForward())
 		require.Zero(t, f.lists.Load())
 		_, log := r.take()
 		require.Contains(t, log, "finish the upgrade of the ring")
@@ -89,12 +90,18 @@ func TestStandbyRefusesInAnOutage(t *testing.T) {
 		}
 		elapse(time.Minute)
 		require.Equal(t, []string{"token/t"}, r.keys())
+		require.False(t, b.CanForward())
+		f.getDelay.Store(0)
+		elapse(readProbeTimeout + 2*readProbeInterval)
+		require.True(t, b.CanForward())
 
 		f.set(feedWorks)
-		f.getDelay.Store(0)
 		elapse(time.Second)
 		_, err := b.Get(t.Context(), "k")
 		require.NoError(t, err)
+		gets := f.gets.Load()
+		elapse(time.Minute)
+		require.Equal(t, gets, f.gets.Load(), "the probes end with the outage")
 	})
 }
 

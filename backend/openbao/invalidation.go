@@ -35,17 +35,22 @@ type standbyReads struct {
 }
 
 // get reads a key. A standby that may have missed changes refuses to do so for a client's request, except for
-// the keys under core/, which OpenBao needs to unseal and to report its status.
+// the keys under core/, which OpenBao needs to unseal and to report its status. The error makes OpenBao
+// forward the request if it can find the active server, and answer with status 503 otherwise.
 func (r *standbyReads) get(ctx context.Context, key string) (*backend.Entry, error) {
 	standby := r.standby.Load()
 	if standby == nil || ctx.Value(logical.CtxKeyInFlightRequestID{}) == nil || under(key, "core/") {
 		return r.s.Get(ctx, key)
 	}
 	e, err := standby.Get(ctx, key)
-	if backend.CodeOf(err) == backend.NotReady {
+	switch {
+	case backend.CodeOf(err) != backend.NotReady:
+		return e, err
+	case standby.CanForward():
+		return nil, logical.ErrPerfStandbyPleaseForward
+	default:
 		return nil, logical.CodedError(http.StatusServiceUnavailable, "%v", err)
 	}
-	return e, err
 }
 
 // droppedInOutage selects the keys that are invalidated when a standby cannot tell what has changed: tokens

@@ -2,9 +2,9 @@ package openbao
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,19 +96,24 @@ func TestOldSnapshotIsInvalidated(t *testing.T) {
 	})
 }
 
-// partitioned is a backend whose change feed fails once cut is closed.
+// partitioned is a backend whose change feed and reads can be made to fail.
 type partitioned struct {
 	*memory.Store
-	cut chan struct{}
+	feedFails, readsFail atomic.Bool
 }
 
-func (p partitioned) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
-	select {
-	case <-p.cut:
+func (p *partitioned) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	if p.feedFails.Load() {
 		return nil, backend.Errorf(backend.NoQuorum, q.Prefix, "too few members")
-	default:
-		return p.Store.Changes(ctx, q)
 	}
+	return p.Store.Changes(ctx, q)
+}
+
+func (p *partitioned) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	if p.readsFail.Load() {
+		return nil, backend.Errorf(backend.NoQuorum, key, "too few members")
+	}
+	return p.Store.Get(ctx, key, opts)
 }
 
 // Without a quorum a standby drops the keys that authorize requests, and drops them first. It drops none that
@@ -120,24 +125,28 @@ func TestOutageKeepsTheCoreRunning(t *testing.T) {
 			"core/audit", "core/keyring", "core/mounts/u", "core/namespaces/n", "logical/u/packer/buckets/7",
 			"namespaces/n/core/auth/u", "sys/login-mfa/method/m", "sys/quotas/config",
 		}
-		p := partitioned{newMemory(), make(chan struct{})}
+		p := &partitioned{Store: newMemory()}
 		standby := storageOver(t, p, nil)
 		invalidated := hooked(standby)
 		for _, key := range append(kept, dropped...) {
 			_, err := standby.Get(requestContext(t), key)
 			require.NoError(t, err)
 		}
-		close(p.cut)
+		p.feedFails.Store(true)
 		require.Equal(t, dropped, invalidated())
 
 		_, err := standby.Get(requestContext(t), "sys/token/id/h")
-		status := http.StatusInternalServerError
-		logical.AdjustErrorStatusCode(&status, fmt.Errorf("error performing token check: %w", err))
-		require.Equal(t, http.StatusServiceUnavailable, status)
+		require.True(t, logical.ShouldForward(err), "%v", err)
 		_, err = standby.Get(requestContext(t), "core/seal-config")
 		require.NoError(t, err, "a server can be unsealed and asked for its status")
 		_, err = standby.Get(t.Context(), "logical/u/packer/buckets/7")
 		require.NoError(t, err, "OpenBao's own reads are not refused")
+
+		p.readsFail.Store(true)
+		elapse(time.Second)
+		_, err = standby.Get(requestContext(t), "sys/token/id/h")
+		require.False(t, logical.ShouldForward(err), "OpenBao could not look up the active server")
+		require.Equal(t, http.StatusServiceUnavailable, statusOf(err))
 	})
 }
 
