@@ -2,6 +2,8 @@ package hosting
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,7 +26,10 @@ func (mute) wait(ctx context.Context) error {
 	return backend.Errorf(backend.NoQuorum, "", "too few members")
 }
 
-func (m mute) Get(ctx context.Context, _ string, _ backend.GetOptions) (*backend.Entry, error) {
+func (m mute) Get(ctx context.Context, key string, _ backend.GetOptions) (*backend.Entry, error) {
+	if strings.HasPrefix(key, "known") {
+		return nil, nil
+	}
 	return nil, m.wait(ctx)
 }
 
@@ -49,10 +54,7 @@ func (m mute) Begin(context.Context, backend.TxOptions) (backend.Tx, error) { re
 type muteTx struct{ m mute }
 
 func (t muteTx) Get(ctx context.Context, key string) (*backend.Entry, error) {
-	if key == "known" {
-		return nil, nil
-	}
-	return nil, t.m.wait(ctx)
+	return t.m.Get(ctx, key, backend.GetOptions{})
 }
 
 func (t muteTx) List(ctx context.Context, _ backend.ListQuery) (*backend.ListResult, error) {
@@ -75,15 +77,17 @@ func (t muteTx) Rollback(ctx context.Context) error { return t.m.wait(ctx) }
 func TestErrorsNameTheContextError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := storeOver(t, mute{Store: newMemory()})
-		begun := func(write bool) *Tx {
+		begun := func(reads int, write bool) *Tx {
 			tx := s.Begin(false)
-			_, err := tx.Get(t.Context(), "known")
-			require.NoError(t, err)
+			for i := range reads {
+				readAll(t, tx, fmt.Sprint("known", i))
+			}
 			if write {
 				require.NoError(t, tx.Put("k", nil, false))
 			}
 			return tx
 		}
+		const small, large = 2, maxLocalReads + 1 // Only a large transaction exists in the backend.
 		blind := s.Begin(false)
 		require.NoError(t, blind.Put("k", nil, false))
 		for name, call := range map[string]func(ctx context.Context) error{
@@ -95,11 +99,14 @@ func TestErrorsNameTheContextError(t *testing.T) {
 				_, err := s.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbDelete, Key: "k"}}, false)
 				return err
 			},
-			"Tx.Get":                     func(ctx context.Context) error { _, err := begun(false).Get(ctx, "k"); return err },
-			"Tx.List":                    func(ctx context.Context) error { _, err := begun(false).List(ctx, Query("", "", 0)); return err },
-			"Tx.List after a Put":        func(ctx context.Context) error { _, err := begun(true).List(ctx, Query("", "", 0)); return err },
-			"Tx.Commit":                  func(ctx context.Context) error { return begun(false).Commit(ctx) },
-			"Tx.Commit of a Put":         func(ctx context.Context) error { return begun(true).Commit(ctx) },
+			"Tx.Get":                     func(ctx context.Context) error { _, err := begun(small, false).Get(ctx, "k"); return err },
+			"large Tx.Get":               func(ctx context.Context) error { _, err := begun(large, false).Get(ctx, "k"); return err },
+			"Tx.List":                    func(ctx context.Context) error { _, err := begun(small, false).List(ctx, Query("", "", 0)); return err },
+			"Tx.List after a Put":        func(ctx context.Context) error { _, err := begun(small, true).List(ctx, Query("", "", 0)); return err },
+			"Tx.Commit":                  func(ctx context.Context) error { return begun(small, false).Commit(ctx) },
+			"large Tx.Commit":            func(ctx context.Context) error { return begun(large, false).Commit(ctx) },
+			"Tx.Commit of a Put":         func(ctx context.Context) error { return begun(small, true).Commit(ctx) },
+			"large Tx.Commit of a Put":   func(ctx context.Context) error { return begun(large, true).Commit(ctx) },
 			"Tx.Commit of a blind write": blind.Commit,
 		} {
 			ctx, cancel := context.WithCancel(t.Context())

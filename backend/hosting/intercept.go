@@ -10,6 +10,20 @@ import (
 // maxInterceptors is the number of prefixes on which writes can be intercepted at the same time.
 const maxInterceptors = 256
 
+// InterceptWrites lets a reader at the active server act before the server changes what it has read. Until
+// stop is called, each write of this store under prefix first calls before, with the write's context, and
+// waits for it. Calls may be concurrent, and one may still be running when stop returns.
+//
+// It returns false, and intercepts nothing, if the prefix may change without such a call: the host does not
+// hold the lock that it has registered, or one of its writes under prefix is in progress. It also returns
+// false if 256 prefixes are intercepted already.
+//
+// The caller must still detect the writes that bypass the active server, a write that takes effect after it
+// has failed with UnknownOutcome, and those of a successor that this host has not noticed yet.
+func (s *Store) InterceptWrites(prefix string, before func(context.Context)) (stop func(), ok bool) {
+	return s.writes.intercept(prefix, before)
+}
+
 // writeTracker knows a store's writes in progress, and the readers that must act before a write. The zero
 // value is ready to use.
 type writeTracker struct {

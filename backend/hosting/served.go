@@ -72,12 +72,12 @@ func (r Reads) ServedNames(ctx context.Context, prefix string, names []string) {
 }
 
 // servedItems is ServedEntry for the items of a listing.
-func (s *Store) servedItems(ctx context.Context, items []backend.ListItem) {
+func (r Reads) servedItems(ctx context.Context, items []backend.ListItem) {
 	for _, it := range items {
 		if it.Entry != nil {
-			s.ServedEntry(ctx, it.Name, it.Entry)
+			r.ServedEntry(ctx, it.Name, it.Entry)
 		} else if !it.Folded {
-			s.ServedNames(ctx, "", []string{it.Name})
+			r.ServedNames(ctx, "", []string{it.Name})
 		}
 	}
 }

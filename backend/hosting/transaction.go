@@ -14,17 +14,22 @@ import (
 func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp, unfenced bool) (*backend.TxnResult, error) {
 	fence := s.writeFence(unfenced)
 	fenced := slices.Clone(ops)
+	var written []string
 	for i := range fenced {
 		switch fenced[i].Verb {
 		case backend.VerbGet, backend.VerbGetOrEmpty, backend.VerbGetTree, backend.VerbCheckIndex, backend.VerbCheckNotExists, backend.VerbCheckSession:
 		default:
 			fenced[i].Fence = fence
+			written = append(written, fenced[i].Key)
 		}
 	}
-	return s.txn(ctx, fenced)
+	defer s.writes.begin(ctx, written...)()
+	r, err := s.txn(ctx, fenced)
+	return r, s.hostError("", err)
 }
 
 func (s *Store) txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	reads := s.BeginReads()
 	r, err := withBackend(ctx, s, "", func(ctx context.Context, b backend.Backend) (*backend.TxnResult, error) {
 		t, err := transactional(b)
 		if err != nil {
@@ -35,11 +40,11 @@ func (s *Store) txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResul
 	if err == nil {
 		for _, result := range r.Results {
 			if e := result.Entry; e != nil {
-				s.ServedEntry(ctx, e.Key, e)
+				reads.ServedEntry(ctx, e.Key, e)
 			}
 		}
 	}
-	return r, s.hostError("", err)
+	return r, err
 }
 
 func transactional(b backend.Backend) (backend.Transactional, error) {
@@ -50,13 +55,24 @@ func transactional(b backend.Backend) (backend.Transactional, error) {
 	return t, nil
 }
 
-// A Tx is an interactive transaction; see backend.Tx. Writes are buffered in the host until the transaction
-// lists or commits, so a write-only transaction within the limits of a one-shot transaction is a single
-// call to the backend. Calls have a timeout, and writes carry the fence as in Put. A Tx is safe for
-// concurrent use, but runs its calls one at a time.
+// maxLocalReads and maxLocalReadBytes bound the entries that a transaction keeps in the host. It makes further
+// reads in the backend's transaction.
+const (
+	maxLocalReads     = 32
+	maxLocalReadBytes = 1 << 20
+)
+
+// A Tx is an interactive transaction; see backend.Tx. Calls have a timeout, and writes carry the fence as in
+// Put. A Tx is safe for concurrent use, but runs its calls one at a time.
+//
+// A small transaction exists only in the host: each first read of a key is a plain Get, and Commit is a
+// one-shot transaction that checks the versions that were read. Only a transaction that lists, or that
+// outgrows this, begins a transaction in the backend.
 type Tx struct {
 	s        *Store
 	readOnly bool
+	// served reports what the host gets. Any entry may be as old as the transaction.
+	served Reads
 
 	mu   sync.Mutex
 	done bool
@@ -67,11 +83,17 @@ type Tx struct {
 	writes map[string]backend.TxnOp
 	unsent map[string]bool
 	size   int
+	// reads holds the entries that were read outside tx and that Commit must validate, with nil for a missing
+	// key. readBytes is the size of their values.
+	reads     map[string]*backend.Entry
+	readBytes int
+	// lastRead is the key in reads that is known to have been read after all others, or empty.
+	lastRead string
 }
 
 // Begin starts an interactive transaction.
 func (s *Store) Begin(readOnly bool) *Tx {
-	return &Tx{s: s, readOnly: readOnly, writes: map[string]backend.TxnOp{}, unsent: map[string]bool{}}
+	return &Tx{s: s, readOnly: readOnly, served: s.BeginReads(), writes: map[string]backend.TxnOp{}, unsent: map[string]bool{}, reads: map[string]*backend.Entry{}}
 }
 
 // backendTx returns the backend's transaction, starting it if necessary.
@@ -129,15 +151,50 @@ func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 		}
 		return &backend.Entry{Key: key, Value: bytes.Clone(op.Value)}, nil
 	}
+	if e, read := t.reads[key]; read {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		t.served.ServedEntry(ctx, key, e)
+		return e.Clone(), nil
+	}
+	if t.tx == nil && len(t.reads) < maxLocalReads && t.readBytes < maxLocalReadBytes && t.s.capabilities.Has(backend.CanTransact) {
+		e, err := t.s.get(ctx, key)
+		if err != nil {
+			return nil, t.s.hostError(key, err)
+		}
+		t.recordRead(key, e.Clone())
+		t.lastRead = key
+		t.served.ServedEntry(ctx, key, e)
+		return e, nil
+	}
 	tx, err := t.backendTx(ctx)
 	if err != nil {
 		return nil, err
 	}
 	e, err := tx.Get(ctx, key)
 	if err == nil {
-		t.s.ServedEntry(ctx, key, e)
+		t.served.ServedEntry(ctx, key, e)
 	}
 	return e, t.translateError(ctx, key, err)
+}
+
+// Expect makes Commit validate a read that the caller made before the transaction began: e is the entry of
+// key, or nil if the key was missing. Call it before any other method, do not modify e afterwards, and do not
+// Get the key.
+func (t *Tx) Expect(key string, e *backend.Entry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(key) <= t.s.limits.MaxKeySize { // A longer key never exists, and the backend refuses to check it.
+		t.recordRead(key, e)
+	}
+}
+
+func (t *Tx) recordRead(key string, e *backend.Entry) {
+	t.reads[key] = e
+	if e != nil {
+		t.readBytes += len(e.Value)
+	}
 }
 
 // List returns the result of q as the transaction sees it.
@@ -158,7 +215,7 @@ func (t *Tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult
 	}
 	r, err := tx.List(ctx, q)
 	if err == nil {
-		t.s.servedItems(ctx, r.Items)
+		t.served.servedItems(ctx, r.Items)
 	}
 	return r, t.translateError(ctx, q.Prefix, err)
 }
@@ -166,6 +223,9 @@ func (t *Tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult
 // flushWrites sends the buffered writes to the backend's transaction.
 func (t *Tx) flushWrites(ctx context.Context, tx backend.Tx) error {
 	for _, key := range slices.Sorted(maps.Keys(t.unsent)) {
+		if err := t.repeatRead(ctx, tx, key); err != nil { // After the write, tx would return the new value.
+			return err
+		}
 		op := t.writes[key]
 		var err error
 		if op.Verb == backend.VerbDelete {
@@ -200,15 +260,6 @@ func (t *Tx) Delete(key string, unfenced bool) error {
 	return t.write(backend.TxnOp{Verb: backend.VerbDelete, Key: key, Fence: opts.Fence})
 }
 
-// fitsOneCall reports whether the writes are within the limits of a one-shot transaction.
-func (t *Tx) fitsOneCall() bool {
-	size := 0
-	for _, op := range t.writes {
-		size += len(op.Value)
-	}
-	return len(t.writes) <= backend.MaxTxnOps && size <= backend.MaxTxnSize
-}
-
 func (t *Tx) write(op backend.TxnOp) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -227,39 +278,6 @@ func (t *Tx) write(op backend.TxnOp) error {
 	}
 	t.writes[op.Key], t.unsent[op.Key], t.size = op, true, size
 	return nil
-}
-
-// Commit applies all writes atomically.
-func (t *Tx) Commit(ctx context.Context) error {
-	ctx, cancel := t.s.withTimeout(ctx)
-	defer cancel()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err := t.checkActive(""); err != nil {
-		return err
-	}
-	t.done = true
-	if !t.fitsOneCall() {
-		if _, err := t.backendTx(ctx); err != nil {
-			return err
-		}
-	}
-	switch {
-	case t.tx != nil:
-		if err := t.flushWrites(ctx, t.tx); err != nil {
-			_ = t.tx.Rollback(ctx) // The earlier error takes precedence.
-			return err
-		}
-		return t.translateError(ctx, "", t.tx.Commit(ctx))
-	case len(t.writes) == 0:
-		return ctx.Err()
-	}
-	var ops []backend.TxnOp
-	for _, key := range slices.Sorted(maps.Keys(t.writes)) {
-		ops = append(ops, t.writes[key])
-	}
-	_, err := t.s.txn(ctx, ops)
-	return err
 }
 
 // Rollback ends the transaction and discards its writes. It does so even if ctx has ended, because the

@@ -136,7 +136,7 @@ func TestTransactionRolledBackByStorage(t *testing.T) {
 	ctx := t.Context()
 	ended := func() *Tx {
 		tx := s.Begin(false)
-		_, err := tx.Get(ctx, "k")
+		_, err := tx.List(ctx, Query("", "", 0))
 		require.NoError(t, err)
 		require.NoError(t, tx.Put("k", nil, false))
 		require.NoError(t, b.last.Rollback(ctx))
@@ -161,7 +161,7 @@ func TestTransactionRolledBackByStorage(t *testing.T) {
 func TestRollbackAfterTheContext(t *testing.T) {
 	b := &txCounter{Store: newMemory()}
 	tx := storeOver(t, b).Begin(true)
-	_, err := tx.Get(t.Context(), "k")
+	_, err := tx.List(t.Context(), Query("", "", 0))
 	require.NoError(t, err)
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
