@@ -23,13 +23,16 @@ const (
 // A readOnly is a transaction with the snapshot reads that OpenBao expects: it can get every key that it
 // has listed, even if the key has since been deleted. The backend keeps no old versions, so the first
 // listing under a prefix prefetches everything under it as one snapshot. Beyond maxSnapshot keys or
-// maxSnapshotBytes, only the names are a snapshot; see window.
+// maxSnapshotBytes, only the names are a snapshot; see window. At the active server, the first listing puts
+// off the prefetch until it is needed; see deferredPrefetch.
 //
 // If the transaction made more than one read, Commit validates that all results are unchanged and therefore
 // belong to one instant. It can validate at most backend.MaxTxReads reads. A transaction may read more
 // without using more memory, but must then end with Rollback, as OpenBao's tree walks do.
 type readOnly struct {
 	s *hosting.Store
+	// served reports what OpenBao gets. Any entry or name may be as old as the transaction.
+	served hosting.Reads
 
 	mu   sync.Mutex
 	done bool
@@ -43,6 +46,10 @@ type readOnly struct {
 	names []listing
 	// overflowed is set once there were more reads than Commit can validate.
 	overflowed bool
+	// deferred is the prefetch that the first listing has put off, or nil.
+	deferred *deferredPrefetch
+	// overtaken is the first listing's query if its result had changed by the time of that prefetch.
+	overtaken *backend.ListQuery
 
 	// trees, window and reach are the read-ahead state for walks through large trees.
 	trees  []tree
@@ -92,7 +99,7 @@ func (t *readOnly) Get(ctx context.Context, key string) (*physical.Entry, error)
 	if err != nil {
 		return nil, err
 	}
-	t.s.ServedEntry(ctx, key, e)
+	t.served.ServedEntry(ctx, key, e)
 	return physicalEntry(e.Clone()), nil
 }
 
@@ -101,6 +108,14 @@ func (t *readOnly) get(ctx context.Context, key string) (*backend.Entry, error) 
 	defer t.mu.Unlock()
 	if err := t.checkActive(ctx); err != nil {
 		return nil, err
+	}
+	if t.deferred != nil && strings.HasPrefix(key, t.deferred.q.Prefix) {
+		if err := t.prefetchDeferred(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if t.overtaken != nil && strings.HasPrefix(key, t.overtaken.Prefix) {
+		return nil, txError(errChanged(t.overtaken.Prefix))
 	}
 	if known := t.findSubtree(key); known != nil {
 		i, found := known.search(key)
@@ -128,7 +143,7 @@ func (t *readOnly) List(ctx context.Context, prefix string) ([]string, error) {
 
 func (t *readOnly) ListPage(ctx context.Context, prefix, after string, limit int) ([]string, error) {
 	names, err := t.listPage(ctx, prefix, after, limit)
-	t.s.ServedNames(ctx, prefix, names)
+	t.served.ServedNames(ctx, prefix, names)
 	return names, t.s.IgnoreLongKey(prefix, err)
 }
 
@@ -139,6 +154,19 @@ func (t *readOnly) listPage(ctx context.Context, prefix, after string, limit int
 		return nil, err
 	}
 	q := hosting.Query(prefix, after, limit)
+	if t.deferred != nil {
+		if names, ok := t.deferred.page(q); ok {
+			return names, nil
+		}
+		if err := t.prefetchDeferred(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if !t.overflowed && len(t.subtrees)+len(t.names) == 0 {
+		if names, ok, err := t.listNamesOnly(ctx, q); ok || err != nil {
+			return names, err
+		}
+	}
 	if known := t.findSubtree(prefix); known != nil {
 		return known.page(q), nil
 	}
@@ -242,19 +270,24 @@ func (t *readOnly) refuse(key string) error {
 	return fmt.Errorf("key %q: %w", key, physical.ErrTransactionReadOnly)
 }
 
+// end ends the transaction, and returns an error if it or ctx had already ended.
+func (t *readOnly) end(ctx context.Context) error {
+	err := t.checkActive(ctx)
+	t.done = true
+	t.dropDeferred()
+	return err
+}
+
 func (t *readOnly) Rollback(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	err := t.checkActive(ctx)
-	t.done = true
-	return err
+	return t.end(ctx)
 }
 
 func (t *readOnly) Commit(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	err := t.checkActive(ctx)
-	t.done = true
+	err := t.end(ctx)
 	if err == nil && t.overflowed {
 		err = backend.Errorf(backend.TooLarge, "", "the transaction has read more than %d times, too many to validate; end it with Rollback, or read less in it", backend.MaxTxReads)
 	}
@@ -269,24 +302,19 @@ func (t *readOnly) Commit(ctx context.Context) error {
 	return txError(tx.Commit(ctx))
 }
 
-// validate repeats the recorded reads in tx and fails if any result has changed.
+// validate repeats the recorded listings in tx and fails if any result has changed. It leaves the gets to
+// the commit of tx, which checks them concurrently.
 func (t *readOnly) validate(ctx context.Context, tx *hosting.Tx) error {
+	for key, was := range t.seen {
+		tx.Expect(key, was)
+	}
 	for _, was := range t.subtrees {
 		is, err := tx.List(ctx, backend.ListQuery{Prefix: was.prefix, Values: true, Limit: len(was.items) + 1})
 		if err != nil {
 			return err
 		}
-		if !slices.EqualFunc(was.items, is.Items, func(a, b backend.ListItem) bool { return sameVersion(a.Entry, b.Entry) }) {
+		if !slices.EqualFunc(was.items, is.Items, sameVersion) {
 			return errChanged(was.prefix)
-		}
-	}
-	for key, was := range t.seen {
-		is, err := tx.Get(ctx, key)
-		if err != nil {
-			return err
-		}
-		if !sameVersion(was, is) {
-			return errChanged(key)
 		}
 	}
 	for _, l := range t.names {
@@ -301,12 +329,9 @@ func (t *readOnly) validate(ctx context.Context, tx *hosting.Tx) error {
 	return nil
 }
 
-// sameVersion reports whether two entries are the same version of a key. Nil stands for a missing key.
-func sameVersion(a, b *backend.Entry) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	return a.Key == b.Key && a.ModifyIndex == b.ModifyIndex
+// sameVersion reports whether two items of listings with values are the same version of a key.
+func sameVersion(a, b backend.ListItem) bool {
+	return a.Name == b.Name && a.Entry.ModifyIndex == b.Entry.ModifyIndex
 }
 
 func errChanged(what string) error {

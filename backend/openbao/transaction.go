@@ -24,7 +24,7 @@ func (b transactions) BeginTx(ctx context.Context) (physical.Transaction, error)
 }
 
 func (b transactions) BeginReadOnlyTx(ctx context.Context) (physical.Transaction, error) {
-	return &readOnly{s: b.s, keysLeft: maxSnapshot, bytesLeft: maxSnapshotBytes, seen: map[string]*backend.Entry{}}, ctx.Err()
+	return &readOnly{s: b.s, served: b.s.BeginReads(), keysLeft: maxSnapshot, bytesLeft: maxSnapshotBytes, seen: map[string]*backend.Entry{}}, ctx.Err()
 }
 
 // txError wraps err in the corresponding error of OpenBao's SDK, so that errors.Is matches both.
