@@ -1,7 +1,7 @@
 // Command bench runs the project's end-to-end benchmarks, one suite per
 // subcommand:
 //
-//	bench peers|distance|plugin|reshape|snapshot|scale|strain|vault [flags]
+//	bench peers|distance|plugin|reshape|snapshot|scale|strain|vault|openbao [flags]
 //
 // Run it from the root of the repository; `make bench-SUITE` builds and runs it.
 // docs/benchmarks.md describes the methods and lists the results. The program is
@@ -23,6 +23,7 @@ import (
 	"syscall"
 
 	"github.com/chord-plugin/chord-plugin/bench/internal/distance"
+	"github.com/chord-plugin/chord-plugin/bench/internal/openbao"
 	"github.com/chord-plugin/chord-plugin/bench/internal/peers"
 	"github.com/chord-plugin/chord-plugin/bench/internal/plugin"
 	"github.com/chord-plugin/chord-plugin/bench/internal/reshape"
@@ -42,6 +43,7 @@ var suites = []suite.Suite{
 	scale.Suite,
 	strain.Suite,
 	vault.Suite,
+	openbao.Suite,
 }
 
 func main() {
