@@ -95,7 +95,7 @@ func (n *Node) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) 
 }
 
 // Changes implements backend.ChangeFeed. It fails with Unsupported below ring level 3, and in a ring of more
-// than 128 members.
+// than 100 members.
 func (n *Node) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 	return n.feed.Changes(ctx, q)
 }

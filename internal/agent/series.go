@@ -109,6 +109,8 @@ var AllSeries = []Series{
 	{"lifetimes_ended", counter, "Sessions and keys that this member expired", "", nil},
 	{"watch_calls", gauge, "Number of waiting watch calls", "", nil},
 	{"watch_watched", gauge, "Number of watched keys and prefixes", "", nil},
+	{"feed_calls", gauge, "Number of calls of the change feed in progress, including those that wait", "", nil},
+	{"feed_too_old", counter, "Cursors of the change feed that were too old, so that their readers had to start over", "it keeps rising: a reader falls behind the change log, or a member that its cursor needs is down", nil},
 
 	{"mesh_connected", gauge, "Number of direct connections to other nodes", "it falls", nil},
 	{"mesh_connections", counter, "Connections established", "", nil},

@@ -31,7 +31,7 @@ type callRing struct {
 	// patient makes the next round wait for the slower members too, because the cursor lags behind at one of them.
 	patient bool
 	// timedOut holds the members whose last request timed out. missed counts the rounds in which that left too few
-	// answers.
+	// answers, and each doubles the timeout.
 	timedOut map[ring.Node]bool
 	missed   int
 	// If the last finished round had too few answers, shortfall says how many.
@@ -141,7 +141,7 @@ func round[Reply any](r *callRing, members []ring.Node, receive func(ring.Node, 
 
 // collect passes the answers of the pending members to receive.
 func collect[Reply any](r *callRing, answers <-chan answer[Reply], pending map[ring.Node]bool, receive func(ring.Node, *Reply) protocol.Wait) error {
-	began, asked, replies, timedOut := time.Now(), len(pending), 0, false
+	began, asked, replied, timedOut := time.Now(), len(pending), map[ring.Node]bool{}, false
 	wait, least := protocol.WaitAll, protocol.WaitNone
 	if r.patient {
 		least, r.patient = protocol.WaitPatiently, false
@@ -152,7 +152,7 @@ func collect[Reply any](r *callRing, answers <-chan answer[Reply], pending map[r
 		case a := <-answers:
 			delete(pending, a.from)
 			if r.timedOut[a.from], timedOut = a.timedOut, timedOut || a.timedOut; a.err == nil {
-				replies++
+				replied[a.from] = true
 				wait = max(receive(a.from, a.reply), least)
 				late = r.deadline(wait, time.Since(began))
 			}
@@ -162,10 +162,10 @@ func collect[Reply any](r *callRing, answers <-chan answer[Reply], pending map[r
 			return r.endedError()
 		}
 	}
-	if r.shortfall = ""; wait == protocol.WaitAll && replies < asked {
-		r.shortfall = fmt.Sprintf("%d of %d", replies, asked)
+	if r.shortfall = ""; wait == protocol.WaitAll && len(replied) < asked {
+		r.shortfall = fmt.Sprintf("%d of %d", len(replied), asked)
 	}
-	if timedOut && (wait == protocol.WaitAll || replies < ring.Majority(asked)) {
+	if timedOut && (wait == protocol.WaitAll || !r.covers(replied)) {
 		r.missed++
 	}
 	if r.Ctx.Err() != nil {
@@ -174,7 +174,13 @@ func collect[Reply any](r *callRing, answers <-chan answer[Reply], pending map[r
 	return nil
 }
 
-// awaitsAny reports whether a wait applies to any of the pending members.
+// covers reports whether some members include a quorum of every key's owners.
+func (r *callRing) covers(members map[ring.Node]bool) bool {
+	return r.feed.core.State().Placement.Configuration().Covers(func(m ring.Member) bool { return members[m.ID.Node()] })
+}
+
+// awaitsAny reports whether a wait applies to any of the pending members. A member that has timed out is not
+// responsive, unless the timeout was too short for a quorum as well.
 func (r *callRing) awaitsAny(wait protocol.Wait, pending map[ring.Node]bool) bool {
 	peers := r.feed.core.Peers
 	for m := range pending {

@@ -29,7 +29,7 @@ const (
 	// maxCursorBytes is the size of the longest cursor before it is converted to text.
 	maxCursorBytes = (backend.MaxCursorSize - len(cursorLetter)) * 3 / 4
 	// MaxMembers is the size of the largest ring whose cursors are sure to fit into backend.MaxCursorSize.
-	MaxMembers = 128
+	MaxMembers = 100
 )
 
 var cursorText = base64.RawURLEncoding.Strict()
