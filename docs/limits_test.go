@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/opentx"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
 const (
@@ -27,6 +28,8 @@ func TestLimits(t *testing.T) {
 		fmt.Sprintf("| TTL of a session; its lock delay | %.0f s to %.0f h, or none; up to %.0f minute |", backend.MinTTL.Seconds(), backend.MaxTTL.Hours(), backend.MaxLockDelay.Minutes()),
 		fmt.Sprintf("| name of a session; its data | %d bytes; %d KiB |", backend.MaxSessionName, backend.MaxSessionData/kib),
 		fmt.Sprintf("| locks with a fence | %s;", thousands(backend.MaxFences)),
+		fmt.Sprintf("| the change feed | rings of up to %d members;", feed.MaxMembers),
+		fmt.Sprintf("; %s keys in a result; a wait of %.0f minutes |", thousands(backend.MaxChangedKeys), backend.MaxChangesWait.Minutes()),
 		fmt.Sprintf("| writes | %d operations, %d MiB of values | %d MiB of keys and values; each key counts as at least %d bytes |",
 			backend.MaxTxnOps, backend.MaxTxnSize/mib, backend.MaxTxSize/mib, backend.MinTxWrite),
 		fmt.Sprintf("| deletes of a whole tree | %s keys |", thousands(backend.MaxTxnTree)),
