@@ -161,7 +161,7 @@ var watchCases = []testCase{
 			if i%2 == 0 {
 				q = backend.WatchQuery{Prefix: c.key("k"), After: index}
 			}
-			woken = append(woken, c.watchAsync(q))
+			woken = append(woken, c.watchInBackground(q, c.awaitChange))
 		}
 		index = c.put("k", "w")
 		for _, w := range woken {
@@ -248,10 +248,14 @@ func (c *check) awaitChange(ctx context.Context, q backend.WatchQuery) (uint64, 
 // sends the first index returned, because the indexes of different keys are not ordered and the index may
 // stay the same. An error is sent as 0, which is not a valid index.
 func (c *check) watchAsync(q backend.WatchQuery) <-chan uint64 {
-	watch := c.awaitChange
 	if q.Key == "" {
-		watch = c.b.(backend.Watcher).Watch
+		return c.watchInBackground(q, c.b.(backend.Watcher).Watch)
 	}
+	return c.watchInBackground(q, c.awaitChange)
+}
+
+// watchInBackground sends the index that watch returns, or 0 for an error.
+func (c *check) watchInBackground(q backend.WatchQuery, watch func(context.Context, backend.WatchQuery) (uint64, error)) <-chan uint64 {
 	woken := make(chan uint64, 1)
 	go func() {
 		index, err := watch(c.ctx, q)
