@@ -18,10 +18,11 @@ type Watcher interface {
 	// a greater one.
 	//
 	// Watch may occasionally wake up spuriously and may then return q.After itself. It never misses a
-	// change: a caller that always passes the last returned index sees the latest state. If the indexes of
-	// different keys are not ordered, this holds for a prefix only if the caller passes the index back
-	// within 20 s. If ctx ends first, Watch fails with NoQuorum like any other call, and no change has been
-	// missed.
+	// change: a caller that reads after each call, and passes back the index from that call or that read, sees
+	// the latest state. If the indexes of different keys are not ordered, a change under a prefix may leave its
+	// index unchanged, and Watch then returns q.After too. The collection of a tombstone is not a change, and
+	// need not end a call. If ctx ends first, Watch fails with NoQuorum like any other call, and no change has
+	// been missed.
 	Watch(ctx context.Context, q WatchQuery) (index uint64, err error)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // TestWatchRounds makes random changes on all members and checks that no wakeup is lost, whether the watch
@@ -157,6 +158,60 @@ func TestWatchDuringRingChanges(t *testing.T) {
 	check("three members again", nodes[2], nodes...)
 }
 
+// TestWatchDuringUpgrade checks that watches see every change in a ring below level 3, while the level rises, and
+// afterward.
+func TestWatchDuringUpgrade(t *testing.T) {
+	t.Parallel()
+	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
+		if i == 2 {
+			cfg.Memory, cfg.DataDir, cfg.level = false, t.TempDir(), 2
+		}
+	})
+	for _, n := range nodes {
+		waitReady(t, n)
+	}
+	ctx, watcher := within(t, 3*testTimeout), nodes[0]
+	// This watch waits throughout, and its key changes only at the end.
+	quiet := make(chan uint64, 1)
+	go func() {
+		index, _ := watcher.Watch(ctx, backend.WatchQuery{Key: "quiet", After: 1})
+		quiet <- index
+	}()
+	index := uint64(1)
+	change := func() {
+		t.Helper()
+		woken := make(chan uint64, 2)
+		for _, q := range []backend.WatchQuery{{Key: "u/k", After: index}, {Prefix: "u/", After: index}} {
+			go func() {
+				got, _ := ringtest.AwaitChange(ctx, watcher, q)
+				woken <- got
+			}()
+		}
+		eventually(t, func() bool { return watcher.watch.Calls() == 3 }, "the watches are waiting")
+		var err error
+		index, err = nodes[1].Put(ctx, "u/k", nil, backend.PutOptions{})
+		require.NoError(t, err)
+		require.Equal(t, []uint64{index, index}, []uint64{<-woken, <-woken})
+	}
+	for range 10 {
+		change()
+	}
+	require.False(t, watcher.core.AtLevel(ring.Level))
+	require.NoError(t, nodes[2].Close())
+	change()
+	openNode(t, Config{Name: "m2", DataDir: nodes[2].cfg.DataDir, Seeds: []string{watcher.GossipAddr()}})
+	for !watcher.core.AtLevel(ring.Level) {
+		change()
+	}
+	for range 20 {
+		change()
+	}
+	require.Empty(t, quiet)
+	last, err := nodes[1].Put(ctx, "quiet", nil, backend.PutOptions{})
+	require.NoError(t, err)
+	require.Equal(t, last, <-quiet)
+}
+
 // TestWatchIndexAfterTombstoneCollection checks that Watch and List report a deletion's index until the
 // tombstone is collected. Afterward, they report the index of the remaining keys, or 1 if there are none.
 func TestWatchIndexAfterTombstoneCollection(t *testing.T) {
@@ -174,10 +229,12 @@ func TestWatchIndexAfterTombstoneCollection(t *testing.T) {
 	require.NoError(t, err)
 	if gone != 1 { // otherwise the tombstone has already been collected
 		require.Greater(t, gone, put)
-		gone, err = ringtest.AwaitChange(ctx, nodes[1], backend.WatchQuery{Key: "f/b", After: gone})
-		require.NoError(t, err)
-		require.EqualValues(t, 1, gone)
 	}
+	eventually(t, func() bool {
+		index, err := nodes[1].Watch(ctx, backend.WatchQuery{Key: "f/b"})
+		require.NoError(t, err)
+		return index == 1
+	}, "the key has the index of a missing key")
 	eventually(t, func() bool {
 		index, err := nodes[1].Watch(ctx, backend.WatchQuery{Prefix: "f/"})
 		require.NoError(t, err)
@@ -215,9 +272,8 @@ func TestWatchAfterUnwatchedChange(t *testing.T) {
 		put(t, nodes[1], others[0], "v")
 		page, err := nodes[2].List(within(t, testTimeout), backend.ListQuery{Prefix: "n/"})
 		require.NoError(t, err)
-		ahead.Store(int64(time.Minute)) // so that no write appears to be in flight
 		change(nodes, behind[0])
-		index, err := nodes[2].Watch(within(t, 5*time.Second), backend.WatchQuery{Prefix: "n/", After: page.Index})
+		index, err := nodes[2].Watch(within(t, testTimeout), backend.WatchQuery{Prefix: "n/", After: page.Index})
 		require.NoError(t, err)
 		require.Equal(t, page.Index, index, "the change should not have raised the index")
 	}

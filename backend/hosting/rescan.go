@@ -17,8 +17,8 @@ import (
 const (
 	// scanInterval is the minimum time between two full scans of the storage.
 	scanInterval = time.Second
-	// longScan is how long a scan may run before a watch is started alongside it. A watch is guaranteed to
-	// miss nothing only if its index is passed back within 20 s.
+	// longScan is how long a scan may run before a watch is started alongside it. A node of version 0.2.0
+	// or older can miss a change unless the index is passed back within 20 s.
 	longScan = 10 * time.Second
 	// probeInterval is the time between two checks that the storage answers. A watch cannot tell a quiet
 	// storage from an unreachable one.

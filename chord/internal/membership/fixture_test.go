@@ -23,7 +23,7 @@ func attach(base *ringtest.Node) *node {
 	fencer := fencing.New(n.Core, n.Replica, list.New(n.Core, n.Replica))
 	repairer := repair.New(n.Core, n.Replica, fencer, 4<<20)
 	repairer.RegisterHandlers()
-	n.membership = New(n.Core, n.Replica, fencer, repairer, watch.New(n.Core, n.Replica, list.New(n.Core, n.Replica)), Options{})
+	n.membership = New(n.Core, n.Replica, fencer, repairer, watch.New(n.Core, n.Replica, list.New(n.Core, n.Replica), nil), Options{})
 	n.membership.RegisterHandlers()
 	return n
 }

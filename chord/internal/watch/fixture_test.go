@@ -3,6 +3,7 @@ package watch
 import (
 	"testing"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
@@ -12,6 +13,7 @@ func TestMain(m *testing.M) { ringtest.Main(m) }
 // node is a node that has only the components that these tests need.
 type node struct {
 	*ringtest.Node
+	feed  *feed.Feed
 	watch *Watcher
 }
 
@@ -19,7 +21,9 @@ func attach(base *ringtest.Node) *node {
 	n := &node{Node: base}
 	lister := list.New(n.Core, n.Replica)
 	lister.RegisterHandlers()
-	n.watch = New(n.Core, n.Replica, lister)
+	n.feed = feed.New(n.Core, n.Replica)
+	n.feed.RegisterHandlers()
+	n.watch = New(n.Core, n.Replica, lister, n.feed)
 	n.watch.RegisterHandlers()
 	return n
 }
@@ -29,6 +33,7 @@ func openRing(t *testing.T, members int) []*node {
 	t.Helper()
 	nodes := ringtest.Open(t, ringtest.Options{Members: members}, attach)
 	for _, n := range nodes {
+		n.feed.Start()
 		n.watch.Start()
 	}
 	return nodes

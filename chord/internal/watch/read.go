@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 )
@@ -13,9 +12,9 @@ const (
 	// readTimeout bounds one step of a read: a key, a set of keys, or one page of a prefix. Reading a whole
 	// prefix has no time limit.
 	readTimeout = 2 * core.MaxMemberTimeout
-	// maxStamps is how many stamps are tracked for one prefix. Under a larger prefix, a change may be
-	// mistaken for a late change.
-	maxStamps = 20_000
+	// maxStamps is how many stamps are tracked for one prefix. Under a larger prefix, a key that the feed
+	// reports without a change may be mistaken for a late change.
+	maxStamps = 250_000
 )
 
 // A readResult holds the stamps read for one target.
@@ -25,6 +24,7 @@ type readResult struct {
 	index     uint64            // the highest stamp read, at least 1
 	stamps    map[uint64]uint64 // by key hash; incomplete if truncated is set
 	truncated bool
+	sum       uint64 // the checksum of all stamps, if whole is set
 }
 
 // A partialRead is an unfinished read of a whole prefix.
@@ -106,13 +106,17 @@ func (w *Watcher) finishRead(x *target, whole bool, r *readResult, err error) {
 		return
 	}
 	x.partial = nil
+	before := x.index
 	changed := x.apply(r)
+	if changed {
+		x.wakeups++
+		x.callers.changed(x.index == before)
+	}
 	if whole {
 		x.lastRead = x.readsStarted
 	}
 	if changed || whole {
-		close(x.updated)
-		x.updated = make(chan struct{})
+		x.notify()
 	}
 	switch {
 	case x.reported > x.dirtyLimit():
@@ -123,62 +127,47 @@ func (w *Watcher) finishRead(x *target, whole bool, r *readResult, err error) {
 }
 
 // apply merges a read result into the target and reports whether anything changed.
-func (x *target) apply(r *readResult) bool {
-	if !x.prefix {
-		changed := x.index != r.index
+func (x *target) apply(r *readResult) (changed bool) {
+	before := x.index
+	switch {
+	case !x.prefix:
 		x.index = r.index
-		return changed
-	}
-	first := x.index == 0
-	differs, fell := r.truncated && r.whole, false
-	if r.whole {
-		for key, old := range x.stamps {
-			now := r.stamps[key]
-			differs = differs || now != old && !r.truncated
-		}
-		for key, now := range r.stamps {
-			old, known := x.stamps[key]
-			differs = differs || now != old && (known || !x.truncated)
-		}
-		x.stamps, x.truncated, x.keys = r.stamps, r.truncated, r.keys
-	} else {
-		for key, now := range r.stamps {
-			old, known := x.stamps[key]
-			if now == old && (known || !x.truncated) {
-				continue
-			}
-			differs, fell = true, fell || now < old
-			if now == 0 {
-				delete(x.stamps, key)
-			} else {
-				x.stamps[key] = now
-			}
-		}
-		if len(x.stamps) > maxStamps {
-			x.stamps, x.truncated = map[uint64]uint64{}, true
-		}
-	}
-	index := x.index
-	switch {
 	case r.whole:
-		index = r.index
-	case fell && !x.truncated: // a tombstone was collected
-		index = 1
-		for _, stamp := range x.stamps {
-			index = max(index, stamp)
-		}
+		changed = x.sum != r.sum || x.sumLost
+		x.index, x.keys, x.stamps, x.truncated, x.sum, x.sumLost = r.index, r.keys, r.stamps, r.truncated, r.sum, false
 	default:
-		index = max(index, r.index)
+		changed = x.applyKeys(r)
 	}
-	switch {
-	case first || index < x.index:
-		x.since = time.Now()
-	case index == x.index && differs:
-		x.lateChanges++
-		x.lastLate = time.Now()
+	return changed || x.index != before
+}
+
+// applyKeys merges the stamps of some keys into a prefix, and reports whether any of them changed.
+func (x *target) applyKeys(r *readResult) (changed bool) {
+	fell := false
+	for key, now := range r.stamps {
+		old, held := x.stamps[key]
+		known := held || !x.truncated
+		if known && now == old {
+			continue
+		}
+		changed, fell = true, fell || now < old
+		x.sum, x.sumLost = x.sum-checksum(key, old)+checksum(key, now), x.sumLost || !known
+		if now == 0 {
+			delete(x.stamps, key)
+		} else {
+			x.stamps[key] = now
+		}
 	}
-	changed := index != x.index || differs
-	x.index = index
+	x.index = max(x.index, r.index)
+	if fell && !x.truncated { // a tombstone was collected
+		x.index = 1
+		for _, stamp := range x.stamps {
+			x.index = max(x.index, stamp)
+		}
+	}
+	if len(x.stamps) > maxStamps {
+		x.stamps, x.truncated = map[uint64]uint64{}, true
+	}
 	return changed
 }
 
@@ -253,12 +242,22 @@ func (w *Watcher) readPrefixPage(ctx context.Context, prefix string, p *partialR
 // add records the stamp of a key.
 func (r *readResult) add(key string, stamp uint64) {
 	r.keys++
+	hash := hashOf(key)
+	r.sum += checksum(hash, stamp)
 	if r.index = max(r.index, stamp); stamp != 0 && !r.truncated {
-		r.stamps[hashOf(key)] = stamp
+		r.stamps[hash] = stamp
 	}
 	if len(r.stamps) > maxStamps {
 		r.stamps, r.truncated = map[uint64]uint64{}, true
 	}
+}
+
+// checksum returns the term of one key in the checksum of a prefix.
+func checksum(keyHash, stamp uint64) uint64 {
+	if stamp == 0 {
+		return 0
+	}
+	return maphash.Comparable(hashSeed, [2]uint64{keyHash, stamp})
 }
 
 var hashSeed = maphash.MakeSeed()

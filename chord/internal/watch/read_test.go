@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,16 +15,27 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// Read results determine the index, and a change that leaves the index unchanged counts as late.
+// Read results determine the index, and whether anything has changed.
 func TestWatchApplyReadResult(t *testing.T) {
-	keys := func(stamps ...uint64) map[uint64]uint64 {
-		m := map[uint64]uint64{}
-		for i, s := range stamps {
-			if s != 0 {
-				m[uint64(i)] = s
+	// some is a read of the keys whose stamps are not 0.
+	some := func(stamps ...uint64) readResult {
+		r := readResult{index: 1, stamps: map[uint64]uint64{}}
+		for i, stamp := range stamps {
+			if stamp != 0 {
+				r.add(fmt.Sprint(i), stamp)
 			}
 		}
-		return m
+		return r
+	}
+	whole := func(stamps ...uint64) readResult {
+		r := some(stamps...)
+		r.whole = true
+		return r
+	}
+	truncated := func(stamps ...uint64) readResult {
+		r := whole(stamps...)
+		r.stamps, r.truncated = map[uint64]uint64{}, true
+		return r
 	}
 	x := &target{targetName: targetName{"p", true}}
 	for _, step := range []struct {
@@ -33,27 +43,25 @@ func TestWatchApplyReadResult(t *testing.T) {
 		r       readResult
 		changed bool
 		index   uint64
-		late    uint64
-		reset   bool // whether earlier changes are unknown after this step
 	}{
-		{"first", readResult{whole: true, index: 20, stamps: keys(10, 20)}, true, 20, 0, true},
-		{"unchanged", readResult{whole: true, index: 20, stamps: keys(10, 20)}, false, 20, 0, false},
-		{"reported again", readResult{index: 10, stamps: keys(10)}, false, 20, 0, false},
-		{"newer", readResult{index: 30, stamps: keys(30)}, true, 30, 0, false},
-		{"below", readResult{index: 25, stamps: keys(30, 25)}, true, 30, 1, false},
-		{"below, in a full read", readResult{whole: true, index: 30, stamps: keys(30, 25, 27)}, true, 30, 2, false},
-		{"a key is missing from a full read", readResult{whole: true, index: 30, stamps: keys(30, 25)}, true, 30, 3, false},
-		{"newest tombstone collected", readResult{index: 1, stamps: map[uint64]uint64{0: 0}}, true, 25, 3, true},
-		{"all tombstones collected", readResult{whole: true, index: 1, stamps: keys()}, true, 1, 3, true},
-		{"too many keys to track", readResult{whole: true, index: 40, truncated: true, stamps: keys()}, true, 40, 3, false},
-		{"an untracked key", readResult{index: 35, stamps: keys(35)}, true, 40, 4, false},
-		{"the same key again", readResult{index: 35, stamps: keys(35)}, false, 40, 4, false},
+		{"first", whole(10, 20), true, 20},
+		{"unchanged", whole(10, 20), false, 20},
+		{"reported again", some(10), false, 20},
+		{"newer", some(30), true, 30},
+		{"below", some(30, 25), true, 30},
+		{"a full read of the same", whole(30, 25), false, 30},
+		{"below, in a full read", whole(30, 25, 27), true, 30},
+		{"a key is missing from a full read", whole(30, 25), true, 30},
+		{"newest tombstone collected", readResult{index: 1, stamps: map[uint64]uint64{hashOf("0"): 0}}, true, 25},
+		{"all tombstones collected", whole(), true, 1},
+		{"too many keys to track", truncated(30, 40), true, 40},
+		{"too many keys, unchanged", truncated(30, 40), false, 40},
+		{"too many keys, below", truncated(32, 40), true, 40},
+		{"an untracked key", some(35), true, 40},
+		{"the same key again", some(35), false, 40},
 	} {
-		x.since = time.Time{}
 		require.Equal(t, step.changed, x.apply(&step.r), step.name)
 		require.Equal(t, step.index, x.index, step.name)
-		require.Equal(t, step.late, x.lateChanges, step.name)
-		require.Equal(t, step.reset, !x.since.IsZero(), step.name)
 	}
 }
 

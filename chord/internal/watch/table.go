@@ -1,11 +1,8 @@
 package watch
 
 import (
-	"context"
+	"strings"
 	"time"
-
-	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 const (
@@ -26,9 +23,6 @@ const (
 	maxDirtyKeys = 20_000
 )
 
-// emptyFilter returns the filter that applies while nothing is watched.
-func emptyFilter() *filter { return newFilter([]string{"\x00"}) }
-
 // Wake makes the watcher check whether the ring or the set of targets has changed.
 func (w *Watcher) Wake() {
 	select {
@@ -37,17 +31,14 @@ func (w *Watcher) Wake() {
 	}
 }
 
-// run keeps the members' feeds open while anything is watched, and evicts unused targets, until the node
-// stops.
+// run keeps the followers in line with the targets, and evicts unused targets, until the node stops.
 func (w *Watcher) run() {
 	for range watchReaders {
 		w.core.Go(w.readLoop)
 	}
 	tick := time.NewTicker(evictInterval)
 	defer tick.Stop()
-	defer w.delayTimer.Stop()
-	defer w.followAll(nil)
-	var followed *core.RingState
+	defer w.stopTimers()
 	for {
 		select {
 		case <-w.woken:
@@ -55,47 +46,28 @@ func (w *Watcher) run() {
 			w.evictUnused()
 		case <-w.delayTimer.C:
 			w.enqueueDelayed()
+			continue
 		case <-w.core.Context().Done():
 			return
 		}
-		st := w.core.State()
-		if w.idle() {
-			st = nil
-		}
-		if st != followed {
-			followed = st
-			w.followAll(st)
-			w.rereadAll() // the owners have changed, and so may the members that report changes
+		switch st, scopes := w.core.State(), w.scopes(); {
+		case needsLegacyFeed(st):
+			w.updateFollowers(nil)
+			w.legacy.update(st, scopes)
+		case w.updateFollowers(scopes):
+			w.legacy.stop()
+		case w.legacy.isPolling(): // until the followers have taken over
+			w.legacy.update(st, scopes)
 		}
 	}
 }
 
-func (w *Watcher) idle() bool {
+func (w *Watcher) stopTimers() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.targets) == 0
-}
-
-// followAll keeps a feed open to exactly the members of st, or to none if st is nil.
-func (w *Watcher) followAll(st *core.RingState) {
-	members := map[ring.Node]bool{}
-	if st != nil {
-		for _, m := range st.Placement.Configuration().All() {
-			members[m.ID.Node()] = true
-		}
-	}
-	for m, stop := range w.feeds {
-		if !members[m] {
-			stop()
-			delete(w.feeds, m)
-		}
-	}
-	for m := range members {
-		if w.feeds[m] == nil {
-			ctx, stop := context.WithCancel(w.core.Context())
-			w.feeds[m] = stop
-			w.core.Go(func() { w.follow(ctx, m) })
-		}
+	w.delayTimer.Stop()
+	for _, x := range w.targets {
+		x.stopTimer()
 	}
 }
 
@@ -103,47 +75,43 @@ func (w *Watcher) followAll(st *core.RingState) {
 func (w *Watcher) evictUnused() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	had := len(w.targets)
 	for name, x := range w.targets {
 		if x.watchers == 0 && time.Since(x.left) > targetLinger {
+			x.stopTimer()
 			delete(w.targets, name)
 		}
 	}
-	if now := len(w.targets); now < had && now <= maxFeedPrefixes {
-		w.rebuildFilter()
-		w.updateGauges()
+	if len(w.targets) <= maxFollowers/2 { // with a margin, because each switch reads all targets again
+		w.shared = false
 	}
+	w.updateGauges()
 }
 
-// rebuildFilter replaces the filter with one for the current targets. The caller must hold w.mu.
-func (w *Watcher) rebuildFilter() {
-	next := emptyFilter()
-	if len(w.targets) > 0 {
-		var prefixes []string
-		for name := range w.targets {
-			if prefixes = append(prefixes, name.name); len(prefixes) > maxFeedPrefixes {
-				break // too many: the filter will include everything
-			}
+// rereadScope schedules a full read of the targets that a scope serves.
+func (w *Watcher) rereadScope(s scope) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !s.shared {
+		if x := w.targets[s.targetName]; x != nil {
+			w.reread(x, "", true)
 		}
-		next = newFilter(prefixes)
+		return
 	}
-	old := w.filter
-	w.filter = next
-	old.replace()
-}
-
-func (w *Watcher) currentFilter() *filter {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.filter
-}
-
-// rereadAll schedules a full read of every target.
-func (w *Watcher) rereadAll() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	for _, x := range w.targets {
-		w.reread(x, "", true)
+		if strings.HasPrefix(x.name, s.name) {
+			w.reread(x, "", true)
+		}
+	}
+}
+
+// rereadKeysOf schedules reads of keys for one target.
+func (w *Watcher) rereadKeysOf(name targetName, keys []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if x := w.targets[name]; x != nil {
+		for _, key := range keys {
+			w.reread(x, key, !x.prefix)
+		}
 	}
 }
 

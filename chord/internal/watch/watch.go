@@ -5,46 +5,23 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
-
-// All callers that watch the same key or prefix share one target, whose index follows the members' change
-// feeds (see feed.go). A target lingers after its last watcher has left, because most callers return at
-// once with the index that they received.
-//
-// The index of a key is the stamp of its last change, and the stamps of one key only grow. Stamps of
-// different keys are not ordered: a change in flight may be chosen after one with a higher stamp, or much
-// later if its proposer died. Such a late change leaves the index of a prefix unchanged, although a caller
-// that listed the prefix earlier has not seen it. A prefix watch therefore also wakes spuriously. It does
-// so at once when a late change is detected. It also does so after a short delay, once per call, while a
-// late change was detected recently or may be in flight, since the caller may have listed before it.
-//
-// Two more cases are invisible in the index: changes from before the target was created, and the collection
-// of the newest tombstone, which makes the index fall back to its earlier value. All waiters are woken
-// spuriously spuriousWakeDelay after such an event, and again lateChangeWindow after it for callers that
-// arrived late. These wakeups happen at fixed times and not once per call, because most returning callers
-// have already been woken.
 
 const (
 	// maxTargets limits the keys and prefixes watched on one node, and maxWatches limits the calls.
 	maxTargets = 100_000
 	maxWatches = 200_000
-	// inFlightWindow is the age of a prefix's index up to which changes with lower stamps may still be in
-	// flight.
-	inFlightWindow = 2 * time.Second
-	// lateChangeWindow is how long callers keep being woken spuriously after a change that the index does
-	// not show.
-	lateChangeWindow = 20 * time.Second
-	// spuriousWakeDelay is how long a watch waits before a spurious wakeup.
-	spuriousWakeDelay = time.Second
 )
 
-// A target is a key or prefix that is being watched, or was until recently. Watcher.mu guards it.
+// A target is a key or prefix that is being watched. It lingers after its last watcher has left, because most
+// callers return at once with the index that they received. Watcher.mu guards it.
 type target struct {
 	targetName
 	// index is the current index, or 0 while it is unknown.
 	index uint64
-	// updated is closed and replaced when a read finds a change or a full read finishes.
+	// wakeups counts the reasons to wake the callers: changes, and the wakeups that callers.go decides on.
+	wakeups uint64
+	// updated is closed and replaced when wakeups grows or a full read finishes.
 	updated  chan struct{}
 	watchers int
 	left     time.Time // when the last watcher left
@@ -70,12 +47,18 @@ type target struct {
 	// and truncated is set.
 	stamps    map[uint64]uint64
 	truncated bool
-	// lateChanges counts the changes under a prefix that left its index unchanged. lastLate is when the
-	// last one was detected.
-	lateChanges uint64
-	lastLate    time.Time
-	// since is when the index of a prefix first became known, or last fell.
-	since time.Time
+	// sum is the checksum of all stamps of a prefix. sumLost is set if a stamp that was not held has changed.
+	sum     uint64
+	sumLost bool
+
+	// callers and timer are used only for a prefix.
+	callers callers
+	timer   *time.Timer
+}
+
+func (x *target) notify() {
+	close(x.updated)
+	x.updated = make(chan struct{})
 }
 
 // targetName identifies a watched key or prefix.
@@ -84,8 +67,8 @@ type targetName struct {
 	prefix bool
 }
 
-// Watch blocks until the index of a key or prefix differs from q.After. A prefix watch may also return
-// spuriously. It implements backend.Watcher.
+// Watch blocks until the index of a key or prefix differs from q.After. A prefix watch also returns the same
+// index if the caller may have missed a change. It implements backend.Watcher.
 func (w *Watcher) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	if err := w.core.Limits.CheckWatch(q); err != nil {
 		return 0, err
@@ -105,68 +88,50 @@ func (w *Watcher) Watch(ctx context.Context, q backend.WatchQuery) (uint64, erro
 	return w.wait(ctx, x, q.After)
 }
 
-// wait blocks until the index of x differs from after, or a spurious wakeup is due.
+// wait blocks until the index of x differs from after, or its callers are woken.
 func (w *Watcher) wait(ctx context.Context, x *target, after uint64) (uint64, error) {
 	w.mu.Lock()
-	fresh := uint64(0) // the full read that must finish first, or 0
-	if x.index != after || x.index == 0 {
-		fresh = x.readsStarted + 1 // the index returned must be current
+	defer w.mu.Unlock()
+	if x.index != after || x.index == 0 { // the index returned must be current
+		fresh := x.readsStarted + 1
 		w.reread(x, "", true)
-	}
-	lateChanges := x.lateChanges
-	w.mu.Unlock()
-	var spurious <-chan time.Time
-	for {
-		w.mu.Lock()
-		index, updated := x.index, x.updated
-		if fresh > 0 {
-			if x.lastRead >= fresh && index != after {
-				w.mu.Unlock()
-				return index, nil
-			}
-			if x.lastRead >= fresh {
-				fresh, lateChanges = 0, x.lateChanges
-			}
-		}
-		changed := fresh == 0 && (index != after || lateChanges != x.lateChanges)
-		if fresh == 0 && spurious == nil {
-			if d := x.spuriousWakeIn(time.Now(), w.core.Wall()); d > 0 {
-				t := time.NewTimer(d)
-				defer t.Stop()
-				spurious = t.C
-			}
-		}
-		w.mu.Unlock()
-		if changed {
-			return index, nil
-		}
-		select {
-		case <-updated:
-		case <-spurious:
-			return index, nil
-		case <-ctx.Done():
-			return 0, &backend.Error{Code: backend.NoQuorum, Key: x.name, Message: "no change observed before the timeout", Cause: ctx.Err()}
-		case <-w.core.Done():
-			return 0, w.core.CheckOpen(context.Background(), x.name)
+		if err := w.await(ctx, x, func() bool { return x.lastRead >= fresh }); err != nil {
+			return 0, err
 		}
 	}
+	if x.index == after {
+		if x.isAmbiguous() && x.callers.arrive(time.Now()) {
+			w.scheduleWakeup(x)
+		}
+		seen := x.wakeups
+		if err := w.await(ctx, x, func() bool { return x.wakeups != seen }); err != nil {
+			if x.isAmbiguous() && x.wakeups == seen {
+				x.callers.retrying.add(time.Now(), retryWindow)
+			}
+			return 0, err
+		}
+	}
+	if x.isAmbiguous() {
+		x.callers.returning.add(time.Now(), returnWindow)
+	}
+	return x.index, nil
 }
 
-// spuriousWakeIn returns how long to wait before waking a caller that has the current index but may have
-// missed a change that the index does not show. It returns 0 if no wakeup is needed.
-func (x *target) spuriousWakeIn(now, wall time.Time) time.Duration {
-	if !x.prefix || x.index == 0 {
-		return 0
-	}
-	if wall.Sub(register.TimeOf(x.index)) < inFlightWindow || !x.lastLate.IsZero() && now.Sub(x.lastLate) < lateChangeWindow {
-		return spuriousWakeDelay
-	}
-	for _, at := range []time.Duration{spuriousWakeDelay, lateChangeWindow} {
-		if d := at - now.Sub(x.since); d > 0 {
-			return d
+// await waits until an update of x makes done true. The caller must hold w.mu, which is released meanwhile.
+func (w *Watcher) await(ctx context.Context, x *target, done func() bool) (err error) {
+	for err == nil && !done() {
+		updated := x.updated
+		w.mu.Unlock()
+		select {
+		case <-updated:
+		case <-ctx.Done():
+			err = &backend.Error{Code: backend.NoQuorum, Key: x.name, Message: "no change observed before the timeout", Cause: ctx.Err()}
+		case <-w.core.Done():
+			err = w.core.CheckOpen(context.Background(), x.name)
 		}
+		w.mu.Lock()
 	}
-	return 0
+	return err
 }
 
 // acquire returns the target for name, creating it if necessary, and adds a watcher.
@@ -182,13 +147,8 @@ func (w *Watcher) acquire(name targetName) (*target, error) {
 	case x == nil:
 		x = &target{targetName: name, updated: make(chan struct{})}
 		w.targets[name] = x
-		if !w.filter.covers(name.name) {
-			w.rebuildFilter()
-		}
-		if len(w.targets) == 1 {
-			w.Wake() // open the members' feeds
-		}
-		w.reread(x, "", true) // the feeds report any later change
+		w.cover(name.name)
+		w.reread(x, "", true) // the feed reports any later change
 	}
 	x.watchers++
 	w.watches++

@@ -3,7 +3,6 @@ package watch
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"sync"
 	"syscall"
@@ -14,43 +13,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// A change with a lower stamp wakes waiting callers at once, and later callers after a short delay.
-func TestWatchWakesOnLateChange(t *testing.T) {
-	n := openRing(t, 1)[0]
-	ctx := ringtest.Within(t, ringtest.Timeout)
-	n.Put(t, "b/1", "v")
-	index, err := ringtest.AwaitChange(ctx, n.watch, backend.WatchQuery{Prefix: "b/"})
-	require.NoError(t, err)
-	q := backend.WatchQuery{Prefix: "b/", After: index}
-	x := n.watch.targets[targetName{"b/", true}]
-	applyLateChange := func() {
-		n.watch.mu.Lock()
-		defer n.watch.mu.Unlock()
-		x.apply(&readResult{index: 5, stamps: map[uint64]uint64{rand.Uint64(): 5}})
-		close(x.updated)
-		x.updated = make(chan struct{})
-	}
-	woken := make(chan uint64, 1)
-	go func() {
-		got, _ := n.watch.Watch(ctx, q)
-		woken <- got
-	}()
-	ringtest.Eventually(t, func() bool {
-		n.watch.mu.Lock()
-		defer n.watch.mu.Unlock()
-		return x.watchers == 1
-	}, "the watch did not start waiting")
-	applyLateChange()
-	require.Equal(t, index, <-woken)
-	got, err := n.watch.Watch(ctx, q)
-	require.NoError(t, err)
-	require.Equal(t, index, got)
-}
-
-// Idle watches use little memory and CPU, even during the second in which they are woken spuriously.
+// Idle watches use little memory and CPU, and share one follower.
 func TestManyWatches(t *testing.T) {
 	const (
 		watches  = 10_000
@@ -69,7 +34,7 @@ func TestManyWatches(t *testing.T) {
 			q = backend.WatchQuery{Prefix: fmt.Sprintf("many/%d/", i/2), After: 1}
 		}
 		wg.Go(func() {
-			index, err := ringtest.AwaitChange(ctx, n.watch, q)
+			index, err := n.watch.Watch(ctx, q)
 			if backend.CodeOf(err) != backend.NoQuorum {
 				t.Errorf("%+v: %d, %v", q, index, err)
 			}
@@ -114,32 +79,4 @@ func cpuTime() time.Duration {
 		panic(err)
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
-// After an event that the index cannot show, all waiters are woken spuriously at two fixed times. While a
-// late change is likely, every call is.
-func TestSpuriousWakeIn(t *testing.T) {
-	now := time.Now()
-	old := register.Timestamp(now.Add(-time.Minute))
-	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	for _, c := range []struct {
-		name string
-		x    target
-		wait time.Duration
-	}{
-		{"just created", target{index: 1, since: now}, spuriousWakeDelay},
-		{"a little later", target{index: old, since: ago(spuriousWakeDelay / 4)}, spuriousWakeDelay * 3 / 4},
-		{"after the first wakeup", target{index: old, since: ago(spuriousWakeDelay)}, lateChangeWindow - spuriousWakeDelay},
-		{"much later", target{index: old, since: ago(lateChangeWindow - 1)}, 1},
-		{"after the second wakeup", target{index: old, since: ago(lateChangeWindow)}, 0},
-		{"young", target{index: register.Timestamp(ago(inFlightWindow / 2)), since: ago(time.Hour)}, spuriousWakeDelay},
-		{"recent late change", target{index: old, since: ago(time.Hour), lastLate: ago(lateChangeWindow - 1)}, spuriousWakeDelay},
-		{"old late change", target{index: old, since: ago(time.Hour), lastLate: ago(lateChangeWindow)}, 0},
-		{"index unknown", target{}, 0},
-	} {
-		c.x.prefix = true
-		require.Equal(t, c.wait, c.x.spuriousWakeIn(now, now), c.name)
-		c.x.prefix = false
-		require.Zero(t, c.x.spuriousWakeIn(now, now), "a key; %s", c.name)
-	}
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
@@ -21,41 +21,51 @@ type Lister interface {
 	ReadStamps(ctx context.Context, prefix, after string) (*listing.Page, error)
 }
 
+// Feed is the part of feed.Feed that this package uses.
+type Feed interface {
+	NewReader(name string, exact bool) *feed.Reader
+}
+
 // Watcher serves a node's blocking reads.
 type Watcher struct {
 	core    *core.Core
 	replica Replica
 	list    Lister
+	feed    Feed
 
-	// woken signals that the ring has changed or that the first target was added.
+	// woken signals that the ring or the scopes have changed, or that a follower has started.
 	woken chan struct{}
 	// work holds a token for each reader that should check the queue.
 	work chan struct{}
-	// feeds cancels the feed of each member. Only run uses it.
-	feeds map[ring.Node]context.CancelFunc
+	// Only run uses followers.
+	followers map[scope]*follower
+	legacy    *legacyFeed
 
-	mu         sync.Mutex
-	watches    int // calls in progress
-	targets    map[targetName]*target
-	filter     *filter
-	queue      []*target // waiting for a reader
-	delayed    []*target // waiting for delayTimer
-	delayTimer *time.Timer
+	mu      sync.Mutex
+	watches int // calls in progress
+	targets map[targetName]*target
+	// shared is set while one follower of commonPrefix serves all targets.
+	shared       bool
+	commonPrefix string
+	queue        []*target // waiting for a reader
+	delayed      []*target // waiting for delayTimer
+	delayTimer   *time.Timer
 }
 
 // New returns a watcher that watches nothing yet.
-func New(c *core.Core, replica Replica, list Lister) *Watcher {
+func New(c *core.Core, replica Replica, list Lister, changes Feed) *Watcher {
 	w := &Watcher{
-		core: c, replica: replica, list: list,
-		woken: make(chan struct{}, 1), work: make(chan struct{}, watchReaders), feeds: map[ring.Node]context.CancelFunc{},
-		targets: map[targetName]*target{}, filter: emptyFilter(), delayTimer: time.NewTimer(time.Hour),
+		core: c, replica: replica, list: list, feed: changes,
+		woken: make(chan struct{}, 1), work: make(chan struct{}, watchReaders), followers: map[scope]*follower{},
+		targets: map[targetName]*target{}, delayTimer: time.NewTimer(time.Hour),
 	}
+	w.legacy = newLegacyFeed(w)
 	w.delayTimer.Stop()
 	return w
 }
 
 // RegisterHandlers registers the watcher's RPC handler with the mesh.
-func (w *Watcher) RegisterHandlers() { core.HandleCall(w.core, core.CallFeed, w.onFeed) }
+func (w *Watcher) RegisterHandlers() { core.HandleCall(w.core, core.CallFeed, w.legacy.onFeed) }
 
 // Start starts the goroutines that serve watches until the node stops.
 func (w *Watcher) Start() { w.core.Go(w.run) }
