@@ -11,7 +11,8 @@ import (
 type Idle struct {
 	// Epoch is that of the step's configuration.
 	Epoch uint64
-	// Read holds the positions up to which the step has read the members' logs.
+	// Read holds the positions up to which the step has read the members' logs. It omits a log whose position is
+	// held back more than a page before the end, because another step would only read the same page again.
 	Read map[ring.Node]Position
 	// Unread holds the cursor's positions at the other members, or zero for a member that is not admitted. While
 	// such a member responds, a step should eventually read its log, because the cursor may come to need it.
@@ -32,9 +33,10 @@ func (i *Idle) Position(m ring.Node) Position {
 func (s *step) idle() *Idle {
 	idle := &Idle{Epoch: s.conf.Epoch, Read: map[ring.Node]Position{}, Unread: map[ring.Node]Position{}}
 	for _, m := range s.members {
-		switch p, placed := s.next.places[m]; {
-		case placed && s.answered(m):
-			idle.Read[m] = s.logs[m].next
+		p, placed := s.next.places[m]
+		switch log := s.logs[m]; {
+		case placed && log != nil && (log.ended || p.at == log.next):
+			idle.Read[m] = log.next
 		case p.state == counted:
 			idle.Unread[m] = p.at
 		default:
