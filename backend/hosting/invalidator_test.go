@@ -30,7 +30,7 @@ func TestLateReadIsInvalidated(t *testing.T) {
 	})
 }
 
-// An adapter may hand out an old entry, whether or not it knows when that was read.
+// An adapter may hand out an entry that it read earlier.
 func TestOldEntryIsInvalidated(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
 		ctx := t.Context()
@@ -48,13 +48,10 @@ func TestOldEntryIsInvalidated(t *testing.T) {
 		for name, serve := range map[string]func(){
 			"Reads.ServedEntry": func() { reads.ServedEntry(ctx, "k", old) },
 			"Reads.ServedNames": func() { reads.ServedNames(ctx, "", []string{"k", "folder/"}) },
-			"Store.ServedEntry": func() { s.ServedEntry(ctx, "k", old) },
-			"Store.ServedNames": func() { s.ServedNames(ctx, "", []string{"k", "folder/"}) },
 		} {
 			serve()
 			require.Equal(t, []string{"k"}, named(), name)
 		}
-		s.ServedEntry(ctx, "k", nil)
 		s.BeginReads().ServedEntry(ctx, "k", nil)
 		require.Empty(t, named(), "the current version")
 	})

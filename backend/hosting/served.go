@@ -68,7 +68,14 @@ func (r Reads) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
 // ServedNames is ServedEntry for a listing, whose names are relative to prefix. Folders are skipped: they
 // are not keys, and a host learns what is in one by listing it.
 func (r Reads) ServedNames(ctx context.Context, prefix string, names []string) {
-	r.s.eachKey(prefix, names, func(key string) { r.served(ctx, key, listed) })
+	if !r.s.followed() {
+		return
+	}
+	for _, name := range names {
+		if !strings.HasSuffix(name, separator) {
+			r.served(ctx, prefix+name, listed)
+		}
+	}
 }
 
 // servedItems is ServedEntry for the items of a listing.
@@ -80,38 +87,4 @@ func (r Reads) servedItems(ctx context.Context, items []backend.ListItem) {
 			r.ServedNames(ctx, "", []string{it.Name})
 		}
 	}
-}
-
-// eachKey calls f with the keys among the names of a listing, unless nothing follows the store.
-func (s *Store) eachKey(prefix string, names []string, f func(key string)) {
-	if !s.followed() {
-		return
-	}
-	for _, name := range names {
-		if !strings.HasSuffix(name, separator) {
-			f(prefix + name)
-		}
-	}
-}
-
-// ServedEntry is Reads.ServedEntry for a read that began at an unknown time. While Follow is running, it
-// reads the key again to compare the versions, so prefer BeginReads.
-func (s *Store) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
-	s.servedAtUnknownTime(ctx, key, versionOf(e))
-}
-
-// ServedNames is Reads.ServedNames for a listing that began at an unknown time; see Store.ServedEntry.
-func (s *Store) ServedNames(ctx context.Context, prefix string, names []string) {
-	s.eachKey(prefix, names, func(key string) { s.servedAtUnknownTime(ctx, key, listed) })
-}
-
-func (s *Store) servedAtUnknownTime(ctx context.Context, key string, version uint64) {
-	if !s.followed() {
-		return
-	}
-	reads := s.BeginReads()
-	if e, err := s.get(ctx, key); err != nil || !matches(version, versionOf(e)) {
-		reads.since = 0
-	}
-	reads.served(ctx, key, version)
 }
