@@ -73,7 +73,7 @@ func (t *bankClient) run() {
 // coordinator returns the transaction coordinator of the node's current incarnation.
 func (n *node) coordinator() *txn.Coordinator {
 	if n.txns == nil {
-		c, err := txn.New(txn.Config{Timeout: 500 * time.Millisecond})
+		c, err := txn.New(txn.Config{Timeout: 500 * time.Millisecond, Named: n.sim.statusBytes})
 		if err != nil {
 			panic(err)
 		}

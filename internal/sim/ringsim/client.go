@@ -183,6 +183,9 @@ func (s *Sim) record(id int, call time.Duration, in input, out output) {
 
 func (s *Sim) recordUntil(id int, call time.Duration, ret int64, in input, out output) {
 	s.stats.Operations++
+	if s.feed != nil {
+		s.feed.observeOperation(in, out, call, s.kernel.Now)
+	}
 	s.history = append(s.history, porcupine.Operation{ClientId: id, Input: in, Output: out, Call: int64(call), Return: ret})
 }
 

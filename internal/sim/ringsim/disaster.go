@@ -28,6 +28,9 @@ func (s *Sim) disaster() error {
 	s.changer.until = 0
 	s.voteUntilDisaster()
 	running, _ := s.members()
+	if s.feed != nil {
+		s.feed.ordered = s.kernel.Now
+	}
 	for _, n := range running {
 		if s.kernel.Chance(0.6) {
 			n.destroy()
@@ -51,6 +54,7 @@ func (s *Sim) disaster() error {
 	if away != nil && away.up {
 		operable = append([]*node{away}, operable...)
 	}
+	s.disturbFeed()
 	if err := s.forceRing(operable, survivors, drop); errors.Is(err, reconfig.ErrNotMember) {
 		s.killProcesses()
 		return nil // no remaining member can force the ring
@@ -62,6 +66,9 @@ func (s *Sim) disaster() error {
 		saved, votes = nil, nil
 	}
 	if err := s.checkLastVotes(votes, survivors[0]); err != nil {
+		return err
+	}
+	if err := s.checkFeedAt(survivors); err != nil {
 		return err
 	}
 	for _, key := range s.allKeys {

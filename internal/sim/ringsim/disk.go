@@ -28,6 +28,7 @@ type disk struct {
 	copied copyProgress
 	// changed lists the keys whose cells became durable in this incarnation of the node.
 	changed []string
+	log     changeLog
 	queue   []diskWrite
 	syncing []diskWrite
 	broken  bool // permanently
@@ -180,9 +181,11 @@ func (d *disk) apply(items []diskWrite) {
 		case w.Drop:
 			delete(d.cells, w.Key)
 			d.changed = append(d.changed, w.Key)
+			d.logWrite(w)
 		default:
 			d.cells[w.Key] = w.Cell
 			d.changed = append(d.changed, w.Key)
+			d.logWrite(w)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (f *faults) spreadRumor() {
 // heal ends all faults except the final outage of a zone, and tells every node which others are up.
 func (f *faults) heal() {
 	clear(f.sim.network.cut)
-	f.sim.network.loss, f.sim.network.late = 0, 0
+	f.sim.network.loss, f.sim.network.late, f.sim.network.lateWrites = 0, 0, 0
 	f.sim.stalls, f.sim.healed = 0.02, true
 	for _, n := range f.sim.nodes {
 		if f.sim.register.MaxDrift != 0 {

@@ -25,10 +25,10 @@ func (s *Sim) finalChecks() error {
 			}
 		}
 	}
-	if err := s.checkZones(s.checkVotesEnded, s.finalReads, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkScans, s.checkVotesCommit); err != nil {
+	if err := s.checkZones(s.checkVotesEnded, s.finalReads, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkScans, s.checkFeed, s.checkVotesCommit); err != nil {
 		return err
 	}
-	for _, step := range []func() error{s.checkConfiguration, s.checkVotesEnded, s.finalReads, s.finalListReads, s.checkDurable, s.checkInSync, s.checkTombstonesCollected, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkVotesCommit, s.checkNothingNewer, s.checkInSync, s.finalDeletes, s.checkIsolated} {
+	for _, step := range []func() error{s.checkConfiguration, s.checkVotesEnded, s.checkFeed, s.finalReads, s.finalListReads, s.checkDurable, s.checkInSync, s.checkTombstonesCollected, s.finalWrites, s.checkFinalHolder, s.finalAudit, s.checkVotesCommit, s.checkNothingNewer, s.checkInSync, s.finalDeletes, s.checkFeed, s.checkIsolated} {
 		if err := step(); err != nil {
 			return err
 		}

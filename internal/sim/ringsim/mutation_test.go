@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
@@ -41,6 +42,8 @@ type mutant struct {
 	restore     bool   // snapshot restores
 	zones       bool   // the options of TestZones
 	votes       bool   // votes
+	feed        bool   // the options of TestFeed
+	skip        uint64 // number of seeds to skip
 	limit       uint64 // maximum number of seeds
 	want        string // substring of the expected error
 	script      string
@@ -49,6 +52,9 @@ type mutant struct {
 
 // lin requires that the clients' history reveal the mutation, and not only an internal invariant.
 const lin = "not linearizable"
+
+// missed requires that a cache that follows the change feed become stale.
+const missed = "missed a change"
 
 var mutations = []mutant{
 	{rule: "noevictfloor", hot: true, limit: 1000},
@@ -190,6 +196,24 @@ var mutations = []mutant{
 	{rule: "serveovervotes", check: checkSourceWithVote},
 	{rule: "copyovervotes", check: checkCopierWithVote},
 	{rule: "cutovervotes", check: checkCutAfterVote},
+	{rule: "feedfew", feed: true, limit: 1000, want: missed},
+	{rule: "feedsettle", check: feedSchedule(lateQuorum).check},
+	{rule: "feedintent", feed: true, limit: 1000, want: missed},
+	{rule: "feedintent", check: feedSchedule(manyPendingTxns).check},
+	{rule: "feedcommitted", feed: true, limit: 1000, want: missed},
+	{rule: "feedcommitted", check: feedSchedule(txnWithManyParts).check},
+	{rule: "feedvotes", check: feedSchedule(openVote).check},
+	{rule: "feedtrimmed", feed: true, limit: 1000, want: missed},
+	{rule: "feedlogid", check: feedSchedule(rolledBackLog).check},
+	{rule: "feedadmitscan", feed: true, limit: 1000, want: missed},
+	{rule: "feedadmitlater", check: feedSchedule(admissionDuringBacklog).check},
+	{rule: "feedreportall", feed: true, limit: 1000, want: missed},
+	{rule: "feedreported", feed: true, limit: 1000, want: missed},
+	{rule: "feedepoch", check: feedSchedule(outdatedCaller).check},
+	{rule: "feedpast", check: feedSchedule(tombstoneOfFormerMembers).check},
+	{rule: "feedinterrupted", check: feedSchedule(abandonedEpoch).check},
+	{rule: "volatilelog", check: feedSchedule(restartAfterWrite).check},
+	{rule: "unloggedcopies", feed: true, limit: 1000, want: missed},
 }
 
 var only = flag.String("rule", "", "run TestMutations only for these comma-separated rules")
@@ -198,7 +222,7 @@ var only = flag.String("rule", "", "run TestMutations only for these comma-separ
 // violated invariant, and expects the same run to pass with the rule enabled.
 func TestMutations(t *testing.T) {
 	defer breakRule("")
-	for _, rule := range slices.Concat(ring.Rules.Names(), register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), restore.Rules.Names(), listing.Rules.Names(), cut.Rules.Names(), rules.Names()) {
+	for _, rule := range slices.Concat(ring.Rules.Names(), register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), restore.Rules.Names(), listing.Rules.Names(), cut.Rules.Names(), feed.Rules.Names(), rules.Names()) {
 		scripted := strings.HasPrefix(rule, "vote") || strings.HasPrefix(rule, "hold") // in package vote
 		if !scripted && !slices.ContainsFunc(mutations, func(m mutant) bool { return m.rule == rule }) {
 			t.Errorf("no mutation test covers the rule %s", rule)
@@ -233,6 +257,9 @@ func TestMutations(t *testing.T) {
 		if m.script == "" && m.check == nil {
 			m.limit, _ = strconv.ParseUint(strings.TrimPrefix(how, "seed "), 10, 64)
 		}
+		if m.feed {
+			m.skip = m.limit - 1 // TestFeed runs the earlier seeds
+		}
 		if err := run(); err != nil {
 			t.Errorf("%s: %s fails even with the rule enabled: %v", m.rule, how, err)
 		}
@@ -243,7 +270,7 @@ func TestMutations(t *testing.T) {
 // expected, or the limit.
 func firstFailing(m mutant) (uint64, error) {
 	var mu sync.Mutex
-	var next, lowest uint64 = 1, m.limit
+	var next, lowest uint64 = m.skip + 1, m.limit
 	var found error
 	var workers sync.WaitGroup
 	for range 2 {
@@ -260,6 +287,10 @@ func firstFailing(m mutant) (uint64, error) {
 				err := catchPanic(func() error {
 					if m.zones {
 						_, err := Run(zoneOptions(n))
+						return err
+					}
+					if m.feed {
+						_, err := Run(feedOptions(n))
 						return err
 					}
 					if m.restore {

@@ -16,7 +16,9 @@ type network struct {
 	nodes map[ring.Node]*node
 	loss  float64
 	late  float64
-	cut   map[[2]ring.Node]bool
+	// lateWrites is the probability that an Accept or an Offer is held back, which leaves a write half done.
+	lateWrites float64
+	cut        map[[2]ring.Node]bool
 	// cutOff is the zone that is cut off from all others, if any.
 	cutOff string
 	stats  *Stats
@@ -38,13 +40,20 @@ func (n *network) send(from *node, env register.Envelope) {
 	// Encode and decode the message, so that the codec is tested too.
 	bytes := register.AppendMessage(nil, &env.Msg)
 	sender := from.id
-	n.deliver(sender, env.To, once, func(to *node) {
-		m, err := register.DecodeMessage(append([]byte(nil), bytes...))
-		if err != nil {
-			panic(err)
-		}
-		to.do(func(now register.Now) { to.shard.Step(now, sender, &m) })
-	})
+	deliver := func() {
+		n.deliver(sender, env.To, once, func(to *node) {
+			m, err := register.DecodeMessage(append([]byte(nil), bytes...))
+			if err != nil {
+				panic(err)
+			}
+			to.do(func(now register.Now) { to.shard.Step(now, sender, &m) })
+		})
+	}
+	if (kind == register.MsgAccept || kind == register.MsgOffer) && n.lateWrites > 0 && n.k.Chance(n.lateWrites) {
+		n.k.After(n.k.Between(0, 400*time.Millisecond), deliver)
+		return
+	}
+	deliver()
 }
 
 // deliver is like reach, but drops the message if the recipient has not been admitted to quorums.

@@ -86,6 +86,9 @@ func (n *node) start() {
 		cfg.Cells = n.disk
 		cfg.Mark = n.disk.mark
 		cfg.Fences = n.fenceTable()
+		if n.sim.feed != nil {
+			n.disk.log.start(n.sim.kernel.Rand.Uint64() | 1)
+		}
 	}
 	cfg.Self = n.id
 	if n.disk != nil {
@@ -99,7 +102,7 @@ func (n *node) start() {
 	if n.admitted = true; n.sim.staleDisks && n.disk != nil {
 		n.rejoin()
 	}
-	if n.sim.transfers && n.disk != nil {
+	if (n.sim.transfers || n.sim.feed != nil && !n.sim.restores) && n.disk != nil {
 		n.startTxnRecovery()
 	}
 	if n.sim.reconfigure {

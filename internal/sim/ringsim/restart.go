@@ -22,6 +22,7 @@ type backup struct {
 func (d *disk) clone() *disk {
 	return &disk{
 		node: d.node, cells: maps.Clone(d.cells), mark: d.mark, fences: maps.Clone(d.fences), votes: maps.Clone(d.votes), chain: slices.Clone(d.chain), copied: d.copied, starts: d.starts, had: d.had,
+		log: d.log.clone(),
 	}
 }
 

@@ -69,7 +69,7 @@ func (s *Sim) runRestores(until time.Duration) error {
 		err = w.finalChecks()
 	}
 	if err == nil {
-		err = s.checkVotesEnded()
+		err = errors.Join(s.checkVotesEnded(), s.checkFeed())
 	}
 	s.killProcesses()
 	decided, checkErr := checkRestores(w.events)

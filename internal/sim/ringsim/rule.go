@@ -30,4 +30,9 @@ const (
 	// A member suspends its votes before it pauses for a cut. Otherwise its view could miss a committed
 	// transaction.
 	ruleCutSuspends
+	// A log entry is durable together with its cell. Otherwise a restart could hide a change from the feed.
+	ruleLogDurable
+	// A member also logs the cells that it copies. Otherwise the feed could miss a change that only members
+	// that do not answer have accepted.
+	ruleLogCopies
 )

@@ -53,6 +53,9 @@ type Options struct {
 	// Votes makes every member own every key most of the time, and has clients and transactions commit by
 	// votes. It adds clients that end sessions and that append to lists, and crashes coordinators.
 	Votes bool
+	// Feed adds readers whose caches follow the change feed, and transactions whose coordinators die. The
+	// clients write more keys, less often, and the members' logs are trimmed.
+	Feed bool
 }
 
 // Stats counts what happened in a run.
@@ -108,6 +111,10 @@ type Stats struct {
 	// Barriers counts the barriers at members with an open vote, ListOperations the appenders' successful
 	// operations, and SavedVotes the unanimous votes that were found after a disaster.
 	Barriers, ListOperations, SavedVotes int
+	// CompleteCalls and PartialCalls count the results of the change feed, FeedKeys the keys in them, and TooOld
+	// the cursors that it rejected. FeedRewrites counts its identity rounds, and CacheHits the cached keys that
+	// outlived a complete call.
+	CompleteCalls, PartialCalls, FeedKeys, TooOld, FeedRewrites, CacheHits int
 	// Slowest is the highest latency, in simulated time, of an operation that began after the last fault.
 	Slowest time.Duration
 }
@@ -176,6 +183,12 @@ func (s *Stats) Add(o Stats) {
 	s.Barriers += o.Barriers
 	s.ListOperations += o.ListOperations
 	s.SavedVotes += o.SavedVotes
+	s.CompleteCalls += o.CompleteCalls
+	s.PartialCalls += o.PartialCalls
+	s.FeedKeys += o.FeedKeys
+	s.TooOld += o.TooOld
+	s.FeedRewrites += o.FeedRewrites
+	s.CacheHits += o.CacheHits
 	s.Slowest = max(s.Slowest, o.Slowest)
 }
 
@@ -191,6 +204,7 @@ type Sim struct {
 	restores      bool
 	zones         *zoneState // nil without Options.Zones
 	votes         *voteState // nil without Options.Votes
+	feed          *feedState // nil without Options.Feed
 	kernel        *scheduler.Kernel
 	network       *network
 	nodes         []*node
@@ -203,6 +217,7 @@ type Sim struct {
 	thinkTime     time.Duration  // longest pause between a client's operations
 	stalls        float64        // probability that a sync stalls
 	faultInterval time.Duration  // longest pause between faults
+	statusBytes   int            // txn.Config.Named
 	healed        bool           // the faults have ended
 	began         time.Time
 	nextData      int
@@ -246,6 +261,13 @@ func newSim(o Options) *Sim {
 // Run runs one simulation to completion and returns any violation that it finds.
 func Run(o Options) (Stats, error) {
 	s := newSim(o)
+	err := s.play(o)
+	err = errors.Join(s.checkCaches(), err)
+	return s.stats, err
+}
+
+// play runs the workloads and faults of a run, and then checks the ring and the clients' history.
+func (s *Sim) play(o Options) error {
 	k := s.kernel
 	s.network.loss = []float64{0, 0.01, 0.05, 0.15}[k.Rand.IntN(4)]
 	s.register = register.Config{
@@ -260,7 +282,7 @@ func Run(o Options) (Stats, error) {
 	if k.Chance(0.2) {
 		s.register.MaxWaiting = 1 + k.Rand.IntN(3)
 	}
-	if o.Transfers || o.Restores {
+	if o.Transfers || o.Restores || o.Feed {
 		s.register.MaxWaiting = 0 // a transaction runs several operations at once
 	}
 	if !o.Hot && k.Chance(0.1) { // each restart advances a clock by MarkStep, which adds up
@@ -275,6 +297,12 @@ func Run(o Options) (Stats, error) {
 		s.faultInterval = 30 * time.Millisecond
 		s.thinkTime = 10 * time.Millisecond
 		s.register.MaxPromises = 1
+	}
+	if o.Feed {
+		s.feed = s.newFeedState(o.Duration)
+		s.keys = s.feed.chooseKeys()
+		s.statusBytes = []int{0, 0, 1}[k.Rand.IntN(3)] // 1 gives each key of a transaction its own part
+		s.network.lateWrites = []float64{0, 0.2, 0.5}[k.Rand.IntN(3)]
 	}
 	s.allKeys = slices.Clone(s.keys)
 	if s.reconfigure {
@@ -313,9 +341,11 @@ func Run(o Options) (Stats, error) {
 		s.votes.chooseFaults()
 	}
 	s.startMaintenance(o.Duration + settleTime - 5*time.Second)
+	if o.Feed {
+		s.kernel.After(0, s.feed.startWorkload) // after the other workloads, whose pace it changes
+	}
 	if o.Restores {
-		err := s.runRestores(o.Duration) // updates s.stats
-		return s.stats, err
+		return s.runRestores(o.Duration)
 	}
 	for id := range clients {
 		c := &client{sim: s, id: id, until: o.Duration, seen: map[string]version{}}
@@ -352,15 +382,13 @@ func Run(o Options) (Stats, error) {
 	}
 	if o.Disaster {
 		s.run(o.Duration)
-		err := s.disaster() // updates s.stats
-		return s.stats, err
+		return s.disaster()
 	}
 	s.run(o.Duration + settleTime)
 	s.finishRingChanges()
 	err := s.finalChecks()
 	s.killProcesses()
-	err = errors.Join(s.checkClients(s.history), err)
-	return s.stats, err
+	return errors.Join(s.checkClients(s.history), err)
 }
 
 // checkClients checks the clients' history against the fences and for linearizability.
@@ -384,6 +412,9 @@ func (s *Sim) populate(zones bool) {
 		members = s.chooseZones(cfg)
 	} else if s.votes != nil {
 		members = s.votes.chooseRing(cfg)
+	}
+	if s.feed != nil && !s.reconfigure {
+		cfg.Level = ring.Level // it could not rise
 	}
 	nodes := members + k.Rand.IntN(3)
 	joiners := 0

@@ -15,7 +15,8 @@ var (
 )
 
 // TestSeeds combines all workloads and faults in half of its seeds, some of them with zones, and runs a
-// single workload in the other half. Every fifth seed has a second run, with votes. To rerun a failed seed:
+// single workload in the other half. Every fifth seed has a second run with votes, and every tenth one with the
+// change feed. To rerun a failed seed:
 //
 //	go test ./internal/sim/ringsim -run TestSeeds -seed N -seeds 1
 func TestSeeds(t *testing.T) {
@@ -38,12 +39,18 @@ func TestSeeds(t *testing.T) {
 // runSeed runs seed n of TestSeeds.
 func runSeed(n uint64) (Stats, error) {
 	stats, err := Run(options(n))
-	if err != nil || n%5 != 0 {
-		return stats, err
+	second := func(o Options, test string) {
+		more, failure := Run(o)
+		if stats.Add(more); failure != nil {
+			err = fmt.Errorf("as seed %d of %s: %w", o.Seed, test, failure)
+		}
 	}
-	withVotes, err := Run(voteOptions(n / 5))
-	if stats.Add(withVotes); err != nil {
-		err = fmt.Errorf("with votes, as seed %d of TestVotes: %w", n/5, err)
+	switch {
+	case err != nil:
+	case n%5 == 0:
+		second(voteOptions(n/5), "TestVotes")
+	case n%10 == 1:
+		second(feedOptions(n/10), "TestFeed")
 	}
 	return stats, err
 }
@@ -138,5 +145,9 @@ func TestSameSeedSameRun(t *testing.T) {
 	a, _ = Run(voteOptions(30))
 	if b, _ := Run(voteOptions(30)); a != b {
 		t.Errorf("with votes: %+v, then %+v", a, b)
+	}
+	a, _ = Run(feedOptions(10))
+	if b, _ := Run(feedOptions(10)); a != b {
+		t.Errorf("with the change feed: %+v, then %+v", a, b)
 	}
 }

@@ -156,6 +156,7 @@ func (c transferEnv) Store(cells []transfer.Offer) error {
 			done()
 		}
 		for _, o := range cells {
+			n.disk.log.noteCopy(o.Key, o.Cell.Accepted)
 			take := n.shard.Adopt
 			if o.Chosen {
 				take = n.shard.Learn
