@@ -146,7 +146,7 @@ func (l *layout) count(t *testing.T) counts {
 	outages := l.outages(l.open(t, slowLinks, 0))
 	for _, op := range operations {
 		for _, down := range outages {
-			if op.crashes && (len(down) > 0 || l != three && l != five) {
+			if l.level < op.level || op.crashes && (len(down) > 0 || l != three && l != five) {
 				continue
 			}
 			l.sample(t, slowLinks, op, down, func(column string, took time.Duration, messages int) {

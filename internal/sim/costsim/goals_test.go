@@ -52,6 +52,10 @@ var goals = []goal{
 	{five, []string{farClient}, changes, count{3, 1, 18}},
 	{five, []string{pair, lone, client, farClient}, []string{opGetBlocked}, count{8, 0, 80}},
 
+	{three, three.columns, []string{opChanges}, count{1, 0, 6}},
+	{five, five.columns, []string{opChanges}, count{1, 0, 10}},
+	{seven, seven.columns, []string{opChanges}, count{1, 0, 14}},
+
 	// Intents are placed all at once, so the number of keys does not add round trips.
 	{seven, []string{member}, []string{opTxn2, opTxnCAS, opCommit}, count{5, 4, 100}},
 	{seven, []string{member}, []string{opTxn16}, count{5, 4, 461}},

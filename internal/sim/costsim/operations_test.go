@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/session"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
@@ -29,6 +30,8 @@ const (
 	opDelete     = "delete"
 	opList       = "first listing of a prefix"
 	opListAgain  = "repeated listing"
+	opCursor     = "first cursor of the change feed"
+	opChanges    = "changes since a cursor"
 	opPutChecked = "put that checks a lock"
 	opTxn2       = "transaction of 2 keys"
 	opTxn16      = "transaction of 16 keys"
@@ -45,6 +48,8 @@ type operation struct {
 	prepare func(s *sample) func(c Caller) error
 	// crashes means that the operation stops a member, so that it needs a new, complete ring.
 	crashes bool
+	// level is the lowest ring level that has the operation.
+	level int
 }
 
 var operations = []operation{
@@ -86,6 +91,16 @@ var operations = []operation{
 		list := s.lister()
 		s.run(s.caller, list)
 		return list
+	}},
+	{name: opCursor, level: feed.Level, prepare: func(s *sample) func(Caller) error {
+		s.create(s.keys(3)...)
+		return s.follower()
+	}},
+	{name: opChanges, level: feed.Level, prepare: func(s *sample) func(Caller) error {
+		follow := s.follower(s.keys(3)...)
+		s.run(s.caller, follow)
+		s.create(s.keys(3)...)
+		return follow
 	}},
 	{name: opPutChecked, prepare: func(s *sample) func(Caller) error {
 		lock := s.key + "/lock"
@@ -174,6 +189,23 @@ func (s *sample) lister() func(Caller) error {
 			err = fmt.Errorf("listed %q, want %q", res.Names(), keys)
 		}
 		return err
+	}
+}
+
+// follower returns a function that calls the change feed. Its first call gets a cursor, and its second must report
+// the given keys.
+func (s *sample) follower(changed ...string) func(Caller) error {
+	var cursor *feed.Cursor
+	return func(c Caller) error {
+		res, err := c.Changes(s.key, cursor)
+		if err != nil {
+			return err
+		}
+		if cursor != nil && (res.More || !slices.Equal(changed, res.Keys)) {
+			return fmt.Errorf("reported %q (more: %t), want %q", res.Keys, res.More, changed)
+		}
+		cursor = res.Cursor
+		return nil
 	}
 }
 
