@@ -50,3 +50,16 @@ func TestEntriesBeyondHeldPageWakeOnlyPeriodically(t *testing.T) {
 	<-woken
 	require.True(t, r.waiter.lags, "the tail woke the reader at once")
 }
+
+// A put is behind an intent that holds the position back for as long as its transaction stays pending.
+func TestWaitingCallReportsChangeBehindHeldPosition(t *testing.T) {
+	t.Parallel()
+	n := openRing(t, 1)[0]
+	f := follow(t, n, "")
+	for i := range 70 {
+		n.abandonTxn(t, fmt.Sprint("txn/", i))
+	}
+	f.drain(t)
+	n.Put(t, "k", "v")
+	require.Contains(t, f.await(t)(), "k")
+}

@@ -16,6 +16,9 @@ const (
 	// identity round. Until then its write may be in flight, and the round would preempt it.
 	settleAfter = 250 * time.Millisecond
 	settleTrips = 4
+	// maxWithheld is how many times that long a waiting call withholds the keys that it cannot pass. An entry is
+	// settled sooner, but an intent holds a position back until the cursor has room for its transaction.
+	maxWithheld = 4
 	// maxSilence is how long a call that has nothing to report works through the logs before it returns More.
 	maxSilence = 250 * time.Millisecond
 	// giveUpAfter is how long a call waits for a member that only this cursor needs, before it fails with TooOld.
@@ -97,6 +100,8 @@ type call struct {
 	// waiting is set until the query's Wait has passed. steps counts the steps that had nothing to report.
 	waiting bool
 	steps   int
+	// withholdUntil is when a waiting call stops withholding keys, or 0 if it withholds none; see step.finish.
+	withholdUntil time.Duration
 }
 
 var (

@@ -356,16 +356,24 @@ func (s *step) move(m ring.Node, to Position) {
 func (s *step) finish() {
 	if holds(ruleReportAll) {
 		candidates := s.candidates()
-		if s.waiting && len(s.keys) == 0 && len(candidates) > 0 {
+		if s.waiting && len(s.keys) == 0 && len(candidates) > 0 && s.withholds() {
 			return
 		}
 		for r := range candidates {
 			s.keys[r.key] = true
 		}
 	}
-	s.complete = true
+	s.complete, s.withholdUntil = true, 0
 	s.next.epoch, s.next.fingerprint = s.conf.Epoch, fingerprint(s.conf)
 	s.countScanned()
+}
+
+// withholds reports whether a waiting call may still withhold the keys that it cannot pass.
+func (c *call) withholds() bool {
+	if c.withholdUntil == 0 {
+		c.withholdUntil = c.Now() + maxWithheld*c.settleTime()
+	}
+	return c.Now() < c.withholdUntil
 }
 
 // A call returns once it has enough answers, so a member that is always a little slower would never be heard, and
