@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
 )
 
 // A follower gets a cursor, has its targets read in full, and from then on passes them the keys that the change
@@ -21,6 +22,9 @@ const (
 	maxFollowers = 64
 	// batchDelay is the pause after the feed has reported keys, so that under load one call carries many.
 	batchDelay = 5 * time.Millisecond
+	// stallDelay is how long a follower may wait for a result of the feed before the node also polls the members.
+	// The feed needs a quorum of every key, whereas a watch of one key needs only the quorum of that key.
+	stallDelay = 5 * time.Second
 )
 
 // A scope is the part of the key space that a follower covers.
@@ -35,6 +39,8 @@ type follower struct {
 	stop context.CancelFunc
 	// started is set once it has had a cursor.
 	started atomic.Bool
+	// stalled is set while it has been waiting for a result for longer than stallDelay.
+	stalled atomic.Bool
 }
 
 // scopes returns the scopes that cover all targets.
@@ -101,17 +107,25 @@ func (w *Watcher) updateFollowers(scopes []scope) (started bool) {
 	return started
 }
 
+// anyStalled reports whether a follower is stalled.
+func (w *Watcher) anyStalled() bool {
+	for _, f := range w.followers {
+		if f.stalled.Load() {
+			return true
+		}
+	}
+	return false
+}
+
 // follow runs a follower until ctx ends.
 func (w *Watcher) follow(ctx context.Context, s scope, f *follower) {
 	reader := w.feed.NewReader(s.name, !s.prefix)
 	defer reader.Stop()
 	for ctx.Err() == nil {
-		batch, err := reader.Next(ctx)
+		batch, err := w.nextBatch(ctx, s, f, reader)
 		switch {
 		case err != nil:
-			w.core.Log.Trace("a watch cannot read the change feed", "scope", s.name, "error", err)
-			_ = core.Sleep(ctx, rereadDelay) // the loop checks ctx
-			continue
+			return
 		case batch.First:
 			w.rereadScope(s)
 			f.started.Store(true)
@@ -132,6 +146,33 @@ func (w *Watcher) follow(ctx context.Context, s scope, f *follower) {
 		select {
 		case <-woken:
 		case <-ctx.Done():
+		}
+	}
+}
+
+// nextBatch calls the reader until it succeeds or ctx ends. If that takes long, it marks f as stalled meanwhile.
+func (w *Watcher) nextBatch(ctx context.Context, s scope, f *follower, reader *feed.Reader) (feed.Batch, error) {
+	marked := make(chan struct{})
+	stall := time.AfterFunc(stallDelay, func() {
+		defer close(marked)
+		f.stalled.Store(true)
+		w.Wake()
+	})
+	defer func() {
+		if !stall.Stop() {
+			<-marked
+			f.stalled.Store(false)
+			w.Wake()
+		}
+	}()
+	for {
+		batch, err := reader.Next(ctx)
+		if err == nil {
+			return batch, nil
+		}
+		w.core.Log.Trace("a watch cannot read the change feed", "scope", s.name, "error", err)
+		if err := core.Sleep(ctx, rereadDelay); err != nil {
+			return feed.Batch{}, err
 		}
 	}
 }

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // No change is lost while the node goes from a follower for each target to a shared one, widens it, and goes back.
@@ -91,4 +93,30 @@ func TestSilentMemberWakesNobody(t *testing.T) {
 		ringtest.Eventually(t, func() bool { return !nodes[0].Core.Mesh.Connected(nodes[2].Core.ID.Node()) }, "the member is gone")
 	})
 	require.Equal(t, before, fullReads())
+}
+
+// The change feed needs a quorum of every key. A watch of a key must need only the quorum of that key.
+func TestWatchWhileOtherKeysHaveNoQuorum(t *testing.T) {
+	nodes := openRing(t, ring.MaxReplicas+1)
+	up, down := nodes[:len(nodes)/2], nodes[len(nodes)/2:]
+	w, ctx := up[0].watch, ringtest.Within(t, ringtest.Timeout)
+	keys := ringtest.Keys("k", 1000)
+	key := keys[slices.IndexFunc(keys, func(key string) bool { return !up[0].Core.State().Placement.Owns(down[0].Core.ID, key) })]
+	index := up[0].Put(t, key, "v")
+	_, err := w.Watch(ctx, backend.WatchQuery{Key: key})
+	require.NoError(t, err)
+	for _, n := range down {
+		require.NoError(t, n.Close())
+	}
+
+	for range 3 { // a full read that was already due may find the first change
+		woken := make(chan uint64, 1)
+		go func(after uint64) {
+			got, _ := w.Watch(ctx, backend.WatchQuery{Key: key, After: after})
+			woken <- got
+		}(index)
+		ringtest.Eventually(t, func() bool { return w.Calls() == 1 }, "the watch is waiting")
+		index = up[1].Put(t, key, "v")
+		require.Equal(t, index, <-woken)
+	}
 }

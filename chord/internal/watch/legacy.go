@@ -14,8 +14,8 @@ import (
 )
 
 // This file is all that watches need in a ring without the change feed: one below level 3, or one with more
-// members than a cursor can hold. It can be deleted, with core.CallFeed and the uses of Watcher.legacy, once a
-// release supports neither.
+// members than a cursor can hold. A ring with the feed uses it only while a follower is stalled, so that the keys
+// that have a quorum can be watched while others have none.
 //
 // While a node has watchers, it long-polls every member for the keys that have become durable there. An
 // acknowledged change is durable at a quorum of the key's owners, so some owner reports it even if the

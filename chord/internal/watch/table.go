@@ -54,9 +54,9 @@ func (w *Watcher) run() {
 		case needsLegacyFeed(st):
 			w.updateFollowers(nil)
 			w.legacy.update(st, scopes)
-		case w.updateFollowers(scopes):
+		case w.updateFollowers(scopes) && !w.anyStalled():
 			w.legacy.stop()
-		case w.legacy.isPolling(): // until the followers have taken over
+		case w.legacy.isPolling(), w.anyStalled(): // until the followers have taken over
 			w.legacy.update(st, scopes)
 		}
 	}

@@ -33,7 +33,8 @@ type Watcher struct {
 	list    Lister
 	feed    Feed
 
-	// woken signals that the ring or the scopes have changed, or that a follower has started.
+	// woken signals that the ring or the scopes have changed, or that a follower has started, stalled or
+	// resumed.
 	woken chan struct{}
 	// work holds a token for each reader that should check the queue.
 	work chan struct{}
