@@ -19,6 +19,7 @@ var (
 	_ backend.Describer            = (*Node)(nil)
 	_ backend.FenceAdmin           = (*Node)(nil)
 	_ backend.Fencer               = (*Node)(nil)
+	_ backend.IndexGetter          = (*Node)(nil)
 	_ backend.Instant              = (*Node)(nil)
 	_ backend.Restorer             = (*Node)(nil)
 	_ backend.Sessions             = (*Node)(nil)
@@ -87,6 +88,11 @@ func (n *Node) Values(ctx context.Context, prefix string) iter.Seq2[[]byte, erro
 // Items yields every entry under prefix; see backend.Items.
 func (n *Node) Items(ctx context.Context, prefix string) iter.Seq2[*backend.Entry, error] {
 	return backend.Items(ctx, n, prefix)
+}
+
+// GetWithIndex implements backend.IndexGetter.
+func (n *Node) GetWithIndex(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, uint64, error) {
+	return n.kv.GetWithIndex(ctx, key, opts)
 }
 
 // Watch implements backend.Watcher.

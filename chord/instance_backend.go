@@ -15,6 +15,7 @@ var (
 	_ backend.Describer     = (*Instance)(nil)
 	_ backend.FenceAdmin    = (*Instance)(nil)
 	_ backend.Fencer        = (*Instance)(nil)
+	_ backend.IndexGetter   = (*Instance)(nil)
 	_ backend.Locker        = (*Instance)(nil)
 	_ backend.Sessions      = (*Instance)(nil)
 	_ backend.SpaceChecker  = (*Instance)(nil)
@@ -31,6 +32,16 @@ func (i *Instance) Limits() backend.Limits { return i.Node().Limits() }
 // Get implements backend.Backend.
 func (i *Instance) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
 	return withBoundNode(ctx, i, func(ctx context.Context, n *Node) (*backend.Entry, error) { return n.Get(ctx, key, opts) })
+}
+
+// GetWithIndex implements backend.IndexGetter.
+func (i *Instance) GetWithIndex(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, uint64, error) {
+	var index uint64
+	e, err := withBoundNode(ctx, i, func(ctx context.Context, n *Node) (e *backend.Entry, err error) {
+		e, index, err = n.GetWithIndex(ctx, key, opts)
+		return e, err
+	})
+	return e, index, err
 }
 
 // Put implements backend.Backend.

@@ -10,19 +10,26 @@ import (
 
 // Get returns the entry for a key, or nil if it does not exist.
 func (s *Service) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	e, _, err := s.GetWithIndex(ctx, key, opts)
+	return e, err
+}
+
+// GetWithIndex is like Get, and also returns the index of the key's last change, which may be its deletion.
+// The index is 1 if no change is known.
+func (s *Service) GetWithIndex(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, uint64, error) {
 	if err := s.core.Limits.CheckKey(key); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	pass, err := s.replica.Admit(ctx, key)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer pass.Leave()
 	v, err := s.replica.ReadCommitted(ctx, key, opts.Stale)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return core.ToEntryCopy(key, &v), nil
+	return core.ToEntryCopy(key, &v), max(v.Stamp(), 1), nil
 }
 
 // Put writes a key and returns its new modify index.

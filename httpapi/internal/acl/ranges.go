@@ -1,6 +1,8 @@
 package acl
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -54,6 +56,24 @@ func (r *Rights) ReadableRoots(prefix string) []Root {
 		}
 	}
 	return roots
+}
+
+// KeyScope returns a digest of the rules that decide which keys under prefix are readable. Callers with the
+// same digest can read the same keys there.
+func (r *Rights) KeyScope(prefix string) string {
+	lines := []string{fmt.Sprint(r.all || r.prefixLevel(Key, prefix) >= Read)}
+	if !r.all {
+		for kind, rules := range []map[string]Level{r.exact[Key], r.prefix[Key]} {
+			for name, l := range rules {
+				if strings.HasPrefix(name, prefix) {
+					lines = append(lines, fmt.Sprintf("%d %q %t", kind, name, l >= Read))
+				}
+			}
+		}
+	}
+	slices.Sort(lines)
+	digest := sha256.Sum256([]byte(strings.Join(lines, "\n")))
+	return string(digest[:])
 }
 
 // NextReadable returns the lowest string at or after start that would be readable as a key. It returns

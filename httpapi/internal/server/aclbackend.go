@@ -107,7 +107,7 @@ func (g aclBackend) PopItem(ctx context.Context) (*backend.Entry, error) {
 }
 
 // Watch watches a key, or a prefix that the caller may read in full. The backend's index of any other
-// prefix depends on hidden keys, so blockingListByState serves those.
+// prefix depends on hidden keys, so listByState serves those.
 func (g aclBackend) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	r, err := callerOf(ctx).rights(ctx)
 	switch {

@@ -39,6 +39,8 @@ type caller struct {
 
 	// admitted holds the rights that the token had when they were first looked up.
 	admitted atomic.Pointer[acl.Rights]
+	// fixed is set if the caller is not a request, but reads on behalf of several with the same rights.
+	fixed bool
 	// blind reports that the caller may see nothing of what the request lists. The handler then responds
 	// without querying the ring.
 	blind bool
@@ -55,6 +57,13 @@ type callerKey struct{}
 func callerOf(ctx context.Context) *caller {
 	c, _ := ctx.Value(callerKey{}).(*caller)
 	return c
+}
+
+// withRights returns a context for reading with the given rights outside a request.
+func (h *Handler) withRights(ctx context.Context, r *acl.Rights) context.Context {
+	c := &caller{h: h, fixed: true}
+	c.admitted.Store(r)
+	return context.WithValue(ctx, callerKey{}, c)
 }
 
 // identify returns the caller of r. It does not look the token up.
@@ -108,6 +117,9 @@ func (c *caller) setACLHeaders(header http.Header) {
 func (c *caller) rights(ctx context.Context) (*acl.Rights, error) {
 	if c == nil {
 		return nil, backend.Errorf(backend.Internal, "", "the request has no caller")
+	}
+	if c.fixed {
+		return c.admitted.Load(), nil
 	}
 	r, err := c.resolve(ctx)
 	if err != nil {

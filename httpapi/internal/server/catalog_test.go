@@ -163,39 +163,46 @@ func TestServicesEndWithTheirAgent(t *testing.T) {
 	})
 }
 
-// A change wakes all blocking queries, also at another agent, and the index never decreases.
+// A change wakes the blocking queries whose responses it alters, also at another agent, and no others.
 func TestBlockingCatalog(t *testing.T) {
 	withAgentPair(t, func(c *agentPair) {
 		c.put(c.a, "/v1/agent/service/register", `{"Name":"web"}`)
-		targets := []string{"/v1/health/service/web", "/v1/catalog/service/web", "/v1/catalog/services", "/v1/catalog/nodes", "/v1/health/state/any"}
+		altered := map[string]bool{
+			"/v1/health/service/web": true, "/v1/catalog/service/web": true, "/v1/catalog/services": true,
+			"/v1/catalog/nodes": false, "/v1/health/service/db": false,
+		}
 		number := func(index string) uint64 {
 			n, err := strconv.ParseUint(index, 10, 64)
 			require.NoError(t, err)
 			return n
 		}
-		_, _, index := c.ask(c.b, "GET", targets[0], "")
+		type answer struct {
+			target, before, after string
+			waited                time.Duration
+		}
 		for round := range 3 {
 			start := time.Now()
-			reported := make(chan string)
-			for _, target := range targets {
+			answers := make(chan answer)
+			for target := range altered {
+				_, _, before := c.ask(c.a, "GET", target, "")
 				go func() {
-					_, _, after := c.ask(c.b, "GET", target+"?wait=60s&index="+index, "")
-					reported <- after
+					_, _, after := c.ask(c.b, "GET", target+"?wait=20s&index="+before, "")
+					answers <- answer{target, before, after, time.Since(start)}
 				}()
 			}
 			passTime(10*time.Second + pollInterval/2)
-			require.Equal(t, len(targets), c.b.Stats().Waiting)
-			c.put(c.a, "/v1/agent/service/register", fmt.Sprintf(`{"Name":"web","Port":%d}`, round+1))
-			for range targets {
-				require.Greater(t, number(<-reported), number(index))
+			require.Equal(t, len(altered), c.b.Stats().Waiting)
+			c.put(c.a, "/v1/agent/service/register", fmt.Sprintf(`{"Name":"web","Tags":["v%d"]}`, round))
+			for range altered {
+				if a := <-answers; altered[a.target] {
+					require.Greater(t, number(a.after), number(a.before), a.target)
+					require.Less(t, a.waited, 12*time.Second, a.target)
+				} else {
+					require.Equal(t, a.before, a.after, a.target)
+					require.Equal(t, 20*time.Second, a.waited, a.target)
+				}
 			}
-			require.Less(t, time.Since(start), 12*time.Second)
-			_, _, index = c.ask(c.b, "GET", targets[0], "")
 		}
-		start := time.Now()
-		_, _, after := c.ask(c.b, "GET", targets[0]+"?wait=20s&index="+index, "")
-		require.Equal(t, index, after)
-		require.Equal(t, 20*time.Second, time.Since(start))
 	})
 }
 

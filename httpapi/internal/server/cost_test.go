@@ -85,7 +85,7 @@ func TestOptionsForTheWholeServerIsNotAwaited(t *testing.T) {
 func TestWaitingQueryHoldsNoListingSlot(t *testing.T) {
 	var lists atomic.Int64
 	n, root, _ := serveWithACLs(t, func(c *Config) { c.Backend = countedLists{c.Backend.(*apitest.Recorder), &lists} })
-	n.handler.maxBytes = 3200
+	n.handler.maxBytes, n.handler.followers = 3200, nil // Without the feed, each hidden write causes a listing.
 	token := n.TokenFor(root, "app", `key_prefix "" { policy = "read" }`+"\n"+`key "hidden" { policy = "deny" }`)
 	require.Equal(t, 200, n.Send("PUT", "/v1/kv/large", strings.Repeat("v", 1000), wire.HeaderToken, root).Status)
 	index := n.Send("GET", "/v1/kv/?recurse", "", wire.HeaderToken, token).Header.Get("X-Consul-Index")

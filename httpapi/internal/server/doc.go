@@ -5,7 +5,7 @@
 // that checks the caller's current permissions again for each key (aclbackend.go).
 //
 // The handlers are grouped by subject: kv_*.go for keys, listing*.go for listings, watch.go,
-// prefix_index.go and polled.go for blocking queries, txn*.go for one-shot transactions, tx.go for
+// blocking_*.go and polled.go for blocking queries, txn*.go for one-shot transactions, tx.go for
 // interactive ones, catalog*.go for services, and acl.go, agent.go, ring.go, session.go, snapshot.go and
 // restore.go for the routes of those names.
 package server

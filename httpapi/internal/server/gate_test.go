@@ -319,7 +319,7 @@ func TestBlindCallerCostsTheRingNothing(t *testing.T) {
 			require.Equal(t, token != "", got.Header.Get("X-Consul-Results-Filtered-By-ACLs") != "", path)
 		}
 	}
-	require.Zero(t, n.handler.sessionList.index.Load()+n.handler.catalog.index.Load(), "nobody read the sessions or the catalog")
+	require.Zero(t, n.handler.sessionList.last.version+n.handler.catalog.last.version, "nobody read the sessions or the catalog")
 }
 
 // unreadableRecords is a backend whose records cannot be read, as after a restart without a quorum.

@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/opentx"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/catalog"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -89,10 +90,15 @@ type Handler struct {
 	sessionList *polledState[[]wire.Session]
 	catalog     *polledState[catalog.Catalog]
 
-	// ordered is set if the indexes of all keys are totally ordered. Otherwise states derives the index of
-	// a prefix from its contents.
-	ordered      bool
-	states       stateCache
+	// ordered is set if the indexes of all keys are totally ordered. Otherwise package blocking derives the
+	// indexes of responses.
+	ordered bool
+	// followers serves blocking queries on prefixes. It is nil if the backend has no change feed.
+	followers *blocking.Followers
+	// listIndexes holds the latest indexes of listings. deletions holds, for keys that were read, the lowest
+	// index that their latest or next deletion can have.
+	listIndexes, deletions blocking.Indexes
+
 	maxItems     int
 	maxBytes     int
 	newest       newestIndexes
@@ -154,6 +160,9 @@ func New(cfg Config) *Handler {
 	if h.capabilities.Has(backend.CanWatch) {
 		h.watcher = h.checked.(backend.Watcher)
 	}
+	if h.capabilities.Has(backend.CanReportChanges) {
+		h.followers = blocking.NewFollowers(cfg.Backend.(backend.ChangeFeed), cfg.MaxTimeout)
+	}
 	if o, ok := cfg.Backend.(backend.Ordered); ok {
 		h.ordered = o.Ordered()
 	}
@@ -201,6 +210,9 @@ func (h *Handler) limits() backend.Limits {
 // HTTP server must be shut down first. Close does not close the backend.
 func (h *Handler) Close() error {
 	h.cancel()
+	if h.followers != nil {
+		h.followers.Close()
+	}
 	h.txs.Close()
 	if h.resolver != nil {
 		h.resolver.Close()

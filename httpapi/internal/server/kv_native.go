@@ -49,11 +49,11 @@ func (h *Handler) servePop(w http.ResponseWriter, r *http.Request, key string, p
 		return wire.ClassifyError(err, key, true)
 	}
 	if e == nil {
-		setMeta(w, r, 0, true)
+		setMeta(w, r, 0)
 		wire.WriteBody(w, http.StatusNotFound, nil)
 		return nil
 	}
-	setMeta(w, r, e.ModifyIndex, true)
+	setMeta(w, r, e.ModifyIndex)
 	return writeJSON(w, r, http.StatusOK, []wire.Entry{wire.NewEntry(e)})
 }
 
@@ -71,7 +71,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	setMeta(w, r, page.Index, true)
+	setMeta(w, r, page.Index)
 	return writePage(w, r, page)
 }
 

@@ -13,7 +13,7 @@ import (
 func errNoKey() error { return backend.Errorf(backend.Invalid, "", "Missing key name") }
 
 // kvGet handles GET /v1/kv/KEY. It returns one key, the entries under a prefix (?recurse), or their names
-// (?keys). With ?index it blocks; see blockingRead.
+// (?keys). With ?index it blocks; see the files blocking_*.go.
 func (h *Handler) kvGet(key string) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		q, err := wire.ParseQuery(r)
@@ -27,32 +27,22 @@ func (h *Handler) kvGet(key string) handlerFunc {
 		case key == "":
 			return errNoKey()
 		}
-		var e *backend.Entry
-		index, err := h.blockingRead(r.Context(), q, backend.WatchQuery{Key: key}, func(ctx context.Context) (readResult, error) {
-			var err error
-			// A blocking query must read data at least as new as the index that it waited for.
-			stale := q.Stale && q.Index == 0
-			switch e, err = h.checked.Get(ctx, key, backend.GetOptions{Stale: stale}); {
-			case err != nil || e == nil && !stale:
-				return readResult{none: true}, err
-			case e == nil:
-				return readResult{index: 1, none: true}, nil // The newest index may be this key's own.
-			}
-			return readResult{index: e.ModifyIndex}, nil
-		})
+		get := h.getByState
+		if h.ordered {
+			get = h.getOrdered
+		}
+		e, index, err := get(r.Context(), q, key)
 		if err != nil {
 			return wire.ClassifyError(err, key, false)
 		}
-		known := true
+		setIndex(w, index)
 		if q.Stale {
-			known = h.knownLeader(r.Context())
+			w.Header().Set("X-Consul-KnownLeader", strconv.FormatBool(h.knownLeader(r.Context())))
 		}
 		if e == nil {
-			setMeta(w, r, index, known)
 			wire.WriteBody(w, http.StatusNotFound, nil)
 			return nil
 		}
-		setMeta(w, r, index, known)
 		if q.Has("raw") {
 			writeRaw(w, e.Value)
 			return nil
@@ -78,31 +68,22 @@ func separatorOf(q wire.Query) string {
 	return q.Get("seperator")
 }
 
-// blockingList lists a prefix and returns the index for the response. For a blocking query it first waits
-// for a change.
-func (h *Handler) blockingList(ctx context.Context, q wire.Query, list backend.ListQuery) (page *backend.ListResult, index uint64, err error) {
+// blockingList lists a prefix. For a blocking query it first waits for a change.
+func (h *Handler) blockingList(ctx context.Context, q wire.Query, list backend.ListQuery) (listAnswer, error) {
 	if !h.ordered || callerOf(ctx).filtered.Load() {
-		return h.blockingListByState(ctx, q, list)
+		return h.listByState(ctx, q, list)
 	}
-	index, err = h.blockingRead(ctx, q, backend.WatchQuery{Prefix: list.Prefix}, func(ctx context.Context) (readResult, error) {
-		var err error
-		if page, err = h.listPage(ctx, h.checked, list); err != nil {
-			return readResult{}, err
-		}
-		return readResult{index: page.Index, none: len(page.Items) == 0}, nil
-	})
-	return page, index, err
+	return h.listOrdered(ctx, q, list)
 }
 
 // setMeta sets the headers that Consul's clients expect after every read. An index of 0 means that nothing
 // was found.
-func setMeta(w http.ResponseWriter, r *http.Request, index uint64, known bool) {
+func setMeta(w http.ResponseWriter, r *http.Request, index uint64) {
 	newest := callerOf(r.Context()).observeIndex(index)
 	if index == 0 {
 		index = newest
 	}
 	setIndex(w, index)
-	w.Header().Set("X-Consul-KnownLeader", strconv.FormatBool(known))
 }
 
 // setPageMeta is like setMeta for a prefix, whose index may exceed every index in the ring.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 )
 
 // listReadable lists the keys that the caller may read.
@@ -52,7 +53,7 @@ func (v partialView) list(ctx context.Context, q backend.ListQuery) (*backend.Li
 			res.More = true
 			return false
 		}
-		res.Items, res.Index = append(res.Items, *it), max(res.Index, indexOf(it))
+		res.Items, res.Index = append(res.Items, *it), max(res.Index, blocking.ModifyIndex(it))
 		return true
 	})
 	if err != nil {

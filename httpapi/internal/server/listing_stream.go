@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
@@ -30,6 +31,11 @@ const (
 func (h *Handler) kvList(w http.ResponseWriter, r *http.Request, params wire.Query, q backend.ListQuery) error {
 	var streamErr error // why the listing could not be streamed
 	if from := h.streamer(r.Context(), q.Prefix); from != nil && params.Index == 0 {
+		if a, ok, err := h.listFollowed(r.Context(), newListView(acl.Unrestricted, q)); err != nil {
+			return err
+		} else if ok {
+			return h.writePage(w, r, q, a)
+		}
 		short, began := q, time.Now()
 		short.Limit = max(h.maxItems/longItems, 1)
 		page, err := h.listWithSlot(r.Context(), h.checked, short, h.maxBytes/longBytes, true)
@@ -37,20 +43,20 @@ func (h *Handler) kvList(w http.ResponseWriter, r *http.Request, params wire.Que
 			return wire.ClassifyError(err, q.Prefix, false)
 		}
 		if !page.More {
-			return h.writePage(w, r, q, page, h.indexOfAll(q, stateOf(page, began)))
+			return h.writePage(w, r, q, listAnswer{page: page, index: h.indexOfAll(q, blocking.StateOf(page, began))})
 		}
 		if streamErr = h.stream(w, r, from, q); streamErr == nil || r.Context().Err() != nil {
 			return streamErr
 		}
 	}
-	page, index, err := h.blockingList(r.Context(), params, q)
+	a, err := h.blockingList(r.Context(), params, q)
 	if backend.CodeOf(err) == backend.TooLarge && backend.CodeOf(streamErr) == backend.NotReady {
 		return streamErr // A retry may succeed.
 	}
 	if err != nil {
 		return err
 	}
-	return h.writePage(w, r, q, page, index)
+	return h.writePage(w, r, q, a)
 }
 
 // streamer returns the backend if it can list from a snapshot and the caller may read everything
@@ -67,8 +73,8 @@ func (h *Handler) streamer(ctx context.Context, prefix string) backend.StreamLis
 }
 
 // indexOfAll returns the index of a state for a caller that may read all of it and has sent no index.
-func (h *Handler) indexOfAll(q backend.ListQuery, s prefixState) uint64 {
-	return h.states.indexFor(stateKey(q.Prefix, q.Separator), s, 0, false)
+func (h *Handler) indexOfAll(q backend.ListQuery, s blocking.State) uint64 {
+	return h.shallowIndex(newListView(acl.Unrestricted, q), s)
 }
 
 // errInMemory aborts a streamed listing in favor of one in memory.
@@ -92,7 +98,7 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, from backend.St
 		if made.items == 0 || made.UnderWay && made.items <= h.maxItems && made.bytes <= h.maxBytes {
 			return errInMemory // A listing in memory is linearizable.
 		}
-		s := made.sum.state(made.Index, began)
+		s := made.sum.State(made.Index, began)
 		h.setPageMeta(w, made.Index, h.indexOfAll(q, s))
 		w.Header().Set("Content-Type", "application/json")
 		if kept.full {
@@ -114,13 +120,13 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, from backend.St
 type rendered struct {
 	backend.ListWalked
 	items, bytes int
-	sum          *stateHasher
+	sum          *blocking.Hasher
 }
 
 // render writes the response to q. It omits the end of the array if the walk fails, or if the result does
 // not match want.
-func render(w io.Writer, r *http.Request, q backend.ListQuery, walk backend.ListWalk, want *prefixState) (made rendered, err error) {
-	made.sum = newStateHasher()
+func render(w io.Writer, r *http.Request, q backend.ListQuery, walk backend.ListWalk, want *blocking.State) (made rendered, err error) {
+	made.sum = blocking.NewHasher()
 	out, folder := newItemWriter(w, r, q), backend.ListItem{Folded: true}
 	made.ListWalked, err = walk(func(it *backend.ListItem) error {
 		if name, folded := q.Fold(it.Name); folded {
@@ -130,13 +136,13 @@ func render(w io.Writer, r *http.Request, q backend.ListQuery, walk backend.List
 			folder.Name, it = name, &folder
 		}
 		made.items, made.bytes = made.items+1, made.bytes+it.Size()
-		made.sum.add(it)
+		made.sum.Add(it)
 		return out.add(it)
 	})
 	if err != nil {
 		return made, err
 	}
-	if want != nil && made.sum.state(0, want.read).hash != want.hash {
+	if want != nil && made.sum.State(0, want.Read).Hash != want.Hash {
 		return made, errors.New("a member was lost, and the remaining copies do not match the index that was sent")
 	}
 	return made, out.end()

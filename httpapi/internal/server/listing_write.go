@@ -16,13 +16,21 @@ const listChunkSize = 128 << 10
 
 // writePage responds with entries or names. An empty listing is 404, except that the names at the root are
 // an empty array.
-func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.ListQuery, page *backend.ListResult, index uint64) error {
-	h.setPageMeta(w, page.Index, index)
+func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.ListQuery, a listAnswer) error {
+	page := a.page
+	h.setPageMeta(w, page.Index, a.index)
 	if len(page.Items) == 0 && (q.Values || q.Prefix != "") {
 		wire.WriteBody(w, http.StatusNotFound, nil)
 		return nil
 	}
 	w.Header().Set("Content-Type", "application/json")
+	if a.shared != nil && !r.URL.Query().Has("pretty") {
+		body, err := a.shared.Encoded(func() ([]byte, error) { return encodeItems(r, q, page.Items) })
+		if err == nil {
+			wire.WriteBody(w, http.StatusOK, body)
+		}
+		return err
+	}
 	out := newItemWriter(w, r, q)
 	var err error
 	for i := 0; i < len(page.Items) && err == nil; i++ {
@@ -36,6 +44,19 @@ func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.Li
 		panic(http.ErrAbortHandler) // so that the client cannot mistake a partial listing for a complete one
 	}
 	return nil
+}
+
+// encodeItems returns the whole response for a listing.
+func encodeItems(r *http.Request, q backend.ListQuery, items []backend.ListItem) ([]byte, error) {
+	var body bytes.Buffer
+	out := newItemWriter(&body, r, q)
+	for i := range items {
+		if err := out.add(&items[i]); err != nil {
+			return nil, err
+		}
+	}
+	err := out.end()
+	return body.Bytes(), err
 }
 
 // An itemWriter writes an array of names or entries in the same format as writeJSON, but in chunks.

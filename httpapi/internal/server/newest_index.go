@@ -10,9 +10,9 @@ import (
 // maxTokenIndexes is the number of tokens for which an agent remembers the newest index.
 const maxTokenIndexes = 10_000
 
-// newestIndexes tracks the newest index that was returned to callers, which serves as the index of a
-// missing key. A token that may not read every key has its own, because the agent-wide index would reveal
-// when hidden keys change.
+// newestIndexes tracks the newest index that was returned to callers. It serves as the index of a response
+// that has none of its own, such as a missing key of a backend with ordered indexes. A token that may not
+// read every key has its own, because the agent-wide index would reveal when hidden keys change.
 type newestIndexes struct {
 	all atomic.Uint64
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
@@ -135,10 +136,11 @@ func (h *Handler) sessionInfo(id string) handlerFunc {
 		return h.filterSessions(v, all, func(s *wire.Session) bool { return s.ID == id })
 	})
 	return h.withSessionID(id, func(w http.ResponseWriter, r *http.Request) error {
-		if q, err := wire.ParseQuery(r); err != nil || q.Index != 0 || callerOf(r.Context()).blind {
+		q, err := wire.ParseQuery(r)
+		if err != nil || q.Index != 0 || callerOf(r.Context()).blind {
 			return waiting(w, r)
 		}
-		index := max(h.sessionList.index.Load(), 1) // Load it before the read, so that a later change has a higher index.
+		began := time.Now()
 		found, err := h.sessions().Session(r.Context(), id)
 		if err != nil {
 			return wire.ClassifyError(err, "", false)
@@ -147,12 +149,16 @@ func (h *Handler) sessionInfo(id string) handlerFunc {
 		if err != nil {
 			return err
 		}
-		out := []wire.Session{}
+		out, newest := []wire.Session{}, uint64(0)
 		if found != nil {
-			out, index = append(out, h.toWireSession(found)), max(index, found.CreateIndex)
+			out, newest = append(out, h.toWireSession(found)), found.CreateIndex
 		}
 		out = h.filterSessions(v, out, func(*wire.Session) bool { return true })
-		setIndex(w, index)
+		state, err := stateOfBody(out, newest, began)
+		if err != nil {
+			return err
+		}
+		setIndex(w, h.sessionList.indexes.Above(viewName(r, q), state, 0))
 		return writeJSON(w, r, http.StatusOK, out)
 	})
 }

@@ -83,7 +83,7 @@ func TestSessionsOfConsulsClients(t *testing.T) {
 		gone := n.Send("GET", "/v1/session/info/"+id.ID, "")
 		require.Equal(t, 200, gone.Status)
 		require.Equal(t, "[]", gone.Body)
-		require.Equal(t, list.Header.Get("X-Consul-Index"), gone.Header.Get("X-Consul-Index"), "the index decreased")
+		require.Greater(t, indexIn(t, gone), indexIn(t, info))
 		require.Equal(t, "[]", n.Send("GET", "/v1/session/list", "").Body)
 		require.Equal(t, 404, n.Send("PUT", "/v1/session/renew/"+id.ID, "").Status)
 	}
@@ -153,30 +153,41 @@ func TestBlockingSessions(t *testing.T) {
 			return rec.Body.String(), rec.Header().Get("X-Consul-Index")
 		}
 		id := l.session("")
-		_, index := send("/v1/session/list")
+		number := func(index string) uint64 {
+			n, err := strconv.ParseUint(index, 10, 64)
+			assert.NoError(t, err)
+			return n
+		}
 		for _, target := range []string{"/v1/session/list", "/v1/session/info/" + id, "/v1/session/node/a"} {
-			before, _ := send(target)
+			before, index := send(target)
 			start := time.Now()
 			for _, query := range []string{"?index=1", "?index=0", ""} {
 				body, _ := send(target + query)
 				require.Equal(t, before, body)
 				require.Zero(t, time.Since(start), query)
 			}
-			for query, wait := range map[string]time.Duration{"?index=" + index: defaultWait, "?index=99999": pollInterval, "?wait=3s&index=" + index: 3 * time.Second} {
+			for query, wait := range map[string]time.Duration{"?index=" + index: defaultWait, "?wait=3s&index=" + index: 3 * time.Second} {
 				start = time.Now()
 				body, again := send(target + query)
 				require.Equal(t, before, body)
 				require.Equal(t, index, again)
 				require.Equal(t, wait, time.Since(start), query)
 			}
+			// Another agent has issued this index for a different state.
+			start = time.Now()
+			body, again := send(fmt.Sprint(target, "?index=", number(index)+1))
+			require.Equal(t, before, body)
+			require.Greater(t, number(again), number(index)+1)
+			require.Equal(t, pollInterval, time.Since(start))
 		}
 		waiting := func(target string, change func()) string {
+			_, index := send(target)
 			start := time.Now()
 			done := make(chan string)
 			for range 3 {
 				go func() {
 					body, reported := send(target + "?index=" + index)
-					assert.Greater(t, reported, index, target)
+					assert.Greater(t, number(reported), number(index), target)
 					done <- body
 				}()
 			}
@@ -188,7 +199,6 @@ func TestBlockingSessions(t *testing.T) {
 			require.Equal(t, body, <-done)
 			require.Equal(t, body, <-done)
 			require.Equal(t, pollInterval, time.Since(start))
-			_, index = send("/v1/session/list")
 			return body
 		}
 		require.Equal(t, 2, strings.Count(waiting("/v1/session/list", func() { l.session("") }), `"ID"`))

@@ -139,7 +139,7 @@ func (h *Handler) sendSnapshot(s *streamConn, r *http.Request, src *snapfile.Sou
 			src.Records = append(src.Records, &jsonl.Entry{Key: it.Name, Value: it.Entry.Value, Record: true})
 		}
 	}
-	setMeta(s, r, 0, true)
+	setMeta(s, r, 0)
 	s.Header().Set("Content-Type", "application/x-gzip")
 	w := bufio.NewWriterSize(s, snapshotBuffer)
 	if err := src.Write(w); err != nil {

@@ -63,7 +63,7 @@ func (h *Handler) txGet(w http.ResponseWriter, r *http.Request, q wire.Query, tx
 		return wire.ClassifyError(err, key, false)
 	}
 	if e == nil {
-		setMeta(w, r, 0, true)
+		setMeta(w, r, 0)
 		wire.WriteBody(w, http.StatusNotFound, nil)
 		return nil
 	}

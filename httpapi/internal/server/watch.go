@@ -55,55 +55,6 @@ func (h *Handler) waitBlind(ctx context.Context, q wire.Query) error {
 	return ctx.Err()
 }
 
-// readResult describes the result of a read: its index, or 0 if that is unknown, and whether nothing was
-// found.
-type readResult struct {
-	index uint64
-	none  bool
-}
-
-// blockingRead calls read and returns the index for the response. For a blocking query it first waits until
-// the index differs from the caller's, or the wait expires.
-//
-// A read that finds nothing returns the newest index that this server has seen, or 1 if the read was stale.
-// The missing key itself never had that index. So if the key is still missing and its own index is below
-// the caller's, blockingRead waits again, from the key's own index.
-//
-// Prefixes are handled here only if the backend's indexes are totally ordered; otherwise see
-// blockingListByState.
-func (h *Handler) blockingRead(ctx context.Context, q wire.Query, what backend.WatchQuery, read func(ctx context.Context) (readResult, error)) (uint64, error) {
-	before := callerOf(ctx).observeIndex(0) // Get it before the read, so that a later change has a higher index.
-	if q.Index == 0 || h.watcher == nil {
-		f, err := read(ctx)
-		if f.index == 0 {
-			f.index = before
-		}
-		return f.index, err
-	}
-	waiting, cancel := h.waitContext(ctx, q)
-	defer cancel()
-	what.After = q.Index
-	at, _, err := await(ctx, waiting, h.watcher, what)
-	if err != nil {
-		return 0, err
-	}
-	f, err := h.readWithSlot(ctx, read)
-	if err == nil && f.none && at < q.Index {
-		what.After = at
-		if at, _, err = await(ctx, waiting, h.watcher, what); err != nil {
-			return 0, err
-		}
-		f, err = h.readWithSlot(ctx, read)
-	}
-	switch {
-	case f.none:
-		f.index = max(f.index, at, q.Index)
-	case what.Key == "":
-		f.index = max(f.index, at)
-	}
-	return f.index, err
-}
-
 // await watches until the state changes or waiting ends. over reports the latter.
 func await(ctx, waiting context.Context, watcher backend.Watcher, what backend.WatchQuery) (index uint64, over bool, err error) {
 	index, err = watcher.Watch(waiting, what)
@@ -113,14 +64,14 @@ func await(ctx, waiting context.Context, watcher backend.Watcher, what backend.W
 	return index, false, err
 }
 
-// readWithSlot calls read while it holds a data slot, like a request that does not block.
-func (h *Handler) readWithSlot(ctx context.Context, read func(ctx context.Context) (readResult, error)) (readResult, error) {
+// withDataSlot calls read while it holds a data slot, like a request that does not block.
+func (h *Handler) withDataSlot(ctx context.Context, read func() error) error {
 	select {
 	case h.data <- struct{}{}:
 		defer func() { <-h.data }()
-		return read(ctx)
+		return read()
 	case <-ctx.Done():
-		return readResult{}, ctx.Err()
+		return ctx.Err()
 	}
 }
 
@@ -160,6 +111,6 @@ func (h *Handler) watchReadable(ctx context.Context, what backend.WatchQuery) (u
 	if err := h.limits().CheckWatch(what); err != nil {
 		return 0, err
 	}
-	_, index, err := h.blockingListByState(ctx, wire.Query{Index: what.After}, backend.ListQuery{Prefix: what.Prefix})
-	return index, err
+	a, err := h.listByState(ctx, wire.Query{Index: what.After}, backend.ListQuery{Prefix: what.Prefix})
+	return a.index, err
 }

@@ -20,9 +20,10 @@ import (
 // a clock that is behind. Its prefix watches wake spuriously all the time.
 type unorderedStore struct {
 	*memory.Store
-	mu    sync.Mutex
-	raw   map[string]uint64 // the store's own index of each prefix at its last listing
-	lists int
+	mu  sync.Mutex
+	raw map[string]uint64 // the store's own index of each prefix at its last listing
+	// feedErr, if set, is the result of Changes.
+	feedErr error
 }
 
 func (*unorderedStore) Ordered() bool { return false }
@@ -34,6 +35,21 @@ func shifted(key string, index uint64) uint64 {
 	return 1<<40 + 1<<30 + index
 }
 
+func (c *unorderedStore) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	if c.feedErr != nil {
+		return nil, c.feedErr
+	}
+	return c.Store.Changes(ctx, q)
+}
+
+func (c *unorderedStore) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	e, err := c.Store.Get(ctx, key, opts)
+	if e != nil {
+		e.ModifyIndex = shifted(key, e.ModifyIndex)
+	}
+	return e, err
+}
+
 func (c *unorderedStore) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	values := q.Values
 	q.Values = true
@@ -43,7 +59,6 @@ func (c *unorderedStore) List(ctx context.Context, q backend.ListQuery) (*backen
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lists++
 	c.raw[q.Prefix] = r.Index
 	r.Index = 0
 	for i := range r.Items {
@@ -75,9 +90,14 @@ func (c *unorderedStore) Watch(ctx context.Context, q backend.WatchQuery) (uint6
 
 // A blocking query on a prefix returns once per change, with a higher index, at whichever agent it arrives.
 func TestPrefixIndex(t *testing.T) {
+	t.Run("with a feed", func(t *testing.T) { testPrefixIndex(t, nil) })
+	t.Run("before the ring has a feed", func(t *testing.T) { testPrefixIndex(t, backend.Errorf(backend.Unsupported, "", "no feed yet")) })
+}
+
+func testPrefixIndex(t *testing.T, feedErr error) {
 	for _, ask := range []string{"recurse", "keys", "keys&separator=/"} {
 		t.Run(ask, func(t *testing.T) {
-			c := &unorderedStore{Store: memory.New(backend.DefaultLimits()), raw: map[string]uint64{}}
+			c := &unorderedStore{Store: memory.New(backend.DefaultLimits()), raw: map[string]uint64{}, feedErr: feedErr}
 			t.Cleanup(func() { require.NoError(t, c.Close()) })
 			agent := func() *node { return serve(t, func(cfg *Config) { cfg.Backend = c }) }
 			agents := []*node{agent(), agent(), agent()}
@@ -98,7 +118,9 @@ func TestPrefixIndex(t *testing.T) {
 				return got.Body, next
 			}
 			_, index := get(agents[0], 0, "")
-			_, index = get(agents[0], index, "1ms") // The first index of folded names is a different one.
+			// A first index does not cover the keys inside folders, but the one after a change does.
+			agents[0].Send("PUT", "/v1/kv/p/first", "")
+			_, index = get(agents[0], index, "60s")
 			rng := rand.New(rand.NewPCG(1, 2))
 			for i := 1; i <= 40; i++ {
 				n := agents[rng.IntN(len(agents))]
@@ -122,12 +144,8 @@ func TestPrefixIndex(t *testing.T) {
 				require.Greater(t, next, index, "change %d", i)
 				index = next
 			}
-			// When the wait expires, every agent returns the same index. After a while, an agent that did
-			// not issue the index returns a new one, because it cannot rule out a collision.
+			// When the wait expires, every agent returns the same index.
 			body, index := get(agents[0], 0, "")
-			if strings.Contains(ask, "separator") {
-				body, index = get(agents[0], index, "1ms")
-			}
 			again, next := get(agents[0], index, "5ms")
 			require.Equal(t, body, again)
 			require.Equal(t, index, next)
@@ -135,45 +153,8 @@ func TestPrefixIndex(t *testing.T) {
 			again, next = get(other, index, "5ms")
 			require.Equal(t, body, again)
 			require.Equal(t, index, next)
-			other.handler.states.mu.Lock()
-			s := other.handler.states.byPrefix["p/"]
-			s.foreign = s.foreign.Add(-2 * foreignAge)
-			other.handler.states.byPrefix["p/"] = s
-			other.handler.states.mu.Unlock()
-			again, next = get(other, index, "5ms")
-			require.Equal(t, body, again)
-			require.Greater(t, next, index)
-			_, index = get(other, next, "5ms")
-			require.Equal(t, next, index)
+			_, next = get(other, 0, "")
+			require.Equal(t, index, next, "the agent has adopted the index")
 		})
 	}
-}
-
-// An agent gives the same state the same index, and never a lower one.
-func TestStateIndexes(t *testing.T) {
-	s := func(key string, from uint64) prefixState {
-		return stateOf(&backend.ListResult{Index: from, Items: []backend.ListItem{{Name: key, Index: 7}}}, time.Now())
-	}
-	var here, there stateCache
-	const at = 1 << 47
-	a := here.indexFor("p", s("a", at), 0, false)
-	require.GreaterOrEqual(t, a, uint64(at))
-	require.Equal(t, a, here.indexFor("p", s("a", at), 0, false))
-	require.Equal(t, a, there.indexFor("p", s("a", at), 0, false), "at each agent")
-	b := here.indexFor("p", s("b", at), 0, false)
-	require.Greater(t, b, a, "a change that the index does not show")
-	c := here.indexFor("p", s("c", at-100), b, true)
-	require.Greater(t, c, b, "the newest key was deleted")
-	require.Equal(t, c, there.indexFor("p", s("c", at-100), c, false), "another agent adopts the index")
-	require.Equal(t, c, there.indexFor("p", s("c", at-100), 0, false))
-	require.Greater(t, there.indexFor("p", s("c", at-100), c, true), c)
-	old := s("a", at)
-	old.read = old.read.Add(-time.Minute)
-	require.Greater(t, here.indexFor("p", old, 0, false), c)
-	_, ok := here.lookup("p", c)
-	require.True(t, ok, "a slow reader must not replace a newer state")
-	for i := range maxStates {
-		here.indexFor(fmt.Sprint(i), s("x", at), 0, false)
-	}
-	require.LessOrEqual(t, len(here.byPrefix), maxStates)
 }
