@@ -43,6 +43,8 @@ type Source struct {
 	// List lists the visible keys, and Get reads one of them. Both are linearizable.
 	List ListFunc
 	Get  func(ctx context.Context, key string) (*backend.Entry, error)
+	// Fits reports whether List could have returned that many items.
+	Fits func(*backend.ListResult) bool
 }
 
 // Followers holds the followers of one agent.

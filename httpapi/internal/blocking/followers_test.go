@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -30,6 +32,8 @@ type fixture struct {
 	polls, gets, listed atomic.Int64
 	// edit, if set, may replace each result of the feed.
 	edit atomic.Pointer[func(*backend.ChangesResult) error]
+	// afterGet, if set, runs after each read of a key.
+	afterGet atomic.Pointer[func()]
 }
 
 func withFixture(t *testing.T, test func(t *testing.T, f *fixture)) {
@@ -83,6 +87,9 @@ func (f *fixture) list(ctx context.Context, q backend.ListQuery) (*backend.ListR
 
 func (f *fixture) get(ctx context.Context, key string) (*backend.Entry, error) {
 	f.gets.Add(1)
+	if after := f.afterGet.Load(); after != nil {
+		defer (*after)()
+	}
 	return f.store.Get(ctx, key, backend.GetOptions{})
 }
 
@@ -123,7 +130,7 @@ func (f *fixture) wait(n int, q backend.ListQuery, seen *Listing) chan answer {
 			var a answer
 			a.Listing, a.changed, a.err = f.Wait(f.t.Context(), Query{
 				View:    View{Query: q},
-				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list, Get: f.get},
+				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list, Get: f.get, Fits: func(*backend.ListResult) bool { return true }},
 				Seen:    func(s State) bool { return s.Hash == seen.State.Hash },
 				Expired: waiting.Done(),
 			})
@@ -142,6 +149,9 @@ func (f *fixture) requireCurrent(q backend.ListQuery, a answer) *Listing {
 	want := f.current(q)
 	require.Equal(f.t, want.State.Hash, a.State.Hash)
 	require.True(f.t, sameNames(want.Body.Items, a.Body.Items))
+	for i, it := range want.Body.Items {
+		require.Equal(f.t, it.Entry, a.Body.Items[i].Entry)
+	}
 	return a.Listing
 }
 
@@ -158,9 +168,9 @@ func TestCostFollowsTheChanges(t *testing.T) {
 			key    string
 			listed map[backend.ListQuery]int
 		}{
-			{"p/0/0", map[backend.ListQuery]int{entries: keys}},
-			{"p/0/new", map[backend.ListQuery]int{entries: keys + 1, names: keys + 1}},
-			{"p/new/k", map[backend.ListQuery]int{entries: keys + 2, names: keys + 2, folders: dirs + 1}},
+			{"p/0/0", map[backend.ListQuery]int{}},
+			{"p/0/new", map[backend.ListQuery]int{names: keys + 1}},
+			{"p/new/k", map[backend.ListQuery]int{names: keys + 2, folders: dirs + 1}},
 		} {
 			f.resetCounts()
 			answers := f.wait(queries, q, seen)
@@ -253,6 +263,69 @@ func TestClientAheadOfTheFeed(t *testing.T) {
 		require.Empty(t, ahead)
 		f.requireCurrent(q, <-behind)
 		require.False(t, (<-ahead).changed)
+	})
+}
+
+// Entries that were read one by one never show a part of a transaction, however many commit meanwhile.
+func TestResponseShowsOneInstant(t *testing.T) {
+	for _, commits := range []int64{0, 1, 3, 100} {
+		withFixture(t, func(t *testing.T, f *fixture) {
+			var n atomic.Int64
+			commit := func() {
+				if i := n.Add(1); i <= commits+1 {
+					value := []byte(fmt.Sprint(i))
+					_, err := f.store.Txn(context.Background(), []backend.TxnOp{{Verb: backend.VerbSet, Key: "p/a", Value: value}, {Verb: backend.VerbSet, Key: "p/b", Value: value}})
+					assert.NoError(t, err)
+				}
+			}
+			answers := f.wait(1, entries, f.current(entries))
+			f.afterGet.Store(&commit)
+			commit()
+			a := <-answers
+			require.Len(t, a.Body.Items, 2)
+			require.Equal(t, a.Body.Items[0].Entry.Value, a.Body.Items[1].Entry.Value)
+		})
+	}
+}
+
+// The keys of an ended session disappear together, although the feed reports them one by one.
+func TestSessionEndsAtOnce(t *testing.T) {
+	forEachView(t, func(t *testing.T, f *fixture, q backend.ListQuery) {
+		s, err := f.store.CreateSession(t.Context(), backend.SessionOptions{Behavior: backend.BehaviorDelete})
+		require.NoError(t, err)
+		_, err = f.store.Txn(t.Context(), []backend.TxnOp{{Verb: backend.VerbLock, Key: "p/a/k", Session: s.ID}, {Verb: backend.VerbLock, Key: "p/b/k", Session: s.ID}})
+		require.NoError(t, err)
+		answers := f.wait(1, q, f.current(q))
+		f.editFeed(func(res *backend.ChangesResult) error { res.Keys = res.Keys[:min(len(res.Keys), 1)]; return nil })
+		require.NoError(t, f.store.DestroySession(t.Context(), s.ID))
+		require.Empty(t, f.requireCurrent(q, <-answers).Body.Items)
+	})
+}
+
+func TestLargeChangesAreListed(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		seen := f.current(entries)
+		<-f.wait(1, entries, seen)
+		synctest.Wait()
+		const keys = 20
+		for i := range keys {
+			_, err := f.store.Put(t.Context(), fmt.Sprint("p/", i), make([]byte, 2*maxRereadBytes/keys), backend.PutOptions{})
+			require.NoError(t, err)
+		}
+		f.requireCurrent(entries, <-f.wait(1, entries, seen))
+		require.EqualValues(t, keys, f.listed.Load())
+	})
+}
+
+func TestCursorExpiresDuringAnUpdate(t *testing.T) {
+	forEachView(t, func(t *testing.T, f *fixture, q backend.ListQuery) {
+		f.put("p/a/k")
+		answers := f.wait(1, q, f.current(q))
+		f.store.SetChangeLogSize(2)
+		overflow := sync.OnceFunc(func() { f.put("p/1", "p/2", "p/3", "p/4", "p/5") })
+		f.afterGet.Store(&overflow)
+		f.put("p/a/k")
+		f.requireCurrent(q, <-answers)
 	})
 }
 

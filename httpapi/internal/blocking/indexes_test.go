@@ -73,11 +73,8 @@ func TestIndexOfAKey(t *testing.T) {
 	for range 20_000 {
 		stamp += 1 + rng.Uint64N(1<<rng.UintN(22))
 		state = Key{Exists: !state.Exists || rng.IntN(2) == 0, Changed: stamp}
-		if !state.Exists && marked(index) || state.Exists && index > stamp && (index-stamp)%keyStep == 0 {
-			continue // one of the documented coincidences
-		}
-		if state.Exists && index == stamp {
-			continue
+		if state.Exists && index >= stamp && (index-stamp)%keyStep == 0 {
+			continue // The client's index happens to fit the new modify index.
 		}
 		require.False(t, state.Matches(index), "%+v, index %d", state, index)
 		next := state.IndexAbove(index)

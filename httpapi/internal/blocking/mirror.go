@@ -2,9 +2,11 @@ package blocking
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -13,18 +15,25 @@ import (
 )
 
 // The feed may report a key that has not changed, so a mirror reads each reported key and compares it with its
-// copy. Separate reads are not a snapshot, however. They may change the state, but a new body always comes
-// from a listing, or is confirmed by one. With a separator that listing is the folded one, which is short.
+// copy. A response must show one instant, which separate reads do not. But if a complete call of the feed after
+// them reports nothing new, the copy is what the backend held when that call began.
+//
+// The exception is the end of a session, which releases or deletes all its keys at once, before the feed reports
+// them. So a new body of entries comes from a listing if one of them is locked. Names do not show locks, so a new
+// body of names always comes from a listing, or is confirmed by one. With a separator that listing is the folded
+// one, which is short.
 
 const (
 	// A mirror reads up to minRereads reported keys one by one, or one in rereadRatio of its keys if that is
 	// more. Beyond that, a listing is cheaper.
 	minRereads  = 32
 	rereadRatio = 128
+	// maxRereadBytes limits the values that a mirror reads one by one at a time.
+	maxRereadBytes = 4 << 20
 	// rereadWorkers is how many of those reads run at once.
 	rereadWorkers = 8
 	// maxPasses is how often one update polls the feed for changes that were made while it was reading.
-	maxPasses = 3
+	maxPasses = 4
 	// maxSkippedPages is how many results of the feed a mirror skips before it lists the keys.
 	maxSkippedPages = 64
 	// itemOverhead and entryOverhead estimate the memory of a listed key and of its entry, in bytes, apart
@@ -32,6 +41,8 @@ const (
 	itemOverhead  = 64
 	entryOverhead = 128
 )
+
+var errManyBytes = errors.New("the changed values exceed maxRereadBytes")
 
 // A mirror keeps a copy of the keys of one view up to date. It is not safe for concurrent use.
 type mirror struct {
@@ -54,6 +65,8 @@ type mirror struct {
 	modified bool
 	// size estimates the memory of keys, of listing and of its encoded body, in bytes.
 	size int
+	// locked is set if a session holds one of the entries of listing.
+	locked bool
 }
 
 // drop discards the copy, so that the next update lists the keys.
@@ -106,7 +119,7 @@ func (m *mirror) update(ctx context.Context, verify bool) (l *Listing, listed bo
 		if l == nil {
 			break
 		}
-		listed = verify || m.modified && !sameNames(l.Body.Items, m.listing.Body.Items)
+		listed = verify || m.modified && !m.query.Values && !sameNames(l.Body.Items, m.listing.Body.Items)
 		if listed {
 			folded, err := m.source.List(ctx, m.query)
 			if err != nil {
@@ -126,14 +139,18 @@ func (m *mirror) update(ctx context.Context, verify bool) (l *Listing, listed bo
 
 // catchUp applies the feed to the copy and returns its listing. It returns nil if the keys must be listed.
 func (m *mirror) catchUp(ctx context.Context, began time.Time) (*Listing, error) {
-	// The keys of one transaction may be reported by separate calls. Polling until nothing is new makes them
-	// one change.
 	for polls := 0; ; polls++ {
-		changed, err := m.reread(ctx)
+		same, err := m.reread(ctx)
 		if err != nil || m.keys == nil {
 			return nil, err
 		}
-		if polls > 0 && !changed || polls == maxPasses {
+		if polls > 0 && same {
+			break
+		}
+		if polls == maxPasses {
+			if m.modified && m.query.Values {
+				return nil, nil // The keys change too often for separate reads.
+			}
 			break
 		}
 		for more := true; more && m.keys != nil; more = m.more {
@@ -143,6 +160,9 @@ func (m *mirror) catchUp(ctx context.Context, began time.Time) (*Listing, error)
 		}
 	}
 	if m.modified {
+		if !m.source.Fits(m.keys) {
+			return nil, nil // The listing will fail with the right error.
+		}
 		return newListing(m.keys, m.query, began), nil
 	}
 	l := *m.listing
@@ -150,62 +170,79 @@ func (m *mirror) catchUp(ctx context.Context, began time.Time) (*Listing, error)
 	return &l, nil
 }
 
-// reread reads the reported keys, and reports whether any differs from the copy. It drops the copy if a
-// difference calls for a listing of all keys.
-func (m *mirror) reread(ctx context.Context) (changed bool, err error) {
-	if len(m.reported) == 0 {
-		return false, nil
+// reread reads the reported keys and applies them to the copy. It reports whether they have certainly been the
+// same since they were last read. It drops the copy if a difference calls for a listing of all keys.
+func (m *mirror) reread(ctx context.Context) (same bool, err error) {
+	if len(m.reported) == 0 { // This includes a copy that has been dropped.
+		return true, nil
 	}
 	names := slices.Sorted(maps.Keys(m.reported))
-	indexes, err := m.readIndexes(ctx, names)
+	items, err := m.readItems(ctx, names)
+	if errors.Is(err, errManyBytes) {
+		m.drop()
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
-	m.reported = nil
-	next, rest := &backend.ListResult{Index: m.keys.Index}, m.keys.Items
+	m.reported, same = nil, true
+	var next *backend.ListResult
+	rest := m.keys.Items
 	for i, name := range names {
 		at, existed := slices.BinarySearchFunc(rest, name, func(it backend.ListItem, name string) int { return strings.Compare(it.Name, name) })
-		exists := indexes[i] != 0
-		switch {
-		case !existed && !exists, existed && ModifyIndex(&rest[at]) == indexes[i]:
+		index := ModifyIndex(&items[i])
+		exists := index != 0
+		if existed && ModifyIndex(&rest[at]) == index {
 			continue
-		case m.query.Values, m.query.Separator == "" && existed != exists:
+		}
+		same = false
+		switch {
+		case !existed && !exists:
+			continue // It may have existed in between.
+		case m.locked, isLocked(&items[i]), !m.query.Values && m.query.Separator == "" && existed != exists:
 			m.drop()
-			return true, nil
-		case !changed:
-			changed, next.Items = true, make([]backend.ListItem, 0, len(rest)+len(names))
+			return false, nil
+		case next == nil:
+			next = &backend.ListResult{Index: m.keys.Index, Items: make([]backend.ListItem, 0, len(rest)+len(names))}
 		}
 		next.Items, rest = append(next.Items, rest[:at]...), rest[at:]
 		if existed {
 			rest = rest[1:]
 		}
 		if exists {
-			next.Items = append(next.Items, backend.ListItem{Name: name, Index: indexes[i]})
-			next.Index = max(next.Index, indexes[i])
+			next.Items, next.Index = append(next.Items, items[i]), max(next.Index, index)
 		}
 	}
-	if changed {
+	if next != nil {
 		next.Items = append(next.Items, rest...)
 		m.keys, m.modified = next, true
 	}
-	return changed, nil
+	return same, nil
 }
 
-// readIndexes returns the modify index of each key, or 0 if it does not exist.
-func (m *mirror) readIndexes(ctx context.Context, keys []string) ([]uint64, error) {
-	indexes := make([]uint64, len(keys))
+func isLocked(it *backend.ListItem) bool { return it.Entry != nil && it.Entry.Session != "" }
+
+// readItems returns the item of each key, which is the zero value if the key does not exist.
+func (m *mirror) readItems(ctx context.Context, keys []string) ([]backend.ListItem, error) {
+	items := make([]backend.ListItem, len(keys))
+	var size atomic.Int64
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(rereadWorkers)
 	for i, key := range keys {
 		reads.Go(func() error {
 			e, err := m.source.Get(ctx, key)
-			if e != nil {
-				indexes[i] = e.ModifyIndex
+			if e != nil && m.query.Values {
+				if size.Add(int64(len(e.Value))) > maxRereadBytes {
+					return errManyBytes
+				}
+				items[i] = backend.ListItem{Name: key, Entry: e}
+			} else if e != nil {
+				items[i] = backend.ListItem{Name: key, Index: e.ModifyIndex}
 			}
 			return err
 		})
 	}
-	return indexes, reads.Wait()
+	return items, reads.Wait()
 }
 
 // relist replaces the copy with a listing of all keys.
@@ -233,15 +270,16 @@ func (m *mirror) relist(ctx context.Context, began time.Time) (*Listing, error) 
 // keep makes l the listing of the copy.
 func (m *mirror) keep(l *Listing) {
 	if m.modified {
-		if m.listing != nil && sameNames(l.Body.Items, m.listing.Body.Items) {
+		if m.listing != nil && !m.query.Values && sameNames(l.Body.Items, m.listing.Body.Items) {
 			l.Body = m.listing.Body // It may have been encoded already.
 		}
-		m.size = 0
+		m.size, m.locked = 0, false
 		for i := range m.keys.Items {
 			it := &m.keys.Items[i]
 			if m.size += 2 * (it.Size() + itemOverhead); it.Entry != nil {
 				m.size += 2 * entryOverhead
 			}
+			m.locked = m.locked || isLocked(it)
 		}
 	}
 	m.listing, m.modified = l, false

@@ -204,5 +204,6 @@ func (h *Handler) sourceOf(v listView) blocking.Source {
 		Get: func(ctx context.Context, key string) (*backend.Entry, error) {
 			return h.unchecked.Get(ctx, key, backend.GetOptions{})
 		},
+		Fits: func(all *backend.ListResult) bool { return len(all.Items) <= h.maxItems && all.Size() <= h.maxBytes },
 	}
 }

@@ -178,6 +178,17 @@ func TestFollowerNeedsNoDataSlot(t *testing.T) {
 	})
 }
 
+func TestFollowedListingGrowsTooLarge(t *testing.T) {
+	withBubbleAgent(t, func(t *testing.T, a bubbleAgent) {
+		const target = "/v1/kv/p/?recurse"
+		a.maxItems = 1
+		a.put("p/a", "v")
+		answer := a.block(1, target, a.index(target))
+		a.put("p/b", "v")
+		require.Equal(t, 413, (<-answer).Status)
+	})
+}
+
 func TestBlockingQueryWithoutAQuorum(t *testing.T) {
 	withBubbleAgent(t, func(t *testing.T, a bubbleAgent) {
 		const target = "/v1/kv/p/?keys&wait=1s"
