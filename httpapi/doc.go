@@ -40,14 +40,10 @@
 // ?dc. OPTIONS returns 200 with an Allow header. HEAD behaves like GET without the body, whereas Consul
 // returns 405.
 //
-// With ?index, a read blocks until the key or prefix has a different index, or until ?wait has passed. The
-// wait is 5 minutes by default and at most 10, plus a random jitter of up to a sixteenth. As in Consul, the
-// read may also return without a change. It returns at once if the given index differs from the current
-// one, even if it is greater. If the backend cannot watch, every read returns at once.
-//
-// A blocking query on a prefix returns early only if something has changed, with two exceptions. A query
-// for folded names (?keys&separator) returns once before it starts to block. And an agent that did not
-// issue the index replaces it after a minute, when a query's wait expires.
+// With ?index, a read blocks until the key or prefix has changed, or until ?wait has passed. The wait is 5
+// minutes by default and at most 10, plus a random jitter of up to a sixteenth. The read returns at once if
+// the given index does not belong to the current state, even if it is greater. If the backend cannot watch,
+// every read returns at once. docs/http-api.md has the exact rules.
 //
 // DELETE with ?recurse is atomic for up to backend.MaxTxnTree keys. A larger tree is deleted key by key.
 // Keys that are written concurrently may then survive, and a failure partway through is reported as
@@ -96,8 +92,8 @@
 //
 // The backend does not notify the server when a session ends. While blocking queries wait for sessions, the
 // server therefore polls once per second on behalf of all of them. It does the same for the catalog. The
-// index of such a response grows with each change that the server observes. A query with an index that this
-// server did not issue, because it comes from another agent or from before a restart, returns within a
+// index of such a response is derived from its contents, like that of a prefix. A query with an index that
+// belongs to another state, for example from an agent that sees other members as alive, returns within a
 // second.
 //
 // A lock is a key that a live session holds. ?acquire and ?release return true on success and false
@@ -180,9 +176,10 @@
 //
 // # Indexes
 //
-// For a single key, X-Consul-Index is the key's modify index. For a missing key it is the newest index that
-// this server has seen, which is never 0 and never decreases; with ?stale it is 1. A token that may not
-// read all keys instead gets the newest index that was returned to that token.
+// For a single key, X-Consul-Index is the key's modify index, unless a blocking query has sent an index at
+// least as high for an earlier state. For a missing key it is slightly above the index of the deletion, or 1
+// if none is known. If the backend is backend.Ordered, a missing key instead has the newest index that this
+// server has seen, or that it has returned to the token if that may not read all keys.
 //
 // For a prefix, X-Consul-Index identifies the state under the prefix. For a client that passes it back, it
 // grows with each change, including deletions, and every agent recognizes it. It is not the index of any
