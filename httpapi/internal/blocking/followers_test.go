@@ -335,7 +335,7 @@ func TestFailuresOfTheFeed(t *testing.T) {
 		f.editFeed(func(*backend.ChangesResult) error { return backend.ErrNoQuorum })
 		f.resetCounts()
 		f.put("p/k")
-		time.Sleep(10 * retryDelay)
+		<-time.After(10 * retryDelay)
 		require.Empty(t, answers)
 		require.LessOrEqual(t, f.polls.Load(), int64(11))
 		f.edit.Store(nil)
@@ -367,7 +367,7 @@ func TestMemoryLimit(t *testing.T) {
 		f.requireCurrent(small, <-ofSmall)
 		f.requireCurrent(names, <-ofLarge)
 
-		time.Sleep(linger)
+		<-time.After(linger)
 		synctest.Wait()
 		require.Empty(t, f.byView)
 		require.Zero(t, f.bytes)
