@@ -24,6 +24,11 @@ const (
 	// maxReminders is how often a changed key is named if the host should reload it but does not. One
 	// reminder is needed for each level of namespaces that OpenBao has yet to load.
 	maxReminders = 16
+	// invalidationCost is how long a standby is assumed to need for each key. OpenBao queues the keys without
+	// a limit, and does not tell when it has dropped them.
+	invalidationCost = 250 * time.Microsecond
+	// maxBacklog is the most work that a standby may have left when an outage ends.
+	maxBacklog = time.Second
 	// outageLogInterval is the time between two log entries about an outage.
 	outageLogInterval = time.Minute
 )
@@ -63,10 +68,13 @@ type invalidator struct {
 	// reminders counts how often each key that the host has yet to reload will still be named.
 	reminders map[string]int
 
-	// The changes before confirmed have been queued, and those before delivered have been given to the host.
+	// The changes before confirmed have been queued, and those before delivered have been given to the host
+	// and are not part of its backlog.
 	// Both are reset by suspend, which also counts suspensions.
 	confirmed, delivered time.Time
 	suspensions          int
+	// busyUntil is when the host should have dropped all keys that it was given; see invalidationCost.
+	busyUntil time.Time
 	// following is nil during an outage, and unfollow cancels it when one begins.
 	following context.Context
 	unfollow  context.CancelFunc
@@ -101,11 +109,24 @@ func (v *invalidator) current() (following context.Context, ok bool) {
 	return v.following, v.following != nil && lag(v.delivered) < maxLag // After a pause of the process, run may not have noticed yet.
 }
 
-// awaitStart returns after the first confirmation, or when ctx ends.
-func (v *invalidator) awaitStart(ctx context.Context) {
+// backlog returns how long the host is assumed to need for the keys that it was given. The caller holds v.mu.
+func (v *invalidator) backlog() time.Duration { return max(0, time.Until(v.busyUntil)) }
+
+// awaitBacklog waits until the host should be ready for more keys, or until ctx ends.
+func (v *invalidator) awaitBacklog(ctx context.Context) {
+	v.mu.Lock()
+	backlog := v.backlog()
+	v.mu.Unlock()
+	sleep(ctx, backlog-maxBacklog)
+}
+
+// awaitStart returns true after the first confirmation, or false when ctx ends.
+func (v *invalidator) awaitStart(ctx context.Context) bool {
 	select {
 	case <-v.started:
+		return true
 	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -149,7 +170,7 @@ func (v *invalidator) run(ctx context.Context) {
 // an outage begins.
 func (v *invalidator) flush() (called bool, left time.Duration) {
 	v.mu.Lock()
-	if v.following != nil && lag(v.confirmed) >= maxLag {
+	if v.following != nil && lag(v.confirmed) >= maxLag-v.backlog() {
 		v.beginOutage()
 	}
 	pending, confirmed, suspensions := v.pending, v.confirmed, v.suspensions
@@ -177,16 +198,20 @@ func (v *invalidator) flush() (called bool, left time.Duration) {
 		v.host.Changed(changed...)
 	}
 
+	queues := v.standby && !v.ignored()
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if queues {
+		v.busyUntil = time.Now().Add(v.backlog() + time.Duration(len(pending))*invalidationCost)
+	}
 	if suspensions == v.suspensions {
-		v.delivered = confirmed
+		v.delivered = confirmed.Add(-v.backlog())
 	}
 	left = maxLag - lag(v.delivered)
 	switch {
 	case v.following != nil:
 		left = max(left, time.Nanosecond) // If the host was slow, the next flush begins an outage.
-	case left > 0:
+	case left > 0 && v.backlog() <= maxBacklog:
 		v.endOutage()
 	default:
 		v.logOutage()
@@ -340,6 +365,13 @@ func (v *invalidator) failed(err error) {
 	v.cause = err
 }
 
+// isFailing reports whether a call of the follower has failed since it last confirmed.
+func (v *invalidator) isFailing() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.cause != nil
+}
+
 // suspend begins an outage immediately, because the follower has missed changes.
 func (v *invalidator) suspend(err error) {
 	v.mu.Lock()
@@ -373,9 +405,10 @@ func (v *invalidator) startOver(ctx context.Context) error {
 			return err
 		}
 		v.name(ctx, slices.DeleteFunc(r.Names(), v.host.OnlyCached))
-		if !r.More || len(r.Items) == 0 {
+		if !r.More || len(r.Items) == 0 || v.ignored() {
 			return nil
 		}
+		v.awaitBacklog(ctx)
 		q.After = r.Items[len(r.Items)-1].Name
 	}
 }

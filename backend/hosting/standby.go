@@ -69,21 +69,25 @@ type Standby struct {
 // the lock that it has registered is held. The host must clear its caches when it stops being active.
 //
 // Unless the stanza sets standby_reads to true, FollowAsStandby never scans the storage, but treats the lack
-// of a change feed as an outage. It then also returns within five seconds, and names all keys later if it has
-// missed changes.
+// of a change feed as an outage. It then waits for more than five seconds only while a storage that answers
+// reads is working on the first cursor, and names all keys later if it has missed changes.
+//
+// The host may queue the keys that it is given. It is assumed to drop 4,000 of them per second, and the
+// resulting backlog counts towards the five seconds after which an outage begins.
 func (s *Store) FollowAsStandby(opts StandbyOptions) *Standby {
-	v, ctx := newInvalidator(s, opts, true), s.closeCtx
+	v := newInvalidator(s, opts, true)
 	asked := s.stanza.standbyReads != nil && *s.stanza.standbyReads
 	b := &Standby{v: v}
 	s.startFollower(v, asked)
 	s.spawn(b.probeReads)
-	if !asked {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, maxLag)
-		defer cancel()
+	for {
+		ctx, cancel := context.WithTimeout(s.closeCtx, maxLag)
+		started := v.awaitStart(ctx)
+		cancel()
+		if started || s.closeCtx.Err() != nil || !asked && (!b.CanForward() || v.isFailing()) {
+			return b
+		}
 	}
-	v.awaitStart(ctx)
-	return b
 }
 
 // CanForward reports whether the storage answers reads in spite of an outage. The host can then look up the

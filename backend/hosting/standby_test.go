@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -171,4 +172,51 @@ func TestStandbyIsNudged(t *testing.T) {
 		elapse(time.Minute)
 		require.InDelta(t, 65, len(calls), 3)
 	})
+}
+
+// OpenBao queues the keys that it is given, so a revoked token can wait behind many of them. The standby does
+// not rely on its caches until it has had time to drop them, and then does so for good.
+func TestStandbyWaitsForItsBacklog(t *testing.T) {
+	const backlog = maxLag + time.Second
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		b := standby(s, r)
+		for i := range int(backlog / invalidationCost) {
+			s.BeginReads().ServedEntry(t.Context(), fmt.Sprint("k/", i), nil)
+		}
+		f.set(feedFails)
+		elapse(maxLag)
+		f.set(feedWorks)
+		elapse(backlog / 2)
+		_, err := b.Get(t.Context(), "k")
+		require.ErrorIs(t, err, backend.ErrNotReady)
+		require.True(t, b.CanForward())
+
+		elapse(backlog)
+		r.take()
+		for range 100 {
+			_, err = b.Get(t.Context(), "k")
+			require.NoError(t, err)
+			elapse(100 * time.Millisecond)
+		}
+		require.Empty(t, r.keys())
+	})
+}
+
+// A first cursor takes long in a large storage. A host that read before it would have to be told of all keys.
+func TestStandbyWaitsForASlowFirstCursor(t *testing.T) {
+	for name, test := range map[string]struct{ getDelay, want time.Duration }{
+		"large storage": {0, 3 * maxLag},
+		"no quorum":     {time.Hour, maxLag},
+	} {
+		t.Run(name, func(t *testing.T) {
+			following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+				f.set(feedHangs)
+				f.getDelay.Store(int64(test.getDelay))
+				defer time.AfterFunc(3*maxLag, func() { f.set(feedWorks) }).Stop()
+				began := time.Now()
+				standby(s, r)
+				require.InDelta(t, test.want, time.Since(began), float64(time.Second))
+			})
+		})
+	}
 }
