@@ -25,6 +25,7 @@ func TestFeedSchedules(t *testing.T) {
 		"late quorum": lateQuorum, "open vote": openVote, "rolled-back log": rolledBackLog, "admission during a backlog": admissionDuringBacklog,
 		"outdated caller": outdatedCaller, "tombstone of former members": tombstoneOfFormerMembers, "abandoned epoch": abandonedEpoch,
 		"restart after a write": restartAfterWrite, "many pending transactions": manyPendingTxns, "transaction with many parts": txnWithManyParts,
+		"write chosen by copies": writeChosenByCopies,
 	} {
 		if err := schedule.check(); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -173,16 +174,21 @@ func (r *feedRing) change(plan ring.Plan, nodes ...*node) {
 	}
 }
 
-// lateQuorum reports a write that only a has accepted. After the reader has cached the old value again, b accepts
-// the write too, and the next call does not reach b.
-func lateQuorum(r *feedRing) {
+// beginWrite prepares a write of cachedKey, and returns a function that has a member accept it.
+func (r *feedRing) beginWrite() (accept func(n *node)) {
 	cell := r.a.disk.cells[cachedKey]
 	cell.Accepted = register.Ballot{Time: r.a.time().Wall + register.Timestamp(r.began.Add(time.Second)) - register.Timestamp(r.began), Node: r.a.id}
 	cell.Value.Lineage = slices.Concat([]register.Past{{Write: cell.Accepted, Op: cell.Accepted}}, cell.Value.Lineage)
-	accept := func(n *node) {
+	return func(n *node) {
 		n.adopt(1, []keyCell{{cachedKey, cell}}, func(int) {})
 		r.run(50 * time.Millisecond)
 	}
+}
+
+// lateQuorum reports a write that only a has accepted. After the reader has cached the old value again, b accepts
+// the write too, and the next call does not reach b.
+func lateQuorum(r *feedRing) {
+	accept := r.beginWrite()
 	accept(r.a)
 	r.connect(r.a, r.b)
 	r.catchUp(r.a)
@@ -192,6 +198,16 @@ func lateQuorum(r *feedRing) {
 	r.connect(r.a, r.b)
 	r.cache(r.a, cachedKey)
 	r.connect(r.a, r.c)
+	r.catchUp(r.c)
+}
+
+// writeChosenByCopies removes a, the only member that has accepted a write. The other two copy it.
+func writeChosenByCopies(r *feedRing) {
+	r.beginWrite()(r.a)
+	r.network.cut[[2]ring.Node{r.b.id, r.c.id}], r.network.cut[[2]ring.Node{r.c.id, r.b.id}] = true, true
+	r.change(ring.Plan{Remove: []ring.ID{r.a.full}}, r.a, r.b, r.c)
+	r.connect(r.b, r.c)
+	r.cache(r.b, cachedKey)
 	r.catchUp(r.c)
 }
 

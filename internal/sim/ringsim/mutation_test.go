@@ -200,7 +200,6 @@ var mutations = []mutant{
 	{rule: "feedsettle", check: feedSchedule(lateQuorum).check},
 	{rule: "feedintent", feed: true, limit: 1000, want: missed},
 	{rule: "feedintent", check: feedSchedule(manyPendingTxns).check},
-	{rule: "feedcommitted", feed: true, limit: 1000, want: missed},
 	{rule: "feedcommitted", check: feedSchedule(txnWithManyParts).check},
 	{rule: "feedvotes", check: feedSchedule(openVote).check},
 	{rule: "feedtrimmed", feed: true, limit: 1000, want: missed},
@@ -213,7 +212,7 @@ var mutations = []mutant{
 	{rule: "feedpast", check: feedSchedule(tombstoneOfFormerMembers).check},
 	{rule: "feedinterrupted", check: feedSchedule(abandonedEpoch).check},
 	{rule: "volatilelog", check: feedSchedule(restartAfterWrite).check},
-	{rule: "unloggedcopies", feed: true, limit: 1000, want: missed},
+	{rule: "unloggedcopies", check: feedSchedule(writeChosenByCopies).check},
 }
 
 var only = flag.String("rule", "", "run TestMutations only for these comma-separated rules")
