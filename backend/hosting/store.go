@@ -25,9 +25,14 @@ func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 
 // get is Get for an entry that the host does not see.
 func (s *Store) get(ctx context.Context, key string) (*backend.Entry, error) {
-	return withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
+	fill := s.beginFill(key)
+	e, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
 		return b.Get(ctx, key, backend.GetOptions{})
 	})
+	if err == nil {
+		fill(e)
+	}
+	return e, err
 }
 
 // Put stores value at key. Unless unfenced is set, it fails with backend.Fenced if someone else has since

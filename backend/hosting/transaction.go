@@ -24,6 +24,9 @@ func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp, unfenced bool) (*b
 		}
 	}
 	defer s.writes.begin(ctx, written...)()
+	if slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return op.Verb == backend.VerbDeleteTree }) {
+		defer s.writes.cache.beginDeleteTree()()
+	}
 	r, err := s.txn(ctx, fenced)
 	return r, s.hostError("", err)
 }
@@ -65,9 +68,9 @@ const (
 // A Tx is an interactive transaction; see backend.Tx. Calls have a timeout, and writes carry the fence as in
 // Put. A Tx is safe for concurrent use, but runs its calls one at a time.
 //
-// A small transaction exists only in the host: each first read of a key is a plain Get, and Commit is a
-// one-shot transaction that checks the versions that were read. Only a transaction that lists, or that
-// outgrows this, begins a transaction in the backend.
+// A small transaction exists only in the host: each first read of a key is a plain Get or is answered by
+// Store.Cached, and Commit is a one-shot transaction that checks the versions that were read. Only a
+// transaction that lists, or that outgrows this, begins a transaction in the backend.
 type Tx struct {
 	s        *Store
 	readOnly bool
@@ -87,7 +90,7 @@ type Tx struct {
 	// key. readBytes is the size of their values.
 	reads     map[string]*backend.Entry
 	readBytes int
-	// lastRead is the key in reads that is known to have been read after all others, or empty.
+	// lastRead is the key in reads that is known to have been read from the backend after all others, or empty.
 	lastRead string
 }
 
@@ -151,14 +154,21 @@ func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 		}
 		return &backend.Entry{Key: key, Value: bytes.Clone(op.Value)}, nil
 	}
-	if e, read := t.reads[key]; read {
+	e, read := t.reads[key]
+	if !read && t.readsLocally() {
+		if e, read = t.s.Cached(key); read {
+			t.recordRead(key, e)
+			t.lastRead = ""
+		}
+	}
+	if read {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		t.served.ServedEntry(ctx, key, e)
 		return e.Clone(), nil
 	}
-	if t.tx == nil && len(t.reads) < maxLocalReads && t.readBytes < maxLocalReadBytes && t.s.capabilities.Has(backend.CanTransact) {
+	if t.readsLocally() {
 		e, err := t.s.get(ctx, key)
 		if err != nil {
 			return nil, t.s.hostError(key, err)
@@ -172,11 +182,16 @@ func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := tx.Get(ctx, key)
+	e, err = tx.Get(ctx, key)
 	if err == nil {
 		t.served.ServedEntry(ctx, key, e)
 	}
 	return e, t.translateError(ctx, key, err)
+}
+
+// readsLocally reports whether the next read of a new key is made outside the backend's transaction.
+func (t *Tx) readsLocally() bool {
+	return t.tx == nil && len(t.reads) < maxLocalReads && t.readBytes < maxLocalReadBytes && t.s.capabilities.Has(backend.CanTransact)
 }
 
 // Expect makes Commit validate a read that the caller made before the transaction began: e is the entry of

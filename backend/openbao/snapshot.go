@@ -26,9 +26,10 @@ const (
 // maxSnapshotBytes, only the names are a snapshot; see window. At the active server, the first listing puts
 // off the prefetch until it is needed; see deferredPrefetch.
 //
-// If the transaction made more than one read, Commit validates that all results are unchanged and therefore
-// belong to one instant. It can validate at most backend.MaxTxReads reads. A transaction may read more
-// without using more memory, but must then end with Rollback, as OpenBao's tree walks do.
+// If the transaction made more than one read, or used a cached entry, Commit validates that all results are
+// unchanged and therefore belong to one instant. It can validate at most backend.MaxTxReads reads. A
+// transaction may read more without using more memory, but must then end with Rollback, as OpenBao's tree
+// walks do.
 type readOnly struct {
 	s *hosting.Store
 	// served reports what OpenBao gets. Any entry or name may be as old as the transaction.
@@ -42,6 +43,8 @@ type readOnly struct {
 	keysLeft, bytesLeft int
 	// seen holds the entries that were read individually, with nil for a missing key.
 	seen map[string]*backend.Entry
+	// usedCache is set if one of them came from hosting.Store.Cached.
+	usedCache bool
 	// names holds the listings for which only the names are known.
 	names []listing
 	// overflowed is set once there were more reads than Commit can validate.
@@ -124,15 +127,19 @@ func (t *readOnly) get(ctx context.Context, key string) (*backend.Entry, error) 
 		}
 		return known.items[i].Entry, nil
 	}
-	e, ok := t.seen[key]
-	if !ok {
+	if e, ok := t.seen[key]; ok {
+		return e, nil
+	}
+	e, cached := t.s.Cached(key)
+	if !cached {
 		var err error
 		if e, err = t.s.Get(ctx, key); err != nil {
 			return nil, err
 		}
-		if t.canRecord() {
-			t.seen[key] = e
-		}
+	}
+	t.usedCache = t.usedCache || cached
+	if t.canRecord() {
+		t.seen[key] = e
 	}
 	return e, nil
 }
@@ -291,7 +298,7 @@ func (t *readOnly) Commit(ctx context.Context) error {
 	if err == nil && t.overflowed {
 		err = backend.Errorf(backend.TooLarge, "", "the transaction has read more than %d times, too many to validate; end it with Rollback, or read less in it", backend.MaxTxReads)
 	}
-	if err != nil || t.reads() <= 1 {
+	if err != nil || t.reads() <= 1 && !t.usedCache {
 		return err
 	}
 	tx := t.s.Begin(true)
