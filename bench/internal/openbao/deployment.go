@@ -29,19 +29,19 @@ type deployment struct {
 }
 
 // withDeployment starts a ring, prepares the workloads and calls f. A proxied ring can be delayed.
-func withDeployment(ctx context.Context, binary string, proxied bool, workloads []workload, f func(*deployment) error) error {
+func (b *bench) withDeployment(ctx context.Context, proxied bool, f func(*deployment) error) error {
 	return suite.WithTempDir(func(dir string) (err error) {
-		c, err := cluster.New(cluster.Config{Binary: binary, Dir: dir, Members: members, Proxied: proxied, Args: []string{"-profile", gossipProfile}, Patience: startTimeout})
+		c, err := cluster.New(cluster.Config{Binary: b.binary, Dir: dir, Members: members, Proxied: proxied, Args: []string{"-profile", gossipProfile}, Patience: startTimeout})
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, c.Close()) }()
-		client, err := startMembers(ctx, binary, c)
+		client, err := startMembers(ctx, b.binary, c)
 		if err != nil {
 			return err
 		}
 		d := &deployment{cluster: c, counter: &counter{Client: client}}
-		store, err := hosting.New(d.counter, nil, nil)
+		store, err := hosting.New(d.counter, map[string]string{"standby_reads": fmt.Sprint(b.standbyReads)}, nil)
 		if err != nil {
 			return errors.Join(err, client.Close())
 		}
@@ -54,7 +54,7 @@ func withDeployment(ctx context.Context, binary string, proxied bool, workloads 
 		if d.server, err = activate(ctx, store); err != nil {
 			return err
 		}
-		for _, w := range workloads {
+		for _, w := range b.workloads {
 			if err := w.prepare(d.server, ctx); err != nil {
 				return fmt.Errorf("prepare %s: %w", w.title, err)
 			}

@@ -32,14 +32,20 @@ type server struct {
 	writes, logins atomic.Int64
 	// filled is set once the folder that is read and listed has its secrets.
 	filled bool
+	// readSecrets is the number of secrets in that folder that are read.
+	readSecrets int
 }
 
-// activate acquires and registers the lock, so that all writes are fenced, and enables the cache.
+// activate follows the changes as every server does, acquires and registers the lock, so that all writes are
+// fenced, and enables the cache.
 func activate(ctx context.Context, store *hosting.Store) (*server, error) {
 	b := adapter.New(store)
 	ha, ok := b.(physical.FencingHABackend)
 	if !ok {
 		return nil, errors.New("the plugin does not support fences")
+	}
+	if follower, ok := b.(physical.CacheInvalidationBackend); ok {
+		follower.HookInvalidate(func(...string) {}) // The active server ignores invalidations.
 	}
 	lock, err := ha.LockWith("core/lock", "bench")
 	if err != nil {
@@ -57,7 +63,7 @@ func activate(ctx context.Context, store *hosting.Store) (*server, error) {
 	if !ok {
 		return nil, errors.New("the plugin does not support transactions")
 	}
-	return &server{storage: storage, locks: locksutil.CreateLocks()}, nil
+	return &server{storage: storage, locks: locksutil.CreateLocks(), readSecrets: folderSize}, nil
 }
 
 // put stores a value that begins with a number.

@@ -32,6 +32,7 @@ type bench struct {
 	binary                   string
 	clients, rounds, samples int
 	slice, delay             time.Duration
+	standbyReads             bool
 	workloads                []workload
 	out                      io.Writer
 }
@@ -44,6 +45,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	flags.DurationVar(&b.slice, "slice", 2*time.Second, "duration of each measurement in a round")
 	flags.DurationVar(&b.delay, "delay", 40*time.Millisecond, "one-way delay between members while round trips are counted")
 	flags.IntVar(&b.samples, "samples", 7, "number of requests that are timed to count round trips")
+	flags.BoolVar(&b.standbyReads, "standby-reads", true, "value of the stanza key standby_reads, which also enables cached reads at the active server")
 	var names []string
 	for _, w := range workloads {
 		names = append(names, w.name)
@@ -72,7 +74,7 @@ type result struct {
 
 func (b *bench) run(ctx context.Context) error {
 	results := make([]result, len(b.workloads))
-	err := withDeployment(ctx, b.binary, false, b.workloads, func(d *deployment) error {
+	err := b.withDeployment(ctx, false, func(d *deployment) error {
 		for round := range b.rounds {
 			for i, w := range b.workloads {
 				r := &results[i]
@@ -87,8 +89,9 @@ func (b *bench) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = withDeployment(ctx, b.binary, true, b.workloads, func(d *deployment) error {
+	err = b.withDeployment(ctx, true, func(d *deployment) error {
 		d.delay(b.delay)
+		d.server.readSecrets = 1 // The few timed reads are repeated reads, like most of those under load.
 		for i, w := range b.workloads {
 			r := &results[i]
 			if err := b.countRoundTrips(ctx, d, w, r); err != nil {

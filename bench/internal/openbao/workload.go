@@ -12,8 +12,8 @@ const (
 	// folder holds the folderSize secrets that are read and listed.
 	folder     = "listed/"
 	folderSize = 200
-	// writtenAtOnce is the number of secrets that are written in turn.
-	writtenAtOnce = 1000
+	// writtenInTurn is the number of secrets that are written in turn.
+	writtenInTurn = 1000
 )
 
 // A workload is a request that the clients repeat.
@@ -34,7 +34,7 @@ var workloads = []workload{
 // writeNext moves on to other secrets before any has a version to delete, so all its requests are alike.
 func (s *server) writeNext(ctx context.Context) error {
 	n := s.writes.Add(1) - 1
-	return s.writeSecret(ctx, fmt.Sprintf("written/%d/%d", n/(writtenAtOnce*keptVersions), n%writtenAtOnce))
+	return s.writeSecret(ctx, fmt.Sprintf("written/%d/%d", n/(writtenInTurn*keptVersions), n%writtenInTurn))
 }
 
 // prepareBusy fills the busy secret's history, so that every later write also deletes a version.
@@ -62,7 +62,7 @@ func (s *server) fillFolder(ctx context.Context) error {
 }
 
 func (s *server) readRandom(ctx context.Context) error {
-	return s.readSecret(ctx, fmt.Sprint(folder, rand.IntN(folderSize)))
+	return s.readSecret(ctx, fmt.Sprint(folder, rand.IntN(s.readSecrets)))
 }
 
 func (s *server) listFolder(ctx context.Context) error { return s.listSecrets(ctx, folder, folderSize) }
