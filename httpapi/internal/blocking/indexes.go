@@ -8,6 +8,10 @@ import (
 // maxNames is the number of names that one Indexes remembers.
 const maxNames = 20_000
 
+// maxShared is the highest index of a client that may raise the index that other clients get. It is far below
+// maxSeen, so that no client can push the others to where their indexes stop growing.
+const maxShared = maxSeen / 2
+
 // Indexes remembers the latest state and index under each name, such as a prefix, so that the index stays the
 // same while the state does, and grows otherwise. The zero value is ready to use.
 type Indexes struct {
@@ -47,6 +51,8 @@ func (x *Indexes) Above(name string, now State, seen uint64) uint64 {
 	}
 	last := x.byName[name]
 	switch {
+	case seen > maxShared:
+		return now.lowestIndex(seen + 1)
 	case last.state.Hash != now.Hash:
 		last = issued{index: now.lowestIndex(max(now.Newest, last.index+1, seen+1))}
 	case last.index <= seen:
@@ -60,7 +66,7 @@ func (x *Indexes) Above(name string, now State, seen uint64) uint64 {
 // Adopt records that a client has the index seen for the current state, perhaps from another agent. From then
 // on, this agent issues no lower index.
 func (x *Indexes) Adopt(name string, now State, seen uint64) {
-	if seen > maxSeen {
+	if seen > maxShared {
 		return
 	}
 	x.mu.Lock()

@@ -90,3 +90,18 @@ func TestIndexOfAKey(t *testing.T) {
 	}
 	require.EqualValues(t, 7, Key{Exists: true, Changed: 7}.IndexAbove(math.MaxUint64))
 }
+
+// A client that sends a huge index does not pass it on to others, whose index would fall at the next agent.
+func TestHugeIndexIsNotShared(t *testing.T) {
+	const at = 1 << 47
+	a, b := stateWith("a", at), stateWith("b", at)
+	for _, huge := range []uint64{maxShared, maxShared + 1, maxSeen - 1<<stateBits, maxSeen} {
+		var here, there Indexes
+		own := here.Above("p", a, huge)
+		require.Greater(t, own, huge)
+		require.True(t, here.Identifies("p", a, own))
+		here.Adopt("p", a, own)
+		other := here.Above("p", a, 0)
+		require.Greater(t, there.Above("p", b, other), other, "after the index %d", huge)
+	}
+}
