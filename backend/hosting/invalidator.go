@@ -254,6 +254,10 @@ func (v *invalidator) endOutage() {
 func (v *invalidator) logOutage() {
 	log, since := v.s.log.Error, time.Since(v.outageBegan)
 	switch {
+	case v.logged.IsZero() && since >= maxLag && v.cause == nil:
+		v.logged = time.Now()
+		v.s.log.Info("standby_reads: waiting for the first cursor of the change feed, which takes longer the more keys there are")
+		return
 	case v.logged.IsZero() && since >= maxLag:
 		log = v.s.log.Warn
 	case v.logged.IsZero(), time.Since(v.logged) < outageLogInterval:

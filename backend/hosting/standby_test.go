@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -216,6 +217,9 @@ func TestStandbyWaitsForASlowFirstCursor(t *testing.T) {
 				began := time.Now()
 				standby(s, r)
 				require.InDelta(t, test.want, time.Since(began), float64(time.Second))
+				synctest.Wait()
+				_, log := r.take()
+				require.Contains(t, log, "[INFO]  standby_reads: waiting for the first cursor")
 			})
 		})
 	}
