@@ -200,12 +200,18 @@ func (f *rescanner) watchDuringScan(ctx context.Context, index uint64) (done fun
 			case <-ctx.Done():
 				return
 			}
-			if now, timedOut, err := f.watch(ctx, index); err == nil {
+			delay := scanInterval
+			switch now, timedOut, err := f.watch(ctx, index); {
+			case err == nil:
 				index, woken = now, true
-			} else if !timedOut && ctx.Err() == nil {
+			case ctx.Err() != nil:
+				return
+			case timedOut:
+				delay = 0 // The node wakes a caller that does not return at once, which would cause another scan.
+			default:
 				woken = true // A failed watch may have missed a change.
 			}
-			pause.Reset(scanInterval)
+			pause.Reset(delay)
 		}
 	}()
 	return func() (uint64, bool) {

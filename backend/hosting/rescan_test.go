@@ -341,3 +341,40 @@ func TestRescanSwitchesToTheFeed(t *testing.T) {
 		require.Len(t, u.pages, scans)
 	})
 }
+
+// impatient is a store that, like a node of the ring, wakes a watcher that returns a second or more after its
+// last call has timed out.
+type impatient struct {
+	*unreadable
+	timedOut time.Time
+}
+
+func (i *impatient) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
+	if left := i.timedOut; !left.IsZero() && time.Since(left) >= time.Second {
+		i.timedOut = time.Time{}
+		return q.After, nil
+	}
+	index, err := i.Store.Watch(ctx, q)
+	if err != nil {
+		i.timedOut = time.Now()
+	}
+	return index, err
+}
+
+// A scan that outlasts a watch does not cause another scan.
+func TestRescanEndsAfterALongScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		i := &impatient{unreadable: &unreadable{Store: newMemory(), takes: 45 * time.Second}}
+		s, err := New(i, map[string]string{"timeout": "60s"}, hclog.NewNullLogger())
+		require.NoError(t, err)
+		defer func() { require.NoError(t, s.Close()) }()
+		for n := range FirstPage + 1 { // Two pages.
+			i.put(t, fmt.Sprintf("k/%04d", n))
+		}
+		s.Follow((&record{}).changed)
+		elapse(10 * time.Minute)
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		require.Len(t, i.pages, 2)
+	})
+}
