@@ -21,8 +21,8 @@
 // An intent changes what readers see when its transaction commits, although no cell changes then. A position
 // therefore passes the intent of a pending transaction only if the cursor records that transaction. Each call
 // first reads the statuses of the recorded transactions, and reports the keys of those that have committed. A
-// transaction that commits by a vote is different: a member answers only once its open votes are closed, and
-// the cells are in its log by then.
+// transaction that commits by a vote is different: a member reports the end of its log only once its open votes
+// are closed, and the cells are in its log by then.
 //
 // # Admission
 //

@@ -51,16 +51,22 @@ const (
 	maxHistoryBytes = 4 << 20
 )
 
-// answer calls read once the open votes in scope have closed, and returns its reply only if the member was in
-// the epoch throughout.
-func answer[Reply any](m Member, epoch uint64, scope Scope, read func() (*Reply, error)) (*Reply, error) {
+// afterVotes returns a function that calls read once the open votes in scope have closed.
+func afterVotes[Reply any](m Member, epoch uint64, scope Scope, read func() (*Reply, error)) func() (*Reply, error) {
+	return func() (*Reply, error) {
+		if holds(ruleAwaitVotes) {
+			if err := m.AwaitVotes(epoch, scope.Prefix); err != nil && holds(ruleEpoch) {
+				return nil, err
+			}
+		}
+		return read()
+	}
+}
+
+// answer calls read, and returns its reply only if the member was in the epoch throughout.
+func answer[Reply any](m Member, epoch uint64, read func() (*Reply, error)) (*Reply, error) {
 	if err := m.RequireEpoch(epoch); err != nil && holds(ruleEpoch) {
 		return nil, err
-	}
-	if holds(ruleAwaitVotes) {
-		if err := m.AwaitVotes(epoch, scope.Prefix); err != nil && holds(ruleEpoch) {
-			return nil, err
-		}
 	}
 	reply, err := read()
 	if err != nil {
@@ -77,7 +83,7 @@ func AnswerLog(m Member, q *LogRequest) (*LogReply, error) {
 	if len(q.Keys) > maxProbes {
 		return nil, fmt.Errorf("the request asks for %d ballots; the limit is %d", len(q.Keys), maxProbes)
 	}
-	return answer(m, q.Epoch, q.Scope, func() (reply *LogReply, err error) {
+	read := func() (reply *LogReply, err error) {
 		reply = &LogReply{}
 		if reply.History, err = history(m, q.Since, q.Epoch); err != nil {
 			return nil, err
@@ -88,6 +94,16 @@ func AnswerLog(m Member, q *LogRequest) (*LogReply, error) {
 			}
 		}
 		return reply, readLog(m, q, reply)
+	}
+	return answer(m, q.Epoch, func() (*LogReply, error) {
+		// Only a reply that reaches the end of the log has to include the open votes. A reader that waited for them
+		// on every page could never catch up with a stream of large transactions.
+		if q.After.Log != 0 && m.LogEnd().Number > q.After.Number+uint64(max(q.Limit, 1)) {
+			if reply, err := read(); err != nil || reply.More {
+				return reply, err
+			}
+		}
+		return afterVotes(m, q.Epoch, q.Scope, read)()
 	})
 }
 
@@ -133,7 +149,7 @@ func history(m Member, since, until uint64) (encoded [][]byte, err error) {
 
 // AnswerCells answers a CellsRequest.
 func AnswerCells(m Member, q *CellsRequest) (*CellsReply, error) {
-	return answer(m, q.Epoch, q.Scope, func() (*CellsReply, error) {
+	return answer(m, q.Epoch, afterVotes(m, q.Epoch, q.Scope, func() (*CellsReply, error) {
 		reply := &CellsReply{}
 		sum := listing.NewChecksummer()
 		txns := map[register.TxnID]bool{}
@@ -158,7 +174,7 @@ func AnswerCells(m Member, q *CellsRequest) (*CellsReply, error) {
 			reply.Sum = sum.Sum(reply.More)
 		}
 		return reply, err
-	})
+	}))
 }
 
 // NewEntry returns an entry. txn is zero if the cell has no intent.

@@ -17,8 +17,8 @@ const (
 	// The keys of a recorded transaction are reported when it has committed, because its coordinator may never
 	// apply the intents.
 	ruleCommitted
-	// A member answers only once the votes that it had open are closed, because those transactions may have
-	// been acknowledged.
+	// A member reports the end of its log only once the votes that it had open are closed, because those
+	// transactions may have been acknowledged.
 	ruleAwaitVotes
 	// A member whose log no longer reaches back to the position does not count.
 	ruleTrimmed
