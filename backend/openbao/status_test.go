@@ -21,7 +21,7 @@ func statusOf(err error) int {
 }
 
 // A path that is too long does not exist, which OpenBao answers with 404, and a write of it gets 400.
-func TestLongPathIsTheClientsError(t *testing.T) {
+func TestOversizedPathIsTheClientsError(t *testing.T) {
 	each(t, func(t *testing.T, b physical.Backend) {
 		ctx, long := t.Context(), "logical/kv/"+strings.Repeat("k", backend.DefaultMaxKeySize)
 		tx, err := b.(physical.TransactionalBackend).BeginTx(ctx)

@@ -62,7 +62,7 @@ func TestTooLarge(t *testing.T) {
 
 // A path that is too long does not exist, which Vault answers with 404. The error of a write wraps the text
 // of logical.ErrInvalidRequest, which Vault answers with 400.
-func TestLongPathIsTheClientsError(t *testing.T) {
+func TestOversizedPathIsTheClientsError(t *testing.T) {
 	b := storageOver(t, newMemory())
 	ctx, long := t.Context(), &physical.Entry{Key: strings.Repeat("k", backend.DefaultMaxKeySize+1)}
 	e, err := b.Get(ctx, long.Key)
