@@ -17,7 +17,7 @@ const (
 	changesTimeout = 10 * time.Second
 	// batchPause is the pause between two complete calls. It limits what a follower costs under write load.
 	// The active server ignores invalidations, so it can pause for longer.
-	batchPause       = 15 * time.Millisecond
+	batchPause       = 40 * time.Millisecond
 	activeBatchPause = 250 * time.Millisecond
 	// minRetryPause and maxRetryPause bound the exponential backoff after a failed call.
 	minRetryPause = 50 * time.Millisecond

@@ -16,6 +16,9 @@ const (
 	// The pause after a request has failed doubles from minTailRetry to maxTailRetry.
 	minTailRetry = 10 * time.Millisecond
 	maxTailRetry = 500 * time.Millisecond
+	// tailBackoff is the pause after a reply whose keys woke nobody, unless a waiter arrives. Callers that follow a
+	// busy prefix rarely wait, and would otherwise cause a request for nearly every write.
+	tailBackoff = 25 * time.Millisecond
 	// tailLinger is how long the node keeps polling for a scope that nobody waits on, because most callers return
 	// at once.
 	tailLinger = 30 * time.Second
@@ -126,6 +129,7 @@ func (t *tails) follow(ctx context.Context, tl *tail) {
 		t.mu.Unlock()
 		reply, err := t.poll(ctx, polling, tl.member, req)
 		var pause time.Duration
+		backOff := false
 		t.update(func() {
 			switch {
 			case polling.Err() != nil || t.waiters.tails[tl.member] != tl: // the reply may lack keys, or is not needed
@@ -135,8 +139,16 @@ func (t *tails) follow(ctx context.Context, tl *tail) {
 			default:
 				t.waiters.extend(tl, reply)
 				pause, retry = tailPace, minTailRetry
+				backOff = len(t.waiters.woken) == 0 && len(reply.Entries) > 0 && len(reply.Entries) < tailPage/2
 			}
 		})
+		if backOff {
+			select {
+			case <-time.After(tailBackoff):
+			case <-tl.joined:
+			case <-ctx.Done():
+			}
+		}
 		_ = core.Sleep(ctx, pause) // the loop checks ctx
 	}
 }

@@ -47,6 +47,8 @@ type tail struct {
 	// lagging holds the waiters for which the log may have an entry in scope between their position and at. For
 	// all other waiters it has none.
 	lagging waiterSet
+	// joined holds a token if a waiter has arrived since the poller last backed off; see tailBackoff.
+	joined chan struct{}
 }
 
 // waiters decides when to wake whom. It does no I/O, and tails.mu guards it.
@@ -91,7 +93,7 @@ func (ws *waiters) configure(conf *ring.Configuration) (changed bool) {
 	tails := map[ring.Node]*tail{}
 	for _, m := range conf.Nodes() {
 		if tails[m] = ws.tails[m]; tails[m] == nil {
-			tails[m] = &tail{member: m, lagging: waiterSet{}}
+			tails[m] = &tail{member: m, lagging: waiterSet{}, joined: make(chan struct{}, 1)}
 		}
 	}
 	ws.epoch, ws.tails = conf.Epoch, tails
@@ -151,6 +153,10 @@ func (ws *waiters) add(w *waiter) {
 	missed := false
 	for _, tl := range ws.tails {
 		missed = tl.check(w) || missed
+		select {
+		case tl.joined <- struct{}{}:
+		default:
+		}
 	}
 	if missed {
 		ws.wake(w)
