@@ -13,11 +13,14 @@ type Token struct {
 	AccessorID string
 	// SecretID is the secret that the holder sends with requests. It is returned when the token is created,
 	// and cannot be retrieved later.
-	SecretID    string `json:",omitempty"`
-	Description string
-	Policies    []PolicyLink
-	Local       bool
-	CreateTime  time.Time
+	SecretID          string `json:",omitempty"`
+	Description       string
+	Policies          []PolicyLink
+	Roles             []RoleLink        `json:",omitempty"`
+	ServiceIdentities []ServiceIdentity `json:",omitempty"`
+	NodeIdentities    []NodeIdentity    `json:",omitempty"`
+	Local             bool
+	CreateTime        time.Time
 	// ExpirationTime is when the token expires, or nil if it never does.
 	ExpirationTime           *time.Time `json:",omitempty"`
 	Hash                     string
@@ -41,6 +44,11 @@ type TokenRequest struct {
 	Description string
 	// Policies lists the token's policies by ID or name.
 	Policies []string
+	// Roles lists the token's roles by ID or name. ChangeToken keeps the existing roles if it is nil, and
+	// removes them if it is empty but not nil. The same applies to the identities.
+	Roles             []string
+	ServiceIdentities []ServiceIdentity
+	NodeIdentities    []NodeIdentity
 	// SecretID is the token's secret, a UUID. If it is empty, the agent generates one. ChangeToken ignores
 	// it.
 	SecretID string
@@ -54,16 +62,38 @@ func (r *TokenRequest) wire() any {
 	for i, name := range r.Policies {
 		links[i].Name = name
 	}
+	var roles []RoleLink
+	for _, name := range r.Roles {
+		roles = append(roles, RoleLink{Name: name})
+	}
 	ttl := ""
 	if r.ExpiresAfter > 0 {
 		ttl = r.ExpiresAfter.String()
 	}
 	return struct {
-		Description   string
-		SecretID      string `json:",omitempty"`
-		Policies      []PolicyLink
-		ExpirationTTL string `json:",omitempty"`
-	}{r.Description, r.SecretID, links, ttl}
+		Description       string
+		SecretID          string `json:",omitempty"`
+		Policies          []PolicyLink
+		ExpirationTTL     string            `json:",omitempty"`
+		Roles             []RoleLink        `json:",omitempty"`
+		ServiceIdentities []ServiceIdentity `json:",omitempty"`
+		NodeIdentities    []NodeIdentity    `json:",omitempty"`
+	}{r.Description, r.SecretID, links, ttl, roles, r.ServiceIdentities, r.NodeIdentities}
+}
+
+// keep fills in the roles and identities that an update does not replace.
+func (r *TokenRequest) keep(before *Token) {
+	if r.Roles == nil {
+		for _, role := range before.Roles {
+			r.Roles = append(r.Roles, role.ID)
+		}
+	}
+	if r.ServiceIdentities == nil {
+		r.ServiceIdentities = before.ServiceIdentities
+	}
+	if r.NodeIdentities == nil {
+		r.NodeIdentities = before.NodeIdentities
+	}
 }
 
 // adviceACL is the advice after a token or policy change with an unknown outcome.
@@ -85,9 +115,26 @@ func (c *Client) CreateToken(ctx context.Context, req TokenRequest) (*Token, err
 	return &t, c.exchangeJSON(ctx, aclCall(http.MethodPut, "token", ""), req.wire(), &t)
 }
 
-// ChangeToken replaces a token's description and policies with PUT /v1/acl/token/ACCESSOR.
+// CloneToken creates a token with the policies, roles, identities and expiration time of another, with
+// PUT /v1/acl/token/ACCESSOR/clone, and returns it with its secret. An empty description is copied too.
+func (c *Client) CloneToken(ctx context.Context, accessor, description string) (*Token, error) {
+	spec := aclCall(http.MethodPut, "token/", accessor)
+	spec.path += "/clone"
+	var t Token
+	return &t, c.exchangeJSON(ctx, spec, struct{ Description string }{description}, &t)
+}
+
+// ChangeToken replaces a token's description and policies with PUT /v1/acl/token/ACCESSOR. It replaces the
+// roles and identities only if req has them, and otherwise reads the token first to keep them.
 func (c *Client) ChangeToken(ctx context.Context, accessor string, req TokenRequest) (*Token, error) {
 	req.SecretID, req.ExpiresAfter = "", 0
+	if req.Roles == nil || req.ServiceIdentities == nil || req.NodeIdentities == nil {
+		before, err := c.Token(ctx, accessor)
+		if err != nil {
+			return &Token{}, err
+		}
+		req.keep(before)
+	}
 	var t Token
 	err := c.exchangeJSON(ctx, aclCall(http.MethodPut, "token/", accessor), req.wire(), &t)
 	return dropHiddenSecret(&t), err
@@ -105,7 +152,7 @@ func (c *Client) token(ctx context.Context, spec call) (*Token, error) {
 	return dropHiddenSecret(&t), err
 }
 
-// dropHiddenSecret clears the placeholder that agents send instead of a secret.
+// dropHiddenSecret clears the placeholder that older agents send instead of a secret.
 func dropHiddenSecret(t *Token) *Token {
 	if t.SecretID == wire.HiddenSecret {
 		t.SecretID = ""

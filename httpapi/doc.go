@@ -36,7 +36,7 @@
 // linearizable even with ?stale.
 //
 // The API rejects ?ns, ?partition, X-Consul-Namespace, X-Consul-Partition and every datacenter other than
-// dc1, because ignoring them would mix data that the caller keeps apart. ?datacenter takes precedence over
+// Config.Datacenter, because ignoring them would mix data that the caller keeps apart. ?datacenter takes precedence over
 // ?dc. OPTIONS returns 200 with an Allow header. HEAD behaves like GET without the body, whereas Consul
 // returns 405.
 //
@@ -121,6 +121,8 @@
 //	PUT    /v1/acl/bootstrap
 //	PUT    /v1/acl/token; GET, PUT, DELETE /v1/acl/token/ACCESSOR; GET /v1/acl/token/self, /v1/acl/tokens
 //	PUT    /v1/acl/policy; GET, PUT, DELETE /v1/acl/policy/ID; GET /v1/acl/policy/name/NAME, /v1/acl/policies
+//	PUT    /v1/acl/role; GET, PUT, DELETE /v1/acl/role/ID; GET /v1/acl/role/name/NAME, /v1/acl/roles
+//	PUT    /v1/acl/token/ACCESSOR/clone
 //
 // The table in internal/server/routes.go declares the permission that each route requires. A request
 // without that permission gets 403 before its body is read. The message begins with "Permission denied", or
@@ -204,7 +206,7 @@
 //	409 conflict outside cas, transaction conflict or done, fenced, lock lost
 //	410 cursor too old                    413 too large
 //	500 unknown outcome, internal, session invalid, non-numeric flags or cas,
-//	    invalid TTL, Behavior or check, datacenter other than dc1
+//	    invalid TTL, Behavior or check, another datacenter
 //	501 unsupported until the ring has been upgraded
 //	503 no quorum, not ready, closed, too many requests; with Retry-After
 //

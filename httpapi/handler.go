@@ -47,6 +47,12 @@ type Config struct {
 	Metrics http.Handler
 	// NodeName is the name in /v1/agent/self. It defaults to the name in Admin's status.
 	NodeName string
+	// Datacenter is the name under which Consul's clients see the ring. It must be the same on all nodes.
+	// The default is "dc1".
+	Datacenter string
+	// DefaultToken, if set, is the secret of the token that applies to requests without one, in place of
+	// the anonymous token.
+	DefaultToken string
 	// RecoveryToken, if set, is a secret that has all permissions on this node, even while the ring has no
 	// quorum.
 	RecoveryToken string
@@ -92,7 +98,7 @@ type Change struct {
 	// What names the operation: "put", "delete", "PUT /v1/agent/leave".
 	What string `json:"what"`
 	Key  string `json:"key,omitempty"`
-	// Object identifies the token, policy, session, service, check or members that were changed.
+	// Object identifies the token, policy, role, session, service, check or members that were changed.
 	Object string `json:"object,omitempty"`
 	// Error says why nothing was changed, or why the outcome is unknown.
 	Error string `json:"error,omitempty"`
@@ -112,6 +118,8 @@ func serverConfig(cfg Config) server.Config {
 		Logger:         cfg.Logger,
 		Metrics:        cfg.Metrics,
 		NodeName:       cfg.NodeName,
+		Datacenter:     cfg.Datacenter,
+		DefaultToken:   cfg.DefaultToken,
 		RecoveryToken:  cfg.RecoveryToken,
 		Guarded:        cfg.Guarded,
 		Observe:        cfg.Observe,

@@ -31,7 +31,7 @@ serving, unless you add -replace.`
 	a := c.snapshotFlags().mutating()
 	req := httpapi.RestoreRequest{}
 	c.flags.BoolVar(&req.Replace, "replace", false, "Delete the ring's existing keys")
-	c.flags.BoolVar(&req.Tokens, "tokens", false, "Also restore tokens and policies, keeping the existing ones")
+	c.flags.BoolVar(&req.Tokens, "tokens", false, "Also restore tokens, policies and roles, keeping the existing ones")
 	abandon := c.flags.Bool("abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	c.run = func(ctx context.Context, args []string) error {
 		switch {

@@ -21,7 +21,7 @@ var synonyms = map[string]string{
 }
 
 // commandGroups are the commands that exist only to hold subcommands.
-var commandGroups = []string{"kv", "session", "token", "policy", "snapshot", "tls", "fence"}
+var commandGroups = []string{"kv", "session", "token", "policy", "role", "snapshot", "tls", "fence"}
 
 // suggestCommand returns the command that the user probably meant by word, or "". If group is set, it
 // suggests only that group's subcommands.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 )
 
 func newToken(s *streams) *command {
-	return newGroup(s, "token", "Manage ACL tokens", "bootstrap", "create", "list", "info", "update", "delete")
+	return newGroup(s, "token", "Manage ACL tokens", "bootstrap", "create", "clone", "list", "info", "update", "delete")
 }
 
 func newTokenBootstrap(s *streams) *command {
@@ -19,16 +20,13 @@ func newTokenBootstrap(s *streams) *command {
 Running clients are rejected until you give them tokens.
 
 The first token has every permission. Its secret is printed once and is not stored.
-Save it in a file that only you can read, and point CHORD_TOKEN_FILE at that file.
+Save it with -secret-file, and point CHORD_TOKEN_FILE at that file.
 If you lose it, use an agent's recovery_token to create another.`
 	a := addClientFlags(s, c.flags).mutating()
+	secretFile := c.secretFileFlag()
 	c.run = func(ctx context.Context, _ []string) error {
-		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-			t, err := agent.Bootstrap(ctx)
-			if err != nil {
-				return err
-			}
-			return a.printToken(t)
+		return a.issueToken(ctx, *secretFile, func(ctx context.Context, agent *httpapi.Client) (*httpapi.Token, error) {
+			return agent.Bootstrap(ctx)
 		})
 	}
 	return c
@@ -37,7 +35,15 @@ If you lose it, use an agent's recovery_token to create another.`
 // tokenFlags holds the flags that describe a token.
 type tokenFlags struct {
 	httpapi.TokenRequest
-	policies listFlag
+	policies, roles listFlag
+	identities      *identityFlags
+}
+
+// request returns the token that the flags describe.
+func (f *tokenFlags) request() httpapi.TokenRequest {
+	req := f.TokenRequest
+	req.Policies, req.Roles, req.ServiceIdentities, req.NodeIdentities = f.policies, f.roles, f.identities.services, f.identities.nodes
+	return req
 }
 
 // listFlag is a flag that can be repeated, or given as a comma-separated list.
@@ -53,62 +59,98 @@ func (l *listFlag) Set(v string) error {
 }
 
 func (c *command) tokenFlags() *tokenFlags {
-	f := &tokenFlags{}
+	f := &tokenFlags{identities: c.identityFlags()}
 	c.flags.Var(&f.policies, "policy", "The `NAME` of a policy to attach; can be repeated")
+	c.flags.Var(&f.roles, "role", "The `NAME` of a role to attach; can be repeated")
 	c.flags.StringVar(&f.Description, "description", "", "A human-readable description, as free `TEXT`, such as the token's owner")
 	return f
 }
 
 func newTokenCreate(s *streams) *command {
 	c := newCommand(s, "token create", "", "Create a token and print its secret")
-	c.text = `The token's policies determine its permissions; see chord-plugin policy. The policies
-global-management and global-read-only are built in.`
+	c.text = `The token's policies, roles and identities determine its permissions; see chord-plugin
+policy and chord-plugin role. The policies global-management and global-read-only
+are built in.`
 	a := addClientFlags(s, c.flags).mutating()
 	f := c.tokenFlags()
 	c.flags.DurationVar(&f.ExpiresAfter, "ttl", 0, "Expire the token after this `DURATION`, such as 24h. Default: never")
+	secretFile := c.secretFileFlag()
 	c.run = func(ctx context.Context, _ []string) error {
-		if len(f.policies) == 0 {
-			return usagef("a token without a policy has no permissions; specify one with -policy")
+		if len(f.policies)+len(f.roles) == 0 && f.identities.empty() {
+			return usagef("a token without a policy has no permissions; specify one with -policy, or a role or an identity")
 		}
 		if f.ExpiresAfter < 0 || f.ExpiresAfter > 0 && f.ExpiresAfter < time.Second {
 			return usagef("-ttl: invalid value %v; expected at least 1s", f.ExpiresAfter)
 		}
-		f.Policies = f.policies
-		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-			t, err := agent.CreateToken(ctx, f.TokenRequest)
-			if err != nil {
-				return err
-			}
-			return a.printToken(t)
+		return a.issueToken(ctx, *secretFile, func(ctx context.Context, agent *httpapi.Client) (*httpapi.Token, error) {
+			return agent.CreateToken(ctx, f.request())
+		})
+	}
+	return c
+}
+
+func newTokenClone(s *streams) *command {
+	c := newCommand(s, "token clone", "ACCESSOR", "Create a copy of a token with a new secret")
+	c.text = `The copy has the same policies, roles, identities and expiration time. To rotate a
+secret, clone its token, give the new secret to the client, and delete the original.`
+	c.minArgs, c.maxArgs = 1, 1
+	a := addClientFlags(s, c.flags).mutating()
+	description := c.flags.String("description", "", "A human-readable description, as free `TEXT`. Default: that of the original")
+	secretFile := c.secretFileFlag()
+	c.run = func(ctx context.Context, args []string) error {
+		return a.issueToken(ctx, *secretFile, func(ctx context.Context, agent *httpapi.Client) (*httpapi.Token, error) {
+			return agent.CloneToken(ctx, args[0], *description)
 		})
 	}
 	return c
 }
 
 func newTokenUpdate(s *streams) *command {
-	c := newCommand(s, "token update", "ACCESSOR", "Replace the policies of a token")
+	c := newCommand(s, "token update", "ACCESSOR", "Replace the policies, roles or identities of a token")
 	c.text = `ACCESSOR is an accessor ID from chord-plugin token list, or a prefix of one. The
-policies that you specify replace all existing ones. The anonymous token, which
-applies to requests without a token, has the accessor
-00000000-0000-0000-0000-000000000002.`
+policies that you specify replace all existing ones, and so do roles and identities.
+Whatever you do not specify stays as it is. The anonymous token, which applies
+to requests without a token, has the accessor 00000000-0000-0000-0000-000000000002.`
 	c.minArgs, c.maxArgs = 1, 1
 	a := addClientFlags(s, c.flags).mutating()
 	f := c.tokenFlags()
-	none := c.flags.Bool("no-policies", false, "Detach all policies")
+	noPolicies := c.flags.Bool("no-policies", false, "Detach all policies")
+	noRoles := c.flags.Bool("no-roles", false, "Detach all roles")
+	noIdentities := c.flags.Bool("no-identities", false, "Remove all service and node identities")
 	c.run = func(ctx context.Context, args []string) error {
-		if (len(f.policies) == 0) != *none {
+		newPolicies, newRoles, newIdentities := len(f.policies) > 0, len(f.roles) > 0, !f.identities.empty()
+		switch {
+		case newPolicies && *noPolicies:
 			return usagef("specify either the complete set of policies with -policy, or -no-policies")
+		case newRoles && *noRoles:
+			return usagef("specify either the complete set of roles with -role, or -no-roles")
+		case newIdentities && *noIdentities:
+			return usagef("specify either the complete set of identities, or -no-identities")
+		case !newPolicies && !*noPolicies && !newRoles && !*noRoles && !newIdentities && !*noIdentities && len(c.given("description")) == 0:
+			return usagef("nothing to change; specify either the complete set of policies with -policy, or -no-policies, or roles, identities or a description")
 		}
-		f.Policies = f.policies
+		req := f.request()
+		if *noRoles {
+			req.Roles = []string{}
+		}
+		if newIdentities || *noIdentities { // ChangeToken keeps what is nil.
+			req.ServiceIdentities = append([]httpapi.ServiceIdentity{}, req.ServiceIdentities...)
+			req.NodeIdentities = append([]httpapi.NodeIdentity{}, req.NodeIdentities...)
+		}
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-			if len(c.given("description")) == 0 {
-				before, err := agent.Token(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				f.Description = before.Description
+			before, err := agent.Token(ctx, args[0])
+			if err != nil {
+				return err
 			}
-			t, err := agent.ChangeToken(ctx, args[0], f.TokenRequest)
+			if len(c.given("description")) == 0 {
+				req.Description = before.Description
+			}
+			if !newPolicies && !*noPolicies {
+				for _, p := range before.Policies {
+					req.Policies = append(req.Policies, p.ID)
+				}
+			}
+			t, err := agent.ChangeToken(ctx, args[0], req)
 			if err != nil {
 				return err
 			}
@@ -149,7 +191,7 @@ func newTokenList(s *streams) *command {
 			}
 			rows := [][]string{{"ACCESSOR", "POLICIES", "CREATED", "EXPIRES", "DESCRIPTION"}}
 			for i := range all {
-				rows = append(rows, []string{all[i].AccessorID, policyNames(&all[i]), all[i].CreateTime.Format(time.DateOnly), expiry(&all[i]), all[i].Description})
+				rows = append(rows, []string{all[i].AccessorID, grants(&all[i]), all[i].CreateTime.Format(time.DateOnly), expiry(&all[i]), all[i].Description})
 			}
 			return printTable(c.stdout, rows)
 		})
@@ -167,12 +209,14 @@ func newTokenDelete(s *streams) *command {
 	return c
 }
 
-func policyNames(t *httpapi.Token) string {
-	var names []string
-	for _, p := range t.Policies {
-		names = append(names, p.Name)
+// grants lists a token's policies, followed by its roles and identities.
+func grants(t *httpapi.Token) string {
+	all := []string{linkNames(t.Policies)}
+	for _, r := range t.Roles {
+		all = append(all, "role "+r.Name)
 	}
-	return strings.Join(names, ", ")
+	all = append(all, identityNames(t.ServiceIdentities, t.NodeIdentities))
+	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), ", ")
 }
 
 func expiry(t *httpapi.Token) string {
@@ -188,7 +232,8 @@ func (a *clientFlags) printToken(t *httpapi.Token) error {
 		return printJSON(a.stdout, t)
 	}
 	if err := printPairs(a.stdout, [][2]string{
-		{"accessor", t.AccessorID}, {"secret", t.SecretID}, {"policies", policyNames(t)}, {"expires", expiry(t)}, {"description", t.Description},
+		{"accessor", t.AccessorID}, {"secret", t.SecretID}, {"policies", linkNames(t.Policies)}, {"roles", linkNames(t.Roles)},
+		{"identities", identityNames(t.ServiceIdentities, t.NodeIdentities)}, {"expires", expiry(t)}, {"description", t.Description},
 	}); err != nil || t.SecretID == "" {
 		return err
 	}

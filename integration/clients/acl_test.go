@@ -58,9 +58,43 @@ func TestConsulClientACL(t *testing.T) {
 	require.True(t, expanded.Local)
 	require.Equal(t, expiry, expanded.ExpirationTime.Format(time.RFC3339))
 	require.Equal(t, wantPolicy.Rules, expanded.ExpandedPolicies[1].Rules)
+	require.Empty(t, expanded.SecretID)
 	listed, _, err := acl.TokenListFiltered(api.ACLTokenFilterOptions{Policy: policy.ID}, query)
 	require.NoError(t, err)
 	require.Len(t, listed, 1)
+
+	wantRole := api.ACLRole{
+		Name: "web", Description: "d", Policies: []*api.ACLLink{{ID: policy.ID, Name: "app"}},
+		ServiceIdentities: []*api.ACLServiceIdentity{{ServiceName: "web", Datacenters: []string{"dc1"}}},
+		NodeIdentities:    []*api.ACLNodeIdentity{{NodeName: "a", Datacenter: "dc1"}},
+	}
+	var role *api.ACLRole
+	require.EventuallyWithT(t, func(t *assert.CollectT) { // roles need a higher level than the bootstrap
+		role, _, err = acl.RoleCreate(&wantRole, write)
+		require.NoError(t, err)
+	}, time.Minute, 50*time.Millisecond)
+	_, _, err = acl.RoleUpdate(role, write)
+	require.NoError(t, err)
+	role, _, err = acl.RoleReadByName("web", query)
+	require.NoError(t, err)
+	wantRole.ID, wantRole.CreateIndex, wantRole.ModifyIndex = role.ID, role.CreateIndex, role.ModifyIndex
+	require.Equal(t, &wantRole, role)
+
+	token.Roles, token.ServiceIdentities = []*api.ACLLink{{Name: "web"}}, wantRole.ServiceIdentities
+	_, _, err = acl.TokenUpdate(token, write)
+	require.NoError(t, err)
+	clone, _, err := acl.TokenClone(token.AccessorID, "clone", write)
+	require.NoError(t, err)
+	self, _, err := acl.TokenReadSelf(&api.QueryOptions{Token: clone.SecretID})
+	require.NoError(t, err)
+	require.Equal(t, "clone", self.Description)
+	require.Equal(t, []*api.ACLLink{{ID: role.ID, Name: "web"}}, self.Roles)
+	require.Equal(t, wantRole.ServiceIdentities, self.ServiceIdentities)
+	_, err = acl.RoleDelete(role.ID, write)
+	require.NoError(t, err)
+	role, _, err = acl.RoleRead(role.ID, query)
+	require.NoError(t, err)
+	require.Nil(t, role)
 
 	_, err = acl.TokenDelete(token.AccessorID, write)
 	require.NoError(t, err)

@@ -98,6 +98,7 @@ func TestEverySetting(t *testing.T) {
 		"leave_on_stop": "true", "dead_member_reap_after": "off", "sync_rate": "3MiB", "repair_rate": "5000",
 		"tls_ca": filepath.Join(tls, "ca.pem"), "tls_cert": filepath.Join(tls, "cert.pem"), "tls_key": filepath.Join(tls, "key.pem"),
 		"tls_peers": "any", "http_tls_ca": filepath.Join(tls, "ca.pem"), "http_tls_cert": filepath.Join(tls, "cert.pem"), "http_tls_key": filepath.Join(tls, "key.pem"),
+		"datacenter": "east", "default_token": "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13",
 		"recovery_token": "0123456789abcdefghij", "ui": "false", "audit_log": filepath.Join(tls, "audit"),
 	}
 	require.Len(t, values, len(Settings)-1, "all but config")
@@ -135,6 +136,8 @@ func TestEverySetting(t *testing.T) {
 			require.True(t, c.json)
 			require.True(t, c.insecure)
 			require.Equal(t, "0123456789abcdefghij", c.recoveryToken)
+			require.Equal(t, "east", c.datacenter)
+			require.Equal(t, "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13", c.defaultToken)
 			require.Equal(t, filepath.Join(tls, "audit"), c.auditLog)
 			require.True(t, c.leaveOnStop)
 		})
@@ -178,6 +181,7 @@ func TestInvalidValues(t *testing.T) {
 		{"max_clock_drift", "10", `expected 1s to 24h`},
 		{"max_clock_drift", "999ms", `expected 1s to 24h`},
 		{"max_clock_drift", "25h", `expected 1s to 24h`},
+		{"datacenter", "East", `lowercase letters`},
 		{"session_ttl_min", "0s", `expected 1s to 24h`},
 		{"max_outgoing", "0", `expected 1 to 4096`},
 		{"log_level", "loud", `expected trace, debug, info, warn, error or off`},

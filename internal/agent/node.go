@@ -111,6 +111,7 @@ func Open(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, er
 	}
 	api := httpapi.Config{
 		Backend: n, Admin: n, Logger: logger.Named("http"), Metrics: m.handler, NodeName: conf.Name, Hosts: c.hosts(), MaxValueSize: c.httpMaxValueSize, SessionTTLMin: c.sessionTTLMin,
+		Datacenter: c.datacenter, DefaultToken: c.defaultToken,
 		RecoveryToken: c.recoveryToken, Guarded: !c.insecure, Observe: m.observeRequest, Recent: m.recent.all,
 	}
 	n.serving.Go(func() {

@@ -154,6 +154,10 @@ var Settings = []*Setting{
 		doc: "PEM file of a CA. If set, callers of the HTTP API must present a certificate signed by it"},
 	{Key: "recovery_token", kind: recoveryToken(),
 		doc: "Token with every permission on this agent, which works even without a quorum or when the ring's tokens are lost. Avoid the flag, which is visible in the process list"},
+	{Key: "default_token", kind: defaultToken(), fallback: "none (the anonymous token applies)",
+		doc: "Secret of the ACL token that applies to requests without one. Anyone who can reach this agent's HTTP API has its permissions. Avoid the flag, which is visible in the process list"},
+	{Key: "datacenter", def: "dc1", kind: datacenter(),
+		doc: "Name under which Consul's clients and ACL policies refer to the ring. Use the same name on every node that serves the HTTP API"},
 	{Key: "audit_log", kind: path(func(c *Config) *string { return &c.auditLog }), fallback: "none",
 		doc: "File that records who changed what through the HTTP API, as one line of JSON per change, without values. After rotating the file, send the agent SIGHUP"},
 	{Key: "ui", def: "true", kind: boolean(func(c *Config) *bool { return &c.ui }),
@@ -202,6 +206,8 @@ type Config struct {
 	ui               bool
 	insecure         bool
 	leaveOnStop      bool
+	defaultToken     string
+	datacenter       string
 	recoveryToken    string
 	auditLog         string
 

@@ -12,7 +12,7 @@ import (
 )
 
 func cursorResolver(t *testing.T, r *ring) *Resolver {
-	res := New(r, "")
+	res := New(r, "", testDatacenter)
 	t.Cleanup(res.Close)
 	return res
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
@@ -158,7 +160,7 @@ func (f *fallback) completeLookup(hash string, v *verdict) {
 	})
 }
 
-// lookUp reads a token and its policies.
+// lookUp reads a token, its roles and their policies.
 func (f *fallback) lookUp(hash string) (*Rights, error) {
 	f.mu.Lock()
 	stale := !f.quorum
@@ -167,44 +169,58 @@ func (f *fallback) lookUp(hash string) (*Rights, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := newSnapshot()
+	b := newSnapshot(f.resolver.datacenter)
 	b.enabled = true
-	if t, ok := found.(*Token); ok {
-		b.tokens[hash] = t
-		if slices.Contains(t.Policies, ManagementPolicy) { // No other policy can limit it.
-			return b.resolve(hash)
-		}
-		policies, errs := make([]record, len(t.Policies)), make([]error, len(t.Policies))
-		var wg sync.WaitGroup
-		for i, id := range t.Policies {
-			if b.policies[id] == nil {
-				wg.Go(func() { policies[i], errs[i] = f.read(policyRecord+id, stale) })
-			}
-		}
-		wg.Wait()
-		for i, id := range t.Policies {
-			if errs[i] != nil {
-				return nil, errs[i]
-			}
-			if p, ok := policies[i].(*Policy); ok {
-				b.policies[id] = p
-			}
-			// A copy that lacks a policy may be behind, and without its deny rules the token could do more.
-			if stale && b.policies[id] == nil && !f.knownDeleted(hash, id) {
-				return nil, errOutage
-			}
+	t, ok := found.(*Token)
+	if !ok {
+		return b.resolve(hash)
+	}
+	b.tokens[hash] = t
+	if slices.Contains(t.Policies, ManagementPolicy) { // No other policy can limit it.
+		return b.resolve(hash)
+	}
+	// The links that the token had in the last snapshot show which records were already deleted by then.
+	var oldRoles, oldPolicies []string
+	if f.base != nil && f.base.tokens[hash] != nil {
+		oldRoles, oldPolicies = f.base.tokens[hash].Roles, f.base.effectivePolicies(f.base.tokens[hash])
+	}
+	if err := f.readLinked(b, roleRecord, t.Roles, oldRoles, stale); err != nil {
+		return nil, err
+	}
+	if ids := b.effectivePolicies(t); !slices.Contains(ids, ManagementPolicy) {
+		if err := f.readLinked(b, policyRecord, ids, oldPolicies, stale); err != nil {
+			return nil, err
 		}
 	}
 	return b.resolve(hash)
 }
 
-// knownDeleted reports whether one of a token's policies was already deleted in the last snapshot.
-func (f *fallback) knownDeleted(hash, id string) bool {
-	if f.base == nil || f.base.policies[id] != nil {
-		return false
+// readLinked adds the roles or policies with the given IDs to b. oldIDs are those that the token had in the
+// last snapshot.
+func (f *fallback) readLinked(b *aclSnapshot, kind string, ids, oldIDs []string, stale bool) error {
+	records := make([]record, len(ids))
+	var reads errgroup.Group
+	reads.SetLimit(maxPoliciesEach)
+	for i, id := range ids {
+		if b.record(kind+id) == nil { // It is not built in.
+			reads.Go(func() (err error) {
+				records[i], err = f.read(kind+id, stale)
+				return err
+			})
+		}
 	}
-	t := f.base.tokens[hash]
-	return t != nil && slices.Contains(t.Policies, id)
+	if err := reads.Wait(); err != nil {
+		return err
+	}
+	for i, id := range ids {
+		b.add(kind+id, records[i])
+		// A copy that lacks a record may be behind, and without its deny rules the token could do more.
+		knownDeleted := slices.Contains(oldIDs, id) && f.base.record(kind+id) == nil
+		if stale && b.record(kind+id) == nil && !knownDeleted {
+			return errOutage
+		}
+	}
+	return nil
 }
 
 // read returns the newest available version of a record, or nil if there is none.

@@ -150,11 +150,12 @@ func (res *Resolver) edit(ctx context.Context, do func(b *aclSnapshot) (backend.
 	})
 }
 
-// The errors for a missing token or policy that a request names. They never repeat the name, which may be a
-// secret given by mistake.
+// The errors for a missing token, policy or role that a request names. They never repeat the name, which
+// may be a secret given by mistake.
 var (
 	ErrNoToken  = backend.Errorf(backend.Unauthorized, "", "ACL not found: the token does not exist; name it by its accessor, as chord-plugin token list shows it")
 	ErrNoPolicy = backend.Errorf(backend.Unauthorized, "", "ACL not found: the policy does not exist; chord-plugin policy list shows those that do")
+	ErrNoRole   = backend.Errorf(backend.Unauthorized, "", "ACL not found: the role does not exist; chord-plugin role list shows those that do")
 )
 
 func checkDescription(text string) error {

@@ -117,7 +117,7 @@ func TestStoredPolicies(t *testing.T) {
 	})
 	runScenario(t, "earlier versions find rules that they read the same way", func(s *scenario) {
 		text := `key "${a}" { policy = "write", } acl = "READ"`
-		for datacenter, want := range map[string]string{Datacenter: `{"acl":"read","key":{"${a}":{"policy":"write"}}}`, "staging": `{}`} {
+		for datacenter, want := range map[string]string{testDatacenter: `{"acl":"read","key":{"${a}":{"policy":"write"}}}`, "staging": `{}`} {
 			p := s.putPolicy(Policy{ID: s.limit.ID, Name: "limit", Rules: text, Datacenters: []string{datacenter}})
 			require.Equal(s, text, p.Rules)
 			var before struct{ Rules string }

@@ -68,7 +68,7 @@ func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error
 		if other, err := b.policy(p.Name); err == nil && other.ID != p.ID {
 			return op, invalidf("Invalid Policy: A Policy with Name %q already exists", p.Name)
 		}
-		if p.enforced, err = p.compile(before); err != nil {
+		if p.enforced, err = p.compile(before, res.datacenter); err != nil {
 			return op, invalidf("Invalid Policy: the rules: %w", err)
 		}
 		return set(policyRecord+p.ID, &p)
@@ -86,29 +86,30 @@ func (p *Policy) check() error {
 	switch {
 	case !policyName.MatchString(p.Name):
 		return invalidf("Invalid Policy: invalid Name. Only alphanumeric characters, a '-' and '_' are allowed, 1 to 128 of them")
-	case len(p.Datacenters) > maxDatacenters || slices.ContainsFunc(p.Datacenters, func(name string) bool { return !policyName.MatchString(name) }):
-		return invalidf("Invalid Policy: Datacenters takes up to %d names of letters, digits, '-' and '_'; this ring is %s", maxDatacenters, Datacenter)
+	case !validDatacenters(p.Datacenters...):
+		return invalidf("Invalid Policy: Datacenters takes up to %d names of letters, digits, '-' and '_'", maxDatacenters)
 	}
 	return checkDescription(p.Description)
 }
 
 // compile returns the text that agents enforce. Rules that are written back unchanged keep the
 // meaning they were stored with, even if an earlier version read them differently.
-func (p *Policy) compile(before *Policy) (string, error) {
-	if before != nil && before.rules != nil && before.Rules == p.Rules && before.Applies() == p.Applies() {
+func (p *Policy) compile(before *Policy, datacenter string) (string, error) {
+	applies := appliesIn(datacenter, p.Datacenters)
+	if before != nil && before.rules != nil && before.Rules == p.Rules && applies && before.enforced != noRules {
 		return before.enforced, nil
 	}
 	r, err := parse(p.Rules)
 	if err != nil {
 		return "", err
 	}
-	if !p.Applies() {
+	if !applies {
 		r = newRules()
 	}
 	return r.render()
 }
 
-// DeletePolicy deletes a policy. Its tokens lose its rules within seconds.
+// DeletePolicy deletes a policy. Its tokens and roles lose its rules within seconds.
 func (res *Resolver) DeletePolicy(ctx context.Context, name string) error {
 	return res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
 		p, err := b.policy(name)

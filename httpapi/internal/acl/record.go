@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"regexp"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -33,13 +32,16 @@ operator = "read"
 acl = "read"
 `
 
-// The limits on tokens and policies.
+// The limits on tokens, policies and roles.
 const (
-	MaxTokens       = 10_000
-	MaxPolicies     = 1_000
-	maxDescription  = 1024
-	maxPoliciesEach = 64
-	maxDatacenters  = 64
+	MaxTokens         = 10_000
+	MaxPolicies       = 1_000
+	MaxRoles          = 1_000
+	maxDescription    = 1024
+	maxPoliciesEach   = 64
+	maxRolesEach      = 64
+	maxIdentitiesEach = 64
+	maxDatacenters    = 64
 )
 
 // Policy is a named set of rules.
@@ -57,14 +59,6 @@ type Policy struct {
 	all   bool
 }
 
-// Datacenter is the name under which Consul's clients see the ring.
-const Datacenter = "dc1"
-
-// Applies reports whether the policy has an effect in this ring.
-func (p *Policy) Applies() bool {
-	return len(p.Datacenters) == 0 || slices.Contains(p.Datacenters, Datacenter)
-}
-
 // Indexes returns the indexes at which the policy was created and last modified.
 func (p *Policy) Indexes() (create, modify uint64) { return p.created, p.index }
 
@@ -74,7 +68,10 @@ type Token struct {
 	Accessor, Description string
 	// Policies lists the IDs of the token's policies.
 	Policies []string
-	Created  time.Time
+	// Roles lists the IDs of the token's roles.
+	Roles []string `json:",omitempty"`
+	Identities
+	Created time.Time
 	// Expires is when the token expires, or zero if it never does.
 	Expires time.Time
 	// Local is Consul's flag for a token that is valid in only one datacenter. That is true of every token
@@ -91,6 +88,9 @@ func (t *Token) Indexes() (create, modify uint64) { return t.created, t.index }
 
 // Hash returns the hash of the secret.
 func (t *Token) Hash() string { return t.hash }
+
+// NeedsRoleSupport reports whether the token has roles or identities, which earlier versions ignore.
+func (t *Token) NeedsRoleSupport() bool { return len(t.Roles) > 0 || t.HasIdentities() }
 
 func (t *Token) expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
 
@@ -109,13 +109,14 @@ const (
 	stateRecord  = "state"
 	tokenRecord  = "token/"
 	policyRecord = "policy/"
+	roleRecord   = "role/"
 )
 
-// state is the record that exists once the ring has tokens. Every change to a token or policy rewrites it,
-// so its index reflects all changes.
+// state is the record that exists once the ring has tokens. Every change to a token, policy or role
+// rewrites it, so its index reflects all changes.
 type state struct{ Since time.Time }
 
-// record is a *Token or a *Policy.
+// record is a *Token, a *Policy or a *Role.
 type record interface {
 	Indexes() (create, modify uint64)
 }
@@ -125,14 +126,14 @@ func modifyIndex(r record) uint64 {
 	return modify
 }
 
-// decode decodes the record of a token or policy. It returns nil for any other name. A policy whose rules
-// cannot be parsed is returned without rules, and with an error if the record is damaged.
+// decode decodes the record of a token, policy or role. It returns nil for any other name. A policy whose
+// rules cannot be parsed is returned without rules, and with an error if the record is damaged.
 func decode(name string, e *backend.Entry) (r record, err error) {
 	if strings.HasPrefix(name, policyRecord) {
 		p := &Policy{index: e.ModifyIndex, created: e.CreateIndex}
 		if err = json.Unmarshal(e.Value, p); err == nil {
 			r = p
-			if p.rules, err = parseStored(p.enforced); err == errTooCostly {
+			if p.rules, err = p.storedRules(); err == errTooCostly {
 				err = nil // An earlier version accepted these rules, so the record is not damaged.
 			}
 		}
@@ -140,6 +141,11 @@ func decode(name string, e *backend.Entry) (r record, err error) {
 		t := &Token{hash: hash, index: e.ModifyIndex, created: e.CreateIndex, grant: &atomic.Pointer[grant]{}}
 		if err = json.Unmarshal(e.Value, t); err == nil {
 			r = t
+		}
+	} else if strings.HasPrefix(name, roleRecord) {
+		role := &Role{index: e.ModifyIndex, created: e.CreateIndex}
+		if err = json.Unmarshal(e.Value, role); err == nil {
+			r = role
 		}
 	}
 	if err != nil {

@@ -125,7 +125,7 @@ func (res *Resolver) load(state *backend.Entry, known *timedSnapshot, timeout ti
 	if err != nil {
 		return nil, err
 	}
-	return readSnapshot(page, before)
+	return readSnapshot(page, before, res.datacenter)
 }
 
 // latest returns a snapshot that includes every change made before the call.

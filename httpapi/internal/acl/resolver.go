@@ -36,6 +36,7 @@ const (
 // background, so that neither a caller's deadline nor the absence of callers affects the refresh.
 type Resolver struct {
 	store          Store
+	datacenter     string
 	recovery       string // the hash of the recovery token, or empty
 	recoveryRights *Rights
 	started        time.Time
@@ -65,9 +66,10 @@ type timedSnapshot struct {
 }
 
 // New returns a resolver, which the caller must close. recovery, if not empty, is a secret that has all
-// rights at this agent, even without a quorum.
-func New(store Store, recovery string) *Resolver {
-	res := &Resolver{store: store, started: time.Now(), wake: make(chan struct{}, 1), changeLock: make(chan struct{}, 1), followers: map[*follower]struct{}{}}
+// rights at this agent, even without a quorum. Policies and identities that list datacenters have an effect
+// only if they list the given one.
+func New(store Store, recovery, datacenter string) *Resolver {
+	res := &Resolver{store: store, datacenter: datacenter, started: time.Now(), wake: make(chan struct{}, 1), changeLock: make(chan struct{}, 1), followers: map[*follower]struct{}{}}
 	if recovery != "" {
 		res.recovery, res.recoveryRights = hashOf(recovery), AllRights("recovery", "the recovery token")
 	}
@@ -122,8 +124,8 @@ func (res *Resolver) isRecovery(hash string) bool {
 }
 
 // Resolve returns the rights of a secret, which is empty for a caller without a token. It returns the same
-// pointer as long as the token and its policies are unchanged, and Unrestricted only if the ring is known
-// to have no tokens. If the rights are not known before ctx ends, it fails with an error other than
+// pointer as long as the token, its roles and its policies are unchanged, and Unrestricted only if the ring
+// is known to have no tokens. If the rights are not known before ctx ends, it fails with an error other than
 // Unauthorized.
 func (res *Resolver) Resolve(ctx context.Context, secret string) (*Rights, error) {
 	hash := callerHash(secret)

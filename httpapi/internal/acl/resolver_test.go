@@ -15,7 +15,7 @@ import (
 
 // newResolver returns a resolver that is closed when the test ends.
 func newResolver(t *testing.T, r Store, recovery string) *Resolver {
-	res := New(r, recovery)
+	res := New(r, recovery, testDatacenter)
 	t.Cleanup(res.Close)
 	return res
 }

@@ -3,6 +3,7 @@ package acl
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -13,7 +14,7 @@ const restoreBatch = backend.MaxTxnOps / 2
 // MaxRecords and MaxRecordsBytes limit the records that a restore holds in memory. A ring can have more
 // than MaxTokens tokens, because a restore adds to the existing ones.
 const (
-	MaxRecords      = 10 * (MaxTokens + MaxPolicies)
+	MaxRecords      = 10 * (MaxTokens + MaxPolicies + MaxRoles)
 	MaxRecordsBytes = 256 << 20
 )
 
@@ -23,11 +24,20 @@ func CheckRecord(name string, value []byte) error {
 	return err
 }
 
+// RecordNeedsRoleSupport reports whether a record is a role, or a token with roles or identities.
+func RecordNeedsRoleSupport(name string, value []byte) bool {
+	if !strings.HasPrefix(name, tokenRecord) {
+		return strings.HasPrefix(name, roleRecord)
+	}
+	var t Token
+	return t.UnmarshalJSON(value) == nil && t.NeedsRoleSupport()
+}
+
 // Restore adds the records from a snapshot file, keyed by name, and returns the number of tokens among
-// them. The ring's existing tokens stay valid. A restored policy replaces an existing policy with the same
-// name.
+// them. The ring's existing tokens stay valid. A restored policy or role replaces an existing one with the
+// same name.
 func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (tokens int, err error) {
-	from := newSnapshot()
+	from := newSnapshot(res.datacenter)
 	for name, value := range records {
 		if err := from.decodeAndAdd(name, &backend.Entry{Value: value}); err != nil {
 			return 0, err
@@ -58,12 +68,19 @@ func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (to
 			return 0, err
 		}
 	}
-	for hash, t := range from.tokens {
-		for i, id := range t.Policies {
-			if here := ids[id]; here != "" {
-				t.Policies[i] = here
-			}
+	roleIDs := map[string]string{} // the same for roles
+	for _, r := range from.roles {
+		if here, err := known.role(r.Name); err == nil {
+			roleIDs[r.ID], r.ID = here.ID, here.ID
 		}
+		relink(r.Policies, ids)
+		if err := put(roleRecord+r.ID, r); err != nil {
+			return 0, err
+		}
+	}
+	for hash, t := range from.tokens {
+		relink(t.Policies, ids)
+		relink(t.Roles, roleIDs)
 		if err := put(tokenRecord+hash, t); err != nil {
 			return 0, err
 		}
@@ -83,6 +100,15 @@ func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (to
 		}
 	}
 	return len(from.tokens), change(nil)
+}
+
+// relink replaces the IDs that have a replacement.
+func relink(ids []string, replacements map[string]string) {
+	for i, id := range ids {
+		if here := replacements[id]; here != "" {
+			ids[i] = here
+		}
+	}
 }
 
 // write applies operations without a change of the state record, and retries if other transactions conflict.

@@ -13,6 +13,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
 
+const testDatacenter = "dc1"
+
 // ring stores records and counts the reads. While down is set, it has no quorum.
 type ring struct {
 	*memory.Store

@@ -69,13 +69,13 @@ func TestEveryPolicyIsReadableOrRefused(t *testing.T) {
 		fmt.Fprintf(&text, "operator = \"read\" # %s", anyText.Draw(t, "comment"))
 		want := Policy{ID: "id", Name: "name", Description: anyText.Draw(t, "description"), Rules: text.String()}
 		if rapid.Bool().Draw(t, "datacenters") {
-			want.Datacenters = []string{"other", Datacenter}
+			want.Datacenters = []string{"other", testDatacenter}
 		}
 		var err error
 		if want.rules, err = parse(want.Rules); err != nil || want.check() != nil {
 			return
 		}
-		want.enforced, err = want.compile(nil)
+		want.enforced, err = want.compile(nil, testDatacenter)
 		require.NoError(t, err)
 		require.Equal(t, &want, readBack(t, policyRecord+want.ID, &want))
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// An aclSnapshot holds the ring's tokens and policies as of one point in time. Once filled, it is
+// An aclSnapshot holds the ring's tokens, policies and roles as of one point in time. Once filled, it is
 // immutable.
 type aclSnapshot struct {
 	// enabled is set if the ring has tokens. version is the index of the state record.
@@ -17,6 +17,9 @@ type aclSnapshot struct {
 	version  uint64
 	tokens   map[string]*Token // by the hash of the secret
 	policies map[string]*Policy
+	roles    map[string]*Role
+	// datacenter decides which policies and identities have an effect.
+	datacenter string
 }
 
 // builtIn lists the policies that every ring has.
@@ -32,10 +35,10 @@ var builtIn = func() []*Policy {
 }()
 
 // noTokens is the snapshot of a ring before its ACL bootstrap.
-var noTokens = newSnapshot()
+var noTokens = newSnapshot("")
 
-func newSnapshot() *aclSnapshot {
-	b := &aclSnapshot{tokens: map[string]*Token{}, policies: map[string]*Policy{}}
+func newSnapshot(datacenter string) *aclSnapshot {
+	b := &aclSnapshot{tokens: map[string]*Token{}, policies: map[string]*Policy{}, roles: map[string]*Role{}, datacenter: datacenter}
 	for _, p := range builtIn {
 		b.policies[p.ID] = p
 	}
@@ -43,8 +46,8 @@ func newSnapshot() *aclSnapshot {
 }
 
 // readSnapshot builds a snapshot from all records. It shares unchanged records with an earlier snapshot.
-func readSnapshot(page *backend.ListResult, before *aclSnapshot) (*aclSnapshot, error) {
-	b := newSnapshot()
+func readSnapshot(page *backend.ListResult, before *aclSnapshot, datacenter string) (*aclSnapshot, error) {
+	b := newSnapshot(datacenter)
 	for _, it := range page.Items {
 		if r := before.record(it.Name); r != nil && modifyIndex(r) == it.Entry.ModifyIndex {
 			b.add(it.Name, r)
@@ -72,10 +75,12 @@ func (b *aclSnapshot) add(name string, r record) {
 		b.tokens[r.hash] = r
 	case *Policy:
 		b.policies[strings.TrimPrefix(name, policyRecord)] = r
+	case *Role:
+		b.roles[strings.TrimPrefix(name, roleRecord)] = r
 	}
 }
 
-// record returns the token or policy that is stored under a name, or nil.
+// record returns the token, policy or role that is stored under a name, or nil.
 func (b *aclSnapshot) record(name string) record {
 	if hash, ok := strings.CutPrefix(name, tokenRecord); ok && b.tokens[hash] != nil {
 		return b.tokens[hash]
@@ -83,7 +88,36 @@ func (b *aclSnapshot) record(name string) record {
 	if id, ok := strings.CutPrefix(name, policyRecord); ok && b.policies[id] != nil {
 		return b.policies[id]
 	}
+	if id, ok := strings.CutPrefix(name, roleRecord); ok && b.roles[id] != nil {
+		return b.roles[id]
+	}
 	return nil
+}
+
+// existing returns the records with the given IDs, except those that were deleted.
+func existing[R any](records map[string]*R, ids []string) (found []*R) {
+	for _, id := range ids {
+		if r := records[id]; r != nil {
+			found = append(found, r)
+		}
+	}
+	return found
+}
+
+// effectivePolicies returns the IDs of a token's own policies and those of its roles, each once.
+func (b *aclSnapshot) effectivePolicies(t *Token) []string {
+	if len(t.Roles) == 0 {
+		return t.Policies
+	}
+	ids := slices.Clone(t.Policies)
+	for _, r := range existing(b.roles, t.Roles) {
+		ids = append(ids, r.Policies...)
+	}
+	seen := map[string]bool{}
+	return slices.DeleteFunc(ids, func(id string) (repeated bool) {
+		repeated, seen[id] = seen[id], true
+		return repeated
+	})
 }
 
 // resolve returns the rights of the token with the given hash.
@@ -100,16 +134,19 @@ func (b *aclSnapshot) resolve(hash string) (*Rights, error) {
 	return nil, ErrUnknownToken
 }
 
-// grant caches a token's rights, with the versions of the policies that they were merged from.
+// grant caches a token's rights, with the versions of the roles and policies that they were merged from.
 type grant struct {
-	policies []*Policy // in the token's order; nil for a deleted one
-	rights   *Rights
+	roles     []*Role // in the token's order; nil for a deleted one
+	policyIDs []string
+	policies  []*Policy // in the order of policyIDs; nil for a deleted one
+	rights    *Rights
 }
 
 func (b *aclSnapshot) rightsOf(t *Token) *Rights {
 	for {
 		g := t.grant.Load()
-		if g != nil && slices.EqualFunc(t.Policies, g.policies, func(id string, p *Policy) bool { return b.policies[id] == p }) {
+		if g != nil && slices.EqualFunc(t.Roles, g.roles, func(id string, r *Role) bool { return b.roles[id] == r }) &&
+			slices.EqualFunc(g.policyIDs, g.policies, func(id string, p *Policy) bool { return b.policies[id] == p }) {
 			return g.rights
 		}
 		if merged := b.merge(t); t.grant.CompareAndSwap(g, merged) {
@@ -119,14 +156,20 @@ func (b *aclSnapshot) rightsOf(t *Token) *Rights {
 }
 
 func (b *aclSnapshot) merge(t *Token) *grant {
-	g, name := &grant{}, cmp.Or(t.Description, t.Accessor)
-	var all []*rules
+	g, name := &grant{policyIDs: b.effectivePolicies(t)}, cmp.Or(t.Description, t.Accessor)
+	all := []*rules{t.rulesIn(b.datacenter)}
+	for _, id := range t.Roles {
+		r := b.roles[id]
+		if g.roles = append(g.roles, r); r != nil {
+			all = append(all, r.rulesIn(b.datacenter))
+		}
+	}
 	unreadable := false
-	for _, id := range t.Policies {
+	for _, id := range g.policyIDs {
 		p := b.policies[id]
 		g.policies = append(g.policies, p)
 		switch {
-		case p == nil:
+		case p == nil, !appliesIn(b.datacenter, p.Datacenters):
 		case p.all:
 			g.rights = AllRights(t.Accessor, name)
 		case p.rules == nil:

@@ -49,6 +49,47 @@ func (p *Policy) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
+// noRules is the rendering of a policy without rules.
+const noRules = "{}\n"
+
+// storedRules parses the rules of a policy that was read from its record. Earlier versions ignore
+// Datacenters, so a policy for other datacenters is stored without rules. They are parsed from the source
+// instead, because they take effect if the datacenter is renamed.
+func (p *Policy) storedRules() (*rules, error) {
+	if len(p.Datacenters) > 0 && p.enforced == noRules {
+		return parse(p.Rules)
+	}
+	return parseStored(p.enforced)
+}
+
+// tokenFields is a Token without its methods.
+type tokenFields Token
+
+// storedToken is the record of a token. A version without roles can restore a snapshot that has them, and
+// would then enforce a token's own policies without the deny rules of its roles. A token with roles
+// therefore stores its policies in PoliciesBesideRoles, and has no rights in such a version.
+type storedToken struct {
+	*tokenFields
+	PoliciesBesideRoles []string `json:",omitempty"`
+}
+
+// MarshalJSON returns the record of a token.
+func (t *Token) MarshalJSON() ([]byte, error) {
+	s := storedToken{tokenFields: new(tokenFields(*t))}
+	if len(t.Roles) > 0 {
+		s.Policies, s.PoliciesBesideRoles = nil, t.Policies
+	}
+	return json.Marshal(s)
+}
+
+// UnmarshalJSON reads the record of a token.
+func (t *Token) UnmarshalJSON(text []byte) error {
+	s := storedToken{tokenFields: (*tokenFields)(t)}
+	err := json.Unmarshal(text, &s)
+	t.Policies = append(t.Policies, s.PoliciesBesideRoles...)
+	return err
+}
+
 // render returns rules in the JSON form of HCL 2, in which names are literal.
 func (r *rules) render() (string, error) {
 	words := map[Level]string{}

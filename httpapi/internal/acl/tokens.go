@@ -151,21 +151,50 @@ func (b *aclSnapshot) token(accessor string) (*Token, error) {
 	return nil, ErrNoToken
 }
 
-// PoliciesOf returns the token's policies that still exist. The token must come from this resolver.
-func (res *Resolver) PoliciesOf(t *Token) []*Policy {
+// PoliciesByID returns the policies that still exist. The IDs must come from a token or role of this
+// resolver.
+func (res *Resolver) PoliciesByID(ids []string) []*Policy {
+	return existing(res.known.Load().policies, ids)
+}
+
+// EffectivePolicies returns the token's own policies, followed by those of its roles.
+func (res *Resolver) EffectivePolicies(t *Token) []*Policy {
 	b := res.known.Load()
-	var all []*Policy
-	for _, id := range t.Policies {
-		if p := b.policies[id]; p != nil {
-			all = append(all, p)
-		}
+	return existing(b.policies, b.effectivePolicies(t))
+}
+
+// CloneToken creates a token with the policies, roles, identities and expiration time of another, and
+// returns it with its secret. It also has the other's description unless one is given.
+func (res *Resolver) CloneToken(ctx context.Context, accessor, description string) (*Token, string, error) {
+	if err := checkDescription(description); err != nil {
+		return nil, "", err
 	}
-	return all
+	var t *Token
+	secret := uuid.New()
+	err := res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
+		from, err := b.token(accessor)
+		if err != nil {
+			return op, err
+		}
+		t, err = b.newToken(Token{
+			Accessor: uuid.New(), Description: cmp.Or(description, from.Description), Identities: from.Identities, Expires: from.Expires, Local: from.Local,
+			Policies: slices.DeleteFunc(slices.Clone(from.Policies), func(id string) bool { return b.policies[id] == nil }),
+			Roles:    slices.DeleteFunc(slices.Clone(from.Roles), func(id string) bool { return b.roles[id] == nil }),
+		}, secret)
+		if err != nil {
+			return op, err
+		}
+		return set(tokenRecord+t.hash, t)
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return res.withIndexes(t), secret, nil
 }
 
 // PutToken creates a token and returns it with its secret, or updates the token with want's accessor.
-// Policies are given by ID or name. A new token gets a random secret unless one is given. An update may
-// repeat or omit the secret and the expiration time, but cannot change them.
+// Policies and roles are given by ID or name. A new token gets a random secret unless one is given. An
+// update may repeat or omit the secret and the expiration time, but cannot change them.
 func (res *Resolver) PutToken(ctx context.Context, want Token, secret string, isNew bool) (*Token, string, error) {
 	err := want.check()
 	if isNew {
@@ -183,7 +212,10 @@ func (res *Resolver) PutToken(ctx context.Context, want Token, secret string, is
 			t, err = b.updatedToken(want, secret)
 		}
 		if err == nil {
-			t.Policies, err = b.policyIDs(want.Policies)
+			t.Policies, err = b.policyIDs("token", want.Policies)
+		}
+		if err == nil {
+			t.Roles, err = b.roleIDs(want.Roles)
 		}
 		if err != nil {
 			return op, err
@@ -201,7 +233,7 @@ func (t *Token) check() error {
 	if _, err := t.Expires.MarshalJSON(); err != nil {
 		return invalidf("Invalid Token: the expiration time cannot be written in RFC 3339; give one in UTC before the year 10000")
 	}
-	return checkDescription(t.Description)
+	return cmp.Or(t.Identities.check(), checkDescription(t.Description))
 }
 
 // newToken completes a token that is to be created. Accessors are public, so no ID may be both
@@ -241,7 +273,7 @@ func (b *aclSnapshot) updatedToken(want Token, secret string) (*Token, error) {
 		return nil, invalidf("cannot toggle local mode of %s; create a new token and delete this one", before.Accessor)
 	}
 	t := *before
-	t.Description = want.Description
+	t.Description, t.Identities = want.Description, want.Identities
 	return &t, nil
 }
 
@@ -251,18 +283,18 @@ var mayBeSecret = regexp.MustCompile(`(?i)[0-9a-f]{8}-[0-9a-f]{4}[0-9a-f-]*`)
 // WithoutSecrets prepares a caller's text for an error message by masking everything that may be a secret.
 func WithoutSecrets(text string) string { return mayBeSecret.ReplaceAllString(text, "<hidden>") }
 
-// policyIDs resolves the names and IDs of a token's policies.
-func (b *aclSnapshot) policyIDs(names []string) (ids []string, _ error) {
+// policyIDs resolves the names and IDs of the policies of a holder, which is "token" or "role".
+func (b *aclSnapshot) policyIDs(holder string, names []string) (ids []string, _ error) {
 	for i, name := range names {
 		p, err := b.policy(name)
 		switch {
 		case err != nil:
-			return nil, invalidf("No such ACL policy with name or ID %q (number %d of the token's Policies); create it first", excerpt(name), i+1)
+			return nil, invalidf("No such ACL policy with name or ID %q (number %d of the %s's Policies); create it first", excerpt(name), i+1, holder)
 		case !slices.Contains(ids, p.ID):
 			ids = append(ids, p.ID)
 		}
 		if len(ids) > maxPoliciesEach {
-			return nil, invalidf("a token can have at most %d policies", maxPoliciesEach)
+			return nil, invalidf("a %s can have at most %d policies", holder, maxPoliciesEach)
 		}
 	}
 	return ids, nil

@@ -82,7 +82,7 @@ func (r *Registry) Catalog(ctx context.Context, members []backend.Member) (Catal
 		if _, twice := byName[m.Name]; twice && status.Status != wire.SerfAlive {
 			continue // an earlier incarnation of the node
 		}
-		byName[m.Name] = newMember(status, m.ID, known[m.Name])
+		byName[m.Name] = newMember(status, m.ID, r.cfg.Datacenter, known[m.Name])
 	}
 	names := slices.Sorted(maps.Keys(byName))
 	all := make(Catalog, len(names))
@@ -93,9 +93,9 @@ func (r *Registry) Catalog(ctx context.Context, members []backend.Member) (Catal
 }
 
 // newMember combines a node's gossip state with its announcement.
-func newMember(status wire.AgentMember, id string, at announcement) member {
+func newMember(status wire.AgentMember, id, datacenter string, at announcement) member {
 	m := member{node: catalogNode{
-		ID: id, Node: status.Name, Address: status.Addr, Datacenter: wire.Datacenter, Meta: map[string]string{},
+		ID: id, Node: status.Name, Address: status.Addr, Datacenter: datacenter, Meta: map[string]string{},
 		TaggedAddresses: map[string]string{"lan": status.Addr, "wan": status.Addr}, CreateIndex: 1, ModifyIndex: 1,
 	}}
 	alive := HealthCheck{Node: status.Name, CheckID: nodeCheckID, Name: "Serf Health Status", Status: Passing, Output: "Agent alive and reachable", ServiceTags: []string{}, CreateIndex: 1, ModifyIndex: 1}
@@ -200,7 +200,7 @@ func (c Catalog) Service(q wire.Query, name string) any {
 	all := []ServiceEntry{}
 	c.each(q, name, func(m *member, s *nodeService) {
 		all = append(all, ServiceEntry{
-			ID: m.node.ID, Node: m.node.Node, Address: m.node.Address, Datacenter: wire.Datacenter, TaggedAddresses: m.node.TaggedAddresses, NodeMeta: m.node.Meta,
+			ID: m.node.ID, Node: m.node.Node, Address: m.node.Address, Datacenter: m.node.Datacenter, TaggedAddresses: m.node.TaggedAddresses, NodeMeta: m.node.Meta,
 			ServiceID: s.ID, ServiceName: s.Service, ServiceAddress: s.Address, ServiceTags: s.Tags, ServiceMeta: s.Meta,
 			ServiceTaggedAddresses: s.TaggedAddresses, ServicePort: s.Port, ServiceWeights: s.Weights, ServiceEnableTagOverride: s.EnableTagOverride,
 			CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex,

@@ -76,6 +76,8 @@ type Registry struct {
 
 // RegistryConfig holds the dependencies of a Registry.
 type RegistryConfig struct {
+	// Datacenter is the datacenter of all nodes.
+	Datacenter string
 	// NodeName returns the name of this agent's node.
 	NodeName func(ctx context.Context) (string, error)
 	// Sessions and Renewer are nil if the backend has no sessions.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,10 +10,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-// expandedToken is a token with its full policies, the response to ?expanded.
+// expandedToken is a token with its full policies and roles, the response to ?expanded.
 type expandedToken struct {
 	wire.Token
 	ExpandedPolicies                          []wire.Policy
+	ExpandedRoles                             []wire.Role
 	AgentACLDefaultPolicy, AgentACLDownPolicy string
 	ResolvedByAgent                           string
 }
@@ -39,6 +39,8 @@ func (h *Handler) aclHandler(a handlerFunc) handlerFunc {
 			return wire.WithStatus(http.StatusUnauthorized, backend.Errorf(backend.Unauthorized, "", "ACL support disabled"))
 		case err == acl.ErrNoPolicy:
 			return wire.WithStatus(http.StatusNotFound, acl.ErrNoPolicy)
+		case err == acl.ErrNoRole:
+			return wire.WithStatus(http.StatusNotFound, acl.ErrNoRole)
 		case err == acl.ErrNoToken && !wire.IsRead(r.Method): // For a read, Consul responds with 403.
 			return wire.WithStatus(http.StatusNotFound, acl.ErrNoToken)
 		default:
@@ -67,9 +69,9 @@ func aclNamed(do func(h *Handler, w http.ResponseWriter, r *http.Request, name s
 
 // The handlers for the parts of Consul's ACL API that do not exist here.
 var (
-	noRoles        = unsupported("roles", "give the token Policies")
 	noAuthMethods  = unsupported("auth methods", "create a token with chord-plugin token create")
 	noBindingRules = unsupported("binding rules", "create a token with chord-plugin token create")
+	noAgentTokens  = unsupported("agent tokens that are set through the API", "set default_token in the agent's configuration")
 	noTemplates    = unsupported("templated policies", "write the rules in a policy")
 )
 
@@ -124,34 +126,55 @@ func (h *Handler) writeToken(w http.ResponseWriter, r *http.Request, t *acl.Toke
 		return err
 	}
 	out := expandedToken{Token: h.toToken(t, secret), AgentACLDefaultPolicy: "deny", AgentACLDownPolicy: "extend-cache", ResolvedByAgent: name}
-	for _, p := range h.resolver.PoliciesOf(t) {
+	for _, p := range h.resolver.EffectivePolicies(t) {
 		out.ExpandedPolicies = append(out.ExpandedPolicies, toPolicy(p))
+	}
+	for _, role := range h.resolver.RolesOf(t) {
+		out.ExpandedRoles = append(out.ExpandedRoles, h.toRole(role))
 	}
 	return writeJSON(w, r, http.StatusOK, out)
 }
 
 func (h *Handler) toToken(t *acl.Token, secret string) wire.Token {
-	out := wire.Token{AccessorID: t.Accessor, SecretID: secret, Description: t.Description, Policies: []wire.PolicyLink{}, Local: t.Local, CreateTime: t.Created, Hash: t.Hash()}
+	out := wire.Token{AccessorID: t.Accessor, SecretID: secret, Description: t.Description, Policies: h.policyLinks(t.Policies), Local: t.Local, CreateTime: t.Created, Hash: t.Hash()}
+	out.ServiceIdentities, out.NodeIdentities = toIdentities(t.Identities)
 	out.CreateIndex, out.ModifyIndex = t.Indexes()
 	if !t.Expires.IsZero() {
 		out.ExpirationTime = &t.Expires
 	}
-	for _, p := range h.resolver.PoliciesOf(t) {
-		out.Policies = append(out.Policies, wire.PolicyLink{ID: p.ID, Name: p.Name})
+	for _, role := range h.resolver.RolesOf(t) {
+		out.Roles = append(out.Roles, wire.PolicyLink{ID: role.ID, Name: role.Name})
 	}
 	return out
 }
 
-// tokens handles GET /v1/acl/tokens. With ?policy it lists only the tokens that have that policy.
+// policyLinks returns links to those of the given policies that still exist.
+func (h *Handler) policyLinks(ids []string) []wire.PolicyLink {
+	links := []wire.PolicyLink{}
+	for _, p := range h.resolver.PoliciesByID(ids) {
+		links = append(links, wire.PolicyLink{ID: p.ID, Name: p.Name})
+	}
+	return links
+}
+
+// matchesFilter reports whether filter is empty, or the ID or name of one of the links.
+func matchesFilter(links []wire.PolicyLink, filter string) bool {
+	return filter == "" || slices.ContainsFunc(links, func(l wire.PolicyLink) bool { return l.ID == filter || l.Name == filter })
+}
+
+// tokens handles GET /v1/acl/tokens. With ?policy, ?role or ?servicename it lists only the tokens that have
+// that policy, role or service identity.
 func (h *Handler) tokens(w http.ResponseWriter, r *http.Request) error {
 	all, err := h.resolver.Tokens(r.Context())
 	if err != nil {
 		return err
 	}
-	policy, out := r.URL.Query().Get("policy"), []wire.Token{}
+	q, out := r.URL.Query(), []wire.Token{}
+	policy, role, service := q.Get("policy"), q.Get("role"), q.Get("servicename")
 	for _, t := range all {
 		one := h.toToken(t, "")
-		if policy == "" || slices.ContainsFunc(one.Policies, func(p wire.PolicyLink) bool { return p.ID == policy || p.Name == policy }) {
+		hasService := service == "" || slices.ContainsFunc(t.ServiceIdentities, func(s acl.ServiceIdentity) bool { return s.ServiceName == service })
+		if hasService && matchesFilter(one.Policies, policy) && matchesFilter(one.Roles, role) {
 			out = append(out, one)
 		}
 	}
@@ -169,6 +192,9 @@ func (h *Handler) ownToken(string) handlerFunc {
 		if err != nil {
 			return err
 		}
+		if callerOf(r.Context()).defaulted {
+			secret = "" // The default token must not become usable at other agents.
+		}
 		return h.writeToken(w, r, t, secret)
 	})
 }
@@ -178,13 +204,13 @@ func (h *Handler) readToken(w http.ResponseWriter, r *http.Request, accessor str
 	if err != nil {
 		return err
 	}
-	return h.writeToken(w, r, t, wire.HiddenSecret)
+	return h.writeToken(w, r, t, "")
 }
 
 // putToken creates a token, or updates the token with the given accessor.
 func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor string) (err error) {
-	if strings.HasSuffix(accessor, "/clone") {
-		return wire.Invalidf("clone is not supported here; read the token and create one with the same Policies")
+	if original, ok := strings.CutSuffix(accessor, "/clone"); ok {
+		return h.cloneToken(w, r, original)
 	}
 	var in tokenInput
 	if err := (jsonBody{limit: wire.MaxDocument, optional: accessor == ""}).read(w, r, &in); err != nil {
@@ -196,7 +222,7 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 			return err
 		}
 		callerOf(r.Context()).recordChange(before.Accessor)
-		if in.SecretID == wire.HiddenSecret { // The client sent back the placeholder that it read.
+		if in.SecretID == wire.HiddenSecret { // The client sent back the placeholder of an older agent.
 			in.SecretID = ""
 		}
 	}
@@ -204,12 +230,34 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 	if err != nil {
 		return err
 	}
+	if want.NeedsRoleSupport() {
+		if err := h.checkRoleSupport(r.Context()); err != nil {
+			return err
+		}
+	}
 	t, secret, err := h.resolver.PutToken(r.Context(), want, in.SecretID, before == nil)
 	if err != nil {
 		return err
 	}
 	callerOf(r.Context()).recordChange(t.Accessor)
-	return h.writeToken(w, r, t, cmp.Or(secret, wire.HiddenSecret))
+	return h.writeToken(w, r, t, secret)
+}
+
+// cloneToken handles PUT /v1/acl/token/ACCESSOR/clone.
+func (h *Handler) cloneToken(w http.ResponseWriter, r *http.Request, accessor string) error {
+	var in tokenInput
+	if err := (jsonBody{limit: wire.MaxDocument, optional: true}).read(w, r, &in); err != nil {
+		return err
+	}
+	if err := in.checkClone(); err != nil {
+		return err
+	}
+	t, secret, err := h.resolver.CloneToken(r.Context(), accessor, in.Description)
+	if err != nil {
+		return err
+	}
+	callerOf(r.Context()).recordChange(t.Accessor)
+	return h.writeToken(w, r, t, secret)
 }
 
 func (h *Handler) deleteToken(w http.ResponseWriter, r *http.Request, accessor string) error {
@@ -242,6 +290,19 @@ func (h *Handler) policies(w http.ResponseWriter, r *http.Request) error {
 		out[i].Rules = ""
 	}
 	return writeJSON(w, r, http.StatusOK, out)
+}
+
+// readPolicyByID handles GET /v1/acl/policy/ID. It must not find a policy by name, because Terraform's
+// provider uses it to tell names from IDs.
+func (h *Handler) readPolicyByID(w http.ResponseWriter, r *http.Request, id string) error {
+	p, err := h.resolver.Policy(r.Context(), id)
+	switch {
+	case err != nil:
+		return err
+	case p.ID != id:
+		return wire.WithStatus(http.StatusNotFound, backend.Errorf(backend.Unauthorized, "", "ACL not found: no policy has this ID; to read one by name, use /v1/acl/policy/name/NAME"))
+	}
+	return writeJSON(w, r, http.StatusOK, toPolicy(p))
 }
 
 func (h *Handler) readPolicy(w http.ResponseWriter, r *http.Request, name string) error {

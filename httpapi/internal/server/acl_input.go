@@ -20,13 +20,19 @@ import (
 // consistent, which also satisfies stale, and wait only bounds a blocking query.
 var commonParameters = []string{"token", "pretty", "dc", "datacenter", "ns", "partition", "stale", "consistent", "wait"}
 
+// listFilters holds the parameters by which each list can be filtered.
+var listFilters = map[string][]string{"/v1/acl/tokens": {"policy", "role", "servicename"}, "/v1/acl/roles": {"policy"}}
+
 // checkACLParameters rejects the query parameters that the endpoint of r would not honor.
 func checkACLParameters(r *http.Request) error {
 	q, err := wire.ParseQuery(r)
 	if err != nil {
 		return err
 	}
-	lists := wire.IsRead(r.Method) && r.URL.Path == "/v1/acl/tokens"
+	var filters []string
+	if wire.IsRead(r.Method) {
+		filters = listFilters[r.URL.Path]
+	}
 	readsToken := wire.IsRead(r.Method) && strings.HasPrefix(r.URL.Path, "/v1/acl/token/")
 	for _, name := range slices.Sorted(maps.Keys(q.Values)) {
 		switch {
@@ -35,12 +41,10 @@ func checkACLParameters(r *http.Request) error {
 		case slices.Contains(commonParameters, name), name == "expanded" && readsToken:
 		case name == "index" && q.Index == 0:
 		case name == "index":
-			return wire.Invalidf(`Invalid query parameter: "index" - tokens and policies do not support blocking queries; poll instead`)
-		case name == "policy" && lists && q.Get(name) == "":
-			return wire.Invalidf(`Invalid query parameter: "policy" is empty; give the ID or name of a policy, or leave it out to list all tokens`)
-		case name == "policy" && lists:
-		case lists && slices.Contains([]string{"role", "authmethod", "servicename"}, name):
-			return wire.Invalidf("Invalid query parameter: %q - roles, auth methods and service identities do not exist here; filter by policy", name)
+			return wire.Invalidf(`Invalid query parameter: "index" - tokens, policies and roles do not support blocking queries; poll instead`)
+		case slices.Contains(filters, name) && q.Get(name) == "":
+			return wire.Invalidf("Invalid query parameter: %q is empty; give an ID or a name, or leave it out to list all", name)
+		case slices.Contains(filters, name):
 		default:
 			return wire.Invalidf("Invalid query parameter: %.40q is not supported at this endpoint", acl.WithoutSecrets(name))
 		}
@@ -81,16 +85,17 @@ type bootstrapInput struct{ BootstrapSecret string }
 // tokenInput creates or updates a token.
 type tokenInput struct {
 	AccessorID, SecretID, Description string
-	Policies                          []wire.PolicyLink
-	Local                             *bool
-	ExpirationTime                    time.Time
-	ExpirationTTL                     json.RawMessage
+	Policies, Roles                   []wire.PolicyLink
+	acl.Identities
+	Local          *bool
+	ExpirationTime time.Time
+	ExpirationTTL  json.RawMessage
 
 	readOnly
 	CreateTime time.Time
 
-	Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies, Rules, Type, Legacy json.RawMessage
-	Name, AuthMethod, AuthMethodNamespace, IDPLogoutURL, Namespace, Partition        json.RawMessage
+	TemplatedPolicies, Rules, Type, Legacy                                    json.RawMessage
+	Name, AuthMethod, AuthMethodNamespace, IDPLogoutURL, Namespace, Partition json.RawMessage
 }
 
 // ttl returns ExpirationTTL, which is a duration in a string or a number of nanoseconds.
@@ -109,11 +114,10 @@ func (in *tokenInput) ttl() (ttl time.Duration, err error) {
 
 // token returns the requested token: a new one, or the next version of before.
 func (in *tokenInput) token(before *acl.Token) (acl.Token, error) {
-	t := acl.Token{Accessor: in.AccessorID, Description: in.Description, Expires: in.ExpirationTime}
+	t := acl.Token{Accessor: in.AccessorID, Description: in.Description, Expires: in.ExpirationTime, Policies: linkNames(in.Policies), Roles: linkNames(in.Roles), Identities: in.Identities}
 	ttl, err := in.ttl()
 	err = cmp.Or(err,
-		rejectUnsupported("Token", "give the token Policies", unsupportedField{"Roles", in.Roles}, unsupportedField{"ServiceIdentities", in.ServiceIdentities}, unsupportedField{"NodeIdentities", in.NodeIdentities},
-			unsupportedField{"TemplatedPolicies", in.TemplatedPolicies}, unsupportedField{"Rules", in.Rules}, unsupportedField{"Type", in.Type}, unsupportedField{"Legacy", in.Legacy}),
+		rejectUnsupported("Token", "give the token Policies", unsupportedField{"TemplatedPolicies", in.TemplatedPolicies}, unsupportedField{"Rules", in.Rules}, unsupportedField{"Type", in.Type}, unsupportedField{"Legacy", in.Legacy}),
 		rejectUnsupported("Token", "leave it out", unsupportedField{"Name", in.Name}, unsupportedField{"AuthMethod", in.AuthMethod}, unsupportedField{"AuthMethodNamespace", in.AuthMethodNamespace},
 			unsupportedField{"IDPLogoutURL", in.IDPLogoutURL}, unsupportedField{"Namespace", in.Namespace}, unsupportedField{"Partition", in.Partition}))
 	switch {
@@ -133,10 +137,49 @@ func (in *tokenInput) token(before *acl.Token) (acl.Token, error) {
 	if in.Local != nil {
 		t.Local = *in.Local
 	}
-	for _, p := range in.Policies {
-		t.Policies = append(t.Policies, cmp.Or(p.ID, p.Name))
-	}
 	return t, nil
+}
+
+// checkClone returns an error if a request to clone a token sets more than the description.
+func (in *tokenInput) checkClone() error {
+	t, err := in.token(nil)
+	if err == nil && (in.SecretID != "" || t.Accessor != "" || len(t.Policies) > 0 || t.NeedsRoleSupport() || t.Local || !t.Expires.IsZero()) {
+		return wire.Invalidf("Invalid Token: a clone can only have a different Description; update it afterwards, or create a token instead")
+	}
+	return err
+}
+
+// linkNames returns the ID of each link, or its name if it has no ID.
+func linkNames(links []wire.PolicyLink) (names []string) {
+	for _, l := range links {
+		names = append(names, cmp.Or(l.ID, l.Name))
+	}
+	return names
+}
+
+// roleInput creates or replaces a role.
+type roleInput struct {
+	ID, Name, Description string
+	Policies              []wire.PolicyLink
+	acl.Identities
+
+	readOnly
+
+	TemplatedPolicies, Namespace, Partition json.RawMessage
+}
+
+// role returns the requested role. The ID is empty for a new one.
+func (in *roleInput) role(id string) (acl.Role, error) {
+	r := acl.Role{ID: id, Name: in.Name, Description: in.Description, Policies: linkNames(in.Policies), Identities: in.Identities}
+	switch {
+	case in.ID != "" && id == "":
+		return r, wire.Invalidf("Invalid Role: a new role cannot have an ID; to update one, PUT /v1/acl/role/ID")
+	case in.ID != "" && in.ID != id:
+		return r, wire.Invalidf("Invalid Role: the ID in the URL and the one in the body do not match")
+	}
+	return r, cmp.Or(
+		rejectUnsupported("Role", "give the role Policies", unsupportedField{"TemplatedPolicies", in.TemplatedPolicies}),
+		rejectUnsupported("Role", "leave it out", unsupportedField{"Namespace", in.Namespace}, unsupportedField{"Partition", in.Partition}))
 }
 
 // policyInput creates or replaces a policy.

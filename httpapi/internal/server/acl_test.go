@@ -19,7 +19,7 @@ type manager struct {
 }
 
 func managing(t *testing.T) manager {
-	n, root, _ := serveWithACLs(t, nil)
+	n, root, _ := serveWithACLs(t, withRoles)
 	return manager{n, root}
 }
 
@@ -49,6 +49,8 @@ func TestACLObjectsReadBackAsWritten(t *testing.T) {
 	m := managing(t)
 	for _, one := range []struct{ kind, id, body string }{
 		{"policy", "ID", `{"Name": "app", "Description": "d", "Datacenters": ["west", "dc1"], "Rules": "key_prefix \"a\" { policy = \"read\", } # why\r\n"}`},
+		{"role", "ID", `{"Name": "web", "Description": "d", "Policies": [{"ID": "00000000-0000-0000-0000-000000000002", "Name": "global-read-only"}],
+			"ServiceIdentities": [{"ServiceName": "web", "Datacenters": ["west"]}], "NodeIdentities": [{"NodeName": "a", "Datacenter": "dc1"}]}`},
 		{"token", "AccessorID", `{"AccessorID": "` + chosenAccessor + `", "Description": "d", "Local": true, "ExpirationTime": "2200-01-02T03:04:05+02:00",
 			"Policies": [{"ID": "00000000-0000-0000-0000-000000000002", "Name": "global-read-only"}]}`},
 	} {
@@ -64,7 +66,8 @@ func TestACLObjectsReadBackAsWritten(t *testing.T) {
 		}
 	}
 	updated := m.ok("PUT", "token/"+chosenAccessor[:8], `{"Policies": [{"Name": "app"}], "Roles": [ ], "Namespace": ""}`)
-	require.Subset(t, updated, map[string]any{"Local": true, "ExpirationTime": "2200-01-02T03:04:05+02:00", "SecretID": wire.HiddenSecret})
+	require.Subset(t, updated, map[string]any{"Local": true, "ExpirationTime": "2200-01-02T03:04:05+02:00"})
+	require.NotContains(t, updated, "SecretID")
 	expanded := m.ok("GET", "token/"+chosenAccessor+"?expanded=true", "")
 	require.Equal(t, []any{m.ok("GET", "policy/name/app", "")}, expanded["ExpandedPolicies"])
 }
@@ -73,7 +76,7 @@ func TestACLObjectsReadBackAsWritten(t *testing.T) {
 // be rejected when it is set, and so must an undeclared field.
 func TestNoACLFieldIsDropped(t *testing.T) {
 	m := managing(t)
-	for path, input := range map[string]reflect.Type{"token": reflect.TypeFor[tokenInput](), "policy": reflect.TypeFor[policyInput](), "bootstrap": reflect.TypeFor[bootstrapInput]()} {
+	for path, input := range map[string]reflect.Type{"token": reflect.TypeFor[tokenInput](), "policy": reflect.TypeFor[policyInput](), "role": reflect.TypeFor[roleInput](), "bootstrap": reflect.TypeFor[bootstrapInput]()} {
 		m.refused(400, "NextField", "PUT", path, `{"NextField": 1}`)
 		for field := range input.Fields() {
 			if field.Type == reflect.TypeFor[json.RawMessage]() {
@@ -98,9 +101,18 @@ func TestInvalidACLRequests(t *testing.T) {
 		{400, "expiration time", "PUT", token, `{"ExpirationTime": "2200-01-01T00:00:00Z"}`},
 		{400, "local mode", "PUT", token, `{"Local": true}`},
 		{400, "AccessorID", "PUT", token, `{"AccessorID": "` + m.root + `"}`},
-		{400, "clone", "PUT", token + "/clone", `{}`},
-		{400, "roles are not supported", "PUT", "role", `{}`},
-		{400, "roles are not supported", "GET", "role/name/x", ""},
+		{400, "a clone can only", "PUT", token + "/clone", `{"Policies": [{"Name": "app"}]}`},
+		{404, "ACL not found", "PUT", "token/" + m.root + "/clone", `{}`},
+		{400, "Invalid Role: invalid Name", "PUT", "role", `{}`},
+		{400, "cannot have an ID", "PUT", "role", `{"ID": "` + m.root + `", "Name": "b"}`},
+		{400, "No such ACL policy", "PUT", "role", `{"Name": "b", "Policies": [{"Name": "none"}]}`},
+		{400, "No such ACL role", "PUT", "token", `{"Roles": [{"ID": "` + m.root + `"}]}`},
+		{400, "invalid name", "PUT", "token", `{"ServiceIdentities": [{"ServiceName": ""}]}`},
+		{400, "needs a Datacenter", "PUT", "role", `{"Name": "b", "NodeIdentities": [{"NodeName": "a"}]}`},
+		{404, "ACL not found", "GET", "role/name/x", ""},
+		{404, "ACL not found", "PUT", "role/" + m.root, `{"Name": "b"}`},
+		{404, "ACL not found", "DELETE", "role/" + m.root, ""},
+		{404, "/v1/acl/policy/name/NAME", "GET", "policy/app", ""},
 		{400, "auth methods are not supported", "PUT", "auth-method", `{}`},
 		{400, "auth methods are not supported", "GET", "auth-method/x", ""},
 		{400, "auth methods are not supported", "GET", "auth-methods", ""},
@@ -116,7 +128,7 @@ func TestInvalidACLRequests(t *testing.T) {
 		{400, "cannot have an ID", "PUT", "policy", `{"ID": "` + m.root + `", "Name": "b"}`},
 		{400, "do not match", "PUT", policy, `{"ID": "` + m.root + `", "Name": "app"}`},
 		{400, "line 1", "PUT", policy, `{"Name": "app", "Rules": "acl = \"` + m.root + `\""}`},
-		{400, `"role"`, "GET", "tokens?role=x", ""},
+		{400, `"authmethod"`, "GET", "tokens?authmethod=x", ""},
 		{400, `"filter"`, "GET", "tokens?filter=x", ""},
 		{400, `"policy" is empty`, "GET", "tokens?policy=", ""},
 		{400, "more than once", "GET", "tokens?policy=a&policy=b", ""},

@@ -61,7 +61,7 @@ func (h *Handler) self(w http.ResponseWriter, r *http.Request) error {
 	stats := h.Stats()
 	return writeJSON(w, r, http.StatusOK, wire.AgentSelf{
 		Config: wire.AgentConfig{
-			Datacenter: wire.Datacenter, NodeName: name, NodeID: status.ID,
+			Datacenter: h.cfg.Datacenter, NodeName: name, NodeID: status.ID,
 			Server: status.Role == "member", Version: status.Version,
 		},
 		Member: wire.NewAgentMember(backend.Member{

@@ -29,6 +29,8 @@ type caller struct {
 	start  time.Time
 	secret string
 	from   string
+	// defaulted reports that the request has no token, so that secret is the agent's default token.
+	defaulted bool
 	// local reports that the request comes from this machine.
 	local bool
 
@@ -76,6 +78,9 @@ func (h *Handler) identify(r *http.Request) *caller {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if ip, bad := netip.ParseAddr(host); err == nil && bad == nil {
 		c.local = ip.IsLoopback() || isOwnAddr(r, ip)
+	}
+	if c.secret == "" && h.cfg.DefaultToken != "" {
+		c.secret, c.defaulted = h.cfg.DefaultToken, true
 	}
 	return c
 }
@@ -141,8 +146,14 @@ func (c *caller) resolve(ctx context.Context) (*acl.Rights, error) {
 	if c.isStatusBeforeRing(ctx) && !c.hasRecoveryToken() {
 		return acl.Unrestricted, nil
 	}
-	return c.h.resolver.Resolve(ctx, c.secret)
+	r, err := c.h.resolver.Resolve(ctx, c.secret)
+	if err == acl.ErrUnknownToken && c.defaulted {
+		err = errUnknownDefaultToken
+	}
+	return r, err
 }
+
+var errUnknownDefaultToken = backend.Errorf(backend.Unauthorized, "", "ACL not found: the request has no token, and this agent's default_token does not exist, was deleted or has expired")
 
 // isStatusBeforeRing reports whether the request asks for the state of a node that has not joined a ring
 // and has no tokens on its disk. The node's operator needs to see why it is waiting.

@@ -50,7 +50,7 @@ func (h *Handler) datacenters(w http.ResponseWriter, r *http.Request) error {
 	if _, err := wire.ParseQuery(r); err != nil {
 		return err
 	}
-	return writeJSON(w, r, http.StatusOK, []string{wire.Datacenter})
+	return writeJSON(w, r, http.StatusOK, []string{h.cfg.Datacenter})
 }
 
 // agentService is a service in the format of /v1/agent/services.
@@ -71,7 +71,7 @@ func (h *Handler) agentServices(w http.ResponseWriter, r *http.Request) error {
 	all := map[string]agentService{}
 	for id, s := range h.registry.Local().Services {
 		if v.Sees(acl.Service, s.Service) {
-			all[id] = agentService{*s, wire.Datacenter}
+			all[id] = agentService{*s, h.cfg.Datacenter}
 		}
 	}
 	return writeJSON(w, r, http.StatusOK, all)

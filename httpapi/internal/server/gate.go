@@ -31,7 +31,7 @@ const (
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := h.identify(r)
-	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
+	r = r.WithContext(context.WithValue(wire.WithDatacenter(r.Context(), h.cfg.Datacenter), callerKey{}, c))
 	if p := preflight.FromContext(r.Context()); p != nil {
 		h.preflight(r, c, p)
 		return

@@ -44,6 +44,8 @@ type Config struct {
 	Logger         hclog.Logger
 	Metrics        http.Handler
 	NodeName       string
+	Datacenter     string
+	DefaultToken   string
 	RecoveryToken  string
 	Guarded        bool
 	Audit          func(wire.Change)
@@ -119,6 +121,9 @@ func New(cfg Config) *Handler {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
+	if cfg.Datacenter == "" {
+		cfg.Datacenter = wire.Datacenter
+	}
 	if cfg.MaxValueSize <= 0 {
 		cfg.MaxValueSize = DefaultMaxValueSize
 	}
@@ -155,7 +160,7 @@ func New(cfg Config) *Handler {
 	h.cfg.Backend = nil // A handler must choose between checked and unchecked.
 	h.checked = aclBackend{cfg.Backend, h}
 	if records, ok := cfg.Backend.(Recorder); ok {
-		h.resolver = acl.New(records, cfg.RecoveryToken)
+		h.resolver = acl.New(records, cfg.RecoveryToken, cfg.Datacenter)
 	}
 	if h.capabilities.Has(backend.CanWatch) {
 		h.watcher = h.checked.(backend.Watcher)
@@ -168,7 +173,7 @@ func New(cfg Config) *Handler {
 	}
 	h.txs = opentx.New(opentx.Config[string]{Max: maxOpenTx, Idle: txIdle, Rollback: cfg.RequestTimeout, NewID: rand.Text})
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	registry := catalog.RegistryConfig{NodeName: h.nodeName, Logger: h.log}
+	registry := catalog.RegistryConfig{NodeName: h.nodeName, Datacenter: cfg.Datacenter, Logger: h.log}
 	if h.capabilities.Has(backend.CanKeepSessions) {
 		h.renewer = catalog.NewRenewer(h.sessions(), func(id string) { h.registry.SessionEnded(id) })
 		registry.Sessions, registry.Renewer = h.sessions(), h.renewer

@@ -55,6 +55,11 @@ func (h *Handler) createSession(w http.ResponseWriter, r *http.Request) error {
 	if !v.May(acl.Write, acl.Session, node) {
 		return denied(v.Rights, acl.Write, acl.Session, node)
 	}
+	if node != agent {
+		if err := h.checkNodeExists(r.Context(), node); err != nil {
+			return err
+		}
+	}
 	if in.Data != nil {
 		// A session with data has no node, unless its creator would then lack access to it.
 		if v.May(acl.Write, acl.Session, catalog.NoNode) {
@@ -71,6 +76,21 @@ func (h *Handler) createSession(w http.ResponseWriter, r *http.Request) error {
 	v.c.recordChange(made.ID)
 	setChanged(w, r, made.CreateIndex)
 	return writeJSON(w, r, http.StatusOK, wire.SessionCreated{ID: made.ID})
+}
+
+// checkNodeExists returns Consul's error for a session on a node that is not in the catalog.
+func (h *Handler) checkNodeExists(ctx context.Context, name string) error {
+	members, err := h.cfg.Admin.Members(ctx)
+	if err != nil {
+		return wire.ClassifyError(err, "", false)
+	}
+	for _, m := range members {
+		if status := wire.NewAgentMember(m).Status; m.Name == name && (status == wire.SerfAlive || status == wire.SerfFailed) {
+			return nil
+		}
+	}
+	return wire.WithStatus(http.StatusInternalServerError, backend.Errorf(backend.Invalid, "",
+		"Missing node registration: the ring has no node %q; name one that chord-plugin members lists, or leave Node out to use this agent's", acl.WithoutSecrets(name)))
 }
 
 // renewSession handles PUT /v1/session/renew/ID. It returns the session, or 404.

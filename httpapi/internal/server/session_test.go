@@ -30,8 +30,8 @@ func TestSessionsOfConsulsClients(t *testing.T) {
 		{"an empty object", "{}", `"Name":"","Node":"a","LockDelay":15000000000,"Behavior":"release","TTL":""`, ""},
 		{"Consul's Go client", `{"Behavior":"delete","LockDelay":"5000ms","Name":"Consul API Lock","NodeChecks":["serfHealth"],"TTL":"15s"}`,
 			`"Name":"Consul API Lock","Node":"a","LockDelay":5000000000,"Behavior":"delete","TTL":"15s"`, ""},
-		{"Patroni", `{"name":"batman-pg1","ttl":"15.0s","lockdelay":"0.001s","behavior":"delete","checks":[],"node":"pg1"}`,
-			`"Name":"batman-pg1","Node":"pg1","LockDelay":1000000,"Behavior":"delete","TTL":"15.0s"`, "[]"},
+		{"Patroni", `{"name":"batman-pg1","ttl":"15.0s","lockdelay":"0.001s","behavior":"delete","checks":[]}`,
+			`"Name":"batman-pg1","Node":"a","LockDelay":1000000,"Behavior":"delete","TTL":"15.0s"`, "[]"},
 		{"no checks", `{"NodeChecks":[]}`, `"Name":"","Node":"a","LockDelay":15000000000,"Behavior":"release","TTL":""`, "[]"},
 		{"the old name of the checks", `{"checks":["serfHealth"]}`, `"Name":"","Node":"a","LockDelay":15000000000,"Behavior":"release","TTL":""`, ""},
 		{"the TTL as it was sent", `{"TTL":"0h1m"}`, `"Name":"","Node":"a","LockDelay":15000000000,"Behavior":"release","TTL":"0h1m"`, ""},
@@ -130,7 +130,7 @@ func TestSessionsThatAreRefused(t *testing.T) {
 func TestSessionsOfOurClient(t *testing.T) {
 	n := serve(t, nil)
 	c := n.client()
-	id := n.session(`{"Node":"pg1","TTL":"0.5m"}`)
+	id := n.session(`{"Node":"b","TTL":"0.5m"}`)
 	s, err := c.Session(t.Context(), id)
 	require.NoError(t, err)
 	require.Equal(t, 30*time.Second, s.TTL)

@@ -2,7 +2,8 @@ package wire
 
 import "time"
 
-// HiddenSecret replaces a token's secret in responses. The ring stores only the secret's hash.
+// HiddenSecret is what agents of earlier versions send in place of a token's secret. This version omits
+// the field, so that no client stores a placeholder as the secret.
 const HiddenSecret = "<hidden>"
 
 // Token mirrors httpapi.Token, which documents the fields.
@@ -11,6 +12,9 @@ type Token struct {
 	SecretID                 string `json:",omitempty"`
 	Description              string
 	Policies                 []PolicyLink
+	Roles                    []PolicyLink      `json:",omitempty"`
+	ServiceIdentities        []ServiceIdentity `json:",omitempty"`
+	NodeIdentities           []NodeIdentity    `json:",omitempty"`
 	Local                    bool
 	CreateTime               time.Time
 	ExpirationTime           *time.Time `json:",omitempty"`
@@ -20,6 +24,24 @@ type Token struct {
 
 // PolicyLink mirrors httpapi.PolicyLink, which documents the fields.
 type PolicyLink struct{ ID, Name string }
+
+// ServiceIdentity mirrors httpapi.ServiceIdentity, which documents the fields.
+type ServiceIdentity struct {
+	ServiceName string
+	Datacenters []string `json:",omitempty"`
+}
+
+// NodeIdentity mirrors httpapi.NodeIdentity, which documents the fields.
+type NodeIdentity struct{ NodeName, Datacenter string }
+
+// Role mirrors httpapi.Role, which documents the fields.
+type Role struct {
+	ID, Name, Description    string
+	Policies                 []PolicyLink
+	ServiceIdentities        []ServiceIdentity `json:",omitempty"`
+	NodeIdentities           []NodeIdentity    `json:",omitempty"`
+	CreateIndex, ModifyIndex uint64
+}
 
 // Policy mirrors httpapi.Policy, which documents the fields.
 type Policy struct {

@@ -42,7 +42,7 @@ const (
 	SerfFailed = 4
 )
 
-// Datacenter is the name under which Consul's clients see the ring. There is no other datacenter.
+// Datacenter is the default name under which Consul's clients see the ring.
 const Datacenter = "dc1"
 
 // NewAgentMember converts a member to Consul's format.

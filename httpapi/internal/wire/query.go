@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"context"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -40,7 +41,7 @@ func ParseQuery(r *http.Request) (Query, error) {
 	if dc == "" {
 		dc = q.Get("dc")
 	}
-	if dc != "" && dc != Datacenter {
+	if dc != "" && dc != datacenterOf(r.Context()) {
 		return q, &statusError{http.StatusInternalServerError, backend.Errorf(backend.Invalid, "", "No path to datacenter")}
 	}
 	for _, name := range []string{"ns", "partition"} {
@@ -54,6 +55,24 @@ func ParseQuery(r *http.Request) (Query, error) {
 		}
 	}
 	return q, nil
+}
+
+type datacenterKey struct{}
+
+// WithDatacenter returns the context for a request to an agent in the named datacenter. ParseQuery rejects
+// requests for any other.
+func WithDatacenter(ctx context.Context, name string) context.Context {
+	if name == Datacenter {
+		return ctx
+	}
+	return context.WithValue(ctx, datacenterKey{}, name)
+}
+
+func datacenterOf(ctx context.Context) string {
+	if name, ok := ctx.Value(datacenterKey{}).(string); ok {
+		return name
+	}
+	return Datacenter
 }
 
 // CheckExclusive returns an error if more than one of the named parameters is present.

@@ -1,0 +1,134 @@
+package acl
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
+)
+
+// Role is a named set of policies and identities. A token that has the role has all of them.
+type Role struct {
+	ID, Name, Description string
+	// Policies lists the IDs of the role's policies.
+	Policies []string
+	Identities
+
+	index, created uint64
+}
+
+// Indexes returns the indexes at which the role was created and last modified.
+func (r *Role) Indexes() (create, modify uint64) { return r.created, r.index }
+
+// roleName matches the role names that Consul allows.
+var roleName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,256}$`)
+
+// Roles returns all roles, sorted by name.
+func (res *Resolver) Roles(ctx context.Context) ([]*Role, error) {
+	b, err := res.currentSnapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.SortedFunc(maps.Values(b.roles), func(a, b *Role) int { return strings.Compare(a.Name, b.Name) }), nil
+}
+
+// Role returns the role with the given ID or name.
+func (res *Resolver) Role(ctx context.Context, name string) (*Role, error) {
+	b, err := res.currentSnapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return b.role(name)
+}
+
+func (b *aclSnapshot) role(name string) (*Role, error) {
+	if r := b.roles[name]; r != nil {
+		return r, nil
+	}
+	for _, r := range b.roles {
+		if r.Name == name {
+			return r, nil
+		}
+	}
+	return nil, ErrNoRole
+}
+
+// RolesOf returns the token's roles that still exist. The token must come from this resolver.
+func (res *Resolver) RolesOf(t *Token) []*Role { return existing(res.known.Load().roles, t.Roles) }
+
+// PutRole creates a role or, if want has an ID, replaces that role. Policies are given by ID or name.
+func (res *Resolver) PutRole(ctx context.Context, want Role) (*Role, error) {
+	if err := want.check(); err != nil {
+		return nil, err
+	}
+	var r Role
+	err := res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, err error) {
+		r = want
+		switch before := b.roles[r.ID]; {
+		case r.ID != "" && before == nil:
+			return op, ErrNoRole
+		case before == nil && len(b.roles) >= MaxRoles:
+			return op, backend.Errorf(backend.TooLarge, "", "the ring has %d roles, its limit; delete some", len(b.roles))
+		case before == nil:
+			r.ID = uuid.New()
+		default:
+			r.index = before.index
+		}
+		if other, err := b.role(r.Name); err == nil && other.ID != r.ID {
+			return op, invalidf("Invalid Role: A Role with Name %q already exists", r.Name)
+		}
+		if r.Policies, err = b.policyIDs("role", want.Policies); err != nil {
+			return op, err
+		}
+		return set(roleRecord+r.ID, &r)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if stored := res.known.Load().roles[r.ID]; stored != nil && stored.index > r.index {
+		return stored, nil // with its indexes
+	}
+	return &r, nil
+}
+
+func (r *Role) check() error {
+	if !roleName.MatchString(r.Name) {
+		return invalidf("Invalid Role: invalid Name. Only alphanumeric characters, a '-' and '_' are allowed, 1 to 256 of them")
+	}
+	if err := r.Identities.check(); err != nil {
+		return err
+	}
+	return checkDescription(r.Description)
+}
+
+// roleIDs resolves the names and IDs of a token's roles.
+func (b *aclSnapshot) roleIDs(names []string) (ids []string, _ error) {
+	for i, name := range names {
+		r, err := b.role(name)
+		switch {
+		case err != nil:
+			return nil, invalidf("No such ACL role with name or ID %q (number %d of the token's Roles); create it first", excerpt(name), i+1)
+		case !slices.Contains(ids, r.ID):
+			ids = append(ids, r.ID)
+		}
+		if len(ids) > maxRolesEach {
+			return nil, invalidf("a token can have at most %d roles", maxRolesEach)
+		}
+	}
+	return ids, nil
+}
+
+// DeleteRole deletes a role. Its tokens lose its policies and identities within seconds.
+func (res *Resolver) DeleteRole(ctx context.Context, name string) error {
+	return res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
+		r, err := b.role(name)
+		if err != nil {
+			return op, err
+		}
+		return backend.TxnOp{Verb: backend.VerbDelete, Key: roleRecord + r.ID}, nil
+	})
+}

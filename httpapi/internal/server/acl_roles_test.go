@@ -1,0 +1,96 @@
+package server
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+)
+
+func withRoles(c *Config) { c.Admin.(*apitest.Admin).NodeStatus.Level = minRoleLevel }
+
+func TestRolesAndClones(t *testing.T) {
+	m := managing(t)
+	m.ok("PUT", "policy", `{"Name": "app", "Rules": "key_prefix \"app/\" { policy = \"write\" }"}`)
+	role := m.ok("PUT", "role", `{"Name": "web", "Policies": [{"Name": "app"}]}`)["ID"].(string)
+	m.refused(400, "already exists", "PUT", "role", `{"Name": "web"}`)
+	original := m.ok("PUT", "token", `{"Description": "original", "Roles": [{"Name": "web"}], "ServiceIdentities": [{"ServiceName": "web"}], "ExpirationTTL": "1h"}`)
+	clone := m.ok("PUT", "token/"+original["AccessorID"].(string)+"/clone", `{"Description": "clone"}`)
+	for _, field := range []string{"Roles", "ServiceIdentities", "ExpirationTime"} {
+		require.Equal(t, original[field], clone[field])
+	}
+	require.NotEqual(t, original["SecretID"], clone["SecretID"])
+
+	path, secret := "token/"+clone["AccessorID"].(string), clone["SecretID"].(string)
+	expanded := m.ok("GET", path+"?expanded", "")
+	require.Equal(t, []any{m.ok("GET", "role/"+role, "")}, expanded["ExpandedRoles"])
+	require.Equal(t, []any{m.ok("GET", "policy/name/app", "")}, expanded["ExpandedPolicies"])
+	require.NotContains(t, expanded, "SecretID")
+	for list, want := range map[string]int{"tokens?role=" + role: 2, "tokens?role=none": 0, "tokens?servicename=web": 2, "roles?policy=app": 1, "roles?policy=none": 0} {
+		var listed []any
+		require.NoError(t, json.Unmarshal([]byte(m.Send("GET", "/v1/acl/"+list, "", wire.HeaderToken, m.root).Body), &listed))
+		require.Len(t, listed, want, list)
+	}
+
+	require.Equal(t, 200, m.Send("PUT", "/v1/kv/app/k", "v", wire.HeaderToken, secret).Status)
+	require.Equal(t, 200, m.Send("DELETE", "/v1/acl/role/"+role, "", wire.HeaderToken, m.root).Status)
+	require.Equal(t, 403, m.Send("PUT", "/v1/kv/app/k", "v", wire.HeaderToken, secret).Status)
+	require.NotContains(t, m.ok("GET", path, ""), "Roles")
+	require.Equal(t, 200, m.Send("PUT", "/v1/agent/service/register", `{"Name": "web"}`, wire.HeaderToken, secret).Status)
+	require.Equal(t, 403, m.Send("PUT", "/v1/agent/service/register", `{"Name": "db"}`, wire.HeaderToken, secret).Status)
+}
+
+func TestRolesWaitForTheRingLevel(t *testing.T) {
+	n, root, _ := serveWithACLs(t, nil)
+	m := manager{n, root}
+	m.refused(503, "need level 3", "PUT", "role", `{"Name": "web"}`)
+	m.refused(503, "need level 3", "PUT", "token", `{"ServiceIdentities": [{"ServiceName": "web"}]}`)
+	m.ok("PUT", "token/"+m.ok("PUT", "token", `{"Roles": []}`)["AccessorID"].(string)+"/clone", "")
+}
+
+func TestDefaultToken(t *testing.T) {
+	n, root, changes := serveWithACLs(t, func(c *Config) { c.DefaultToken = chosenSecret })
+	m := manager{n, root}
+	got := n.Send("PUT", "/v1/kv/app/k", "v")
+	require.Equal(t, 403, got.Status)
+	require.Contains(t, got.Body, "default_token does not exist")
+
+	m.ok("PUT", "policy", `{"Name": "app", "Rules": "key_prefix \"app/\" { policy = \"write\" }"}`)
+	m.ok("PUT", "token", `{"AccessorID": "`+chosenAccessor+`", "SecretID": "`+chosenSecret+`", "Policies": [{"Name": "app"}]}`)
+	changes()
+	require.Equal(t, 200, n.Send("PUT", "/v1/kv/app/k", "v").Status)
+	require.Equal(t, chosenAccessor, changes()[0].Token)
+	require.Equal(t, 403, n.Send("PUT", "/v1/kv/other", "v").Status)
+	for _, presented := range []string{"anonymous", "wrong", wire.HiddenSecret} {
+		require.Equal(t, 403, n.Send("PUT", "/v1/kv/app/k", "v", wire.HeaderToken, presented).Status, presented)
+	}
+	self := n.Send("GET", "/v1/acl/token/self", "").Body
+	require.Contains(t, self, chosenAccessor)
+	require.NotContains(t, self, chosenSecret)
+}
+
+func TestDatacenterSetting(t *testing.T) {
+	n := serve(t, func(c *Config) { c.Datacenter = "east" })
+	require.Equal(t, 200, n.Send("PUT", "/v1/kv/k?dc=east", "v").Status)
+	require.Equal(t, 500, n.Send("PUT", "/v1/kv/k?dc=dc1", "v").Status)
+	require.Equal(t, 200, n.Send("PUT", "/v1/agent/service/register", `{"Name": "web"}`).Status)
+	for _, path := range []string{"agent/self", "agent/services", "catalog/datacenters", "catalog/nodes", "catalog/service/web", "health/service/web"} {
+		got := n.Send("GET", "/v1/"+path+"?dc=east", "").Body
+		require.Contains(t, got, `"east"`, path)
+		require.NotContains(t, got, "dc1", path)
+	}
+}
+
+func TestSessionNeedsAKnownNode(t *testing.T) {
+	n := serve(t, nil)
+	for name, want := range map[string]int{"a": 200, "b": 200, "c": 200, "d": 500, "unknown": 500} { // c has failed, and d has left.
+		got := n.Send("PUT", "/v1/session/create", `{"TTL": "10s", "Node": "`+name+`"}`)
+		require.Equal(t, want, got.Status, name)
+		if want != 200 {
+			require.Contains(t, got.Body, "Missing node registration")
+		}
+	}
+}

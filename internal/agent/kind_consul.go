@@ -1,0 +1,30 @@
+package agent
+
+import "regexp"
+
+// This file parses the settings that correspond to those of a Consul agent.
+
+var (
+	datacenterName = regexp.MustCompile(`^[a-z0-9_-]{1,128}$`)
+	tokenSecret    = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
+)
+
+func datacenter() kind {
+	return kind{allowed: "1 to 128 lowercase letters, digits, hyphens and underscores", set: func(c *Config, v string) error {
+		if !datacenterName.MatchString(v) {
+			return errInvalidValue
+		}
+		c.datacenter = v
+		return nil
+	}}
+}
+
+func defaultToken() kind {
+	return kind{secret: true, allowed: "the secret of an ACL token, which is a UUID", set: func(c *Config, v string) error {
+		if !tokenSecret.MatchString(v) {
+			return errInvalidValue
+		}
+		c.defaultToken = v
+		return nil
+	}}
+}
