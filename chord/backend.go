@@ -185,6 +185,18 @@ func (n *Node) Announced(ctx context.Context) (*backend.ListResult, error) {
 	return n.kv.Announced(ctx)
 }
 
+// JobState returns the state through which nodes coordinate a periodic job, such as scheduled snapshots, or
+// nil if there is none. The state is hidden from hosts, and is not part of a snapshot.
+func (n *Node) JobState(ctx context.Context, job string) (*backend.Entry, error) {
+	return n.kv.JobState(ctx, job)
+}
+
+// SwapJobState replaces the state of a job if its modify index is index, where 0 means that it has no state.
+// It fails with Conflict or TxnConflict if another node has changed the state.
+func (n *Node) SwapJobState(ctx context.Context, job string, state []byte, index uint64) error {
+	return n.kv.SwapJobState(ctx, job, state, index)
+}
+
 // Fence implements backend.Fencer.
 func (n *Node) Fence(ctx context.Context, f backend.Fence) error {
 	return n.fencing.Fence(ctx, f)

@@ -149,6 +149,17 @@ func (i *Instance) Announced(ctx context.Context) (*backend.ListResult, error) {
 	return withNode(ctx, i, func(n *Node) (*backend.ListResult, error) { return n.Announced(ctx) })
 }
 
+// JobState returns the state of a periodic job; see [Node.JobState].
+func (i *Instance) JobState(ctx context.Context, job string) (*backend.Entry, error) {
+	return withNode(ctx, i, func(n *Node) (*backend.Entry, error) { return n.JobState(ctx, job) })
+}
+
+// SwapJobState replaces the state of a periodic job; see [Node.SwapJobState].
+func (i *Instance) SwapJobState(ctx context.Context, job string, state []byte, index uint64) error {
+	_, err := withNode(ctx, i, func(n *Node) (struct{}, error) { return struct{}{}, n.SwapJobState(ctx, job, state, index) })
+	return err
+}
+
 // Record returns one of the ring's own records; see [Node.Record].
 func (i *Instance) Record(ctx context.Context, name string, stale bool) (*backend.Entry, error) {
 	return withNode(ctx, i, func(n *Node) (*backend.Entry, error) { return n.Record(ctx, name, stale) })

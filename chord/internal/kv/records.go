@@ -18,7 +18,12 @@ import (
 // that copy has a change whose outcome it does not know, and with NoQuorum if the copy lacks the record but
 // may be incomplete.
 func (s *Service) Record(ctx context.Context, name string, stale bool) (*backend.Entry, error) {
-	key := core.AccessPrefix + name
+	return s.readInternal(ctx, core.AccessPrefix, name, stale)
+}
+
+// readInternal reads the internal key prefix+name as Record describes.
+func (s *Service) readInternal(ctx context.Context, prefix, name string, stale bool) (*backend.Entry, error) {
+	key := prefix + name
 	// Unlike WaitReady, this ignores a slow disk. Without its tokens the ring could not even be asked what
 	// is wrong.
 	st := s.core.State()
@@ -79,6 +84,11 @@ func (s *Service) Records(ctx context.Context, prefix string) (*backend.ListResu
 // ChangeRecords applies operations to records atomically; see backend.Transactional. It works during a
 // restore, so that tokens can be managed, but a change takes effect only in the term in which it began.
 func (s *Service) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error {
+	return s.changeInternal(ctx, core.AccessPrefix, ops)
+}
+
+// changeInternal applies operations to the internal keys under prefix.
+func (s *Service) changeInternal(ctx context.Context, prefix string, ops []backend.TxnOp) error {
 	st, err := s.core.WaitReady(ctx, "")
 	if err != nil {
 		return err
@@ -89,7 +99,7 @@ func (s *Service) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error 
 		if err := s.core.Limits.CheckValue(ops[i].Key, ops[i].Value); err != nil {
 			return err
 		}
-		ops[i].Key = core.AccessPrefix + ops[i].Key
+		ops[i].Key = prefix + ops[i].Key
 	}
 	_, err = s.replica.Coordinator().Run(s.replica.Registers(ctx), s.toOps(ops))
 	return core.WithoutKey(core.ToBackendError(err, backend.TxnConflict))
