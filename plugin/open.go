@@ -21,6 +21,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -99,7 +100,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 			SkipHostEnv:      true,
 			StartTimeout:     cfg.StartTimeout,
 			Stderr:           stderrLine,
-			Logger:           logger,
+			Logger:           logfields.Sorted(logger),
 			GRPCDialOptions:  dialOptions(),
 		}),
 	}

@@ -100,7 +100,7 @@ func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 		if err != nil {
 			return nil, err
 		}
-		return newStore(st, node, logger).markOpen(), nil
+		return newStore(st, node.ForHost(), logger).markOpen(), nil
 	}
 	st.plugin.Logger = logger
 	client, err := st.start(context.Background())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 // compactTimeout allows enough time to rewrite a large store on a slow disk.
@@ -21,7 +22,7 @@ interrupt the command, the space reclaimed so far stays free.
 
 A value that was deleted with a fence keeps its space until its tombstone is
 removed, a few minutes later.`
-	a := addClientFlagsTimeout(s, c.flags, compactTimeout, "Time out after this `DURATION`. Default: "+compactTimeout.String()).mutating()
+	a := addClientFlagsTimeout(s, c.flags, compactTimeout, "Time out after this `DURATION`. Default: "+printable.Duration(compactTimeout)).mutating()
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.withClient(func(agent *httpapi.Client) error {
 			report, err := withTimeout(ctx, a, agent.Compact)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
 )
 
@@ -38,9 +39,9 @@ includes the current time.
 The profiles require a token with operator = "write". Anything that cannot be
 collected is reported both in the bundle and on standard error.`
 	c.maxArgs = 1
-	a := addConnectionFlags(s, c.flags, time.Minute, "Time out after this `DURATION`. Default: 1m0s")
+	a := addConnectionFlags(s, c.flags, time.Minute, "Time out after this `DURATION`. Default: 1m")
 	c.run = func(ctx context.Context, args []string) error {
-		path := append(args, "chord-debug-"+time.Now().UTC().Format(snapshotStamp)+".tar.gz")[0]
+		path := append(args, "chord-debug-"+time.Now().UTC().Format(backup.StampLayout)+".tar.gz")[0]
 		var missing []error
 		err := a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 			return atomicfile.Save(path, false, func(w io.Writer) (err error) {

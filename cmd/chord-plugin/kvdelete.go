@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 // treeTimeout is the default timeout of a recursive delete. On full disks, the delete may have to wait for
@@ -28,7 +29,7 @@ folder a. The delete is not atomic if it covers thousands of keys, or more than
 32 MiB of values while a disk is full.`
 	c.minArgs, c.maxArgs = 1, 1
 	a := addClientFlagsTimeout(s, c.flags, defaultTimeout,
-		fmt.Sprintf("Time out after this `DURATION`. Default: %v, or %v with -recurse", defaultTimeout, treeTimeout)).mutating()
+		fmt.Sprintf("Time out after this `DURATION`. Default: %v, or %v with -recurse", defaultTimeout, printable.Duration(treeTimeout))).mutating()
 	var cas condition
 	c.flags.Var(&cas, "cas", casUsage)
 	recurse := c.flags.Bool("recurse", false, "Delete every key that begins with KEY")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 const (
@@ -42,7 +43,7 @@ CHORD_LOCK_TOKEN. If the command must never write without the lock, even when
 chord-plugin is killed or paused, pass -fence and send the key and the token as a
 fence with every write.`
 	c.minArgs, c.maxArgs, c.runsProgram = 2, 1<<20, true
-	a := addConnectionFlags(s, c.flags, lockWait, "Time out if the lock is not free within this `DURATION`. Default: "+lockWait.String()).mutating()
+	a := addConnectionFlags(s, c.flags, lockWait, "Time out if the lock is not free within this `DURATION`. Default: "+printable.Duration(lockWait)).mutating()
 	f := c.sessionFlags(backend.DefaultLockTTL, "Free the lock this `DURATION` after chord-plugin dies, from 10s to 24h. Default: "+backend.DefaultLockTTL.String())
 	value := c.flags.String("value", "", "The `TEXT` to store at KEY, for example to identify the holder")
 	fence := c.flags.Bool("fence", false, "Fence off the writes of former holders before starting the command")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -26,7 +27,7 @@ func newPlugin(s *streams) *command {
 // servePlugin serves the host that started this process, and returns the exit code.
 func servePlugin(stderr io.Writer) int {
 	// The host's logger decides which lines are printed.
-	logger := hclog.New(&hclog.LoggerOptions{Name: "chord-plugin", Level: hclog.Info, Output: stderr, JSONFormat: true})
+	logger := logfields.AsText(hclog.New(&hclog.LoggerOptions{Name: "chord-plugin", Level: hclog.Info, Output: stderr, JSONFormat: true}))
 	err := plugin.Serve(plugin.ServeConfig{
 		Logger: logger, Version: version, LinesUp: true,
 		Open: func(_ context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
@@ -34,7 +35,7 @@ func servePlugin(stderr io.Writer) int {
 			if err != nil {
 				return nil, nil, err
 			}
-			return n, n, nil
+			return n.ForHost(), n, nil
 		},
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
@@ -34,7 +35,7 @@ func newSnapshot(s *streams) *command {
 }
 
 func (c *command) snapshotFlags() *clientFlags {
-	return addClientFlagsTimeout(c.streams, c.flags, snapshotTimeout, "Time out after this `DURATION`. Default: "+snapshotTimeout.String())
+	return addClientFlagsTimeout(c.streams, c.flags, snapshotTimeout, "Time out after this `DURATION`. Default: "+printable.Duration(snapshotTimeout))
 }
 
 func newSnapshotSave(s *streams) *command {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 const (
@@ -39,7 +40,7 @@ tombstones exist. It is safe to write to the ring during the check.
 The exit code is 0 if every key is fully replicated, or has been repaired with
 -repair. It is 1 if a key is under-replicated, or if a member does not respond and
 its copies cannot be checked.`
-	a := addClientFlagsTimeout(s, c.flags, verifyTimeout, "Time out if a page of keys takes longer than this `DURATION`. Default: "+verifyTimeout.String()).mutating()
+	a := addClientFlagsTimeout(s, c.flags, verifyTimeout, "Time out if a page of keys takes longer than this `DURATION`. Default: "+printable.Duration(verifyTimeout)).mutating()
 	repair := c.flags.Bool("repair", false, "Repair missing and stale copies")
 	limit := c.flags.Int("max", maxProblems, fmt.Sprintf("Print at most this `NUMBER` of keys. Default: %d", maxProblems))
 	c.run = func(ctx context.Context, _ []string) error {

@@ -1,4 +1,4 @@
-# Prometheus alerting rules. They expect all agents to be scraped as the job "chord"; see
+# Prometheus alerting rules. They expect all nodes to be scraped as the job "chord"; see
 # docs/operations.md. When an alert fires, "chord-plugin status" on the node says what to do.
 groups:
   - name: chord
@@ -121,3 +121,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No snapshot has been saved for more than a day
+      - alert: ChordSnapshotFailed
+        expr: increase(chord_snapshot_failures[3h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} failed to save a scheduled snapshot; its log gives the cause"
+      - alert: ChordSnapshotOverdue
+        expr: time() - max by (job) (chord_snapshot_seconds) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: No node has saved a snapshot for more than twice snapshot_interval

@@ -136,3 +136,24 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: chord}
             exp_annotations: {summary: No snapshot has been saved for more than a day}
+  - name: hourly snapshots begin to fail
+    interval: 1m
+    input_series:
+      - {series: 'chord_snapshot_seconds{job="chord",instance="a"}', values: "1x60 3600x200"}
+      - {series: 'chord_snapshot_interval_seconds{job="chord",instance="a"}', values: "3600x260"}
+      - {series: 'chord_snapshot_failures{job="chord",instance="a"}', values: "0x120 1x140"}
+      - {series: 'chord_snapshot_seconds{job="unscheduled",instance="b"}', values: "0x260"}
+      - {series: 'chord_snapshot_interval_seconds{job="unscheduled",instance="b"}', values: "0x260"}
+    alert_rule_test:
+      - {eval_time: 110m, alertname: ChordSnapshotFailed}
+      - eval_time: 125m
+        alertname: ChordSnapshotFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chord, instance: a}
+            exp_annotations: {summary: a failed to save a scheduled snapshot; its log gives the cause}
+      - {eval_time: 180m, alertname: ChordSnapshotOverdue}
+      - eval_time: 200m
+        alertname: ChordSnapshotOverdue
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chord}
+            exp_annotations: {summary: No node has saved a snapshot for more than twice snapshot_interval}

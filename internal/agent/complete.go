@@ -57,6 +57,9 @@ func (c *Config) complete() error {
 	if err := c.checkDataDir(); err != nil {
 		return err
 	}
+	if err := c.checkSnapshots(); err != nil {
+		return err
+	}
 	if err := c.checkPorts(); err != nil {
 		return err
 	}
@@ -116,11 +119,11 @@ func (c *Config) setDefaultName() error {
 
 // listeners returns the listen addresses by setting.
 func (c *Config) listeners() map[string]string {
-	return map[string]string{"gossip_addr": c.node.GossipAddr, "mesh_addr": c.node.MeshAddr, "http_addr": c.httpAddr}
+	return map[string]string{"gossip_addr": c.node.GossipAddr, "mesh_addr": c.node.MeshAddr, "http_addr": c.httpAddr, "metrics_addr": c.metricsAddr}
 }
 
 func (c *Config) checkPorts() error {
-	for _, pair := range [][2]string{{"gossip_addr", "mesh_addr"}, {"gossip_addr", "http_addr"}, {"mesh_addr", "http_addr"}} {
+	for _, pair := range [][2]string{{"gossip_addr", "mesh_addr"}, {"gossip_addr", "http_addr"}, {"mesh_addr", "http_addr"}, {"gossip_addr", "metrics_addr"}, {"mesh_addr", "metrics_addr"}, {"http_addr", "metrics_addr"}} {
 		a, b := c.listeners()[pair[0]], c.listeners()[pair[1]]
 		if a != "" && a == b && !strings.HasSuffix(a, ":0") {
 			return fmt.Errorf("%s: %q is also used by %s; each needs its own port", c.label(pair[1]), a, c.source(pair[0]))

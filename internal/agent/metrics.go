@@ -66,7 +66,7 @@ func NewMetrics(place Place) (*Metrics, error) {
 	return m, nil
 }
 
-// observeRequest records a completed HTTP request.
+// observeRequest records a completed HTTP request or call of the host.
 func (m *Metrics) observeRequest(kind string, code int, took time.Duration) {
 	m.requests.observe(kind, code, took)
 	m.recent.observeRequest(kind, code, took)

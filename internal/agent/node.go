@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,6 +18,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/agent/webui"
 	"github.com/chord-plugin/chord-plugin/internal/base/connlimit"
 )
@@ -60,10 +62,16 @@ type Node struct {
 	leaving bool
 	// values holds the current settings, as the user wrote them.
 	values map[string]string
+
+	metrics *Metrics
+	// metricsAddr is the listen address of the metrics port, or empty.
+	metricsAddr string
+	// schedule is nil without snapshot_dir.
+	schedule atomic.Pointer[backup.Schedule]
 }
 
-// Open starts the node that c describes. version is advertised to other nodes for display.
-func Open(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, error) {
+// openNode starts the node and its HTTP API; see Open.
+func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, error) {
 	n := &Node{log: logger, leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
 	if err := n.audit.open(c.auditLog); err != nil {
 		return nil, err

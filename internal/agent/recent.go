@@ -27,8 +27,8 @@ const (
 	commitTime = seriesPrefix + "store_commit_ms"
 )
 
-// recent keeps a compact history of a node's recent activity. The HTTP API reports requests to it, and it
-// receives the store's sync times as a metrics sink.
+// recent keeps a compact history of a node's recent activity. The HTTP API and Hosted report requests to it,
+// and it receives the store's sync times as a metrics sink.
 type recent struct {
 	metrics.BlackholeSink
 	now func() time.Time
@@ -44,17 +44,17 @@ type recent struct {
 
 func newRecent(now func() time.Time) *recent { return &recent{now: now, began: now()} }
 
-// observeRequest records a completed HTTP request.
+// observeRequest records a completed HTTP request or call of the host.
 func (r *recent) observeRequest(kind string, code int, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.advance()
 	switch kind {
-	case "read":
+	case kindRead:
 		r.current.Reads++
-	case "write":
+	case kindWrite:
 		r.current.Writes++
-	case "wait":
+	case kindWait:
 		r.current.Waits++
 	default:
 		return
@@ -62,7 +62,7 @@ func (r *recent) observeRequest(kind string, code int, took time.Duration) {
 	if code >= 500 {
 		r.current.Errors++
 	}
-	if kind != "wait" {
+	if kind != kindWait {
 		r.answered.add(took.Seconds() * 1000)
 	}
 }

@@ -31,7 +31,7 @@ type Series struct {
 	// empty for a metric that is only useful together with another.
 	Meaning, AlertWhen string
 
-	// state computes a gauge from the node's state. It returns false if the value is unknown.
+	// state computes the value from the node's state. It returns false if the value is unknown.
 	state func(s *nodeState) (float64, bool)
 }
 
@@ -66,7 +66,7 @@ var AllSeries = []Series{
 	{"ring_epoch", gauge, "Epoch of the ring's configuration", "", func(s *nodeState) (float64, bool) { return float64(s.Epoch), true }},
 	{"ring_changing", gauge, "1 while a ring change is in progress", "1 for an hour", func(s *nodeState) (float64, bool) { return boolValue(s.Change != ""), true }},
 	{"ring_shrunk", gauge, "1 while the ring has shrunk so far that it tolerates no failure, unless `intended_members` accepts that size", "1", nil},
-	{"keys", gauge, "Number of keys on this node, including recently deleted ones", "", func(s *nodeState) (float64, bool) { return float64(s.Keys), true }},
+	{"keys", gauge, "Number of keys on this node; above 20,000 keys or 16 MiB, an estimate that includes recent overwrites and deletions", "", func(s *nodeState) (float64, bool) { return float64(s.Keys), true }},
 	{"data_bytes", gauge, "Disk space that the data directory occupies, as `du` counts it, in bytes", "", func(s *nodeState) (float64, bool) { return float64(s.DiskBytes), true }},
 	{"copies_behind", gauge, "Number of members with which anti-entropy repair is pending", "above 0 for an hour", func(s *nodeState) (float64, bool) {
 		if s.Repair == nil {
@@ -77,15 +77,14 @@ var AllSeries = []Series{
 	{"certificate_ends_seconds", gauge, "Earliest expiry of the node's certificates, in Unix time", "less than 14 days away", func(s *nodeState) (float64, bool) {
 		return float64(s.certExpiry.Unix()), !s.certExpiry.IsZero()
 	}},
-	{"snapshot_seconds", gauge, "Time of the last full snapshot taken through this node, in Unix time; 0 if none since startup", "more than a day ago on every member", func(s *nodeState) (float64, bool) {
-		if s.api.Snapshot.IsZero() {
-			return 0, true
-		}
-		return float64(s.api.Snapshot.Unix()), true
+	{"snapshot_seconds", gauge, "Time of the ring's last scheduled snapshot (on nodes with `snapshot_dir`) or of the last full snapshot taken through this node, in Unix time; 0 if none is known", "more than a day or two intervals ago on every member", func(s *nodeState) (float64, bool) {
+		return float64(max(s.api.Snapshot.Unix(), s.scheduledAt, 0)), true
 	}},
+	{"snapshot_interval_seconds", gauge, "The setting `snapshot_interval`, in seconds; 0 without `snapshot_dir`", "", func(s *nodeState) (float64, bool) { return s.snapshotInterval.Seconds(), true }},
+	{"snapshot_failures", counter, "Scheduled snapshots that this node failed to save", "any: the log gives the cause", func(s *nodeState) (float64, bool) { return float64(s.snapshotFailures), true }},
 	{"http_in_flight", gauge, "Number of data requests in progress", "near the limit of 1,024", func(s *nodeState) (float64, bool) { return float64(s.api.InFlight), true }},
 	{"http_waiting", gauge, "Number of waiting blocking queries and watches", "", func(s *nodeState) (float64, bool) { return float64(s.api.Waiting), true }},
-	{"http_seconds", histogram, "Request latency in seconds, by `kind` (read, write, wait, other) and `code` (2xx to 5xx)", "1% are 5xx, or latency is higher than usual", nil},
+	{"http_seconds", histogram, "Latency of HTTP requests and of the host's calls in seconds, by `kind` (read, write, wait, other) and `code` (2xx to 5xx)", "1% are 5xx, or latency is higher than usual", nil},
 
 	{"disk_free_bytes", gauge, "Free space on the data directory's disk, in bytes", "it will run out within hours", nil},
 	{"disk_size_bytes", gauge, "Size of the data directory's disk, in bytes", "", nil},
@@ -163,12 +162,15 @@ func boolValue(b bool) float64 {
 // increase of a series that did not exist before.
 func withDefinitions(opts sink.PrometheusOpts) sink.PrometheusOpts {
 	for _, s := range AllSeries {
+		if s.state != nil {
+			continue // stateCollector exposes it
+		}
 		name := []string{seriesPrefix + s.Name}
 		switch s.Kind {
 		case counter:
 			opts.CounterDefinitions = append(opts.CounterDefinitions, sink.CounterDefinition{Name: name, Help: s.Meaning})
 		case gauge:
-			if s.state == nil && zoneSeries[s.Name] == nil && s.Name != "node_info" {
+			if zoneSeries[s.Name] == nil && s.Name != "node_info" {
 				opts.GaugeDefinitions = append(opts.GaugeDefinitions, sink.GaugeDefinition{Name: name, Help: s.Meaning})
 			}
 		case summary:
@@ -183,6 +185,10 @@ type nodeState struct {
 	*backend.Status
 	api        httpapi.Stats
 	certExpiry time.Time
+	// The remaining fields describe the snapshot schedule, and are zero without one.
+	scheduledAt      int64
+	snapshotInterval time.Duration
+	snapshotFailures uint64
 }
 
 // collectTimeout bounds the time to read the node's state during a scrape.
@@ -227,6 +233,9 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 	if w.node.api != nil {
 		state.api = w.node.api.Stats()
 	}
+	if s := w.node.schedule.Load(); s != nil {
+		state.scheduledAt, state.snapshotInterval, state.snapshotFailures = s.Latest(), s.Interval, s.Failures()
+	}
 	for _, c := range w.node.certificates {
 		if ends := c.current.Load().expires; state.certExpiry.IsZero() || ends.Before(state.certExpiry) {
 			state.certExpiry = ends
@@ -237,8 +246,12 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 		if s.state == nil {
 			continue
 		}
+		kind := prometheus.GaugeValue
+		if s.Kind == counter {
+			kind = prometheus.CounterValue
+		}
 		if v, known := s.state(state); known {
-			to <- prometheus.MustNewConstMetric(w.descs[s.Name], prometheus.GaugeValue, v)
+			to <- prometheus.MustNewConstMetric(w.descs[s.Name], kind, v)
 		}
 	}
 	if status.Zones == nil {
@@ -254,23 +267,38 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 // requestBuckets are the upper bounds of the latency histogram's buckets, in seconds.
 var requestBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
 
-// requests records the latency of HTTP requests.
-type requests struct{ seconds *prometheus.HistogramVec }
+// requests records the latency of HTTP requests and of the host's calls.
+type requests struct {
+	seconds *prometheus.HistogramVec
+	// common holds the series that exist from startup. Finding them here avoids hashing labels on every call.
+	common map[requestClass]prometheus.Observer
+}
+
+// requestClass is a kind of request and the first digit of its status.
+type requestClass struct {
+	kind  string
+	digit int
+}
 
 func newRequests() *requests {
-	r := &requests{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: seriesPrefix + "http_seconds", Help: "Request latency in seconds", Buckets: requestBuckets}, []string{"kind", "code"})}
+	r := &requests{common: map[requestClass]prometheus.Observer{}}
+	r.seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: seriesPrefix + "http_seconds", Help: "Latency of HTTP requests and of the host's calls in seconds", Buckets: requestBuckets}, []string{"kind", "code"})
 	for _, kind := range httpapi.Kinds {
-		for _, code := range []int{200, 400, 500} {
-			r.of(kind, code) // create the series up front
+		for _, digit := range []int{2, 4, 5} {
+			class := requestClass{kind, digit}
+			r.common[class] = r.of(class)
 		}
 	}
 	return r
 }
 
-func (r *requests) of(kind string, code int) prometheus.Observer {
-	return r.seconds.WithLabelValues(kind, strconv.Itoa(code/100)+"xx")
+func (r *requests) of(class requestClass) prometheus.Observer {
+	if series, ok := r.common[class]; ok {
+		return series
+	}
+	return r.seconds.WithLabelValues(class.kind, strconv.Itoa(class.digit)+"xx")
 }
 
 func (r *requests) observe(kind string, code int, took time.Duration) {
-	r.of(kind, code).Observe(took.Seconds())
+	r.of(requestClass{kind, code / 100}).Observe(took.Seconds())
 }

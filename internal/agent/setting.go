@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 // Setting is one configuration option. It can be set by a flag, a file, the environment or a host. Only
@@ -104,6 +105,8 @@ var Settings = []*Setting{
 		doc: "Listen address of the HTTP API; empty disables the API"},
 	{Key: "http_hosts", kind: list(maxHosts, "host names without ports", checkHost, func(c *Config) *[]string { return &c.httpHosts }), fallback: "none if http_addr is loopback, otherwise any name",
 		doc: "Host names that the HTTP API accepts in addition to localhost, IP addresses and the host of http_addr. Other names are rejected to prevent DNS rebinding attacks"},
+	{Key: "metrics_addr", kind: optionalAddress("9500", func(c *Config) *string { return &c.metricsAddr }), fallback: "none",
+		doc: "Listen address of a port that serves only /metrics and /health. It needs no token and gives no access to keys. It uses TLS if http_tls_cert is set"},
 	{Key: "seeds", kind: list(maxSeeds, "host:port addresses", checkSeed, func(c *Config) *[]string { return &c.node.Seeds }),
 		doc: "Gossip addresses of the nodes to contact, ideally of all members"},
 	{Key: "expect", kind: integer(0, ring.MaxMembers, "", func(c *Config) *int { return &c.node.Expect }), fallback: "1 without seeds; 0 with seeds, which never bootstraps a ring",
@@ -115,13 +118,19 @@ var Settings = []*Setting{
 	{Key: "tokens", kind: integer(1, ring.MaxTokens, "", func(c *Config) *int { return &c.node.Tokens }), fallback: "the ring's value; 64 for a new ring",
 		doc: "Number of virtual nodes per member"},
 	{Key: "leave_on_stop", def: "false", kind: boolean(func(c *Config) *bool { return &c.leaveOnStop }), fallback: "false, but an in-memory member leaves if it can within " + ephemeralLeaveTimeout.String(),
-		doc: "Leave the ring before stopping on a signal or when the host closes the plugin, waiting up to " + leaveTimeout.String() + ". Otherwise the member keeps its place"},
+		doc: "Leave the ring before stopping on a signal or when the host closes the plugin, waiting up to " + printable.Duration(leaveTimeout) + ". Otherwise the member keeps its place"},
 	{Key: "dead_member_reap_after", def: "10m", kind: reapAfter(),
 		doc: "How long a member can be down before the ring removes it and copies its keys to other members"},
 	{Key: "sync_rate", def: "auto", kind: rateOrAuto(func(c *Config) *int { return &c.node.SyncRate }),
 		doc: "Rate in bytes per second at which a member copies keys during rebalancing. With auto, it copies at full speed while the ring is idle, and otherwise pauses six times as long as it works, to keep request latency low"},
 	{Key: "repair_rate", def: "4MiB", kind: rate(func(c *Config) *int { return &c.node.RepairRate }),
 		doc: "Maximum rate of the continuous anti-entropy repair, in bytes per second"},
+	{Key: "snapshot_dir", kind: path(func(c *Config) *string { return &c.snapshotDir }), fallback: "none (no scheduled snapshots)",
+		doc: "Directory for scheduled snapshots, ideally on another disk than data_dir. Of the nodes that set it, one saves each snapshot, and another takes over if it fails"},
+	{Key: "snapshot_interval", def: "1h", kind: upToADay(func(c *Config) *time.Duration { return &c.snapshotInterval }),
+		doc: "Time between scheduled snapshots, the same on every node with snapshot_dir"},
+	{Key: "snapshot_keep", def: "24", kind: integer(1, maxSnapshotKeep, "", func(c *Config) *int { return &c.snapshotKeep }),
+		doc: "Number of scheduled snapshots that this node keeps in snapshot_dir"},
 	{Key: "profile", kind: choice(func(c *Config) *string { return &c.node.GossipProfile }, "local", "lan", "wan"), fallback: "local if gossip_addr is loopback, otherwise lan",
 		doc: "Network profile, which determines how quickly failures are detected and how much packet loss is tolerated. Every profile adapts to the distance between members"},
 	{Key: "max_value_size", def: "8388608", kind: integer(1, 15<<20, " bytes", func(c *Config) *int { return &c.node.MaxValueSize }),
@@ -192,6 +201,10 @@ type Config struct {
 	httpHosts        []string
 	httpMaxValueSize int
 	sessionTTLMin    time.Duration
+	metricsAddr      string
+	snapshotDir      string
+	snapshotInterval time.Duration
+	snapshotKeep     int
 	logLevel         string
 	json             bool
 	tlsCA            string

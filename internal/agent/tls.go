@@ -91,7 +91,7 @@ func (c *Config) loadHTTPS() error {
 		return nil
 	case c.httpTLSCert == "" || c.httpTLSKey == "":
 		return errors.New("http_tls_cert, http_tls_key: HTTPS requires both; also set http_tls_ca to require client certificates")
-	case c.httpAddr == "":
+	case c.httpAddr == "" && c.metricsAddr == "":
 		return fmt.Errorf("%s: the HTTP API is disabled; set http_addr, or remove it", c.label("http_tls_cert"))
 	}
 	own := &certificate{purpose: "the HTTP API", usages: serverUsage, reloadRequests: make(chan struct{}, 1)}
