@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 func TestIndentedIsBounded(t *testing.T) {
@@ -33,4 +35,16 @@ func TestPartsAreBounded(t *testing.T) {
 	parts := partsOf(strings.Repeat("a/", maxParts+1))
 	require.Len(t, parts, maxParts)
 	require.Equal(t, part{"a/a", "a/a/"}, parts[0])
+}
+
+func TestFormatKeyCount(t *testing.T) {
+	require.Equal(t, "1 key", formatKeyCount(&backend.Status{Keys: 1, KeysExact: true}))
+	require.Equal(t, "1,175 keys", formatKeyCount(&backend.Status{Keys: 1175, KeysExact: true}))
+	require.Equal(t, "about 1,200 keys (estimate)", formatKeyCount(&backend.Status{Keys: 1175}))
+}
+
+func TestAxisTop(t *testing.T) {
+	for peak, want := range map[float64]float64{0: 1, 0.003: 0.1, 0.33: 0.4, 1: 1, 4.1: 6, 81: 100, 1000: 1000, 12345: 20000} {
+		require.InEpsilon(t, want, axisTop(peak), 1e-9, "%v", peak)
+	}
 }

@@ -98,11 +98,7 @@ func (v *request) showKeys(status int, view *keysView) error {
 	}
 	view.frame, f.Body = f, view
 	view.Parts = partsOf(view.Folder)
-	after := view.After
-	if view.Key != "" && after == "" { // no page was requested
-		after = view.Folder + view.Starts
-	}
-	page, err := v.agent.List(v.ctx, backend.ListQuery{Prefix: view.Folder + view.Starts, Separator: "/", After: after, Limit: pageNames})
+	page, err := v.agent.List(v.ctx, backend.ListQuery{Prefix: view.Folder + view.Starts, Separator: "/", After: view.After, Limit: pageNames})
 	if err != nil {
 		return err
 	}

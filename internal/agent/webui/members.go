@@ -43,6 +43,28 @@ func (v *membersView) HasZones() bool {
 	return slices.ContainsFunc(v.Members, func(m *member) bool { return m.Zone != "" || v.Nodes[m.ID].Zone != "" })
 }
 
+// HasEstimates reports whether any member has estimated its keys instead of counting them.
+func (v *membersView) HasEstimates() bool {
+	for _, s := range v.Says {
+		if !s.KeysExact {
+			return true
+		}
+	}
+	return false
+}
+
+// formatKeyCount returns the number of keys on a member. An estimate is labeled, and rounded to two digits.
+func formatKeyCount(s *backend.Status) string {
+	if s.KeysExact {
+		return grouped(s.Keys) + " " + plural(int(s.Keys), "key")
+	}
+	unit := uint64(1)
+	for s.Keys/unit >= 100 {
+		unit *= 10
+	}
+	return "about " + grouped((s.Keys+unit/2)/unit*unit) + " keys (estimate)"
+}
+
 // Page returns the URL of another member's web UI, or "" if it is unknown.
 func (v *membersView) Page(id string) string {
 	addr := v.Nodes[id].HTTPAddr

@@ -22,7 +22,8 @@ type nowView struct {
 	*frame
 	Says   string
 	Fails  bool
-	Since  string // the period that the graphs cover
+	Since  string   // the period that the graphs cover
+	Times  []string // the labels of the time axis
 	Graphs []graph
 	Events []event
 }
@@ -36,10 +37,17 @@ type event struct {
 	End  bool // the label is left of the mark
 }
 
-// graph is a time series, with an optional second one.
+// graph is one or two time series on a common scale.
 type graph struct {
-	Name, Unit, Now, Most string
-	Line, Second          string
+	Name, Unit, Peak string
+	Ticks            []string // the labels of the vertical axis, from the top
+	Series           []series
+}
+
+// series is one line of a graph. plot derives Now and Path from value.
+type series struct {
+	Label, Now, Path string
+	value            measure
 }
 
 // measure extracts a value from an interval, or NaN if it has none.
@@ -52,27 +60,33 @@ func (v *request) now() error {
 	}
 	view := &nowView{}
 	view.Says, view.Fails = summarize(recent)
-	second := recent.Step.Seconds()
+	rate := func(label string, count func(m *httpapi.Moment) int) series {
+		return series{Label: label, value: func(m *httpapi.Moment) float64 { return float64(count(m)) / recent.Step.Seconds() }}
+	}
 	view.Graphs = []graph{
-		plot(recent, "Reads and writes", "per second; writes dotted",
-			func(m *httpapi.Moment) float64 { return float64(m.Reads+m.Writes) / second },
-			func(m *httpapi.Moment) float64 { return float64(m.Writes) / second }),
-		plot(recent, "Latency", "ms p50; p99 dotted",
-			func(m *httpapi.Moment) float64 { return latencyOrNaN(m.Answered.Half, m.Answered) },
-			func(m *httpapi.Moment) float64 { return latencyOrNaN(m.Answered.Most, m.Answered) }),
-		plot(recent, "Errors", "per second",
-			func(m *httpapi.Moment) float64 { return float64(m.Errors) / second }, nil),
-		plot(recent, "Disk sync latency", "ms p50; p99 dotted",
-			func(m *httpapi.Moment) float64 { return latencyOrNaN(m.Synced.Half, m.Synced) },
-			func(m *httpapi.Moment) float64 { return latencyOrNaN(m.Synced.Most, m.Synced) }),
+		plot(recent, "Requests", "per second",
+			rate("reads", func(m *httpapi.Moment) int { return m.Reads }),
+			rate("writes", func(m *httpapi.Moment) int { return m.Writes })),
+		plot(recent, "Request latency", "milliseconds", percentiles(func(m *httpapi.Moment) httpapi.Times { return m.Answered })...),
+		plot(recent, "Errors", "per second", rate("errors", func(m *httpapi.Moment) int { return m.Errors })),
+		plot(recent, "Disk sync latency", "milliseconds", percentiles(func(m *httpapi.Moment) httpapi.Times { return m.Synced })...),
 	}
 	view.Since, view.Events = formatDuration(span(recent)), events(recent)
+	view.Times = []string{formatAgo(span(recent)), formatAgo(span(recent) / 2), "now"}
 	f, err := v.frame("Activity", "now")
 	if err != nil {
 		return err
 	}
 	view.frame, f.Body = f, view
 	return v.render(http.StatusOK, "now", f)
+}
+
+// percentiles returns the p50 and the p99 of a latency.
+func percentiles(of func(m *httpapi.Moment) httpapi.Times) []series {
+	return []series{
+		{Label: "p50", value: func(m *httpapi.Moment) float64 { return latencyOrNaN(of(m).Half, of(m)) }},
+		{Label: "p99", value: func(m *httpapi.Moment) float64 { return latencyOrNaN(of(m).Most, of(m)) }},
+	}
 }
 
 // latencyOrNaN returns ms, or NaN if the interval has no samples.
@@ -104,10 +118,10 @@ func summarize(r *httpapi.Recent) (sentence string, fails bool) {
 	}
 }
 
-// span returns the period that the graphs cover. It is at least a minute, so that they do not keep
-// rescaling after startup.
+// span returns the period that the graphs cover. It is a whole number of minutes, so that the time axis has
+// round labels and does not keep rescaling after startup.
 func span(r *httpapi.Recent) time.Duration {
-	return max(summaryWindow, time.Duration(len(r.Moments))*r.Step)
+	return max(summaryWindow, (time.Duration(len(r.Moments))*r.Step + time.Minute - 1).Truncate(time.Minute))
 }
 
 // events positions the events on the time axis, and hides labels that would overlap.
@@ -130,24 +144,48 @@ func events(r *httpapi.Recent) (all []event) {
 	return all
 }
 
-// plot graphs value, and optionally second, over time. NaN leaves a gap.
-func plot(r *httpapi.Recent, name, unit string, value, second measure) graph {
-	top := 0.0
+// plot graphs the series over time. NaN leaves a gap.
+func plot(r *httpapi.Recent, name, unit string, all ...series) graph {
+	peak := 0.0
 	for i := range r.Moments {
-		for _, of := range []measure{value, second} {
-			if of != nil && of(&r.Moments[i]) > top {
-				top = of(&r.Moments[i])
+		for _, s := range all {
+			if y := s.value(&r.Moments[i]); y > peak {
+				peak = y
 			}
 		}
 	}
-	g := graph{Name: name, Unit: unit, Now: "–", Most: formatRounded(top), Line: trace(r, top, value)}
-	if n := len(r.Moments); n > 0 && !math.IsNaN(value(&r.Moments[n-1])) {
-		g.Now = formatRounded(value(&r.Moments[n-1]))
-	}
-	if second != nil {
-		g.Second = trace(r, top, second)
+	top := axisTop(peak)
+	g := graph{Name: name, Unit: unit, Peak: formatRounded(peak), Ticks: []string{formatRounded(top), formatRounded(top / 2), "0"}}
+	for _, s := range all {
+		s.Now, s.Path = "–", trace(r, top, s.value)
+		if n := len(r.Moments); n > 0 && !math.IsNaN(s.value(&r.Moments[n-1])) {
+			s.Now = formatRounded(s.value(&r.Moments[n-1]))
+		}
+		g.Series = append(g.Series, s)
 	}
 	return g
+}
+
+// axisTop returns the end of an axis that reaches peak: a round number whose half is round too.
+func axisTop(peak float64) float64 {
+	if peak <= 0 {
+		return 1
+	}
+	unit := math.Pow(10, math.Floor(math.Log10(max(peak, 0.1))))
+	for _, digit := range []float64{1, 2, 3, 4, 6, 8} {
+		if digit*unit >= peak {
+			return digit * unit
+		}
+	}
+	return 10 * unit
+}
+
+// formatAgo labels a point on the time axis.
+func formatAgo(d time.Duration) string {
+	if d < time.Minute {
+		return formatRounded(d.Seconds()) + " s ago"
+	}
+	return formatRounded(d.Minutes()) + " min ago"
 }
 
 // trace returns the SVG path of one series, scaled so that top is at the upper edge.
@@ -161,10 +199,7 @@ func trace(r *httpapi.Recent, top float64, value measure) string {
 			begun = false
 			continue
 		}
-		if top > 0 {
-			y /= top
-		}
-		x, y := graphWidth-float64(len(r.Moments)-1-i)*step, graphHeight*(1-y)
+		x, y := graphWidth-float64(len(r.Moments)-1-i)*step, graphHeight*(1-y/top)
 		if begun {
 			fmt.Fprintf(&path, "L%.1f %.1f", x, y)
 		} else {

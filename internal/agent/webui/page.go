@@ -31,6 +31,8 @@ const (
 
 	tokenCookie = "chord_token"
 	themeCookie = "chord_theme"
+
+	loginTitle = "This ring requires a token."
 )
 
 // Handler serves the web UI under /ui/, and passes all other requests to the API.
@@ -218,8 +220,11 @@ func (v *request) fail(err error) {
 	}
 	if t.Kept = v.unsaved; t.Login {
 		status = http.StatusForbidden
-		if v.token == "" {
-			t.What = "This ring requires a token."
+		switch {
+		case v.r.URL.Path == root+"login":
+			t.What, t.Why = loginTitle, "The token was not accepted. "+t.Why
+		case v.token == "": // the user has done nothing wrong yet
+			t.What, t.Why = loginTitle, ""
 		}
 	}
 	f := &frame{Title: t.What, View: "error", Theme: v.currentTheme(), Back: v.back(), Token: v.token != "", Body: t}
@@ -237,6 +242,9 @@ func explain(err error) errorView {
 	case backend.Unauthorized:
 		if strings.Contains(e.Message, "refused a request for the host") || strings.Contains(e.Message, "serves its own machine alone") {
 			return errorView{What: "This agent rejected the request.", Why: e.Message}
+		}
+		if strings.HasPrefix(e.Message, "ACL not found: there is no such token") {
+			return errorView{What: "Your token is no longer valid.", Why: "It does not exist, has expired or was revoked.", Login: true}
 		}
 		return errorView{What: "Permission denied.", Why: e.Message, Login: true}
 	case backend.UnknownOutcome:

@@ -10,6 +10,7 @@ import (
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -174,12 +175,15 @@ func TestRing(t *testing.T) {
 	require.Equal(t, 3, strings.Count(page, `class="note`))
 	require.Contains(t, b.get("/", 200), "Locate a key", "/ redirects to the UI")
 	members := b.get("/ui/members", 200)
-	for _, want := range []string{"One of two members is alive; one more is joining.", "Remove…", "12,345 keys", "3.0 MiB", "1.5s ahead", "No status available."} {
+	for _, want := range []string{"One of two members is alive; one more is joining.", "Remove…", "about 12,000 keys (estimate)", "differs between members", "3.0 MiB", "1.5s ahead", "No status available."} {
 		require.Contains(t, members, want)
 	}
 	now := b.get("/ui/now", 200)
 	require.Contains(t, now, "13 requests per second, no errors.")
-	require.Contains(t, now, `d="M540.0 0.0h0L570.0 120.0L600.0 0.0"`)
+	require.Contains(t, now, `d="M540.0 60.0h0L570.0 120.0L600.0 0.0"`)
+	for _, want := range []string{"p50 <b>2</b>", "p99 <b>40</b>", "<span>40</span><span>20</span><span>0</span>", "<span>1 min ago</span><span>30 s ago</span><span>now</span>"} {
+		require.Contains(t, now, want)
+	}
 	require.Contains(t, now, `<text x="50.0%" y="14">b failed</text><text x="100.0%" y="14" text-anchor="end">b rejoined</text></svg>`, "the label of c would overlap")
 	require.Contains(t, now, `d="M540.0 60.0h0M600.0 0.0h0"`, "an interval without requests has no latency")
 	require.Contains(t, b.get("/ui/members?remove=b", 200), "Remove b from the ring?")
@@ -238,6 +242,38 @@ func TestKeys(t *testing.T) {
 	b.post("/ui/keys?under=config/", 400, "do", "folder", "confirm", "config")
 	b.post("/ui/keys?under=config/", 200, "do", "folder", "confirm", "config/")
 	require.Contains(t, b.get("/ui/keys", 200), "No keys yet.")
+}
+
+// TestFolderPaging checks that the pages of a folder show each key and subfolder once, and that opening a key
+// keeps the page.
+func TestFolderPaging(t *testing.T) {
+	b := open(t, three{})
+	keys, want := []string{"d/"}, []string{"key=d/"}
+	for i := range pageNames + 10 {
+		name := fmt.Sprintf("d/%03d", i)
+		keys, want = append(keys, name+"/a", name+"/b", name+"k"), append(want, "under="+name+"/", "key="+name+"k")
+	}
+	for _, key := range keys {
+		_, err := b.store.Put(t.Context(), key, nil, backend.PutOptions{})
+		require.NoError(t, err)
+	}
+	link := regexp.MustCompile(`<li><a href="/ui/keys\?([^"]*)"`)
+	var got []string
+	last, folders := "", 0
+	for next := "/ui/keys?under=d/"; next != ""; {
+		page := b.get(next, 200)
+		folders += strings.Count(page, `aria-label="Folder"`)
+		for _, m := range link.FindAllStringSubmatch(page, -1) {
+			last = html.UnescapeString(m[1])
+			first, _, _ := strings.Cut(last, "&")
+			got = append(got, strings.ReplaceAll(first, "%2f", "/"))
+		}
+		_, next, _ = strings.Cut(page, `rel="next" href="`)
+		next, _, _ = strings.Cut(html.UnescapeString(next), `"`)
+	}
+	require.Equal(t, want, got)
+	require.Equal(t, pageNames+10, folders)
+	require.Contains(t, b.get("/ui/keys?"+last, 200), `aria-current="page"><svg`, "the open key is in the list")
 }
 
 // TestEscaping checks that names and values are always escaped, and that their links work.
