@@ -64,8 +64,12 @@ type Status struct {
 	// Alive and Members count the members of the ring.
 	Alive   int `json:"alive"`
 	Members int `json:"members"`
-	// Keys is the approximate number of cells stored on this node, including tombstones.
+	// Keys is the number of keys stored on this node. Unless KeysExact is set, it is an estimate that also
+	// counts recent overwrites and deletions, and so differs between members that hold the same keys.
 	Keys uint64 `json:"keys"`
+	// KeysExact reports that Keys was counted, which a node does up to 20,000 keys or 16 MiB. The count may
+	// miss the most recent writes.
+	KeysExact bool `json:"keys_exact,omitempty"`
 	// DiskBytes is the disk space that the data directory occupies, as du counts it.
 	DiskBytes uint64 `json:"disk_bytes"`
 	// DiskFree and DiskTotal are the free and total bytes of the disk, or 0 if unknown.

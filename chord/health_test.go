@@ -66,12 +66,13 @@ func TestStatuses(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
+	put(t, nodes[0], "k", "overwritten")
 	put(t, nodes[0], "k", "v")
 	eventually(t, func() bool {
 		all, err := client.Statuses(within(t, testTimeout))
 		require.NoError(t, err)
 		for _, n := range nodes {
-			if s := all[n.core.ID.String()]; s == nil || s.Name != n.cfg.Name || s.Keys == 0 || s.Repair == nil || s.ClockAhead == nil {
+			if s := all[n.core.ID.String()]; s == nil || s.Name != n.cfg.Name || s.Keys != 1 || !s.KeysExact || s.Repair == nil || s.ClockAhead == nil {
 				return false
 			}
 		}

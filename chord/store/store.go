@@ -68,6 +68,7 @@ type Store struct {
 	cache     cellCache
 	metrics   metricsBuffer
 	compactor compactor
+	counted   keyCounter
 	expiring  recentChanges // backs ExpiringChanges
 	unflushed atomic.Uint64 // cells and fenced index rows written since the last flush began
 

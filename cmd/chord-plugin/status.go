@@ -180,7 +180,7 @@ func statusPairs(s *backend.Status) [][2]string {
 		{"quorum", quorum},
 		{"change", change},
 		{"repair", repairText(s.Repair)},
-		{"local keys", "about " + strconv.FormatUint(s.Keys, 10) + ", including tombstones and recent overwrites"},
+		{"local keys", keysText(s)},
 		{"disk", diskText(s)},
 		{"data", s.DataDir},
 		{"gossip", s.GossipAddr},
@@ -189,6 +189,14 @@ func statusPairs(s *backend.Status) [][2]string {
 		{"peers", strconv.Itoa(s.PeersConnected) + " connected"},
 		{"up", (time.Duration(s.UptimeSeconds) * time.Second).String()},
 	}
+}
+
+// keysText returns the number of keys on the node, and says so if it is an estimate.
+func keysText(s *backend.Status) string {
+	if s.KeysExact || s.Keys == 0 {
+		return strconv.FormatUint(s.Keys, 10)
+	}
+	return fmt.Sprintf("about %d (an estimate that includes recent overwrites and deletions)", s.Keys)
 }
 
 // zonesText says how many members of each zone are alive.

@@ -67,6 +67,9 @@ func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
 		if stats, err := mon.core.Store.Stats(); err == nil {
 			s.Keys, s.DiskBytes = stats.Cells, stats.DiskBytes
 		}
+		if keys, ok := mon.core.Store.CountKeys(ctx); ok {
+			s.Keys, s.KeysExact = keys, true
+		}
 	}
 	if mon.core.Store != nil {
 		s.Repair = mon.repair.Status()
