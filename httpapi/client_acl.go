@@ -49,6 +49,9 @@ type TokenRequest struct {
 	Roles             []string
 	ServiceIdentities []ServiceIdentity
 	NodeIdentities    []NodeIdentity
+	// AccessorID is the token's accessor, a UUID. If it is empty, the agent generates one. Choosing it makes
+	// a repeated CreateToken fail instead of creating a second token. ChangeToken ignores it.
+	AccessorID string
 	// SecretID is the token's secret, a UUID. If it is empty, the agent generates one. ChangeToken ignores
 	// it.
 	SecretID string
@@ -72,13 +75,14 @@ func (r *TokenRequest) wire() any {
 	}
 	return struct {
 		Description       string
+		AccessorID        string `json:",omitempty"`
 		SecretID          string `json:",omitempty"`
 		Policies          []PolicyLink
 		ExpirationTTL     string            `json:",omitempty"`
 		Roles             []RoleLink        `json:",omitempty"`
 		ServiceIdentities []ServiceIdentity `json:",omitempty"`
 		NodeIdentities    []NodeIdentity    `json:",omitempty"`
-	}{r.Description, r.SecretID, links, ttl, roles, r.ServiceIdentities, r.NodeIdentities}
+	}{r.Description, r.AccessorID, r.SecretID, links, ttl, roles, r.ServiceIdentities, r.NodeIdentities}
 }
 
 // keep fills in the roles and identities that an update does not replace.
@@ -127,7 +131,7 @@ func (c *Client) CloneToken(ctx context.Context, accessor, description string) (
 // ChangeToken replaces a token's description and policies with PUT /v1/acl/token/ACCESSOR. It replaces the
 // roles and identities only if req has them, and otherwise reads the token first to keep them.
 func (c *Client) ChangeToken(ctx context.Context, accessor string, req TokenRequest) (*Token, error) {
-	req.SecretID, req.ExpiresAfter = "", 0
+	req.AccessorID, req.SecretID, req.ExpiresAfter = "", "", 0
 	if req.Roles == nil || req.ServiceIdentities == nil || req.NodeIdentities == nil {
 		before, err := c.Token(ctx, accessor)
 		if err != nil {

@@ -23,6 +23,8 @@ var views = map[string]string{"ring": "/ui/?key=" + key, "keys": "/ui/keys?key="
 type ring struct {
 	*cluster.Cluster
 	api *httpapi.Client
+	// secret belongs to the first token, once ACLs are enabled.
+	secret string
 }
 
 func startRing(t *testing.T) *ring {
@@ -35,7 +37,7 @@ func startRing(t *testing.T) *ring {
 	require.NoError(t, c.Start(t.Context()))
 	api, err := c.Members[0].Client()
 	require.NoError(t, err)
-	return &ring{c, api}
+	return &ring{Cluster: c, api: api}
 }
 
 func (r *ring) put(t *testing.T, key, value string) {
@@ -53,7 +55,7 @@ func TestPage(t *testing.T) {
 		do   func(t *testing.T, r *ring, b *browser)
 	}{
 		{"write and find a key", writeAndFind}, {"conflict", conflict}, {"hostile text", hostileText}, {"delete", deleteFolder}, {"sessions", sessions},
-		{"now", now}, {"members", members}, {"without scripts", withoutScripts}, {"themes", themes}, {"phone", phone}, {"a member fails", memberFails}, {"a member joins", memberJoins}, {"log in", logIn},
+		{"now", now}, {"members", members}, {"without scripts", withoutScripts}, {"themes", themes}, {"phone", phone}, {"a member fails", memberFails}, {"a member joins", memberJoins}, {"log in", logIn}, {"tokens and policies", access},
 	} {
 		require.True(t, t.Run(one.name, func(t *testing.T) {
 			b.t = t
@@ -130,6 +132,8 @@ func deleteFolder(t *testing.T, r *ring, b *browser) {
 	for i := range 60 {
 		r.put(t, fmt.Sprintf("old/%02d", i), "x")
 	}
+	b.open("/ui/keys")
+	b.screenshot("folders")
 	b.open("/ui/keys?under=old/")
 	b.press(200, "Next page")
 	b.waitText("59")
@@ -184,7 +188,7 @@ func members(_ *testing.T, _ *ring, b *browser) {
 	for _, name := range []string{"oslo", "lima", "quito", "kyoto", "accra"} {
 		b.waitText(name)
 	}
-	b.waitNoText("No status available.", "not measured")
+	b.waitNoText("No status available.", "not measured", "estimate")
 	b.screenshot("members")
 }
 
@@ -269,13 +273,20 @@ func memberJoins(t *testing.T, r *ring, b *browser) {
 
 // logIn checks that the UI requires a token once ACLs are enabled, and forgets it on logout.
 func logIn(t *testing.T, r *ring, b *browser) {
+	b.press(200, "Access")
+	b.waitText("ACLs are not enabled.")
+	b.screenshot("no-acls")
 	first, err := r.api.Bootstrap(t.Context())
 	require.NoError(t, err)
+	r.secret = first.SecretID
 	b.navigate(403, chromedp.Navigate(b.url+views["keys"]))
 	b.waitText("This ring requires a token.")
+	b.waitNoText("denied")
 	b.screenshot("log-in")
 	b.fill("input[name=token]", "wrong")
 	b.press(403, "Log in")
+	b.waitText("The token was not accepted.")
+	b.screenshot("log-in-failed")
 	b.fill("input[name=token]", first.SecretID)
 	b.press(200, "Log in")
 	b.waitText(key, "version")

@@ -18,7 +18,7 @@ var functions = template.FuncMap{
 	"visible": visible, "size": size, "percent": func(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) },
 	"figure": keyIcon, "last": lastPart, "folder": func(name string) bool { return strings.HasSuffix(name, "/") }, "number": number, "capital": capital,
 	"since": since, "duration": formatDuration, "plural": plural, "grouped": grouped, "bytes": func(n uint64) string { return size(int(min(n, math.MaxInt))) }, "clock": formatSkew, "names": joinNames,
-	"shortBack": shortBack, "change": formatChange, "keyCount": formatKeyCount,
+	"shortBack": shortBack, "change": formatChange, "keyCount": formatKeyCount, "builtIn": isBuiltIn, "expiry": formatExpiry, "age": formatAge,
 }
 
 var numbers = []string{"no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"}

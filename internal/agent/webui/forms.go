@@ -20,6 +20,8 @@ const (
 	maxBack = tinyForm / 4
 	// smallForm is the size limit of other forms without a value, and of the fields that accompany a value.
 	smallForm = 64 << 10
+	// policyForm is the size limit of the form for a policy. It fits 64 KiB of rules after URL encoding.
+	policyForm = 4 * smallForm
 	// smallForms is the total budget for the small forms being read or processed, and valueForms is the
 	// budget for forms with values. A form takes up to four times its size in memory.
 	smallForms = 4 << 20
@@ -67,8 +69,14 @@ func (v *request) receive(name string) (done func(), err error) {
 	if name == "keys" { // URL encoding can triple the size
 		limit, body.budget, body.limit = limit+3*int64(v.agent.Limits().MaxValueSize), v.h.forms.values, valueForms
 	}
+	if name == "policies" {
+		limit = policyForm
+	}
 	if v.r.ContentLength > limit {
 		_, _ = io.CopyN(io.Discard, v.r.Body, maxDrain) // fails only if the browser has disconnected
+		if name != "keys" {
+			return nil, backend.Errorf(backend.TooLarge, "", "The form is too large: the limit is %s.", size(int(limit)))
+		}
 		return nil, backend.Errorf(backend.TooLarge, "", "The upload is too large: the limit for a value is %s.", size(v.agent.Limits().MaxValueSize))
 	}
 	v.r.Body = body

@@ -119,9 +119,15 @@ func (h *Handler) serveView(w http.ResponseWriter, r *http.Request, name string)
 		return
 	}
 	defer v.agent.Close() // always nil
-	views := map[string]func() error{"": v.ring, "keys": v.keys, "value": v.download, "sessions": v.sessions, "members": v.members, "now": v.now}
+	views := map[string]func() error{
+		"": v.ring, "keys": v.keys, "value": v.download, "sessions": v.sessions, "members": v.members, "now": v.now,
+		"tokens": v.withACLs(v.tokens), "policies": v.withACLs(v.policies),
+	}
 	if r.Method == http.MethodPost {
-		views = map[string]func() error{"keys": v.submitKeys, "sessions": v.destroySession, "members": v.remove, "login": v.login, "logout": v.logout, "theme": v.setTheme}
+		views = map[string]func() error{
+			"keys": v.submitKeys, "sessions": v.destroySession, "members": v.remove, "login": v.login, "logout": v.logout, "theme": v.setTheme,
+			"tokens": v.withACLs(v.submitTokens), "policies": v.withACLs(v.submitPolicies),
+		}
 	}
 	view := views[name]
 	switch {

@@ -13,6 +13,17 @@ async function refresh() {
 		if (next && !part.contains(document.activeElement) && next.innerHTML !== part.innerHTML) part.replaceWith(document.adoptNode(next));
 	}
 }
+// A new token's secret must not come back with the browser's history, and a reload should open the list
+// instead of submitting the form again.
+const secret = document.querySelector("[data-secret]");
+if (secret) {
+	history.replaceState(null, "", location.href);
+	addEventListener("pagehide", () => secret.replaceChildren("The secret is no longer shown."));
+	const copy = secret.querySelector("button");
+	copy.hidden = !navigator.clipboard;
+	copy.onclick = () => navigator.clipboard.writeText(secret.querySelector("code").textContent)
+		.then(() => { copy.textContent = "Copied"; }, () => { copy.textContent = "Copy failed"; });
+}
 const continueButton = document.querySelector("[data-continue] button");
 if (continueButton) continueButton.form.requestSubmit(continueButton);
 if (!document.querySelector("[role=alert]")) setInterval(() => refresh().catch(() => {}), refreshInterval);

@@ -1,0 +1,61 @@
+package ui
+
+import (
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/httpapi"
+)
+
+// access creates a policy and a token, checks that the secret is shown once, and revokes the token.
+func access(t *testing.T, r *ring, b *browser) {
+	inspect := func(name string) {
+		require.Empty(t, eval[[]string](b, lowContrast), "%s: text that is hard to read", name)
+		b.screenshot(name)
+		b.do(chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile))
+		require.LessOrEqual(t, eval[int](b, "document.documentElement.scrollWidth"), 390, "%s is too wide", name)
+		b.screenshot(name + "-phone")
+		b.do(chromedp.EmulateViewport(1280, 800))
+	}
+	b.fill("input[name=token]", r.secret)
+	b.press(200, "Log in")
+	b.press(200, "Access")
+	b.press(200, "Policies")
+	b.press(200, "New policy")
+	b.fill("input[name=name]", "payments")
+	b.fill("textarea", `key_prefix "config/" { policy = "read" }`)
+	b.screenshot("new-policy")
+	b.press(200, "Create policy")
+	b.screenshot("policy")
+	b.press(200, "All policies")
+	inspect("policies")
+
+	b.press(200, "Tokens")
+	b.press(200, "New token")
+	b.fill("input[name=description]", "payment service")
+	b.fill("input[name=lifetime]", "720h")
+	b.do(chromedp.Click(chromedp.CSS("input[value=payments]")))
+	inspect("new-token")
+	b.press(200, "Create token")
+	b.waitText("Copy the secret now.")
+	inspect("secret")
+	secret := eval[string](b, `document.querySelector("[data-secret] code").textContent`)
+	client, err := httpapi.NewClient(httpapi.ClientConfig{Addr: r.Members[0].HTTPAddr, Token: secret})
+	require.NoError(t, err)
+	defer client.Close()
+	own, err := client.Token(t.Context(), "self")
+	require.NoError(t, err)
+	require.Equal(t, "payment service", own.Description)
+
+	b.navigate(200, chromedp.Reload())
+	b.waitText("Two tokens.")
+	b.waitNoText(secret)
+	inspect("tokens")
+	b.press(200, "Revoke…")
+	b.waitText("Revoke this token?", "payment service")
+	b.screenshot("revoke")
+	b.press(200, "Revoke token")
+	b.waitText("One token.", "The token is revoked.")
+}
