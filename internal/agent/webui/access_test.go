@@ -108,7 +108,7 @@ func TestTokens(t *testing.T) {
 	require.Contains(t, page, "The TTL must be a duration")
 	require.Contains(t, page, `value="global-management" checked`, "the input is preserved")
 	require.Contains(t, submit(400, "policy", "missing"), "No such ACL policy")
-	require.Contains(t, b.post("/ui/tokens", 400, "accessor", accessor), "Choose at least one policy.")
+	require.Contains(t, b.post("/ui/tokens", 400, "accessor", accessor), "Choose at least one policy")
 	submit(400, "accessor", "")
 
 	secret := capture(t, `data-secret><code>(.*?)<`, submit(200, "lifetime", "24h"))
@@ -154,6 +154,25 @@ func TestSecretIsProtected(t *testing.T) {
 		require.Equal(t, c.status, w.Code, w.Body.String())
 		require.Equal(t, "no-store", w.Header().Get("Cache-Control"))
 	}
+}
+
+func TestRolesAndIdentities(t *testing.T) {
+	b, first := openAsAdmin(t)
+	api := b.api(first.SecretID)
+	_, err := api.PutRole(t.Context(), httpapi.Role{Name: "ops", Policies: []httpapi.PolicyLink{{Name: "global-management"}}})
+	require.NoError(t, err)
+	_, err = api.CreateToken(t.Context(), httpapi.TokenRequest{
+		ServiceIdentities: []httpapi.ServiceIdentity{{ServiceName: "web"}},
+		NodeIdentities:    []httpapi.NodeIdentity{{NodeName: "a", Datacenter: "dc1"}},
+	})
+	require.NoError(t, err)
+	form := b.get("/ui/tokens?new", 200)
+	b.post("/ui/tokens", 200, "accessor", capture(t, `name="accessor" value="(.*?)"`, form), "role", capture(t, `name="role" value="(.*?)"`, form))
+	list := b.get("/ui/tokens", 200)
+	for _, want := range []string{"role</span> ops", "service</span> web", "node</span> a in dc1"} {
+		require.Contains(t, list, want)
+	}
+	require.Contains(t, b.get("/ui/policies?name=global-management", 200), "one token</a> and the role ops")
 }
 
 func TestTokenPaging(t *testing.T) {

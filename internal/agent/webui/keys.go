@@ -91,6 +91,9 @@ func (v *request) showKeys(status int, view *keysView) error {
 	title := "Keys"
 	if view.Key != "" {
 		view.Folder, title = folderOf(view.Key), visible(view.Key)
+		if strings.Contains(view.Starts, "/") { // the key was found from another folder
+			view.Starts, view.After = "", ""
+		}
 	}
 	f, err := v.frame(title, "keys")
 	if err != nil {

@@ -274,6 +274,7 @@ func TestFolderPaging(t *testing.T) {
 	require.Equal(t, want, got)
 	require.Equal(t, pageNames+10, folders)
 	require.Contains(t, b.get("/ui/keys?"+last, 200), `aria-current="page"><svg`, "the open key is in the list")
+	require.Contains(t, b.get("/ui/keys?key=d/000/a&starts=d/000/", 200), `aria-current="page"><svg`)
 }
 
 // TestEscaping checks that names and values are always escaped, and that their links work.

@@ -19,8 +19,9 @@ type policiesView struct {
 	Problem string
 
 	Policy *httpapi.Policy
-	Tokens int  // the number of tokens to which Policy is attached
-	Delete bool // the deletion of Policy awaits confirmation
+	Tokens int      // the number of tokens to which Policy is attached
+	Roles  []string // the roles to which it is attached
+	Delete bool     // the deletion of Policy awaits confirmation
 }
 
 func (v *request) policies() error {
@@ -41,6 +42,15 @@ func (v *request) policies() error {
 		tokens, err := v.agent.Tokens(v.ctx)
 		if err != nil {
 			return err
+		}
+		roles, err := v.agent.Roles(v.ctx)
+		if err != nil {
+			return err
+		}
+		for _, r := range roles {
+			if hasPolicy(r.Policies, name) {
+				view.Roles = append(view.Roles, r.Name)
+			}
 		}
 		view.Tokens, view.Delete = len(withPolicy(tokens, name)), v.q.Get("ask") == "delete"
 	case name != "":

@@ -36,14 +36,14 @@ type tokenForm struct {
 	// Accessor is chosen when the form is shown, so that submitting it twice creates only one token.
 	Accessor              string
 	Description, Lifetime string
-	Policies              []choice
+	Policies, Roles       []choice
 	Problem               string
 }
 
 // choice is a checkbox.
 type choice struct {
-	Name, Description string
-	Checked           bool
+	Field, Name, Description string
+	Checked                  bool
 }
 
 func (v *request) tokens() error {
@@ -98,19 +98,31 @@ func findToken(all []httpapi.Token, accessor string) *httpapi.Token {
 
 // withPolicy returns the tokens to which the named policy is attached. It reuses the memory of all.
 func withPolicy(all []httpapi.Token, name string) []httpapi.Token {
-	return slices.DeleteFunc(all, func(t httpapi.Token) bool {
-		return !slices.ContainsFunc(t.Policies, func(p httpapi.PolicyLink) bool { return p.Name == name })
-	})
+	return slices.DeleteFunc(all, func(t httpapi.Token) bool { return !hasPolicy(t.Policies, name) })
 }
 
-// showTokenForm adds the ring's policies to form and renders it.
+func hasPolicy(links []httpapi.PolicyLink, name string) bool {
+	return slices.ContainsFunc(links, func(p httpapi.PolicyLink) bool { return p.Name == name })
+}
+
+// showTokenForm adds the ring's policies and roles to form and renders it.
 func (v *request) showTokenForm(status int, form *tokenForm) error {
 	policies, err := v.agent.Policies(v.ctx)
 	if err != nil {
 		return err
 	}
+	roles, err := v.agent.Roles(v.ctx)
+	if err != nil {
+		return err
+	}
+	checkbox := func(field, name, description string) choice {
+		return choice{field, name, description, slices.Contains(v.r.PostForm[field], name)}
+	}
 	for _, p := range policies {
-		form.Policies = append(form.Policies, choice{p.Name, p.Description, slices.Contains(v.r.PostForm["policy"], p.Name)})
+		form.Policies = append(form.Policies, checkbox("policy", p.Name, p.Description))
+	}
+	for _, r := range roles {
+		form.Roles = append(form.Roles, checkbox("role", r.Name, r.Description))
 	}
 	return v.show(status, "tokens", "New token", &tokensView{Form: form})
 }
@@ -127,12 +139,12 @@ func (v *request) submitTokens() error {
 // keep the secret, and no URL leads to it.
 func (v *request) createToken() error {
 	form := &tokenForm{Accessor: v.r.PostFormValue("accessor"), Description: v.r.PostFormValue("description"), Lifetime: strings.TrimSpace(v.r.PostFormValue("lifetime"))}
-	req := httpapi.TokenRequest{AccessorID: form.Accessor, Description: form.Description, Policies: v.r.PostForm["policy"]}
+	req := httpapi.TokenRequest{AccessorID: form.Accessor, Description: form.Description, Policies: v.r.PostForm["policy"], Roles: v.r.PostForm["role"]}
 	if form.Accessor == "" {
 		return backend.Errorf(backend.Invalid, "", "The form is incomplete, so no token was created. Open it again.")
 	}
-	if len(req.Policies) == 0 {
-		form.Problem = "Choose at least one policy. A token without one has no permissions."
+	if len(req.Policies)+len(req.Roles) == 0 {
+		form.Problem = "Choose at least one policy or role. A token without one has no permissions."
 	}
 	if form.Lifetime != "" {
 		var err error
