@@ -84,6 +84,8 @@ type Status struct {
 	MeshAddr   string `json:"mesh_addr,omitempty"`
 	HTTPAddr   string `json:"http_addr,omitempty"`
 	DataDir    string `json:"data_dir,omitempty"`
+	// Hosted reports that the node runs for a host, as a plugin or embedded, and not as an agent.
+	Hosted bool `json:"hosted,omitempty"`
 	// PeersConnected counts the mesh's direct connections.
 	PeersConnected int `json:"peers_connected"`
 	// Change describes what a ring change in progress is waiting for.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 )
 
 // DefaultAddr is the address on which an agent listens by default.
@@ -39,7 +39,8 @@ const (
 
 // ClientConfig configures a Client.
 type ClientConfig struct {
-	// Addr is the agent's address: host:port, or an http or https URL. The default is DefaultAddr.
+	// Addr is the agent's address: host:port, an http or https URL, or unix:// followed by the path of a
+	// socket. The default is DefaultAddr.
 	Addr string
 	// From names the source of Addr, such as a flag or an environment variable, for use in errors.
 	From string
@@ -50,7 +51,11 @@ type ClientConfig struct {
 	TLS *tls.Config
 	// Transport sends the requests. If it is nil, the client creates its own, which uses the proxy from the
 	// environment except for loopback addresses. Close closes the transport's idle connections.
+	// It cannot be combined with a unix socket.
 	Transport http.RoundTripper
+	// StartWait is how long the first call waits for an agent that does not listen yet. It is ignored if
+	// Transport is set.
+	StartWait time.Duration
 }
 
 // Client implements backend.Backend, backend.Admin and the optional backend interfaces over an agent's HTTP
@@ -65,7 +70,7 @@ type ClientConfig struct {
 type Client struct {
 	*locking.Keeper
 
-	base        *url.URL
+	base        *url.URL // for a unix socket, Host is its path
 	from        string
 	secret      string // the ACL token, sent with each request
 	http        *http.Client
@@ -101,11 +106,18 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	socket, proxy := "", http.ProxyFromEnvironment
+	if base.Scheme == unixScheme {
+		if cfg.Transport != nil {
+			return nil, backend.Errorf(backend.Invalid, "", "a custom Transport cannot be combined with the unix socket %s", base.Host)
+		}
+		socket, proxy = base.Host, nil
+	}
 	transport, waiting := cfg.Transport, cfg.Transport
 	if transport == nil {
 		own := &http.Transport{
-			Proxy:                  http.ProxyFromEnvironment,
-			DialContext:            (&net.Dialer{Timeout: dialTimeout}).DialContext,
+			Proxy:                  proxy,
+			DialContext:            newDialer(socket, cfg.StartWait).dial,
 			TLSHandshakeTimeout:    dialTimeout,
 			MaxConnsPerHost:        maxConns,
 			MaxIdleConnsPerHost:    maxIdleConns,
@@ -133,6 +145,9 @@ func parseAddr(addr, from string) (*url.URL, error) {
 	if addr == "" {
 		addr = DefaultAddr
 	}
+	if path, ok := strings.CutPrefix(addr, unixsock.Scheme); ok && path != "" {
+		return &url.URL{Scheme: unixScheme, Host: path}, nil
+	}
 	full := addr
 	if !strings.Contains(addr, "://") {
 		full = "http://" + addr
@@ -142,10 +157,13 @@ func parseAddr(addr, from string) (*url.URL, error) {
 		return nil, backend.Errorf(backend.Invalid, "", "the agent's address %s is invalid; set another with "+addrSettings+": %w", addressFrom(strconv.Quote(addr), from), err)
 	}
 	if (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
-		return nil, backend.Errorf(backend.Invalid, "", "the agent's address is %s; give host:port, http://host:port or https://host:port with "+addrSettings, addressFrom(strconv.Quote(addr), from))
+		return nil, backend.Errorf(backend.Invalid, "", "the agent's address is %s; give host:port, http://host:port, https://host:port or unix:///path with "+addrSettings, addressFrom(strconv.Quote(addr), from))
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil
 }
+
+// unixScheme is the URL scheme of a unix socket.
+const unixScheme = "unix"
 
 // addrSettings names the settings that select another agent.
 const addrSettings = "-http-addr or CHORD_ADDR"
@@ -162,7 +180,12 @@ func addressFrom(addr, from string) string {
 func (c *Client) describeAddr() string { return addressFrom(c.base.Host, c.from) }
 
 // Addr returns the agent's address as a URL.
-func (c *Client) Addr() string { return c.base.String() }
+func (c *Client) Addr() string {
+	if c.base.Scheme == unixScheme {
+		return unixsock.Scheme + c.base.Host
+	}
+	return c.base.String()
+}
 
 // Limits returns the agent's limits. It caches them until the agent rejects something as too large, or the
 // client opens a new connection. While the agent cannot be reached, Limits returns the API's defaults.

@@ -181,6 +181,9 @@ func (c *Client) request(ctx context.Context, spec call, timeout time.Duration) 
 		},
 	})
 	target := *c.base
+	if target.Scheme == unixScheme {
+		target = url.URL{Scheme: "http", Host: "localhost"}
+	}
 	target.Path, target.RawQuery = spec.path, spec.query.Encode()
 	body := spec.stream
 	if spec.body != nil {
@@ -248,7 +251,7 @@ func (c *Client) transportError(ctx context.Context, spec call, sent bool, err e
 	if hint := tlsHint(err); hint != "" {
 		return backend.Errorf(backend.Invalid, spec.key, "%s: %s: %w", c.describeAddr(), hint, err)
 	}
-	return backend.Errorf(backend.NotReady, spec.key, "no agent answers at %s; start one there, or name another with "+addrSettings+": %w", c.describeAddr(), err)
+	return backend.Errorf(backend.NotReady, spec.key, "no agent answers at %s; %s: %w", c.describeAddr(), c.dialAdvice(err), err)
 }
 
 // tlsHint returns advice if err shows that the agent does not use TLS or has an unacceptable certificate.

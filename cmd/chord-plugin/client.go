@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"strings"
@@ -14,16 +15,26 @@ import (
 // defaultTimeout is how long a command waits for the agent.
 const defaultTimeout = 10 * time.Second
 
+// startWait is how long a command waits for an agent that does not listen yet, because it may have been
+// started a moment ago.
+const startWait = 3 * time.Second
+
+// consulAddrVariable selects the agent of Consul's own tools.
+const consulAddrVariable = "CONSUL_HTTP_ADDR"
+
 // clientFlags holds the flags shared by all commands that call an agent.
 type clientFlags struct {
 	*streams
 	addr        string
+	dataDir     string
 	timeout     time.Duration
 	json        bool
 	credentials credentials
 	// verifyServer makes the command check that the server is a chord-plugin agent before it modifies
 	// anything, because Consul uses the same default port.
 	verifyServer bool
+	// changesRing is set if the command changes the ring's members. Its first request identifies the server.
+	changesRing bool
 }
 
 // mutating marks the command as one that modifies state. See verifyServer.
@@ -51,7 +62,14 @@ func addClientFlagsTimeout(s *streams, f *flag.FlagSet, timeout time.Duration, u
 // addConnectionFlags is like addClientFlagsTimeout, but omits -json.
 func addConnectionFlags(s *streams, f *flag.FlagSet, timeout time.Duration, usage string) *clientFlags {
 	a := &clientFlags{streams: s}
-	f.StringVar(&a.addr, "http-addr", "", "The agent's `ADDRESS`, as host:port or a URL\nDefault: CHORD_ADDR, then CHORD_HTTP_ADDR, then "+httpapi.DefaultAddr)
+	f.StringVar(&a.addr, "http-addr", "", "The agent's `ADDRESS`, as host:port, a URL or unix:///path\nDefault: CHORD_ADDR, then CHORD_HTTP_ADDR, then "+httpapi.DefaultAddr)
+	f.Func("data-dir", "Call the member, agent or plugin, that stores its data in `DIR` on this machine\nThis needs no token, but only the member's user and root can do it", func(dir string) error {
+		if dir == "" { // probably an unset shell variable
+			return errors.New("expected a directory")
+		}
+		a.dataDir = dir
+		return nil
+	})
 	f.DurationVar(&a.timeout, "timeout", timeout, usage)
 	a.credentials.flags(f)
 	return a
@@ -72,7 +90,16 @@ func (a *clientFlags) withClient(f func(agent *httpapi.Client) error) error {
 	if a.timeout <= 0 {
 		return usagef("-timeout: invalid value %v; expected a positive duration, such as 10s", a.timeout)
 	}
-	agent, err := a.newClient(a.address())
+	if a.addr != "" && a.dataDir != "" {
+		return usagef("-http-addr and -data-dir both select an agent; give only one of them")
+	}
+	addr, from := a.address()
+	if from == byDefault {
+		if err := a.checkConsulAddr(); err != nil {
+			return err
+		}
+	}
+	agent, err := a.newWaitingClient(addr, from, min(startWait, a.timeout/2))
 	if err != nil {
 		return err
 	}
@@ -90,6 +117,11 @@ func (a *clientFlags) withClient(f func(agent *httpapi.Client) error) error {
 // newClient returns a client for the agent at addr, with the command's credentials. from names the source of
 // the address.
 func (a *clientFlags) newClient(addr, from string) (*httpapi.Client, error) {
+	return a.newWaitingClient(addr, from, 0)
+}
+
+// newWaitingClient is like newClient, but the client waits for an agent that is starting.
+func (a *clientFlags) newWaitingClient(addr, from string, wait time.Duration) (*httpapi.Client, error) {
 	_, bare, ok := strings.Cut(addr, "://")
 	if !ok {
 		bare = addr
@@ -97,7 +129,7 @@ func (a *clientFlags) newClient(addr, from string) (*httpapi.Client, error) {
 	if right := agent.Bracketed(bare); right != "" {
 		return nil, usagef("invalid agent address %q (%s); put an IPv6 address in brackets, as in %s", addr, from, right)
 	}
-	cfg := httpapi.ClientConfig{Addr: addr, From: from}
+	cfg := httpapi.ClientConfig{Addr: addr, From: from, StartWait: wait}
 	if err := a.credentials.apply(a.environ, &cfg); err != nil {
 		return nil, &usageError{err}
 	}
@@ -114,12 +146,35 @@ func (a *clientFlags) address() (addr, from string) {
 	if a.addr != "" {
 		return a.addr, "-http-addr"
 	}
+	if a.dataDir != "" {
+		return agent.SocketAddr(a.dataDir), "-data-dir"
+	}
 	for _, name := range []string{agent.AddrVariable, agent.Variable("http_addr")} {
 		if addr := strings.TrimSpace(agent.Lookup(a.environ, name)); addr != "" {
 			return addr, name
 		}
 	}
-	return httpapi.DefaultAddr, "by default"
+	return httpapi.DefaultAddr, byDefault
+}
+
+// byDefault is the source of an address that nothing selects.
+const byDefault = "by default"
+
+// checkConsulAddr handles a command that is about to call the default address while CONSUL_HTTP_ADDR names
+// another: it refuses a change, and warns about a read. Commands do not follow that variable, because it may
+// name a real Consul server, which must not receive this ring's token.
+func (a *clientFlags) checkConsulAddr() error {
+	other := strings.TrimSpace(agent.Lookup(a.environ, consulAddrVariable))
+	switch strings.TrimSuffix(strings.TrimPrefix(other, "http://"), "/") {
+	case "", httpapi.DefaultAddr, "localhost:8500":
+		return nil
+	}
+	if a.verifyServer || a.changesRing {
+		return usagef("%[1]s is set, but chord-plugin does not read it; to call that agent, set %[2]s=\"$%[1]s\", and to call the default one, set %[2]s=%[3]s. Nothing was changed",
+			consulAddrVariable, agent.AddrVariable, httpapi.DefaultAddr)
+	}
+	_, err := fmt.Fprintf(a.stderr, "warning: calling %s, because chord-plugin does not read %s; set %s to choose the agent\n", httpapi.DefaultAddr, consulAddrVariable, agent.AddrVariable)
+	return err
 }
 
 // withTimeout runs a single request under the command's timeout.

@@ -18,12 +18,15 @@ func newLeave(s *streams) *command {
 The time this takes depends on the amount of data; progress is shown on standard
 error. Interrupting the command does not cancel the leave.
 
-Afterward, an agent empties its data directory and exits. A plugin keeps running as
-a client, and rejoins as a member the next time its host starts.
+Afterward, an agent empties its data directory and exits. A plugin keeps serving its
+host as a client, and empties its data directory when the host stops. Stop the host
+or reconfigure it: with the same settings, the plugin's next start makes it a member
+again, and the host also restarts a plugin that has died.
 
 A member that is only stopped by a signal keeps its place and its data. To remove a
 dead member, use chord-plugin remove.`
 	a := addClientFlagsTimeout(s, c.flags, defaultTimeout, "Time out if the agent does not answer the first request within this `DURATION`. Default: "+defaultTimeout.String())
+	a.changesRing = true
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.withClient(func(agent *httpapi.Client) error {
 			before, err := withTimeout(ctx, a, agent.Status)
@@ -36,6 +39,9 @@ dead member, use chord-plugin remove.`
 			if err := a.leave(ctx, agent); err != nil {
 				return err
 			}
+			if before.Hosted {
+				fmt.Fprint(c.stderr, hostedLeaveNote)
+			}
 			if a.json {
 				return printJSON(c.stdout, map[string]any{"name": before.Name, "ring_id": before.RingID, "left": true})
 			}
@@ -45,6 +51,14 @@ dead member, use chord-plugin remove.`
 	}
 	return c
 }
+
+// hostedLeaveNote tells the operator what remains to be done after a host's member has left.
+const hostedLeaveNote = `note: this member belongs to a host, which keeps running and now uses the ring as a client.
+To retire the server, stop the host; that empties the data directory. To keep the host as a client,
+remove data_dir, expect and the other member settings from its configuration, and set seeds.
+With unchanged settings, the next start of the host or its plugin joins the ring again,
+or bootstraps a new, empty ring if seeds is not set.
+`
 
 // checkCopiesWithout warns if the ring's zones would allow fewer copies once a member has left, and returns an
 // error if some of those copies would be on members that are down. The member itself makes no such check,

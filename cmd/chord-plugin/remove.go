@@ -27,11 +27,13 @@ for those. To remove several members, name them all in one command.
 
 If so many members are down that the ring has lost its quorum, use -force. The
 command then reports the share of keys that may lose acknowledged writes, and asks
-for confirmation. Every remaining member must be reachable.
+for confirmation. Every remaining member must be reachable. Run it at one of
+them: for a plugin, on its machine with -data-dir.
 
 A removed member that returns discards its data and joins as a new member.`
 	c.minArgs, c.maxArgs = 1, ring.MaxMembers
 	r := &removeCommand{clientFlags: addPollingFlags(s, c.flags)}
+	r.changesRing = true
 	c.flags.BoolVar(&r.force, "force", false, "Remove the members even though the ring has lost its quorum")
 	c.flags.BoolVar(&r.yes, "yes", false, "Skip the confirmation prompt of -force")
 	c.flags.BoolVar(&r.noWait, "no-wait", false, "Exit as soon as the removal has started")

@@ -31,7 +31,7 @@ func OpenForHost(given map[string]string, environ []string, place Place, logger 
 	if err != nil {
 		return nil, backend.Errorf(backend.Invalid, "", "%w", err)
 	}
-	if n.server != nil {
+	if n.httpAddr != "" {
 		n.serving.Go(func() {
 			if err := <-n.served; !errors.Is(err, http.ErrServerClosed) {
 				logger.Error("HTTP server stopped; the plugin continues without it", "addr", n.httpAddr, "error", err)

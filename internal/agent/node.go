@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"net/http"
 	"regexp"
 	"slices"
 	"sync"
@@ -19,17 +18,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
-	"github.com/chord-plugin/chord-plugin/internal/agent/webui"
-	"github.com/chord-plugin/chord-plugin/internal/base/connlimit"
-)
-
-const (
-	// httpGrace is how long a stopping node waits for in-flight requests.
-	httpGrace = 2 * time.Second
-	// maxWaitingConns bounds the HTTP connections that have no request in progress. maxUnadmittedBytes
-	// bounds their unfinished headers, together with the requests that have not been admitted yet.
-	maxWaitingConns    = 8192
-	maxUnadmittedBytes = 32 << 20
 )
 
 // Node is a running node and its optional HTTP API. It is the plugin.Stopper and backend.Admin that a host
@@ -40,11 +28,13 @@ type Node struct {
 	leaveOnStop bool
 	// ephemeral is set if the member's data is lost when it stops, so that it tries a quick leave first.
 	ephemeral bool
-	api       *httpapi.Handler // nil without http_addr, like server
-	server    *http.Server
-	// httpAddr is the listen address of the API, and https is set if the API uses TLS.
-	httpAddr string
-	https    bool
+	// hosted is set if the node runs for a host, as a plugin or embedded.
+	hosted bool
+	api    *apiServers
+	// httpAddr and scheme describe the listener of http_addr.
+	httpAddr, scheme string
+	// socket is the listener in the data directory, if there is one.
+	socket net.Listener
 	// certificates are the TLS certificates in use.
 	certificates []*certificate
 	audit        *audit
@@ -72,24 +62,26 @@ type Node struct {
 
 // openNode starts the node and its HTTP API; see Open.
 func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, error) {
-	n := &Node{log: logger, leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
+	n := &Node{log: logger, hosted: c.place != Standalone, api: &apiServers{}, scheme: "http", leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
 	if err := n.audit.open(c.auditLog); err != nil {
 		return nil, err
 	}
 	if warning := c.memoryWarning(); warning != "" {
 		logger.Warn(warning)
 	}
-	var listener net.Listener
-	if c.httpAddr != "" {
-		var err error
-		// Listen first: a node that operators cannot reach must not join a ring.
-		if listener, err = net.Listen("tcp", c.httpAddr); err != nil {
-			return nil, c.explainListen(err)
-		}
-		n.httpAddr = listener.Addr().String()
+	// Listen first: a node that operators cannot reach must not join a ring.
+	listener, err := c.listenHTTP()
+	if err != nil {
+		return nil, err
 	}
 	conf := c.node
-	conf.HTTPAddr, conf.Logger, conf.Metrics, conf.Version = c.advertisedHTTP(n.httpAddr), logger, m.all, version
+	if c.httpSocket != "" {
+		n.httpAddr, n.scheme = c.httpSocket, "unix"
+	} else if listener != nil {
+		n.httpAddr = listener.Addr().String()
+		conf.HTTPAddr = c.advertisedHTTP(n.httpAddr)
+	}
+	conf.Logger, conf.Metrics, conf.Version = logger, m.all, version
 	changed := make(chan struct{}, 1)
 	conf.MembersChanged = func() {
 		select {
@@ -97,7 +89,6 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node
 		default: // a notification is already pending
 		}
 	}
-	var err error
 	if n.Instance, err = chord.Start(conf); err != nil {
 		if listener != nil {
 			listener.Close() // the first error takes precedence
@@ -111,11 +102,11 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node
 			n.serving.Go(func() { one.watch(n.ctx, logger) })
 		}
 	}
-	if listener == nil {
-		return n, nil
-	}
 	if err := m.registry.Register(newStateCollector(n)); err != nil {
-		return nil, errors.Join(fmt.Errorf("metrics: %w", err), listener.Close(), n.Instance.Close())
+		if listener != nil {
+			listener.Close() // the first error takes precedence
+		}
+		return nil, errors.Join(fmt.Errorf("metrics: %w", err), n.Close())
 	}
 	api := httpapi.Config{
 		Backend: n, Admin: n, Logger: logger.Named("http"), Metrics: m.handler, NodeName: conf.Name, Hosts: c.hosts(), MaxValueSize: c.httpMaxValueSize, SessionTTLMin: c.sessionTTLMin,
@@ -132,18 +123,13 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node
 	if n.audits = c.auditLog != ""; n.audits {
 		api.Audit = n.audit.record
 	}
-	n.api = httpapi.New(api)
-	n.server = httpapi.NewServer(n.api)
-	if c.ui {
-		n.server.Handler = webui.New(n.api)
+	n.api.config = api
+	if listener != nil {
+		n.serveHTTP(c, listener)
 	}
-	listener = connlimit.Apply(n.server, listener, connlimit.Limits{Conns: maxWaitingConns, Bytes: maxUnadmittedBytes})
-	if c.httpCertificate == nil {
-		n.serving.Go(func() { n.served <- n.server.Serve(listener) })
-		return n, nil
+	if conf.DataDir != "" {
+		n.serveSocket(conf.DataDir)
 	}
-	n.https, n.server.TLSConfig = true, c.httpCertificate.https()
-	n.serving.Go(func() { n.served <- n.server.ServeTLS(listener, "", "") })
 	return n, nil
 }
 
@@ -158,12 +144,16 @@ var _ httpapi.Asker = (*Node)(nil)
 // HTTPAddr returns the listen address of the HTTP API, or "" if the API is disabled.
 func (n *Node) HTTPAddr() string { return n.httpAddr }
 
-// Scheme returns the URL scheme of the API: http or https.
-func (n *Node) Scheme() string {
-	if n.https {
-		return "https"
+// Scheme returns the URL scheme of the API: http, https or unix.
+func (n *Node) Scheme() string { return n.scheme }
+
+// Status implements backend.Admin.
+func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
+	status, err := n.Instance.Status(ctx)
+	if err == nil {
+		status.Hosted = n.hosted
 	}
-	return "http"
+	return status, err
 }
 
 // Served returns a channel that receives the error with which the HTTP server stopped, once. OpenForHost
@@ -277,15 +267,9 @@ func (n *Node) Close() error {
 	n.mu.Lock()
 	n.cancel()
 	n.mu.Unlock()
-	var err error
-	if n.server != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), httpGrace)
-		defer cancel()
-		err = n.server.Shutdown(ctx)
-		if errors.Is(err, context.DeadlineExceeded) {
-			err = n.server.Close() // abort the remaining requests
-		}
-		err = errors.Join(err, n.api.Close())
+	err := n.api.close()
+	if n.socket != nil {
+		err = errors.Join(err, n.socket.Close()) // while the node still holds the directory's lock
 	}
 	n.serving.Wait()
 	return errors.Join(err, n.Instance.Close(), n.audit.open(""))

@@ -101,8 +101,8 @@ var Settings = []*Setting{
 		doc: "Listen address for mesh connections between nodes (TCP)"},
 	{Key: "mesh_advertise", kind: address("7947", func(c *Config) *string { return &c.node.MeshAdvertise }), fallback: "mesh_addr",
 		doc: "Mesh address to advertise to other nodes, if it differs from the listen address"},
-	{Key: "http_addr", def: httpapi.DefaultAddr, kind: optionalAddress("8500", func(c *Config) *string { return &c.httpAddr }),
-		doc: "Listen address of the HTTP API; empty disables the API"},
+	{Key: "http_addr", def: httpapi.DefaultAddr, kind: orSocket(optionalAddress("8500", func(c *Config) *string { return &c.httpAddr })),
+		doc: "Listen address of the HTTP API. If it is empty, only the socket in the data directory serves the API"},
 	{Key: "http_hosts", kind: list(maxHosts, "host names without ports", checkHost, func(c *Config) *[]string { return &c.httpHosts }), fallback: "none if http_addr is loopback, otherwise any name",
 		doc: "Host names that the HTTP API accepts in addition to localhost, IP addresses and the host of http_addr. Other names are rejected to prevent DNS rebinding attacks"},
 	{Key: "metrics_addr", kind: optionalAddress("9500", func(c *Config) *string { return &c.metricsAddr }), fallback: "none",
@@ -219,6 +219,7 @@ type Config struct {
 	ui               bool
 	insecure         bool
 	leaveOnStop      bool
+	httpSocket       string // the path in http_addr, if that names a unix socket; httpAddr is then empty
 	defaultToken     string
 	datacenter       string
 	recoveryToken    string

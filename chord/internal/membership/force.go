@@ -15,7 +15,7 @@ import (
 // lost.
 func (r *Reconfigurer) forceRemove(ctx context.Context, st *core.RingState, drop []ring.ID, confirmed bool, report *backend.RemoveReport) (*backend.RemoveReport, error) {
 	if !st.Member {
-		return nil, backend.Errorf(backend.Invalid, "", "this node is not a member of the ring; send the request to one of %v", report.Survivors)
+		return nil, backend.Errorf(backend.Invalid, "", "this node is not a member of the ring; run the command on the machine of one of %v, with -data-dir and that member's data directory, or at its http_addr", report.Survivors)
 	}
 	report.AtRisk = st.Placement.AtRisk(drop)
 	f := &forceEnv{reconfigurer: r, ctx: ctx}
@@ -25,7 +25,7 @@ func (r *Reconfigurer) forceRemove(ctx context.Context, st *core.RingState, drop
 	}
 	if len(survey.Lost) > 0 {
 		names := strings.Join(survey.Lost, ", ")
-		return nil, backend.Errorf(backend.NotReady, "", "%s missed ring changes that this member does not have either. Send the request to a survivor that has been in the ring longer; if there is none, stop %s, keep the data directory, and remove it too. Nothing was changed", names, names)
+		return nil, backend.Errorf(backend.NotReady, "", "%s missed ring changes that this member does not have either. Send the request to a survivor that has been in the ring longer (on its machine, with -data-dir); if there is none, stop %s, keep the data directory, and remove it too. Nothing was changed", names, names)
 	}
 	report.Missing = survey.Silent
 	if !confirmed {

@@ -108,7 +108,7 @@ func (r *Reconfigurer) Remove(ctx context.Context, req backend.RemoveRequest) (*
 	}
 	if req.Force && st.Member {
 		if err := reconfig.CatchUpBeforeForce(&forceEnv{reconfigurer: r, ctx: ctx}); err != nil {
-			return nil, backend.Errorf(backend.NotReady, "", "%w; try another member", err)
+			return nil, backend.Errorf(backend.NotReady, "", "%w; try another member (on its machine, with -data-dir)", err)
 		}
 		st = r.core.State()
 	}

@@ -28,7 +28,7 @@ func (res *Resolver) Follow(ctx context.Context, secret string) (_ context.Conte
 	if err != nil {
 		cancel(err)
 	}
-	if err != nil || rights == res.recoveryRights {
+	if err != nil || rights == res.recoveryRights || rights == ownerRights {
 		return ctx, func() { cancel(nil) }
 	}
 	w := &follower{hash: callerHash(secret), rights: rights, cancel: cancel}

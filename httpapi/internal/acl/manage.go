@@ -136,7 +136,7 @@ func (res *Resolver) edit(ctx context.Context, do func(b *aclSnapshot) (backend.
 		if !b.enabled {
 			return nil, errDisabled
 		}
-		if hash, ok := ctx.Value(callerKey{}).(string); ok && !res.isRecovery(hash) {
+		if hash, ok := ctx.Value(callerKey{}).(string); ok && !res.isRecovery(hash) && hash != ownerHash {
 			rights, err := b.resolve(hash)
 			if err != nil {
 				return nil, err

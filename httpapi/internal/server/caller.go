@@ -79,6 +79,7 @@ func (h *Handler) identify(r *http.Request) *caller {
 	if ip, bad := netip.ParseAddr(host); err == nil && bad == nil {
 		c.local = ip.IsLoopback() || isOwnAddr(r, ip)
 	}
+	c.identifySocket(r)
 	if c.secret == "" && h.cfg.DefaultToken != "" {
 		c.secret, c.defaulted = h.cfg.DefaultToken, true
 	}
@@ -109,7 +110,7 @@ func tokenOf(r *http.Request, query url.Values) string {
 // setACLHeaders sets the headers that clients expect from a ring with ACLs. As in Consul, only a caller
 // with a token learns that a response was filtered.
 func (c *caller) setACLHeaders(header http.Header) {
-	if c.h.resolver == nil || !c.h.resolver.Enabled() {
+	if c.h.resolver == nil || !c.h.resolver.Enabled() || c.secret == acl.OwnerSecret {
 		return
 	}
 	header.Set("X-Consul-Default-ACL-Policy", "deny")

@@ -30,7 +30,7 @@ type Transitioner interface {
 
 // ErrDiverged means that another operator, or a quorum, has decided on a different configuration for the same
 // epoch. Forcing a removal on top of that configuration reunites the ring.
-var ErrDiverged = errors.New("two operators, or an operator and a quorum, made conflicting decisions; run remove -force again at a member that has the other configuration")
+var ErrDiverged = errors.New("two operators, or an operator and a quorum, made conflicting decisions; run remove -force again at a member that has the other configuration (on its machine, with -data-dir)")
 
 // ErrGap means that configurations between the node's current one and the offered ones are unavailable.
 var ErrGap = errors.New("intermediate configurations are missing")

@@ -48,7 +48,7 @@ var allowedImports = map[string][]string{
 	"internal/protocol/transfer":    {"chord/register", "chord/ring"},
 	"plugin/proto":                  {},
 	"plugin":                        {"backend", "backend/locking", "backend/opentx", "internal/base/admission", "internal/base/logfields", "plugin/proto"},
-	"httpapi":                       {"backend", "backend/locking", "httpapi/internal/catalog", "httpapi/internal/server", "httpapi/internal/wire", "internal/base/admission"},
+	"httpapi":                       {"backend", "backend/locking", "httpapi/internal/catalog", "httpapi/internal/server", "httpapi/internal/wire", "internal/base/admission", "internal/base/unixsock"},
 	"httpapi/internal/wire":         {"backend"},
 	"httpapi/internal/catalog":      {"backend", "httpapi/internal/acl", "httpapi/internal/wire"},
 	"httpapi/internal/blocking":     {"backend"},

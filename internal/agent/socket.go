@@ -1,0 +1,108 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"unicode"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
+)
+
+// socketName is the name of the API's socket in a data directory.
+const socketName = "api.sock"
+
+// SocketAddr returns the address at which a member serves the HTTP API to the owner of its data directory.
+func SocketAddr(dataDir string) string { return unixsock.Scheme + filepath.Join(dataDir, socketName) }
+
+// orSocket makes http_addr accept unix:///PATH in addition to what k accepts.
+func orSocket(k kind) kind {
+	k.allowed += "; unix:///PATH for a unix socket"
+	set := k.set
+	k.set = func(c *Config, v string) error {
+		c.httpSocket = ""
+		if !strings.HasPrefix(v, "unix:/") {
+			return set(c, v)
+		}
+		path, ok := strings.CutPrefix(v, unixsock.Scheme)
+		if !ok || !filepath.IsAbs(path) || strings.HasSuffix(path, "/") || strings.ContainsFunc(path, unicode.IsControl) {
+			return errors.New("a socket needs the absolute path of a file, as in unix:///run/chord/http.sock")
+		}
+		c.httpAddr, c.httpSocket = "", filepath.Clean(path)
+		return nil
+	}
+	return k
+}
+
+// listenHTTP returns the listener of http_addr, or nil if that is empty.
+func (c *Config) listenHTTP() (net.Listener, error) {
+	if c.httpAddr != "" {
+		l, err := net.Listen("tcp", c.httpAddr)
+		if err != nil {
+			return nil, c.explainListen(err)
+		}
+		return l, nil
+	}
+	if c.httpSocket == "" {
+		return nil, nil
+	}
+	var l net.Listener
+	dir, err := filepath.Abs(c.node.DataDir)
+	switch {
+	case err != nil:
+	case c.node.DataDir != "" && strings.HasPrefix(c.httpSocket, dir+"/"):
+		err = fmt.Errorf("the path is in the data directory, where the member already serves %s to its owner; choose a path outside it", socketName)
+	default:
+		l, err = unixsock.Listen(c.httpSocket)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s is %s%s: %w", c.source("http_addr"), unixsock.Scheme, c.httpSocket, err)
+	}
+	return l, nil
+}
+
+// serveSocket serves the API in the data directory. The node must be running: its lock on the directory
+// proves that an existing socket is stale. A member whose disk cannot hold a socket still has to store its
+// keys, so a failure is only logged.
+func (n *Node) serveSocket(dataDir string) {
+	path := filepath.Join(dataDir, socketName)
+	l, err := unixsock.ListenOwner(path)
+	if err != nil {
+		n.log.Warn("cannot create the socket in the data directory, so commands cannot use -data-dir; set http_addr to reach this member", "path", path, "error", err)
+		return
+	}
+	n.socket = l
+	n.serving.Go(func() {
+		first, _ := l.Accept() // If this fails, the server retries or reports the error.
+		if first == nil && n.ctx.Err() != nil {
+			return
+		}
+		server, limited := n.api.newServer(&startedListener{Listener: l, first: first}, false)
+		if server == nil {
+			if first != nil {
+				first.Close() // The node is stopping.
+			}
+			return
+		}
+		if err := server.Serve(limited); !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
+			n.log.Error("stopped serving the socket in the data directory", "path", path, "error", err)
+		}
+	})
+}
+
+// startedListener is a listener whose first connection has already been accepted.
+type startedListener struct {
+	net.Listener
+	first net.Conn
+}
+
+func (l *startedListener) Accept() (net.Conn, error) {
+	if first := l.first; first != nil {
+		l.first = nil
+		return first, nil
+	}
+	return l.Listener.Accept()
+}

@@ -1,0 +1,13 @@
+//go:build !linux && !darwin
+
+package unixsock
+
+import (
+	"errors"
+	"io/fs"
+	"net"
+)
+
+func listen(string, fs.FileMode) (*net.UnixListener, error) { return nil, errors.ErrUnsupported }
+
+func socketUID(int) (int, error) { return 0, errors.ErrUnsupported }
