@@ -34,7 +34,7 @@ help:
 
 ##@ Build and run
 
-.PHONY: build run vault-demo package generate clean
+.PHONY: build run vault-demo package release generate clean
 
 # A build with the profile compiles everything again, because it cannot share the
 # cache with the tests and the other programs.
@@ -50,8 +50,11 @@ run: build ## Demo: start five members and a host, then kill two members (KEEP=1
 vault-demo: ## Demo: run three Vault servers on their plugins, then kill the active one
 	@cd integration/hosts/vault && $(GO) run ./demo
 
-package: build ## Build a .deb, an archive and a binary for amd64 and arm64 in bin/package (VERSION=x for a release)
-	@for arch in amd64 arm64; do GO="$(GO)" cmd/chord-plugin/package/build bin/package $$arch "$(or $(VERSION),$$($(BIN) version -short))" || exit 1; done
+package: build ## Build a .deb, an archive and a binary for Linux on amd64 and arm64 in bin/package (VERSION is optional)
+	@for arch in amd64 arm64; do GO="$(GO)" PGO="$(PGO)" cmd/chord-plugin/package/build bin/package linux/$$arch "$(or $(VERSION),$$($(BIN) version -short))" || exit 1; done
+
+release: ## Build reproducible archives for Linux and macOS, .deb files and checksums in bin/release (needs VERSION=1.2.3)
+	@GO="$(GO)" PGO="$(PGO)" cmd/chord-plugin/package/release "$$VERSION"
 
 generate: ## Regenerate the gRPC code (needs protoc, from Debian's protobuf-compiler)
 	$(GO) generate ./plugin/proto

@@ -8,10 +8,14 @@ import (
 	"runtime/debug"
 )
 
-// version is reported to other nodes, hosts and users. A release build sets it with "make package
+// version is reported to other nodes, hosts and users. A release build sets it with "make release
 // VERSION=1.2.3". When a tagged release is installed with go install, init takes it from the module
 // version.
 var version = "0.3.0-dev"
+
+// releaseCommit is the commit that a package was built from. The packaging script sets it, and turns
+// off Go's own stamp, which is not reproducible.
+var releaseCommit string
 
 func init() {
 	if info, ok := debug.ReadBuildInfo(); ok && version == "0.3.0-dev" && releaseVersion.MatchString(info.Main.Version) {
@@ -34,7 +38,7 @@ func versionText() string {
 // revision returns the commit or module version that the binary was built from, followed by ", ". It
 // returns "" if the build information has neither.
 func revision(info *debug.BuildInfo) string {
-	commit, modified := "", ""
+	commit, modified := releaseCommit, ""
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":

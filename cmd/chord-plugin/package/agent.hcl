@@ -1,5 +1,5 @@
 # Configuration of this machine's member. "chord-plugin agent -h" describes every setting, and
-# /usr/share/doc/chord-plugin/operations.md explains how to deploy a ring.
+# /usr/share/doc/chord-plugin/docs/operations.md explains how to deploy a ring.
 
 data_dir = "/var/lib/chord-plugin"
 
