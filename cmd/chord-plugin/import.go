@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +25,7 @@ func newImport(s *streams) *command {
   vault-file            The directory of Vault's file storage. Stop Vault first.
   vault-raft-snapshot   The output of vault operator raft snapshot save.
   consul-export         The output of consul kv export.
+  consul-snapshot       The output of consul snapshot save. Only keys are imported.
   json                  The output of chord-plugin export.
 
 PATH is read twice. The first pass validates every key and compares it with the
@@ -37,6 +40,17 @@ that are already identical.`
 	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
 	prefix := c.flags.String("prefix", "", "Prepend this `PREFIX` to every key")
 	strip := c.flags.String("strip-prefix", "", "Remove this `PREFIX` from every key before applying -prefix\nEvery key must begin with it")
+	var selection migrate.Selection
+	c.flags.StringVar(&selection.Only, "only", "", "Import only the keys that begin with this `PREFIX` in PATH")
+	c.flags.Func("exclude", "Leave out the keys that begin with this `PREFIX` in PATH\nMay be repeated", func(prefix string) error {
+		if prefix == "" {
+			return errors.New("an empty prefix would leave out every key")
+		}
+		selection.Exclude = append(selection.Exclude, prefix)
+		return nil
+	})
+	c.flags.StringVar(&selection.Namespace, "namespace", "", "Import the keys in the namespace with this `NAME` from a snapshot of Consul Enterprise")
+	c.flags.StringVar(&selection.Partition, "partition", "", "Import the keys in the admin partition with this `NAME` from a snapshot of Consul Enterprise")
 	vault := c.flags.Bool("vault", false, "Treat the keys as Vault's, after -strip-prefix: require core/keyring, and skip keys that belong to the old storage. Implied by the Vault formats")
 	overwrite := c.flags.Bool("overwrite", false, "Overwrite existing keys that differ")
 	others := c.flags.String("others", "", "`refuse|keep|delete`: What to do with keys under -prefix that are not in PATH\nDefault: refuse for Vault's keys, otherwise keep")
@@ -51,7 +65,7 @@ that are already identical.`
 		return a.withClient(func(agent *httpapi.Client) error {
 			p := a.progress()
 			m := migrate.Import{
-				Backend: agent, Format: args[0], Path: args[1], Strip: *strip, Prefix: *prefix, Vault: *vault,
+				Backend: agent, Format: args[0], Path: args[1], Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
 			}
 			moved, err := m.Run(ctx)
@@ -100,7 +114,14 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 	if m.DryRun {
 		would = "would be "
 	}
-	lines := []string{fmt.Sprintf("%swritten: %d, overwritten: %d; unchanged: %d", would, m.Written, m.Overwritten, m.Present)}
+	var lines []string
+	if len(m.NotImported) > 0 {
+		lines = append(lines, "not imported:")
+	}
+	for _, kind := range slices.Sorted(maps.Keys(m.NotImported)) {
+		lines = append(lines, fmt.Sprintf("  %s: %d", kind, m.NotImported[kind]))
+	}
+	lines = append(lines, fmt.Sprintf("%swritten: %d, overwritten: %d; unchanged: %d", would, m.Written, m.Overwritten, m.Present))
 	switch {
 	case m.Deleted > 0:
 		lines = append(lines, fmt.Sprintf("%sdeleted (not in the source): %d", would, m.Deleted))

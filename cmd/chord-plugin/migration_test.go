@@ -26,7 +26,7 @@ func TestMigration(t *testing.T) {
 		RequireUniqueNames: true,
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("GORACE", "atexit_sleep_ms=0")
-			return nil
+			return os.CopyFS(e.WorkDir+"/consul", os.DirFS("../../internal/migrate/testdata/consul-snapshot"))
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": exits, "until": until, "ports": ports, "snapshot": makeSnapshot, "cut": cut,

@@ -37,15 +37,7 @@ func (v *consulValue) UnmarshalJSON(text []byte) error {
 }
 
 // scope describes the key's partition and namespace in Consul.
-func (e *consulEntry) scope() string {
-	named := func(name string) string {
-		if name == "" {
-			return "default"
-		}
-		return name
-	}
-	return fmt.Sprintf("partition %q, namespace %q", named(e.Partition), named(e.Namespace))
-}
+func (e *consulEntry) scope() string { return scope{e.Partition, e.Namespace}.String() }
 
 // recordLimiter fails with errRecordTooLarge once more than maxRecord bytes have been read since the last
 // reset. The decoder reads ahead, so a record of up to twice that size may pass.

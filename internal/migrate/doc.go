@@ -1,6 +1,6 @@
 // Package migrate imports keys from other stores into a backend, and exports them again.
 //
-// It reads Vault's file storage directory, Raft snapshots of Vault and OpenBao, the output of "consul kv
+// It reads Vault's file storage directory, snapshots of Vault, OpenBao and Consul, the output of "consul kv
 // export", and its own JSON Lines format. It writes the last two.
 //
 // An Import reads its source twice. The first pass writes nothing: it validates and hashes every key and

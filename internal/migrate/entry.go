@@ -22,6 +22,12 @@ type Entry struct {
 	line int
 	// skipReason, if set, is why the key is not migrated. warning, if set, is why it perhaps should not be.
 	skipReason, warning string
+	// scope is the key's partition and namespace in a Consul snapshot.
+	scope scope
+	// omitted lists the kinds of data that came with the key and are not migrated.
+	omitted []string
+	// notKey marks a record that is not a key. Only omitted is set.
+	notKey bool
 }
 
 func fromBackend(e *backend.Entry) *Entry {

@@ -77,7 +77,7 @@ func TestRefused(t *testing.T) {
 		{"no state", VaultSnapshot, snapshot(good[0], good[2]), "state.bin is missing"},
 		{"state twice", VaultSnapshot, snapshot(good[0], good[1], good[1], good[2]), "it contains state.bin twice"},
 		{"other file", VaultSnapshot, snapshot(good[0], migratetest.File{Name: "x"}), `unexpected file "x"`},
-		{"from Consul", VaultSnapshot, snapshot(migratetest.Files([]byte("\x82\xa9LastIndex"))...), "entry 1 of state.bin: "},
+		{"from Consul", VaultSnapshot, snapshot(migratetest.Files([]byte("\x82\xa9LastIndex"))...), "is a Consul snapshot; use chord-plugin import consul-snapshot"},
 		{"state truncated", VaultSnapshot, snapshot(migratetest.Files(migratetest.State(keyring)[:9])...), "entry 1 of state.bin: unexpected EOF; the file is truncated or damaged"},
 		{"huge entry", VaultSnapshot, snapshot(migratetest.Files([]byte{0xff, 0xff, 0xff, 0xff, 0x7f})...), "exceed 32 MiB"},
 		{"key of a wrong type", VaultSnapshot, snapshot(migratetest.Files([]byte{2, 8, 1})...), "field 1 is not length-delimited"},
@@ -129,7 +129,7 @@ func TestRefused(t *testing.T) {
 		_, _, err := readAll(t, format, filepath.Join(t.TempDir(), "none"))
 		require.ErrorIs(t, err, fs.ErrNotExist, format)
 	}
-	for _, format := range []string{VaultSnapshot, ConsulExport, JSON} {
+	for _, format := range []string{VaultSnapshot, ConsulExport, ConsulSnapshot, JSON} {
 		_, _, err := readAll(t, format, t.TempDir())
 		require.ErrorContains(t, err, "is a directory", format)
 	}

@@ -16,6 +16,9 @@ import (
 // MaxKeys bounds the number of keys in one import. Each key needs its own length plus 64 bytes of memory.
 const MaxKeys = 1 << 24
 
+// maxKeyBytes bounds the total length of the keys in one import.
+const maxKeyBytes = 4 << 30
+
 // Import copies the keys of a source into a backend. Backend, Format, Path and Timeout are required.
 type Import struct {
 	Backend backend.Backend
@@ -23,6 +26,8 @@ type Import struct {
 	Format, Path string
 	// Strip is removed from the start of every key, which must have it. Prefix is then prepended.
 	Strip, Prefix string
+	// Selection restricts the import to some of the source's keys.
+	Selection
 	// Vault means that the keys, after Strip, are the complete storage of a Vault, from which some keys are
 	// skipped. Vault's own formats imply it.
 	Vault bool
@@ -75,8 +80,11 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 	if err != nil {
 		return m.report, err
 	}
+	if m.scope() != (scope{}) && m.Format != ConsulSnapshot {
+		return m.report, fmt.Errorf("-namespace and -partition apply only to %s", ConsulSnapshot)
+	}
 	f.vault = f.vault || m.Vault
-	m.from = &source{format: f, path: m.Path, strip: m.Strip, prefix: m.Prefix, leftOut: func(key, why string) {
+	m.from = &source{format: f, path: m.Path, strip: m.Strip, prefix: m.Prefix, Selection: m.Selection, leftOut: func(key, why string) {
 		m.report.LeftOut.add(key, why)
 	}}
 	if m.Others == "" {
@@ -108,9 +116,13 @@ func interrupted(ctx context.Context, err error) error {
 func (m *Import) read(ctx context.Context) error {
 	limits := m.Backend.Limits()
 	canExpire := backend.CapabilitiesOf(m.Backend).Has(backend.CanExpire)
+	var keyBytes int64
 	err := m.from.each(ctx, func(e *Entry) error {
-		if len(m.items) == m.limit {
+		if m.report.Keys == m.limit {
 			return fmt.Errorf("%s has more than %d keys; import it in parts", m.Path, m.limit)
+		}
+		if keyBytes += int64(len(e.Key)); keyBytes > maxKeyBytes {
+			return fmt.Errorf("the key names in %s take more than %d GiB; import it in parts", m.Path, maxKeyBytes>>30)
 		}
 		if err := limits.CheckPut(e.Key, e.Value, backend.PutOptions{ExpiresAfter: e.Expires}); err != nil {
 			m.refuse(e, err)
@@ -120,7 +132,9 @@ func (m *Import) read(ctx context.Context) error {
 		if e.warning != "" {
 			m.report.Doubtful.add(e.Key, e.warning)
 		}
-		m.items = append(m.items, item{key: e.Key, sum: e.sum(), line: uint32(e.line)})
+		if limits.CheckKey(e.Key) == nil { // an invalid key can be as large as a value
+			m.items = append(m.items, item{key: e.Key, sum: e.sum(), line: uint32(e.line)})
+		}
 		m.report.Keys++
 		m.report.Bytes += int64(len(e.Value))
 		m.Show(Progress{Doing: "read", Keys: m.report.Keys, Bytes: m.report.Bytes})
@@ -129,8 +143,17 @@ func (m *Import) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(m.items) == 0 && m.Format == ConsulExport {
+	if len(m.from.omitted) > 0 {
+		m.report.NotImported = m.from.omitted
+	}
+	switch {
+	case m.report.Keys > 0:
+	case len(m.from.omitted) > 0:
+		return fmt.Errorf("%s has no keys to import (%s; skipped keys: %d)", m.Path, m.from.omitted, m.report.LeftOut.Count)
+	case m.Format == ConsulExport:
 		return fmt.Errorf("%s contains no keys; consul kv export omits keys that its token cannot read", m.Path)
+	case m.Format == ConsulSnapshot:
+		return fmt.Errorf("%s has no keys to import", m.Path)
 	}
 	slices.SortFunc(m.items, func(a, b item) int {
 		return cmp.Or(strings.Compare(a.key, b.key), cmp.Compare(a.line, b.line))

@@ -32,7 +32,7 @@ type extraKey struct {
 }
 
 // forEachExtra calls found for every key under the prefix that is not in the source. It skips a Vault's
-// storage-specific keys, such as its HA lock.
+// storage-specific keys, such as its HA lock, and the keys that the selection would leave out.
 func (m *Import) forEachExtra(ctx context.Context, found func(key string) error) error {
 	next := 0
 	_, err := walkPages(ctx, m.Backend, m.Timeout, backend.ListQuery{Prefix: m.Prefix}, func(it *backend.ListItem) error {
@@ -41,6 +41,8 @@ func (m *Import) forEachExtra(ctx context.Context, found func(key string) error)
 		}
 		switch {
 		case next < len(m.items) && m.items[next].key == it.Name:
+			return nil
+		case !m.selects(m.Strip + strings.TrimPrefix(it.Name, m.Prefix)):
 			return nil
 		case m.from.vault && isStorageSpecific(strings.TrimPrefix(it.Name, m.Prefix)):
 			return nil

@@ -1,7 +1,17 @@
 package migrate
 
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
 // maxNamed is the number of keys that a report lists in each category. The counts include all keys.
 const maxNamed = 100
+
+// maxNamedKey is the number of bytes of a key that a report shows.
+const maxNamedKey = 4096
 
 // Progress reports the progress of an import or export.
 type Progress struct {
@@ -33,8 +43,38 @@ func (p *Problems) add(key, what string) { p.addAt(0, key, what) }
 
 func (p *Problems) addAt(line int, key, what string) {
 	if p.Count++; p.Count <= maxNamed {
+		if len(key) > maxNamedKey {
+			key = key[:maxNamedKey] + "..."
+		}
 		p.First = append(p.First, Problem{Key: key, Line: line, What: what})
 	}
+}
+
+// tally counts data by its kind, which is a plural noun.
+type tally map[string]int
+
+func (t tally) add(kinds ...string) {
+	for _, kind := range kinds {
+		t[kind]++
+	}
+}
+
+// addNamed counts a kind that contains a name from the source. Once there are maxNamed kinds, it counts new
+// ones as rest.
+func (t tally) addNamed(kind, rest string) {
+	if t[kind] == 0 && len(t) >= maxNamed {
+		kind = rest
+	}
+	t[kind]++
+}
+
+// String lists the kinds in order, with their counts.
+func (t tally) String() string {
+	var all []string
+	for _, kind := range slices.Sorted(maps.Keys(t)) {
+		all = append(all, fmt.Sprintf("%s: %d", kind, t[kind]))
+	}
+	return strings.Join(all, "; ")
 }
 
 // ImportReport reports what an Import did or, with DryRun, would do.
@@ -56,6 +96,8 @@ type ImportReport struct {
 	Deleted int      `json:"deleted"`
 	// LeftOut lists the skipped keys by their source names. All other lists use destination names.
 	LeftOut Problems `json:"left_out"`
+	// NotImported counts, by kind, everything else in the source that is not migrated.
+	NotImported map[string]int `json:"not_imported,omitempty"`
 	// Doubtful lists the keys that are migrated but perhaps should not be.
 	Doubtful Problems `json:"doubtful"`
 	// Refused lists the keys that cannot be stored, exist with different content, or are not in the source.

@@ -15,10 +15,11 @@ import (
 
 // The formats.
 const (
-	VaultFile     = "vault-file"
-	VaultSnapshot = "vault-raft-snapshot"
-	ConsulExport  = "consul-export"
-	JSON          = "json"
+	VaultFile      = "vault-file"
+	VaultSnapshot  = "vault-raft-snapshot"
+	ConsulExport   = "consul-export"
+	ConsulSnapshot = "consul-snapshot"
+	JSON           = "json"
 )
 
 // maxRecord bounds the encoded size in bytes of one key and its value in a source.
@@ -48,6 +49,7 @@ var formats = []format{
 	{name: VaultFile, read: readVaultFile, vault: true},
 	{name: VaultSnapshot, read: readSnapshot, vault: true},
 	{name: ConsulExport, read: readConsul, write: newConsulWriter},
+	{name: ConsulSnapshot, read: readConsulSnapshot},
 	{name: JSON, read: readJSONL, write: newJSONLWriter},
 }
 
@@ -93,27 +95,51 @@ type source struct {
 	strip, prefix string
 	// leftOut is called with each skipped key and the reason.
 	leftOut func(key, why string)
+	Selection
+	// omitted counts what the latest pass did not migrate, apart from the keys passed to leftOut.
+	omitted tally
 }
 
 // each reads all entries from the beginning, with their destination names. It can be called repeatedly.
 func (s *source) each(ctx context.Context, take entryFunc) error {
 	if info, err := os.Stat(s.path); err != nil {
+		if s.path == "-" {
+			return errors.New("cannot import standard input; the source is read twice, so save it to a file first")
+		}
 		return fmt.Errorf("check the source: %w", err)
 	} else if !info.Mode().IsRegular() && !info.IsDir() {
 		return fmt.Errorf("%s is neither a file nor a directory; the source is read twice, so save it to a file first", s.path)
 	}
+	if err := checkOrigin(s.path, s.name); err != nil {
+		return err
+	}
 	whole := !s.vault
+	s.omitted = tally{}
+	unchosen := tally{}
 	err := s.read(s.path, func(e *Entry) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if e.skipReason != "" {
+		switch {
+		case e.notKey:
+			s.omitted.add(e.omitted...)
+			return nil
+		case !e.scope.equal(s.scope()):
+			s.omitted.addNamed("keys in "+e.scope.String(), "keys in further namespaces")
+			if s.scope() == (scope{}) {
+				unchosen.addNamed(e.scope.String(), "further namespaces")
+			}
+			return nil
+		case !s.selects(e.Key):
+			s.omitted.add("keys that -only or -exclude leaves out")
+			return nil
+		case e.skipReason != "":
 			s.leftOut(e.Key, e.skipReason)
 			return nil
 		}
 		key, ok := strings.CutPrefix(e.Key, s.strip)
 		if !ok {
-			return fmt.Errorf("%s: key %q does not start with %q, the prefix to strip", s.path, e.Key, s.strip)
+			return fmt.Errorf("%s: key %.200q does not start with %q, the prefix to strip; use -only to leave such keys out", s.path, e.Key, s.strip)
 		}
 		if s.vault && isStorageSpecific(key) {
 			s.leftOut(e.Key, "specific to the source storage")
@@ -121,8 +147,14 @@ func (s *source) each(ctx context.Context, take entryFunc) error {
 		}
 		whole = whole || key == keyringKey
 		e.Key = s.prefix + key
+		for _, kind := range e.omitted {
+			s.omitted.addNamed(kind, "further parts of keys")
+		}
 		return take(e)
 	})
+	if err == nil && len(unchosen) > 0 {
+		return fmt.Errorf("%s has keys outside the default namespace (%s); import one namespace at a time with -namespace and -partition, each under its own -prefix, including -namespace default", s.path, unchosen)
+	}
 	if err == nil && !whole {
 		return fmt.Errorf("%s has no key %q, so it is not the complete storage of a Vault", s.path, keyringKey)
 	}
@@ -136,7 +168,7 @@ var errRecordTooLarge = jsonl.ErrTooLong
 func readError(path string, err error) error {
 	if foreign := (*textfile.FormatError)(nil); errors.As(err, &foreign) {
 		if foreign.Kind == textfile.Gzip {
-			return fmt.Errorf("%s is compressed with gzip, as snapshots are: import a Vault snapshot as %s; for Consul, use consul kv export instead of a snapshot; unpack anything else first", path, VaultSnapshot)
+			return fmt.Errorf("%s is compressed with gzip, as snapshots are: import a Vault snapshot as %s and a Consul snapshot as %s; unpack anything else first", path, VaultSnapshot, ConsulSnapshot)
 		}
 		return fmt.Errorf("cannot read %s: %w", path, foreign)
 	}

@@ -12,6 +12,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )
 
@@ -53,9 +54,12 @@ func Read(r io.Reader, begin func(*Info) error, take func(e *jsonl.Entry) error)
 		refused = take(e)
 		return refused
 	})
+	var foreign foreignError
 	switch {
 	case refused != nil:
 		return info, refused
+	case errors.As(err, &foreign):
+		return info, backend.Errorf(backend.Invalid, "", "%w", foreign)
 	case err != nil:
 		return info, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
@@ -112,7 +116,10 @@ func read(r io.Reader, begin func(*Info) error, take func(line int, e *jsonl.Ent
 		return nil, err
 	}
 	if meta.Chord.Agent == "" {
-		return nil, errors.New("not a chord-plugin snapshot; if it is from Consul, run consul kv export and import the result")
+		if origin := originOfNext(archive); origin == Consul || origin == Vault {
+			return nil, foreignError{origin}
+		}
+		return nil, errors.New("not a chord-plugin snapshot")
 	}
 	if err := begin(&meta.Chord); err != nil {
 		return &meta.Chord, err

@@ -18,7 +18,8 @@ func State(entries ...Entry) []byte {
 	var state []byte
 	for _, e := range entries {
 		var message []byte
-		for tag, text := range map[byte]string{0x0a: e.Key, 0x12: e.Value} {
+		for i, text := range []string{e.Key, e.Value} {
+			tag := byte(i+1)<<3 | 2 // a length-delimited field
 			message = binary.AppendUvarint(append(message, tag), uint64(len(text)))
 			message = append(message, text...)
 		}

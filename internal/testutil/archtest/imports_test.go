@@ -68,7 +68,7 @@ var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/
 // libraryUsers maps a library to the packages that may import it.
 var libraryUsers = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"gossip"},
-	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh"},
+	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh", "internal/migrate"},
 	"github.com/klauspost/compress":       {"httpapi/internal/server"},
 	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/testutil/quotafs"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
