@@ -51,6 +51,23 @@ func TestRolesWaitForTheRingLevel(t *testing.T) {
 	m.ok("PUT", "token/"+m.ok("PUT", "token", `{"Roles": []}`)["AccessorID"].(string)+"/clone", "")
 }
 
+func TestRestoreOfRolesWaitsForTheRingLevel(t *testing.T) {
+	from, root, _ := serveWithACLs(t, func(c *Config) {
+		withRoles(c)
+		c.Backend = &restorable{Recorder: c.Backend.(*apitest.Recorder)}
+	})
+	manager{from, root}.ok("PUT", "role", `{"Name": "web"}`)
+	snapshot := from.Send("GET", "/v1/snapshot", "", wire.HeaderToken, root).Body
+
+	n, root, _ := restorableRing(t)
+	require.Equal(t, 200, n.Send("PUT", "/v1/kv/mine", "v", wire.HeaderToken, root).Status)
+	got := n.Send("PUT", "/v1/snapshot?replace&tokens", snapshot, wire.HeaderToken, root)
+	require.Equal(t, 503, got.Status, got.Body)
+	require.Contains(t, got.Body, "need level 3")
+	require.Equal(t, 200, n.Send("GET", "/v1/kv/mine", "", wire.HeaderToken, root).Status, "nothing was changed")
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace&keys-only", snapshot, wire.HeaderToken, root).Status)
+}
+
 func TestDefaultToken(t *testing.T) {
 	n, root, changes := serveWithACLs(t, func(c *Config) { c.DefaultToken = chosenSecret })
 	m := manager{n, root}
@@ -67,6 +84,8 @@ func TestDefaultToken(t *testing.T) {
 	for _, presented := range []string{"anonymous", "wrong", wire.HiddenSecret} {
 		require.Equal(t, 403, n.Send("PUT", "/v1/kv/app/k", "v", wire.HeaderToken, presented).Status, presented)
 	}
+	require.Empty(t, n.Send("GET", "/v1/kv/app/?keys", "").Header.Get("X-Consul-Default-ACL-Policy"), "nothing is hidden")
+	require.Equal(t, "true", n.Send("GET", "/v1/kv/?keys", "").Header.Get("X-Consul-Results-Filtered-By-ACLs"))
 	self := n.Send("GET", "/v1/acl/token/self", "").Body
 	require.Contains(t, self, chosenAccessor)
 	require.NotContains(t, self, chosenSecret)

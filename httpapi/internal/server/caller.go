@@ -113,7 +113,9 @@ func (c *caller) setACLHeaders(header http.Header) {
 	if c.h.resolver == nil || !c.h.resolver.Enabled() || c.secret == acl.OwnerSecret {
 		return
 	}
-	header.Set("X-Consul-Default-ACL-Policy", "deny")
+	if !c.defaulted { // A client without a token would conclude that the response may be filtered.
+		header.Set("X-Consul-Default-ACL-Policy", "deny")
+	}
 	if r := c.admitted.Load(); c.filtered.Load() && r != nil && r.Accessor != acl.AnonymousToken {
 		header.Set("X-Consul-Results-Filtered-By-ACLs", "true")
 	}
