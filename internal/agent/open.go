@@ -25,9 +25,6 @@ func Open(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, er
 	n.metrics = m
 	n.scheduleSnapshots(c)
 	if port != nil {
-		if n.api == nil {
-			m.registry.MustRegister(newStateCollector(n))
-		}
 		n.serveMetrics(port, c.httpCertificate)
 	}
 	return n, nil
