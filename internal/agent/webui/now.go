@@ -44,7 +44,8 @@ type graph struct {
 	Series           []series
 }
 
-// series is one line of a graph. plot derives Now and Path from value.
+// series is one line of a graph. plot derives Now and Path from value. Now is empty if the last interval has
+// no samples.
 type series struct {
 	Label, Now, Path string
 	value            measure
@@ -157,7 +158,7 @@ func plot(r *httpapi.Recent, name, unit string, all ...series) graph {
 	top := axisTop(peak)
 	g := graph{Name: name, Unit: unit, Peak: formatRounded(peak), Ticks: []string{formatRounded(top), formatRounded(top / 2), "0"}}
 	for _, s := range all {
-		s.Now, s.Path = "–", trace(r, top, s.value)
+		s.Path = trace(r, top, s.value)
 		if n := len(r.Moments); n > 0 && !math.IsNaN(s.value(&r.Moments[n-1])) {
 			s.Now = formatRounded(s.value(&r.Moments[n-1]))
 		}
