@@ -17,6 +17,9 @@ import (
 // rescanInterval is how often terminate checks for processes that were started after the last signal.
 const rescanInterval = 50 * time.Millisecond
 
+// minKillWait is the least time that processes get to disappear after SIGKILL, however short -kill-after is.
+const minKillWait = 5 * time.Second
+
 // runLocked runs program with args, where args[0] is its name, and terminates it if the lock is lost or ctx
 // is canceled. It returns a nonzero exit code as an exitCode.
 func (h *lockedCommand) runLocked(ctx context.Context, program string, args []string) error {
@@ -110,7 +113,7 @@ func (h *lockedCommand) terminate(f *processTree, waited <-chan error) (ended, l
 			}
 			sig = syscall.SIGKILL
 			clear(signaled)
-			deadline.Reset(h.killAfter)
+			deadline.Reset(max(h.killAfter, minKillWait))
 		}
 	}
 }
