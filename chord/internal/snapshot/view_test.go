@@ -129,3 +129,15 @@ func TestListingsLeaveViewsForBackups(t *testing.T) {
 	}
 	require.NoError(t, nest(0))
 }
+
+// Without a quorum, the error points the operator to members that are down, not only to load.
+func TestCutWithoutQuorumNamesTheCause(t *testing.T) {
+	t.Parallel()
+	nodes := openRing(t, 3)
+	for _, n := range nodes[1:] {
+		require.NoError(t, n.Close())
+	}
+	err := nodes[0].snapshot.ListStream(ringtest.Within(t, ringtest.Timeout), "", false, func(backend.ListWalk) error { return nil })
+	require.ErrorIs(t, err, backend.ErrNotReady)
+	require.ErrorContains(t, err, "check whether members are down")
+}
