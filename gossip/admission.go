@@ -38,6 +38,7 @@ func decodePeer(p *memberlist.Node) (Node, error) {
 		return n, fmt.Errorf("invalid IP address of %d bytes", len(p.Addr))
 	}
 	n.GossipAddr = p.Address()
+	n.moves = movesOf(p.Name)
 	if n.listName() != p.Name {
 		return n, fmt.Errorf("node name %.80q does not match its metadata, which gives %q", p.Name, n.listName())
 	}
@@ -47,7 +48,7 @@ func decodePeer(p *memberlist.Node) (Node, error) {
 // NotifyAlive implements memberlist.AliveDelegate. Returning an error keeps the node out.
 func (h delegate) NotifyAlive(p *memberlist.Node) error {
 	g := h.g
-	if p.Name == g.listName {
+	if g.isOwnName(p.Name) {
 		return nil // this node; a copy of it elsewhere goes to NotifyConflict
 	}
 	n, err := decodePeer(p)
@@ -232,7 +233,7 @@ func (h delegate) NotifyPingComplete(p *memberlist.Node, rtt time.Duration, payl
 func (g *Gossip) sendAll(nodes []Node, msg []byte) {
 	for _, n := range nodes {
 		if !n.State.gone() && g.ctx.Err() == nil {
-			_ = g.list.SendToAddress(memberlist.Address{Addr: n.GossipAddr, Name: n.listName()}, msg)
+			_ = g.list.Load().SendToAddress(memberlist.Address{Addr: n.GossipAddr, Name: n.listName()}, msg)
 		}
 	}
 }
@@ -251,44 +252,39 @@ func (g *Gossip) dropNode(n Node) {
 	}
 }
 
-// NotifyJoin implements memberlist.EventDelegate.
-func (h delegate) NotifyJoin(p *memberlist.Node) { h.g.updateNode(p) }
-
-// NotifyUpdate implements memberlist.EventDelegate.
-func (h delegate) NotifyUpdate(p *memberlist.Node) { h.g.updateNode(p) }
-
 // updateNode records the metadata of a node that NotifyAlive has admitted.
 func (g *Gossip) updateNode(p *memberlist.Node) {
-	if p.Name == g.listName {
-		return
-	}
 	n, err := decodePeer(p)
 	if err != nil {
 		return // NotifyAlive has refused and logged it
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.ringsDiffer(&n) {
+	if n.ID == g.self.ID || g.ringsDiffer(&n) {
 		return
 	}
+	g.warnLoopback(n.GossipAddr)
 	if g.table.set(n, time.Now()) {
 		g.notify(n.ID)
 	}
 }
 
-// NotifyLeave implements memberlist.EventDelegate.
-func (h delegate) NotifyLeave(p *memberlist.Node) {
-	n, err := decodePeer(p)
-	if err != nil {
-		return
-	}
-	h.g.mu.Lock()
-	defer h.g.mu.Unlock()
+// markDead records the death of a node.
+func (g *Gossip) markDead(n *Node) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	now := time.Now()
-	if h.g.table.markDead(&n, now) {
-		h.g.notify(n.ID)
-		h.g.table.trim(now)
+	if g.table.markDead(n, now) {
+		g.notify(n.ID)
+		g.table.trim(now)
 	}
+}
+
+// isOwnName reports whether name is this node's current name in memberlist.
+func (g *Gossip) isOwnName(name string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return name == g.listName
 }
 
 // notify queues an event for a node and updates the count of live nodes. The caller must hold g.mu.

@@ -123,7 +123,7 @@ func TestNodesSeparateWhenRingsDiverge(t *testing.T) {
 	require.Contains(t, a.seen("b"), Left)
 	// memberlist drops the other ring's nodes too, so nothing more is gossiped about them.
 	eventually(t, 30*time.Second, "memberlist drops the other ring", func() bool {
-		return a.list.NumMembers() == 2 && a2.list.NumMembers() == 2 && b.list.NumMembers() == 2 && b2.list.NumMembers() == 2
+		return a.list.Load().NumMembers() == 2 && a2.list.Load().NumMembers() == 2 && b.list.Load().NumMembers() == 2 && b2.list.Load().NumMembers() == 2
 	})
 	waitConverged(t, 10*time.Second, a, a2)
 	waitConverged(t, 10*time.Second, b, b2)
@@ -146,7 +146,7 @@ func TestInvalidMetadataIsRefused(t *testing.T) {
 		eventually(t, 5*time.Second, "a log line", func() bool { return strings.Contains(a.log.String(), line) })
 	}
 	require.Len(t, a.Members(), 1)
-	require.Equal(t, 1, a.list.NumMembers())
+	require.Equal(t, 1, a.list.Load().NumMembers())
 }
 
 // rawMeta is the delegate of a node that is not a chord-plugin node.

@@ -28,8 +28,8 @@ type Config struct {
 	// BindAddr is the host:port to listen on, for both UDP and TCP. Port 0 picks a free port.
 	BindAddr string
 	// AdvertiseAddr is the host:port announced to other nodes, if it differs from the bind address (behind
-	// NAT, or when bound to all interfaces). Its host is resolved once, at start. Port 0 means the bound
-	// port.
+	// NAT, or when bound to all interfaces). A host name is resolved again every few seconds, and the node
+	// announces the new address when it changes. Port 0 means the bound port.
 	AdvertiseAddr string
 	// Seeds are the host:port addresses of nodes to join. New contacts them in the background and retries
 	// until they respond.
@@ -76,6 +76,9 @@ type Config struct {
 	// in the order in which the changes were observed. While a call is blocked, further changes to a node
 	// are coalesced into its latest state. Events must not call Close.
 	Events func(Node)
+
+	// lookupIP resolves the host of AdvertiseAddr. Only tests set it.
+	lookupIP lookupFunc
 }
 
 // resolveTimeout bounds the DNS lookups for BindAddr and AdvertiseAddr.
@@ -91,7 +94,18 @@ func (a hostPort) String() string { return net.JoinHostPort(a.ip.String(), strco
 
 // resolve parses and resolves host:port. memberlist accepts only IP addresses, and would listen on every
 // interface if given a name.
-func resolve(what, addr string) (hostPort, error) {
+func resolve(what, addr string) (hostPort, error) { return resolveWith(lookupIP, what, addr) }
+
+// lookupFunc returns at least one address of a host, or an error.
+type lookupFunc func(ctx context.Context, host string) ([]net.IP, error)
+
+func lookupIP(ctx context.Context, host string) ([]net.IP, error) {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	return net.DefaultResolver.LookupIP(ctx, "ip", host)
+}
+
+func resolveWith(lookup lookupFunc, what, addr string) (hostPort, error) {
 	host, port, err := splitAddr(addr)
 	if err != nil {
 		return hostPort{}, fmt.Errorf("%s address %q: %w", what, addr, err)
@@ -99,18 +113,21 @@ func resolve(what, addr string) (hostPort, error) {
 	if ip := net.ParseIP(host); ip != nil {
 		return hostPort{ip, port}, nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
-	defer cancel()
-	ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host)
+	ips, err := lookup(context.Background(), host)
 	if err != nil {
 		return hostPort{}, fmt.Errorf("%s address %q: %w", what, addr, err)
 	}
+	return hostPort{preferIPv4(ips), port}, nil
+}
+
+// preferIPv4 returns the first IPv4 address, or else the first address.
+func preferIPv4(ips []net.IP) net.IP {
 	for _, ip := range ips {
 		if ip.To4() != nil {
-			return hostPort{ip, port}, nil
+			return ip
 		}
 	}
-	return hostPort{ips[0], port}, nil
+	return ips[0]
 }
 
 func splitAddr(addr string) (host string, port int, err error) {

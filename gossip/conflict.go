@@ -59,6 +59,8 @@ func takesPrecedence(a, b *Node) bool {
 func (g *Gossip) checkConflict(n *Node) error {
 	self := &g.self
 	switch {
+	case n.ID == self.ID && self.movedFrom(n):
+		return fmt.Errorf("%w: %s is a previous address of this node", ErrRefused, n.GossipAddr)
 	case n.ID == self.ID && n.Boot < self.Boot && n.GossipAddr == self.GossipAddr:
 		return fmt.Errorf("%w: %s is a previous incarnation of this node", ErrRefused, n.listName())
 	case n.ID == self.ID && !self.yieldsTo(n):
@@ -119,7 +121,7 @@ func (g *Gossip) addRival(n *Node, sameID bool) {
 // NotifyConflict implements memberlist.ConflictDelegate. It is called when two addresses claim the same
 // memberlist name, that is, the same ID and incarnation.
 func (h delegate) NotifyConflict(_, other *memberlist.Node) {
-	if other.Name != h.g.listName {
+	if !h.g.isOwnName(other.Name) {
 		return // the nodes involved resolve it themselves
 	}
 	n, err := decodePeer(other)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -26,17 +27,17 @@ type Gossip struct {
 	profile   profile
 	interval  time.Duration // between rejoin rounds
 	seeds     []string
-	listName  string
-	list      *memberlist.Memberlist
+	list      atomic.Pointer[list] // replaced when the advertised address changes
 	transport *transport
 	sender    memberlist.NodeAwareTransport // transport, as wrapped for memberlist
-	advertise hostPort
+	loopback  bool                          // the node listens on a loopback address
 	events    *eventQueue
 	busy      func() bool
 	silence   func(ring.Node) (time.Duration, bool)
 	intents   memberlist.TransmitLimitedQueue
 	limits    logLimiter
 	liveCount atomic.Int64 // number of other live nodes, for intents
+	isolated  atomic.Bool  // the node has warned that it is on loopback
 	dirty     chan struct{}
 	// conflicts has capacity for the only conflict that is ever sent.
 	conflicts chan error
@@ -47,12 +48,14 @@ type Gossip struct {
 	seedsTried chan struct{} // closed when the first rejoin round has ended
 	closed     chan struct{} // closed when Close is done
 	once       sync.Once
-	closeMu    sync.Mutex // held by Leave and by Close
+	closeMu    sync.Mutex // held by Leave, Close and move
 
-	mu     sync.Mutex // acquired under memberlist's lock, never the reverse
-	self   Node
-	table  *table
-	rivals map[string]*rival // by listName and address; at most maxRivals
+	mu        sync.Mutex // acquired under memberlist's lock, never the reverse
+	self      Node
+	listName  string   // self.listName()
+	advertise hostPort // self.GossipAddr
+	table     *table
+	rivals    map[string]*rival // by listName and address; at most maxRivals
 	// foreign holds the most recently seen node of each other ring, for up to maxForeignRings rings.
 	foreign map[ring.RingID]ForeignNode
 	// seedAddrs maps each seed to the address that it last resolved to.
@@ -73,6 +76,9 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	if err := c.check(); err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
+	if c.lookupIP == nil {
+		c.lookupIP = lookupIP
+	}
 	bind, err := resolve("gossip bind", c.BindAddr)
 	if err != nil {
 		return nil, err
@@ -87,6 +93,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 		labels:     slices.Clip(slices.Clone(c.MetricLabels)), // memberlist appends to it from several goroutines
 		profile:    p,
 		interval:   c.RejoinInterval,
+		loopback:   bind.ip.IsLoopback(),
 		seeds:      slices.Clone(c.Seeds),
 		dirty:      make(chan struct{}, 1),
 		conflicts:  make(chan error, 1),
@@ -124,7 +131,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 
 	advertise := bind
 	if c.AdvertiseAddr != "" {
-		if advertise, err = resolve("gossip advertise", c.AdvertiseAddr); err != nil {
+		if advertise, err = resolveWith(c.lookupIP, "gossip advertise", c.AdvertiseAddr); err != nil {
 			return nil, err
 		}
 	} else if bind.ip.IsUnspecified() {
@@ -132,6 +139,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	}
 	adapter := newLogAdapter(g.log.Named("memberlist"))
 	adapter.distant = func() bool { return g.transport.distances.anyBeyond(p.list.ProbeTimeout) }
+	adapter.isolated = g.isolated.Load
 	l := log.New(adapter, "", 0)
 	if g.transport, err = listen(bind, c.Keys, l, g.labels); err != nil {
 		return nil, err
@@ -143,11 +151,8 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	g.advertise, g.self.GossipAddr = advertise, advertise.String()
 
 	m := p.list
-	m.Name = g.listName
 	g.sender = over(g.transport)
-	m.Transport = g.sender
 	m.BindAddr, m.BindPort = bind.ip.String(), bind.port
-	m.AdvertiseAddr, m.AdvertisePort = advertise.ip.String(), advertise.port
 	if len(c.Keys) > 0 {
 		m.SecretKey = c.Keys[0]
 		if m.Keyring, err = memberlist.NewKeyring(c.Keys, m.SecretKey); err != nil {
@@ -157,9 +162,9 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	m.Logger = l
 	m.MetricLabels = g.labels
 	h := delegate{g}
-	m.Delegate, m.Events, m.Alive, m.Merge, m.Conflict, m.Ping = h, h, h, h, h, h
+	m.Delegate, m.Alive, m.Merge, m.Conflict, m.Ping = h, h, h, h, h
 	m.DisableTcpPingsForNode = g.transport.isBlocked
-	if g.list, err = memberlist.Create(m); err != nil {
+	if err := g.startList(g.listName, advertise); err != nil {
 		g.transport.drain()
 		return nil, errors.Join(fmt.Errorf("gossip on %s: %w", bind, err), g.transport.Shutdown())
 	}
@@ -169,6 +174,9 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	g.wg.Go(g.probeLoop)
 	g.wg.Go(g.rejoinLoop)
 	g.wg.Go(g.announceLoop)
+	if host, _, err := splitAddr(c.AdvertiseAddr); err == nil && net.ParseIP(host) == nil {
+		g.wg.Go(func() { g.followLoop(host, c.lookupIP) })
+	}
 	return g, nil
 }
 
@@ -279,7 +287,7 @@ func (g *Gossip) announceLoop() {
 			return
 		}
 		// UpdateNode queues the broadcast before it starts to wait, so a timeout here is not a failure.
-		_ = g.list.UpdateNode(time.Millisecond)
+		_ = g.list.Load().UpdateNode(time.Millisecond)
 		g.announceRingChange()
 	}
 }
@@ -348,7 +356,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	}
 	g.intents.QueueBroadcast(newIntentBroadcast(me))
 	g.sendAll(others, encodeIntents(me)) // only speeds up delivery
-	err := g.list.Leave(timeout)
+	err := g.list.Load().Leave(timeout)
 	g.mu.Lock()
 	g.self.State = Left
 	g.mu.Unlock()
@@ -368,7 +376,7 @@ func (g *Gossip) Close() error {
 		defer g.closeMu.Unlock()
 		g.cancel()
 		// Shut down before waiting, because a running join ends only when its connection closes.
-		err = g.list.Shutdown()
+		err = g.list.Load().Shutdown()
 		g.wg.Wait()
 		g.transport.wait()
 		close(g.closed)

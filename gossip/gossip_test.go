@@ -96,7 +96,7 @@ func TestRestartIsBackAtOnce(t *testing.T) {
 			t.Logf("back after %s", took)
 			waitConverged(t, 2*time.Second, a, b, c)
 			// The death of the previous incarnation must not affect this one.
-			eventually(t, 15*time.Second, "the previous incarnation is declared dead", func() bool { return a.list.NumMembers() == 3 })
+			eventually(t, 15*time.Second, "the previous incarnation is declared dead", func() bool { return a.list.Load().NumMembers() == 3 })
 			waitConverged(t, time.Second, a, b, c)
 			require.NotContains(t, a.seen("b"), Dead)
 			require.Empty(t, b.Conflict())

@@ -21,6 +21,8 @@ type logAdapter struct {
 	warnings *rate.Limiter
 	// distant, unless nil, reports whether any node is too far away to answer memberlist's probes in time.
 	distant func() bool
+	// isolated, unless nil, reports whether the node has warned that it cannot reach others from loopback.
+	isolated func() bool
 }
 
 const (
@@ -69,6 +71,9 @@ func (l logAdapter) Write(p []byte) (int, error) {
 	}
 	if strings.HasPrefix(line, "Was able to connect to") && l.distant != nil && l.distant() {
 		level = hclog.Trace // memberlist suspects that UDP is blocked, but the ack was only late
+	}
+	if l.isolated != nil && l.isolated() && (strings.Contains(line, "write udp") || strings.HasPrefix(line, "Was able to connect to")) {
+		level = hclog.Trace // a symptom of what that warning explains
 	}
 	if strings.Contains(line, net.ErrClosed.Error()) { // closed by this node, as during shutdown
 		level = hclog.Trace

@@ -2,6 +2,8 @@ package gossip
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -85,10 +87,16 @@ type Node struct {
 	// Zone is the availability zone in the node's settings, or empty. Placement uses the zones in the ring's
 	// configuration instead, which follow the settings by a ring change.
 	Zone string
+
+	// moves counts how often this incarnation has changed its GossipAddr. It travels in the listName.
+	moves uint32
 }
 
 // sameIncarnation reports whether two nodes with the same ID are the same process.
 func (n *Node) sameIncarnation(o *Node) bool { return n.Boot == o.Boot && n.Started == o.Started }
+
+// movedFrom reports whether o, a node with the same ID, is the same process at a previous address.
+func (n *Node) movedFrom(o *Node) bool { return n.sameIncarnation(o) && n.moves > o.moves }
 
 // yieldsTo reports whether n must stop when n and o are two live incarnations of one ID. A returning
 // incarnation yields to an established one. Of two returning ones, the one that started later yields.
@@ -110,5 +118,24 @@ func (n *Node) yieldsTo(o *Node) bool {
 
 // listName returns the node's name in memberlist. Each incarnation is a separate node there, so a restarted
 // node is back immediately at any address, and stale gossip about its previous incarnation or about a copy
-// cannot affect it.
-func (n *Node) listName() string { return fmt.Sprintf("%s.%x.%x", n.ID.Node(), n.Boot, n.Started) }
+// cannot affect it. So is each address of an incarnation, because memberlist cannot change a node's address.
+func (n *Node) listName() string {
+	name := fmt.Sprintf("%s.%x.%x", n.ID.Node(), n.Boot, n.Started)
+	if n.moves > 0 {
+		name += fmt.Sprintf("+%x", n.moves)
+	}
+	return name
+}
+
+// movesOf returns the count of moves in a listName, or 0 if it has no valid one.
+func movesOf(listName string) uint32 {
+	_, count, found := strings.Cut(listName, "+")
+	if !found {
+		return 0
+	}
+	moves, err := strconv.ParseUint(count, 16, 32)
+	if err != nil {
+		return 0
+	}
+	return uint32(moves)
+}

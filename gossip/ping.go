@@ -115,8 +115,11 @@ func (g *Gossip) pingAddr(gossipAddr, listName string) bool {
 	addr := udp.String()
 	timeout := g.profile.list.ProbeTimeout + g.transport.distances.roundTrip(addr)
 	seq, acked := g.transport.pings.add(addr, timeout)
+	g.mu.Lock()
+	source, sourceName := g.advertise, g.listName
+	g.mu.Unlock()
 	packet, err := encodePing(&pingMessage{
-		SeqNo: seq, Node: listName, SourceAddr: shortIP(g.advertise.ip), SourcePort: uint16(g.advertise.port), SourceNode: g.listName,
+		SeqNo: seq, Node: listName, SourceAddr: shortIP(source.ip), SourcePort: uint16(source.port), SourceNode: sourceName,
 	}, g.transport.keys)
 	if err != nil {
 		return false

@@ -58,7 +58,7 @@ func (g *Gossip) reconnect(n *Node) {
 	// From the first exchange, each side learns that it was declared dead, and refutes that. The second one
 	// delivers the refutations, which gossip would not send to a dead node.
 	for range 2 {
-		if _, err := g.list.Join([]string{n.GossipAddr}); err != nil {
+		if _, err := g.list.Load().Join([]string{n.GossipAddr}); err != nil {
 			g.log.Trace("could not reconnect to a missing member", "name", n.Name, "addr", n.GossipAddr, "error", err)
 			return
 		}

@@ -81,7 +81,10 @@ func (g *Gossip) joinAll(hostPorts []string) (int, error) {
 			addrs, err := g.lookUp(hostPort)
 			record(0, err)
 			for _, addr := range addrs {
-				wg.Go(func() { record(g.list.Join([]string{addr})) })
+				g.mu.Lock()
+				g.warnLoopback(addr)
+				g.mu.Unlock()
+				wg.Go(func() { record(g.list.Load().Join([]string{addr})) })
 			}
 		})
 	}

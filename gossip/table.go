@@ -41,6 +41,11 @@ func (e *entry) addWaiting(n Node) {
 	}
 }
 
+// hasMovedFrom reports whether n is a previous address of the entry's incarnation, or of a waiting one.
+func (e *entry) hasMovedFrom(n *Node) bool {
+	return e.movedFrom(n) || slices.ContainsFunc(e.waiting, func(w Node) bool { return w.movedFrom(n) })
+}
+
 func (e *entry) removeWaiting(n *Node) {
 	e.waiting = slices.DeleteFunc(e.waiting, func(w Node) bool { return w.sameIncarnation(n) })
 }
@@ -64,6 +69,8 @@ func (t *table) set(n Node, now time.Time) bool {
 	case !ok:
 		e = &entry{}
 		t.nodes[n.ID] = e
+	case e.hasMovedFrom(&n):
+		return false
 	case e.State.gone() && e.Boot > n.Boot && !e.Returning:
 		return false // an earlier incarnation
 	case e.State.gone():
@@ -77,7 +84,7 @@ func (t *table) set(n Node, now time.Time) bool {
 	}
 	e.removeWaiting(&n)
 	n.State = Alive
-	if e.sameIncarnation(&n) && e.State == Suspect {
+	if e.sameIncarnation(&n) && e.State == Suspect && !n.movedFrom(&e.Node) {
 		n.State = Suspect // a metadata update does not count as an ack
 	}
 	if e.State != n.State || !e.sameIncarnation(&n) {
@@ -94,7 +101,7 @@ func (t *table) set(n Node, now time.Time) bool {
 // behind it, that one takes its place, and is suspect until it responds to a ping.
 func (t *table) markDead(n *Node, now time.Time) bool {
 	e, ok := t.nodes[n.ID]
-	if !ok {
+	if !ok || e.hasMovedFrom(n) {
 		return false
 	}
 	if e.removeWaiting(n); !e.sameIncarnation(n) || e.State.gone() {
@@ -142,7 +149,7 @@ func (t *table) markLeaving(id ring.ID, boot uint64) (isNew, changed bool) {
 // recordPing records whether an incarnation responded to a ping.
 func (t *table) recordPing(n *Node, acked bool, now time.Time) bool {
 	e, ok := t.nodes[n.ID]
-	if !ok || !e.sameIncarnation(n) || e.State.gone() {
+	if !ok || !e.sameIncarnation(n) || e.movedFrom(n) || e.State.gone() {
 		return false
 	}
 	s := Suspect
