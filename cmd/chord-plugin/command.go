@@ -230,6 +230,9 @@ func (c *command) unknownFlag(unknown string) string {
 	if len(names) == 0 {
 		return fmt.Sprintf("unknown flag -%s", unknown)
 	}
+	if advice := agent.Equivalent(unknown); advice != "" && c.name == "agent" {
+		return fmt.Sprintf("unknown flag -%s; %s", unknown, strings.ReplaceAll(advice, "_", "-"))
+	}
 	return fmt.Sprintf("unknown flag -%s; did you mean -%s?", unknown, agent.Nearest(unknown, names))
 }
 

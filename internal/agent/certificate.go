@@ -24,17 +24,6 @@ const (
 	certExpiryWarning = 14 * 24 * time.Hour
 )
 
-// pemFile is a PEM file named by a setting.
-type pemFile struct{ path, key, label string }
-
-func (f pemFile) read() ([]byte, error) {
-	text, err := readBounded(f.path)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.label, err)
-	}
-	return text, nil
-}
-
 // certificate is a TLS certificate that the node presents, on the mesh or over HTTP. Renewed files are
 // reloaded without a restart, either all together or not at all.
 type certificate struct {
@@ -69,16 +58,17 @@ func (c *Config) pemFiles(prefix, ca, cert, key string) (authority, own, secret 
 // reload reads the files and switches to their content if it is new and valid.
 func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 	next := &loadedCertificate{}
+	var ca pemText
 	if c.ca.path != "" {
-		if next.caPEM, err = c.ca.read(); err != nil {
+		if ca, err = c.ca.read(); err != nil {
 			return false, err
 		}
-		next.ca = x509.NewCertPool()
-		if !next.ca.AppendCertsFromPEM(next.caPEM) {
-			return false, fmt.Errorf("%s: no PEM certificate found in %s", c.ca.label, c.ca.path)
+		if next.ca, err = ca.authorities(); err != nil {
+			return false, err
 		}
+		next.caPEM = ca.text
 	}
-	text, err := c.cert.read()
+	cert, err := c.cert.read()
 	if err != nil {
 		return false, err
 	}
@@ -86,16 +76,16 @@ func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	pair, err := tls.X509KeyPair(text, key)
+	pair, err := keyPair(cert, key)
 	if err != nil {
-		return false, fmt.Errorf("%s and %s: %s, %s: %w", c.cert.label, c.key.label, c.cert.path, c.key.path, err)
+		return false, err
 	}
 	if was := c.current.Load(); was != nil && bytes.Equal(was.pair.Certificate[0], pair.Certificate[0]) && bytes.Equal(was.caPEM, next.caPEM) {
 		return false, nil
 	}
 	next.pair = &pair
 	if next.expires, err = c.check(next, now); err != nil {
-		return false, fmt.Errorf("%s: %s: %w", c.cert.label, c.cert.path, err)
+		return false, c.explain(err, ca, cert, now)
 	}
 	next.serverConfig = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}}
 	if next.ca != nil {
@@ -122,7 +112,7 @@ func (c *certificate) check(s *loadedCertificate, now time.Time) (expires time.T
 	for _, usage := range c.usages {
 		chains, err := s.pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}})
 		if err != nil {
-			return expires, c.explain(err)
+			return expires, err
 		}
 		expires = time.Time{}
 		for _, chain := range chains {
@@ -140,24 +130,47 @@ func (c *certificate) check(s *loadedCertificate, now time.Time) (expires time.T
 	return expires, nil
 }
 
-// explain adds advice to a certificate verification error.
-func (c *certificate) explain(err error) error {
+// explain turns a verification error into one that names the file and line at fault, and gives advice.
+func (c *certificate) explain(err error, ca, own pemText, now time.Time) error {
+	chain, damaged := own.certificates()
+	if damaged != nil {
+		return damaged
+	}
+	var authorities []locatedCertificate
+	if c.signedByCA {
+		authorities, damaged = ca.certificates()
+	}
 	var invalid x509.CertificateInvalidError
 	errors.As(err, &invalid)
-	switch {
-	case invalid.Cert != nil && invalid.Reason == x509.Expired:
-		return fmt.Errorf("the certificate of %q is only valid from %s to %s; renew it, or correct this machine's clock",
-			invalid.Cert.Subject, invalid.Cert.NotBefore.UTC().Format(time.RFC3339), invalid.Cert.NotAfter.UTC().Format(time.RFC3339))
-	case invalid.Cert != nil && invalid.Reason == x509.IncompatibleUsage && slices.Equal(c.usages, clientUsage):
-		return fmt.Errorf("%w; a client's certificate must be issued for clientAuth", err)
-	case invalid.Cert != nil && invalid.Reason == x509.IncompatibleUsage && len(c.usages) == 1:
-		return fmt.Errorf("%w; the certificate must be issued for serverAuth", err)
-	case invalid.Cert != nil && invalid.Reason == x509.IncompatibleUsage:
-		return fmt.Errorf("%w; a member's certificate must be issued for both serverAuth and clientAuth", err)
-	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return fmt.Errorf("%w; the certificate must be signed by the CA in %s (%s). Append any intermediate certificates to the certificate file", err, c.ca.key, c.ca.path)
+	file, line := own, chain[0].line
+	isInvalid := func(l locatedCertificate) bool { return l.Equal(invalid.Cert) }
+	if i := slices.IndexFunc(chain, isInvalid); i >= 0 {
+		line = chain[i].line
+	} else if i := slices.IndexFunc(authorities, isInvalid); i >= 0 {
+		file, line = ca, authorities[i].line
 	}
-	return err
+	switch {
+	case invalid.Cert != nil && invalid.Reason == x509.Expired && now.Before(invalid.Cert.NotBefore):
+		return file.errorf(line, "the certificate of %q is not valid until %s; correct the clock of this machine or of the one that issued it",
+			invalid.Cert.Subject, invalid.Cert.NotBefore.UTC().Format(time.RFC3339))
+	case invalid.Cert != nil && invalid.Reason == x509.Expired:
+		return file.errorf(line, "the certificate of %q expired at %s; renew it, or correct this machine's clock",
+			invalid.Cert.Subject, invalid.Cert.NotAfter.UTC().Format(time.RFC3339))
+	case invalid.Cert != nil && invalid.Reason == x509.IncompatibleUsage && slices.Equal(c.usages, clientUsage):
+		return file.errorf(line, "%w; a client's certificate must be issued for clientAuth", err)
+	case invalid.Cert != nil && invalid.Reason == x509.IncompatibleUsage && len(c.usages) == 1:
+		return file.errorf(line, "%w; the certificate must be issued for serverAuth", err)
+	case invalid.Cert != nil && invalid.Reason == x509.IncompatibleUsage:
+		return file.errorf(line, "%w; a member's certificate must be issued for both serverAuth and clientAuth", err)
+	case !errors.As(err, new(x509.UnknownAuthorityError)):
+		return file.errorf(line, "%w", err)
+	case damaged != nil:
+		return damaged
+	case c.signedByCA && !slices.ContainsFunc(authorities, func(l locatedCertificate) bool { return l.IsCA }):
+		return fmt.Errorf("%s: %s holds no CA certificate, only that of %q; use the certificate of the CA that signed %s", ca.label, ca.path, authorities[0].Subject, own.key)
+	}
+	return file.errorf(line, "%w; the certificate was issued by %q, and must be signed by the CA in %s (%s). Append any intermediate certificates to the certificate file",
+		err, chain[0].Issuer, c.ca.key, c.ca.path)
 }
 
 // poll reloads the certificate if it was renewed. The error reports a failed reload, and a certificate in

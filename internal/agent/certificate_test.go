@@ -74,7 +74,7 @@ func TestCertificateIsChecked(t *testing.T) {
 	}{
 		{"good", year, nil, nil, ""},
 		{"expired", -time.Minute, func(c *x509.Certificate) { c.NotBefore = time.Now().Add(-time.Hour) }, nil, "renew it, or correct this machine's clock"},
-		{"not yet valid", year, func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) }, nil, "renew it, or correct this machine's clock"},
+		{"not yet valid", year, func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) }, nil, "is not valid until"},
 		{"serverAuth only", year, usage(x509.ExtKeyUsageServerAuth), nil, "must be issued for both serverAuth and clientAuth"},
 		{"clientAuth only", year, usage(x509.ExtKeyUsageClientAuth), nil, "must be issued for both serverAuth and clientAuth"},
 		{"client role, clientAuth only", year, usage(x509.ExtKeyUsageClientAuth), client, ""},
@@ -156,7 +156,7 @@ func TestRenewedCertificate(t *testing.T) {
 		require.NoError(t, err)
 		i.issue(t, 9, year, nil)
 		require.NoError(t, os.WriteFile(filepath.Join(i.dir, "key.pem"), good, 0o600))
-		require.Contains(t, after(certPollInterval), "private key does not match public key")
+		require.Contains(t, after(certPollInterval), "does not belong to the certificate")
 		require.Empty(t, after(10*certPollInterval), "the warning is not repeated")
 		serves(8)
 		other := newIssuer(t)

@@ -43,13 +43,16 @@ func (c *Config) complete() error {
 	case c.node.DataDir != "" && c.node.Memory:
 		return fmt.Errorf("%s: %q conflicts with %s, which is true; remove one of them", c.label("data_dir"), c.node.DataDir, c.source("memory"))
 	case !client && c.node.Memory && c.node.Expect == 0 && len(c.node.Seeds) == 0:
-		return errors.New("expect: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one")
+		return fmt.Errorf("%s: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one", c.label("expect"))
 	case c.place != Standalone && c.given("log_json"):
 		return fmt.Errorf("%s: not supported in a plugin, whose log is formatted by the host; remove it", c.from["log_json"])
 	case c.place == Embedded && c.given("log_level"):
 		return fmt.Errorf("%s: not supported in an embedded node, which uses the host's log level; remove it", c.from["log_level"])
 	}
 	for _, key := range []string{"data_dir", "memory", "expect", "intended_members", "replicas", "tokens", "leave_on_stop", "dead_member_reap_after", "sync_rate", "repair_rate"} {
+		if client && c.given(key) && !c.given("role") {
+			return fmt.Errorf("%s: not supported for a client, and a node with seeds but no data_dir is a client; set data_dir to run a member, or remove %s", c.from[key], key)
+		}
 		if client && c.given(key) {
 			return fmt.Errorf("%s: not supported for a client, which stores no keys and does not bootstrap a ring; remove %s, or set role = \"member\"", c.from[key], key)
 		}

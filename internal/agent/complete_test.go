@@ -77,7 +77,7 @@ func TestContradictions(t *testing.T) {
 		{"embedded node's level", Embedded, map[string]string{"log_level": "warn"}, "log_level: not supported in an embedded node"},
 		{"one port for gossip and mesh", Standalone, map[string]string{"mesh_addr": "127.0.0.1:7946"}, `mesh_addr: "127.0.0.1:7946" is also used by gossip_addr`},
 		{"one port for mesh and HTTP", Standalone, map[string]string{"http_addr": "127.0.0.1:7947"}, `http_addr: "127.0.0.1:7947" is also used by mesh_addr`},
-		{"incomplete TLS", Standalone, map[string]string{"tls_ca": "x", "tls_cert": "y"}, "tls_key: not set; mesh TLS requires all of"},
+		{"incomplete TLS", Standalone, map[string]string{"tls_ca": "x", "tls_cert": "y"}, "tls_key: not set, but tls_cert is set, and mesh TLS requires all of"},
 		{"missing TLS files", Standalone, map[string]string{"tls_ca": "none", "tls_cert": "none", "tls_key": "none"}, "tls_ca: open none"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

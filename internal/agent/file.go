@@ -2,10 +2,13 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -40,7 +43,12 @@ func readFile(name string) (Layer, error) {
 		file, diags = hclsyntax.ParseConfig(text, name, hcl.InitialPos)
 	}
 	if diags.HasErrors() {
-		return l, syntaxError(diags, hint)
+		return l, syntaxError(diags, cmp.Or(quotingHint(text, diags[0]), hint))
+	}
+	if body, ok := file.Body.(*hclsyntax.Body); ok && len(body.Blocks) > 0 {
+		block := body.Blocks[0]
+		return l, fmt.Errorf("%s:%d: blocks are not supported; %s", name, block.TypeRange.Start.Line,
+			cmp.Or(Equivalent(block.Type), `write each setting at the top level, as key = "value"`))
 	}
 	if attributes, diags = file.Body.JustAttributes(); diags.HasErrors() {
 		return l, syntaxError(diags, hint)
@@ -51,6 +59,8 @@ func readFile(name string) (Layer, error) {
 		}
 		list, err := attributeValues(attributes[key])
 		switch {
+		case (err != nil || len(list) > 0) && !slices.Contains(keys(), key):
+			l.Values[key] = "" // Load reports the key, whatever the type of its value
 		case err != nil:
 			return l, fmt.Errorf("%s: %w", l.Label(key), err)
 		case len(list) > 1 && !slices.ContainsFunc(Settings, func(s *Setting) bool { return s.Key == key && s.List }):
@@ -60,6 +70,35 @@ func readFile(name string) (Layer, error) {
 		}
 	}
 	return l, nil
+}
+
+// quotingHint returns advice if the line of a syntax error has a mistake in the quoting of its value, or "".
+func quotingHint(text []byte, d *hcl.Diagnostic) string {
+	if d.Subject == nil {
+		return ""
+	}
+	at := min(d.Subject.Start.Byte, len(text))
+	line, _, _ := strings.Cut(string(text[bytes.LastIndexByte(text[:at], '\n')+1:]), "\n")
+	switch {
+	case strings.ContainsAny(line, "“”‘’") || strings.Contains(line, "'") && !strings.Contains(line, `"`):
+		return `strings need straight double quotes (")`
+	case strings.Contains(line, "{{") && strings.Count(line, `"`) > 2:
+		return `write a quote inside a string as \", or use backquotes in the template`
+	case strings.Contains(line, `\`):
+		return `write a backslash as \\, and a quote inside a string as \"`
+	}
+	return ""
+}
+
+// explainOpen adds to an error about the file at path what differs between a user's shell and a service.
+func explainOpen(err error, path string) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w (the process runs with user ID %d)", err, os.Geteuid())
+	}
+	if dir, dirErr := os.Getwd(); dirErr == nil && errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(path) {
+		return fmt.Errorf("%w (the path is relative to the working directory, %s)", err, dir)
+	}
+	return err
 }
 
 // attributeValues returns the values of an attribute. Null and an empty list have no values, and count as
@@ -80,7 +119,7 @@ func attributeValues(a *hcl.Attribute) ([]string, error) {
 func readBounded(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, err
+		return nil, explainOpen(err, name)
 	}
 	defer f.Close() // read-only
 	text, err := textfile.Read(f, maxFile)

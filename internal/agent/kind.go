@@ -25,6 +25,8 @@ var errInvalidValue = errors.New("refused")
 func path(to func(*Config) *string) kind {
 	return kind{allowed: "a path", keepSpaces: true, set: func(c *Config, v string) error {
 		switch {
+		case pemBlock.MatchString(v):
+			return errors.New("this is the content of a PEM file; save it in a file, and give that file's path")
 		case v == "" || strings.ContainsFunc(v, unicode.IsControl):
 			return errInvalidValue
 		case len(v) > 1 && strings.ContainsRune("\"'`", rune(v[0])) && v[len(v)-1] == v[0]:
@@ -171,9 +173,13 @@ func upToADay(to func(*Config) *time.Duration) kind {
 	}}
 }
 
-// address accepts host:port. Port 0 picks a free port. The help shows examplePort.
+// address accepts host:port, where the host may be a template. Port 0 picks a free port. The help shows examplePort.
 func address(examplePort string, to func(*Config) *string) kind {
 	return kind{allowed: "host:port, such as 127.0.0.1:" + examplePort, set: func(c *Config, v string) error {
+		v, err := expandAddress(v)
+		if err != nil {
+			return err
+		}
 		if err := checkAddress(v); err != nil {
 			return err
 		}
@@ -202,8 +208,23 @@ func checkAddress(v string) error {
 	if right := Bracketed(v); err != nil && right != "" {
 		return fmt.Errorf("put an IPv6 address in brackets, as in %s", right)
 	}
-	if err != nil {
+	switch scheme, _, isURL := strings.Cut(v, "://"); {
+	case isURL:
+		return fmt.Errorf("this is not a URL; remove %s://", scheme)
+	case strings.HasPrefix(v, "provider="):
+		return errors.New("cloud auto-join is not supported; use a DNS name that resolves to the members")
+	case strings.Contains(v, "$"):
+		return errors.New("variables are not expanded here; use the setting's own CHORD_ variable, or a template")
+	case strings.ContainsFunc(v, unicode.IsSpace):
+		return errors.New("it contains a space")
+	case strings.ContainsAny(v, `"'`):
+		return errors.New("the value includes quotes; remove them")
+	case err != nil && strings.Trim(v, "0123456789") != "" && (!strings.Contains(v, ":") || strings.HasSuffix(v, "]")):
+		return errors.New("the port is missing")
+	case err != nil:
 		return errInvalidValue
+	case strings.Contains(host, "/") || strings.Count(host, ".") > 1 && strings.Trim(host, "0123456789.") == "" && net.ParseIP(host) == nil:
+		return fmt.Errorf("%q is not an IP address or a host name", host)
 	}
 	if host == "" {
 		return errors.New("the host is missing; use 0.0.0.0 for all interfaces")
@@ -242,8 +263,10 @@ func list(limit int, what string, check func(string) error, to func(*Config) *[]
 		var all []string
 		for field := range strings.SplitSeq(v, ",") {
 			field = strings.TrimSpace(field)
-			if err := check(field); err != nil {
+			if err := check(field); errors.Is(err, errInvalidValue) {
 				return err
+			} else if err != nil {
+				return fmt.Errorf("%q: %w", field, err)
 			}
 			all = append(all, field)
 		}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/plugin"
@@ -32,9 +33,10 @@ func load(top Layer, environ []string, place Place) (*Config, error) {
 	errs = append(errs, unknownKeys(top)...)
 
 	layers := []Layer{environment.trimmed(), top.trimmed()}
+	var fromFile Layer
 	if file, label := fileOf(layers); file != "" {
-		fromFile, err := readFile(file)
-		if err != nil {
+		var err error
+		if fromFile, err = readFile(file); err != nil {
 			return nil, errors.Join(append(errs, fmt.Errorf("%s: %w", label, err))...)
 		}
 		errs = append(errs, unknownKeys(fromFile)...)
@@ -61,6 +63,7 @@ func load(top Layer, environ []string, place Place) (*Config, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	c.overrides = c.findOverrides(fromFile.trimmed())
 	return c, c.complete()
 }
 
@@ -70,7 +73,7 @@ func (s *Setting) apply(c *Config, v string) error {
 	if err == nil {
 		return nil
 	}
-	shown := fmt.Sprintf("%q", v)
+	shown := fmt.Sprintf("%q", Redact(v)) // truncated PEM text would otherwise hide the rest of the message
 	if s.secret {
 		shown = fmt.Sprintf("(%d characters, hidden)", len(v))
 	}
@@ -138,7 +141,7 @@ func unknownKeys(l Layer) []error {
 	known := keys()
 	for _, key := range slices.Sorted(maps.Keys(l.Values)) {
 		if !slices.Contains(known, key) {
-			errs = append(errs, fmt.Errorf("%s: unknown setting; did you mean %q?", l.Label(key), Nearest(key, known)))
+			errs = append(errs, fmt.Errorf("%s: unknown setting; %s", l.Label(key), adviseUnknown(key, strconv.Quote)))
 		}
 	}
 	return errs
@@ -178,7 +181,7 @@ func readEnvironment(environ []string) (Layer, []error) {
 			errs = append(errs, fmt.Errorf("the environment variable %q begins with a byte-order mark; save its env file as UTF-8 without one", name))
 		case !strings.HasPrefix(name, "CHORD_"), ignoredVariables.MatchString(name):
 		case !slices.Contains(known, name):
-			errs = append(errs, fmt.Errorf("the environment variable %s is not a setting; did you mean %s?", name, Nearest(name, known)))
+			errs = append(errs, fmt.Errorf("the environment variable %s is not a setting; %s", name, adviseUnknown(strings.TrimPrefix(name, "CHORD_"), Variable)))
 		case strings.TrimSpace(value) != "":
 			l.Values[strings.ToLower(strings.TrimPrefix(name, "CHORD_"))] = value
 		}

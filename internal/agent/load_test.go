@@ -167,7 +167,7 @@ func TestInvalidValues(t *testing.T) {
 		{"http_hosts", strings.Repeat("a,", 64) + "a", `expected up to 64 host names without ports, separated by commas`},
 		{"seeds", "", `expected up to 64 host:port addresses, separated by commas`},
 		{"seeds", "a:1,,b:2", `expected up to 64 host:port addresses, separated by commas`},
-		{"seeds", "a:0", `expected up to 64 host:port addresses, separated by commas: cannot connect to port 0`},
+		{"seeds", "a:0", `expected up to 64 host:port addresses, separated by commas: "a:0": cannot connect to port 0`},
 		{"seeds", strings.Repeat("a:1,", 64) + "a:1", `expected up to 64 host:port addresses, separated by commas`},
 		{"expect", "-1", `expected 0 to 1024`},
 		{"expect", "1025", `expected 0 to 1024`},

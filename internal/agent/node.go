@@ -63,8 +63,9 @@ type Node struct {
 // openNode starts the node and its HTTP API; see Open.
 func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, error) {
 	n := &Node{log: logger, hosted: c.place != Standalone, api: &apiServers{}, scheme: "http", leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
+	c.logOverrides(logger)
 	if err := n.audit.open(c.auditLog); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", c.label("audit_log"), explainOpen(errors.Unwrap(err), c.auditLog))
 	}
 	if warning := c.memoryWarning(); warning != "" {
 		logger.Warn(warning)
@@ -182,6 +183,9 @@ func (c *Config) advertisedHTTP(addr string) string {
 // explainListen adds the responsible setting to a listen error. It matches the error text, because not
 // every underlying error exposes the address as a field.
 func (c *Config) explainListen(err error) error {
+	if explained := c.explainStart(err); explained != nil {
+		return explained
+	}
 	listeners := c.listeners()
 	for _, key := range slices.Sorted(maps.Keys(listeners)) {
 		named := regexp.MustCompile(`(^|[^0-9.])` + regexp.QuoteMeta(listeners[key]) + `($|[^0-9])`)

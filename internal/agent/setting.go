@@ -107,7 +107,7 @@ var Settings = []*Setting{
 		doc: "Host names that the HTTP API accepts in addition to localhost, IP addresses and the host of http_addr. Other names are rejected to prevent DNS rebinding attacks"},
 	{Key: "metrics_addr", kind: optionalAddress("9500", func(c *Config) *string { return &c.metricsAddr }), fallback: "none",
 		doc: "Listen address of a port that serves only /metrics and /health. It needs no token and gives no access to keys. It uses TLS if http_tls_cert is set"},
-	{Key: "seeds", kind: list(maxSeeds, "host:port addresses", checkSeed, func(c *Config) *[]string { return &c.node.Seeds }),
+	{Key: "seeds", kind: withTemplates(list(maxSeeds, "host:port addresses", checkSeed, func(c *Config) *[]string { return &c.node.Seeds })),
 		doc: "Gossip addresses of the nodes to contact, ideally of all members"},
 	{Key: "expect", kind: integer(0, ring.MaxMembers, "", func(c *Config) *int { return &c.node.Expect }), fallback: "1 without seeds; 0 with seeds, which never bootstraps a ring",
 		doc: "Number of members that bootstrap the ring together, the same on each of them. Ignored once the ring exists"},
@@ -228,6 +228,7 @@ type Config struct {
 	place Place
 	// from and values hold the origin and the text of each setting that was given explicitly.
 	from, values map[string]string
+	overrides    []override
 }
 
 // Name returns the node's name.

@@ -1,9 +1,9 @@
 package agent
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"time"
 
@@ -26,10 +26,12 @@ const (
 
 // loadTLS loads the mesh certificates.
 func (c *Config) loadTLS() error {
-	missing := ""
+	missing, given := "", ""
 	for _, s := range []struct{ key, value string }{{"tls_ca", c.tlsCA}, {"tls_cert", c.tlsCert}, {"tls_key", c.tlsKey}} {
 		if s.value == "" {
 			missing = s.key
+		} else {
+			given = s.key
 		}
 	}
 	switch {
@@ -39,7 +41,7 @@ func (c *Config) loadTLS() error {
 		}
 		return nil
 	case missing != "":
-		return fmt.Errorf("%s: not set; mesh TLS requires all of tls_ca, tls_cert and tls_key", missing)
+		return fmt.Errorf("%s: not set, but %s is set, and mesh TLS requires all of tls_ca, tls_cert and tls_key", missing, c.source(given))
 	}
 	own := &certificate{purpose: "the mesh", usages: memberUsage, signedByCA: true, reloadRequests: make(chan struct{}, 1)}
 	if c.node.Role == chord.RoleClient {
@@ -90,7 +92,7 @@ func (c *Config) loadHTTPS() error {
 	case c.httpTLSCert == "" && c.httpTLSKey == "" && c.httpTLSCA == "":
 		return nil
 	case c.httpTLSCert == "" || c.httpTLSKey == "":
-		return errors.New("http_tls_cert, http_tls_key: HTTPS requires both; also set http_tls_ca to require client certificates")
+		return fmt.Errorf("%s: HTTPS requires both http_tls_cert and http_tls_key", cmp.Or(c.from["http_tls_cert"], c.from["http_tls_key"], c.from["http_tls_ca"]))
 	case c.httpAddr == "" && c.metricsAddr == "":
 		return fmt.Errorf("%s: the HTTP API is disabled; set http_addr, or remove it", c.label("http_tls_cert"))
 	}

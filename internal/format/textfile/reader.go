@@ -36,6 +36,8 @@ const saveAsUTF8 = "save it as UTF-8"
 
 var utf16 = FormatError{Encoded, "in UTF-16, as Windows PowerShell writes with >", "save it as UTF-8, or write it with > in cmd.exe, which also preserves non-ASCII characters"}
 
+var der = FormatError{Binary, "a certificate or key in DER or PKCS #12", "convert it to PEM with openssl"}
+
 // signatures lists the magic bytes of known formats. If one is a prefix of another, the longer comes first.
 var signatures = []struct {
 	head string
@@ -50,7 +52,10 @@ var signatures = []struct {
 	{"BZh", FormatError{Binary, "compressed with bzip2", "unpack it first"}},
 	{"\xfd7zXZ\x00", FormatError{Binary, "compressed with xz", "unpack it first"}},
 	{"\x28\xb5\x2f\xfd", FormatError{Binary, "compressed with zstd", "unpack it first"}},
-	{"0\x82", FormatError{Binary, "a certificate or key in DER or PKCS #12", "convert it to PEM with openssl"}},
+	{"0\x82", der},
+	{"0\x81", der},
+	{"0w\x02\x01", der}, // a P-256 key
+	{"0.\x02\x01", der}, // an Ed25519 key
 }
 
 // bom is the UTF-8 byte-order mark.
