@@ -121,6 +121,8 @@ func parse(config map[string]string, isOpen bool) (*stanza, error) {
 			if err := keys[i].set(s, value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: invalid value %q; %w", name, value, err))
 			}
+		case setting == nil && agent.Equivalent(name) != "":
+			errs = append(errs, fmt.Errorf("%s: unknown key; %s", name, agent.Equivalent(name)))
 		case setting == nil:
 			errs = append(errs, fmt.Errorf("%s: unknown key; did you mean %q?", name, agent.Nearest(name, allKeyNames())))
 		default:

@@ -61,6 +61,7 @@ func TestStanzaErrors(t *testing.T) {
 		{"lock_delay", "-1s", `lock_delay: invalid value "-1s"`},
 		{"plugin_sha256", "abc", `plugin_sha256: invalid value "abc"; expected 64 hexadecimal digits`},
 		{"standby_reads", "", `standby_reads: invalid value ""; expected true or false`},
+		{"path", "x", `path: unknown key; use data_dir`},
 		{"datadir", "x", `datadir: unknown key; did you mean "data_dir"?`},
 		{"plugin-path", "x", `plugin-path: unknown key; did you mean "plugin_path"?`},
 	} {
