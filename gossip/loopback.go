@@ -15,7 +15,7 @@ func (g *Gossip) warnLoopback(peer string) {
 		return
 	case g.loopback:
 		advice = "set gossip_addr and mesh_addr to an address of this machine that the other nodes can reach"
-	case g.advertise.ip.IsLoopback():
+	case g.advertise.ip.IsLoopback(), g.advertise.ip.IsUnspecified():
 		advice = "set gossip_advertise to an address that the other nodes can reach"
 	case g.self.Role == RoleMember && isLoopback(g.self.MeshAddr): // no node dials a client
 		advice = "set mesh_addr, or mesh_advertise, to an address that the other nodes can reach"

@@ -19,6 +19,7 @@ func TestWarnLoopback(t *testing.T) {
 		{"defaults", RoleClient, "127.0.0.1", "127.0.0.1:7947", elsewhere, true, "set gossip_addr and mesh_addr"},
 		{"one machine", RoleMember, "127.0.0.1", "127.0.0.1:7947", "127.0.0.2:7946", true, ""},
 		{"advertises loopback", RoleMember, "127.0.1.1", "10.0.0.1:7947", elsewhere, false, "set gossip_advertise"},
+		{"advertises every interface", RoleMember, "0.0.0.0", "10.0.0.1:7947", elsewhere, false, "set gossip_advertise"},
 		{"member's mesh", RoleMember, "10.0.0.1", "127.0.0.1:7947", elsewhere, false, "set mesh_addr"},
 		{"client's mesh", RoleClient, "10.0.0.1", "127.0.0.1:7947", elsewhere, false, ""},
 		{"reachable", RoleMember, "10.0.0.1", "10.0.0.1:7947", elsewhere, false, ""},

@@ -16,7 +16,7 @@ import (
 )
 
 func TestAddressTemplates(t *testing.T) {
-	const loopback = `{{ GetAllInterfaces | include "network" "127.0.0.0/24" | sort "type,size" | limit 1 | attr "address" }}`
+	const loopback = `{{ GetAllInterfaces | include "network" "127.0.0.0/8" | sort "type,size" | limit 1 | attr "address" }}`
 	c := mustLoad(t, Standalone, map[string]string{
 		"memory": "true", "gossip_addr": loopback + ":1", "mesh_advertise": `{{ "::1" }}:2`, "gossip_advertise": `[{{ "::1" }}]:1`,
 		"http_addr": loopback + ":3", "seeds": "a:1, " + loopback + ":4",
