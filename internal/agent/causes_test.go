@@ -74,6 +74,8 @@ func TestCausesInFiles(t *testing.T) {
 		`seeds = ["a:1", "b"]`:                      `"b": the port is missing`,
 		`seeds = "provider=aws tag_key=a"`:          "cloud auto-join is not supported",
 		`tls_key = "-----BEGIN X-----\nAA\n"`:       "this is the content of a PEM file",
+		"// a comment\n{}":                          "a JSON file must begin with its opening brace",
+		"```hcl":                                    "remove the Markdown fence",
 		`tls_cert = "c"`:                            ":2) is set, and mesh TLS requires",
 		`http_tls_cert = "c"`:                       ":2: http_tls_cert: HTTPS requires both",
 		"expect = 0\nmemory = true":                 ":2: expect: is 0",

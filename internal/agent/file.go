@@ -43,7 +43,7 @@ func readFile(name string) (Layer, error) {
 		file, diags = hclsyntax.ParseConfig(text, name, hcl.InitialPos)
 	}
 	if diags.HasErrors() {
-		return l, syntaxError(diags, cmp.Or(quotingHint(text, diags[0]), hint))
+		return l, syntaxError(diags, cmp.Or(lineHint(text, diags[0]), hint))
 	}
 	if body, ok := file.Body.(*hclsyntax.Body); ok && len(body.Blocks) > 0 {
 		block := body.Blocks[0]
@@ -72,14 +72,18 @@ func readFile(name string) (Layer, error) {
 	return l, nil
 }
 
-// quotingHint returns advice if the line of a syntax error has a mistake in the quoting of its value, or "".
-func quotingHint(text []byte, d *hcl.Diagnostic) string {
+// lineHint returns advice if the line of a syntax error shows a common mistake, or "".
+func lineHint(text []byte, d *hcl.Diagnostic) string {
 	if d.Subject == nil {
 		return ""
 	}
 	at := min(d.Subject.Start.Byte, len(text))
 	line, _, _ := strings.Cut(string(text[bytes.LastIndexByte(text[:at], '\n')+1:]), "\n")
 	switch {
+	case strings.HasPrefix(line, "```"):
+		return "remove the Markdown fence around the settings"
+	case strings.HasPrefix(line, "{") && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")):
+		return "a JSON file must begin with its opening brace, and cannot have comments"
 	case strings.ContainsAny(line, "“”‘’") || strings.Contains(line, "'") && !strings.Contains(line, `"`):
 		return `strings need straight double quotes (")`
 	case strings.Contains(line, "{{") && strings.Count(line, `"`) > 2:
