@@ -69,6 +69,7 @@ func TestRefused(t *testing.T) {
 		{"truncated", VaultSnapshot, whole[:len(whole)/2], "truncated"},
 		{"truncated in the last bytes", VaultSnapshot, whole[:len(whole)-4], "is truncated"},
 		{"gzip checksum", VaultSnapshot, flipped, "gzip: invalid checksum"},
+		{"padded", ConsulSnapshot, append(snapshot(consulFiles(keyRecord("a"))...), make([]byte, 512)...), "is damaged or is not a snapshot: gzip: invalid header; copy the original"},
 		{"other state", VaultSnapshot, snapshot(good[0], changed[1], good[2]), "is damaged: state.bin has SHA-256"},
 		{"other meta", VaultSnapshot, snapshot(migratetest.File{Name: "meta.json", Content: []byte("{}")}, good[1], good[2]), "is damaged: meta.json has SHA-256"},
 		{"meta not JSON", VaultSnapshot, snapshot(migratetest.File{Name: "meta.json", Content: []byte("{")}, good[1], good[2]), "meta.json is not valid JSON"},

@@ -1,6 +1,9 @@
 package migrate
 
 import (
+	"archive/tar"
+	"compress/flate"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -174,6 +177,9 @@ func readError(path string, err error) error {
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%s is truncated: %w", path, io.ErrUnexpectedEOF)
+	}
+	if errors.Is(err, tar.ErrHeader) || errors.Is(err, gzip.ErrHeader) || errors.Is(err, gzip.ErrChecksum) || errors.As(err, new(flate.CorruptInputError)) {
+		return fmt.Errorf("%s is damaged or is not a snapshot: %w; copy the original file again, without converting or compressing it", path, err)
 	}
 	return fmt.Errorf("%s: %w", path, err)
 }
