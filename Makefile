@@ -123,7 +123,7 @@ test-race: ## Run the tests under the race detector
 # Only the most concurrent code under the race detector, in about ten minutes.
 race-fast:
 	$(GOTEST) -race -timeout 20m -skip '$(RACETIMED)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
-		$(addprefix ./chord/internal/,core replica list watch snapshot)
+		$(addprefix ./chord/internal/,core replica list feed watch snapshot) ./httpapi/internal/blocking
 	$(GOTEST) -race -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes' -skip '$(RACETIMED)' ./chord
 
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
