@@ -88,7 +88,7 @@ func (a *apiServers) close() error {
 // serveHTTP serves the API on the listener of http_addr.
 func (n *Node) serveHTTP(c *Config, l net.Listener) {
 	server, l := n.api.newServer(l, c.ui)
-	if c.httpCertificate == nil {
+	if c.httpCertificate == nil || c.httpSocket != "" { // With a socket, the certificate is for the metrics port.
 		n.serving.Go(func() { n.served <- server.Serve(l) })
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"unicode"
@@ -53,7 +54,7 @@ func (c *Config) listenHTTP() (net.Listener, error) {
 	dir, err := filepath.Abs(c.node.DataDir)
 	switch {
 	case err != nil:
-	case c.node.DataDir != "" && strings.HasPrefix(c.httpSocket, dir+"/"):
+	case c.node.DataDir != "" && (strings.HasPrefix(c.httpSocket, dir+"/") || sameFile(filepath.Dir(c.httpSocket), dir)):
 		err = fmt.Errorf("the path is in the data directory, where the member already serves %s to its owner; choose a path outside it", socketName)
 	default:
 		l, err = unixsock.Listen(c.httpSocket)
@@ -62,6 +63,13 @@ func (c *Config) listenHTTP() (net.Listener, error) {
 		return nil, fmt.Errorf("%s is %s%s: %w", c.source("http_addr"), unixsock.Scheme, c.httpSocket, err)
 	}
 	return l, nil
+}
+
+// sameFile reports whether two paths lead to one existing file, for example through a symbolic link.
+func sameFile(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
 // serveSocket serves the API in the data directory. The node must be running: its lock on the directory

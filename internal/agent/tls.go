@@ -93,6 +93,8 @@ func (c *Config) loadHTTPS() error {
 		return nil
 	case c.httpTLSCert == "" || c.httpTLSKey == "":
 		return fmt.Errorf("%s: HTTPS requires both http_tls_cert and http_tls_key", cmp.Or(c.from["http_tls_cert"], c.from["http_tls_key"], c.from["http_tls_ca"]))
+	case c.httpSocket != "" && c.metricsAddr == "":
+		return fmt.Errorf("%s: http_addr is a unix socket, which does not use TLS; remove the http_tls settings, or set http_addr to a host:port", c.label("http_tls_cert"))
 	case c.httpAddr == "" && c.metricsAddr == "":
 		return fmt.Errorf("%s: the HTTP API is disabled; set http_addr, or remove it", c.label("http_tls_cert"))
 	}
