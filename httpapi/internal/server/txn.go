@@ -72,7 +72,7 @@ func (h *Handler) txn(w http.ResponseWriter, r *http.Request) error {
 	var in []consulOp
 	if err := (jsonBody{limit: limit, array: true, lenient: true, opsDepth: 1}).read(w, r, &in); err != nil {
 		if errors.Is(err, errBodyTooLarge) {
-			return backend.Errorf(backend.TooLarge, "", "put failed due to value being too large: Value exceeds what a transaction may carry: Request body is too large, max size: %d bytes; split it", limit)
+			return backend.Errorf(backend.TooLarge, "", "put failed due to value being too large: Value exceeds what a transaction may carry: Request body is too large, max size: %d bytes; split it, or raise http_max_value_size", limit)
 		}
 		return err
 	}
