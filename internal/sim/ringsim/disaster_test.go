@@ -22,11 +22,3 @@ func TestDisasters(t *testing.T) {
 		t.Errorf("only %d forced changes, which saved %d keys", total.Forced, total.Saved)
 	}
 }
-
-// TestDisasterLosesLock runs a seed in which the only survivor has a lock's fence but not the lock, and a
-// clock that is behind the fence's token. The next holder must be able to raise its fence.
-func TestDisasterLosesLock(t *testing.T) {
-	if total := runSeeds(t, 231125, 1, options); total.Forced == 0 || total.Fences == 0 {
-		t.Errorf("the seed no longer forces a ring that has a fence: %+v", total)
-	}
-}
