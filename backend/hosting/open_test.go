@@ -29,9 +29,12 @@ func TestPluginDies(t *testing.T) {
 	lock := s.NewLock("lock", "me")
 	lost, err := lock.Lock(nil)
 	require.NoError(t, err)
-	tx, blind := s.Begin(false), s.Begin(false)
-	_, err = tx.Get(ctx, "k")
+	tx, small, blind := s.Begin(false), s.Begin(false), s.Begin(false)
+	_, err = tx.List(ctx, backend.ListQuery{Prefix: "k"}) // A listing begins a transaction in the plugin.
 	require.NoError(t, err)
+	_, err = small.Get(ctx, "k")
+	require.NoError(t, err)
+	require.NoError(t, small.Put("small", nil, false))
 	require.NoError(t, blind.Put("blind", nil, false))
 
 	old := clientOf(t, s)
@@ -39,7 +42,7 @@ func TestPluginDies(t *testing.T) {
 	<-lost
 	require.NoError(t, lock.Unlock(), "it is not held any more")
 	<-old.Done()
-	_, err = tx.Get(ctx, "k")
+	_, err = tx.List(ctx, backend.ListQuery{Prefix: "k"})
 	require.ErrorIs(t, err, backend.ErrTxnConflict)
 	require.ErrorContains(t, err, "begin a new one")
 	require.NoError(t, tx.Rollback(ctx))
@@ -47,6 +50,7 @@ func TestPluginDies(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, e, "another process")
 	require.NotEqual(t, old.PID(), clientOf(t, s).PID())
+	require.ErrorIs(t, small.Commit(ctx), backend.ErrTxnConflict, "the new plugin checks what it read")
 	_, err = lock.Lock(nil)
 	require.NoError(t, err)
 	require.NoError(t, s.Put(ctx, "k", nil, false))
