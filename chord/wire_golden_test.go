@@ -76,7 +76,7 @@ func pinStatus() goldenCall {
 		zoneless := reply
 		zoneless.Adjust = func(s *backend.Status) {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
-			s.KeysExact = false
+			s.KeysExact, s.Hosted = false, false
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
