@@ -120,9 +120,12 @@ RACETIMED := ^(TestRelayAllPairs|TestNodeBetweenTwoRingsSettlesForOne|TestWatchR
 test-race: ## Run the tests under the race detector
 	$(GOTEST) -race -p 1 -parallel 1 -timeout 60m -skip '$(RACETIMED)' $$($(GO) list ./... | grep -v -e internal/sim/ringsim -e internal/sim/txnsim -e integration)
 
+# These sweeps reopen a store after every disk operation, which takes minutes under the race detector.
+RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync)$$
+
 # Only the most concurrent code under the race detector, in about ten minutes.
 race-fast:
-	$(GOTEST) -race -timeout 20m -skip '$(RACETIMED)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
+	$(GOTEST) -race -timeout 20m -skip '$(RACETIMED)|$(RACESLOW)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
 		$(addprefix ./chord/internal/,core replica list feed watch snapshot) ./httpapi/internal/blocking
 	$(GOTEST) -race -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes' -skip '$(RACETIMED)' ./chord
 
