@@ -13,6 +13,8 @@
 //   - Timeouts that follow the measured distance to each node (distance.go and ping.go).
 //   - A distinction between Left and Dead (leave.go).
 //   - Automatic rejoin for a node that is alone or has lost a member (rejoin.go and reconnect.go).
+//   - An advertised address that follows its host name (follow.go and list.go).
+//   - A warning for a node on loopback whose peers are on other machines (loopback.go).
 //   - Detection of duplicate names and identities (conflict.go).
 //   - Validation of all input before memberlist parses it (validate_stream.go and validate_packet.go).
 //   - A Close that waits for connections and goroutines (transport.go).

@@ -116,7 +116,8 @@
 // The ring can have ACL tokens if the backend is a [Recorder]. Until PUT /v1/acl/bootstrap creates the
 // first token, every caller may do everything, and the other routes under /v1/acl return 401. After that, a
 // request passes its token in ?token, X-Consul-Token or Authorization: Bearer, and may do what the token's
-// policies allow. A request without a token has the policies of the anonymous token.
+// policies, roles and identities allow. A request without a token has the rights of Config.DefaultToken, if
+// that is set, and otherwise those of the anonymous token.
 //
 //	PUT    /v1/acl/bootstrap
 //	PUT    /v1/acl/token; GET, PUT, DELETE /v1/acl/token/ACCESSOR; GET /v1/acl/token/self, /v1/acl/tokens
@@ -149,11 +150,11 @@
 //
 // PUT /v1/snapshot restores a snapshot, and responds with an empty body once the ring serves it.
 // X-Chord-Keys and X-Chord-Tokens count what was restored. The route requires acl:write and operator:write.
-// Without parameters it fills an empty ring with keys, tokens and policies, and returns 400 if the ring has
-// keys.
+// Without parameters it fills an empty ring with keys, tokens, policies and roles, and returns 400 if the
+// ring has keys.
 //
-//   - ?keys-only omits the tokens and policies.
-//   - ?replace deletes the existing keys first, and restores tokens and policies only with ?tokens.
+//   - ?keys-only omits the tokens, policies and roles.
+//   - ?replace deletes the existing keys first, and restores tokens, policies and roles only with ?tokens.
 //   - ?abandon takes no body and leaves an empty ring.
 //
 // A snapshot of up to 64 MiB is verified completely before anything changes. Verify a larger one yourself

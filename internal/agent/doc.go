@@ -1,3 +1,4 @@
-// Package agent loads a node's settings and runs the node with its HTTP API, web UI, metrics and
-// certificate reloading. The node can be a standalone agent, a plugin process, or embedded in a host.
+// Package agent loads a node's settings and runs the node with its HTTP API, the socket in its data
+// directory, the web UI, metrics, scheduled snapshots and certificate reloading. The node can be a standalone
+// agent, a plugin process, or embedded in a host.
 package agent
