@@ -73,7 +73,7 @@ func TestUnsupportedCapabilities(t *testing.T) {
 
 // callsOf returns the errors of calls that each need one capability. Calls through rpc bypass the client's
 // checks.
-func callsOf(t *testing.T, c *Client, rpc proto.BackendClient) map[backend.Capability]map[string]error {
+func callsOf(t *testing.T, c *Client, rpc rawClient) map[backend.Capability]map[string]error {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // Any call that passes the capability check fails because of this.

@@ -53,7 +53,7 @@ func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.
 		defer c.endWaiting()
 	}
 	return invoke(ctx, c, reads, q.Prefix, func(ctx context.Context) (*backend.ChangesResult, error) {
-		return receiveChanges(c.rpc.Changes(ctx, &proto.ChangesRequest{Prefix: []byte(q.Prefix), Cursor: []byte(q.Cursor), WaitNs: int64(q.Wait)}))
+		return receiveChanges(c.feed.Changes(ctx, &proto.ChangesRequest{Prefix: []byte(q.Prefix), Cursor: []byte(q.Cursor), WaitNs: int64(q.Wait)}))
 	})
 }
 

@@ -29,6 +29,7 @@ type Client struct {
 	pid          int
 	process      *goplugin.Client
 	rpc          proto.BackendClient
+	feed         proto.FeedClient
 	limits       backend.Limits
 	info         Info
 	capabilities backend.Capability

@@ -17,7 +17,7 @@ import (
 
 // connect serves b in this process over gRPC. It returns a Client, whose locks use clock, and a raw client
 // such as a third-party host would use.
-func connect(t *testing.T, b backend.Backend, clock locking.Clock) (*Client, proto.BackendClient) {
+func connect(t *testing.T, b backend.Backend, clock locking.Clock) (*Client, rawClient) {
 	t.Helper()
 	rpc := dial(t, serviceOf(b))
 	return connectTo(t, rpc, clock), rpc
@@ -32,6 +32,7 @@ func serviceOf(b backend.Backend) *service {
 func connectTo(t *testing.T, rpc proto.BackendClient, clock locking.Clock) *Client {
 	t.Helper()
 	c := &Client{path: t.Name(), rpc: rpc, done: make(chan struct{}), kill: func() {}}
+	c.feed, _ = rpc.(proto.FeedClient)
 	c.closing = sync.OnceFunc(func() { close(c.done) })
 	require.NoError(t, c.configure(t.Context(), nil))
 	c.keeper = locking.New(remote{c}, clock)

@@ -118,7 +118,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, startError(path, cfg.SHA256, stderrLine.String(), err)
 	}
 	c.pid = cmd.Process.Pid
-	c.rpc = proto.NewBackendClient(l.conn)
+	c.rpc, c.feed = proto.NewBackendClient(l.conn), proto.NewFeedClient(l.conn)
 	if err := c.configure(ctx, cfg.Configuration); err != nil {
 		c.terminate(killNow)
 		return nil, err

@@ -22,6 +22,7 @@ type openFunc func(ctx context.Context, config map[string]string) (backend.Backe
 type service struct {
 	proto.UnimplementedBackendServer
 	proto.UnimplementedBundlerServer
+	proto.UnimplementedFeedServer
 
 	open    openFunc
 	version string

@@ -21,10 +21,22 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
+// rawClient calls a plugin's services directly.
+type rawClient struct {
+	proto.BackendClient
+	proto.FeedClient
+}
+
 // dial serves s over an in-memory connection and returns a raw client.
-func dial(t *testing.T, s proto.BackendServer) proto.BackendClient {
+func dial(t *testing.T, s proto.BackendServer) rawClient {
 	t.Helper()
-	return proto.NewBackendClient(dialServer(t, func(server *grpc.Server) { proto.RegisterBackendServer(server, s) }))
+	conn := dialServer(t, func(server *grpc.Server) {
+		proto.RegisterBackendServer(server, s)
+		if feed, ok := s.(proto.FeedServer); ok {
+			proto.RegisterFeedServer(server, feed)
+		}
+	})
+	return rawClient{proto.NewBackendClient(conn), proto.NewFeedClient(conn)}
 }
 
 // dialServer connects, in memory, to a server with the services that register adds.

@@ -3970,7 +3970,7 @@ const file_backend_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x1a\n" +
 	"\banswered\x18\x04 \x01(\rR\banswered\x12\x16\n" +
 	"\x06owners\x18\x05 \x01(\rR\x06owners\x12\x14\n" +
-	"\x05index\x18\x06 \x01(\x04R\x05index2\xc5\x11\n" +
+	"\x05index\x18\x06 \x01(\x04R\x05index2\xfa\x10\n" +
 	"\aBackend\x12M\n" +
 	"\tConfigure\x12 .chordplugin.v1.ConfigureRequest\x1a\x1e.chordplugin.v1.ConfigureReply\x12>\n" +
 	"\x04Info\x12\x1b.chordplugin.v1.InfoRequest\x1a\x19.chordplugin.v1.InfoReply\x12A\n" +
@@ -4002,7 +4002,8 @@ const file_backend_proto_rawDesc = "" +
 	"\x0eDestroySession\x12%.chordplugin.v1.DestroySessionRequest\x1a#.chordplugin.v1.DestroySessionReply\x12G\n" +
 	"\aSession\x12\x1e.chordplugin.v1.SessionRequest\x1a\x1c.chordplugin.v1.SessionReply\x12L\n" +
 	"\bSessions\x12\x1f.chordplugin.v1.SessionsRequest\x1a\x1d.chordplugin.v1.SessionsChunk0\x01\x12A\n" +
-	"\x05Fence\x12\x1c.chordplugin.v1.FenceRequest\x1a\x1a.chordplugin.v1.FenceReply\x12I\n" +
+	"\x05Fence\x12\x1c.chordplugin.v1.FenceRequest\x1a\x1a.chordplugin.v1.FenceReply2Q\n" +
+	"\x04Feed\x12I\n" +
 	"\aChanges\x12\x1e.chordplugin.v1.ChangesRequest\x1a\x1c.chordplugin.v1.ChangesChunk0\x012G\n" +
 	"\aBundler\x12<\n" +
 	"\x06Bundle\x12\x15.chordplugin.v1.Calls\x1a\x17.chordplugin.v1.Answers(\x010\x01B9Z7github.com/chord-plugin/chord-plugin/plugin/proto;protob\x06proto3"
@@ -4146,7 +4147,7 @@ var file_backend_proto_depIdxs = []int32{
 	54, // 54: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
 	57, // 55: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
 	59, // 56: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
-	61, // 57: chordplugin.v1.Backend.Changes:input_type -> chordplugin.v1.ChangesRequest
+	61, // 57: chordplugin.v1.Feed.Changes:input_type -> chordplugin.v1.ChangesRequest
 	0,  // 58: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
 	5,  // 59: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
 	7,  // 60: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
@@ -4179,7 +4180,7 @@ var file_backend_proto_depIdxs = []int32{
 	55, // 87: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
 	58, // 88: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
 	60, // 89: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
-	62, // 90: chordplugin.v1.Backend.Changes:output_type -> chordplugin.v1.ChangesChunk
+	62, // 90: chordplugin.v1.Feed.Changes:output_type -> chordplugin.v1.ChangesChunk
 	2,  // 91: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
 	59, // [59:92] is the sub-list for method output_type
 	26, // [26:59] is the sub-list for method input_type
@@ -4210,7 +4211,7 @@ func file_backend_proto_init() {
 			NumEnums:      0,
 			NumMessages:   66,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_backend_proto_goTypes,
 		DependencyIndexes: file_backend_proto_depIdxs,

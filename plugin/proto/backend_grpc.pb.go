@@ -100,7 +100,6 @@ const (
 	Backend_Session_FullMethodName        = "/chordplugin.v1.Backend/Session"
 	Backend_Sessions_FullMethodName       = "/chordplugin.v1.Backend/Sessions"
 	Backend_Fence_FullMethodName          = "/chordplugin.v1.Backend/Fence"
-	Backend_Changes_FullMethodName        = "/chordplugin.v1.Backend/Changes"
 )
 
 // BackendClient is the client API for Backend service.
@@ -193,12 +192,6 @@ type BackendClient interface {
 	Sessions(ctx context.Context, in *SessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SessionsChunk], error)
 	// Fence makes every later write that carries an older token of the same lock fail with Fenced.
 	Fence(ctx context.Context, in *FenceRequest, opts ...grpc.CallOption) (*FenceReply, error)
-	// Changes streams the keys under a prefix that were created, modified or deleted since a cursor,
-	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
-	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
-	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
-	// store is being upgraded from a version without a change feed.
-	Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ChangesChunk], error)
 }
 
 type backendClient struct {
@@ -549,25 +542,6 @@ func (c *backendClient) Fence(ctx context.Context, in *FenceRequest, opts ...grp
 	return out, nil
 }
 
-func (c *backendClient) Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ChangesChunk], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Backend_ServiceDesc.Streams[4], Backend_Changes_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[ChangesRequest, ChangesChunk]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Backend_ChangesClient = grpc.ServerStreamingClient[ChangesChunk]
-
 // BackendServer is the server API for Backend service.
 // All implementations must embed UnimplementedBackendServer
 // for forward compatibility.
@@ -658,12 +632,6 @@ type BackendServer interface {
 	Sessions(*SessionsRequest, grpc.ServerStreamingServer[SessionsChunk]) error
 	// Fence makes every later write that carries an older token of the same lock fail with Fenced.
 	Fence(context.Context, *FenceRequest) (*FenceReply, error)
-	// Changes streams the keys under a prefix that were created, modified or deleted since a cursor,
-	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
-	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
-	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
-	// store is being upgraded from a version without a change feed.
-	Changes(*ChangesRequest, grpc.ServerStreamingServer[ChangesChunk]) error
 	mustEmbedUnimplementedBackendServer()
 }
 
@@ -766,9 +734,6 @@ func (UnimplementedBackendServer) Sessions(*SessionsRequest, grpc.ServerStreamin
 }
 func (UnimplementedBackendServer) Fence(context.Context, *FenceRequest) (*FenceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Fence not implemented")
-}
-func (UnimplementedBackendServer) Changes(*ChangesRequest, grpc.ServerStreamingServer[ChangesChunk]) error {
-	return status.Error(codes.Unimplemented, "method Changes not implemented")
 }
 func (UnimplementedBackendServer) mustEmbedUnimplementedBackendServer() {}
 func (UnimplementedBackendServer) testEmbeddedByValue()                 {}
@@ -1317,17 +1282,6 @@ func _Backend_Fence_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Backend_Changes_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(ChangesRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(BackendServer).Changes(m, &grpc.GenericServerStream[ChangesRequest, ChangesChunk]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Backend_ChangesServer = grpc.ServerStreamingServer[ChangesChunk]
-
 // Backend_ServiceDesc is the grpc.ServiceDesc for Backend service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1466,9 +1420,125 @@ var Backend_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _Backend_Sessions_Handler,
 			ServerStreams: true,
 		},
+	},
+	Metadata: "backend.proto",
+}
+
+const (
+	Feed_Changes_FullMethodName = "/chordplugin.v1.Feed/Changes"
+)
+
+// FeedClient is the client API for Feed service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Feed reports which keys of the Backend have changed. A plugin serves it if InfoReply.contract has
+// the bit for the change feed.
+type FeedClient interface {
+	// Changes streams the keys under a prefix that were created, modified or deleted since a cursor,
+	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
+	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
+	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
+	// store is being upgraded from a version without a change feed.
+	Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ChangesChunk], error)
+}
+
+type feedClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewFeedClient(cc grpc.ClientConnInterface) FeedClient {
+	return &feedClient{cc}
+}
+
+func (c *feedClient) Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ChangesChunk], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Feed_ServiceDesc.Streams[0], Feed_Changes_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ChangesRequest, ChangesChunk]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Feed_ChangesClient = grpc.ServerStreamingClient[ChangesChunk]
+
+// FeedServer is the server API for Feed service.
+// All implementations must embed UnimplementedFeedServer
+// for forward compatibility.
+//
+// Feed reports which keys of the Backend have changed. A plugin serves it if InfoReply.contract has
+// the bit for the change feed.
+type FeedServer interface {
+	// Changes streams the keys under a prefix that were created, modified or deleted since a cursor,
+	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
+	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
+	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
+	// store is being upgraded from a version without a change feed.
+	Changes(*ChangesRequest, grpc.ServerStreamingServer[ChangesChunk]) error
+	mustEmbedUnimplementedFeedServer()
+}
+
+// UnimplementedFeedServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedFeedServer struct{}
+
+func (UnimplementedFeedServer) Changes(*ChangesRequest, grpc.ServerStreamingServer[ChangesChunk]) error {
+	return status.Error(codes.Unimplemented, "method Changes not implemented")
+}
+func (UnimplementedFeedServer) mustEmbedUnimplementedFeedServer() {}
+func (UnimplementedFeedServer) testEmbeddedByValue()              {}
+
+// UnsafeFeedServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to FeedServer will
+// result in compilation errors.
+type UnsafeFeedServer interface {
+	mustEmbedUnimplementedFeedServer()
+}
+
+func RegisterFeedServer(s grpc.ServiceRegistrar, srv FeedServer) {
+	// If the following call panics, it indicates UnimplementedFeedServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Feed_ServiceDesc, srv)
+}
+
+func _Feed_Changes_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ChangesRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(FeedServer).Changes(m, &grpc.GenericServerStream[ChangesRequest, ChangesChunk]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Feed_ChangesServer = grpc.ServerStreamingServer[ChangesChunk]
+
+// Feed_ServiceDesc is the grpc.ServiceDesc for Feed service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Feed_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "chordplugin.v1.Feed",
+	HandlerType: (*FeedServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Changes",
-			Handler:       _Backend_Changes_Handler,
+			Handler:       _Feed_Changes_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -89,7 +89,7 @@ exports.Chord = class Chord {
   call(method, request, ms = 10_000) {
     const metadata = new grpc.Metadata();
     metadata.set('chord-timeout-us', `${ms * 1000}`); // the plugin's deadline; gRPC's is GRACE_MS later
-    const m = definition['chordplugin.v1.Backend'][method];
+    const m = definition['chordplugin.v1.Backend'][method] ?? definition['chordplugin.v1.Feed'][method];
     const args = [m.path, m.requestSerialize, m.responseDeserialize, request, metadata, { deadline: Date.now() + ms + GRACE_MS }];
     return new Promise((resolve, reject) => {
       const done = (err, reply) => (err ? reject(decode(err, method)) : resolve(reply));

@@ -70,7 +70,7 @@ func TestAPIComparison(t *testing.T) {
 	const (
 		typ    = "type T struct{ F int }\n"
 		method = "func (*T) M(a int) error { return nil }\n"
-		rest   = "const C = 1\nvar V []T\nfunc New(f func(x *T), v ...any) *T { return nil }\n"
+		rest   = "const C = 1\nvar V []T\nfunc New(f func(x *T), v ...any) *T { return nil }\ntype I interface{ M() }\n"
 	)
 	released := describeAPI(checkSource(t, typ+method+rest), nil)
 	for _, tc := range []struct{ name, source, broken string }{
@@ -80,6 +80,7 @@ func TestAPIComparison(t *testing.T) {
 		{"type behind an alias", "type T = moved\ntype moved struct{ F int }\n" + method + rest, ""},
 		{"promoted method", "type T struct{ F int; inner }\ntype inner struct{}\nfunc (*inner) M(int) error { return nil }\n" + rest, ""},
 		{"value receiver", typ + "func (T) M(int) error { return nil }\n" + rest, ""},
+		{"new method of an interface", typ + method + strings.Replace(rest, "M() }", "M(); N() }", 1), "p.I.N is new"},
 		{"removed method", typ + rest, "p.T.M is missing"},
 		{"removed field", "type T struct{}\n" + method + rest, "p.T.F is missing"},
 		{"removed constant", typ + method + strings.Replace(rest, "const C", "const c", 1), "p.C is missing"},
@@ -173,7 +174,8 @@ func (a api) String() string {
 	return b.String()
 }
 
-// brokenBy returns a message for each name of a that is missing or different in current.
+// brokenBy returns a message for each name of a that is missing or different in current, and for each method that
+// an interface has gained. The interfaces between the protocol's own packages, under chord/, may grow.
 func (a api) brokenBy(current api) (messages []string) {
 	for _, name := range slices.Sorted(maps.Keys(a)) {
 		switch was, is := a[name], current[name]; {
@@ -183,6 +185,12 @@ func (a api) brokenBy(current api) (messages []string) {
 			// A method may move to the value receiver, and a promoted field into the struct itself.
 		default:
 			messages = append(messages, fmt.Sprintf("%s has changed\n\treleased: %s\n\tnow:      %s", name, was, is))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(current)) {
+		owner := name[:max(strings.LastIndex(name, "."), 0)]
+		if a[name] == "" && a[owner] == "type interface" && !strings.HasPrefix(name, "chord/") {
+			messages = append(messages, fmt.Sprintf("%s is new in a released interface, which breaks its implementations; add another interface", name))
 		}
 	}
 	return messages
