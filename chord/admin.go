@@ -11,6 +11,9 @@ func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 	return n.health.Status(ctx)
 }
 
+// HasQuorum returns the Quorum field of the node's status. Unlike Status, it does not access the disk.
+func (n *Node) HasQuorum() bool { return n.health.HasQuorum() }
+
 // Members implements backend.Admin.
 func (n *Node) Members(ctx context.Context) ([]backend.Member, error) {
 	return n.health.Members(ctx)

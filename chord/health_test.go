@@ -52,6 +52,7 @@ func TestStatusCountsLiveMembers(t *testing.T) {
 		require.NoError(t, nodes[4-i].Close())
 		eventually(t, func() bool { return status(t, nodes[0]).Alive == 4-i }, "%d members are alive", 4-i)
 		require.Equal(t, quorum, status(t, nodes[0]).Quorum, "%d of 5", 4-i)
+		require.Equal(t, quorum, nodes[0].HasQuorum(), "%d of 5", 4-i)
 	}
 	require.NoError(t, nodes[0].SetHTTPAddr("127.0.0.1:8500"))
 	require.Equal(t, "127.0.0.1:8500", status(t, nodes[0]).HTTPAddr)

@@ -11,6 +11,9 @@ func (i *Instance) Status(ctx context.Context) (*backend.Status, error) {
 	return i.Node().Status(ctx)
 }
 
+// HasQuorum calls [Node.HasQuorum].
+func (i *Instance) HasQuorum() bool { return i.Node().HasQuorum() }
+
 // Statuses returns the status of each member that answers; see [Node.Statuses].
 func (i *Instance) Statuses(ctx context.Context) (map[string]*backend.Status, error) {
 	return withNode(ctx, i, func(n *Node) (map[string]*backend.Status, error) { return n.Statuses(ctx) })

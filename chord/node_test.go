@@ -46,6 +46,7 @@ func TestStoreFailure(t *testing.T) {
 	require.Equal(t, "failed", s.State)
 	require.Equal(t, bad.Err().Error(), s.Reason)
 	require.False(t, s.Quorum)
+	require.False(t, bad.HasQuorum())
 	_, err := bad.Put(t.Context(), "k", nil, backend.PutOptions{})
 	require.Equal(t, backend.NotReady, backend.CodeOf(err), "%v", err)
 	require.ErrorIs(t, err, bad.Err())

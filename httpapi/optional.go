@@ -49,10 +49,18 @@ type Asker interface {
 	Statuses(ctx context.Context) (map[string]*backend.Status, error)
 }
 
+// QuorumReporter is an Admin that can report the Quorum field of its status without collecting the rest. The API
+// needs that field for every stale read.
+type QuorumReporter interface {
+	// HasQuorum reports whether every key has a quorum, as far as this node knows. It does not block.
+	HasQuorum() bool
+}
+
 // The server detects these interfaces by type assertion, so its copies must have the same methods.
 var (
-	_ Recorder   = server.Recorder(Recorder(nil))
-	_ Host       = catalog.Host(Host(nil))
-	_ LockLister = server.LockLister(LockLister(nil))
-	_ Asker      = server.Asker(Asker(nil))
+	_ Recorder       = server.Recorder(Recorder(nil))
+	_ Host           = catalog.Host(Host(nil))
+	_ LockLister     = server.LockLister(LockLister(nil))
+	_ Asker          = server.Asker(Asker(nil))
+	_ QuorumReporter = server.QuorumReporter(QuorumReporter(nil))
 )

@@ -33,6 +33,9 @@ func (l liveness) alive(m ring.Member) bool { return !l.down[m.ID] }
 // working reports whether a member can take part in a quorum.
 func (l liveness) working(m ring.Member) bool { return !l.down[m.ID] && !l.stalled[m.ID] }
 
+// hasQuorum reports whether the working members include a quorum of every key's owners.
+func (l liveness) hasQuorum(conf *ring.Configuration) bool { return conf.New.Covers(l.working) }
+
 // downMembers returns the sorted names of the members of a side that are down.
 func (l liveness) downMembers(side *ring.Side) (names []string) {
 	for _, m := range side.Members {
@@ -46,7 +49,7 @@ func (l liveness) downMembers(side *ring.Side) (names []string) {
 
 // report sets the fields of s that say whether all keys are available and what else may fail.
 func (l liveness) report(conf *ring.Configuration, s *backend.Status) {
-	s.Quorum = conf.New.Covers(l.working)
+	s.Quorum = l.hasQuorum(conf)
 	mayFail := ring.MaxMembers
 	for _, side := range conf.Sides() {
 		mayFail = min(mayFail, l.margin(side))

@@ -77,6 +77,16 @@ func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
 	return s, nil
 }
 
+// HasQuorum returns the Quorum field of Status.
+func (mon *Monitor) HasQuorum() bool {
+	st := mon.core.State()
+	if _, failed := mon.core.Readiness(); st == nil || failed != nil {
+		return false
+	}
+	conf := st.Placement.Configuration()
+	return mon.liveness(conf).hasQuorum(conf)
+}
+
 // Members lists the nodes that gossip knows, including clients. See backend.Admin.
 func (mon *Monitor) Members(ctx context.Context) ([]backend.Member, error) {
 	nodes := mon.core.Gossip.Members()

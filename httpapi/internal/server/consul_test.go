@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -150,4 +151,15 @@ func TestKnownLeaderOfAStaleRead(t *testing.T) {
 	n.admin.NodeStatus.Quorum = false
 	require.Equal(t, "false", n.Send("GET", "/v1/kv/k?stale", "").Header.Get("X-Consul-KnownLeader"))
 	require.Equal(t, "true", n.Send("GET", "/v1/kv/k", "").Header.Get("X-Consul-KnownLeader"), "a linearizable read proves a quorum")
+}
+
+// quorumOnlyAdmin has a quorum, and fails to report its status.
+type quorumOnlyAdmin struct{ *apitest.Admin }
+
+func (quorumOnlyAdmin) HasQuorum() bool { return true }
+
+// TestStaleReadDoesNotCollectTheStatus guards the speed of stale reads: a member's status walks its data directory.
+func TestStaleReadDoesNotCollectTheStatus(t *testing.T) {
+	n := serve(t, func(c *Config) { c.Admin = quorumOnlyAdmin{&apitest.Admin{Err: errors.New("no status")}} })
+	require.Equal(t, "true", n.Send("GET", "/v1/kv/k?stale", "").Header.Get("X-Consul-KnownLeader"))
 }

@@ -92,9 +92,17 @@ func (h *Handler) setPageMeta(w http.ResponseWriter, newest, index uint64) {
 	setIndex(w, index)
 }
 
+// QuorumReporter mirrors httpapi.QuorumReporter, which documents the method.
+type QuorumReporter interface {
+	HasQuorum() bool
+}
+
 // knownLeader reports whether the ring has a quorum. Only stale reads need to call it, because a successful
 // linearizable read proves that there is one.
 func (h *Handler) knownLeader(ctx context.Context) bool {
+	if reporter, ok := h.cfg.Admin.(QuorumReporter); ok {
+		return reporter.HasQuorum()
+	}
 	status, err := h.cfg.Admin.Status(ctx)
 	return err == nil && status.Quorum
 }
