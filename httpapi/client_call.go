@@ -248,6 +248,9 @@ func (c *Client) transportError(ctx context.Context, spec call, sent bool, err e
 	case sent:
 		return backend.Errorf(backend.NotReady, spec.key, "the connection to the agent at %s broke before it answered: %w", c.base.Host, err)
 	}
+	if own := (*backend.Error)(nil); errors.As(err, &own) { // from a callback in ClientConfig.TLS
+		return own
+	}
 	if hint := tlsHint(err); hint != "" {
 		return backend.Errorf(backend.Invalid, spec.key, "%s: %s: %w", c.describeAddr(), hint, err)
 	}
@@ -264,6 +267,8 @@ func tlsHint(err error) string {
 		return "the agent's certificate is signed by an untrusted CA; name its file with -ca-file or CHORD_CACERT"
 	case errors.As(err, new(x509.HostnameError)):
 		return "the agent's certificate is not valid for this address; use an address that it lists, or issue a certificate for this one"
+	case errors.As(err, new(x509.CertificateInvalidError)):
+		return "the agent's certificate, or that of its CA, is not valid; renew it, or correct this machine's clock"
 	}
 	return ""
 }

@@ -130,7 +130,7 @@ func (a *clientFlags) newWaitingClient(addr, from string, wait time.Duration) (*
 		return nil, usagef("invalid agent address %q (%s); put an IPv6 address in brackets, as in %s", addr, from, right)
 	}
 	cfg := httpapi.ClientConfig{Addr: addr, From: from, StartWait: wait}
-	if err := a.credentials.apply(a.environ, &cfg); err != nil {
+	if err := a.credentials.apply(a.environ, a.stderr, &cfg); err != nil {
 		return nil, &usageError{err}
 	}
 	client, err := httpapi.NewClient(cfg)

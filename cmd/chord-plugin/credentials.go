@@ -1,11 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -26,45 +25,37 @@ func (t *credentials) flags(f *flag.FlagSet) {
 }
 
 // apply sets the token and TLS configuration of cfg from the flags and the environment.
-func (t *credentials) apply(environ []string, cfg *httpapi.ClientConfig) error {
-	lookup := func(given, name string) (value, from string) {
+func (t *credentials) apply(environ []string, stderr io.Writer, cfg *httpapi.ClientConfig) error {
+	lookup := func(flag, given, variable string) agent.PEMFile {
 		if given != "" {
-			return given, ""
+			return agent.PEMFile{Label: flag, Path: given}
 		}
-		return strings.TrimSpace(agent.Lookup(environ, name)), name + ": "
+		return agent.PEMFile{Label: variable, Path: strings.TrimSpace(agent.Lookup(environ, variable))}
 	}
 	var err error
 	if cfg.Token, err = t.token(environ); err != nil {
 		return err
 	}
-	ca, fromCA := lookup(t.ca, agent.CACertVariable)
-	cert, fromCert := lookup(t.cert, agent.ClientCertVariable)
-	key, _ := lookup(t.key, agent.ClientKeyVariable)
-	if ca == "" && cert == "" && key == "" {
+	ca := lookup("-ca-file", t.ca, agent.CACertVariable)
+	cert := lookup("-client-cert", t.cert, agent.ClientCertVariable)
+	key := lookup("-client-key", t.key, agent.ClientKeyVariable)
+	if ca.Path == "" && cert.Path == "" && key.Path == "" {
 		return nil
 	}
 	cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
-	if ca != "" {
-		text, err := os.ReadFile(ca)
-		if err != nil {
-			return fmt.Errorf("%s%w", cmp.Or(fromCA, "-ca-file: "), err)
-		}
-		cfg.TLS.RootCAs = x509.NewCertPool()
-		if !cfg.TLS.RootCAs.AppendCertsFromPEM(text) {
-			return fmt.Errorf("%sno PEM certificate found in %s", cmp.Or(fromCA, "-ca-file: "), ca)
+	if ca.Path != "" {
+		warn := func(damaged error) { fmt.Fprintf(stderr, "warning: %v\n", damaged) }
+		if cfg.TLS.RootCAs, err = agent.ReadCAs(ca, warn); err != nil {
+			return err
 		}
 	}
-	if (cert == "") != (key == "") {
+	if (cert.Path == "") != (key.Path == "") {
 		return fmt.Errorf("a client certificate requires its key: set both -client-cert and -client-key, or %s and %s", agent.ClientCertVariable, agent.ClientKeyVariable)
 	}
-	if cert != "" {
-		pair, err := tls.LoadX509KeyPair(cert, key)
-		if err != nil {
-			return fmt.Errorf("%s%s, %s: %w", cmp.Or(fromCert, "-client-cert: "), cert, key, err)
-		}
-		cfg.TLS.Certificates = []tls.Certificate{pair}
+	if cert.Path != "" {
+		cfg.TLS.GetClientCertificate, err = agent.ReadClientCertificate(cert, key)
 	}
-	return nil
+	return err
 }
 
 // maxToken is the maximum size of a token file in bytes.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
 )
 
@@ -176,21 +177,11 @@ func checkCertificate(name string, hosts []string, client bool) error {
 
 // readCA reads the CA from the directory.
 func (m *certCommand) readCA() (*pki.Authority, error) {
-	cert, err := os.ReadFile(filepath.Join(m.dir, caFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s not found; create it with chord-plugin tls ca, or specify its directory with -dir", filepath.Join(m.dir, caFile))
-	} else if err != nil {
-		return nil, err
+	cert := agent.PEMFile{Label: "the CA", Path: filepath.Join(m.dir, caFile)}
+	if _, err := os.Stat(cert.Path); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s not found; create it with chord-plugin tls ca, or specify its directory with -dir", cert.Path)
 	}
-	key, err := os.ReadFile(filepath.Join(m.dir, caKeyFile))
-	if err != nil {
-		return nil, err
-	}
-	a, err := pki.ReadAuthority(cert, key)
-	if err != nil {
-		return nil, fmt.Errorf("%s, %s: %w", filepath.Join(m.dir, caFile), filepath.Join(m.dir, caKeyFile), err)
-	}
-	return a, nil
+	return agent.ReadAuthority(cert, agent.PEMFile{Label: "the CA's key", Path: filepath.Join(m.dir, caKeyFile)})
 }
 
 // printSettings prints the settings that use the new certificate.

@@ -76,7 +76,7 @@ func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	pair, err := keyPair(cert, key)
+	pair, err := keyPair(cert, key, false)
 	if err != nil {
 		return false, err
 	}

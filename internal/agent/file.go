@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -119,19 +120,34 @@ func attributeValues(a *hcl.Attribute) ([]string, error) {
 	return []string{word}, nil
 }
 
-// readBounded reads a configuration or PEM file of at most maxFile bytes.
+// readBounded reads a configuration file of at most maxFile bytes.
 func readBounded(name string) ([]byte, error) {
+	raw, err := readRaw(name)
+	if err != nil {
+		return nil, err
+	}
+	return decodeText(name, raw)
+}
+
+// readRaw reads a configuration or PEM file of at most maxFile bytes, as it is stored.
+func readRaw(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, explainOpen(err, name)
 	}
 	defer f.Close() // read-only
-	text, err := textfile.Read(f, maxFile)
-	switch {
-	case errors.Is(err, textfile.ErrTooLong):
+	raw, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	if len(raw) > maxFile {
 		return nil, fmt.Errorf("%s exceeds %d bytes", name, maxFile)
-	case errors.As(err, new(*textfile.FormatError)):
+	}
+	return raw, err
+}
+
+// decodeText normalizes the content of a text file.
+func decodeText(name string, raw []byte) ([]byte, error) {
+	text, err := textfile.Read(bytes.NewReader(raw), len(raw))
+	if err != nil {
 		return nil, fmt.Errorf("cannot read %s: %w", name, err)
 	}
-	return text, err
+	return text, nil
 }

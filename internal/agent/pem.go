@@ -14,7 +14,10 @@ import (
 // crypto/tls skips what it cannot parse, and its errors name neither a file nor a line. Once it has rejected
 // a set of files, the code in this file finds the cause.
 
-// pemFile is a PEM file named by a setting.
+// pemBegin starts a PEM block.
+const pemBegin = "-----BEGIN "
+
+// pemFile is a PEM file named by a setting, a flag or a variable.
 type pemFile struct{ path, key, label string }
 
 // pemText is the content of a pemFile.
@@ -24,7 +27,13 @@ type pemText struct {
 }
 
 func (f pemFile) read() (pemText, error) {
-	text, err := readBounded(f.path)
+	text, err := readRaw(f.path)
+	if bytes.Contains(text, []byte(pemBegin)) {
+		text = bytes.ToValidUTF8(text, []byte("?")) // CA bundles have comments in other encodings
+	}
+	if err == nil {
+		text, err = decodeText(f.path, text)
+	}
 	if err != nil {
 		return pemText{}, fmt.Errorf("%s: %w", f.label, err)
 	}
@@ -44,14 +53,13 @@ type pemSection struct {
 
 // sections returns the file's blocks, or an error for the first damaged one.
 func (t pemText) sections() ([]pemSection, error) {
-	const begin = "-----BEGIN "
-	parts := bytes.Split(t.text, []byte(begin))
+	parts := bytes.Split(t.text, []byte(pemBegin))
 	var all []pemSection
 	line := 1
 	for i, part := range parts[1:] {
 		before := parts[i]
 		line += bytes.Count(before, []byte("\n"))
-		block, _ := pem.Decode(append([]byte(begin), part...))
+		block, _ := pem.Decode(append([]byte(pemBegin), part...))
 		switch {
 		case !bytes.Contains(part, []byte("-----END ")):
 			return nil, t.errorf(line, "the PEM block has no END line; the file may be truncated")
@@ -148,8 +156,8 @@ func (t pemText) authorities() (*x509.CertPool, error) {
 	return nil, t.lacks("certificate", nil)
 }
 
-// keyPair parses a certificate chain and its private key.
-func keyPair(cert, key pemText) (tls.Certificate, error) {
+// keyPair parses a certificate chain and its private key. wantCA means that they should be those of a CA.
+func keyPair(cert, key pemText, wantCA bool) (tls.Certificate, error) {
 	pair, err := tls.X509KeyPair(cert.text, key.text)
 	if err == nil {
 		return pair, nil
@@ -167,7 +175,7 @@ func keyPair(cert, key pemText) (tls.Certificate, error) {
 		return pair, fmt.Errorf("%s: %s: the private key is damaged or of an unsupported type: %w", key.label, key.path, err)
 	}
 	advice := "use the key that was created with it"
-	if chain[0].IsCA {
+	if chain[0].IsCA && !wantCA {
 		advice = "that is a CA's certificate, so check whether the files are swapped"
 	}
 	return pair, fmt.Errorf("%s and %s: the private key in %s does not belong to the certificate of %q in %s; %s",

@@ -10,8 +10,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
-	"fmt"
 	"math/big"
 	"net"
 	"slices"
@@ -62,50 +60,8 @@ func newSerial() *big.Int {
 	return new(big.Int).SetBytes(b[:])
 }
 
-// ReadAuthority parses a CA's certificate and key, as returned by PEM.
-func ReadAuthority(cert, key []byte) (*Authority, error) {
-	der, _ := pem.Decode(cert)
-	if der == nil || der.Type != "CERTIFICATE" {
-		return nil, errors.New("no PEM certificate found in the CA certificate file")
-	}
-	c, err := x509.ParseCertificate(der.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("parse the CA certificate: %w", err)
-	}
-	if !c.IsCA {
-		return nil, errors.New("the certificate is not a CA certificate")
-	}
-	secret, _ := pem.Decode(key)
-	if secret == nil {
-		return nil, errors.New("no PEM key found in the CA key file")
-	}
-	signer, err := readKey(secret.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("parse the CA key: %w", err)
-	}
-	if public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !public.Equal(c.PublicKey) {
-		return nil, errors.New("the key does not match the certificate")
-	}
-	return &Authority{c, signer}, nil
-}
-
-func readKey(der []byte) (crypto.Signer, error) {
-	if key, err := x509.ParseECPrivateKey(der); err == nil {
-		return key, nil
-	}
-	if key, err := x509.ParsePKCS1PrivateKey(der); err == nil {
-		return key, nil
-	}
-	key, err := x509.ParsePKCS8PrivateKey(der)
-	if err != nil {
-		return nil, err
-	}
-	signer, ok := key.(crypto.Signer)
-	if !ok {
-		return nil, errors.New("not a signing key")
-	}
-	return signer, nil
-}
+// AuthorityOf returns the CA that has the given certificate and its private key.
+func AuthorityOf(cert *x509.Certificate, key crypto.Signer) *Authority { return &Authority{cert, key} }
 
 // PEM returns the CA's certificate and key in PEM format.
 func (a *Authority) PEM() (cert, key []byte, err error) {
