@@ -27,7 +27,8 @@ func newTxn(s *streams) *command {
 
 Either all operations are applied or none. The fields are verb, key, value or
 base64, flags, index, session, expires_after, fence_key and fence_token. Use base64
-for a value that is not Unicode text. The verbs are
+for a value that is not Unicode text. A field that the verb does not use must be
+absent, empty or zero. The verbs are
 ` + verbText() + `.
 
 The command prints the results, with values for get, get-or-empty and get-tree.`

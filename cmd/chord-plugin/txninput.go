@@ -120,6 +120,50 @@ func (p *opParser) checkSyntax() error {
 // opFields lists the fields of an operation.
 var opFields = []string{"verb", "key", "value", "base64", "flags", "index", "session", "expires_after", "fence_key", "fence_token"}
 
+// verbFields lists the fields that each verb uses, besides the verb, the key and the fence.
+var verbFields = map[backend.Verb][]string{
+	backend.VerbSet:            {"value", "base64", "flags", "expires_after"},
+	backend.VerbCAS:            {"value", "base64", "flags", "expires_after", "index"},
+	backend.VerbLock:           {"value", "base64", "flags", "session"},
+	backend.VerbUnlock:         {"value", "base64", "flags", "session"},
+	backend.VerbDeleteCAS:      {"index"},
+	backend.VerbCheckIndex:     {"index"},
+	backend.VerbCheckSession:   {"session"},
+	backend.VerbDelete:         nil,
+	backend.VerbDeleteTree:     nil,
+	backend.VerbGet:            nil,
+	backend.VerbGetOrEmpty:     nil,
+	backend.VerbGetTree:        nil,
+	backend.VerbCheckNotExists: nil,
+}
+
+// checkUnused returns an error for a field that the operation's verb would ignore, and moves to its line. A
+// zero value is allowed, because many programs write every field. lines has the line of each given field.
+func (p *opParser) checkUnused(op backend.TxnOp, value *string, lines map[string]int) error {
+	used, known := verbFields[op.Verb]
+	if !known {
+		return nil // the agent rejects the verb
+	}
+	isSet := map[string]bool{
+		"value": value != nil && *value != "", "base64": len(op.Value) > 0, "flags": op.Flags != 0,
+		"index": op.Index != 0, "session": op.Session != "", "expires_after": op.ExpiresAfter != 0,
+	}
+	for _, name := range opFields {
+		if !isSet[name] || slices.Contains(used, name) {
+			continue
+		}
+		var users []string
+		for _, verb := range backend.Verbs() {
+			if slices.Contains(verbFields[verb], name) {
+				users = append(users, string(verb))
+			}
+		}
+		p.line = lines[name]
+		return fmt.Errorf("%s does not use %s; remove the field, or use a verb that does: %s", op.Verb, name, strings.Join(users, ", "))
+	}
+	return nil
+}
+
 // parseOp parses the rest of an object whose opening brace has been read.
 func (p *opParser) parseOp() (op backend.TxnOp, err error) {
 	var value *string
@@ -128,7 +172,7 @@ func (p *opParser) parseOp() (op backend.TxnOp, err error) {
 		"verb": &op.Verb, "key": &op.Key, "value": &value, "base64": &op.Value, "flags": &op.Flags, "index": &op.Index,
 		"session": &op.Session, "expires_after": &expiresAfter, "fence_key": &op.Fence.Key, "fence_token": &op.Fence.Token,
 	}
-	var seen []string
+	lines := map[string]int{}
 	for p.decoder.More() {
 		token, err := p.token()
 		if err != nil {
@@ -138,10 +182,10 @@ func (p *opParser) parseOp() (op backend.TxnOp, err error) {
 		switch {
 		case targets[name] == nil:
 			return op, unknownField(name)
-		case slices.Contains(seen, name):
+		case lines[name] > 0:
 			return op, fmt.Errorf("%s is given twice; remove one", name)
 		}
-		seen = append(seen, name)
+		lines[name] = p.line
 		if err := p.parseField(targets[name]); err != nil {
 			return op, fmt.Errorf("%s: %w", name, err)
 		}
@@ -153,6 +197,9 @@ func (p *opParser) parseOp() (op backend.TxnOp, err error) {
 				return op, fmt.Errorf(`expires_after: invalid duration %.40q; use a number and a unit of s, m or h, such as "90s"`, expiresAfter)
 			}
 		}
+	}
+	if err := p.checkUnused(op, value, lines); err != nil {
+		return op, err
 	}
 	if value != nil {
 		op.Value = []byte(*value)

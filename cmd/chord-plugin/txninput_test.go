@@ -16,12 +16,12 @@ func parseTxnInput(text string) ([]backend.TxnOp, []int, error) {
 
 func TestTxnInput(t *testing.T) {
 	ops, lines, err := parseTxnInput("\ufeff[\r\n{\"Verb\": \"set\", \"key\": \"a\",\r\n\"value\": \"\", \"expires_after\": \"1h\"},\r\n" +
-		`{"verb": "cas", "key": "b", "value": null, "base64": "//4=", "index": 7, "flags": 1, "session": "s", "fence_key": "l", "fence_token": 2}]`)
+		`{"verb": "cas", "key": "b", "value": null, "base64": "//4=", "index": 7, "flags": 1, "fence_key": "l", "fence_token": 2}]`)
 	require.NoError(t, err)
 	require.Equal(t, []int{2, 4}, lines)
 	require.Equal(t, []backend.TxnOp{
 		{Verb: backend.VerbSet, Key: "a", Value: []byte{}, ExpiresAfter: time.Hour},
-		{Verb: backend.VerbCAS, Key: "b", Value: []byte{0xff, 0xfe}, Index: 7, Flags: 1, Session: "s", Fence: backend.Fence{Key: "l", Token: 2}},
+		{Verb: backend.VerbCAS, Key: "b", Value: []byte{0xff, 0xfe}, Index: 7, Flags: 1, Fence: backend.Fence{Key: "l", Token: 2}},
 	}, ops)
 }
 
@@ -47,6 +47,26 @@ func TestTxnInputErrorsNameTheLine(t *testing.T) {
 	for third, want := range badTxnInputs {
 		_, _, err := parseTxnInput("[\n{\"verb\": \"get\", \"key\": \"a\"},\n" + third)
 		require.ErrorContains(t, err, "standard input, line 3: "+want)
+	}
+}
+
+func TestTxnInputRejectsUnusedFields(t *testing.T) {
+	for _, verb := range backend.Verbs() {
+		require.Contains(t, verbFields, verb)
+		_, _, err := parseTxnInput(`[{"verb": "` + string(verb) + `", "key": "a", "value": "", "base64": null, "flags": 0, "index": 0,
+			"session": "", "expires_after": "0s", "fence_key": "l", "fence_token": 1}]`)
+		require.NoError(t, err, "zero values and a fence are valid for %s", verb)
+	}
+	for _, tc := range []struct{ verb, field, want string }{
+		{"delete", `"value": "v"`, "delete does not use value; remove the field, or use a verb that does: cas, lock, set, unlock"},
+		{"get", `"base64": "dg=="`, "get does not use base64"},
+		{"check-index", `"flags": 1`, "check-index does not use flags"},
+		{"set", `"index": 7`, "set does not use index; remove the field, or use a verb that does: cas, check-index, delete-cas"},
+		{"cas", `"session": "s"`, "cas does not use session"},
+		{"lock", `"expires_after": "1h"`, "lock does not use expires_after"},
+	} {
+		_, _, err := parseTxnInput("[{\"key\": \"a\",\n" + tc.field + ",\n\"verb\": \"" + tc.verb + "\"}]")
+		require.ErrorContains(t, err, "standard input, line 2: operation 0: "+tc.want)
 	}
 }
 
