@@ -292,15 +292,22 @@ func (h *Handler) policies(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, r, http.StatusOK, out)
 }
 
-// readPolicyByID handles GET /v1/acl/policy/ID. It must not find a policy by name, because Terraform's
-// provider uses it to tell names from IDs.
+// readPolicyByID handles GET /v1/acl/policy/ID. As in 0.2.0, it also finds a policy by name, but not one that
+// a role has: Terraform's provider tells the names in a role from IDs by whether this route finds them, and
+// would plan to replace them on every run.
 func (h *Handler) readPolicyByID(w http.ResponseWriter, r *http.Request, id string) error {
 	p, err := h.resolver.Policy(r.Context(), id)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case p.ID != id:
-		return wire.WithStatus(http.StatusNotFound, backend.Errorf(backend.Unauthorized, "", "ACL not found: no policy has this ID; to read one by name, use /v1/acl/policy/name/NAME"))
+	}
+	if p.ID != id {
+		roles, err := h.resolver.Roles(r.Context())
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(roles, func(role *acl.Role) bool { return slices.Contains(role.Policies, p.ID) }) {
+			return wire.WithStatus(http.StatusNotFound, backend.Errorf(backend.Unauthorized, "", "ACL not found: no policy has this ID; to read a policy of a role by name, use /v1/acl/policy/name/NAME"))
+		}
 	}
 	return writeJSON(w, r, http.StatusOK, toPolicy(p))
 }

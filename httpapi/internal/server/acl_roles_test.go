@@ -43,6 +43,20 @@ func TestRolesAndClones(t *testing.T) {
 	require.Equal(t, 403, m.Send("PUT", "/v1/agent/service/register", `{"Name": "db"}`, wire.HeaderToken, secret).Status)
 }
 
+func TestPolicyNameInPlaceOfItsID(t *testing.T) {
+	m := managing(t)
+	app := m.ok("PUT", "policy", `{"Name": "app"}`)
+	other := m.ok("PUT", "policy", `{"Name": "other"}`)
+	require.Equal(t, app, m.ok("GET", "policy/app", ""))
+
+	// Terraform now takes the name for an ID. Once the role exists, it must learn that it is a name.
+	m.ok("PUT", "role", `{"Name": "web", "Policies": [{"ID": "app"}]}`)
+	m.refused(404, "/v1/acl/policy/name/NAME", "GET", "policy/app", "")
+	require.Equal(t, app, m.ok("GET", "policy/name/app", ""))
+	require.Equal(t, app, m.ok("GET", "policy/"+app["ID"].(string), ""))
+	require.Equal(t, other, m.ok("GET", "policy/other", ""))
+}
+
 func TestRolesWaitForTheRingLevel(t *testing.T) {
 	n, root, _ := serveWithACLs(t, nil)
 	m := manager{n, root}

@@ -112,7 +112,6 @@ func TestInvalidACLRequests(t *testing.T) {
 		{404, "ACL not found", "GET", "role/name/x", ""},
 		{404, "ACL not found", "PUT", "role/" + m.root, `{"Name": "b"}`},
 		{404, "ACL not found", "DELETE", "role/" + m.root, ""},
-		{404, "/v1/acl/policy/name/NAME", "GET", "policy/app", ""},
 		{400, "auth methods are not supported", "PUT", "auth-method", `{}`},
 		{400, "auth methods are not supported", "GET", "auth-method/x", ""},
 		{400, "auth methods are not supported", "GET", "auth-methods", ""},
