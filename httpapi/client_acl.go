@@ -100,8 +100,8 @@ func (r *TokenRequest) keep(before *Token) {
 	}
 }
 
-// adviceACL is the advice after a token or policy change with an unknown outcome.
-const adviceACL = "list the tokens and policies to check the outcome"
+// adviceACL is the advice after a change to a token, policy or role with an unknown outcome.
+const adviceACL = "list the tokens, policies or roles to check the outcome"
 
 func aclCall(method, path, name string) call {
 	return call{method: method, path: "/v1/acl/" + path + name, secretName: name, advice: adviceACL}

@@ -50,7 +50,7 @@ type RestoreRequest struct {
 	Snapshot io.Reader
 	// Replace deletes the existing keys. Without it, restoring into a ring with keys is an Invalid error.
 	Replace bool
-	// Tokens also restores the ACL tokens and policies. Existing ones are kept.
+	// Tokens also restores the ACL tokens, policies and roles. Existing ones are kept.
 	Tokens bool
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // Recorder is a backend that stores records about the ring, apart from the hosts' keys. The API keeps ACL
-// tokens and policies there, and has no ACLs without it.
+// tokens, policies and roles there, and has no ACLs without it.
 type Recorder interface {
 	// Record returns a record, or nil if it does not exist. A stale read needs no quorum.
 	Record(ctx context.Context, name string, stale bool) (*backend.Entry, error)

@@ -35,7 +35,10 @@ different value. A Vault import also stops if the ring has other keys under
 
 The second pass writes the missing keys. All keys are then read back, counted and
 hashed. To resume an interrupted import, run the same command again: it skips keys
-that are already identical.`
+that are already identical.
+
+With - as PATH, any format but vault-file is read from standard input and buffered
+in an encrypted temporary file.`
 	c.minArgs, c.maxArgs = 2, 2
 	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
 	prefix := c.flags.String("prefix", "", "Prepend this `PREFIX` to every key")
@@ -62,13 +65,25 @@ that are already identical.`
 		if all := migrate.AllOthers(); *others != "" && !slices.Contains(all, migrate.Others(*others)) {
 			return usagef("-others: invalid value %q; expected one of %q", *others, all)
 		}
+		path, piped := args[1], &spool{}
+		if path == standardStream {
+			var err error
+			if piped, err = s.spoolImport(args[0]); err != nil {
+				return err
+			}
+			defer piped.close()
+			path = "standard input"
+		}
 		return a.withClient(func(agent *httpapi.Client) error {
 			p := a.progress()
 			m := migrate.Import{
-				Backend: agent, Format: args[0], Path: args[1], Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
+				Backend: agent, Format: args[0], Path: path, Content: piped.open, Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
 			}
 			moved, err := m.Run(ctx)
+			if piped.err != nil {
+				err = fmt.Errorf("nothing was written: %w", piped.err)
+			}
 			if cleared := p.end(); err == nil {
 				err = cleared
 			}
@@ -79,6 +94,17 @@ that are already identical.`
 		})
 	}
 	return c
+}
+
+// spoolImport returns a spool of standard input, which holds a source in the given format.
+func (s *streams) spoolImport(format string) (*spool, error) {
+	switch {
+	case format == migrate.VaultFile:
+		return nil, usagef("%s cannot be read from standard input; specify the directory", format)
+	case isTerminal(s.stdin):
+		return nil, usagef("refusing to import from a terminal; pipe the source to standard input, or specify a PATH")
+	}
+	return newSpool(s.stdin)
 }
 
 // checkFormat returns a usage error unless format is one of allowed.

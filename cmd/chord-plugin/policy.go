@@ -28,7 +28,7 @@ func newPolicyPut(s *streams) *command {
     session_prefix ""  { policy = "write" }    sessions and locks, by node name
     agent_prefix ""    { policy = "read" }     status, members and metrics
     operator = "write"                         remove members and compact disks
-    acl = "write"                              tokens, policies and snapshots
+    acl = "write"                              tokens, policies, roles and snapshots
 
 The change applies to all tokens with this policy within seconds.`
 	c.minArgs, c.maxArgs = 2, 2

@@ -18,7 +18,7 @@ func newSnapshotRestore(s *streams) *command {
 	c.text = `You can restore a snapshot into a ring of any size. The ring serves no requests
 until the restore is complete. Afterward all locks are free, and every key has a new
 index. Restoring into a ring that holds keys requires -replace, which deletes them,
-so save a snapshot first. Tokens and policies are restored only with -tokens.
+so save a snapshot first. Tokens, policies and roles are restored only with -tokens.
 
 The whole snapshot is verified before anything is changed. With - as FILE, it is
 read from standard input and buffered in an encrypted temporary file.
@@ -51,11 +51,11 @@ serving, unless you add -replace.`
 		}
 		defer again.close()
 		p := a.progress()
-		info, err := copySnapshot(again.keep, &progressReader{Reader: in, ctx: ctx, show: p, what: "checked"})
-		if err = errors.Join(cmp.Or(ctx.Err(), err), p.end()); err != nil {
+		info, err := snapfile.Read(&progressReader{Reader: again.open(), ctx: ctx, show: p, what: "checked"}, nil, skipEntry)
+		if err = errors.Join(cmp.Or(ctx.Err(), again.err, err), p.end()); err != nil {
 			return fmt.Errorf("nothing was changed: %s: %w", name, err)
 		}
-		req.Snapshot = again.read
+		req.Snapshot = again.open()
 		return a.restoreSnapshot(ctx, req, leftOutOf(info, req.Tokens))
 	}
 	return c
@@ -63,7 +63,7 @@ serving, unless you add -replace.`
 
 // leftOut counts the data of the saved ring that a restore does not bring back.
 type leftOut struct {
-	// Records counts token and policy records.
+	// Records counts the records of tokens, policies and roles.
 	Records int `json:"records"`
 	// SessionKeys counts keys that are deleted when their session ends. Snapshots omit them.
 	SessionKeys int `json:"session_keys"`
@@ -124,7 +124,7 @@ func (a *clientFlags) restoreSnapshot(ctx context.Context, req httpapi.RestoreRe
 		}
 		text := fmt.Sprintf("restored: %s, %s\n", count(done.Keys, "key"), count(done.Tokens, "token"))
 		if left.Records > 0 {
-			text += "left out: the snapshot's tokens and policies, because -tokens was not given\n"
+			text += "left out: the snapshot's tokens, policies and roles, because -tokens was not given\n"
 		}
 		if left.SessionKeys > 0 {
 			text += fmt.Sprintf("left out: %s that would have been deleted with a session\n", count(left.SessionKeys, "key"))

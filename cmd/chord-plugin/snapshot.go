@@ -44,8 +44,8 @@ func newSnapshotSave(s *streams) *command {
 a second if the members are far apart or busy. If keys change too quickly, a retry
 also holds back new writes for up to half a second.
 
-The snapshot includes tokens and policies, so the command needs a token that may
-manage them. It omits sessions, lock holders, and keys that are deleted when their
+The snapshot includes tokens, policies and roles, so the command needs a token that
+may manage them. It omits sessions, lock holders, and keys that are deleted when their
 session ends. FILE appears only after the snapshot has been read back and verified.
 
 With - as FILE, the snapshot goes to standard output and the summary to standard
@@ -260,7 +260,7 @@ func (a *clientFlags) printSnapshot(w io.Writer, path string, info *snapfile.Inf
 	if err := printPairs(w, [][2]string{
 		{"checksum", "OK (SHA-256)"}, {"taken", info.Time.Local().Format(time.DateTime)}, {"ring", info.RingID}, {"version", info.Agent},
 		{"prefix", prefix}, {"keys", fmt.Sprint(info.Keys)}, {"values", size(float64(info.Bytes))},
-		{"records", fmt.Sprintf("%d (tokens and policies)", info.Records)}, {"left out", left},
+		{"records", fmt.Sprintf("%d (tokens, policies and roles)", info.Records)}, {"left out", left},
 	}); err != nil || len(parts) == 0 {
 		return err
 	}

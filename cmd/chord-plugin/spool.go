@@ -10,22 +10,23 @@ import (
 	"os"
 )
 
-// spool makes an input readable twice. The caller copies the first pass to keep, and reads the second pass
-// from read.
+// spool makes an input readable more than once.
 type spool struct {
-	keep  io.Writer
-	read  io.Reader
+	// open returns a reader of the input from its beginning. Earlier readers must no longer be used.
+	open  func() io.Reader
 	close func()
+	// err is set if the temporary file could not be written. A parser would report that as damaged input.
+	err error
 }
 
 // newSpool returns a spool for an input that has not been read yet. A regular file is simply read again.
-// Any other input goes to a temporary file, encrypted with a key that only this process knows, because
-// users pipe secrets to keep the plaintext off the disk.
+// Any other input goes to a temporary file as it is read, encrypted with a key that only this process
+// knows, because users pipe secrets to keep the plaintext off the disk.
 func newSpool(in io.Reader) (*spool, error) {
 	if f, ok := in.(*os.File); ok {
 		if stat, err := f.Stat(); err == nil && stat.Mode().IsRegular() {
 			at, err := f.Seek(0, io.SeekCurrent)
-			return &spool{io.Discard, io.NewSectionReader(f, at, math.MaxInt64-at), func() {}}, err
+			return &spool{open: func() io.Reader { return io.NewSectionReader(f, at, math.MaxInt64-at) }, close: func() {}}, err
 		}
 	}
 	key, iv := make([]byte, 32), make([]byte, aes.BlockSize) // a zero IV is safe because the key is used once
@@ -39,14 +40,37 @@ func newSpool(in io.Reader) (*spool, error) {
 		return nil, fmt.Errorf("create a temporary file (set TMPDIR to change the location): %w", err)
 	}
 	removed := os.Remove(f.Name()) == nil // so that a crash leaves nothing behind; fails on Windows
-	return &spool{
-		keep: cipher.StreamWriter{S: cipher.NewCTR(block, iv), W: f},
-		read: cipher.StreamReader{S: cipher.NewCTR(block, iv), R: io.NewSectionReader(f, 0, math.MaxInt64)},
-		close: func() {
-			f.Close() // the contents are no longer needed
-			if !removed {
-				os.Remove(f.Name())
-			}
-		},
-	}, nil
+	s := &spool{close: func() {
+		f.Close() // the contents are no longer needed
+		if !removed {
+			os.Remove(f.Name())
+		}
+	}}
+	rest := &spoolFiller{spool: s, in: in, keep: cipher.StreamWriter{S: cipher.NewCTR(block, iv), W: f}}
+	s.open = func() io.Reader {
+		return io.MultiReader(cipher.StreamReader{S: cipher.NewCTR(block, iv), R: io.NewSectionReader(f, 0, math.MaxInt64)}, rest)
+	}
+	return s, nil
+}
+
+// spoolFiller reads the part of the input that is not in the temporary file yet, and appends it there.
+type spoolFiller struct {
+	spool *spool
+	in    io.Reader
+	keep  io.Writer
+	// end is the error that ended the input, usually io.EOF.
+	end error
+}
+
+func (r *spoolFiller) Read(b []byte) (n int, _ error) {
+	if r.end != nil {
+		return 0, r.end
+	}
+	n, r.end = r.in.Read(b)
+	if _, err := r.keep.Write(b[:n]); err != nil {
+		r.spool.err = fmt.Errorf("buffer the input in a temporary file (set TMPDIR to change the location): %w", err)
+		r.end = r.spool.err
+		return 0, r.end
+	}
+	return n, r.end
 }

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
@@ -31,9 +30,9 @@ const maxSnapshotFile = 1 << 20
 // maxSnapshotState bounds the decompressed size in bytes of state.bin.
 const maxSnapshotState = 1 << 40
 
-// checkOrigin returns an error that names the right command if path is a snapshot that format does not read.
-func checkOrigin(path, format string) error {
-	f, err := os.Open(path)
+// checkOrigin returns an error that names the right command if in is a snapshot that format does not read.
+func checkOrigin(in input, format string) error {
+	f, err := in.open()
 	if err != nil {
 		return nil // the format's reader reports it
 	}
@@ -42,13 +41,14 @@ func checkOrigin(path, format string) error {
 	if origin == snapfile.Unknown || origin == snapfile.Vault && format == VaultSnapshot || origin == snapfile.Consul && format == ConsulSnapshot {
 		return nil
 	}
-	return fmt.Errorf("%s is %s", path, origin.Advice())
+	return fmt.Errorf("%s is %s", in.path, origin.Advice())
 }
 
 // readArchive reads a Raft snapshot of product, which is a gzipped tar with the data in state.bin and a file
 // of checksums. readState must read to the end. The checksums are verified last.
-func readArchive(path, product string, readState func(*bufio.Reader) error) error {
-	f, err := os.Open(path)
+func readArchive(in input, product string, readState func(*bufio.Reader) error) error {
+	path := in.path
+	f, err := in.open()
 	if err != nil {
 		return fmt.Errorf("open the snapshot: %w", err)
 	}

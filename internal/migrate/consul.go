@@ -56,8 +56,9 @@ func (b *recordLimiter) Read(p []byte) (int, error) {
 }
 
 // readConsul reads the output of "consul kv export", an array of objects.
-func readConsul(path string, take entryFunc) error {
-	f, err := os.Open(path)
+func readConsul(in input, take entryFunc) error {
+	path := in.path
+	f, err := in.open()
 	if err != nil {
 		return fmt.Errorf("open the Consul export: %w", err)
 	}

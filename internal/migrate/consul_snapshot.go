@@ -60,8 +60,8 @@ var consulKinds = map[byte]string{
 }
 
 // readConsulSnapshot reads the output of "consul snapshot save".
-func readConsulSnapshot(path string, take entryFunc) error {
-	return readArchive(path, "Consul", func(r *bufio.Reader) error { return readConsulState(path, r, take) })
+func readConsulSnapshot(in input, take entryFunc) error {
+	return readArchive(in, "Consul", func(r *bufio.Reader) error { return readConsulState(in.path, r, take) })
 }
 
 // readConsulState reads the state.bin of a Consul snapshot: a msgpack map as the header, and then records,

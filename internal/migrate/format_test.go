@@ -334,6 +334,6 @@ func TestCallbackErrorIsReturned(t *testing.T) {
 	} {
 		f, err := formatOf(format)
 		require.NoError(t, err)
-		require.Equal(t, stop, f.read(path, func(*Entry) error { return stop }), format)
+		require.Equal(t, stop, f.read(input{path: path}, func(*Entry) error { return stop }), format)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +25,9 @@ type Import struct {
 	Backend backend.Backend
 	// Format is one of Readable, and Path the file or directory.
 	Format, Path string
+	// Content, if not nil, is read instead of a file, and Path only names it in messages. Every call must
+	// return the same bytes from their beginning. VaultFile does not support it.
+	Content func() io.Reader
 	// Strip is removed from the start of every key, which must have it. Prefix is then prepended.
 	Strip, Prefix string
 	// Selection restricts the import to some of the source's keys.
@@ -84,7 +88,7 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 		return m.report, fmt.Errorf("-namespace and -partition apply only to %s", ConsulSnapshot)
 	}
 	f.vault = f.vault || m.Vault
-	m.from = &source{format: f, path: m.Path, strip: m.Strip, prefix: m.Prefix, Selection: m.Selection, leftOut: func(key, why string) {
+	m.from = &source{format: f, path: m.Path, content: m.Content, strip: m.Strip, prefix: m.Prefix, Selection: m.Selection, leftOut: func(key, why string) {
 		m.report.LeftOut.add(key, why)
 	}}
 	if m.Others == "" {

@@ -4,15 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 // readJSONL reads chord-plugin's own format.
-func readJSONL(path string, take entryFunc) error {
-	f, err := os.Open(path)
+func readJSONL(in input, take entryFunc) error {
+	path := in.path
+	f, err := in.open()
 	if err != nil {
 		return fmt.Errorf("open the export: %w", err)
 	}

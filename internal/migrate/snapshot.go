@@ -11,8 +11,8 @@ import (
 )
 
 // readSnapshot reads the output of "vault operator raft snapshot save".
-func readSnapshot(path string, take entryFunc) error {
-	return readArchive(path, "Vault", func(r *bufio.Reader) error { return readVaultState(path, r, take) })
+func readSnapshot(in input, take entryFunc) error {
+	return readArchive(in, "Vault", func(r *bufio.Reader) error { return readVaultState(in.path, r, take) })
 }
 
 // readVaultState reads the entries, each of which is a varint length followed by a protobuf message.

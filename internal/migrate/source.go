@@ -41,7 +41,7 @@ type writer interface {
 type format struct {
 	name string
 	// read includes the path in its own errors, and returns take's errors unchanged.
-	read func(path string, take entryFunc) error
+	read func(in input, take entryFunc) error
 	// write is nil for formats that can only be imported.
 	write func(io.Writer) writer
 	// vault means that the keys belong to a Vault or OpenBao server.
@@ -49,7 +49,7 @@ type format struct {
 }
 
 var formats = []format{
-	{name: VaultFile, read: readVaultFile, vault: true},
+	{name: VaultFile, read: func(in input, take entryFunc) error { return readVaultFile(in.path, take) }, vault: true},
 	{name: VaultSnapshot, read: readSnapshot, vault: true},
 	{name: ConsulExport, read: readConsul, write: newConsulWriter},
 	{name: ConsulSnapshot, read: readConsulSnapshot},
@@ -90,10 +90,41 @@ func isStorageSpecific(key string) bool {
 	return key == "core/lock" || key == "core/migration" || strings.HasPrefix(key, "raftchunking/")
 }
 
+// input is the file or directory at path or, if content is not nil, the bytes that it returns.
+type input struct {
+	path    string
+	content func() io.Reader
+}
+
+// open returns a reader of a file's content from its beginning.
+func (in input) open() (io.ReadCloser, error) {
+	if in.content != nil {
+		return io.NopCloser(in.content()), nil
+	}
+	return os.Open(in.path)
+}
+
+// checkRereadable returns an error unless the input can be read more than once.
+func (in input) checkRereadable() error {
+	if in.content != nil {
+		return nil
+	}
+	info, err := os.Stat(in.path)
+	if err != nil {
+		return fmt.Errorf("check the source: %w", err)
+	}
+	if !info.Mode().IsRegular() && !info.IsDir() {
+		return fmt.Errorf("%s is neither a file nor a directory; the source is read twice, so save it to a file first, or pipe it to standard input and specify -", in.path)
+	}
+	return nil
+}
+
 // source is the data to migrate.
 type source struct {
 	format
-	path string
+	// path and content are as in input.
+	path    string
+	content func() io.Reader
 	// strip is removed from the start of each key, and prefix is then prepended.
 	strip, prefix string
 	// leftOut is called with each skipped key and the reason.
@@ -105,21 +136,17 @@ type source struct {
 
 // each reads all entries from the beginning, with their destination names. It can be called repeatedly.
 func (s *source) each(ctx context.Context, take entryFunc) error {
-	if info, err := os.Stat(s.path); err != nil {
-		if s.path == "-" {
-			return errors.New("cannot import standard input; the source is read twice, so save it to a file first")
-		}
-		return fmt.Errorf("check the source: %w", err)
-	} else if !info.Mode().IsRegular() && !info.IsDir() {
-		return fmt.Errorf("%s is neither a file nor a directory; the source is read twice, so save it to a file first", s.path)
+	in := input{s.path, s.content}
+	if err := in.checkRereadable(); err != nil {
+		return err
 	}
-	if err := checkOrigin(s.path, s.name); err != nil {
+	if err := checkOrigin(in, s.name); err != nil {
 		return err
 	}
 	whole := !s.vault
 	s.omitted = tally{}
 	unchosen := tally{}
-	err := s.read(s.path, func(e *Entry) error {
+	err := s.read(in, func(e *Entry) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -87,7 +87,7 @@ func (res *Resolver) commit(ctx context.Context, do func(b *aclSnapshot) ([]back
 	return errContended
 }
 
-var errContended = backend.Errorf(backend.NotReady, "", "the change was not made, because it conflicted with other changes to tokens or policies; try again")
+var errContended = backend.Errorf(backend.NotReady, "", "the change was not made, because it conflicted with other changes to tokens, policies or roles; try again")
 
 // sweep returns the operations that delete long-expired tokens.
 func (b *aclSnapshot) sweep(now time.Time) (ops []backend.TxnOp) {

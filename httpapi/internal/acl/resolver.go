@@ -32,7 +32,7 @@ const (
 	newTokenReads = 4
 )
 
-// A Resolver maps secrets to rights, and manages tokens and policies. It refreshes its snapshot in the
+// A Resolver maps secrets to rights, and manages tokens, policies and roles. It refreshes its snapshot in the
 // background, so that neither a caller's deadline nor the absence of callers affects the refresh.
 type Resolver struct {
 	store          Store

@@ -30,7 +30,7 @@ const (
 	Agent   Resource = "agent"   // identified by its node's name
 	Service Resource = "service"
 	Node    Resource = "node"
-	// Operator covers changes to the ring, and ACL the management of tokens and policies.
+	// Operator covers changes to the ring, and ACL the management of tokens, policies and roles.
 	Operator Resource = "operator"
 	ACL      Resource = "acl"
 )

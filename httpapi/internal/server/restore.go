@@ -114,7 +114,7 @@ func (h *Handler) restoreSnapshot(s *streamConn, r *http.Request) error {
 	}
 	h.log.Info("restored a snapshot", "keys", done.Keys, "tokens", done.Tokens, "from", r.RemoteAddr)
 	if in.leftOut > 0 {
-		h.log.Warn("the restore left out the snapshot's tokens and policies; -tokens (?tokens over HTTP) restores them", "records", in.leftOut)
+		h.log.Warn("the restore left out the snapshot's tokens, policies and roles; -tokens (?tokens over HTTP) restores them", "records", in.leftOut)
 	}
 	s.Header().Set(wire.HeaderKeys, strconv.Itoa(done.Keys))
 	s.Header().Set(wire.HeaderTokens, strconv.Itoa(done.Tokens))
@@ -188,7 +188,7 @@ func (u *upload) read(take func(*backend.Entry) error) error {
 			return nil
 		}
 		if size += len(e.Key) + len(e.Value); size > acl.MaxRecordsBytes {
-			return backend.Errorf(backend.TooLarge, "", "the snapshot's tokens and policies take more than %d MiB", acl.MaxRecordsBytes>>20)
+			return backend.Errorf(backend.TooLarge, "", "the snapshot's tokens, policies and roles take more than %d MiB", acl.MaxRecordsBytes>>20)
 		}
 		if err := cmp.Or(u.limits.CheckValue("", e.Value), acl.CheckRecord(e.Key, e.Value)); err != nil {
 			return backend.Errorf(backend.Invalid, "", "this agent cannot store the snapshot's record %.200q: %.500s", e.Key, wire.BackendError(err).Message)
@@ -213,7 +213,7 @@ func (u *upload) checkInfo(i *snapfile.Info) error {
 	case i.Prefix != "":
 		return backend.Errorf(backend.Invalid, "", "the snapshot has only keys that begin with %.200q", i.Prefix)
 	case u.tokens && i.Records > acl.MaxRecords:
-		return backend.Errorf(backend.TooLarge, "", "the snapshot has %d records of tokens and policies, and the limit is %d", i.Records, acl.MaxRecords)
+		return backend.Errorf(backend.TooLarge, "", "the snapshot has %d records of tokens, policies and roles, and the limit is %d", i.Records, acl.MaxRecords)
 	case i.LongestKey > u.limits.MaxKeySize || i.LargestValue > u.limits.MaxValueSize:
 		return backend.Errorf(backend.TooLarge, "", "the snapshot has keys of up to %d bytes and values of up to %d, and this agent allows %d and %d; raise max_value_size", i.LongestKey, i.LargestValue, u.limits.MaxKeySize, u.limits.MaxValueSize)
 	}

@@ -76,13 +76,13 @@ func (d *Directory) Save(ctx context.Context) error {
 	return nil
 }
 
-// write writes the keys, tokens and policies of a cut.
+// write writes the keys, tokens, policies and roles of a cut.
 func write(w io.Writer, at backend.Instance, status *backend.Status) error {
 	withRecords, ok := at.(interface {
 		Records() (*backend.ListResult, error)
 	})
 	if !ok {
-		return errors.New("the snapshot would lack the ring's tokens and policies")
+		return errors.New("the snapshot would lack the ring's tokens, policies and roles")
 	}
 	records, err := withRecords.Records()
 	if err != nil {
