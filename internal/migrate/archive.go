@@ -54,7 +54,9 @@ func readArchive(in input, product string, readState func(*bufio.Reader) error) 
 	}
 	defer f.Close() // read-only
 	unpacked, err := gzip.NewReader(bufio.NewReader(f))
-	if err != nil {
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("%s is empty", path)
+	} else if err != nil {
 		return fmt.Errorf("%s is not a Raft snapshot, which would be gzip-compressed: %w", path, err)
 	}
 	s := snapshotReader{path: path, product: product, readState: readState, sums: map[string]string{}}

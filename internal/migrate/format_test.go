@@ -65,7 +65,7 @@ func TestRefused(t *testing.T) {
 		want         string
 	}{
 		{"not gzip", VaultSnapshot, []byte("[]"), "is not a Raft snapshot, which would be gzip-compressed"},
-		{"empty", VaultSnapshot, nil, "gzip-compressed: EOF"},
+		{"empty", VaultSnapshot, nil, "source is empty"},
 		{"truncated", VaultSnapshot, whole[:len(whole)/2], "truncated"},
 		{"truncated in the last bytes", VaultSnapshot, whole[:len(whole)-4], "is truncated"},
 		{"gzip checksum", VaultSnapshot, flipped, "gzip: invalid checksum"},
