@@ -39,6 +39,7 @@ func (g *Gossip) followLoop(host string, lookup lookupFunc) {
 		} else if err != nil && g.limits.allow("move", time.Now()) {
 			g.log.Warn("the advertised name has a new address, but this node keeps the old one", "name", host, "addr", g.Self().GossipAddr, "error", err)
 		}
+		g.warnOlderNode()
 		if !orphans.IsZero() && !g.rejoinOrphans(orphans) {
 			orphans = time.Time{}
 		}
@@ -58,8 +59,8 @@ func (g *Gossip) move(ips []net.IP) (moved bool, err error) {
 		g.mu.Unlock()
 		return false, nil
 	}
-	to := hostPort{preferIPv4(ips), from.port}
-	if err := g.checkMove(to); err != nil {
+	to, err := g.chooseAddress(ips)
+	if err != nil {
 		g.mu.Unlock()
 		return false, err
 	}
@@ -72,20 +73,68 @@ func (g *Gossip) move(ips []net.IP) (moved bool, err error) {
 		g.setAddress(from, moves)
 		return false, err
 	}
+	g.isolated.Store(false) // that warning concerned the previous address
 	return true, nil
+}
+
+// chooseAddress returns an address at the first of ips to which this node may move, or else a reason why it may not.
+// It keeps the IP version, because a lookup succeeds even if its query for A or for AAAA records has failed. The
+// caller must hold g.mu.
+func (g *Gossip) chooseAddress(ips []net.IP) (to hostPort, err error) {
+	err = fmt.Errorf("%s has another IP version; correct DNS, or restart this node to advertise it", ips[0])
+	for _, ip := range ips {
+		if (ip.To4() == nil) != (g.advertise.ip.To4() == nil) {
+			continue
+		}
+		to = hostPort{ip, g.advertise.port}
+		if err = g.checkMove(to); err == nil {
+			break
+		}
+	}
+	return to, err
 }
 
 // checkMove returns an error if other nodes would lose this node at the address. The caller must hold g.mu.
 func (g *Gossip) checkMove(to hostPort) error {
-	if to.ip.IsUnspecified() || to.ip.IsLoopback() && !g.advertise.ip.IsLoopback() {
+	switch from := g.advertise.ip; {
+	case to.ip.IsUnspecified() || to.ip.IsLoopback() && !from.IsLoopback():
 		return fmt.Errorf("other machines cannot reach %s; correct DNS or /etc/hosts", to)
+	case g.listensAt(from) && !g.listensAt(to.ip): // the record is stale, or names this node's replacement
+		return fmt.Errorf("this node does not listen at %s; correct DNS, or restart this node if that address is forwarded to it", to.ip)
 	}
-	for _, e := range g.table.nodes {
-		if !e.State.gone() && e.Level < min(moveLevel, g.self.Level) {
-			return fmt.Errorf("node %q runs a version that does not accept the change; restart this node to advertise %s", e.Name, to)
-		}
+	if name, ok := g.findOlderNode(); ok {
+		return fmt.Errorf("node %q runs a version that does not accept the change; restart this node to advertise %s", name, to)
 	}
 	return nil
+}
+
+// listensAt reports whether ip is known to lead to this node's sockets. That is unknown behind NAT. A loopback
+// address counts only if the node is bound to it.
+func (g *Gossip) listensAt(ip net.IP) bool {
+	if !g.bind.IsUnspecified() {
+		return g.bind.Equal(ip)
+	}
+	return !ip.IsLoopback() && isOwnIP(ip)
+}
+
+// findOlderNode returns the name of a live node that refuses a node that has moved. The caller must hold g.mu.
+func (g *Gossip) findOlderNode() (name string, ok bool) {
+	for _, e := range g.table.nodes {
+		if !e.State.gone() && e.Level < min(moveLevel, g.self.Level) {
+			return e.Name, true
+		}
+	}
+	return "", false
+}
+
+// warnOlderNode warns about a node that refuses this one because it has moved. That node was down or unknown at the
+// time of the move.
+func (g *Gossip) warnOlderNode() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if name, ok := g.findOlderNode(); ok && g.self.moves > 0 && g.limits.allow("older node", time.Now()) {
+		g.log.Warn("another node refuses this one, because its version does not accept an address that changed at run time; restart this node, or upgrade the other", "other_node", name, "addr", g.self.GossipAddr)
+	}
 }
 
 // setAddress sets the advertised address and returns the new listName. The caller must hold g.mu.

@@ -13,18 +13,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fakeDNS resolves every name to one address, or fails if that is empty.
+// fakeDNS resolves every name to the addresses in ip, which spaces separate. It fails if there are none.
 type fakeDNS struct {
 	ip      atomic.Value
 	lookups atomic.Int64
 }
 
-func (d *fakeDNS) lookup(context.Context, string) ([]net.IP, error) {
+func (d *fakeDNS) lookup(context.Context, string) (ips []net.IP, err error) {
 	defer d.lookups.Add(1)
-	if ip := d.ip.Load().(string); ip != "" {
-		return []net.IP{net.ParseIP(ip)}, nil
+	for ip := range strings.FieldsSeq(d.ip.Load().(string)) {
+		ips = append(ips, net.ParseIP(ip))
 	}
-	return nil, errors.New("no such host")
+	if len(ips) == 0 {
+		return nil, errors.New("no such host")
+	}
+	return ips, nil
+}
+
+// answer changes the addresses, and waits until the node has acted on them.
+func (d *fakeDNS) answer(t *testing.T, ips string) {
+	t.Helper()
+	d.ip.Store(ips)
+	lookups := d.lookups.Load()
+	eventually(t, time.Minute, "the node resolves its name", func() bool { return d.lookups.Load() > lookups+2 })
 }
 
 // startNamed starts a node on 127.0.0.1 whose advertised name resolves to ip.
@@ -43,9 +54,7 @@ func TestAdvertisedNameFollowsItsAddress(t *testing.T) {
 		return slices.ContainsFunc(a.seen("b"), func(s State) bool { return s != Alive })
 	})
 
-	dns.ip.Store("")
-	lookups := dns.lookups.Load()
-	eventually(t, time.Minute, "lookups fail", func() bool { return dns.lookups.Load() > lookups+2 })
+	dns.answer(t, "")
 	require.Equal(t, before.GossipAddr, b.Self().GossipAddr)
 
 	dns.ip.Store("127.0.0.1")
@@ -60,6 +69,47 @@ func TestAdvertisedNameFollowsItsAddress(t *testing.T) {
 	eventually(t, time.Minute, "updates still spread", func() bool { return a.Members()[1].HTTPAddr != "" })
 	waitConverged(t, time.Minute, a, b)
 	require.NoError(t, b.CheckConflicts())
+}
+
+// A resolver with a stale cache, or a name that now belongs to this node's replacement, must not take a node
+// away from the address at which it listens.
+func TestNodeStaysWhereItListens(t *testing.T) {
+	b, dns := startNamed(t, testConfig("b"), "127.0.43.9")
+	dns.answer(t, "127.0.0.1")
+	before := b.Self()
+	dns.answer(t, "127.0.43.9")
+	require.Equal(t, before, b.Self())
+	require.Contains(t, b.log.String(), "does not listen at 127.0.43.9")
+}
+
+// If only the query for A records fails, the resolver returns the AAAA records without an error. Both come back
+// in later answers, so a node that moved would stay there.
+func TestPartialAnswerDoesNotChangeAddressFamily(t *testing.T) {
+	b, dns := startNamed(t, testConfig("b"), "127.0.43.9 2001:db8::9")
+	before := b.Self()
+	dns.answer(t, "2001:db8::9") // b has no peers, so it sends nothing
+	dns.answer(t, "127.0.43.9 2001:db8::9")
+	require.Equal(t, before, b.Self())
+}
+
+func TestMoveSkipsUnusableAddresses(t *testing.T) {
+	b, dns := startNamed(t, testConfig("b"), "127.0.43.9")
+	b.isolated.Store(true)
+	dns.answer(t, "0.0.0.0 127.0.0.1")
+	require.True(t, strings.HasPrefix(b.Self().GossipAddr, "127.0.0.1:"), b.Self().GossipAddr)
+	require.False(t, b.isolated.Load(), "a warning about the previous address still hides send errors")
+}
+
+// An older node that was down during the move refuses the new name, and its log does not say what to do.
+func TestMovedNodeWarnsOfOlderNode(t *testing.T) {
+	c := testConfig("b")
+	c.Level = moveLevel
+	b, dns := startNamed(t, c, "127.0.43.9")
+	dns.answer(t, "127.0.0.1")
+	c = testConfig("old", b)
+	c.Level = moveLevel - 1
+	start(t, c)
+	eventually(t, time.Minute, "a warning", func() bool { return strings.Contains(b.log.String(), "restart this node") })
 }
 
 func TestMoveIsRefused(t *testing.T) {

@@ -30,7 +30,7 @@ type Gossip struct {
 	list      atomic.Pointer[list] // replaced when the advertised address changes
 	transport *transport
 	sender    memberlist.NodeAwareTransport // transport, as wrapped for memberlist
-	loopback  bool                          // the node listens on a loopback address
+	bind      net.IP                        // the address on which the node listens
 	events    *eventQueue
 	busy      func() bool
 	silence   func(ring.Node) (time.Duration, bool)
@@ -93,7 +93,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 		labels:     slices.Clip(slices.Clone(c.MetricLabels)), // memberlist appends to it from several goroutines
 		profile:    p,
 		interval:   c.RejoinInterval,
-		loopback:   bind.ip.IsLoopback(),
+		bind:       bind.ip,
 		seeds:      slices.Clone(c.Seeds),
 		dirty:      make(chan struct{}, 1),
 		conflicts:  make(chan error, 1),

@@ -13,7 +13,7 @@ func (g *Gossip) warnLoopback(peer string) {
 	switch {
 	case g.isolated.Load():
 		return
-	case g.loopback:
+	case g.bind.IsLoopback():
 		advice = "set gossip_addr and mesh_addr to an address of this machine that the other nodes can reach"
 	case g.advertise.ip.IsLoopback(), g.advertise.ip.IsUnspecified():
 		advice = "set gossip_advertise to an address that the other nodes can reach"
@@ -40,9 +40,14 @@ func onOtherMachine(addr string) bool {
 	if err != nil || parsed.Addr().IsLoopback() || parsed.Addr().IsUnspecified() {
 		return false
 	}
+	return !isOwnIP(parsed.Addr().AsSlice())
+}
+
+// isOwnIP reports whether ip is known to belong to one of this machine's interfaces.
+func isOwnIP(ip net.IP) bool {
 	own, err := net.InterfaceAddrs()
-	return err != nil || !slices.ContainsFunc(own, func(a net.Addr) bool {
+	return err == nil && slices.ContainsFunc(own, func(a net.Addr) bool {
 		network, ok := a.(*net.IPNet)
-		return ok && network.IP.Equal(parsed.Addr().AsSlice())
+		return ok && network.IP.Equal(ip)
 	})
 }

@@ -26,8 +26,12 @@ func TestWarnLoopback(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var out buffer
+			bind := net.IPv4zero
+			if test.listensOnLoopback {
+				bind = net.ParseIP("127.0.0.1")
+			}
 			g := &Gossip{
-				log: hclog.New(&hclog.LoggerOptions{Output: &out}), loopback: test.listensOnLoopback,
+				log: hclog.New(&hclog.LoggerOptions{Output: &out}), bind: bind,
 				advertise: hostPort{ip: net.ParseIP(test.advertise)}, self: Node{Role: test.role, MeshAddr: test.mesh},
 			}
 			g.warnLoopback(test.peer)
