@@ -240,13 +240,13 @@ func (c *Client) transportError(ctx context.Context, spec call, sent bool, err e
 	case sent && spec.writes() && ctxErr != nil:
 		return spec.unknownOutcome("the call timed out or was canceled before the agent at "+c.base.Host+" answered", ctxErr)
 	case sent && spec.writes():
-		return spec.unknownOutcome("the connection to the agent at "+c.base.Host+" broke before it answered", err)
+		return spec.unknownOutcome("the connection to the agent at "+c.base.Host+" broke before it answered", c.explainDrop(err))
 	case ctxErr != nil:
 		return backend.Errorf(backend.NoQuorum, spec.key, "the call timed out or was canceled before the agent at %s answered: %w", c.base.Host, ctxErr)
 	case errors.Is(err, errResponseTooLarge):
 		return backend.Errorf(backend.TooLarge, spec.key, "%w", err)
 	case sent:
-		return backend.Errorf(backend.NotReady, spec.key, "the connection to the agent at %s broke before it answered: %w", c.base.Host, err)
+		return backend.Errorf(backend.NotReady, spec.key, "the connection to the agent at %s broke before it answered: %w", c.base.Host, c.explainDrop(err))
 	}
 	if own := (*backend.Error)(nil); errors.As(err, &own) { // from a callback in ClientConfig.TLS
 		return own

@@ -3,8 +3,10 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -53,6 +55,15 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (conn net.Conn,
 			return nil, err
 		}
 	}
+}
+
+// explainDrop adds advice to the error of a broken connection, if another user's socket may have dropped it. That
+// happens once somebody has widened the permissions of the socket in a data directory.
+func (c *Client) explainDrop(err error) error {
+	if c.base.Scheme != unixScheme || !unixsock.Excludes(c.base.Host, os.Geteuid()) {
+		return err
+	}
+	return fmt.Errorf("%w; the socket in a data directory refuses other users whatever its mode, so run the command as the user that runs the member, or as root", err)
 }
 
 // dialAdvice says what to do about a failure to connect.

@@ -11,3 +11,5 @@ import (
 func listen(string, fs.FileMode) (*net.UnixListener, error) { return nil, errors.ErrUnsupported }
 
 func socketUID(int) (int, error) { return 0, errors.ErrUnsupported }
+
+func fileOwner(string) (uid int, ok bool) { return 0, false }

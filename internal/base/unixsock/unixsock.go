@@ -33,7 +33,7 @@ func Dial(ctx context.Context, path string) (conn net.Conn, err error) {
 }
 
 // withShortPath calls f with a name for path that fits into a socket address. It reaches the directory of a
-// long path through a temporary symbolic link.
+// long path through a file descriptor in /proc, or else through a temporary symbolic link.
 func withShortPath(path string, f func(short string) error) error {
 	if len(path) <= maxPath {
 		if path != "" && path[0] == '@' { // Go would take it for an abstract socket, which has no permissions.
@@ -44,6 +44,14 @@ func withShortPath(path string, f func(short string) error) error {
 	dir, err := filepath.Abs(filepath.Dir(path))
 	if err != nil {
 		return err
+	}
+	if opened, err := os.Open(dir + "/."); err == nil { // The dot rejects anything but a directory.
+		defer opened.Close()
+		name := fmt.Sprintf("/proc/self/fd/%d", opened.Fd())
+		short := filepath.Join(name, filepath.Base(path))
+		if _, err := os.Stat(name); err == nil && len(short) <= maxPath {
+			return f(short)
+		}
 	}
 	parent := os.TempDir()
 	if len(parent) > maxPath/2 {
@@ -94,6 +102,13 @@ func ListenOwner(path string) (net.Listener, error) {
 		return nil, err
 	}
 	return newListener(path, 0o600, true)
+}
+
+// Excludes reports whether the file at path belongs to another user than uid, so that it drops uid's connections
+// if it is a socket from ListenOwner.
+func Excludes(path string, uid int) bool {
+	owner, ok := fileOwner(path)
+	return ok && !(&listener{addr: addr{ownerOnly: true}, owner: owner}).admits(uid)
 }
 
 type listener struct {

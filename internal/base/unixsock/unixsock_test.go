@@ -68,3 +68,14 @@ func TestAdmits(t *testing.T) {
 		require.True(t, shared.admits(uid), uid)
 	}
 }
+
+func TestExcludes(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	require.False(t, Excludes(path, os.Geteuid()+1), "the file does not exist")
+	l, err := ListenOwner(path)
+	require.NoError(t, err)
+	defer l.Close()
+	for uid, want := range map[int]bool{0: false, os.Geteuid(): false, os.Geteuid() + 1: true} {
+		require.Equal(t, want, Excludes(path, uid), uid)
+	}
+}
