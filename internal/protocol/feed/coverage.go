@@ -118,7 +118,8 @@ func (s *step) checkAnswers() error {
 		return err
 	}
 	rewindable := func(m ring.Node) bool { return s.counts(m) || s.answered(m) && s.logs[m].origin.Log != 0 }
-	silent := func(m ring.Node) bool { return !s.answered(m) }
+	remains := func(m ring.Node) bool { return slices.Contains(s.members, m) }
+	silent := func(m ring.Node) bool { return remains(m) && !s.answered(m) }
 	switch {
 	case s.needsHistory() && slices.ContainsFunc(s.members, silent):
 		return errAbsent
@@ -129,6 +130,8 @@ func (s *step) checkAnswers() error {
 		return errRewound
 	case s.suffices(func(m ring.Node) bool { return rewindable(m) || silent(m) }):
 		return errAbsent
+	case !s.suffices(remains):
+		return s.tooOld("too many members have left the ring since")
 	}
 	return s.tooOld("the members' logs no longer reach back to it")
 }

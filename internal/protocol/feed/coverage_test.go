@@ -58,3 +58,17 @@ func TestCheckRejectsCalls(t *testing.T) {
 		require.ErrorContains(t, err, tc.message)
 	}
 }
+
+// TestDepartedMembersAreNotAwaited checks that a call fails at once, and for the right reason, if the logs that it needs
+// have left the ring with their members.
+func TestDepartedMembersAreNotAwaited(t *testing.T) {
+	three, two, one := testConf(1, 0, 1, 2), testConf(3, 0, 1), testConf(5, 0)
+	s := &step{
+		call: &call{}, conf: one, members: one.Nodes(), next: newCursor(three, Scope{}),
+		history: []*ring.Configuration{three, jointConf(three, 0, 1), two, jointConf(two, 0)},
+		logs:    map[ring.Node]*memberLog{testNode(0): {counts: true}},
+	}
+	err := s.checkAnswers()
+	require.Equal(t, backend.TooOld, backend.CodeOf(err), "%v", err)
+	require.ErrorContains(t, err, "too many members have left")
+}

@@ -205,14 +205,14 @@ func (r *feedReader) fillAll(env txnEnv) {
 }
 
 // awaitQuiet calls the feed until it has nothing more to report. It accepts TooOld only for the cursor that the
-// reader had before.
+// reader had before, or if the ring has changed since the last complete call; failed judges that case.
 func (r *feedReader) awaitQuiet(env txnEnv) error {
 	var last []string
 	for quiet, isNew := 0, false; quiet < quietCalls; {
 		isNew = isNew || r.cursor == ""
 		res, err := r.call(env, time.Duration(quiet%2)*100*time.Millisecond)
 		switch {
-		case backend.CodeOf(err) == backend.TooOld && !isNew:
+		case backend.CodeOf(err) == backend.TooOld && (!isNew || r.epoch < r.sim.newest().Configuration().Epoch):
 		case err != nil:
 			return fmt.Errorf("%w (the last keys were %q)", err, last)
 		case res.More || len(res.Keys) > 0:
