@@ -76,7 +76,8 @@ type Config struct {
 	MembersChanged func()
 
 	// Expect is how many members bootstrap a new ring together. With 0 the node never bootstraps one. A
-	// node that already has a ring ignores it.
+	// node that already has a ring ignores it, and so does one whose DataDir belonged to a member that left
+	// its ring or was removed.
 	Expect int
 	// IntendedMembers, if 1 or 2, declares that the ring is meant to be that small. With 0, the status
 	// reports a problem once the ring has shrunk so far that it cannot lose a member.

@@ -100,7 +100,7 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 		old.core.Log.Warn("the removed node did not stop cleanly", "error", err)
 	}
 	if !cfg.Memory {
-		if err := store.Discard(cfg.DataDir); err != nil {
+		if err := store.Retire(cfg.DataDir); err != nil {
 			return nil, err
 		}
 	}
@@ -194,7 +194,8 @@ func (i *Instance) SetHTTPAddr(addr string) error {
 }
 
 // Close stops the node; see [Node.Close]. If the member has left the ring, Close empties its data
-// directory, so that it is not mistaken for a member's.
+// directory, so that it is not mistaken for a member's. A node that starts in that directory can join a
+// ring, but does not bootstrap one.
 func (i *Instance) Close() error {
 	i.mu.Lock()
 	first := !i.closing
@@ -208,7 +209,7 @@ func (i *Instance) Close() error {
 	err := node.Close()
 	i.wg.Wait()
 	if i.Left() && !i.cfg.Memory {
-		err = errors.Join(err, store.Discard(i.cfg.DataDir))
+		err = errors.Join(err, store.Retire(i.cfg.DataDir))
 	}
 	return err
 }

@@ -149,7 +149,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 
 	c.Gossip, err = gossip.New(gossip.Config{
 		Name: cfg.Name, ID: c.ID, Role: string(cfg.Role), Boot: self.Boot, Returning: self.Rejoins, Yields: self.Yields,
-		Memory: cfg.Memory && !cfg.actDurable, RingID: ringID, Epoch: epoch, Level: cfg.level, Expect: cfg.Expect,
+		Memory: cfg.Memory && !cfg.actDurable, RingID: ringID, Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
 		BindAddr: cfg.GossipAddr, AdvertiseAddr: cfg.GossipAdvertise, Seeds: cfg.Seeds, Keys: cfg.GossipKeys,
 		MeshAddr: c.Mesh.Advertised(), HTTPAddr: cfg.HTTPAddr, Version: cfg.Version, Zone: cfg.Zone,
 		Logger: c.Log.Named("gossip"), Profile: cfg.GossipProfile,

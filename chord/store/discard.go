@@ -12,13 +12,33 @@ import (
 // is atomic: if it is interrupted while removing data, the directory already counts as new. Discard ignores
 // a directory that does not exist, and returns an error for one that is not a data directory.
 func Discard(dir string) error {
-	if err := discard(vfs.Default, dir); err != nil {
-		return fmt.Errorf("store: discard: %w", err)
-	}
-	return nil
+	return discard(vfs.Default, dir)
 }
 
-func discard(fsys vfs.FS, path string) error {
+// Retire is like Discard, for the directory of a member that has left its ring or was removed from it. It
+// leaves a marker file behind; see Store.RetiredMarker.
+func Retire(dir string) error {
+	return empty(vfs.Default, dir, true)
+}
+
+// RetiredMarker returns the path of the file that Retire has left in the data directory, or "" if there is
+// none. Only an operator deletes that file.
+func (s *Store) RetiredMarker() string {
+	path := s.dir.join(retiredName)
+	if _, err := s.dir.fs.Stat(path); err != nil {
+		return ""
+	}
+	return path
+}
+
+func discard(fsys vfs.FS, path string) error { return empty(fsys, path, false) }
+
+func empty(fsys vfs.FS, path string, retire bool) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("store: discard: %w", err)
+		}
+	}()
 	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -33,16 +53,21 @@ func discard(fsys vfs.FS, path string) error {
 	d.lock = lock
 	ours, err := d.inspect()
 	if err == nil && ours {
-		err = d.reset()
+		err = d.reset(retire)
 	}
 	return errors.Join(err, d.close())
 }
 
 // reset marks the directory as new and removes its database.
-func (d *directory) reset() error {
+func (d *directory) reset(retire bool) error {
 	// The reserve goes first, since the new FORMAT file may need its space.
 	if err := d.fs.RemoveAll(d.reserve.dir); err != nil {
 		return d.explain("remove its reserve", err)
+	}
+	if retire {
+		if err := d.markRetired(); err != nil {
+			return d.explain("create the file "+retiredName, err)
+		}
 	}
 	f := d.format
 	f.State = stateNew
@@ -50,6 +75,16 @@ func (d *directory) reset() error {
 		return err
 	}
 	return d.removeDatabase()
+}
+
+// markRetired durably creates the marker. It is a file of its own rather than a state in FORMAT, so that
+// older versions still open the directory.
+func (d *directory) markRetired() error {
+	f, err := d.fs.Create(d.join(retiredName), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), syncDir(d.fs, d.path))
 }
 
 // removeDatabase removes the database, or the part of it that an interrupted first start or Discard left

@@ -23,6 +23,9 @@ host as a client, and empties its data directory when the host stops. Stop the h
 or reconfigure it: with the same settings, the plugin's next start makes it a member
 again, and the host also restarts a plugin that has died.
 
+The emptied directory keeps a file named NO_BOOTSTRAP. While that file exists, a node
+in this directory can join a ring, but does not bootstrap a new one.
+
 A member that is only stopped by a signal keeps its place and its data. To remove a
 dead member, use chord-plugin remove.`
 	a := addClientFlagsTimeout(s, c.flags, defaultTimeout, "Time out if the agent does not answer the first request within this `DURATION`. Default: "+defaultTimeout.String())
@@ -56,8 +59,8 @@ dead member, use chord-plugin remove.`
 const hostedLeaveNote = `note: this member belongs to a host, which keeps running and now uses the ring as a client.
 To retire the server, stop the host; that empties the data directory. To keep the host as a client,
 remove data_dir, expect and the other member settings from its configuration, and set seeds.
-With unchanged settings, the next start of the host or its plugin joins the ring again,
-or bootstraps a new, empty ring if seeds is not set.
+With unchanged settings, the next start of the host or its plugin joins the ring again as a member,
+or waits until it finds the ring.
 `
 
 // checkCopiesWithout warns if the ring's zones would allow fewer copies once a member has left, and returns an

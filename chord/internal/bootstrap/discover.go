@@ -39,7 +39,7 @@ func (b *Bootstrapper) findRing() {
 			if err.Error() != logged {
 				logged = err.Error()
 				level := hclog.Info
-				if errors.Is(err, errExpectMismatch) {
+				if errors.Is(err, errExpectMismatch) || errors.Is(err, errRetired) {
 					level = hclog.Warn
 				}
 				b.core.Log.Log(level, "no ring yet", "reason", logged)
@@ -94,6 +94,10 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 	if self := b.core.Gossip.Self(); self.RingID != "" {
 		return fmt.Errorf("waiting for a member of ring %s to appear; this node has heard of that ring, so it will not bootstrap a new one", self.RingID)
 	}
+	if b.self.retired != "" && b.core.Uptime() >= b.core.Gossip.RejoinWindow() {
+		return fmt.Errorf("%w. To join a ring, set seeds to its members (the seeds are %s). To bootstrap a new, empty ring, delete %s and restart",
+			errRetired, seedList(b.opts.Seeds), b.self.retired)
+	}
 	if b.opts.Expect == 0 {
 		return fmt.Errorf("waiting for a member of a ring to appear; the seeds are %s", seedList(b.opts.Seeds))
 	}
@@ -147,6 +151,9 @@ func (b *Bootstrapper) checkBootstrapAlone() error {
 
 // errExpectMismatch means that members waiting to bootstrap have different values of expect.
 var errExpectMismatch = errors.New("start all members with the same expect")
+
+// errRetired means that a node would bootstrap a ring, but for the history of its data directory.
+var errRetired = errors.New("the data directory belonged to a member that left its ring or was removed, so this node will not bootstrap a new ring")
 
 // errBound means that this member has accepted the first configuration of a different ring.
 var errBound = errors.New("already committed to bootstrapping another ring")

@@ -24,7 +24,12 @@ type Identity struct {
 
 	opts     Options
 	acceptor *acceptor
+	// retired is the path of the marker file that keeps the node from bootstrapping a ring, or empty.
+	retired string
 }
+
+// Expect returns how many members this node bootstraps a ring with, or 0 if it never does.
+func (i *Identity) Expect() int { return i.opts.Expect }
 
 // Identify sets the core's ID and, for a member, opens its store. A member's ID comes from the store.
 // A client gets a new ID at each start.
@@ -46,6 +51,11 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 	}
 	conf, ok := c.Store.Configuration()
 	if !ok {
+		// The ring that a former member has left still holds the data, but the member's settings may
+		// still tell it to bootstrap. Its host would then find an empty storage.
+		if marker := c.Store.RetiredMarker(); marker != "" && opts.Expect > 0 {
+			self.retired, self.opts.Expect = marker, 0
+		}
 		return self, nil
 	}
 	if err := opts.checkReplicas(conf); err != nil {
@@ -89,7 +99,7 @@ func openStore(c *core.Core, options *Options) (err error) {
 	if err := c.Store.Close(); err != nil {
 		return err
 	}
-	if err := store.Discard(c.DataDir); err != nil {
+	if err := store.Retire(c.DataDir); err != nil {
 		return err
 	}
 	c.Store, err = store.Open(opts)
