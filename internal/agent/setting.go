@@ -168,7 +168,7 @@ var Settings = []*Setting{
 	{Key: "datacenter", def: "dc1", kind: datacenter(),
 		doc: "Name under which Consul's clients and ACL policies refer to the ring. Use the same name on every node that serves the HTTP API"},
 	{Key: "audit_log", kind: path(func(c *Config) *string { return &c.auditLog }), fallback: "none",
-		doc: "File that records who changed what through the HTTP API, as one line of JSON per change, without values. After rotating the file, send the agent SIGHUP"},
+		doc: "File that records who changed what through the HTTP API, as one line of JSON per change, without values. To rotate the file, rename it"},
 	{Key: "ui", def: "true", kind: boolean(func(c *Config) *bool { return &c.ui }),
 		doc: "Serve the web UI at /ui/. Its users have the same permissions as over the HTTP API"},
 	{Key: "insecure", def: "false", kind: boolean(func(c *Config) *bool { return &c.insecure }),
