@@ -96,7 +96,7 @@ func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 		logger.Warn("memory is true: the node stores nothing on disk, so data that no other member holds is lost when its process exits")
 	}
 	if st.mode == ModeEmbedded {
-		node, err := agent.OpenForHost(st.plugin.Configuration, nil, agent.Embedded, logger, "embedded")
+		node, err := agent.OpenForHost(context.Background(), st.plugin.Configuration, nil, agent.Embedded, logger, "embedded")
 		if err != nil {
 			return nil, err
 		}

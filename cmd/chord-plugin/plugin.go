@@ -30,8 +30,8 @@ func servePlugin(stderr io.Writer) int {
 	logger := logfields.AsText(hclog.New(&hclog.LoggerOptions{Name: "chord-plugin", Level: hclog.Info, Output: stderr, JSONFormat: true}))
 	err := plugin.Serve(plugin.ServeConfig{
 		Logger: logger, Version: version, LinesUp: true,
-		Open: func(_ context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
-			n, err := agent.OpenForHost(given, os.Environ(), agent.InPlugin, logger, version)
+		Open: func(ctx context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
+			n, err := agent.OpenForHost(ctx, given, os.Environ(), agent.InPlugin, logger, version)
 			if err != nil {
 				return nil, nil, err
 			}

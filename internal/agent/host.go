@@ -1,18 +1,35 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"strings"
+	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
+)
+
+const (
+	// inUseTimeout is how long a plugin waits for its data directory and its addresses. The plugin of a host
+	// that was killed keeps them for up to five seconds.
+	inUseTimeout = 10 * time.Second
+	// inUsePoll is the pause between two attempts to get them.
+	inUsePoll = 500 * time.Millisecond
 )
 
 // OpenForHost starts a node from the settings that a host provides. It returns once the node is listening;
 // operations block until the node is part of a ring. In a plugin, the environment also applies, and
 // log_level sets the level of logger. An invalid configuration yields a backend.Invalid error.
-func OpenForHost(given map[string]string, environ []string, place Place, logger hclog.Logger, version string) (*Node, error) {
+//
+// If a plugin's data directory or one of its addresses is in use, OpenForHost retries for inUseTimeout or
+// until ctx ends. The context does not bound the lifetime of the node.
+func OpenForHost(ctx context.Context, given map[string]string, environ []string, place Place, logger hclog.Logger, version string) (*Node, error) {
 	c, err := Load(Layer{Values: given, Label: func(key string) string { return key }}, environ, place)
 	if err != nil {
 		return nil, backend.Errorf(backend.Invalid, "", "%w", err)
@@ -28,6 +45,18 @@ func OpenForHost(given map[string]string, environ []string, place Place, logger 
 		return nil, err
 	}
 	n, err := Open(c, logger, m, version)
+	if place == InPlugin && isInUse(err) {
+		logger.Info("the data directory or an address is in use; waiting in case the previous plugin is still exiting", "at_most", inUseTimeout, "error", err)
+		ctx, cancel := context.WithTimeout(ctx, inUseTimeout)
+		defer cancel()
+		for isInUse(err) && ctx.Err() == nil {
+			select {
+			case <-time.After(inUsePoll):
+				n, err = Open(c, logger, m, version)
+			case <-ctx.Done():
+			}
+		}
+	}
 	if err != nil {
 		return nil, backend.Errorf(backend.Invalid, "", "%w", err)
 	}
@@ -39,4 +68,10 @@ func OpenForHost(given map[string]string, environ []string, place Place, logger 
 		})
 	}
 	return n, nil
+}
+
+// isInUse reports whether a node failed to start because another process has its data directory or one of
+// its addresses. Gossip reports the latter only as text.
+func isInUse(err error) bool {
+	return errors.Is(err, store.ErrInUse) || errors.Is(err, unixsock.ErrInUse) || err != nil && strings.Contains(err.Error(), syscall.EADDRINUSE.Error())
 }

@@ -15,7 +15,7 @@ import (
 // openEmbedded starts a node that is closed when the test ends.
 func openEmbedded(t *testing.T, settings map[string]string) *Node {
 	t.Helper()
-	n, err := OpenForHost(settings, nil, Embedded, hclog.NewNullLogger(), "test")
+	n, err := OpenForHost(t.Context(), settings, nil, Embedded, hclog.NewNullLogger(), "test")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
 	return n

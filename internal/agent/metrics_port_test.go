@@ -45,7 +45,7 @@ func TestMetricsPort(t *testing.T) {
 	status, _ = askMetricsPort(t, n, "PUT", "/v1/kv/k")
 	require.Equal(t, http.StatusMethodNotAllowed, status)
 
-	_, err = OpenForHost(map[string]string{"metrics_addr": n.metricsAddr}, nil, Embedded, hclog.NewNullLogger(), "test")
+	_, err = OpenForHost(t.Context(), map[string]string{"metrics_addr": n.metricsAddr}, nil, Embedded, hclog.NewNullLogger(), "test")
 	require.ErrorContains(t, err, "metrics_addr", "the port is taken")
 }
 

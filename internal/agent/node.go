@@ -61,12 +61,17 @@ type Node struct {
 }
 
 // openNode starts the node and its HTTP API; see Open.
-func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, error) {
+func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *Node, err error) {
 	n := &Node{log: logger, hosted: c.place != Standalone, api: &apiServers{}, scheme: "http", leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
 	c.logOverrides(logger)
 	if err := n.audit.open(c.auditLog); err != nil {
 		return nil, fmt.Errorf("%s: %w", c.label("audit_log"), explainOpen(errors.Unwrap(err), c.auditLog))
 	}
+	defer func() {
+		if err != nil {
+			_ = n.audit.open("") // the first error takes precedence
+		}
+	}()
 	if warning := c.memoryWarning(); warning != "" {
 		logger.Warn(warning)
 	}

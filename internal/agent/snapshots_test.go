@@ -67,7 +67,7 @@ func TestSnapshotSettings(t *testing.T) {
 		"is in the data directory":                      {"data_dir": dir, "snapshot_dir": dir + "/x/../snapshots"},
 		"not a directory":                               {"snapshot_dir": dir + "/file"},
 	} {
-		_, err := OpenForHost(settings, nil, Embedded, hclog.NewNullLogger(), "test")
+		_, err := OpenForHost(t.Context(), settings, nil, Embedded, hclog.NewNullLogger(), "test")
 		require.ErrorContains(t, err, want)
 	}
 	require.False(t, isWithin("/var/lib/chord-snapshots", "/var/lib/chord"))

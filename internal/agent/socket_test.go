@@ -40,11 +40,11 @@ func TestSocketHasNoTLS(t *testing.T) {
 func TestSocketInLinkedDataDir(t *testing.T) {
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
 	require.NoError(t, os.Symlink(dir, link))
-	first, err := OpenForHost(map[string]string{"data_dir": dir}, nil, Embedded, hclog.NewNullLogger(), "test")
+	first, err := OpenForHost(t.Context(), map[string]string{"data_dir": dir}, nil, Embedded, hclog.NewNullLogger(), "test")
 	require.NoError(t, err)
 	require.NoError(t, first.Close())
 	for dataDir, socketDir := range map[string]string{dir: link, link: dir} {
-		n, err := OpenForHost(map[string]string{"data_dir": dataDir, "http_addr": SocketAddr(socketDir)}, nil, Embedded, hclog.NewNullLogger(), "test")
+		n, err := OpenForHost(t.Context(), map[string]string{"data_dir": dataDir, "http_addr": SocketAddr(socketDir)}, nil, Embedded, hclog.NewNullLogger(), "test")
 		if err == nil {
 			require.NoError(t, n.Close())
 		}

@@ -31,7 +31,7 @@ type nodeConfig struct {
 // and a GET returns once the node is serving. runNode returns only on failure.
 func runNode(cfg nodeConfig) error {
 	logger := hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Info})
-	node, err := agent.OpenForHost(cfg.Settings, nil, agent.Embedded, logger, "bench")
+	node, err := agent.OpenForHost(context.Background(), cfg.Settings, nil, agent.Embedded, logger, "bench")
 	if err != nil {
 		return err
 	}

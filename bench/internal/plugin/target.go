@@ -28,7 +28,7 @@ func nodeSettings(name string) map[string]string {
 
 // openNode opens the node in this process.
 func openNode() (*target, error) {
-	n, err := agent.OpenForHost(nodeSettings("in-process"), nil, agent.Embedded, hclog.NewNullLogger(), "bench")
+	n, err := agent.OpenForHost(context.Background(), nodeSettings("in-process"), nil, agent.Embedded, hclog.NewNullLogger(), "bench")
 	if err != nil {
 		return nil, err
 	}

@@ -73,6 +73,9 @@ func withShortPath(path string, f func(short string) error) error {
 	return f(short)
 }
 
+// ErrInUse is the error of Listen for a live socket.
+var ErrInUse = errors.New("another process listens on this socket")
+
 // Listen creates a socket at path that its owner and its group can use. It replaces a socket that a dead
 // process has left behind, but neither a live socket nor any other file.
 func Listen(path string) (net.Listener, error) {
@@ -83,7 +86,7 @@ func Listen(path string) (net.Listener, error) {
 		conn, err := Dial(context.Background(), path)
 		if err == nil {
 			conn.Close() // Nothing was sent.
-			return nil, errors.New("another process listens on this socket")
+			return nil, ErrInUse
 		}
 		if !errors.Is(err, syscall.ECONNREFUSED) {
 			return nil, fmt.Errorf("the socket exists and may be in use: %w", err)
