@@ -120,3 +120,18 @@ func TestErrorsNameTheContextError(t *testing.T) {
 		require.ErrorContains(t, err, "context deadline exceeded")
 	})
 }
+
+// Looking up the holder of a lock blocks a standby's shutdown, so it does not get a long timeout.
+func TestLockValueIsBounded(t *testing.T) {
+	for timeout, want := range map[string]time.Duration{"60s": valueTimeout, "2s": 2 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			s, err := New(mute{Store: newMemory()}, map[string]string{"timeout": timeout}, nil)
+			require.NoError(t, err)
+			began := time.Now()
+			_, _, err = s.NewLock("core/lock", "").Value()
+			require.ErrorIs(t, err, backend.ErrNoQuorum)
+			require.Equal(t, want, time.Since(began))
+			require.NoError(t, s.Close())
+		})
+	}
+}

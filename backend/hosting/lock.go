@@ -6,12 +6,17 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 // sessionName is the name under which operators see the session of a lock.
 const sessionName = "lock of a host"
+
+// valueTimeout bounds Lock.Value. A standby calls it every few seconds, cannot cancel it, and cannot shut down
+// until it returns. Without a quorum, the stanza's timeout would hold up every shutdown.
+const valueTimeout = 10 * time.Second
 
 // writeFence returns the fence that a write should carry.
 func (s *Store) writeFence(unfenced bool) backend.Fence {
@@ -268,9 +273,12 @@ func (l *Lock) release(held backend.Lock) error {
 	return fmt.Errorf("could not release the lock, so it was abandoned; it is free once its session ends, in about %v at most: %w", l.s.stanza.sessionTTL, err)
 }
 
-// Value reports whether anyone holds the lock, and returns the holder's value.
+// Value reports whether anyone holds the lock, and returns the holder's value. It times out after ten
+// seconds, or after the stanza's timeout if that is shorter.
 func (l *Lock) Value() (held bool, value string, err error) {
-	_, err = withBackend(context.Background(), l.s, l.key, func(ctx context.Context, b backend.Backend) (v []byte, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), min(l.s.stanza.timeout, valueTimeout))
+	defer cancel()
+	_, err = withBackend(ctx, l.s, l.key, func(ctx context.Context, b backend.Backend) (v []byte, err error) {
 		v, held, err = backend.LockValue(ctx, b, l.key)
 		value = string(v)
 		return v, err

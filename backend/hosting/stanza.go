@@ -64,7 +64,7 @@ var keys = []Key{
 		return nil
 	}},
 	{"plugin_start_timeout", plugin.DefaultStartTimeout.String(), "how long the plugin has to complete the handshake, 1s to 10m", duration(time.Second, 10*time.Minute, func(s *stanza) *time.Duration { return &s.plugin.StartTimeout })},
-	{"timeout", "60s", "the timeout of an operation for which the host sets no deadline, 1s to 1h; acquiring a lock has no timeout", duration(time.Second, time.Hour, func(s *stanza) *time.Duration { return &s.timeout })},
+	{"timeout", "60s", "the timeout of an operation for which the host sets no deadline, 1s to 1h; acquiring a lock has no timeout, and looking up its holder gets 10s at most", duration(time.Second, time.Hour, func(s *stanza) *time.Duration { return &s.timeout })},
 	{"ha_enabled", "true", "whether the host may use the storage for high availability: true or false", boolean(func(s *stanza) *bool { return &s.haEnabled })},
 	{"session_ttl", "10s", "how long a lock outlives a host whose machine fails, 10s to 24h; if only the host's process dies, the plugin releases the lock immediately", duration(backend.MinTTL, backend.MaxTTL, func(s *stanza) *time.Duration { return &s.sessionTTL })},
 	{"lock_delay", "0s", "how long the lock stays unavailable after that, 0s to 1m; the default is 15s if the storage lacks fences, which reject late writes from a former holder", duration(0, backend.MaxLockDelay, func(s *stanza) *time.Duration { return &s.lockDelay })},
