@@ -17,7 +17,7 @@ import (
 // Code written for an older version of the protocol works with the current one.
 func TestTodayBreaksNothing(t *testing.T) {
 	today := pluginproto.File_backend_proto
-	for _, name := range []string{First, V1} {
+	for _, name := range []string{First, V1, V1Feed} {
 		p, err := Load(name)
 		require.NoError(t, err)
 		require.Greater(t, p.Backend.Methods().Len(), 10)
@@ -36,7 +36,7 @@ type (
 	method  = descriptorpb.MethodDescriptorProto
 )
 
-// old returns the newest frozen copy, extended with an enum, a oneof and reserved numbers, which it lacks.
+// old returns the copy V1, extended with an enum, a oneof and reserved numbers, which it lacks.
 func old(t *testing.T) *file {
 	t.Helper()
 	set, err := Descriptors(V1)

@@ -27,6 +27,8 @@ const (
 	First = "v1-first.txtpb"
 	// V1 adds watches, transactions, sessions, fences and expiry.
 	V1 = "v1.txtpb"
+	// V1Feed adds the services Bundler and Feed.
+	V1Feed = "v1-feed.txtpb"
 )
 
 //go:embed *.txtpb
@@ -40,7 +42,7 @@ type Protocol struct {
 	Backend protoreflect.ServiceDescriptor
 }
 
-// Load loads First or V1. It does not register the descriptors globally, because their names would conflict
+// Load loads the named copy. It does not register the descriptors globally, because their names would conflict
 // with the generated code.
 func Load(name string) (*Protocol, error) {
 	set, err := Descriptors(name)
@@ -54,7 +56,7 @@ func Load(name string) (*Protocol, error) {
 	return &Protocol{File: file, Backend: file.Services().ByName("Backend")}, nil
 }
 
-// Descriptors returns the raw descriptors of First or V1.
+// Descriptors returns the raw descriptors of the named copy.
 func Descriptors(name string) (*descriptorpb.FileDescriptorSet, error) {
 	text, err := texts.ReadFile(name)
 	if err != nil {
