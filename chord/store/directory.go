@@ -20,7 +20,6 @@ const (
 	lockName      = "LOCK"
 	databaseName  = "db"
 	reserveName   = "reserve"
-	retiredName   = "NO_BOOTSTRAP"
 )
 
 // directory is a locked data directory.
@@ -184,7 +183,7 @@ func (d *directory) inspect() (ours bool, err error) {
 	for _, name := range names {
 		// An interrupted first start leaves the first two, and the root of a dedicated file system has the
 		// third. The others hold no data.
-		if !slices.Contains([]string{lockName, formatTmpName, "lost+found", reserveName, retiredName}, name) {
+		if !slices.Contains([]string{lockName, formatTmpName, "lost+found", reserveName, RetiredName}, name) {
 			return false, fmt.Errorf("data directory %s: contains %q but no FORMAT file, so it is not a chord-plugin data directory; specify an empty one", d.path, name)
 		}
 	}

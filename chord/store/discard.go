@@ -15,6 +15,9 @@ func Discard(dir string) error {
 	return discard(vfs.Default, dir)
 }
 
+// RetiredName is the name of the marker file that Retire leaves in a data directory.
+const RetiredName = "NO_BOOTSTRAP"
+
 // Retire is like Discard, for the directory of a member that has left its ring or was removed from it. It
 // leaves a marker file behind; see Store.RetiredMarker.
 func Retire(dir string) error {
@@ -24,7 +27,7 @@ func Retire(dir string) error {
 // RetiredMarker returns the path of the file that Retire has left in the data directory, or "" if there is
 // none. Only an operator deletes that file.
 func (s *Store) RetiredMarker() string {
-	path := s.dir.join(retiredName)
+	path := s.dir.join(RetiredName)
 	if _, err := s.dir.fs.Stat(path); err != nil {
 		return ""
 	}
@@ -66,7 +69,7 @@ func (d *directory) reset(retire bool) error {
 	}
 	if retire {
 		if err := d.markRetired(); err != nil {
-			return d.explain("create the file "+retiredName, err)
+			return d.explain("create the file "+RetiredName, err)
 		}
 	}
 	f := d.format
@@ -80,7 +83,7 @@ func (d *directory) reset(retire bool) error {
 // markRetired durably creates the marker. It is a file of its own rather than a state in FORMAT, so that
 // older versions still open the directory.
 func (d *directory) markRetired() error {
-	f, err := d.fs.Create(d.join(retiredName), vfs.WriteCategoryUnspecified)
+	f, err := d.fs.Create(d.join(RetiredName), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}

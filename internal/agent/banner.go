@@ -2,7 +2,11 @@ package agent
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+
+	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // Data describes where the node stores its data, for the startup banner.
@@ -20,14 +24,17 @@ func (c *Config) Data() string {
 
 // Intention describes how the node will bootstrap or join a ring, for the startup banner.
 func (c *Config) Intention() string {
-	seeds := strings.Join(c.node.Seeds, ", ")
+	seeds, expect := strings.Join(c.node.Seeds, ", "), c.node.Expect
+	if _, err := os.Stat(filepath.Join(c.node.DataDir, store.RetiredName)); err == nil && c.node.DataDir != "" {
+		expect = 0 // a node never bootstraps a ring in a former member's directory
+	}
 	switch {
-	case c.node.Expect == 1 && seeds == "":
+	case expect == 1 && seeds == "":
 		return "bootstrapping a single-member ring"
-	case c.node.Expect == 0 && seeds == "":
+	case expect == 0 && seeds == "":
 		return "waiting for a member of an existing ring"
-	case c.node.Expect == 0:
+	case expect == 0:
 		return "joining through " + seeds
 	}
-	return fmt.Sprintf("waiting for %d members with expect = %d to bootstrap one", c.node.Expect, c.node.Expect)
+	return fmt.Sprintf("waiting for %d members with expect = %d to bootstrap one", expect, expect)
 }
