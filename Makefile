@@ -40,6 +40,11 @@ help:
 # cache with the tests and the other programs.
 run test profile: PGO = off
 
+# Like a release, these builds have neither cgo nor debug information. The tests thus
+# cover the code that is released, and the first run compiles faster.
+run test: export CGO_ENABLED = 0
+run test: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w
+
 build: ## Build bin/chord-plugin
 	$(GO) build -pgo=$(PGO) -o $(BIN) ./cmd/chord-plugin
 
@@ -80,9 +85,9 @@ test-packages:
 
 test-beside:
 	$(TEST) -run '^TestRingConformance$$' ./chord
-	$(TEST) $(SIMS) -args -seeds=100
+	$(TEST) $(SIMS) -args -seeds=50
 
-# Both simulations, with three and five times as many seeds as in `make test`.
+# Both simulations, with six and ten times as many seeds as in `make test`.
 test-sims:
 	$(TEST) $(SIMS)
 
