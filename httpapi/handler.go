@@ -61,7 +61,8 @@ type Config struct {
 	// Audit, if set, is called for each change that a caller makes or attempts through the API. It must be
 	// safe for concurrent use.
 	Audit func(Change)
-	// Observe, if set, is called after each request with its kind (one of Kinds), status and latency.
+	// Observe, if set, is called after each request with its kind (one of Kinds), status and latency. The
+	// status is 499 if the client disconnected from a blocking query, or from any request within a second.
 	Observe func(kind string, status int, took time.Duration)
 	// Recent returns the response of /v1/agent/recent. If it is nil, the route returns 404.
 	Recent func() *Recent

@@ -43,7 +43,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		drain(rec, r)
 	}
 	if h.cfg.Observe != nil && rec.status > 0 {
-		h.cfg.Observe(c.kind(r.Method), rec.status, time.Since(c.start))
+		h.observe(r, c, rec.status)
 	}
 	if h.log.IsDebug() {
 		h.log.Debug("request", "method", wire.Clip(r.Method, 16), "path", c.loggedPath(r), "status", rec.status, "took", time.Since(c.start), "from", r.RemoteAddr)
