@@ -125,8 +125,8 @@ RACETIMED := ^(TestRelayAllPairs|TestNodeBetweenTwoRingsSettlesForOne|TestWatchR
 test-race: ## Run the tests under the race detector
 	$(GOTEST) -race -p 1 -parallel 1 -timeout 60m -skip '$(RACETIMED)' $$($(GO) list ./... | grep -v -e internal/sim/ringsim -e internal/sim/txnsim -e integration)
 
-# These sweeps reopen a store after every disk operation, which takes minutes under the race detector.
-RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync)$$
+# These tests reopen a store hundreds of times, which takes minutes under the race detector.
+RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync|TestIndexesAgainstAModel)$$
 
 # Only the most concurrent code under the race detector, in about ten minutes.
 race-fast:
