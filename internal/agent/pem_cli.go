@@ -35,19 +35,24 @@ func ReadCAs(file PEMFile, warn func(error)) (*x509.CertPool, error) {
 	return pool, nil
 }
 
+// readKeyPair reads and parses a certificate chain and its key; see keyPair. It also returns the text of the chain.
+func readKeyPair(certFile, keyFile PEMFile, wantCA bool) (cert pemText, pair tls.Certificate, err error) {
+	if cert, err = certFile.read(); err != nil {
+		return cert, pair, err
+	}
+	key, err := keyFile.read()
+	if err != nil {
+		return cert, pair, err
+	}
+	pair, err = keyPair(cert, key, wantCA)
+	return cert, pair, err
+}
+
 // ReadClientCertificate reads a certificate and its key, and returns a tls.Config.GetClientCertificate
 // function. That function explains why a server would reject the certificate, which a TLS alert does not. A
 // certificate that no server asks for does not have to be valid.
 func ReadClientCertificate(certFile, keyFile PEMFile) (func(*tls.CertificateRequestInfo) (*tls.Certificate, error), error) {
-	cert, err := certFile.read()
-	if err != nil {
-		return nil, err
-	}
-	key, err := keyFile.read()
-	if err != nil {
-		return nil, err
-	}
-	pair, err := keyPair(cert, key, false)
+	cert, pair, err := readKeyPair(certFile, keyFile, false)
 	if err != nil {
 		return nil, err
 	}
@@ -66,15 +71,7 @@ func ReadClientCertificate(certFile, keyFile PEMFile) (func(*tls.CertificateRequ
 
 // ReadAuthority reads the certificate and key of a CA that is to sign certificates.
 func ReadAuthority(certFile, keyFile PEMFile) (*pki.Authority, error) {
-	cert, err := certFile.read()
-	if err != nil {
-		return nil, err
-	}
-	key, err := keyFile.read()
-	if err != nil {
-		return nil, err
-	}
-	pair, err := keyPair(cert, key, true)
+	cert, pair, err := readKeyPair(certFile, keyFile, true)
 	if err != nil {
 		return nil, err
 	}
