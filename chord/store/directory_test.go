@@ -224,7 +224,7 @@ func TestRefused(t *testing.T) {
 		require.ErrorContains(t, err, "store: data directory data: rejected as stale")
 		require.ErrorContains(t, err, "empty this one and start again")
 	}
-	require.NoError(t, discard(mem, "data"))
+	require.NoError(t, discard(mem, "data", false))
 	require.NotEqual(t, who.Node, mustOpen(t, small(mem)).Identity().Node)
 
 	f := &fault{err: syscall.EIO, hit: func(op errorfs.Op) bool { return op.Kind == errorfs.OpRename }}

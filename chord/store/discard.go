@@ -12,7 +12,7 @@ import (
 // is atomic: if it is interrupted while removing data, the directory already counts as new. Discard ignores
 // a directory that does not exist, and returns an error for one that is not a data directory.
 func Discard(dir string) error {
-	return discard(vfs.Default, dir)
+	return discard(vfs.Default, dir, false)
 }
 
 // RetiredName is the name of the marker file that Retire leaves in a data directory.
@@ -21,7 +21,7 @@ const RetiredName = "NO_BOOTSTRAP"
 // Retire is like Discard, for the directory of a member that has left its ring or was removed from it. It
 // leaves a marker file behind; see Store.RetiredMarker.
 func Retire(dir string) error {
-	return empty(vfs.Default, dir, true)
+	return discard(vfs.Default, dir, true)
 }
 
 // RetiredMarker returns the path of the file that Retire has left in the data directory, or "" if there is
@@ -34,9 +34,7 @@ func (s *Store) RetiredMarker() string {
 	return path
 }
 
-func discard(fsys vfs.FS, path string) error { return empty(fsys, path, false) }
-
-func empty(fsys vfs.FS, path string, retire bool) (err error) {
+func discard(fsys vfs.FS, path string, retire bool) (err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("store: discard: %w", err)

@@ -166,7 +166,7 @@ func TestLogOfRestoredDirectory(t *testing.T) {
 	}
 
 	require.NoError(t, s.Close())
-	require.NoError(t, discard(mem, "data"))
+	require.NoError(t, discard(mem, "data", false))
 	s = mustOpen(t, small(mem))
 	put(t, s, "shared", cellOf(1, 0))
 	require.Equal(t, shared.Number, s.LogEnd().Number)
