@@ -56,7 +56,7 @@ func (x *Export) Run(ctx context.Context) (*ExportReport, error) {
 	}
 	return out, atomicfile.Save(x.Path, x.Overwrite,
 		func(w io.Writer) error { return x.writeAll(ctx, f.write(w), out) },
-		func(path string) error { return x.verify(ctx, &source{format: f, path: path}, out) })
+		func(path string) error { return x.verify(ctx, &source{format: f, input: input{path: path}}, out) })
 }
 
 // writeAll writes all keys.

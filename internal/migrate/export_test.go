@@ -127,7 +127,7 @@ func TestExportVerification(t *testing.T) {
 	require.NoError(t, err)
 	f, err := formatOf(JSON)
 	require.NoError(t, err)
-	err = x.verify(t.Context(), &source{format: f, path: writeJSONL(t, many(2)...)}, out)
+	err = x.verify(t.Context(), &source{format: f, input: input{path: writeJSONL(t, many(2)...)}}, out)
 	require.ErrorContains(t, err, "verification failed: read back 2 keys with SHA-256 ")
 	require.False(t, out.Verified)
 }

@@ -36,7 +36,7 @@ func readAll(t *testing.T, name, path string) (entries []Entry, leftOut []string
 	t.Helper()
 	f, err := formatOf(name)
 	require.NoError(t, err)
-	s := &source{format: f, path: path, leftOut: func(key, _ string) { leftOut = append(leftOut, key) }}
+	s := &source{format: f, input: input{path: path}, leftOut: func(key, _ string) { leftOut = append(leftOut, key) }}
 	err = s.each(context.Background(), func(e *Entry) error {
 		e.line = 0 // covered by TestErrorPositions
 		entries = append(entries, *e)

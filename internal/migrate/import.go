@@ -88,7 +88,7 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 		return m.report, fmt.Errorf("-namespace and -partition apply only to %s", ConsulSnapshot)
 	}
 	f.vault = f.vault || m.Vault
-	m.from = &source{format: f, path: m.Path, content: m.Content, strip: m.Strip, prefix: m.Prefix, Selection: m.Selection, leftOut: func(key, why string) {
+	m.from = &source{format: f, input: input{m.Path, m.Content}, strip: m.Strip, prefix: m.Prefix, Selection: m.Selection, leftOut: func(key, why string) {
 		m.report.LeftOut.add(key, why)
 	}}
 	if m.Others == "" {

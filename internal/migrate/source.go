@@ -122,9 +122,7 @@ func (in input) checkRereadable() error {
 // source is the data to migrate.
 type source struct {
 	format
-	// path and content are as in input.
-	path    string
-	content func() io.Reader
+	input
 	// strip is removed from the start of each key, and prefix is then prepended.
 	strip, prefix string
 	// leftOut is called with each skipped key and the reason.
@@ -136,17 +134,16 @@ type source struct {
 
 // each reads all entries from the beginning, with their destination names. It can be called repeatedly.
 func (s *source) each(ctx context.Context, take entryFunc) error {
-	in := input{s.path, s.content}
-	if err := in.checkRereadable(); err != nil {
+	if err := s.checkRereadable(); err != nil {
 		return err
 	}
-	if err := checkOrigin(in, s.name); err != nil {
+	if err := checkOrigin(s.input, s.name); err != nil {
 		return err
 	}
 	whole := !s.vault
 	s.omitted = tally{}
 	unchosen := tally{}
-	err := s.read(in, func(e *Entry) error {
+	err := s.read(s.input, func(e *Entry) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
