@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 
 // TestClockSkewBeyondLimit skews one member's clock by an hour. That member's writes must fail with an
@@ -20,7 +21,7 @@ func TestClockSkewBeyondLimit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 				if i == 1 {
-					cfg.wall = func() time.Time { return time.Now().Add(off) }
+					cfg.env.Wall = func() time.Time { return time.Now().Add(off) }
 				}
 			})
 			for _, n := range nodes {
@@ -64,7 +65,7 @@ func TestClockSkewBeyondLimit(t *testing.T) {
 // TestClockSkewWithinLimit checks that skew within max_clock_drift has no visible effect.
 func TestClockSkewWithinLimit(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
-		cfg.wall = func() time.Time { return time.Now().Add(time.Duration(i-1) * 4 * time.Minute) }
+		cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(i-1) * 4 * time.Minute) }
 	})
 	for _, n := range nodes {
 		waitReady(t, n)
@@ -86,7 +87,7 @@ func TestBriefClockJumpDoesNotBlockJoin(t *testing.T) {
 	var ahead atomic.Int64
 	nodes := openMembers(t, 3, 3, func(i int, c *Config) {
 		if i == 1 {
-			c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+			c.env.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		}
 	})
 	for _, n := range nodes {
@@ -107,7 +108,7 @@ func TestBriefClockJumpDoesNotBlockJoin(t *testing.T) {
 func TestJoinerWithWrongClock(t *testing.T) {
 	t.Parallel()
 	a := openRing(t, 1)[0]
-	b := openNode(t, Config{Name: "b", Memory: true, Seeds: []string{a.GossipAddr()}, wall: func() time.Time { return time.Now().Add(-time.Hour) }})
+	b := openNode(t, Config{Name: "b", Memory: true, Seeds: []string{a.GossipAddr()}, env: env.Env{Wall: func() time.Time { return time.Now().Add(-time.Hour) }}})
 	eventually(t, func() bool { return b.core.State() != nil && strings.Contains(b.membership.WaitingFor(), "clock") }, "b reports the clock skew: %s", ringtest.Lazy(func() string { return b.membership.WaitingFor() }))
 	require.Contains(t, b.membership.WaitingFor(), `the clock of "b" is 1h0m0s behind the clock of "m0"`)
 	require.False(t, a.core.State().Placement.Configuration().Joint())
@@ -119,7 +120,7 @@ func TestClockSkewIsReported(t *testing.T) {
 	t.Parallel()
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		if i == 1 {
-			cfg.wall = func() time.Time { return time.Now().Add(-7 * time.Minute) }
+			cfg.env.Wall = func() time.Time { return time.Now().Add(-7 * time.Minute) }
 		}
 	})
 	for _, n := range nodes {

@@ -16,8 +16,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -118,13 +118,12 @@ type Config struct {
 	dropMessage func(m register.Message) bool
 	// dropVote selects incoming messages about votes to drop.
 	dropVote func(kind vote.Kind) bool
-	// storeOptions modifies the store's options, for example to simulate a small disk.
-	storeOptions func(*store.Options)
+	// env is the node's network, file system and wall clock.
+	env env.Env
 	// measureDisk, unless nil, replaces the store's measurement of its disk.
 	measureDisk func(dir string) (core.DiskSpace, error)
-	level       int              // the highest ring level that the node supports
-	wall        func() time.Time // the wall clock
-	txns        txn.Config       // the timing of transactions
+	level       int        // the highest ring level that the node supports
+	txns        txn.Config // the timing of transactions
 	// expiryClock, unless nil, replaces the clock by which sessions and keys expire. maxSessions replaces
 	// kv.MaxSessions.
 	expiryClock func() time.Duration
@@ -143,9 +142,7 @@ func (c *Config) setDefaults() error {
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
-	if c.wall == nil {
-		c.wall = time.Now
-	}
+	c.env = c.env.WithDefaults()
 	if c.level == 0 {
 		c.level = ring.Level
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
 )
 
@@ -100,7 +99,7 @@ const (
 // useSmallDisk places a member's store on a size-limited file system.
 func useSmallDisk(cfg *Config, disk *quotafs.FS) {
 	cfg.Memory, cfg.DataDir = false, "data"
-	cfg.storeOptions = func(o *store.Options) { o.FS = disk }
+	cfg.env.FS = disk
 }
 
 // openOnSmallDisks opens a ring whose members each have a small disk.
@@ -243,7 +242,7 @@ func TestRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	var ahead atomic.Int64
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		cfg.Memory, cfg.DataDir = false, t.TempDir()
-		cfg.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		cfg.measureDisk = func(string) (core.DiskSpace, error) {
 			if i == 1 && full.Load() {
 				return core.DiskSpace{Free: 1, Total: 100 << 30}, nil

@@ -100,7 +100,7 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 		old.core.Log.Warn("the removed node did not stop cleanly", "error", err)
 	}
 	if !cfg.Memory {
-		if err := store.Retire(cfg.DataDir); err != nil {
+		if err := store.RetireOn(cfg.env.FS, cfg.DataDir); err != nil {
 			return nil, err
 		}
 	}
@@ -209,7 +209,7 @@ func (i *Instance) Close() error {
 	err := node.Close()
 	i.wg.Wait()
 	if i.Left() && !i.cfg.Memory {
-		err = errors.Join(err, store.Retire(i.cfg.DataDir))
+		err = errors.Join(err, store.RetireOn(i.cfg.env.FS, i.cfg.DataDir))
 	}
 	return err
 }

@@ -52,7 +52,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	}
 	n := &Node{cfg: cfg, core: core.New(core.Config{
 		Name: cfg.Name, Role: mesh.Role(cfg.Role), Zone: cfg.Zone, DataDir: cfg.DataDir, Memory: cfg.Memory,
-		Level: cfg.level, MaxClockDrift: cfg.MaxClockDrift, Wall: cfg.wall, MeasureDisk: cfg.measureDisk,
+		Level: cfg.level, MaxClockDrift: cfg.MaxClockDrift, Env: cfg.env, MeasureDisk: cfg.measureDisk,
 		Limits: backend.Limits{MaxKeySize: backend.DefaultMaxKeySize, MaxValueSize: cfg.MaxValueSize},
 		Log:    cfg.Logger, Metrics: cfg.Metrics,
 		NewRemovedError: func(reason string) error { return &RemovedError{Reason: reason} },
@@ -70,7 +70,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	}()
 
 	self, err := bootstrap.Identify(n.core, bootstrap.Options{
-		Seeds: cfg.Seeds, Expect: cfg.Expect, Replicas: cfg.Replicas, Tokens: cfg.Tokens, StoreOptions: cfg.storeOptions,
+		Seeds: cfg.Seeds, Expect: cfg.Expect, Replicas: cfg.Replicas, Tokens: cfg.Tokens,
 		NewRestoredError: func(by string, boot uint64, why *restart.StaleError) error {
 			return &RestoredError{Dir: cfg.DataDir, By: by, Seen: why.Seen, Have: boot, Less: why.LowerMarks}
 		},
@@ -125,7 +125,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 		RingID: ringID, Epoch: epoch, Level: cfg.level, RingLevel: level,
 		BindAddr: cfg.MeshAddr, AdvertiseAddr: cfg.MeshAdvertise, MaxOutgoing: cfg.MaxOutgoing,
 		TLS: cfg.TLS, RenewTLS: cfg.RenewTLS, Vouches: cfg.Vouches,
-		Logger: c.Log.Named("mesh"), Metrics: cfg.Metrics,
+		Env: cfg.env, Logger: c.Log.Named("mesh"), Metrics: cfg.Metrics,
 		OnPeer: c.Peers.OnConnection, Resting: c.NewIdleProbe(), Later: c.Peers.LaterIncarnation,
 		Zone: cfg.Zone, ZoneOf: c.Peers.ZoneOf,
 		OnRing: n.membership.OnPeerRing, OnOutlived: func(why *mesh.RefusedError) { c.Fail(why) },
@@ -152,7 +152,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 		Memory: cfg.Memory && !cfg.actDurable, RingID: ringID, Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
 		BindAddr: cfg.GossipAddr, AdvertiseAddr: cfg.GossipAdvertise, Seeds: cfg.Seeds, Keys: cfg.GossipKeys,
 		MeshAddr: c.Mesh.Advertised(), HTTPAddr: cfg.HTTPAddr, Version: cfg.Version, Zone: cfg.Zone,
-		Logger: c.Log.Named("gossip"), Profile: cfg.GossipProfile,
+		Env: cfg.env, Logger: c.Log.Named("gossip"), Profile: cfg.GossipProfile,
 		Busy: c.Activity.NewProbe(), Silence: c.Mesh.Silence, Events: n.onGossip,
 	})
 	if err != nil || self.Rejoins {

@@ -214,7 +214,7 @@ func TestExpiryIsNotBlockedByUnavailableKeys(t *testing.T) {
 func TestExpiryWithSkewedClocks(t *testing.T) {
 	t.Parallel()
 	nodes, clock := openRingWithClock(t, 3, func(i int, cfg *Config) {
-		cfg.wall = func() time.Time { return time.Now().Add(time.Duration(i-1) * 4 * time.Minute) }
+		cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(i-1) * 4 * time.Minute) }
 	})
 	for i, n := range nodes {
 		soon := newSession(t, n, backend.SessionOptions{TTL: backend.MinTTL})

@@ -253,7 +253,7 @@ func TestWatchAfterUnwatchedChange(t *testing.T) {
 		nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 			cfg.tombstoneAge = 100 * time.Millisecond
 			if i > 0 {
-				cfg.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+				cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 			}
 		})
 		for _, n := range nodes {

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 
 // Config configures a node's gossip.
@@ -76,6 +77,8 @@ type Config struct {
 	// in the order in which the changes were observed. While a call is blocked, further changes to a node
 	// are coalesced into its latest state. Events must not call Close.
 	Events func(Node)
+	// Env is the environment that package chord passes on. Other programs leave it empty.
+	Env env.Env
 
 	// lookupIP resolves the host of AdvertiseAddr. Only tests set it.
 	lookupIP lookupFunc

@@ -87,7 +87,8 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now()
+	c.Env = c.Env.WithDefaults()
+	now := c.Env.Wall()
 	g := &Gossip{
 		log:        c.Logger,
 		labels:     slices.Clip(slices.Clone(c.MetricLabels)), // memberlist appends to it from several goroutines
@@ -141,7 +142,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	adapter.distant = func() bool { return g.transport.distances.anyBeyond(p.list.ProbeTimeout) }
 	adapter.isolated = g.isolated.Load
 	l := log.New(adapter, "", 0)
-	if g.transport, err = listen(bind, c.Keys, l, g.labels); err != nil {
+	if g.transport, err = listen(c.Env.Network, bind, c.Keys, l, g.labels); err != nil {
 		return nil, err
 	}
 	bind.port = g.transport.GetAutoBindPort()

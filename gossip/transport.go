@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/time/rate"
 
+	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/internal/base/fairshare"
 )
 
@@ -40,7 +41,8 @@ const (
 // Close can close them and wait for them. It can drop all packets to a node that has moved to another ring.
 // And it measures round-trip times, and extends the timeouts that are too short for them.
 type transport struct {
-	*memberlist.NetTransport
+	env.GossipSockets
+	network env.Network
 	log     *log.Logger
 	ctx     context.Context // cancels dials
 	cancel  context.CancelFunc
@@ -69,7 +71,7 @@ type blockedNode struct {
 }
 
 // listen opens both sockets on addr.
-func listen(addr hostPort, keys [][]byte, l *log.Logger, labels []metrics.Label) (*transport, error) {
+func listen(network env.Network, addr hostPort, keys [][]byte, l *log.Logger, labels []metrics.Label) (*transport, error) {
 	ciphers, err := newCiphers(keys)
 	if err != nil {
 		return nil, fmt.Errorf("gossip key: %w", err)
@@ -84,9 +86,9 @@ func listen(addr hostPort, keys [][]byte, l *log.Logger, labels []metrics.Label)
 	if addr.port == 0 {
 		tries = portTries // the chosen TCP port may be taken for UDP
 	}
-	var t *memberlist.NetTransport
+	var t env.GossipSockets
 	for range tries {
-		if t, err = memberlist.NewNetTransport(c); err == nil {
+		if t, err = network.ListenGossip(c); err == nil {
 			break
 		}
 	}
@@ -98,13 +100,14 @@ func listen(addr hostPort, keys [][]byte, l *log.Logger, labels []metrics.Label)
 		return nil, fmt.Errorf("gossip cannot listen on %s: %w", addr, err)
 	}
 	w := &transport{
-		NetTransport: t,
-		log:          l,
-		streams:      make(chan net.Conn),
-		packets:      make(chan *memberlist.Packet),
-		keys:         ciphers,
-		open:         map[*conn]struct{}{},
-		blocked:      map[string]blockedNode{},
+		GossipSockets: t,
+		network:       network,
+		log:           l,
+		streams:       make(chan net.Conn),
+		packets:       make(chan *memberlist.Packet),
+		keys:          ciphers,
+		open:          map[*conn]struct{}{},
+		blocked:       map[string]blockedNode{},
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.pump.Go(w.accept)
@@ -117,7 +120,7 @@ func (w *transport) receive() {
 	pings := rate.NewLimiter(maxIndirect, maxIndirect)
 	for {
 		select {
-		case p := <-w.NetTransport.PacketCh():
+		case p := <-w.GossipSockets.PacketCh():
 			indirect, ok := validatePacket(p.Buf, w.keys, w.onAck)
 			if !ok || !pings.AllowN(time.Now(), indirect) {
 				w.logDropped(p.From)
@@ -147,7 +150,7 @@ func (w *transport) PacketCh() <-chan *memberlist.Packet { return w.packets }
 func (w *transport) accept() {
 	for {
 		select {
-		case c := <-w.NetTransport.StreamCh():
+		case c := <-w.GossipSockets.StreamCh():
 			t, err := w.track(c, "")
 			if err != nil {
 				continue // shutting down or over the limit; track has closed the connection
@@ -187,8 +190,9 @@ func (w *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (w *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	d := net.Dialer{Timeout: max(timeout, w.distances.minStreamTimeout(a.Addr))}
-	c, err := d.DialContext(w.ctx, "tcp", a.Addr)
+	ctx, cancel := context.WithTimeout(w.ctx, max(timeout, w.distances.minStreamTimeout(a.Addr)))
+	defer cancel()
+	c, err := w.network.Dial(ctx, a.Addr)
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +210,7 @@ func (w *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	if w.drops(a.Addr, now) {
 		return now, nil
 	}
-	return w.NetTransport.WriteToAddress(b, a)
+	return w.GossipSockets.WriteToAddress(b, a)
 }
 
 // block drops all packets to a node until the given time, so that each side declares the other dead and
@@ -286,7 +290,7 @@ func (w *transport) track(c net.Conn, dialed string) (net.Conn, error) {
 // Shutdown implements memberlist.Transport: it closes the sockets and all
 // connections.
 func (w *transport) Shutdown() error {
-	err := w.NetTransport.Shutdown()
+	err := w.GossipSockets.Shutdown()
 	w.cancel()
 	w.pump.Wait()
 	w.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 
 // Limits that are not configurable.
@@ -135,6 +136,8 @@ type Config struct {
 	Dialer func(ctx context.Context, addr string) (net.Conn, error)
 	// Listener, if not nil, is used instead of listening on BindAddr. The mesh closes it.
 	Listener net.Listener
+	// Env is the environment that package chord passes on. Other programs leave it empty.
+	Env env.Env
 	// OnPeer, if not nil, is called when the direct connection to a peer goes up or down. Calls are
 	// asynchronous, serialized, and in order for each peer. A connection that goes up and down again before
 	// it is reported may be skipped. OnPeer must not call Close.
@@ -175,10 +178,9 @@ func (c *Config) complete() error {
 	if c.OnPeer == nil {
 		c.OnPeer = func(Peer, bool) {}
 	}
+	c.Env = c.Env.WithDefaults()
 	if c.Dialer == nil {
-		c.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		}
+		c.Dialer = c.Env.Network.Dial
 	}
 	for _, n := range []struct {
 		name   string

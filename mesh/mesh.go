@@ -91,7 +91,7 @@ func New(cfg Config) (*Mesh, error) {
 	m.changedCond.L = &m.mu
 	if m.listener == nil && cfg.BindAddr != "" {
 		var err error
-		if m.listener, err = net.Listen("tcp", cfg.BindAddr); err != nil {
+		if m.listener, err = cfg.Env.Network.Listen(cfg.BindAddr); err != nil {
 			return nil, listenError(cfg.BindAddr, err)
 		}
 	}

@@ -21,7 +21,12 @@ const RetiredName = "NO_BOOTSTRAP"
 // Retire is like Discard, for the directory of a member that has left its ring or was removed from it. It
 // leaves a marker file behind; see Store.RetiredMarker.
 func Retire(dir string) error {
-	return discard(vfs.Default, dir, true)
+	return RetireOn(vfs.Default, dir)
+}
+
+// RetireOn is Retire for a directory that was opened with Options.FS.
+func RetireOn(fsys vfs.FS, dir string) error {
+	return discard(fsys, dir, true)
 }
 
 // RetiredMarker returns the path of the file that Retire has left in the data directory, or "" if there is

@@ -5,7 +5,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -29,8 +28,6 @@ type Options struct {
 	// and boot is the number of this start. It is a function because the error's type belongs to the API of
 	// package chord.
 	NewRestoredError func(by string, boot uint64, why *restart.StaleError) error
-	// StoreOptions, unless nil, changes the options of the store. Tests set it.
-	StoreOptions func(*store.Options)
 }
 
 // Bootstrapper obtains the first configuration for a starting node.

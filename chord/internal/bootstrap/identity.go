@@ -41,7 +41,7 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 		c.ID = ring.NodeID(random[:])
 		return self, nil
 	}
-	if err := openStore(c, &opts); err != nil {
+	if err := openStore(c); err != nil {
 		return nil, err
 	}
 	stored := c.Store.Identity()
@@ -83,10 +83,10 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 
 // openStore opens the data directory. If it belongs to a member that left the ring or was removed, and that
 // stopped before it could empty the directory, openStore empties it: an identity is never reused.
-func openStore(c *core.Core, options *Options) (err error) {
+func openStore(c *core.Core) (err error) {
 	opts := store.Options{Dir: c.DataDir, Memory: c.Memory, Logger: c.Log.Named("store"), Metrics: c.Metrics, OnFail: c.Fail}
-	if options.StoreOptions != nil {
-		options.StoreOptions(&opts)
+	if !c.Memory {
+		opts.FS = c.FS
 	}
 	if c.Store, err = store.Open(opts); err != nil {
 		return err
@@ -99,7 +99,7 @@ func openStore(c *core.Core, options *Options) (err error) {
 	if err := c.Store.Close(); err != nil {
 		return err
 	}
-	if err := store.Retire(c.DataDir); err != nil {
+	if err := store.RetireOn(c.FS, c.DataDir); err != nil {
 		return err
 	}
 	c.Store, err = store.Open(opts)

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -31,8 +32,8 @@ type Config struct {
 	// Level is the highest ring level that this node knows.
 	Level         int
 	MaxClockDrift time.Duration
-	// Wall is the wall clock.
-	Wall func() time.Time
+	// Env provides Network, FS and Wall.
+	env.Env
 	// MeasureDisk, unless nil, replaces the store's measurement of its disk. Tests set it.
 	MeasureDisk func(dir string) (DiskSpace, error)
 
@@ -91,6 +92,7 @@ type Core struct {
 
 // New returns the core of a node that is starting.
 func New(cfg Config) *Core {
+	cfg.Env = cfg.Env.WithDefaults()
 	c := &Core{
 		Config: cfg, started: time.Now(), reason: "starting",
 		ready: make(chan struct{}), done: make(chan struct{}), opened: make(chan struct{}),

@@ -81,13 +81,11 @@ func Open[N any](t testing.TB, opts Options, attach func(*Node) N) []N {
 func newNode(t testing.TB, name string, role mesh.Role, opts *Options) *Node {
 	t.Helper()
 	cfg := core.Config{
-		Name: name, Role: role, Memory: true, Level: ring.Level, MaxClockDrift: register.DefaultMaxDrift, Wall: time.Now,
+		Name: name, Role: role, Memory: true, Level: ring.Level, MaxClockDrift: register.DefaultMaxDrift,
 		Limits: backend.Limits{MaxKeySize: backend.DefaultMaxKeySize, MaxValueSize: core.ValueSizeLimit}, Log: Logger(name),
 		NewRemovedError: errors.New,
 	}
-	if opts.Wall != nil {
-		cfg.Wall = opts.Wall
-	}
+	cfg.Wall = opts.Wall
 	c := core.New(cfg)
 	r, err := replica.New(c, replica.Options{Txns: opts.Txns})
 	require.NoError(t, err)

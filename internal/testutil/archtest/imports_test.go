@@ -27,10 +27,10 @@ var allowedImports = map[string][]string{
 	"chord/txn":           {"chord/register"},
 	"chord/session":       {"chord/register", "chord/txn"},
 	"chord/store":         {"chord/ring", "chord/register", "internal/base/tick"},
-	"gossip":              {"chord/ring", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
-	"mesh":                {"chord/ring", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck"},
+	"gossip":              {"chord/ring", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
+	"mesh":                {"chord/ring", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck"},
 	"chord": {
-		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/protocol/restart", "internal/protocol/vote",
+		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/base/env", "internal/protocol/restart", "internal/protocol/vote",
 		"chord/internal/core", "chord/internal/replica", "chord/internal/list", "chord/internal/fencing", "chord/internal/repair", "chord/internal/kv",
 		"chord/internal/feed", "chord/internal/watch", "chord/internal/gc", "chord/internal/membership", "chord/internal/bootstrap", "chord/internal/snapshot", "chord/internal/health",
 	},
@@ -67,10 +67,10 @@ var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/
 
 // libraryUsers maps a library to the packages that may import it.
 var libraryUsers = map[string][]string{
-	"github.com/hashicorp/memberlist":     {"gossip"},
+	"github.com/hashicorp/memberlist":     {"gossip", "internal/base/env", "internal/sim/simnet"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh", "internal/migrate"},
 	"github.com/klauspost/compress":       {"httpapi/internal/server"},
-	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/testutil/quotafs"},
+	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/base/env", "internal/testutil/quotafs"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
