@@ -159,7 +159,8 @@ integration: build ## Test rings of agents under kills, freezes, partitions and 
 soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats a schedule, DELAY=20ms adds distance)
 	$(GOTEST) -timeout 0 -count 1 -v -run TestSoak ./integration/soak -args -minutes=$(MINUTES) -seed=$(SEED) -delay=$(DELAY) -binary=$(abspath $(BIN))
 
-RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42
+RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42 \
+	0.3.0=778ba2a36e43327a076f92a99d271194484e57de
 
 upgrade-test: build ## Test rolling upgrades from each earlier release, under write load
 	@set -e; rm -rf bin/source bin/released; export INTEGRATION_RELEASED=$(abspath bin/released); \

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	placing "github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/golden"
 )
@@ -30,7 +31,7 @@ func TestUpgrade(t *testing.T) {
 
 func upgrade(t *testing.T, rel golden.Release, old string) {
 	r := startRing(t, func(c *cluster.Config) {
-		c.Members = 3
+		c.Members, c.Zones = 3, rel.Zones
 		require.NoError(t, rel.Unpack(c.Dir))
 	}, func(c *cluster.Config) {
 		if old != "" {
@@ -52,7 +53,7 @@ func upgrade(t *testing.T, rel golden.Release, old string) {
 	}
 	r.must(cluster.Wait(r.ctx, "the level of the new version", func(ctx context.Context) error {
 		for _, m := range r.Members {
-			if s, err := m.Status(ctx); err != nil || s.Level != 3 {
+			if s, err := m.Status(ctx); err != nil || s.Level != placing.Level {
 				return fmt.Errorf("%s: %+v, %w", m.Name, s, err)
 			}
 		}
@@ -72,14 +73,16 @@ func upgrade(t *testing.T, rel golden.Release, old string) {
 	if old == "" {
 		return
 	}
-	// A downgrade is refused, and the attempt does no harm.
 	m := r.Members[0]
 	r.must(m.Stop())
 	m.Binary = old
-	r.must(m.Start())
-	<-m.Done()
-	require.True(t, m.Said("it has format 3 and this build reads format"), m.Tail(5))
-	m.Binary = binary
+	if rel.Level < placing.Level {
+		// The level has risen, so a downgrade is refused. The attempt does no harm.
+		r.must(m.Start())
+		<-m.Done()
+		require.True(t, m.Said(fmt.Sprintf("has format %d", placing.Level)), m.Tail(5))
+		m.Binary = binary
+	}
 	r.must(m.Restart(r.ctx))
 	requireGoldenData(r, rel, r.targets(m)[0].Backend)
 }
@@ -136,11 +139,29 @@ func requireGoldenData(r *ring, rel golden.Release, b backend.Backend) {
 	lock, err := b.Get(r.ctx, "lock", backend.GetOptions{})
 	r.must(err)
 	require.Equal(r.t, rel.Session, lock.Session)
-	for w := 1; w <= 4; w++ {
+	for w := 1; w <= 5; w++ {
 		page, err := b.List(r.ctx, backend.ListQuery{Prefix: fmt.Sprintf("together/%d/", w), Values: true})
 		r.must(err)
+		require.Contains(r.t, []int{0, 10}, len(page.Items), "partially applied transaction")
 		for _, item := range page.Items {
 			require.Equal(r.t, string(page.Items[0].Entry.Value), string(item.Entry.Value), "partially applied transaction")
 		}
+	}
+	if rel.Cursor != "" {
+		requireGoldenChanges(r, backend.Cursor(rel.Cursor), b.(backend.ChangeFeed))
+	}
+}
+
+// requireGoldenChanges checks that a cursor of an earlier release still leads to the changes that it logged.
+func requireGoldenChanges(r *ring, cursor backend.Cursor, feed backend.ChangeFeed) {
+	r.t.Helper()
+	var keys []string
+	for more := true; more; {
+		res, err := feed.Changes(r.ctx, backend.ChangesQuery{Prefix: "deleted/", Cursor: cursor})
+		r.must(err)
+		keys, cursor, more = append(keys, res.Keys...), res.Cursor, res.More
+	}
+	for i := 1; i <= 10; i++ {
+		require.Contains(r.t, keys, fmt.Sprint("deleted/", i))
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/golden"
 )
 
@@ -47,6 +48,21 @@ func openReleased(t *testing.T, rel golden.Release) {
 		held, err := s.Held(t.Context(), HeldOptions{})
 		require.NoError(t, err)
 		kinds["held, by the index"] += len(held.Held)
+		if rel.Level >= ring.ZoneLevel {
+			var zones []string
+			for _, m := range conf.New.Members {
+				zones = append(zones, m.Zone)
+			}
+			require.ElementsMatch(t, rel.Zones, zones)
+			votes, err := s.Votes()
+			require.NoError(t, err)
+			kinds["open vote"] += len(votes)
+			first := s.changes.segments[0]
+			origin := LogPosition{Log: first.log, Number: first.start}
+			log, err := s.ReadLog(t.Context(), LogOptions{After: origin, Match: func(key string) bool { return key == "deleted/1" }})
+			require.NoError(t, err)
+			kinds["logged change"] += len(log.Entries)
+		}
 		require.NoError(t, s.Close())
 	}
 	t.Log(kinds)

@@ -20,12 +20,21 @@ type Release struct {
 	Level int
 	// Session is the ID of the session that holds the key "lock".
 	Session string
+	// Zones are the zones of a, b and c, or nil if the release has none.
+	Zones []string
+	// Cursor is a cursor of the change feed for the prefix "deleted/", from before its keys were written. It
+	// is empty if the release has no feed.
+	Cursor string
 }
 
 // All lists the releases, oldest first.
 var All = []Release{
 	{Version: "0.1.0", Level: 1, Session: "13600d30-2e04-45aa-b44c-f1762be2efa8"},
 	{Version: "0.2.0", Level: 2, Session: "a88af7e3-dede-48a0-a6fe-d7a42e9df950"},
+	{
+		Version: "0.3.0", Level: 3, Session: "b8022eed-b8d0-4f8e-ba4e-a3044a6e0d1e", Zones: []string{"zone-a", "zone-b", "zone-c"},
+		Cursor: "rAfc1vhxkh1GjR_YRIMH1h9EBxiXjpQADH7MTGQu9RnjrwV4pGesgd4KAgICAIAMBAD1goN18xYxQ_pJ8dutkcgyCgICAgCADAQDUIyOObTlK4jnfTjxy_JEbgYCAgIAgAwEAAAAA3_1wnSs",
+	},
 }
 
 //go:embed *.tar.gz
