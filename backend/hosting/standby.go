@@ -18,9 +18,9 @@ const (
 )
 
 // StandbyReads reports whether the host should let its standbys serve reads. That is the value of the stanza
-// key standby_reads, if it is set. Otherwise it is true unless high availability is disabled, or the storage
-// is known to have no change feed. A ring that does not answer within a second, such as one that has not
-// formed yet, is assumed to have one.
+// key standby_reads, which is false by default. With auto, it is true unless high availability is disabled, or
+// the storage is known to have no change feed. A ring that does not answer within a second, such as one that
+// has not formed yet, is assumed to have one.
 //
 // Hosts cannot change their choice while they run, so the first call decides and logs the result.
 func (s *Store) StandbyReads() bool {

@@ -12,18 +12,19 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-func TestStandbyReadsDefault(t *testing.T) {
+func TestStandbyReadsAreOptIn(t *testing.T) {
+	auto := map[string]string{"standby_reads": "auto"}
 	for name, test := range map[string]struct {
 		stanza map[string]string
 		fault  feedFault
 		want   bool
 		log    string
 	}{
-		"feed":            {nil, feedWorks, true, "standby reads are on"},
-		"auto":            {map[string]string{"standby_reads": "auto"}, feedWorks, true, "standby reads are on"},
-		"no ring yet":     {nil, feedFails, true, "standby reads are on"},
-		"no feed":         {nil, feedMissing, false, "restart this server after the upgrade"},
-		"no HA":           {map[string]string{"ha_enabled": "false"}, feedWorks, false, ""},
+		"default":         {nil, feedWorks, false, ""},
+		"auto":            {auto, feedWorks, true, "standby reads are on"},
+		"no ring yet":     {auto, feedFails, true, "standby reads are on"},
+		"no feed":         {auto, feedMissing, false, "restart this server after the upgrade"},
+		"no HA":           {map[string]string{"standby_reads": "auto", "ha_enabled": "false"}, feedWorks, false, ""},
 		"false":           {map[string]string{"standby_reads": "false"}, feedWorks, false, ""},
 		"true, no feed":   {map[string]string{"standby_reads": "true"}, feedMissing, true, ""},
 		"true, with feed": {map[string]string{"standby_reads": "true"}, feedWorks, true, ""},

@@ -68,7 +68,7 @@ var keys = []Key{
 	{"ha_enabled", "true", "whether the host may use the storage for high availability: true or false", boolean(func(s *stanza) *bool { return &s.haEnabled })},
 	{"session_ttl", "10s", "how long a lock outlives a host whose machine fails, 10s to 24h; if only the host's process dies, the plugin releases the lock immediately", duration(backend.MinTTL, backend.MaxTTL, func(s *stanza) *time.Duration { return &s.sessionTTL })},
 	{"lock_delay", "0s", "how long the lock stays unavailable after that, 0s to 1m; the default is 15s if the storage lacks fences, which reject late writes from a former holder", duration(0, backend.MaxLockDelay, func(s *stanza) *time.Duration { return &s.lockDelay })},
-	{"standby_reads", standbyReadsAuto, "whether standbys are notified of every changed key, so that they can serve reads (OpenBao): true, false, or auto for true if the ring has a change feed; with true and no change feed, each server scans the whole storage after a change, at most once per second", func(s *stanza, v string) error {
+	{"standby_reads", "false", "whether standbys are notified of every changed key, so that they can serve reads (OpenBao): true, false, or auto for true if the ring has a change feed; a standby that fails to reload a changed identity keeps granting its old access; with true and no change feed, each server scans the whole storage after a change, at most once per second", func(s *stanza, v string) error {
 		if s.standbyReads = nil; v == standbyReadsAuto {
 			return nil
 		}

@@ -27,7 +27,7 @@ func TestDefaults(t *testing.T) {
 	require.True(t, s.haEnabled)
 	require.Equal(t, 10*time.Second, s.sessionTTL)
 	require.Zero(t, s.lockDelay)
-	require.Nil(t, s.standbyReads)
+	require.False(t, *s.standbyReads)
 	require.Equal(t, map[string]string{"memory": "true"}, s.plugin.Configuration)
 }
 

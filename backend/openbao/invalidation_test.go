@@ -31,7 +31,7 @@ func TestRevokedTokenLeavesTheCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const token = "sys/token/id/h1"
 		ctx, shared := t.Context(), newMemory()
-		active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
+		active, standby := storageOver(t, shared, nil), storageOver(t, shared, withStandbyReads)
 		cache := physical.NewCache(standby, 0, hclog.NewNullLogger(), &metrics.BlackholeSink{})
 		cache.SetEnabled(true)
 		standby.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
@@ -76,7 +76,7 @@ func hooked(b physical.Backend) (invalidated func() []string) {
 func TestOldSnapshotIsInvalidated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, shared := t.Context(), newMemory()
-		active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
+		active, standby := storageOver(t, shared, nil), storageOver(t, shared, withStandbyReads)
 		require.NoError(t, active.Put(ctx, &physical.Entry{Key: "a/k"}))
 		invalidated := hooked(standby)
 		tx, err := standby.(physical.TransactionalBackend).BeginReadOnlyTx(ctx)
@@ -126,7 +126,7 @@ func TestOutageKeepsTheCoreRunning(t *testing.T) {
 			"namespaces/n/core/auth/u", "sys/login-mfa/method/m", "sys/quotas/config",
 		}
 		p := &partitioned{Store: newMemory()}
-		standby := storageOver(t, p, nil)
+		standby := storageOver(t, p, withStandbyReads)
 		invalidated := hooked(standby)
 		for _, key := range append(kept, dropped...) {
 			_, err := standby.Get(requestContext(t), key)

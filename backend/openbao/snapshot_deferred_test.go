@@ -18,7 +18,7 @@ import (
 // activeOver returns the storage of a server that holds the lock, whose key is "core/lock".
 func activeOver(t *testing.T, b backend.Backend) physical.Backend {
 	t.Helper()
-	s := storageOver(t, b, nil)
+	s := storageOver(t, b, withStandbyReads)
 	lock, err := s.(physical.HABackend).LockWith("core/lock", "active")
 	require.NoError(t, err)
 	_, err = lock.Lock(nil)

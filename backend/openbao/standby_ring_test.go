@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,13 @@ import (
 	"github.com/chord-plugin/chord-plugin/integration/hostring"
 )
 
+// standbyFactory is Factory with standby reads turned on.
+func standbyFactory(stanza map[string]string, log hclog.Logger) (physical.Backend, error) {
+	stanza = maps.Clone(stanza)
+	maps.Copy(stanza, withStandbyReads)
+	return Factory(stanza, log)
+}
+
 // A server is a storage behind OpenBao's cache, with the hook connected as in OpenBao's core.
 type server struct {
 	physical.TransactionalCache
@@ -32,7 +40,7 @@ func newServer(t *testing.T, storage physical.Backend) *server {
 	below := counted{storage.(physical.TransactionalBackend), func() { s.misses.Add(1) }}
 	s.TransactionalCache = physical.NewCache(below, 0, hclog.NewNullLogger(), &metrics.BlackholeSink{}).(physical.TransactionalCache)
 	s.SetEnabled(true)
-	require.Implements(t, (*physical.CacheInvalidationBackend)(nil), storage, "standby reads are on by default")
+	require.Implements(t, (*physical.CacheInvalidationBackend)(nil), storage)
 	storage.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
 		for _, key := range keys {
 			s.Invalidate(context.Background(), key)
@@ -119,7 +127,7 @@ func churn(t *testing.T, active *server, keys []string, round int, want map[stri
 // processes and also after one of those has been killed.
 func TestRingStandbysFollow(t *testing.T) {
 	const rounds = 12
-	r, hosts := hostring.Start(t, ringPlugin, 3, Factory)
+	r, hosts := hostring.Start(t, ringPlugin, 3, standbyFactory)
 	ctx := t.Context()
 	takeLock(t, hosts[0])
 	active, standbys := newServer(t, hosts[0]), []*server{newServer(t, hosts[1]), newServer(t, hosts[2])}
@@ -154,7 +162,7 @@ func TestRingStandbysFollow(t *testing.T) {
 // A standby that has lost its quorum stops answering from its cache, and uses it again once it has caught up.
 func TestRingStandbyWithoutQuorum(t *testing.T) {
 	const revoked, valid = "sys/token/id/revoked", "sys/token/id/valid"
-	r, hosts := hostring.Start(t, ringPlugin, 2, Factory)
+	r, hosts := hostring.Start(t, ringPlugin, 2, standbyFactory)
 	active := hosts[0]
 	put(t, active, revoked, "root")
 	put(t, active, valid, "root")
