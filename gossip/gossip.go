@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 )
 
@@ -45,10 +46,8 @@ type Gossip struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
-	seedsTried chan struct{} // closed when the first rejoin round has ended
-	closed     chan struct{} // closed when Close is done
-	once       sync.Once
-	closeMu    sync.Mutex // held by Leave, Close and move
+	seedsTried chan struct{}  // closed when the first rejoin round has ended
+	closeMu    chanlock.Mutex // held by Leave, Close and move
 
 	mu        sync.Mutex // acquired under memberlist's lock, never the reverse
 	self      Node
@@ -98,7 +97,6 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 		seeds:      slices.Clone(c.Seeds),
 		dirty:      make(chan struct{}, 1),
 		conflicts:  make(chan error, 1),
-		closed:     make(chan struct{}),
 		seedsTried: make(chan struct{}),
 		rivals:     map[string]*rival{},
 		foreign:    map[ring.RingID]ForeignNode{},
@@ -371,17 +369,15 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 // for this package's goroutines and for all connections. It only signals memberlist's own goroutines to
 // stop; the last of them, a running probe, exits within a few probe intervals.
 func (g *Gossip) Close() error {
-	var err error
-	g.once.Do(func() {
-		g.closeMu.Lock()
-		defer g.closeMu.Unlock()
-		g.cancel()
-		// Shut down before waiting, because a running join ends only when its connection closes.
-		err = g.list.Load().Shutdown()
-		g.wg.Wait()
-		g.transport.wait()
-		close(g.closed)
-	})
-	<-g.closed
+	g.closeMu.Lock()
+	defer g.closeMu.Unlock()
+	if g.ctx.Err() != nil {
+		return nil
+	}
+	g.cancel()
+	// Shut down before waiting, because a running join ends only when its connection closes.
+	err := g.list.Load().Shutdown()
+	g.wg.Wait()
+	g.transport.wait()
 	return err
 }

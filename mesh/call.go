@@ -21,10 +21,7 @@ type call struct {
 	keep   bool    // the caller keeps the body, so it must not be pooled
 }
 
-var (
-	calls  = sync.Pool{New: func() any { return &call{done: make(chan struct{}, 1)} }}
-	bodies = sync.Pool{New: func() any { return new([]byte) }}
-)
+var bodies = sync.Pool{New: func() any { return new([]byte) }}
 
 // copyBody copies b into a pooled buffer.
 func copyBody(b []byte) *[]byte {
@@ -106,7 +103,10 @@ func (m *Mesh) Call(ctx context.Context, to ring.Node, t Type, req, resp any) er
 	if to == m.node {
 		return m.callSelf(ctx, &o, resp)
 	}
-	c := calls.Get().(*call)
+	c, ok := m.idleCalls.Get().(*call)
+	if !ok {
+		c = &call{done: make(chan struct{}, 1)}
+	}
 	_, c.keep = resp.(*[]byte)
 	err = m.roundTrip(ctx, c, to, &o)
 	if err == nil {
@@ -116,7 +116,7 @@ func (m *Mesh) Call(ctx context.Context, to ring.Node, t Type, req, resp any) er
 		releaseBody(c.pooled)
 	}
 	*c = call{done: c.done}
-	calls.Put(c)
+	m.idleCalls.Put(c)
 	if err != nil {
 		return fmt.Errorf("call %d to %s: %w", t, to, err)
 	}

@@ -41,6 +41,8 @@ type Mesh struct {
 	warnings warnLimiter
 	loopback chan loopbackSend
 	dialWake chan struct{}
+	// idleCalls is not global, because a call's channel must stay within one testing/synctest bubble.
+	idleCalls sync.Pool
 
 	ctx  context.Context // canceled when the mesh is closed
 	stop context.CancelFunc

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/transfer"
 )
 
@@ -35,8 +36,8 @@ type keyCopier struct {
 	idle         atomic.Bool   // neither this member nor its sources are serving requests
 	cellBytes    atomic.Int64  // mean size of the cells in the last reply; 0 before the first
 
-	pacerMu     sync.Mutex // guards pacer
-	largeCellMu sync.Mutex // held by the lane that is fetching a large cell
+	pacerMu     chanlock.Mutex // guards pacer
+	largeCellMu chanlock.Mutex // held by the lane that is fetching a large cell
 
 	mu       sync.Mutex
 	fraction float64            // fraction done

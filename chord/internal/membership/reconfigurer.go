@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/transfer"
 	"github.com/chord-plugin/chord-plugin/mesh"
@@ -76,7 +77,7 @@ type Reconfigurer struct {
 	polled atomic.Pointer[unconfirmedPoll]
 
 	// activating is held while the node activates its first configuration or enters a later one.
-	activating sync.Mutex
+	activating chanlock.Mutex
 
 	mu              sync.Mutex
 	copier          *keyCopier // for the current joint configuration

@@ -27,7 +27,7 @@ var allowedImports = map[string][]string{
 	"chord/txn":           {"chord/register"},
 	"chord/session":       {"chord/register", "chord/txn"},
 	"chord/store":         {"chord/ring", "chord/register", "internal/base/tick"},
-	"gossip":              {"chord/ring", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
+	"gossip":              {"chord/ring", "internal/base/chanlock", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
 	"mesh":                {"chord/ring", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck"},
 	"chord": {
 		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/base/env", "internal/protocol/restart", "internal/protocol/vote",
