@@ -33,7 +33,7 @@ func TestEmptySingleMemberJoinsSeeds(t *testing.T) {
 	put(t, nodes[0], "k", "there")
 	cfg := newSingleMemberDir(t, "late")
 	cfg.Seeds = []string{nodes[0].GossipAddr()}
-	applyTestDefaults(&cfg)
+	applyTestDefaults(t, &cfg)
 	late, err := Start(cfg)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, late.Close()) }()
@@ -47,8 +47,8 @@ func TestTwoEmptyRingsConverge(t *testing.T) {
 	t.Parallel()
 	var all []*Instance
 	a, b := newSingleMemberDir(t, "a"), newSingleMemberDir(t, "b")
-	applyTestDefaults(&a)
-	applyTestDefaults(&b)
+	applyTestDefaults(t, &a)
+	applyTestDefaults(t, &b)
 	a.GossipAddr, b.GossipAddr = freeGossipAddr(t), freeGossipAddr(t)
 	a.Seeds, b.Seeds = []string{b.GossipAddr}, []string{a.GossipAddr}
 	for _, cfg := range []Config{a, b} {

@@ -69,7 +69,7 @@ func openRing(t testing.TB, n int) []*Node {
 // openNode starts a node on loopback and closes it when the test ends.
 func openNode(t testing.TB, cfg Config) *Node {
 	t.Helper()
-	applyTestDefaults(&cfg)
+	applyTestDefaults(t, &cfg)
 	node, err := Open(cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -80,11 +80,14 @@ func openNode(t testing.TB, cfg Config) *Node {
 	return node
 }
 
-// applyTestDefaults defaults a node's addresses to loopback and its logger to the test logger. It also
-// keeps an in-memory member from being removed as soon as it stops.
-func applyTestDefaults(cfg *Config) {
+// applyTestDefaults defaults a node's network and logger to the test's, and its addresses to loopback. It
+// also keeps an in-memory member from being removed as soon as it stops.
+func applyTestDefaults(t testing.TB, cfg *Config) {
 	cfg.GossipAddr, cfg.MeshAddr = cmp.Or(cfg.GossipAddr, ringtest.LoopbackAddr()), cmp.Or(cfg.MeshAddr, "127.0.0.1:0")
 	cfg.actDurable = true
+	if cfg.env.Network == nil {
+		cfg.env.Network = ringtest.Network(t, cfg.Name)
+	}
 	if cfg.Logger == nil {
 		cfg.Logger = ringtest.Logger(cfg.Name)
 	}
@@ -253,7 +256,7 @@ func isDead(n *Node, id string) bool {
 // startInstance starts an instance on loopback and closes it when the test ends.
 func startInstance(t testing.TB, cfg Config) *Instance {
 	t.Helper()
-	applyTestDefaults(&cfg)
+	applyTestDefaults(t, &cfg)
 	i, err := Start(cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, i.Close()) })

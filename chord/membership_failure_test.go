@@ -221,7 +221,7 @@ func TestInMemoryMemberIsRemovedPromptly(t *testing.T) {
 		waitReady(t, n)
 	}
 	trial := Config{Name: "trial", Memory: true, Seeds: []string{nodes[0].GossipAddr()}}
-	applyTestDefaults(&trial)
+	applyTestDefaults(t, &trial)
 	trial.actDurable = false
 	guest, err := Open(trial)
 	require.NoError(t, err)

@@ -18,7 +18,7 @@ func copyDataDir(t testing.TB, cfg Config) Config {
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS(cfg.DataDir)))
 	cfg.DataDir = dir
-	applyTestDefaults(&cfg)
+	applyTestDefaults(t, &cfg)
 	return cfg
 }
 
@@ -139,7 +139,7 @@ func TestImmediateRestart(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	for i := range 4 {
 		cfg := configs[2]
-		applyTestDefaults(&cfg)
+		applyTestDefaults(t, &cfg)
 		if i%2 == 0 {
 			cfg.GossipAddr, cfg.MeshAddr = nodes[2].GossipAddr(), nodes[2].Node().MeshAddr()
 		}
@@ -223,7 +223,7 @@ func requireDirectoryRefused(t testing.TB, cfg Config, dir string) {
 	t.Helper()
 	cfg.DataDir = dir
 	for i := range 5 {
-		applyTestDefaults(&cfg)
+		applyTestDefaults(t, &cfg)
 		n, err := Open(cfg)
 		if i > 0 {
 			require.ErrorIs(t, err, store.ErrRefused)
@@ -316,7 +316,7 @@ func TestStaleDirectoryFromOldConfiguration(t *testing.T) {
 	eventually(t, func() bool { return isDead(more[0], id) }, "the closed member is detected as down")
 	restored := configs[2]
 	restored.DataDir, restored.Seeds = backup, []string{more[0].GossipAddr()}
-	applyTestDefaults(&restored)
+	applyTestDefaults(t, &restored)
 	n, err := Open(restored)
 	require.NoError(t, err)
 	defer n.Close()

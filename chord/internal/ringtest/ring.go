@@ -1,6 +1,7 @@
 // Package ringtest is the fixture for tests of a node's components. It runs the lowest two layers, core
 // and replica, as real nodes on loopback with a fixed configuration. A test attaches the components that
 // it needs. Nothing else runs in the background, so a test controls every repair and collection.
+// Inside Virtual, the nodes run in virtual time on an in-memory network.
 //
 // Tests of whole nodes are in package chord. They share this package's helpers.
 package ringtest
@@ -85,7 +86,7 @@ func newNode(t testing.TB, name string, role mesh.Role, opts *Options) *Node {
 		Limits: backend.Limits{MaxKeySize: backend.DefaultMaxKeySize, MaxValueSize: core.ValueSizeLimit}, Log: Logger(name),
 		NewRemovedError: errors.New,
 	}
-	cfg.Wall = opts.Wall
+	cfg.Wall, cfg.Network = opts.Wall, Network(t, name)
 	c := core.New(cfg)
 	r, err := replica.New(c, replica.Options{Txns: opts.Txns})
 	require.NoError(t, err)
@@ -103,7 +104,8 @@ func newNode(t testing.TB, name string, role mesh.Role, opts *Options) *Node {
 		c.ID = ring.NodeID(c.Store.Identity().Node)
 	}
 	c.Mesh, err = mesh.New(mesh.Config{
-		ID: c.ID, Name: name, Role: role, Level: ring.Level, RingLevel: 1, BindAddr: "127.0.0.1:0", Logger: c.Log, OnPeer: c.Peers.OnConnection,
+		ID: c.ID, Name: name, Role: role, Level: ring.Level, RingLevel: 1, BindAddr: "127.0.0.1:0",
+		Env: c.Env, Logger: c.Log, OnPeer: c.Peers.OnConnection,
 	})
 	require.NoError(t, err)
 	r.RegisterHandlers()
@@ -116,7 +118,7 @@ func (n *Node) listen(t testing.TB, seeds []string) {
 	var err error
 	c.Gossip, err = gossip.New(gossip.Config{
 		Name: c.Name, ID: c.ID, Role: string(c.Role), Level: ring.Level, BindAddr: LoopbackAddr(), Seeds: seeds,
-		MeshAddr: c.Mesh.Advertised(), Logger: c.Log, Silence: c.Mesh.Silence, Events: c.Peers.OnGossip,
+		MeshAddr: c.Mesh.Advertised(), Env: c.Env, Logger: c.Log, Silence: c.Mesh.Silence, Events: c.Peers.OnGossip,
 	})
 	require.NoError(t, err)
 	require.NoError(t, c.Mesh.Start())
