@@ -137,8 +137,8 @@ race-fast:
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
 	$(GO) test -timeout 0 -count 1 -v -run TestSeeds ./internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
 
-mutations: ## Disable each protocol rule in turn, and check that a simulation or a script fails
-	$(GOTEST) -timeout 30m -tags mutation -run TestMutations $(SIMS) ./internal/protocol/vote
+mutations: ## Disable each protocol rule and barrier in turn, and check that a test fails
+	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(SIMS) ./internal/protocol/vote
 
 fuzz: ## Run each fuzz target for FUZZTIME
 	@set -e; for pkg in $$(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n1 dirname | sort -u); do \

@@ -30,6 +30,8 @@
 // A component reaches one that is listed after it only through the hooks that [Open] sets: core.Hooks and
 // replica.Hooks.
 //
+// Package barrier lists and tests what the components and the store must wait for before a member answers.
+//
 // # The path of a put
 //
 //  1. kv.Service.Put (kv/kv.go) validates the request and builds a register.Change.

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 )
 
 // The change log numbers every cell that the store writes or removes. Each batch has one row in it, so an
@@ -175,7 +177,7 @@ func (s *Store) logBatch(b *pebble.Batch, batch []request, scratch []byte) ([]by
 			}
 		}
 	}
-	if count == 0 {
+	if count == 0 || !barrier.Holds(barrier.Log) {
 		return scratch, nil
 	}
 	size := uint64(logKeyBytes + len(scratch))

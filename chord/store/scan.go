@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -139,7 +140,7 @@ func (s *Store) walkRows(ctx context.Context, cut *Cut, lower, upper []byte, nex
 // either durable already or part of the batch in flight when the iterator was created. That batch has
 // either completed or is still the one in flight.
 func (s *Store) awaitDurable(ctx context.Context) error {
-	if durable := s.commits.inFlightDone(); durable != nil {
+	if durable := s.commits.inFlightDone(); durable != nil && barrier.Holds(barrier.ScanDurable) {
 		select {
 		case <-durable:
 		case <-ctx.Done():

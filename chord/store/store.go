@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -273,7 +274,7 @@ func (s *Store) loadIdentity(ready bool) error {
 // apply makes a batch durable. Any error fails the store.
 func (s *Store) apply(b *pebble.Batch) error {
 	s.applying.Lock()
-	err := s.db.Apply(b, pebble.Sync)
+	err := s.db.Apply(b, &pebble.WriteOptions{Sync: barrier.Holds(barrier.Sync)})
 	s.applying.Unlock()
 	if err != nil {
 		s.disk.fail(fmt.Errorf("commit: %w", err))

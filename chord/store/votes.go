@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -39,7 +40,7 @@ func (s *Store) CommitVote(shards []ShardWrites, ballot register.Ballot, vote []
 
 // addTo adds the write to a batch.
 func (w *voteWrite) addTo(b *pebble.Batch) error {
-	if w.ballot.IsZero() {
+	if w.ballot.IsZero() || !barrier.Holds(barrier.StoreVotes) {
 		return nil
 	}
 	key := append(make([]byte, 0, 17), tableVote)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -58,6 +59,9 @@ func loadAcceptor(s *store.Store) (*acceptor, error) {
 // saveAccepted makes f durable. It runs before the node has shards, so no other writer assigns sequence
 // numbers.
 func saveAccepted(s *store.Store, f *acceptedConfig) error {
+	if !barrier.Holds(barrier.FounderDurable) {
+		return nil
+	}
 	data := f.Configuration.Encode()
 	done := make(chan error, 1)
 	w := register.Write{Seq: 1, Key: core.VoteKey, Cell: register.Cell{Accepted: f.Ballot, Value: register.Value{Live: true, Data: data}}}

@@ -3,6 +3,8 @@ package core
 import (
 	"context"
 	"errors"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 )
 
 // Flush waits until all writes submitted to the store are durable.
@@ -22,6 +24,9 @@ func (c *Core) Flush(ctx context.Context) error {
 
 // AwaitDurable waits until everything that has been read from the store so far is durable.
 func (c *Core) AwaitDurable(ctx context.Context) error {
+	if !barrier.Holds(barrier.LoadDurable) {
+		return nil
+	}
 	done := make(chan error, 1)
 	c.Store.Barrier(func(err error) { done <- err })
 	select {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -92,10 +93,10 @@ func (c *Core) RequireOwner(epoch uint64) (*RingState, error) {
 	if st == nil || !st.Member {
 		return nil, &mesh.RemoteError{Code: CodeNotReady, Message: "owns no keys"}
 	}
-	if !c.InQuorum() {
+	if !c.InQuorum() && barrier.Holds(barrier.Rejoin) {
 		return nil, &mesh.RemoteError{Code: CodeNotReady, Message: "member is rejoining: data directory not yet verified against its peers"}
 	}
-	if have := st.Placement.Configuration().Epoch; have != epoch {
+	if have := st.Placement.Configuration().Epoch; have != epoch && barrier.Holds(barrier.Epoch) {
 		return nil, &mesh.RemoteError{Code: CodeStaleEpoch, Message: fmt.Sprintf("request is for epoch %d, but this node is in epoch %d", epoch, have)}
 	}
 	return st, nil

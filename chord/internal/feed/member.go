@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -35,6 +36,9 @@ func (m member) RequireEpoch(epoch uint64) error {
 }
 
 func (m member) AwaitVotes(epoch uint64, prefix string) error {
+	if !barrier.Holds(barrier.FeedVotes) {
+		return nil
+	}
 	return m.replica.AwaitVotes(m.ctx, epoch, prefix)
 }
 
@@ -65,7 +69,7 @@ func (m member) Ballots(keys []string) ([]register.Ballot, error) {
 	}); err != nil {
 		return nil, err
 	}
-	return ballots, m.core.AwaitDurable(m.ctx)
+	return ballots, nil
 }
 
 func (m member) Cells(scope protocol.Scope, after string, visit func(key []byte, accepted register.Ballot, txn register.TxnID) bool) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -105,7 +106,7 @@ func (f *Fencer) onFencedSums(ctx context.Context, req *SumsRequest) (*SumsReply
 	if err != nil {
 		return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
 	}
-	if _, err := f.core.RequireOwner(epoch); err != nil {
+	if _, err := f.core.RequireOwner(epoch); err != nil && barrier.Holds(barrier.EpochAfterRead) {
 		return nil, err
 	}
 	reply := &SumsReply{Epoch: epoch}
@@ -153,7 +154,7 @@ func (f *Fencer) onFencedCells(ctx context.Context, req *CellsRequest) (*CellsRe
 	if err != nil {
 		return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
 	}
-	if _, err := f.core.RequireOwner(epoch); err != nil {
+	if _, err := f.core.RequireOwner(epoch); err != nil && barrier.Holds(barrier.EpochAfterRead) {
 		return nil, err
 	}
 	reply := &CellsReply{Epoch: epoch, Next: page.Next, More: page.More}

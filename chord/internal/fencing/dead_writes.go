@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // RevertDead merges known into the node's table, and restores the values that dead writes replaced. A write
 // is dead if a fence has invalidated it.
 func (f *Fencer) RevertDead(ctx context.Context, known Table) error {
+	if !barrier.Holds(barrier.RevertFences) {
+		known = nil
+	}
 	if err := f.MergeTable(known); err != nil || f.core.Store == nil {
 		return err // a client stores no cells
 	}

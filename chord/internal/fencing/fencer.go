@@ -8,6 +8,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -54,7 +55,7 @@ func New(c *core.Core, replica Replica, list Lister) *Fencer {
 		core: c, replica: replica, list: list, refusalLog: rate.NewLimiter(refusalLogRate, 5), work: make(chan struct{}, 1),
 		known: register.Fences{}, learned: register.Fences{}, unsealed: map[string]bool{},
 	}
-	if c.Store != nil {
+	if c.Store != nil && barrier.Holds(barrier.RestartFences) {
 		f.addEntries(c.Store.Fences())
 	}
 	return f

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -212,16 +213,22 @@ func (f *Fencer) onInstallFence(ctx context.Context, req *InstallRequest) (*Inst
 			epochChanged = epochChanged || shard.Epoch() != epoch
 		})
 	}
-	if err := f.replica.AwaitVotes(ctx, epoch, ""); err != nil { // they may carry an older token
-		return nil, err
+	if barrier.Holds(barrier.FenceVotes) {
+		if err := f.replica.AwaitVotes(ctx, epoch, ""); err != nil { // they may carry an older token
+			return nil, err
+		}
 	}
-	if err := f.core.Flush(ctx); err != nil { // make the shards' earlier accepts durable
-		return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
+	if barrier.Holds(barrier.FenceFlush) {
+		if err := f.core.Flush(ctx); err != nil { // make the shards' earlier accepts durable
+			return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
+		}
 	}
-	if err := f.core.Store.SaveFences([]register.FenceEntry{e}); err != nil {
-		return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
+	if barrier.Holds(barrier.FenceDurable) {
+		if err := f.core.Store.SaveFences([]register.FenceEntry{e}); err != nil {
+			return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
+		}
 	}
-	if _, err := f.core.RequireOwner(epoch); err != nil || epochChanged {
+	if _, err := f.core.RequireOwner(epoch); (err != nil || epochChanged) && barrier.Holds(barrier.EpochAfterRead) {
 		return nil, &mesh.RemoteError{Code: core.CodeStaleEpoch, Message: fmt.Sprintf("epoch %d has passed", epoch)}
 	}
 	if !f.hadCapacityFor(e.Key) {

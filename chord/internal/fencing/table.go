@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
@@ -109,7 +110,7 @@ func (f *Fencer) Learn(entries []register.FenceEntry) error {
 	for _, d := range f.replica.Drivers() {
 		d.ApplyAndWait(func(shard *register.Shard, now register.Now) { shard.Fence(now, entries) })
 	}
-	if f.core.Store == nil {
+	if f.core.Store == nil || !barrier.Holds(barrier.TableDurable) {
 		return nil
 	}
 	return f.core.Store.SaveFences(entries)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
@@ -32,7 +33,8 @@ func (s *Service) readInternal(ctx context.Context, prefix, name string, stale b
 		st, err = s.core.WaitReady(ctx, key)
 	}
 	changing := false
-	if err == nil && stale { // before the read, which shows the outcome of a vote that has closed since
+	// This precedes the read, which shows the outcome of a vote that has closed since.
+	if err == nil && stale && barrier.Holds(barrier.RecordVotes) {
 		changing, err = s.replica.VoteMayChange(ctx, key)
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -51,8 +52,10 @@ func (s *Service) onSessionKeys(ctx context.Context, req *SessionKeysRequest) (*
 	if _, err := s.core.RequireOwner(req.Epoch); err != nil {
 		return nil, err
 	}
-	if err := s.replica.AwaitVotes(ctx, req.Epoch, ""); err != nil { // one may give the session a key
-		return nil, err
+	if barrier.Holds(barrier.SessionVotes) {
+		if err := s.replica.AwaitVotes(ctx, req.Epoch, ""); err != nil { // one may give the session a key
+			return nil, err
+		}
 	}
 	opts := store.HeldOptions{Session: req.Session, Limit: sessionKeysPageSize}
 	if req.After != "" {
@@ -67,7 +70,7 @@ func (s *Service) onSessionKeys(ctx context.Context, req *SessionKeysRequest) (*
 		reply.Keys[i] = h.Key
 	}
 	// If the epoch ended during the scan, newer writes may have gone to other owners.
-	if _, err := s.core.RequireOwner(req.Epoch); err != nil {
+	if _, err := s.core.RequireOwner(req.Epoch); err != nil && barrier.Holds(barrier.EpochAfterRead) {
 		return nil, err
 	}
 	return reply, nil

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -81,15 +82,17 @@ func answer[Reply any](ctx context.Context, l *Lister, epoch uint64, prefix stri
 	if err != nil {
 		return nil, err
 	}
-	if err := l.replica.AwaitVotes(ctx, epoch, prefix); err != nil {
-		return nil, err
+	if barrier.Holds(barrier.ListVotes) {
+		if err := l.replica.AwaitVotes(ctx, epoch, prefix); err != nil {
+			return nil, err
+		}
 	}
 	reply, err := read(st)
 	if err != nil {
 		return nil, &mesh.RemoteError{Code: core.CodeStore, Message: err.Error()}
 	}
 	// If the epoch ended during the read, newer writes may have gone to other owners.
-	if _, err := l.core.RequireOwner(epoch); err != nil {
+	if _, err := l.core.RequireOwner(epoch); err != nil && barrier.Holds(barrier.EpochAfterRead) {
 		return nil, err
 	}
 	return reply, nil
@@ -130,7 +133,7 @@ func (l *Lister) scanSum(ctx context.Context, st *core.RingState, req *listing.S
 // hadOpenVote reports whether a vote that wrote a key of the page may have been open while the page was read.
 // Such a vote is either still open, or has since changed that key, so the two must be checked in this order.
 func (l *Lister) hadOpenVote(ctx context.Context, req *listing.ScanRequest, page store.Skimmed) bool {
-	if !l.replica.VotesQuiet(ctx, req.Epoch, req.Prefix) {
+	if !l.replica.VotesQuiet(ctx, req.Epoch, req.Prefix) && barrier.Holds(barrier.WitnessVotes) {
 		return true
 	}
 	keys, _, ok := l.core.Store.Changes(req.Prefix, req.After, page.Counter)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/mesh"
@@ -51,7 +52,7 @@ func (r *Reconfigurer) activateLocked(conf *ring.Configuration) error {
 	if err := r.core.Context().Err(); err != nil {
 		return err // stopping: the node learns the chosen configuration at its next start
 	}
-	if r.core.Store != nil {
+	if r.core.Store != nil && barrier.Holds(barrier.EnterDurable) {
 		if err := r.core.Store.Install(conf); err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -63,7 +64,8 @@ func (s *keyCopier) run() {
 	conf := s.st.Placement.Configuration()
 	if conf.New.Has(s.reconfigurer.core.ID) {
 		// The copy counts this member among its sources.
-		if s.reconfigurer.replica.AwaitVotes(s.ctx, conf.Epoch, "") != nil || transfer.Copy(s, s.st.Placement, s.reconfigurer.core.ID.Node(), s.loadCheckpoint()) != nil {
+		if barrier.Holds(barrier.CopierVotes) && s.reconfigurer.replica.AwaitVotes(s.ctx, conf.Epoch, "") != nil ||
+			transfer.Copy(s, s.st.Placement, s.reconfigurer.core.ID.Node(), s.loadCheckpoint()) != nil {
 			return // the epoch has ended or the node is stopping
 		}
 	}
@@ -108,6 +110,9 @@ func (s *keyCopier) requestPage(member ring.Node, timeout time.Duration, req *re
 	}
 	if err := reply.Unpack(); err != nil {
 		return nil, err
+	}
+	if !barrier.Holds(barrier.CopyFences) {
+		return reply, nil
 	}
 	return reply, s.reconfigurer.fencing.MergeTable(reply.Fences)
 }
@@ -157,7 +162,7 @@ func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, er
 		got, err = s.reconfigurer.repair.FetchCells(s.ctx, s.epoch(), member, keys[:1], false)
 		s.largeCellMu.Unlock()
 	}
-	if err == nil {
+	if err == nil && barrier.Holds(barrier.CopyFences) {
 		err = s.reconfigurer.fencing.MergeTable(got.Fences)
 	}
 	if err != nil {
@@ -221,6 +226,9 @@ func (s *keyCopier) Store(cells []transfer.Offer) error {
 
 // Promise makes every shard promise all ballots below bound.
 func (s *keyCopier) Promise(bound uint64) error {
+	if !barrier.Holds(barrier.CopyPromise) {
+		return nil
+	}
 	for _, d := range s.reconfigurer.replica.Drivers() {
 		_, result := d.Begin(func(shard *register.Shard, now register.Now, token uint64) { shard.RaiseFloor(now, token, bound) })
 		select {
@@ -235,7 +243,12 @@ func (s *keyCopier) Promise(bound uint64) error {
 	return nil
 }
 
-func (s *keyCopier) Flush() error { return s.reconfigurer.core.Flush(s.ctx) }
+func (s *keyCopier) Flush() error {
+	if !barrier.Holds(barrier.CopyFlush) {
+		return nil
+	}
+	return s.reconfigurer.core.Flush(s.ctx)
+}
 
 // Checkpoint records the progress and periodically saves it in the store.
 func (s *keyCopier) Checkpoint(p transfer.Progress) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -37,6 +38,9 @@ func (e *enterEnv) Owns(conf *ring.Configuration) bool {
 }
 
 func (e *enterEnv) AwaitPurge() error {
+	if !barrier.Holds(barrier.Purge) {
+		return nil
+	}
 	select {
 	case <-e.reconfigurer.core.State().PurgeDone():
 		return nil
@@ -48,7 +52,7 @@ func (e *enterEnv) AwaitPurge() error {
 }
 
 func (e *enterEnv) Install(conf *ring.Configuration) error {
-	if e.reconfigurer.core.Store == nil {
+	if e.reconfigurer.core.Store == nil || !barrier.Holds(barrier.EnterDurable) {
 		return nil
 	}
 	return e.reconfigurer.core.Store.Install(conf)
@@ -71,13 +75,20 @@ func (e *enterEnv) Reconfigure(conf *ring.Configuration) {
 			e.next.Term.Epoch = shard.Term()
 		})
 	}
-	e.reconfigurer.replica.ReconfigureVotes(conf)
+	if barrier.Holds(barrier.EnterVotes) {
+		e.reconfigurer.replica.ReconfigureVotes(conf)
+	}
 	if continues {
 		e.next.Term = st.Term
 	}
 }
 
-func (e *enterEnv) Flush() error { return e.reconfigurer.core.Flush(e.ctx) }
+func (e *enterEnv) Flush() error {
+	if !barrier.Holds(barrier.EnterFlush) {
+		return nil
+	}
+	return e.reconfigurer.core.Flush(e.ctx)
+}
 
 func (e *enterEnv) Entered(conf *ring.Configuration) error {
 	r, st, next := e.reconfigurer, e.reconfigurer.core.State(), e.next

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -45,7 +46,7 @@ func (r *Repairer) onDigest(ctx context.Context, req *DigestRequest) (*DigestRep
 	if err != nil {
 		return nil, err
 	}
-	if !st.Purged() {
+	if !st.Purged() && barrier.Holds(barrier.Purge) {
 		return nil, &mesh.RemoteError{Code: core.CodeNotReady, Message: "still purging keys that it no longer owns"}
 	}
 	page, err := r.onPage(ctx, &PageRequest{Epoch: req.Epoch, For: req.For, Which: SelectShared, After: req.After, Limit: req.Limit})
@@ -60,8 +61,10 @@ func (r *Repairer) onDigest(ctx context.Context, req *DigestRequest) (*DigestRep
 		}
 		r.noteBegun(st, id)
 		changes = r.changeCounter(id)
-		if err := r.fencing.MergeTable(req.Fences); err != nil {
-			return nil, err
+		if barrier.Holds(barrier.RepairFences) {
+			if err := r.fencing.MergeTable(req.Fences); err != nil {
+				return nil, err
+			}
 		}
 	}
 	d := antientropy.NewDigest()

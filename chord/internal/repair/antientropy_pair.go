@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -56,6 +57,9 @@ func (p compareEnv) digest(after string, keys int) (*DigestReply, error) {
 	}
 	if err := p.call(core.CallDigest, &req, &theirs); err != nil {
 		return nil, err
+	}
+	if !barrier.Holds(barrier.RepairFences) {
+		return &theirs, nil
 	}
 	return &theirs, p.repairer.fencing.MergeTable(theirs.Fences)
 }

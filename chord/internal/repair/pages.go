@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -90,7 +91,8 @@ func (r *Repairer) onPage(ctx context.Context, req *PageRequest) (*PageReply, er
 	if err != nil {
 		return nil, err
 	}
-	if st.Placement.Configuration().Joint() { // the copy must include the transactions of the previous epoch
+	if st.Placement.Configuration().Joint() && barrier.Holds(barrier.SourceVotes) {
+		// The copy must include the transactions of the previous epoch.
 		if err := r.replica.AwaitVotes(ctx, req.Epoch, ""); err != nil {
 			return nil, err
 		}
@@ -161,7 +163,7 @@ func (r *Repairer) onPage(ctx context.Context, req *PageRequest) (*PageReply, er
 		}
 	}
 	// If the epoch changed while the page was being read, the page is valid for neither epoch.
-	if _, err := r.core.RequireOwner(req.Epoch); err != nil {
+	if _, err := r.core.RequireOwner(req.Epoch); err != nil && barrier.Holds(barrier.EpochAfterRead) {
 		return nil, err
 	}
 	return reply, nil

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
@@ -62,8 +63,10 @@ func (r *Repairer) onAdopt(ctx context.Context, req *AdoptRequest) (*AdoptReply,
 	if r.core.Store.Overloaded() {
 		return nil, &mesh.RemoteError{Code: core.CodeNotReady, Message: "disk is overloaded"}
 	}
-	if err := r.fencing.MergeTable(req.Fences); err != nil {
-		return nil, err
+	if barrier.Holds(barrier.RepairFences) {
+		if err := r.fencing.MergeTable(req.Fences); err != nil {
+			return nil, err
+		}
 	}
 	outcomes, err := r.adoptEncoded(ctx, st, req.Keys, req.Cells)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -121,7 +122,7 @@ func (d *Driver) beginInput() *outbox {
 func (d *Driver) endInput(out *outbox) []register.Write {
 	ready := d.shard.Ready()
 	out.ready, out.msgs = ready, ready.Messages
-	if ready.Drop != nil && d.replica.core.Store != nil {
+	if ready.Drop != nil && d.replica.core.Store != nil && barrier.Holds(barrier.DropDurable) {
 		// If this fails, the store rejects all further writes and notifies the node.
 		_ = d.replica.core.Store.SaveFences([]register.FenceEntry{*ready.Drop})
 	}
@@ -171,7 +172,8 @@ func (d *Driver) send(out *outbox) {
 		if i == 0 || !sameRequest(m, &out.msgs[i-1].Msg) {
 			out.body = register.AppendMessage(slices.Grow(out.body[:0], 256+m.Size()), m)
 		}
-		if !d.replica.core.InQuorum() || d.replica.core.Mesh.Send(out.msgs[i].To, core.SendRegister, out.body) != nil {
+		if !d.replica.core.InQuorum() && barrier.Holds(barrier.Rejoin) ||
+			d.replica.core.Mesh.Send(out.msgs[i].To, core.SendRegister, out.body) != nil {
 			unsent := out.msgs[i]
 			d.Apply(func(shard *register.Shard, now register.Now) { shard.Unsent(now, &unsent) })
 		}

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
@@ -20,6 +21,9 @@ func (r *Replica) OpenShards(placement *ring.Placement, fences []register.FenceE
 		cfg := register.Config{Self: r.core.ID.Node(), MaxDrift: r.core.MaxClockDrift, Fences: fences}
 		if r.core.Store != nil {
 			cfg.Cells, cfg.Mark = storeCells{r.core.Store}, r.core.Store.Mark(i)
+		}
+		if !barrier.Holds(barrier.RestartPromises) {
+			cfg.Mark = register.Mark{}
 		}
 		drivers[i] = newDriver(r, i, cfg, placement)
 	}
@@ -81,7 +85,7 @@ func (r *Replica) Close() {
 // sender's connection.
 func (r *Replica) onRegister(from ring.Node, body []byte) {
 	st := r.core.State()
-	if st == nil || !r.core.InQuorum() {
+	if st == nil || !r.core.InQuorum() && barrier.Holds(barrier.Rejoin) {
 		return // the sender retries
 	}
 	m, err := register.DecodeMessage(bytes.Clone(body))

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -57,6 +58,9 @@ func newVoteDriver(r *Replica, drivers []*Driver, conf *ring.Configuration) (*vo
 	if err != nil {
 		return nil, err
 	}
+	if !barrier.Holds(barrier.RestartVotes) {
+		stored = nil
+	}
 	d := &voteDriver{replica: r, drivers: drivers, wake: make(chan struct{}, 1), epoch: conf.Epoch, down: map[ring.Node]bool{}}
 	if d.member, err = vote.New(d, r.core.ID.Node(), conf, stored); err != nil {
 		return nil, err
@@ -100,7 +104,7 @@ func (d *voteDriver) onMessage(from ring.Node, body []byte) {
 func (d *voteDriver) isIdleIn(epoch uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.idleIn == epoch
+	return d.idleIn == epoch || !barrier.Holds(barrier.IdleVotes)
 }
 
 // run feeds the Member its inputs until the node stops.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -81,7 +82,7 @@ func (r *Replica) onVote(from ring.Node, body []byte) {
 	if r.opts.DropVote != nil && len(body) > 0 && r.opts.DropVote(vote.Kind(body[0])) {
 		return
 	}
-	if d := r.votes.Load(); d != nil && r.core.State() != nil && r.core.InQuorum() {
+	if d := r.votes.Load(); d != nil && r.core.State() != nil && (r.core.InQuorum() || !barrier.Holds(barrier.Rejoin)) {
 		d.onMessage(from, body)
 	}
 }

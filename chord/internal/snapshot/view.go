@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -103,11 +104,13 @@ var _ cut.Member = (*pauseEnv)(nil)
 
 func (s *pauseEnv) Settle() error { return s.snapshotter.core.AwaitDurable(s.ctx) }
 
-func (s *pauseEnv) Pause() error {
+func (s *pauseEnv) Pause() (err error) {
 	// A view does not show an open vote, although its transaction may have been acknowledged.
-	resumeVotes, err := s.snapshotter.replica.SuspendVotes(s.ctx, s.Epoch)
-	if err != nil {
-		return err
+	resumeVotes := func() {}
+	if barrier.Holds(barrier.CutVotes) {
+		if resumeVotes, err = s.snapshotter.replica.SuspendVotes(s.ctx, s.Epoch); err != nil {
+			return err
+		}
 	}
 	over, err := s.snapshotter.views.startPause(s.PauseRequest, resumeVotes)
 	if err != nil {
@@ -116,7 +119,9 @@ func (s *pauseEnv) Pause() error {
 	}
 	time.AfterFunc(min(s.Most, longPause+pauseTrips*proximity.MaxRoundTrip), s.Resume)
 	for _, d := range s.snapshotter.replica.Drivers() {
-		d.Pause(over)
+		if barrier.Holds(barrier.CutPause) {
+			d.Pause(over)
+		}
 	}
 	return nil
 }

@@ -15,8 +15,10 @@ import (
 
 const (
 	componentDir = "chord/internal/"
-	// fixture is the one package in componentDir that is not a component. Only tests import it.
+	// fixture is not a component. Only tests import it.
 	fixture = componentDir + "ringtest"
+	// barriers is not a component either. It only names rules.
+	barriers = componentDir + "barrier"
 )
 
 // A component is a package in componentDir and the struct that holds its state.
@@ -33,7 +35,7 @@ var components = []component{
 // slash stands for all packages below it. Package chord is absent, so no component can hold a *chord.Node.
 var belowComponents = []string{
 	"backend", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store",
-	"gossip", "mesh", "internal/base/", "internal/protocol/",
+	"gossip", "mesh", "internal/base/", "internal/protocol/", barriers,
 }
 
 func layerOf(path string) int {
@@ -44,7 +46,7 @@ func TestComponentsImportOnlyLowerLayers(t *testing.T) {
 	seen := 0
 	for path, p := range packages(t) {
 		require.NotContains(t, p.Imports, module+"/"+fixture, "%s: only tests may import the fixture", path)
-		if !strings.HasPrefix(path, componentDir) || path == fixture {
+		if !strings.HasPrefix(path, componentDir) || path == fixture || path == barriers {
 			continue
 		}
 		seen++

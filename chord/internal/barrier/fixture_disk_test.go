@@ -1,0 +1,115 @@
+package barrier_test
+
+import (
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+)
+
+const (
+	testKey     = "dir/key"
+	testPrefix  = "dir/"
+	testSession = "session"
+)
+
+func openStore(t *testing.T, fs vfs.FS) *store.Store {
+	s, err := store.Open(store.Options{Memory: true, FS: fs, CacheBytes: 1 << 20})
+	require.NoError(t, err)
+	return s
+}
+
+// replaceDisk gives a member that has not started a disk that can stall, fail and lose power.
+func (m *member) replaceDisk() {
+	require.NoError(m.t, m.Core.Store.Close())
+	m.disk = vfs.NewCrashableMem()
+	m.Core.Store = openStore(m.t, errorfs.Wrap(m.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		isSync := op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData
+		if hook := m.onSync.Load(); hook != nil && isSync && strings.HasSuffix(op.Path, ".log") {
+			return (*hook)()
+		}
+		return nil
+	})))
+}
+
+// afterPowerLoss returns the store with which the member would restart if it lost power now.
+func (m *member) afterPowerLoss() *store.Store {
+	s := openStore(m.t, m.disk.CrashClone(vfs.CrashCloneCfg{}))
+	m.t.Cleanup(func() { require.NoError(m.t, s.Close()) })
+	return s
+}
+
+// newCell returns a live cell that testSession holds.
+func newCell() register.Cell {
+	b := register.Ballot{Time: register.Timestamp(time.Now()), Node: 1}
+	return register.Cell{Accepted: b, Value: register.Value{
+		Live: true, Create: 1, Holding: register.Holding{Session: testSession}, Lineage: []register.Past{{Write: b, Op: b}},
+	}}
+}
+
+// beginWrite submits a cell for testKey to this member's store alone.
+func (m *member) beginWrite() <-chan error {
+	done := make(chan error, 1)
+	m.Core.Store.Commit(0, []register.Write{{Key: testKey, Cell: newCell()}}, func(_ uint64, err error) { done <- err })
+	return done
+}
+
+func (m *member) write() { require.NoError(m.t, <-m.beginWrite()) }
+
+func hasKey(t *testing.T, s *store.Store) bool {
+	_, found, err := s.Load(testKey)
+	require.NoError(t, err)
+	return found
+}
+
+// gate blocks the goroutines that pass it until it is opened, at the latest when the test ends.
+type gate struct {
+	reached    chan struct{}
+	pass, open func()
+}
+
+func newGate(t *testing.T) *gate {
+	reached, opened := make(chan struct{}), make(chan struct{})
+	g := &gate{reached: reached, open: sync.OnceFunc(func() { close(opened) })}
+	arrive := sync.OnceFunc(func() { close(reached) })
+	g.pass = func() {
+		arrive()
+		<-opened
+	}
+	t.Cleanup(g.open)
+	return g
+}
+
+// stallSync writes testKey, and stalls the sync of that write.
+func (m *member) stallSync() (resume func()) {
+	g := newGate(m.t)
+	hook := func() error {
+		g.pass()
+		return nil
+	}
+	m.onSync.Store(&hook)
+	m.beginWrite()
+	<-g.reached
+	return g.open
+}
+
+// gateCommits stops the store's committer after the writes that have been submitted so far.
+func (m *member) gateCommits() *gate {
+	g := newGate(m.t)
+	m.Core.Store.Commit(0, nil, func(uint64, error) { g.pass() })
+	return g
+}
+
+// holdCommits keeps further cells and votes in the store's queue. Fences and configurations overtake them.
+func (m *member) holdCommits() (resume func()) {
+	g := m.gateCommits()
+	<-g.reached
+	return g.open
+}

@@ -1,0 +1,20 @@
+//go:build mutation
+
+package barrier
+
+import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+
+// Rules lists the rules that can be disabled.
+var Rules = mutation.New(
+	"listovervotes", "witnessovervotes", "feedovervotes", "sessionovervotes", "fenceovervotes", "serveovervotes",
+	"copyovervotes", "cutovervotes", "recordovervotes", "idleovervotes", "enterwithoutvotes", "volatilevotes",
+	"unsynced", "unlogged", "dirtyscan", "dirtyload", "cutunpaused",
+	"fenceunflushed", "volatilefence", "volatiletable", "volatiledrop", "unfencedjoiner", "unfencedrepair",
+	"unfencedrevert",
+	"anyepoch", "epochpassed", "answerunverified", "unpurged", "volatileepoch", "enterunflushed", "copyunpromised",
+	"copyunflushed",
+	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes",
+)
+
+// Holds reports whether a rule is enabled.
+func Holds(r Rule) bool { return Rules.Holds(int(r)) }
