@@ -95,7 +95,7 @@ func (g *Group) Tally(yes, no uint16) Vote {
 		return VotePending
 	}
 	v := tally(g.new, yes, no)
-	if g.old == 0 {
+	if g.old == 0 || !holds(ruleJoint) {
 		return v
 	}
 	w := tally(g.old, yes, no)

@@ -1,6 +1,6 @@
 package ring
 
-// rule identifies a rule of placement. A build with the tag "mutation" can disable one (see
+// rule identifies a rule of placement or quorums. A build with the tag "mutation" can disable one (see
 // rules_mutation.go) to check that the simulation notices.
 type rule uint8
 
@@ -14,4 +14,7 @@ const (
 	// Up to that limit, each missing member counts. Otherwise the missing members of two zones could be a
 	// majority of a key's owners.
 	ruleMemberWeight
+	// In a joint configuration, a quorum is a majority of Old and a majority of New. Otherwise the two sides
+	// could decide differently.
+	ruleJoint
 )

@@ -5,6 +5,6 @@ package ring
 import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 
 // Rules lists the rules that can be disabled.
-var Rules = mutation.New("nozonecap", "countmembers", "countzones")
+var Rules = mutation.New("nozonecap", "countmembers", "countzones", "nojoint")
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -31,7 +31,7 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 	now := r.Now()
 	p := ring.Progress{Entered: map[ring.ID]bool{}, Synced: map[ring.ID]bool{}}
 	for id, a := range answers {
-		p.Entered[id] = a.Epoch >= conf.Epoch
+		p.Entered[id] = a.Epoch >= conf.Epoch || !holds(ruleEntered)
 		p.Synced[id] = a.Epoch == conf.Epoch && a.Copied
 	}
 	ok, missed := conf.MayFinish(p)

@@ -26,4 +26,7 @@ const (
 	// A member that forces a change first adopts the newest configuration of any live node. Otherwise it
 	// and the members that have joined since would continue without each other.
 	ruleUpToDate
+	// A member of Old counts toward the end of a change only once it has left the previous epoch. Otherwise
+	// quorums of that epoch could still choose values.
+	ruleEntered
 )

@@ -5,6 +5,6 @@ package reconfig
 import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 
 // Rules lists the rules that can be disabled.
-var Rules = mutation.New("endbyold", "endearly", "undoended", "noflush", "nopurge", "forcedearly", "forcedbehind")
+var Rules = mutation.New("endbyold", "endearly", "undoended", "noflush", "nopurge", "forcedearly", "forcedbehind", "endunentered")
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

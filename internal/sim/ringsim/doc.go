@@ -10,4 +10,7 @@
 // Run is the entry point. Each protocol package reaches the outside world through an interface, which a
 // type whose name ends in Env implements on a simulated node. Script drives the same shards with explicit
 // commands, for schedules that a random run is unlikely to find.
+//
+// The simulated nodes exist only to drive the pure protocols. Rules of a real node's handlers belong in
+// chord/internal/barrier.
 package ringsim

@@ -44,15 +44,6 @@ func (s *Sim) placementOf(c *ring.Configuration) *ring.Placement {
 	return p
 }
 
-// quorumPlacement returns the placement from which a shard computes its quorums.
-func (s *Sim) quorumPlacement(p *ring.Placement) *ring.Placement {
-	c := p.Configuration()
-	if holds(ruleJoint) || !c.Joint() {
-		return p
-	}
-	return ring.NewPlacement(&ring.Configuration{RingID: c.RingID, Epoch: c.Epoch, Level: c.Level, New: c.New})
-}
-
 // requestChain asks a node that is ahead for the configurations that this node has missed.
 func (n *node) requestChain(of ring.Node) {
 	now := n.sim.kernel.Now
@@ -136,7 +127,7 @@ func (e enterEnv) Install(conf *ring.Configuration) error {
 
 func (e enterEnv) Reconfigure(conf *ring.Configuration) {
 	n := e.node
-	p := n.sim.quorumPlacement(n.sim.placementOf(conf))
+	p := n.sim.placementOf(conf)
 	for n.pausedFor != 0 { // the shard must have processed the input before the configuration counts as entered
 		e.wait(time.Millisecond, func(func()) {})
 	}

@@ -18,8 +18,6 @@ type changeLog struct {
 	ended map[uint64]uint64
 	// trimmed is the number of the last entry that was removed, or 0.
 	trimmed uint64
-	// unlogged holds the ballots of copied cells, by key, if ruleLogCopies is disabled.
-	unlogged map[string]register.Ballot
 }
 
 // partBits is the number of bits of a position that count the entries of a part.
@@ -29,14 +27,11 @@ const partBits = 40
 func (l *changeLog) start(identity uint64) {
 	next := feed.Position{Log: identity, Number: (l.end.Number>>partBits + 1) << partBits}
 	if l.ended == nil {
-		l.origin, l.ended, l.unlogged = next, map[uint64]uint64{}, map[string]register.Ballot{}
+		l.origin, l.ended = next, map[uint64]uint64{}
 	} else {
 		l.ended[l.end.Log] = l.end.Number
 	}
 	l.end = next
-	if !holds(ruleLogDurable) && len(l.entries) > 0 {
-		l.entries = l.entries[:len(l.entries)-1]
-	}
 }
 
 func (l changeLog) clone() changeLog {
@@ -50,19 +45,12 @@ func (d *disk) logWrite(w *register.Write) {
 	if l.ended == nil {
 		return
 	}
-	if l.end.Number++; w.Drop || l.unlogged[w.Key] == w.Cell.Accepted {
+	if l.end.Number++; w.Drop {
 		return
 	}
 	l.entries = append(l.entries, feed.NewEntry(l.end, w.Key, w.Cell.Accepted, intentOf(&w.Cell)))
 	if d.chain[len(d.chain)-1].Level < feed.Level {
 		l.trim(len(l.entries))
-	}
-}
-
-// noteCopy is called before a member stores a cell that it has copied in a ring change.
-func (l *changeLog) noteCopy(key string, accepted register.Ballot) {
-	if !holds(ruleLogCopies) {
-		l.unlogged[key] = accepted
 	}
 }
 

@@ -24,8 +24,7 @@ func TestFeedSchedules(t *testing.T) {
 	for name, schedule := range map[string]feedSchedule{
 		"late quorum": lateQuorum, "open vote": openVote, "rolled-back log": rolledBackLog, "admission during a backlog": admissionDuringBacklog,
 		"outdated caller": outdatedCaller, "tombstone of former members": tombstoneOfFormerMembers, "abandoned epoch": abandonedEpoch,
-		"restart after a write": restartAfterWrite, "many pending transactions": manyPendingTxns, "transaction with many parts": txnWithManyParts,
-		"write chosen by copies": writeChosenByCopies,
+		"many pending transactions": manyPendingTxns, "transaction with many parts": txnWithManyParts,
 	} {
 		if err := schedule.check(); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -62,18 +61,39 @@ func TestFeedOutlivesMembers(t *testing.T) {
 const (
 	cachedKey = "cached"
 	otherKey  = "other"
+	votedKey  = "voted"
+	// checkPatience is longer than the members of a feedRing need to settle a vote, which they begin after
+	// two seconds.
+	checkPatience = 10 * time.Second
 )
 
-// feedRing is a votingRing with one reader, which begins at the end of all logs with cachedKey in its cache.
+// feedRing is a ring without random faults. It has the members a, b and c, and the node d, which can join. Its
+// reader begins at the end of all logs with cachedKey in its cache.
 type feedRing struct {
-	*votingRing
-	reader *feedReader
-	conf   *ring.Configuration // the newest
-	err    error               // of the first step that failed
+	*Sim
+	a, b, c, d *node
+	reader     *feedReader
+	conf       *ring.Configuration // the newest
+	err        error               // of the first step that failed
+}
+
+func newFeedRing() *feedRing {
+	s := newSim(Options{Seed: 1, Reconfigure: true})
+	s.votes = &voteState{sim: s, voteFaults: voteFaults{roundTrip: time.Second}}
+	s.stalls, s.network.late = 0, 0
+	r := &feedRing{Sim: s, a: s.newNode(0, true), b: s.newNode(1, true), c: s.newNode(2, true), d: s.newNode(3, true)}
+	for _, n := range s.nodes {
+		n.skew = 0
+	}
+	conf := configuration(1, 0)
+	conf.New = ring.Side{Replicas: ring.MaxReplicas, Members: []ring.Member{r.a.member(), r.b.member(), r.c.member()}}
+	conf.Sort()
+	s.startRing(conf)
+	return r
 }
 
 func (schedule feedSchedule) check() error {
-	r := &feedRing{votingRing: newVotingRing()}
+	r := newFeedRing()
 	defer r.killProcesses()
 	r.feed, r.healed, r.conf = r.newFeedState(0), true, r.initial
 	r.feed.pageEntries = 1000
@@ -201,21 +221,17 @@ func lateQuorum(r *feedRing) {
 	r.catchUp(r.c)
 }
 
-// writeChosenByCopies removes a, the only member that has accepted a write. The other two copy it.
-func writeChosenByCopies(r *feedRing) {
-	r.beginWrite()(r.a)
-	r.network.cut[[2]ring.Node{r.b.id, r.c.id}], r.network.cut[[2]ring.Node{r.c.id, r.b.id}] = true, true
-	r.change(ring.Plan{Remove: []ring.ID{r.a.full}}, r.a, r.b, r.c)
-	r.connect(r.b, r.c)
-	r.cache(r.b, cachedKey)
-	r.catchUp(r.c)
-}
-
 // openVote calls while an acknowledged vote is still open at every member that answers.
 func openVote(r *feedRing) {
 	r.cache(r.b, votedKey)
 	call := r.kernel.Now
-	r.must(r.commitAndVanish())
+	batch := &register.Batch{Accesses: []register.Access{{Key: votedKey, Change: &register.Change{}}}}
+	r.must(r.await("the vote", func(done func(register.Result)) {
+		r.a.commit(batch, register.AnyTerm, time.Hour, func(res voteResult) {
+			r.isolate(r.a, true) // before the others learn the outcome
+			done(register.Result{Outcome: res.outcome})
+		})
+	}, func(time.Duration, register.Result) error { return nil }))
 	r.feed.observe(votedKey, observation{live: true, call: call, ends: r.kernel.Now})
 	r.run(time.Millisecond)
 	r.catchUp(r.b)
@@ -236,16 +252,6 @@ func rolledBackLog(r *feedRing) {
 	r.connect(r.a, r.b)
 	r.put(r.b, cachedKey)
 	r.put(r.b, slices.Repeat([]string{otherKey}, 5)...)
-	r.connect(r.b, r.c)
-	r.catchUp(r.c)
-}
-
-// restartAfterWrite restarts b, the only member with a change that the next call reaches.
-func restartAfterWrite(r *feedRing) {
-	r.connect(r.a, r.b)
-	r.put(r.a, cachedKey)
-	r.b.crash()
-	r.b.start()
 	r.connect(r.b, r.c)
 	r.catchUp(r.c)
 }

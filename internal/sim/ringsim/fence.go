@@ -24,9 +24,6 @@ func (n *node) learnFences(entries []register.FenceEntry, done func()) {
 	}
 	n.do(func(now register.Now) { n.shard.Fence(now, entries) })
 	if n.up && n.disk != nil {
-		if !holds(ruleFenceDurable) {
-			entries = nil
-		}
 		n.disk.fence(entries, done)
 	}
 }
@@ -49,7 +46,7 @@ func (n *node) install(e register.FenceEntry, reply func(epoch uint64, known reg
 		return // the node is between two configurations
 	}
 	n.learnFences([]register.FenceEntry{e}, func() {
-		n.afterVotes(ruleFenceBarrier, epoch, "", func() {
+		n.afterVotes(epoch, "", func() {
 			if n.up && n.shard.Epoch() == epoch && n.conf().Epoch == epoch {
 				reply(epoch, n.shard.FenceOf(e.Key))
 			}

@@ -104,14 +104,14 @@ func (s *Sim) listPageCells() int {
 
 // afterVotes serves a question about prefix at a member that is in the listing's epoch, once its open votes
 // have closed.
-func (l listEnv) afterVotes(r rule, prefix string) func(to *node, serve func()) {
+func (l listEnv) afterVotes(prefix string) func(to *node, serve func()) {
 	epoch := l.placement.Configuration().Epoch
 	return func(to *node, serve func()) {
 		inEpoch := func() bool { return to.conf().Epoch == epoch && to.shard.Epoch() == epoch }
 		if to.disk == nil || !inEpoch() {
 			return
 		}
-		to.afterVotes(r, epoch, prefix, func() {
+		to.afterVotes(epoch, prefix, func() {
 			if inEpoch() {
 				serve()
 			}
@@ -185,7 +185,7 @@ func (l listEnv) pages(members []ring.Node, enough listing.Enough, q listing.Sca
 	if q.Values && !q.Sums {
 		q.Down = listing.PreferZone(l.placement.Configuration(), l.node.zoneSetting, q.Down)
 	}
-	return gatherUntil(l, members, enough, timeout, agrees, l.afterVotes(ruleScanBarrier, q.Prefix), func(to *node) *listing.ScanReply {
+	return gatherUntil(l, members, enough, timeout, agrees, l.afterVotes(q.Prefix), func(to *node) *listing.ScanReply {
 		m := l.member(to, q.Down)
 		m.OpenVotes = to.voter != nil && !to.voter.member.Quiet(q.Epoch, q.Prefix)
 		return m.Page(&q)
@@ -196,7 +196,7 @@ func (l listEnv) Changes(members []ring.Node, q func(member ring.Node) *listing.
 	if !listing.Covering(l.placement.Configuration())(func(m ring.Node) bool { return slices.Contains(members, m) }) {
 		l.node.sim.stats.WitnessListings++
 	}
-	admit := func(to *node, serve func()) { l.afterVotes(ruleChangesBarrier, q(to.id).Prefix)(to, serve) }
+	admit := func(to *node, serve func()) { l.afterVotes(q(to.id).Prefix)(to, serve) }
 	return gather(l, members, listing.AllOf(members), admit, func(to *node) *listing.ChangesReply {
 		req := q(to.id)
 		keys, known := to.disk.changesAfter(req.Since)

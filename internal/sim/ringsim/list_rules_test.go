@@ -50,6 +50,8 @@ func checkListingSchedules() error {
 	return nil
 }
 
+// TestListingSchedules lists two keys that each have a write in flight, and delivers those writes to single
+// members between the members' answers. The result must have been chosen at some instant of the listing.
 func TestListingSchedules(t *testing.T) { require.NoError(t, checkListingSchedules()) }
 
 // checkListingDuringCommit lists while a transaction places its last intent at the far members and commits,

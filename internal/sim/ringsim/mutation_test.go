@@ -16,14 +16,17 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/fence"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restore"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/tombstone"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/transfer"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
 
 // mutant says how to detect that a protocol rule is disabled: with random runs or, where those would need
@@ -87,7 +90,7 @@ var mutations = []mutant{
 	{rule: "nojoint", reconfigure: true, limit: 50},
 	{rule: "nosync", reconfigure: true, limit: 50},
 	{rule: "copyfew", reconfigure: true, limit: 500},
-	{rule: "nofence", reconfigure: true, limit: 2000},
+	{rule: "endunentered", check: checkEndAwaitsOld},
 	{rule: "noflush", script: "testdata/noflush.txt"},
 	{rule: "nopurge", reconfigure: true, limit: 50},
 	{rule: "nopurge", script: "testdata/nopurge.txt"},
@@ -124,8 +127,6 @@ var mutations = []mutant{
 	{rule: "unprepared", limit: 500, want: lin},
 	{rule: "fencemajority", check: checkFenceNeedsQuorum},
 	{rule: "nosettle", fences: true, skip: 3000, limit: 12000},
-	{rule: "volatilefence", fences: true, limit: 4000},
-	{rule: "unfencedjoiner", fences: true, reconfigure: true, limit: 4000},
 	{rule: "dropforgotten", fences: true, drops: true, maintenance: true, limit: 2000},
 	{rule: "dropdead", script: "testdata/dropdead.txt"},
 	{rule: "dropuntold", script: "testdata/dropuntold.txt"},
@@ -190,12 +191,6 @@ var mutations = []mutant{
 	{rule: "holdaccepts", votes: true, limit: 1000},
 	{rule: "votemajority", votes: true, limit: 1000},
 	{rule: "votebarrier", votes: true, limit: 1000},
-	{rule: "scanovervotes", check: checkScanAfterVote},
-	{rule: "changesovervotes", check: checkChangesAfterVote},
-	{rule: "fenceovervotes", check: checkFenceOverVote},
-	{rule: "serveovervotes", check: checkSourceWithVote},
-	{rule: "copyovervotes", check: checkCopierWithVote},
-	{rule: "cutovervotes", check: checkCutAfterVote},
 	{rule: "feedfew", feed: true, limit: 1000, want: missed},
 	{rule: "feedsettle", check: feedSchedule(lateQuorum).check},
 	{rule: "feedintent", feed: true, limit: 1000, want: missed},
@@ -211,8 +206,12 @@ var mutations = []mutant{
 	{rule: "feedepoch", check: feedSchedule(outdatedCaller).check},
 	{rule: "feedpast", check: feedSchedule(tombstoneOfFormerMembers).check},
 	{rule: "feedinterrupted", check: feedSchedule(abandonedEpoch).check},
-	{rule: "volatilelog", check: feedSchedule(restartAfterWrite).check},
-	{rule: "unloggedcopies", check: feedSchedule(writeChosenByCopies).check},
+}
+
+// breakRule disables the named rule on every node in this process; "" enables all rules again. This
+// simulation detects only some of the transaction rules; internal/sim/txnsim covers the rest.
+func breakRule(name string) {
+	mutation.Break(name, ring.Rules, register.Rules, fence.Rules, txn.Rules, tombstone.Rules, transfer.Rules, reconfig.Rules, restart.Rules, restore.Rules, listing.Rules, cut.Rules, vote.Rules, feed.Rules)
 }
 
 var only = flag.String("rule", "", "run TestMutations only for these comma-separated rules")
@@ -221,7 +220,7 @@ var only = flag.String("rule", "", "run TestMutations only for these comma-separ
 // violated invariant, and expects the same run to pass with the rule enabled.
 func TestMutations(t *testing.T) {
 	defer breakRule("")
-	for _, rule := range slices.Concat(ring.Rules.Names(), register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), restore.Rules.Names(), listing.Rules.Names(), cut.Rules.Names(), feed.Rules.Names(), rules.Names()) {
+	for _, rule := range slices.Concat(ring.Rules.Names(), register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), restore.Rules.Names(), listing.Rules.Names(), cut.Rules.Names(), feed.Rules.Names()) {
 		scripted := strings.HasPrefix(rule, "vote") || strings.HasPrefix(rule, "hold") // in package vote
 		if !scripted && !slices.ContainsFunc(mutations, func(m mutant) bool { return m.rule == rule }) {
 			t.Errorf("no mutation test covers the rule %s", rule)

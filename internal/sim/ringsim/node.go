@@ -94,7 +94,7 @@ func (n *node) start() {
 	if n.disk != nil {
 		n.placement = n.sim.placementOf(n.disk.chain[len(n.disk.chain)-1])
 	}
-	n.shard = register.NewShard(cfg, n.sim.quorumPlacement(n.placement))
+	n.shard = register.NewShard(cfg, n.placement)
 	n.rankMembers()
 	if n.sim.votes != nil && n.disk != nil {
 		n.startVoter()

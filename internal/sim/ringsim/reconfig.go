@@ -124,9 +124,6 @@ func (r reconfigEnv) PollProgress(conf *ring.Configuration) map[ring.ID]reconfig
 			}
 			s.network.reach(caller, m.ID.Node(), false, func(to *node) {
 				a := to.progress()
-				if !holds(ruleFence) {
-					a.Epoch = max(a.Epoch, conf.Epoch)
-				}
 				s.network.reach(to.id, caller, false, func(*node) { answer(a) })
 			})
 		}

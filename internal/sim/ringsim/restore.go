@@ -89,7 +89,7 @@ func (r termRegisters) Page(member ring.Node, q *listing.ScanRequest) (*listing.
 	if l.placement.Configuration().Epoch != q.Epoch {
 		return nil, listing.ErrTooFewMembers
 	}
-	pages, err := gather(l, []ring.Node{member}, listing.AllOf([]ring.Node{member}), l.afterVotes(ruleScanBarrier, q.Prefix), func(to *node) *listing.ScanReply {
+	pages, err := gather(l, []ring.Node{member}, listing.AllOf([]ring.Node{member}), l.afterVotes(q.Prefix), func(to *node) *listing.ScanReply {
 		m := l.member(to, nil)
 		m.Local = false // reply with encoded cells
 		return m.Page(&req)

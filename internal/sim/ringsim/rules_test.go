@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -16,7 +17,7 @@ import (
 // checks with the relevant rule disabled.
 
 func TestChecks(t *testing.T) {
-	for _, check := range []func() error{checkPartialWriteAtCut, checkNoCutDuringRestore, checkForceCatchesUp, checkUncertainAfterSeal, checkCopySettlesDead} {
+	for _, check := range []func() error{checkPartialWriteAtCut, checkNoCutDuringRestore, checkForceCatchesUp, checkEndAwaitsOld, checkUncertainAfterSeal, checkCopySettlesDead} {
 		if err := check(); err != nil {
 			t.Error(err)
 		}
@@ -61,6 +62,47 @@ func checkForceCatchesUp() error {
 	}
 	if left := l.conf.Force(nil).New.Members; len(left) != 3 {
 		return fmt.Errorf("a ring of 3 continues with %d members", len(left))
+	}
+	return nil
+}
+
+// shrinkingRing is a ring whose remaining members have copied their keys, while those that leave still report
+// the previous epoch.
+type shrinkingRing struct {
+	reconfig.Ring
+	joint *ring.Configuration
+}
+
+var errEndProposed = errors.New("a change ends while a quorum of Old is in the previous epoch")
+
+func (r shrinkingRing) Current() *ring.Configuration { return r.joint }
+func (shrinkingRing) Now() time.Time                 { return time.Unix(1, 0) }
+func (shrinkingRing) Alive() map[ring.ID]bool        { return nil }
+func (shrinkingRing) Zones() map[ring.ID]string      { return nil }
+func (shrinkingRing) Rank(*ring.Configuration) int   { return 0 }
+
+func (shrinkingRing) PollProgress(conf *ring.Configuration) map[ring.ID]reconfig.MemberProgress {
+	answers := map[ring.ID]reconfig.MemberProgress{}
+	for _, m := range conf.Old.Members {
+		answers[m.ID] = reconfig.MemberProgress{Epoch: conf.Epoch - 1}
+	}
+	for _, m := range conf.New.Members {
+		answers[m.ID] = reconfig.MemberProgress{Epoch: conf.Epoch, Copied: true}
+	}
+	return answers
+}
+
+func (shrinkingRing) Read(reconfig.QuorumKind, time.Duration) (*ring.Configuration, uint64, error) {
+	return nil, 0, errEndProposed
+}
+
+// checkEndAwaitsOld checks that a change from three members to one waits for the two that leave.
+func checkEndAwaitsOld() error {
+	joint := configuration(2, 1)
+	joint.Old = &configuration(1, 3).New
+	d := reconfig.New(reconfig.Config{Self: joint.New.Members[0].ID, Timeouts: reconfig.DefaultTimeouts, Log: nopLogger{}})
+	if err := d.Step(shrinkingRing{joint: joint}); errors.Is(err, errEndProposed) {
+		return errEndProposed
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (n *node) startCopy() {
 		from = n.disk.copied.Progress
 	}
 	n.spawn(time.Hour, func(p *process) {
-		if n.voter != nil && !p.wait(time.Hour, func(done func()) { n.afterVotes(ruleCopierBarrier, c.Epoch, "", done) }) {
+		if n.voter != nil && !p.wait(time.Hour, func(done func()) { n.afterVotes(c.Epoch, "", done) }) {
 			return
 		}
 		if transfer.Copy(transferEnv{fenceEnv{p}, c}, by, n.id, from) == nil && n.conf() == c {
@@ -55,20 +55,18 @@ func (c transferEnv) requestInEpoch(member ring.Node, readsCells bool, at func(t
 		return errEpochOver
 	}
 	return c.request(member, func(to *node, reply func(func())) {
-		if to.conf().Epoch != c.conf.Epoch && holds(ruleFence) {
+		if to.conf().Epoch != c.conf.Epoch {
 			return // a node serves no data for an epoch that it has not entered
 		}
 		serve := func() {
 			answer, entries := at(to), to.fenceTable()
 			reply(func() {
-				if holds(ruleFenceJoin) {
-					c.node.learnFences(entries, nil)
-				}
+				c.node.learnFences(entries, nil)
 				answer()
 			})
 		}
 		if readsCells {
-			to.afterVotes(ruleSourceBarrier, c.conf.Epoch, "", serve)
+			to.afterVotes(c.conf.Epoch, "", serve)
 		} else {
 			serve()
 		}
@@ -156,7 +154,6 @@ func (c transferEnv) Store(cells []transfer.Offer) error {
 			done()
 		}
 		for _, o := range cells {
-			n.disk.log.noteCopy(o.Key, o.Cell.Accepted)
 			take := n.shard.Adopt
 			if o.Chosen {
 				take = n.shard.Learn

@@ -227,10 +227,10 @@ func (e enterEnv) reconfigureVotes(conf *ring.Configuration) {
 }
 
 // afterVotes calls then once the node's disk shows the outcome of its open votes under prefix. It does not if
-// the node crashes or leaves epoch first. r is the rule that requires this barrier.
-func (n *node) afterVotes(r rule, epoch uint64, prefix string, then func()) {
+// the node crashes or leaves epoch first.
+func (n *node) afterVotes(epoch uint64, prefix string, then func()) {
 	v := n.voter
-	if v == nil || !holds(r) {
+	if v == nil {
 		then()
 		return
 	}
@@ -250,7 +250,7 @@ func (n *node) afterVotes(r rule, epoch uint64, prefix string, then func()) {
 // opens no vote until resume is called and any pause has ended.
 func (p *process) suspendVotes(epoch uint64) (resume func(), ok bool) {
 	v := p.node.voter
-	if v == nil || !holds(ruleCutSuspends) {
+	if v == nil {
 		return func() {}, true
 	}
 	var end func()

@@ -1,5 +1,0 @@
-//go:build !mutation
-
-package ringsim
-
-func holds(rule) bool { return true }
