@@ -69,7 +69,7 @@ clean: ## Remove build output
 
 ##@ Test
 
-.PHONY: test test-packages test-beside test-sims lint verify test-race race-fast sim mutations fuzz
+.PHONY: test test-packages test-beside test-sims lint verify test-race race-fast sim sim-node mutations fuzz
 
 # -w omits debug information, so the binaries that tests build link faster.
 TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GOTEST) -timeout 30m -parallel 6
@@ -93,7 +93,7 @@ test-sims:
 
 # $(call check,DIR,ARGS) runs vet and staticcheck, tests included, in the module at DIR.
 check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
-TAGGED = -tags mutation,node $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (mutation|node)$$' -- '*.go'))))
+TAGGED = -tags mutation,node,nodesim $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (mutation|node|nodesim)$$' -- '*.go'))))
 
 # Some files get only gofmt here, because checking them would compile every
 # dependency again: those for other systems, for -race or for builds without cgo,
@@ -136,6 +136,9 @@ race-fast:
 
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
 	$(GO) test -timeout 0 -count 1 -v -run TestSeeds ./internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
+
+sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover reports their coverage)
+	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) $(ARGS)
 
 mutations: ## Disable each protocol rule and barrier in turn, and check that a test fails
 	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(SIMS) ./internal/protocol/vote

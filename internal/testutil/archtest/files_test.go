@@ -44,7 +44,7 @@ func TestFiles(t *testing.T) {
 		if m := unfinished.Find(text); m != nil {
 			t.Errorf("%s: left unfinished (%s)", path, m)
 		}
-		if m := sleeping.Find(text); m != nil && strings.HasSuffix(name, "_test.go") && !strings.HasPrefix(path, "integration/") {
+		if m := sleeping.Find(text); m != nil && strings.HasSuffix(name, "_test.go") && !strings.HasPrefix(path, "integration/") && !strings.HasPrefix(path, simulation) {
 			t.Errorf("%s: %s in a test", path, m)
 		}
 		return nil

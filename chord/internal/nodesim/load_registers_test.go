@@ -1,0 +1,218 @@
+//go:build nodesim
+
+package nodesim
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
+)
+
+// The callers move on to a new folder after this many calls, which keeps the search for an order short.
+const accessesPerFolder = 40
+
+// In an access, a missing key has the value 0. These values stand for a key that it does not touch, and for
+// one of which it saw only the name.
+const untouched, present = -1, -2
+
+// access is an atomic operation on the three keys of a folder.
+type access struct {
+	name       string
+	saw, wrote [3]int
+	// maybe is set if the outcome is unknown.
+	maybe bool
+}
+
+var folderModel = porcupine.Model{
+	Init: func() any { return [3]int{} },
+	Step: func(state, in, _ any) (bool, any) {
+		s, a := state.([3]int), in.(*access)
+		for i, v := range a.saw {
+			if v >= 0 && v != s[i] || v == present && s[i] == 0 {
+				return a.maybe, state
+			}
+		}
+		for i, v := range a.wrote {
+			if v >= 0 {
+				s[i] = v
+			}
+		}
+		return true, s
+	},
+}
+
+// registers is the workload of blind writes and deletes, which lists cannot express. It must be linearizable.
+type registers struct {
+	*callers
+	// weight counts the calls. Those with an unknown outcome count more, because each one doubles the search.
+	weight  int
+	folders map[int][]porcupine.Operation
+}
+
+func startRegisters(c *callers) {
+	r := &registers{callers: c, folders: map[int][]porcupine.Operation{}}
+	c.loop(5, 250*ms, func() {
+		r.weight++
+		r.step(max(0, r.weight/accessesPerFolder-rand.N(8)/7),
+			pick("get", "get", "put", "put", "create", "delete", "pop", "txn", "txn", "txn", "txn", "list", "names", "tree", "prune"))
+	})
+	c.loop(3, 4*time.Second, c.expire)
+	c.loop(1, time.Second, c.watch)
+	c.finally(r.check)
+}
+
+func (r *registers) step(folder int, kind string) {
+	none := [3]int{untouched, untouched, untouched}
+	a, prefix, began := &access{saw: none, wrote: none}, fmt.Sprintf("r/%d/", folder), r.now()
+	name, outcome, err := r.call(kind+" "+prefix, func(ctx context.Context, s storage) error { return r.apply(ctx, s, a, prefix, kind) })
+	r.logf("     saw %v, wrote %v", a.saw, a.wrote)
+	op := porcupine.Operation{Input: a, Call: int64(began), Return: int64(r.now())}
+	switch a.name = name; {
+	case outcome == history.Aborted, err != nil && a.wrote == none:
+		return
+	case err != nil:
+		a.maybe, op.Return = true, math.MaxInt64
+		r.weight += accessesPerFolder / 8
+	}
+	r.folders[folder] = append(r.folders[folder], op)
+}
+
+func (r *registers) write(a *access, i int) []byte {
+	a.wrote[i] = r.unique()
+	return encode(a.wrote[i])
+}
+
+func (r *registers) apply(ctx context.Context, s storage, a *access, prefix, kind string) error {
+	i := rand.N(3)
+	switch key := fmt.Sprint(prefix, i); kind {
+	case "get":
+		e, err := s.Get(ctx, key, backend.GetOptions{})
+		a.saw[i] = number(e)
+		return err
+	case "put":
+		return errOf(s.Put(ctx, key, r.write(a, i), backend.PutOptions{}))
+	case "create":
+		a.saw[i] = 0
+		return errOf(s.Put(ctx, key, r.write(a, i), backend.PutOptions{If: backend.IfAbsent()}))
+	case "delete":
+		a.wrote[i] = 0
+		return s.Delete(ctx, key, backend.DeleteOptions{})
+	case "pop":
+		a.wrote[i] = 0
+		e, err := s.Pop(ctx, key)
+		if err == nil {
+			a.saw[i] = number(e)
+		}
+		return err
+	case "prune":
+		a.wrote = [3]int{}
+		return errOf(s.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbDeleteTree, Key: prefix}}))
+	case "txn":
+		return r.txn(ctx, s, a, prefix)
+	}
+	entries, err := readPrefix(ctx, s, prefix, kind)
+	for i := range a.saw {
+		e := entries[fmt.Sprint(prefix, i)]
+		if a.saw[i] = number(e); kind == "names" && e != nil {
+			a.saw[i] = present
+		}
+	}
+	return err
+}
+
+func (r *registers) txn(ctx context.Context, s storage, a *access, prefix string) error {
+	var ops []backend.TxnOp
+	order := rand.Perm(3)[:2+rand.N(2)]
+	for _, i := range order {
+		op := backend.TxnOp{Key: fmt.Sprint(prefix, i), Verb: backend.VerbGetOrEmpty}
+		switch rand.N(8) {
+		case 0, 1, 2:
+			op.Verb, op.Value = backend.VerbSet, r.write(a, i)
+		case 3, 4:
+			op.Verb, a.wrote[i] = backend.VerbDelete, 0
+		case 5:
+			op.Verb, a.saw[i] = backend.VerbCheckNotExists, 0
+		}
+		ops = append(ops, op)
+	}
+	res, err := s.Txn(ctx, ops)
+	if err != nil {
+		return err
+	}
+	for _, got := range res.Results {
+		if ops[got.Op].Verb == backend.VerbGetOrEmpty {
+			a.saw[order[got.Op]] = number(got.Entry)
+		}
+	}
+	return nil
+}
+
+func (r *registers) check() {
+	for folder := range r.folders {
+		if r.step(folder, "list"); porcupine.CheckOperations(folderModel, r.folders[folder]) {
+			continue
+		}
+		for _, op := range r.folders[folder] {
+			r.logf("ACCESS %+v until %.4f", op.Input, time.Duration(op.Return).Seconds())
+		}
+		r.failf("safety", "the accesses to r/%d/ are not linearizable", folder)
+	}
+}
+
+// expire checks that a key lives for its whole lifetime, and rewrites it just as it is due.
+func (c *callers) expire() {
+	const lifetime = 10 * time.Second
+	for key := fmt.Sprint("t/", c.unique()); !c.over; time.Sleep(time.Second + rand.N(time.Second)) {
+		began := c.now()
+		name, _, err := c.call("expiring "+key, func(ctx context.Context, s storage) error {
+			ops := []backend.TxnOp{{Verb: backend.VerbSet, Key: key, ExpiresAfter: lifetime}, {Verb: backend.VerbGetOrEmpty, Key: "t/"}}
+			return errOf(s.Txn(ctx, ops[:1+rand.N(2)]))
+		})
+		time.Sleep(lifetime - time.Second)
+		if e, ok := c.get(key); err == nil && ok && e == nil && c.now() < began+lifetime {
+			c.failf("safety", "%s has expired early", name)
+		}
+	}
+}
+
+// watch checks that a watch returns after a change.
+func (c *callers) watch() {
+	folder := fmt.Sprintf("w/%d/", c.unique())
+	q := pick(backend.WatchQuery{Key: folder + "k"}, backend.WatchQuery{Prefix: folder})
+	var at storage
+	name, _, err := c.call("watch "+folder, func(ctx context.Context, s storage) (err error) {
+		at = s
+		q.After, err = s.Watch(ctx, q)
+		return err
+	})
+	if err == nil {
+		c.requireWakeup(name, folder+"k", func(ctx context.Context) { at.Watch(ctx, q) })
+	}
+}
+
+// requireWakeup writes a key while wait blocks. If the write succeeds, wait must return by the end of the run.
+func (c *callers) requireWakeup(name, key string, wait func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() { wait(ctx); cancel() }()
+	time.Sleep(rand.N(5 * time.Second))
+	if _, _, err := c.call("wake "+key, func(ctx context.Context, s storage) error { return setBoth(ctx, s, key, nil) }); err != nil {
+		cancel()
+	}
+	c.finally(func() {
+		if ctx.Err() == nil {
+			c.failf("safety", "%s has missed a change", name)
+		}
+	})
+}
+
+// setBoth writes a key and its twin in one transaction.
+func setBoth(ctx context.Context, s storage, key string, value []byte) error {
+	return backend.Update(ctx, s, map[string][]byte{key: value, key + "'": value})
+}

@@ -1,0 +1,68 @@
+//go:build nodesim
+
+package nodesim
+
+import (
+	"flag"
+	"slices"
+	"testing"
+	"time"
+)
+
+var only = flag.String("scenario", "", "run this scenario, whichever the seed would select")
+
+// stormTime is how long the faults of a scenario usually last.
+const stormTime = 20 * time.Second
+
+// A scenario forms a ring, starts the callers and injects faults. When it returns, every fault has healed,
+// except that machines may be gone.
+type scenario struct {
+	name string
+	run  func(*callers)
+}
+
+var scenarios = []scenario{
+	{"faults", faultsScenario}, {"resize", resizeScenario}, {"faults", faultsScenario}, {"upgrade", upgradeScenario},
+	{"zones", zonesScenario}, {"faults", faultsScenario}, {"shrink", shrinkScenario}, {"joiners", joinersScenario},
+	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario},
+}
+
+// TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.
+func TestSeed(t *testing.T) {
+	s := scenarios[*seed%uint64(len(scenarios))]
+	if i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == *only }); i >= 0 {
+		s = scenarios[i]
+	} else if *only != "" {
+		t.Fatalf("there is no scenario %q; run_test.go lists them", *only)
+	}
+	table := readCostTable(t)
+	simulate(t, func(w *world) {
+		w.far, w.sync = pick(300*time.Microsecond, 2*ms, 10*ms, 30*ms), pick(200*time.Microsecond, 2*ms, 8*ms)
+		w.replicas = pick(5, 5, 3)
+		c := &callers{world: w}
+
+		w.logf("PHASE scenario %s", s.name)
+		s.run(c)
+		c.stop()
+
+		w.logf("PHASE recovery, after %d of %d calls succeeded", c.succeeded, c.calls)
+		w.judgeRecovery()
+		w.judgeCost(table, w.running())
+		w.judgeBusyPrefix()
+
+		w.logf("PHASE lasting fault")
+		healthy, heal := w.beginLastingFault()
+		w.judgeLoad(healthy)
+		if len(w.running()) == len(healthy) {
+			w.judgeCost(table, healthy)
+		}
+		c.judgeSafety(healthy)
+
+		heal()
+		if oneIn(4) {
+			w.logf("PHASE idle")
+			w.judgeRecovery()
+			w.judgeIdleRing()
+		}
+	})
+}
