@@ -6,11 +6,12 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/backendtest"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // conformanceOptions requires every capability and allows a TTL to expire late. An owner waits an extra
-// 1/64 of the TTL and then until its next check, and a busy machine adds to both delays.
-var conformanceOptions = backendtest.Options{Must: backend.KnownCapabilities, Patience: 15 * time.Second}
+// 1/64 of the TTL and then until its next check. Only the cases that wait for a TTL run in virtual time.
+var conformanceOptions = backendtest.Options{Must: backend.KnownCapabilities, Patience: 5 * time.Second, Virtual: ringtest.Virtual}
 
 func TestRingConformance(t *testing.T) {
 	t.Run("one member", func(t *testing.T) {

@@ -43,9 +43,12 @@ type Options struct {
 	// expired.
 	//
 	// The timed cases run only if Advance or Patience is set. One of the two is required if Must includes
-	// sessions, locks or expiry. Without Advance, the timed cases wait in real time. They run concurrently
-	// and take about half a minute, because the shortest TTL is 10 s.
+	// sessions, locks or expiry. Without Advance or Virtual, the timed cases wait in real time. They run
+	// concurrently and take about half a minute, because the shortest TTL is 10 s.
 	Patience time.Duration
+	// Virtual, if set, runs each timed case in virtual time, with a backend of its own. It is synctest.Test or
+	// a wrapper of it. The backend must then use no real sockets or processes, and Patience must be set.
+	Virtual func(t *testing.T, test func(*testing.T))
 }
 
 // Run is RunWith without options.
@@ -74,6 +77,10 @@ func RunWith(t *testing.T, open func(t *testing.T) backend.Backend, opts Options
 	for _, g := range groups() {
 		switch {
 		case !opts.allow(shared, g):
+		case g.timed && opts.Virtual != nil:
+			for _, cs := range g.cases {
+				cs.runVirtual(t, open, opts)
+			}
 		case g.timed && opts.Advance == nil:
 			waiting = append(waiting, g.cases...)
 		default:
@@ -95,6 +102,18 @@ func (cs testCase) runIn(t *testing.T, shared backend.Backend, open func(t *test
 	t.Helper()
 	t.Run(cs.name, func(t *testing.T) {
 		cs.start(t, shared, func() backend.Backend { return open(t) }, opts)
+	})
+}
+
+// runVirtual runs the case as a subtest of t, on a backend that it opens in virtual time.
+func (cs testCase) runVirtual(t *testing.T, open func(t *testing.T) backend.Backend, opts Options) {
+	t.Helper()
+	t.Run(cs.name, func(t *testing.T) {
+		opts.Virtual(t, func(t *testing.T) {
+			b := open(t)
+			t.Cleanup(func() { require.NoError(t, b.Close()) })
+			cs.start(t, b, func() backend.Backend { return open(t) }, opts)
+		})
 	})
 }
 
