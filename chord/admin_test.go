@@ -10,12 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // TestAdvertisedAddresses checks that a node reports its advertised host with the port that it actually
 // bound.
-func TestAdvertisedAddresses(t *testing.T) {
+func TestAdvertisedAddresses(t *testing.T) { ringtest.Virtual(t, testAdvertisedAddresses) }
+
+func testAdvertisedAddresses(t *testing.T) {
 	n := openNode(t, Config{Name: "m", Memory: true, Expect: 1, MeshAdvertise: "localhost:0"})
 	waitReady(t, n)
 	_, port, err := net.SplitHostPort(n.MeshAddr())
@@ -30,7 +33,9 @@ func TestAdvertisedAddresses(t *testing.T) {
 	require.Equal(t, want, r.Members[0].Addr)
 }
 
-func TestMembersAndRing(t *testing.T) {
+func TestMembersAndRing(t *testing.T) { ringtest.Virtual(t, testMembersAndRing) }
+
+func testMembersAndRing(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Version: "v9", Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
@@ -65,7 +70,9 @@ func TestMembersAndRing(t *testing.T) {
 	eventually(t, func() bool { state, _, _ := find("m2"); return state == "dead" }, "m2 is dead")
 }
 
-func TestLocate(t *testing.T) {
+func TestLocate(t *testing.T) { ringtest.Virtual(t, testLocate) }
+
+func testLocate(t *testing.T) {
 	nodes := openMembers(t, 5, 5, func(_ int, cfg *Config) { cfg.Replicas = 3 })
 	for _, n := range nodes {
 		waitReady(t, n)
@@ -118,8 +125,9 @@ func TestLocate(t *testing.T) {
 }
 
 // TestLocateDuringRingChange checks that Locate also reports a key's outgoing owners and their copies.
-func TestLocateDuringRingChange(t *testing.T) {
-	t.Parallel()
+func TestLocateDuringRingChange(t *testing.T) { ringtest.Virtual(t, testLocateDuringRingChange) }
+
+func testLocateDuringRingChange(t *testing.T) {
 	nodes := openRing(t, 5)
 	keys := numberedKeys("k/", 2000)
 	fill(t, nodes, keys)
@@ -142,7 +150,9 @@ func TestLocateDuringRingChange(t *testing.T) {
 
 // TestRingShowsCurrentAddresses checks that Ring shows a restarted member at its new address, not at the
 // address that it joined with.
-func TestRingShowsCurrentAddresses(t *testing.T) {
+func TestRingShowsCurrentAddresses(t *testing.T) { ringtest.Virtual(t, testRingShowsCurrentAddresses) }
+
+func testRingShowsCurrentAddresses(t *testing.T) {
 	first := openNode(t, Config{Name: "a", DataDir: t.TempDir(), Expect: 2})
 	dir := t.TempDir()
 	second := openNode(t, Config{Name: "b", DataDir: dir, Expect: 2, Seeds: []string{first.GossipAddr()}})

@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,21 +9,21 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // TestFormerMemberDoesNotBootstrap restarts a member that has left, with settings that tell it to bootstrap
 // and at an address where the ring does not find it.
 func TestFormerMemberDoesNotBootstrap(t *testing.T) {
-	t.Parallel()
-	for name, leaver := range map[string]func(*Instance) error{
-		"emptied at the stop":  func(i *Instance) error { return i.Leave(within(t, testTimeout)) },
-		"emptied at the start": func(i *Instance) error { return i.Node().Leave(within(t, testTimeout)) }, // as after a crash
+	for name, leaver := range map[string]func(context.Context, *Instance) error{
+		"emptied at the stop":  func(ctx context.Context, i *Instance) error { return i.Leave(ctx) },
+		"emptied at the start": func(ctx context.Context, i *Instance) error { return i.Node().Leave(ctx) }, // as after a crash
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		ringtest.RunVirtual(t, name, func(t *testing.T) {
 			nodes, configs := startRing(t, time.Hour, "a", "b")
 			put(t, nodes[0].Node(), "k", "v")
-			require.NoError(t, leaver(nodes[0]))
+			require.NoError(t, leaver(within(t, testTimeout), nodes[0]))
 			require.NoError(t, nodes[0].Close())
 
 			cfg := Config{Name: "a", DataDir: configs[0].DataDir, Expect: 1}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // newSingleMemberDir bootstraps a single-member ring without seeds, stores keys in it, stops it, and
@@ -28,7 +29,10 @@ func newSingleMemberDir(t *testing.T, name string, keys ...string) Config {
 // TestEmptySingleMemberJoinsSeeds checks that a single member without keys abandons its own ring and joins
 // the ring of its seeds.
 func TestEmptySingleMemberJoinsSeeds(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testEmptySingleMemberJoinsSeeds)
+}
+
+func testEmptySingleMemberJoinsSeeds(t *testing.T) {
 	nodes := openRing(t, 2)
 	put(t, nodes[0], "k", "there")
 	cfg := newSingleMemberDir(t, "late")
@@ -43,8 +47,9 @@ func TestEmptySingleMemberJoinsSeeds(t *testing.T) {
 
 // TestTwoEmptyRingsConverge checks that when two empty single-member rings have each other as seeds,
 // exactly one joins the other.
-func TestTwoEmptyRingsConverge(t *testing.T) {
-	t.Parallel()
+func TestTwoEmptyRingsConverge(t *testing.T) { ringtest.Virtual(t, testTwoEmptyRingsConverge) }
+
+func testTwoEmptyRingsConverge(t *testing.T) {
 	var all []*Instance
 	a, b := newSingleMemberDir(t, "a"), newSingleMemberDir(t, "b")
 	applyTestDefaults(t, &a)
@@ -75,7 +80,10 @@ func freeGossipAddr(t *testing.T) string {
 // TestSingleMemberWithKeysRefusesToMerge checks that a single member with keys does not serve while its
 // seeds are in another ring, and that its status names that ring.
 func TestSingleMemberWithKeysRefusesToMerge(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testSingleMemberWithKeysRefusesToMerge)
+}
+
+func testSingleMemberWithKeysRefusesToMerge(t *testing.T) {
 	nodes := openRing(t, 2)
 	cfg := newSingleMemberDir(t, "late", "mine")
 	own := cfg

@@ -18,7 +18,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
-func TestBootstrap(t *testing.T) {
+func TestBootstrap(t *testing.T) { ringtest.Virtual(t, testBootstrap) }
+
+func testBootstrap(t *testing.T) {
 	nodes := openRing(t, 3)
 	for _, n := range nodes {
 		s := status(t, n)
@@ -35,6 +37,10 @@ func TestBootstrap(t *testing.T) {
 // TestExtraMemberJoinsAfterBootstrap starts one more member than Expect. Three members bootstrap the ring,
 // and the fourth joins it.
 func TestExtraMemberJoinsAfterBootstrap(t *testing.T) {
+	ringtest.Virtual(t, testExtraMemberJoinsAfterBootstrap)
+}
+
+func testExtraMemberJoinsAfterBootstrap(t *testing.T) {
 	nodes := openMembers(t, 4, 3, nil)
 	founded := 0
 	for i, n := range nodes {
@@ -78,6 +84,10 @@ func requireNoRing(t *testing.T, n *Node, words ...string) {
 }
 
 func TestBootstrapRequiresSameExpect(t *testing.T) {
+	ringtest.Virtual(t, testBootstrapRequiresSameExpect)
+}
+
+func testBootstrapRequiresSameExpect(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		if i == 2 {
 			cfg.Expect = 5
@@ -88,6 +98,10 @@ func TestBootstrapRequiresSameExpect(t *testing.T) {
 }
 
 func TestBootstrapRequiresSameReplicas(t *testing.T) {
+	ringtest.Virtual(t, testBootstrapRequiresSameReplicas)
+}
+
+func testBootstrapRequiresSameReplicas(t *testing.T) {
 	nodes := openMembers(t, 2, 2, func(i int, cfg *Config) { cfg.Replicas = 3 + i })
 	for range nodes { // the member with the lower ID proposes
 		i := 0
@@ -118,8 +132,9 @@ func TestSettingsMustMatchTheRing(t *testing.T) {
 
 // TestFullRingRestart restarts all members and checks that the ring keeps its ID and its data. A member
 // with data never bootstraps another ring, regardless of Expect.
-func TestFullRingRestart(t *testing.T) {
-	t.Parallel()
+func TestFullRingRestart(t *testing.T) { ringtest.Virtual(t, testFullRingRestart) }
+
+func testFullRingRestart(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) { cfg.Memory, cfg.DataDir = false, dirs[i] })
 	for _, n := range nodes {
@@ -152,8 +167,9 @@ func TestFullRingRestart(t *testing.T) {
 
 // TestFirstMemberLosesItsDisk restarts the member that bootstrapped the ring with an empty directory and
 // its original settings. It must rejoin the ring instead of bootstrapping a new one.
-func TestFirstMemberLosesItsDisk(t *testing.T) {
-	t.Parallel()
+func TestFirstMemberLosesItsDisk(t *testing.T) { ringtest.Virtual(t, testFirstMemberLosesItsDisk) }
+
+func testFirstMemberLosesItsDisk(t *testing.T) {
 	first := openNode(t, Config{Name: "a", DataDir: t.TempDir(), Expect: 1})
 	waitReady(t, first)
 	rest := join(t, first, "b", "c")
@@ -173,7 +189,10 @@ func TestFirstMemberLosesItsDisk(t *testing.T) {
 // TestWipedFirstMemberWithWrongGossipKey checks that a wiped first member does not bootstrap a new ring
 // when its gossip key differs and it hears from the ring only through the mesh.
 func TestWipedFirstMemberWithWrongGossipKey(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testWipedFirstMemberWithWrongGossipKey)
+}
+
+func testWipedFirstMemberWithWrongGossipKey(t *testing.T) {
 	first := openNode(t, Config{Name: "a", DataDir: t.TempDir(), Expect: 1})
 	waitReady(t, first)
 	rest := join(t, first, "b")
@@ -187,6 +206,10 @@ func TestWipedFirstMemberWithWrongGossipKey(t *testing.T) {
 // TestBootstrapResumesAfterRestart starts members that accepted a first configuration but stopped before
 // they learned that it was chosen. They must form that ring and no other.
 func TestBootstrapResumesAfterRestart(t *testing.T) {
+	ringtest.Virtual(t, testBootstrapResumesAfterRestart)
+}
+
+func testBootstrapResumesAfterRestart(t *testing.T) {
 	a, b := newMemberDir(t), newMemberDir(t)
 	conf := ringtest.Configuration()
 	conf.New.Members = []ring.Member{a.member("a"), b.member("b")}
@@ -213,7 +236,9 @@ func TestBootstrapResumesAfterRestart(t *testing.T) {
 // TestBoundMemberProposes orders three members by ID as c, a and b. Member c has accepted a configuration
 // that can never be chosen, so a waits for c in vain. Member b has accepted a configuration with a, so b
 // must propose it. Member c reports why it is blocked.
-func TestBoundMemberProposes(t *testing.T) {
+func TestBoundMemberProposes(t *testing.T) { ringtest.Virtual(t, testBoundMemberProposes) }
+
+func testBoundMemberProposes(t *testing.T) {
 	seats := []memberDir{newMemberDir(t), newMemberDir(t), newMemberDir(t)}
 	slices.SortFunc(seats, func(x, y memberDir) int { return x.id.Compare(y.id) })
 	names := []string{"c", "a", "b"}
@@ -275,8 +300,9 @@ func (s memberDir) accept(t *testing.T, conf *ring.Configuration) {
 
 // TestBootstrapWithHighLatency checks that members that have accepted a slow proposal do not compete with
 // it.
-func TestBootstrapWithHighLatency(t *testing.T) {
-	t.Parallel()
+func TestBootstrapWithHighLatency(t *testing.T) { ringtest.Virtual(t, testBootstrapWithHighLatency) }
+
+func testBootstrapWithHighLatency(t *testing.T) {
 	nodes := openRingWithLatency(t, 5, 50*time.Millisecond, func(*Config) {})
 	first := nodes[0].core.State().Placement.Configuration().New.Members[0].ID.Node()
 	for _, n := range nodes {

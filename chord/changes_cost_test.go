@@ -7,6 +7,8 @@ import (
 
 	metrics "github.com/armon/go-metrics"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // syncCounter counts the batches that stores have synced.
@@ -23,8 +25,9 @@ func (s *syncCounter) AddSampleWithLabels(key []string, _ float32, _ []metrics.L
 
 // TestFeedAddsNoCostToPuts checks that a put that the feed reports takes only the messages and syncs of its one
 // round: a request and a reply for each other member, and a sync at every member.
-func TestFeedAddsNoCostToPuts(t *testing.T) {
-	t.Parallel()
+func TestFeedAddsNoCostToPuts(t *testing.T) { ringtest.Virtual(t, testFeedAddsNoCostToPuts) }
+
+func testFeedAddsNoCostToPuts(t *testing.T) {
 	const members, batch = 3, 200
 	var syncs syncCounter
 	nodes := openMembers(t, members, members, func(_ int, cfg *Config) {

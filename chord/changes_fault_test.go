@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // feedFollower follows the change feed of the prefix "app/".
@@ -81,8 +82,9 @@ func openDurableRing(t *testing.T) (nodes []*Node, configs []Config) {
 	return nodes, configs
 }
 
-func TestFeedResumesAtAnyNode(t *testing.T) {
-	t.Parallel()
+func TestFeedResumesAtAnyNode(t *testing.T) { ringtest.Virtual(t, testFeedResumesAtAnyNode) }
+
+func testFeedResumesAtAnyNode(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
@@ -103,7 +105,10 @@ func TestFeedResumesAtAnyNode(t *testing.T) {
 }
 
 func TestFeedSurvivesRestartOfAllMembers(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testFeedSurvivesRestartOfAllMembers)
+}
+
+func testFeedSurvivesRestartOfAllMembers(t *testing.T) {
 	nodes, configs := openDurableRing(t)
 	f := followFeed(t, nodes[0])
 	put(t, nodes[0], "app/before", "v")
@@ -125,8 +130,9 @@ func TestFeedSurvivesRestartOfAllMembers(t *testing.T) {
 
 // TestFeedWithSilentMembers makes m2 unreachable and then m1 too, and brings back only m2, which has missed
 // changes.
-func TestFeedWithSilentMembers(t *testing.T) {
-	t.Parallel()
+func TestFeedWithSilentMembers(t *testing.T) { ringtest.Virtual(t, testFeedWithSilentMembers) }
+
+func testFeedWithSilentMembers(t *testing.T) {
 	nodes, configs := openDurableRing(t)
 	f := followFeed(t, nodes[0])
 	blackhole(t, nodes[2])
@@ -146,8 +152,9 @@ func TestFeedWithSilentMembers(t *testing.T) {
 
 // TestFeedOutlivesAllMembers replaces the members one at a time. A reader that keeps calling misses nothing,
 // and one that sleeps gets TooOld.
-func TestFeedOutlivesAllMembers(t *testing.T) {
-	t.Parallel()
+func TestFeedOutlivesAllMembers(t *testing.T) { ringtest.Virtual(t, testFeedOutlivesAllMembers) }
+
+func testFeedOutlivesAllMembers(t *testing.T) {
 	nodes, names := openRing(t, 3), []string{"m0", "m1", "m2"}
 	awake, asleep := followFeed(t, nodes[0]), followFeed(t, nodes[0])
 	for _, name := range []string{"m3", "m4", "m5"} {
@@ -167,7 +174,10 @@ func TestFeedOutlivesAllMembers(t *testing.T) {
 }
 
 func TestFeedFollowsGrowthFromOneMember(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testFeedFollowsGrowthFromOneMember)
+}
+
+func testFeedFollowsGrowthFromOneMember(t *testing.T) {
 	nodes := openRing(t, 1)
 	f := followFeed(t, nodes[0])
 	put(t, nodes[0], "app/alone", "v")
@@ -179,8 +189,9 @@ func TestFeedFollowsGrowthFromOneMember(t *testing.T) {
 	f.expect(nodes[2], "app/without the founder")
 }
 
-func TestFeedWithoutLargestZone(t *testing.T) {
-	t.Parallel()
+func TestFeedWithoutLargestZone(t *testing.T) { ringtest.Virtual(t, testFeedWithoutLargestZone) }
+
+func testFeedWithoutLargestZone(t *testing.T) {
 	nodes := openZonedRing(t, nil, 3, 2, 2)
 	f := followFeed(t, nodes[0])
 	keys := numberedKeys("app/", 40)
@@ -194,8 +205,9 @@ func TestFeedWithoutLargestZone(t *testing.T) {
 	late.expect(survivors[2], "app/late")
 }
 
-func TestFeedIsTooOldAfterRestore(t *testing.T) {
-	t.Parallel()
+func TestFeedIsTooOldAfterRestore(t *testing.T) { ringtest.Virtual(t, testFeedIsTooOldAfterRestore) }
+
+func testFeedIsTooOldAfterRestore(t *testing.T) {
 	nodes := openRing(t, 3)
 	put(t, nodes[0], "app/old", "v")
 	f := followFeed(t, nodes[0])
@@ -205,7 +217,10 @@ func TestFeedIsTooOldAfterRestore(t *testing.T) {
 }
 
 func TestFeedIsTooOldAfterForcedRemoval(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testFeedIsTooOldAfterForcedRemoval)
+}
+
+func testFeedIsTooOldAfterForcedRemoval(t *testing.T) {
 	nodes := openRing(t, 3)
 	f := followFeed(t, nodes[0])
 	closeAndAwaitDead(t, nodes[0], nodes[1])
@@ -216,8 +231,9 @@ func TestFeedIsTooOldAfterForcedRemoval(t *testing.T) {
 	f.expectTooOld(nodes[0])
 }
 
-func TestFeedStartsWithLastUpgrade(t *testing.T) {
-	t.Parallel()
+func TestFeedStartsWithLastUpgrade(t *testing.T) { ringtest.Virtual(t, testFeedStartsWithLastUpgrade) }
+
+func testFeedStartsWithLastUpgrade(t *testing.T) {
 	old := Config{Name: "m2", DataDir: t.TempDir()}
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		if i == 2 {

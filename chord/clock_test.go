@@ -18,7 +18,7 @@ import (
 // error that names the clock, while the other two keep working.
 func TestClockSkewBeyondLimit(t *testing.T) {
 	for name, off := range map[string]time.Duration{"ahead": time.Hour, "behind": -time.Hour} {
-		t.Run(name, func(t *testing.T) {
+		ringtest.RunVirtual(t, name, func(t *testing.T) {
 			nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 				if i == 1 {
 					cfg.env.Wall = func() time.Time { return time.Now().Add(off) }
@@ -63,7 +63,9 @@ func TestClockSkewBeyondLimit(t *testing.T) {
 }
 
 // TestClockSkewWithinLimit checks that skew within max_clock_drift has no visible effect.
-func TestClockSkewWithinLimit(t *testing.T) {
+func TestClockSkewWithinLimit(t *testing.T) { ringtest.Virtual(t, testClockSkewWithinLimit) }
+
+func testClockSkewWithinLimit(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(i-1) * 4 * time.Minute) }
 	})
@@ -83,7 +85,10 @@ func TestClockSkewWithinLimit(t *testing.T) {
 // TestBriefClockJumpDoesNotBlockJoin checks that a member whose clock was briefly an hour ahead, and that
 // made promises at that time, does not block a ring change.
 func TestBriefClockJumpDoesNotBlockJoin(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testBriefClockJumpDoesNotBlockJoin)
+}
+
+func testBriefClockJumpDoesNotBlockJoin(t *testing.T) {
 	var ahead atomic.Int64
 	nodes := openMembers(t, 3, 3, func(i int, c *Config) {
 		if i == 1 {
@@ -105,8 +110,9 @@ func TestBriefClockJumpDoesNotBlockJoin(t *testing.T) {
 
 // TestJoinerWithWrongClock checks that a joiner with a skewed clock is refused with an explanation, and
 // that the ring keeps working.
-func TestJoinerWithWrongClock(t *testing.T) {
-	t.Parallel()
+func TestJoinerWithWrongClock(t *testing.T) { ringtest.Virtual(t, testJoinerWithWrongClock) }
+
+func testJoinerWithWrongClock(t *testing.T) {
 	a := openRing(t, 1)[0]
 	b := openNode(t, Config{Name: "b", Memory: true, Seeds: []string{a.GossipAddr()}, env: env.Env{Wall: func() time.Time { return time.Now().Add(-time.Hour) }}})
 	eventually(t, func() bool { return b.core.State() != nil && strings.Contains(b.membership.WaitingFor(), "clock") }, "b reports the clock skew: %s", ringtest.Lazy(func() string { return b.membership.WaitingFor() }))
@@ -116,8 +122,9 @@ func TestJoinerWithWrongClock(t *testing.T) {
 }
 
 // TestClockSkewIsReported checks that both the skewed member and its peers report the skew.
-func TestClockSkewIsReported(t *testing.T) {
-	t.Parallel()
+func TestClockSkewIsReported(t *testing.T) { ringtest.Virtual(t, testClockSkewIsReported) }
+
+func testClockSkewIsReported(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		if i == 1 {
 			cfg.env.Wall = func() time.Time { return time.Now().Add(-7 * time.Minute) }

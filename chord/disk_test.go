@@ -38,8 +38,9 @@ func TestDiskSpaceThresholds(t *testing.T) {
 // TestFullDisk checks that a full member refuses writes that need more space but accepts deletes, and that
 // the others continue while they have a quorum. With two full members, such writes fail until space is
 // available again.
-func TestFullDisk(t *testing.T) {
-	t.Parallel()
+func TestFullDisk(t *testing.T) { ringtest.Virtual(t, testFullDisk) }
+
+func testFullDisk(t *testing.T) {
 	var full [3]atomic.Bool
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		cfg.Memory, cfg.DataDir = false, t.TempDir()
@@ -68,7 +69,7 @@ func TestFullDisk(t *testing.T) {
 	for range 20 {
 		put(t, nodes[1], "new", "v")
 	}
-	require.Less(t, time.Since(began), slack, "writes waited for the full member")
+	require.Less(t, time.Since(began), time.Second, "writes waited for the full member")
 	require.Equal(t, "v", get(t, nodes[0], "new"))
 	require.NoError(t, nodes[0].Delete(within(t, testTimeout), "old", backend.DeleteOptions{}))
 	put(t, nodes[1], "given", "v")
@@ -237,7 +238,10 @@ func TestExhaustedMemberAcceptsPlainDeletes(t *testing.T) {
 // TestRefusedWriteDoesNotBlockATreeDelete runs with one member down and one full. A put then reaches only
 // the third member, and the key cannot be listed until the full member accepts it too.
 func TestRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRefusedWriteDoesNotBlockATreeDelete)
+}
+
+func testRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	var full atomic.Bool
 	var ahead atomic.Int64
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
@@ -266,7 +270,7 @@ func TestRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	}, "one owner stores the value")
 
 	ahead.Store(int64(2 * replica.StrandedAge))
-	eventually(t, func() bool { return deleteBulkTree(within(t, slack), nodes[0]) == nil }, "the tree is deleted")
+	eventually(t, func() bool { return deleteBulkTree(within(t, 5*time.Second), nodes[0]) == nil }, "the tree is deleted")
 	requireNoBulk(t, nodes[0])
 }
 
@@ -322,7 +326,9 @@ func TestCompactFreesFullDisk(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestClientHasNothingToCompact(t *testing.T) {
+func TestClientHasNothingToCompact(t *testing.T) { ringtest.Virtual(t, testClientHasNothingToCompact) }
+
+func testClientHasNothingToCompact(t *testing.T) {
 	member := openRing(t, 1)[0]
 	client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: []string{member.GossipAddr()}})
 	_, err := client.Compact(within(t, testTimeout))
@@ -344,8 +350,9 @@ func stallDisk(t *testing.T, n *Node) (resume func()) {
 
 // TestStalledDisk checks that all members learn of a stalled disk and continue without it. The affected
 // member still serves reads, and tells writers to use another member.
-func TestStalledDisk(t *testing.T) {
-	t.Parallel()
+func TestStalledDisk(t *testing.T) { ringtest.Virtual(t, testStalledDisk) }
+
+func testStalledDisk(t *testing.T) {
 	nodes := openRing(t, 3)
 	stalled, healthy := nodes[0], nodes[1]
 	put(t, healthy, "k", "before")

@@ -7,12 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // TestDistantMembers checks that nodes measure their distance, and that a listing from a consistent cut
 // succeeds although a round trip is longer than the members' usual pause.
-func TestDistantMembers(t *testing.T) {
-	t.Parallel()
+func TestDistantMembers(t *testing.T) { ringtest.Virtual(t, testDistantMembers) }
+
+func testDistantMembers(t *testing.T) {
 	const oneWay = 60 * time.Millisecond
 	nodes := openRingWithLatency(t, 3, oneWay, func(*Config) {})
 	for _, n := range nodes {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -27,6 +28,10 @@ func busyShards(n *Node) (busy, callers int) {
 // TestCanceledCallersLeaveNoState checks that canceled calls leave no operations or waiters in the shards,
 // with and without a quorum.
 func TestCanceledCallersLeaveNoState(t *testing.T) {
+	ringtest.Virtual(t, testCanceledCallersLeaveNoState)
+}
+
+func testCanceledCallersLeaveNoState(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
@@ -66,7 +71,9 @@ func TestCanceledCallersLeaveNoState(t *testing.T) {
 }
 
 // TestConflictReportsIndex checks that a failed compare-and-swap reports the key's current index.
-func TestConflictReportsIndex(t *testing.T) {
+func TestConflictReportsIndex(t *testing.T) { ringtest.Virtual(t, testConflictReportsIndex) }
+
+func testConflictReportsIndex(t *testing.T) {
 	n := openRing(t, 1)[0]
 	index, err := n.Put(t.Context(), "k", nil, backend.PutOptions{})
 	require.NoError(t, err)
@@ -84,8 +91,9 @@ func TestConflictReportsIndex(t *testing.T) {
 
 // TestContextErrorWithoutQuorum checks that a call that waits for a quorum wraps and quotes the context's
 // error when the context ends. Hosts match on that text and treat any other error as a storage fault.
-func TestContextErrorWithoutQuorum(t *testing.T) {
-	t.Parallel()
+func TestContextErrorWithoutQuorum(t *testing.T) { ringtest.Virtual(t, testContextErrorWithoutQuorum) }
+
+func testContextErrorWithoutQuorum(t *testing.T) {
 	nodes := openMembers(t, 3, 3, nil)
 	for _, n := range nodes {
 		waitReady(t, n)

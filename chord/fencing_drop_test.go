@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/fence"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -40,8 +41,9 @@ func mustDropFence(t *testing.T, n *Node, key string) {
 
 // TestDropFreesSlotPermanently checks that neither a restart nor a merge of an older fence table brings a
 // dropped fence back.
-func TestDropFreesSlotPermanently(t *testing.T) {
-	t.Parallel()
+func TestDropFreesSlotPermanently(t *testing.T) { ringtest.Virtual(t, testDropFreesSlotPermanently) }
+
+func testDropFreesSlotPermanently(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) { cfg.Memory, cfg.DataDir = false, dirs[i] })
 	var others []register.FenceEntry
@@ -77,8 +79,9 @@ func TestDropFreesSlotPermanently(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestDropReportsWhyItIsBlocked(t *testing.T) {
-	t.Parallel()
+func TestDropReportsWhyItIsBlocked(t *testing.T) { ringtest.Virtual(t, testDropReportsWhyItIsBlocked) }
+
+func testDropReportsWhyItIsBlocked(t *testing.T) {
 	old := openNode(t, Config{Name: "old", Memory: true, Expect: 1, level: fencing.LevelDrops - 1})
 	waitReady(t, old)
 	_, err := raiseAndUnlock(t, old, "lock")
@@ -103,7 +106,10 @@ func TestDropReportsWhyItIsBlocked(t *testing.T) {
 // TestUnfinishedDropEndsWithoutAllMembers checks that a member that fails after a drop has begun does not
 // block the drop.
 func TestUnfinishedDropEndsWithoutAllMembers(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testUnfinishedDropEndsWithoutAllMembers)
+}
+
+func testUnfinishedDropEndsWithoutAllMembers(t *testing.T) {
 	nodes := openRing(t, 3)
 	f, err := raiseAndUnlock(t, nodes[0], "lock")
 	require.NoError(t, err)
@@ -122,7 +128,10 @@ func TestUnfinishedDropEndsWithoutAllMembers(t *testing.T) {
 // does. If the member then crashed with a former holder's write on disk and the fence still in its table,
 // it would check that write against a seal that is older than the write.
 func TestDropIsDurableBeforeAdmittedWrites(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testDropIsDurableBeforeAdmittedWrites)
+}
+
+func testDropIsDurableBeforeAdmittedWrites(t *testing.T) {
 	n := openRing(t, 1)[0]
 	f, err := raiseAndUnlock(t, n, "lock")
 	require.NoError(t, err)
@@ -138,8 +147,9 @@ func TestDropIsDurableBeforeAdmittedWrites(t *testing.T) {
 
 // TestRestoreDuringDrop checks that a restore does not bring back a dropped fence, does not wait for an
 // operator to finish a pending drop, and raises a fence that the pending drop cannot remove.
-func TestRestoreDuringDrop(t *testing.T) {
-	t.Parallel()
+func TestRestoreDuringDrop(t *testing.T) { ringtest.Virtual(t, testRestoreDuringDrop) }
+
+func testRestoreDuringDrop(t *testing.T) {
 	nodes := openRing(t, 3)
 	ctx := within(t, 6*testTimeout)
 	_, err := raiseAndUnlock(t, nodes[0], "dropped")

@@ -22,6 +22,10 @@ import (
 // TestFencedWritesAreCountedAndLogged checks that the node that receives a former holder's write counts the
 // refusal and logs the lock and the writer.
 func TestFencedWritesAreCountedAndLogged(t *testing.T) {
+	ringtest.Virtual(t, testFencedWritesAreCountedAndLogged)
+}
+
+func testFencedWritesAreCountedAndLogged(t *testing.T) {
 	sink := metrics.NewInmemSink(time.Hour, time.Hour)
 	cfg := metrics.DefaultConfig("test")
 	cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false
@@ -138,6 +142,10 @@ func (r recordingFenceRing) Settle(key string, e register.FenceEntry) error {
 // TestFenceSettlesOnlyDivergentKeys checks that raising a fence settles only those of the former holder's
 // keys on which the members disagree. With checksums, it must list few other keys.
 func TestFenceSettlesOnlyDivergentKeys(t *testing.T) {
+	ringtest.Virtual(t, testFenceSettlesOnlyDivergentKeys)
+}
+
+func testFenceSettlesOnlyDivergentKeys(t *testing.T) {
 	const keys = 3000
 	nodes := openRing(t, 3)
 	suspendRepair(t, nodes) // keep anti-entropy from repairing the differences

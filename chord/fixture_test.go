@@ -16,15 +16,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
+	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 )
 
-const (
-	// testTimeout is how long a test waits for anything.
-	testTimeout = ringtest.Timeout
-	// slack is the delay that a busy machine may add to a measured duration. It is less than the ten
-	// seconds after which members give up on each other.
-	slack = 8 * time.Second
-)
+// testTimeout is how long a test waits for anything.
+const testTimeout = ringtest.Timeout
 
 // Short names for the helpers that nearly every test uses.
 var (
@@ -162,6 +158,17 @@ func openMembers(t testing.TB, n, expect int, change func(i int, cfg *Config)) [
 		}
 		nodes = append(nodes, openNode(t, cfg))
 		seeds = []string{nodes[0].GossipAddr()}
+	}
+	return nodes
+}
+
+// openRingWithLatency bootstraps a ring in virtual time whose traffic has the given one-way delay.
+func openRingWithLatency(t *testing.T, n int, delay time.Duration, change func(cfg *Config)) []*Node {
+	t.Helper()
+	ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return delay, true })
+	nodes := openMembers(t, n, n, func(_ int, cfg *Config) { change(cfg) })
+	for _, node := range nodes {
+		waitReady(t, node)
 	}
 	return nodes
 }

@@ -19,8 +19,9 @@ import (
 
 // TestTombstonesAreCollected checks that tombstones are removed from every disk, but only while all owners
 // are up, and that the deleted keys do not reappear.
-func TestTombstonesAreCollected(t *testing.T) {
-	t.Parallel()
+func TestTombstonesAreCollected(t *testing.T) { ringtest.Virtual(t, testTombstonesAreCollected) }
+
+func testTombstonesAreCollected(t *testing.T) {
 	var nodes []*Node
 	var configs []Config
 	for i := range 5 {
@@ -69,7 +70,10 @@ func TestTombstonesAreCollected(t *testing.T) {
 // TestOrphanedIntentsAreResolved checks that an intent that arrives after its transaction was finished and
 // collected is eventually removed, even if the key is never read.
 func TestOrphanedIntentsAreResolved(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testOrphanedIntentsAreResolved)
+}
+
+func testOrphanedIntentsAreResolved(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(_ int, c *Config) { c.tombstoneAge = 100 * time.Millisecond })
 	put(t, nodes[0], "there", "v")
 	r := nodes[0].replica.Registers(within(t, testTimeout))
@@ -92,6 +96,10 @@ func TestOrphanedIntentsAreResolved(t *testing.T) {
 // TestIntentOnADeletedKeyIsRepaired checks that a deleted key with an intent does not count as a tombstone,
 // so that repair copies it to an owner that lacks it.
 func TestIntentOnADeletedKeyIsRepaired(t *testing.T) {
+	ringtest.Virtual(t, testIntentOnADeletedKeyIsRepaired)
+}
+
+func testIntentOnADeletedKeyIsRepaired(t *testing.T) {
 	n := openRing(t, 1)[0]
 	put(t, n, "gone", "v")
 	require.NoError(t, n.Delete(within(t, testTimeout), "gone", backend.DeleteOptions{}))
@@ -107,7 +115,10 @@ func TestIntentOnADeletedKeyIsRepaired(t *testing.T) {
 
 // TestTransactionStatusesAreCollected checks that finished transactions leave no status records on disk.
 func TestTransactionStatusesAreCollected(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testTransactionStatusesAreCollected)
+}
+
+func testTransactionStatusesAreCollected(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.tombstoneAge = 100 * time.Millisecond })
 	for _, n := range nodes {
 		waitReady(t, n)

@@ -4,13 +4,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // TestShrunkRingIsAProblem checks that a ring that shrank from three members to two reports a problem, even
 // after a restart, until it grows again or the operator accepts the size. A ring that has only grown to two
 // members reports none.
-func TestShrunkRingIsAProblem(t *testing.T) {
-	t.Parallel()
+func TestShrunkRingIsAProblem(t *testing.T) { ringtest.Virtual(t, testShrunkRingIsAProblem) }
+
+func testShrunkRingIsAProblem(t *testing.T) {
 	const text = "the ring has shrunk to 2 members"
 	cfg := Config{Name: "a", DataDir: t.TempDir(), Expect: 1}
 	a := openNode(t, cfg)
@@ -42,7 +45,9 @@ func TestShrunkRingIsAProblem(t *testing.T) {
 	require.NotContains(t, problems(t, a), "shrunk")
 }
 
-func TestStatusCountsLiveMembers(t *testing.T) {
+func TestStatusCountsLiveMembers(t *testing.T) { ringtest.Virtual(t, testStatusCountsLiveMembers) }
+
+func testStatusCountsLiveMembers(t *testing.T) {
 	nodes := openRing(t, 5)
 	s := status(t, nodes[0])
 	require.Equal(t, []any{"m0", "member", "serving", 5, 4}, []any{s.Name, s.Role, s.State, s.Members, s.PeersConnected})
@@ -62,8 +67,9 @@ func TestStatusCountsLiveMembers(t *testing.T) {
 
 // TestStatuses checks that every live member reports its status, including its clock offset, and that a
 // stopped member is omitted.
-func TestStatuses(t *testing.T) {
-	t.Parallel()
+func TestStatuses(t *testing.T) { ringtest.Virtual(t, testStatuses) }
+
+func testStatuses(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)

@@ -25,6 +25,10 @@ import (
 // TestListIgnoresUnrelatedWrites checks that writes to other keys do not restart a long listing, although
 // members remember only the most recent changes.
 func TestListIgnoresUnrelatedWrites(t *testing.T) {
+	ringtest.Virtual(t, testListIgnoresUnrelatedWrites)
+}
+
+func testListIgnoresUnrelatedWrites(t *testing.T) {
 	nodes := openRing(t, 1)
 	n := nodes[0]
 	for _, key := range []string{"rest", "other"} {
@@ -45,6 +49,10 @@ func TestListIgnoresUnrelatedWrites(t *testing.T) {
 // TestListSkipsTombstonesEfficiently checks that a listing needs few requests to find the first live key
 // after many deleted ones.
 func TestListSkipsTombstonesEfficiently(t *testing.T) {
+	ringtest.Virtual(t, testListSkipsTombstonesEfficiently)
+}
+
+func testListSkipsTombstonesEfficiently(t *testing.T) {
 	nodes := openRing(t, 1)
 	n := nodes[0]
 	put(t, n, "gone", "v")
@@ -153,7 +161,9 @@ func (u noChangesRing) Changes(members []ring.Node, q func(ring.Node) *listing.C
 // TestDivergentKeyIsReadAgain checks that a key whose owners disagree is read again even if no owner
 // reports a change. A value that one of them had already accepted may be chosen through an owner that takes
 // no part in the listing.
-func TestDivergentKeyIsReadAgain(t *testing.T) {
+func TestDivergentKeyIsReadAgain(t *testing.T) { ringtest.Virtual(t, testDivergentKeyIsReadAgain) }
+
+func testDivergentKeyIsReadAgain(t *testing.T) {
 	n := openRing(t, 2)[0]
 	r, err := n.list.OpenRing(within(t, testTimeout), "k")(8)
 	require.NoError(t, err)
@@ -234,6 +244,10 @@ func TestListDuringTransactions(t *testing.T) {
 // TestListPausesWritersOnAllNodes checks that a listing pauses writers on every node, including nodes that
 // it does not query.
 func TestListPausesWritersOnAllNodes(t *testing.T) {
+	ringtest.Virtual(t, testListPausesWritersOnAllNodes)
+}
+
+func testListPausesWritersOnAllNodes(t *testing.T) {
 	nodes := openRing(t, 3)
 	nodes = append(nodes, openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}}))
 	waitReady(t, nodes[3])
@@ -337,7 +351,9 @@ func startWriters(t *testing.T, nodes []*Node, writers int, key func(w, i int) s
 
 // TestListWithBusyFolder checks that writes inside a folder, large or small, do not block a listing that
 // returns only the folder's name.
-func TestListWithBusyFolder(t *testing.T) {
+func TestListWithBusyFolder(t *testing.T) { ringtest.Virtual(t, testListWithBusyFolder) }
+
+func testListWithBusyFolder(t *testing.T) {
 	nodes := openRing(t, 3)
 	fill(t, nodes, append(numberedKeys("large/", 5000), "large", "small", "zoo"))
 	fill(t, nodes, numberedKeys("small/", 40))
@@ -355,7 +371,9 @@ func TestListWithBusyFolder(t *testing.T) {
 
 // TestListOfHotKeys checks that a listing of constantly changing keys ends quickly, with either a result or
 // a Conflict.
-func TestListOfHotKeys(t *testing.T) {
+func TestListOfHotKeys(t *testing.T) { ringtest.Virtual(t, testListOfHotKeys) }
+
+func testListOfHotKeys(t *testing.T) {
 	nodes := openRing(t, 3)
 	stop := startWriters(t, nodes, 6, func(w, _ int) string { return fmt.Sprintf("hot/%d", w) })
 	var longest time.Duration
@@ -379,6 +397,10 @@ func TestListOfHotKeys(t *testing.T) {
 // locks a key on the first page and ends, which deletes the key. Then a key on the second page is written.
 // The two keys never existed together, so the listing must not return both.
 func TestListOmitsKeysOfEndedSession(t *testing.T) {
+	ringtest.Virtual(t, testListOmitsKeysOfEndedSession)
+}
+
+func testListOmitsKeysOfEndedSession(t *testing.T) {
 	nodes := openRing(t, 3)
 	n, ctx := nodes[0], within(t, testTimeout)
 	put(t, n, "l/k", "v")

@@ -12,13 +12,16 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
 // TestListWithMembersDown closes two of five members, one during the listings and one between them.
-func TestListWithMembersDown(t *testing.T) {
+func TestListWithMembersDown(t *testing.T) { ringtest.Virtual(t, testListWithMembersDown) }
+
+func testListWithMembersDown(t *testing.T) {
 	nodes := openRing(t, 5)
 	keys := numberedKeys("k/", 600)
 	fill(t, nodes, keys)
@@ -58,7 +61,9 @@ func TestListWithMembersDown(t *testing.T) {
 
 // TestListFetchesValues checks that a listing fetches values individually when the members that should have
 // sent them do not respond. The listing node does not own every key and has not detected the failure.
-func TestListFetchesValues(t *testing.T) {
+func TestListFetchesValues(t *testing.T) { ringtest.Virtual(t, testListFetchesValues) }
+
+func testListFetchesValues(t *testing.T) {
 	nodes := openRing(t, 6)
 	keys := numberedKeys("k/", 300)
 	fill(t, nodes, keys)
@@ -78,7 +83,9 @@ func TestListFetchesValues(t *testing.T) {
 
 // TestListWithoutLocalReply checks that a listing completes even if the local node never returns its own
 // page.
-func TestListWithoutLocalReply(t *testing.T) {
+func TestListWithoutLocalReply(t *testing.T) { ringtest.Virtual(t, testListWithoutLocalReply) }
+
+func testListWithoutLocalReply(t *testing.T) {
 	nodes := openRing(t, 3)
 	keys := numberedKeys("k/", 20)
 	fill(t, nodes, keys)
@@ -111,8 +118,9 @@ func (d silentMembersRing) Read(key string) (register.Value, error) {
 
 // TestListResolvesPartialWrites runs with two of three members, one of which missed writes that the other
 // two chose. The listing has to run consensus rounds itself to resolve those keys.
-func TestListResolvesPartialWrites(t *testing.T) {
-	t.Parallel()
+func TestListResolvesPartialWrites(t *testing.T) { ringtest.Virtual(t, testListResolvesPartialWrites) }
+
+func testListResolvesPartialWrites(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	open := func(i int, seeds ...string) *Node {
 		n := openNode(t, Config{Name: fmt.Sprint("m", i), DataDir: dirs[i], Expect: 3, Seeds: seeds})
@@ -143,8 +151,9 @@ func TestListResolvesPartialWrites(t *testing.T) {
 
 // TestListWithoutQuorum checks that a listing fails at its deadline and reports how many members answered,
 // and that a waiting listing completes once a quorum is back.
-func TestListWithoutQuorum(t *testing.T) {
-	t.Parallel()
+func TestListWithoutQuorum(t *testing.T) { ringtest.Virtual(t, testListWithoutQuorum) }
+
+func testListWithoutQuorum(t *testing.T) {
 	dir := t.TempDir()
 	nodes := openMembers(t, 5, 5, func(i int, cfg *Config) {
 		if i == 2 {
@@ -165,8 +174,7 @@ func TestListWithoutQuorum(t *testing.T) {
 	require.Equal(t, backend.NoQuorum, backend.CodeOf(err), "%v", err)
 	require.Regexp(t, `\([12] of 5\)`, err.Error(), "one or two members should have answered")
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.Less(t, time.Since(start), slack)
-	require.GreaterOrEqual(t, time.Since(start), timeout)
+	require.Equal(t, timeout, time.Since(start))
 
 	got := make(chan error, 1)
 	go func() {
@@ -186,7 +194,9 @@ func TestListWithoutQuorum(t *testing.T) {
 
 // TestListEndsOnClose checks that closing a node ends a listing that has no deadline and is waiting for a
 // quorum.
-func TestListEndsOnClose(t *testing.T) {
+func TestListEndsOnClose(t *testing.T) { ringtest.Virtual(t, testListEndsOnClose) }
+
+func testListEndsOnClose(t *testing.T) {
 	nodes := openRing(t, 3)
 	for _, n := range nodes[1:] {
 		require.NoError(t, n.Close())

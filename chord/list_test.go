@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // TestListMoreThanAPage compares the ring with the memory backend on a folder that exceeds one page of a
@@ -119,7 +120,9 @@ func TestListAgainstModel(t *testing.T) {
 
 // TestListWithin checks that a listing stops before its names and values exceed a byte limit, and that
 // deleted keys do not count toward the limit.
-func TestListWithin(t *testing.T) {
+func TestListWithin(t *testing.T) { ringtest.Virtual(t, testListWithin) }
+
+func testListWithin(t *testing.T) {
 	nodes := openRing(t, 3)
 	ctx := within(t, testTimeout)
 	for i := range 60 {

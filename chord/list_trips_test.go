@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
-// TestListTakesOneTrip times each way to list a prefix. A busy machine can only make a listing slower, so
-// one that takes less than two round trips proves that it needs just one.
-func TestListTakesOneTrip(t *testing.T) {
-	t.Parallel()
+// TestListTakesOneTrip times each way to list a prefix.
+func TestListTakesOneTrip(t *testing.T) { ringtest.Virtual(t, testListTakesOneTrip) }
+
+func testListTakesOneTrip(t *testing.T) {
 	const roundTrip = 100 * time.Millisecond
 	nodes := openRingWithLatency(t, 3, roundTrip/2, func(*Config) {})
 	for _, key := range []string{"k/a", "k/b/c"} {
@@ -65,7 +66,9 @@ func TestListTakesOneTrip(t *testing.T) {
 	check(nodes[1])
 }
 
-func TestTxnWithin(t *testing.T) {
+func TestTxnWithin(t *testing.T) { ringtest.Virtual(t, testTxnWithin) }
+
+func testTxnWithin(t *testing.T) {
 	n := openRing(t, 3)[0]
 	for _, key := range numberedKeys("k/", 10) {
 		put(t, n, key, strings.Repeat("v", 1000))

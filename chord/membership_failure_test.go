@@ -17,8 +17,9 @@ import (
 
 // TestRemovedMemberRejoinsAsNew checks that a dead member is removed, that its keys are fully replicated
 // without it, and that it gets a new identity when it restarts.
-func TestRemovedMemberRejoinsAsNew(t *testing.T) {
-	t.Parallel()
+func TestRemovedMemberRejoinsAsNew(t *testing.T) { ringtest.Virtual(t, testRemovedMemberRejoinsAsNew) }
+
+func testRemovedMemberRejoinsAsNew(t *testing.T) {
 	nodes, configs := startRing(t, time.Second, "a", "b", "c", "d")
 	keys := numberedKeys("x/", 100)
 	fill(t, nodesOf(nodes...), keys)
@@ -42,8 +43,9 @@ func TestRemovedMemberRejoinsAsNew(t *testing.T) {
 
 // TestWipedMemberReplacesItself checks that a member that restarts under the same name with an empty data
 // directory replaces its old identity.
-func TestWipedMemberReplacesItself(t *testing.T) {
-	t.Parallel()
+func TestWipedMemberReplacesItself(t *testing.T) { ringtest.Virtual(t, testWipedMemberReplacesItself) }
+
+func testWipedMemberReplacesItself(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	keys := numberedKeys("x/", 100)
 	fill(t, nodesOf(nodes...), keys)
@@ -68,7 +70,10 @@ func TestWipedMemberReplacesItself(t *testing.T) {
 // TestMemberCatchesUpOnMissedRingChanges checks that a member that was down while others joined and left
 // keeps its identity and follows the chain of configurations.
 func TestMemberCatchesUpOnMissedRingChanges(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testMemberCatchesUpOnMissedRingChanges)
+}
+
+func testMemberCatchesUpOnMissedRingChanges(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c", "d", "e")
 	keys := numberedKeys("x/", 100)
 	fill(t, nodesOf(nodes...), keys)
@@ -94,8 +99,9 @@ func TestMemberCatchesUpOnMissedRingChanges(t *testing.T) {
 
 // TestGapInConfigurationChain restarts a member that can reach only a newer member, which lacks the
 // intermediate configurations. The restarted member must wait for a member that has them and keep its data.
-func TestGapInConfigurationChain(t *testing.T) {
-	t.Parallel()
+func TestGapInConfigurationChain(t *testing.T) { ringtest.Virtual(t, testGapInConfigurationChain) }
+
+func testGapInConfigurationChain(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	keys := numberedKeys("x/", 50)
 	fill(t, nodesOf(nodes...), keys)
@@ -125,7 +131,10 @@ func TestGapInConfigurationChain(t *testing.T) {
 // TestLeaveRefusedWhileMemberIsDown checks that a ring change does not start if the resulting quorum would
 // depend on a dead member.
 func TestLeaveRefusedWhileMemberIsDown(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testLeaveRefusedWhileMemberIsDown)
+}
+
+func testLeaveRefusedWhileMemberIsDown(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c")
 	put(t, nodes[0].Node(), "k", "v")
 	id := nodes[2].ID().String()
@@ -139,7 +148,10 @@ func TestLeaveRefusedWhileMemberIsDown(t *testing.T) {
 // TestSecondMemberDiesWhileJoining stops a ring's second member while it copies keys, which makes the new
 // quorum unreachable. The first member must roll the change back by itself.
 func TestSecondMemberDiesWhileJoining(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testSecondMemberDiesWhileJoining)
+}
+
+func testSecondMemberDiesWhileJoining(t *testing.T) {
 	a := openNode(t, Config{Name: "a", Memory: true, Expect: 1})
 	waitReady(t, a)
 	fill(t, []*Node{a}, numberedKeys("k/", 2000))
@@ -153,7 +165,10 @@ func TestSecondMemberDiesWhileJoining(t *testing.T) {
 // TestJoinerDiesAfterFinalConfigurationIsChosen writes the final configuration to the ring's register and
 // stops the joiner before any member has entered it. The remaining members must enter it.
 func TestJoinerDiesAfterFinalConfigurationIsChosen(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testJoinerDiesAfterFinalConfigurationIsChosen)
+}
+
+func testJoinerDiesAfterFinalConfigurationIsChosen(t *testing.T) {
 	nodes := openRing(t, 3)
 	fill(t, nodes, numberedKeys("k/", 2000))
 	d := openNode(t, Config{Name: "d", Memory: true, Seeds: []string{nodes[0].GossipAddr()}, SyncRate: minRate})
@@ -179,7 +194,10 @@ func TestJoinerDiesAfterFinalConfigurationIsChosen(t *testing.T) {
 // TestIndeterminateRingChangeIsReported checks that a member that cannot tell whether a change has finished
 // reports which member it is waiting for.
 func TestIndeterminateRingChangeIsReported(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testIndeterminateRingChangeIsReported)
+}
+
+func testIndeterminateRingChangeIsReported(t *testing.T) {
 	a := openRing(t, 1)[0]
 	fill(t, []*Node{a}, numberedKeys("k/", 2000))
 	b := openNode(t, Config{Name: "b", Memory: true, Seeds: []string{a.GossipAddr()}, SyncRate: minRate})
@@ -208,7 +226,10 @@ func decodeConfiguration(t *testing.T, res register.Result) *ring.Configuration 
 // TestInMemoryMemberIsRemovedPromptly checks that a stopped in-memory member, which can never return, is
 // removed at once, so that the ring survives the next failure.
 func TestInMemoryMemberIsRemovedPromptly(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testInMemoryMemberIsRemovedPromptly)
+}
+
+func testInMemoryMemberIsRemovedPromptly(t *testing.T) {
 	var nodes []*Node
 	for i := range 3 {
 		cfg := Config{Name: fmt.Sprint("m", i), DataDir: t.TempDir(), Expect: 3}

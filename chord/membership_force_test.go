@@ -27,8 +27,9 @@ func openRingMidRemoval(t *testing.T) []*Node {
 
 // TestForceDuringRingChange checks that a ring that loses its quorum during a removal can be forced to
 // continue with the survivors. The operator need not name the member that was already being removed.
-func TestForceDuringRingChange(t *testing.T) {
-	t.Parallel()
+func TestForceDuringRingChange(t *testing.T) { ringtest.Virtual(t, testForceDuringRingChange) }
+
+func testForceDuringRingChange(t *testing.T) {
 	for _, names := range [][]string{{"m1"}, {"m1", "m2"}} {
 		nodes := openRingMidRemoval(t)
 		closeAndAwaitDead(t, nodes[0], nodes[1])
@@ -43,7 +44,10 @@ func TestForceDuringRingChange(t *testing.T) {
 // TestForceWhileWipedMemberRejoins forces a removal while one name refers to both a wiped member and its
 // replacement. The ring must continue with the replacement.
 func TestForceWhileWipedMemberRejoins(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testForceWhileWipedMemberRejoins)
+}
+
+func testForceWhileWipedMemberRejoins(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(_ int, c *Config) { c.ReapAfter = time.Hour })
 	for _, n := range nodes {
 		waitReady(t, n)
@@ -64,7 +68,10 @@ func TestForceWhileWipedMemberRejoins(t *testing.T) {
 // TestForceDoesNotReviveFencedWrite has a single member accept a former lock holder's write, which a new
 // fence then invalidates. The write must stay invisible when that member survives a forced removal.
 func TestForceDoesNotReviveFencedWrite(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testForceDoesNotReviveFencedWrite)
+}
+
+func testForceDoesNotReviveFencedWrite(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c", "d", "e")
 	put(t, nodes[0].Node(), "k", "right")
 	b := nodes[1]
@@ -107,7 +114,10 @@ func TestForceDoesNotReviveFencedWrite(t *testing.T) {
 // TestForceKeepsPreviousHoldersWrites checks that a lock holder's fully replicated writes survive a forced
 // removal, even if the only survivor was down while the next holder raised its fence.
 func TestForceKeepsPreviousHoldersWrites(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testForceKeepsPreviousHoldersWrites)
+}
+
+func testForceKeepsPreviousHoldersWrites(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	l, first := lockAndFence(t, a, "lock")
@@ -138,8 +148,9 @@ func TestForceKeepsPreviousHoldersWrites(t *testing.T) {
 
 // TestForcedRemoval checks that a forced removal lets the survivors continue after the ring has lost its
 // quorum.
-func TestForcedRemoval(t *testing.T) {
-	t.Parallel()
+func TestForcedRemoval(t *testing.T) { ringtest.Virtual(t, testForcedRemoval) }
+
+func testForcedRemoval(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c", "d", "e")
 	keys := numberedKeys("x/", 100)
 	fill(t, nodesOf(nodes...), keys)
@@ -179,7 +190,10 @@ func TestForcedRemoval(t *testing.T) {
 // TestForceRemovedMemberRejoinsAsNew checks that a force-removed member gets a new identity when it
 // restarts.
 func TestForceRemovedMemberRejoinsAsNew(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testForceRemovedMemberRejoinsAsNew)
+}
+
+func testForceRemovedMemberRejoinsAsNew(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	fill(t, nodesOf(nodes...), numberedKeys("x/", 50))
 	id := nodes[2].ID()
@@ -199,7 +213,9 @@ func TestForceRemovedMemberRejoinsAsNew(t *testing.T) {
 
 // TestForceRemovedMemberStops checks that a member fails with a RemovedError when it enters a forced
 // configuration that excludes it. It must discard its data before it enters another configuration.
-func TestForceRemovedMemberStops(t *testing.T) {
+func TestForceRemovedMemberStops(t *testing.T) { ringtest.Virtual(t, testForceRemovedMemberStops) }
+
+func testForceRemovedMemberStops(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c")
 	fill(t, nodesOf(nodes...), numberedKeys("x/", 50))
 	require.NoError(t, nodes[0].Close())
@@ -213,7 +229,9 @@ func TestForceRemovedMemberStops(t *testing.T) {
 
 // TestConflictingForcedRemovals checks that no member accepts two conflicting forced configurations, and
 // that the operators get an error.
-func TestConflictingForcedRemovals(t *testing.T) {
+func TestConflictingForcedRemovals(t *testing.T) { ringtest.Virtual(t, testConflictingForcedRemovals) }
+
+func testConflictingForcedRemovals(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c", "d", "e")
 	a, d := nodes[0].Node(), nodes[3].Node()
 	conf := a.core.State().Placement.Configuration()

@@ -7,13 +7,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // TestLevelRisesWithTheLastMember upgrades a level 1 ring one member at a time, and a client last. The
 // level must rise in a single change, once that would exclude no node.
 func TestLevelRisesWithTheLastMember(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testLevelRisesWithTheLastMember)
+}
+
+func testLevelRisesWithTheLastMember(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) { cfg.Memory, cfg.DataDir, cfg.level = false, dirs[i], 1 })
 	for _, n := range nodes {
@@ -62,8 +66,9 @@ func TestLevelRisesWithTheLastMember(t *testing.T) {
 
 // TestLevelIsCappedByClient checks that members that skip a version do not exclude a client that runs that
 // version.
-func TestLevelIsCappedByClient(t *testing.T) {
-	t.Parallel()
+func TestLevelIsCappedByClient(t *testing.T) { ringtest.Virtual(t, testLevelIsCappedByClient) }
+
+func testLevelIsCappedByClient(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		if cfg.Memory, cfg.DataDir = false, dirs[i]; i == 0 {
@@ -91,8 +96,9 @@ func TestLevelIsCappedByClient(t *testing.T) {
 
 // TestBootstrapUsesLowestLevel checks that a new ring starts at the highest level that all its members
 // support.
-func TestBootstrapUsesLowestLevel(t *testing.T) {
-	t.Parallel()
+func TestBootstrapUsesLowestLevel(t *testing.T) { ringtest.Virtual(t, testBootstrapUsesLowestLevel) }
+
+func testBootstrapUsesLowestLevel(t *testing.T) {
 	for _, n := range openRing(t, 2) {
 		require.True(t, n.core.AtLevel(ring.Level))
 		require.EqualValues(t, 1, status(t, n).Epoch)

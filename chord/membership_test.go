@@ -22,8 +22,9 @@ import (
 
 // TestGrowAndShrink grows a ring from one member to eight and shrinks it to three. All keys must be
 // readable after each step.
-func TestGrowAndShrink(t *testing.T) {
-	t.Parallel()
+func TestGrowAndShrink(t *testing.T) { ringtest.Virtual(t, testGrowAndShrink) }
+
+func testGrowAndShrink(t *testing.T) {
 	nodes := openRing(t, 1)
 	keys := numberedKeys("grow/", 300)
 	fill(t, nodes, keys)
@@ -75,7 +76,9 @@ const convergeTimeout = 2 * time.Minute
 
 // TestConcurrentJoins checks that members that join at the same time all converge on one final
 // configuration, and that the ring then serves requests.
-func TestConcurrentJoins(t *testing.T) {
+func TestConcurrentJoins(t *testing.T) { ringtest.Virtual(t, testConcurrentJoins) }
+
+func testConcurrentJoins(t *testing.T) {
 	began := time.Now()
 	var nodes []*Node
 	var names, seeds []string
@@ -137,8 +140,9 @@ func checkConverged(nodes []*Node, names []string) error {
 
 // TestCopyResumesAfterRestart checks that a joiner that restarts while it copies keys resumes where it
 // stopped.
-func TestCopyResumesAfterRestart(t *testing.T) {
-	t.Parallel()
+func TestCopyResumesAfterRestart(t *testing.T) { ringtest.Virtual(t, testCopyResumesAfterRestart) }
+
+func testCopyResumesAfterRestart(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	keys := numberedKeys("x/", 4000)
 	fill(t, nodesOf(nodes...), keys)
@@ -178,13 +182,16 @@ func (l *copyLog) Accept(_ string, _ hclog.Level, _ string, args ...any) {
 // node that is behind serves nothing, so it must retry soon. It must also use a longer timeout, because the
 // link may be slow.
 func TestFollowerRetriesAfterLostReply(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testFollowerRetriesAfterLostReply)
+}
+
+func testFollowerRetriesAfterLostReply(t *testing.T) {
 	n := openNode(t, Config{Name: "a", Memory: true, Expect: 1})
 	waitReady(t, n)
 	conf, id := n.core.State().Placement.Configuration(), ring.NodeID([]byte("ahead"))
 	ahead, err := mesh.New(mesh.Config{
 		ID: id, Name: "ahead", Role: mesh.RoleMember, RingID: conf.RingID, Epoch: conf.Epoch,
-		Level: ring.Level, RingLevel: conf.Level, BindAddr: "127.0.0.1:0",
+		Level: ring.Level, RingLevel: conf.Level, BindAddr: "127.0.0.1:0", Env: n.cfg.env,
 	})
 	require.NoError(t, err)
 	defer ahead.Close()
@@ -206,8 +213,9 @@ func TestFollowerRetriesAfterLostReply(t *testing.T) {
 }
 
 // TestClientFollowsRingChanges checks that a client switches to each new configuration.
-func TestClientFollowsRingChanges(t *testing.T) {
-	t.Parallel()
+func TestClientFollowsRingChanges(t *testing.T) { ringtest.Virtual(t, testClientFollowsRingChanges) }
+
+func testClientFollowsRingChanges(t *testing.T) {
 	nodes := openRing(t, 1)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
@@ -223,7 +231,9 @@ func TestClientFollowsRingChanges(t *testing.T) {
 
 // TestConcurrentLeaves checks that several members can leave at the same time without stalling reads on any
 // node.
-func TestConcurrentLeaves(t *testing.T) {
+func TestConcurrentLeaves(t *testing.T) { ringtest.Virtual(t, testConcurrentLeaves) }
+
+func testConcurrentLeaves(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c", "d", "e", "f")
 	put(t, nodes[0].Node(), "k", "v")
 	ctx, stop := context.WithCancel(within(t, testTimeout))

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 )
@@ -67,7 +68,9 @@ func TestStoreFailure(t *testing.T) {
 }
 
 // TestDuplicateName checks that the second node with a name stops and reports the conflict.
-func TestDuplicateName(t *testing.T) {
+func TestDuplicateName(t *testing.T) { ringtest.Virtual(t, testDuplicateName) }
+
+func testDuplicateName(t *testing.T) {
 	first := openNode(t, Config{Name: "a", Memory: true, Expect: 1})
 	waitReady(t, first)
 	second := openNode(t, Config{Name: "a", Memory: true, Expect: 5, Seeds: []string{first.GossipAddr()}})
@@ -87,7 +90,7 @@ func TestDuplicateName(t *testing.T) {
 // the callers are waiting for one.
 func TestCloseDuringOperations(t *testing.T) {
 	for _, waiting := range []bool{false, true} {
-		t.Run(fmt.Sprintf("without quorum %v", waiting), func(t *testing.T) {
+		ringtest.RunVirtual(t, fmt.Sprintf("without quorum %v", waiting), func(t *testing.T) {
 			nodes := openRing(t, 3)
 			n := nodes[1]
 			put(t, n, "k", "v")
@@ -138,8 +141,7 @@ func TestCloseDuringOperations(t *testing.T) {
 					t.Fatal("a call did not return after Close")
 				}
 			}
-			require.Less(t, took, slack)
-			t.Logf("closed in %v", took)
+			require.Less(t, took, time.Second)
 		})
 	}
 }
@@ -184,7 +186,10 @@ func TestValuesAreNotAliased(t *testing.T) {
 
 // TestDepartedClientsAreForgotten checks that a member keeps no state for clients that have closed.
 func TestDepartedClientsAreForgotten(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testDepartedClientsAreForgotten)
+}
+
+func testDepartedClientsAreForgotten(t *testing.T) {
 	nodes := openRing(t, 1)
 	var ids []ring.ID
 	known := func(id ring.ID) bool { return withIncarnations(nodes[0], id, func(*restart.Seen) {}) }
@@ -210,6 +215,10 @@ func TestSamePort(t *testing.T) {
 // TestCloseDuringNodeReplacement checks that closing an Instance ends a call that is waiting for the
 // replacement node.
 func TestCloseDuringNodeReplacement(t *testing.T) {
+	ringtest.Virtual(t, testCloseDuringNodeReplacement)
+}
+
+func testCloseDuringNodeReplacement(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c")
 	i := nodes[2]
 	i.Node().core.FailRemoved("removed by the test")

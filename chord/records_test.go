@@ -7,12 +7,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // TestWipedMemberDoesNotReportRecordsMissing checks that a member that is still copying does not mistake
 // its empty directory for a ring without tokens. An established member may answer from its local copy.
 func TestWipedMemberDoesNotReportRecordsMissing(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testWipedMemberDoesNotReportRecordsMissing)
+}
+
+func testWipedMemberDoesNotReportRecordsMissing(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(_ int, c *Config) { c.ReapAfter = time.Hour })
 	for _, n := range nodes {
 		waitReady(t, n)
@@ -31,7 +35,10 @@ func TestWipedMemberDoesNotReportRecordsMissing(t *testing.T) {
 }
 
 func TestMayHaveRecordsBeforeTheNodeServes(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testMayHaveRecordsBeforeTheNodeServes)
+}
+
+func testMayHaveRecordsBeforeTheNodeServes(t *testing.T) {
 	require.False(t, openNode(t, Config{Name: "waits", DataDir: t.TempDir(), Expect: 2}).MayHaveRecords(t.Context()))
 
 	cfg := Config{Name: "a", DataDir: t.TempDir(), Expect: 1}

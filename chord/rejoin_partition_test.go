@@ -1,7 +1,6 @@
 package chord
 
 import (
-	"net"
 	"testing"
 	"time"
 
@@ -16,7 +15,7 @@ func blackhole(t *testing.T, n *Node) {
 	addrs := []string{n.GossipAddr(), n.MeshAddr()}
 	require.NoError(t, n.Close())
 	for _, addr := range addrs {
-		l, err := net.Listen("tcp", addr)
+		l, err := n.cfg.env.Network.Listen(addr)
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, l.Close()) })
 	}
@@ -25,7 +24,6 @@ func blackhole(t *testing.T, n *Node) {
 // TestRestartIntoPartition restarts two of five members just as two others are cut off. The three that can
 // talk must serve, although gossip still lists the previous incarnations and the unreachable members.
 func TestRestartIntoPartition(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct {
 		name          string
 		sameAddresses bool
@@ -35,7 +33,7 @@ func TestRestartIntoPartition(t *testing.T) {
 		{"new addresses", false, []int{2, 3, 4}},
 		{"no seed is reachable", true, []int{3, 4}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		ringtest.RunVirtual(t, c.name, func(t *testing.T) {
 			var configs []Config
 			nodes := openMembers(t, 5, 5, func(_ int, cfg *Config) {
 				cfg.Memory, cfg.DataDir = false, t.TempDir()

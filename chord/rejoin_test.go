@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 )
@@ -60,8 +61,9 @@ func requireRingIntact(t testing.TB, nodes []*Instance) {
 
 // TestCopiedDirectoryIsRefused starts copies of running members' data directories, including copies of all
 // three at once. Each copy must stop, and the originals must be unaffected.
-func TestCopiedDirectoryIsRefused(t *testing.T) {
-	t.Parallel()
+func TestCopiedDirectoryIsRefused(t *testing.T) { ringtest.Virtual(t, testCopiedDirectoryIsRefused) }
+
+func testCopiedDirectoryIsRefused(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	put(t, nodes[0].Node(), "k", "old")
 	for _, these := range [][]int{{2}, {0}, {0, 1, 2}} {
@@ -117,8 +119,9 @@ func advanceAnnouncedMarks(t *testing.T, n, other *Node) {
 
 // TestRestartAfterRefusedCopy checks that a copy that was refused while the original was down does not
 // count as a later incarnation of the original.
-func TestRestartAfterRefusedCopy(t *testing.T) {
-	t.Parallel()
+func TestRestartAfterRefusedCopy(t *testing.T) { ringtest.Virtual(t, testRestartAfterRefusedCopy) }
+
+func testRestartAfterRefusedCopy(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	c := nodes[2].Node()
 	cfg := copyDataDir(t, configs[2])
@@ -134,8 +137,9 @@ func TestRestartAfterRefusedCopy(t *testing.T) {
 
 // TestImmediateRestart repeatedly restarts a member while the others still consider its previous
 // incarnation alive. It must be admitted each time, at its old addresses or at new ones.
-func TestImmediateRestart(t *testing.T) {
-	t.Parallel()
+func TestImmediateRestart(t *testing.T) { ringtest.Virtual(t, testImmediateRestart) }
+
+func testImmediateRestart(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	for i := range 4 {
 		cfg := configs[2]
@@ -159,7 +163,10 @@ func TestImmediateRestart(t *testing.T) {
 // TestSupersededIncarnationStops simulates a process that was suspended while the others admitted a later
 // incarnation of its member. It must stop when it resumes, even if the later incarnation is gone.
 func TestSupersededIncarnationStops(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testSupersededIncarnationStops)
+}
+
+func testSupersededIncarnationStops(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c")
 	c := nodes[2].Node()
 	for _, i := range nodes[:2] {
@@ -177,7 +184,10 @@ func TestSupersededIncarnationStops(t *testing.T) {
 // TestIsolatedCopyIsStillRefused repeatedly starts a copied directory without peers, which raises its boot
 // count and its marks. The other members must still recognize it as a copy.
 func TestIsolatedCopyIsStillRefused(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testIsolatedCopyIsStillRefused)
+}
+
+func testIsolatedCopyIsStillRefused(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	c := nodes[2].Node()
 	cfg := copyDataDir(t, configs[2])
@@ -204,7 +214,10 @@ func TestIsolatedCopyIsStillRefused(t *testing.T) {
 // TestSupersededIncarnationDoesNotVote checks that a superseded process counts toward no quorum even before
 // it stops. It lacks the later incarnation's promises and writes.
 func TestSupersededIncarnationDoesNotVote(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testSupersededIncarnationDoesNotVote)
+}
+
+func testSupersededIncarnationDoesNotVote(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c")
 	a, c := nodes[0].Node(), nodes[2].Node()
 	put(t, a, "k", "v")
@@ -249,7 +262,10 @@ func requireDirectoryRefused(t testing.TB, cfg Config, dir string) {
 // TestStaleDirectoryFromEarlierIncarnation checks that a member cannot rejoin with a data directory that is
 // older than the incarnation that its peers have seen.
 func TestStaleDirectoryFromEarlierIncarnation(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testStaleDirectoryFromEarlierIncarnation)
+}
+
+func testStaleDirectoryFromEarlierIncarnation(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	put(t, nodes[0].Node(), "k", "old")
 	require.NoError(t, nodes[2].Close())
@@ -274,7 +290,10 @@ func TestStaleDirectoryFromEarlierIncarnation(t *testing.T) {
 // TestStaleDirectoryFromLastIncarnation checks that a member cannot rejoin with a copy of its directory
 // that was taken during its most recent run.
 func TestStaleDirectoryFromLastIncarnation(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testStaleDirectoryFromLastIncarnation)
+}
+
+func testStaleDirectoryFromLastIncarnation(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	c := nodes[2].Node()
 	put(t, c, "k", "old")
@@ -295,7 +314,10 @@ func TestStaleDirectoryFromLastIncarnation(t *testing.T) {
 // TestStaleDirectoryFromOldConfiguration checks that the current members detect a restored backup that was
 // taken before they joined.
 func TestStaleDirectoryFromOldConfiguration(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testStaleDirectoryFromOldConfiguration)
+}
+
+func testStaleDirectoryFromOldConfiguration(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	put(t, nodes[0].Node(), "k", "old")
 	require.NoError(t, nodes[2].Close())

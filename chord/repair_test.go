@@ -14,8 +14,9 @@ import (
 
 // TestRestartedMemberCatchesUp checks that anti-entropy alone, without any reads, delivers the puts and
 // deletes that a member missed while it was down.
-func TestRestartedMemberCatchesUp(t *testing.T) {
-	t.Parallel()
+func TestRestartedMemberCatchesUp(t *testing.T) { ringtest.Virtual(t, testRestartedMemberCatchesUp) }
+
+func testRestartedMemberCatchesUp(t *testing.T) {
 	dir := t.TempDir()
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		if i == 2 {
@@ -65,8 +66,9 @@ func verify(t testing.TB, n *Node, q backend.VerifyQuery) *backend.VerifyPage {
 }
 
 // TestVerifyFindsLostCopies checks that Verify finds and repairs lost copies, on a member and on a client.
-func TestVerifyFindsLostCopies(t *testing.T) {
-	t.Parallel()
+func TestVerifyFindsLostCopies(t *testing.T) { ringtest.Virtual(t, testVerifyFindsLostCopies) }
+
+func testVerifyFindsLostCopies(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
@@ -101,8 +103,9 @@ func TestVerifyFindsLostCopies(t *testing.T) {
 
 // TestVerifyPagination checks that the pages cover every key exactly once, including the ring's own
 // register.
-func TestVerifyPagination(t *testing.T) {
-	t.Parallel()
+func TestVerifyPagination(t *testing.T) { ringtest.Virtual(t, testVerifyPagination) }
+
+func testVerifyPagination(t *testing.T) {
 	nodes := openRing(t, 2)
 	nodes = append(nodes, join(t, nodes[0], "m2")...)
 	awaitMembers(t, nodes, "m0", "m1", "m2")
@@ -134,6 +137,10 @@ func TestVerifyPagination(t *testing.T) {
 // TestVerifyReportsUnreachableMemberOnce checks that an unreachable member is reported once instead of for
 // each key that it owns.
 func TestVerifyReportsUnreachableMemberOnce(t *testing.T) {
+	ringtest.Virtual(t, testVerifyReportsUnreachableMemberOnce)
+}
+
+func testVerifyReportsUnreachableMemberOnce(t *testing.T) {
 	nodes := openRing(t, 3)
 	put(t, nodes[0], "k", "v")
 	put(t, nodes[0], "lost", "v")
@@ -147,7 +154,9 @@ func TestVerifyReportsUnreachableMemberOnce(t *testing.T) {
 }
 
 // TestVerifyUnderWrites checks that Verify does not report constantly changing keys as problems.
-func TestVerifyUnderWrites(t *testing.T) {
+func TestVerifyUnderWrites(t *testing.T) { ringtest.Virtual(t, testVerifyUnderWrites) }
+
+func testVerifyUnderWrites(t *testing.T) {
 	nodes := openRing(t, 3)
 	keys := numberedKeys("k/", 20)
 	fill(t, nodes, keys)
@@ -180,8 +189,9 @@ func TestVerifyUnderWrites(t *testing.T) {
 
 // TestVerifyDeletedKeys checks that Verify accepts a tombstone that some owners have already collected, but
 // reports an owner that missed the delete.
-func TestVerifyDeletedKeys(t *testing.T) {
-	t.Parallel()
+func TestVerifyDeletedKeys(t *testing.T) { ringtest.Virtual(t, testVerifyDeletedKeys) }
+
+func testVerifyDeletedKeys(t *testing.T) {
 	nodes := openRing(t, 3)
 	put(t, nodes[0], "k", "v")
 	ringtest.AwaitInSync(t, cores(nodes), []string{"k"})

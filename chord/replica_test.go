@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -20,7 +21,9 @@ import (
 // TestNobodyIsToldWhilePaused checks that a member that is paused for a snapshot neither reports on its
 // shards nor acknowledges updates to them until they resume. A paused shard may be holding back a write
 // that the caller would otherwise miss.
-func TestNobodyIsToldWhilePaused(t *testing.T) {
+func TestNobodyIsToldWhilePaused(t *testing.T) { ringtest.Virtual(t, testNobodyIsToldWhilePaused) }
+
+func testNobodyIsToldWhilePaused(t *testing.T) {
 	n := openRing(t, 1)[0]
 	put(t, n, "k", "v")
 	st := n.core.State()
@@ -78,7 +81,10 @@ func TestNobodyIsToldWhilePaused(t *testing.T) {
 // TestExpiredOperationIsNotStarted checks that an operation that waits for a paused shard is not started
 // after its context has ended.
 func TestExpiredOperationIsNotStarted(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testExpiredOperationIsNotStarted)
+}
+
+func testExpiredOperationIsNotStarted(t *testing.T) {
 	n := openRing(t, 1)[0]
 	d, over := n.replica.Driver("k"), make(chan struct{})
 	d.Pause(over)
@@ -94,6 +100,10 @@ func TestExpiredOperationIsNotStarted(t *testing.T) {
 // TestUnencodableChangeFailsOnlyItsCaller checks that an invalid change that bypasses the validation in
 // package backend never reaches the store, and that the member keeps running.
 func TestUnencodableChangeFailsOnlyItsCaller(t *testing.T) {
+	ringtest.Virtual(t, testUnencodableChangeFailsOnlyItsCaller)
+}
+
+func testUnencodableChangeFailsOnlyItsCaller(t *testing.T) {
 	require.Equal(t, uint64(register.MaxTime), uint64(backend.MaxToken))
 	n := openRing(t, 1)[0]
 	put(t, n, "k", "v")
@@ -105,8 +115,9 @@ func TestUnencodableChangeFailsOnlyItsCaller(t *testing.T) {
 
 // TestPopWithoutItsProposer checks that Pop returns the value even if the reply of the owner that deleted
 // the key is lost.
-func TestPopWithoutItsProposer(t *testing.T) {
-	t.Parallel()
+func TestPopWithoutItsProposer(t *testing.T) { ringtest.Virtual(t, testPopWithoutItsProposer) }
+
+func testPopWithoutItsProposer(t *testing.T) {
 	first := openRing(t, 3)[0]
 	other := openNode(t, Config{ // a client, because an owner proposes by itself
 		Name: "client", Role: RoleClient, Seeds: []string{first.GossipAddr()},
@@ -121,8 +132,9 @@ func TestPopWithoutItsProposer(t *testing.T) {
 }
 
 // TestEveryMemberOffers checks that each member of a ring at the newest level proposes for its own callers.
-func TestEveryMemberOffers(t *testing.T) {
-	t.Parallel()
+func TestEveryMemberOffers(t *testing.T) { ringtest.Virtual(t, testEveryMemberOffers) }
+
+func testEveryMemberOffers(t *testing.T) {
 	var offered sync.Map // the set of nodes that have sent an offer
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) {
 		cfg.dropMessage = func(m register.Message) bool {

@@ -20,8 +20,9 @@ import (
 
 // TestRestore checks that the ring serves nothing until a restore completes, and that an interrupted
 // restore can be run again or is rolled back.
-func TestRestore(t *testing.T) {
-	t.Parallel()
+func TestRestore(t *testing.T) { ringtest.Virtual(t, testRestore) }
+
+func testRestore(t *testing.T) {
 	nodes := openRing(t, 3)
 	there := newInstance(nodes[1])
 	ctx := within(t, testTimeout)
@@ -87,7 +88,10 @@ func TestRestore(t *testing.T) {
 // TestRestoreOverwritesMinorityWrite checks that a write that only one owner accepted cannot be chosen
 // after a restore.
 func TestRestoreOverwritesMinorityWrite(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRestoreOverwritesMinorityWrite)
+}
+
+func testRestoreOverwritesMinorityWrite(t *testing.T) {
 	nodes := openRing(t, 3)
 	at := register.Ballot{Time: register.Timestamp(time.Now()), Node: nodes[2].core.ID.Node()}
 	value := register.Value{Live: true, Data: []byte("unacknowledged"), Create: at.Time, Lineage: []register.Past{{Write: at}}}
@@ -107,7 +111,10 @@ func TestRestoreOverwritesMinorityWrite(t *testing.T) {
 }
 
 func TestRestoreAtAClientWhileAMemberIsDown(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRestoreAtAClientWhileAMemberIsDown)
+}
+
+func testRestoreAtAClientWhileAMemberIsDown(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
@@ -122,7 +129,10 @@ func TestRestoreAtAClientWhileAMemberIsDown(t *testing.T) {
 // TestClientTransactionAcrossRingChanges checks that a client's transaction survives ring changes, unless
 // the client skips an epoch, which may have belonged to a restore.
 func TestClientTransactionAcrossRingChanges(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testClientTransactionAcrossRingChanges)
+}
+
+func testClientTransactionAcrossRingChanges(t *testing.T) {
 	nodes := openRing(t, 3)
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
 	waitReady(t, client)
@@ -208,7 +218,10 @@ func startStalledRestore(t *testing.T, n *Node, opts backend.RestoreOptions) (re
 // TestOvertakenRestoreChangesNothing starts a second restore while the first one hangs. The second
 // restore's keys and later writes must survive, regardless of how the first one ends.
 func TestOvertakenRestoreChangesNothing(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testOvertakenRestoreChangesNothing)
+}
+
+func testOvertakenRestoreChangesNothing(t *testing.T) {
 	nodes := openRing(t, 3)
 	host := hostAt(t, nodes[2])
 	for name, c := range map[string]struct {
@@ -249,7 +262,10 @@ var replaceAll = backend.RestoreOptions{Replace: true}
 // TestTransactionEndsWithRestore checks that a transaction that was open when a restore began can neither
 // read nor commit, during or after the restore.
 func TestTransactionEndsWithRestore(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testTransactionEndsWithRestore)
+}
+
+func testTransactionEndsWithRestore(t *testing.T) {
 	nodes := openRing(t, 3)
 	host, ctx := hostAt(t, nodes[2]), within(t, 3*testTimeout)
 	begin := func() backend.Tx {
@@ -278,7 +294,10 @@ func TestTransactionEndsWithRestore(t *testing.T) {
 // TestAdmittedOperationsEndWithRestore checks that an operation that was admitted before a restore and runs
 // after it fails and changes nothing.
 func TestAdmittedOperationsEndWithRestore(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testAdmittedOperationsEndWithRestore)
+}
+
+func testAdmittedOperationsEndWithRestore(t *testing.T) {
 	nodes := openRing(t, 3)
 	n, ctx := nodes[2], within(t, 3*testTimeout)
 	admitted, err := n.core.BindTerm(ctx, "")
@@ -306,8 +325,9 @@ func TestAdmittedOperationsEndWithRestore(t *testing.T) {
 
 // TestWaitingPutEndsWithRestore checks that a put that is waiting for a quorum when a restore begins is not
 // retried afterward.
-func TestWaitingPutEndsWithRestore(t *testing.T) {
-	t.Parallel()
+func TestWaitingPutEndsWithRestore(t *testing.T) { ringtest.Virtual(t, testWaitingPutEndsWithRestore) }
+
+func testWaitingPutEndsWithRestore(t *testing.T) {
 	var blocked, tried atomic.Bool
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) {
 		cfg.dropMessage = func(m register.Message) bool {
@@ -338,7 +358,10 @@ func TestWaitingPutEndsWithRestore(t *testing.T) {
 // TestRestoreFencesOffEarlierHolders covers a lock holder that does not yet know that a restore has ended
 // its session.
 func TestRestoreFencesOffEarlierHolders(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRestoreFencesOffEarlierHolders)
+}
+
+func testRestoreFencesOffEarlierHolders(t *testing.T) {
 	nodes := openRing(t, 3)
 	host, ctx := hostAt(t, nodes[2]), within(t, 3*testTimeout)
 	lock := func() backend.PutOptions {
@@ -373,7 +396,10 @@ func (r *racingRing) Propose(cur *ring.Configuration, name string) error {
 }
 
 func TestRestoreRefusesKeyWrittenAtTheLastMoment(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRestoreRefusesKeyWrittenAtTheLastMoment)
+}
+
+func testRestoreRefusesKeyWrittenAtTheLastMoment(t *testing.T) {
 	nodes := openRing(t, 3)
 	r := &racingRing{nodes[0].snapshot.RestoreRing(within(t, 3*testTimeout)), func() { put(t, nodes[1], "mine", "acknowledged") }}
 	_, err := restore.Run(r, restore.Request{Name: "racing", Entries: backup("saved", nil)})
@@ -384,7 +410,10 @@ func TestRestoreRefusesKeyWrittenAtTheLastMoment(t *testing.T) {
 // TestRestoreRechecksAfterInterruptedCheck checks that a restore that died before it verified that the ring
 // is empty does not entitle the next restore to delete keys.
 func TestRestoreRechecksAfterInterruptedCheck(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRestoreRechecksAfterInterruptedCheck)
+}
+
+func testRestoreRechecksAfterInterruptedCheck(t *testing.T) {
 	nodes := openRing(t, 3)
 	n, ctx := nodes[0], within(t, 3*testTimeout)
 	put(t, n, "mine", "acknowledged")
@@ -398,7 +427,10 @@ func TestRestoreRechecksAfterInterruptedCheck(t *testing.T) {
 // TestOvertakenRestoreWritesNoRecords checks that a snapshot's records are written only while its restore
 // owns the ring.
 func TestOvertakenRestoreWritesNoRecords(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testOvertakenRestoreWritesNoRecords)
+}
+
+func testOvertakenRestoreWritesNoRecords(t *testing.T) {
 	nodes := openRing(t, 3)
 	ctx := within(t, 3*testTimeout)
 	_, _, err := nodes[0].RestoreWithRecords(ctx, replaceAll, backup("first", nil), func(owning context.Context) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
@@ -111,8 +112,9 @@ func allTrackSession(nodes []*Node, id string) bool {
 
 // TestRenewalRacesExpiry races renewals against the end of the TTL. Either the renewal wins and the session
 // lives, or the session has ended permanently.
-func TestRenewalRacesExpiry(t *testing.T) {
-	t.Parallel()
+func TestRenewalRacesExpiry(t *testing.T) { ringtest.Virtual(t, testRenewalRacesExpiry) }
+
+func testRenewalRacesExpiry(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 3, nil)
 	renewed, late, reads := 0, 0, 64
 	for round := range 24 {
@@ -148,6 +150,10 @@ func TestRenewalRacesExpiry(t *testing.T) {
 // TestSessionExpiresWithFirstOwnerDown checks that when a session's first owner is down, another owner ends
 // the session, releases its keys and wakes their watchers.
 func TestSessionExpiresWithFirstOwnerDown(t *testing.T) {
+	ringtest.Virtual(t, testSessionExpiresWithFirstOwnerDown)
+}
+
+func testSessionExpiresWithFirstOwnerDown(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 5, nil)
 	id := newSession(t, nodes[0], backend.SessionOptions{TTL: backend.MinTTL, LockDelay: backend.NoLockDelay})
 	keys := numberedKeys("held/", 20)
@@ -182,7 +188,10 @@ func TestSessionExpiresWithFirstOwnerDown(t *testing.T) {
 // TestExpiryIsNotBlockedByUnavailableKeys checks that keys without a quorum do not delay the expiry of
 // other keys.
 func TestExpiryIsNotBlockedByUnavailableKeys(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testExpiryIsNotBlockedByUnavailableKeys)
+}
+
+func testExpiryIsNotBlockedByUnavailableKeys(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 3, func(_ int, cfg *Config) { cfg.Replicas = 2 })
 	ctx := within(t, testTimeout)
 	keys := numberedKeys("short/", 6*kv.MaxExpiring)
@@ -211,8 +220,9 @@ func TestExpiryIsNotBlockedByUnavailableKeys(t *testing.T) {
 
 // TestExpiryWithSkewedClocks checks that wall clocks that are minutes apart neither expire anything early
 // nor keep anything alive.
-func TestExpiryWithSkewedClocks(t *testing.T) {
-	t.Parallel()
+func TestExpiryWithSkewedClocks(t *testing.T) { ringtest.Virtual(t, testExpiryWithSkewedClocks) }
+
+func testExpiryWithSkewedClocks(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 3, func(i int, cfg *Config) {
 		cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(i-1) * 4 * time.Minute) }
 	})
@@ -236,7 +246,9 @@ func TestExpiryWithSkewedClocks(t *testing.T) {
 }
 
 // TestExpiryAfterRestart checks that a restarted member expires the sessions and keys in its store.
-func TestExpiryAfterRestart(t *testing.T) {
+func TestExpiryAfterRestart(t *testing.T) { ringtest.Virtual(t, testExpiryAfterRestart) }
+
+func testExpiryAfterRestart(t *testing.T) {
 	clock := &manualClock{}
 	cfg := Config{Name: "m", DataDir: t.TempDir(), Expect: 1, expiryClock: clock.now}
 	n := openNode(t, cfg)
@@ -270,7 +282,7 @@ func TestSweep(t *testing.T) {
 			require.NoError(t, err)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		ringtest.RunVirtual(t, name, func(t *testing.T) {
 			nodes, clock := openRingWithClock(t, 3, nil)
 			id := newSession(t, nodes[0], backend.SessionOptions{LockDelay: time.Second})
 			remove := newSession(t, nodes[0], backend.SessionOptions{LockDelay: time.Second, Behavior: backend.BehaviorDelete})
@@ -290,8 +302,9 @@ func TestSweep(t *testing.T) {
 
 // TestSessionLimit checks that the limit on sessions is enforced, and that ended sessions stop counting
 // toward it.
-func TestSessionLimit(t *testing.T) {
-	t.Parallel()
+func TestSessionLimit(t *testing.T) { ringtest.Virtual(t, testSessionLimit) }
+
+func testSessionLimit(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 3, func(_ int, cfg *Config) { cfg.maxSessions, cfg.tombstoneAge = 5, time.Second })
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}, maxSessions: 5})
 	waitReady(t, client)
@@ -337,8 +350,9 @@ func TestSessionLimit(t *testing.T) {
 }
 
 // TestLockWaitEndsWithSession checks that a waiting Lock call fails when its session expires.
-func TestLockWaitEndsWithSession(t *testing.T) {
-	t.Parallel()
+func TestLockWaitEndsWithSession(t *testing.T) { ringtest.Virtual(t, testLockWaitEndsWithSession) }
+
+func testLockWaitEndsWithSession(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 3, nil)
 	holdKeys(t, nodes[0], newSession(t, nodes[0], backend.SessionOptions{}), []string{"k"})
 	locker := newInstance(nodes[1])
@@ -431,8 +445,9 @@ func TestLocksDuringJoin(t *testing.T) {
 }
 
 // TestCreateLasting creates sessions with lifetimes below MinTTL and above MaxTTL.
-func TestCreateLasting(t *testing.T) {
-	t.Parallel()
+func TestCreateLasting(t *testing.T) { ringtest.Virtual(t, testCreateLasting) }
+
+func testCreateLasting(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 3, nil)
 	i := newInstance(nodes[0])
 	ids := map[time.Duration]string{}
@@ -460,8 +475,9 @@ func TestCreateLasting(t *testing.T) {
 
 // TestLockDelayIsReportedFirst locks a key with an ended session. The error must be a conflict during the
 // lock delay and an invalid session afterward.
-func TestLockDelayIsReportedFirst(t *testing.T) {
-	t.Parallel()
+func TestLockDelayIsReportedFirst(t *testing.T) { ringtest.Virtual(t, testLockDelayIsReportedFirst) }
+
+func testLockDelayIsReportedFirst(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 1, nil)
 	id := newSession(t, nodes[0], backend.SessionOptions{LockDelay: time.Minute, Behavior: backend.BehaviorDelete})
 	holdKeys(t, nodes[0], id, []string{"k"})
@@ -477,8 +493,9 @@ func TestLockDelayIsReportedFirst(t *testing.T) {
 
 // TestAnnounce checks that an agent's announcement is visible on all nodes until its session ends, and
 // never appears among a host's keys.
-func TestAnnounce(t *testing.T) {
-	t.Parallel()
+func TestAnnounce(t *testing.T) { ringtest.Virtual(t, testAnnounce) }
+
+func testAnnounce(t *testing.T) {
 	nodes, clock := openRingWithClock(t, 3, nil)
 	i := newInstance(nodes[0])
 	opts := backend.SessionOptions{TTL: backend.MinTTL, LockDelay: backend.NoLockDelay, Behavior: backend.BehaviorDelete}
@@ -521,8 +538,9 @@ func TestAnnounce(t *testing.T) {
 }
 
 // TestLocks checks that every member lists the keys that a session holds, with one member down.
-func TestLocks(t *testing.T) {
-	t.Parallel()
+func TestLocks(t *testing.T) { ringtest.Virtual(t, testLocks) }
+
+func testLocks(t *testing.T) {
 	nodes := openRing(t, 5)
 	s, err := nodes[0].CreateSession(within(t, testTimeout), backend.SessionOptions{})
 	require.NoError(t, err)

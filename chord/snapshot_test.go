@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // startSnapshotWorkload transfers amounts between accounts and increments pairs of counters in order. The
@@ -83,8 +84,9 @@ func TestReadInstant(t *testing.T) {
 	stop := startSnapshotWorkload(t, []*Node{nodes[0], nodes[1], client}, accounts)
 	checkSnapshot := func(from *Node) {
 		t.Helper()
+		began := time.Now()
 		require.NoError(t, from.ReadInstant(within(t, testTimeout), func(at backend.Instance) error {
-			require.WithinDuration(t, time.Now(), at.At(), slack)
+			require.WithinRange(t, at.At(), began, time.Now())
 			for range 2 { // a second pass must be consistent too
 				sum, found, pairs := int64(0), 0, map[string]int64{}
 				err := at.Each("", true, func(e *backend.InstantEntry) error {
@@ -121,8 +123,9 @@ func TestReadInstant(t *testing.T) {
 
 // TestSnapshotShowsLockHolders checks that a snapshot reports the session that holds each key, and whether
 // the key is deleted when that session ends.
-func TestSnapshotShowsLockHolders(t *testing.T) {
-	t.Parallel()
+func TestSnapshotShowsLockHolders(t *testing.T) { ringtest.Virtual(t, testSnapshotShowsLockHolders) }
+
+func testSnapshotShowsLockHolders(t *testing.T) {
 	nodes := openRing(t, 3)
 	ctx, held := within(t, testTimeout), map[string]string{}
 	for _, behavior := range []backend.Behavior{backend.BehaviorRelease, backend.BehaviorDelete} {
@@ -149,8 +152,9 @@ func TestSnapshotShowsLockHolders(t *testing.T) {
 }
 
 // TestListStream checks that ListStream returns the same items and indexes as List.
-func TestListStream(t *testing.T) {
-	t.Parallel()
+func TestListStream(t *testing.T) { ringtest.Virtual(t, testListStream) }
+
+func testListStream(t *testing.T) {
 	nodes := openRing(t, 4)
 	ctx := within(t, testTimeout)
 	for i := range 40 {
@@ -243,8 +247,9 @@ func TestSnapshotOfHotKeys(t *testing.T) {
 
 // TestNoSnapshotDuringRestore checks that a snapshot or streamed listing that retries during a restore
 // fails instead of returning partially restored data.
-func TestNoSnapshotDuringRestore(t *testing.T) {
-	t.Parallel()
+func TestNoSnapshotDuringRestore(t *testing.T) { ringtest.Virtual(t, testNoSnapshotDuringRestore) }
+
+func testNoSnapshotDuringRestore(t *testing.T) {
 	n, ctx := openRing(t, 1)[0], within(t, testTimeout)
 	_, err := n.Restore(ctx, backend.RestoreOptions{}, func(take func(*backend.Entry) error) error {
 		if err := take(&backend.Entry{Key: "first", Value: []byte("v")}); err != nil {
@@ -262,7 +267,10 @@ func TestNoSnapshotDuringRestore(t *testing.T) {
 // TestSnapshotIncludesRecordsAtCut checks that a snapshot's records come from the same consistent cut as
 // its keys.
 func TestSnapshotIncludesRecordsAtCut(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testSnapshotIncludesRecordsAtCut)
+}
+
+func testSnapshotIncludesRecordsAtCut(t *testing.T) {
 	n, ctx := openRing(t, 3)[0], within(t, 3*testTimeout)
 	set := func(value string) {
 		require.NoError(t, n.ChangeRecords(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: "a", Value: []byte(value)}, {Verb: backend.VerbSet, Key: "b", Value: []byte(value)}}))

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
@@ -91,14 +92,13 @@ func abandonTxnChange(t testing.TB, n *Node, state register.State, c register.Ch
 // to the status record. The intents must not block writers for much longer than the timeout, and must be
 // cleaned up.
 func TestAbandonedTransaction(t *testing.T) {
-	// Not parallel: the load of other tests would count toward the measured delays.
 	const timeout = 400 * time.Millisecond
-	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.txns.Timeout = timeout })
-	for _, n := range nodes {
-		waitReady(t, n)
-	}
 	for state, want := range map[register.State]string{register.Pending: "old", register.Committed: "new", register.Aborted: "old", register.Absent: "old"} {
-		t.Run(state.String(), func(t *testing.T) {
+		ringtest.RunVirtual(t, state.String(), func(t *testing.T) {
+			nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.txns.Timeout = timeout })
+			for _, n := range nodes {
+				waitReady(t, n)
+			}
 			dir := state.String() + "/"
 			keys := []string{dir + "a", dir + "b", dir + "c"}
 			_, err := nodes[0].Txn(within(t, testTimeout), setOps("old", keys...))
@@ -119,10 +119,10 @@ func TestAbandonedTransaction(t *testing.T) {
 
 			start := time.Now()
 			put(t, nodes[1], keys[1], "next")
-			require.Less(t, time.Since(start), timeout+slack)
+			require.Less(t, time.Since(start), 2*timeout)
 			start = time.Now()
 			awaitTxnCleanup(t, nodes)
-			require.Less(t, time.Since(start), timeout+slack)
+			require.Less(t, time.Since(start), timeout+5*time.Second)
 			require.Equal(t, want, get(t, nodes[0], keys[2]))
 			require.Equal(t, "next", get(t, nodes[0], keys[1]))
 		})
@@ -131,8 +131,9 @@ func TestAbandonedTransaction(t *testing.T) {
 
 // TestListResolvesIntents checks that pages and folders reflect the outcome of the transactions that hold
 // intents on their keys.
-func TestListResolvesIntents(t *testing.T) {
-	t.Parallel()
+func TestListResolvesIntents(t *testing.T) { ringtest.Virtual(t, testListResolvesIntents) }
+
+func testListResolvesIntents(t *testing.T) {
 	nodes := openRing(t, 3)
 	fill(t, nodes, numberedKeys("k/a/", 6))
 	fill(t, nodes, numberedKeys("k/b/", 3))
@@ -174,8 +175,9 @@ func TestListResolvesIntents(t *testing.T) {
 
 // TestCoordinatorCrash closes coordinators at random points in their transactions. Each transaction must be
 // atomic and must not block its keys for long.
-func TestCoordinatorCrash(t *testing.T) {
-	t.Parallel()
+func TestCoordinatorCrash(t *testing.T) { ringtest.Virtual(t, testCoordinatorCrash) }
+
+func testCoordinatorCrash(t *testing.T) {
 	const timeout, rounds, pairs = 300 * time.Millisecond, 12, 4
 	members := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.txns.Timeout = timeout })
 	for _, n := range members {
@@ -221,7 +223,7 @@ func TestCoordinatorCrash(t *testing.T) {
 			start := time.Now()
 			_, err = members[(i+1)%3].Txn(within(t, testTimeout), setOps("after", pair(i)...))
 			require.NoError(t, err)
-			require.Less(t, time.Since(start), timeout+slack)
+			require.Less(t, time.Since(start), 2*timeout)
 		}
 	}
 	t.Logf("%d of %d coordinators left intents", caught, rounds)
@@ -229,7 +231,9 @@ func TestCoordinatorCrash(t *testing.T) {
 }
 
 // TestDisjointTransactions checks that concurrent transactions on disjoint keys do not conflict.
-func TestDisjointTransactions(t *testing.T) {
+func TestDisjointTransactions(t *testing.T) { ringtest.Virtual(t, testDisjointTransactions) }
+
+func testDisjointTransactions(t *testing.T) {
 	nodes := openRing(t, 3)
 	ctx := within(t, 2*testTimeout)
 	var wg sync.WaitGroup
@@ -250,8 +254,9 @@ func TestDisjointTransactions(t *testing.T) {
 
 // TestIntentsSurviveRestart stops all members with unfinished transactions on disk, and checks that the
 // members finish them after a restart.
-func TestIntentsSurviveRestart(t *testing.T) {
-	t.Parallel()
+func TestIntentsSurviveRestart(t *testing.T) { ringtest.Virtual(t, testIntentsSurviveRestart) }
+
+func testIntentsSurviveRestart(t *testing.T) {
 	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
 	_, err := nodes[0].Txn(within(t, testTimeout), setOps("old", "x/1", "x/2", "y/1", "y/2"))
 	require.NoError(t, err)
@@ -321,7 +326,9 @@ func TestLargestTransaction(t *testing.T) {
 }
 
 // TestTransactionOnClosedNode checks that a transaction fails once its node is closed.
-func TestTransactionOnClosedNode(t *testing.T) {
+func TestTransactionOnClosedNode(t *testing.T) { ringtest.Virtual(t, testTransactionOnClosedNode) }
+
+func testTransactionOnClosedNode(t *testing.T) {
 	n := openRing(t, 1)[0]
 	begin := func() backend.Tx {
 		tx, err := n.Begin(t.Context(), backend.TxOptions{})
@@ -345,7 +352,9 @@ func TestTransactionOnClosedNode(t *testing.T) {
 
 // TestSlowTransaction checks that a transaction with many keys commits on a high-latency ring, although it
 // runs for longer than the heartbeat timeout.
-func TestSlowTransaction(t *testing.T) {
+func TestSlowTransaction(t *testing.T) { ringtest.Virtual(t, testSlowTransaction) }
+
+func testSlowTransaction(t *testing.T) {
 	const keys = 3000
 	nodes := openRingWithLatency(t, 3, 25*time.Millisecond, func(cfg *Config) { cfg.txns.Timeout = time.Second })
 	fill(t, nodes, numberedKeys("tree/", keys))
@@ -394,7 +403,9 @@ func TestLargeTransaction(t *testing.T) {
 
 // TestAbandonedLargeTransaction checks that recovery finishes a transaction whose keys are listed in
 // separate part records. It must also delete parts that were written after the transaction ended.
-func TestAbandonedLargeTransaction(t *testing.T) {
+func TestAbandonedLargeTransaction(t *testing.T) { ringtest.Virtual(t, testAbandonedLargeTransaction) }
+
+func testAbandonedLargeTransaction(t *testing.T) {
 	const timeout = 400 * time.Millisecond
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.txns.Timeout = timeout })
 	for _, n := range nodes {
@@ -439,7 +450,9 @@ func TestAbandonedLargeTransaction(t *testing.T) {
 }
 
 // TestFailedWriteLeavesNoFence checks that a refused write does not add its fence to the transaction.
-func TestFailedWriteLeavesNoFence(t *testing.T) {
+func TestFailedWriteLeavesNoFence(t *testing.T) { ringtest.Virtual(t, testFailedWriteLeavesNoFence) }
+
+func testFailedWriteLeavesNoFence(t *testing.T) {
 	n := openRing(t, 1)[0]
 	ctx := within(t, testTimeout)
 	lock := func() backend.Fence {

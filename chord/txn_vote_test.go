@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
@@ -91,7 +92,10 @@ func snapshotValues(ctx context.Context, n *Node) (values []string, err error) {
 // TestOpenVotesHideNoAcknowledgedTransaction runs each kind of operation while the only records of an
 // acknowledged transaction are open votes. It must not end before they are settled.
 func TestOpenVotesHideNoAcknowledgedTransaction(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testOpenVotesHideNoAcknowledgedTransaction)
+}
+
+func testOpenVotesHideNoAcknowledgedTransaction(t *testing.T) {
 	committed := []string{"new", "new"}
 	operations := map[string]func(ctx context.Context, n *Node) error{
 		"get": func(ctx context.Context, n *Node) error {
@@ -139,7 +143,10 @@ func TestOpenVotesHideNoAcknowledgedTransaction(t *testing.T) {
 // TestStaleRecordReportsOpenVote checks that a member without a quorum does not vouch for a record that an
 // acknowledged transaction may have changed, such as a token that was deleted.
 func TestStaleRecordReportsOpenVote(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testStaleRecordReportsOpenVote)
+}
+
+func testStaleRecordReportsOpenVote(t *testing.T) {
 	r := newOpenVoteRing(t, true, core.AccessPrefix+"token")
 	require.NoError(t, r.nodes[2].Close())
 	_, err := r.nodes[1].Record(within(t, testTimeout), "token", true)
@@ -150,8 +157,9 @@ func TestStaleRecordReportsOpenVote(t *testing.T) {
 
 // TestVotesCountAsActivity checks that a member that only votes is not idle. It would rarely probe its peers,
 // and so be slow to notice the death of a coordinator.
-func TestVotesCountAsActivity(t *testing.T) {
-	t.Parallel()
+func TestVotesCountAsActivity(t *testing.T) { ringtest.Virtual(t, testVotesCountAsActivity) }
+
+func testVotesCountAsActivity(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(int, *Config) {})
 	for _, n := range nodes {
 		waitReady(t, n)
@@ -167,8 +175,9 @@ func TestVotesCountAsActivity(t *testing.T) {
 }
 
 // TestOpenVotesSurviveRestart also checks that the status is deleted once the coordinator has returned.
-func TestOpenVotesSurviveRestart(t *testing.T) {
-	t.Parallel()
+func TestOpenVotesSurviveRestart(t *testing.T) { ringtest.Virtual(t, testOpenVotesSurviveRestart) }
+
+func testOpenVotesSurviveRestart(t *testing.T) {
 	r := newOpenVoteRing(t, false)
 	require.NoError(t, r.nodes[1].Close())
 	require.NoError(t, r.nodes[2].Close())
@@ -200,7 +209,10 @@ func TestOpenVotesSurviveRestart(t *testing.T) {
 }
 
 func TestRingChangeWaitsForOpenVotes(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRingChangeWaitsForOpenVotes)
+}
+
+func testRingChangeWaitsForOpenVotes(t *testing.T) {
 	r := newOpenVoteRing(t, true)
 	joiner := join(t, r.nodes[1], "m3")[0]
 	eventually(t, func() bool { return r.nodes[1].core.State().Placement.Configuration().Joint() }, "the join starts")
@@ -213,7 +225,10 @@ func TestRingChangeWaitsForOpenVotes(t *testing.T) {
 }
 
 func TestForcedRemovalCommitsOpenVote(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testForcedRemovalCommitsOpenVote)
+}
+
+func testForcedRemovalCommitsOpenVote(t *testing.T) {
 	r := newOpenVoteRing(t, true)
 	survivor := r.nodes[1]
 	closeAndAwaitDead(t, survivor, r.nodes[0])
@@ -230,7 +245,10 @@ func TestForcedRemovalCommitsOpenVote(t *testing.T) {
 // TestSnapshotDuringVotesWithAMemberDown takes snapshots while every transaction needs a status, which in turn
 // needs both of the members that are pausing.
 func TestSnapshotDuringVotesWithAMemberDown(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testSnapshotDuringVotesWithAMemberDown)
+}
+
+func testSnapshotDuringVotesWithAMemberDown(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.ReapAfter = time.Hour })
 	for _, n := range nodes {
 		waitReady(t, n)

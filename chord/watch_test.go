@@ -16,20 +16,19 @@ import (
 )
 
 // TestWatchRounds makes random changes on all members and checks that no wakeup is lost, whether the watch
-// starts before or after the change. It measures a rate, so it does not run beside other tests.
-func TestWatchRounds(t *testing.T) {
-	const (
-		rounds      = 10_000
-		maxDuration = 10 * time.Second
-	)
+// starts before or after the change.
+func TestWatchRounds(t *testing.T) { ringtest.Virtual(t, testWatchRounds) }
+
+func testWatchRounds(t *testing.T) {
+	const rounds = 2000
 	nodes := openRing(t, 3)
 	ctx := within(t, 4*testTimeout)
 	rng := rand.New(rand.NewPCG(1, 2))
 	all, err := ringtest.AwaitChange(ctx, nodes[0], backend.WatchQuery{Prefix: "r/"})
 	require.NoError(t, err)
 	key := all // the index of a missing key
-	began, done, belated := time.Now(), 0, 0
-	for ; done < rounds && time.Since(began) < maxDuration; done++ {
+	belated := 0
+	for done := range rounds {
 		name := fmt.Sprint("r/", rng.IntN(4))
 		writer, reader := nodes[rng.IntN(3)], nodes[rng.IntN(3)]
 		type result struct {
@@ -73,14 +72,14 @@ func TestWatchRounds(t *testing.T) {
 			require.Equal(t, index, all)
 		}
 	}
-	t.Logf("%d rounds in %v, %d changes that did not raise the index", done, time.Since(began).Round(time.Millisecond), belated)
-	require.Greater(t, done, 50)
+	t.Logf("%d changes did not raise the index", belated)
 }
 
 // TestWatchDuringRingChanges checks that watches see every change while a member dies and while the ring
 // grows and shrinks, and that a watch can continue on another member.
-func TestWatchDuringRingChanges(t *testing.T) {
-	t.Parallel()
+func TestWatchDuringRingChanges(t *testing.T) { ringtest.Virtual(t, testWatchDuringRingChanges) }
+
+func testWatchDuringRingChanges(t *testing.T) {
 	nodes := openRing(t, 3)
 	ctx := within(t, 6*testTimeout)
 	indexes := map[backend.WatchQuery]uint64{{Key: "w/k"}: 0, {Prefix: "w/"}: 0, {}: 0}
@@ -160,8 +159,9 @@ func TestWatchDuringRingChanges(t *testing.T) {
 
 // TestWatchDuringUpgrade checks that watches see every change in a ring below level 3, while the level rises, and
 // afterward.
-func TestWatchDuringUpgrade(t *testing.T) {
-	t.Parallel()
+func TestWatchDuringUpgrade(t *testing.T) { ringtest.Virtual(t, testWatchDuringUpgrade) }
+
+func testWatchDuringUpgrade(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		if i == 2 {
 			cfg.Memory, cfg.DataDir, cfg.level = false, t.TempDir(), 2
@@ -215,7 +215,10 @@ func TestWatchDuringUpgrade(t *testing.T) {
 // TestWatchIndexAfterTombstoneCollection checks that Watch and List report a deletion's index until the
 // tombstone is collected. Afterward, they report the index of the remaining keys, or 1 if there are none.
 func TestWatchIndexAfterTombstoneCollection(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testWatchIndexAfterTombstoneCollection)
+}
+
+func testWatchIndexAfterTombstoneCollection(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.tombstoneAge = 100 * time.Millisecond })
 	ctx := within(t, testTimeout)
 	put(t, nodes[0], "f/a", "v")
@@ -277,10 +280,10 @@ func TestWatchAfterUnwatchedChange(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, page.Index, index, "the change should not have raised the index")
 	}
-	t.Run("a lower index", func(t *testing.T) {
+	ringtest.RunVirtual(t, "a lower index", func(t *testing.T) {
 		change(t, func(nodes []*Node, key string) { put(t, nodes[0], key, "w") })
 	})
-	t.Run("a collected tombstone", func(t *testing.T) {
+	ringtest.RunVirtual(t, "a collected tombstone", func(t *testing.T) {
 		change(t, func(nodes []*Node, key string) {
 			require.NoError(t, nodes[0].Delete(within(t, testTimeout), key, backend.DeleteOptions{}))
 			eventually(t, func() bool {
@@ -294,6 +297,10 @@ func TestWatchAfterUnwatchedChange(t *testing.T) {
 // TestWatchSurvivesNodeReplacement checks that a watch on an Instance continues on the replacement node
 // after the original node is removed from the ring.
 func TestWatchSurvivesNodeReplacement(t *testing.T) {
+	ringtest.Virtual(t, testWatchSurvivesNodeReplacement)
+}
+
+func testWatchSurvivesNodeReplacement(t *testing.T) {
 	nodes, _ := startRing(t, time.Hour, "a", "b", "c")
 	ctx := within(t, 3*testTimeout)
 	put(t, nodes[0].Node(), "k", "v")

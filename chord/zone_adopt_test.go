@@ -80,8 +80,9 @@ func restartInZone(t *testing.T, nodes []*Node, i int, zone string) {
 
 // TestRollingRestartAdoptsZones upgrades a ring of level 2 and sets the zones, one member at a time. It then
 // moves a member while another is down. With three replicas on five members, both changes move keys.
-func TestRollingRestartAdoptsZones(t *testing.T) {
-	t.Parallel()
+func TestRollingRestartAdoptsZones(t *testing.T) { ringtest.Virtual(t, testRollingRestartAdoptsZones) }
+
+func testRollingRestartAdoptsZones(t *testing.T) {
 	nodes := openMembers(t, 5, 5, func(_ int, cfg *Config) { cfg.Memory, cfg.DataDir, cfg.Replicas, cfg.level = false, t.TempDir(), 3, 2 })
 	for _, n := range nodes {
 		waitReady(t, n)
@@ -120,7 +121,10 @@ func TestRollingRestartAdoptsZones(t *testing.T) {
 // TestAdoptionWaitsForConfirmation bootstraps a ring in which one member has no zone. Once that member has
 // left, the zones 2+1+1 would lower the copies from four to three.
 func TestAdoptionWaitsForConfirmation(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testAdoptionWaitsForConfirmation)
+}
+
+func testAdoptionWaitsForConfirmation(t *testing.T) {
 	zones := append(layoutZones(2, 1, 1), "")
 	nodes := openMembers(t, 5, 5, func(i int, cfg *Config) { cfg.Zone = zones[i] })
 	client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
@@ -149,8 +153,9 @@ func TestAdoptionWaitsForConfirmation(t *testing.T) {
 }
 
 // TestJoinersAreRefusedOrWait starts joiners that a ring of 3+1 must not admit by themselves.
-func TestJoinersAreRefusedOrWait(t *testing.T) {
-	t.Parallel()
+func TestJoinersAreRefusedOrWait(t *testing.T) { ringtest.Virtual(t, testJoinersAreRefusedOrWait) }
+
+func testJoinersAreRefusedOrWait(t *testing.T) {
 	nodes := openZonedRing(t, nil, 3, 1)
 	start := func(cfg Config) *Node {
 		cfg.Memory, cfg.Seeds = true, []string{nodes[0].GossipAddr()}
@@ -182,7 +187,10 @@ func TestJoinersAreRefusedOrWait(t *testing.T) {
 // TestLostZoneIsReapedWholeAndReturns restarts the members of a reaped zone one at a time, with their old
 // data directories.
 func TestLostZoneIsReapedWholeAndReturns(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testLostZoneIsReapedWholeAndReturns)
+}
+
+func testLostZoneIsReapedWholeAndReturns(t *testing.T) {
 	nodes := openZonedRing(t, func(_ int, cfg *Config) { cfg.Memory, cfg.DataDir, cfg.ReapAfter = false, t.TempDir(), 4*time.Second }, 2, 2, 1)
 	keys := numberedKeys("k/", 30)
 	fill(t, nodes, keys)
@@ -206,7 +214,10 @@ func TestLostZoneIsReapedWholeAndReturns(t *testing.T) {
 
 // TestFoundersMustSpellAZoneAlike checks that two spellings of one zone do not bootstrap a ring.
 func TestFoundersMustSpellAZoneAlike(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testFoundersMustSpellAZoneAlike)
+}
+
+func testFoundersMustSpellAZoneAlike(t *testing.T) {
 	nodes := openMembers(t, 2, 2, func(i int, cfg *Config) { cfg.Zone = []string{"a", "A"}[i] })
 	explains := func(n *Node) bool {
 		return strings.Contains(status(t, n).Reason, "differ only in case; set zone to the same spelling on both")

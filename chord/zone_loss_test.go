@@ -16,19 +16,18 @@ import (
 // TestZoneLoss stops the largest zone of a ring, and checks that every kind of operation still works. It
 // then stops one more member, after which the operations that need every key's quorum must fail.
 func TestZoneLoss(t *testing.T) {
-	t.Parallel()
 	for _, layout := range [][]int{{1, 1, 1}, {2, 2, 1}, {3, 1, 1}, {2, 2, 2}, {3, 3, 3}, {5, 2, 2}, {7, 4, 4}} {
-		t.Run(zonetest.Name(layout), func(t *testing.T) { // one ring at a time, to bound the load
+		ringtest.RunVirtual(t, zonetest.Name(layout), func(t *testing.T) {
 			z := loseZone(t, layout)
-			_ = t.Run("gets and puts", z.getsAndPuts) &&
-				t.Run("lists", z.lists) &&
-				t.Run("snapshots", z.snapshots) &&
-				t.Run("transactions", z.transactions) &&
-				t.Run("watches", z.watches) &&
-				t.Run("sessions", z.sessions) &&
-				t.Run("fences", z.fences) &&
-				t.Run("restore", z.restore) &&
-				t.Run("one more member", z.oneMoreMember)
+			z.getsAndPuts(t)
+			z.lists(t)
+			z.snapshots(t)
+			z.transactions(t)
+			z.watches(t)
+			z.sessions(t)
+			z.fences(t)
+			z.restore(t)
+			z.oneMoreMember(t)
 		})
 	}
 }
@@ -106,7 +105,7 @@ func savedValues(ctx context.Context, n *Node, prefix string) (values []string, 
 func (z *zoneLoss) snapshots(t *testing.T) {
 	ctx := within(t, testTimeout)
 	values, err := savedValues(ctx, z.b, "k/")
-	for backend.CodeOf(err) == backend.NotReady && ctx.Err() == nil { // on a busy machine, members may not pause in time
+	for backend.CodeOf(err) == backend.NotReady && ctx.Err() == nil { // members may not pause in time
 		values, err = savedValues(ctx, z.b, "k/")
 	}
 	require.NoError(t, err)
@@ -214,11 +213,14 @@ func (z *zoneLoss) oneMoreMember(t *testing.T) {
 	require.ErrorIs(t, z.b.Fence(within(t, deadline), next), backend.ErrNoQuorum)
 	_, err = savedValues(within(t, deadline), z.b, "k/")
 	require.ErrorIs(t, err, backend.ErrNoQuorum)
-	require.Less(t, time.Since(began), slack)
+	require.Less(t, time.Since(began), time.Second)
 }
 
 func TestRemoveRefusalsWithZoneDown(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testRemoveRefusalsWithZoneDown)
+}
+
+func testRemoveRefusalsWithZoneDown(t *testing.T) {
 	survivors := stopZone(t, openZonedRing(t, nil, 2, 2, 1), "a")
 	n := survivors[0]
 	conf := n.core.State().Placement.Configuration()
@@ -241,7 +243,10 @@ func TestRemoveRefusalsWithZoneDown(t *testing.T) {
 
 // With three copies among five members, a member cannot conclude from its own store that there are no records.
 func TestMayHaveRecordsWithFewerCopiesThanReplicas(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testMayHaveRecordsWithFewerCopiesThanReplicas)
+}
+
+func testMayHaveRecordsWithFewerCopiesThanReplicas(t *testing.T) {
 	nodes := openZonedRing(t, nil, 3, 1, 1)
 	require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), []backend.TxnOp{{Verb: backend.VerbSet, Key: "state"}}))
 	for _, n := range nodes {

@@ -2,10 +2,10 @@ package chord
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 )
 
 // readLog records the read requests for one key that members receive from other nodes.
@@ -40,7 +41,7 @@ func (l *readLog) attach(cfg *Config) {
 	}
 }
 
-// await reads a key until a read asks just a quorum, in zones that ok accepts. On a busy machine a read may
+// await reads a key until a read asks just a quorum, in zones that ok accepts. At first a read may
 // ask all owners, or pass over one that seems slow. Otherwise the choice is the same each time, so retrying
 // does not hide a wrong one.
 func (l *readLog) await(t *testing.T, n *Node, key string, ok func(asked, forValue []string) bool) {
@@ -83,7 +84,7 @@ func openZonedReaders(t testing.TB, zones string, change func(cfg *Config)) []*N
 
 func TestReadsStayInZone(t *testing.T) {
 	for name, zones := range map[string]string{"3+3+3": "aaabbbccc", "2+2+1": "aabbc", "before the ring adopts zones": "aaab-"} {
-		t.Run(name, func(t *testing.T) {
+		ringtest.RunVirtual(t, name, func(t *testing.T) {
 			var log readLog
 			nodes := openZonedReaders(t, zones, log.attach)
 			keys := numberedKeys("k/", 20)
@@ -115,20 +116,19 @@ func TestReadsStayInZone(t *testing.T) {
 	}
 }
 
-func TestReadsPreferNearerZone(t *testing.T) {
-	t.Parallel()
+func TestReadsPreferNearerZone(t *testing.T) { ringtest.Virtual(t, testReadsPreferNearerZone) }
+
+func testReadsPreferNearerZone(t *testing.T) {
 	var log readLog
 	// Only the client's connection to b is delayed. Otherwise b would be passed over as a slow member.
-	var delay atomic.Int64
-	nodes := openZonedReaders(t, "abc", func(cfg *Config) {
-		log.attach(cfg)
-		switch {
-		case cfg.Zone == "b":
-			delayMesh(t, cfg, func() time.Duration { return time.Duration(delay.Load()) })
-		case cfg.Role == RoleClient:
-			delay.Store(int64(100 * time.Millisecond))
+	ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+		jitter := rand.N(time.Microsecond) // equal round-trip times count as one sample
+		if p.From == "client" && p.To == "m1" || p.From == "m1" && p.To == "client" {
+			return 100*time.Millisecond + jitter, true
 		}
+		return ringtest.LinkDelay + jitter, true
 	})
+	nodes := openZonedReaders(t, "abc", log.attach)
 	client := nodes[len(nodes)-1]
 	keys := numberedKeys("k/", 20)
 	fill(t, nodes[:1], keys)
@@ -176,7 +176,10 @@ func (s *crossZoneSink) from(zone string) float64 {
 // The bytes of a member, of a client, and of a member that has restarted in another zone are all counted
 // under the zone that they came from.
 func TestCrossZoneBytesFollowGossip(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testCrossZoneBytesFollowGossip)
+}
+
+func testCrossZoneBytesFollowGossip(t *testing.T) {
 	cfg := Config{Name: "m0", Zone: "a", Memory: true, Expect: 2}
 	sink := newCrossZoneSink(t, &cfg)
 	first := openNode(t, cfg)

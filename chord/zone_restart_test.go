@@ -3,10 +3,12 @@ package chord
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // ringWithoutZoneA founds a ring with one member for each letter of zones, stores a value under "k", and
@@ -44,7 +46,7 @@ func ringWithoutZoneA(t *testing.T, zones string, before func(nodes []*Node)) (s
 func putEventually(t *testing.T, n *Node, value string) {
 	t.Helper()
 	eventually(t, func() bool {
-		_, err := n.Put(within(t, slack), "k", []byte(value), backend.PutOptions{})
+		_, err := n.Put(within(t, 5*time.Second), "k", []byte(value), backend.PutOptions{})
 		return err == nil
 	}, "%s accepts a write", n.cfg.Name)
 }
@@ -52,9 +54,8 @@ func putEventually(t *testing.T, n *Node, value string) {
 // TestRestartWithoutLargestZone restarts one survivor, and then all of them at once, while the zone with
 // at least half of the members is down.
 func TestRestartWithoutLargestZone(t *testing.T) {
-	t.Parallel()
 	for _, zones := range []string{"aabc", "aaabc", "aaaaabbcc"} {
-		t.Run(zones, func(t *testing.T) {
+		ringtest.RunVirtual(t, zones, func(t *testing.T) {
 			nodes, configs := ringWithoutZoneA(t, zones, func([]*Node) {})
 			want := "old"
 			for _, count := range []int{1, len(nodes)} {
@@ -71,7 +72,7 @@ func TestRestartWithoutLargestZone(t *testing.T) {
 					eventually(t, n.core.InQuorum, "%s is admitted", n.cfg.Name)
 				}
 				eventually(t, func() bool {
-					e, err := nodes[0].Get(within(t, slack), "k", backend.GetOptions{})
+					e, err := nodes[0].Get(within(t, 5*time.Second), "k", backend.GetOptions{})
 					return err == nil && string(e.Value) == want
 				}, "the value survives the restart")
 				want = fmt.Sprint("after ", count)
@@ -83,7 +84,10 @@ func TestRestartWithoutLargestZone(t *testing.T) {
 
 // TestStaleDirectoryWithoutLargestZone checks that a single survivor is enough to refuse a stale directory.
 func TestStaleDirectoryWithoutLargestZone(t *testing.T) {
-	t.Parallel()
+	ringtest.Virtual(t, testStaleDirectoryWithoutLargestZone)
+}
+
+func testStaleDirectoryWithoutLargestZone(t *testing.T) {
 	var backup Config
 	nodes, configs := ringWithoutZoneA(t, "aabc", func(nodes []*Node) {
 		backup = copyDataDir(t, nodes[2].cfg)

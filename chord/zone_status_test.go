@@ -7,12 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
 // TestStatusWithAZoneDown stops a zone that holds most members. The ring has no margin left, but it has
 // not lost its quorum.
-func TestStatusWithAZoneDown(t *testing.T) {
-	t.Parallel()
+func TestStatusWithAZoneDown(t *testing.T) { ringtest.Virtual(t, testStatusWithAZoneDown) }
+
+func testStatusWithAZoneDown(t *testing.T) {
 	nodes := openZonedRing(t, nil, 3, 1, 1)
 	n := nodes[4]
 	var s *backend.Status
@@ -37,8 +39,9 @@ func TestStatusWithAZoneDown(t *testing.T) {
 
 // TestBlockedJoinsAreProblems starts a member without a zone, and one whose zone would lower the copies from
 // four to three. Neither joins without the operator.
-func TestBlockedJoinsAreProblems(t *testing.T) {
-	t.Parallel()
+func TestBlockedJoinsAreProblems(t *testing.T) { ringtest.Virtual(t, testBlockedJoinsAreProblems) }
+
+func testBlockedJoinsAreProblems(t *testing.T) {
 	nodes := openZonedRing(t, nil, 3, 1)
 	seeds := []string{nodes[0].GossipAddr()}
 	none := openNode(t, Config{Name: "none", Memory: true, Seeds: seeds})
