@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 func inRing(id ring.RingID, c Config) Config {
@@ -30,7 +31,9 @@ func (p *peer) knownRings() (ids []ring.RingID) {
 	return ids
 }
 
-func TestRingsRefuseEachOther(t *testing.T) {
+func TestRingsRefuseEachOther(t *testing.T) { virtual.Test(t, testRingsRefuseEachOther) }
+
+func testRingsRefuseEachOther(t *testing.T) {
 	a := start(t, inRing(ringA, testConfig("a")))
 	b := start(t, inRing(ringB, testConfig("b")))
 	a2 := start(t, inRing(ringA, testConfig("a2", a, b)))
@@ -62,6 +65,10 @@ func TestRingsRefuseEachOther(t *testing.T) {
 }
 
 func TestNodeBetweenTwoRingsSettlesForOne(t *testing.T) {
+	virtual.Test(t, testNodeBetweenTwoRingsSettlesForOne)
+}
+
+func testNodeBetweenTwoRingsSettlesForOne(t *testing.T) {
 	a := start(t, inRing(ringA, testConfig("a")))
 	b := start(t, inRing(ringB, testConfig("b")))
 	a2 := start(t, inRing(ringA, testConfig("a2", a)))
@@ -104,6 +111,10 @@ func TestNodeBetweenTwoRingsSettlesForOne(t *testing.T) {
 }
 
 func TestNodesSeparateWhenRingsDiverge(t *testing.T) {
+	virtual.Test(t, testNodesSeparateWhenRingsDiverge)
+}
+
+func testNodesSeparateWhenRingsDiverge(t *testing.T) {
 	a := start(t, testConfig("a"))
 	a2 := start(t, testConfig("a2", a))
 	b := start(t, testConfig("b", a))
@@ -224,7 +235,7 @@ func TestDuplicateIdentityIsReported(t *testing.T) {
 		{"a later incarnation that was admitted", 6, false, "first"},
 		{"an earlier incarnation that resumes", 4, false, "second"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		virtual.Run(t, tc.name, func(t *testing.T) {
 			a := start(t, testConfig("a"))
 			c := testConfig("b", a)
 			c.Boot = 5
@@ -258,7 +269,9 @@ func TestDuplicateIdentityIsReported(t *testing.T) {
 
 // TestMarkAdmitted checks that a returning node whose previous incarnation is unresponsive replaces it once
 // admitted, and that a copy started afterwards gets a conflict.
-func TestMarkAdmitted(t *testing.T) {
+func TestMarkAdmitted(t *testing.T) { virtual.Test(t, testMarkAdmitted) }
+
+func testMarkAdmitted(t *testing.T) {
 	a := start(t, testConfig("a"))
 	b := start(t, testConfig("b", a))
 	waitConverged(t, 10*time.Second, a, b)
@@ -277,7 +290,9 @@ func TestMarkAdmitted(t *testing.T) {
 	require.Empty(t, b.Conflict())
 }
 
-func TestNameOfADeadNodeIsFree(t *testing.T) {
+func TestNameOfADeadNodeIsFree(t *testing.T) { virtual.Test(t, testNameOfADeadNodeIsFree) }
+
+func testNameOfADeadNodeIsFree(t *testing.T) {
 	a := start(t, testConfig("a"))
 	b := start(t, testConfig("b", a))
 	c := start(t, testConfig("c", a))
@@ -312,6 +327,10 @@ func TestErrRefusedIsFoundInMemberlistsText(t *testing.T) {
 // partition heals, the old node gets a conflict and the later one stays. Before the later one is admitted,
 // the old node gets none.
 func TestSupersededNodeStopsAfterPartition(t *testing.T) {
+	virtual.Test(t, testSupersededNodeStopsAfterPartition)
+}
+
+func testSupersededNodeStopsAfterPartition(t *testing.T) {
 	var cut *partitioner
 	a := start(t, testConfig("a"))
 	c := start(t, testConfig("c", a))

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 const (
@@ -71,6 +72,7 @@ func startOver(t *testing.T, c Config, over func(*transport) memberlist.NodeAwar
 		defer p.mu.Unlock()
 		p.events = append(p.events, n)
 	}
+	c.Env.Network = virtual.Network(t, c.Name)
 	g, err := open(c, over)
 	require.NoError(t, err)
 	p.Gossip = g

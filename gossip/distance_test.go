@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 func TestDistances(t *testing.T) {
@@ -76,6 +78,10 @@ func (c farConn) Write(b []byte) (int, error) {
 // TestDistantNodesInLocalProfile checks that both kinds of probe succeed between nodes whose round trip is
 // three times the profile's probe timeout.
 func TestDistantNodesInLocalProfile(t *testing.T) {
+	virtual.Test(t, testDistantNodesInLocalProfile)
+}
+
+func testDistantNodesInLocalProfile(t *testing.T) {
 	const oneWay = 150 * time.Millisecond
 	startFar := func(c Config) *peer {
 		c.Profile, c.Keys = "local", [][]byte{bytes.Repeat([]byte{7}, 32)}

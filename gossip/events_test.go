@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 func TestEventsCoalesceWhileTheListenerIsSlow(t *testing.T) {
@@ -58,7 +60,9 @@ func TestEventsAreBounded(t *testing.T) {
 	require.Equal(t, Dead, first.State, "a queued event is still updated")
 }
 
-func TestMetricsReachArmon(t *testing.T) {
+func TestMetricsReachArmon(t *testing.T) { virtual.Test(t, testMetricsReachArmon) }
+
+func testMetricsReachArmon(t *testing.T) {
 	sink := armon.NewInmemSink(time.Minute, time.Hour)
 	conf := armon.DefaultConfig("test")
 	conf.EnableHostname, conf.EnableRuntimeMetrics = false, false

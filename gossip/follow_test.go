@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 // fakeDNS resolves every name to the addresses in ip, which spaces separate. It fails if there are none.
@@ -47,6 +49,10 @@ func startNamed(t *testing.T, c Config, ip string) (*peer, *fakeDNS) {
 }
 
 func TestAdvertisedNameFollowsItsAddress(t *testing.T) {
+	virtual.Test(t, testAdvertisedNameFollowsItsAddress)
+}
+
+func testAdvertisedNameFollowsItsAddress(t *testing.T) {
 	a := start(t, testConfig("a"))
 	b, dns := startNamed(t, testConfig("b", a), "127.0.0.9") // a stale record
 	before := b.Self()
@@ -101,7 +107,9 @@ func TestMoveSkipsUnusableAddresses(t *testing.T) {
 }
 
 // An older node that was down during the move refuses the new name, and its log does not say what to do.
-func TestMovedNodeWarnsOfOlderNode(t *testing.T) {
+func TestMovedNodeWarnsOfOlderNode(t *testing.T) { virtual.Test(t, testMovedNodeWarnsOfOlderNode) }
+
+func testMovedNodeWarnsOfOlderNode(t *testing.T) {
 	c := testConfig("b")
 	c.Level = moveLevel
 	b, dns := startNamed(t, c, "127.0.43.9")

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 func TestFiveNodesJoinThroughOneSeed(t *testing.T) {
@@ -28,7 +29,9 @@ func TestFiveNodesJoinThroughOneSeed(t *testing.T) {
 	require.Empty(t, peers[0].seen("n0"), "no events for the node itself")
 }
 
-func TestKilledIsSuspectThenDead(t *testing.T) {
+func TestKilledIsSuspectThenDead(t *testing.T) { virtual.Test(t, testKilledIsSuspectThenDead) }
+
+func testKilledIsSuspectThenDead(t *testing.T) {
 	peers := startFive(t)
 	waitConverged(t, 10*time.Second, peers...)
 	require.NoError(t, peers[4].Close())
@@ -48,7 +51,9 @@ func TestKilledIsSuspectThenDead(t *testing.T) {
 	}
 }
 
-func TestLeaveIsSeenAsLeft(t *testing.T) {
+func TestLeaveIsSeenAsLeft(t *testing.T) { virtual.Test(t, testLeaveIsSeenAsLeft) }
+
+func testLeaveIsSeenAsLeft(t *testing.T) {
 	peers := startFive(t)
 	waitConverged(t, 10*time.Second, peers...)
 	require.NoError(t, peers[4].Leave(5*time.Second))
@@ -74,7 +79,7 @@ func TestLeaveIsSeenAsLeft(t *testing.T) {
 
 func TestRestartIsBackAtOnce(t *testing.T) {
 	for _, same := range []bool{true, false} {
-		t.Run(fmt.Sprintf("same address %t", same), func(t *testing.T) {
+		virtual.Run(t, fmt.Sprintf("same address %t", same), func(t *testing.T) {
 			a := start(t, testConfig("a"))
 			b := start(t, testConfig("b", a))
 			c := start(t, testConfig("c", a))
@@ -104,7 +109,9 @@ func TestRestartIsBackAtOnce(t *testing.T) {
 	}
 }
 
-func TestPartitionHeals(t *testing.T) {
+func TestPartitionHeals(t *testing.T) { virtual.Test(t, testPartitionHeals) }
+
+func testPartitionHeals(t *testing.T) {
 	var cuts []*partitioner
 	over := func(w *transport) memberlist.NodeAwareTransport {
 		c := &partitioner{transport: w}
@@ -181,7 +188,9 @@ func TestNewErrors(t *testing.T) {
 	require.ErrorContains(t, taken.SetRing("abc", 1), `ring ID "abc"`)
 }
 
-func TestChangesSpread(t *testing.T) {
+func TestChangesSpread(t *testing.T) { virtual.Test(t, testChangesSpread) }
+
+func testChangesSpread(t *testing.T) {
 	a := start(t, testConfig("a"))
 	b := start(t, testConfig("b", a))
 	waitConverged(t, 10*time.Second, a, b)
@@ -233,7 +242,9 @@ func TestKeyRotation(t *testing.T) {
 	}
 }
 
-func TestThirtyNodesConverge(t *testing.T) {
+func TestThirtyNodesConverge(t *testing.T) { virtual.Test(t, testThirtyNodesConverge) }
+
+func testThirtyNodesConverge(t *testing.T) {
 	// The local profile expects a response within 100 ms. Thirty nodes under the race detector on two busy
 	// cores cannot meet that, and would declare each other dead.
 	lan := func(name string, seeds ...*peer) Config {

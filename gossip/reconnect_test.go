@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 // gatedDialer holds every dial until a number of them are in progress.
@@ -55,8 +57,9 @@ func startWithoutRejoin(t *testing.T, c Config) (*peer, *partitioner) {
 
 // TestReconnectAfterPartition checks that two sides that have declared each other dead do not wait for a
 // rejoin round.
-func TestReconnectAfterPartition(t *testing.T) {
-	t.Parallel()
+func TestReconnectAfterPartition(t *testing.T) { virtual.Test(t, testReconnectAfterPartition) }
+
+func testReconnectAfterPartition(t *testing.T) {
 	a, cutA := startWithoutRejoin(t, testConfig("a"))
 	b, cutB := startWithoutRejoin(t, testConfig("b"))
 	eventually(t, time.Minute, "b joins a", func() bool {

@@ -8,16 +8,21 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
-func TestCloseEndsOpenConnections(t *testing.T) {
+func TestCloseEndsOpenConnections(t *testing.T) { virtual.Test(t, testCloseEndsOpenConnections) }
+
+func testCloseEndsOpenConnections(t *testing.T) {
 	c := testConfig("a")
 	c.Profile = "wan" // where memberlist itself would wait for 30 s
 	a := start(t, c)
-	hung, err := net.Dial("tcp", a.Self().GossipAddr)
+	other := virtual.Network(t, "other")
+	hung, err := other.Dial(t.Context(), a.Self().GossipAddr)
 	require.NoError(t, err)
 	defer hung.Close()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
+	silent, err := other.Listen("127.0.0.1:0") // accepts connections and never responds
 	require.NoError(t, err)
 	defer silent.Close()
 	joined := make(chan error, 1)
@@ -32,7 +37,7 @@ func TestCloseEndsOpenConnections(t *testing.T) {
 	})
 	begin := time.Now()
 	require.NoError(t, a.Close())
-	require.Less(t, time.Since(begin), 5*time.Second)
+	require.Zero(t, time.Since(begin))
 	require.Error(t, <-joined)
 	require.Empty(t, a.transport.open)
 	_, err = a.transport.DialAddressTimeout(memberlist.Address{Addr: silent.Addr().String()}, time.Second)

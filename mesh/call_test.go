@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 // blocker registers a handler for typeBlock that signals its start and blocks until its context ends.
@@ -31,7 +32,9 @@ func (m *Mesh) idle() bool {
 	return len(m.pending.m) == 0 && len(m.server.running) == 0
 }
 
-func TestDeadlinePropagates(t *testing.T) {
+func TestDeadlinePropagates(t *testing.T) { virtual.Test(t, testDeadlinePropagates) }
+
+func testDeadlinePropagates(t *testing.T) {
 	started, ended := make(chan context.Context, 1), make(chan error, 1)
 	a, b := pair(t, testConfig("a"), testConfig("b"), blocker(started, ended))
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
@@ -41,7 +44,7 @@ func TestDeadlinePropagates(t *testing.T) {
 	remote, ok := (<-started).Deadline()
 	require.True(t, ok)
 	local, _ := ctx.Deadline()
-	require.InDelta(t, 0, remote.Sub(local), float64(100*time.Millisecond))
+	require.Equal(t, virtual.LinkDelay, remote.Sub(local))
 	require.ErrorIs(t, <-called, context.DeadlineExceeded)
 	<-ended
 	eventually(t, func() bool { return a.idle() && b.idle() }, "no state is left")

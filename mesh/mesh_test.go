@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -50,6 +51,7 @@ func testConfig(name string) Config {
 
 func newMesh(t testing.TB, cfg Config, setup ...func(*Mesh)) *Mesh {
 	t.Helper()
+	cfg.Env.Network = virtual.Network(t, cfg.Name)
 	m, err := New(cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, m.Close()) })

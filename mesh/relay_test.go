@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
 // converged reports whether every mesh is connected to its successors and fingers.
@@ -39,14 +40,15 @@ func converged(meshes []*Mesh) bool {
 
 // TestRelayAllPairs checks that 48 members with 8 outgoing connections each, and a client with 2, can all
 // reach every member.
-func TestRelayAllPairs(t *testing.T) {
+func TestRelayAllPairs(t *testing.T) { virtual.Test(t, testRelayAllPairs) }
+
+func testRelayAllPairs(t *testing.T) {
 	const n, outgoing = 48, 8
 	var meshes []*Mesh
 	var peers []Peer
 	for i := range n {
 		cfg := testConfig(fmt.Sprint("node", i))
 		cfg.MaxOutgoing = outgoing
-		cfg.KeepAliveTimeout = time.Minute
 		m := newMesh(t, cfg, echo)
 		meshes = append(meshes, m)
 		peers = append(peers, m.self())

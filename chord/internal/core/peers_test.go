@@ -15,6 +15,10 @@ func TestMain(m *testing.M) { ringtest.Main(m) }
 // TestResponsiveSuspectIsReachable checks that a node that gossip suspects counts as reachable only as long
 // as it answers this node.
 func TestResponsiveSuspectIsReachable(t *testing.T) {
+	ringtest.Virtual(t, testResponsiveSuspectIsReachable)
+}
+
+func testResponsiveSuspectIsReachable(t *testing.T) {
 	nodes := ringtest.Open(t, ringtest.Options{Members: 3}, func(n *ringtest.Node) *ringtest.Node { return n })
 	a, b := nodes[0], nodes[1]
 	unreachable := func(state gossip.State) bool { return a.Core.Peers.UnreachableAs(b.Core.ID, state) }

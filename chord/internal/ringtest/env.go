@@ -10,6 +10,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
+)
+
+// LinkDelay is the default one-way delay between nodes in virtual time.
+const LinkDelay = virtual.LinkDelay
+
+// These run a ring in virtual time; see package virtual.
+var (
+	Virtual    = virtual.Test
+	RunVirtual = virtual.Run
+	Network    = virtual.Network
+	SetRoute   = virtual.SetRoute
 )
 
 // LoopbackAddr returns a random loopback address on systems that have more than one. Nodes keep contacting

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -15,13 +14,14 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
-// Idle watches use little memory and CPU, and share one follower.
-func TestManyWatches(t *testing.T) {
+// Idle watches use little memory, read nothing, and share one follower.
+func TestManyWatches(t *testing.T) { ringtest.Virtual(t, testManyWatches) }
+
+func testManyWatches(t *testing.T) {
 	const (
 		watches  = 10_000
 		maxBytes = 100 << 20
-		pause    = time.Second
-		maxBusy  = pause / 2
+		pause    = 10 * time.Second
 	)
 	nodes := openRing(t, 1)
 	n := nodes[0]
@@ -54,11 +54,18 @@ func TestManyWatches(t *testing.T) {
 	t.Logf("%d watches take %d MiB", watches, used>>20)
 	require.Less(t, used, int64(maxBytes))
 
-	busy := cpuTime()
+	reads := func() (sum uint64) {
+		n.watch.mu.Lock()
+		defer n.watch.mu.Unlock()
+		for _, x := range n.watch.targets {
+			sum += x.readsStarted
+		}
+		return sum
+	}
+	<-time.After(pause) // for the follower to start
+	first := reads()
 	<-time.After(pause)
-	busy = cpuTime() - busy
-	t.Logf("the watches and an idle member use %v of CPU in %v", busy, pause)
-	require.Less(t, busy, maxBusy)
+	require.Equal(t, first, reads(), "idle watches read their keys again")
 	cancel()
 	wg.Wait()
 	require.Zero(t, n.watch.watches)
@@ -70,13 +77,4 @@ func memoryInUse() int64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapInuse + m.StackInuse)
-}
-
-// cpuTime returns the CPU time that this process has used.
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		panic(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -1,4 +1,5 @@
-package ringtest
+// Package virtual runs tests of networked code in virtual time, on an in-memory network.
+package virtual
 
 import (
 	"sync"
@@ -17,26 +18,26 @@ import (
 // keep the clock from advancing.
 const LinkDelay = 500 * time.Microsecond
 
-// virtualNetwork is the network of one test.
-type virtualNetwork struct {
+// network is the network of one test.
+type network struct {
 	*simnet.Network
 	route atomic.Pointer[simnet.Route]
 }
 
-// networks maps each test that is running in virtual time to its *virtualNetwork.
+// networks maps each test that is running in virtual time to its *network.
 var networks sync.Map
 
-// Virtual runs a test in virtual time, in a testing/synctest bubble. The nodes that it opens share an
+// Test runs a test in virtual time, in a testing/synctest bubble. The nodes that it opens share an
 // in-memory network.
 //
 // Time passes only while every goroutine is blocked, so a loop that retries a failed call must pause. The
-// test cannot call t.Run or t.Parallel, or use real sockets.
-func Virtual(t *testing.T, test func(*testing.T)) {
+// test cannot call t.Run or t.Parallel, use real sockets, or look up host names.
+func Test(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		// A bubble begins in 2000, before the earliest time that a ballot can hold.
 		time.Sleep(time.Until(time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)))
-		n := &virtualNetwork{}
+		n := &network{}
 		n.Network = simnet.New(func(p simnet.Packet) (time.Duration, bool) {
 			if route := n.route.Load(); route != nil {
 				return (*route)(p)
@@ -46,23 +47,23 @@ func Virtual(t *testing.T, test func(*testing.T)) {
 		networks.Store(t, n)
 		t.Cleanup(func() {
 			networks.Delete(t)
-			time.Sleep(Timeout) // The clock stops when the test ends, and memberlist's last probes need it.
+			time.Sleep(time.Minute) // The clock stops when the test ends, and memberlist's last probes need it.
 		})
 		test(t)
 	})
 }
 
-// RunVirtual is t.Run for a subtest in virtual time.
-func RunVirtual(t *testing.T, name string, test func(*testing.T)) {
+// Run is t.Run for a subtest in virtual time.
+func Run(t *testing.T, name string, test func(*testing.T)) {
 	t.Helper()
-	t.Run(name, func(t *testing.T) { Virtual(t, test) })
+	t.Run(name, func(t *testing.T) { Test(t, test) })
 }
 
 // Network returns the network for a node of the test: a *simnet.Host in virtual time, and otherwise the
 // operating system's.
 func Network(t testing.TB, name string) env.Network {
 	if n, ok := networks.Load(t); ok {
-		return n.(*virtualNetwork).Host(name)
+		return n.(*network).Host(name)
 	}
 	return env.Env{}.WithDefaults().Network
 }
@@ -72,6 +73,6 @@ func Network(t testing.TB, name string) env.Network {
 func SetRoute(t testing.TB, route simnet.Route) {
 	t.Helper()
 	n, ok := networks.Load(t)
-	require.True(t, ok, "only a test that runs in Virtual can set a route")
-	n.(*virtualNetwork).route.Store(&route)
+	require.True(t, ok, "only a test that runs in virtual time can set a route")
+	n.(*network).route.Store(&route)
 }
