@@ -25,7 +25,8 @@ func TestFreezeCoordinators(t *testing.T) {
 		r.must(m.Freeze())
 		b.Rest(m.Name) // a request to a frozen member would block until it times out
 	}
-	b.Pause(maxLocked + 2*time.Second)
+	const frozenFor = 10 * time.Second // twice the transaction timeout
+	b.Pause(frozenFor)
 	for _, m := range frozen {
 		r.must(m.Thaw())
 		b.Wake(m.Name)
@@ -33,7 +34,7 @@ func TestFreezeCoordinators(t *testing.T) {
 	b.Pause(2 * time.Second)
 	report := b.Stop()
 	t.Log(report)
-	require.Less(t, report.Pause, maxLocked)
+	require.Less(t, report.Pause, frozenFor, "no transfer committed while the coordinators were frozen")
 	r.must(r.WaitAlive(r.ctx))
 	r.must(report.Judge(r.ctx, r.targets()...))
 }

@@ -143,7 +143,7 @@ func TestJoinerDiesInSync(t *testing.T) {
 	r.must(joiner.Start())
 	r.awaitFinal(r.Members[:4]...)
 	report := l.Stop()
-	r.requireGap(report, maxGap, killed, back, r.Founders()...)
+	r.requireWrites(report, killed, back, r.Founders()...)
 	r.checkAt(report, r.Members[:4])
 	r.requireFilled(keys, heavySize, joiner)
 	r.verify()
@@ -192,7 +192,7 @@ func TestConfigPrimaryDies(t *testing.T) {
 	report := l.Stop()
 	for _, m := range living {
 		if m != joiner {
-			r.requireGap(report, maxGap, killed, over, m)
+			r.requireWrites(report, killed, over, m)
 		}
 	}
 	r.checkAt(report, r.Members)

@@ -50,6 +50,6 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("%d writes were acknowledged after the disk had failed", n)
 	}
 	others := append([]*cluster.Member{r.Members[0]}, r.Members[2:]...)
-	r.requireGap(report, maxGap, full, end, others...)
+	r.requireWrites(report, failed, end, others...)
 	r.check(report)
 }

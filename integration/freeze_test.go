@@ -12,15 +12,15 @@ import (
 func TestFreezeOne(t *testing.T) {
 	r := startRing(t)
 	l := r.startLoad()
-	frozen := l.Now()
 	r.must(r.Members[1].Freeze())
+	frozen := l.Now()
 	l.Run(5 * time.Second)
 	thawed := l.Now()
 	r.must(r.Members[1].Thaw())
 	l.Run(2 * time.Second)
 	report := l.Stop()
 	others := append([]*cluster.Member{r.Members[0]}, r.Members[2:]...)
-	r.requireGap(report, maxGap, frozen, thawed, others...)
+	r.requireWrites(report, frozen, thawed, others...)
 	r.check(report)
 	if report.Writes("b", thawed, report.Ended) == 0 {
 		t.Error("no write succeeded at the thawed member")

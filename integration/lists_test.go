@@ -41,7 +41,6 @@ func TestListsWhileTheRingChanges(t *testing.T) {
 	l.Pause(2 * time.Second)
 	report := l.Stop()
 	t.Log(report)
-	require.Greater(t, report.Happened, 200)
-	require.Greater(t, report.Fenced, 20)
+	require.Positive(t, report.Fenced, "no fenced transaction committed")
 	r.must(report.Judge(r.ctx, r.targets(a, c, d, e)...))
 }

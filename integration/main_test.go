@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/crew"
+	"github.com/chord-plugin/chord-plugin/integration/judge"
 	"github.com/chord-plugin/chord-plugin/integration/load"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
@@ -141,17 +143,24 @@ func (r *ring) checkAt(report *load.Report, members []*cluster.Member) {
 	r.t.Logf("lost: 0 of %d acknowledged keys", report.Acknowledged())
 }
 
-// requireGap logs the longest gap between writes at each of the given members, and checks that it is below
-// limit.
-func (r *ring) requireGap(report *load.Report, limit, from, to time.Duration, members ...*cluster.Member) {
+// wroteDuring reports whether a write at a target both began and succeeded between from and to.
+func wroteDuring(report *load.Report, target string, from, to time.Duration) bool {
+	return slices.ContainsFunc(report.Operations, func(o judge.Operation) bool {
+		return o.Member == target && o.Kind != judge.Get && o.Outcome == judge.Done && o.Call >= from && o.Return <= to
+	})
+}
+
+// requireWrites checks that each of the given members served writes during a fault. It only logs the longest
+// gap between them, which depends on the machine; package chord bounds it in virtual time.
+func (r *ring) requireWrites(report *load.Report, from, to time.Duration, members ...*cluster.Member) {
 	r.t.Helper()
 	var names []string
 	for _, m := range members {
 		gap := report.Gap(m.Name, from, to)
 		names = append(names, m.Name)
 		r.t.Logf("longest gap between writes: %v, starting %v after the fault; %d writes", gap, (gap.Begin - from).Round(time.Millisecond), report.Writes(m.Name, from, to))
-		if gap.Length() >= limit {
-			r.t.Errorf("the gap of %v is not below %v", gap, limit)
+		if !wroteDuring(report, m.Name, from, to) {
+			r.t.Errorf("no write succeeded at %s during the fault", m.Name)
 		}
 	}
 	slowest := report.Slowest(names...)

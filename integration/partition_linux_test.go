@@ -48,7 +48,7 @@ func TestPartition(t *testing.T) {
 	l.Run(2 * time.Second)
 	report := l.Stop()
 
-	r.requireGap(report, maxGap, cut, healed, majority...)
+	r.requireWrites(report, cut, healed, majority...)
 	for _, m := range minority {
 		// Writes that were in flight when the partition began may still have succeeded.
 		if n := report.Writes(m.Name, cut+100*time.Millisecond, healed); n > 0 {
@@ -74,6 +74,6 @@ func TestIsolateOne(t *testing.T) {
 	}
 	end := l.Now()
 	report := l.Stop()
-	r.requireGap(report, maxGap, cut, end, r.Members[1:]...)
+	r.requireWrites(report, cut, end, r.Members[1:]...)
 	r.check(report)
 }

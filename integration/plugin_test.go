@@ -42,6 +42,7 @@ func TestKillUnderPlugins(t *testing.T) {
 	r.must(r.Members[0].Kill())
 	l.Run(time.Second)
 	r.must(r.Members[1].Kill())
+	twoDown := l.Now()
 	l.Run(3 * time.Second)
 	ended := l.Now()
 	r.must(r.Members[0].Restart(r.ctx))
@@ -51,7 +52,7 @@ func TestKillUnderPlugins(t *testing.T) {
 	for _, target := range targets {
 		gap := report.Gap(target.Name, start, ended)
 		t.Logf("longest gap between writes: %v", gap)
-		require.Less(t, gap.Length(), maxGap)
+		require.True(t, wroteDuring(report, target.Name, twoDown, ended), target.Name)
 	}
 	r.must(r.WaitAlive(r.ctx))
 	t.Log(report)

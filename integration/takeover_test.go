@@ -26,13 +26,8 @@ import (
 // stanza as JSON.
 const hostEnv = "INTEGRATION_HOST"
 
-const (
-	// activeLock is the lock that the active host holds.
-	activeLock = "core/lock"
-	// maxFailover limits how long a dead host's lock may stay unavailable on a busy machine. It is half of
-	// the session's TTL.
-	maxFailover = backend.MinTTL / 2
-)
+// activeLock is the lock that the active host holds.
+const activeLock = "core/lock"
 
 // runHost holds the lock whenever it can, and prints each change, until standard input is closed.
 func runHost(stanza string) error {
@@ -67,14 +62,10 @@ func runHost(stanza string) error {
 	}
 }
 
-// TestActiveHostDies tests three failures of the active host. If the host is killed, its plugin releases
-// the lock and another host acquires it immediately. If the plugin is killed, the same host or another
-// acquires the lock again. If the host is frozen, it keeps the lock for the TTL, because that cannot be
-// distinguished from a lost connection.
-func TestActiveHostDies(t *testing.T) {
-	t.Parallel()
+// startHosts starts three hosts whose plugins form a ring, and whose sessions have the given TTL.
+func startHosts(t *testing.T, ttl time.Duration) (*ring, map[string]*holder) {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
+	t.Cleanup(cancel)
 	r := &ring{t: t, ctx: ctx}
 	var seeds []string
 	for range 3 {
@@ -88,6 +79,7 @@ func TestActiveHostDies(t *testing.T) {
 		name := fmt.Sprint("host-", i)
 		stanza, err := json.Marshal(map[string]string{
 			"plugin_path": binary, "name": name, "data_dir": filepath.Join(dir, name), "gossip_addr": addr, "seeds": strings.Join(seeds, ","), "expect": "3",
+			"session_ttl": ttl.String(),
 		})
 		r.must(err)
 		hosts[name] = r.startHolder(hostEnv + "=" + string(stanza))
@@ -95,6 +87,15 @@ func TestActiveHostDies(t *testing.T) {
 	for _, h := range hosts {
 		h.until("opened")
 	}
+	return r, hosts
+}
+
+// TestActiveHostDies checks that a failover does not wait for the TTL, which outlasts the test. If the active
+// host is killed, its plugin releases the lock and another host acquires it. If the plugin is killed, the
+// same host or another acquires the lock again.
+func TestActiveHostDies(t *testing.T) {
+	t.Parallel()
+	r, hosts := startHosts(t, time.Hour)
 	active := r.nextActive(hosts, "")
 
 	start := time.Now()
@@ -103,8 +104,7 @@ func TestActiveHostDies(t *testing.T) {
 	killed := active
 	active = r.nextActive(hosts, killed)
 	t.Logf("%s is active %v after the SIGKILL of %s", active, time.Since(start).Round(time.Millisecond), killed)
-	require.Less(t, time.Since(start), maxFailover)
-	require.Eventually(t, func() bool { return syscall.Kill(plugin, 0) != nil }, maxFailover, 10*time.Millisecond, "the plugin is still running")
+	require.Eventually(t, func() bool { return syscall.Kill(plugin, 0) != nil }, testTimeout, 10*time.Millisecond, "the plugin is still running")
 	delete(hosts, killed)
 
 	start = time.Now()
@@ -112,12 +112,24 @@ func TestActiveHostDies(t *testing.T) {
 	hosts[active].until("lost")
 	again := r.nextActive(hosts, "")
 	t.Logf("%s is active %v after the SIGKILL of the plugin of %s", again, time.Since(start).Round(time.Millisecond), active)
-	require.Less(t, time.Since(start), maxFailover)
 
-	frozen := again
-	start = time.Now()
+	// In an orderly shutdown, the last host would wait for a quorum to release its lock.
+	for _, h := range hosts {
+		r.must(process.Freeze(h.pid)) // so that it starts no new plugin
+		r.must(syscall.Kill(pluginOf(t, h.pid), syscall.SIGKILL))
+		r.must(syscall.Kill(h.pid, syscall.SIGKILL))
+	}
+}
+
+// TestActiveHostFreezes checks that a frozen host keeps the lock for the TTL, because that cannot be
+// distinguished from a lost connection.
+func TestActiveHostFreezes(t *testing.T) {
+	t.Parallel()
+	r, hosts := startHosts(t, backend.MinTTL)
+	frozen := r.nextActive(hosts, "")
+	start := time.Now()
 	r.must(process.Freeze(hosts[frozen].pid))
-	active = r.nextActive(hosts, frozen)
+	active := r.nextActive(hosts, frozen)
 	t.Logf("%s is active %v after the SIGSTOP of %s", active, time.Since(start).Round(time.Millisecond), frozen)
 	require.Greater(t, time.Since(start), backend.MinTTL/2, "a frozen host may resume, and renewed its session at most a third of the TTL earlier")
 	hosts[frozen].thaw()

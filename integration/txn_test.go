@@ -21,9 +21,6 @@ const (
 	coordinatorKills = 20
 	// keysPerTxn is the number of keys that each of their transactions writes.
 	keysPerTxn = 40
-	// maxLocked is how long an abandoned transaction may block others: its timeout, plus time for the
-	// waiters to retry.
-	maxLocked = 5*time.Second + 2*time.Second
 )
 
 // killedTxn is a transaction whose coordinator is killed.
@@ -84,7 +81,7 @@ func (c *killedTxn) readAll(ctx context.Context, at crew.Target) (string, []back
 // overwrites them. It returns the value found and how long the overwrite took to succeed.
 func (c *killedTxn) checkAtomic(at crew.Target, wanted, next string) (found string, took time.Duration) {
 	start := time.Now()
-	ctx, cancel := context.WithTimeout(c.r.ctx, maxLocked)
+	ctx, cancel := context.WithTimeout(c.r.ctx, testTimeout)
 	defer cancel()
 	c.r.must(cluster.Wait(ctx, "the keys of coordinator "+c.coordinator.Name+" to be writable at "+at.Name, func(ctx context.Context) error {
 		value, ops, err := c.readAll(ctx, at)

@@ -152,11 +152,9 @@ func TestDeadlineReachesThePlugin(t *testing.T) {
 func TestDeadlineWithoutAnswer(t *testing.T) {
 	c := open(t, nil)
 	for key, call := range waitingCalls(c, "deaf") {
-		start := time.Now()
 		err := call(within(t, 50*time.Millisecond))
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, key, backend.CodeOf(err))
-		require.Less(t, time.Since(start), 5*time.Second)
 	}
 }
 

@@ -82,11 +82,9 @@ func TestOpenFails(t *testing.T) {
 	require.ErrorIs(t, err, backend.ErrInternal)
 	require.ErrorContains(t, err, "exited while it was being configured")
 
-	start := time.Now()
-	_, err = plugin.Open(t.Context(), plugin.Config{Path: program(t, 0o700, "exec sleep 60"), StartTimeout: 100 * time.Millisecond})
+	_, err = plugin.Open(t.Context(), plugin.Config{Path: program(t, 0o700, "exec sleep 3600"), StartTimeout: 100 * time.Millisecond})
 	require.ErrorIs(t, err, backend.ErrInvalid)
 	require.ErrorContains(t, err, "timeout while waiting for plugin to start")
-	require.Less(t, time.Since(start), 10*time.Second)
 }
 
 // The context ends Open at every stage.

@@ -33,11 +33,12 @@ func TestReadBoottime(t *testing.T) {
 
 // Earlier suspensions are included, and the result never decreases.
 func TestSuspended(t *testing.T) {
+	before, _ := readClock(clockMonotonic)
 	boottime, _ := readClock(clockBoottime)
-	monotonic, _ := readClock(clockMonotonic)
 	suspended := newSuspended()
 	last := suspended()
-	require.InDelta(t, boottime-monotonic, last, float64(100*time.Millisecond))
+	after, _ := readClock(clockMonotonic)
+	require.InDelta(t, boottime-before, last, float64(after-before))
 	for range 1000 {
 		next := suspended()
 		require.GreaterOrEqual(t, next, last)

@@ -35,7 +35,7 @@ func run(targets ...crew.Target) *Report {
 	for {
 		l.Run(10 * time.Millisecond)
 		l.mu.Lock()
-		enough := len(l.ledger.snapshot()) > 100 && (len(l.lists) > 0 || len(l.Wrong()) > 0) || l.Now() > 10*time.Second
+		enough := len(l.ledger.snapshot()) > 100 && (len(l.lists) > 0 || len(l.Wrong()) > 0) || l.Now() > time.Minute
 		l.mu.Unlock()
 		if enough {
 			return l.Stop()
@@ -86,7 +86,7 @@ func TestLoadWithGenerations(t *testing.T) {
 	store := memory.New(backend.DefaultLimits())
 	targets := []crew.Target{{Name: "a", Backend: store}, {Name: "b", Backend: store}}
 	l := Start(Config{Seed: 1, Think: time.Millisecond, ListEvery: 5 * time.Millisecond, Generation: 50 * time.Millisecond, Ledger: 5}, targets...)
-	for l.Now() < 5*time.Second && len(l.ledger.snapshot()) < 200 {
+	for l.Now() < time.Minute && len(l.ledger.snapshot()) < 200 {
 		l.Run(10 * time.Millisecond)
 	}
 	r := l.Stop()
@@ -99,7 +99,7 @@ func TestLoadWithGenerations(t *testing.T) {
 func TestLoadFindsResurrectedKeys(t *testing.T) {
 	store := lostDeleteStore{memory.New(backend.DefaultLimits()), func(key string) bool { return key == "ledger/000/000003" }}
 	l := Start(Config{Seed: 1, Think: time.Millisecond, ListEvery: 5 * time.Millisecond, Ledger: 3}, crew.Target{Name: "a", Backend: store})
-	for l.Now() < 5*time.Second && len(l.ledger.snapshot()) < 50 {
+	for l.Now() < time.Minute && len(l.ledger.snapshot()) < 50 {
 		l.Run(10 * time.Millisecond)
 	}
 	r := l.Stop()

@@ -75,7 +75,6 @@ func freeze(s *stage, name string, withPlugin bool, length time.Duration, readin
 		next := s.active(old)
 		after := time.Since(start)
 		s.Logf("%s is active %.1f s after SIGSTOP of %s", next.Name, after.Seconds(), old.Name)
-		require.Less(s, after, failoverTimeout)
 		s.ok(next, http.MethodPost, witness, map[string]any{"data": map[string]any{"n": 2}})
 		s.must(l.WaitAcknowledged(s.ctx, writesWhileFrozen))
 

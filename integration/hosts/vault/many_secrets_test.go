@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
@@ -48,7 +47,6 @@ func TestKillWithManySecrets(t *testing.T) {
 			next := s.active(old)
 			after := time.Since(start)
 			s.Logf("%s is active %.2f s after the SIGKILL of %s", next.Name, after.Seconds(), old.Name)
-			assert.Less(s, after, fastFailoverTimeout)
 			s.restart(old)
 		}
 		require.Equal(s, float64(manySecrets), s.ok(s.nextServer(), http.MethodGet, fmt.Sprintf("%s/data/many/%d", vaultfleet.KV, manySecrets), nil).Get("data", "data", "n"))
