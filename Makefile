@@ -41,9 +41,10 @@ help:
 run test profile: PGO = off
 
 # Like a release, these builds have neither cgo nor debug information. The tests thus
-# cover the code that is released, and the first run compiles faster.
-run test: export CGO_ENABLED = 0
-run test: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w
+# cover the code that is released, and the first run compiles faster. .ci/run uses
+# the same flags for all targets.
+run test lint: export CGO_ENABLED = 0
+run test lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w
 
 build: ## Build bin/chord-plugin
 	$(GO) build -pgo=$(PGO) -o $(BIN) ./cmd/chord-plugin
@@ -74,8 +75,8 @@ clean: ## Remove build output
 # -w omits debug information, so the binaries that tests build link faster.
 TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GOTEST) -timeout 30m -parallel 6
 
-# Many ring tests mostly wait on timers. The conformance suite therefore runs in
-# its own process, alongside the rest of ./chord, and the slowest packages start first.
+# The slowest packages start first. The ring's conformance suite runs in its own
+# process, alongside the rest of ./chord.
 test: build ## Run unit tests, protocol scripts, in-process rings, crash tests and short simulations
 	@$(MAKE) --no-print-directory -j 2 -k test-packages test-beside
 
@@ -96,7 +97,7 @@ check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
 TAGGED = -tags mutation,node,nodesim $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (mutation|node|nodesim)$$' -- '*.go'))))
 
 # Some files get only gofmt here, because checking them would compile every
-# dependency again: those for other systems, for -race or for builds without cgo,
+# dependency again: those for other systems, for -race or for builds with cgo,
 # and integration/hosts/vault/server, which links Vault. vault-test vets that one.
 lint: ## Run gofmt, go vet and staticcheck on all modules, and check the released API
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "these files need gofmt:"; echo "$$out"; exit 1; fi
@@ -118,21 +119,21 @@ verify: lint
 	$(GO) mod verify
 	$(GO) build ./...
 
-# These tests assert on timing, which the race detector distorts.
-RACETIMED := ^(TestRelayAllPairs|TestNodeBetweenTwoRingsSettlesForOne|TestWatchRounds)$$
+# The race detector needs cgo.
+test-race race-fast: export CGO_ENABLED = 1
 
 # Rings run one at a time. The simulations are single-threaded and left out.
 test-race: ## Run the tests under the race detector
-	$(GOTEST) -race -p 1 -parallel 1 -timeout 60m -skip '$(RACETIMED)' $$($(GO) list ./... | grep -v -e internal/sim/ringsim -e internal/sim/txnsim -e integration)
+	$(GOTEST) -race -p 1 -parallel 1 -timeout 60m $$($(GO) list ./... | grep -v -e internal/sim/ringsim -e internal/sim/txnsim -e integration)
 
 # These tests reopen a store hundreds of times, which takes minutes under the race detector.
 RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync|TestIndexesAgainstAModel)$$
 
 # Only the most concurrent code under the race detector, in about ten minutes.
 race-fast:
-	$(GOTEST) -race -timeout 20m -skip '$(RACETIMED)|$(RACESLOW)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
+	$(GOTEST) -race -timeout 20m -skip '$(RACESLOW)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
 		$(addprefix ./chord/internal/,core replica list feed watch snapshot) ./httpapi/internal/blocking
-	$(GOTEST) -race -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes' -skip '$(RACETIMED)' ./chord
+	$(GOTEST) -race -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes' ./chord
 
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
 	$(GO) test -timeout 0 -count 1 -v -run TestSeeds ./internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
