@@ -16,9 +16,7 @@ import (
 
 // TestAdvertisedAddresses checks that a node reports its advertised host with the port that it actually
 // bound.
-func TestAdvertisedAddresses(t *testing.T) { ringtest.Virtual(t, testAdvertisedAddresses) }
-
-func testAdvertisedAddresses(t *testing.T) {
+func TestAdvertisedAddresses(t *testing.T) {
 	n := openNode(t, Config{Name: "m", Memory: true, Expect: 1, MeshAdvertise: "localhost:0"})
 	waitReady(t, n)
 	_, port, err := net.SplitHostPort(n.MeshAddr())
