@@ -47,9 +47,8 @@ type Config struct {
 
 // Hooks let the core notify the components above it. They are set while the node is opened.
 type Hooks struct {
-	// OnReachable reports whether the shards should prefer a member, each time that changes. Calls do not
-	// overlap.
-	OnReachable func(member ring.Node, up bool)
+	// OnReachable is called each time that Peers.Avoided changes for a node. Calls do not overlap.
+	OnReachable func(node ring.Node)
 	// OnFail runs after the node has failed and its mesh and gossip are closed.
 	OnFail func()
 }

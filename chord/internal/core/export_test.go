@@ -9,10 +9,3 @@ import (
 func (p *Peers) UnreachableAs(id ring.ID, state gossip.State) bool {
 	return p.unreachable(&peerState{id: id, gossip: state, connected: true})
 }
-
-// ReportedDown reports whether the shards were last told to avoid a member.
-func (p *Peers) ReportedDown(id ring.ID) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.state(id).reportedDown
-}

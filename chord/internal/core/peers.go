@@ -1,6 +1,7 @@
 package core
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,11 +17,12 @@ import (
 )
 
 // Peers combines what gossip and the mesh know about other nodes into hints for the shards: which nodes
-// to prefer when sending requests. It decides nothing else.
+// to prefer when sending requests. It is the only owner of reachability, and decides nothing else.
 type Peers struct {
 	core *Core
 	kick chan struct{}
 
+	avoided   atomic.Pointer[[]ring.Node] // sorted; see Avoided
 	slow      atomic.Pointer[[]ring.Node] // members whose link or disk is much slower than the median
 	nearby    atomic.Pointer[[]ring.Node] // slow members that share a far site with this node
 	distances atomic.Pointer[register.Distances]
@@ -40,9 +42,8 @@ type peerState struct {
 	boot      uint64
 	connected bool
 	// lost is when the direct connection broke. It is zero once the connection is back.
-	lost         time.Time
-	reportedDown bool // the shards were last told to avoid the node
-	full         bool // its disk is full, so it rejects writes that grow a value
+	lost time.Time
+	full bool // its disk is full, so it rejects writes that grow a value
 	// stalled is set while the node's disk does not respond.
 	stalled bool
 	// rejoining is set while the node is connected but not admitted, and ignores requests about keys.
@@ -60,7 +61,9 @@ const suspectSilence = 500 * time.Millisecond
 const lostGrace = 3 * time.Second
 
 func newPeers(c *Core) *Peers {
-	return &Peers{core: c, all: map[ring.Node]*peerState{}, kick: make(chan struct{}, 1)}
+	p := &Peers{core: c, all: map[ring.Node]*peerState{}, kick: make(chan struct{}, 1)}
+	p.avoided.Store(new([]ring.Node))
+	return p
 }
 
 func (p *Peers) state(id ring.ID) *peerState {
@@ -152,13 +155,6 @@ func (p *Peers) WithIncarnations(node ring.Node, f func(*restart.Seen)) (id ring
 	return s.id, true
 }
 
-func (p *Peers) member(id ring.ID) (ring.Member, bool) {
-	if st := p.core.State(); st != nil {
-		return st.Placement.Configuration().Member(id)
-	}
-	return ring.Member{}, false
-}
-
 // Wake schedules a call of Notify. It does not block.
 func (p *Peers) Wake() {
 	select {
@@ -185,35 +181,44 @@ func (p *Peers) run() {
 	}
 }
 
-// Notify reports to the shards the members whose reachability has changed since the last call. It also
-// updates the distances and round trips, and forgets nodes that are not members and are gone.
+// Notify derives the members to avoid from the current configuration, and reports each node for which
+// Avoided has changed, including one that is no longer a member. It also updates the distances and round
+// trips, and forgets nodes that are not members and are gone. The node must have a configuration.
 func (p *Peers) Notify() {
-	type change struct {
-		node ring.Node
-		up   bool
-	}
 	p.notifyMu.Lock()
 	defer p.notifyMu.Unlock()
-	var changes []change
+	members := p.core.State().Placement.Configuration().Nodes()
+	slices.Sort(members)
 	p.mu.Lock()
-	for node, s := range p.all {
-		if _, member := p.member(s.id); !member {
-			if s.gone() {
-				delete(p.all, node)
-			}
-			continue
-		}
-		if down := p.unreachable(s) || s.full || s.stalled || s.rejoining || !p.core.InQuorum(); down != s.reportedDown {
-			s.reportedDown = down
-			changes = append(changes, change{node, !down})
-		}
-	}
+	maps.DeleteFunc(p.all, func(node ring.Node, s *peerState) bool { return s.gone() && !inSorted(members, node) })
+	avoided := slices.DeleteFunc(members, p.preferred)
 	p.mu.Unlock()
-	for _, c := range changes {
-		p.core.hooks.OnReachable(c.node, c.up)
+	before := *p.avoided.Swap(&avoided)
+	for _, node := range slices.Concat(avoided, before) {
+		if inSorted(avoided, node) != inSorted(before, node) {
+			p.core.hooks.OnReachable(node)
+		}
 	}
 	p.updateDistances()
 	p.updateRoundTrips()
+}
+
+func inSorted(nodes []ring.Node, node ring.Node) bool {
+	_, found := slices.BinarySearch(nodes, node)
+	return found
+}
+
+// Avoided reports whether, as of the last Notify, a node is a member that shards and votes should not count
+// on. It takes no lock.
+func (p *Peers) Avoided(node ring.Node) bool { return inSorted(*p.avoided.Load(), node) }
+
+// preferred reports whether a member is expected to answer requests about keys. The caller must hold p.mu.
+func (p *Peers) preferred(member ring.Node) bool {
+	s := p.all[member]
+	if s == nil {
+		return true
+	}
+	return !p.unreachable(s) && !s.full && !s.stalled && !s.rejoining && p.core.InQuorum()
 }
 
 func (p *Peers) unreachable(s *peerState) bool {

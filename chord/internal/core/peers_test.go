@@ -43,7 +43,7 @@ func TestRejoiningMemberIsUnreachable(t *testing.T) {
 		ringtest.Eventually(t, func() bool {
 			peers.SetRejoining(b.Node(), rejoining)
 			peers.Notify()
-			return peers.ReportedDown(b) == rejoining
+			return peers.Avoided(b.Node()) == rejoining
 		}, "the shards avoid the member only while it rejoins")
 	}
 }

@@ -112,6 +112,8 @@ func (d *Driver) beginInput() *outbox {
 	out := outboxes.Get().(*outbox)
 	d.shard.Reuse(out.msgs)
 	d.shard.SetDistances(d.replica.core.Peers.Distances())
+	d.shard.SetSlow(d.replica.core.Peers.SlowMembers())
+	d.shard.SetNearby(d.replica.core.Peers.NearbyMembers())
 	trips := d.replica.core.Peers.RoundTrips()
 	d.shard.SetRoundTrips(trips.Majority, trips.Farthest)
 	return out

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 )
@@ -43,7 +42,7 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 			members = r.liveMembers(conf)
 		}
 	}
-	r.setNearby(nearbyMembers(members, r.lags.link.current, func(g gossip.Node) bool { return r.inOwnZone(conf, g) }))
+	r.core.Peers.SetNearby(nearbyMembers(members, r.lags.link.current, func(g gossip.Node) bool { return r.inOwnZone(conf, g) }))
 	var slow []ring.Node
 	var names []string
 	for _, g := range slowMembers(members) {
@@ -53,24 +52,10 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 		return
 	}
 	r.core.Peers.SetSlow(slow)
-	for _, d := range r.Drivers() {
-		d.Apply(func(shard *register.Shard, _ register.Now) { shard.SetSlow(slow) })
-	}
 	if len(slow) > 0 {
 		r.core.Log.Info("deprioritizing members with a slow link or disk", "members", names)
 	} else {
 		r.core.Log.Info("slow members have recovered")
-	}
-}
-
-// setNearby tells the readers on this node which slow members to ask anyway.
-func (r *Replica) setNearby(nearby []ring.Node) {
-	if slices.Equal(nearby, r.core.Peers.NearbyMembers()) {
-		return
-	}
-	r.core.Peers.SetNearby(nearby)
-	for _, d := range r.Drivers() {
-		d.Apply(func(shard *register.Shard, _ register.Now) { shard.SetNearby(nearby) })
 	}
 }
 

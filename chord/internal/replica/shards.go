@@ -60,17 +60,11 @@ func (r *Replica) Driver(key string) *Driver {
 	return drivers[store.ShardOf(key, len(drivers))]
 }
 
-// SetReachable tells all shards and the votes whether to prefer a member.
-func (r *Replica) SetReachable(member ring.Node, up bool) {
+// SetReachable brings the shards up to date with core.Peers.Avoided for a node. Each shard reads the value
+// when it takes the input, because an input that a pause has queued can be applied after a later one.
+func (r *Replica) SetReachable(node ring.Node) {
 	for _, d := range r.Drivers() {
-		d.Apply(func(shard *register.Shard, now register.Now) { shard.Reachable(now, member, up) })
-	}
-	if d := r.votes.Load(); d != nil {
-		d.post(func() {
-			if delete(d.down, member); !up {
-				d.down[member] = true
-			}
-		})
+		d.Apply(func(shard *register.Shard, now register.Now) { shard.Reachable(now, node, !r.core.Peers.Avoided(node)) })
 	}
 }
 

@@ -44,7 +44,6 @@ type voteDriver struct {
 	// Only the goroutine uses the remaining fields.
 	member   *vote.Member
 	epoch    uint64
-	down     map[ring.Node]bool
 	locked   []*Driver
 	outboxes []*outbox // one for each locked driver
 	reported vote.Stats
@@ -61,7 +60,7 @@ func newVoteDriver(r *Replica, drivers []*Driver, conf *ring.Configuration) (*vo
 	if !barrier.Holds(barrier.RestartVotes) {
 		stored = nil
 	}
-	d := &voteDriver{replica: r, drivers: drivers, wake: make(chan struct{}, 1), epoch: conf.Epoch, down: map[ring.Node]bool{}}
+	d := &voteDriver{replica: r, drivers: drivers, wake: make(chan struct{}, 1), epoch: conf.Epoch}
 	if d.member, err = vote.New(d, r.core.ID.Node(), conf, stored); err != nil {
 		return nil, err
 	}
@@ -267,7 +266,7 @@ func (d *voteDriver) onStatus(key string, done func(register.Result), start func
 
 // Peer implements vote.Env.
 func (d *voteDriver) Peer(member ring.Node) (roundTrip time.Duration, usable bool) {
-	return d.replica.core.Peers.RoundTrip(member), !d.down[member]
+	return d.replica.core.Peers.RoundTrip(member), !d.replica.core.Peers.Avoided(member)
 }
 
 // HasCapacity implements vote.Env. Intents handle a full disk, because they still let keys be deleted.
