@@ -88,6 +88,24 @@ func TestReadAsksNearestOwners(t *testing.T) {
 		require.Empty(t, forValue)
 	})
 
+	t.Run("far owners are asked at once if a request was not sent", func(t *testing.T) {
+		for _, stale := range []bool{false, true} {
+			a := newHarnessIn(conf, client)
+			a.SetDistances(reversed)
+			a.startRead("k", stale)
+			unsent := a.sent[0]
+			a.sent = nil
+			for range 2 {
+				a.do(func() { a.Unsent(a.now, &unsent) })
+				require.Len(t, a.sent, len(o), "each owner is asked once")
+			}
+			a.dropTo(unsent.To)
+			a.answer()
+			require.Len(t, a.got, 1)
+			require.Equal(t, Done, a.got[0].Outcome)
+		}
+	})
+
 	t.Run("far owners answer if near ones are silent", func(t *testing.T) {
 		a := newHarnessIn(conf, client)
 		a.SetDistances(reversed)

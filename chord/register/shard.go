@@ -201,6 +201,10 @@ func (s *Shard) Unsent(now Now, env *Envelope) {
 				}
 			}
 		}
+	case MsgRead:
+		if r := s.reads[env.Msg.Round]; r != nil {
+			s.readAll(r) // the owners that were asked are too few without this one
+		}
 	case MsgForward:
 		s.forwardFailed(env.Msg.Round, false)
 	}

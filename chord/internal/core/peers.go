@@ -216,7 +216,7 @@ func (p *Peers) Avoided(node ring.Node) bool { return inSorted(*p.avoided.Load()
 func (p *Peers) preferred(member ring.Node) bool {
 	s := p.all[member]
 	if s == nil {
-		return true
+		return member == p.core.ID.Node()
 	}
 	return !p.unreachable(s) && !s.full && !s.stalled && !s.rejoining && p.core.InQuorum()
 }
@@ -228,8 +228,10 @@ func (p *Peers) unreachable(s *peerState) bool {
 		return !connected || silence > suspectSilence+p.RoundTrip(s.id.Node())
 	case gossip.Dead, gossip.Left:
 		return true
+	case gossip.Alive:
+		return !s.connected && !s.lost.IsZero() && time.Since(s.lost) < lostGrace
 	}
-	return !s.connected && !s.lost.IsZero() && time.Since(s.lost) < lostGrace
+	return !s.connected // gossip has not seen the node, and so will never declare it dead
 }
 
 // gone reports whether both gossip and the mesh have lost the node.
@@ -287,12 +289,16 @@ func (p *Peers) Stalled(node ring.Node) bool {
 	return s != nil && s.stalled && p.responsive(s)
 }
 
-// Usable reports whether a member and its disk are believed to respond. It is true for an unknown node.
+// Usable reports whether a member and its disk are believed to respond. It is false for another node
+// that neither gossip nor the mesh has seen.
 func (p *Peers) Usable(node ring.Node) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.all[node]
-	return s == nil || !p.unreachable(s) && !s.stalled
+	if s == nil {
+		return node == p.core.ID.Node()
+	}
+	return !p.unreachable(s) && !s.stalled
 }
 
 // SlowMembers returns the members that receive requests last, which may include this node.

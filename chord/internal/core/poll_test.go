@@ -42,8 +42,9 @@ func TestStragglers(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := New(Config{})
+				n.Peers.all[2] = &peerState{gossip: gossip.Alive}
 				if tt.down {
-					n.Peers.all[2] = &peerState{gossip: gossip.Dead}
+					n.Peers.all[2].gossip = gossip.Dead
 				}
 				p := Poll{core: n, joint: tt.joint, Members: []ring.Node{0, 1, 2}, Timeout: time.Second}
 				began := time.Now()
