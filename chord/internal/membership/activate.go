@@ -63,6 +63,7 @@ func (r *Reconfigurer) activateLocked(conf *ring.Configuration) error {
 		return err
 	}
 	r.core.Mesh.SetLevel(conf.Level)
+	r.activatedAt = r.core.Uptime()
 	r.core.SetState(st)
 	r.core.Mesh.SetRing(conf.RingID, conf.Epoch)
 	if err := r.core.Gossip.SetRing(conf.RingID, conf.Epoch); err != nil {

@@ -4,14 +4,16 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 )
 
 // UpgradeBlockers describes the nodes that keep the ring from moving to the next level: members that do not
-// support it or are down, and clients that it would shut out. It returns "" if there are none, or if this
-// node supports no higher level.
+// support it or are down, and clients that it would shut out. A member that has just started also waits
+// for clients that it has not heard of yet. It returns "" if there are none, or if this node supports no
+// higher level.
 func (r *Reconfigurer) UpgradeBlockers(conf *ring.Configuration) string {
 	next := conf.Level + 1
 	if next > r.core.Level {
@@ -34,11 +36,18 @@ func (r *Reconfigurer) UpgradeBlockers(conf *ring.Configuration) string {
 			blockers = append(blockers, m.Name)
 		}
 	}
-	if len(blockers) == 0 {
-		return ""
+	if len(blockers) > 0 {
+		return fmt.Sprintf("level %d is waiting for %s: each must be up and run %s", next, strings.Join(sorted(blockers), ", "), ring.VersionsFor(next))
 	}
-	return fmt.Sprintf("level %d is waiting for %s: each must be up and run %s", next, strings.Join(sorted(blockers), ", "), ring.VersionsFor(next))
+	if wait := r.clientWindow(); r.core.Store != nil && r.core.Uptime()-r.activatedAt < wait {
+		return fmt.Sprintf("level %d is waiting for running clients to reconnect, until a member has been up for %v", next, wait)
+	}
+	return ""
 }
+
+// clientWindow returns how long a running client may need to find a member that has restarted. It allows as
+// long for noticing that the previous process is gone as for contacting its address again.
+func (r *Reconfigurer) clientWindow() time.Duration { return 2 * r.core.Gossip.RejoinWindow() }
 
 // checkLevel returns an error if a node that announces the given level is too old for the ring.
 func checkLevel(conf *ring.Configuration, level int) error {

@@ -78,6 +78,8 @@ type Reconfigurer struct {
 
 	// activating is held while the node activates its first configuration or enters a later one.
 	activating chanlock.Mutex
+	// activatedAt is the uptime at the first configuration. It is set before that is published.
+	activatedAt time.Duration
 
 	mu              sync.Mutex
 	copier          *keyCopier // for the current joint configuration
