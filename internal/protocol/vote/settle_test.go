@@ -3,6 +3,7 @@ package vote
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -137,6 +138,32 @@ func TestSweep(t *testing.T) {
 		w.C.restart()
 		require.NoError(t, w.verdict())
 		requireStored(t, k, "1", w.C)
+	})
+	t.Run("counts a late reply", func(t *testing.T) {
+		w, _ := leaveStatus(t)
+		running := w.B.sweep()
+		w.advance(5*time.Second, true, []*node{w.A, w.B})
+		require.Zero(t, *running, "the caller does not wait for a slow member")
+		require.Len(t, w.B.statuses(), 1)
+		w.run(w.A, w.B, w.C)
+		require.Zero(t, *running)
+		require.Empty(t, w.B.statuses())
+	})
+	t.Run("asks again after a lost message", func(t *testing.T) {
+		w, _ := leaveStatus(t)
+		w.B.sweep()
+		w.advance(time.Second, true, []*node{w.A, w.B})
+		w.drop(closes)
+		w.B.sweep()
+		w.run(w.A, w.B, w.C)
+		require.Empty(t, w.B.statuses())
+	})
+	t.Run("forgets a member that never replies", func(t *testing.T) {
+		w, _ := leaveStatus(t)
+		w.B.sweep()
+		w.wait(w.A, w.B)
+		require.Empty(t, w.B.cleanups)
+		require.Len(t, w.B.statuses(), 1)
 	})
 	t.Run("does not wait for a member that was removed", func(t *testing.T) {
 		w, _ := leaveStatus(t)

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -53,8 +52,14 @@ func statusOf(v *register.Value) (status, error) {
 	return s, d.end()
 }
 
-// maxCleanups limits the statuses whose members' replies are awaited. Sweep deletes the others.
-const maxCleanups = MaxOpen
+const (
+	// maxCleanups limits the statuses whose members' replies are awaited. Sweep deletes the others. One slow
+	// member can owe a reply for each of its MaxOpen votes, which must leave room for the votes that it refuses.
+	maxCleanups = 2 * MaxOpen
+	// cleanupLife is how long a cleanup is kept after the members were last asked. A reply may have been lost,
+	// and another member may have deleted the status.
+	cleanupLife = 15 * time.Second
+)
 
 // cleanup waits until all members that may have voted have closed their votes, and then deletes the status.
 type cleanup struct {
@@ -62,22 +67,32 @@ type cleanup struct {
 	vote      *vote // nil in a sweep
 	committed bool
 	pending   []ring.Node
-	deadline  time.Duration
-	done      func() // nil except in a sweep
+	asked     time.Duration // when the members were last asked
+	deadline  time.Duration // see expireCleanups
+	// overdue is set once the replies are late. They still count, but a sweep may ask again.
+	overdue bool
+	done    func() // nil except in a sweep
 }
 
+// end releases the caller of Sweep, if it is still waiting.
 func (c *cleanup) end() {
-	if c.done != nil {
-		c.done()
+	if done := c.done; done != nil {
+		c.done = nil
+		done()
 	}
 }
 
+// startCleanup starts to wait for replies. If c replaces an overdue cleanup, it inherits the replies so far.
 func (m *Member) startCleanup(c *cleanup) {
-	if m.cleanups[c.ballot] != nil || len(m.cleanups) >= maxCleanups {
+	switch earlier := m.cleanups[c.ballot]; {
+	case earlier != nil && earlier.overdue:
+		c.pending = earlier.pending
+	case earlier != nil, len(m.cleanups) >= maxCleanups:
 		c.end()
 		return
 	}
-	c.deadline = m.wakeAt(m.now() + 2*m.patience())
+	c.asked = m.now()
+	c.deadline = m.wakeAt(c.asked + 2*m.patience())
 	m.cleanups[c.ballot] = c
 }
 
@@ -98,25 +113,40 @@ func (m *Member) deleteStatus(c *cleanup) {
 	m.env.Submit(statusKey(c.ballot), register.Change{Kind: register.Delete}, func(register.Result) { c.end() })
 }
 
-// expireCleanups gives up on members that have not replied in time.
+// expireCleanups releases the bundles and the callers of cleanups whose replies are late. A reply follows a
+// sync, which may take any time, so the cleanup itself remains while the members that owe one are up.
 func (m *Member) expireCleanups(now time.Duration) {
-	for _, ballot := range slices.SortedFunc(maps.Keys(m.cleanups), register.Ballot.Compare) {
-		if c := m.cleanups[ballot]; c.deadline > now {
+	var due []*cleanup
+	for _, c := range m.cleanups {
+		if c.deadline > now {
 			m.wakeAt(c.deadline)
 		} else {
-			delete(m.cleanups, ballot)
-			c.end()
+			due = append(due, c)
 		}
+	}
+	slices.SortFunc(due, func(a, b *cleanup) int { return a.ballot.Compare(b.ballot) })
+	for _, c := range due {
+		if now-c.asked >= cleanupLife || m.anyDown(c.pending) {
+			delete(m.cleanups, c.ballot)
+		} else { // the deadline is rounded, so that overdue cleanups share a tick
+			c.overdue, c.vote, c.deadline = true, nil, m.wakeAt(now.Truncate(maxPatience)+maxPatience)
+		}
+		c.end()
 	}
 }
 
+// anyDown reports whether any of the members, other than this one, is believed not to respond.
+func (m *Member) anyDown(members []ring.Node) bool {
+	return slices.ContainsFunc(members, func(member ring.Node) bool { return member != m.self && !m.usable(member) })
+}
+
 // Sweep tries to delete a status that was left behind, because a member did not reply or the one that wrote
-// it has died. local is this node's value of key. Sweep calls done when it has succeeded or given up, which it
-// does at once while a member of the vote is down.
+// it has died. local is this node's value of key. Sweep calls done when it has succeeded or the replies are
+// late, and at once while a member of the vote is down.
 func (m *Member) Sweep(key string, local *register.Value, done func()) {
 	ballot, ok := parseStatusKey(key)
 	s, err := statusOf(local)
-	if !ok || err != nil || s.epoch > m.conf.Epoch || m.forced() || m.cleanups[ballot] != nil {
+	if c := m.cleanups[ballot]; !ok || err != nil || s.epoch > m.conf.Epoch || m.forced() || c != nil && !c.overdue {
 		done()
 		return
 	}
@@ -124,7 +154,7 @@ func (m *Member) Sweep(key string, local *register.Value, done func()) {
 		m.deleteStatus(&cleanup{ballot: ballot, done: done})
 		return
 	}
-	if slices.ContainsFunc(s.members, func(member ring.Node) bool { return member != m.self && !m.usable(member) }) {
+	if m.anyDown(s.members) {
 		done()
 		return
 	}
