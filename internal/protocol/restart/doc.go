@@ -11,7 +11,7 @@
 //     to reject it.
 //  3. Until enough members have answered, it takes part in no quorum: it neither answers nor sends
 //     requests about keys. Counting the member itself, a majority of all members is enough. With zones,
-//     so is a majority of every key's owners. See Enough.
+//     so is a majority of every key's owners. During a ring change, so is all of Old. See Enough.
 //  4. If no member answers for a few seconds, it opens anyway, so that an operator can reach it and, if
 //     necessary, force the removal of the others.
 //

@@ -44,7 +44,7 @@ type Timeouts struct {
 	// answer.
 	OpenEarlyAfter, OpenAfter time.Duration
 	// AskTimeout is how long the member keeps asking other members in the background. It continues at least until
-	// it has been admitted.
+	// a quorum has answered.
 	AskTimeout time.Duration
 }
 
@@ -99,7 +99,8 @@ func (r *Restart) markAnswered(id ring.ID) {
 func (r *Restart) Rejoin(m Member) error {
 	self, p := r.Self, r.Timeouts
 	had := m.DirState()
-	open, admitted := false, false
+	hasAnswered := func(id ring.ID) bool { return r.answered[id] }
+	open, admitted, confirmed := false, false, false
 	for began := m.Now(); ; {
 		var ask []ring.ID
 		for _, id := range append(others(m.Configuration(), self), m.Alive()...) {
@@ -132,7 +133,7 @@ func (r *Restart) Rejoin(m Member) error {
 		all := !slices.ContainsFunc(m.Alive(), func(id ring.ID) bool { return !r.answered[id] })
 		waited := m.Now() - began
 		mayOpen := open || all && answered >= ring.Majority(len(members)) || all && len(r.answered) > 0 && waited > p.OpenEarlyAfter || waited > p.OpenAfter
-		if !admitted && mayOpen && (Enough(conf, self, func(id ring.ID) bool { return r.answered[id] }) || !holds(ruleEnough)) {
+		if !admitted && mayOpen && (Enough(conf, self, hasAnswered) || !holds(ruleEnough)) {
 			if err := m.Admit(); err != nil {
 				return err
 			}
@@ -145,7 +146,9 @@ func (r *Restart) Rejoin(m Member) error {
 			}
 			open = true
 		}
-		if admitted && waited > p.AskTimeout {
+		// If Old alone has admitted the member and cannot roll back, the joiners must still get to reject it.
+		confirmed = confirmed || quorumAnswered(conf, self, hasAnswered)
+		if admitted && confirmed && waited > p.AskTimeout {
 			r.MarkRejoined()
 			return nil
 		}
@@ -159,10 +162,17 @@ func (r *Restart) Rejoin(m Member) error {
 	}
 }
 
-// Enough reports whether enough members have answered to admit self. Together with self, they must be a
+// Enough reports whether enough members have answered to admit self: a quorum or, during a ring change, all
+// of Old if that includes self. Old may roll the change back alone, but only once its members are admitted.
+func Enough(conf *ring.Configuration, self ring.ID, answered func(ring.ID) bool) bool {
+	silent := func(m ring.Member) bool { return m.ID != self && !answered(m.ID) }
+	return quorumAnswered(conf, self, answered) || conf.Joint() && conf.Old.Has(self) && !slices.ContainsFunc(conf.Old.Members, silent)
+}
+
+// quorumAnswered reports whether the members that have answered, together with self, are a
 // majority of all members. If placement uses zones, a majority of every key's owners is also enough, because
 // only that remains of a ring that has lost a zone with most of its members.
-func Enough(conf *ring.Configuration, self ring.ID, answered func(ring.ID) bool) bool {
+func quorumAnswered(conf *ring.Configuration, self ring.ID, answered func(ring.ID) bool) bool {
 	members, present := others(conf, self), 1
 	for _, id := range members {
 		if answered(id) {

@@ -133,3 +133,44 @@ func TestEnoughDuringReplacement(t *testing.T) {
 		require.True(t, Enough(conf, a.ID, func(id ring.ID) bool { return id != d.ID }), "zones %q", zones)
 	}
 }
+
+// growingRing returns six members, and the ring change in which the last three join.
+func growingRing() ([]ring.Member, *ring.Configuration) {
+	m := make([]ring.Member, 6)
+	for i := range m {
+		m[i].ID = ring.NodeID([]byte{byte(i)})
+	}
+	return m, &ring.Configuration{Old: &ring.Side{Replicas: 5, Members: m[:3]}, New: ring.Side{Replicas: 5, Members: m}}
+}
+
+func TestEnoughDuringGrowth(t *testing.T) {
+	m, conf := growingRing()
+	require.True(t, Enough(conf, m[0].ID, conf.Old.Has), "all of Old")
+	require.False(t, Enough(conf, m[0].ID, func(id ring.ID) bool { return id == m[1].ID || id == m[3].ID }), "a majority of Old")
+	conf.Old.Members = m[:1]
+	require.True(t, Enough(conf, m[0].ID, func(ring.ID) bool { return false }), "the only member of Old")
+	require.False(t, Enough(conf, m[1].ID, conf.Old.Has), "a joiner")
+}
+
+// lastingMember is a fakeMember that keeps running after it is admitted.
+type lastingMember struct{ *fakeMember }
+
+func (lastingMember) Admit() error { return nil }
+
+func (m lastingMember) Sleep(d time.Duration) error {
+	m.now += d
+	return nil
+}
+
+func TestLateJoinerRejectsMemberThatOldAdmitted(t *testing.T) {
+	m, conf := growingRing()
+	env := lastingMember{&fakeMember{
+		conf:      conf,
+		answersAt: map[ring.ID]time.Duration{m[1].ID: 0, m[2].ID: 0, m[3].ID: time.Hour},
+		seen:      map[ring.ID]Seen{m[3].ID: {Last: Incarnation{Boot: 3}}},
+	}}
+	r := &Restart{Self: m[0].ID, Incarnation: Incarnation{Boot: 2}, Timeouts: DefaultTimeouts}
+	require.Error(t, r.Rejoin(env))
+	require.True(t, r.admitted)
+	require.Contains(t, env.outcome, "rejected")
+}
