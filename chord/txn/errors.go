@@ -42,6 +42,9 @@ type Error struct {
 	Message string
 	// Cause is the underlying error from Registers, for Unavailable and Unknown.
 	Cause error
+	// Contended is set, for Unavailable, if the call spent most of its time on conflicts. A timeout then says
+	// nothing about the registers that it interrupted.
+	Contended bool
 	// by is the conflicting transaction, for Conflict.
 	by ID
 }

@@ -26,22 +26,28 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 	}
 	var id ID
 	var contested []string
+	var paused pauses
+	if !slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.writes() }) {
+		paused = pauses{}
+		defer paused.resume()
+	}
 	began, pause := r.Now(), c.cfg.Pause
-	for {
+	for tried := began; ; tried = r.Now() {
 		o := c.newOneShot(r, id, ops)
 		// Only the first attempt may try a vote, because only intents let the oldest transaction win.
 		o.tx.intentsOnly = id.Attempt > 0 || end == needsIntents
-		o.tx.guards, o.tx.contested = id.Attempt > 0, contested
+		o.tx.guards, o.tx.contested, o.tx.paused = id.Attempt > 0, contested, paused
 		results, err := o.attempt(ops)
 		var e *Error
 		if !errors.As(err, &e) || e.Kind != Conflict {
-			return results, err
+			return results, markContended(err, tried-began, r.Now()-tried)
 		}
 		id = o.tx.id // the commit assigns it, and counts its own retries in it
 		if id.Attempt++; id.Attempt >= maxAttempts || r.Now()-began > c.cfg.Memory {
 			return nil, err
 		}
 		contested = append(contested, e.Key)
+		lostAt := r.Now()
 		if !e.by.IsZero() {
 			err = c.await(r, e.by, id)
 		} else {
@@ -49,7 +55,7 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 			pause = c.nextPause(pause)
 		}
 		if err != nil {
-			return nil, unavailable("", err)
+			return nil, markContended(unavailable("", err), lostAt-began, r.Now()-lostAt)
 		}
 	}
 }

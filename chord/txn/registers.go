@@ -46,6 +46,9 @@ type Range struct {
 	Limit int
 	// Values requests the data as well.
 	Values bool
+	// Pause asks the scan to pause the writers under Prefix briefly, and to include their changes in flight.
+	// It is a hint, on which correctness does not depend.
+	Pause bool
 }
 
 // ScanResult is the result of a scan.
@@ -58,6 +61,8 @@ type ScanResult struct {
 	// Moved returns the keys in the scanned part of the range that may have changed since the scan read
 	// them, without KeyChange.Before. It returns false if it cannot tell.
 	Moved func() ([]KeyChange, bool, error)
+	// Resume, unless nil, ends the pause that Range.Pause asked for. Otherwise that ends by itself.
+	Resume func()
 }
 
 // KeyValue is a key with the value of its register.

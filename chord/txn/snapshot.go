@@ -17,15 +17,29 @@ type Snapshot struct {
 	UpTo string
 }
 
-// Snapshot returns a range as of one instant during the call. It fails with Conflict if the range keeps
-// changing.
+// Snapshot returns a range as of one instant during the call. If the range changes meanwhile, it tries again
+// with the writers paused. It fails with Conflict if the range still keeps changing.
 func (c *Coordinator) Snapshot(r Registers, q Range) (Snapshot, error) {
+	return c.snapshot(r, q, nil)
+}
+
+// snapshot implements Snapshot. Unless paused is nil, the caller resumes the writers.
+func (c *Coordinator) snapshot(r Registers, q Range, paused pauses) (_ Snapshot, err error) {
+	if paused == nil {
+		paused = pauses{}
+		defer paused.resume()
+	}
+	first := r.Now()
+	began := first
+	defer func() { err = markContended(err, began-first, r.Now()-began) }()
 	var pause time.Duration
 	for range maxListTries {
-		began := r.Now()
 		pic, err := r.Scan(q)
 		if err != nil {
 			return Snapshot{}, unavailable(q.Prefix, err)
+		}
+		if pic.Resume != nil {
+			paused[q.Prefix] = pic.Resume
 		}
 		seen := keysWithIntents(&pic)
 		same := true
@@ -46,7 +60,7 @@ func (c *Coordinator) Snapshot(r Registers, q Range) (Snapshot, error) {
 		if settled && same && c.checkDuration(r, began) == nil {
 			return Snapshot{pic.Keys, pic.More, pic.UpTo}, nil
 		}
-		pause = c.nextPause(pause)
+		q.Pause, began, pause = true, r.Now(), c.nextPause(pause)
 		if err := r.Sleep(pause); err != nil {
 			return Snapshot{}, unavailable(q.Prefix, err)
 		}

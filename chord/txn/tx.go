@@ -26,6 +26,9 @@ type Tx struct {
 	// lost. Otherwise the writers that check one lock would conflict with each other there.
 	guards    bool
 	contested []string
+	// paused is set in a one-shot transaction that only reads. It places no guards, and instead keeps the
+	// writers of a contested range paused until it has validated its reads.
+	paused pauses
 	// intentsOnly keeps the commit from trying a vote.
 	intentsOnly bool
 	// peeker, if set, answers the reads. They then count only if a vote confirms them.

@@ -64,13 +64,14 @@ func (tx *Tx) List(r Registers, q Query) (items []Item, more bool, err error) {
 	}
 	tx.newest = 0
 	scan := Range{Prefix: q.Prefix, After: q.scanAfter(), Values: q.Values}
+	scan.Pause = tx.paused != nil && slices.ContainsFunc(tx.contested, scan.contains)
 	if q.Limit > 0 {
 		scan.Limit = max(listPage, min(q.Limit, MaxTree+1))
 	}
 	for {
 		snap, known := tx.cachedRange(&scan)
 		if !known {
-			if snap, err = tx.c.Snapshot(r, scan); err == nil {
+			if snap, err = tx.c.snapshot(r, scan, tx.paused); err == nil {
 				err = tx.addRangeRead(scan, &snap)
 			}
 			if err != nil {

@@ -35,6 +35,9 @@ func ToBackendError(err error, lost backend.Code) error {
 		res.Code = code
 	case e.Kind == txn.Conflict:
 		res.Code = lost
+	case e.Contended && below != nil && (below.Code == backend.NoQuorum || below.Code == backend.UnknownOutcome):
+		res.Code, res.Answered, res.Owners = backend.NoQuorum, 0, 0
+		res.Message = "timed out because other callers kept changing the keys; nothing was changed. Try again, or use fewer keys"
 	case e.Kind == txn.Unavailable:
 		return unavailableError(res, below)
 	default:

@@ -36,6 +36,14 @@ func pauseFor(round, asked time.Duration) time.Duration {
 	return min(max(pauseRounds*min(round, maxRoundRatio*asked), minPause), MaxPause)
 }
 
+// resumeWriters ends the pause, if the listing has asked for one.
+func (l *listing) resumeWriters() {
+	if l.paused > 0 {
+		l.paused = 0
+		l.PauseWriters(l.q.Prefix, 0)
+	}
+}
+
 // catchUp merges the changes to the keys scanned so far, unless it has done so recently.
 func (l *listing) catchUp() error {
 	if l.Now()-l.caughtUp < catchUpAfter {

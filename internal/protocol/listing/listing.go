@@ -163,7 +163,8 @@ func retry(open RingFunc, c *txn.Coordinator, q Query, try func(l *listing) erro
 	return backend.Errorf(backend.Conflict, q.Prefix, "the keys under this prefix kept changing while they were listed; try again, or list a smaller part")
 }
 
-// timeoutError returns the error for a listing whose deadline expired between two tries.
+// timeoutError returns the error for a listing that has spent its time on rounds that did not converge. The
+// request that the deadline interrupted is not to blame.
 func timeoutError(prefix string, err error) error {
 	var e *backend.Error
 	if !errors.As(err, &e) || e.Code != backend.NoQuorum {
@@ -181,7 +182,7 @@ func List(open RingFunc, c *txn.Coordinator, q Query) (res *backend.ListResult, 
 	return res, err
 }
 
-func (l *listing) list() (*backend.ListResult, error) {
+func (l *listing) list() (_ *backend.ListResult, err error) {
 	began := l.Now()
 	for {
 		if l.resumed {
@@ -200,9 +201,11 @@ func (l *listing) list() (*backend.ListResult, error) {
 			return nil, err
 		}
 	}
+	defer l.resumeWriters()
+	scanned := l.Now()
 	defer func() {
-		if l.paused > 0 {
-			l.PauseWriters(l.q.Prefix, 0)
+		if lost, last := began-scanned, l.Now()-began; lost > last {
+			err = timeoutError(l.q.Prefix, err)
 		}
 	}()
 	asked := l.Now() - began

@@ -2,6 +2,7 @@ package listing
 
 import (
 	"errors"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -17,10 +18,12 @@ func Scan(open RingFunc, c *txn.Coordinator, q txn.Range) (txn.ScanResult, error
 // ScanWithin is like Scan, but fails with TooLarge once it has received more than the given number of bytes,
 // unless that is 0. Tombstones and the copies of different members count too.
 func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res txn.ScanResult, err error) {
-	query := Query{ListQuery: backend.ListQuery{Prefix: q.Prefix, After: q.After, Limit: q.Limit, Values: q.Values}}
+	query := Query{ListQuery: backend.ListQuery{Prefix: q.Prefix, After: q.After, Limit: q.Limit, Values: q.Values}, MayPause: q.Pause}
 	err = retry(open, c, query, func(l *listing) (err error) {
 		l.until, l.maxReceived = q.UpTo, bytes
-		res, err = l.scanResult()
+		if res, err = l.scanResult(); err != nil {
+			l.resumeWriters()
+		}
 		return err
 	})
 	return res, err
@@ -28,6 +31,7 @@ func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res 
 
 // scanResult scans the range, and individually reads the keys on which the owners disagree.
 func (l *listing) scanResult() (txn.ScanResult, error) {
+	began := l.Now()
 	for {
 		if err := l.scan(); err != nil {
 			return txn.ScanResult{}, err
@@ -39,10 +43,18 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 			return txn.ScanResult{}, err
 		}
 	}
+	if l.q.MayPause {
+		if err := l.awaitQuiet(began); err != nil {
+			return txn.ScanResult{}, err
+		}
+	}
 	if err := l.readDisputed(); err != nil {
 		return txn.ScanResult{}, err
 	}
 	res := txn.ScanResult{Keys: make([]txn.KeyValue, 0, l.agreed.len), More: !l.ended, UpTo: l.upTo, Moved: l.moved}
+	if l.paused > 0 {
+		res.Resume = l.resumeWriters
+	}
 	var missing []int // keys whose values no member included
 	for k := range l.agreed.all {
 		kv := txn.KeyValue{Key: k.key, Value: k.cell.full().Value}
@@ -57,6 +69,23 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 		kv.Value = v // if the key has changed since, use its current value
 		return err
 	})
+}
+
+// quietRounds limits the rounds of awaitQuiet. A pause does not stop a transaction that has begun.
+const quietRounds = 8
+
+// awaitQuiet pauses writers, and merges their changes until a round finds none. The pause starts only after the
+// scan, which may take longer than any pause. Its length allows the caller to validate the range with another.
+func (l *listing) awaitQuiet(scanBegan time.Duration) error {
+	for round := range quietRounds {
+		took := l.Now() - scanBegan
+		l.paused = pauseFor(took, took)
+		moves, err := l.refresh()
+		if err != nil || len(moves) == 0 && round > 0 { // the first round travels with the request to pause
+			return err
+		}
+	}
+	return nil
 }
 
 // receive counts bytes against the limit of ScanWithin. It is safe for concurrent use.
