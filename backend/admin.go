@@ -13,7 +13,8 @@ type Admin interface {
 	// Locate returns the owners of a key and the state of each owner's copy.
 	Locate(ctx context.Context, key string) (*Location, error)
 	// Leave removes this member from the ring. It hands its keys over to the other members and returns once
-	// it owns none. The node then serves as a client until it is closed, and does not rejoin by itself.
+	// it owns none and they can serve without it. The node then serves as a client until it is closed, and
+	// does not rejoin by itself.
 	Leave(ctx context.Context) error
 	// Remove removes members from the ring; see RemoveRequest. It returns once the change has started. It
 	// refuses to remove a live member, which should call Leave instead.

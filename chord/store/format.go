@@ -94,6 +94,7 @@ const (
 	tableCopied        = 'p' // -> version 1, epoch, bound, part (the bits of a float64), 8 bytes big-endian each, the last key
 	tableVote          = 'v' // + time and node of the ballot, 8 bytes big-endian each -> an open vote, as a vote.MsgVote; from format 3 on
 	tableReturning     = 'b' // -> version 1, the boot and the marks of RejoinState, the last boot, 8 bytes big-endian each
+	tableDeparting     = 'u' // -> version 1; exists while Store.Departing is true
 	tableLog           = 'L' // + number of the last entry, 8 bytes big-endian -> the changes of one batch, see log_format.go; from format 3 on; sorts before all other tables
 	tableSegments      = 's' // -> version 1, then for each segment of the log its identity, start, end and size, 8 bytes big-endian each; from format 3 on
 )

@@ -73,7 +73,8 @@ type Store struct {
 	expiring  recentChanges // backs ExpiringChanges
 	unflushed atomic.Uint64 // cells and fenced index rows written since the last flush began
 
-	rejoin RejoinState // as of the first start since the member was last admitted
+	rejoin    RejoinState // as of the first start since the member was last admitted
+	departing atomic.Bool
 
 	// cutsMu guards cuts. Acquire it after dbMu, never before.
 	cutsMu sync.Mutex
@@ -236,6 +237,9 @@ func (s *Store) load(ready bool) error {
 		return err
 	}
 	if err := s.loadChain(); err != nil {
+		return err
+	}
+	if err := s.loadDeparting(); err != nil {
 		return err
 	}
 	if err := s.loadIndex(ready); err != nil {

@@ -107,14 +107,14 @@ func openStore(c *core.Core) (err error) {
 }
 
 // isFormerMember reports whether the store's node was a member in some final configuration but is not in
-// the newest configuration.
+// the newest configuration, and the ring no longer needs it.
 func isFormerMember(s *store.Store) (bool, error) {
 	id := ring.NodeID(s.Identity().Node)
 	newest, ok := s.Configuration()
 	if !ok {
 		return false, nil
 	}
-	if _, member := newest.Member(id); member {
+	if _, member := newest.Member(id); member || s.Departing() {
 		return false, nil
 	}
 	confs, err := s.Chain(0, store.MaxChain)

@@ -32,7 +32,9 @@ func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
 	}
 	if st != nil && !st.Member && mon.core.Role == mesh.RoleMember && s.Reason == "" {
 		s.Reason = "serving as a client until it has joined the ring"
-		if mon.membership.Leaving() {
+		if mon.membership.Departing() {
+			s.Reason = "no longer a member; serving as a client until the ring can do without it"
+		} else if mon.membership.Leaving() {
 			s.Reason = "has left the ring; serving as a client until it is stopped"
 		}
 	}

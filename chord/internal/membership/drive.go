@@ -81,12 +81,15 @@ func (r *Reconfigurer) changing() bool {
 
 func (r *Reconfigurer) step() error {
 	st := r.core.State()
-	if st == nil {
+	if st == nil || r.core.Context().Err() != nil { // a member that was removed must not ask to join
 		return nil
 	}
 	conf := st.Placement.Configuration()
 	if !st.Member {
 		r.stopCopy()
+		if r.Departing() {
+			return r.finishDeparture(conf)
+		}
 		if r.core.Role == mesh.RoleMember && !r.driver.Leaving() {
 			return r.requestJoin(conf)
 		}
@@ -149,11 +152,7 @@ func (r *Reconfigurer) onEntered(from, to *core.RingState) {
 	r.mu.Unlock()
 	r.driver.Entered(time.Now(), before, now)
 	r.wake()
-	owned := before.New
-	if before.Old != nil {
-		owned = *before.Old // a node that was still joining has not been removed
-	}
-	if owned.Has(r.core.ID) && !to.Member && !r.driver.Leaving() {
-		r.core.FailRemoved("it was removed from the ring")
+	if now.Forced && r.endsMembership(before, now) && !r.driver.Leaving() { // otherwise see finishDeparture
+		r.core.FailRemoved(removedReason)
 	}
 }

@@ -55,6 +55,12 @@ func (e *enterEnv) Install(conf *ring.Configuration) error {
 	if e.reconfigurer.core.Store == nil || !barrier.Holds(barrier.EnterDurable) {
 		return nil
 	}
+	if e.reconfigurer.endsMembership(e.Current(), conf) {
+		// The survivors of a forced removal depend on no other member.
+		if err := e.reconfigurer.core.Store.SetDeparting(!conf.Forced); err != nil {
+			return err
+		}
+	}
 	return e.reconfigurer.core.Store.Install(conf)
 }
 

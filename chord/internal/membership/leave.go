@@ -16,8 +16,8 @@ import (
 // propagationTimeout bounds the wait for other members to learn of a new configuration.
 const propagationTimeout = 5 * time.Second
 
-// Leave removes this member from the ring, and returns once the others have copied its keys. See
-// backend.Admin.
+// Leave removes this member from the ring, and returns once the others have copied its keys and can do
+// without it. See backend.Admin.
 func (r *Reconfigurer) Leave(ctx context.Context) error {
 	st, err := r.core.WaitReady(ctx, "")
 	if err != nil {
@@ -35,36 +35,27 @@ func (r *Reconfigurer) Leave(ctx context.Context) error {
 	r.core.Log.Info("leaving the ring")
 	err = r.awaitConfig(ctx, func(conf *ring.Configuration) bool {
 		_, in := conf.Member(r.core.ID)
-		return !in && !conf.Joint()
+		return !in && !conf.Joint() && !r.Departing()
 	})
 	if err != nil {
 		return r.changeWaitError(err, "this member will continue to leave as soon as it can")
 	}
-	// Wait for the others to learn of the change, so that they do not count this member as down.
-	r.AwaitConfigPropagation(ctx, func(conf *ring.Configuration, entered func(ring.Member) bool, _ int) bool {
-		return conf.New.Covers(entered)
-	})
 	r.core.Log.Info("member has left the ring")
 	return nil
 }
 
-// AwaitConfigPropagation polls the members until enough of them have entered this node's configuration, for
-// at most propagationTimeout. enough receives the members that have entered it, and the number of members
-// that answered from an earlier one (late).
-func (r *Reconfigurer) AwaitConfigPropagation(ctx context.Context, enough func(conf *ring.Configuration, entered func(ring.Member) bool, late int) bool) {
+// AwaitConfigPropagation polls the members until all that answer have entered this node's configuration, for
+// at most propagationTimeout.
+func (r *Reconfigurer) AwaitConfigPropagation(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
 	conf := r.core.State().Placement.Configuration()
 	for ctx.Err() == nil {
-		entered, late := map[ring.ID]bool{}, 0
-		for id, reply := range r.RequestProgress(ctx, conf, nil) {
-			if reply.Epoch >= conf.Epoch {
-				entered[id] = true
-			} else {
-				late++
-			}
+		late := false
+		for _, reply := range r.RequestProgress(ctx, conf, nil) {
+			late = late || reply.Epoch < conf.Epoch
 		}
-		if enough(conf, func(m ring.Member) bool { return entered[m.ID] }, late) {
+		if !late {
 			return
 		}
 		_ = core.Sleep(ctx, core.ReconfigPollInterval) // the loop condition checks ctx

@@ -73,6 +73,9 @@ type Reconfigurer struct {
 	epochFollower *epochFollower
 	syncRate      atomic.Int64 // the current value of opts.SyncRate
 
+	// informed holds the members that know of this node's departure. Only finishDeparture uses it.
+	informed map[ring.ID]bool
+
 	// polled is the result of the last pollUnconfirmed. It is nil on a member.
 	polled atomic.Pointer[unconfirmedPoll]
 
@@ -90,7 +93,7 @@ type Reconfigurer struct {
 
 // New returns a reconfigurer that has not started. The core must already have its ID.
 func New(c *core.Core, replica Replica, fencing Fencer, repair Repairer, watch Watcher, opts Options) *Reconfigurer {
-	r := &Reconfigurer{core: c, replica: replica, fencing: fencing, repair: repair, watch: watch, opts: opts, kick: make(chan struct{}, 1)}
+	r := &Reconfigurer{core: c, replica: replica, fencing: fencing, repair: repair, watch: watch, opts: opts, kick: make(chan struct{}, 1), informed: map[ring.ID]bool{}}
 	r.driver = reconfig.New(reconfig.Config{Self: c.ID, Level: c.Level, ReapAfter: opts.ReapAfter, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
 	r.epochFollower = newEpochFollower(r)
 	r.SetSyncRate(opts.SyncRate)

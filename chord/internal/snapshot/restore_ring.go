@@ -48,7 +48,7 @@ func (r restoreRing) Propose(cur *ring.Configuration, name string) error {
 }
 
 func (r restoreRing) Announce() {
-	r.snapshotter.membership.AwaitConfigPropagation(r.ctx, func(_ *ring.Configuration, _ func(ring.Member) bool, late int) bool { return late == 0 })
+	r.snapshotter.membership.AwaitConfigPropagation(r.ctx)
 }
 
 func (r restoreRing) InTerm(term uint64, do func(restore.Registers) error) error {

@@ -37,7 +37,7 @@ type Fencer interface {
 
 // Reconfigurer is the part of membership.Reconfigurer that this package uses.
 type Reconfigurer interface {
-	AwaitConfigPropagation(ctx context.Context, enough func(conf *ring.Configuration, entered func(ring.Member) bool, late int) bool)
+	AwaitConfigPropagation(ctx context.Context)
 	ProposeRestore(cur *ring.Configuration, name string) error
 }
 
