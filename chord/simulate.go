@@ -3,8 +3,6 @@
 package chord
 
 import (
-	"fmt"
-
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
@@ -12,11 +10,11 @@ import (
 )
 
 // Simulated returns c for a node of the whole-node simulation, which supports the ring levels up to level.
-// The node passes the kind of each incoming message about a register or a vote to received.
-func (c Config) Simulated(e env.Env, level int, received func(kind string)) Config {
+// The node passes each incoming message about a register or a vote to the two functions.
+func (c Config) Simulated(e env.Env, level int, onMessage func(register.Message), onVote func(vote.Kind)) Config {
 	c.env, c.level = e, level
-	c.dropMessage = func(m register.Message) bool { received(m.Kind.String()); return false }
-	c.dropVote = func(kind vote.Kind) bool { received(fmt.Sprint("vote message ", kind)); return false }
+	c.dropMessage = func(m register.Message) bool { onMessage(m); return false }
+	c.dropVote = func(kind vote.Kind) bool { onVote(kind); return false }
 	return c
 }
 

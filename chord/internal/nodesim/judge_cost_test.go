@@ -83,7 +83,7 @@ func (table costTable) limit(operation string, m *machine, conf *ring.Configurat
 	case layout == "[1 1 1]", operation == "get":
 		return row[clientFar][down]
 	}
-	return row[clientFar][down] * 3 / 2 // with five copies, a forwarded write takes three instead of two
+	return (row[clientFar][down]*3 + 1) / 2 // with five copies, a forwarded write takes three instead of two
 }
 
 // judgeCost requires that each of the nodes gets back to the documented round trips. With fast disks and

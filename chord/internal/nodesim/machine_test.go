@@ -16,8 +16,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 )
 
@@ -172,8 +174,17 @@ func (p *process) config() chord.Config {
 		cfg.Expect = w.founders
 	}
 	wall := func() time.Time { return time.Now().Add(p.skew) }
-	return cfg.Simulated(env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall}, p.level, p.reached)
+	return cfg.Simulated(env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall}, p.level, p.onMessage, p.onVote)
 }
+
+func (p *process) onMessage(m register.Message) {
+	if *trace != "" && strings.Contains(m.Key, *trace) {
+		p.w.logf("%s gets %s %q: round %d, ballot %v, cell %v", p, m.Kind, m.Key, m.Round, m.Ballot, m.Cell.Accepted)
+	}
+	p.reached(m.Kind.String())
+}
+
+func (p *process) onVote(kind vote.Kind) { p.reached(voteStep(kind)) }
 
 // logger formats even the messages that are not printed, so that -debug does not change the run.
 func (p *process) logger() hclog.Logger {

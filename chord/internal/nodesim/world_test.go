@@ -32,6 +32,7 @@ const ms = time.Millisecond
 var (
 	seed     = flag.Uint64("seed", 1, "the seed")
 	verbose  = flag.Bool("debug", false, "include the nodes' debug messages in the log")
+	trace    = flag.String("trace", "", "log the messages about keys that contain this text")
 	stacksAt = flag.Duration("stacks", 0, "print all goroutines at this time, and stop")
 )
 
