@@ -99,6 +99,7 @@ type Coordinator struct {
 type observation struct {
 	since time.Duration
 	beats uint64
+	first time.Duration // when the transaction was first seen
 }
 
 // observationEntry is an entry in the eviction queue. If at differs from the observation's time, there has
@@ -140,7 +141,7 @@ func (c *Coordinator) silentFor(id ID, st *register.Status, now time.Duration) t
 		if seen.beats == beats {
 			return now - seen.since
 		}
-		c.observations[id] = observation{now, beats}
+		c.observations[id] = observation{now, beats, seen.first}
 		return 0
 	}
 	for len(c.observations) >= maxObservations {
@@ -155,7 +156,7 @@ func (c *Coordinator) silentFor(id ID, st *register.Status, now time.Duration) t
 			c.order = append(c.order, observationEntry{first.id, since})
 		}
 	}
-	c.observations[id] = observation{now, beats}
+	c.observations[id] = observation{now, beats, now}
 	c.order = append(c.order, observationEntry{id, now})
 	return 0
 }

@@ -20,3 +20,13 @@ func (c *Coordinator) trips(n int) time.Duration {
 
 // grace returns how long a pending transaction is left alone.
 func (c *Coordinator) grace() time.Duration { return c.cfg.Moment + c.trips(graceTrips) }
+
+// graceIsOver reports whether silentFor first saw a transaction at least the grace period ago. Heartbeats do not
+// restart that period: the transaction may itself be waiting for the older one that wants to abort it.
+func (c *Coordinator) graceIsOver(id ID, now time.Duration) bool {
+	grace := c.grace()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	seen, ok := c.observations[id]
+	return ok && now-seen.first >= grace
+}

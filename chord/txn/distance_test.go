@@ -12,12 +12,13 @@ import (
 const farTrip = 200 * time.Millisecond
 
 // farRegisters holds the key "k" with the intent of a transaction that stays pending until it is aborted.
-// Each call takes farTrip.
+// Each call takes farTrip, and each of the first reads of the status finds another heartbeat.
 type farRegisters struct {
 	Registers
 	id      ID
 	now     time.Duration
 	changed time.Duration // when the status was first changed
+	beats   uint64
 }
 
 func (f *farRegisters) Now() time.Duration { return f.now }
@@ -28,11 +29,12 @@ func (f *farRegisters) Sleep(d time.Duration) error {
 }
 
 func (f *farRegisters) status(state register.State) register.Value {
-	return register.Value{Live: true, Data: register.AppendStatus(nil, &register.Status{State: state, Keys: []string{"k"}, Validates: true})}
+	return register.Value{Live: true, Flags: f.beats, Data: register.AppendStatus(nil, &register.Status{State: state, Keys: []string{"k"}, Validates: true})}
 }
 
 func (f *farRegisters) Read(key string) (register.Value, error) {
 	if f.now += farTrip; key == f.id.Key() {
+		f.beats = min(f.beats+1, 100)
 		return f.status(register.Pending), nil
 	}
 	return register.Value{Intent: &register.Intent{Txn: f.id}}, nil
