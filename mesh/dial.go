@@ -294,6 +294,19 @@ func (m *Mesh) finishDial(p Peer, a *attempt, err error) {
 	}
 }
 
+// Dialing returns the peers without a connection that the mesh is dialing, or will dial again after a failure.
+func (m *Mesh) Dialing() map[ring.Node]bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	dialing := map[ring.Node]bool{}
+	for id, cand := range m.candidates {
+		if m.conns[id.Node()] == nil && (cand.attempt != nil || cand.failures > 0) {
+			dialing[id.Node()] = true
+		}
+	}
+	return dialing
+}
+
 // Awaiting returns sorted descriptions of the connections that are not established yet: dials in progress,
 // failed dials with their errors, and incoming connections in their handshake (js2p's awaiting_ids).
 func (m *Mesh) Awaiting() []string {

@@ -68,11 +68,13 @@ func (t *proposalBackoff) due(now time.Duration, founders int) bool {
 
 func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 	nodes := b.core.Gossip.Members()
+	var unavailable error
 	for _, g := range nodes {
 		if g.ID != b.core.ID && g.Role == gossip.RoleMember && g.Epoch > 0 && (g.State == gossip.Alive || g.State == gossip.Suspect) {
 			conf, err := b.membership.FetchConfiguration(g.ID.Node())
 			if err != nil {
-				return fmt.Errorf("%q is in ring %s, but its configuration is not available yet: %w", g.Name, g.RingID, err)
+				unavailable = fmt.Errorf("%q is in ring %s, but its configuration is not available yet: %w", g.Name, g.RingID, err)
+				continue // gossip may reach a member that the mesh does not
 			}
 			err = b.join(conf, nodes)
 			if err == errBound {
@@ -80,6 +82,9 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 			}
 			return err
 		}
+	}
+	if unavailable != nil {
+		return unavailable
 	}
 	if bound := b.acceptor.bound(); bound != nil {
 		set := make([]founder, len(bound.New.Members))

@@ -43,7 +43,9 @@ type peerState struct {
 	connected bool
 	// lost is when the direct connection broke. It is zero once the connection is back.
 	lost time.Time
-	full bool // its disk is full, so it rejects writes that grow a value
+	// dialing is set while the mesh is trying to connect, and relayed if the last probe was answered anyway.
+	dialing, relayed, probing bool
+	full                      bool // its disk is full, so it rejects writes that grow a value
 	// stalled is set while the node's disk does not respond.
 	stalled bool
 	// rejoining is set while the node is connected but not admitted, and ignores requests about keys.
@@ -169,7 +171,8 @@ func (p *Peers) Start() { p.core.Go(p.run) }
 // run notifies the shards of every change until the node stops.
 func (p *Peers) run() {
 	for {
-		if p.core.State() != nil {
+		if st := p.core.State(); st != nil {
+			p.probeUnconnected(st.Placement.Configuration().Nodes())
 			p.Notify()
 		}
 		select {
@@ -218,7 +221,7 @@ func (p *Peers) preferred(member ring.Node) bool {
 	if s == nil {
 		return member == p.core.ID.Node()
 	}
-	return !p.unreachable(s) && !s.full && !s.stalled && !s.rejoining && p.core.InQuorum()
+	return !p.unreachable(s) && !s.routeless() && !s.full && !s.stalled && !s.rejoining && p.core.InQuorum()
 }
 
 func (p *Peers) unreachable(s *peerState) bool {
@@ -274,7 +277,7 @@ func (p *Peers) Others() (nodes []ring.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for node, s := range p.all {
-		if node != p.core.ID.Node() && p.responsive(s) {
+		if node != p.core.ID.Node() && p.responsive(s) && !s.routeless() {
 			nodes = append(nodes, node)
 		}
 	}
@@ -298,7 +301,7 @@ func (p *Peers) Usable(node ring.Node) bool {
 	if s == nil {
 		return node == p.core.ID.Node()
 	}
-	return !p.unreachable(s) && !s.stalled
+	return !p.unreachable(s) && !s.routeless() && !s.stalled
 }
 
 // SlowMembers returns the members that receive requests last, which may include this node.

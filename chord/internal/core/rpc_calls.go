@@ -46,6 +46,8 @@ const (
 	CallLog
 	CallLogCells
 	CallLogTail
+	// CallProbe has no handler. The mesh of every version refuses it, which shows that the node is reachable.
+	CallProbe
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have
