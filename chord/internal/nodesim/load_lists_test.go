@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 
@@ -36,7 +37,9 @@ func newLists(c *callers) *lists {
 func startLists(c *callers) {
 	l := newLists(c)
 	c.loop(6, 300*ms, l.step)
-	c.loop(rand.N(2), 2*time.Second, l.snapshot)
+	if c.level >= core.LevelLargeTxns {
+		c.loop(rand.N(2), 2*time.Second, l.snapshot)
+	}
 	c.loop(rand.N(2), 300*ms, l.follower())
 }
 
