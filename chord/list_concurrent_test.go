@@ -253,16 +253,16 @@ func testListPausesWritersOnAllNodes(t *testing.T) {
 	waitReady(t, nodes[3])
 	r, err := nodes[0].list.OpenRing(within(t, testTimeout), "a/")(0)
 	require.NoError(t, err)
-	for _, pause := range []time.Duration{listing.MaxPause, 0} {
+	for _, n := range nodes {
+		var resumes []func()
 		eventually(t, func() bool {
-			r.PauseWriters("a/", pause)
-			for _, n := range nodes {
-				if n.replica.WritesPaused() != (pause > 0) {
-					return false
-				}
-			}
-			return true
-		}, "every node applies the pause setting")
+			resumes = append(resumes, r.(listing.PausingRing).PauseWriters("a/"))
+			return n.replica.WritesPaused()
+		}, "the node pauses its writers")
+		for _, resume := range resumes {
+			resume()
+		}
+		eventually(t, func() bool { return !n.replica.WritesPaused() }, "the node resumes its writers")
 	}
 }
 

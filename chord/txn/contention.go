@@ -2,18 +2,16 @@ package txn
 
 import (
 	"errors"
-	"maps"
-	"slices"
 	"time"
 )
 
-// pauses holds the latest ScanResult.Resume of each prefix whose writers a call has paused. A pause lasts
-// through the call's retries, because a node declines one that follows right after another.
-type pauses map[string]func()
+// pauses holds the ScanResult.Resume of each scan with which a call has paused writers. The pauses last through
+// the call's retries, because the writes that one of them releases would invalidate the next try.
+type pauses []func()
 
-func (p pauses) resume() {
-	for _, prefix := range slices.Sorted(maps.Keys(p)) {
-		p[prefix]()
+func (p *pauses) resume() {
+	for _, resume := range *p {
+		resume()
 	}
 }
 

@@ -26,9 +26,9 @@ func (c *Coordinator) Run(r Registers, ops []Op) ([]Result, error) {
 	}
 	var id ID
 	var contested []string
-	var paused pauses
+	var paused *pauses
 	if !slices.ContainsFunc(ops, func(op Op) bool { return op.Verb.writes() }) {
-		paused = pauses{}
+		paused = &pauses{}
 		defer paused.resume()
 	}
 	began, pause := r.Now(), c.cfg.Pause

@@ -49,6 +49,8 @@ type Range struct {
 	// Pause asks the scan to pause the writers under Prefix briefly, and to include their changes in flight.
 	// It is a hint, on which correctness does not depend.
 	Pause bool
+	// Paused means that the caller already keeps writers paused, so a further pause must begin without delay.
+	Paused bool
 }
 
 // ScanResult is the result of a scan.

@@ -24,9 +24,9 @@ func (c *Coordinator) Snapshot(r Registers, q Range) (Snapshot, error) {
 }
 
 // snapshot implements Snapshot. Unless paused is nil, the caller resumes the writers.
-func (c *Coordinator) snapshot(r Registers, q Range, paused pauses) (_ Snapshot, err error) {
+func (c *Coordinator) snapshot(r Registers, q Range, paused *pauses) (_ Snapshot, err error) {
 	if paused == nil {
-		paused = pauses{}
+		paused = &pauses{}
 		defer paused.resume()
 	}
 	first := r.Now()
@@ -34,12 +34,13 @@ func (c *Coordinator) snapshot(r Registers, q Range, paused pauses) (_ Snapshot,
 	defer func() { err = markContended(err, began-first, r.Now()-began) }()
 	var pause time.Duration
 	for range maxListTries {
+		q.Paused = len(*paused) > 0
 		pic, err := r.Scan(q)
 		if err != nil {
 			return Snapshot{}, unavailable(q.Prefix, err)
 		}
 		if pic.Resume != nil {
-			paused[q.Prefix] = pic.Resume
+			*paused = append(*paused, pic.Resume)
 		}
 		seen := keysWithIntents(&pic)
 		same := true

@@ -28,7 +28,7 @@ type Tx struct {
 	contested []string
 	// paused is set in a one-shot transaction that only reads. It places no guards, and instead keeps the
 	// writers of a contested range paused until it has validated its reads.
-	paused pauses
+	paused *pauses
 	// intentsOnly keeps the commit from trying a vote.
 	intentsOnly bool
 	// peeker, if set, answers the reads. They then count only if a vote confirms them.

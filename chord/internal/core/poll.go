@@ -48,14 +48,12 @@ type Poll struct {
 	Timeout time.Duration
 	// key is the key or prefix that errors name.
 	key string
-	// PauseRequests tracks the requests to pause writers that are in flight.
-	PauseRequests *sync.WaitGroup
 }
 
 // NewPoll returns a poll of the members in st. Its errors name key.
 func NewPoll(c *Core, st *RingState, key string) Poll {
 	conf := st.Placement.Configuration()
-	return Poll{core: c, st: st, key: key, Members: conf.Nodes(), joint: conf.Joint(), Timeout: MemberTimeout, PauseRequests: &sync.WaitGroup{}}
+	return Poll{core: c, st: st, key: key, Members: conf.Nodes(), joint: conf.Joint(), Timeout: MemberTimeout}
 }
 
 // Covering is satisfied by members that include a quorum of every key's owners.

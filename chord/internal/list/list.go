@@ -3,7 +3,6 @@ package list
 import (
 	"context"
 	"errors"
-	"math"
 	"sync"
 	"time"
 
@@ -74,6 +73,10 @@ type listingRing struct {
 
 var _ listing.WitnessRing = listingRing{}
 
+// answerSyncs is how many syncs are added to the timeout for a member, which waits for its open votes, and then
+// until its answer is durable.
+const answerSyncs = 6
+
 // OpenRing returns a function that provides the ring for each attempt of a listing. The timeout for a
 // member doubles after each attempt in which too few answered.
 func (l *Lister) OpenRing(ctx context.Context, prefix string) listing.RingFunc {
@@ -87,7 +90,7 @@ func (l *Lister) OpenRing(ctx context.Context, prefix string) listing.RingFunc {
 			return nil, err
 		}
 		p := core.NewPoll(l.core, st, prefix)
-		p.Timeout = core.MemberTimeoutAfter(missed)
+		p.Timeout = core.MemberTimeoutAfter(missed) + answerSyncs*l.replica.MedianLag()
 		if last != nil {
 			p.Answered = last.Answered
 		}
@@ -165,29 +168,6 @@ func (r listingRing) Settle(key string) error {
 		shard.Rewrite(now, token, key, core.TimeLeft(r.Ctx))
 	})
 	return err
-}
-
-func (r listingRing) PauseWriters(prefix string, d time.Duration) {
-	r.lister.replica.PauseWrites(prefix, d)
-	req := listing.ChangesRequest{Epoch: r.st.Placement.Configuration().Epoch, Prefix: prefix, Since: math.MaxUint64, Pause: d}
-	if d == 0 {
-		req.Pause = -1
-	}
-	if d > 0 {
-		r.PauseRequests.Add(1)
-	}
-	r.lister.core.RunInBackground(func() {
-		if d > 0 {
-			defer r.PauseRequests.Done()
-		} else {
-			r.PauseRequests.Wait() // otherwise the request to resume could overtake the request to pause
-		}
-		// A node that misses the request ends its pause by itself.
-		c := r.lister.core
-		core.CallEach(c.Context(), c.Peers.Others(), core.MemberTimeout, func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
-			return core.Call(ctx, c, m, core.CallChanges, &req, r.lister.OnChanges)
-		})
-	})
 }
 
 // ReadStamps reads the stamps of the next keys under a prefix.

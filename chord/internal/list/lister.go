@@ -14,7 +14,9 @@ import (
 type Replica interface {
 	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Coordinator() *txn.Coordinator
-	PauseWrites(prefix string, d time.Duration)
+	MedianLag() time.Duration
+	PauseCooldown(prefix string) time.Duration
+	PauseWrites(id uint64, prefix string, d time.Duration)
 	Registers(ctx context.Context) replica.Registers
 	RunOnShard(ctx context.Context, key string, start func(shard *register.Shard, now register.Now, token uint64)) (register.Result, error)
 	VotesQuiet(ctx context.Context, epoch uint64, prefix string) bool
@@ -28,7 +30,7 @@ type Lister struct {
 	lists sharedLists
 }
 
-// New returns a lister. It has no goroutines of its own.
+// New returns a lister. Its goroutines last only as long as a caller's operation.
 func New(c *core.Core, replica Replica) *Lister { return &Lister{core: c, replica: replica} }
 
 // RegisterHandlers registers the lister's RPC handlers with the mesh.

@@ -164,7 +164,7 @@ func (l *Lister) skimPage(ctx context.Context, st *core.RingState, req *listing.
 // The reply is not OK if the changes are too many or no longer known.
 func (l *Lister) OnChanges(ctx context.Context, req *listing.ChangesRequest) (*listing.ChangesReply, error) {
 	if req.Pause != 0 { // a client owns no keys, but has writers to pause
-		l.replica.PauseWrites(req.Prefix, req.Pause)
+		l.replica.PauseWrites(req.PauseID, req.Prefix, req.Pause)
 	}
 	if req.Pause < 0 || req.Since == math.MaxUint64 {
 		if _, err := l.core.RequireOwner(req.Epoch); err != nil {

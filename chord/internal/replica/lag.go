@@ -42,6 +42,7 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 			members = r.liveMembers(conf)
 		}
 	}
+	r.medianLag.Store(uint32(slowThreshold(members) - slowSteps))
 	r.core.Peers.SetNearby(nearbyMembers(members, r.lags.link.current, func(g gossip.Node) bool { return r.inOwnZone(conf, g) }))
 	var slow []ring.Node
 	var names []string
@@ -57,6 +58,15 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 	} else {
 		r.core.Log.Info("slow members have recovered")
 	}
+}
+
+// MedianLag returns the time within which most live members complete a sync or a round trip, rounded up to
+// the next gossip.Lag. It is 0 for the lowest lag.
+func (r *Replica) MedianLag() (d time.Duration) {
+	for lag := gossip.Lag(r.medianLag.Load()); lag > 0 && gossip.LagOf(d) <= lag && d < core.StallTime; {
+		d = max(2*d, time.Millisecond)
+	}
+	return min(d, core.StallTime)
 }
 
 // inOwnZone reports whether a member is in this node's zone. As for distances, a zone in the settings takes

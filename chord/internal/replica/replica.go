@@ -47,6 +47,8 @@ type Replica struct {
 	gate   admission.Gate // admits hosts' operations on single keys
 	pause  writePause
 	lags   lagTracker
+
+	medianLag atomic.Uint32 // a gossip.Lag
 }
 
 // New returns a replica whose shards are not open yet.

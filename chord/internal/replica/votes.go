@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
@@ -43,11 +44,9 @@ func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, 
 	if err := c.CheckDiskStall(""); err != nil {
 		return nil, 0, err
 	}
-	for i := range b.Accesses {
-		if a := &b.Accesses[i]; a.Change != nil {
-			r.replica.pause.wait(r.Ctx, c.Done(), a.Key, &register.Change{Kind: register.Put})
-		}
-	}
+	r.replica.pause.wait(r.Ctx, c.Done(), func(prefix string) bool {
+		return slices.ContainsFunc(b.Accesses, func(a register.Access) bool { return a.Change != nil && isUnder(a.Key, prefix) })
+	})
 	if _, err := c.WaitReady(r.Ctx, ""); err != nil {
 		return nil, 0, err
 	}

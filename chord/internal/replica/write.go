@@ -41,7 +41,7 @@ func (r *Replica) Propose(ctx context.Context, key string, c register.Change) (r
 	if err := r.checkDiskSpace(key, &c); err != nil {
 		return register.Result{}, err
 	}
-	r.pause.wait(ctx, r.core.Done(), key, &c)
+	r.pause.waitChange(ctx, r.core.Done(), key, &c)
 	if _, err := r.core.WaitReady(ctx, key); err != nil {
 		return register.Result{}, err
 	}

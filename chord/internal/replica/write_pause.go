@@ -10,89 +10,169 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
 // A listing pauses writers if the keys under its prefix never stop changing; see internal/protocol/listing.
-// A cooldown after each pause keeps listings from starving writers.
+// A pause helps only if all nodes observe it at once, so it is the listing that waits for the cooldown after
+// earlier pauses, and nodes do not decline. Writers cannot starve even if pauses overlap, because a write waits
+// only for those that began before it.
 
-// PauseCooldown is the time after a pause during which a node declines another, as a multiple of the length
-// of that pause.
-const PauseCooldown = 2
+const (
+	// PauseLease is the longest time for which a pause lasts without being renewed.
+	PauseLease = time.Second
+	// cooldownRatio is how long writers should run after a pause, as a multiple of its length.
+	cooldownRatio = 2
+	// maxPauses limits the pauses that a node tracks, including those that have ended. It ignores further ones.
+	maxPauses = 4096
+)
 
-// PauseWrites holds back new writes of keys under a prefix for d, or ends the pause if d is not
-// positive. The node may decline, so that writers get their turn.
-func (r *Replica) PauseWrites(prefix string, d time.Duration) { r.pause.request(prefix, d) }
+// PauseWrites starts or renews a pause of new writes under a prefix, to end after d, or ends it if d is not
+// positive. Versions up to 0.3.0 send the ID 0 and wait for no cooldown. Their pauses last for one lease at
+// most, and are declined during the cooldown.
+func (r *Replica) PauseWrites(id uint64, prefix string, d time.Duration) {
+	r.pause.request(pauseKey{id, prefix}, d)
+}
+
+// PauseCooldown returns how much longer the writers under a prefix should run before the next pause.
+func (r *Replica) PauseCooldown(prefix string) time.Duration { return r.pause.cooldown(prefix) }
 
 // WritesPaused reports whether the node holds back new writes under some prefix.
-func (r *Replica) WritesPaused() bool { return r.pause.active.Load() }
+func (r *Replica) WritesPaused() bool { return r.pause.active.Load() > 0 }
 
-// writePause holds back new writes under one prefix at a time.
+// writePause holds back new writes under the prefixes that are paused.
 type writePause struct {
-	active atomic.Bool // a pause is in effect
+	active atomic.Int32 // the number of pauses in effect
 
-	mu          sync.Mutex
-	prefix      string
-	began       time.Time
-	until       time.Time
-	timer       *time.Timer   // calls end
-	over        chan struct{} // closed when the pause ends
-	cooldownEnd time.Time     // when the cooldown ends
+	mu     sync.Mutex
+	pauses []*pause
 }
 
-// request starts or extends a pause of the writes under prefix, to end d from now. If d is not positive, it
-// ends the pause.
-func (q *writePause) request(prefix string, d time.Duration) {
+type pauseKey struct {
+	id     uint64
+	prefix string
+}
+
+type pause struct {
+	pauseKey
+	began, until time.Time
+	timer        *time.Timer // ends the pause at until
+	ended        bool
+	over         chan struct{} // closed when the pause ends
+}
+
+func (p *pause) cooldownEnd() time.Time { return p.until.Add(cooldownRatio * p.until.Sub(p.began)) }
+
+// obsolete reports whether a pause can be forgotten. One with an ID is kept for at least another lease, so that
+// a request that was overtaken by its end does not revive it.
+func (p *pause) obsolete(now time.Time) bool {
+	return p.ended && now.After(p.cooldownEnd()) && (p.id == 0 || now.Sub(p.until) > PauseLease)
+}
+
+// request implements PauseWrites.
+func (q *writePause) request(key pauseKey, d time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	d = min(d, listing.MaxPause)
-	switch {
-	case q.active.Load():
-		if prefix == q.prefix {
-			q.until = now.Add(min(d, q.began.Add(listing.MaxPause).Sub(now)))
-			q.timer.Reset(q.until.Sub(now))
+	q.pauses = slices.DeleteFunc(q.pauses, func(p *pause) bool { return p.obsolete(now) })
+	i := slices.IndexFunc(q.pauses, func(p *pause) bool { return p.pauseKey == key })
+	if i < 0 {
+		if i = len(q.pauses); i == maxPauses {
+			return
 		}
-	case now.After(q.cooldownEnd) && d > 0:
-		q.prefix, q.began, q.until, q.over = prefix, now, now.Add(d), make(chan struct{})
-		q.active.Store(true)
-		q.timer = time.AfterFunc(d, q.end)
+		q.add(key, now)
+	}
+	p, limit := q.pauses[i], PauseLease
+	if p.ended {
+		return
+	}
+	if key.id == 0 {
+		limit -= now.Sub(p.began)
+	}
+	d = max(min(d, limit), 0)
+	p.until = now.Add(d)
+	p.timer.Reset(d)
+	q.endIfDue(p)
+}
+
+// add appends a new pause. The caller must hold q.mu.
+func (q *writePause) add(key pauseKey, now time.Time) {
+	p := &pause{pauseKey: key, began: now, over: make(chan struct{})}
+	p.timer = time.AfterFunc(PauseLease, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.endIfDue(p)
+	})
+	q.pauses = append(q.pauses, p)
+	q.active.Add(1)
+}
+
+// endIfDue ends a pause if its time is up. The caller must hold q.mu.
+func (q *writePause) endIfDue(p *pause) {
+	if !p.ended && !time.Now().Before(p.until) {
+		p.ended = true
+		q.active.Add(-1)
+		close(p.over)
 	}
 }
 
-// end ends the pause if its time is up.
-func (q *writePause) end() {
+// cooldown implements PauseCooldown.
+func (q *writePause) cooldown(prefix string) (d time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now := time.Now()
-	if !q.active.Load() || now.Before(q.until) {
-		return // extended, or already ended
+	for _, p := range q.pauses {
+		if p.ended && (strings.HasPrefix(prefix, p.prefix) || strings.HasPrefix(p.prefix, prefix)) {
+			d = max(d, time.Until(p.cooldownEnd()))
+		}
 	}
-	q.active.Store(false)
-	close(q.over)
-	q.cooldownEnd = now.Add(PauseCooldown * now.Sub(q.began))
+	return d
 }
 
-// wait blocks while the change is paused, or until ctx ends or done is closed.
-func (q *writePause) wait(ctx context.Context, done <-chan struct{}, key string, c *register.Change) {
-	if !q.active.Load() {
+// wait blocks until the current pauses of the prefixes under which the caller writes are over, ctx ends or done
+// is closed. It leaves the write half of the time until its deadline.
+func (q *writePause) wait(ctx context.Context, done <-chan struct{}, writesUnder func(prefix string) bool) {
+	if q.active.Load() == 0 {
+		return
+	}
+	var holding []*pause
+	q.mu.Lock()
+	for _, p := range q.pauses {
+		if !p.ended && writesUnder(p.prefix) {
+			holding = append(holding, p)
+		}
+	}
+	q.mu.Unlock()
+	var urgent <-chan time.Time
+	if left := core.TimeLeft(ctx); left > 0 && len(holding) > 0 {
+		urgent = time.After(left / 2)
+	}
+	for _, p := range holding {
+		select {
+		case <-p.over:
+		case <-ctx.Done():
+		case <-done:
+		case <-urgent:
+			return
+		}
+	}
+}
+
+// waitChange is wait for a change to one register.
+func (q *writePause) waitChange(ctx context.Context, done <-chan struct{}, key string, c *register.Change) {
+	if q.active.Load() == 0 {
 		return
 	}
 	keys := newlyWrittenKeys(key, c)
-	q.mu.Lock()
-	over := q.over
-	held := q.active.Load() && slices.ContainsFunc(keys, func(key string) bool { return strings.HasPrefix(key, q.prefix) })
-	q.mu.Unlock()
-	if held {
-		select {
-		case <-over:
-		case <-ctx.Done():
-		case <-done:
-		}
-	}
+	q.wait(ctx, done, func(prefix string) bool {
+		return slices.ContainsFunc(keys, func(key string) bool { return isUnder(key, prefix) })
+	})
 }
 
-// newlyWrittenKeys returns the host keys on which a change starts a new write. A transaction starts by
+// isUnder reports whether key is a host key with the prefix.
+func isUnder(key, prefix string) bool {
+	return strings.HasPrefix(key, prefix) && !strings.HasPrefix(key, core.InternalPrefix)
+}
+
+// newlyWrittenKeys returns the keys on which a change starts a new write. A transaction starts by
 // writing its status and holds no key before that. Its later changes are not new writes.
 func newlyWrittenKeys(key string, c *register.Change) []string {
 	switch {
@@ -102,8 +182,6 @@ func newlyWrittenKeys(key string, c *register.Change) []string {
 			return nil
 		}
 		return st.Keys
-	case strings.HasPrefix(key, core.InternalPrefix):
-		return nil
 	case c.Kind == register.Put || c.Kind == register.Delete || c.Kind == register.Pop:
 		return []string{key}
 	}

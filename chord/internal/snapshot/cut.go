@@ -12,7 +12,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
@@ -93,7 +92,6 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 			plan.maxPause = s.extend(longPause, pauseTrips)
 		}
 		plan.late = try > plan.tries/2
-		started := time.Now()
 		at, err := s.tryCut(ctx, plan)
 		if err == nil {
 			defer at.close()
@@ -108,24 +106,24 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		}
 		backoff := time.Duration(try) * retryDelay
 		backoff = backoff/2 + rand.N(backoff)
-		if plan.holdWriters { // nodes refuse to hold writers back again any sooner
-			backoff += replica.PauseCooldown * min(time.Since(started), s.maxHold())
+		if plan.holdWriters = plan.holdWriters || undecided; plan.holdWriters {
+			backoff += s.list.PauseCooldown(ctx, plan.prefix)
 		}
 		if core.Sleep(ctx, backoff) != nil {
 			return backend.Errorf(backend.NoQuorum, "", "timed out before there was a consistent view of the ring: %w", err)
 		}
-		plan.holdWriters = plan.holdWriters || undecided
 	}
 }
 
-// extend adds round trips to the farthest member to a timeout.
+// extend adds round trips to the farthest member to a timeout, and the syncs that they may wait for.
 func (s *Snapshotter) extend(base time.Duration, trips int) time.Duration {
-	return s.core.Peers.RoundTrips().Extend(base, trips)
+	return s.core.Peers.RoundTrips().Extend(base, trips) + s.syncTime(trips)
 }
 
-// maxHold returns the longest time for which a try holds back new writes. It takes a round trip each to
-// hold them, let them drain, pause, resume and find the keys in flight.
-func (s *Snapshotter) maxHold() time.Duration { return min(s.extend(longPause, 5), listing.MaxPause) }
+// syncTime returns how long requests may wait for disks. Each waits for the sync in progress, and for the next.
+func (s *Snapshotter) syncTime(requests int) time.Duration {
+	return time.Duration(2*requests) * s.replica.MedianLag()
+}
 
 // tryCut makes one attempt to take a cut. The caller must close the result.
 func (s *Snapshotter) tryCut(ctx context.Context, plan cutPlan) (*ringCut, error) {
@@ -264,9 +262,9 @@ func (r *ringViews) resume(drop bool) []ring.Node {
 func (r *ringViews) open() (*ringCut, error) {
 	r.markChanges()
 	if r.holdWriters {
-		r.holdWrites(r.snapshotter.maxHold())
-		defer r.holdWrites(-1)
-		if err := core.Sleep(r.ctx, r.snapshotter.extend(drainTime, 1)); err != nil {
+		resume := r.snapshotter.list.PauseWriters(r.ctx, r.epoch(), r.prefix)
+		defer resume()
+		if err := core.Sleep(r.ctx, r.snapshotter.extend(drainTime, 2)); err != nil {
 			return nil, err
 		}
 	}

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -35,7 +34,7 @@ func (r *ringViews) markChanges() {
 
 // Changed implements cut.Ring.
 func (r *ringViews) Changed(members []ring.Node) (keys []string, err error) {
-	replies := core.CallEach(r.ctx, members, r.snapshotter.extend(longPause, 1), func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
+	replies := core.CallEach(r.ctx, members, r.snapshotter.extend(longPause, 2), func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
 		since, ok := r.counters[m]
 		if !ok {
 			return &listing.ChangesReply{}, nil
@@ -75,15 +74,5 @@ func (r *ringViews) ReadCurrent(keys []string) ([]register.Value, error) {
 		}
 		values[i].Lineage = res.Value.Lineage
 		return nil
-	})
-}
-
-// holdWrites asks all nodes to hold back new writes under the prefix for d, or to release them if d is
-// negative. A node may refuse; correctness does not depend on it.
-func (r *ringViews) holdWrites(d time.Duration) {
-	r.snapshotter.replica.PauseWrites(r.prefix, d)
-	req := &listing.ChangesRequest{Epoch: r.epoch(), Prefix: r.prefix, Since: math.MaxUint64, Pause: d}
-	core.CallEach(context.WithoutCancel(r.ctx), r.snapshotter.core.Peers.Others(), r.maxPause, func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
-		return core.Call(ctx, r.snapshotter.core, m, core.CallChanges, req, r.snapshotter.list.OnChanges)
 	})
 }

@@ -17,7 +17,7 @@ import (
 type Replica interface {
 	Coordinator() *txn.Coordinator
 	Drivers() []*replica.Driver
-	PauseWrites(prefix string, d time.Duration)
+	MedianLag() time.Duration
 	Read(ctx context.Context, key string, stale bool) (register.Result, error)
 	Registers(ctx context.Context) replica.Registers
 	SuspendVotes(ctx context.Context, epoch uint64) (resume func(), err error)
@@ -28,6 +28,8 @@ type Lister interface {
 	OnChanges(ctx context.Context, req *listing.ChangesRequest) (*listing.ChangesReply, error)
 	OnScan(ctx context.Context, req *listing.ScanRequest) (*listing.ScanReply, error)
 	OpenRing(ctx context.Context, prefix string) listing.RingFunc
+	PauseCooldown(ctx context.Context, prefix string) time.Duration
+	PauseWriters(ctx context.Context, epoch uint64, prefix string) (resume func())
 }
 
 // Fencer is the part of fencing.Fencer that this package uses.

@@ -117,7 +117,7 @@ func (s *pauseEnv) Pause() (err error) {
 		resumeVotes()
 		return err
 	}
-	time.AfterFunc(min(s.Most, longPause+pauseTrips*proximity.MaxRoundTrip), s.Resume)
+	time.AfterFunc(min(s.Most, longPause+pauseTrips*proximity.MaxRoundTrip+s.snapshotter.syncTime(pauseTrips)), s.Resume)
 	for _, d := range s.snapshotter.replica.Drivers() {
 		if barrier.Holds(barrier.CutPause) {
 			d.Pause(over)

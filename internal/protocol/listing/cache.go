@@ -95,7 +95,7 @@ func (k *Cache) measured() *Cache {
 
 // resume repeats the listing, starting from the cached answers.
 func (l *listing) resume(r Ring) (*backend.ListResult, error) {
-	l.Ring, l.retried, l.paused = r, false, 0
+	l.Ring, l.retried = r, false
 	l.states, l.orphans, l.unsettled = nil, nil, map[string]int{}
 	moves, err := l.refresh()
 	if err != nil {

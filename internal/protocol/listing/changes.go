@@ -13,37 +13,6 @@ import (
 // that many.
 const catchUpAfter = 100 * time.Millisecond
 
-// A listing whose keys never stop changing may never find an instant at which it knows all of them. After a
-// few rounds it therefore pauses writers: all nodes briefly hold back new changes under the prefix, while
-// the changes in flight finish. Correctness does not depend on the pause, because the listing still detects
-// writes from nodes that ignore it or have resumed.
-const (
-	// pauseAfter is the number of rounds after which a listing pauses writers. A retried listing pauses
-	// them from the start. The pause lasts pauseRounds times as long as the previous round. That round
-	// counts for at most maxRoundRatio times its request for changes, because any more was spent waiting
-	// for a transaction.
-	pauseAfter    = 2
-	pauseRounds   = 3
-	maxRoundRatio = 4
-	minPause      = 10 * time.Millisecond
-	// MaxPause is the longest time for which a member pauses writers at once.
-	MaxPause = time.Second
-)
-
-// pauseFor returns how long to pause writers, given the durations of the previous round and of its request
-// for changes.
-func pauseFor(round, asked time.Duration) time.Duration {
-	return min(max(pauseRounds*min(round, maxRoundRatio*asked), minPause), MaxPause)
-}
-
-// resumeWriters ends the pause, if the listing has asked for one.
-func (l *listing) resumeWriters() {
-	if l.paused > 0 {
-		l.paused = 0
-		l.PauseWriters(l.q.Prefix, 0)
-	}
-}
-
 // catchUp merges the changes to the keys scanned so far, unless it has done so recently.
 func (l *listing) catchUp() error {
 	if l.Now()-l.caughtUp < catchUpAfter {
@@ -62,9 +31,6 @@ func (l *listing) changesRequest(member ring.Node) *ChangesRequest {
 // that may have changed by the time the request was sent.
 func (l *listing) refresh() (moves []txn.KeyChange, err error) {
 	l.caughtUp, l.instant = l.Now(), nil
-	if l.paused > 0 {
-		l.PauseWriters(l.q.Prefix, l.paused)
-	}
 	replies, err := l.Changes(l.participants(), l.changesRequest)
 	if err != nil {
 		return nil, err

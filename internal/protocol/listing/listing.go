@@ -30,9 +30,6 @@ type Ring interface {
 	// Settle makes the owners of a key hold the same cell. A read is not enough, because its quorum may
 	// include members that do not participate in the listing.
 	Settle(key string) error
-	// PauseWriters asks all nodes, including clients, to hold back new changes under a prefix for d. A
-	// duration of 0 ends the pause. It does not wait for replies.
-	PauseWriters(prefix string, d time.Duration)
 }
 
 // ErrTooFewMembers means that too few members answered, and the listing must start over.
@@ -77,9 +74,9 @@ type listing struct {
 	instant      *instant
 	// resumed is set if the listing starts from cached answers.
 	resumed bool
-	// retried is set after the first try. paused is the length of the pause requested from writers.
+	// retried is set after the first try.
 	retried bool
-	paused  time.Duration
+	pause   pause
 
 	// from is where the scan began, and upTo is how far the answers of all members reach. ended is set once
 	// they reach the end of the prefix.
@@ -208,11 +205,12 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 			err = timeoutError(l.q.Prefix, err)
 		}
 	}()
-	asked := l.Now() - began
 	for round := range maxRounds {
-		last := began
 		if began = l.Now(); l.q.MayPause && (round >= pauseAfter || l.retried) {
-			l.paused = pauseFor(began-last, asked)
+			// During a cooldown, the listing first tries all that may succeed without a pause.
+			if err := l.pauseWriters(round > readAfter || l.retried); err != nil {
+				return nil, timeoutError(l.q.Prefix, err)
+			}
 		}
 		if round >= readAfter {
 			if err := l.readDisputed(); err != nil {
@@ -228,7 +226,6 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 		} else if res != nil {
 			return res, l.fetchMissing(res)
 		}
-		asking := l.Now()
 		moves, err := l.refresh()
 		if err == nil && round >= readAfter {
 			err = l.readMoved(moves)
@@ -236,7 +233,6 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 		if err != nil {
 			return nil, err
 		}
-		asked = l.Now() - asking
 		view, moved, err := l.view(moves, again)
 		if err != nil {
 			return nil, err

@@ -71,6 +71,8 @@ type ChangesRequest struct {
 	// the pause, and the reply is empty. A request that only pauses sets Since to the maximum value, which
 	// matches no answer.
 	Pause time.Duration
+	// PauseID tells concurrent pauses apart. Versions up to 0.3.0 neither send nor read it.
+	PauseID uint64
 }
 
 // ChangesReply holds the current cells of the changed keys. OK is false if the member no longer remembers

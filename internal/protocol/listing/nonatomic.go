@@ -2,7 +2,6 @@ package listing
 
 import (
 	"errors"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -21,6 +20,9 @@ func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res 
 	query := Query{ListQuery: backend.ListQuery{Prefix: q.Prefix, After: q.After, Limit: q.Limit, Values: q.Values}, MayPause: q.Pause}
 	err = retry(open, c, query, func(l *listing) (err error) {
 		l.until, l.maxReceived = q.UpTo, bytes
+		if q.Paused {
+			l.pause = pause{start: l.Now(), scheduled: true}
+		}
 		if res, err = l.scanResult(); err != nil {
 			l.resumeWriters()
 		}
@@ -31,7 +33,6 @@ func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res 
 
 // scanResult scans the range, and individually reads the keys on which the owners disagree.
 func (l *listing) scanResult() (txn.ScanResult, error) {
-	began := l.Now()
 	for {
 		if err := l.scan(); err != nil {
 			return txn.ScanResult{}, err
@@ -44,17 +45,14 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 		}
 	}
 	if l.q.MayPause {
-		if err := l.awaitQuiet(began); err != nil {
+		if err := l.awaitQuiet(); err != nil {
 			return txn.ScanResult{}, err
 		}
 	}
 	if err := l.readDisputed(); err != nil {
 		return txn.ScanResult{}, err
 	}
-	res := txn.ScanResult{Keys: make([]txn.KeyValue, 0, l.agreed.len), More: !l.ended, UpTo: l.upTo, Moved: l.moved}
-	if l.paused > 0 {
-		res.Resume = l.resumeWriters
-	}
+	res := txn.ScanResult{Keys: make([]txn.KeyValue, 0, l.agreed.len), More: !l.ended, UpTo: l.upTo, Moved: l.moved, Resume: l.pause.resume}
 	var missing []int // keys whose values no member included
 	for k := range l.agreed.all {
 		kv := txn.KeyValue{Key: k.key, Value: k.cell.full().Value}
@@ -75,11 +73,12 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 const quietRounds = 8
 
 // awaitQuiet pauses writers, and merges their changes until a round finds none. The pause starts only after the
-// scan, which may take longer than any pause. Its length allows the caller to validate the range with another.
-func (l *listing) awaitQuiet(scanBegan time.Duration) error {
+// scan, which may take longer than any pause.
+func (l *listing) awaitQuiet() error {
+	if err := l.pauseWriters(true); err != nil {
+		return err
+	}
 	for round := range quietRounds {
-		took := l.Now() - scanBegan
-		l.paused = pauseFor(took, took)
 		moves, err := l.refresh()
 		if err != nil || len(moves) == 0 && round > 0 { // the first round travels with the request to pause
 			return err

@@ -2,7 +2,6 @@ package costsim
 
 import (
 	"math"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -57,9 +56,6 @@ func (l lister) Settle(key string) error {
 	_, err := l.call(l.node.driver(key), func(s *register.Shard, now register.Now, token uint64) { s.Rewrite(now, token, key, timeout) })
 	return err
 }
-
-// PauseWriters is never called, because the queries do not allow a pause.
-func (l lister) PauseWriters(string, time.Duration) {}
 
 // answerer returns the state from which a member answers the listing.
 func (l lister) answerer(m *node, down []ring.Node) *fakelist.Member {

@@ -213,6 +213,3 @@ func (l listEnv) Settle(key string) error {
 	})
 	return err
 }
-
-// PauseWriters does nothing, because correctness does not depend on it.
-func (l listEnv) PauseWriters(string, time.Duration) {}

@@ -215,8 +215,6 @@ func (r *scheduledRing) Scan(q txn.Range) (txn.ScanResult, error) {
 	return listing.Scan(r.open, nil, q)
 }
 
-func (r *scheduledRing) PauseWriters(string, time.Duration) {}
-
 func (r *scheduledRing) open(int) (listing.Ring, error) { return r, nil }
 
 func (r *scheduledRing) Placement() *ring.Placement { return r.placement }

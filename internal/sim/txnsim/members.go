@@ -3,7 +3,6 @@ package txnsim
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -160,6 +159,3 @@ func (l listEnv) Settle(key string) error {
 		}
 	})
 }
-
-// PauseWriters does nothing, because correctness does not depend on it.
-func (l listEnv) PauseWriters(string, time.Duration) {}
