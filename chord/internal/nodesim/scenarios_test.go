@@ -189,7 +189,7 @@ func replaceScenario(c *callers) {
 // upgradeScenario upgrades the members from an earlier level, one by one or all at once. A client may stay
 // behind, and must then keep working.
 func upgradeScenario(c *callers) {
-	c.level = pick(1, ring.Level-1, ring.Level-1, ring.Level-1)
+	c.level = 1 + rand.N(ring.Level-1)
 	c.form(pick("-", "---", "---", "-----"), oneIn(2))
 	c.start()
 	upgrade := func(m *machine) { m.reconfigure(func() { m.level = ring.Level }) }
