@@ -2,6 +2,7 @@ package chord
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,56 +11,124 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 
-// TestClockSkewBeyondLimit skews one member's clock by an hour. That member's writes must fail with an
-// error that names the clock, while the other two keep working.
-func TestClockSkewBeyondLimit(t *testing.T) {
-	for name, off := range map[string]time.Duration{"ahead": time.Hour, "behind": -time.Hour} {
-		ringtest.RunVirtual(t, name, func(t *testing.T) {
-			nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
-				if i == 1 {
-					cfg.env.Wall = func() time.Time { return time.Now().Add(off) }
+const year = 365 * 24 * time.Hour
+
+// skewed returns a wall clock that is ahead by the given nanoseconds.
+func skewed(ahead *atomic.Int64) func() time.Time {
+	return func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+}
+
+// requireRingTime writes at every node, and checks how far the stamps are ahead of the true time.
+func requireRingTime(t *testing.T, nodes []*Node, ahead time.Duration) {
+	t.Helper()
+	for _, n := range nodes {
+		require.NoError(t, backend.Update(within(t, testTimeout), n, map[string][]byte{"a": nil, "b": nil}))
+		index, err := n.Put(within(t, testTimeout), "k", nil, backend.PutOptions{})
+		require.NoError(t, err)
+		require.WithinDuration(t, time.Now().Add(ahead), register.TimeOf(index), time.Minute, n.cfg.Name)
+	}
+}
+
+// TestWrongClocks sets some clocks of a ring of three wrong, restarts one of those members, corrects the clocks,
+// and restarts all. Only a majority moves the ring time, and only forward.
+func TestWrongClocks(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		wrong      int
+		off, ahead time.Duration
+	}{{1, time.Hour, 0}, {1, -year, 0}, {2, year, year}, {3, time.Hour, time.Hour}, {3, -50 * year, 0}, {3, 100 * year, 0}} {
+		ringtest.RunVirtual(t, fmt.Sprint(c.wrong, " by ", c.off), func(t *testing.T) {
+			var off atomic.Int64
+			nodes := openThreeOnDisk(t, func(i int, cfg *Config) {
+				if i < c.wrong {
+					cfg.env.Wall = skewed(&off)
 				}
 			})
+			require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
+			off.Store(int64(c.off))
+			if c.ahead == 0 {
+				requireRingTime(t, nodes, 0)
+			}
+			require.NoError(t, nodes[0].Close())
+			nodes[0] = startAgain(t, nodes[0], nodes...)
+			require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
+			requireRingTime(t, nodes, c.ahead)
+			if c.wrong == 1 || c.off == 100*year {
+				require.Contains(t, problems(t, nodes[0]), "the clock of this machine")
+			}
+
+			off.Store(0)
+			requireRingTime(t, nodes, c.ahead)
 			for _, n := range nodes {
-				waitReady(t, n)
+				require.NoError(t, n.Close())
 			}
-			var keys []string
-			mine := 0
-			for _, k := range numberedKeys("k/", 1000) { // six keys that it proposes itself and six that it forwards
-				if own := nodes[0].core.State().Placement.Owners(k)[0].ID == nodes[1].ID(); own && mine < 6 {
-					keys, mine = append(keys, k), mine+1
-				} else if !own && len(keys)-mine < 6 {
-					keys = append(keys, k)
-				}
+			for i, n := range nodes {
+				nodes[i] = startAgain(t, n, nodes...)
 			}
-			require.Len(t, keys, 12)
-			for _, k := range keys {
-				put(t, nodes[0], k, "v")
-				put(t, nodes[2], k, "w")
-				require.Equal(t, "w", get(t, nodes[0], k))
-			}
-			for _, k := range keys {
-				own := nodes[0].core.State().Placement.Owners(k)[0].ID == nodes[1].ID()
-				_, err := nodes[1].Put(within(t, time.Second), k, []byte("x"), backend.PutOptions{})
-				if off < 0 && !own && backend.CodeOf(err) == backend.UnknownOutcome {
-					continue // it forwarded the write and could not trust the reply
-				}
-				require.Equal(t, backend.NotReady, backend.CodeOf(err), "%v", err)
-				require.ErrorContains(t, err, "clock")
-				require.ErrorContains(t, err, "max_clock_drift (10m0s)")
-			}
-			for _, k := range keys {
-				require.Equal(t, "w", get(t, nodes[0], k), "a refused write took effect")
-				put(t, nodes[2], k, "y")
-				require.Equal(t, "y", get(t, nodes[0], k))
-			}
-			require.Equal(t, keys, listNames(t, nodes[2], backend.ListQuery{Prefix: "k/"}))
+			nodes = append(nodes, join(t, nodes[0], "m3")...)
+			awaitMembers(t, nodes, "m0", "m1", "m2", "m3")
+			client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
+			requireRingTime(t, append(nodes, client), c.ahead)
+			require.Empty(t, problems(t, nodes[0]))
 		})
 	}
+}
+
+// spoil gives a closed member the mark that version 0.3.0 stored while its clock was ahead.
+func spoil(t *testing.T, n *Node, ahead time.Duration) {
+	t.Helper()
+	s, err := store.Open(store.Options{Dir: n.cfg.DataDir, FS: n.cfg.env.FS})
+	require.NoError(t, err)
+	done := make(chan error, 1)
+	s.Commit(0, []register.Write{{Seq: 1, Mark: &register.Mark{HighWater: register.Timestamp(time.Now().Add(ahead))}}}, func(_ uint64, err error) { done <- err })
+	require.NoError(t, <-done)
+	require.NoError(t, s.Close())
+}
+
+// TestSpoiledDirectoryHealsWithUpgrade checks that the ring follows one member's promises into the future, but
+// only once no older version can be left behind.
+func TestSpoiledDirectoryHealsWithUpgrade(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.level = core.LevelRingTime - 1 })
+		requireRingTime(t, nodes, 0)
+		for i, n := range nodes {
+			require.NoError(t, n.Close())
+			if n.cfg.level = core.LevelRingTime; i == 0 {
+				spoil(t, n, year)
+			}
+			nodes[i] = startAgain(t, n, nodes...)
+			require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
+			if i == 0 {
+				require.Contains(t, problems(t, nodes[1]), "cannot work with m0")
+				requireRingTime(t, nodes[1:], 0)
+			}
+		}
+		requireRingTime(t, nodes, year)
+	})
+}
+
+func TestDateBeyondTimestamps(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		n := openThreeOnDisk(t, nil)[0]
+		require.NoError(t, n.Close())
+		spoil(t, n, 100*year)
+		_, err := Open(n.cfg)
+		require.ErrorContains(t, err, "was used while the clock showed 2094")
+
+		cfg := n.cfg
+		cfg.DataDir, cfg.env.Wall = t.TempDir(), func() time.Time { return time.Now().Add(100 * year) }
+		_, err = Open(cfg)
+		require.ErrorContains(t, err, "timestamps end in 2090. Correct the clock")
+	})
 }
 
 // TestClockSkewWithinLimit checks that skew within max_clock_drift has no visible effect.
@@ -80,32 +149,6 @@ func testClockSkewWithinLimit(t *testing.T) {
 		last = index
 		require.Equal(t, string([]byte{byte(i)}), get(t, nodes[(i+1)%3], "k"))
 	}
-}
-
-// TestBriefClockJumpDoesNotBlockJoin checks that a member whose clock was briefly an hour ahead, and that
-// made promises at that time, does not block a ring change.
-func TestBriefClockJumpDoesNotBlockJoin(t *testing.T) {
-	ringtest.Virtual(t, testBriefClockJumpDoesNotBlockJoin)
-}
-
-func testBriefClockJumpDoesNotBlockJoin(t *testing.T) {
-	var ahead atomic.Int64
-	nodes := openMembers(t, 3, 3, func(i int, c *Config) {
-		if i == 1 {
-			c.env.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-		}
-	})
-	for _, n := range nodes {
-		waitReady(t, n)
-	}
-	fill(t, nodes, numberedKeys("k/", 50))
-	ahead.Store(int64(time.Hour))
-	_, err := nodes[1].Put(within(t, time.Second), "k", []byte("v"), backend.PutOptions{})
-	require.Error(t, err, "a write with a clock an hour ahead was accepted")
-	ahead.Store(0)
-	d := join(t, nodes[0], "d")[0]
-	awaitMembers(t, append(nodes, d), "m0", "m1", "m2", "d")
-	require.Equal(t, "k/00007", get(t, d, "k/00007"))
 }
 
 // TestJoinerWithWrongClock checks that a joiner with a skewed clock is refused with an explanation, and
@@ -133,9 +176,9 @@ func testClockSkewIsReported(t *testing.T) {
 	for _, n := range nodes {
 		waitReady(t, n)
 		eventually(t, func() bool { return len(n.core.Mesh.RoutingTable()) == 2 }, "all members are connected")
-		n.health.CompareClocks(t.Context())
+		n.health.CompareClocks()
 	}
-	require.Contains(t, problems(t, nodes[1]), "the clock of this machine is 7m0s behind most members' clocks; its writes are rejected once the skew exceeds 10m0s")
+	require.Contains(t, problems(t, nodes[1]), "the clock of this machine is 7m0s behind most members' clocks")
 	require.Contains(t, problems(t, nodes[0]), `the clock of "m1" is 7m0s behind this node's clock`)
 	put(t, nodes[1], "k", "v")
 }

@@ -100,7 +100,7 @@ var goldenCalls = []goldenCall{
 	pinCall[membership.ImposeRequest, []byte](core.CallImpose, "impose"),
 	pinCall[repair.PageRequest, repair.PageReply](core.CallPage, "page"),
 	pinCall[repair.CellsRequest, repair.CellsReply](core.CallCells, "cells"),
-	pinCall[bootstrap.IncarnationRequest, bootstrap.IncarnationReply](core.CallIncarnation, "lives"),
+	pinExtendedCall[bootstrap.IncarnationRequest](core.CallIncarnation, "lives", nil, func(r *bootstrap.IncarnationReply) { r.Time = 0 }),
 	pinCall[repair.DigestRequest, repair.DigestReply](core.CallDigest, "digest"),
 	pinCall[repair.ComparedRequest, []byte](core.CallCompared, "compared"),
 	pinCall[repair.AdoptRequest, repair.AdoptReply](core.CallAdopt, "adopt"),
@@ -159,6 +159,27 @@ func TestWireExchangesOlderScanReply(t *testing.T) {
 	var older olderReply
 	require.NoError(t, mesh.Unmarshal(body, &older))
 	require.Equal(t, olderReply{Counter: 7, Sum: []byte("sum")}, older)
+}
+
+// TestWireExchangesOlderPause passes a pause to and from a node that does not know PauseID yet.
+func TestWireExchangesOlderPause(t *testing.T) {
+	var req listing.ChangesRequest
+	require.NoError(t, mesh.Unmarshal([]byte("\x96\x01\xa1p\xa0\x02\xc2\x03"), &req))
+	require.Equal(t, listing.ChangesRequest{Epoch: 1, Prefix: "p", Since: 2, Pause: 3}, req)
+
+	type olderRequest struct {
+		Epoch         uint64
+		Prefix, After string
+		Since         uint64
+		Values        bool
+		Pause         int64
+	}
+	req.PauseID = 4
+	body, err := mesh.Marshal(&req)
+	require.NoError(t, err)
+	var older olderRequest
+	require.NoError(t, mesh.Unmarshal(body, &older))
+	require.Equal(t, olderRequest{Epoch: 1, Prefix: "p", Since: 2, Pause: 3}, older)
 }
 
 func TestWireCoversEveryHandler(t *testing.T) {

@@ -109,7 +109,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The clock on {{ $labels.instance }} is off by {{ $value | humanizeDuration }}; peers reject a skew of ten minutes
+          summary: The clock on {{ $labels.instance }} is off by {{ $value | humanizeDuration }}; synchronize it
       - alert: ChordCertificateEnds
         expr: chord_certificate_ends_seconds - time() < 14 * 86400
         labels: {severity: warning}

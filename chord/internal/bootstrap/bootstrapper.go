@@ -77,7 +77,7 @@ func (b *Bootstrapper) Start() error {
 		start.MarkRejoined()
 		if self.Configuration == nil {
 			c.Go(b.findRing)
-		} else if err := b.membership.Activate(self.Configuration); err != nil {
+		} else if err := b.activate(self.Configuration); err != nil {
 			return err
 		}
 	}

@@ -175,6 +175,9 @@ func (b *Bootstrapper) join(conf *ring.Configuration, nodes []gossip.Node) error
 			ringOf[g.ID] = g.RingID
 		}
 	}
+	if err := b.learnTime(conf); err != nil {
+		return err
+	}
 	return b.membership.ActivateIf(conf, func() error {
 		if !b.acceptor.mayJoin(conf, ringOf) {
 			return errBound

@@ -39,9 +39,12 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 		var random [32]byte
 		rand.Read(random[:])
 		c.ID = ring.NodeID(random[:])
-		return self, nil
+		return self, c.Clock.CheckWall()
 	}
 	if err := openStore(c); err != nil {
+		return nil, err
+	}
+	if err := c.Clock.Resume(highestMark(c)); err != nil {
 		return nil, err
 	}
 	stored := c.Store.Identity()

@@ -2,7 +2,6 @@ package bootstrap
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -38,6 +37,8 @@ type IncarnationReply struct {
 	Living   string
 	// Wall is the responder's time in Unix milliseconds. The first release leaves it 0.
 	Wall int64
+	// Time is its ring time, in the same unit. It is 0 until that is set, and before version 0.4.0.
+	Time int64 `codec:",omitempty"`
 }
 
 func (r *IncarnationReply) seen() restart.Seen {
@@ -68,7 +69,7 @@ func (b *Bootstrapper) exchangeIncarnation(ctx context.Context, id ring.ID, req 
 // marks. For a rejoining sender it also probes for another live incarnation, which the sender may be unable
 // to reach.
 func (b *Bootstrapper) onIncarnation(from ring.Node, req *IncarnationRequest) *IncarnationReply {
-	reply := &IncarnationReply{Wall: b.core.Wall().UnixMilli()}
+	reply := b.clockReply()
 	admitted := req.Self.Boot > 0 && !req.Returning
 	id, known := b.core.Peers.WithIncarnations(from, func(seen *restart.Seen) {
 		reply.Last, reply.Twice, reply.Reserved = seen.Last, seen.Twice, seen.Marks
@@ -139,18 +140,4 @@ func (t markAnnouncer) Replaced(by ring.ID, boot uint64) {
 
 func (t markAnnouncer) Sleep(d time.Duration) error {
 	return core.Sleep(t.bootstrapper.core.Context(), tick.Until(d))
-}
-
-// ClockOffset measures how far a member's clock is ahead of this node's.
-func (b *Bootstrapper) ClockOffset(ctx context.Context, m ring.Node) (time.Duration, error) {
-	began := b.core.Wall()
-	var reply IncarnationReply
-	if err := b.core.Mesh.Call(ctx, m, core.CallIncarnation, &IncarnationRequest{}, &reply); err != nil {
-		return 0, err
-	}
-	if reply.Wall == 0 {
-		return 0, errors.New("the member's version does not report its time")
-	}
-	took := b.core.Wall().Sub(began)
-	return time.UnixMilli(reply.Wall).Sub(began.Add(took / 2)), nil
 }

@@ -48,7 +48,7 @@ func (b *Bootstrapper) bootstrapRing(set []founder) error {
 		}
 		return fmt.Errorf("bootstrapping the ring: %w", err)
 	}
-	return b.membership.Activate(conf)
+	return b.activate(conf)
 }
 
 // callFounder sends a request to a founder, or runs local if the founder is this node.

@@ -181,7 +181,7 @@ func (r *rejoinEnv) Open() error {
 	if r.mustNotServe() { // check again, since a seed may have answered in the meantime
 		return errNodeFailed
 	}
-	return r.bootstrapper.membership.Activate(r.conf)
+	return r.bootstrapper.activate(r.conf)
 }
 
 func (r *rejoinEnv) Admit() error {
@@ -196,6 +196,9 @@ func (r *rejoinEnv) Admit() error {
 	// they would take an old directory for its newest.
 	r.bootstrapper.exchangeIncarnations(r.Alive(), &IncarnationRequest{Self: r.incarnation})
 	if err := r.bootstrapper.core.Gossip.MarkAdmitted(); err != nil {
+		return err
+	}
+	if err := r.bootstrapper.learnTime(r.Configuration()); err != nil {
 		return err
 	}
 	r.bootstrapper.core.SetInQuorum(true)

@@ -125,7 +125,7 @@ func (b *Bootstrapper) onAcceptRing(req *AcceptRequest) error {
 		if bound := b.acceptor.bound(); bound == nil || bound.RingID != conf.RingID {
 			return fmt.Errorf("%q has not accepted the chosen configuration", b.core.Name)
 		}
-		return b.membership.Activate(conf)
+		return b.activate(conf)
 	}
 	return b.membership.BeforeActivation(func() error { return b.acceptor.accept(req.Ballot, conf) }) // accepting must exclude joining another ring
 }

@@ -65,6 +65,7 @@ type Core struct {
 	Peers  *Peers
 
 	Activity ActivityTracker
+	Clock    *Clock
 
 	hooks   Hooks
 	started time.Time
@@ -98,6 +99,7 @@ func New(cfg Config) *Core {
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.Peers = newPeers(c)
+	c.Clock = &Clock{wall: c.Wall, uptime: c.Uptime, tolerance: c.MaxClockDrift / 2, suspect: make(chan struct{}, 1)}
 	return c
 }
 
@@ -107,7 +109,9 @@ func (c *Core) SetHooks(hooks Hooks) { c.hooks = hooks }
 // Uptime is the node's monotonic clock.
 func (c *Core) Uptime() time.Duration { return time.Since(c.started) }
 
-// Now returns the monotonic and the wall clock, in the form that shards take.
+// Now returns the monotonic clock and the ring time, in the form that shards take.
 func (c *Core) Now() register.Now {
-	return register.Now{Mono: c.Uptime(), Wall: register.FineTimestamp(c.Wall())}
+	uptime := c.Uptime()
+	now, _ := c.Clock.at(uptime)
+	return register.Now{Mono: uptime, Wall: register.FineTimestamp(now)}
 }

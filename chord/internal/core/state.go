@@ -112,6 +112,9 @@ func (c *Core) SetInQuorum(in bool) { c.inQuorum.Store(in) }
 // LevelLargeTxns is the ring level from which all nodes support large transactions.
 const LevelLargeTxns = 2
 
+// LevelRingTime is the ring level from which all nodes can follow a ring time that is ahead of their clocks.
+const LevelRingTime = 4
+
 // AtLevel reports whether the node's configuration has at least the given level (see ring.Level). Until it
 // does, the node must neither send nor store that level's formats, which older builds cannot read.
 //

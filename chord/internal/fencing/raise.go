@@ -133,7 +133,7 @@ func (r Ring) Install(member ring.Node, e register.FenceEntry) (epoch uint64, kn
 // the floor of all members it would make them reject every ballot.
 func (r Ring) Confirm(member ring.Node, e register.FenceEntry) (epoch uint64, known register.FenceEntry, bound uint64, err error) {
 	reply, known, err := r.install(member, e)
-	if ahead := time.Until(register.TimeOf(reply.Bound)); err == nil && ahead > r.fencer.core.MaxClockDrift {
+	if ahead := register.TimeOf(reply.Bound).Sub(r.fencer.core.Clock.Now()); err == nil && ahead > r.fencer.core.MaxClockDrift {
 		err = &register.DriftError{Ahead: ahead, Max: r.fencer.core.MaxClockDrift}
 	}
 	return reply.Epoch, known, reply.Bound, err

@@ -139,7 +139,7 @@ func (s *txnRecovery) isLeftoverVote(st *core.RingState, key string, cell *regis
 		return false
 	}
 	c := s.collector.core
-	rank, age := c.OwnerRank(st, key), c.Wall().Sub(register.TimeOf(cell.Value.Write().Time))
+	rank, age := c.OwnerRank(st, key), c.Clock.Now().Sub(register.TimeOf(cell.Value.Write().Time))
 	return rank >= 0 && age > time.Duration(1+2*rank)*recoveryInterval
 }
 

@@ -2,22 +2,23 @@ package health
 
 import (
 	"cmp"
-	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/mesh"
+	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 )
 
 const (
 	// clockInterval is how often a node compares its clock with the members' clocks.
 	clockInterval = 30 * time.Second
-	// clockTimeout bounds one request for a member's time.
-	clockTimeout = time.Second
+	// clockRetry is the interval while no quorum answers, and clockPause the least time between comparisons.
+	clockRetry, clockPause = time.Second, 200 * time.Millisecond
 )
 
 // clockSkews holds the most recent measurement of clock skew between this node and the members.
@@ -25,26 +26,75 @@ type clockSkews struct {
 	mu sync.Mutex
 	// ahead maps each member's name to how far its clock is ahead of this node's.
 	ahead map[string]time.Duration
+	// apart has the sorted names of the members whose ring time is too far from this node's to work with it.
+	apart []string
 }
 
-// CompareClocks measures the clock skew to each connected member and updates the gauge.
-func (mon *Monitor) CompareClocks(ctx context.Context) {
-	names := map[ring.Node]string{}
-	for _, conn := range mon.core.Mesh.RoutingTable() {
-		if peer := conn.Peer(); peer.Role == mesh.RoleMember {
-			names[peer.ID.Node()] = peer.Name
+// clockLoop compares the clocks until the node stops.
+func (mon *Monitor) clockLoop() {
+	ctx := mon.core.Context()
+	for core.Sleep(ctx, clockPause) == nil {
+		interval := clockRetry
+		if mon.CompareClocks() {
+			interval = clockInterval
+		}
+		select {
+		case <-tick.Next(interval):
+		case <-mon.core.Clock.Suspected():
+		case <-ctx.Done():
 		}
 	}
-	ahead := map[string]time.Duration{}
-	for m, skew := range core.CallEach(ctx, slices.Collect(maps.Keys(names)), clockTimeout, mon.bootstrap.ClockOffset) {
-		ahead[names[m]] = skew
+}
+
+// CompareClocks adjusts the ring time, measures the skew to each connected member and updates the gauge. It
+// reports whether a quorum has answered, and all can work with this node.
+func (mon *Monitor) CompareClocks() (settled bool) {
+	st := mon.core.State()
+	if st == nil {
+		return false
 	}
+	conf := st.Placement.Configuration()
+	skews, quorum := mon.bootstrap.SyncClock(conf)
+	ahead := map[string]time.Duration{}
+	var apart []string
+	for id, skew := range skews {
+		m, _ := conf.Member(id)
+		if ahead[m.Name] = skew.Wall; skew.Ring.Abs() > mon.core.MaxClockDrift {
+			apart = append(apart, m.Name)
+		}
+	}
+	slices.Sort(apart)
 	mon.clocks.mu.Lock()
-	mon.clocks.ahead = ahead
+	mon.clocks.ahead, mon.clocks.apart = ahead, apart
 	mon.clocks.mu.Unlock()
 	if m := mon.core.Metrics; m != nil {
 		m.SetGauge([]string{"clock", "ahead", "seconds"}, float32(mon.clocks.ownSkew().Seconds()))
 	}
+	return quorum && len(apart) == 0
+}
+
+// clockProblems names the members whose clocks are wrong.
+func (mon *Monitor) clockProblems() (all []problem) {
+	own, others := mon.clocks.exceeding(mon.core.MaxClockDrift / 2)
+	if err := mon.core.Clock.CheckWall(); err != nil {
+		all = append(all, problem{"clock", err.Error()})
+	} else if own != 0 {
+		all = append(all, problem{"clock", fmt.Sprintf("the clock of this machine is %s most members' clocks. Synchronize the clock", describeSkew(own))})
+	}
+	for _, name := range slices.Sorted(maps.Keys(others)) {
+		all = append(all, problem{"clock " + name, fmt.Sprintf("the clock of %q is %s this node's clock. Synchronize the clocks", name, describeSkew(others[name]))})
+	}
+	if apart := mon.clocks.apartMembers(); len(apart) > 0 && !mon.core.AtLevel(core.LevelRingTime) {
+		all = append(all, problem{"timestamps", fmt.Sprintf("this node cannot work with %s, because a wrong clock has put their timestamps more than max_clock_drift apart. Synchronize the clocks, and upgrade all nodes to %s",
+			strings.Join(apart, ", "), ring.VersionsFor(core.LevelRingTime))})
+	}
+	return all
+}
+
+func (c *clockSkews) apartMembers() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.apart
 }
 
 // ownSkew returns how far this node's clock is ahead of the median clock.

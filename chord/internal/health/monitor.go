@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -35,7 +36,7 @@ type Reconfigurer interface {
 
 // Bootstrapper is the part of bootstrap.Bootstrapper that this package uses.
 type Bootstrapper interface {
-	ClockOffset(ctx context.Context, m ring.Node) (time.Duration, error)
+	SyncClock(conf *ring.Configuration) (skews map[ring.ID]bootstrap.Skew, quorum bool)
 }
 
 // Options are the settings of a monitor. chord.Config documents them.
@@ -75,7 +76,10 @@ func (mon *Monitor) RegisterHandlers() {
 }
 
 // Start starts the periodic health checks, which run until the node stops.
-func (mon *Monitor) Start() { mon.core.Go(mon.healthLoop) }
+func (mon *Monitor) Start() {
+	mon.core.Go(mon.healthLoop)
+	mon.core.Go(mon.clockLoop)
+}
 
 // SetHTTPAddr advertises the address of this node's HTTP API through gossip.
 func (mon *Monitor) SetHTTPAddr(addr string) error {

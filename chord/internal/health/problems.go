@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +17,7 @@ const checkInterval = time.Second
 
 // healthLoop runs the periodic checks and logs new problems until the node stops.
 func (mon *Monitor) healthLoop() {
-	var nextDiskCheck, nextClockCheck time.Duration
+	var nextDiskCheck time.Duration
 	reportedLoss, logged := false, map[string]bool{}
 	for {
 		mon.core.UpdateDiskStall()
@@ -28,10 +27,6 @@ func (mon *Monitor) healthLoop() {
 			nextDiskCheck = now + core.DiskInterval
 		}
 		if st := mon.core.State(); st != nil {
-			if now >= nextClockCheck && len(mon.core.Mesh.RoutingTable()) > 0 {
-				mon.CompareClocks(mon.core.Context())
-				nextClockCheck = now + clockInterval
-			}
 			mon.replica.UpdateLags(st)
 			conf := st.Placement.Configuration()
 			live := mon.liveness(conf)
@@ -142,14 +137,7 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 		}
 		add("ring "+string(s.RingID), "node %q at %s %s but belongs to another ring (%s), and rings never merge. Check the seeds of both nodes", s.Name, s.GossipAddr, where, s.RingID)
 	}
-	limit := mon.core.MaxClockDrift / 2
-	own, others := mon.clocks.exceeding(limit)
-	if own != 0 {
-		add("clock", "the clock of this machine is %s most members' clocks; its writes are rejected once the skew exceeds %s. Synchronize the clock", describeSkew(own), mon.core.MaxClockDrift)
-	}
-	for _, name := range slices.Sorted(maps.Keys(others)) {
-		add("clock "+name, "the clock of %q is %s this node's clock; writes are rejected once the skew exceeds %s. Synchronize the clocks", name, describeSkew(others[name]), mon.core.MaxClockDrift)
-	}
+	all = append(all, mon.clockProblems()...)
 	if r := mon.core.DiskSpace(); r != nil && r.Low() {
 		text := "the warning threshold is 85%%"
 		if r.Full() {

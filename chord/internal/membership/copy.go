@@ -125,7 +125,7 @@ func (s *keyCopier) Handshake(member ring.Node) (bound, keys uint64, err error) 
 	if err != nil {
 		return 0, 0, err
 	}
-	if ahead := register.TimeOf(page.Bound).Sub(s.reconfigurer.core.Wall()); ahead > s.reconfigurer.core.MaxClockDrift {
+	if ahead := register.TimeOf(page.Bound).Sub(s.reconfigurer.core.Clock.Now()); ahead > s.reconfigurer.core.MaxClockDrift {
 		return 0, 0, fmt.Errorf("it has promised ballots too far ahead (%s) because its clock was wrong; stop it until that time, or let the others continue without it",
 			register.TimeOf(page.Bound).UTC().Format(time.DateTime))
 	}

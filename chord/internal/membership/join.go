@@ -141,7 +141,7 @@ func (r *Reconfigurer) requestJoin(conf *ring.Configuration) error {
 	if err != nil {
 		return err
 	}
-	req := &ChangeRequest{Join: self, Clock: r.core.Now().Wall, Level: r.core.Level}
+	req := &ChangeRequest{Join: self, Clock: register.Timestamp(r.core.Wall()), Level: r.core.Level}
 	waits, err := r.sendChange(conf, req)
 	if err != nil || waits == "" {
 		return err

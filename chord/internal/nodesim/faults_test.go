@@ -82,7 +82,7 @@ var localFaults = []fault{
 		return func() { m.proc.powerOff(); repair(); m.start() }
 	}},
 	{"clock step", func(m *machine) func() {
-		return with(&m.skew, rand.N(pick(100*ms, 5*time.Second, 4*time.Minute))*pick[time.Duration](1, -1))
+		return with(&m.skew, rand.N(pick(100*ms, 5*time.Second, 4*time.Minute, time.Hour, year))*pick[time.Duration](1, -1))
 	}},
 }
 
@@ -100,6 +100,15 @@ var blackout = fault{"blackout", func(m *machine) func() {
 			o.busy = o == m
 		})
 	}
+}}
+
+const year = 365 * 24 * time.Hour
+
+// badTimeServer gives all machines the same wrong time.
+var badTimeServer = fault{"bad time server", func(m *machine) func() {
+	by := pick(time.Hour, year, -time.Hour, -5*year)
+	m.w.timeError += by
+	return func() { m.w.timeError -= by }
 }}
 
 // split cuts off the machine's zone or, without zones, about half of the ring.
@@ -183,7 +192,7 @@ func (w *world) storm(aimAt []string, during func()) {
 	defer with(&w.preempt, pick(0, 500, 5000))()
 	var kinds []fault
 	for range 2 + rand.N(4) {
-		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{blackout, split})...))
+		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{blackout, split, badTimeServer, badTimeServer})...))
 	}
 	var c crew
 	defer c.stop()

@@ -115,7 +115,10 @@ func (w *world) judgeLoad(healthy []*machine) {
 	load.loop(3, 400*ms, func() {
 		m, began := pick(healthy...), w.now()
 		kind, err := m.steadyCall(session)
-		if err != nil {
+		// If a reply about a missing key is lost, an owner that has just restarted cannot rule out that the key
+		// was written and collected.
+		unresolvable := backend.CodeOf(err) == backend.UnknownOutcome && w.now()-min(began, w.lastStart) < callBound/2
+		if err != nil && !unresolvable {
 			w.failf("progress", "%s at the healthy %s failed after %v: %v", kind, m, w.now()-began, err)
 		}
 		if strings.HasSuffix(kind, "txn") {

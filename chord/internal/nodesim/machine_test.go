@@ -128,7 +128,7 @@ func together(machines []*machine, f func(*machine)) {
 
 func (m *machine) start() {
 	w, p := m.w, &process{machine: m, host: m.w.net.Host(m.name)}
-	m.proc = p
+	m.proc, w.lastStart = p, w.now()
 	w.logf("START %s %s", m, m.zone)
 	node, err := chord.Start(p.config())
 	switch {
@@ -173,7 +173,7 @@ func (p *process) config() chord.Config {
 	} else if p.founder {
 		cfg.Expect = w.founders
 	}
-	wall := func() time.Time { return time.Now().Add(p.skew) }
+	wall := func() time.Time { return time.Now().Add(p.skew + w.timeError) }
 	return cfg.Simulated(env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall}, p.level, p.onMessage, p.onVote)
 }
 

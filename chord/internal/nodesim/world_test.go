@@ -55,6 +55,10 @@ type world struct {
 	machines []*machine
 	// sync is the shortest time that a disk takes to sync.
 	sync time.Duration
+	// timeError is added to all wall clocks.
+	timeError time.Duration
+	// lastStart is when a node was last started.
+	lastStart time.Duration
 	// One in preempt locks is delayed, or none if it is 0.
 	preempt int
 	// ambushes holds the faults that wait for a protocol step.

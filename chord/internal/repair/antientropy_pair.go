@@ -107,7 +107,7 @@ func (p compareEnv) Give(keys []string) (copied, left int, err error) {
 }
 
 func (p compareEnv) InFlightSince() uint64 {
-	return register.Timestamp(p.repairer.core.Wall().Add(-inFlightAge))
+	return register.Timestamp(p.repairer.core.Clock.Now().Add(-inFlightAge))
 }
 
 func (p compareEnv) Sleep(d time.Duration) error { return core.Sleep(p.ctx, d) }

@@ -73,7 +73,7 @@ func (r *Replica) dropsForSpace(m *register.Message) bool {
 // could not be deleted to free space.
 func (r *Replica) isStranded(m *register.Message) bool {
 	st := r.core.State()
-	if st == nil || m.Kind != register.MsgAccept || r.core.Wall().Sub(register.TimeOf(m.Cell.Value.Write().Time)) < StrandedAge {
+	if st == nil || m.Kind != register.MsgAccept || r.core.Clock.Now().Sub(register.TimeOf(m.Cell.Value.Write().Time)) < StrandedAge {
 		return false
 	}
 	owners := st.Placement.Group(m.Key)

@@ -64,7 +64,11 @@ func (d *Driver) step(from ring.Node, m *register.Message) {
 		d.mu.Unlock()
 		return
 	}
-	d.applyLocked(func(shard *register.Shard, now register.Now) { shard.Step(now, from, m) })
+	d.applyLocked(func(shard *register.Shard, now register.Now) {
+		if shard.Step(now, from, m); m.Time > shard.Clock() { // the shard has refused the sender's time
+			d.replica.core.Clock.Suspect()
+		}
+	})
 }
 
 // ApplyAndWait returns once the shard has processed f, so the caller may report the result. Unlike Apply,

@@ -1,0 +1,101 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// Skew is how far the wall clock and the ring time of a member are ahead of this node's.
+type Skew struct{ Wall, Ring time.Duration }
+
+// SyncClock reads the clocks of the connected members, and adjusts this node's ring time. It returns the skews
+// that remain, and whether a quorum has answered.
+func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Skew, quorum bool) {
+	c := b.core
+	type sample struct {
+		core.Reading
+		at time.Duration // the uptime at which the member probably read its clocks
+	}
+	var members []ring.ID
+	for _, m := range conf.All() {
+		members = append(members, m.ID)
+	}
+	samples := core.CallEach(c.Context(), members, core.MemberTimeout, func(ctx context.Context, id ring.ID) (sample, error) {
+		began := c.Uptime()
+		reading, err := b.readClocks(ctx, id)
+		return sample{reading, (began + c.Uptime()) / 2}, err
+	})
+	if len(samples) == 0 {
+		return nil, false
+	}
+	var readings []core.Reading
+	for _, s := range samples {
+		readings = append(readings, s.Reading)
+	}
+	quorum = len(samples) >= ring.Majority(len(members)) || conf.Sides()[0].Covers(func(m ring.Member) bool { _, ok := samples[m.ID]; return ok })
+	c.Clock.Adjust(readings, quorum, conf.Level >= core.LevelRingTime)
+
+	delete(samples, c.ID)
+	skews = map[ring.ID]Skew{}
+	for id, s := range samples {
+		age := c.Uptime() - s.at
+		skews[id] = Skew{Wall: s.Wall.Add(age).Sub(c.Wall()), Ring: cmp.Or(s.Ring, s.Wall).Add(age).Sub(c.Clock.Now())}
+	}
+	return skews, quorum
+}
+
+// readClocks reads the clocks of a member, which may be this node.
+func (b *Bootstrapper) readClocks(ctx context.Context, id ring.ID) (_ core.Reading, err error) {
+	reply := b.clockReply()
+	if id != b.core.ID {
+		if reply, err = b.exchangeIncarnation(ctx, id, &IncarnationRequest{}); err != nil {
+			return core.Reading{}, err
+		}
+	}
+	reading := core.Reading{Wall: time.UnixMilli(cmp.Or(reply.Wall, b.core.Wall().UnixMilli()))}
+	if reply.Time != 0 {
+		reading.Ring = time.UnixMilli(reply.Time)
+	}
+	return reading, nil
+}
+
+// clockReply returns a reply with this node's clocks.
+func (b *Bootstrapper) clockReply() *IncarnationReply {
+	reply := &IncarnationReply{Wall: b.core.Wall().UnixMilli()}
+	if b.core.Clock.IsSet() {
+		reply.Time = b.core.Clock.Now().UnixMilli()
+	}
+	return reply
+}
+
+// learnTime sets the ring time before the node issues timestamps. It can fail only for a node outside conf.
+func (b *Bootstrapper) learnTime(conf *ring.Configuration) error {
+	if !b.core.Clock.FollowsWall() {
+		b.SyncClock(conf)
+	}
+	if !b.core.Clock.IsSet() {
+		return errors.New("waiting for a connection to a member, to compare clocks")
+	}
+	return nil
+}
+
+// activate puts the node's first configuration into effect.
+func (b *Bootstrapper) activate(conf *ring.Configuration) error {
+	if err := b.learnTime(conf); err != nil {
+		return err
+	}
+	return b.membership.Activate(conf)
+}
+
+// highestMark returns the highest durable mark of a member's shards.
+func highestMark(c *core.Core) (mark uint64) {
+	for shard := range c.Store.Shards() {
+		mark = max(mark, c.Store.Mark(shard).HighWater)
+	}
+	return mark
+}
