@@ -131,12 +131,12 @@ func TestMemberVotesAfterSecondJoin(t *testing.T) {
 		}
 
 		awaitMembers(t, append(nodes, startAgain(t, joiner, nodes...)), "j0", "m0", "m1", "m2")
+		require.NoError(t, core.Sleep(t.Context(), time.Second))
 		for _, n := range nodes {
 			before := asked.Load()
-			eventually(t, func() bool {
-				_, err := n.Txn(within(t, testTimeout), setOps("v", n.cfg.Name+"/a", n.cfg.Name+"/b"))
-				return err == nil && asked.Load() > before
-			}, "%s asks the new member to vote", n.cfg.Name)
+			_, err := n.Txn(within(t, testTimeout), setOps("v", n.cfg.Name+"/a", n.cfg.Name+"/b"))
+			require.NoError(t, err)
+			eventually(t, func() bool { return asked.Load() > before }, "%s asks the new member to vote", n.cfg.Name)
 		}
 	})
 }
