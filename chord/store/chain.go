@@ -103,7 +103,7 @@ func decodeConfiguration(b []byte, epoch uint64) (*ring.Configuration, error) {
 		err = fmt.Errorf("row contains epoch %d", c.Epoch)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: configuration of epoch %d: %w", errDamaged, epoch, err)
+		return nil, fmt.Errorf("%w: configuration of epoch %d: %w", ErrDamaged, epoch, err)
 	}
 	return c, nil
 }

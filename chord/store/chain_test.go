@@ -90,7 +90,7 @@ func TestDamagedConfiguration(t *testing.T) {
 	require.NoError(t, s.db.Set(configurationKey(2), configuration(3, 1).Encode(), nil))
 	require.NoError(t, s.Close())
 	_, err := Open(small(fs))
-	require.ErrorIs(t, err, errDamaged)
+	require.ErrorIs(t, err, ErrDamaged)
 	require.ErrorContains(t, err, "configuration of epoch 2: row contains epoch 3")
 	require.ErrorContains(t, err, "start with an empty directory as a new member")
 	_, err = Open(small(fs))

@@ -85,7 +85,7 @@ func appendAccepted(dst []byte, b register.Ballot) []byte {
 
 func decodeAccepted(row, value []byte) (b register.Ballot, err error) {
 	if len(row) < 1+partBytes || len(value) != 16 {
-		return b, fmt.Errorf("%w: invalid fenced index row (key of %d bytes, value of %d bytes)", errDamaged, len(row), len(value))
+		return b, fmt.Errorf("%w: invalid fenced index row (key of %d bytes, value of %d bytes)", ErrDamaged, len(row), len(value))
 	}
 	b.Time = binary.BigEndian.Uint64(value)
 	b.Node = ring.Node(binary.BigEndian.Uint64(value[8:]))
@@ -350,7 +350,7 @@ func (s *Store) FencedCells(ctx context.Context, parts []int, after string, limi
 	err = s.readFenced(ctx, lower, func(it *pebble.Iterator) (bool, error) {
 		row := it.Key()
 		if len(row) < 1+partBytes {
-			return false, errDamaged
+			return false, ErrDamaged
 		}
 		part := int(binary.BigEndian.Uint16(row[1:]))
 		for parts[0] < part {

@@ -41,7 +41,7 @@ func appendHeldPrefix(dst []byte, session string) []byte {
 func decodeHeld(row []byte) (h Held, err error) {
 	n, size := binary.Uvarint(row[1:])
 	if size <= 0 || n > uint64(len(row)-1-size) {
-		return h, fmt.Errorf("%w: invalid session index row of %d bytes", errDamaged, len(row))
+		return h, fmt.Errorf("%w: invalid session index row of %d bytes", ErrDamaged, len(row))
 	}
 	rest := row[1+size:]
 	return Held{Session: string(rest[:n]), Key: string(rest[n:])}, nil

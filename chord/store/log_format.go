@@ -81,11 +81,11 @@ func readLogRow(it *pebble.Iterator) (logRow, error) {
 
 func decodeLogRow(key, value []byte) (logRow, error) {
 	if len(key) != logKeyBytes || len(value) <= logHeaderBytes || value[0] != rowVersion {
-		return logRow{}, fmt.Errorf("%w: invalid log row %x: %d bytes, not a row of version %d", errDamaged, key, len(value), rowVersion)
+		return logRow{}, fmt.Errorf("%w: invalid log row %x: %d bytes, not a row of version %d", ErrDamaged, key, len(value), rowVersion)
 	}
 	last, count := binary.BigEndian.Uint64(key[1:]), uint64(binary.BigEndian.Uint32(value[1:]))
 	if count == 0 || count > last {
-		return logRow{}, fmt.Errorf("%w: invalid log row %x: %d entries", errDamaged, key, count)
+		return logRow{}, fmt.Errorf("%w: invalid log row %x: %d entries", ErrDamaged, key, count)
 	}
 	return logRow{first: last - count + 1, last: last, segmentBytes: binary.BigEndian.Uint64(value[5:]), entries: value[logHeaderBytes:]}, nil
 }
@@ -96,7 +96,7 @@ func (r logRow) each(visit func(number uint64, c change) bool) error {
 	for i := range r.last - r.first + 1 {
 		c, size := decodeChange(rest)
 		if size == 0 {
-			return fmt.Errorf("%w: invalid log entry %d", errDamaged, r.first+i)
+			return fmt.Errorf("%w: invalid log entry %d", ErrDamaged, r.first+i)
 		}
 		if !visit(r.first+i, c) {
 			return nil
@@ -104,7 +104,7 @@ func (r logRow) each(visit func(number uint64, c change) bool) error {
 		rest = rest[size:]
 	}
 	if len(rest) > 0 {
-		return fmt.Errorf("%w: %d extra bytes after log entry %d", errDamaged, len(rest), r.last)
+		return fmt.Errorf("%w: %d extra bytes after log entry %d", ErrDamaged, len(rest), r.last)
 	}
 	return nil
 }

@@ -54,10 +54,10 @@ func TestTruncatedLogRowIsRejected(t *testing.T) {
 	require.Equal(t, sampleChanges, changes)
 	for n := range row {
 		_, err := decodeChanges(row[:n])
-		require.ErrorIs(t, err, errDamaged, "%d bytes", n)
+		require.ErrorIs(t, err, ErrDamaged, "%d bytes", n)
 	}
 	_, err = decodeChanges(append(row, entryDrop))
-	require.ErrorIs(t, err, errDamaged)
+	require.ErrorIs(t, err, ErrDamaged)
 }
 
 // FuzzLogFormat checks that whatever the decoders accept survives a round trip.

@@ -198,6 +198,6 @@ func (s *Store) readLogRows(ctx context.Context, r *logReader, end uint64) error
 	case !s.changes.isOnDisk(*at):
 		return ErrLogPositionLost // trimmed in the meantime
 	}
-	s.disk.fail(fmt.Errorf("%w: log entry %d is missing", errDamaged, at.Number+1))
+	s.disk.fail(fmt.Errorf("%w: log entry %d is missing", ErrDamaged, at.Number+1))
 	return s.disk.err()
 }

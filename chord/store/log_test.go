@@ -304,7 +304,7 @@ func TestDamagedLogFailsTheStore(t *testing.T) {
 			s = reopen(t, s, opts)
 			_, err := s.ReadLog(t.Context(), LogOptions{After: start})
 			require.ErrorIs(t, err, ErrFailed)
-			require.ErrorIs(t, err, errDamaged)
+			require.ErrorIs(t, err, ErrDamaged)
 		})
 	}
 	t.Run("segments", func(t *testing.T) {

@@ -60,7 +60,7 @@ func (s *Store) loadMarks() error {
 }
 
 // forEachRow calls f for each row of a table in key order, starting at from. Keys omit the table byte, and
-// the slices are valid only until f returns. An error from f is reported as errDamaged.
+// the slices are valid only until f returns. An error from f is reported as ErrDamaged.
 func (s *Store) forEachRow(table byte, from []byte, f func(key, value []byte) error) error {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: append([]byte{table}, from...), UpperBound: []byte{table + 1}})
 	if err != nil {
@@ -72,7 +72,7 @@ func (s *Store) forEachRow(table byte, from []byte, f func(key, value []byte) er
 			break
 		}
 		if e := f(it.Key()[1:], value); e != nil {
-			err = fmt.Errorf("%w: %w", errDamaged, e)
+			err = fmt.Errorf("%w: %w", ErrDamaged, e)
 		}
 	}
 	if err = errors.Join(err, it.Close()); err != nil {

@@ -71,7 +71,7 @@ func (s *Store) loadRejoin() (r RejoinState, last uint64, err error) {
 	}
 	defer func() { err = errors.Join(err, closer.Close()) }()
 	if len(b) != 25 || b[0] != rowVersion {
-		return r, 0, fmt.Errorf("%w: invalid rejoin record: %d bytes, not a row of version %d", errDamaged, len(b), rowVersion)
+		return r, 0, fmt.Errorf("%w: invalid rejoin record: %d bytes, not a row of version %d", ErrDamaged, len(b), rowVersion)
 	}
 	r = RejoinState{Boot: binary.BigEndian.Uint64(b[1:]), Marks: binary.BigEndian.Uint64(b[9:])}
 	return r, binary.BigEndian.Uint64(b[17:]), nil

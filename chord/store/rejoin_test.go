@@ -35,5 +35,5 @@ func TestRejoinState(t *testing.T) {
 	require.NoError(t, s.db.Set(returningKey, []byte("?"), nil))
 	require.NoError(t, s.Close())
 	_, err := Open(small(fs))
-	require.ErrorIs(t, err, errDamaged)
+	require.ErrorIs(t, err, ErrDamaged)
 }

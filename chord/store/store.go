@@ -24,6 +24,8 @@ var (
 	ErrClosed = errors.New("the store is closed")
 	// ErrFailed is wrapped, along with the cause, in every error from a store whose disk has failed.
 	ErrFailed = errors.New("the store has failed and accepts no writes until it is restarted")
+	// ErrDamaged is wrapped in the error of a store that has lost data and cannot repair itself.
+	ErrDamaged = errors.New("corrupt data")
 	// ErrInUse means that another process has the data directory open.
 	ErrInUse = errors.New("already in use")
 	// ErrRefused means that MarkStale was called on the data directory.
@@ -31,7 +33,6 @@ var (
 		"and lacks promises that the member made since. Unless the member is running elsewhere with the newer directory, empty this one and start again: the member rejoins as a new member and copies all its keys")
 
 	errNoIdentity = errors.New("the database holds no identity")
-	errDamaged    = errors.New("corrupt data")
 )
 
 // Identity identifies a member. It is created at the first start.
@@ -166,7 +167,7 @@ func (s *Store) openDatabase() error {
 		return nil
 	case errors.Is(err, errNoIdentity), ready && errors.Is(err, pebble.ErrDBDoesNotExist):
 		err = s.dir.missingDatabaseError()
-	case pebble.IsCorruptionError(err), errors.Is(err, errDamaged):
+	case pebble.IsCorruptionError(err), errors.Is(err, ErrDamaged):
 		err = fmt.Errorf("data directory %s: the data is damaged; move it away and start with an empty directory as a new member: %w", s.dir.path, err)
 	default:
 		err = s.dir.explain("open its database", err)
@@ -270,7 +271,7 @@ func (s *Store) loadIdentity(ready bool) error {
 		return fmt.Errorf("read the identity: %w", err)
 	}
 	if s.identity, err = decodeIdentity(b); err != nil {
-		err = fmt.Errorf("%w: %w", errDamaged, err)
+		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return errors.Join(err, closer.Close())
 }

@@ -36,7 +36,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checkWAL returns errDamaged if the newest WAL is detectably corrupt.
+// checkWAL returns ErrDamaged if the newest WAL is detectably corrupt.
 func (s *Store) checkWAL() error {
 	path := s.dir.join(databaseName)
 	names, err := s.disk.List(path)
@@ -62,7 +62,7 @@ func (s *Store) checkWAL() error {
 		var n int
 		n, err = io.ReadFull(f, block)
 		if check.damaged(block[:n]) {
-			err = fmt.Errorf("%w: %s at %d", errDamaged, name, check.gap)
+			err = fmt.Errorf("%w: %s at %d", ErrDamaged, name, check.gap)
 		}
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
