@@ -145,7 +145,7 @@ func (m *machine) leave() {
 
 // joinersScenario loses the joiners of a change that has just begun. They may return after its rollback.
 func joinersScenario(c *callers) {
-	c.form(pick("-", "---", "---", "abc"), false)
+	c.form(pick("--", "---", "---", "abc"), false)
 	c.start()
 	old := c.running()
 	for i := range pick(1, 2, 3, 3) {
