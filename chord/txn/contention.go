@@ -7,12 +7,36 @@ import (
 
 // pauses holds the ScanResult.Resume of each scan with which a call has paused writers. The pauses last through
 // the call's retries, because the writes that one of them releases would invalidate the next try.
-type pauses []func()
+type pauses struct {
+	resumes []func()
+	scans   map[string]int // by prefix
+}
+
+// maxPausedScans is how often a call scans one prefix before the writers get a turn. Further tries would
+// hardly succeed, because some node evidently ignores the pause.
+const maxPausedScans = 4
+
+func (p *pauses) add(prefix string, resume func()) {
+	if p.scans == nil {
+		p.scans = map[string]int{}
+	}
+	p.resumes = append(p.resumes, resume)
+	p.scans[prefix]++
+}
+
+// extend reports whether the writers stay paused for another scan of prefix.
+func (p *pauses) extend(prefix string) bool {
+	if p.scans[prefix] >= maxPausedScans {
+		p.resume()
+	}
+	return len(p.resumes) > 0
+}
 
 func (p *pauses) resume() {
-	for _, resume := range *p {
+	for _, resume := range p.resumes {
 		resume()
 	}
+	*p = pauses{}
 }
 
 // markContended sets Error.Contended in the error of a call that has spent longer on tries that lost a conflict

@@ -34,13 +34,13 @@ func (c *Coordinator) snapshot(r Registers, q Range, paused *pauses) (_ Snapshot
 	defer func() { err = markContended(err, began-first, r.Now()-began) }()
 	var pause time.Duration
 	for range maxListTries {
-		q.Paused = len(*paused) > 0
+		q.Paused = paused.extend(q.Prefix)
 		pic, err := r.Scan(q)
 		if err != nil {
 			return Snapshot{}, unavailable(q.Prefix, err)
 		}
 		if pic.Resume != nil {
-			*paused = append(*paused, pic.Resume)
+			paused.add(q.Prefix, pic.Resume)
 		}
 		seen := keysWithIntents(&pic)
 		same := true

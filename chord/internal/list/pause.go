@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
@@ -19,6 +20,8 @@ const (
 	// not hold back writers.
 	maxPause   = time.Second
 	pauseSteps = 16
+	// levelPauseID is the ring level from which all nodes tell pauses apart.
+	levelPauseID = 4
 )
 
 // PauseCooldown returns how much longer the writers under a prefix should run before the next pause. It leaves
@@ -35,10 +38,11 @@ func (l *Lister) PauseCooldown(ctx context.Context, prefix string) time.Duration
 // does not wait for replies.
 func (l *Lister) PauseWriters(ctx context.Context, epoch uint64, prefix string) (resume func()) {
 	c, id, began := l.core, rand.Uint64()|1, time.Now()
+	var sending sync.WaitGroup
 	request := func(d time.Duration) {
 		l.replica.PauseWrites(id, prefix, d)
 		req := &listing.ChangesRequest{Epoch: epoch, Prefix: prefix, Since: math.MaxUint64, Pause: d, PauseID: id}
-		c.RunInBackground(func() { // a node that does not answer must not delay the next request
+		sending.Go(func() { // a node that does not answer must not delay the next request
 			core.CallEach(c.Context(), c.Peers.Others(), core.MemberTimeout, func(ctx context.Context, m ring.Node) (*listing.ChangesReply, error) {
 				return core.Call(ctx, c, m, core.CallChanges, req, l.OnChanges)
 			})
@@ -53,6 +57,13 @@ func (l *Lister) PauseWriters(ctx context.Context, epoch uint64, prefix string) 
 			request(replica.PauseLease)
 		}
 		request(-1)
+		c.RunInBackground(func() {
+			// At a node that ignores PauseID, the request to resume can overtake one to pause.
+			if sending.Wait(); !c.AtLevel(levelPauseID) {
+				request(-1)
+				sending.Wait()
+			}
+		})
 	}()
 	return func() { cancel(); <-ended }
 }

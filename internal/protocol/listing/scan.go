@@ -152,10 +152,14 @@ func (l *listing) pageSize() int {
 
 // take adds a cell to a member's answer.
 func (l *listing) take(a *memberAnswer, c *Cell) (err error) {
+	replaced := 0
+	if old, ok := a.cells[c.Key]; ok && l.maxReceived > 0 {
+		replaced = min(c.size(), len(c.Key)+old.full().Value.Size())
+	}
 	if a.cells[c.Key], err = c.held(); err != nil {
 		return err
 	}
-	return l.receive(c.size())
+	return l.receive(c.size() - replaced)
 }
 
 // skip moves the scan past a folded group that is already in the result.
