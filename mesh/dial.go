@@ -300,7 +300,7 @@ func (m *Mesh) Dialing() map[ring.Node]bool {
 	defer m.mu.Unlock()
 	dialing := map[ring.Node]bool{}
 	for id, cand := range m.candidates {
-		if m.conns[id.Node()] == nil && (cand.attempt != nil || cand.failures > 0) {
+		if m.conns[id.Node()] == nil && (cand.attempt != nil || cand.lastErr != nil || cand.next > m.now()) {
 			dialing[id.Node()] = true
 		}
 	}
