@@ -41,19 +41,21 @@ To change a signature, add a new name beside the old one. Do not edit ` + apiFil
 // nestedModules are the directories of the other modules that have importable packages.
 var nestedModules = []string{"backend/openbao", "backend/vault", "bench", "integration/clients", "integration/hosts/vault"}
 
+func inNestedModule(name string) bool {
+	return slices.ContainsFunc(nestedModules, func(dir string) bool { return strings.HasPrefix(name, dir+".") || strings.HasPrefix(name, dir+"/") })
+}
+
 // TestReleasedAPI checks that every released name outside internal/ still exists with the same
 // signature. New names pass; they are protected once a release has recorded them. `make test` checks the
 // main module, and `make lint`, which compiles the nested modules anyway, checks all.
 func TestReleasedAPI(t *testing.T) {
 	pkgs, released := loadPublicPackages(t, "."), readAPI(t)
-	for _, dir := range nestedModules {
-		if *allModules || *updateAPI {
+	if *allModules || *updateAPI {
+		for _, dir := range nestedModules {
 			pkgs = append(pkgs, loadPublicPackages(t, dir)...)
-		} else {
-			maps.DeleteFunc(released, func(name, _ string) bool {
-				return strings.HasPrefix(name, dir+".") || strings.HasPrefix(name, dir+"/")
-			})
 		}
+	} else {
+		maps.DeleteFunc(released, func(name, _ string) bool { return inNestedModule(name) })
 	}
 	if broken := released.brokenBy(describeAPI(pkgs, released)); len(broken) > 0 {
 		t.Fatalf("the released API has changed:\n\n%s\n\n%s", strings.Join(broken, "\n"), apiAdvice)
@@ -204,7 +206,8 @@ type apiWriter struct {
 }
 
 // describeAPI describes the exported names of pkgs. Signatures refer to each type of this project
-// by the first of its names in released, so moving a type behind an alias changes nothing. If
+// by the first of its names in released, preferring the main module, so moving
+// a type behind an alias changes nothing. If
 // released is nil, all current names count as released.
 func describeAPI(pkgs []*types.Package, released api) api {
 	objects := map[string]types.Object{}
@@ -220,7 +223,7 @@ func describeAPI(pkgs []*types.Package, released api) api {
 		_, isType := objects[name].(*types.TypeName)
 		named, isNamed := types.Unalias(objects[name].Type()).(*types.Named)
 		if isType && isNamed && inProject(named.Obj()) && (released == nil || released[name] != "") {
-			if defined := qualifiedName(named.Obj()); w.publicNames[defined] == "" {
+			if defined := qualifiedName(named.Obj()); w.publicNames[defined] == "" || inNestedModule(w.publicNames[defined]) && !inNestedModule(name) {
 				w.publicNames[defined] = name
 			}
 		}
