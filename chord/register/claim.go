@@ -108,7 +108,7 @@ func (s *Shard) Observe(now Now, ts uint64) bool {
 // ones once the shard's writes are durable.
 func (s *Shard) ReserveTime(ts uint64) bool {
 	s.clock.last = max(s.clock.last, ts)
-	if ts+ticks(s.cfg.MarkStep)/2 > s.durableMark {
+	if ts+ticks(s.markStep())/2 > s.durableMark {
 		s.advanceMark(ts)
 	}
 	return ts <= s.durableMark

@@ -31,7 +31,8 @@ type Config struct {
 	// MaxDrift is how far ahead of the local clock a timestamp may be. Default 10 min.
 	MaxDrift time.Duration
 	// MarkStep is how far the high-water mark is kept ahead of the clock. An active shard syncs one mark
-	// per half step, and a restart skips at most one step of clock time. Default 1 s.
+	// per half step, and a restart skips at most one step of clock time. The step grows while syncs are
+	// slow. Default 1 s.
 	MarkStep time.Duration
 	// MaxPromises limits the number of explicit promises, and separately the number of reserved ballots.
 	// Beyond it, the oldest promise is folded into the floor, which may cost other keys a retry. Default

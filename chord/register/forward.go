@@ -69,14 +69,14 @@ func (s *Shard) forwardTimeout(o *op) time.Duration {
 	if o.change.Kind == Pop {
 		minTimeout *= popTimeoutFactor
 	}
-	timeout := min(max(4*s.forwardLatency, s.contendedTime(), minTimeout), s.cfg.ForwardMax)
+	timeout := min(max(4*s.forwardLatency, s.contendedTime(), minTimeout), s.forwardMax())
 	return max(s.leaveTimeForRetry(o, timeout), min(timeout, minTimeout)) + transferTime(&o.change)
 }
 
 // window returns how long another proposer may take for a change; see Config.Window. Like the timeout, it
 // shrinks if the caller's deadline is near, because forwardFailed may have to wait for it to pass.
 func (s *Shard) window(o *op) time.Duration {
-	window := min(s.contendedTime(), s.cfg.ForwardMax, s.cfg.MaxDrift/2)
+	window := min(s.contendedTime(), s.forwardMax(), s.cfg.MaxDrift/2)
 	return max(s.leaveTimeForRetry(o, window), s.cfg.Window) + transferTime(&o.change)
 }
 
@@ -104,7 +104,7 @@ type overdueForward struct {
 // a process that was paused says little about the next reply.
 func (s *Shard) observeLateReply(number uint64) {
 	if d := &s.overdue[number%uint64(len(s.overdue))]; d.number == number && number != 0 {
-		s.forwardLatency += (min(s.now.Mono-d.began, s.cfg.ForwardMax) - s.forwardLatency) / 2
+		s.forwardLatency += (min(s.now.Mono-d.began, s.forwardMax()) - s.forwardLatency) / 2
 		*d = overdueForward{}
 	}
 }

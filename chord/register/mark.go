@@ -1,5 +1,7 @@
 package register
 
+import "time"
+
 // issue issues n consecutive timestamps and returns the last one. None is above the durable high-water
 // mark. A restarted shard begins at the mark, so it never issues one of them again. If the mark is too low,
 // issue returns false, and calls resume once a higher mark is durable.
@@ -14,7 +16,7 @@ func (s *Shard) issue(n int, resume func()) (last uint64, ok bool) {
 	if last > s.durableMark {
 		panic("register: issued a timestamp above the high-water mark")
 	}
-	if ahead := s.durableMark - last; ahead < ticks(s.cfg.MarkStep)/2 {
+	if ahead := s.durableMark - last; ahead < ticks(s.markStep())/2 {
 		s.advanceMark(last)
 	}
 	return last, true
@@ -41,12 +43,22 @@ func (s *Shard) newID(token uint64) {
 	}
 }
 
+// maxMarkStep limits how much clock time a restart skips after the disk has stalled.
+const maxMarkStep = 4 * time.Minute
+
+// markStep returns how far the mark is set ahead. The clock must not pass the mark before that is durable, or no
+// timestamp could ever be issued.
+func (s *Shard) markStep() time.Duration {
+	return max(s.cfg.MarkStep, min(2*max(s.phaseSyncs(), s.markLatency), maxMarkStep))
+}
+
 // advanceMark moves the high-water mark to one step above ts, and returns the sequence number of the write
 // that persists it. Only one such write is in flight at a time. A caller that needs a higher mark must call
 // again after that write is durable.
 func (s *Shard) advanceMark(ts uint64) (seq uint64) {
 	if s.markSeq == 0 && s.pendingMark < MaxTime {
-		s.pendingMark = min(max(s.pendingMark, ts+ticks(s.cfg.MarkStep)), MaxTime)
+		s.pendingMark = min(max(s.pendingMark, ts+ticks(s.markStep())), MaxTime)
+		s.markBegan = s.now.Mono
 		s.markSeq = s.write(Write{Mark: &Mark{HighWater: s.pendingMark}})
 	}
 	return s.markSeq

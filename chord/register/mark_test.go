@@ -1,6 +1,9 @@
 package register
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // TestNewID checks that IDs grow and never exceed the durable mark, so that they are not issued again after
 // a restart.
@@ -32,5 +35,18 @@ func TestCancelNewID(t *testing.T) {
 	a.do(func() { a.Synced(a.now, mark.Seq) })
 	if len(a.got) != 1 {
 		t.Fatalf("after the sync: %+v", a.got)
+	}
+}
+
+// TestMarkOutrunsSlowSyncs lets the clock pass the usual step during each sync.
+func TestMarkOutrunsSlowSyncs(t *testing.T) {
+	a := newHarness(t, Config{})
+	a.NewID(a.now, 1)
+	for range 2 {
+		a.now.Mono, a.now.Wall = a.now.Mono+5*time.Second, a.now.Wall+ticks(5*time.Second)
+		a.Synced(a.now, a.Ready().Writes[0].Seq)
+	}
+	if got := a.Ready().Results; len(got) != 1 || got[0].Outcome != Done {
+		t.Fatalf("after two syncs: %+v", got)
 	}
 }

@@ -292,7 +292,7 @@ func (s *Shard) onChosen(r *round) {
 		}
 		if res.Outcome == Unknown && o.change.Kind == Pop && len(o.lateForwards) > 0 && !o.ended {
 			o.awaitingLate = true
-			s.timers.set(&o.waiting, s.now.Mono+s.cfg.ForwardMax, func() { s.finish(o, res) })
+			s.timers.set(&o.waiting, s.now.Mono+s.forwardMax(), func() { s.finish(o, res) })
 			continue
 		}
 		s.finish(o, res)

@@ -88,7 +88,7 @@ func (s *Shard) readAll(r *read) {
 	for _, o := range r.group.Owners() {
 		s.send(o, Message{Kind: MsgRead, Key: r.key, Round: r.number})
 	}
-	s.timers.set(&r.hedge, s.now.Mono+2*s.cfg.Hedge+s.pings.farthest, func() { s.onReadTimeout(r) })
+	s.timers.set(&r.hedge, s.now.Mono+2*s.cfg.Hedge+s.pings.farthest+2*s.syncTime, func() { s.onReadTimeout(r) })
 }
 
 // settleTrips is about how many round trips the members need to settle the vote of a dead coordinator.

@@ -167,7 +167,7 @@ const maxDoublings = 3
 // latency of rounds, and with the time needed to send the round's data to every owner over a slow link.
 func (s *Shard) roundTimeout(q *queue, bytes int) time.Duration {
 	timeout := min(4*max(s.roundLatency, s.pings.majority), s.cfg.Attempt<<maxDoublings)
-	return max(s.cfg.Attempt<<min(q.tries, maxDoublings), timeout) + time.Duration(bytes>>10)*perKiB<<min(q.tries, 4)
+	return max(s.cfg.Attempt<<min(q.tries, maxDoublings), timeout) + s.phaseSyncs() + time.Duration(bytes>>10)*perKiB<<min(q.tries, 4)
 }
 
 // raiseLatencyEstimate raises the latency estimate after a round has timed out although a quorum seems

@@ -23,8 +23,18 @@ func (s *Shard) SetRoundTrips(majority, farthest time.Duration) {
 	s.pings = pings{majority, cmp.Or(farthest, unmeasuredTrip)}
 }
 
+// SetSyncTime tells the shard how long a sync takes, if that is too long for the timeouts in Config. It affects
+// only timeouts and the step of the mark.
+func (s *Shard) SetSyncTime(d time.Duration) { s.syncTime = d }
+
+// phaseSyncs returns how long a phase may wait for slow disks: for a mark and a cell, each behind another sync.
+func (s *Shard) phaseSyncs() time.Duration { return 4 * s.syncTime }
+
+// forwardMax returns the longest wait for another proposer.
+func (s *Shard) forwardMax() time.Duration { return s.cfg.ForwardMax + 3*s.phaseSyncs() }
+
 // roundTime returns how long a quorum usually takes to answer a request.
-func (s *Shard) roundTime() time.Duration { return max(s.pings.majority, s.phaseLatency) }
+func (s *Shard) roundTime() time.Duration { return max(s.pings.majority, s.phaseLatency, s.syncTime) }
 
 // observePhase updates the round time from a phase that has succeeded. Unlike roundLatency, the estimate does
 // not grow with timeouts, so an outage does not make a node wait longer for a failed proposer.

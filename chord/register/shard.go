@@ -33,7 +33,10 @@ type Shard struct {
 	// pendingMark is the mark that is being written, and markSeq is the sequence number of that write.
 	durableMark, pendingMark uint64
 	markSeq                  uint64
-	parked                   []func() // callbacks that wait for a higher mark
+	// markBegan is when the last mark was handed out, and markLatency how long the last durable one took.
+	markBegan, markLatency time.Duration
+	syncTime               time.Duration // see SetSyncTime
+	parked                 []func()      // callbacks that wait for a higher mark
 
 	acceptor     acceptor
 	held         holdTable // the keys of open votes
@@ -239,7 +242,7 @@ func (s *Shard) Synced(now Now, seq uint64) {
 	s.heldMessages = kept
 	s.releaseResults(seq)
 	if s.markSeq != 0 && s.markSeq <= seq {
-		s.durableMark, s.markSeq = s.pendingMark, 0
+		s.durableMark, s.markSeq, s.markLatency = s.pendingMark, 0, now.Mono-s.markBegan
 		parked := s.parked
 		s.parked = nil
 		for _, resume := range parked {

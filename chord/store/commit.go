@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -60,6 +61,7 @@ type commitQueue struct {
 	inFlight     chan struct{} // closed when the in-flight batch is durable or has failed; nil if there is none
 	lastRequests int           // number of calls whose requests were in the last batch
 	lastSync     time.Duration // sync latency of the last batch
+	recentSync   atomic.Int64  // see RecentSyncLatency
 	quickest     time.Duration // see MinSyncLatency
 	since        time.Time     // when the committer took its current batch; zero if it has none
 	closed       bool
@@ -143,6 +145,10 @@ func (s *Store) Overloaded() bool {
 	defer s.commits.mu.Unlock()
 	return s.commits.bytes > s.opts.MaxQueueBytes
 }
+
+// RecentSyncLatency returns the lower latency of the last two batches, so that one stall does not count. It
+// takes no lock.
+func (s *Store) RecentSyncLatency() time.Duration { return time.Duration(s.commits.recentSync.Load()) }
 
 // MinSyncLatency returns the lowest batch latency since the previous call, or 0 if no batch was written.
 func (s *Store) MinSyncLatency() (took time.Duration) {
@@ -241,6 +247,7 @@ func (q *commitQueue) take(batch []request, barriers []func(error), limit int) (
 func (q *commitQueue) finish(bytes int, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.recentSync.Store(int64(min(q.lastSync, took)))
 	q.lastSync = took
 	if q.quickest == 0 || took < q.quickest {
 		q.quickest = took

@@ -203,7 +203,7 @@ func (k *commit) run(r Registers) (map[string]register.Value, error) {
 			return k.finishCommitted(r), nil
 		case st.State != register.Pending:
 			return nil, k.rollback(r, k.abortError(&st))
-		case !k.large && r.Now()-k.began > k.c.cfg.Timeout:
+		case !k.large && r.Now()-k.began > k.c.timeout():
 			k.allowRetry(true)
 			return nil, k.rollback(r, k.timeoutError())
 		}
@@ -346,7 +346,7 @@ func (k *commit) placeOne(r Registers, i int) error {
 		case settled:
 			w.Over = over
 			continue
-		case r.Now()-began > k.c.cfg.Timeout:
+		case r.Now()-began > k.c.timeout():
 			return blocked(key, by)
 		}
 		k.ensureHeartbeat(r)
@@ -376,7 +376,7 @@ func (k *commit) checkOrRelease(r Registers, key, holder string) (string, error)
 }
 
 func (k *commit) timeoutError() error {
-	return conflict("", "the transaction took longer than "+k.c.cfg.Timeout.String()+" to commit; try again")
+	return conflict("", "the transaction took longer than "+k.c.timeout().String()+" to commit; try again")
 }
 
 // finishCommitted returns the written values once the status is COMMITTED. It applies the intents in the

@@ -20,7 +20,7 @@ func (c *Coordinator) resolveConflict(r Registers, by, me ID, urgent bool) (regi
 	if st.State == register.Pending {
 		silent := c.silentFor(by, &st, r.Now())
 		wins := me.Older(by) && (urgent || c.graceIsOver(by, r.Now()))
-		if !wins && silent < c.cfg.Timeout {
+		if !wins && silent < c.timeout() {
 			return register.Ended{}, false, nil
 		}
 		st, err = abort(r, by, me)
@@ -51,7 +51,7 @@ func (c *Coordinator) await(r Registers, by, me ID) error {
 		if st.State != register.Pending {
 			return nil
 		}
-		if c.silentFor(by, &st, r.Now()) >= c.cfg.Timeout || c.graceIsOver(by, r.Now()) && me.Older(by) {
+		if c.silentFor(by, &st, r.Now()) >= c.timeout() || c.graceIsOver(by, r.Now()) && me.Older(by) {
 			if _, err := abort(r, by, me); !errors.Is(err, ErrUnknown) {
 				return err
 			}

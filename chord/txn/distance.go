@@ -18,6 +18,12 @@ func (c *Coordinator) trips(n int) time.Duration {
 	return time.Duration(n) * c.roundTrip()
 }
 
+// timeoutTrips is how many round trips may pass between two heartbeats that another node sees.
+const timeoutTrips = 10
+
+// timeout returns Config.Timeout, or more if the round trips include slow syncs.
+func (c *Coordinator) timeout() time.Duration { return max(c.cfg.Timeout, c.trips(timeoutTrips)) }
+
 // grace returns how long a pending transaction is left alone.
 func (c *Coordinator) grace() time.Duration { return c.cfg.Moment + c.trips(graceTrips) }
 

@@ -34,7 +34,7 @@ type heartbeater struct {
 }
 
 // heartbeatInterval returns the time between the heartbeats of a transaction.
-func (c *Coordinator) heartbeatInterval() time.Duration { return c.cfg.Timeout / beatsInTimeout }
+func (c *Coordinator) heartbeatInterval() time.Duration { return c.timeout() / beatsInTimeout }
 
 // startHeartbeat sends heartbeats for the commit until stop is called.
 func (k *commit) startHeartbeat(r Registers) (stop func()) {
@@ -120,5 +120,5 @@ func (k *commit) abortError(st *register.Status) error {
 		return &Error{Kind: Conflict, Message: "the transaction was aborted by a conflicting transaction; try again", by: st.By}
 	}
 	k.allowRetry(true)
-	return conflict("", "the transaction was aborted because it sent no heartbeat for "+k.c.cfg.Timeout.String()+" or because a session that held one of its keys ended; try again")
+	return conflict("", "the transaction was aborted because it sent no heartbeat for "+k.c.timeout().String()+" or because a session that held one of its keys ended; try again")
 }

@@ -114,7 +114,7 @@ func (s *Sweeper) due(now time.Duration, found []Found) []string {
 		}
 		l.pass = s.pass
 		s.leftovers[f.Key] = l
-		if now-l.since >= s.c.cfg.Timeout<<min(l.failed, maxBackoff) {
+		if now-l.since >= s.c.timeout()<<min(l.failed, maxBackoff) {
 			due = append(due, f.Key)
 		}
 	}

@@ -74,8 +74,9 @@ type Core struct {
 	ready    chan struct{}             // closed when ring is set
 	inQuorum atomic.Bool               // see InQuorum
 
-	disk    atomic.Pointer[DiskSpace] // nil until the disk has been measured
-	overdue atomic.Int64              // how many checks in a row found a sync overdue
+	disk       atomic.Pointer[DiskSpace] // nil until the disk has been measured
+	quorumSync atomic.Int64              // see SetQuorumSyncTime
+	overdue    atomic.Int64              // how many checks in a row found a sync overdue
 
 	ctx        context.Context // ends when the node fails or is closed
 	stop       context.CancelFunc

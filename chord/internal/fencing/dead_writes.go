@@ -29,7 +29,7 @@ func (f *Fencer) SettleDead(ctx context.Context) error {
 		return nil // skip the scan of all fenced cells
 	}
 	return f.forEachTagged(ctx, f.isDead, func(shard *register.Shard, now register.Now, token uint64, key string) {
-		shard.Rewrite(now, token, key, settleTimeout)
+		shard.Rewrite(now, token, key, f.core.ExtendForSyncs(settleTimeout, 1))
 	})
 }
 

@@ -140,7 +140,7 @@ func (r Ring) Confirm(member ring.Node, e register.FenceEntry) (epoch uint64, kn
 }
 
 func (r Ring) install(member ring.Node, e register.FenceEntry) (_ InstallReply, known register.FenceEntry, err error) {
-	limit := installTimeout
+	limit := r.fencer.core.ExtendForSyncs(installTimeout, 1)
 	if member != r.fencer.core.ID.Node() && !r.fencer.core.Peers.Usable(member) {
 		limit = installDownTimeout
 	}
@@ -157,7 +157,7 @@ func (r Ring) install(member ring.Node, e register.FenceEntry) (_ InstallReply, 
 
 // Settle implements fence.Ring.
 func (r Ring) Settle(key string, e register.FenceEntry) error {
-	ctx, cancel := context.WithTimeout(r.Ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(r.Ctx, r.fencer.core.ExtendForSyncs(settleTimeout, 1))
 	defer cancel()
 	if _, err := r.fencer.core.WaitReady(ctx, key); err != nil {
 		return err

@@ -253,7 +253,7 @@ func (f *Fencer) startCompletions() {
 }
 
 func (f *Fencer) complete(lock string) {
-	r, cancel := f.RingWithIdleTimeout(f.core.Context(), completeIdleTimeout)
+	r, cancel := f.RingWithIdleTimeout(f.core.Context(), f.core.ExtendForSyncs(completeIdleTimeout, 1))
 	defer cancel()
 	err := fence.FinishDrop(r, lock)
 	if err == nil {

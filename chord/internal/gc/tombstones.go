@@ -225,7 +225,7 @@ func (f *tombstoneGC) pass(ctx context.Context) (found bool, err error) {
 // resolveIntents resolves old intents by reading their keys. Nothing else tracks an intent once its
 // transaction has ended and been forgotten.
 func (f *tombstoneGC) resolveIntents(ctx context.Context, intents []tombstone.Deletion) {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, f.collector.core.ExtendForSyncs(recoveryTimeout, 2))
 	defer cancel()
 	r := f.collector.replica.Registers(ctx)
 	_ = r.Each(len(intents), func(i int) error {

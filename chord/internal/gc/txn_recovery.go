@@ -127,7 +127,7 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 
 // finish completes those of the found transactions that have been open for too long.
 func (s *txnRecovery) finish(ctx context.Context, found []txn.Found) error {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.collector.core.ExtendForSyncs(recoveryTimeout, 3))
 	defer cancel()
 	return s.txns.SweepFound(s.collector.replica.Registers(ctx), found, recoveryStartLimit)
 }
@@ -145,7 +145,7 @@ func (s *txnRecovery) isLeftoverVote(st *core.RingState, key string, cell *regis
 
 // sweepVotes deletes the statuses of votes under the given keys.
 func (s *txnRecovery) sweepVotes(ctx context.Context, keys []string) error {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.collector.core.ExtendForSyncs(recoveryTimeout, 3))
 	defer cancel()
 	return core.ForEach(len(keys), func(i int) error { return s.collector.replica.SweepVote(ctx, keys[i]) })
 }

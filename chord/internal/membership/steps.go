@@ -78,7 +78,7 @@ func (s stepEnv) Read(by reconfig.QuorumKind, within time.Duration) (*ring.Confi
 }
 
 func (s stepEnv) Write(by reconfig.QuorumKind, conf *ring.Configuration, index uint64) (bool, error) {
-	ctx, cancel := context.WithTimeout(s.reconfigurer.core.Context(), decideTimeout)
+	ctx, cancel := context.WithTimeout(s.reconfigurer.core.Context(), s.reconfigurer.core.ExtendForSyncs(decideTimeout, 1))
 	defer cancel()
 	c := register.Change{Kind: register.Put, Data: conf.Encode(), If: true, Index: index}
 	var err error
@@ -97,7 +97,7 @@ func (s stepEnv) Write(by reconfig.QuorumKind, conf *ring.Configuration, index u
 }
 
 func (s stepEnv) Enter(conf *ring.Configuration) error {
-	ctx, cancel := context.WithTimeout(s.reconfigurer.core.Context(), decideTimeout)
+	ctx, cancel := context.WithTimeout(s.reconfigurer.core.Context(), s.reconfigurer.core.ExtendForSyncs(decideTimeout, 1))
 	defer cancel()
 	return s.reconfigurer.Enter(ctx, []*ring.Configuration{conf})
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"strings"
 	"time"
 
@@ -158,10 +159,16 @@ func checkedPut(ctx context.Context, s storage, key, session string) error {
 }
 
 func (m *machine) steadyCall(session string) (kind string, err error) {
-	n, key, began := m.proc.node, fmt.Sprint("steady/", rand.N(12)), m.w.now()
-	ctx, cancel := context.WithTimeout(context.Background(), callBound)
+	kind = pick("get", "put", "delete", "txn", "txn", "txn", "checked txn", "list", "tree", "renew")
+	return kind, m.use(kind, fmt.Sprint("steady/", rand.N(12)), session, callBound)
+}
+
+// use makes one call with a key, or with its folder.
+func (m *machine) use(kind, key, session string, timeout time.Duration) (err error) {
+	n, began := m.proc.node, m.w.now()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	switch kind = pick("get", "put", "delete", "txn", "txn", "txn", "checked txn", "list", "tree", "renew"); kind {
+	switch kind {
 	case "get":
 		_, err = n.Get(ctx, key, backend.GetOptions{})
 	case "put":
@@ -175,10 +182,10 @@ func (m *machine) steadyCall(session string) (kind string, err error) {
 	case "renew":
 		_, err = n.RenewSession(ctx, session)
 	default:
-		_, err = readPrefix(ctx, n, "steady/", kind)
+		_, err = readPrefix(ctx, n, path.Dir(key)+"/", kind)
 	}
 	m.w.logf("call %s %s at %s since %.4f: %v", kind, key, m, began.Seconds(), err)
-	return kind, err
+	return err
 }
 
 // judgeBusyPrefix requires that writers who never pause do not starve a reader of their prefix.

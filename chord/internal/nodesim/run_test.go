@@ -22,7 +22,7 @@ type scenario struct {
 }
 
 var scenarios = []scenario{
-	{"faults", faultsScenario}, {"resize", resizeScenario}, {"faults", faultsScenario}, {"upgrade", upgradeScenario},
+	{"slow", slowScenario}, {"resize", resizeScenario}, {"faults", faultsScenario}, {"upgrade", upgradeScenario},
 	{"zones", zonesScenario}, {"faults", faultsScenario}, {"shrink", shrinkScenario}, {"joiners", joinersScenario},
 	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario},
 }

@@ -107,7 +107,7 @@ func (r *Repairer) AdoptCells(ctx context.Context, st *core.RingState, cells []t
 	for i := range batches {
 		batches[i].begin(st.Placement.Configuration().Epoch, cells)
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.core.ExtendForSyncs(settleTimeout, 1))
 	defer cancel()
 	defer context.AfterFunc(r.core.Context(), cancel)()
 	outcomes := slices.Repeat([]register.Outcome{register.Unknown}, len(cells)) // a canceled cell may still be on disk
@@ -203,7 +203,7 @@ func (r *Repairer) FetchCells(ctx context.Context, epoch uint64, from ring.Node,
 
 // sendCells offers cells to a member and returns the outcome for each.
 func (r *Repairer) sendCells(ctx context.Context, epoch uint64, to ring.Node, keys []string, cells [][]byte, fences fencing.Table) ([]register.Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.core.ExtendForSyncs(adoptTimeout, 1))
 	defer cancel()
 	var reply AdoptReply
 	if err := r.core.Mesh.Call(ctx, to, core.CallAdopt, &AdoptRequest{Epoch: epoch, Keys: keys, Cells: cells, Fences: fences}, &reply); err != nil {

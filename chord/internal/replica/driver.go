@@ -119,6 +119,7 @@ func (d *Driver) beginInput() *outbox {
 	d.shard.SetSlow(d.replica.core.Peers.SlowMembers())
 	d.shard.SetNearby(d.replica.core.Peers.NearbyMembers())
 	trips := d.replica.core.Peers.RoundTrips()
+	d.shard.SetSyncTime(d.replica.core.SyncTime())
 	d.shard.SetRoundTrips(trips.Majority, trips.Farthest)
 	return out
 }

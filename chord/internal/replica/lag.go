@@ -42,7 +42,13 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 			members = r.liveMembers(conf)
 		}
 	}
-	r.medianLag.Store(uint32(slowThreshold(members) - slowSteps))
+	lag := quorumLag(members, len(conf.New.Members))
+	r.medianLag.Store(uint32(lag))
+	if lag > gossip.LagOf(2*r.core.Peers.RoundTrips().Farthest) {
+		r.core.SetQuorumSyncTime(r.MedianLag())
+	} else {
+		r.core.SetQuorumSyncTime(0) // the distance explains the lag
+	}
 	r.core.Peers.SetNearby(nearbyMembers(members, r.lags.link.current, func(g gossip.Node) bool { return r.inOwnZone(conf, g) }))
 	var slow []ring.Node
 	var names []string
@@ -60,13 +66,26 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 	}
 }
 
-// MedianLag returns the time within which most live members complete a sync or a round trip, rounded up to
+// MedianLag returns the time within which most members complete a sync or a round trip, rounded up to
 // the next gossip.Lag. It is 0 for the lowest lag.
 func (r *Replica) MedianLag() (d time.Duration) {
-	for lag := gossip.Lag(r.medianLag.Load()); lag > 0 && gossip.LagOf(d) <= lag && d < core.StallTime; {
+	for lag := gossip.Lag(r.medianLag.Load()); lag > 0 && gossip.LagOf(d) <= lag && d < core.MaxSyncTime; {
 		d = max(2*d, time.Millisecond)
 	}
-	return min(d, core.StallTime)
+	return min(d, core.MaxSyncTime)
+}
+
+// quorumLag returns the lag of the slowest of the live members that a majority of all members needs. Nothing waits
+// for a stalled one.
+func quorumLag(live []gossip.Node, all int) gossip.Lag {
+	lags := []gossip.Lag{0}
+	for _, g := range live {
+		if g.Lag != gossip.Stalled {
+			lags = append(lags, g.Lag)
+		}
+	}
+	slices.Sort(lags)
+	return lags[min(ring.Majority(all), len(lags)-1)]
 }
 
 // inOwnZone reports whether a member is in this node's zone. As for distances, a zone in the settings takes

@@ -128,7 +128,7 @@ func (r Registers) Later(do func(r txn.Registers)) { r.LaterWithin(backgroundTim
 // LaterWithin is like Later, with a given timeout.
 func (r Registers) LaterWithin(timeout time.Duration, do func(r txn.Registers)) {
 	r.replica.core.RunInBackground(func() {
-		ctx, cancel := context.WithTimeout(r.replica.core.Context(), timeout)
+		ctx, cancel := context.WithTimeout(r.replica.core.Context(), r.replica.core.ExtendForSyncs(timeout, 4))
 		defer cancel()
 		do(r.replica.Registers(ctx))
 	})

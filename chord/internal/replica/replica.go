@@ -57,7 +57,7 @@ func New(c *core.Core, opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	txns.SetRoundTripFunc(func() time.Duration { return c.Peers.RoundTrips().Farthest })
+	txns.SetRoundTripFunc(func() time.Duration { return c.Peers.RoundTrips().Farthest + 2*c.SyncTime() })
 	return &Replica{core: c, opts: opts, txns: txns}, nil
 }
 

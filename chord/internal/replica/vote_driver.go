@@ -240,14 +240,14 @@ func (d *voteDriver) Send(to ring.Node, body []byte) bool {
 // Submit implements vote.Env.
 func (d *voteDriver) Submit(key string, c register.Change, done func(register.Result)) {
 	d.onStatus(key, done, func(shard *register.Shard, now register.Now, token uint64) {
-		shard.Submit(now, token, key, c, statusTimeout)
+		shard.Submit(now, token, key, c, d.replica.core.ExtendForSyncs(statusTimeout, 1))
 	})
 }
 
 // Read implements vote.Env.
 func (d *voteDriver) Read(key string, done func(register.Result)) {
 	d.onStatus(key, done, func(shard *register.Shard, now register.Now, token uint64) {
-		shard.Read(now, token, key, false, statusTimeout)
+		shard.Read(now, token, key, false, d.replica.core.ExtendForSyncs(statusTimeout, 1))
 	})
 }
 
@@ -266,7 +266,7 @@ func (d *voteDriver) onStatus(key string, done func(register.Result), start func
 
 // Peer implements vote.Env.
 func (d *voteDriver) Peer(member ring.Node) (roundTrip time.Duration, usable bool) {
-	return d.replica.core.Peers.RoundTrip(member), !d.replica.core.Peers.Avoided(member)
+	return d.replica.core.Peers.RoundTrip(member) + d.replica.core.SyncTime(), !d.replica.core.Peers.Avoided(member)
 }
 
 // HasCapacity implements vote.Env. Intents handle a full disk, because they still let keys be deleted.

@@ -11,7 +11,8 @@ import (
 // This file settles a vote that stays open, for example because its coordinator has died.
 
 const (
-	// minPatience and maxPatience bound how long a vote may stay open before a member settles it.
+	// minPatience and maxPatience bound how long a vote may stay open before a member settles it. Only
+	// round trips that include slow syncs extend the upper bound.
 	minPatience = 50 * time.Millisecond
 	maxPatience = 2 * time.Second
 	// perKiB is the time allowed for sending and syncing one KiB of a bundle, which assumes 5 MB/s.
@@ -23,13 +24,13 @@ const (
 // patience returns how long a vote is expected to stay open at most. Its usual two round trips and a half fit
 // with room to spare.
 func (m *Member) patience() time.Duration {
-	slowest := m.openTime
+	slowest := min(m.openTime, maxPatience/4)
 	for _, member := range m.voters {
 		if roundTrip, usable := m.env.Peer(member); usable {
 			slowest = max(slowest, roundTrip)
 		}
 	}
-	return min(max(4*slowest, minPatience), maxPatience)
+	return max(4*slowest, minPatience)
 }
 
 // recordOpenTime updates the estimate with a vote that its coordinator has closed.
