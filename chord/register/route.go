@@ -71,11 +71,11 @@ func (s *Shard) shortcut(o *op, g *ring.Group) ring.Node {
 	case !o.change.writes():
 		// A round at any other node would preempt the one that is writing the key.
 		p := s.acceptor.explicit[o.key]
-		if s.isRecent(p.Time) && g.Index(p.Node) >= 0 && (p.Node == s.cfg.Self || s.responsive(p.Node) && !s.inSilentZone(p.Node)) {
+		if s.isRecent(p.Time) && g.Index(p.Node) >= 0 && (p.Node == s.cfg.Self || available(p.Node)) {
 			return p.Node
 		}
 	case s.cfg.Cells != nil && g.Index(s.cfg.Self) >= 0:
-		if q := s.queues[o.key]; len(forwarded) == 0 && (q == nil || !q.contended) {
+		if q := s.queues[o.key]; len(forwarded) == 0 && !s.hasSlowDisk() && (q == nil || !q.contended) {
 			return s.cfg.Self
 		}
 	case o.forwards > 0: // an owner has handed it back, or was unreachable
@@ -93,6 +93,9 @@ func (s *Shard) shortcut(o *op, g *ring.Group) ring.Node {
 	}
 	return 0
 }
+
+// hasSlowDisk reports whether this node's disk is much slower than the others. Its rounds would keep theirs waiting.
+func (s *Shard) hasSlowDisk() bool { return s.syncTime > 0 && slices.Contains(s.slow, s.cfg.Self) }
 
 // minContention is the shortest time for which a write marks its key as contended.
 const minContention = 20 * time.Millisecond

@@ -61,3 +61,6 @@ func (c *Core) SyncTime() time.Duration {
 func (c *Core) ExtendForSyncs(timeout time.Duration, writes int) time.Duration {
 	return timeout + time.Duration(writes*syncsPerStep)*c.SyncTime()
 }
+
+// SyncsSlowly reports whether this member's own syncs are too slow for the fixed timeouts.
+func (c *Core) SyncsSlowly() bool { return c.Store != nil && c.Store.RecentSyncLatency() > fastSync }

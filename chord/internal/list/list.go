@@ -3,6 +3,7 @@ package list
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,6 +70,7 @@ type listingRing struct {
 	*core.Poll
 	lister *Lister
 	st     *core.RingState
+	missed int // see listing.RingFunc
 }
 
 var _ listing.WitnessRing = listingRing{}
@@ -95,7 +97,7 @@ func (l *Lister) OpenRing(ctx context.Context, prefix string) listing.RingFunc {
 			p.Answered = last.Answered
 		}
 		last = &p
-		return listingRing{l.replica.Registers(ctx), last, l, st}, nil
+		return listingRing{l.replica.Registers(ctx), last, l, st, missed}, nil
 	}
 }
 
@@ -104,7 +106,22 @@ func (r listingRing) Placement() *ring.Placement { return r.st.Placement }
 func (r listingRing) Self() ring.Node { return r.lister.core.ID.Node() }
 
 func (r listingRing) Usable(member ring.Node) bool {
-	return r.lister.core.Peers.Usable(member) && !r.lister.core.Peers.Slow(member)
+	return r.lister.core.Peers.Usable(member) && !r.slow(member)
+}
+
+func (r listingRing) slow(member ring.Node) bool {
+	c := r.lister.core
+	return c.Peers.Slow(member) || member == r.Self() && c.SyncsSlowly() && slices.Contains(c.Peers.SlowMembers(), member)
+}
+
+// withoutSlow leaves the slow members out of a first attempt, if the others are enough. One that happened to answer
+// quickly would take part in every later round.
+func (r listingRing) withoutSlow(members []ring.Node, enough listing.Enough) []ring.Node {
+	if r.missed > 0 || r.st.Placement.Configuration().Joint() || !slices.ContainsFunc(members, r.slow) ||
+		!enough(func(m ring.Node) bool { return r.Usable(m) && slices.Contains(members, m) }) {
+		return members
+	}
+	return slices.DeleteFunc(slices.Clone(members), r.slow)
 }
 
 func (r listingRing) Pages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
@@ -112,7 +129,7 @@ func (r listingRing) Pages(members []ring.Node, enough listing.Enough, q *listin
 	if req.Values && !req.Sums {
 		req.Down = listing.PreferZone(r.st.Placement.Configuration(), r.lister.core.Zone, req.Down)
 	}
-	return core.Gather(r.Ctx, r.Poll, members, enough, func(ctx context.Context, m ring.Node) (*listing.ScanReply, error) {
+	return core.Gather(r.Ctx, r.Poll, r.withoutSlow(members, enough), enough, func(ctx context.Context, m ring.Node) (*listing.ScanReply, error) {
 		return r.page(ctx, m, &req)
 	})
 }
@@ -145,7 +162,7 @@ func (r listingRing) FarPages(members []ring.Node, enough listing.Enough, q *lis
 	graceOver, endGrace := context.WithCancel(context.Background())
 	defer endGrace()
 	startGrace := sync.OnceFunc(func() { time.AfterFunc(minGrace+time.Since(began)/graceDivisor, endGrace) })
-	return core.Gather(r.Ctx, r.Poll, members, enough, func(ctx context.Context, m ring.Node) (*listing.ScanReply, error) {
+	return core.Gather(r.Ctx, r.Poll, r.withoutSlow(members, enough), enough, func(ctx context.Context, m ring.Node) (*listing.ScanReply, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(graceOver, cancel)()

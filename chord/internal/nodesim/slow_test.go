@@ -16,9 +16,9 @@ import (
 const (
 	// maxSyncs is how many syncs any call may take on a busy ring whose disks are all slow.
 	maxSyncs = 100
-	// Beside a slow member, the 95th percentile of each kind of call may be slowdownBound times the healthy one,
-	// plus the timers that do not depend on the distance.
-	slowdownBound, fixedTimers = 3, 50 * ms
+	// Beside a slow member, the median of each kind of call may be slowdownBound times the healthy one, plus
+	// a few steps. No call may take as long as the slowest of its syncs.
+	slowdownBound, slowestSync = 3, 5 * time.Second
 )
 
 var samples = flag.Int("samples", 200, "the calls per measurement in the scenario slow")
@@ -45,14 +45,15 @@ func slowScenario(c *callers) {
 	sick := pick(c.members()...)
 	pause := 100*ms + 20*(c.far+c.sync)
 	healthy := c.measure(c.others(sick), *samples, pause, callBound)
-	lag := pick(500*ms, 500*ms, 5*time.Second)
+	lag := pick(500*ms, slowestSync)
 	defer sick.inject(fault{fmt.Sprint("syncs of ", lag), func(m *machine) func() { return with(&m.disk.syncLag, lag) }})()
 	stop := repeating(time.Second, func() { c.others(sick)[0].serves() })
 	time.Sleep(10*time.Second + 5*lag) // the member notices, and tells the others
 	stop()
 	for kind, took := range c.measure(c.others(sick), *samples, pause, maxSyncs*lag) {
-		if now, before := percentile(took, 95), percentile(healthy[kind], 95); now > slowdownBound*before+fixedTimers+10*(c.far+c.sync) {
-			c.failf("cost", "beside the slow %s, the 95th percentile of %s is %v instead of %v", sick, kind, now, before)
+		now, before := percentile(took, 50), percentile(healthy[kind], 50)
+		if now > slowdownBound*before+8*(c.far+c.sync) || slices.Max(took) >= slowestSync {
+			c.failf("cost", "beside the slow %s, a %s takes %v instead of %v, and up to %v", sick, kind, now, before, slices.Max(took))
 		}
 	}
 }

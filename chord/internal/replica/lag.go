@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 )
@@ -34,6 +35,7 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 	if conf.Level < lagLevel {
 		return
 	}
+	r.keepMarksAhead()
 	members := r.liveMembers(conf)
 	r.measureLink(conf)
 	if st.Member {
@@ -63,6 +65,21 @@ func (r *Replica) UpdateLags(st *core.RingState) {
 		r.core.Log.Info("deprioritizing members with a slow link or disk", "members", names)
 	} else {
 		r.core.Log.Info("slow members have recovered")
+	}
+}
+
+// keepMarksAhead advances the marks of idle shards too while the disk is slow. A transaction would otherwise hold
+// its keys at the other members while it waits for one. The writes also show when the disk has recovered.
+func (r *Replica) keepMarksAhead() {
+	if !r.core.SyncsSlowly() || !r.core.InQuorum() {
+		return
+	}
+	for _, d := range r.Drivers() {
+		d.Apply(func(shard *register.Shard, now register.Now) {
+			if shard.Observe(now, now.Wall) {
+				shard.ReserveTime(now.Wall)
+			}
+		})
 	}
 }
 

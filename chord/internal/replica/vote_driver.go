@@ -269,6 +269,9 @@ func (d *voteDriver) Peer(member ring.Node) (roundTrip time.Duration, usable boo
 	return d.replica.core.Peers.RoundTrip(member) + d.replica.core.SyncTime(), !d.replica.core.Peers.Avoided(member)
 }
 
+// Slow implements vote.Env.
+func (d *voteDriver) Slow(member ring.Node) bool { return d.replica.core.Peers.Slow(member) }
+
 // HasCapacity implements vote.Env. Intents handle a full disk, because they still let keys be deleted.
 func (d *voteDriver) HasCapacity() bool {
 	return !d.replica.core.DiskFull() && !d.replica.core.Store.Overloaded()

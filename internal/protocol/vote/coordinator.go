@@ -114,7 +114,7 @@ func (m *Member) worthWaiting(v *vote) bool {
 		if !v.awaits(member) || member == m.self {
 			continue
 		}
-		if roundTrip, usable := m.env.Peer(member); !usable || v.opened+roundTrip > t.graceEnd {
+		if roundTrip, usable := m.env.Peer(member); !usable || m.env.Slow(member) || v.opened+roundTrip > t.graceEnd {
 			return false
 		}
 	}

@@ -36,6 +36,8 @@ type Env interface {
 	// Peer returns the round-trip time to a member, or 0 if it is unknown, and whether the member is believed
 	// to respond. Correctness depends on neither.
 	Peer(member ring.Node) (roundTrip time.Duration, usable bool)
+	// Slow reports whether another member answers much later than the majority. It is a hint too.
+	Slow(member ring.Node) bool
 	// HasCapacity reports whether the disk has the space and the throughput for another vote.
 	HasCapacity() bool
 }

@@ -168,6 +168,8 @@ func (n *node) Read(key string, done func(register.Result)) {
 	n.call(key, func(s *register.Shard, token uint64) { s.Read(n.Now(), token, key, false, statusTimeout) }, done)
 }
 
+func (n *node) Slow(ring.Node) bool { return false }
+
 func (n *node) Peer(member ring.Node) (time.Duration, bool) { return 0, !n.w.node(member).down }
 
 func (n *node) HasCapacity() bool { return !n.full }

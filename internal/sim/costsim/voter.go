@@ -83,6 +83,8 @@ func (v *voter) begin(key string, req request, done func(register.Result)) {
 	v.node.driver(key).begin(req, func(res register.Result) { v.apply(func() { done(res) }) })
 }
 
+func (v *voter) Slow(ring.Node) bool { return false }
+
 func (v *voter) Peer(member ring.Node) (roundTrip time.Duration, usable bool) {
 	peer := v.node.ring.byNode[member]
 	return v.node.roundTrip(peer), !peer.unreachable

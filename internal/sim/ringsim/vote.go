@@ -173,6 +173,8 @@ func (v *voter) soon(do func()) {
 	})
 }
 
+func (v *voter) Slow(ring.Node) bool { return false }
+
 // Peer is occasionally wrong while faults are active. It does not notice short partitions.
 func (v *voter) Peer(member ring.Node) (roundTrip time.Duration, usable bool) {
 	s := v.node.sim
