@@ -58,7 +58,7 @@ func (s *Shard) markStep() time.Duration {
 func (s *Shard) advanceMark(ts uint64) (seq uint64) {
 	if s.markSeq == 0 && s.pendingMark < MaxTime {
 		s.pendingMark = min(max(s.pendingMark, ts+ticks(s.markStep())), MaxTime)
-		s.markBegan = s.now.Mono
+		s.markBegan = max(ts, s.now.Wall) // ReserveTime does not update s.now
 		s.markSeq = s.write(Write{Mark: &Mark{HighWater: s.pendingMark}})
 	}
 	return s.markSeq

@@ -33,10 +33,12 @@ type Shard struct {
 	// pendingMark is the mark that is being written, and markSeq is the sequence number of that write.
 	durableMark, pendingMark uint64
 	markSeq                  uint64
-	// markBegan is when the last mark was handed out, and markLatency how long the last durable one took.
-	markBegan, markLatency time.Duration
-	syncTime               time.Duration // see SetSyncTime
-	parked                 []func()      // callbacks that wait for a higher mark
+	// markBegan is the timestamp at which the last mark was handed out, and markLatency how far the clock
+	// moved until the last one was durable.
+	markBegan   uint64
+	markLatency time.Duration
+	syncTime    time.Duration // see SetSyncTime
+	parked      []func()      // callbacks that wait for a higher mark
 
 	acceptor     acceptor
 	held         holdTable // the keys of open votes
@@ -242,7 +244,7 @@ func (s *Shard) Synced(now Now, seq uint64) {
 	s.heldMessages = kept
 	s.releaseResults(seq)
 	if s.markSeq != 0 && s.markSeq <= seq {
-		s.durableMark, s.markSeq, s.markLatency = s.pendingMark, 0, now.Mono-s.markBegan
+		s.durableMark, s.markSeq, s.markLatency = s.pendingMark, 0, TimeOf(now.Wall).Sub(TimeOf(s.markBegan))
 		parked := s.parked
 		s.parked = nil
 		for _, resume := range parked {
