@@ -77,6 +77,8 @@ func (b *Bootstrapper) Start() error {
 		start.MarkRejoined()
 		if self.Configuration == nil {
 			c.Go(b.findRing)
+		} else if _, member := self.Configuration.Member(c.ID); !member && !c.Clock.IsSet() {
+			c.Go(func() { b.resumeJoin(self.Configuration) })
 		} else if err := b.activate(self.Configuration); err != nil {
 			return err
 		}

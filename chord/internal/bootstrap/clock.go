@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
 // Skew is how far the wall clock and the ring time of a member are ahead of this node's.
@@ -25,7 +27,13 @@ func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Sk
 	for _, m := range conf.All() {
 		members = append(members, m.ID)
 	}
-	samples := core.CallEach(c.Context(), members, core.MemberTimeout, func(ctx context.Context, id ring.ID) (sample, error) {
+	asked := slices.Clone(members)
+	for id, conn := range c.Mesh.RoutingTable() { // conf may be long out of date
+		if p := conn.Peer(); !c.Clock.IsSet() && p.Role == mesh.RoleMember && p.RingID == conf.RingID && !slices.Contains(members, id) {
+			asked = append(asked, id)
+		}
+	}
+	samples := core.CallEach(c.Context(), asked, core.MemberTimeout, func(ctx context.Context, id ring.ID) (sample, error) {
 		began := c.Uptime()
 		reading, err := b.readClocks(ctx, id)
 		return sample{reading, (began + c.Uptime()) / 2}, err
@@ -90,6 +98,18 @@ func (b *Bootstrapper) activate(conf *ring.Configuration) error {
 		return err
 	}
 	return b.membership.Activate(conf)
+}
+
+// resumeJoin activates the stored configuration of a node that had yet to join, once it knows the ring time.
+func (b *Bootstrapper) resumeJoin(conf *ring.Configuration) {
+	for err := b.learnTime(conf); err != nil; err = b.learnTime(conf) {
+		if b.core.SetReason(err.Error()); core.Sleep(b.core.Context(), discoverInterval) != nil {
+			return
+		}
+	}
+	if err := b.membership.Activate(conf); err != nil && b.core.Context().Err() == nil {
+		b.core.Fail(err)
+	}
 }
 
 // highestMark returns the highest durable mark of a member's shards.
