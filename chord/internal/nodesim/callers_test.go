@@ -95,7 +95,7 @@ func (c *callers) record(what string, p *process, timeout time.Duration, f func(
 	switch code, late := backend.CodeOf(err), c.now()-began-timeout; {
 	case p.dead:
 		return name, history.Indeterminate, backend.ErrUnknownOutcome
-	case late > lateBound:
+	case late > lateBound && p.lastStalled <= began: // a member stores fences synchronously
 		c.failf("progress", "%s returned %v after its deadline", name, late)
 	case err == nil:
 		c.succeeded++

@@ -130,6 +130,7 @@ func (f file) Sync() error {
 	time.Sleep(p.w.sync + rand.N(p.w.sync) + p.disk.syncLag)
 	for p.disk.stalled && !p.dead {
 		time.Sleep(50 * ms)
+		p.lastStalled = p.w.now()
 	}
 	if p.disk.broken {
 		p.mayExit = true

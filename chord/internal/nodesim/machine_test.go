@@ -47,6 +47,8 @@ type process struct {
 	dead bool
 	// mayExit is set after a fault that the node answers by stopping.
 	mayExit bool
+	// lastStalled is when it last waited for a stalled disk.
+	lastStalled time.Duration
 	// leaving is set once it was asked to leave. It may do so even if the command has failed.
 	leaving bool
 }
