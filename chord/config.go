@@ -46,6 +46,9 @@ type Config struct {
 	// Memory keeps a member's data in memory. The member loses it all when it stops, and restarts as a new
 	// member.
 	Memory bool
+	// RestoredDisks is a label for a restore of all members' disks. At its first start with a new label, a
+	// member forgets what it has seen of the others' directories, and that its own was rejected as stale.
+	RestoredDisks string
 
 	// GossipAddr is the host:port on which gossip listens, for UDP and TCP. Port 0 picks a free port.
 	GossipAddr string
@@ -109,6 +112,9 @@ type Config struct {
 	Metrics *metrics.Metrics
 	// Version is announced to other nodes for display.
 	Version string
+
+	// damage is set by an Instance whose store is damaged. The node then only stands in for the member.
+	damage error
 
 	// Only tests set the remaining fields.
 

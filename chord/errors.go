@@ -25,5 +25,5 @@ func (e *RestoredError) Error() string {
 	}
 	return fmt.Sprintf("data directory %s: it was restored from a backup or copied: %s. "+
 		"It lacks the promises that the member has made since. Empty the directory (move it away, if a copy of it was started by mistake) and start again: "+
-		"the node rejoins as a new member and copies its keys from the others", e.Dir, why)
+		"the node rejoins as a new member and copies its keys from the others. If the disks of all members were restored, see the setting restored_disks instead", e.Dir, why)
 }

@@ -13,8 +13,10 @@ import (
 )
 
 // Instance runs a Node and replaces it if the ring removed it while it was down or partitioned. The
-// instance then discards its data and rejoins as a new member. It is done once it was closed, has left the
-// ring, or its node has failed for any other reason.
+// instance then discards its data and rejoins as a new member. It does the same if its store is damaged,
+// but waits until the other members have a quorum of every key, and keeps the damaged store.
+//
+// An Instance is done once it was closed, has left the ring, or its node has failed for any other reason.
 type Instance struct {
 	*keeper
 	cfg  Config
@@ -33,6 +35,10 @@ type Instance struct {
 // Start opens a node, as Open does, and keeps it in the ring.
 func Start(cfg Config) (*Instance, error) {
 	node, err := Open(cfg)
+	if errors.Is(err, store.ErrDamaged) {
+		cfg.damage = err
+		node, err = Open(cfg)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +56,12 @@ func newInstance(node *Node) *Instance {
 // maxKnownSeeds limits the seeds that a replacement node starts with.
 const maxKnownSeeds = 64
 
-// supervise replaces the node each time it is removed from the ring.
+// replaceable reports whether the node has stopped in a way that an Instance answers with a new node.
+func (n *Node) replaceable() bool {
+	return errors.As(n.Err(), new(*RemovedError)) || errors.Is(n.Err(), store.ErrDamaged) && n.cfg.damage == nil
+}
+
+// supervise replaces the node each time it is removed from the ring or its store is damaged.
 func (i *Instance) supervise() {
 	defer close(i.done)
 	for {
@@ -66,7 +77,7 @@ func (i *Instance) supervise() {
 		if closing {
 			return
 		}
-		if !errors.As(node.Err(), new(*RemovedError)) {
+		if !node.replaceable() {
 			i.end(node.Err())
 			return
 		}
@@ -82,7 +93,7 @@ func (i *Instance) supervise() {
 	}
 }
 
-// reopen opens a new node in place of one that was removed.
+// reopen opens a new node in place of one that is replaceable.
 func (i *Instance) reopen(old *Node) (*Node, error) {
 	i.mu.Lock()
 	cfg := i.cfg
@@ -99,10 +110,19 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 	if err := old.Close(); err != nil {
 		old.core.Log.Warn("the removed node did not stop cleanly", "error", err)
 	}
-	if !cfg.Memory {
-		if err := store.RetireOn(cfg.env.FS, cfg.DataDir); err != nil {
-			return nil, err
-		}
+	var err error
+	switch cfg.damage = nil; {
+	case errors.Is(old.Err(), store.ErrDamaged):
+		cfg.damage = old.Err()
+	case cfg.Memory:
+	case old.cfg.damage != nil:
+		old.core.Log.Warn("setting the damaged store aside", "damage", old.cfg.damage)
+		err = store.SetAside(cfg.env.FS, cfg.DataDir)
+	default:
+		err = store.RetireOn(cfg.env.FS, cfg.DataDir)
+	}
+	if err != nil {
+		return nil, err
 	}
 	fixed := cfg
 	fixed.GossipAddr, fixed.MeshAddr = samePort(cfg.GossipAddr, gossipAddr), samePort(cfg.MeshAddr, meshAddr)
@@ -238,7 +258,7 @@ func withNode[R any](ctx context.Context, i *Instance, f func(*Node) (R, error))
 		i.mu.Unlock()
 		res, err := f(node)
 		code := backend.CodeOf(err)
-		if code != backend.NotReady && code != backend.Closed || !errors.As(node.Err(), new(*RemovedError)) {
+		if code != backend.NotReady && code != backend.Closed || !node.replaceable() {
 			return res, err
 		}
 		select {

@@ -50,8 +50,12 @@ func Open(cfg Config) (_ *Node, err error) {
 	if err := cfg.setDefaults(); err != nil {
 		return nil, err
 	}
+	role, expect := cfg.Role, cfg.Expect
+	if cfg.damage != nil {
+		role, expect = RoleClient, 0
+	}
 	n := &Node{cfg: cfg, core: core.New(core.Config{
-		Name: cfg.Name, Role: mesh.Role(cfg.Role), Zone: cfg.Zone, DataDir: cfg.DataDir, Memory: cfg.Memory,
+		Name: cfg.Name, Role: mesh.Role(role), Zone: cfg.Zone, DataDir: cfg.DataDir, Memory: cfg.Memory,
 		Level: cfg.level, MaxClockDrift: cfg.MaxClockDrift, Env: cfg.env, MeasureDisk: cfg.measureDisk,
 		Limits: backend.Limits{MaxKeySize: backend.DefaultMaxKeySize, MaxValueSize: cfg.MaxValueSize},
 		Log:    cfg.Logger, Metrics: cfg.Metrics,
@@ -70,7 +74,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	}()
 
 	self, err := bootstrap.Identify(n.core, bootstrap.Options{
-		Seeds: cfg.Seeds, Expect: cfg.Expect, Replicas: cfg.Replicas, Tokens: cfg.Tokens,
+		Seeds: cfg.Seeds, Expect: expect, Replicas: cfg.Replicas, Tokens: cfg.Tokens, RestoredDisks: cfg.RestoredDisks, Damage: cfg.damage,
 		NewRestoredError: func(by string, boot uint64, why *restart.StaleError) error {
 			return &RestoredError{Dir: cfg.DataDir, By: by, Seen: why.Seen, Have: boot, Less: why.LowerMarks}
 		},
@@ -127,7 +131,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 		TLS: cfg.TLS, RenewTLS: cfg.RenewTLS, Vouches: cfg.Vouches,
 		Env: cfg.env, Logger: c.Log.Named("mesh"), Metrics: cfg.Metrics,
 		OnPeer: c.Peers.OnConnection, Resting: c.NewIdleProbe(), Later: c.Peers.LaterIncarnation,
-		Zone: cfg.Zone, ZoneOf: c.Peers.ZoneOf,
+		Zone: cfg.Zone, ZoneOf: c.Peers.ZoneOf, Seen: c.Peers.SeenMarks, CheckSeen: n.bootstrap.CheckSeen,
 		OnRing: n.membership.OnPeerRing, OnOutlived: func(why *mesh.RefusedError) { c.Fail(why) },
 	})
 	if err != nil {
@@ -148,7 +152,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 	c.Mesh.Repeatable(core.RepeatableCalls...)
 
 	c.Gossip, err = gossip.New(gossip.Config{
-		Name: cfg.Name, ID: c.ID, Role: string(cfg.Role), Boot: self.Boot, Returning: self.Rejoins, Yields: self.Yields,
+		Name: cfg.Name, ID: c.ID, Role: string(c.Role), Boot: self.Boot, Returning: self.Rejoins, Yields: self.Yields,
 		Memory: cfg.Memory && !cfg.actDurable, RingID: ringID, Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
 		BindAddr: cfg.GossipAddr, AdvertiseAddr: cfg.GossipAdvertise, Seeds: cfg.Seeds, Keys: cfg.GossipKeys,
 		MeshAddr: c.Mesh.Advertised(), HTTPAddr: cfg.HTTPAddr, Version: cfg.Version, Zone: cfg.Zone,

@@ -93,13 +93,8 @@ func testCopiedDirectoryIsRefused(t *testing.T) {
 	}
 }
 
-// highWaterMarks returns the sum of a member's high-water marks, which it announces to the others.
-func highWaterMarks(n *Node) (sum uint64) {
-	for shard := range n.core.Store.Shards() {
-		sum += n.core.Store.Mark(shard).HighWater
-	}
-	return sum
-}
+// highWaterMarks returns the marks that a member announces to the others.
+func highWaterMarks(n *Node) uint64 { return n.core.Store.Progress() }
 
 // announcedMarks returns the highest sum of marks that a member has announced to another.
 func announcedMarks(n, other *Node) (marks uint64) {

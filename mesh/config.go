@@ -148,6 +148,11 @@ type Config struct {
 	// Later, if not nil, returns the number of the incarnation that has replaced the given incarnation of a
 	// peer, or 0 if there is none. It must not call the mesh.
 	Later func(id ring.ID, start uint64) uint64
+	// Seen, if not nil, returns a number that stands for the latest state that this node has seen of a peer, or
+	// 0. It must not call the mesh. The handshake passes any other number than 0 to that peer's CheckSeen, if
+	// that is not nil. An error from it ends the connection before any message is exchanged.
+	Seen      func(id ring.ID) uint64
+	CheckSeen func(by ring.ID, seen uint64) error
 	// OnOutlived, if not nil, is called when a peer reports that it has admitted a later incarnation of
 	// this node. It must not call Close.
 	OnOutlived func(*RefusedError)

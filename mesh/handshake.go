@@ -64,7 +64,7 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer) error {
 		return nil // the peer connected first
 	}
 	own := m.nextHello()
-	own.Want = p.ID
+	own.Want, own.Seen = p.ID, m.seen(p.ID)
 	a.helloSent = true
 	m.mu.Unlock()
 	b, err := appendHello(nil, own)
@@ -90,6 +90,9 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer) error {
 	if r != nil {
 		m.sendRefusal(nc, r, false)
 		return fmt.Errorf("dial %s: %w", p, r)
+	}
+	if err := m.checkSeen(theirs); err != nil {
+		return fmt.Errorf("dial %s: %w", p, err)
 	}
 	if err := nc.SetDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("dial %s: %w", p, err)
@@ -165,6 +168,11 @@ func (m *Mesh) accept(nc net.Conn) error {
 		m.sendRefusal(nc, r, true)
 		return fmt.Errorf("from %s: %w", theirs.Peer, r)
 	}
+	if theirs.Want == m.cfg.ID { // otherwise Seen is about another node
+		if err := m.checkSeen(theirs); err != nil {
+			return err
+		}
+	}
 	c := m.newConn(nc, in, theirs, false)
 	own, r := m.admit(c, theirs)
 	if r == nil {
@@ -197,6 +205,7 @@ func (m *Mesh) admit(c *Conn, theirs *hello) (*hello, *RefusedError) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	own := m.nextHello()
+	own.Seen = m.seen(c.id)
 	if r := own.check(theirs, ring.ID{}); r != nil {
 		return nil, r
 	}

@@ -38,6 +38,8 @@ type hello struct {
 	// Start and Returning are as in Config. Both are zero if the node runs the first release.
 	Start     uint64
 	Returning bool
+	// Seen is what Config.Seen returns for the receiver. It is zero before version 0.4.0.
+	Seen uint64 `codec:",omitempty"`
 }
 
 // refusal is the final frame of a refused connection.

@@ -52,3 +52,18 @@ func (m *Mesh) handleRefusal(r *refusal) *RefusedError {
 	}
 	return err
 }
+
+func (m *Mesh) seen(id ring.ID) uint64 {
+	if m.cfg.Seen == nil {
+		return 0
+	}
+	return m.cfg.Seen(id)
+}
+
+// checkSeen returns an error if another member has seen a later state of this node than the node has.
+func (m *Mesh) checkSeen(theirs *hello) error {
+	if theirs.Seen == 0 || theirs.Peer.Role != RoleMember || m.cfg.CheckSeen == nil {
+		return nil
+	}
+	return m.cfg.CheckSeen(theirs.Peer.ID, theirs.Seen)
+}

@@ -341,7 +341,8 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 		s.disk.fail(fmt.Errorf("write the change log: %w", err))
 	}
 	s.unflushed.Add(uint64(cells))
-	if err = s.apply(b); err == nil {
+	counts := slices.ContainsFunc(batch, func(r request) bool { return r.bytes > 0 })
+	if err = s.applyCounting(b, counts); err == nil {
 		s.publishFenced()
 		s.compactor.garbage.publish()
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -17,6 +18,7 @@ import (
 const (
 	formatName    = "FORMAT"
 	formatTmpName = "FORMAT.tmp"
+	receiptName   = "RECEIPT"
 	lockName      = "LOCK"
 	databaseName  = "db"
 	reserveName   = "reserve"
@@ -28,11 +30,13 @@ type directory struct {
 	path   string
 	lock   io.Closer
 	format format // as read at open
+	// hadAside is set if the directory had one of asideNames at open.
+	hadAside bool
 
 	reserve *reserve
 
-	writing sync.Mutex // serializes writes of FORMAT after open
-	raised  int        // the format last written by raiseFormat
+	writing sync.Mutex   // serializes writes of FORMAT after open
+	raised  atomic.Int64 // the format last written by raiseFormat
 }
 
 func newDirectory(fsys vfs.FS, path string) *directory {
@@ -75,7 +79,7 @@ func (d *directory) initialize(shards int) error {
 	case stateNew:
 		return d.removeDatabase()
 	case stateRefused:
-		return fmt.Errorf("data directory %s: %w", d.path, ErrRefused)
+		return nil // Options.Restored decides
 	}
 	if _, err := d.fs.Stat(d.join(databaseName)); errors.Is(err, fs.ErrNotExist) {
 		return d.missingDatabaseError()
@@ -86,7 +90,15 @@ func (d *directory) initialize(shards int) error {
 // missingDatabaseError returns the error for a directory whose database is gone.
 func (d *directory) missingDatabaseError() error {
 	return fmt.Errorf("data directory %s: the database is missing, and a member must not rejoin without its promises; "+
-		"restore the complete directory, or start with an empty directory as a new member", d.path)
+		"restore the complete directory, or start with an empty directory as a new member: %w", d.path, ErrDamaged)
+}
+
+// damagedError returns the error for a directory that has lost data.
+func (d *directory) damagedError(cause error) error {
+	if !errors.Is(cause, ErrDamaged) {
+		cause = fmt.Errorf("%w: %w", ErrDamaged, cause)
+	}
+	return fmt.Errorf("data directory %s: the data is damaged; move it away and start with an empty directory as a new member, but only if the other members have a quorum: %w", d.path, cause)
 }
 
 // markReady records that the database holds an identity.
@@ -105,7 +117,7 @@ func (d *directory) markRefused() error {
 	d.writing.Lock()
 	defer d.writing.Unlock()
 	f := d.format
-	f.State, f.Format = stateRefused, max(f.Format, d.raised)
+	f.State, f.Format = stateRefused, max(f.Format, int(d.raised.Load()))
 	if err := d.replaceFormat(f.encode()); err != nil {
 		return d.explain("write its FORMAT file", err)
 	}
@@ -117,7 +129,7 @@ func (d *directory) markRefused() error {
 func (d *directory) raiseFormat(level int) error {
 	d.writing.Lock()
 	defer d.writing.Unlock()
-	if level <= max(d.format.Format, d.raised) {
+	if level <= max(d.format.Format, int(d.raised.Load())) {
 		return nil
 	}
 	f := d.format
@@ -125,7 +137,7 @@ func (d *directory) raiseFormat(level int) error {
 	if err := d.replaceFormat(f.encode()); err != nil {
 		return d.explain("write its FORMAT file", err)
 	}
-	d.raised = level
+	d.raised.Store(int64(level))
 	return nil
 }
 
@@ -169,21 +181,29 @@ func (d *directory) inspect() (ours bool, err error) {
 	if err != nil {
 		return false, d.explain("list it", err)
 	}
+	d.hadAside = slices.ContainsFunc(asideNames, func(name string) bool { return slices.Contains(names, name) })
+	used := slices.Contains(names, receiptName) && (slices.Contains(names, databaseName) || d.hadAside)
 	if slices.Contains(names, formatName) {
 		b, err := readFile(d.fs, d.join(formatName), maxFormatFile)
 		if err != nil {
 			return false, d.explain("read its FORMAT file", err)
 		}
 		if d.format, err = parseFormat(b); err != nil {
+			if used && !errors.Is(err, errOtherVersion) {
+				return false, d.damagedError(err)
+			}
 			return false, fmt.Errorf("data directory %s: %w", d.path, err)
 		}
 		return true, nil
 	}
+	if used {
+		return false, d.damagedError(errors.New("the FORMAT file is missing"))
+	}
 	slices.Sort(names)
 	for _, name := range names {
 		// An interrupted first start leaves the first two, and the root of a dedicated file system has the
-		// third. The others hold no data.
-		if !slices.Contains([]string{lockName, formatTmpName, "lost+found", reserveName, RetiredName}, name) {
+		// third. The others hold none of a member's current data.
+		if !slices.Contains([]string{lockName, formatTmpName, "lost+found", reserveName, RetiredName, receiptName}, name) && !slices.Contains(asideNames, name) {
 			return false, fmt.Errorf("data directory %s: contains %q but no FORMAT file, so it is not a chord-plugin data directory; specify an empty one", d.path, name)
 		}
 	}

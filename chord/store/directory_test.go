@@ -70,7 +70,7 @@ func TestBadDirectories(t *testing.T) {
 		{name: "FORMAT lost", make: func(t *testing.T, dir string) {
 			begun(t, dir)
 			require.NoError(t, os.Remove(dir+"/FORMAT"))
-		}, want: `contains "db" but no FORMAT file`},
+		}, want: "the FORMAT file is missing"},
 		{name: "database lost", make: func(t *testing.T, dir string) {
 			begun(t, dir)
 			require.NoError(t, os.RemoveAll(dir+"/db"))

@@ -96,7 +96,7 @@ func (d *directory) markRetired() error {
 // removeDatabase removes the database, or the part of it that an interrupted first start or Discard left
 // behind.
 func (d *directory) removeDatabase() error {
-	if err := d.fs.RemoveAll(d.join(databaseName)); err != nil {
+	if err := errors.Join(d.fs.RemoveAll(d.join(databaseName)), d.fs.RemoveAll(d.join(receiptName))); err != nil {
 		return d.explain("remove its database", err)
 	}
 	if err := syncDir(d.fs, d.path); err != nil {

@@ -208,7 +208,11 @@ func (f *diskFile) writeAll(p *[]byte) error {
 }
 
 func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
-	return len(p), f.d.mutate("write", f.name, func() error { _, err := f.File.WriteAt(p, off); return err })
+	return len(p), f.d.mutate("write", f.name, func() error {
+		return f.d.evictCompactions(func() error {
+			return f.d.volume.reserve.retry(func() error { _, err := f.File.WriteAt(p, off); return err })
+		})
+	})
 }
 
 // Preallocate does nothing on a full disk, where the space is needed for other files.

@@ -32,9 +32,11 @@ const (
 	// rather than a new member.
 	stateReady = "ready"
 	// stateRefused means that the directory is a stale copy, with which the member must not rejoin. The
-	// state lasts until the directory is emptied.
+	// state lasts until the directory is emptied, or opened with a new Options.Restored.
 	stateRefused = "refused"
 )
+
+var errOtherVersion = errors.New("run the version that wrote it, or a newer one; nothing was changed")
 
 // format is the content of the FORMAT file.
 type format struct {
@@ -61,7 +63,7 @@ func parseFormat(b []byte) (format, error) {
 		return format{}, errors.New("FORMAT file was not written by chord-plugin")
 	}
 	if f.Format < oldestFormat || f.Format > newestFormat {
-		return format{}, fmt.Errorf("has format %d, but this build supports formats up to %d; run the version that wrote it, or a newer one; nothing was changed", f.Format, newestFormat)
+		return format{}, fmt.Errorf("has format %d, but this build supports formats up to %d; %w", f.Format, newestFormat, errOtherVersion)
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
@@ -94,6 +96,9 @@ const (
 	tableCopied        = 'p' // -> version 1, epoch, bound, part (the bits of a float64), 8 bytes big-endian each, the last key
 	tableVote          = 'v' // + time and node of the ballot, 8 bytes big-endian each -> an open vote, as a vote.MsgVote; from format 3 on
 	tableReturning     = 'b' // -> version 1, the boot and the marks of RejoinState, the last boot, 8 bytes big-endian each
+	tableBatch         = 'k' // -> version 1, the shards; + number of the last batch -> version 1, the batches in Progress; 8 bytes big-endian each
+	tablePeer          = 'o' // + ID of another member -> version 1, the fields of PeerState, big-endian
+	tableRestored      = 'n' // -> the last Options.Restored
 	tableDeparting     = 'u' // -> version 1; exists while Store.Departing is true
 	tableLog           = 'L' // + number of the last entry, 8 bytes big-endian -> the changes of one batch, see log_format.go; from format 3 on; sorts before all other tables
 	tableSegments      = 's' // -> version 1, then for each segment of the log its identity, start, end and size, 8 bytes big-endian each; from format 3 on

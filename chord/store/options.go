@@ -49,6 +49,9 @@ type Options struct {
 	// Shards is the number of shards for a new data directory, from 1 to MaxShards. An existing directory
 	// keeps the number it was created with; see Store.Shards.
 	Shards int
+	// Restored names a restore of all members' disks. If it is not empty, and not the last name that the
+	// directory was opened with, the store forgets its Peers and undoes MarkStale.
+	Restored string
 	// Logger receives warnings, and Pebble's own output at debug level.
 	Logger hclog.Logger
 	// Metrics may be nil. Metric names start with "store". Batch metrics are delayed by up to half a
@@ -148,7 +151,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 				}
 			},
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
-				s.disk.fail(fmt.Errorf("corrupt data in %s: %w", info.Path, info.Details))
+				s.disk.fail(fmt.Errorf("%w in %s: %w", ErrDamaged, info.Path, info.Details))
 			},
 			WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 				s.log.Warn("write stall: writes are waiting for the disk", "reason", info.Reason)

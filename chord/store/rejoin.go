@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// RejoinState is the state of the directory when the member began to rejoin: the boot number and the sum of
-// its marks. It stays the same across restarts until the other members admit the member; see MarkAdmitted.
+// RejoinState is the state of the directory when the member began to rejoin: the boot number and its
+// Progress. It stays the same across restarts until the other members admit the member; see MarkAdmitted.
 type RejoinState struct{ Boot, Marks uint64 }
 
 var returningKey = []byte{tableReturning}
@@ -30,10 +30,7 @@ func (s *Store) recordRejoin(b *pebble.Batch) error {
 		return err
 	}
 	if last != boot-1 { // no record, or a build that does not maintain it has run since
-		r = RejoinState{Boot: boot}
-		for shard := range s.Shards() {
-			r.Marks += s.Mark(shard).HighWater
-		}
+		r = RejoinState{Boot: boot, Marks: s.Progress()}
 	}
 	s.rejoin = r
 	row := []byte{rowVersion}

@@ -30,7 +30,8 @@ var (
 	ErrInUse = errors.New("already in use")
 	// ErrRefused means that MarkStale was called on the data directory.
 	ErrRefused = errors.New("rejected as stale at the member's last start: it was restored from a backup or copied, " +
-		"and lacks promises that the member made since. Unless the member is running elsewhere with the newer directory, empty this one and start again: the member rejoins as a new member and copies all its keys")
+		"and lacks promises that the member made since. Unless the member is running elsewhere with the newer directory, empty this one and start again: the member rejoins as a new member and copies all its keys. " +
+		"If the disks of all members were restored, see the setting restored_disks instead")
 
 	errNoIdentity = errors.New("the database holds no identity")
 )
@@ -62,6 +63,8 @@ type Store struct {
 	applying sync.Mutex
 
 	commits   commitQueue
+	receipt   receipt
+	peers     peerTable
 	marks     marks
 	chain     chain
 	fences    fenceTable
@@ -109,6 +112,9 @@ func open(opts Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if dir.format.State == stateRefused && opts.Restored == "" {
+		return nil, errors.Join(fmt.Errorf("data directory %s: %w", dir.path, ErrRefused), dir.close())
+	}
 	v := newVolume(dir)
 	if v.known() {
 		v.reserve.load()
@@ -129,6 +135,7 @@ func open(opts Options) (*Store, error) {
 	s.resizeReserve()
 	s.checkExhaustion()
 	s.running, s.stop = context.WithCancel(context.Background())
+	s.startSavingPeers()
 	s.wg.Add(4)
 	go s.countFenced(s.running)
 	go s.compactInBackground()
@@ -139,7 +146,7 @@ func open(opts Options) (*Store, error) {
 
 // openDatabase opens Pebble and loads the state that is not read on demand.
 func (s *Store) openDatabase() error {
-	ready := s.dir.format.State == stateReady
+	ready := s.dir.format.State != stateNew
 	// Pebble charges memtables to the cache: the active one, and the one that is being flushed or kept for
 	// reuse.
 	cache := pebble.NewCache(s.opts.CacheBytes + 2*int64(s.opts.memTable))
@@ -148,6 +155,9 @@ func (s *Store) openDatabase() error {
 	if ready {
 		s.makePrivate()
 		if err = s.checkWAL(); err == nil {
+			err = s.inspectDatabase(cache)
+		}
+		if err == nil {
 			err = s.removeLeftovers(cache)
 		}
 	} else {
@@ -159,16 +169,21 @@ func (s *Store) openDatabase() error {
 	if err == nil {
 		err = s.load(ready)
 	}
+	if err == nil {
+		err = s.openReceipt()
+	}
 	if failed := s.disk.err(); failed != nil {
 		err = failed // the root cause; Pebble continued on a frozen disk
 	}
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, ErrRefused):
+		err = fmt.Errorf("data directory %s: %w", s.dir.path, err)
 	case errors.Is(err, errNoIdentity), ready && errors.Is(err, pebble.ErrDBDoesNotExist):
 		err = s.dir.missingDatabaseError()
 	case pebble.IsCorruptionError(err), errors.Is(err, ErrDamaged):
-		err = fmt.Errorf("data directory %s: the data is damaged; move it away and start with an empty directory as a new member: %w", s.dir.path, err)
+		err = s.dir.damagedError(err)
 	default:
 		err = s.dir.explain("open its database", err)
 	}
@@ -215,6 +230,9 @@ func (s *Store) makePrivate() {
 // closeDatabase closes Pebble if it is open. The database must no longer be in use.
 func (s *Store) closeDatabase() error {
 	close(s.disk.closed)
+	if s.receipt.file != nil {
+		_ = s.receipt.file.Close() // the disk records an error
+	}
 	if s.db == nil {
 		return nil
 	}
@@ -251,7 +269,7 @@ func (s *Store) load(ready bool) error {
 	}
 	s.identity.Boot++
 	b := s.db.NewBatch()
-	err := errors.Join(b.Set(identityKey, encodeIdentity(s.identity), nil), b.Set(indexKey, encodeIndex(s.identity.Boot), nil), s.recordRejoin(b), s.loadLog(b))
+	err := errors.Join(b.Set(identityKey, encodeIdentity(s.identity), nil), b.Set(indexKey, encodeIndex(s.identity.Boot), nil), s.recordRejoin(b), s.loadPeers(b), s.loadLog(b))
 	if err != nil {
 		return errors.Join(err, b.Close())
 	}
@@ -277,16 +295,29 @@ func (s *Store) loadIdentity(ready bool) error {
 }
 
 // apply makes a batch durable. Any error fails the store.
-func (s *Store) apply(b *pebble.Batch) error {
+func (s *Store) apply(b *pebble.Batch) error { return s.applyCounting(b, false) }
+
+// applyCounting is apply for a batch that may count toward Progress.
+func (s *Store) applyCounting(b *pebble.Batch, counts bool) error {
 	s.applying.Lock()
-	err := s.db.Apply(b, &pebble.WriteOptions{Sync: barrier.Holds(barrier.Sync)})
-	s.applying.Unlock()
+	defer s.applying.Unlock()
+	counted := s.receipt.counted.Load()
+	if counts && max(s.dir.format.Format, int(s.dir.raised.Load())) >= countingFormat {
+		counted++
+	}
+	err := errors.Join(s.numberBatch(b, counted), s.peers.addTo(b))
+	if err == nil {
+		err = s.db.Apply(b, &pebble.WriteOptions{Sync: barrier.Holds(barrier.Sync)})
+	}
 	if err != nil {
 		s.disk.fail(fmt.Errorf("commit: %w", err))
 	}
+	s.receipt.batch++
+	s.writeReceipt() // a frozen disk discards it
 	if err := s.disk.err(); err != nil {
 		return err // even if Apply succeeded: a frozen disk accepts everything
 	}
+	s.receipt.counted.Store(counted)
 	return b.Close()
 }
 
@@ -376,6 +407,7 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) close() error {
+	s.stopSavingPeers()
 	s.commits.close()
 	close(s.closed)
 	s.stop()
@@ -397,14 +429,17 @@ func (s *Store) close() error {
 }
 
 // flushWAL moves the contents of the WAL into a table, whose checksums reveal any corruption. In the last
-// writes of a WAL, corruption looks like a torn write. The flush writes one or two memtables. It is skipped
-// if Pebble has a backlog, because it would have to wait for that, and shutdown has a deadline.
+// writes of a WAL, corruption looks like a torn write. The flush is skipped
+// if Pebble is stalling writes, because it would have to wait for the backlog, and shutdown has a deadline.
 func (s *Store) flushWAL() error {
 	if s.opts.Memory || s.disk.frozen() {
 		return nil
 	}
+	if err := errors.Join(s.receipt.file.Sync(), s.disk.err()); err != nil {
+		return err
+	}
 	m := s.db.Metrics()
-	if m.MemTable.Count > 2 || m.Levels[0].Sublevels >= stopWritesL0-1 {
+	if m.MemTable.Size >= memTables*s.opts.memTable || m.Levels[0].Sublevels >= stopWritesL0-1 {
 		return nil
 	}
 	flushed, err := s.db.AsyncFlush()

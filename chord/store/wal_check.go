@@ -16,8 +16,8 @@ import (
 // values are large.
 //
 // The store therefore checks the WAL itself before Pebble opens it. A write starts only after the previous
-// one is synced, so the mere presence of writes after a gap proves corruption. Only damage to the last one
-// or two writes goes undetected.
+// one is synced, so the mere presence of writes after a gap proves corruption. Damage to the last one or
+// two writes is left to the receipt, which may be behind after a power loss; see receipt.go.
 //
 // The layout is defined by Pebble's record package, as of FormatWALSyncChunks.
 

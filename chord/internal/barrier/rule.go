@@ -108,6 +108,12 @@ const (
 	RestartPromises
 	RestartFences
 	RestartVotes
+	// Receipt: the store notes each batch outside its database before it acknowledges it. Otherwise a lost log
+	// would look like a crash.
+	Receipt
+	// SeenDurable: what a member has seen of its peers is durable with its next write. Otherwise it could drop a
+	// tombstone, restart, and admit an old directory that still has the key.
+	SeenDurable
 
 	// Count is the number of rules.
 	Count

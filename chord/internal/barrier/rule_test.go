@@ -66,6 +66,8 @@ var checksOf = [barrier.Count]checks{
 	barrier.RestartPromises: {"restart keeps promises": restartKeepsPromises},
 	barrier.RestartFences:   {"restart keeps fences": restartKeepsFences},
 	barrier.RestartVotes:    {"restart reopens votes": restartReopensVotes},
+	barrier.Receipt:         {"lost log is noticed": lostLogIsNoticed},
+	barrier.SeenDurable:     {"restart keeps what was seen": restartKeepsSeen},
 }
 
 func TestBarriers(t *testing.T) {

@@ -2,6 +2,8 @@ package barrier_test
 
 import (
 	"errors"
+	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +19,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -118,4 +122,36 @@ func restartKeepsFences(t *testing.T) {
 	s := start(t, disk.CrashClone(vfs.CrashCloneCfg{}))
 	require.ErrorIs(t, s.membership.Activate(s.newRing()), errNoShards)
 	require.Contains(t, s.fences, testFence)
+}
+
+func lostLogIsNoticed(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	require.NoError(t, start(t, disk).core.Store.Close())
+	require.NoError(t, start(t, disk).core.Store.SaveFences([]register.FenceEntry{testFence}))
+	disk = disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))})
+	names, err := disk.List("data/db")
+	require.NoError(t, err)
+	for _, name := range names {
+		if strings.HasSuffix(name, ".log") {
+			empty, err := disk.Create("data/db/"+name, vfs.WriteCategoryUnspecified)
+			require.NoError(t, err)
+			require.NoError(t, empty.Close())
+		}
+	}
+	s, err := store.Open(store.Options{Dir: "data", FS: disk})
+	if err == nil {
+		defer s.Close()
+	}
+	require.ErrorIs(t, err, store.ErrDamaged)
+}
+
+func restartKeepsSeen(t *testing.T) {
+	disk, peer := vfs.NewCrashableMem(), ringtest.Member(1).ID
+	c := start(t, disk).core
+	c.Peers.OnConnection(mesh.Peer{ID: peer}, true)
+	c.Peers.WithIncarnations(peer.Node(), func(seen *restart.Seen) { seen.RecordMarks(7) })
+	dropped := make(chan error, 1)
+	c.Store.Commit(0, []register.Write{{Key: "k", Drop: true}}, func(_ uint64, err error) { dropped <- err })
+	require.NoError(t, <-dropped)
+	require.EqualValues(t, 7, start(t, disk.CrashClone(vfs.CrashCloneCfg{})).core.Peers.SeenMarks(peer))
 }

@@ -24,6 +24,10 @@ type Options struct {
 	Expect   int
 	Replicas int
 	Tokens   int
+
+	RestoredDisks string
+	// Damage is set for a client that stands in for a member whose store is damaged; see awaitCover.
+	Damage error
 	// NewRestoredError builds the error for a stale data directory. by names the member that detected it,
 	// and boot is the number of this start. It is a function because the error's type belongs to the API of
 	// package chord.
@@ -38,11 +42,16 @@ type Bootstrapper struct {
 
 	self     *Identity
 	acceptor *acceptor
+	start    *restart.Restart
 }
 
 // New returns a bootstrapper for the identity that Identify returned.
 func New(c *core.Core, membership Reconfigurer, self *Identity) *Bootstrapper {
-	return &Bootstrapper{core: c, membership: membership, opts: self.opts, self: self, acceptor: self.acceptor}
+	start := &restart.Restart{Self: c.ID, Timeouts: restart.DefaultTimeouts}
+	if c.Store != nil {
+		start.Marks = c.Store.RejoinState().Marks
+	}
+	return &Bootstrapper{core: c, membership: membership, opts: self.opts, self: self, acceptor: self.acceptor, start: start}
 }
 
 // RegisterHandlers registers the bootstrapper's RPC handlers with the mesh.
@@ -63,8 +72,8 @@ func (b *Bootstrapper) RegisterHandlers() {
 // Start activates the stored configuration if that is safe at once. Otherwise it starts a goroutine
 // that rejoins the ring, or that finds or bootstraps one. Gossip must be running.
 func (b *Bootstrapper) Start() error {
-	c, self := b.core, b.self
-	start := &restart.Restart{Self: c.ID, Incarnation: restart.Incarnation{Boot: self.Boot, Started: c.Gossip.Self().Started}, Timeouts: restart.DefaultTimeouts}
+	c, self, start := b.core, b.self, b.start
+	start.Incarnation = restart.Incarnation{Boot: self.Boot, Started: c.Gossip.Self().Started}
 	c.SetInQuorum(!self.Rejoins)
 	if self.Rejoins {
 		c.Go(func() { b.rejoin(self.Configuration, self.Yields, start) })
@@ -75,7 +84,9 @@ func (b *Bootstrapper) Start() error {
 			}
 		}
 		start.MarkRejoined()
-		if self.Configuration == nil {
+		if b.opts.Damage != nil {
+			c.Go(b.awaitCover)
+		} else if self.Configuration == nil {
 			c.Go(b.findRing)
 		} else if _, member := self.Configuration.Member(c.ID); !member && !c.Clock.IsSet() {
 			c.Go(func() { b.resumeJoin(self.Configuration) })

@@ -41,12 +41,13 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 		c.ID = ring.NodeID(random[:])
 		return self, c.Clock.CheckWall()
 	}
-	if err := openStore(c); err != nil {
+	if err := openStore(c, opts.RestoredDisks); err != nil {
 		return nil, err
 	}
 	if err := c.Clock.Resume(highestMark(c)); err != nil {
 		return nil, err
 	}
+	c.Peers.LoadSeen()
 	stored := c.Store.Identity()
 	c.ID, self.Boot = ring.NodeID(stored.Node), stored.Boot
 	if self.acceptor, err = loadAcceptor(c.Store); err != nil {
@@ -86,8 +87,8 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 
 // openStore opens the data directory. If it belongs to a member that left the ring or was removed, and that
 // stopped before it could empty the directory, openStore empties it: an identity is never reused.
-func openStore(c *core.Core) (err error) {
-	opts := store.Options{Dir: c.DataDir, Memory: c.Memory, Logger: c.Log.Named("store"), Metrics: c.Metrics, OnFail: c.Fail}
+func openStore(c *core.Core, restored string) (err error) {
+	opts := store.Options{Dir: c.DataDir, Memory: c.Memory, Restored: restored, Logger: c.Log.Named("store"), Metrics: c.Metrics, OnFail: c.Fail}
 	if !c.Memory {
 		opts.FS = c.FS
 	}

@@ -16,7 +16,7 @@ import (
 // announceInterval is how often a member announces its high-water marks to the others.
 const announceInterval = 2 * time.Second
 
-// IncarnationRequest is a member's report about itself. Reserved is the sum of its high-water marks. Self
+// IncarnationRequest is a member's report about itself. Reserved is its store's Progress, or its marks. Self
 // identifies its incarnation while it rejoins and when it has been admitted. GossipAddr is set while it
 // rejoins.
 type IncarnationRequest struct {
@@ -101,19 +101,25 @@ func (b *Bootstrapper) announceMarks(r *restart.Restart) {
 	r.AnnounceMarks(markAnnouncer{b}, announceInterval)
 }
 
-// sumMarks returns the sum of the shards' durable high-water marks. The sum never decreases, so of two
-// states of one data directory the older has the lower sum if any mark rose in between.
-func (b *Bootstrapper) sumMarks() (sum uint64) {
-	for shard := range b.core.Store.Shards() {
-		sum += b.core.Store.Mark(shard).HighWater // no overflow: at most MaxShards marks of at most 2^53
+// CheckSeen stops the node if the marks that a member has seen of it show that it has gone back in time.
+func (b *Bootstrapper) CheckSeen(by ring.ID, marks uint64) error {
+	if b.core.Store == nil || !b.start.Reverted(by, marks) {
+		return nil
 	}
-	return sum
+	return b.refuseReverted(by)
+}
+
+func (b *Bootstrapper) refuseReverted(by ring.ID) error {
+	b.core.SetInQuorum(false)
+	err := b.opts.NewRestoredError(b.core.NameOf(by.Node()), b.self.Boot, &restart.StaleError{Seen: b.self.Boot, LowerMarks: true})
+	b.refuseDataDir(err)
+	return err
 }
 
 // markAnnouncer is the environment in which restart.Restart.AnnounceMarks runs.
 type markAnnouncer struct{ bootstrapper *Bootstrapper }
 
-func (t markAnnouncer) Marks() uint64 { return t.bootstrapper.sumMarks() }
+func (t markAnnouncer) Marks() uint64 { return t.bootstrapper.core.Store.Progress() }
 
 func (t markAnnouncer) Connections() map[ring.ID]any {
 	conns := map[ring.ID]any{}
@@ -134,6 +140,10 @@ func (t markAnnouncer) Announce(members []ring.ID, marks uint64) map[ring.ID]res
 }
 
 func (t markAnnouncer) Replaced(by ring.ID, boot uint64) {
+	if boot <= t.bootstrapper.self.Boot {
+		_ = t.bootstrapper.refuseReverted(by) // the node has failed with it
+		return
+	}
 	t.bootstrapper.core.Fail(fmt.Errorf("incarnation %d of member %q has been superseded: while it was unresponsive, %q admitted incarnation %d, "+
 		"another process that keeps running", t.bootstrapper.core.Store.Identity().Boot, t.bootstrapper.core.Name, t.bootstrapper.core.NameOf(by.Node()), boot))
 }

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -100,6 +99,7 @@ func (p *Peers) OnGossip(g gossip.Node) {
 	s.zone, s.boot = g.Zone, g.Boot
 	if !g.Returning { // a rejoining node may run on a stale copy of its data and never be admitted
 		s.seen.RecordIncarnation(restart.Incarnation{Boot: g.Boot, Started: g.Started})
+		p.saveSeen(s.id, s.seen)
 	}
 	p.mu.Unlock()
 	if !g.Returning {
@@ -154,6 +154,7 @@ func (p *Peers) WithIncarnations(node ring.Node, f func(*restart.Seen)) (id ring
 		return id, false
 	}
 	f(&s.seen)
+	p.saveSeen(s.id, s.seen)
 	return s.id, true
 }
 
@@ -193,7 +194,12 @@ func (p *Peers) Notify() {
 	members := p.core.State().Placement.Configuration().Nodes()
 	slices.Sort(members)
 	p.mu.Lock()
-	maps.DeleteFunc(p.all, func(node ring.Node, s *peerState) bool { return s.gone() && !inSorted(members, node) })
+	for node, s := range p.all {
+		if s.gone() && !inSorted(members, node) {
+			delete(p.all, node)
+			p.saveSeen(s.id, restart.Seen{})
+		}
+	}
 	avoided := slices.DeleteFunc(members, p.preferred)
 	p.mu.Unlock()
 	before := *p.avoided.Swap(&avoided)

@@ -129,6 +129,11 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 	if members := mon.shrunkSize(); members > 0 {
 		all = append(all, shrunkProblem(members))
 	}
+	if s := mon.core.Store; s != nil {
+		for _, path := range s.StoresSetAside() {
+			add(path, "this member set a damaged store aside in %s, and started over. Check the disk, and delete that directory once chord-plugin verify succeeds", path)
+		}
+	}
 	all = append(all, mon.zoneProblems()...)
 	for _, s := range mon.core.Gossip.ForeignNodes() {
 		where := "is contacting this node"

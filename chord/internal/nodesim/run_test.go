@@ -24,7 +24,7 @@ type scenario struct {
 var scenarios = []scenario{
 	{"slow", slowScenario}, {"resize", resizeScenario}, {"faults", faultsScenario}, {"upgrade", upgradeScenario},
 	{"zones", zonesScenario}, {"faults", faultsScenario}, {"shrink", shrinkScenario}, {"joiners", joinersScenario},
-	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario},
+	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario}, {"lost", lostScenario},
 }
 
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.

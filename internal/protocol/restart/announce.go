@@ -19,7 +19,8 @@ type Announcer interface {
 	// Announce announces the marks to members. For each member that answers, it returns what that member has
 	// seen of this one.
 	Announce(members []ring.ID, marks uint64) map[ring.ID]Seen
-	// Replaced is called if another member has admitted a later incarnation while this process was paused.
+	// Replaced is called if another member has admitted a later incarnation while this process was paused. If
+	// boot is not a later one, that member has seen a later state of this incarnation; see Restart.Reverted.
 	Replaced(by ring.ID, boot uint64)
 	Sleep(d time.Duration) error
 }
@@ -58,6 +59,7 @@ func (r *Restart) AnnounceMarks(t Announcer, interval time.Duration) {
 			targets, last[id] = append(targets, id), announcement{conns[id], last[id].marks, round} // a silent member does not block the others
 		}
 		slices.SortFunc(targets, ring.ID.Compare)
+		r.beginAnnouncement(targets, marks)
 		answers := t.Announce(targets, marks)
 		for _, id := range targets {
 			seen, ok := answers[id]
@@ -65,9 +67,11 @@ func (r *Restart) AnnounceMarks(t Announcer, interval time.Duration) {
 				continue // it will be notified again
 			}
 			last[id] = announcement{conns[id], marks, round}
-			if seen.Last.Boot > r.Incarnation.Boot {
+			if seen.Last.Boot > r.Incarnation.Boot || r.Reverted(id, seen.Marks) {
 				t.Replaced(id, seen.Last.Boot)
+				return
 			}
+			r.endAnnouncement(id, marks)
 		}
 	}
 }

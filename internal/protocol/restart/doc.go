@@ -6,7 +6,7 @@
 // cannot detect this from its own disk.
 //
 //  1. The other members remember the member's start counter, which they learn from gossip, and its
-//     high-water marks, which rise with its promises and ballots. See Seen.
+//     high-water marks, which rise with its promises and ballots. They keep both on disk. See Seen.
 //  2. A rejoining member asks them. A single answer that shows more than the directory contains is enough
 //     to reject it.
 //  3. Until enough members have answered, it takes part in no quorum: it neither answers nor sends
@@ -17,5 +17,6 @@
 //
 // The start counter alone is not enough, because a copy of a running member's directory starts with exactly
 // the number that the others expect next. The check has limits. It cannot detect the loss of anything that
-// the member did after it last announced its marks, or below the marks that the copy contains.
+// the member did after it last announced its marks. A running member also compares what its peers have seen
+// with what it has announced; see Restart.Reverted.
 package restart

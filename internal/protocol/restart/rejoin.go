@@ -55,11 +55,14 @@ var DefaultTimeouts = Timeouts{Interval: 50 * time.Millisecond, IdleInterval: ti
 type Restart struct {
 	Self        ring.ID
 	Incarnation Incarnation
+	// Marks bounds what earlier incarnations have announced. It is that of DirState, or 0 for a new member.
+	Marks uint64
 	Timeouts
 
 	mu                 sync.Mutex
 	answered           map[ring.ID]bool // members that have reported what they have seen; only Rejoin writes it
 	admitted, rejoined bool
+	told               map[ring.ID]told
 }
 
 // MarkRejoined allows the marks to be announced to all members. It is called when the rejoin has finished, or if

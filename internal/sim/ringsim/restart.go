@@ -72,7 +72,7 @@ func (n *node) rejoin() {
 	}
 	n.incarnation = restart.Incarnation{Boot: n.disk.starts, Started: uint64(n.sim.kernel.Now)}
 	n.seen = map[ring.ID]*restart.Seen{}
-	start := &restart.Restart{Self: n.full, Incarnation: n.incarnation, Timeouts: restartTimeouts}
+	start := &restart.Restart{Self: n.full, Incarnation: n.incarnation, Marks: n.disk.had.Marks, Timeouts: restartTimeouts}
 	if n.admitted = n.disk.starts == 1; n.admitted {
 		n.disk.had = restart.DirState{}
 		start.MarkRejoined()

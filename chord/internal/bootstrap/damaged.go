@@ -1,0 +1,97 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/gossip"
+)
+
+// A member whose store is damaged may not even know its ring. A client stands in for it, which serves nothing and
+// only finds out whether the ring can do without that store. A stand-in does not answer for its member, so two
+// damaged members never count on each other.
+
+// coverInterval is how often a stand-in asks the members.
+const coverInterval = time.Second
+
+const damageRemedy = "The data directory is left as it is; do not empty it. Start the other members. If too few of them are intact, " +
+	"stop all members, write a snapshot from their directories with chord-plugin salvage, and restore it into a new ring"
+
+var errNoMembers = errors.New("no other member is reachable")
+
+// awaitCover stops the stand-in as a removed node once the other members cover the ring. It fails the stand-in if
+// there seem to be no others.
+func (b *Bootstrapper) awaitCover() {
+	c := b.core
+	for logged := ""; ; {
+		err := b.checkCover()
+		if err == nil {
+			c.Gossip.Leave(time.Second) // the new member needs the name
+			c.FailRemoved("its store is damaged and will be set aside, since the other members have a quorum of every key")
+			return
+		}
+		alone := err == errNoMembers && len(b.opts.Seeds) == 0 && c.Gossip.Self().RingID == ""
+		err = fmt.Errorf("%w. The member cannot start over by itself, because %w. %s", b.opts.Damage, err, damageRemedy)
+		if alone && c.Uptime() > c.Gossip.RejoinWindow() {
+			c.Fail(err)
+			return
+		}
+		c.SetReason(err.Error())
+		if err.Error() != logged && c.Uptime() > SeedGrace {
+			logged = err.Error()
+			c.Log.Error("refusing to serve", "because", logged)
+		}
+		if core.Sleep(c.Context(), coverInterval) != nil {
+			return
+		}
+	}
+}
+
+// checkCover returns nil if admitted, intact members that include a quorum of every key answer now.
+func (b *Bootstrapper) checkCover() error {
+	c := b.core
+	nodes := slices.DeleteFunc(c.Gossip.Members(), func(g gossip.Node) bool { return g.Role != gossip.RoleMember || g.Epoch == 0 })
+	var ids []ring.ID
+	for _, g := range nodes {
+		if g.State == gossip.Alive || g.State == gossip.Suspect {
+			ids = append(ids, g.ID)
+		}
+	}
+	replies := core.CallEach(c.Context(), ids, core.MemberTimeout, func(ctx context.Context, id ring.ID) (*IncarnationReply, error) {
+		reply := &IncarnationReply{}
+		return reply, c.Mesh.Call(ctx, id.Node(), core.CallIncarnation, &IncarnationRequest{}, reply)
+	})
+	if nodes = slices.DeleteFunc(nodes, func(g gossip.Node) bool { return replies[g.ID] == nil }); len(nodes) == 0 {
+		return errNoMembers
+	}
+	intact := map[ring.ID]bool{}
+	for _, g := range nodes {
+		if g.Name == c.Name {
+			return fmt.Errorf("a member of its name is running at %s", g.GossipAddr)
+		}
+		intact[g.ID] = !g.Returning
+	}
+	newest := slices.MaxFunc(nodes, func(x, y gossip.Node) int { return cmp.Compare(x.Epoch, y.Epoch) })
+	conf, err := b.membership.FetchConfiguration(newest.ID.Node())
+	if err != nil {
+		return fmt.Errorf("%q has not sent the ring's configuration: %w", newest.Name, err)
+	}
+	if conf.Covers(func(m ring.Member) bool { return intact[m.ID] }) {
+		return nil
+	}
+	var missing []string
+	for _, m := range conf.All() {
+		if !intact[m.ID] {
+			missing = append(missing, m.Name)
+		}
+	}
+	slices.Sort(missing)
+	return fmt.Errorf("some keys have no quorum without %s", strings.Join(missing, ", "))
+}

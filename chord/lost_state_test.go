@@ -1,0 +1,150 @@
+package chord
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
+)
+
+// startFixedRing starts a ring of a, b and c. With the returned settings they restart at the same addresses.
+func startFixedRing(t *testing.T) ([]*Instance, []Config) {
+	nodes, configs := startRing(t, time.Hour, "a", "b", "c")
+	for i, n := range nodes {
+		configs[i].GossipAddr, configs[i].MeshAddr = n.GossipAddr(), n.MeshAddr()
+		configs[i].Seeds = []string{nodes[(i+1)%3].GossipAddr(), nodes[(i+2)%3].GossipAddr()}
+	}
+	put(t, nodes[0].Node(), "kept", "v")
+	return nodes, configs
+}
+
+func stopInstances(t *testing.T, nodes ...*Instance) {
+	for _, n := range nodes {
+		require.NoError(t, n.Close())
+	}
+}
+
+func TestOldDirectoryAfterPeersRestart(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, configs := startFixedRing(t)
+		old := copyDataDir(t, configs[2])
+		again := copyDataDir(t, old)
+		restartPeers := func(label string) {
+			advanceAnnouncedMarks(t, nodes[2].Node(), nodes[0].Node())
+			stopInstances(t, nodes...)
+			for i := range 2 {
+				configs[i].RestoredDisks = label
+				nodes[i] = startInstance(t, configs[i])
+			}
+		}
+		restartPeers("")
+		requireDirectoryRefused(t, old, old.DataDir)
+		nodes[2] = startInstance(t, configs[2])
+		requireRingIntact(t, nodes)
+
+		old.RestoredDisks = "monday"
+		restartPeers("monday")
+		nodes[2] = startInstance(t, old)
+		requireRingIntact(t, nodes)
+
+		restartPeers("monday") // the label is used up
+		requireDirectoryRefused(t, old, again.DataDir)
+	})
+}
+
+// TestRevertedMemberDoesNotVote gives a the knowledge that it would have if c's machine had been reverted.
+func TestRevertedMemberDoesNotVote(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, configs := startFixedRing(t)
+		a, c := nodes[0].Node(), nodes[2].Node()
+		stopInstances(t, nodes[1])
+		withIncarnations(a, c.ID(), func(seen *restart.Seen) { seen.Marks = highWaterMarks(c) + 1000 })
+		a.core.Mesh.Forget(c.ID())
+		eventually(t, func() bool {
+			_, err := a.Get(within(t, 100*time.Millisecond), "kept", backend.GetOptions{})
+			require.Error(t, err, "the reverted member counted toward a quorum")
+			return c.Err() != nil
+		}, "c stops")
+		require.ErrorAs(t, c.Err(), new(*RestoredError))
+		stopInstances(t, nodes[2])
+		_, err := Start(configs[2])
+		require.ErrorIs(t, err, store.ErrRefused)
+	})
+}
+
+// loseTables deletes the tables of a stopped member.
+func loseTables(t *testing.T, cfg Config) {
+	tables, _ := filepath.Glob(cfg.DataDir + "/db/*.sst")
+	require.NotEmpty(t, tables)
+	for _, path := range tables {
+		require.NoError(t, os.Remove(path))
+	}
+}
+
+// requireStartsOver waits until n has replaced the member old, and has kept its store.
+func requireStartsOver(t *testing.T, n *Instance, old *Node) {
+	eventually(t, func() bool {
+		st := n.Node().core.State()
+		return n.ID() != old.ID() && st != nil && st.Member && !st.Placement.Configuration().Joint()
+	}, "the member starts over")
+	require.Equal(t, "v", get(t, n.Node(), "kept"))
+	aside := filepath.Join(old.cfg.DataDir, "damaged-1")
+	require.Contains(t, problems(t, n.Node()), aside)
+	require.NoError(t, os.RemoveAll(aside))
+	require.NotContains(t, problems(t, n.Node()), aside)
+}
+
+func TestDamagedMembersAwaitCover(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, configs := startFixedRing(t)
+		old := nodes[2].Node()
+		stopInstances(t, nodes[1:]...)
+		intact := copyDataDir(t, configs[1])
+		for i := 1; i < 3; i++ {
+			loseTables(t, configs[i])
+			nodes[i] = startInstance(t, configs[i])
+		}
+		for i := 1; i < 3; i++ {
+			eventually(t, func() bool { return strings.Contains(status(t, nodes[i].Node()).Reason, "no quorum without b, c") }, "the member waits")
+			require.Contains(t, status(t, nodes[i].Node()).Reason, "chord-plugin salvage")
+			require.NoDirExists(t, filepath.Join(configs[i].DataDir, "damaged-1"))
+		}
+		stopInstances(t, nodes[1])
+		nodes[1] = startInstance(t, intact)
+		requireStartsOver(t, nodes[2], old)
+		requireRingIntact(t, nodes)
+	})
+}
+
+func TestDamagedWhileRunningStartsOver(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, _ := startFixedRing(t)
+		old := nodes[0].Node() // it has no seeds
+		old.core.Fail(fmt.Errorf("%w: %w", store.ErrFailed, store.ErrDamaged))
+		requireStartsOver(t, nodes[0], old)
+		requireRingIntact(t, nodes)
+	})
+}
+
+func TestDamagedLoneMemberStops(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, configs := startRing(t, time.Hour, "a")
+		stopInstances(t, nodes...)
+		loseTables(t, configs[0])
+		configs[0].Seeds = nil
+		n := startInstance(t, configs[0])
+		eventually(t, func() bool { return n.Err() != nil }, "the member stops")
+		require.ErrorContains(t, n.Err(), "chord-plugin salvage")
+		_, err := Open(configs[0])
+		require.ErrorIs(t, err, store.ErrDamaged)
+	})
+}

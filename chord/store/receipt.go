@@ -1,0 +1,177 @@
+package store
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
+)
+
+// Pebble takes a damaged manifest, and a missing or truncated log, for the result of a crash. It opens without
+// the affected batches, and deletes the tables that it no longer knows. So the store numbers its batches, and
+// checks that all are there before it lets Pebble write.
+//
+//   - Each batch adds a row with its number and deletes that of its predecessor. A gap leaves two rows. The
+//     first batch also adds a row that stays, for a gap at the beginning.
+//   - Once a batch is synced, and before it is acknowledged, its number goes to the receipt file. If the last
+//     batches are lost, the receipt is ahead of the row. It is synced only at a start and a stop: a power
+//     loss can leave it behind, but never ahead.
+//
+// Versions before 0.4.0 change neither the row nor the file, so the two still agree after a rollback.
+
+// receiptBytes is the size of the receipt file: Identity.Node, the number of a batch, and a checksum.
+const receiptBytes = nodeBytes + 8 + 4
+
+// countingFormat is the format from which Progress counts batches. An older version would report less.
+const countingFormat = 4
+
+// receipt describes the last durable batch. Store.applying guards changes to it.
+type receipt struct {
+	batch   uint64
+	counted atomic.Uint64 // how many batches count toward Progress
+	file    vfs.File      // nil while the store opens, and in memory
+	scratch [receiptBytes]byte
+}
+
+// Progress returns the sum of the durable marks and, from format 4 on, the number of batches in which the
+// shards have written. Of two states of one directory, the older has less.
+func (s *Store) Progress() uint64 {
+	sum := s.receipt.counted.Load()
+	for shard := range s.Shards() {
+		sum += s.Mark(shard).HighWater // no overflow: at most MaxShards marks of at most 2^53
+	}
+	return sum
+}
+
+// numberBatch makes b the successor of the last batch.
+func (s *Store) numberBatch(b *pebble.Batch, counted uint64) error {
+	r := &s.receipt
+	key := func(batch uint64) []byte {
+		return binary.BigEndian.AppendUint64(append(r.scratch[:0], tableBatch), batch)
+	}
+	if r.batch == 0 {
+		if err := b.Set([]byte{tableBatch}, binary.BigEndian.AppendUint64([]byte{rowVersion}, uint64(s.Shards())), nil); err != nil {
+			return err
+		}
+	} else {
+		// Unlike Delete, this leaves no tombstone in the tables.
+		if err := b.SingleDelete(key(r.batch), nil); err != nil {
+			return err
+		}
+	}
+	k := key(r.batch + 1)
+	return b.Set(k, binary.BigEndian.AppendUint64(append(k[len(k):], rowVersion), counted), nil)
+}
+
+// writeReceipt writes the number of the last batch to the file. An error fails the store.
+func (s *Store) writeReceipt() {
+	r := &s.receipt
+	if r.file == nil || !barrier.Holds(barrier.Receipt) {
+		return
+	}
+	b := binary.BigEndian.AppendUint64(append(r.scratch[:0], s.identity.Node...), r.batch)
+	_, _ = r.file.WriteAt(binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), 0)
+}
+
+// openReceipt opens or creates the file, and brings it up to date.
+func (s *Store) openReceipt() (err error) {
+	if s.opts.Memory {
+		return nil
+	}
+	if s.receipt.file, err = s.disk.OpenReadWrite(s.dir.join(receiptName), vfs.WriteCategoryUnspecified); err != nil {
+		return err
+	}
+	s.writeReceipt()
+	return errors.Join(s.receipt.file.Sync(), syncDir(s.disk, s.dir.path))
+}
+
+// readReceipt returns the number in the file, or 0 if the file is missing, damaged or another member's.
+func (s *Store) readReceipt() uint64 {
+	f, err := s.disk.Open(s.dir.join(receiptName)) // the disk records I/O errors
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	var b [receiptBytes]byte
+	n, _ := f.ReadAt(b[:], 0)
+	body, sum := b[:nodeBytes+8], b[nodeBytes+8:]
+	if n < len(b) || !bytes.HasPrefix(body, s.identity.Node) || binary.BigEndian.Uint32(sum) != crc32.Checksum(body, castagnoli) {
+		return 0
+	}
+	return binary.BigEndian.Uint64(body[nodeBytes:])
+}
+
+// inspectDatabase opens the database without changing it, and checks that the member may use it.
+func (s *Store) inspectDatabase(cache *pebble.Cache) (err error) {
+	opts := s.pebbleOptions(cache, true)
+	opts.ReadOnly = true
+	if s.db, err = pebble.Open(s.dir.join(databaseName), opts); err != nil {
+		if errors.As(err, new(syscall.Errno)) && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return fmt.Errorf("%w: a file of the database is missing, truncated or altered: %w", ErrDamaged, err)
+	}
+	defer func() { err, s.db = errors.Join(err, s.db.Close()), nil }()
+	if err := s.loadIdentity(true); err != nil {
+		return err
+	}
+	if restored, err := s.newlyRestored(); err != nil {
+		return err
+	} else if s.dir.format.State == stateRefused && !restored {
+		return ErrRefused
+	}
+	if err := s.loadLastBatch(); err != nil {
+		return err
+	}
+	return s.checkReceipt()
+}
+
+// loadLastBatch loads the row of the last batch, and returns ErrDamaged if there is a gap before it.
+func (s *Store) loadLastBatch() error {
+	hasFirst := false
+	return s.forEachRow(tableBatch, nil, func(key, row []byte) error {
+		if len(key) != 0 && len(key) != 8 || len(row) != 9 || row[0] != rowVersion {
+			return fmt.Errorf("invalid batch number: %d bytes, not a row of version %d", len(row), rowVersion)
+		}
+		switch n := binary.BigEndian.Uint64(row[1:]); {
+		case len(key) == 0 && n != uint64(s.Shards()):
+			return fmt.Errorf("the database has %d shards, but the FORMAT file says %d", n, s.Shards())
+		case len(key) == 0:
+			hasFirst = true
+		case !hasFirst || s.receipt.batch > 0:
+			return fmt.Errorf("batch %d of writes is missing, because a log or a part of the manifest is lost", s.receipt.batch+1)
+		default:
+			s.receipt.batch = binary.BigEndian.Uint64(key)
+			s.receipt.counted.Store(n)
+		}
+		return nil
+	})
+}
+
+// checkReceipt returns ErrDamaged if the last batches are missing. Without a receipt, it requires a log.
+func (s *Store) checkReceipt() error {
+	switch want, have := s.readReceipt(), s.receipt.batch; {
+	case want > have:
+		return fmt.Errorf("%w: the member has acknowledged %d batches of writes and has only %d, because a log or a part of the manifest is lost", ErrDamaged, want, have)
+	case want > 0:
+		return nil
+	case have > 0:
+		s.log.Warn("the file "+receiptName+" is missing or damaged, so this start cannot detect a truncated log", "dir", s.dir.path)
+	}
+	names, err := s.disk.List(s.dir.join(databaseName))
+	if err == nil && !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, logSuffix) }) {
+		return fmt.Errorf("%w: the write-ahead log is missing", ErrDamaged)
+	}
+	return err
+}
