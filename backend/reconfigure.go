@@ -48,6 +48,22 @@ type VerifyPage struct {
 	// Next is the cursor for the next page, and More reports whether there is one.
 	Next string `json:"next,omitempty"`
 	More bool   `json:"more,omitempty"`
+	// Disks lists the members whose disks were not simply found intact. The first page makes every member check
+	// its files, and the first and the last page report on that. While a check is still running, ask again
+	// with an After that is above all keys.
+	Disks []DiskReport `json:"disks,omitempty"`
+}
+
+// DiskReport is the result of checking a member's files.
+type DiskReport struct {
+	Member string `json:"member"`
+	// Running is set if the check has not ended.
+	Running bool `json:"running,omitempty"`
+	// Damaged names the files that are still damaged, and Repaired those that the member has replaced.
+	Damaged  []string `json:"damaged,omitempty"`
+	Repaired []string `json:"repaired,omitempty"`
+	// Error says why the check or the repair has failed.
+	Error string `json:"error,omitempty"`
 }
 
 // KeyProblem describes a key whose copies differ.

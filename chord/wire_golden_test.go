@@ -104,6 +104,8 @@ var goldenCalls = []goldenCall{
 	pinCall[repair.DigestRequest, repair.DigestReply](core.CallDigest, "digest"),
 	pinCall[repair.ComparedRequest, []byte](core.CallCompared, "compared"),
 	pinCall[repair.AdoptRequest, repair.AdoptReply](core.CallAdopt, "adopt"),
+	pinCall[repair.FloorRequest, struct{}](core.CallFloor, "floor"),
+	pinCall[repair.ScrubRequest, repair.ScrubReply](core.CallScrub, "scrub"),
 	pinCall[gc.TombstonesRequest, gc.TombstonesReply](core.CallTombstones, "tombstones"),
 	pinCall[watch.FeedRequest, watch.FeedReply](core.CallFeed, "feed"),
 	pinCall[kv.SessionKeysRequest, kv.SessionKeysReply](core.CallSessionKeys, "held"),

@@ -1,6 +1,8 @@
 package register
 
 import (
+	"errors"
+
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
@@ -135,14 +137,17 @@ func (a *acceptor) evict() {
 }
 
 // load returns the cell that this acceptor has accepted for key, and the sequence number of the write that
-// persists it. The number is 0 if no write is pending.
+// persists it. The number is 0 if no write is pending. ok is false if the cell is unreadable or the shard
+// has stopped.
 func (s *Shard) load(key string) (c Cell, seq uint64, ok bool) {
 	if p, there := s.pending[key]; there {
 		return p.cell, p.seq, true
 	}
 	c, err := s.cfg.Cells.Load(key)
 	if err != nil {
-		s.err = err
+		if !errors.Is(err, ErrUnreadable) {
+			s.err = err
+		}
 		return Cell{}, 0, false
 	}
 	return c, 0, true
@@ -210,7 +215,7 @@ func (s *Shard) onAccept(from ring.Node, m *Message) {
 	var accepted Ballot
 	if !s.acceptor.isLatestPromise(m.Key, m.Cell.Accepted) { // otherwise the cell need not be loaded
 		cell, _, ok := s.load(m.Key)
-		if !ok {
+		if !ok && !s.isBlindAccept(from, m) {
 			return
 		}
 		accepted = cell.Accepted

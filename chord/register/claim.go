@@ -34,7 +34,7 @@ const (
 )
 
 // Peek returns this owner's cell of key, which may be neither durable nor chosen. It returns false if the
-// shard has stopped.
+// cell is unreadable or the shard has stopped.
 func (s *Shard) Peek(key string) (Cell, bool) {
 	if s.err != nil {
 		return Cell{}, false

@@ -10,7 +10,7 @@ import (
 // Cells reads the cells that an acceptor has persisted or has handed out to be persisted.
 type Cells interface {
 	// Load returns the cell of key, or the zero cell if there is none. An error stops the shard
-	// permanently.
+	// permanently, unless it is ErrUnreadable.
 	Load(key string) (Cell, error)
 }
 

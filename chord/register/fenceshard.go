@@ -186,7 +186,7 @@ func (s *Shard) Revert(now Now, token uint64, key string) {
 }
 
 func (s *Shard) revert(token uint64, key string) {
-	have, seq, ok := s.load(key)
+	have, seq, ok := s.loadFor(token, key)
 	if !ok {
 		return
 	}

@@ -32,13 +32,14 @@ func (s *Shard) startRound(q *queue) {
 	g := s.owners(q)
 	self := g.Index(s.cfg.Self)
 	var cell Cell
+	var blind bool
 	owner := self >= 0 && s.cfg.Cells != nil
 	if owner {
 		c, _, ok := s.load(q.key)
-		if !ok {
+		if s.err != nil {
 			return
 		}
-		cell = c
+		cell, blind = c, !ok
 		// Every stamp of the round must be above the value that it builds on.
 		s.clock.last = max(s.clock.last, cell.Accepted.Time, cell.Value.Write().Time)
 		if s.handOver(q, &cell); len(q.ops) == 0 {
@@ -65,7 +66,7 @@ func (s *Shard) startRound(q *queue) {
 	}
 	r := &round{number: s.nextNumber(), queue: q, group: g, ops: q.batch(), first: last - uint64(n) - 1}
 	r.ballot, r.next = Ballot{Time: last - 1, Node: s.cfg.Self}, Ballot{Time: last, Node: s.cfg.Self}
-	q.round = r
+	q.round, r.blind = r, blind
 	s.rounds[r.number] = r
 	r.bytes = cell.Value.Size()
 	for _, o := range r.ops {
@@ -73,7 +74,7 @@ func (s *Shard) startRound(q *queue) {
 	}
 	r.began, r.asked, r.timeout = s.now.Mono, s.now.Mono, s.roundTimeout(q, r.bytes)
 	s.timers.set(&r.timer, r.began+r.timeout, func() { s.onRoundTimeout(r) })
-	if owner && !q.mustPrepare && !q.byOld && !r.hasIndeterminate() && !r.forced() && s.quorumUsable(&r.group) && s.tryFastPath(r, cell) {
+	if owner && !blind && !q.mustPrepare && !q.byOld && !r.hasIndeterminate() && !r.forced() && s.quorumUsable(&r.group) && s.tryFastPath(r, cell) {
 		return
 	}
 	s.prepare(r)
@@ -165,6 +166,7 @@ func (s *Shard) onPromise(from ring.Node, m *Message) {
 		return
 	}
 	r.cells[i] = m.Cell
+	s.countBlindPromise(r)
 	if r.group.Tally(r.yes, r.no) == ring.VoteWon && (r.allAnswered() || !r.base.IsZero() || !r.forced()) {
 		s.onPrepared(r)
 	}

@@ -116,7 +116,7 @@ func (s *Shard) Adopt(now Now, token uint64, epoch uint64, key string, cell Cell
 		s.answerCaller(Result{Token: token, Outcome: Refused})
 		return
 	}
-	have, seq, ok := s.load(key)
+	have, seq, ok := s.loadFor(token, key)
 	if !ok || s.parkCopy(token, key, &have, &cell, func() { s.Adopt(s.now, token, epoch, key, cell) }) {
 		return
 	}
@@ -263,7 +263,7 @@ func (s *Shard) Learn(now Now, token uint64, epoch uint64, key string, cell Cell
 		s.answerCaller(Result{Token: token, Outcome: Refused})
 		return
 	}
-	have, seq, ok := s.load(key)
+	have, seq, ok := s.loadFor(token, key)
 	if !ok || s.parkCopy(token, key, &have, &cell, func() { s.Learn(s.now, token, epoch, key, cell) }) {
 		return
 	}

@@ -45,6 +45,8 @@ type round struct {
 	observed bool
 	// settling is set if the round only gets base chosen, which must happen before anything is built on it.
 	settling bool
+	// blind is set if this node is an owner that could not read its cell; see unreadable.go.
+	blind bool
 	// dead is set if a promise reported a dead write.
 	dead bool
 	// forgot is the highest ballot up to which the promises reported that cells may have been forgotten.

@@ -57,7 +57,7 @@ func (s *Shard) forget(token, epoch uint64, key string, ballot Ballot) {
 		answer(Refused)
 		return
 	}
-	cell, _, ok := s.load(key)
+	cell, _, ok := s.loadFor(token, key)
 	if !ok {
 		return
 	}

@@ -40,6 +40,17 @@ func (r *cellCache) init() { r.cells = fastcache.New(cellCacheBytes) }
 // release frees the cache's memory for use by the next store that is opened.
 func (r *cellCache) release() { r.cells.Reset() }
 
+// clear empties the cache, and keeps the reads in progress from filling it.
+func (r *cellCache) clear() {
+	for i := range r.stripes {
+		p := &r.stripes[i]
+		p.mu.Lock()
+		p.writes++
+		p.mu.Unlock()
+	}
+	r.cells.Reset()
+}
+
 func (r *cellCache) stripe(key string) *cacheStripe {
 	return &r.stripes[ShardOf(key, cellCacheStripes)]
 }

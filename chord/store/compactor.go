@@ -74,7 +74,7 @@ func (s *Store) compactInBackground() {
 			err = s.collect(s.running, lazyRatio, nil)
 			nextLazy = time.Now().Add(lazyInterval)
 		}
-		if errors.Is(err, ErrNoSpace) { // any other error has canceled s.running
+		if errors.Is(err, ErrNoSpace) { // damage and failures are reported elsewhere
 			s.log.Warn("not enough disk space for a compaction; delete more keys, remove other files or enlarge the disk", "dir", s.dir.path)
 			nextFullPass = time.Now().Add(fullPassRetry)
 		}
@@ -98,10 +98,7 @@ func (s *Store) throttle(written uint64) {
 	}
 	if c.unannounced += written; c.unannounced >= s.opts.memTable {
 		c.unannounced = 0
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		notify(c.wake)
 	}
 	if c.uncollected += written; space.critical() && c.uncollected >= s.volume.usable(space)/4 {
 		s.metrics.count("stalls")

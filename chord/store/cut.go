@@ -20,6 +20,7 @@ type Cut struct {
 	// snapshot is nil once the cut is closed. To change it, hold either reading for writing and store.dbMu
 	// for reading, or store.dbMu for writing.
 	snapshot *pebble.Snapshot
+	swaps    uint64 // Store.swaps when the cut was opened
 }
 
 var errCutClosed = errors.New("the cut is closed")
@@ -31,7 +32,9 @@ func (s *Store) Cut() (*Cut, error) {
 		return nil, fmt.Errorf("store: cut: %w", err)
 	}
 	defer s.release()
-	c := &Cut{store: s, snapshot: s.db.NewSnapshot()}
+	s.swapping.RLock()
+	c := &Cut{store: s, snapshot: s.db.NewSnapshot(), swaps: s.swaps}
+	s.swapping.RUnlock()
 	s.cutsMu.Lock()
 	defer s.cutsMu.Unlock()
 	if s.cuts == nil {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -40,6 +41,8 @@ type disk struct {
 	step      atomic.Pointer[step]      // the running step, or nil
 	compacted atomic.Pointer[time.Time] // when a compaction last wrote, roughly
 	starved   atomic.Int32              // writes waiting for compactions to release space
+
+	badBlocks atomic.Pointer[map[blockEnd]bool] // see isBad
 }
 
 var _ vfs.FS = (*disk)(nil)
@@ -132,8 +135,12 @@ func (d *disk) OpenDir(name string) (vfs.File, error) {
 	return d.open("open directory", name, func() (vfs.File, error) { return d.FS.OpenDir(name) })
 }
 
+// Link returns its error, so that Pebble copies the file on a file system without hard links.
 func (d *disk) Link(from, to string) error {
-	return d.mutate("link", from, func() error { return d.FS.Link(from, to) })
+	if d.frozen() {
+		return nil
+	}
+	return d.FS.Link(from, to)
 }
 
 func (d *disk) Rename(from, to string) error {
@@ -250,6 +257,9 @@ func (f *diskFile) Read(p []byte) (int, error) {
 }
 
 func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
+	if f.d.isBad(blockEnd{f.name, off + int64(len(p))}) {
+		return 0, pebble.ErrCorruption
+	}
 	n, err := f.File.ReadAt(p, off)
 	if err != nil && err != io.EOF {
 		f.d.fail(fmt.Errorf("read %s: %w", f.name, err))

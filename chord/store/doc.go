@@ -20,7 +20,7 @@
 //
 // # Disk failures
 //
-// The first failed write, sync or read, or the first checksum mismatch, fails the store permanently. From
+// The first failed write, sync or read fails the store permanently. From
 // then on it acknowledges no writes, reads return the failure, and OnFail is called once. Only a restart
 // recovers, because after a failed sync the contents of the disk are unknown (Rebello et al., "Can
 // Applications Recover from fsync Failures?", 2020).
@@ -29,4 +29,9 @@
 // held, or endless retries. The store therefore never lets Pebble see one. The file system below Pebble
 // records the first failure and silently discards all later writes. On disk, this looks as if the process
 // had crashed at that moment, which the crash tests cover. In the process, Pebble can still be closed.
+//
+// # Damaged tables
+//
+// A checksum mismatch in a table fails only the reads that depend on that block. Reads, compactions and the
+// scrub (scrub.go) find such damage. Damage reports the keys that it may affect, and Mend replaces the table.
 package store

@@ -144,35 +144,6 @@ func TestFailedStore(t *testing.T) {
 	require.Empty(t, failures)
 }
 
-// TestDamagedCell corrupts a table behind the store's back.
-func TestDamagedCell(t *testing.T) {
-	mem := vfs.NewMem()
-	s := mustOpen(t, small(mem))
-	for i := range 100 {
-		put(t, s, fmt.Sprint(i), cellOf(uint64(i), 1000))
-	}
-	require.NoError(t, s.db.Flush())
-	require.NoError(t, s.Close())
-	names, err := mem.List("data/db")
-	require.NoError(t, err)
-	for _, name := range names {
-		if strings.HasSuffix(name, ".sst") {
-			f, err := mem.OpenReadWrite("data/db/"+name, vfs.WriteCategoryUnspecified)
-			require.NoError(t, err)
-			_, err = f.WriteAt([]byte("damage"), 200)
-			require.NoError(t, err)
-			require.NoError(t, f.Close())
-		}
-	}
-	s, err = Open(small(mem))
-	if err == nil {
-		_, err = s.Scan(context.Background(), ScanOptions{Limit: 1000})
-		require.ErrorIs(t, err, ErrFailed)
-		_ = s.Close()
-	}
-	require.ErrorContains(t, err, "checksum mismatch")
-}
-
 // TestFailingOpen fails the n-th operation of a first start and of a restart, for every n. Open must report
 // the error, and the next Open, on a healthy disk, must find everything.
 func TestFailingOpen(t *testing.T) {

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -112,7 +113,8 @@ func (s *Store) updateFenced(b *pebble.Batch, key string, c *register.Cell) erro
 		return nil
 	}
 	was, err := s.currentFencedRow(key)
-	if err != nil || was == now {
+	lost := errors.Is(err, register.ErrUnreadable)
+	if !lost && (err != nil || was == now) {
 		return err
 	}
 	f := &s.fenced
@@ -125,6 +127,11 @@ func (s *Store) updateFenced(b *pebble.Batch, key string, c *register.Cell) erro
 		f.mu.Lock()
 		f.parts[part].begun++
 		f.parts[part].changing = true
+		f.mu.Unlock()
+	}
+	if lost {
+		f.mu.Lock()
+		f.parts[part].known = false
 		f.mu.Unlock()
 	}
 	d.change(key, was, -1)
@@ -182,11 +189,11 @@ func (s *Store) loadFenced() error {
 	if err != nil {
 		return err
 	}
-	f.any.Store(it.First())
+	f.any.Store(it.First() || it.Error() != nil)
 	for i := range f.parts {
 		f.parts[i].known = !f.any.Load()
 	}
-	return it.Close()
+	return unlessUnreadable(s.readError(it.Close()))
 }
 
 // countFenced computes the totals in advance, so that bringing a fence into force does not have to wait for

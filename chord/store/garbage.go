@@ -105,7 +105,7 @@ func (s *Store) recordGarbage(key string, newSize int) error {
 	oldSize := len(g.cell)
 	if !cached {
 		if _, err := s.lookup(g.row, func(cell []byte) error { oldSize = len(cell); return nil }); err != nil {
-			return err
+			return unlessUnreadable(err)
 		}
 	}
 	if oldSize > 0 {

@@ -97,7 +97,7 @@ func (s *Store) prune(b *pebble.Batch, rows [][]byte) error {
 		if err == nil && stale {
 			err = b.Delete(row, nil)
 		}
-		if err != nil {
+		if unlessUnreadable(err) != nil {
 			return err
 		}
 	}

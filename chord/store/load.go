@@ -16,7 +16,8 @@ var keyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Load returns the newest durable cell of a key, or false if there is none. It may also return a newer cell
 // that is written but not yet synced; see the package comment. The caller owns the returned data. A read
-// error or an undecodable cell fails the store.
+// that depends on a damaged block returns register.ErrUnreadable. Any other read error, or an undecodable
+// cell, fails the store.
 func (s *Store) Load(key string) (register.Cell, bool, error) {
 	cell, ok, err := s.loadCell(key)
 	if err != nil {
@@ -49,24 +50,46 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 	return cell, ok, err
 }
 
-// lookup calls read with a row's value, which is valid only until read returns. An error from the disk or
-// from read fails the store. The caller must hold dbMu.
+// lookup calls read with a row's value, which is valid only until read returns. Errors are handled by
+// readError. The caller must hold dbMu.
 func (s *Store) lookup(key []byte, read func(value []byte) error) (bool, error) {
 	// Use an iterator because Pebble's Get skips the Bloom filters of the last level. That level holds most
 	// of the data, so its filters matter most when the key is new.
-	it, err := s.db.NewIter(&pebble.IterOptions{UseL6Filters: true})
-	found := false
-	if err == nil {
-		if found = it.SeekPrefixGE(key); found {
-			var v []byte
-			if v, err = it.ValueAndErr(); err == nil {
-				err = read(v)
-			}
-		}
-		err = errors.Join(err, it.Close())
+	found, err := s.seek(&pebble.IterOptions{UseL6Filters: true}, (*pebble.Iterator).SeekPrefixGE, key, read)
+	if err != nil && pebble.IsCorruptionError(err) {
+		found, err = s.lookupPastDamage(key, read)
 	}
 	if err != nil {
-		s.disk.fail(fmt.Errorf("read %q: %w", key[1:], err))
+		err = fmt.Errorf("read %q: %w", key[1:], err)
 	}
-	return found && err == nil, s.disk.err() // a frozen disk may have discarded the row
+	return found && err == nil, s.readError(err) // a frozen disk may have discarded the row
+}
+
+func (s *Store) seek(opts *pebble.IterOptions, seek func(*pebble.Iterator, []byte) bool, key []byte, read func(value []byte) error) (found bool, err error) {
+	it, err := s.newIter(nil, opts)
+	if err != nil {
+		return false, err
+	}
+	if found = seek(it, key); found {
+		var v []byte
+		if v, err = it.ValueAndErr(); err == nil {
+			err = read(v)
+		}
+	}
+	return found, errors.Join(err, it.Close())
+}
+
+// lookupPastDamage reads a row whose value may not depend on the damaged block. Get stops at the newest
+// version, so it finds a row that was written after the damaged table. SeekGE needs no Bloom filter.
+func (s *Store) lookupPastDamage(key []byte, read func(value []byte) error) (bool, error) {
+	s.swapping.RLock()
+	v, closer, err := s.db.Get(key)
+	s.swapping.RUnlock()
+	switch {
+	case err == nil:
+		return true, errors.Join(read(v), closer.Close())
+	case errors.Is(err, pebble.ErrNotFound):
+		return false, nil
+	}
+	return s.seek(&pebble.IterOptions{UpperBound: append(bytes.Clone(key), 0)}, (*pebble.Iterator).SeekGE, key, read)
 }

@@ -74,6 +74,9 @@ func (s *Store) loadLog(b *pebble.Batch) error {
 		return nil
 	}
 	closed, err := s.loadSegments()
+	if pebble.IsCorruptionError(err) { // the log starts over
+		closed, err = nil, s.trimLog(b, l.counter)
+	}
 	if err != nil {
 		return fmt.Errorf("read the change log: %w", err)
 	}

@@ -62,7 +62,7 @@ func (s *Store) loadMarks() error {
 // forEachRow calls f for each row of a table in key order, starting at from. Keys omit the table byte, and
 // the slices are valid only until f returns. An error from f is reported as ErrDamaged.
 func (s *Store) forEachRow(table byte, from []byte, f func(key, value []byte) error) error {
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: append([]byte{table}, from...), UpperBound: []byte{table + 1}})
+	it, err := s.newIter(nil, &pebble.IterOptions{LowerBound: append([]byte{table}, from...), UpperBound: []byte{table + 1}})
 	if err != nil {
 		return fmt.Errorf("read table %q: %w", table, err)
 	}

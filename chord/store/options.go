@@ -1,7 +1,6 @@
 package store
 
 import (
-	"errors"
 	"fmt"
 
 	metrics "github.com/armon/go-metrics"
@@ -145,14 +144,9 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		LBaseMaxBytes:               int64(s.volume.atOpen.scale(baseLevelBytes)),
 		Logger:                      pebbleLogger{log: s.log, disk: s.disk},
 		EventListener: &pebble.EventListener{
-			BackgroundError: func(err error) {
-				if !errors.Is(err, ErrNoSpace) {
-					s.disk.fail(err)
-				}
-			},
-			DataCorruption: func(info pebble.DataCorruptionInfo) {
-				s.disk.fail(fmt.Errorf("%w in %s: %w", ErrDamaged, info.Path, info.Details))
-			},
+			BackgroundError: s.onBackgroundError,
+			CompactionEnd:   s.onCompactionEnd,
+			DataCorruption:  func(info pebble.DataCorruptionInfo) { s.suspect(&info) },
 			WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 				s.log.Warn("write stall: writes are waiting for the disk", "reason", info.Reason)
 				s.metrics.count("stalls")
@@ -161,12 +155,12 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		},
 	}
 	o.TargetFileSizes[0] = int64(s.volume.atOpen.scale(tableBytes))
-	o.Experimental.SpanPolicyFunc = s.changes.tableSpan
+	o.Experimental.SpanPolicyFunc = s.tableSpan
 	o.Experimental.ReadSamplingMultiplier = -1 // no read-triggered compactions
 	// Pebble's test scheduler is the default scheduler minus a goroutine that checks ten times a second
 	// whether a second compaction may run. Here, that compaction waits for the first instead. A failed
 	// pebble.Open would leak the goroutine.
-	o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	o.Experimental.CompactionScheduler = pausingScheduler{pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest(), &s.pause}
 	for i := range o.Levels {
 		// Listing, anti-entropy and copying read sequentially. Twice Pebble's default block size cuts their
 		// time per key by a third, and does not slow down point lookups.

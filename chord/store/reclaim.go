@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // ErrNoSpace means that a compaction was abandoned because its output did not fit on the disk. The store has
@@ -173,6 +175,9 @@ func (s *Store) compactRange(ctx context.Context, r keyRange) error {
 		return err
 	}
 	defer s.release()
+	if s.Damaged() {
+		return register.ErrUnreadable
+	}
 	if !s.awaitScans(ctx) {
 		return cmp.Or(ctx.Err(), errTablesInUse)
 	}
@@ -190,7 +195,7 @@ func (s *Store) compactRange(ctx context.Context, r keyRange) error {
 		return s.db.Compact(ctx, []byte(r.start), []byte(r.end), false)
 	})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoSpace) {
-		s.disk.fail(fmt.Errorf("compact: %w", err))
+		err = s.readError(fmt.Errorf("compact: %w", err))
 	}
 	s.awaitRemovals(ctx)
 	if failed := s.disk.err(); failed != nil {
@@ -206,8 +211,7 @@ func (s *Store) touchPinned(r keyRange) error {
 	start, end := []byte(r.start), []byte(r.end)
 	levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(start, end))
 	if err != nil {
-		s.disk.fail(fmt.Errorf("read the properties of the tables: %w", err))
-		return s.disk.err()
+		return s.readError(fmt.Errorf("read the properties of the tables: %w", err))
 	}
 	if !slices.ContainsFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool { return t.Properties.SnapshotPinnedKeys > 0 }) {
 		return nil

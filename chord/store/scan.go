@@ -67,8 +67,8 @@ type ScanResult struct {
 	Counter uint64
 }
 
-// Scan reads a page of cells. The cells are a consistent snapshot, and are durable when Scan returns. A
-// read error or an undecodable cell fails the store.
+// Scan reads a page of cells. The cells are a consistent snapshot, and are durable when Scan returns. It
+// fails in the same way as Load.
 func (s *Store) Scan(ctx context.Context, opts ScanOptions) (ScanResult, error) {
 	res, err := s.scan(ctx, opts)
 	if err != nil {
@@ -112,17 +112,12 @@ func (s *Store) walkRows(ctx context.Context, cut *Cut, lower, upper []byte, nex
 		return err
 	}
 	defer s.release()
-	var from pebble.Reader = s.db
-	if cut != nil {
-		if cut.snapshot == nil {
-			return errCutClosed
-		}
-		from = cut.snapshot
+	if cut != nil && cut.snapshot == nil {
+		return errCutClosed
 	}
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := s.newIter(cut, &pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		s.disk.fail(err)
-		return s.disk.err()
+		return s.readError(err)
 	}
 	for n, ok := 0, it.First(); ok && err == nil; n++ {
 		if n%ctxCheckInterval == 0 && ctx.Err() != nil {
@@ -130,10 +125,7 @@ func (s *Store) walkRows(ctx context.Context, cut *Cut, lower, upper []byte, nex
 		}
 		ok, err = next(it)
 	}
-	if err = errors.Join(err, it.Close()); err != nil {
-		s.disk.fail(err)
-	}
-	return s.disk.err()
+	return s.readError(errors.Join(err, it.Close()))
 }
 
 // awaitDurable waits until everything that an iterator has already returned is durable. Such a row was
@@ -160,7 +152,7 @@ func (s *Store) scanCells(ctx context.Context, opts ScanOptions, res *ScanResult
 		return err
 	}
 	defer s.release()
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := s.newIter(nil, &pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		s.disk.fail(err)
 		return s.disk.err()
@@ -178,8 +170,7 @@ func (s *Store) scanCells(ctx context.Context, opts ScanOptions, res *ScanResult
 			}
 			c, wanted, err := readCell(it, opts)
 			if err != nil {
-				s.disk.fail(err)
-				return err
+				return s.readError(err)
 			}
 			size += len(c.Key) + c.Cell.Value.Size() + cellOverhead
 			if size > opts.Bytes && len(res.Cells) > 0 {
@@ -199,8 +190,7 @@ func (s *Store) scanCells(ctx context.Context, opts ScanOptions, res *ScanResult
 		return nil
 	}()
 	if e := it.Close(); e != nil && err == nil {
-		s.disk.fail(e)
-		err = e
+		err = s.readError(e)
 	}
 	if failed := s.disk.err(); failed != nil && ctx.Err() == nil {
 		return failed

@@ -32,8 +32,7 @@ func (s *Store) Stats() (Stats, error) {
 	st := Stats{Cells: s.unflushed.Load(), DiskBytes: size}
 	levels, err := s.db.SSTables(pebble.WithProperties())
 	if err != nil {
-		s.disk.fail(fmt.Errorf("read the properties of the tables: %w", err))
-		return Stats{}, fmt.Errorf("store: stats: %w", s.disk.err())
+		return Stats{}, fmt.Errorf("store: stats: %w", s.readError(fmt.Errorf("read the properties of the tables: %w", err)))
 	}
 	for _, tables := range levels {
 		for _, t := range tables {

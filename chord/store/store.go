@@ -61,6 +61,11 @@ type Store struct {
 	db   *pebble.DB // nil once closed
 	// applying serializes writes to the WAL, which checkWAL relies on.
 	applying sync.Mutex
+	// mending is held throughout Mend. swapping is held for writing while it swaps tables, and guards swaps,
+	// which counts that; see newIter.
+	mending  sync.Mutex
+	swapping sync.RWMutex
+	swaps    uint64
 
 	commits   commitQueue
 	receipt   receipt
@@ -74,6 +79,9 @@ type Store struct {
 	metrics   metricsBuffer
 	compactor compactor
 	counted   keyCounter
+	damage    damageList
+	pause     compactionPause
+	scrubber  scrubber
 	expiring  recentChanges // backs ExpiringChanges
 	unflushed atomic.Uint64 // cells and fenced index rows written since the last flush began
 
@@ -125,6 +133,8 @@ func open(opts Options) (*Store, error) {
 	s.metrics.sink = opts.Metrics
 	s.commits.init()
 	s.cache.init()
+	s.damage.init()
+	s.scrubber.requested = make(chan struct{}, 1)
 	if err := s.openDatabase(); err != nil {
 		return nil, errors.Join(err, dir.close())
 	}
@@ -136,7 +146,9 @@ func open(opts Options) (*Store, error) {
 	s.checkExhaustion()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.startSavingPeers()
-	s.wg.Add(4)
+	s.wg.Add(6)
+	go s.watchDamage()
+	go s.scrubInBackground()
 	go s.countFenced(s.running)
 	go s.compactInBackground()
 	go s.commitLoop()

@@ -60,6 +60,9 @@ func (s *Store) Votes() (votes [][]byte, err error) {
 			return nil
 		})
 	}
+	if pebble.IsCorruptionError(err) {
+		err = s.Abandon(err.Error())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("store: load the open votes: %w", err)
 	}

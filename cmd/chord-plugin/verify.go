@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
@@ -29,17 +31,20 @@ type verifyReport struct {
 	Silent []string `json:"silent"`
 	// Found holds the first problems, up to -max.
 	Found []backend.KeyProblem `json:"found"`
+	// Disks lists the members whose files were damaged or could not be checked.
+	Disks []backend.DiskReport `json:"disks,omitempty"`
 }
 
 func newVerify(s *streams) *command {
 	c := newCommand(s, "verify", "", "Check that every key is fully replicated")
 	c.text = `Compares the copies of every key on all its owners. Prints each key whose copies are
 missing or differ, followed by a summary. Deleted keys are counted as long as their
-tombstones exist. It is safe to write to the ring during the check.
+tombstones exist. It is safe to write to the ring during the check. Every member also
+reads its tables from the disk, and repairs those that are damaged.
 
 The exit code is 0 if every key is fully replicated, or has been repaired with
--repair. It is 1 if a key is under-replicated, or if a member does not respond and
-its copies cannot be checked.`
+-repair. It is 1 if a key is under-replicated, if a table remains damaged, or if a
+member does not respond and its copies cannot be checked.`
 	a := addClientFlagsTimeout(s, c.flags, verifyTimeout, "Time out if a page of keys takes longer than this `DURATION`. Default: "+printable.Duration(verifyTimeout)).mutating()
 	repair := c.flags.Bool("repair", false, "Repair missing and stale copies")
 	limit := c.flags.Int("max", maxProblems, fmt.Sprintf("Print at most this `NUMBER` of keys. Default: %d", maxProblems))
@@ -69,6 +74,8 @@ func (a *clientFlags) verify(ctx context.Context, agent *httpapi.Client, repair 
 	switch {
 	case err != nil:
 		return err
+	case slices.ContainsFunc(v.Disks, func(d backend.DiskReport) bool { return len(d.Damaged) > 0 || d.Error != "" }):
+		return errors.New("a member's files are damaged or could not be checked; run chord-plugin status for the remedy")
 	case v.Problems > 0 && repair:
 		return fmt.Errorf("%s could not be repaired", count(v.Problems, "key"))
 	case v.Problems > 0:
@@ -110,7 +117,8 @@ func (a *clientFlags) verifyPages(ctx context.Context, agent *httpapi.Client, re
 		}
 		switch {
 		case !page.More:
-			return v, nil
+			v.Disks = page.Disks
+			return v, a.awaitDisks(ctx, agent, v, p)
 		case page.Next <= q.After:
 			return v, fmt.Errorf("the agent's pagination did not advance past key %q", q.After)
 		}
@@ -125,6 +133,43 @@ func (a *clientFlags) verifyPages(ctx context.Context, agent *httpapi.Client, re
 	}
 }
 
+// awaitDisks waits until all members have checked their files. Each request blocks for a while.
+func (a *clientFlags) awaitDisks(ctx context.Context, agent *httpapi.Client, v *verifyReport, p *progress) error {
+	q := backend.VerifyQuery{After: string(unicode.MaxRune)}
+	for slices.ContainsFunc(v.Disks, func(d backend.DiskReport) bool { return d.Running }) {
+		if err := p.show(time.Now(), count(v.Keys, "key")+", reading the disks"); err != nil {
+			return err
+		}
+		page, err := withTimeout(ctx, a, func(ctx context.Context) (*backend.VerifyPage, error) { return agent.Verify(ctx, q) })
+		if err != nil {
+			return err
+		}
+		if page.More {
+			q.After = page.Next
+			continue
+		}
+		v.Disks, v.Silent = page.Disks, append(v.Silent, page.Silent...)
+		slices.Sort(v.Silent)
+		v.Silent = slices.Compact(v.Silent)
+	}
+	return nil
+}
+
+// diskReportText describes the state of a member's files in one line.
+func diskReportText(d backend.DiskReport) string {
+	var parts []string
+	if len(d.Repaired) > 0 {
+		parts = append(parts, "repaired damage in "+quoted(d.Repaired))
+	}
+	if len(d.Damaged) > 0 {
+		parts = append(parts, "damage in "+quoted(d.Damaged))
+	}
+	if d.Error != "" {
+		parts = append(parts, fmt.Sprintf("error: %q", d.Error))
+	}
+	return fmt.Sprintf("disk of %q: %s", d.Member, strings.Join(parts, "; "))
+}
+
 // printVerifySummary prints the totals of a verification.
 func (a *clientFlags) printVerifySummary(v *verifyReport) error {
 	if more := v.Problems - len(v.Found); more > 0 {
@@ -133,6 +178,11 @@ func (a *clientFlags) printVerifySummary(v *verifyReport) error {
 			line = fmt.Sprintf("and %d more", more)
 		}
 		if _, err := fmt.Fprintln(a.stdout, line); err != nil {
+			return err
+		}
+	}
+	for _, d := range v.Disks {
+		if _, err := fmt.Fprintln(a.stdout, diskReportText(d)); err != nil {
 			return err
 		}
 	}

@@ -99,6 +99,9 @@ const (
 	// CopyFlush: a copy ends only once the cells that the member already had are durable, because it did not fetch
 	// those.
 	CopyFlush
+	// RefillFloor: before a member lists its keys for a damaged one, it promises the ballots that were lost, and
+	// waits for its open votes and earlier accepts. Otherwise a cell that the damaged member drops could be chosen.
+	RefillFloor
 
 	// FounderDurable: a founder acknowledges a ring's first configuration only once it is durable. Otherwise it
 	// could help to form a second ring.

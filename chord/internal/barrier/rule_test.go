@@ -61,6 +61,7 @@ var checksOf = [barrier.Count]checks{
 	barrier.EnterFlush:   {"epoch awaits accepts": epochAwaitsAccepts},
 	barrier.CopyPromise:  {"copy takes over promises": copyTakesPromises},
 	barrier.CopyFlush:    {"copy awaits accepts": copyAwaitsAccepts},
+	barrier.RefillFloor:  {"floor is promised": floorIsPromised, "floor awaits accepts": floorAwaitsAccepts},
 
 	barrier.FounderDurable:  {"accept of a founder is durable": foundersAcceptIsDurable},
 	barrier.RestartPromises: {"restart keeps promises": restartKeepsPromises},

@@ -12,7 +12,7 @@ var Rules = mutation.New(
 	"fenceunflushed", "volatilefence", "volatiletable", "volatiledrop", "unfencedjoiner", "unfencedrepair",
 	"unfencedrevert",
 	"anyepoch", "epochpassed", "answerunverified", "unpurged", "volatileepoch", "enterunflushed", "copyunpromised",
-	"copyunflushed",
+	"copyunflushed", "refillunpromised",
 	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes",
 )
 

@@ -2,9 +2,11 @@ package bootstrap
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -28,6 +30,9 @@ func holdsData(ctx context.Context, s *store.Store) (bool, error) {
 	for _, prefix := range []string{"", core.AccessPrefix} {
 		for after, more := "", true; more; {
 			page, err := s.Scan(ctx, store.ScanOptions{Prefix: prefix, After: after, Limit: dataPageSize})
+			if errors.Is(err, register.ErrUnreadable) {
+				return true, nil
+			}
 			if err != nil {
 				return false, err
 			}

@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -45,6 +46,12 @@ type acceptedConfig struct {
 func loadAcceptor(s *store.Store) (*acceptor, error) {
 	v := &acceptor{save: func(f *acceptedConfig) error { return saveAccepted(s, f) }}
 	cell, ok, err := s.Load(core.VoteKey)
+	if errors.Is(err, register.ErrUnreadable) {
+		if _, formed := s.Configuration(); formed {
+			return v, nil // the vote no longer matters
+		}
+		return nil, s.Abandon("the vote on the ring's first configuration is unreadable")
+	}
 	if err != nil || !ok {
 		return v, err
 	}

@@ -48,6 +48,9 @@ const (
 	CallLogTail
 	// CallProbe has no handler. The mesh of every version refuses it, which shows that the node is reachable.
 	CallProbe
+	// Versions up to 0.3.0 refuse these.
+	CallFloor
+	CallScrub
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have

@@ -160,7 +160,7 @@ func (e *expirer) observe(keys []string) {
 	for _, key := range keys {
 		cell, _, err := e.service.core.Store.Load(key)
 		if err != nil {
-			return // the node has failed
+			continue // the refill of a damaged cell is reported as a change
 		}
 		e.lifetimes.Observe(e.now(), key, &cell.Value)
 		if _, ok := register.ParseSessionKey(key); ok {
@@ -235,7 +235,7 @@ func (e *expirer) expireDue(ctx context.Context) {
 func (e *expirer) expireKey(ctx context.Context, d session.Due, a attempt) {
 	cell, _, err := e.service.core.Store.Load(d.Key)
 	if err != nil {
-		return // the node has failed
+		return // the cell is damaged, or the node has failed
 	}
 	if v := &cell.Value; v.Index() != d.Index || v.Expires == 0 {
 		e.lifetimes.Observe(e.now(), d.Key, v) // it has changed, no longer expires, or is gone

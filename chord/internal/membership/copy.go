@@ -229,18 +229,7 @@ func (s *keyCopier) Promise(bound uint64) error {
 	if !barrier.Holds(barrier.CopyPromise) {
 		return nil
 	}
-	for _, d := range s.reconfigurer.replica.Drivers() {
-		_, result := d.Begin(func(shard *register.Shard, now register.Now, token uint64) { shard.RaiseFloor(now, token, bound) })
-		select {
-		case res := <-result:
-			if res.Outcome != register.Done {
-				return fmt.Errorf("raising promises to the other owners' bound: %v", res.Outcome)
-			}
-		case <-s.ctx.Done():
-			return s.ctx.Err()
-		}
-	}
-	return nil
+	return s.reconfigurer.repair.RaiseFloors(s.ctx, bound)
 }
 
 func (s *keyCopier) Flush() error {

@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"errors"
+
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -16,6 +18,11 @@ const purgePageSize = 4000
 func (r *Reconfigurer) purge(st *core.RingState) {
 	if r.core.Store != nil {
 		dropped, err := reconfig.Purge(purgeEnv{r, st}, st.Placement, r.core.ID)
+		for errors.Is(err, register.ErrUnreadable) && core.Sleep(r.core.Context(), core.IdleInterval) == nil {
+			if !r.core.Damaged() {
+				dropped, err = reconfig.Purge(purgeEnv{r, st}, st.Placement, r.core.ID)
+			}
+		}
 		if err != nil {
 			return // the store has failed or was closed, so the node is stopping
 		}

@@ -43,6 +43,7 @@ type Fencer interface {
 // Repairer is the part of repair.Repairer that this package uses.
 type Repairer interface {
 	AdoptCells(ctx context.Context, st *core.RingState, cells []transfer.Offer) ([]register.Outcome, error)
+	RaiseFloors(ctx context.Context, bound uint64) error
 	FetchCells(ctx context.Context, epoch uint64, from ring.Node, keys []string, much bool) (*repair.CellsReply, error)
 }
 

@@ -25,6 +25,7 @@ var scenarios = []scenario{
 	{"slow", slowScenario}, {"resize", resizeScenario}, {"faults", faultsScenario}, {"upgrade", upgradeScenario},
 	{"zones", zonesScenario}, {"faults", faultsScenario}, {"shrink", shrinkScenario}, {"joiners", joinersScenario},
 	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario}, {"lost", lostScenario},
+	{"damage", damageScenario},
 }
 
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.

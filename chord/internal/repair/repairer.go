@@ -42,6 +42,7 @@ type Repairer struct {
 	limit           *rate.Limiter // in bytes
 	kick            chan struct{}
 	received, given atomic.Uint64
+	unrepaired      atomic.Pointer[string] // see DamageProblem
 
 	mu sync.Mutex
 	// seen holds the incarnation number of each node that gossip reports alive.
@@ -71,10 +72,17 @@ func (r *Repairer) RegisterHandlers() {
 	core.HandleCall(r.core, core.CallDigest, r.onDigest)
 	core.HandleCall(r.core, core.CallCompared, func(_ context.Context, req *ComparedRequest) ([]byte, error) { return []byte{}, r.onCompared(req) })
 	core.HandleCall(r.core, core.CallAdopt, r.onAdopt)
+	core.HandleCall(r.core, core.CallFloor, r.onFloor)
+	core.HandleCall(r.core, core.CallScrub, r.onScrub)
 }
 
-// Start starts anti-entropy, which runs until the node stops.
-func (r *Repairer) Start() { r.core.Go(r.run) }
+// Start starts anti-entropy and the repair of damage, which run until the node stops.
+func (r *Repairer) Start() {
+	r.core.Go(r.run)
+	if r.core.Store != nil {
+		r.core.Go((&refiller{Repairer: r}).run)
+	}
+}
 
 // SetRate changes how many bytes per second the repairer copies.
 func (r *Repairer) SetRate(bytesPerSecond int) { core.SetLimiterRate(r.limit, bytesPerSecond) }

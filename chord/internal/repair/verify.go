@@ -82,9 +82,16 @@ func (r *Repairer) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.
 	}
 	ctx, cancel := core.WithDeadline(ctx)
 	defer cancel()
+	var disks []backend.DiskReport
+	if q.After == "" {
+		disks = r.verifyDisks(ctx, true)
+	}
 	s, err := r.survey(ctx, q.After, "", limit)
 	if err != nil {
 		return nil, err
+	}
+	if q.After != "" && !s.more {
+		disks = r.verifyDisks(ctx, false)
 	}
 	v := verification{repairer: r, after: q.After, limit: limit}
 	if s.more {
@@ -111,6 +118,11 @@ func (r *Repairer) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.
 		page.Silent = append(page.Silent, s.names[node])
 	}
 	slices.Sort(page.Silent)
+	for _, d := range disks {
+		if d.Running || len(d.Damaged)+len(d.Repaired) > 0 || !slices.Contains(page.Silent, d.Member) {
+			page.Disks = append(page.Disks, d)
+		}
+	}
 	for _, f := range s.findings {
 		if f.lagging() { // silent members are listed once, in page.Silent
 			page.Problems = append(page.Problems, f.problem(s, q.Repair, failed[f.key]))
@@ -254,7 +266,7 @@ func (r *Repairer) survey(ctx context.Context, after, upTo string, limit int) (*
 		if err := r.core.CheckOpen(ctx, ""); err != nil {
 			return nil, err
 		}
-		if len(pages) == 0 {
+		if len(pages) == 0 && !r.core.Damaged() { // otherwise the report names the damage
 			return nil, backend.Errorf(backend.NoQuorum, "", "no member of the ring answers")
 		}
 		return newSurvey(st, pages, after, limit), nil

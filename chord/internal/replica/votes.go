@@ -32,6 +32,9 @@ func (r Registers) Peek(key string) (v register.Value, err error) {
 		cell, ok = shard.Peek(key)
 		v = cell.Value
 	})
+	if !ok && r.Ctx.Err() == nil { // the cell is damaged
+		return r.replica.ReadRegister(r.Ctx, key, false)
+	}
 	if !ok {
 		return v, r.replica.resultError(key, &register.Result{Outcome: register.NoQuorum}, r.Ctx.Err())
 	}

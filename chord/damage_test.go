@@ -1,0 +1,125 @@
+package chord
+
+import (
+	"bytes"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+)
+
+// blockValues holds the values of the keys "0" to "9". Each is in a block of its own, and too large for the
+// cell cache.
+type blockValues [10][]byte
+
+func openWithTables(t *testing.T, members int) (nodes []*Node, values *blockValues) {
+	nodes = openMembers(t, members, members, func(_ int, cfg *Config) { cfg.Memory, cfg.DataDir = false, t.TempDir() })
+	values = &blockValues{}
+	require.NoError(t, core.Sleep(t.Context(), 5*time.Second))
+	for i := range values {
+		values[i] = make([]byte, 5000)
+		rand.Read(values[i])
+		_, err := nodes[0].Put(within(t, testTimeout), fmt.Sprint(i), values[i], backend.PutOptions{})
+		require.NoError(t, err)
+	}
+	require.NoError(t, core.Sleep(t.Context(), time.Second))
+	require.Empty(t, verifyDisks(t, nodes[0]))
+	return nodes, values
+}
+
+func verifyDisks(t *testing.T, n *Node) []backend.DiskReport {
+	page, err := n.Verify(within(t, testTimeout), backend.VerifyQuery{})
+	require.NoError(t, err)
+	require.Empty(t, page.Problems)
+	return page.Disks
+}
+
+// flip changes one bit of a key's value in the tables of n.
+func (v *blockValues) flip(t *testing.T, n *Node, key int) {
+	paths, err := filepath.Glob(filepath.Join(n.cfg.DataDir, "db", "*.sst"))
+	require.NoError(t, err)
+	for _, path := range paths {
+		table, err := os.ReadFile(path)
+		require.NoError(t, err)
+		if at := bytes.Index(table, v[key][100:116]); at >= 0 {
+			table[at] ^= 1
+			require.NoError(t, os.WriteFile(path, table, 0o600))
+		}
+	}
+}
+
+// restartFlipped stops all nodes, damages keys[i] at node i, and starts them again.
+func (v *blockValues) restartFlipped(t *testing.T, nodes []*Node, keys ...int) {
+	for i, n := range nodes {
+		require.NoError(t, n.Close())
+		v.flip(t, n, keys[i])
+	}
+	for i, n := range nodes {
+		nodes[i] = startAgain(t, n, nodes...)
+	}
+}
+
+func (v *blockValues) requireKey(t *testing.T, n *Node, key int, stale bool) {
+	e, err := n.Get(within(t, testTimeout), fmt.Sprint(key), backend.GetOptions{Stale: stale})
+	require.NoError(t, err)
+	require.Equal(t, v[key], e.Value)
+}
+
+func TestVerifyRepairsDamageBehindTheCaches(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		values.flip(t, nodes[2], 4)
+		disks := verifyDisks(t, nodes[0])
+		require.Len(t, disks, 1)
+		require.Equal(t, nodes[2].cfg.Name, disks[0].Member)
+		require.Len(t, disks[0].Repaired, 1)
+		require.Empty(t, verifyDisks(t, nodes[0]))
+	})
+}
+
+func TestDamageAtEveryMemberLosesNothing(t *testing.T) {
+	t.Parallel()
+	for _, members := range []int{2, 3} {
+		ringtest.RunVirtual(t, fmt.Sprint(members), func(t *testing.T) {
+			nodes, values := openWithTables(t, members)
+			values.restartFlipped(t, nodes, 3, 4, 5)
+			for _, n := range nodes {
+				for key := range values {
+					values.requireKey(t, n, key, true)
+					values.requireKey(t, n, key, false)
+				}
+			}
+			eventually(t, func() bool { return len(verifyDisks(t, nodes[0])) == 0 }, "the damage is repaired")
+		})
+	}
+}
+
+func TestDamageWithoutAQuorumIsAnError(t *testing.T) {
+	t.Parallel()
+	for _, members := range []int{1, 3} {
+		ringtest.RunVirtual(t, fmt.Sprint(members), func(t *testing.T) {
+			nodes, values := openWithTables(t, members)
+			values.restartFlipped(t, nodes, 3, 3, 7)
+			values.requireKey(t, nodes[0], 7, false)
+			disks := verifyDisks(t, nodes[0])
+			require.Len(t, disks[0].Damaged, 1)
+			require.Contains(t, disks[0].Error, "cannot be repaired yet")
+			for _, n := range nodes {
+				_, err := n.Get(within(t, 5*time.Second), "3", backend.GetOptions{})
+				require.Equal(t, backend.NoQuorum, backend.CodeOf(err))
+				_, err = n.List(within(t, 5*time.Second), backend.ListQuery{})
+				require.Equal(t, backend.NoQuorum, backend.CodeOf(err))
+				require.NoError(t, backend.Update(within(t, testTimeout), n, map[string][]byte{"7": nil, "8": nil}))
+			}
+		})
+	}
+}

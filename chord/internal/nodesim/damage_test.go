@@ -1,0 +1,139 @@
+//go:build nodesim
+
+package nodesim
+
+import (
+	"bytes"
+	"context"
+	crand "crypto/rand"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// damageScenario flips bits in the tables of running and stopped members. It first damages a different value
+// at each member, and then any part of one member's tables, during a storm.
+func damageScenario(c *callers) {
+	c.form(pick("--", "---", "---", "---", "abc", "-----"), oneIn(4))
+	members := c.members()
+	values := make([][]byte, 4*len(members))
+	key := func(i int) string { return fmt.Sprintf("cold/%02d", i) }
+	for i := range values {
+		values[i] = make([]byte, 5000) // a block of its own
+		crand.Read(values[i])
+		c.await("progress", callBound, func() error {
+			return errOf(members[0].proc.node.Put(within(callBound), key(i), values[i], backend.PutOptions{}))
+		})
+	}
+	time.Sleep(time.Second)
+	c.start()
+	if c.configuration().New.FullyReplicated() { // otherwise the ranges of different blocks can overlap
+		together(members, func(m *machine) {
+			value := values[4*slices.Index(members, m)+1]
+			m.damage(func(table []byte) int { return bytes.Index(table, value[2000:2016]) })
+		})
+		c.storm(writeSteps, func() { time.Sleep(stormTime / 4) })
+		c.judgeDisks()
+	}
+
+	victim := pick(members...)
+	c.storm(writeSteps, func() {
+		for range 3 {
+			time.Sleep(rand.N(stormTime / 4))
+			victim.damage(func(table []byte) int {
+				if !isRepairable(table) || oneIn(2) {
+					return -1
+				}
+				return len(table) - 1 - rand.N(pick(len(table), min(len(table), 2000)))
+			})
+		}
+	})
+	c.judgeDisks()
+	for i, want := range values {
+		c.await("safety", callBound, func() error {
+			e, err := victim.proc.node.Get(within(callBound), key(i), backend.GetOptions{})
+			if err == nil && (e == nil || !bytes.Equal(e.Value, want)) {
+				c.failf("safety", "%s has changed", key(i))
+			}
+			return err
+		})
+	}
+}
+
+// damage flips a bit in each table for which where returns an offset. The member may be stopped for that.
+func (m *machine) damage(where func(table []byte) int) {
+	m.w.claim(func(o *machine) bool { return o == m })
+	s := m.core().Store
+	for s.Scrub(); s.ScrubReport().Running && s.Failed() == nil; { // moves all cells into tables
+		time.Sleep(10 * ms)
+	}
+	defer m.inject(pick(shutdown, powerLoss, fault{"damage while running", func(*machine) func() { return s.Scrub }}))()
+	tables := m.disk.tables()
+	for _, path := range slices.Sorted(maps.Keys(tables)) {
+		at := where(tables[path])
+		if _, err := m.disk.files.Stat(path); at < 0 || err != nil {
+			continue
+		}
+		m.w.logf("FLIP %s: %s at %d of %d", m, path, at, len(tables[path]))
+		if f, err := m.disk.files.OpenReadWrite(path, vfs.WriteCategoryUnspecified); err == nil {
+			f.WriteAt([]byte{tables[path][at] ^ 1<<rand.N(8)}, int64(at))
+			f.Sync()
+			f.Close()
+		}
+	}
+}
+
+// tables returns the contents of the disk's tables by path.
+func (d *disk) tables() map[string][]byte {
+	tables := map[string][]byte{}
+	names, _ := d.files.List(dataDir + "/db")
+	for _, name := range names {
+		if path := dataDir + "/db/" + name; strings.HasSuffix(name, ".sst") {
+			if f, err := d.files.Open(path); err == nil {
+				tables[path], _ = io.ReadAll(f)
+				f.Close()
+			}
+		}
+	}
+	return tables
+}
+
+// isRepairable reports whether a table holds cells, indexes or the change log.
+func isRepairable(table []byte) bool {
+	var file objstorage.MemObj
+	file.Write(bytes.Clone(table))
+	r, err := sstable.NewReader(context.Background(), &file, pebble.DefaultOptions().MakeReaderOptions())
+	if err != nil {
+		return false
+	}
+	defer r.Close()
+	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return false
+	}
+	defer it.Close()
+	first := it.First()
+	return first != nil && bytes.ContainsAny(first.K.UserKey[:1], "Lcegh")
+}
+
+// judgeDisks requires that all damage gets repaired.
+func (w *world) judgeDisks() {
+	w.await("progress", recoveryBound, func() error {
+		page, err := pick(w.running()...).proc.node.Verify(within(time.Minute), backend.VerifyQuery{})
+		if err == nil && len(page.Disks)+len(page.Silent) > 0 {
+			err = fmt.Errorf("verify reports %+v, and no answer from %v", page.Disks, page.Silent)
+		}
+		return err
+	})
+}

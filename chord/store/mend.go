@@ -1,0 +1,237 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+)
+
+const (
+	// maxMendBytes limits the tables that overlap the damage. Mend reads them while all writes wait.
+	maxMendBytes = 256 << 20
+	// mendName is the directory, inside the database, in which Mend writes its tables.
+	mendName = "mend"
+)
+
+// Mend atomically replaces damaged tables with all the rows in their range that can still be read. A cell
+// that cannot be read is dropped, together with its older versions. The caller must therefore first write
+// again each cell in d.Holes that it cannot load and that matters, and must list all keys that matter in keep.
+// If one of those is unreadable, or if there is more damage than d describes, Mend drops nothing and fails.
+//
+// Writes wait for Mend, and open cuts become invalid.
+func (s *Store) Mend(d Damage, keep []string) error {
+	if err := s.mend(&d, keep); err != nil {
+		return fmt.Errorf("store: replace the damaged tables: %w", err)
+	}
+	return nil
+}
+
+func (s *Store) mend(d *Damage, keep []string) error {
+	if err := s.acquire(); err != nil {
+		return err
+	}
+	defer s.release()
+	s.mending.Lock()
+	defer s.mending.Unlock()
+	s.changes.writing.Lock()
+	defer s.changes.writing.Unlock()
+	if err := s.rewriteDerived(d); err != nil {
+		return err
+	}
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	if err := s.flush(); err != nil {
+		return err
+	}
+	rows, err := s.rowsAround(d)
+	if err != nil {
+		return err
+	}
+	for _, key := range keep {
+		if row := string(tableCell) + key; d.start <= row && row < d.end {
+			rows[row] = true
+		}
+	}
+	defer s.removeMendFiles()
+	paths, err := s.copyRows(rows)
+	if err == nil {
+		err = s.swapTables(d.span, paths)
+	}
+	if err != nil {
+		return err
+	}
+	s.pause.end()
+	return s.locateDamage()
+}
+
+// flush moves all rows into tables. The caller must hold dbMu.
+func (s *Store) flush() error {
+	flushed, err := s.db.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+	case <-s.running.Done():
+	}
+	return cmp.Or(s.disk.err(), s.running.Err())
+}
+
+// rewriteDerived rebuilds the indexes and restarts the change log if they have lost rows.
+func (s *Store) rewriteDerived(d *Damage) error {
+	if d.loses(derivedRows...) {
+		if d.loses(cellRows) {
+			return s.Abandon("a table has lost both cells and their indexes")
+		}
+		// With a first key, the rebuild only adds rows, so the indexes stay usable.
+		if err := s.rebuild([]byte{0}); err != nil {
+			return s.readError(err)
+		}
+	}
+	if !d.loses(logRows) || len(s.changes.segments) == 0 {
+		return nil
+	}
+	b := s.db.NewBatch()
+	if err := errors.Join(s.trimLog(b, s.changes.counter), s.openSegment(b, nil)); err != nil {
+		return errors.Join(err, b.Close())
+	}
+	return s.apply(b)
+}
+
+// rowsAround returns the keys that any table has in the range of d, and for each whether it is outside the holes.
+//
+// It also checks that those tables have no other damage. Pebble cuts the ones that reach beyond the range, and
+// would take a damaged block at the cut for the end of the table.
+func (s *Store) rowsAround(d *Damage) (map[string]bool, error) {
+	pin, err := s.db.NewIter(nil) // keeps compactions from removing the files
+	if err != nil {
+		return nil, err
+	}
+	defer pin.Close()
+	tables, err := s.tables()
+	if err != nil {
+		return nil, err
+	}
+	rows, size := map[string]bool{}, uint64(0)
+	for _, t := range tables {
+		if !t.overlaps(d.span) {
+			continue
+		}
+		if size += t.size; size > maxMendBytes {
+			return nil, s.Abandon(fmt.Sprintf("the damage in %v affects too much data to be repaired in place", d.Files))
+		}
+		err := s.examine(&t, nil, func(key []byte) {
+			if row := string(key); d.start <= row && row < d.end {
+				rows[row] = !d.loses(span{row, row + "\x00"})
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+		if t.fault != nil && !slices.ContainsFunc(d.tables, func(o table) bool { return o.number == t.number && slices.Equal(o.holes, t.holes) }) {
+			s.recordDamage(t)
+			return nil, fmt.Errorf("%s has further damage", t.file)
+		}
+	}
+	return rows, nil
+}
+
+// copyRows writes the current values of rows to new tables. It skips a row that is unreadable, unless the map
+// says that it is required.
+func (s *Store) copyRows(rows map[string]bool) (paths []string, err error) {
+	s.removeMendFiles()
+	dir := s.tablePath(mendName)
+	if err := s.dir.fs.MkdirAll(dir, databaseMode); err != nil {
+		return nil, err
+	}
+	var w *sstable.Writer
+	finish := func() (err error) {
+		if w != nil {
+			err, w = w.Close(), nil
+		}
+		return err
+	}
+	add := func(row, value []byte) error {
+		if w == nil {
+			path := s.dir.fs.PathJoin(dir, strconv.Itoa(len(paths)))
+			f, err := s.disk.Create(path, compactionCategory) // a lack of space must not fail the store
+			if err != nil {
+				return err
+			}
+			paths = append(paths, path)
+			w = sstable.NewWriter(objstorageprovider.NewFileWritable(f), s.tableOptions().MakeWriterOptions(0, s.db.TableFormat()))
+		}
+		if err := w.Set(row, value); err != nil || w.Raw().EstimatedSize() < s.volume.atOpen.scale(tableBytes) {
+			return err
+		}
+		return finish()
+	}
+	for _, row := range slices.Sorted(maps.Keys(rows)) {
+		value, found, err := s.currentRow([]byte(row))
+		if found {
+			err = add([]byte(row), value)
+		} else if !rows[row] {
+			err = unlessUnreadable(err)
+		}
+		if err = cmp.Or(err, s.running.Err()); err != nil {
+			return nil, errors.Join(err, finish())
+		}
+	}
+	return paths, finish()
+}
+
+// currentRow returns a copy of a row's value. Like Load, it prefers the cell cache.
+func (s *Store) currentRow(row []byte) (value []byte, found bool, err error) {
+	if row[0] == tableCell {
+		if value, known := s.cache.cells.HasGet(nil, row[1:]); known {
+			return value, len(value) > 0, nil
+		}
+	}
+	found, err = s.lookup(row, func(v []byte) error { value = slices.Clone(v); return nil })
+	return value, found && err == nil, err
+}
+
+// swapTables replaces all rows in a span with those of the tables at paths.
+func (s *Store) swapTables(rows span, paths []string) (err error) {
+	s.swapping.Lock()
+	defer s.swapping.Unlock()
+	if err := s.disk.err(); err != nil {
+		return err
+	}
+	s.swaps++
+	if r := (pebble.KeyRange{Start: []byte(rows.start), End: []byte(rows.end)}); len(paths) == 0 {
+		err = s.db.Excise(s.running, r)
+	} else {
+		_, err = s.db.IngestAndExcise(s.running, paths, nil, nil, r)
+	}
+	if err == nil {
+		s.cache.clear() // it may hold a cell that was dropped
+	}
+	return cmp.Or(s.disk.err(), err)
+}
+
+// removeMendFiles removes what Mend has left behind. The caller must hold s.mending.
+func (s *Store) removeMendFiles() { _ = s.disk.RemoveAll(s.tablePath(mendName)) }
+
+// newIter opens an iterator on the database, or on cut if that is not nil. Pebble removes the old rows of a
+// swap just before it shows the new ones, and never shows the new ones to an earlier snapshot.
+func (s *Store) newIter(cut *Cut, opts *pebble.IterOptions) (*pebble.Iterator, error) {
+	s.swapping.RLock()
+	defer s.swapping.RUnlock()
+	switch {
+	case cut == nil:
+		return s.db.NewIter(opts)
+	case cut.swaps != s.swaps:
+		return nil, fmt.Errorf("the cut is older than a repair: %w", register.ErrUnreadable)
+	}
+	return cut.snapshot.NewIter(opts)
+}
