@@ -36,11 +36,14 @@ type Status struct {
 	State string `json:"state"`
 	// Reason says why the state is not "serving".
 	Reason string `json:"reason,omitempty"`
-	RingID string `json:"ring_id,omitempty"`
-	Epoch  uint64 `json:"epoch"`
+	// NotReady says why a node should get no callers, and should not count as a copy of the data, although its
+	// state is "serving". It names no member. See [Status.Ready].
+	NotReady string `json:"not_ready,omitempty"`
+	RingID   string `json:"ring_id,omitempty"`
+	Epoch    uint64 `json:"epoch"`
 	// Level is the same as Ring.Level, or 0 if the node is not in a ring.
 	Level int `json:"level,omitempty"`
-	// Quorum reports that enough members are alive for every key to be served.
+	// Quorum reports that enough members answer this node for every key to be served.
 	Quorum bool `json:"quorum"`
 	// MayFail is the number of further member failures that the ring tolerates before some keys become
 	// unavailable. A negative value is the number of members by which the ring is already short. It is nil
@@ -62,6 +65,8 @@ type Status struct {
 	// Warnings is like Problems, but for conditions that may be intended and can last indefinitely, such as
 	// a ring in only two zones. They should not trigger an alert.
 	Warnings *[]string `json:"warnings,omitempty"`
+	// Unhealthy lists the members that something is wrong with, sorted by name, or is nil if there are none.
+	Unhealthy *[]MemberCondition `json:"unhealthy,omitempty"`
 	// Alive and Members count the members of the ring.
 	Alive   int `json:"alive"`
 	Members int `json:"members"`
@@ -93,6 +98,25 @@ type Status struct {
 	Change string `json:"change,omitempty"`
 	// Repair is nil for a client.
 	Repair *RepairStatus `json:"repair,omitempty"`
+}
+
+// Ready reports whether the node holds its copies and can serve.
+func (s *Status) Ready() bool { return s.State == "serving" && s.NotReady == "" }
+
+// MemberCondition says what is wrong with a member, as one node sees it.
+type MemberCondition struct {
+	Name string `json:"name"`
+	// Condition is the most serious of these. Later versions may add others.
+	//
+	//	down         Neither gossip nor requests reach it.
+	//	unreachable  Gossip reaches it, but requests do not.
+	//	stalled      Its disk does not respond.
+	//	rejoining    It has restarted, and its peers have not admitted it yet.
+	//	damaged      It abstains for keys whose copies are damaged.
+	//	relayed      It answers, but the direct link to it is broken.
+	//	clock        Its clock is wrong.
+	//	slow         Its disk or link is much slower than its distance explains.
+	Condition string `json:"condition"`
 }
 
 // ZoneStatus describes one availability zone of the ring.

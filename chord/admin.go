@@ -11,6 +11,9 @@ func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 	return n.health.Status(ctx)
 }
 
+// Health returns the node's status without Keys, DiskBytes and Repair. It is cheap enough for frequent probes.
+func (n *Node) Health() *backend.Status { return n.health.Health() }
+
 // HasQuorum returns the Quorum field of the node's status. Unlike Status, it does not access the disk.
 func (n *Node) HasQuorum() bool { return n.health.HasQuorum() }
 

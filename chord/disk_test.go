@@ -3,7 +3,9 @@ package chord
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -369,7 +371,7 @@ func testStalledDisk(t *testing.T) {
 	require.Error(t, <-ended)
 
 	eventually(t, func() bool {
-		return len(healthy.core.StalledMembers(&healthy.core.State().Placement.Configuration().New)) == 1
+		return slices.Contains(slices.Collect(maps.Values(conditions(healthy))), "stalled")
 	}, "the other members detect the stall")
 	require.Contains(t, problems(t, healthy), `the disk of "m0" is stalled`)
 	require.Contains(t, problems(t, stalled), `the disk of "m0" is stalled`)

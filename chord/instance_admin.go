@@ -11,6 +11,9 @@ func (i *Instance) Status(ctx context.Context) (*backend.Status, error) {
 	return i.Node().Status(ctx)
 }
 
+// Health calls [Node.Health].
+func (i *Instance) Health() *backend.Status { return i.Node().Health() }
+
 // HasQuorum calls [Node.HasQuorum].
 func (i *Instance) HasQuorum() bool { return i.Node().HasQuorum() }
 

@@ -137,6 +137,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 	if err != nil {
 		return err
 	}
+	c.Peers.RegisterHandlers()
 	n.replica.RegisterHandlers()
 	n.list.RegisterHandlers()
 	n.fencing.RegisterHandlers()

@@ -76,12 +76,15 @@ func pinStatus() goldenCall {
 		zoneless := reply
 		zoneless.Adjust = func(s *backend.Status) {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
-			s.KeysExact, s.Hosted = false, false
+			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy = false, false, "", nil
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
+		extended := status
+		status.NotReady, status.Unhealthy = "", nil
 		reply.Value(f, "reply with zones", status)
+		reply.Value(f, "reply with conditions", extended)
 	}
 	return call
 }
@@ -120,6 +123,7 @@ var goldenCalls = []goldenCall{
 	pinCall[feedprotocol.LogRequest, feedprotocol.LogReply](core.CallLog, "log"),
 	pinCall[feedprotocol.CellsRequest, feedprotocol.CellsReply](core.CallLogCells, "log-cells"),
 	pinCall[feed.TailRequest, feed.TailReply](core.CallLogTail, "log-tail"),
+	pinCall[[]byte, []byte](core.CallProbe, "probe"),
 }
 
 func TestWireCalls(t *testing.T) {

@@ -219,7 +219,7 @@
 //
 //	GET  /debug/pprof/NAME       Go's profiles: heap, goroutine and so on, with debug; and
 //	                             profile, the CPU profile, with seconds (at most 30)
-//	GET  /v1/health              200 when serving, otherwise 503 with the reason
+//	GET  /v1/health              200 when ready (with ?live: serving), otherwise 503 with the reason
 //	GET  /v1/ring                backend.Ring
 //	GET  /v1/ring/locate/KEY     backend.Location
 //	GET  /v1/ring/status         the backend.Status of each member that responds, by ID

@@ -56,11 +56,18 @@ type QuorumReporter interface {
 	HasQuorum() bool
 }
 
+// HealthReporter is an optional interface of Config.Admin. Without it, health checks call Status.
+type HealthReporter interface {
+	// Health returns the status without the fields that are costly to compute. It does not block.
+	Health() *backend.Status
+}
+
 // The server detects these interfaces by type assertion, so its copies must have the same methods.
 var (
 	_ Recorder       = server.Recorder(Recorder(nil))
 	_ Host           = catalog.Host(Host(nil))
 	_ LockLister     = server.LockLister(LockLister(nil))
 	_ Asker          = server.Asker(Asker(nil))
+	_ HealthReporter = server.HealthReporter(HealthReporter(nil))
 	_ QuorumReporter = server.QuorumReporter(QuorumReporter(nil))
 )

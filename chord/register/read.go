@@ -56,6 +56,9 @@ func (s *Shard) ReadIn(now Now, token, term uint64, key string, stale bool, time
 // sendReads sends the read to the smallest set of owners that can answer it: this node first, and then
 // the nearest responsive owners. Only the first owner is asked for the value.
 func (s *Shard) sendReads(r *read) {
+	if r.stale {
+		r.group = r.group.Old() // a new owner may not have copied the key yet
+	}
 	var asked uint16
 	ask := func(i int) {
 		s.send(r.group.Owner(i), Message{Kind: MsgRead, Key: r.key, Round: r.number, Digest: asked != 0})

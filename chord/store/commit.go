@@ -40,6 +40,8 @@ type request struct {
 	done   func(upTo uint64, err error)
 	// withNext is set if the next request must be in the same batch.
 	withNext bool
+	// measure forces a sync, which Pebble skips for an empty batch.
+	measure bool
 }
 
 // complete calls done with the sequence number of the last write.
@@ -158,6 +160,9 @@ func (s *Store) MinSyncLatency() (took time.Duration) {
 	return took
 }
 
+// MeasureSync queues a sync that changes nothing, so that an idle store has a latency to report.
+func (s *Store) MeasureSync() { s.commits.add(request{measure: true, done: func(uint64, error) {}}) }
+
 // Syncing returns how long the committer has been working on its current batch, or 0 if it is idle.
 func (s *Store) Syncing() time.Duration {
 	s.commits.mu.Lock()
@@ -250,7 +255,7 @@ func (q *commitQueue) finish(bytes int, took time.Duration) {
 	q.recentSync.Store(int64(min(q.lastSync, took)))
 	q.lastSync = took
 	if q.quickest == 0 || took < q.quickest {
-		q.quickest = took
+		q.quickest = max(took, 1) // 0 means that there was no batch
 	}
 	q.bytes -= bytes
 	close(q.inFlight)
@@ -307,6 +312,11 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 	for i := range batch {
 		if err := s.prune(b, batch[i].stale); err != nil {
 			s.disk.fail(fmt.Errorf("remove stale index rows: %w", err))
+		}
+		if batch[i].measure {
+			if err := b.Delete(append(markKey(0), 0), nil); err != nil { // no row has this key
+				s.disk.fail(fmt.Errorf("measure a sync: %w", err))
+			}
 		}
 		if err := batch[i].vote.addTo(b); err != nil {
 			s.disk.fail(fmt.Errorf("write a vote: %w", err))

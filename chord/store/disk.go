@@ -36,6 +36,7 @@ type disk struct {
 	failed chan struct{} // closed after cause is set
 	closed chan struct{} // closed to interrupt pauses
 
+	reads     readTracker
 	volume    *volume
 	abandoned atomic.Pointer[time.Time] // when a compaction last ran out of space
 	step      atomic.Pointer[step]      // the running step, or nil
@@ -249,6 +250,7 @@ func (f *diskFile) Close() error {
 }
 
 func (f *diskFile) Read(p []byte) (int, error) {
+	defer f.d.reads.begin().Add(-1)
 	n, err := f.File.Read(p)
 	if err != nil && err != io.EOF {
 		f.d.fail(fmt.Errorf("read %s: %w", f.name, err))
@@ -260,6 +262,7 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	if f.d.isBad(blockEnd{f.name, off + int64(len(p))}) {
 		return 0, pebble.ErrCorruption
 	}
+	defer f.d.reads.begin().Add(-1)
 	n, err := f.File.ReadAt(p, off)
 	if err != nil && err != io.EOF {
 		f.d.fail(fmt.Errorf("read %s: %w", f.name, err))

@@ -110,6 +110,8 @@ func healthSummary(s *backend.Status) (lines []string) {
 	case s.Halted:
 		lines = append(lines, "no keys are available at the moment")
 	case s.MayFail == nil:
+	case *s.MayFail < 0 && s.Unhealthy != nil && slices.ContainsFunc(*s.Unhealthy, func(m backend.MemberCondition) bool { return m.Condition != "down" }):
+		lines = append(lines, "some keys are unavailable: too few members serve this node")
 	case *s.MayFail < 0 && verdict.ZonesDown(s) != "":
 		lines = append(lines, "some keys are unavailable: too many members are down; "+verdict.ZonesDown(s))
 	case *s.MayFail < 0:
@@ -124,6 +126,9 @@ func healthSummary(s *backend.Status) (lines []string) {
 		lines = append(lines, "all keys are available; no further failure can be tolerated")
 	default:
 		lines = append(lines, fmt.Sprintf("all keys are available; %s can be tolerated", count(*s.MayFail, "more failure")))
+	}
+	if s.NotReady != "" && s.Quorum && !s.Halted {
+		lines = append(lines, "not ready: "+s.NotReady)
 	}
 	if s.Problems != nil {
 		for _, p := range *s.Problems {

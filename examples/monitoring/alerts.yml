@@ -11,8 +11,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Too many members are down, so some keys are unavailable
-          description: Start the members that "chord-plugin status" reports. No data is lost if they return.
+          summary: Too few members answer, so some keys are unavailable
+          description: Run "chord-plugin status" for their names and the remedy. No data is lost if they return.
       - alert: ChordNextFailureStopsKeys
         expr: min by (job) (chord_may_fail) == 0 and max by (job) (chord_members) > 2
         for: 5m
@@ -59,6 +59,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is running but not serving requests"
+      - alert: ChordNotReady
+        # A member is not ready while it joins. ChordChangeStands covers that.
+        expr: chord_ready == 0 and chord_serving == 1 and chord_ring_changing == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks its copies or a quorum"
+      - alert: ChordMemberUnhealthy
+        # Only nodes with a quorum count, because one that is cut off blames all others.
+        expr: max by (job, member, condition) (chord_member_unhealthy and on (job, instance) chord_quorum == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.member }} is unhealthy ({{ $labels.condition }})
+          description: Run "chord-plugin status" for the remedy.
       - alert: ChordProblem
         expr: chord_problems > 0
         for: 10m

@@ -22,8 +22,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: chord}
             exp_annotations:
-              summary: Too many members are down, so some keys are unavailable
-              description: Start the members that "chord-plugin status" reports. No data is lost if they return.
+              summary: Too few members answer, so some keys are unavailable
+              description: Run "chord-plugin status" for their names and the remedy. No data is lost if they return.
       - eval_time: 15m
         alertname: ChordNodeDown
         exp_alerts:
@@ -90,8 +90,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: chord}
             exp_annotations:
-              summary: Too many members are down, so some keys are unavailable
-              description: Start the members that "chord-plugin status" reports. No data is lost if they return.
+              summary: Too few members answer, so some keys are unavailable
+              description: Run "chord-plugin status" for their names and the remedy. No data is lost if they return.
   - name: a ring is built in two zones
     interval: 1m
     input_series:

@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"context"
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -91,14 +91,10 @@ func limitScrapes(next http.Handler) http.Handler {
 }
 
 func (n *Node) serveHealth(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), collectTimeout)
-	defer cancel()
-	health := portHealth{State: "unknown", Reason: "the node has stopped or does not respond; see its log"}
-	if s, err := n.Status(ctx); err == nil {
-		health = portHealth{s.State, s.Reason, s.Quorum, s.MayFail, s.ZoneMayFail}
-	}
+	s := n.Health()
+	health := portHealth{s.State, cmp.Or(s.Reason, s.NotReady), s.Quorum, s.MayFail, s.ZoneMayFail}
 	w.Header().Set("Content-Type", "application/json")
-	if health.State != "serving" {
+	if s.State != "serving" || !s.Ready() && !r.URL.Query().Has("live") {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	_ = json.NewEncoder(w).Encode(health) // fails only if the caller has gone

@@ -147,7 +147,10 @@ var _ httpapi.LockLister = (*Node)(nil)
 
 var _ httpapi.Asker = (*Node)(nil)
 
-var _ httpapi.QuorumReporter = (*Node)(nil)
+var (
+	_ httpapi.QuorumReporter = (*Node)(nil)
+	_ httpapi.HealthReporter = (*Node)(nil)
+)
 
 // HTTPAddr returns the listen address of the HTTP API, or "" if the API is disabled.
 func (n *Node) HTTPAddr() string { return n.httpAddr }

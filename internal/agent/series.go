@@ -40,7 +40,8 @@ type Series struct {
 var AllSeries = []Series{
 	{"node_info", gauge, "Always 1; labeled with the node's `version` and `role`", "members run different versions for a long time", nil},
 	{"serving", gauge, "1 while the node is serving requests", "0 for several minutes", func(s *nodeState) (float64, bool) { return boolValue(s.State == "serving"), true }},
-	{"quorum", gauge, "1 while every key has a quorum of live owners", "0", func(s *nodeState) (float64, bool) { return boolValue(s.Quorum), true }},
+	{"ready", gauge, "1 while the node holds its copies and can serve", "0 for longer than a join takes", func(s *nodeState) (float64, bool) { return boolValue(s.Ready()), true }},
+	{"quorum", gauge, "1 while every key has a quorum of owners that answer this node", "0", func(s *nodeState) (float64, bool) { return boolValue(s.Quorum), true }},
 	{"may_fail", gauge, "Number of further member failures that the ring can tolerate", "0 or less", func(s *nodeState) (float64, bool) {
 		if s.MayFail == nil {
 			return 0, false
@@ -61,6 +62,7 @@ var AllSeries = []Series{
 	}},
 	{"members", gauge, "Number of members in the ring", "", func(s *nodeState) (float64, bool) { return float64(s.Members), true }},
 	{"members_alive", gauge, "Number of live members", "below `chord_members`", func(s *nodeState) (float64, bool) { return float64(s.Alive), true }},
+	{unhealthySeries, gauge, "1 for each member that something is wrong with, labeled with `member` and `condition`; absent otherwise", "any for several minutes", nil},
 	{"zone_members", gauge, "Number of members in each zone, labeled with `ring_zone`; absent if the ring has no zones", "", nil},
 	{"zone_members_alive", gauge, "Number of live members in each zone, labeled with `ring_zone`; absent if the ring has no zones", "0", nil},
 	{"ring_epoch", gauge, "Epoch of the ring's configuration", "", func(s *nodeState) (float64, bool) { return float64(s.Epoch), true }},
@@ -142,6 +144,9 @@ var AllSeries = []Series{
 	{"gossip_events_dropped", counter, "Gossip events dropped because they arrived too quickly; the latest event for each node is kept", "", nil},
 }
 
+// unhealthySeries has one series for each entry of backend.Status.Unhealthy.
+const unhealthySeries = "member_unhealthy"
+
 // zoneLabel is not "zone", because scrape configurations often attach that label to their targets.
 const zoneLabel = "ring_zone"
 
@@ -170,7 +175,7 @@ func withDefinitions(opts sink.PrometheusOpts) sink.PrometheusOpts {
 		case counter:
 			opts.CounterDefinitions = append(opts.CounterDefinitions, sink.CounterDefinition{Name: name, Help: s.Meaning})
 		case gauge:
-			if zoneSeries[s.Name] == nil && s.Name != "node_info" {
+			if zoneSeries[s.Name] == nil && s.Name != "node_info" && s.Name != unhealthySeries {
 				opts.GaugeDefinitions = append(opts.GaugeDefinitions, sink.GaugeDefinition{Name: name, Help: s.Meaning})
 			}
 		case summary:
@@ -206,6 +211,8 @@ func newStateCollector(n *Node) *stateCollector {
 		switch {
 		case s.state != nil:
 			w.descs[s.Name] = prometheus.NewDesc(seriesPrefix+s.Name, s.Meaning, nil, nil)
+		case s.Name == unhealthySeries:
+			w.descs[s.Name] = prometheus.NewDesc(seriesPrefix+s.Name, s.Meaning, []string{"member", "condition"}, nil)
 		case zoneSeries[s.Name] != nil:
 			w.descs[s.Name] = prometheus.NewDesc(seriesPrefix+s.Name, s.Meaning, []string{zoneLabel}, nil)
 		}
@@ -252,6 +259,11 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 		}
 		if v, known := s.state(state); known {
 			to <- prometheus.MustNewConstMetric(w.descs[s.Name], kind, v)
+		}
+	}
+	if status.Unhealthy != nil {
+		for _, m := range *status.Unhealthy {
+			to <- prometheus.MustNewConstMetric(w.descs[unhealthySeries], prometheus.GaugeValue, 1, m.Name, m.Condition)
 		}
 	}
 	if status.Zones == nil {

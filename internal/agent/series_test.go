@@ -31,7 +31,7 @@ func TestSeries(t *testing.T) {
 		require.True(t, table[name] || !strings.HasPrefix(name, seriesPrefix) || strings.HasPrefix(name, "chord_memberlist_"), name)
 	}
 	for name := range table {
-		require.True(t, shown[name] || name == "chord_certificate_ends_seconds", "%s is missing", name)
+		require.True(t, shown[name] || name == "chord_member_unhealthy" || name == "chord_certificate_ends_seconds", "%s is missing", name)
 	}
 	require.NoError(t, n.Close())
 	require.NotContains(t, gathered(t, m.registry), "chord_serving", "a stopped node reports no state")

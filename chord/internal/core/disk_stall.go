@@ -11,14 +11,14 @@ import (
 // which needs register's durable high-water mark. It therefore announces that it is stalled. It keeps its
 // place in the ring, and resumes when the disk does.
 
-// StallTime is how long a single sync must take for the disk to count as stalled. A disk whose last two syncs
+// StallTime is how long a single sync or read must take for the disk to count as stalled. A disk whose last two syncs
 // took about as long is only slow, up to MaxSyncTime.
 const StallTime, MaxSyncTime = 10 * time.Second, time.Minute
 
-// UpdateDiskStall counts consecutive checks that find a sync overdue. One check is not enough, because the
+// UpdateDiskStall counts consecutive checks that find the disk overdue. One check is not enough, because the
 // whole process may have been paused.
 func (c *Core) UpdateDiskStall() {
-	if c.Store != nil && c.Store.Syncing() >= min(max(StallTime, 2*c.Store.RecentSyncLatency()), MaxSyncTime) {
+	if c.Store != nil && max(c.Store.Syncing(), c.Store.Reading()) >= min(max(StallTime, 2*c.Store.RecentSyncLatency()), MaxSyncTime) {
 		c.overdue.Add(1)
 	} else if c.overdue.Swap(0) > 1 {
 		c.Log.Info("the disk is responding again")

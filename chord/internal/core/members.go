@@ -21,17 +21,6 @@ func (c *Core) DownMembers(side *ring.Side) (names []string) {
 	return names
 }
 
-// StalledMembers returns the sorted names of the members that are up but whose disks are stalled.
-func (c *Core) StalledMembers(side *ring.Side) (names []string) {
-	for _, m := range side.Members {
-		if m.ID == c.ID && c.DiskStalled() || m.ID != c.ID && c.Peers.Stalled(m.ID.Node()) {
-			names = append(names, m.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // OwnerRank returns this node's position among the owners of a key that appear to be up, or -1 if it is not
 // an owner.
 func (c *Core) OwnerRank(st *RingState, key string) int {

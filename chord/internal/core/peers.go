@@ -42,9 +42,11 @@ type peerState struct {
 	connected bool
 	// lost is when the direct connection broke. It is zero once the connection is back.
 	lost time.Time
-	// dialing is set while the mesh is trying to connect, and relayed if the last probe was answered anyway.
-	dialing, relayed, probing bool
-	full                      bool // its disk is full, so it rejects writes that grow a value
+	// dialing is set while the mesh is trying to connect.
+	dialing bool
+	probes  probeState
+	lag     gossip.Lag
+	full    bool // its disk is full, so it rejects writes that grow a value
 	// stalled is set while the node's disk does not respond.
 	stalled bool
 	// rejoining is set while the node is connected but not admitted, and ignores requests about keys.
@@ -80,7 +82,7 @@ func (p *Peers) state(id ring.ID) *peerState {
 func (p *Peers) OnConnection(peer mesh.Peer, up bool) {
 	p.mu.Lock()
 	s := p.state(peer.ID)
-	s.connected = up
+	s.connected, s.probes.last = up, time.Time{}
 	if up {
 		s.lost = time.Time{}
 	} else {
@@ -96,7 +98,10 @@ func (p *Peers) OnGossip(g gossip.Node) {
 	s := p.state(g.ID)
 	before := s.gossip
 	s.gossip, s.full, s.stalled = g.State, g.Full, g.Lag == gossip.Stalled
-	s.zone, s.boot = g.Zone, g.Boot
+	if s.boot != g.Boot {
+		s.probes.missed = 0
+	}
+	s.zone, s.boot, s.lag = g.Zone, g.Boot, g.Lag
 	if !g.Returning { // a rejoining node may run on a stale copy of its data and never be admitted
 		s.seen.RecordIncarnation(restart.Incarnation{Boot: g.Boot, Started: g.Started})
 		p.saveSeen(s.id, s.seen)
@@ -173,7 +178,7 @@ func (p *Peers) Start() { p.core.Go(p.run) }
 func (p *Peers) run() {
 	for {
 		if st := p.core.State(); st != nil {
-			p.probeUnconnected(st.Placement.Configuration().Nodes())
+			p.startProbes(st.Placement.Configuration().Nodes())
 			p.Notify()
 		}
 		select {

@@ -46,7 +46,7 @@ const (
 	CallLog
 	CallLogCells
 	CallLogTail
-	// CallProbe has no handler. The mesh of every version refuses it, which shows that the node is reachable.
+	// CallProbe is sent at every level. Older versions refuse it, which also shows that they are reachable.
 	CallProbe
 	// Versions up to 0.3.0 refuse these.
 	CallFloor

@@ -104,7 +104,7 @@ func TestCallWithoutQuorumSaysHowManyAnswered(t *testing.T) {
 	require.NoError(t, nodes[2].Close())
 	_, err := f.next(ringtest.Within(t, time.Second), 0)
 	require.ErrorIs(t, err, backend.ErrNoQuorum)
-	require.ErrorContains(t, err, "of 3); check which are down")
+	require.ErrorContains(t, err, "of 3); see chord-plugin status")
 }
 
 func TestInternalKeysAreNotReported(t *testing.T) {

@@ -101,7 +101,7 @@ func (r *callRing) endedError() error { return r.feed.core.CheckOpen(r.Ctx, r.sc
 func (r *callRing) noQuorumError() error {
 	message := "the request timed out or was canceled; call again with the same cursor"
 	if r.shortfall != "" {
-		message = "too few members answered to tell what has changed (" + r.shortfall + "); check which are down, and call again with the same cursor"
+		message = "too few members answered to tell what has changed (" + r.shortfall + "); see chord-plugin status, and call again with the same cursor"
 	}
 	return &backend.Error{Code: backend.NoQuorum, Key: r.scope.Prefix, Message: message, Cause: r.Ctx.Err()}
 }

@@ -97,7 +97,7 @@ func (f *Fencer) DropFence(ctx context.Context, key string) (bool, error) {
 	case errors.As(err, &below) && below.Code == backend.Closed:
 		return false, below
 	case err != nil:
-		return false, &backend.Error{Code: backend.UnknownOutcome, Key: key, Message: "dropping the fence did not finish; check which members are down and drop it again", Cause: err}
+		return false, &backend.Error{Code: backend.UnknownOutcome, Key: key, Message: "dropping the fence did not finish; see chord-plugin status, and drop it again", Cause: err}
 	}
 	f.core.Log.Info("dropped the fence of a lock", "lock", key, "token", token)
 	_ = f.Refresh(ctx, key) // updates a client's table; the drop stands even if this fails

@@ -62,7 +62,7 @@ func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
 	case err != nil && errors.As(err, &below) && below.Code == backend.Closed:
 		return below
 	case err != nil:
-		return &backend.Error{Code: backend.NoQuorum, Key: want.Key, Message: "the fence is not in force yet; check which members are down and try again", Cause: err}
+		return &backend.Error{Code: backend.NoQuorum, Key: want.Key, Message: "the fence is not in force yet; see chord-plugin status, and try again", Cause: err}
 	}
 	_ = f.Refresh(ctx, want.Key) // updates a client's table; the fence is in force even if this fails
 	return nil

@@ -4,25 +4,35 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // liveness records which members had failed at one moment, so that the parts of a report agree.
 type liveness struct {
-	// down holds the members that are unreachable, and stalled those that are up but cannot use their disks.
-	down, stalled map[ring.ID]bool
+	// down holds the members that seem not to run, and failed those that run but do not serve this node.
+	down, failed map[ring.ID]bool
+	// dependent holds the members that serve only with the help of others, and so make up for no failure.
+	dependent  map[ring.ID]bool
+	conditions map[ring.ID]core.Condition
 }
 
 // liveness returns this node's current view of the members on both sides of conf.
 func (mon *Monitor) liveness(conf *ring.Configuration) liveness {
-	l := liveness{down: map[ring.ID]bool{}, stalled: map[ring.ID]bool{mon.core.ID: mon.core.DiskStalled()}}
+	l := liveness{down: map[ring.ID]bool{}, failed: map[ring.ID]bool{}, dependent: map[ring.ID]bool{}, conditions: map[ring.ID]core.Condition{}}
+	apart := mon.clocks.apartMembers()
 	for _, m := range conf.All() {
+		c := mon.core.Peers.Condition(m.ID.Node())
+		if c != core.Healthy {
+			l.conditions[m.ID] = c
+		}
 		switch {
-		case m.ID == mon.core.ID:
-		case !mon.core.Peers.Alive(m.ID.Node()):
+		case c == core.Down:
 			l.down[m.ID] = true
-		case mon.core.Peers.Stalled(m.ID.Node()):
-			l.stalled[m.ID] = true
+		case !c.Serves() || slices.Contains(apart, m.Name):
+			l.failed[m.ID] = true
+		case c != core.Healthy:
+			l.dependent[m.ID] = true
 		}
 	}
 	return l
@@ -31,15 +41,23 @@ func (mon *Monitor) liveness(conf *ring.Configuration) liveness {
 func (l liveness) alive(m ring.Member) bool { return !l.down[m.ID] }
 
 // working reports whether a member can take part in a quorum.
-func (l liveness) working(m ring.Member) bool { return !l.down[m.ID] && !l.stalled[m.ID] }
+func (l liveness) working(m ring.Member) bool { return !l.down[m.ID] && !l.failed[m.ID] }
+
+// reliable reports whether a member would keep working if another one failed.
+func (l liveness) reliable(m ring.Member) bool { return l.working(m) && !l.dependent[m.ID] }
 
 // hasQuorum reports whether the working members include a quorum of every key's owners.
-func (l liveness) hasQuorum(conf *ring.Configuration) bool { return conf.New.Covers(l.working) }
+func (l liveness) hasQuorum(conf *ring.Configuration) bool {
+	if conf.Forced { // the old side is lost
+		return conf.New.Covers(l.working)
+	}
+	return conf.Covers(l.working)
+}
 
-// downMembers returns the sorted names of the members of a side that are down.
-func (l liveness) downMembers(side *ring.Side) (names []string) {
-	for _, m := range side.Members {
-		if !l.alive(m) {
+// namesWithout returns the sorted names of the members that lack a property.
+func namesWithout(members []ring.Member, property func(ring.Member) bool) (names []string) {
+	for _, m := range members {
+		if !property(m) {
 			names = append(names, m.Name)
 		}
 	}
@@ -64,8 +82,8 @@ func (l liveness) report(conf *ring.Configuration, s *backend.Status) {
 // margin returns how many more members of a side may fail, whichever they are. A negative result is the
 // smallest number of members that must recover to make all keys available again.
 func (l liveness) margin(side *ring.Side) int {
-	if margin := side.Margin(l.working); margin >= 0 {
-		return margin
+	if side.Margin(l.working) >= 0 {
+		return max(side.Margin(l.reliable), 0)
 	}
 	// The side can do without any f members or, if it is zone-aware, without those of one zone.
 	failed, dispensable, byZone, zoneAware := 0, side.Faults(), map[string]int{}, side.ZoneAware()
@@ -96,7 +114,7 @@ func (l liveness) zones(conf *ring.Configuration) (all []backend.ZoneStatus) {
 				status.Alive++
 			}
 		}
-		status.MayFail = conf.Covers(func(m ring.Member) bool { return zoneOf[m.ID] != z.Name && l.working(m) })
+		status.MayFail = conf.Covers(func(m ring.Member) bool { return zoneOf[m.ID] != z.Name && l.reliable(m) })
 		all = append(all, status)
 	}
 	return all

@@ -67,7 +67,7 @@ func TestReport(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var s backend.Status
-			liveness{down: memberSet(c.down...), stalled: memberSet(c.stalled...)}.report(c.conf, &s)
+			liveness{down: memberSet(c.down...), failed: memberSet(c.stalled...)}.report(c.conf, &s)
 			require.Equal(t, c.quorum, s.Quorum)
 			require.Equal(t, c.mayFail, *s.MayFail)
 			mayFail, alive := "", 0

@@ -59,6 +59,7 @@ type Monitor struct {
 	httpAddr  atomic.Pointer[string] // the current value of opts.HTTPAddr
 	clocks    clockSkews
 	shrinkage shrinkage
+	slow      streaks[ring.ID]
 }
 
 // New returns a monitor that has not started.

@@ -18,8 +18,10 @@ const checkInterval = time.Second
 // healthLoop runs the periodic checks and logs new problems until the node stops.
 func (mon *Monitor) healthLoop() {
 	var nextDiskCheck time.Duration
+	var seen streaks[problem]
 	reportedLoss, logged := false, map[string]bool{}
 	for {
+		var lasting []problem
 		mon.core.UpdateDiskStall()
 		now := mon.core.Uptime()
 		if now >= nextDiskCheck {
@@ -30,10 +32,13 @@ func (mon *Monitor) healthLoop() {
 			mon.replica.UpdateLags(st)
 			conf := st.Placement.Configuration()
 			live := mon.liveness(conf)
-			switch quorumLost := !conf.New.Covers(live.alive); {
+			mon.slow.update(mon.laggingMembers(conf))
+			seen.update(memberProblems(mon.unhealthy(conf, live)))
+			lasting = seen.atLeast(logChecks)
+			switch quorumLost := !live.hasQuorum(conf); {
 			case quorumLost && !reportedLoss:
-				down := live.downMembers(&conf.New)
-				mon.core.Log.Warn("quorum lost for some keys: too few members are up", "missing", strings.Join(down, ", "), "can_do_without", conf.New.Faults())
+				missing := namesWithout(conf.All(), live.working)
+				mon.core.Log.Warn("quorum lost for some keys: too few members answer", "missing", strings.Join(missing, ", "), "can_do_without", conf.New.Faults())
 				reportedLoss = true
 			case !quorumLost && reportedLoss:
 				mon.core.Log.Info("quorum restored for all keys")
@@ -41,7 +46,7 @@ func (mon *Monitor) healthLoop() {
 			}
 		}
 		mon.updateShrunkGauge()
-		logged = mon.logNewProblems(logged)
+		logged = mon.logNewProblems(append(mon.persistentProblems(), lasting...), logged)
 		select {
 		case <-tick.Next(checkInterval):
 		case <-mon.core.Context().Done():
@@ -50,11 +55,11 @@ func (mon *Monitor) healthLoop() {
 	}
 }
 
-// logNewProblems logs each persistent problem whose kind is not in logged. It returns the kinds of all
+// logNewProblems logs each problem whose kind is not in logged. It returns the kinds of all
 // current problems, for the next call.
-func (mon *Monitor) logNewProblems(logged map[string]bool) map[string]bool {
+func (mon *Monitor) logNewProblems(problems []problem, logged map[string]bool) map[string]bool {
 	current := map[string]bool{}
-	for _, p := range mon.persistentProblems() {
+	for _, p := range problems {
 		if current[p.kind] = true; !logged[p.kind] {
 			mon.core.Log.Warn(p.text)
 		}
@@ -72,10 +77,15 @@ func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 	if st != nil {
 		conf := st.Placement.Configuration()
 		live := mon.liveness(conf)
-		down := live.downMembers(&conf.New)
+		down := namesWithout(conf.New.Members, live.alive)
 		switch {
 		case !conf.New.Covers(live.alive):
-			texts = append(texts, fmt.Sprintf("quorum lost for some keys; members down: %s. Restart them. Only if they are permanently lost, see remove -force", strings.Join(down, ", ")))
+			texts = append(texts, fmt.Sprintf("quorum lost for some keys; members down: %s. Restart them or, if they are running, check the network. Only if they are permanently lost, see remove -force", strings.Join(down, ", ")))
+		case !live.hasQuorum(conf):
+			texts = append(texts, fmt.Sprintf("quorum lost for some keys; members that do not serve this node: %s", strings.Join(namesWithout(conf.All(), live.working), ", ")))
+			if down := namesWithout(conf.All(), live.alive); len(down) > 0 {
+				texts = append(texts, fmt.Sprintf("members down: %s. Restart them", strings.Join(down, ", ")))
+			}
 		case len(down) > 0:
 			var inMemory []string
 			for _, m := range conf.New.Members {
@@ -84,6 +94,9 @@ func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 				}
 			}
 			texts = append(texts, describeDownMembers(down, inMemory, mon.opts.ReapAfter)...)
+		}
+		for _, p := range memberProblems(mon.unhealthy(conf, live)) {
+			texts = append(texts, p.text)
 		}
 		if err := core.CheckNotRestoring(conf); err != nil {
 			texts = append(texts, err.Error())
@@ -153,16 +166,6 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 	for _, g := range mon.core.Gossip.Members() {
 		if g.Full && g.ID != mon.core.ID && (g.State == gossip.Alive || g.State == gossip.Suspect) {
 			add("disk "+g.Name, "the disk of %q is nearly full: it rejects writes that would grow its data. Free some space or enlarge the disk", g.Name)
-		}
-	}
-	return append(all, mon.stallProblems()...)
-}
-
-// stallProblems returns a problem for each member whose disk is stalled.
-func (mon *Monitor) stallProblems() (all []problem) {
-	if st := mon.core.State(); st != nil {
-		for _, name := range mon.core.StalledMembers(&st.Placement.Configuration().New) {
-			all = append(all, problem{"stall " + name, fmt.Sprintf("the disk of %q is stalled, so the member cannot store writes. Check the disk; if it has failed, kill the member and start it on a new disk", name)})
 		}
 	}
 	return all

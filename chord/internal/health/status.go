@@ -13,6 +13,24 @@ import (
 
 // Status reports the state of this node and its view of the ring. See backend.Admin.
 func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
+	s := mon.Health()
+	if mon.core.Store == nil {
+		return s, nil
+	}
+	if s.State != "failed" && mon.core.Store.Reading() < checkInterval { // counting would hang as well
+		if stats, err := mon.core.Store.Stats(); err == nil {
+			s.Keys, s.DiskBytes = stats.Cells, stats.DiskBytes
+		}
+		if keys, ok := mon.core.Store.CountKeys(ctx); ok {
+			s.Keys, s.KeysExact = keys, true
+		}
+	}
+	s.Repair = mon.repair.Status()
+	return s, nil
+}
+
+// Health is Status without the fields that describe the store.
+func (mon *Monitor) Health() *backend.Status {
 	reason, failed := mon.core.Readiness()
 	s := &backend.Status{
 		Name: mon.core.Name, ID: mon.core.ID.String(), Version: mon.opts.Version, Role: string(mon.core.Role), Zone: mon.core.Zone, State: "serving", Reason: reason,
@@ -51,6 +69,12 @@ func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
 		s.Halted, s.Copies = halted(conf), zonedCopies(conf)
 		if failed == nil {
 			live.report(conf, s)
+			if all := mon.unhealthy(conf, live); len(all) > 0 {
+				s.Unhealthy = &all
+			}
+		}
+		if s.State == "serving" {
+			s.NotReady = mon.notReady(conf, live)
 		}
 	}
 	if failed == nil {
@@ -65,18 +89,20 @@ func (mon *Monitor) Status(ctx context.Context) (*backend.Status, error) {
 	if r := mon.core.DiskSpace(); r != nil {
 		s.DiskFree, s.DiskTotal = r.Free, r.Total
 	}
-	if mon.core.Store != nil && failed == nil {
-		if stats, err := mon.core.Store.Stats(); err == nil {
-			s.Keys, s.DiskBytes = stats.Cells, stats.DiskBytes
-		}
-		if keys, ok := mon.core.Store.CountKeys(ctx); ok {
-			s.Keys, s.KeysExact = keys, true
-		}
+	return s
+}
+
+// notReady returns the value of backend.Status.NotReady. Callers without a token see it.
+func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
+	switch {
+	case halted(conf):
+		return "the ring serves no keys at the moment"
+	case mon.core.Role == mesh.RoleMember && !conf.Sides()[0].Has(mon.core.ID) && !mon.membership.Leaving(), !live.reliable(ring.Member{ID: mon.core.ID}):
+		return "this member does not hold all of its copies yet"
+	case !live.hasQuorum(conf):
+		return "too few members answer this node"
 	}
-	if mon.core.Store != nil {
-		s.Repair = mon.repair.Status()
-	}
-	return s, nil
+	return ""
 }
 
 // HasQuorum returns the Quorum field of Status.

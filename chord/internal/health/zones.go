@@ -61,7 +61,7 @@ func (mon *Monitor) zoneProblems() (all []problem) {
 // downZones returns a problem for each zone that is down while the side still has a quorum for every key.
 // The loss of a quorum is reported separately.
 func downZones(side *ring.Side, live liveness) (all []problem) {
-	if !side.Covers(live.alive) {
+	if !side.Covers(live.working) {
 		return nil
 	}
 	for _, z := range side.Zones() {

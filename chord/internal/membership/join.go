@@ -162,7 +162,15 @@ func (r *Reconfigurer) requestChange(conf *ring.Configuration, req *ChangeReques
 // sendChange is requestChange that also returns the member's reply.
 func (r *Reconfigurer) sendChange(conf *ring.Configuration, req *ChangeRequest) (waits string, err error) {
 	err = errors.New("no member of the ring is reachable")
+	var first, last []ring.Member // an impaired member may accept the request, and then fail to carry it out
 	for _, m := range conf.New.Members {
+		if r.core.Peers.Impaired(m.ID) {
+			last = append(last, m)
+		} else {
+			first = append(first, m)
+		}
+	}
+	for _, m := range append(first, last...) {
 		if m.ID == r.core.ID || !r.core.Peers.Alive(m.ID.Node()) {
 			continue
 		}

@@ -25,6 +25,8 @@ type disk struct {
 	// syncLag is added to each sync. While stalled is set, no sync returns.
 	syncLag time.Duration
 	stalled bool
+	// While readsHang is set, no read returns.
+	readsHang bool
 	// While the disk is full, only free bytes can be written.
 	full bool
 	free int64

@@ -33,6 +33,7 @@ type machine struct {
 	disk  disk
 	// lag is added to each packet, and skew to the wall clock.
 	lag, skew time.Duration
+	link      link
 	proc      *process
 	// busy is set while a fault has the machine, and gone if it will never run again.
 	busy, gone bool

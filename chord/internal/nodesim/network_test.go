@@ -43,6 +43,11 @@ func (w *world) route(p simnet.Packet) (time.Duration, bool) {
 			return 0, false
 		}
 	}
+	sending, sent := from.link.carry(outgoing, w.now(), len(p.Data))
+	receiving, received := to.link.carry(incoming, w.now(), len(p.Data))
+	if !sent || !received {
+		return 0, false
+	}
 	delay := w.far
 	if from.zone != "" && from.zone == to.zone {
 		delay /= 100
@@ -53,7 +58,7 @@ func (w *world) route(p simnet.Packet) (time.Duration, bool) {
 	if w.spikes && oneIn(300) {
 		return delay + rand.N(300*ms), oneIn(2)
 	}
-	return delay + from.lag + to.lag, true
+	return delay + sending + receiving + from.lag + to.lag, true
 }
 
 // block drops the packets in one direction until heal is called.

@@ -50,10 +50,12 @@ func TestSeed(t *testing.T) {
 		w.judgeRecovery()
 		w.judgeCost(table, w.running())
 		w.judgeBusyPrefix()
+		w.judgeCleanHealth()
 
 		w.logf("PHASE lasting fault")
 		healthy, heal := w.beginLastingFault()
 		w.judgeLoad(healthy)
+		w.judgeHealth(healthy)
 		if len(w.running()) == len(healthy) {
 			w.judgeCost(table, healthy)
 		}
@@ -64,6 +66,14 @@ func TestSeed(t *testing.T) {
 			w.logf("PHASE idle")
 			w.judgeRecovery()
 			w.judgeIdleRing()
+		} else if oneIn(3) {
+			w.logf("PHASE no quorum")
+			w.judgeRecovery()
+			w.judgeHealthWithoutQuorum()
+		} else if oneIn(4) {
+			w.logf("PHASE join")
+			w.judgeRecovery()
+			w.judgeJoinBesideBadDisk()
 		}
 	})
 }

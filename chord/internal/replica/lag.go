@@ -24,6 +24,8 @@ const (
 	lagSamples = 3
 	// slowSteps is how many doublings above the median a member's lag must be to count as slow.
 	slowSteps = 2
+	// remeasureAfter is how many checks a slow disk may be idle before it is tested for its recovery.
+	remeasureAfter = 5
 	// lagLevel is the ring level from which all nodes understand lags.
 	lagLevel = 2
 )
@@ -130,6 +132,7 @@ func (s *lagFilter) add(took time.Duration) {
 type lagTracker struct {
 	link, disk  lagFilter
 	lastRTT     time.Duration // the last round-trip time added to link
+	idle        int           // checks since the last sync
 	unannounced int           // checks since the lag was last announced
 }
 
@@ -174,6 +177,9 @@ func (r *Replica) measureLink(conf *ring.Configuration) {
 func (r *Replica) measureLag() gossip.Lag {
 	if took := cmp.Or(r.core.Store.MinSyncLatency(), r.core.Store.Syncing()); took > 0 {
 		r.lags.disk.add(took)
+		r.lags.idle = 0
+	} else if r.lags.idle++; r.lags.idle >= remeasureAfter && r.lags.disk.current >= core.NoticeableLag {
+		r.core.Store.MeasureSync()
 	}
 	if r.core.DiskStalled() {
 		return gossip.Stalled

@@ -102,7 +102,7 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		case !undecided && !errors.Is(err, cut.ErrNotPaused) && !errors.Is(err, cut.ErrViewsLost):
 			return cutError(ctx, err)
 		case try == plan.tries:
-			return backend.Errorf(backend.NotReady, "", "no consistent view of the ring after %d tries; check whether members are down, overloaded or have slow disks: %w", try, err)
+			return backend.Errorf(backend.NotReady, "", "no consistent view of the ring after %d tries; see chord-plugin status, and check the load: %w", try, err)
 		}
 		backoff := time.Duration(try) * retryDelay
 		backoff = backoff/2 + rand.N(backoff)

@@ -139,5 +139,5 @@ func TestCutWithoutQuorumNamesTheCause(t *testing.T) {
 	}
 	err := nodes[0].snapshot.ListStream(ringtest.Within(t, ringtest.Timeout), "", false, func(backend.ListWalk) error { return nil })
 	require.ErrorIs(t, err, backend.ErrNotReady)
-	require.ErrorContains(t, err, "check whether members are down")
+	require.ErrorContains(t, err, "see chord-plugin status")
 }

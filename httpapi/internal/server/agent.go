@@ -15,13 +15,26 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
+// HealthReporter mirrors httpapi.HealthReporter, which documents the method.
+type HealthReporter interface {
+	Health() *backend.Status
+}
+
+// briefStatus returns the status for routes that need no token, and so must not cause work on the disk.
+func (h *Handler) briefStatus(ctx context.Context) (*backend.Status, error) {
+	if reporter, ok := h.cfg.Admin.(HealthReporter); ok {
+		return reporter.Health(), nil
+	}
+	return h.cfg.Admin.Status(ctx)
+}
+
 // leader returns this node's address, because every node can serve every key. Without a quorum it returns
 // "", as Consul does without a leader.
 func (h *Handler) leader(w http.ResponseWriter, r *http.Request) error {
 	if _, err := wire.ParseQuery(r); err != nil {
 		return err
 	}
-	status, err := h.cfg.Admin.Status(r.Context())
+	status, err := h.briefStatus(r.Context())
 	if err != nil {
 		return err
 	}
@@ -128,18 +141,18 @@ type wireHealth struct {
 // healthTimeout bounds the wait for the ring's tokens in a health check, which must respond quickly.
 const healthTimeout = 500 * time.Millisecond
 
-// health responds with 200 if this node is serving, and with 503 otherwise.
+// health responds with 200 if this node is ready, and with 503 otherwise. With ?live, the state alone decides.
 func (h *Handler) health(w http.ResponseWriter, r *http.Request) error {
-	status, err := h.cfg.Admin.Status(r.Context())
+	status, err := h.briefStatus(r.Context())
 	if err != nil {
 		return err
 	}
 	code := http.StatusOK
-	if status.State != "serving" {
+	if status.State != "serving" || !status.Ready() && !r.URL.Query().Has("live") {
 		code = http.StatusServiceUnavailable
 		w.Header().Set("Retry-After", "1")
 	}
-	out := wireHealth{State: status.State, Reason: status.Reason, Quorum: status.Quorum, MayFail: status.MayFail, ZoneMayFail: status.ZoneMayFail}
+	out := wireHealth{State: status.State, Reason: cmp.Or(status.Reason, status.NotReady), Quorum: status.Quorum, MayFail: status.MayFail, ZoneMayFail: status.ZoneMayFail}
 	ctx, cancel := context.WithTimeout(r.Context(), healthTimeout)
 	defer cancel()
 	hasDetails := status.Zones != nil || status.Problems != nil || status.Warnings != nil
@@ -154,7 +167,7 @@ type wireVersion struct{ SHA, BuildDate, HumanVersion, FIPS string }
 
 // agentVersion handles /v1/agent/version. It reports this program's version, not a Consul version.
 func (h *Handler) agentVersion(w http.ResponseWriter, r *http.Request) error {
-	status, err := h.cfg.Admin.Status(r.Context())
+	status, err := h.briefStatus(r.Context())
 	if err != nil {
 		return err
 	}

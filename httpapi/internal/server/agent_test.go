@@ -105,6 +105,16 @@ func TestHealthOfANodeThatDoesNotServe(t *testing.T) {
 	require.Equal(t, "false", n.Send("GET", "/v1/kv/k?stale", "").Header.Get("X-Consul-KnownLeader"))
 }
 
+func TestHealthOfANodeThatIsNotReady(t *testing.T) {
+	n, _, _ := serveWithACLs(t, nil)
+	n.admin.NodeStatus.NotReady = "copying"
+	n.admin.NodeStatus.Unhealthy = &[]backend.MemberCondition{{Name: "private", Condition: "slow"}}
+	got := n.Send("GET", "/v1/health", "")
+	require.Equal(t, 503, got.Status)
+	require.Equal(t, `{"state":"serving","reason":"copying","quorum":true}`, got.Body)
+	require.Equal(t, 200, n.Send("GET", "/v1/health?live", "").Status)
+}
+
 // A node that has lost a zone stays healthy. Only a caller that may read the agent learns the details.
 func TestHealthWithAZoneDown(t *testing.T) {
 	n, root, _ := serveWithACLs(t, nil)

@@ -164,7 +164,7 @@ func (c *caller) isStatusBeforeRing(ctx context.Context) bool {
 	if lane := c.endpoint.lane; lane != statusLane && lane != pageLane || c.h.resolver.Enabled() {
 		return false
 	}
-	status, err := c.h.cfg.Admin.Status(ctx)
+	status, err := c.h.briefStatus(ctx)
 	if err != nil || status.RingID != "" {
 		return false
 	}

@@ -79,6 +79,8 @@ type Config struct {
 	Level int
 	// ReapAfter is how long a member may be down before it is removed. A negative value means never.
 	ReapAfter time.Duration
+	// Impaired, unless nil, reports whether a member is known to serve badly or not at all.
+	Impaired func(ring.ID) bool
 	Timeouts
 	Log Log
 }
@@ -102,6 +104,8 @@ type Timeouts struct {
 	// JoinerDownTimeout is how long a joining member may be down before the change is rolled back.
 	// StallTimeout is how long it may be alive without making progress.
 	JoinerDownTimeout, StallTimeout time.Duration
+	// ImpairedTimeout replaces StallTimeout for an impaired member that a change can do without.
+	ImpairedTimeout time.Duration
 	// DownAfter is how long a member must have been down before a change proceeds without it.
 	DownAfter time.Duration
 	// MaxStepGap is the longest expected wait between two steps. A longer wait means that the process was
@@ -122,7 +126,7 @@ var DefaultTimeouts = Timeouts{
 	TurnDelay: 1500 * time.Millisecond, PollPerRank: time.Second,
 	JoinBatchDelay: 400 * time.Millisecond, JoinExpiry: 5 * time.Second,
 	ReplaceAfter:      30 * time.Second,
-	JoinerDownTimeout: 5 * time.Second, StallTimeout: time.Minute,
+	JoinerDownTimeout: 5 * time.Second, StallTimeout: time.Minute, ImpairedTimeout: 3 * time.Second,
 	DownAfter: time.Second, MaxStepGap: time.Second,
 	RereadInterval: 3 * time.Second, RereadTimeout: time.Second,
 	MinJoinBackoff: 5 * time.Second, MaxJoinBackoff: 10 * time.Minute,

@@ -46,6 +46,7 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 			failed = append(failed, m)
 		case gone > d.DownAfter && !joins:
 		case ok && !joins && d.stalled(m.ID, now): // alive but stalled; anti-entropy will repair it
+		case ok && !joins && d.Impaired != nil && d.Impaired(m.ID) && d.sinceProgress(m.ID, now) > d.ImpairedTimeout:
 		default:
 			waiting = append(waiting, d.describeWaiting(m))
 		}
@@ -117,15 +118,20 @@ func (d *Driver) describeWaiting(m ring.Member) string {
 
 // stalled reports whether a member's copying has made no progress for StallTimeout.
 func (d *Driver) stalled(id ring.ID, now time.Time) bool {
+	return d.sinceProgress(id, now) > d.StallTimeout
+}
+
+// sinceProgress returns how long a member's copying has made no progress.
+func (d *Driver) sinceProgress(id ring.ID, now time.Time) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	work := d.last[id].Work
 	m, ok := d.progress[id]
 	if !ok || m.work != work {
 		d.progress[id] = copyProgress{work, now}
-		return false
+		return 0
 	}
-	return now.Sub(m.at) > d.StallTimeout
+	return now.Sub(m.at)
 }
 
 // joinBackoff delays the next try of a member whose join was rolled back.

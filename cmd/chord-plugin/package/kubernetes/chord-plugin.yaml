@@ -116,7 +116,8 @@ spec:
             - {name: http, containerPort: 8500}
             - {name: gossip, containerPort: 7946}
             - {name: mesh, containerPort: 7947}
-          # Readiness means that the member serves requests. Liveness only checks the port, because
+          # Readiness means that the member holds its copies and reaches a quorum, so a rollout waits for a
+          # replaced volume to be filled. Liveness only checks the port, because
           # restarting a member that has lost its quorum would not help.
           readinessProbe:
             httpGet: {path: /v1/health, port: http, scheme: HTTPS}

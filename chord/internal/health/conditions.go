@@ -1,0 +1,98 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/gossip"
+)
+
+const (
+	// slowChecks is how many checks in a row must find a member lagging before it is reported as slow.
+	slowChecks = 30
+	// logChecks is how many must find a condition before it is logged. A restart passes through several.
+	logChecks = 3
+)
+
+// remedies has the problem text for a member's name, by condition. Members that are down and wrong clocks are
+// described in more detail elsewhere.
+var remedies = map[core.Condition]string{
+	core.Unreachable: "%q answers gossip, but not this node's requests. Check the firewall for the mesh port, the link's MTU and bandwidth, and the load on both machines",
+	core.Stalled:     "the disk of %q is stalled, so the member cannot store writes. Check the disk; if it has failed, kill the member and start it on a new disk",
+	core.Rejoining:   "%q has restarted, and counts in no quorum until its peers have admitted it. If this lasts, its log says what it is waiting for",
+	core.Damaged:     "%q has damaged data, which it refills from the other owners. Keep them running until it has finished, and check its disk",
+	core.Relayed:     "%q is running, but this node has no direct link to it. Check the network between the two, for both the gossip and the mesh port",
+	core.Slow:        "%q is slow: its disk or link takes much longer than its distance explains. It still serves. Check its disk, network and load",
+}
+
+// unhealthy returns the value of backend.Status.Unhealthy.
+func (mon *Monitor) unhealthy(conf *ring.Configuration, live liveness) (all []backend.MemberCondition) {
+	ownSkew, skews := mon.clocks.exceeding(mon.core.MaxClockDrift / 2)
+	slow := mon.slow.atLeast(slowChecks)
+	for _, m := range conf.All() {
+		c := live.conditions[m.ID]
+		switch {
+		case c != core.Healthy:
+		case skews[m.Name] != 0, ownSkew != 0 && m.ID == mon.core.ID, ownSkew == 0 && live.failed[m.ID]:
+			c = core.WrongClock
+		case slices.Contains(slow, m.ID):
+			c = core.Slow
+		default:
+			continue
+		}
+		all = append(all, backend.MemberCondition{Name: m.Name, Condition: string(c)})
+	}
+	slices.SortFunc(all, func(a, b backend.MemberCondition) int { return strings.Compare(a.Name, b.Name) })
+	return slices.Compact(all) // a member and its replacement share a name
+}
+
+func memberProblems(unhealthy []backend.MemberCondition) (all []problem) {
+	for _, m := range unhealthy {
+		if text, ok := remedies[core.Condition(m.Condition)]; ok {
+			all = append(all, problem{m.Condition + " " + m.Name, fmt.Sprintf(text, m.Name)})
+		}
+	}
+	return all
+}
+
+// laggingMembers returns the members that are very slow, or slower than both their peers and the way across the
+// ring.
+func (mon *Monitor) laggingMembers(conf *ring.Configuration) (ids []ring.ID) {
+	limit := max(core.NoticeableLag, gossip.LagOf(4*mon.core.Peers.RoundTrips().Farthest))
+	for _, g := range mon.core.Gossip.Members() {
+		lags := g.Lag >= core.VerySlow || g.Lag >= limit && slices.Contains(mon.core.Peers.SlowMembers(), g.ID.Node())
+		if lags && g.Lag != gossip.Stalled && conf.New.Has(g.ID) {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
+}
+
+// streaks counts how many checks in a row have made each finding.
+type streaks[T comparable] struct {
+	mu     sync.Mutex
+	found  []T
+	checks map[T]int
+}
+
+// update records the findings of a check.
+func (s *streaks[T]) update(found []T) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	checks := map[T]int{}
+	for _, f := range found {
+		checks[f] = s.checks[f] + 1
+	}
+	s.found, s.checks = found, checks
+}
+
+func (s *streaks[T]) atLeast(checks int) []T {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.found), func(f T) bool { return s.checks[f] < checks })
+}
