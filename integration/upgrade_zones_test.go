@@ -47,7 +47,7 @@ func TestUpgradeToZones(t *testing.T) {
 	r.awaitMargin(r.Members, 2, true)
 	after := r.awaitRing(r.Members, nil)
 	require.GreaterOrEqual(t, after.Level, placing.ZoneLevel)
-	require.Equal(t, before.Epoch+uint64(after.Level-before.Level)+2, after.Epoch, "each level takes one epoch, and one change takes two")
+	require.Equal(t, before.Epoch+uint64(min(after.Level-before.Level, 1))+2, after.Epoch, "the level rises in one epoch, and one change takes two")
 	require.Zero(t, r.keysOverCap(zones))
 
 	dead, survivors := cluster.SplitZone(r.Members, "east")

@@ -43,7 +43,7 @@ func TestAdoptionFollowsTheLevel(t *testing.T) {
 	r.Current().Level = ring.ZoneLevel - 1
 	r.settle()
 	r.expect(five)
-	require.Equal(t, ring.ZoneLevel, r.chain[1].Level)
+	require.Equal(t, ring.Level, r.chain[1].Level)
 	require.False(t, r.chain[1].New.HasZones())
 }
 
