@@ -58,6 +58,7 @@ type openedFile struct {
 func (f openedFile) ReadAt(b []byte, offset int64) (int, error) {
 	for f.p.disk.readsHang && !f.p.dead {
 		time.Sleep(50 * ms)
+		f.p.lastStalled = f.p.w.now()
 	}
 	return f.File.ReadAt(b, offset)
 }

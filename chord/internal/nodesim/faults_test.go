@@ -45,7 +45,7 @@ var (
 // localFaults leave the other machines healthy. A fault that is listed twice is twice as likely.
 var localFaults = []fault{
 	powerLoss, powerLoss, crash, shutdown, isolation, stall, slowDisk, slowDisk,
-	smallMTU, narrowLink,
+	smallMTU, narrowLink, hangingReads,
 	{"crash loop", func(m *machine) func() {
 		return repeating(6*time.Second, func() {
 			m.proc.powerOff()
@@ -193,7 +193,7 @@ func (w *world) storm(aimAt []string, during func()) {
 	defer with(&w.preempt, pick(0, 500, 5000))()
 	var kinds []fault
 	for range 2 + rand.N(4) {
-		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{blackout, split, blockedMesh, hangingReads, badTimeServer, badTimeServer})...))
+		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{blackout, split, blockedMesh, badTimeServer, badTimeServer})...))
 	}
 	var c crew
 	defer c.stop()

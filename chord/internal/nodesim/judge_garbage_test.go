@@ -129,7 +129,7 @@ func fieldNames(t reflect.Type) []string {
 // leftovers counts the cells that a member must delete or change sooner or later.
 func (m *machine) leftovers() map[string]int {
 	found := map[string]int{}
-	if !m.up() || m.client || m.disk.stalled {
+	if !m.up() || m.client || m.disk.stalled || m.disk.readsHang {
 		return found
 	}
 	s := m.core().Store

@@ -111,7 +111,7 @@ func (w *world) beginLastingFault() (healthy []*machine, heal func()) {
 func (w *world) judgeLoad(healthy []*machine) {
 	session, release := w.holdLock(healthy[0])
 	defer release()
-	var load crew
+	var load, sickLoad crew
 	commits := 0
 	load.loop(3, 400*ms, func() {
 		m, began := pick(healthy...), w.now()
@@ -127,13 +127,14 @@ func (w *world) judgeLoad(healthy []*machine) {
 		}
 	})
 	for _, m := range w.others(healthy...) {
-		load.loop(1, time.Second, func() {
+		sickLoad.loop(1, time.Second, func() {
 			if m.up() {
 				m.steadyCall(session)
 			}
 		})
 	}
 	w.judgeGrowth(&commits)
+	sickLoad.over = true // its call may hang in the disk
 	load.stop()
 }
 
