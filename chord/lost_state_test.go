@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
@@ -146,5 +147,19 @@ func TestDamagedLoneMemberStops(t *testing.T) {
 		require.ErrorContains(t, n.Err(), "chord-plugin salvage")
 		_, err := Open(configs[0])
 		require.ErrorIs(t, err, store.ErrDamaged)
+	})
+}
+
+// TestDamagedPeersDoNotCover damages a key at two members, so that the third store may have its only copy.
+func TestDamagedPeersDoNotCover(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		values.restartFlipped(t, nodes, 3, 3, 7)
+		values.requireKey(t, nodes[0], 7, false)
+		verifyDisks(t, nodes[0])
+		third := hostAt(t, nodes[2])
+		nodes[2].core.Fail(store.ErrDamaged)
+		require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
+		require.Contains(t, status(t, third.Node()).Reason, "no quorum without m0, m1, m2")
 	})
 }

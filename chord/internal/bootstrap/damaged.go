@@ -2,7 +2,6 @@ package bootstrap
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -64,11 +63,8 @@ func (b *Bootstrapper) checkCover() error {
 			ids = append(ids, g.ID)
 		}
 	}
-	replies := core.CallEach(c.Context(), ids, core.MemberTimeout, func(ctx context.Context, id ring.ID) (*IncarnationReply, error) {
-		reply := &IncarnationReply{}
-		return reply, c.Mesh.Call(ctx, id.Node(), core.CallIncarnation, &IncarnationRequest{}, reply)
-	})
-	if nodes = slices.DeleteFunc(nodes, func(g gossip.Node) bool { return replies[g.ID] == nil }); len(nodes) == 0 {
+	damaged := core.CallEach(c.Context(), ids, core.MemberTimeout, c.Peers.AskDamaged)
+	if nodes = slices.DeleteFunc(nodes, func(g gossip.Node) bool { _, answered := damaged[g.ID]; return !answered }); len(nodes) == 0 {
 		return errNoMembers
 	}
 	intact := map[ring.ID]bool{}
@@ -76,7 +72,7 @@ func (b *Bootstrapper) checkCover() error {
 		if g.Name == c.Name {
 			return fmt.Errorf("a member of its name is running at %s", g.GossipAddr)
 		}
-		intact[g.ID] = !g.Returning
+		intact[g.ID] = !g.Returning && !damaged[g.ID]
 	}
 	newest := slices.MaxFunc(nodes, func(x, y gossip.Node) int { return cmp.Compare(x.Epoch, y.Epoch) })
 	conf, err := b.membership.FetchConfiguration(newest.ID.Node())

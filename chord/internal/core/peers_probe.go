@@ -119,3 +119,13 @@ func (p *Peers) probe(s *peerState, linkDown bool) {
 		p.Wake()
 	}
 }
+
+// AskDamaged probes a member now, and reports whether it has damaged data. It fails if there is no answer.
+func (p *Peers) AskDamaged(ctx context.Context, member ring.ID) (bool, error) {
+	var reply []byte
+	err := p.core.Mesh.Call(ctx, member.Node(), CallProbe, make([]byte, probeSize), &reply)
+	if refusal := new(mesh.RemoteError); errors.As(err, &refusal) && refusal.Code == mesh.CodeNoHandler {
+		return false, nil // an older version stops when it finds damage
+	}
+	return len(reply) > 0 && reply[0]&probeDamaged != 0, err
+}
