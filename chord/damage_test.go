@@ -113,11 +113,12 @@ func TestDamageWithoutAQuorumIsAnError(t *testing.T) {
 			disks := verifyDisks(t, nodes[0])
 			require.Len(t, disks[0].Damaged, 1)
 			require.Contains(t, disks[0].Error, "cannot be repaired yet")
+			require.Contains(t, problems(t, nodes[0]), "cannot be repaired yet")
 			for _, n := range nodes {
 				_, err := n.Get(within(t, 5*time.Second), "3", backend.GetOptions{})
-				require.Equal(t, backend.NoQuorum, backend.CodeOf(err))
+				require.Regexp(t, "damaged data at .*"+nodes[0].cfg.Name, err)
 				_, err = n.List(within(t, 5*time.Second), backend.ListQuery{})
-				require.Equal(t, backend.NoQuorum, backend.CodeOf(err))
+				require.Regexp(t, "damaged data at .*"+nodes[0].cfg.Name, err)
 				require.NoError(t, backend.Update(within(t, testTimeout), n, map[string][]byte{"7": nil, "8": nil}))
 			}
 		})

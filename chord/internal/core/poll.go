@@ -162,7 +162,7 @@ func anyOf(members map[ring.Node]bool, f func(ring.Node) bool) bool {
 func (p *Poll) TimeoutError(ctx context.Context, answered int) error {
 	return &backend.Error{
 		Code: backend.NoQuorum, Key: p.key, Cause: ctx.Err(),
-		Message: fmt.Sprintf("too few members answered the listing in time (%d of %d); see chord-plugin status", max(p.skipped+answered, p.Answered), len(p.Members)),
+		Message: fmt.Sprintf("too few members answered the listing in time (%d of %d)%s; see chord-plugin status", max(p.skipped+answered, p.Answered), len(p.Members), p.core.DamageNote("")),
 	}
 }
 

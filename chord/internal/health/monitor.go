@@ -20,6 +20,7 @@ type Replica interface {
 
 // Repairer is the part of repair.Repairer that this package uses.
 type Repairer interface {
+	DamageProblem() string
 	Status() *backend.RepairStatus
 }
 

@@ -156,6 +156,9 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 		add("ring "+string(s.RingID), "node %q at %s %s but belongs to another ring (%s), and rings never merge. Check the seeds of both nodes", s.Name, s.GossipAddr, where, s.RingID)
 	}
 	all = append(all, mon.clockProblems()...)
+	if why := mon.repair.DamageProblem(); why != "" {
+		add("damage", "the damage in %s. Start or upgrade the members that it needs. If too few copies are intact, keep all data directories and restore a snapshot into a new ring; see docs/recovery.md", why)
+	}
 	if r := mon.core.DiskSpace(); r != nil && r.Low() {
 		text := "the warning threshold is 85%%"
 		if r.Full() {

@@ -23,7 +23,7 @@ import (
 )
 
 // damageScenario flips bits in the tables of running and stopped members. It first damages a different value
-// at each member, and then any part of one member's tables, during a storm.
+// at each member, and then any part of one member's tables, during a storm and perhaps a join.
 func damageScenario(c *callers) {
 	c.form(pick("--", "---", "---", "---", "abc", "-----"), oneIn(4))
 	members := c.members()
@@ -49,8 +49,10 @@ func damageScenario(c *callers) {
 
 	victim := pick(members...)
 	c.storm(writeSteps, func() {
-		for range 3 {
-			time.Sleep(rand.N(stormTime / 4))
+		for i := range 3 {
+			if time.Sleep(rand.N(stormTime / 4)); i == 2 && oneIn(2) {
+				c.add(victim.zone).start()
+			}
 			victim.damage(func(table []byte) int {
 				if !isRepairable(table) || oneIn(2) {
 					return -1
@@ -59,6 +61,7 @@ func damageScenario(c *callers) {
 			})
 		}
 	})
+	c.stop()
 	c.judgeDisks()
 	for i, want := range values {
 		c.await("safety", callBound, func() error {

@@ -63,7 +63,7 @@ func (r *Replica) resultError(key string, res *register.Result, cause error) err
 			e.Message = "the key does not exist, but the condition requires a modify index"
 		}
 	case register.NoQuorum:
-		e.Code, e.Message = backend.NoQuorum, "too few owners of the key answered in time; nothing was changed. See chord-plugin status"
+		e.Code, e.Message = backend.NoQuorum, "too few owners of the key answered in time"+r.core.DamageNote(key)+"; nothing was changed. See chord-plugin status"
 	case register.Unknown:
 		e.Code, e.Message = backend.UnknownOutcome, "the change may have happened or may still happen; read the key to find out"
 	case register.Held:
