@@ -195,7 +195,14 @@ func (s *Sim) checkIsolated() error {
 		for _, key := range s.keys {
 			g := s.placement.Group(key)
 			i := g.Index(n.id)
-			if n.disk == nil || i < 0 || g.Quorum(1<<i) {
+			// During a ring change, a new owner may lack the key, and does not answer.
+			joining := false
+			if n.disk != nil && n.conf().Joint() {
+				own := n.placement.Group(key)
+				old := own.Old()
+				joining = old.Index(n.id) < 0
+			}
+			if n.disk == nil || i < 0 || joining || g.Quorum(1<<i) {
 				continue
 			}
 			err := s.await(fmt.Sprintf("a stale read of %q at its isolated owner %s", key, n.name), func(done func(register.Result)) {
