@@ -113,6 +113,16 @@ func (p *peerTable) addTo(b *pebble.Batch) (err error) {
 	return err
 }
 
+func decodePeer(key, row []byte) (ring.ID, PeerState, error) {
+	var state PeerState
+	id, err := ring.IDFromBytes(key)
+	if err != nil || len(row) != 1+binary.Size(state) || row[0] != rowVersion {
+		return id, state, fmt.Errorf("invalid state of a peer: %d bytes, not a row of version %d", len(row), rowVersion)
+	}
+	_, err = binary.Decode(row[1:], binary.BigEndian, &state)
+	return id, state, err
+}
+
 // loadPeers reads the states, or discards them in b if Options.Restored is new.
 func (s *Store) loadPeers(b *pebble.Batch) error {
 	p := &s.peers
@@ -122,12 +132,7 @@ func (s *Store) loadPeers(b *pebble.Batch) error {
 		return err
 	}
 	err = s.forEachRow(tablePeer, nil, func(key, row []byte) error {
-		var state PeerState
-		id, err := ring.IDFromBytes(key)
-		if err != nil || len(row) != 1+binary.Size(state) || row[0] != rowVersion {
-			return fmt.Errorf("invalid state of a peer: %d bytes, not a row of version %d", len(row), rowVersion)
-		}
-		_, err = binary.Decode(row[1:], binary.BigEndian, &state)
+		id, state, err := decodePeer(key, row)
 		p.states[id] = state
 		return err
 	})

@@ -105,11 +105,18 @@ func (s *Store) readReceipt() uint64 {
 	defer f.Close()
 	var b [receiptBytes]byte
 	n, _ := f.ReadAt(b[:], 0)
-	body, sum := b[:nodeBytes+8], b[nodeBytes+8:]
-	if n < len(b) || !bytes.HasPrefix(body, s.identity.Node) || binary.BigEndian.Uint32(sum) != crc32.Checksum(body, castagnoli) {
-		return 0
+	if node, batch := parseReceipt(b[:n]); bytes.Equal(node, s.identity.Node) {
+		return batch
 	}
-	return binary.BigEndian.Uint64(body[nodeBytes:])
+	return 0
+}
+
+// parseReceipt returns zero values if the receipt is damaged.
+func parseReceipt(b []byte) (node []byte, batch uint64) {
+	if len(b) != receiptBytes || binary.BigEndian.Uint32(b[nodeBytes+8:]) != crc32.Checksum(b[:nodeBytes+8], castagnoli) {
+		return nil, 0
+	}
+	return b[:nodeBytes], binary.BigEndian.Uint64(b[nodeBytes:])
 }
 
 // inspectDatabase opens the database without changing it, and checks that the member may use it.

@@ -49,13 +49,17 @@ func (s *Store) tablePath(file string) string {
 func (s *Store) tables() (tables []table, err error) {
 	levels, err := s.db.SSTables()
 	for _, info := range slices.Concat(levels...) {
-		t := table{number: uint64(info.FileNum), size: info.Size, file: info.BackingSSTNum.String() + tableSuffix}
-		if t.span = (span{string(info.Smallest.UserKey), string(info.Largest.UserKey)}); !info.Largest.IsExclusiveSentinel() {
-			t.end += "\x00"
-		}
-		tables = append(tables, t)
+		tables = append(tables, tableOf(info))
 	}
 	return tables, err
+}
+
+func tableOf(info pebble.SSTableInfo) table {
+	t := table{number: uint64(info.FileNum), size: info.Size, file: info.BackingSSTNum.String() + tableSuffix}
+	if t.span = (span{string(info.Smallest.UserKey), string(info.Largest.UserKey)}); !info.Largest.IsExclusiveSentinel() {
+		t.end += "\x00"
+	}
+	return t
 }
 
 // tableOptions returns the options for reading and writing tables outside the database.
@@ -80,6 +84,11 @@ func (s *Store) examine(t *table, pace func(bytes int) error, visit func(row []b
 	case err != nil:
 		return err
 	}
+	return s.examineContent(t, content, visit)
+}
+
+// examineContent is examine for a table that has been read.
+func (s *Store) examineContent(t *table, content []byte, visit func(row []byte)) (err error) {
 	c := &tableChecker{table: t, content: bytes.NewReader(content)}
 	if c.reader, err = sstable.NewReader(s.running, c, s.tableOptions().MakeReaderOptions()); err == nil {
 		defer c.reader.Close()

@@ -105,7 +105,7 @@ func (a *clientFlags) watchKeys(ctx context.Context, agent *httpapi.Client) (sto
 const missedWarning = `warning: down during the restore: %s
 A write from before the restore that was never acknowledged may have reached only such a
 member. It can still appear, under a key that the snapshot lacks. To rule that out, start
-the member with an empty data directory (see "Replace a member's data" in docs/backups.md).
+the member with an empty data directory (see "Replace a member's data" in docs/recovery.md).
 `
 
 func (a *clientFlags) restoreSnapshot(ctx context.Context, req httpapi.RestoreRequest, left leftOut) error {

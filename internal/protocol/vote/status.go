@@ -52,6 +52,15 @@ func statusOf(v *register.Value) (status, error) {
 	return s, d.end()
 }
 
+// StatusKey returns the key of a vote's status.
+func StatusKey(ballot register.Ballot) string { return statusKey(ballot) }
+
+// Outcome returns what a status register says. ok is false if it holds no valid status.
+func Outcome(v *register.Value) (committed, ok bool) {
+	s, err := statusOf(v)
+	return s.committed, err == nil
+}
+
 const (
 	// maxCleanups limits the statuses whose members' replies are awaited. Sweep deletes the others. One slow
 	// member can owe a reply for each of its MaxOpen votes, which must leave room for the votes that it refuses.

@@ -46,6 +46,7 @@ var allowedImports = map[string][]string{
 	"internal/protocol/restore":     {"backend", "chord/fence", "chord/register", "chord/ring", "chord/txn", "internal/protocol/listing"},
 	"internal/protocol/tombstone":   {"chord/register", "chord/ring"},
 	"internal/protocol/transfer":    {"chord/register", "chord/ring"},
+	"internal/salvage":              {"backend", "chord/register", "chord/ring", "chord/store", "internal/format/jsonl", "internal/format/snapfile", "internal/protocol/vote"},
 	"plugin/proto":                  {},
 	"plugin":                        {"backend", "backend/locking", "backend/opentx", "internal/base/admission", "internal/base/logfields", "plugin/proto"},
 	"httpapi":                       {"backend", "backend/locking", "httpapi/internal/catalog", "httpapi/internal/server", "httpapi/internal/wire", "internal/base/admission", "internal/base/unixsock"},
@@ -55,7 +56,7 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/server":       {"backend", "backend/opentx", "httpapi/internal/acl", "httpapi/internal/blocking", "httpapi/internal/catalog", "httpapi/internal/wire", "internal/base/connlimit", "internal/base/preflight", "internal/format/jsonl", "internal/format/snapfile", "internal/format/strictjson"},
 	"httpapi/internal/apitest":      {"backend", "backend/memory", "httpapi/internal/wire"},
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson"},
-	"cmd/chord-plugin":              {"backend", "chord/ring", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
+	"cmd/chord-plugin":              {"backend", "chord/ring", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"backend/hosting":               {"backend", "internal/agent", "plugin"},
 }
 
