@@ -63,7 +63,7 @@ func (f *remainingFiles) readManifest() (firstLog uint64, err error) {
 	}
 	levels, err := db.SSTables()
 	for _, info := range slices.Concat(levels...) {
-		f.tables = append(f.tables, remainingTable{tableOf(info), info.SmallestSeqNum, info.LargestSeqNum})
+		f.tables = append(f.tables, remainingTable{tableFromInfo(info), info.SmallestSeqNum, info.LargestSeqNum})
 	}
 	return logs.first, errors.Join(err, db.Close())
 }

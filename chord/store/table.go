@@ -49,12 +49,12 @@ func (s *Store) tablePath(file string) string {
 func (s *Store) tables() (tables []table, err error) {
 	levels, err := s.db.SSTables()
 	for _, info := range slices.Concat(levels...) {
-		tables = append(tables, tableOf(info))
+		tables = append(tables, tableFromInfo(info))
 	}
 	return tables, err
 }
 
-func tableOf(info pebble.SSTableInfo) table {
+func tableFromInfo(info pebble.SSTableInfo) table {
 	t := table{number: uint64(info.FileNum), size: info.Size, file: info.BackingSSTNum.String() + tableSuffix}
 	if t.span = (span{string(info.Smallest.UserKey), string(info.Largest.UserKey)}); !info.Largest.IsExclusiveSentinel() {
 		t.end += "\x00"
