@@ -52,7 +52,7 @@ func (p *Peers) Condition(member ring.Node) Condition {
 		return Down
 	case s.stalled:
 		return Stalled
-	case s.probes.missed >= probeStreak || s.routeless():
+	case s.routeless():
 		return Unreachable
 	case s.rejoining:
 		return Rejoining

@@ -42,9 +42,11 @@ type probeState struct {
 	damaged         bool
 }
 
-// routeless reports whether the mesh reaches a node neither directly nor through relays. A large mesh does not
+// routeless reports whether requests reach a node neither directly nor through relays. A large mesh does not
 // dial every member, and assumes a route to the others. The caller must hold p.mu.
-func (s *peerState) routeless() bool { return !s.connected && s.dialing && s.probes.relayed == 0 }
+func (s *peerState) routeless() bool {
+	return !s.connected && s.dialing && s.probes.relayed == 0 || s.probes.missed >= probeStreak
+}
 
 // linkDown reports whether gossip or the mesh fails to reach a node directly. The caller must hold p.mu.
 func (p *Peers) linkDown(s *peerState) bool { return !s.connected && s.dialing || !p.responsive(s) }
