@@ -49,7 +49,8 @@ func damageScenario(c *callers) {
 
 	victim := pick(members...)
 	c.storm(writeSteps, func() {
-		for i := range 3 {
+		// With two copies, the repair of a busy key can depend on a vote or a fence that needs the damaged one.
+		for i := 0; i < 3 && len(members) > 2; i++ {
 			if time.Sleep(rand.N(stormTime / 4)); i == 2 && oneIn(2) {
 				c.add(victim.zone).start()
 			}

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,7 +123,7 @@ func (r *refiller) refillAll(ctx context.Context) bool {
 	for _, d := range r.core.Store.Damage() {
 		files := strings.Join(d.Files, ", ")
 		if err := r.refill(ctx, st, d); err != nil {
-			problem = fmt.Sprintf("%s cannot be repaired yet: %v", files, err)
+			problem = cmp.Or(problem, fmt.Sprintf("%s cannot be repaired yet: %v", files, err)) // the indexes wait for the cells
 			r.core.Log.Debug("could not repair damaged tables; will retry", "files", files, "holes", fmt.Sprintf("%q", d.Holes), "error", err)
 		} else {
 			r.core.Log.Info("repaired damaged tables", "files", files)
