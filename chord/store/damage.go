@@ -15,7 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// A damaged table stays in place until Mend replaces it. A read that depends on a damaged block fails its
+// A damaged table stays in place until Repair replaces it. A read that depends on a damaged block fails its
 // checksum, so no read is ever wrong, whether or not the damage is known. Nothing in this file is durable.
 
 const (

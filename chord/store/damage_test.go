@@ -103,7 +103,7 @@ func refill(t *testing.T, s *Store, d Damage) (keep []string) {
 	return keep
 }
 
-func TestDamageAnywhereInATableIsMended(t *testing.T) {
+func TestDamageAnywhereInATableIsRepaired(t *testing.T) {
 	intact, tables := layered(t)
 	for _, in := range tables {
 		if slices.ContainsFunc(vitalRows, in.overlaps) {
@@ -120,7 +120,7 @@ func TestDamageAnywhereInATableIsMended(t *testing.T) {
 				s := openUncompacted(t, mem)
 				damage := scrubbed(t, s)
 				require.Len(t, damage, 1)
-				require.NoError(t, s.Mend(damage[0], refill(t, s, damage[0])))
+				require.NoError(t, s.Repair(damage[0], refill(t, s, damage[0])))
 				require.Empty(t, scrubbed(t, s))
 				require.Empty(t, unreadableKeys(t, s))
 				expiring, err := s.Expiring(t.Context(), "", 0)
@@ -136,7 +136,7 @@ func TestDamageAnywhereInATableIsMended(t *testing.T) {
 	}
 }
 
-func TestMendDropsOnlyWhatTheCallerGivesUp(t *testing.T) {
+func TestRepairDropsOnlyWhatTheCallerGivesUp(t *testing.T) {
 	mem, tables := layered(t)
 	flipInTable(t, mem, tableOf(tables, cellRows), 10)
 	s := openUncompacted(t, mem)
@@ -146,12 +146,12 @@ func TestMendDropsOnlyWhatTheCallerGivesUp(t *testing.T) {
 	wait(t, s.DamageFound())
 	d, lost := s.Damage()[0], unreadableKeys(t, s)
 	require.Less(t, len(lost), layeredKeys/2)
-	require.ErrorIs(t, s.Mend(d, lost[:1]), register.ErrUnreadable)
+	require.ErrorIs(t, s.Repair(d, lost[:1]), register.ErrUnreadable)
 	require.Equal(t, lost, unreadableKeys(t, s))
 
 	cut, err := s.Cut()
 	require.NoError(t, err)
-	require.NoError(t, s.Mend(d, nil))
+	require.NoError(t, s.Repair(d, nil))
 	page, err := s.Scan(t.Context(), ScanOptions{})
 	require.NoError(t, err)
 	require.Len(t, page.Cells, layeredKeys-len(lost), "version 1 must not come back")
@@ -159,7 +159,7 @@ func TestMendDropsOnlyWhatTheCallerGivesUp(t *testing.T) {
 	require.ErrorIs(t, err, register.ErrUnreadable)
 }
 
-func TestMendStopsAtFurtherDamage(t *testing.T) {
+func TestRepairStopsAtFurtherDamage(t *testing.T) {
 	mem, tables := layered(t)
 	in := tableOf(tables, cellRows)
 	flipInTable(t, mem, in, 10)
@@ -167,11 +167,11 @@ func TestMendStopsAtFurtherDamage(t *testing.T) {
 	d := scrubbed(t, s)[0]
 	keep := refill(t, s, d)
 	flipInTable(t, mem, in, in.size/2)
-	require.ErrorContains(t, s.Mend(d, keep), "further damage")
+	require.ErrorContains(t, s.Repair(d, keep), "further damage")
 	require.Greater(t, s.Damage()[0].Serial, d.Serial)
 }
 
-func TestCrashDuringMend(t *testing.T) {
+func TestCrashDuringRepair(t *testing.T) {
 	mem, tables := layered(t)
 	flipInTable(t, mem, tableOf(tables, cellRows), 10)
 	var mu sync.Mutex
@@ -188,13 +188,13 @@ func TestCrashDuringMend(t *testing.T) {
 	d := scrubbed(t, s)[0]
 	keep := refill(t, s, d)
 	f.on.Store(true)
-	require.NoError(t, s.Mend(d, keep))
+	require.NoError(t, s.Repair(d, keep))
 	require.NoError(t, s.Close())
 	require.NotEmpty(t, images)
 	for _, image := range images {
 		s := openUncompacted(t, image)
 		for _, d := range scrubbed(t, s) {
-			require.NoError(t, s.Mend(d, keep))
+			require.NoError(t, s.Repair(d, keep))
 		}
 		require.Empty(t, unreadableKeys(t, s))
 		require.NoError(t, s.Close())
@@ -208,7 +208,7 @@ func TestCompactionFindsDamage(t *testing.T) {
 	require.ErrorIs(t, s.Reclaim(t.Context()), register.ErrUnreadable)
 	wait(t, s.DamageFound())
 	d := s.Damage()[0]
-	require.NoError(t, s.Mend(d, refill(t, s, d)))
+	require.NoError(t, s.Repair(d, refill(t, s, d)))
 	require.NoError(t, s.Reclaim(t.Context()))
 	require.Empty(t, unreadableKeys(t, s))
 }

@@ -33,5 +33,5 @@
 // # Damaged tables
 //
 // A checksum mismatch in a table fails only the reads that depend on that block. Reads, compactions and the
-// scrub (scrub.go) find such damage. Damage reports the keys that it may affect, and Mend replaces the table.
+// scrub (scrub.go) find such damage. Damage reports the keys that it may affect, and Repair replaces the table.
 package store

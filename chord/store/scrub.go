@@ -88,9 +88,9 @@ func (s *Store) scrub(requested, flush bool) (found []string, err error) {
 		return nil, err
 	}
 	defer s.release()
-	if s.mending.TryLock() {
-		s.removeMendFiles()
-		s.mending.Unlock()
+	if s.repairing.TryLock() {
+		s.removeRepairFiles()
+		s.repairing.Unlock()
 	}
 	if flush && !s.Damaged() && !s.Space().Full() {
 		if err := s.flush(); err != nil {

@@ -61,11 +61,11 @@ type Store struct {
 	db   *pebble.DB // nil once closed
 	// applying serializes writes to the WAL, which checkWAL relies on.
 	applying sync.Mutex
-	// mending is held throughout Mend. swapping is held for writing while it swaps tables, and guards swaps,
+	// repairing is held throughout Repair. swapping is held for writing while it swaps tables, and guards swaps,
 	// which counts that; see newIter.
-	mending  sync.Mutex
-	swapping sync.RWMutex
-	swaps    uint64
+	repairing sync.Mutex
+	swapping  sync.RWMutex
+	swaps     uint64
 
 	commits   commitQueue
 	receipt   receipt

@@ -143,7 +143,7 @@ func (r *refiller) refillAll(ctx context.Context) bool {
 
 func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damage) error {
 	if len(d.Holes) == 0 {
-		return r.core.Store.Mend(d, nil)
+		return r.core.Store.Repair(d, nil)
 	}
 	if d.Serial > r.serial {
 		r.serial = d.Serial
@@ -167,7 +167,7 @@ func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damag
 		}
 		keep = append(keep, keys...)
 	}
-	return r.core.Store.Mend(d, keep)
+	return r.core.Store.Repair(d, keep)
 }
 
 // listHole returns the keys in a hole that this member owns and that may have a chosen value.

@@ -16,32 +16,32 @@ import (
 )
 
 const (
-	// maxMendBytes limits the tables that overlap the damage. Mend reads them while all writes wait.
-	maxMendBytes = 256 << 20
-	// mendName is the directory, inside the database, in which Mend writes its tables.
-	mendName = "mend"
+	// maxRepairBytes limits the tables that overlap the damage. Repair reads them while all writes wait.
+	maxRepairBytes = 256 << 20
+	// repairName is the directory, inside the database, in which Repair writes its tables.
+	repairName = "repair"
 )
 
-// Mend atomically replaces damaged tables with all the rows in their range that can still be read. A cell
+// Repair atomically replaces damaged tables with all the rows in their range that can still be read. A cell
 // that cannot be read is dropped, together with its older versions. The caller must therefore first write
 // again each cell in d.Holes that it cannot load and that matters, and must list all keys that matter in keep.
-// If one of those is unreadable, or if there is more damage than d describes, Mend drops nothing and fails.
+// If one of those is unreadable, or if there is more damage than d describes, Repair drops nothing and fails.
 //
-// Writes wait for Mend, and open cuts become invalid.
-func (s *Store) Mend(d Damage, keep []string) error {
-	if err := s.mend(&d, keep); err != nil {
+// Writes wait for Repair, and open cuts become invalid.
+func (s *Store) Repair(d Damage, keep []string) error {
+	if err := s.repair(&d, keep); err != nil {
 		return fmt.Errorf("store: replace the damaged tables: %w", err)
 	}
 	return nil
 }
 
-func (s *Store) mend(d *Damage, keep []string) error {
+func (s *Store) repair(d *Damage, keep []string) error {
 	if err := s.acquire(); err != nil {
 		return err
 	}
 	defer s.release()
-	s.mending.Lock()
-	defer s.mending.Unlock()
+	s.repairing.Lock()
+	defer s.repairing.Unlock()
 	s.changes.writing.Lock()
 	defer s.changes.writing.Unlock()
 	if err := s.rewriteDerived(d); err != nil {
@@ -61,7 +61,7 @@ func (s *Store) mend(d *Damage, keep []string) error {
 			rows[row] = true
 		}
 	}
-	defer s.removeMendFiles()
+	defer s.removeRepairFiles()
 	paths, err := s.copyRows(rows)
 	if err == nil {
 		err = s.swapTables(d.span, paths)
@@ -126,7 +126,7 @@ func (s *Store) rowsAround(d *Damage) (map[string]bool, error) {
 		if !t.overlaps(d.span) {
 			continue
 		}
-		if size += t.size; size > maxMendBytes {
+		if size += t.size; size > maxRepairBytes {
 			return nil, s.Abandon(fmt.Sprintf("the damage in %v affects too much data to be repaired in place", d.Files))
 		}
 		err := s.examine(&t, nil, func(key []byte) {
@@ -148,8 +148,8 @@ func (s *Store) rowsAround(d *Damage) (map[string]bool, error) {
 // copyRows writes the current values of rows to new tables. It skips a row that is unreadable, unless the map
 // says that it is required.
 func (s *Store) copyRows(rows map[string]bool) (paths []string, err error) {
-	s.removeMendFiles()
-	dir := s.tablePath(mendName)
+	s.removeRepairFiles()
+	dir := s.tablePath(repairName)
 	if err := s.dir.fs.MkdirAll(dir, databaseMode); err != nil {
 		return nil, err
 	}
@@ -219,8 +219,8 @@ func (s *Store) swapTables(rows span, paths []string) (err error) {
 	return cmp.Or(s.disk.err(), err)
 }
 
-// removeMendFiles removes what Mend has left behind. The caller must hold s.mending.
-func (s *Store) removeMendFiles() { _ = s.disk.RemoveAll(s.tablePath(mendName)) }
+// removeRepairFiles removes what Repair has left behind. The caller must hold s.repairing.
+func (s *Store) removeRepairFiles() { _ = s.disk.RemoveAll(s.tablePath(repairName)) }
 
 // newIter opens an iterator on the database, or on cut if that is not nil. Pebble removes the old rows of a
 // swap just before it shows the new ones, and never shows the new ones to an earlier snapshot.
