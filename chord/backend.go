@@ -236,7 +236,7 @@ func (n *Node) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error {
 // as tokens. Unlike Record it answers before the node serves. It is false for a node that has never
 // been in a ring, and for a member that owns every key and holds no record.
 func (n *Node) MayHaveRecords(ctx context.Context) bool {
-	return n.kv.MayHaveRecords(ctx)
+	return n.cfg.damage != nil || n.kv.MayHaveRecords(ctx)
 }
 
 // ReadInstant implements backend.Instant.

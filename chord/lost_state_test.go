@@ -117,6 +117,7 @@ func TestDamagedMembersAwaitCover(t *testing.T) {
 		for i := 1; i < 3; i++ {
 			eventually(t, func() bool { return strings.Contains(status(t, nodes[i].Node()).Reason, "no quorum without b, c") }, "the member waits")
 			require.Contains(t, status(t, nodes[i].Node()).Reason, "chord-plugin salvage")
+			require.True(t, nodes[i].MayHaveRecords(t.Context()), "its status needs a token")
 			require.NoDirExists(t, filepath.Join(configs[i].DataDir, "damaged-1"))
 		}
 		stopInstances(t, nodes[1])
