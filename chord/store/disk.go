@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -264,6 +265,11 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	defer f.d.reads.begin().Add(-1)
 	n, err := f.File.ReadAt(p, off)
+	if errors.Is(err, syscall.EIO) && strings.HasSuffix(f.name, tableSuffix) {
+		if _, again := f.File.ReadAt(p, off); errors.Is(again, syscall.EIO) {
+			err = fmt.Errorf("%w: %w", ErrDamaged, err) // a restart would meet the same sector
+		}
+	}
 	if err != nil && err != io.EOF {
 		f.d.fail(fmt.Errorf("read %s: %w", f.name, err))
 	}

@@ -53,6 +53,9 @@ func (s *Store) repair(d *Damage, keep []string) error {
 		return err
 	}
 	rows, err := s.rowsAround(d)
+	if err == errRepairTooLarge {
+		return s.giveUp(d)
+	}
 	if err != nil {
 		return err
 	}
@@ -71,6 +74,24 @@ func (s *Store) repair(d *Damage, keep []string) error {
 	}
 	s.pause.end()
 	return s.locateDamage()
+}
+
+var errRepairTooLarge = errors.New("affects too much data to be repaired in place")
+
+// giveUp abandons the store, unless the tables have failed only once and were intact when they were examined.
+func (s *Store) giveUp(d *Damage) error {
+	if slices.ContainsFunc(d.tables, func(t table) bool { return t.fault != nil }) {
+		return s.Abandon(fmt.Sprintf("the damage in %v %v", d.Files, errRepairTooLarge))
+	}
+	s.damage.mu.Lock()
+	defer s.damage.mu.Unlock()
+	for _, t := range d.tables {
+		if s.damage.tables[t.number].fault == nil {
+			delete(s.damage.tables, t.number)
+		}
+	}
+	s.publishDamage()
+	return nil
 }
 
 // flush moves all rows into tables. The caller must hold dbMu.
@@ -127,7 +148,7 @@ func (s *Store) rowsAround(d *Damage) (map[string]bool, error) {
 			continue
 		}
 		if size += t.size; size > maxRepairBytes {
-			return nil, s.Abandon(fmt.Sprintf("the damage in %v affects too much data to be repaired in place", d.Files))
+			return nil, errRepairTooLarge
 		}
 		err := s.examine(&t, nil, func(key []byte) {
 			if row := string(key); d.start <= row && row < d.end {

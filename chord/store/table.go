@@ -74,6 +74,9 @@ func (s *Store) tableOptions() *pebble.Options {
 // hold dbMu.
 func (s *Store) examine(t *table, pace func(bytes int) error, visit func(row []byte)) error {
 	content, err := s.readUncached(s.tablePath(t.file), pace)
+	if errors.Is(err, syscall.EIO) { // one failure does not show a bad sector
+		content, err = s.readUncached(s.tablePath(t.file), pace)
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if live, err := s.tables(); !slices.ContainsFunc(live, func(o table) bool { return o.number == t.number }) {
