@@ -46,7 +46,11 @@ func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Sk
 		readings = append(readings, s.Reading)
 	}
 	quorum = len(samples) >= ring.Majority(len(members)) || conf.Sides()[0].Covers(func(m ring.Member) bool { _, ok := samples[m.ID]; return ok })
-	c.Clock.Adjust(readings, quorum, conf.Level >= core.LevelRingTime)
+	witnesses := 1
+	if conf.Level < core.LevelRingTime { // older versions cannot follow
+		witnesses = (len(members) + 1) / 2
+	}
+	c.Clock.Adjust(readings, quorum, witnesses)
 
 	delete(samples, c.ID)
 	skews = map[ring.ID]Skew{}

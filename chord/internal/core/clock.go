@@ -19,7 +19,7 @@ import (
 var LastDate = time.Date(2090, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // By itself, the ring time loses one part in slowdown, which exceeds the error of any oscillator. A node
-// therefore does not pull the ring forward, and a ring that is ahead finds back to its wall clocks.
+// therefore does not pull the ring forward, and a ring that is ahead returns to its wall clocks.
 const slowdown = 1024
 
 // Clock keeps the ring time of a node. Until it is first set, it shows the wall clock.
@@ -97,9 +97,9 @@ func (c *Clock) CheckWall() error {
 type Reading struct{ Wall, Ring time.Time }
 
 // Adjust moves the clock forward as far as the readings of members justify, which include this node's if it is
-// one. quorum says that they are enough to speak for the ring. Unless followAny is set, the clock follows only a
-// ring time that half of them have reached, because older versions cannot follow at all.
-func (c *Clock) Adjust(readings []Reading, quorum, followAny bool) {
+// one. quorum says that they are enough to speak for the ring. The clock follows only a ring time that at least
+// witnesses of them have reached.
+func (c *Clock) Adjust(readings []Reading, quorum bool, witnesses int) {
 	var walls, times []time.Time
 	for _, r := range readings {
 		if !r.Wall.After(LastDate) {
@@ -110,10 +110,8 @@ func (c *Clock) Adjust(readings []Reading, quorum, followAny bool) {
 	slices.SortFunc(walls, time.Time.Compare)
 	slices.SortFunc(times, time.Time.Compare)
 	var target time.Time
-	if n := len(times); n > 0 && followAny {
-		target = times[n-1]
-	} else if n > 0 {
-		target = times[n/2]
+	if len(times) >= witnesses {
+		target = times[len(times)-witnesses]
 	}
 	if median := (len(readings) - 1) / 2; median < len(walls) && (quorum || !c.IsSet() && target.IsZero()) && walls[median].After(target) {
 		target = walls[median]
