@@ -262,7 +262,7 @@ func (e *expirer) startAttempt(ctx context.Context, key string, a attempt, do fu
 		return
 	}
 	e.service.core.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, expireTimeout)
+		ctx, cancel := context.WithTimeout(ctx, e.service.core.ExtendForSyncs(expireTimeout, 4))
 		defer cancel()
 		err := do(ctx)
 		if err != nil && ctx.Err() == nil {

@@ -211,7 +211,7 @@ func (r *refiller) listAt(ctx context.Context, st *core.RingState, member ring.I
 		return errors.New("unreachable")
 	}
 	call := func(t mesh.Type, req, reply any) error {
-		ctx, cancel := context.WithTimeout(ctx, core.PageTimeout)
+		ctx, cancel := context.WithTimeout(ctx, r.core.ExtendForSyncs(core.PageTimeout, 2))
 		defer cancel()
 		return r.core.Mesh.Call(ctx, member.Node(), t, req, reply)
 	}
@@ -242,7 +242,7 @@ func (r *refiller) refillKey(ctx context.Context, key string) error {
 		return err
 	}
 	_, result := r.replica.Driver(key).Begin(func(shard *register.Shard, now register.Now, token uint64) {
-		shard.Rewrite(now, token, key, adoptTimeout)
+		shard.Rewrite(now, token, key, r.core.ExtendForSyncs(adoptTimeout, 1))
 	})
 	select {
 	case res := <-result:
