@@ -36,6 +36,8 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 	}
 	ok, missed := conf.MayFinish(p)
 	ok = ok || !holds(ruleEnough)
+	// If a member leaves, the others gain keys, and should get the full time to copy them.
+	onlyJoins := !slices.ContainsFunc(conf.Old.Members, func(m ring.Member) bool { return !conf.New.Has(m.ID) })
 	var waiting []string
 	var failed []ring.Member
 	for _, m := range missed {
@@ -46,7 +48,7 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 			failed = append(failed, m)
 		case gone > d.DownAfter && !joins:
 		case ok && !joins && d.stalled(m.ID, now): // alive but stalled; anti-entropy will repair it
-		case ok && !joins && d.Impaired != nil && d.Impaired(m.ID) && d.sinceProgress(m.ID, now) > d.ImpairedTimeout:
+		case ok && !joins && onlyJoins && d.Impaired != nil && d.Impaired(m.ID) && d.sinceProgress(m.ID, now) > d.ImpairedTimeout:
 		default:
 			waiting = append(waiting, d.describeWaiting(m))
 		}
