@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -36,7 +37,9 @@ func (s *Store) Stats() (Stats, error) {
 	}
 	for _, tables := range levels {
 		for _, t := range tables {
-			if p := t.Properties; p.NumEntries > 2*p.NumDeletions && !isLogKey(t.Smallest.UserKey) {
+			rows := tableFromInfo(t).span
+			vital := slices.ContainsFunc(vitalRows, func(v span) bool { return rows.clip(v) == rows })
+			if p := t.Properties; p.NumEntries > 2*p.NumDeletions && !isLogKey(t.Smallest.UserKey) && !vital {
 				st.Cells += p.NumEntries - 2*p.NumDeletions
 			}
 		}
