@@ -127,7 +127,7 @@ test-race: ## Run the tests under the race detector
 	$(GOTEST) -race -p 1 -parallel 1 -timeout 60m $$($(GO) list ./... | grep -v -e internal/sim/ringsim -e internal/sim/txnsim -e integration)
 
 # These tests reopen a store hundreds of times, which takes minutes under the race detector.
-RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync|TestIndexesAgainstAModel)$$
+RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync|TestIndexesAgainstAModel|TestFileSweep)$$
 
 # Only the most concurrent code under the race detector, in about ten minutes.
 race-fast:

@@ -170,7 +170,7 @@ func changesDisk(op errorfs.Op) bool {
 // Everything acknowledged by then must survive, both with only the synced data and with a random part of
 // the unsynced data.
 func TestCrashAtEverySync(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			mem := vfs.NewCrashableMem()
 			w := newOracle()

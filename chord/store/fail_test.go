@@ -151,12 +151,12 @@ func TestFailingOpen(t *testing.T) {
 		for _, first := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%v, first %v", err, first), func(t *testing.T) {
 				refused, hit := 0, true
+				used, w, rng := vfs.NewCrashableMem(), newOracle(), rand.New(rand.NewPCG(3, 3))
+				if !first {
+					require.NoError(t, w.work(small(used), rng, 40))
+				}
 				for n := int64(1); hit; n++ {
-					mem := vfs.NewCrashableMem()
-					w := newOracle()
-					if !first {
-						require.NoError(t, w.work(small(mem), rand.New(rand.NewPCG(3, 3)), 40))
-					}
+					mem := used.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng})
 					var ops atomic.Int64
 					f := &fault{err: err, hit: func(errorfs.Op) bool { return ops.Add(1) == n }}
 					f.on.Store(true)
