@@ -13,7 +13,7 @@ var Rules = mutation.New(
 	"unfencedrevert",
 	"anyepoch", "epochpassed", "answerunverified", "unpurged", "volatileepoch", "enterunflushed", "copyunpromised",
 	"copyunflushed", "refillunpromised",
-	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes",
+	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes", "noreceipt", "volatileseen",
 )
 
 // Holds reports whether a rule is enabled.
