@@ -26,6 +26,8 @@ const (
 	slowSteps = 2
 	// remeasureAfter is how many checks a slow disk may be idle before it is tested for its recovery.
 	remeasureAfter = 5
+	// checksPerPing is how many checks it takes at most until the mesh has a new ping or closes the connection.
+	checksPerPing = 8
 	// lagLevel is the ring level from which all nodes understand lags.
 	lagLevel = 2
 )
@@ -132,14 +134,16 @@ func (s *lagFilter) add(took time.Duration) {
 type lagTracker struct {
 	link, disk  lagFilter
 	lastRTT     time.Duration // the last round-trip time added to link
+	rttAge      int           // checks since then
 	idle        int           // checks since the last sync
 	unannounced int           // checks since the lag was last announced
 }
 
-// recordRTT counts each ping only once, because an idle node checks more often than it pings.
+// recordRTT counts each ping only once, because an idle node checks more often than it pings. A time that
+// stays the same for long comes from further pings.
 func (l *lagTracker) recordRTT(trip time.Duration) {
-	if trip != l.lastRTT {
-		l.lastRTT = trip
+	if l.rttAge++; trip != l.lastRTT || l.rttAge >= checksPerPing {
+		l.lastRTT, l.rttAge = trip, 0
 		l.link.add(trip)
 	}
 }

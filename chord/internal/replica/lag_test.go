@@ -76,6 +76,17 @@ func TestOneSlowPingIsNoLag(t *testing.T) {
 	require.Equal(t, gossip.LagOf(time.Second), l.link.current)
 }
 
+// With a steady link and a coarse clock, different pings measure the same time.
+func TestLagFollowsEqualPings(t *testing.T) {
+	var l lagTracker
+	for _, trip := range []time.Duration{time.Second, 60 * time.Millisecond} {
+		for range 30 {
+			l.recordRTT(trip)
+		}
+		require.Equal(t, gossip.LagOf(trip), l.link.current)
+	}
+}
+
 func TestMinorLagChangesAreAnnouncedRarely(t *testing.T) {
 	members := slices.Repeat([]gossip.Node{{Lag: 3}}, 40)
 	checks := func(lag, announced gossip.Lag) int {
