@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -139,7 +140,8 @@ type commit struct {
 	// large is set if the commit sends heartbeats, and so may take longer than Config.Timeout.
 	large bool
 
-	lastBeat time.Duration // time of the last heartbeat; see heartbeater
+	lastBeat   time.Duration // time of the last heartbeat; see heartbeater
+	progressed atomic.Bool   // a call has succeeded since then
 
 	mu              sync.Mutex
 	err             error // why the attempt can no longer commit; stops its other workers
@@ -160,6 +162,7 @@ func newCommit(r Registers, tx *Tx, keys []string) *commit {
 }
 
 func (k *commit) run(r Registers) (map[string]register.Value, error) {
+	r = progressRegisters{r, k}
 	if err := k.create(r); err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ const (
 type Config struct {
 	// Timeout is how long a committing transaction may go without a heartbeat. A node that has seen a
 	// transaction pending for longer without one aborts it, so this is also how long the keys of a dead
-	// coordinator stay locked. Default 5 s.
+	// or stuck coordinator stay locked. Default 5 s.
 	Timeout time.Duration
 	// Life is the maximum age at which an interactive transaction may commit. Default 15 min.
 	Life time.Duration

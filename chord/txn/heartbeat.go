@@ -24,13 +24,43 @@ func heartbeatCount(beats, nudges uint64) uint64 {
 }
 
 // A heartbeater sends heartbeats for all transactions that a node is committing, so that no other node
-// considers them abandoned, however slow their registers are.
+// considers them abandoned, however many keys they have. It skips a commit that has made no progress since
+// its last heartbeat. A node that reaches a status but not one of the keys would otherwise hold the other keys
+// until its caller's deadline.
 type heartbeater struct {
 	mu      sync.Mutex
 	commits map[*commit]bool
 	// runningUntil is the time until which the heartbeat loop is assumed to be running. The loop is a
 	// background call, and so may be lost.
 	runningUntil time.Duration
+}
+
+// progressRegisters records each successful call as progress of a commit.
+type progressRegisters struct {
+	Registers
+	commit *commit
+}
+
+func (p progressRegisters) Read(key string) (register.Value, error) {
+	v, err := p.Registers.Read(key)
+	return v, p.record(err)
+}
+
+func (p progressRegisters) Change(key string, c register.Change) (register.Result, error) {
+	res, err := p.Registers.Change(key, c)
+	return res, p.record(err)
+}
+
+func (p progressRegisters) Scan(q Range) (ScanResult, error) {
+	res, err := p.Registers.Scan(q)
+	return res, p.record(err)
+}
+
+func (p progressRegisters) record(err error) error {
+	if err == nil {
+		p.commit.progressed.Store(true)
+	}
+	return err
 }
 
 // heartbeatInterval returns the time between the heartbeats of a transaction.
@@ -97,7 +127,7 @@ func (h *heartbeater) due(now, interval time.Duration) []*commit {
 	h.runningUntil = now + 3*interval
 	due := []*commit{}
 	for k := range h.commits {
-		if now-k.lastBeat >= interval/2 {
+		if now-k.lastBeat >= interval/2 && k.progressed.Swap(false) {
 			k.lastBeat = now
 			due = append(due, k)
 		}

@@ -123,10 +123,54 @@ func nudgedAfterCrash() error {
 	return nil
 }
 
+// hangingPort delays each change of one key.
+type hangingPort struct {
+	serialPort
+	key   string
+	delay time.Duration
+}
+
+func (h hangingPort) Change(key string, c register.Change) (register.Result, error) {
+	for began := h.Now(); key == h.key && h.Now()-began < h.delay; {
+		if err := h.Sleep(10 * time.Millisecond); err != nil {
+			return register.Result{}, err
+		}
+	}
+	return h.port.Change(key, c)
+}
+
+// stuckCommit has a coordinator that reaches its status and "a", but not "b". A younger writer of "a" must not
+// wait for it much longer than for a dead one.
+func stuckCommit() error {
+	r := newRun(4, 0)
+	defer r.close()
+	r.cfg = txn.Config{Timeout: time.Second, Moment: time.Millisecond, Pause: time.Millisecond}
+	r.oldMembers = false
+	for n := range r.nodes {
+		r.restart(n)
+	}
+	e := r.spawnPort(time.Minute)
+	e.p.Spawn(func() {
+		_, _ = e.n.c.Run(hangingPort{serialPort{e}, "b", 10 * r.cfg.Timeout}, []txn.Op{{Verb: txn.Set, Key: "a"}, {Verb: txn.Set, Key: "b"}})
+	}, func() {})
+	r.run(time.Second, func() bool { return r.values["a"].Intent != nil })
+	if r.values["a"].Intent == nil {
+		return errors.New("the coordinator placed no intent")
+	}
+	var err error
+	began, other := r.Now, r.spawnPort(time.Minute)
+	other.p.Spawn(func() { err = change(other, "a", data(7)) }, func() {})
+	r.run(time.Minute, func() bool { return other.p.Done() })
+	if took := r.Now - began; err != nil || took > r.cfg.Timeout*3/2 {
+		return fmt.Errorf("a writer took %v: %v", took, err)
+	}
+	return nil
+}
+
 // TestHeartbeats checks that a transaction that makes progress is not treated as abandoned, and that one
-// whose coordinator has crashed is.
+// whose coordinator has crashed or is stuck is.
 func TestHeartbeats(t *testing.T) {
-	for name, script := range map[string]func() error{"slow": slowCommit, "dead": nudgedAfterCrash} {
+	for name, script := range map[string]func() error{"slow": slowCommit, "dead": nudgedAfterCrash, "stuck": stuckCommit} {
 		if err := script(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
