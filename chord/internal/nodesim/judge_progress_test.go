@@ -116,10 +116,7 @@ func (w *world) judgeLoad(healthy []*machine) {
 	load.loop(3, 400*ms, func() {
 		m, began := pick(healthy...), w.now()
 		kind, err := m.steadyCall(session)
-		// If a reply about a missing key is lost, an owner that has just restarted cannot rule out that the key
-		// was written and collected.
-		unresolvable := backend.CodeOf(err) == backend.UnknownOutcome && w.now()-min(began, w.lastStart) < callBound/2
-		if err != nil && !unresolvable {
+		if err != nil && !w.undecidable(err, began) {
 			w.failf("progress", "%s at the healthy %s failed after %v: %v", kind, m, w.now()-began, err)
 		}
 		if strings.HasSuffix(kind, "txn") {
@@ -138,16 +135,33 @@ func (w *world) judgeLoad(healthy []*machine) {
 	load.stop()
 }
 
+// undecidable reports whether err is an unknown outcome that a restart explains. If a reply about a missing key is
+// lost or late, an owner that has just restarted cannot rule out that the key was written and collected.
+func (w *world) undecidable(err error, began time.Duration) bool {
+	return backend.CodeOf(err) == backend.UnknownOutcome && w.now()-min(began, w.lastStart) < callBound/2
+}
+
 // holdLock locks the key "held" for the writes that check a lock.
 func (w *world) holdLock(at *machine) (session string, release func()) {
 	n := at.proc.node
-	s, err := n.CreateSession(within(callBound), backend.SessionOptions{TTL: time.Hour, LockDelay: backend.NoLockDelay})
-	if err == nil {
-		_, err = n.Txn(within(callBound), []backend.TxnOp{{Verb: backend.VerbLock, Key: "held", Session: s.ID}})
+	must := func(call func() error) {
+		began := w.now()
+		err := call()
+		if w.undecidable(err, began) {
+			err = call()
+		}
+		if err != nil {
+			w.failf("progress", "lock at the healthy %s: %v", at, err)
+		}
 	}
-	if err != nil {
-		w.failf("progress", "lock at the healthy %s: %v", at, err)
-	}
+	var s *backend.Session
+	must(func() (err error) {
+		s, err = n.CreateSession(within(callBound), backend.SessionOptions{TTL: time.Hour, LockDelay: backend.NoLockDelay})
+		return err
+	})
+	must(func() error {
+		return errOf(n.Txn(within(callBound), []backend.TxnOp{{Verb: backend.VerbLock, Key: "held", Session: s.ID}}))
+	})
 	return s.ID, func() {
 		if err := n.DestroySession(within(callBound), s.ID); err != nil {
 			w.failf("progress", "unlock at the healthy %s: %v", at, err)
