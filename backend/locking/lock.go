@@ -2,6 +2,7 @@ package locking
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -13,7 +14,9 @@ type lock struct {
 	key string
 	// own is set if the session ends with the lock.
 	own   bool
-	token uint64
+	token atomic.Uint64
+	// renewed is set once the key may have a newer token of this acquisition.
+	renewed atomic.Bool
 	// index is the modify index that the key had when it was locked.
 	index uint64
 	lost  chan struct{}
@@ -32,7 +35,8 @@ func (k *Keeper) hold(w *waiter, e *backend.Entry) *lock {
 	if k.closed || k.overdue(w.s) {
 		return nil
 	}
-	l := &lock{k: k, s: w.s, key: w.key, own: w.own, token: e.LockToken, index: e.ModifyIndex, lost: make(chan struct{})}
+	l := &lock{k: k, s: w.s, key: w.key, own: w.own, index: e.ModifyIndex, lost: make(chan struct{})}
+	l.token.Store(e.LockToken)
 	l.ctx, l.cancel = context.WithCancel(k.ctx)
 	w.s.locks[l] = struct{}{}
 	k.running.Go(l.watch)
@@ -80,14 +84,16 @@ func (l *lock) watch() {
 }
 
 // holds reports whether l holds the key whose entry is e.
-func (l *lock) holds(e *backend.Entry) bool { return e != nil && e.LockToken == l.token }
+func (l *lock) holds(e *backend.Entry) bool {
+	return e != nil && (e.LockToken == l.Token() || l.renewed.Load() && e.Session == l.s.id)
+}
 
 // markLost marks every handle of this acquisition as lost. A session may lock a key twice.
 func (l *lock) markLost(why loss) {
 	l.k.mu.Lock()
 	defer l.k.mu.Unlock()
 	for other := range l.s.locks {
-		if other.key == l.key && other.token == l.token {
+		if other.key == l.key && (other == l || other.Token() == l.Token()) {
 			l.k.lose(other, why)
 		}
 	}
@@ -107,7 +113,7 @@ func (l *lock) held() bool {
 // Key, Session and Token implement backend.Lock.
 func (l *lock) Key() string     { return l.key }
 func (l *lock) Session() string { return l.s.id }
-func (l *lock) Token() uint64   { return l.token }
+func (l *lock) Token() uint64   { return l.token.Load() }
 
 // Lost returns the channel that is closed when the lock is no longer held.
 func (l *lock) Lost() <-chan struct{} {
