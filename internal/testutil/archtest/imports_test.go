@@ -57,7 +57,8 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/apitest":      {"backend", "backend/memory", "httpapi/internal/wire"},
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson"},
 	"cmd/chord-plugin":              {"backend", "chord/ring", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
-	"backend/hosting":               {"backend", "internal/agent", "plugin"},
+	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/mirror", "plugin"},
+	"internal/mirror":               {"backend", "internal/base/hostkeys"},
 }
 
 // pure lists the packages that may import neither third-party libraries nor the standard packages in
@@ -71,7 +72,7 @@ var libraryUsers = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"gossip", "internal/base/env", "internal/sim/simnet"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh", "internal/migrate"},
 	"github.com/klauspost/compress":       {"httpapi/internal/server"},
-	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/base/env", "internal/testutil/quotafs"},
+	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/base/env", "internal/mirror", "internal/testutil/quotafs"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},

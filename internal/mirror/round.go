@@ -1,0 +1,186 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+const (
+	// standbyPause is the pause between two rounds of a standby, which limits what it costs under load. Other
+	// servers only look for foreign writes or stay warm, so they can pause for longer.
+	standbyPause = 40 * time.Millisecond
+	otherPause   = 250 * time.Millisecond
+	// minRetryPause and maxRetryPause bound the exponential backoff after a failed round.
+	minRetryPause = 50 * time.Millisecond
+	maxRetryPause = time.Second
+	// scratchRetryPause is the time between a failure of the scratch files and the next scan.
+	scratchRetryPause = time.Minute
+)
+
+// errInterrupted ends a round in favor of a new one.
+var errInterrupted = errors.New("the round was interrupted")
+
+// A copier runs the rounds of a Mirror. Only its goroutine uses its own fields.
+type copier struct {
+	*Mirror
+	// cursor is empty at the start, and after the feed has lost track of the changes.
+	cursor backend.Cursor
+	// scan is the query for the next page, or nil if no scan is in progress.
+	scan *backend.ListQuery
+	// pending are the keys that have to be read.
+	pending map[string]bool
+	// scratch is nil until the draft outgrows its memory.
+	scratch *scratch
+	// busyRounds counts the consecutive rounds that have found changes.
+	busyRounds int
+	replayer
+}
+
+// A round is one attempt to publish a view.
+type round struct {
+	role
+	number uint64
+	began  time.Time
+	// live is Mirror.live at the start, and mayWait allows the round to wait for a change.
+	live, mayWait bool
+	// changed is set if the round has read any key.
+	changed bool
+}
+
+func (c *copier) run(ctx context.Context) {
+	defer c.drop()
+	for retry := minRetryPause; ctx.Err() == nil; {
+		r := c.begin()
+		err := c.refresh(ctx, r)
+		switch {
+		case err != nil:
+		case r.standby():
+			err = c.follow(ctx, r)
+		default:
+			err = c.publish(ctx, r, nil, nil)
+		}
+		if errors.Is(err, errInterrupted) {
+			continue
+		}
+		broken := c.scratch != nil && c.scratch.healthy.Err() != nil
+		if broken {
+			err = c.scratch.failure(nil)
+		}
+		if broken || backend.CodeOf(err) == backend.Unsupported {
+			c.drop()
+		}
+		c.end(r, err)
+		switch {
+		case broken:
+			pause(ctx, scratchRetryPause, nil)
+		case err != nil:
+			pause(ctx, retry, c.wake)
+			retry = min(2*retry, maxRetryPause)
+		default:
+			pause(ctx, c.pauseAfter(r), c.wake)
+			retry = minRetryPause
+		}
+	}
+}
+
+func (c *copier) begin() *round {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	select {
+	case <-c.wake:
+	default:
+	}
+	c.begun++
+	current := c.published == c.begun-1 && time.Since(c.asOf) < 2*changesWait
+	return &round{role: c.role, number: c.begun, began: time.Now(), live: c.live, mayWait: current && len(c.pending) == 0}
+}
+
+func (c *copier) end(r *round, err error) {
+	if err != nil && r.listener != nil {
+		r.listener.Failed(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.err = err
+	if c.holding = err == nil && c.term != nil && c.epoch == r.epoch && !c.live && Holds(Hold); c.holding {
+		c.hurry()
+	}
+	c.broadcast()
+}
+
+// broadcast wakes those who wait for a round. The caller holds c.mu.
+func (c *copier) broadcast() {
+	close(c.progress)
+	c.progress = make(chan struct{})
+}
+
+func (c *copier) pauseAfter(r *round) time.Duration {
+	if c.busyRounds++; !r.changed {
+		c.busyRounds = 0
+	}
+	switch {
+	case !r.standby():
+		return otherPause
+	case c.busyRounds == 1: // After a lone change, the next round finds the storage quiet.
+		return 0
+	}
+	return standbyPause
+}
+
+// drop discards the copy. Reads go directly to the storage until there is a new one.
+func (c *copier) drop() {
+	c.mu.Lock()
+	c.draft, c.view, c.unpublished, c.diskBytes = nil, nil, dirtyKeys{}, 0
+	c.live, c.loaded, c.unavailable = false, false, true
+	c.broadcast()
+	c.mu.Unlock()
+	if c.scratch != nil {
+		c.scratch.close()
+	}
+	*c = copier{Mirror: c.Mirror, pending: map[string]bool{}}
+}
+
+// spill moves the draft's entries to the scratch files if they take too much memory. From then on, a quarter of
+// the memory is for recent changes, a quarter for those that older views still hold, and half for Pebble.
+func (c *copier) spill(ctx context.Context) error {
+	draft, stop := c.track()
+	defer stop()
+	limit := c.cfg.Memory
+	if c.scratch != nil {
+		c.scratch.collect()
+		limit /= 4
+	}
+	if draft == nil || draft.size <= limit {
+		return nil
+	}
+	if c.scratch == nil {
+		c.cfg.Log.Info("the mirror has outgrown mirror_memory, and continues in scratch files", "mirror_dir", c.cfg.Dir)
+		s, err := openScratch(c.cfg.Dir, c.cfg.Memory/2, c.cfg.Log)
+		if err != nil {
+			return err
+		}
+		c.scratch = s
+	}
+	base, err := c.scratch.store(ctx, draft)
+	if err != nil {
+		return err
+	}
+	diskBytes := c.scratch.db.Metrics().DiskSpaceUsage()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var since []Change
+	for key := range c.touched {
+		// A failed write leaves nothing in the tree. Nor does a deletion, but only while there is no base.
+		if change, ok := c.draft.tree.Get(Change{key: key}); ok || c.draft.base == nil {
+			since = append(since, Change{key, change.record})
+		}
+	}
+	c.draft, c.diskBytes = newView(base).With(since...), diskBytes
+	if c.live {
+		c.view = c.draft
+	}
+	return nil
+}
