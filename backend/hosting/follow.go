@@ -2,9 +2,12 @@ package hosting
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 const (
@@ -16,9 +19,7 @@ const (
 	// changesTimeout bounds a call with a cursor, so that one stuck call does not prolong an outage.
 	changesTimeout = 10 * time.Second
 	// batchPause is the pause between two complete calls. It limits what a follower costs under write load.
-	// The active server ignores invalidations, so it can pause for longer.
-	batchPause       = 40 * time.Millisecond
-	activeBatchPause = 250 * time.Millisecond
+	batchPause = 40 * time.Millisecond
 	// minRetryPause and maxRetryPause bound the exponential backoff after a failed call.
 	minRetryPause = 50 * time.Millisecond
 	maxRetryPause = time.Second
@@ -40,7 +41,7 @@ const (
 //
 // Follow returns once it cannot miss a change, or when the store is closed, and continues in the
 // background. It uses the storage's change feed. While the storage has none, Follow keeps the names of all
-// keys in memory and scans the whole storage after each change.
+// keys in memory, and names them all after each change, at most once a second.
 func (s *Store) Follow(changed func(keys ...string)) { s.FollowOutages(changed, changed) }
 
 // FollowOutages is Follow for a host that treats an outage differently from a change. Keys that are named
@@ -48,7 +49,8 @@ func (s *Store) Follow(changed func(keys ...string)) { s.FollowOutages(changed, 
 // it also goes to changed. The two are never called concurrently.
 func (s *Store) FollowOutages(changed, unverified func(keys ...string)) {
 	v := newInvalidator(s, StandbyOptions{Changed: changed, Unverified: unverified}, false)
-	s.startFollower(v, true)
+	s.addInvalidator(v)
+	s.spawn((&follower{s: s, host: v}).run)
 	v.awaitStart(s.closeCtx)
 }
 
@@ -56,23 +58,22 @@ func (s *Store) FollowOutages(changed, unverified func(keys ...string)) {
 type follower struct {
 	s    *Store
 	host *invalidator
-	// mayRescan allows the follower to scan a storage that has no change feed.
-	mayRescan bool
+	// watched is the last index of a storage that has no change feed, and names are the keys that it had then.
+	watched uint64
+	names   []string
 	// cursor is empty at the start, and after the feed has lost track of the changes.
 	cursor backend.Cursor
 	// confirmed is when the last complete call began.
 	confirmed time.Time
 }
 
-// startFollower reports reads and changes to v until the store is closed.
-func (s *Store) startFollower(v *invalidator, mayRescan bool) {
+// addInvalidator reports reads to v until the store is closed.
+func (s *Store) addInvalidator(v *invalidator) {
 	s.mu.Lock()
 	all := append([]*invalidator{v}, s.invalidators()...)
 	s.followers.Store(&all)
 	s.mu.Unlock()
-	f := &follower{s: s, host: v, mayRescan: mayRescan}
 	s.spawn(v.run)
-	s.spawn(f.run)
 }
 
 // spawn runs f in a goroutine that Close cancels and waits for. It does nothing if the store is closed.
@@ -95,7 +96,7 @@ func (f *follower) run(ctx context.Context) {
 			retry = minRetryPause
 			continue
 		}
-		f.host.failed(err)
+		f.host.Failed(err)
 		sleep(ctx, retry)
 		retry = min(2*retry, maxRetryPause)
 	}
@@ -105,21 +106,67 @@ func (f *follower) run(ctx context.Context) {
 func (f *follower) start(ctx context.Context) error {
 	began := time.Now()
 	r, err := f.s.changes(ctx, backend.ChangesQuery{})
-	switch {
-	case backend.CodeOf(err) == backend.Unsupported && f.mayRescan:
-		f.cursor = rescanUntilFeed(ctx, f.s, f.host)
-		return nil
-	case backend.CodeOf(err) == backend.Unsupported:
-		return backend.Errorf(backend.Unsupported, "", "standby reads begin when you finish the upgrade of the ring: %w", err)
-	case err != nil:
+	if backend.CodeOf(err) == backend.Unsupported {
+		return f.watch(ctx)
+	}
+	if err != nil {
 		return err
 	}
-	if err := f.host.startOver(ctx); err != nil {
-		return err
+	if f.host.Reset() || f.watched != 0 {
+		f.s.log.Warn("standby_reads: changes were missed; invalidating all keys")
+		f.host.Changed(ctx, f.names)
+		// A host learns of some new keys only when they are named.
+		if err := f.eachPage(ctx, func(names []string) { f.host.Changed(ctx, names) }); err != nil {
+			return err
+		}
 	}
-	f.cursor = r.Cursor
-	f.host.confirm(began)
+	f.cursor, f.watched, f.names = r.Cursor, 0, nil
+	f.host.Confirm(began)
 	return nil
+}
+
+// watch stands in for one call of a change feed that the storage does not have. After any change, it names all keys.
+func (f *follower) watch(ctx context.Context) error {
+	began := time.Now()
+	waiting, cancel := context.WithTimeout(ctx, changesWait)
+	defer cancel()
+	index, err := withBackend(waiting, f.s, "", func(ctx context.Context, b backend.Backend) (uint64, error) {
+		if !backend.CapabilitiesOf(b).Has(backend.CanWatch) {
+			return 0, backend.Errorf(backend.Unsupported, "", "the storage has neither a change feed nor watches")
+		}
+		return b.(backend.Watcher).Watch(ctx, backend.WatchQuery{After: f.watched})
+	})
+	switch {
+	case err == nil:
+		var names []string
+		if err = f.eachPage(ctx, func(page []string) { names = append(names, page...) }); err == nil {
+			if f.host.Reset() || f.watched != 0 {
+				f.host.Changed(ctx, append(f.names, names...))
+			}
+			f.watched, f.names = index, names
+		}
+	case errors.Is(err, context.DeadlineExceeded) && f.watched != 0: // The storage is quiet, or unreachable.
+		_, err = f.s.Snapshot(ctx, backend.ListQuery{Prefix: probePrefix, Limit: 1})
+	}
+	if err == nil {
+		f.host.Confirm(began)
+		<-waiting.Done()
+	}
+	return err
+}
+
+// eachPage calls take with the names of all keys.
+func (f *follower) eachPage(ctx context.Context, take func(names []string)) error {
+	for q := (backend.ListQuery{Limit: backend.PageSize}); ; {
+		r, err := f.s.Snapshot(ctx, q)
+		if err != nil {
+			return err
+		}
+		if take(r.Names()); !r.More || len(r.Items) == 0 {
+			return nil
+		}
+		q.After = r.Items[len(r.Items)-1].Name
+	}
 }
 
 // next makes one call with the cursor.
@@ -139,18 +186,14 @@ func (f *follower) next(ctx context.Context) error {
 		}
 		return err
 	}
-	f.host.name(ctx, r.Keys)
+	f.host.Changed(ctx, slices.DeleteFunc(r.Keys, hostkeys.InJournal))
 	f.cursor = r.Cursor
 	if r.More {
 		return nil
 	}
 	f.confirmed = began
-	f.host.confirm(began)
-	if f.host.ignored() {
-		sleep(ctx, activeBatchPause)
-	} else {
-		sleep(ctx, batchPause)
-	}
+	f.host.Confirm(began)
+	sleep(ctx, batchPause)
 	return nil
 }
 

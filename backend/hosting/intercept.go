@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 // maxInterceptors is the number of prefixes on which writes can be intercepted at the same time.
@@ -29,9 +27,6 @@ func (s *Store) InterceptWrites(prefix string, before func(context.Context)) (st
 // writeTracker knows a store's writes in progress, and the readers that must act before a write. The zero
 // value is ready to use.
 type writeTracker struct {
-	// cache holds entries that no write has changed; see Store.Cached.
-	cache entryCache
-
 	mu sync.Mutex
 	// active is the lock that the host registered, or nil.
 	active       *Lock
@@ -56,19 +51,6 @@ func (w *writeTracker) setActive(l *Lock) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.active = l
-}
-
-// term returns the fence of the lock that the host has registered, and whether the host holds that lock.
-func (w *writeTracker) term() (fence backend.Fence, active bool) {
-	w.mu.Lock()
-	l := w.active
-	w.mu.Unlock()
-	if l == nil {
-		return backend.Fence{}, false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.fence, l.held != nil && !isLost(l.held)
 }
 
 // intercept implements Store.InterceptWrites.
@@ -108,9 +90,7 @@ func (w *writeTracker) begin(ctx context.Context, keys ...string) (end func()) {
 	}
 	w.mu.Unlock()
 	running.Wait()
-	w.cache.beginWrite(keys)
 	return func() {
-		w.cache.endWrite(keys)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		delete(w.inProgress, &keys)

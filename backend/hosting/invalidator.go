@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 const (
@@ -21,9 +19,6 @@ const (
 	flushInterval = time.Second
 	// firstNudge is the delay of the first call without keys that follows a call with keys; see run.
 	firstNudge = 5 * time.Millisecond
-	// maxReminders is how often a changed key is named if the host should reload it but does not. One
-	// reminder is needed for each level of namespaces that OpenBao has yet to load.
-	maxReminders = 16
 	// invalidationCost is how long a standby is assumed to need for each key. OpenBao queues the keys without
 	// a limit, and does not tell when it has dropped them.
 	invalidationCost = 250 * time.Microsecond
@@ -36,7 +31,7 @@ const (
 // errBehind is the cause of an outage in which no call has failed.
 var errBehind = errors.New("the storage does not answer in time, or keys change faster than this server can follow")
 
-// An invalidator tells a host which keys to drop from its caches. A follower gives it the changed keys, and
+// An invalidator tells a host which keys to drop from its caches. A follower or the mirror gives it the changed keys, and
 // confirms up to which time it has named them all. The store gives it the keys that the host reads.
 //
 // If the last confirmed time is more than maxLag ago, an outage begins: the invalidator names everything that
@@ -54,19 +49,21 @@ type invalidator struct {
 
 	mu sync.Mutex
 	// pending are the queued keys: true if the key may have changed, false if it is merely unverified. size
-	// is their cost in bytes, and flushed is closed when pending is emptied.
-	pending map[string]bool
-	size    int
-	flushed chan struct{}
+	// is their cost in bytes, and flushed is closed when pending is emptied. flushing is set while the host is
+	// being called.
+	pending  map[string]bool
+	size     int
+	flushed  chan struct{}
+	flushing bool
 	// cached are the keys that the host may hold, and used is set once the host has read anything.
 	cached keySet
 	used   bool
 	// named records when keys were last named, in order to detect reads that were under way at the time.
 	named namings
-	// outdated, if not nil, is another test for a version that the host is about to get; see rescan.go.
-	outdated func(key string, version uint64) bool
-	// reminders counts how often each key that the host has yet to reload will still be named.
-	reminders map[string]int
+	// reminders has the keys that the host has yet to reload. reloading is when the oldest of those that it has
+	// reloaded since the last tick was named, or zero.
+	reminders map[string]*reminder
+	reloading time.Time
 
 	// The changes before confirmed have been queued, and those before delivered have been given to the host
 	// and are not part of its backlog.
@@ -89,12 +86,15 @@ func newInvalidator(s *Store, host StandbyOptions, standby bool) *invalidator {
 	if host.Reloads == nil {
 		host.Reloads = never
 	}
+	if host.Authorizes == nil {
+		host.Authorizes = never
+	}
 	if host.OnlyCached == nil {
 		host.OnlyCached = never
 	}
 	return &invalidator{
 		s: s, host: host, standby: standby, wake: make(chan struct{}, 1), started: make(chan struct{}),
-		pending: map[string]bool{}, flushed: make(chan struct{}), reminders: map[string]int{},
+		pending: map[string]bool{}, flushed: make(chan struct{}), reminders: map[string]*reminder{},
 		cached: newKeySet(), named: newNamings(), outageBegan: time.Now(),
 	}
 }
@@ -111,14 +111,6 @@ func (v *invalidator) current() (following context.Context, ok bool) {
 
 // backlog returns how long the host is assumed to need for the keys that it was given. The caller holds v.mu.
 func (v *invalidator) backlog() time.Duration { return max(0, time.Until(v.busyUntil)) }
-
-// awaitBacklog waits until the host should be ready for more keys, or until ctx ends.
-func (v *invalidator) awaitBacklog(ctx context.Context) {
-	v.mu.Lock()
-	backlog := v.backlog()
-	v.mu.Unlock()
-	sleep(ctx, backlog-maxBacklog)
-}
 
 // awaitStart returns true after the first confirmation, or false when ctx ends.
 func (v *invalidator) awaitStart(ctx context.Context) bool {
@@ -170,12 +162,12 @@ func (v *invalidator) run(ctx context.Context) {
 // an outage begins.
 func (v *invalidator) flush() (called bool, left time.Duration) {
 	v.mu.Lock()
-	if v.following != nil && lag(v.confirmed) >= maxLag-v.backlog() {
+	if v.following != nil && lag(v.applied()) >= maxLag-v.backlog() {
 		v.beginOutage()
 	}
-	pending, confirmed, suspensions := v.pending, v.confirmed, v.suspensions
+	pending, confirmed, suspensions := v.pending, v.applied(), v.suspensions
 	if len(pending) > 0 {
-		v.pending, v.size = map[string]bool{}, 0
+		v.pending, v.size, v.flushing = map[string]bool{}, 0, true
 		close(v.flushed)
 		v.flushed = make(chan struct{})
 	} else {
@@ -201,7 +193,7 @@ func (v *invalidator) flush() (called bool, left time.Duration) {
 	queues := v.standby && !v.ignored()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if queues {
+	if v.flushing = false; queues {
 		v.busyUntil = time.Now().Add(v.backlog() + time.Duration(len(pending))*invalidationCost)
 	}
 	if suspensions == v.suspensions {
@@ -256,7 +248,7 @@ func (v *invalidator) logOutage() {
 	switch {
 	case v.logged.IsZero() && since >= maxLag && v.cause == nil:
 		v.logged = time.Now()
-		v.s.log.Info("standby_reads: waiting for the first cursor of the change feed, which takes longer the more keys there are")
+		v.s.log.Info("standby_reads: waiting for the first cursor of the change feed and the first scan, which takes longer the more keys there are")
 		return
 	case v.logged.IsZero() && since >= maxLag:
 		log = v.s.log.Warn
@@ -269,27 +261,13 @@ func (v *invalidator) logOutage() {
 
 // outageCause returns the reason for the current outage. The caller holds v.mu.
 func (v *invalidator) outageCause() error {
-	if v.cause == nil {
-		return errBehind
+	switch {
+	case v.cause != nil:
+		return v.cause
+	case v.applied().Before(v.confirmed):
+		return errNotReloaded
 	}
-	return v.cause
-}
-
-// remind queues the keys that the host should have reloaded by now.
-func (v *invalidator) remind() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.following == nil { // The reload would fail.
-		return
-	}
-	for key, left := range v.reminders {
-		if left < maxReminders { // Otherwise, the key may have been named just now.
-			v.queue(key, true)
-		}
-		if v.reminders[key]--; left == 1 {
-			delete(v.reminders, key)
-		}
-	}
+	return errBehind
 }
 
 func (v *invalidator) flushSoon() {
@@ -311,10 +289,10 @@ func (v *invalidator) queue(key string, changed bool) {
 // queueChanged queues a key that the host must drop. The caller holds v.mu.
 func (v *invalidator) queueChanged(key string) {
 	v.queue(key, true)
-	v.cached.remove(key)
 	if v.host.Reloads(key) && !v.ignored() {
-		v.reminders[key] = maxReminders
+		v.expectReload(key)
 	}
+	v.cached.remove(key)
 }
 
 // awaitRoom waits until the queue is below its limit. If the host does not drain it in time, the caller
@@ -338,8 +316,8 @@ func (v *invalidator) awaitRoom(ctx context.Context) {
 	}
 }
 
-// name queues keys that have changed. A read that begins afterwards must find the change.
-func (v *invalidator) name(ctx context.Context, keys []string) {
+// Changed queues keys that have changed. A read that begins afterwards must find the change.
+func (v *invalidator) Changed(ctx context.Context, keys []string) {
 	if len(keys) == 0 {
 		return
 	}
@@ -349,21 +327,23 @@ func (v *invalidator) name(ctx context.Context, keys []string) {
 	now := v.s.clock.Add(1)
 	for _, key := range keys {
 		v.named.record(key, now)
-		v.queueChanged(key)
+		if v.cached.has(key) || !v.host.OnlyCached(key) {
+			v.queueChanged(key)
+		}
 	}
 	v.flushSoon()
 }
 
-// confirm records that all changes before t have been named.
-func (v *invalidator) confirm(t time.Time) {
+// Confirm records that all changes before t have been named.
+func (v *invalidator) Confirm(t time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.confirmed, v.cause = t, nil
 	v.flushSoon()
 }
 
-// failed records why the follower cannot confirm anything at the moment.
-func (v *invalidator) failed(err error) {
+// Failed records why the follower cannot confirm anything at the moment.
+func (v *invalidator) Failed(err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.cause = err
@@ -388,38 +368,22 @@ func (v *invalidator) suspend(err error) {
 	v.flushSoon()
 }
 
-// startOver names every key that may have changed while the follower had no cursor: those that the host
-// holds, and those that exist, since the host learns of some new keys only when they are named.
-func (v *invalidator) startOver(ctx context.Context) error {
+// Reset names every key that the host holds, and reports whether it has read anything. That does not count at the
+// active server, which will clear its caches.
+func (v *invalidator) Reset() (used bool) {
 	v.mu.Lock()
+	defer v.mu.Unlock()
 	v.named.recordAll(v.s.clock.Add(1))
 	for _, key := range v.cached.all() {
 		v.queueChanged(key)
 	}
-	used := v.used
-	v.mu.Unlock()
 	v.flushSoon()
-	if !used || v.ignored() {
-		return nil
-	}
-	v.s.log.Warn("standby_reads: changes were missed; invalidating all keys")
-	for q := (backend.ListQuery{Limit: backend.PageSize}); ; {
-		r, err := v.s.Snapshot(ctx, q)
-		if err != nil {
-			return err
-		}
-		v.name(ctx, slices.DeleteFunc(r.Names(), v.host.OnlyCached))
-		if !r.More || len(r.Items) == 0 || v.ignored() {
-			return nil
-		}
-		v.awaitBacklog(ctx)
-		q.After = r.Items[len(r.Items)-1].Name
-	}
+	return v.used && !v.ignored()
 }
 
-// served records that the host is about to get a version of a key, from a read that began at the store's
+// served records that the host is about to get an answer about a key, from a read that began at the store's
 // clock value since.
-func (v *invalidator) served(ctx context.Context, key string, version, since uint64) {
+func (v *invalidator) served(ctx context.Context, key string, got answer, since uint64) {
 	if v.ignored() {
 		return
 	}
@@ -432,19 +396,16 @@ func (v *invalidator) served(ctx context.Context, key string, version, since uin
 		v.queueChanged(key)
 		v.flushSoon()
 		return
-	case v.outdated != nil && v.outdated(key, version):
-		v.queueChanged(key) // Not urgent: a reload may differ from the last scan too.
-		return
-	case v.standby && version == listed:
+	case v.standby && got == gotName:
 		return
 	}
 	reloads := v.host.Reloads(key)
 	if reloads {
-		delete(v.reminders, key)
+		v.reloaded(key)
 	} else if v.following == nil {
 		v.queue(key, false) // Not urgent: a host may answer by reading the key again.
 	}
-	v.cached.add(key, reloads && version != missing)
+	v.cached.add(key, reloads && got != gotNothing)
 	for v.cached.size > maxCachedBytes {
 		v.queue(v.cached.evict(), true)
 	}

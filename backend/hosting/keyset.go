@@ -44,6 +44,11 @@ func (s *keySet) add(key string, pinned bool) {
 	}
 }
 
+func (s *keySet) has(key string) bool {
+	_, ok := s.byKey[key]
+	return ok
+}
+
 func (s *keySet) remove(key string) {
 	if e := s.byKey[key]; e != nil {
 		s.order.Remove(e)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 // sessionName is the name under which operators see the session of a lock.
@@ -40,8 +41,6 @@ type Lock struct {
 	held      backend.Lock
 	// givenUp is set once the host has called Unlock while held was still held.
 	givenUp *atomic.Bool
-	// fence is the fence of the most recent acquisition.
-	fence backend.Fence
 }
 
 // NewLock returns a lock on key that is not held yet. The value identifies the holder to other readers.
@@ -69,10 +68,10 @@ func (l *Lock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	if held == nil {
 		return nil, err
 	}
-	l.held, l.fence, l.givenUp = held, backend.FenceOf(held), new(atomic.Bool)
+	l.held, l.givenUp = held, new(atomic.Bool)
 	l.s.logWhenLost(held, l.givenUp)
 	if l.s.capabilities.Has(backend.CanFence) {
-		l.s.setFence(l.fence, false)
+		l.s.setFence(backend.FenceOf(held), false)
 	}
 	return held.Lost(), nil
 }
@@ -195,11 +194,17 @@ func (l *Lock) acquireOrStop(stop <-chan struct{}) (backend.Lock, error) {
 		case <-ctx.Done():
 		}
 	})
+	if m := l.s.mirror.Load(); m != nil && l.s.capabilities.Has(backend.CanFence) {
+		m.Warm(ctx)
+	}
 	held, err := l.acquire(ctx)
+	if err == nil {
+		err = l.s.lead(ctx, held)
+	}
 	if err == nil {
 		return held, nil
 	}
-	if held != nil { // The lock was acquired, but it is unknown in which ring.
+	if held != nil { // The lock was acquired, but it is unknown in which ring, or the takeover has failed.
 		err = errors.Join(err, l.release(held))
 	}
 	select {
@@ -234,6 +239,9 @@ func (l *Lock) acquireOn(ctx context.Context, b backend.Backend) (backend.Lock, 
 	if !l.s.capabilities.Has(backend.CanFence) {
 		return held, nil
 	}
+	if !mirror.Holds(mirror.FenceFirst) {
+		_ = l.s.lead(ctx, held)
+	}
 	bounded, cancel := l.s.withTimeout(ctx)
 	defer cancel()
 	if err := b.(backend.Fencer).Fence(bounded, backend.FenceOf(held)); err != nil {
@@ -262,6 +270,7 @@ func (l *Lock) Unlock() error {
 }
 
 func (l *Lock) release(held backend.Lock) error {
+	l.s.resign(held)
 	ctx, cancel := l.s.withTimeout(context.Background())
 	defer cancel()
 	err := held.Unlock(ctx)
@@ -294,21 +303,21 @@ func (l *Lock) IsActivelyHeld(ctx context.Context) (bool, error) {
 	if held == nil {
 		return false, nil
 	}
-	e, err := l.s.Get(ctx, l.key)
-	return e != nil && e.Session == held.Session() && e.LockToken == held.Token(), err
+	e, err := readRemote(ctx, l.s, l.key, func(ctx context.Context) (*backend.Entry, error) { return l.s.get(ctx, l.key) })
+	return e != nil && e.Session == held.Session(), err // Each acquisition has a session of its own.
 }
 
 // Register makes every later write of the store carry the fence of l. The lock must have been held at some
 // point, through this store or another. If someone else has acquired it since, those writes fail.
 func (s *Store) Register(l *Lock) error {
 	l.mu.Lock()
-	fence := l.fence
+	held := l.held
 	l.mu.Unlock()
-	if fence == (backend.Fence{}) {
+	if held == nil {
 		return backend.Errorf(backend.Invalid, l.key, "the lock was never held, or the storage does not support fences; acquire the lock first")
 	}
 	s.writes.setActive(l)
-	s.setFence(fence, true)
+	s.setFence(backend.FenceOf(held), true)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -58,6 +59,10 @@ type Store struct {
 	clock atomic.Uint64
 	// writes knows the writes in progress; see InterceptWrites.
 	writes writeTracker
+	// mirror is nil unless the host has called ReadLocally. term is then the current term, or the last one if its
+	// lock was lost.
+	mirror atomic.Pointer[mirror.Mirror]
+	term   atomic.Pointer[term]
 	// standbyReads is the result of StandbyReads.
 	standbyReads     bool
 	standbyReadsOnce sync.Once

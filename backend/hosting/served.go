@@ -2,31 +2,20 @@ package hosting
 
 import (
 	"context"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// A version of a key is its modify index, or one of these.
+// An answer is what a host has learned about a key.
+type answer int
+
 const (
-	missing uint64 = 0
-	// listed is the version of a key of which the host gets only the name.
-	listed uint64 = math.MaxUint64
+	gotNothing answer = iota // The key is missing.
+	gotName                  // The key was in a listing.
+	gotEntry
 )
-
-func versionOf(e *backend.Entry) uint64 {
-	if e == nil {
-		return missing
-	}
-	return e.ModifyIndex
-}
-
-// matches reports whether a version that the host got agrees with the current one.
-func matches(got, current uint64) bool {
-	return got == current || got == listed && current != missing
-}
 
 // invalidators returns the invalidator of each call to Follow.
 func (s *Store) invalidators() []*invalidator {
@@ -54,15 +43,19 @@ type Reads struct {
 // BeginReads marks the start of one or more reads.
 func (s *Store) BeginReads() Reads { return Reads{s, s.clock.Load()} }
 
-func (r Reads) served(ctx context.Context, key string, version uint64) {
+func (r Reads) served(ctx context.Context, key string, got answer) {
 	for _, v := range r.s.invalidators() {
-		v.served(ctx, key, version, r.since)
+		v.served(ctx, key, got, r.since)
 	}
 }
 
 // ServedEntry records that the host gets e for key; e is nil if the key is missing.
 func (r Reads) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
-	r.served(ctx, key, versionOf(e))
+	got := gotEntry
+	if e == nil {
+		got = gotNothing
+	}
+	r.served(ctx, key, got)
 }
 
 // ServedNames is ServedEntry for a listing, whose names are relative to prefix. Folders are skipped: they
@@ -73,13 +66,16 @@ func (r Reads) ServedNames(ctx context.Context, prefix string, names []string) {
 	}
 	for _, name := range names {
 		if !strings.HasSuffix(name, separator) {
-			r.served(ctx, prefix+name, listed)
+			r.served(ctx, prefix+name, gotName)
 		}
 	}
 }
 
 // servedItems is ServedEntry for the items of a listing.
 func (r Reads) servedItems(ctx context.Context, items []backend.ListItem) {
+	if !r.s.followed() {
+		return
+	}
 	for _, it := range items {
 		if it.Entry != nil {
 			r.ServedEntry(ctx, it.Name, it.Entry)

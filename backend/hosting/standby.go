@@ -18,7 +18,7 @@ const (
 )
 
 // StandbyReads reports whether the host should let its standbys serve reads. That is the value of the stanza
-// key standby_reads, which is false by default. With auto, it is true unless high availability is disabled, or
+// key standby_reads. With auto, the default, it is true unless high availability or the mirror is disabled, or
 // the storage is known to have no change feed. A ring that does not answer within a second, such as one that
 // has not formed yet, is assumed to have one.
 //
@@ -28,11 +28,19 @@ func (s *Store) StandbyReads() bool {
 	return s.standbyReads
 }
 
+// DefaultToForwarding makes StandbyReads false unless the stanza sets standby_reads, and logs the reason. It is
+// for an adapter that does not know how its host reloads changed keys.
+func (s *Store) DefaultToForwarding(reason string) {
+	if !s.stanza.given["standby_reads"] {
+		s.standbyReadsOnce.Do(func() { s.log.Info("standby reads are off unless you set standby_reads", "reason", reason) })
+	}
+}
+
 func (s *Store) chooseStandbyReads() bool {
 	if s.stanza.standbyReads != nil {
 		return *s.stanza.standbyReads
 	}
-	if !s.HAEnabled() || !s.capabilities.Has(backend.CanLock) {
+	if !s.HAEnabled() || s.stanza.mirrorMemory == 0 || !s.capabilities.Has(backend.CanLock) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(s.closeCtx, feedProbeTimeout)
@@ -53,9 +61,12 @@ type StandbyOptions struct {
 	// After a change, such a key is named every second, up to 16 times, until the host has read it. It is not
 	// named because of an outage, or to save memory. Nil means false.
 	Reloads func(key string) bool
-	// OnlyCached reports whether a change of a key matters only if the host has read that key. Such a key is
-	// not named merely because it exists after changes were missed. Nil means false.
+	// OnlyCached reports whether a change of a key matters only if the host has read that key. Otherwise, such a
+	// key is not named. Nil means false.
 	OnlyCached func(key string) bool
+	// Authorizes reports whether a key that the host reloads can grant access. If the host has not read it five
+	// seconds after a change, an outage begins. Nil means false.
+	Authorizes func(key string) bool
 }
 
 // A Standby follows the changes for a server that answers requests while another one is active.
@@ -68,23 +79,27 @@ type Standby struct {
 // FollowAsStandby is FollowOutages for a host that caches no listings, and that ignores invalidations while
 // the lock that it has registered is held. The host must clear its caches when it stops being active.
 //
-// Unless the stanza sets standby_reads to true, FollowAsStandby never scans the storage, but treats the lack
-// of a change feed as an outage. It then waits for more than five seconds only while a storage that answers
-// reads is working on the first cursor, and names all keys later if it has missed changes.
+// It implies ReadLocally. A standby reads snapshots of the mirror too, and is told of a key once they show its
+// change. They lag behind the active server by a fraction of a second. The lack of a change feed counts as an
+// outage. FollowAsStandby waits for more than five seconds only while a storage that answers reads is being
+// copied, and names all keys later if the host has read before its first snapshot.
 //
 // The host may queue the keys that it is given. It is assumed to drop 4,000 of them per second, and the
 // resulting backlog counts towards the five seconds after which an outage begins.
 func (s *Store) FollowAsStandby(opts StandbyOptions) *Standby {
 	v := newInvalidator(s, opts, true)
-	asked := s.stanza.standbyReads != nil && *s.stanza.standbyReads
 	b := &Standby{v: v}
-	s.startFollower(v, asked)
+	s.addInvalidator(v)
+	s.ReadLocally()
+	m := s.mirror.Load()
+	m.Follow(standbys{s})
 	s.spawn(b.probeReads)
 	for {
+		loaded := m.Loaded() || s.stanza.mirrorMemory == 0
 		ctx, cancel := context.WithTimeout(s.closeCtx, maxLag)
 		started := v.awaitStart(ctx)
 		cancel()
-		if started || s.closeCtx.Err() != nil || !asked && (!b.CanForward() || v.isFailing()) {
+		if started || s.closeCtx.Err() != nil || loaded || !b.CanForward() || v.isFailing() {
 			return b
 		}
 	}
@@ -130,6 +145,26 @@ func (b *Standby) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	return e, err
 }
 
+// Check returns the error with which Get would refuse a client's request, or nil. Call it before a listing or a
+// transaction.
+func (b *Standby) Check() error {
+	if _, ok := b.v.current(); !ok && !b.v.ignored() {
+		return b.refusal()
+	}
+	return nil
+}
+
+// CatchUp waits up to a second for the changes that were made before the call, if no active server keeps this
+// standby up to date. That is so during an initialization, an import or a failover, and while the active server
+// runs version 0.3.0. It reports whether it has waited.
+func (b *Standby) CatchUp(ctx context.Context) bool {
+	if _, ok := b.v.current(); !ok || !b.v.s.mirror.Load().Unled() {
+		return false
+	}
+	b.v.s.catchUp(ctx)
+	return true
+}
+
 // refusal returns the error of Get. Clients see it before they are authenticated, so it has no details.
 func (b *Standby) refusal() error {
 	return backend.Errorf(backend.NotReady, "", "this standby cannot tell whether its data is current; send the request to another server, and see this server's log")
@@ -141,3 +176,27 @@ func (s *Store) isActive() bool {
 	defer s.writes.mu.Unlock()
 	return s.writes.active != nil && s.writes.active.believedHeld()
 }
+
+// standbys passes the mirror's reports on to each call of FollowAsStandby.
+type standbys struct{ s *Store }
+
+func (l standbys) each(f func(*invalidator)) {
+	for _, v := range l.s.invalidators() {
+		if v.standby {
+			f(v)
+		}
+	}
+}
+
+func (l standbys) Changed(ctx context.Context, keys []string) {
+	l.each(func(v *invalidator) { v.Changed(ctx, keys) })
+}
+
+func (l standbys) Reset() (used bool) {
+	l.each(func(v *invalidator) { used = v.Reset() || used })
+	return used
+}
+
+func (l standbys) Confirm(t time.Time) { l.each(func(v *invalidator) { v.Confirm(t) }) }
+
+func (l standbys) Failed(err error) { l.each(func(v *invalidator) { v.Failed(err) }) }

@@ -12,7 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-func TestStandbyReadsAreOptIn(t *testing.T) {
+func TestStandbyReads(t *testing.T) {
 	auto := map[string]string{"standby_reads": "auto"}
 	for name, test := range map[string]struct {
 		stanza map[string]string
@@ -20,7 +20,7 @@ func TestStandbyReadsAreOptIn(t *testing.T) {
 		want   bool
 		log    string
 	}{
-		"default":         {nil, feedWorks, false, ""},
+		"default":         {nil, feedWorks, true, "standby reads are on"},
 		"auto":            {auto, feedWorks, true, "standby reads are on"},
 		"no ring yet":     {auto, feedFails, true, "standby reads are on"},
 		"no feed":         {auto, feedMissing, false, "restart this server after the upgrade"},
@@ -52,7 +52,7 @@ func standby(s *Store, r *record) *Standby {
 	})
 }
 
-// A standby that finds no feed after all does not scan unless it was asked to. It refuses requests, and
+// A standby that finds no feed after all refuses requests, and
 // starts to serve them when the feed appears.
 func TestStandbyWithoutFeed(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
@@ -85,12 +85,11 @@ func TestStandbyRefusesInAnOutage(t *testing.T) {
 		read(t, s, "table/a", "token/t")
 		f.set(feedHangs)
 		f.getDelay.Store(int64(time.Hour))
-		began := time.Now()
-		for range 2 { // The first read is under way when the outage begins.
-			_, err := b.Get(t.Context(), "k")
-			require.ErrorIs(t, err, backend.ErrNotReady)
-			require.Equal(t, maxLag, time.Since(began))
-		}
+		elapse(maxLag - time.Millisecond)
+		require.NoError(t, b.Check())
+		elapse(time.Millisecond)
+		_, err := b.Get(t.Context(), "k")
+		require.ErrorIs(t, err, backend.ErrNotReady)
 		elapse(time.Minute)
 		require.Equal(t, []string{"token/t"}, r.keys())
 		require.False(t, b.CanForward())
@@ -99,12 +98,12 @@ func TestStandbyRefusesInAnOutage(t *testing.T) {
 		require.True(t, b.CanForward())
 
 		f.set(feedWorks)
-		elapse(time.Second)
-		_, err := b.Get(t.Context(), "k")
+		elapse(time.Minute)
+		_, err = b.Get(t.Context(), "k")
 		require.NoError(t, err)
 		gets := f.gets.Load()
 		elapse(time.Minute)
-		require.Equal(t, gets, f.gets.Load(), "the probes end with the outage")
+		require.LessOrEqual(t, f.gets.Load()-gets, int64(60), "the probes end with the outage, which leaves one read of the journal a second")
 	})
 }
 

@@ -1,12 +1,14 @@
 package hosting
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -68,7 +71,23 @@ var keys = []Key{
 	{"ha_enabled", "true", "whether the host may use the storage for high availability: true or false", boolean(func(s *stanza) *bool { return &s.haEnabled })},
 	{"session_ttl", "10s", "how long a lock outlives a host whose machine fails, 10s to 24h; if only the host's process dies, the plugin releases the lock immediately", duration(backend.MinTTL, backend.MaxTTL, func(s *stanza) *time.Duration { return &s.sessionTTL })},
 	{"lock_delay", "0s", "how long the lock stays unavailable after that, 0s to 1m; the default is 15s if the storage lacks fences, which reject late writes from a former holder", duration(0, backend.MaxLockDelay, func(s *stanza) *time.Duration { return &s.lockDelay })},
-	{"standby_reads", "false", "whether standbys are notified of every changed key, so that they can serve reads (OpenBao): true, false, or auto for true if the ring has a change feed; a standby that fails to reload a changed identity keeps granting its old access; with true and no change feed, each server scans the whole storage after a change, at most once per second", func(s *stanza, v string) error {
+	{"mirror_memory", "256MiB", "how much of the host's memory the mirror of the storage may use, 16MiB to 1024GiB; the rest goes to scratch files; 0 turns local reads and standby reads off", func(s *stanza, v string) error {
+		var ok bool
+		if s.mirrorMemory, ok = agent.ParseBytes(v, 16<<20, 1<<40); !ok && v != "0" {
+			return errors.New("expected 16MiB to 1024GiB, such as 512MiB, or 0 for no mirror")
+		}
+		return nil
+	}},
+	{"mirror_dir", "", "the directory for those scratch files, which have no names and end with the process; by default data_dir, or else the system's temporary directory", func(s *stanza, v string) error {
+		if s.mirrorDir = v; v == "" {
+			return errors.New("expected a directory")
+		}
+		if err := mirror.CheckDir(v); err != nil {
+			return fmt.Errorf("expected a directory in which the host can create files: %w", err)
+		}
+		return nil
+	}},
+	{"standby_reads", standbyReadsAuto, "whether standbys serve reads (OpenBao): true, false, or auto for true if the ring has a change feed; the default is false for versions of OpenBao that have not been checked", func(s *stanza, v string) error {
 		if s.standbyReads = nil; v == standbyReadsAuto {
 			return nil
 		}
@@ -83,12 +102,14 @@ var keys = []Key{
 
 // stanza is a parsed storage stanza.
 type stanza struct {
-	mode       Mode
-	plugin     plugin.Config
-	timeout    time.Duration
-	haEnabled  bool
-	sessionTTL time.Duration
-	lockDelay  time.Duration
+	mode         Mode
+	plugin       plugin.Config
+	timeout      time.Duration
+	haEnabled    bool
+	sessionTTL   time.Duration
+	lockDelay    time.Duration
+	mirrorMemory int
+	mirrorDir    string
 	// standbyReads is nil for auto.
 	standbyReads *bool
 	// given holds the keys that the host set explicitly.
@@ -152,6 +173,9 @@ func (s *stanza) contradictions() []error {
 			errs = append(errs, fmt.Errorf("%s: embedded mode starts no plugin; omit %s", name, name))
 		}
 	}
+	if s.mirrorMemory == 0 && (s.given["mirror_dir"] || s.standbyReads != nil && *s.standbyReads) {
+		errs = append(errs, errors.New("mirror_memory: mirror_dir and standby_reads = true need a mirror; omit them, or set a size"))
+	}
 	return errs
 }
 
@@ -164,6 +188,11 @@ func (s *stanza) lacksStorage() bool {
 		}
 	}
 	return s.plugin.Configuration["role"] != "client" // A client needs seeds, and the node reports that itself.
+}
+
+// scratchDir returns the directory for the mirror's scratch files.
+func (s *stanza) scratchDir() string {
+	return cmp.Or(s.mirrorDir, s.plugin.Configuration["data_dir"], os.TempDir())
 }
 
 // inMemory reports whether the node stores nothing on disk.

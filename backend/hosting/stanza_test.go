@@ -27,7 +27,9 @@ func TestDefaults(t *testing.T) {
 	require.True(t, s.haEnabled)
 	require.Equal(t, 10*time.Second, s.sessionTTL)
 	require.Zero(t, s.lockDelay)
-	require.False(t, *s.standbyReads)
+	require.Nil(t, s.standbyReads)
+	require.Equal(t, 256<<20, s.mirrorMemory)
+	require.Equal(t, os.TempDir(), s.scratchDir())
 	require.Equal(t, map[string]string{"memory": "true"}, s.plugin.Configuration)
 }
 

@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 // separator folds names into folders.
@@ -16,57 +17,66 @@ const separator = "/"
 // Get returns the entry for key, or nil if the key does not exist or is too long to exist.
 func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	reads := s.BeginReads()
-	e, err := s.get(ctx, key)
+	if err := s.limits.CheckKey(key); err != nil {
+		return nil, s.IgnoreLongKey(key, err)
+	}
+	e, err := readAnywhere(ctx, s, key,
+		func(view *mirror.View) (*backend.Entry, error) { return view.Get(key) },
+		func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
 	if err == nil {
 		reads.ServedEntry(ctx, key, e)
 	}
-	return e, s.IgnoreLongKey(key, err)
+	return e, err
 }
 
-// get is Get for an entry that the host does not see.
+// get reads a key from the storage.
 func (s *Store) get(ctx context.Context, key string) (*backend.Entry, error) {
-	fill := s.beginFill(key)
-	e, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
+	return withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (*backend.Entry, error) {
 		return b.Get(ctx, key, backend.GetOptions{})
 	})
-	if err == nil {
-		fill(e)
-	}
-	return e, err
 }
 
 // Put stores value at key. Unless unfenced is set, it fails with backend.Fenced if someone else has since
 // acquired the lock that this host held or registered.
 func (s *Store) Put(ctx context.Context, key string, value []byte, unfenced bool) error {
-	defer s.writes.begin(ctx, key)()
-	fence, reads := s.writeFence(unfenced), s.BeginReads()
-	index, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (uint64, error) {
-		return b.Put(ctx, key, value, backend.PutOptions{Fence: fence})
-	})
+	reads := s.BeginReads()
+	ops := []backend.TxnOp{{Verb: backend.VerbSet, Key: key, Value: value, Fence: s.writeFence(unfenced)}}
+	err := s.update(ctx, update{ops: ops, send: func(ctx context.Context) (err error) {
+		ops[0].Index, err = withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (uint64, error) {
+			return b.Put(ctx, key, value, backend.PutOptions{Fence: ops[0].Fence})
+		})
+		return err
+	}})
 	if err == nil {
-		reads.served(ctx, key, index) // Hosts cache what they write.
+		reads.served(ctx, key, gotEntry) // Hosts cache what they write.
 	}
 	return s.hostError(key, err)
 }
 
 // Delete removes key. A missing key is not an error. Fencing works as in Put.
 func (s *Store) Delete(ctx context.Context, key string, unfenced bool) error {
-	defer s.writes.begin(ctx, key)()
-	fence := s.writeFence(unfenced)
-	_, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (struct{}, error) {
-		return struct{}{}, b.Delete(ctx, key, backend.DeleteOptions{Fence: fence})
-	})
-	return s.hostError(key, err)
+	ops := []backend.TxnOp{{Verb: backend.VerbDelete, Key: key, Fence: s.writeFence(unfenced)}}
+	return s.hostError(key, s.update(ctx, update{ops: ops, send: func(ctx context.Context) error {
+		_, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (struct{}, error) {
+			return struct{}{}, b.Delete(ctx, key, backend.DeleteOptions{Fence: ops[0].Fence})
+		})
+		return err
+	}}))
 }
 
 // List returns the names directly under prefix, relative to it and in byte order. Names of folders end with
 // a slash. If after is not empty, only strictly greater names are returned. A positive limit caps their
 // number.
 func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]string, error) {
-	reads := s.BeginReads()
-	r, err := s.Snapshot(ctx, Query(prefix, after, limit))
-	if err != nil {
+	q, reads := Query(prefix, after, limit), s.BeginReads()
+	if err := s.limits.CheckList(q); err != nil {
 		return nil, s.IgnoreLongKey(prefix, err)
+	}
+	r, err := readAnywhere(ctx, s, prefix,
+		func(view *mirror.View) (*backend.ListResult, error) { return view.List(q) },
+		func(ctx context.Context) (*backend.ListResult, error) { return s.Snapshot(ctx, q) })
+	if err != nil {
+		return nil, err
 	}
 	names := Names(r, prefix)
 	reads.ServedNames(ctx, prefix, names)

@@ -3,14 +3,19 @@ package hosting
 import (
 	"bytes"
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 // Txn applies operations atomically. Writes carry the fence as in Put.
+//
+// Txn bypasses the mirror of ReadLocally, and then waits for the change feed to bring its writes there. A host
+// that reads locally should use Begin.
 func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp, unfenced bool) (*backend.TxnResult, error) {
 	fence := s.writeFence(unfenced)
 	fenced := slices.Clone(ops)
@@ -24,30 +29,32 @@ func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp, unfenced bool) (*b
 		}
 	}
 	defer s.writes.begin(ctx, written...)()
-	if slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return op.Verb == backend.VerbDeleteTree }) {
-		defer s.writes.cache.beginDeleteTree()()
-	}
+	reads := s.BeginReads()
 	r, err := s.txn(ctx, fenced)
-	return r, s.hostError("", err)
+	if err != nil {
+		return nil, s.hostError("", err)
+	}
+	for _, result := range r.Results {
+		if e := result.Entry; e != nil {
+			reads.ServedEntry(ctx, e.Key, e)
+		}
+	}
+	if m := s.mirror.Load(); m != nil && len(written) > 0 {
+		ctx, cancel := s.withTimeout(context.WithoutCancel(ctx))
+		defer cancel()
+		m.CatchUp(ctx)
+	}
+	return r, nil
 }
 
 func (s *Store) txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
-	reads := s.BeginReads()
-	r, err := withBackend(ctx, s, "", func(ctx context.Context, b backend.Backend) (*backend.TxnResult, error) {
+	return withBackend(ctx, s, "", func(ctx context.Context, b backend.Backend) (*backend.TxnResult, error) {
 		t, err := transactional(b)
 		if err != nil {
 			return nil, err
 		}
 		return t.Txn(ctx, ops)
 	})
-	if err == nil {
-		for _, result := range r.Results {
-			if e := result.Entry; e != nil {
-				reads.ServedEntry(ctx, e.Key, e)
-			}
-		}
-	}
-	return r, err
 }
 
 func transactional(b backend.Backend) (backend.Transactional, error) {
@@ -68,9 +75,9 @@ const (
 // A Tx is an interactive transaction; see backend.Tx. Calls have a timeout, and writes carry the fence as in
 // Put. A Tx is safe for concurrent use, but runs its calls one at a time.
 //
-// A small transaction exists only in the host: each first read of a key is a plain Get or is answered by
-// Store.Cached, and Commit is a one-shot transaction that checks the versions that were read. Only a
-// transaction that lists, or that outgrows this, begins a transaction in the backend.
+// If the store reads locally, a transaction reads the snapshot that is current at its first read. Otherwise,
+// each first read of a key is a plain Get, and only a transaction that lists or reads much begins a transaction
+// in the backend. Either way, a small one commits as a one-shot transaction that checks what was read.
 type Tx struct {
 	s        *Store
 	readOnly bool
@@ -81,6 +88,8 @@ type Tx struct {
 	done bool
 	// tx is the backend's transaction, or nil until one is needed.
 	tx backend.Tx
+	// spent is set once a commit has ended a tx that alone knew some of the reads, so that it cannot be repeated.
+	spent bool
 	// writes holds the latest write of each key, and unsent the keys whose latest write has not been sent
 	// to tx. size is their total size; see backend.TxWriteSize.
 	writes map[string]backend.TxnOp
@@ -90,8 +99,15 @@ type Tx struct {
 	// key. readBytes is the size of their values.
 	reads     map[string]*backend.Entry
 	readBytes int
-	// lastRead is the key in reads that is known to have been read from the backend after all others, or empty.
-	lastRead string
+	// expects is set if the caller made some of them.
+	expects bool
+	// view is the snapshot that the transaction reads, if any, once decided is set. listings are those that were
+	// made there, and written is view with the writes before the last of them. unsent then holds the later ones.
+	decided       bool
+	view, written *mirror.View
+	listings      []viewListing
+	// remoteKeys and remotePrefixes are what tx has read and listed.
+	remoteKeys, remotePrefixes []string
 }
 
 // Begin starts an interactive transaction.
@@ -136,62 +152,52 @@ func (t *Tx) translateError(ctx context.Context, key string, err error) error {
 	case code == backend.TxnDone:
 		return backend.Errorf(backend.TxnConflict, key, "the storage rolled the transaction back, and it had no effect; begin a new one: %v", err) // Not wrapped, so that it does not match TxnDone.
 	}
-	return t.s.hostError(key, err)
+	return err
 }
 
 // Get returns the entry for key as the transaction sees it, or nil.
 func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
-	ctx, cancel := t.s.withTimeout(ctx)
-	defer cancel()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.checkActive(key); err != nil {
 		return nil, err
 	}
 	if op, wrote := t.writes[key]; wrote {
-		if op.Verb == backend.VerbDelete {
-			return nil, nil
-		}
-		return &backend.Entry{Key: key, Value: bytes.Clone(op.Value)}, nil
+		return entryOf(op).Clone(), nil
 	}
-	e, read := t.reads[key]
-	if !read && t.readsLocally() {
-		if e, read = t.s.Cached(key); read {
-			t.recordRead(key, e)
-			t.lastRead = ""
-		}
+	if t.hasView(ctx) {
+		return t.getInView(ctx, key)
 	}
-	if read {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		t.served.ServedEntry(ctx, key, e)
-		return e.Clone(), nil
+	e, err := readRemote(ctx, t.s, key, func(ctx context.Context) (*backend.Entry, error) { return t.getRemote(ctx, key) })
+	if err != nil {
+		return nil, t.s.hostError(key, err)
 	}
-	if t.readsLocally() {
+	t.served.ServedEntry(ctx, key, e)
+	return e, nil
+}
+
+func (t *Tx) getRemote(ctx context.Context, key string) (*backend.Entry, error) {
+	ctx, cancel := t.s.withTimeout(ctx)
+	defer cancel()
+	if e, read := t.reads[key]; read {
+		return e.Clone(), ctx.Err()
+	}
+	if t.tx == nil && len(t.reads) < maxLocalReads && t.readBytes < maxLocalReadBytes && t.s.capabilities.Has(backend.CanTransact) {
 		e, err := t.s.get(ctx, key)
-		if err != nil {
-			return nil, t.s.hostError(key, err)
+		if err == nil {
+			t.recordRead(key, e.Clone())
 		}
-		t.recordRead(key, e.Clone())
-		t.lastRead = key
-		t.served.ServedEntry(ctx, key, e)
-		return e, nil
+		return e, err
 	}
 	tx, err := t.backendTx(ctx)
 	if err != nil {
 		return nil, err
 	}
-	e, err = tx.Get(ctx, key)
-	if err == nil {
-		t.served.ServedEntry(ctx, key, e)
+	if !t.readOnly {
+		t.remoteKeys = append(t.remoteKeys, key)
 	}
+	e, err := tx.Get(ctx, key)
 	return e, t.translateError(ctx, key, err)
-}
-
-// readsLocally reports whether the next read of a new key is made outside the backend's transaction.
-func (t *Tx) readsLocally() bool {
-	return t.tx == nil && len(t.reads) < maxLocalReads && t.readBytes < maxLocalReadBytes && t.s.capabilities.Has(backend.CanTransact)
 }
 
 // Expect makes Commit validate a read that the caller made before the transaction began: e is the entry of
@@ -200,6 +206,7 @@ func (t *Tx) readsLocally() bool {
 func (t *Tx) Expect(key string, e *backend.Entry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.decided, t.expects = true, true
 	if len(key) <= t.s.limits.MaxKeySize { // A longer key never exists, and the backend refuses to check it.
 		t.recordRead(key, e)
 	}
@@ -214,13 +221,25 @@ func (t *Tx) recordRead(key string, e *backend.Entry) {
 
 // List returns the result of q as the transaction sees it.
 func (t *Tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	ctx, cancel := t.s.withTimeout(ctx)
-	defer cancel()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.checkActive(q.Prefix); err != nil {
 		return nil, err
 	}
+	if t.hasView(ctx) {
+		return t.listInView(ctx, q)
+	}
+	r, err := readRemote(ctx, t.s, q.Prefix, func(ctx context.Context) (*backend.ListResult, error) { return t.listRemote(ctx, q) })
+	if err != nil {
+		return nil, t.s.hostError(q.Prefix, err)
+	}
+	t.served.servedItems(ctx, r.Items)
+	return r, nil
+}
+
+func (t *Tx) listRemote(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	ctx, cancel := t.s.withTimeout(ctx)
+	defer cancel()
 	tx, err := t.backendTx(ctx)
 	if err != nil {
 		return nil, err
@@ -228,32 +247,40 @@ func (t *Tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult
 	if err := t.flushWrites(ctx, tx); err != nil {
 		return nil, err
 	}
-	r, err := tx.List(ctx, q)
-	if err == nil {
-		t.served.servedItems(ctx, r.Items)
+	if !t.readOnly {
+		t.remotePrefixes = append(t.remotePrefixes, q.Prefix)
 	}
-	return r, t.translateError(ctx, q.Prefix, err)
+	r, err := tx.List(ctx, q)
+	return withoutJournal(r), t.translateError(ctx, q.Prefix, err)
+}
+
+// writesOf returns the latest writes of some keys, in the order of the keys.
+func (t *Tx) writesOf(keys iter.Seq[string]) (ops []backend.TxnOp) {
+	for _, key := range slices.Sorted(keys) {
+		ops = append(ops, t.writes[key])
+	}
+	return ops
 }
 
 // flushWrites sends the buffered writes to the backend's transaction.
 func (t *Tx) flushWrites(ctx context.Context, tx backend.Tx) error {
-	for _, key := range slices.Sorted(maps.Keys(t.unsent)) {
-		if err := t.repeatRead(ctx, tx, key); err != nil { // After the write, tx would return the new value.
+	for _, op := range t.writesOf(maps.Keys(t.unsent)) {
+		if err := t.repeatRead(ctx, tx, op.Key); err != nil { // After the write, tx would return the new value.
 			return err
 		}
-		op := t.writes[key]
-		var err error
-		if op.Verb == backend.VerbDelete {
-			err = tx.Delete(ctx, key, backend.DeleteOptions{Fence: op.Fence})
-		} else {
-			err = tx.Put(ctx, key, op.Value, backend.PutOptions{Fence: op.Fence})
+		if err := t.sendWrite(ctx, tx, op); err != nil {
+			return err
 		}
-		if err != nil {
-			return t.translateError(ctx, key, err)
-		}
-		delete(t.unsent, key)
+		delete(t.unsent, op.Key)
 	}
 	return nil
+}
+
+func (t *Tx) sendWrite(ctx context.Context, tx backend.Tx, op backend.TxnOp) error {
+	if op.Verb == backend.VerbDelete {
+		return t.translateError(ctx, op.Key, tx.Delete(ctx, op.Key, backend.DeleteOptions{Fence: op.Fence}))
+	}
+	return t.translateError(ctx, op.Key, tx.Put(ctx, op.Key, op.Value, backend.PutOptions{Fence: op.Fence}))
 }
 
 // Put stores value at key. It fails with TooLarge if the written keys and values would exceed
@@ -298,17 +325,22 @@ func (t *Tx) write(op backend.TxnOp) error {
 // Rollback ends the transaction and discards its writes. It does so even if ctx has ended, because the
 // transaction would otherwise stay open in the storage, which limits the number of open transactions.
 func (t *Tx) Rollback(ctx context.Context) error {
-	ctx, cancel := t.s.withTimeout(context.WithoutCancel(ctx))
-	defer cancel()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.checkActive(""); err != nil {
 		return err
 	}
 	t.done = true
+	return t.rollback(ctx)
+}
+
+// rollback ends the backend's transaction, if there is one.
+func (t *Tx) rollback(ctx context.Context) error {
 	if t.tx == nil {
 		return nil
 	}
+	ctx, cancel := t.s.withTimeout(context.WithoutCancel(ctx))
+	defer cancel()
 	switch err := t.tx.Rollback(ctx); backend.CodeOf(err) {
 	case backend.Closed, backend.TxnDone: // The transaction ended with its plugin, or expired.
 		return nil

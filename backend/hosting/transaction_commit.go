@@ -6,81 +6,74 @@ import (
 	"maps"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// maxConcurrentRereads is the number of keys that one commit reads again at the same time.
-const maxConcurrentRereads = 64
-
 // Commit applies all writes atomically. It fails with TxnConflict unless all reads and writes can take effect
-// at a single instant. For a transaction that wrote nothing, that may be the instant of its last read.
-func (t *Tx) Commit(ctx context.Context) error {
-	ctx, cancel := t.s.withTimeout(ctx)
-	defer cancel()
+// at a single instant. A transaction that has only read a snapshot, or a single key, always commits.
+func (t *Tx) Commit(ctx context.Context) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.checkActive(""); err != nil {
 		return err
 	}
 	t.done = true
-	if len(t.writes) == 0 {
-		return t.commitReads(ctx)
+	switch {
+	case len(t.writes) > 0:
+		err = t.commitWrites(ctx)
+	case t.view != nil, t.tx == nil && len(t.reads) <= 1 && !t.expects:
+		return canceled(ctx, "")
+	default:
+		_, err = readRemote(ctx, t.s, "", func(ctx context.Context) (struct{}, error) { return struct{}{}, t.commitInBackend(ctx, nil) })
 	}
-	defer t.s.writes.begin(ctx, slices.Collect(maps.Keys(t.writes))...)()
-	return t.commitInBackend(ctx)
+	_ = t.rollback(ctx) // There is something left only after an error, which takes precedence.
+	return t.s.hostError("", err)
 }
 
-// commitReads commits a transaction that wrote nothing. A modify index never repeats, so a key that has the
-// same one at two reads also had it in between. It is therefore enough to establish one instant, and then to
-// read the existing keys again, in any order. That does not work for a missing key, which may have come and
-// gone, so the backend has to check those.
-func (t *Tx) commitReads(ctx context.Context) error {
-	var existing []*backend.Entry
-	for key, e := range t.reads {
-		if e != nil {
-			existing = append(existing, e)
-			delete(t.reads, key)
-		}
-	}
-	if _, missing := t.reads[t.lastRead]; t.tx == nil && (len(t.reads) == 0 || len(t.reads) == 1 && missing) {
-		// The last read is the instant.
-		existing = slices.DeleteFunc(existing, func(e *backend.Entry) bool { return e.Key == t.lastRead })
-	} else if err := t.commitInBackend(ctx); err != nil {
-		return err
-	}
-	if len(existing) == 0 {
-		return ctx.Err()
-	}
-	rereads, ctx := errgroup.WithContext(ctx)
-	rereads.SetLimit(maxConcurrentRereads)
-	for _, was := range existing {
-		rereads.Go(func() error {
-			is, err := t.s.get(ctx, was.Key)
-			if err != nil {
+func (t *Tx) commitWrites(ctx context.Context) (err error) {
+	u := update{ops: t.writesOf(maps.Keys(t.writes)), reads: slices.AppendSeq(t.remoteKeys, maps.Keys(t.reads)), prefixes: t.remotePrefixes}
+	if t.view != nil {
+		for key := range t.reads {
+			if t.reads[key], err = t.view.Get(key); err != nil {
 				return err
 			}
-			return checkUnchanged(was.Key, was, is)
-		})
+		}
+		for _, l := range t.listings {
+			u.prefixes = append(u.prefixes, l.q.Prefix)
+		}
+		u.validate = t.validateIn
 	}
-	return rereads.Wait()
+	slices.Sort(u.reads)
+	slices.Sort(u.prefixes)
+	u.prefixes = slices.Compact(u.prefixes)
+	u.send = func(ctx context.Context) error { return t.commitInBackend(ctx, u.ops) }
+	return t.s.update(ctx, u)
 }
 
 // commitInBackend has the backend validate the reads and apply the writes: in one call if possible, and
-// otherwise in an interactive transaction.
-func (t *Tx) commitInBackend(ctx context.Context) error {
+// otherwise in an interactive transaction. It is the send function of an update.
+func (t *Tx) commitInBackend(ctx context.Context, writes []backend.TxnOp) error {
+	if t.spent {
+		return backend.Errorf(backend.TxnConflict, "", "the commit was interrupted, and had no effect; begin a new transaction")
+	}
+	ctx, cancel := t.s.withTimeout(ctx)
+	defer cancel()
 	if t.tx == nil {
+		for _, op := range writes {
+			t.writes[op.Key], t.unsent[op.Key] = op, true
+		}
 		if ops, fits := t.oneShotOps(); fits {
-			return t.commitOneShot(ctx, ops)
+			return t.commitOneShot(ctx, ops, writes)
 		}
 	}
+	t.spent = t.tx != nil || len(t.reads) > 0
 	tx, err := t.backendTx(ctx)
 	if err != nil {
 		return err
 	}
+	defer func() { t.tx = nil }()
 	if err := t.flush(ctx, tx); err != nil {
-		_ = tx.Rollback(ctx) // The earlier error takes precedence.
+		_ = t.rollback(ctx) // The earlier error takes precedence.
 		return err
 	}
 	return t.translateError(ctx, "", tx.Commit(ctx))
@@ -88,14 +81,21 @@ func (t *Tx) commitInBackend(ctx context.Context) error {
 
 // oneShotOps returns the transaction as one operation per key, and whether they fit a one-shot transaction.
 func (t *Tx) oneShotOps() (ops []backend.TxnOp, fits bool) {
-	if len(t.writes) > backend.MaxTxnOps {
+	if len(t.writes) > backend.MaxTxnOps || len(t.listings) > 0 {
 		return nil, false
+	}
+	for _, e := range t.reads {
+		if e != nil && e.ModifyIndex == 0 { // Only its value is known.
+			return nil, false
+		}
 	}
 	size := 0
 	for _, key := range slices.Sorted(maps.Keys(t.writes)) {
 		op := t.writes[key]
 		if e, read := t.reads[key]; read {
-			op.Index = versionOf(e)
+			if e != nil {
+				op.Index = e.ModifyIndex
+			}
 			if op.Verb == backend.VerbDelete {
 				op.Verb = backend.VerbDeleteCAS
 			} else {
@@ -117,16 +117,24 @@ func (t *Tx) oneShotOps() (ops []backend.TxnOp, fits bool) {
 }
 
 // commitOneShot runs the operations of oneShotOps, and reports a failed check as an interactive transaction
-// would.
-func (t *Tx) commitOneShot(ctx context.Context, ops []backend.TxnOp) error {
-	_, err := t.s.txn(ctx, ops)
+// would. It records the new modify indexes in writes, which are in the order of the first operations.
+func (t *Tx) commitOneShot(ctx context.Context, ops, writes []backend.TxnOp) error {
+	r, err := t.s.txn(ctx, ops)
+	if err == nil {
+		for _, result := range r.Results {
+			if result.Op < len(writes) && result.Entry != nil {
+				writes[result.Op].Index = result.Entry.ModifyIndex
+				t.served.ServedEntry(ctx, result.Entry.Key, result.Entry)
+			}
+		}
+	}
 	var failed *backend.Error
 	if !errors.As(err, &failed) || failed.Code != backend.Conflict {
-		return t.s.hostError("", err)
+		return err
 	}
 	// A former active server must learn that it is fenced off, because trying again would not help.
 	if i := slices.IndexFunc(failed.Ops, func(op backend.OpError) bool { return op.Code == backend.Fenced }); i >= 0 {
-		return t.s.hostError("", backend.OpsError(failed.Ops[i:]))
+		return backend.OpsError(failed.Ops[i:])
 	}
 	return errChanged(failed.Key)
 }
@@ -137,6 +145,9 @@ func (t *Tx) flush(ctx context.Context, tx backend.Tx) error {
 		if err := t.repeatRead(ctx, tx, key); err != nil {
 			return err
 		}
+	}
+	if err := t.repeatListings(ctx, tx); err != nil {
+		return err
 	}
 	return t.flushWrites(ctx, tx)
 }
@@ -160,7 +171,8 @@ func (t *Tx) repeatRead(ctx context.Context, tx backend.Tx, key string) error {
 
 // checkUnchanged returns a conflict unless two reads of a key returned the same version.
 func checkUnchanged(key string, was, is *backend.Entry) error {
-	if versionOf(was) != versionOf(is) {
+	byIndex := was != nil && is != nil && was.ModifyIndex != 0
+	if !sameValue(was, is) && !byIndex || byIndex && was.ModifyIndex != is.ModifyIndex {
 		return errChanged(key)
 	}
 	return nil

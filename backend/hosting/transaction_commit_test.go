@@ -39,9 +39,9 @@ func TestCallsOfSmallTransactions(t *testing.T) {
 		"one read":                {reads: []string{"a"}, gets: 1},
 		"one key read twice":      {reads: []string{"a", "a"}, gets: 1},
 		"one missing key":         {reads: []string{"none"}, gets: 1},
-		"three reads":             {reads: []string{"a", "b", "c"}, gets: 5},
-		"a missing key last":      {reads: []string{"a", "none"}, gets: 3},
-		"a missing key first":     {reads: []string{"none", "a"}, gets: 3, oneShot: 1},
+		"three reads":             {reads: []string{"a", "b", "c"}, gets: 3, oneShot: 1},
+		"a missing key last":      {reads: []string{"a", "none"}, gets: 2, oneShot: 1},
+		"a missing key first":     {reads: []string{"none", "a"}, gets: 2, oneShot: 1},
 		"reads and writes":        {reads: []string{"a", "b", "none"}, writes: []string{"a", "new"}, gets: 3, oneShot: 1},
 		"a missing key is stored": {reads: []string{"none"}, writes: []string{"none"}, gets: 1, oneShot: 1},
 	} {

@@ -37,12 +37,16 @@ func Factory(config map[string]string, logger hclog.Logger) (physical.Backend, e
 //
 // The result is always an io.Closer.
 func New(s *hosting.Store) physical.Backend {
+	s.ReadLocally()
+	if !isSDK26 {
+		s.DefaultToForwarding("the adapter has been checked only against the keys and caches of OpenBao 2.6")
+	}
 	can := s.Capabilities()
 	locks, transacts := can.Has(backend.CanLock), can.Has(backend.CanTransact)
 	fences := can.Has(backend.CanLock | backend.CanFence)
 	follows := s.StandbyReads() && (can.Has(backend.CanWatch) || can.Has(backend.CanReportChanges))
 	reads := &standbyReads{s: s}
-	switch b, h, f, t, i := (storage{s, reads}), (ha{s}), (fencing{s}), (transactions{s}), (invalidation{reads}); {
+	switch b, h, f, t, i := (storage{s, reads}), (ha{s}), (fencing{s}), (transactions{reads}), (invalidation{reads}); {
 	case fences && transacts && follows:
 		return struct {
 			storage
@@ -133,10 +137,13 @@ func (b storage) Delete(ctx context.Context, key string) error {
 }
 
 func (b storage) List(ctx context.Context, prefix string) ([]string, error) {
-	return b.s.List(ctx, prefix, "", 0)
+	return b.ListPage(ctx, prefix, "", 0)
 }
 
 func (b storage) ListPage(ctx context.Context, prefix, after string, limit int) ([]string, error) {
+	if err := b.reads.admit(ctx, prefix); err != nil {
+		return nil, err
+	}
 	return b.s.List(ctx, prefix, after, limit)
 }
 

@@ -140,7 +140,7 @@ func TestInvalidation(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	shared := newMemory()
-	active, standby := storageOver(t, shared, nil), storageOver(t, shared, withStandbyReads)
+	active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
 	for _, key := range []string{"a", "b", "c"} {
 		require.NoError(t, active.Put(ctx, &physical.Entry{Key: key}))
 	}

@@ -3,6 +3,7 @@ package openbao
 import (
 	"context"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,12 +20,26 @@ type invalidation struct{ reads *standbyReads }
 
 // HookInvalidate registers hook, which is then called with every key that changes.
 func (b invalidation) HookInvalidate(hook physical.InvalidateFunc) {
+	invalidate := withoutIndex(hook)
 	b.reads.standby.Store(b.reads.s.FollowAsStandby(hosting.StandbyOptions{
-		Changed:    hook,
-		Unverified: func(keys ...string) { hook(droppedInOutage(keys)...) },
+		Changed:    invalidate,
+		Unverified: func(keys ...string) { invalidate(droppedInOutage(keys)...) },
 		Reloads:    reloads,
+		Authorizes: isIdentityBucket,
 		OnlyCached: func(key string) bool { return under(key, "sys/token/", "sys/expire/") },
 	}))
+}
+
+// isSDK26 is set if OpenBao's hook has the signature of version 2.6. Version 2.7 added a replication index.
+var isSDK26 = reflect.TypeFor[physical.InvalidateFunc]().NumIn() == 1
+
+// withoutIndex adapts the hook of either version. A storage without replication indexes passes an empty one.
+func withoutIndex[Hook ~func(...string) | ~func(string, ...string)](hook Hook) func(keys ...string) {
+	f := reflect.ValueOf(hook)
+	return func(keys ...string) {
+		args := []reflect.Value{reflect.ValueOf(""), reflect.ValueOf(keys)}
+		f.CallSlice(args[len(args)-f.Type().NumIn():])
+	}
 }
 
 // standbyReads makes the reads that pass through OpenBao's cache.
@@ -34,22 +49,49 @@ type standbyReads struct {
 	standby atomic.Pointer[hosting.Standby]
 }
 
-// get reads a key. A standby that may have missed changes refuses to do so for a client's request, except for
-// the keys under core/, which OpenBao needs to unseal and to report its status. The error makes OpenBao
-// forward the request if it can find the active server, and answer with status 503 otherwise.
+// forClient returns the standby if a key is being read for a client's request. The keys under core/ do not
+// count, because OpenBao needs them to unseal and to report its status.
+func (r *standbyReads) forClient(ctx context.Context, key string) *hosting.Standby {
+	if ctx.Value(logical.CtxKeyInFlightRequestID{}) == nil || under(key, "core/") {
+		return nil
+	}
+	return r.standby.Load()
+}
+
+// get reads a key. A standby that may have missed changes refuses to do so for a client.
 func (r *standbyReads) get(ctx context.Context, key string) (*backend.Entry, error) {
-	standby := r.standby.Load()
-	if standby == nil || ctx.Value(logical.CtxKeyInFlightRequestID{}) == nil || under(key, "core/") {
+	if standby := r.forClient(ctx, key); standby != nil {
+		e, err := standby.Get(ctx, key)
+		return e, refusal(standby, err)
+	}
+	e, err := r.s.Get(ctx, key)
+	// A server must be able to unseal right after another one has initialized the storage.
+	if standby := r.standby.Load(); e == nil && err == nil && standby != nil && strings.HasPrefix(key, "core/") && standby.CatchUp(ctx) {
 		return r.s.Get(ctx, key)
 	}
-	e, err := standby.Get(ctx, key)
+	return e, err
+}
+
+// admit refuses a listing or a transaction like get.
+func (r *standbyReads) admit(ctx context.Context, prefix string) error {
+	standby := r.forClient(ctx, prefix)
+	if standby == nil {
+		return nil
+	}
+	standby.CatchUp(ctx)
+	return refusal(standby, standby.Check())
+}
+
+// refusal converts the error of a standby. The result makes OpenBao forward the request if it can find the active
+// server, and answer with status 503 otherwise.
+func refusal(standby *hosting.Standby, err error) error {
 	switch {
 	case backend.CodeOf(err) != backend.NotReady:
-		return e, err
+		return err
 	case standby.CanForward():
-		return nil, logical.ErrPerfStandbyPleaseForward
+		return logical.ErrPerfStandbyPleaseForward
 	default:
-		return nil, logical.CodedError(http.StatusServiceUnavailable, "%v", err)
+		return logical.CodedError(http.StatusServiceUnavailable, "%v", err)
 	}
 }
 
@@ -73,12 +115,15 @@ func droppedInOutage(keys []string) []string {
 // namespaces, mounts, audit devices, quotas, MFA methods and identities, and the updates of the keyring. If the
 // read fails, OpenBao restarts its core or keeps the old state.
 func reloads(key string) bool {
-	if mounted, ok := strings.CutPrefix(withinNamespace(key), "logical/"); ok {
-		_, path, _ := strings.Cut(mounted, "/") // Skip the mount's UUID.
-		return under(path, "packer/buckets/", "packer/group/buckets/", "packer/local-aliases/buckets/")
-	}
-	return under(key, "core/namespaces/", "core/mounts/", "core/local-mounts/", "core/auth/", "core/local-auth/",
-		"core/audit", "core/local-audit", "core/upgrade/", "sys/quotas/", "sys/login-mfa/")
+	return isIdentityBucket(key) || under(key, "core/namespaces/", "core/mounts/", "core/local-mounts/", "core/auth/", "core/local-auth/",
+		"core/audit", "core/local-audit", "core/upgrade/", "sys/quotas/", "sys/login-mfa/", "sys/external-keys/configs/")
+}
+
+// isIdentityBucket reports whether a key holds entities, groups or aliases.
+func isIdentityBucket(key string) bool {
+	mounted, ok := strings.CutPrefix(withinNamespace(key), "logical/")
+	_, path, _ := strings.Cut(mounted, "/") // Skip the mount's UUID.
+	return ok && under(path, "packer/buckets/", "packer/group/buckets/", "packer/local-aliases/buckets/")
 }
 
 // under reports whether a key has one of the prefixes within its namespace.

@@ -31,7 +31,7 @@ func TestRevokedTokenLeavesTheCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const token = "sys/token/id/h1"
 		ctx, shared := t.Context(), newMemory()
-		active, standby := storageOver(t, shared, nil), storageOver(t, shared, withStandbyReads)
+		active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
 		cache := physical.NewCache(standby, 0, hclog.NewNullLogger(), &metrics.BlackholeSink{})
 		cache.SetEnabled(true)
 		standby.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
@@ -43,6 +43,7 @@ func TestRevokedTokenLeavesTheCache(t *testing.T) {
 		elapse(100 * time.Millisecond)
 
 		require.NoError(t, active.Put(ctx, &physical.Entry{Key: token, Value: []byte("root")}))
+		elapse(100 * time.Millisecond)
 		e, err := cache.Get(ctx, token)
 		require.NoError(t, err)
 		require.NotNil(t, e)
@@ -76,7 +77,7 @@ func hooked(b physical.Backend) (invalidated func() []string) {
 func TestOldSnapshotIsInvalidated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, shared := t.Context(), newMemory()
-		active, standby := storageOver(t, shared, nil), storageOver(t, shared, withStandbyReads)
+		active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
 		require.NoError(t, active.Put(ctx, &physical.Entry{Key: "a/k"}))
 		invalidated := hooked(standby)
 		tx, err := standby.(physical.TransactionalBackend).BeginReadOnlyTx(ctx)
@@ -126,7 +127,7 @@ func TestOutageKeepsTheCoreRunning(t *testing.T) {
 			"namespaces/n/core/auth/u", "sys/login-mfa/method/m", "sys/quotas/config",
 		}
 		p := &partitioned{Store: newMemory()}
-		standby := storageOver(t, p, withStandbyReads)
+		standby := storageOver(t, p, nil)
 		invalidated := hooked(standby)
 		for _, key := range append(kept, dropped...) {
 			_, err := standby.Get(requestContext(t), key)

@@ -32,9 +32,6 @@ func open(t *testing.T, stanza map[string]string) physical.Backend {
 	return b
 }
 
-// withStandbyReads is a stanza that turns standby reads on.
-var withStandbyReads = map[string]string{"standby_reads": "auto"}
-
 // storageOver returns one host's storage over a backend, which several hosts may share.
 func storageOver(t *testing.T, b backend.Backend, stanza map[string]string) physical.Backend {
 	t.Helper()

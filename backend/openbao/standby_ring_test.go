@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -19,13 +18,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/integration/hostring"
 )
-
-// standbyFactory is Factory with standby reads turned on.
-func standbyFactory(stanza map[string]string, log hclog.Logger) (physical.Backend, error) {
-	stanza = maps.Clone(stanza)
-	maps.Copy(stanza, withStandbyReads)
-	return Factory(stanza, log)
-}
 
 // A server is a storage behind OpenBao's cache, with the hook connected as in OpenBao's core.
 type server struct {
@@ -127,10 +119,10 @@ func churn(t *testing.T, active *server, keys []string, round int, want map[stri
 // processes and also after one of those has been killed.
 func TestRingStandbysFollow(t *testing.T) {
 	const rounds = 12
-	r, hosts := hostring.Start(t, ringPlugin, 3, standbyFactory)
+	r, hosts := hostring.Start(t, ringPlugin, 3, Factory)
 	ctx := t.Context()
-	takeLock(t, hosts[0])
 	active, standbys := newServer(t, hosts[0]), []*server{newServer(t, hosts[1]), newServer(t, hosts[2])}
+	takeLock(t, hosts[0])
 	var secrets []string
 	for i := range 12 {
 		secrets = append(secrets, fmt.Sprint("logical/kv/", i))
@@ -144,11 +136,11 @@ func TestRingStandbysFollow(t *testing.T) {
 		churn(t, active, secrets, round, want)
 		stop()
 
-		// A token is created, used and revoked as fast as possible, often between two calls of the feed.
+		// A token is created, used and revoked as fast as possible.
 		token := fmt.Sprint("sys/token/id/", round)
 		put(t, active, token, "root")
 		for _, s := range standbys {
-			require.Equal(t, "root", get(t, s, token))
+			s.requireCached(t, map[string]string{token: "root"})
 		}
 		require.NoError(t, active.Delete(ctx, token))
 		want[token] = ""
@@ -162,7 +154,7 @@ func TestRingStandbysFollow(t *testing.T) {
 // A standby that has lost its quorum stops answering from its cache, and uses it again once it has caught up.
 func TestRingStandbyWithoutQuorum(t *testing.T) {
 	const revoked, valid = "sys/token/id/revoked", "sys/token/id/valid"
-	r, hosts := hostring.Start(t, ringPlugin, 2, standbyFactory)
+	r, hosts := hostring.Start(t, ringPlugin, 2, Factory)
 	active := hosts[0]
 	put(t, active, revoked, "root")
 	put(t, active, valid, "root")

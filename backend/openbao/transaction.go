@@ -2,6 +2,7 @@ package openbao
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/openbao/openbao/sdk/v2/physical"
@@ -13,18 +14,28 @@ import (
 var (
 	_ physical.Transactional = transactions{}
 	_ physical.Transaction   = (*transaction)(nil)
-	_ physical.Transaction   = (*readOnly)(nil)
 )
 
 // transactions implements the methods of a backend with transactions.
-type transactions struct{ s *hosting.Store }
+type transactions struct{ reads *standbyReads }
 
 func (b transactions) BeginTx(ctx context.Context) (physical.Transaction, error) {
-	return &transaction{b.s, b.s.Begin(false)}, ctx.Err()
+	return b.begin(ctx, false)
 }
 
 func (b transactions) BeginReadOnlyTx(ctx context.Context) (physical.Transaction, error) {
-	return &readOnly{s: b.s, served: b.s.BeginReads(), keysLeft: maxSnapshot, bytesLeft: maxSnapshotBytes, seen: map[string]*backend.Entry{}}, ctx.Err()
+	return b.begin(ctx, true)
+}
+
+// begin ignores a deadline that has passed, as the transaction's local reads do.
+func (b transactions) begin(ctx context.Context, readOnly bool) (physical.Transaction, error) {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return nil, ctx.Err()
+	}
+	if err := b.reads.admit(ctx, ""); err != nil {
+		return nil, err
+	}
+	return &transaction{b.reads.s, b.reads.s.Begin(readOnly)}, nil
 }
 
 // txError wraps err in the corresponding error of OpenBao's SDK, so that errors.Is matches both.
@@ -40,8 +51,8 @@ func txError(err error) error {
 	return err
 }
 
-// A transaction is a read-write transaction. Two reads may reflect different instants. If anything that was
-// read has changed by the end, Commit or an earlier read fails.
+// A transaction reads a snapshot; see hosting.Tx. If it has written, and anything that it read has changed by the
+// end, Commit fails.
 type transaction struct {
 	s  *hosting.Store
 	tx *hosting.Tx

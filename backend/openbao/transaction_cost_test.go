@@ -2,11 +2,12 @@ package openbao
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
+	"github.com/openbao/openbao/sdk/v2/logical"
 	"github.com/openbao/openbao/sdk/v2/physical"
 	"github.com/stretchr/testify/require"
 
@@ -14,74 +15,71 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
 
-// callCounter counts the calls that transactions can make.
+// callCounter counts the calls that are made for clients' requests.
 type callCounter struct {
 	*memory.Store
 	calls atomic.Int64
 }
 
+func (c *callCounter) count(ctx context.Context) {
+	if ctx.Value(logical.CtxKeyInFlightRequestID{}) != nil {
+		c.calls.Add(1)
+	}
+}
+
 func (c *callCounter) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
-	c.calls.Add(1)
+	c.count(ctx)
 	return c.Store.Get(ctx, key, opts)
 }
 
-func (c *callCounter) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+// List counts all calls, because callers share them.
+func (c *callCounter) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	c.calls.Add(1)
+	return c.Store.List(ctx, q)
+}
+
+func (c *callCounter) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	c.count(ctx)
 	return c.Store.Txn(ctx, ops)
 }
 
 func (c *callCounter) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
-	c.calls.Add(1)
+	c.count(ctx)
 	return c.Store.Begin(ctx, opts)
 }
 
-// withCachedReads runs a test at an active server that follows the changes, with a secret in kv version 2.
-func withCachedReads(t *testing.T, test func(t *testing.T, c *callCounter, b physical.Backend)) {
-	synctest.Test(t, func(t *testing.T) {
-		c := &callCounter{Store: newMemory()}
-		b := activeOver(t, c)
-		b.(physical.CacheInvalidationBackend).HookInvalidate(func(...string) {})
-		put(t, b, "metadata", "1")
-		put(t, b, "versions/1", "one")
-		<-time.After(time.Second) // The feed reports those writes.
-		c.calls.Store(0)
-		test(t, c, b)
-	})
-}
-
 func TestCallsAtTheActiveServer(t *testing.T) {
-	withCachedReads(t, func(t *testing.T, c *callCounter, b physical.Backend) {
-		ctx := t.Context()
-		read := func(want string) {
-			tx := beginReadOnly(t, b)
-			require.Equal(t, want, get(t, tx, "versions/"+get(t, tx, "metadata").(string)))
-			require.NoError(t, tx.Rollback(ctx))
+	synctest.Test(t, func(t *testing.T) {
+		ctx, c := requestContext(t), &callCounter{Store: newMemory()}
+		b := storageOver(t, c, nil).(physical.TransactionalBackend)
+		takeLock(t, b)
+		put(t, b, "metadata", "0")
+		c.calls.Store(0)
+		read := func(from physical.Backend, versions int) {
+			e, err := from.Get(ctx, "metadata")
+			require.NoError(t, err)
+			require.Equal(t, fmt.Sprint(versions), string(e.Value))
+			names, err := from.List(ctx, "versions/")
+			require.NoError(t, err)
+			require.Len(t, names, versions)
 		}
-		read("one")
-		require.EqualValues(t, 2, c.calls.Swap(0), "a first read")
-		read("one")
-		require.Zero(t, c.calls.Swap(0), "a repeated read")
+		for version := range 3 {
+			read(b, version)
+			tx, err := b.BeginTx(ctx)
+			require.NoError(t, err)
+			read(tx, version)
+			require.NoError(t, tx.Commit(ctx))
+			require.Zero(t, c.calls.Load(), "reads, and a commit without writes")
 
-		require.Equal(t, "1", get(t, b, "metadata"))
-		tx, err := b.(physical.TransactionalBackend).BeginTx(ctx)
-		require.NoError(t, err)
-		require.Equal(t, "1", get(t, tx, "metadata"))
-		put(t, tx, "versions/2", "two")
-		put(t, tx, "metadata", "2")
-		require.NoError(t, tx.Commit(ctx))
-		require.EqualValues(t, 2, c.calls.Swap(0), "a write: the get outside the transaction, and the commit")
-		read("two")
-	})
-}
-
-func TestCommitValidatesASingleCachedRead(t *testing.T) {
-	withCachedReads(t, func(t *testing.T, c *callCounter, b physical.Backend) {
-		get(t, b, "metadata")
-		tx := beginReadOnly(t, b)
-		require.Equal(t, "1", get(t, tx, "metadata"))
-		_, err := c.Put(t.Context(), "metadata", nil, backend.PutOptions{})
-		require.NoError(t, err)
-		require.ErrorIs(t, tx.Commit(t.Context()), physical.ErrTransactionCommitFailure)
+			tx, err = b.BeginTx(ctx)
+			require.NoError(t, err)
+			read(tx, version)
+			put(t, tx, fmt.Sprint("versions/", version+1), "v")
+			put(t, tx, "metadata", fmt.Sprint(version+1))
+			read(tx, version+1)
+			require.NoError(t, tx.Commit(ctx))
+			require.EqualValues(t, 1, c.calls.Swap(0), "a commit that has read, listed and written")
+		}
 	})
 }
 
@@ -111,10 +109,11 @@ func (v view) BeginReadOnlyTx(ctx context.Context) (physical.Transaction, error)
 func (v viewTx) Commit(ctx context.Context) error   { return v.tx.Commit(ctx) }
 func (v viewTx) Rollback(ctx context.Context) error { return v.tx.Rollback(ctx) }
 
-// The other runs of this suite are at servers without the lock, which neither cache nor defer anything. The
+// The other runs of this suite are at servers without the lock, whose writers read from the storage. The
 // view hides the lock's key from the suite.
 func TestLongSuiteOfTransactionsAtTheActiveServer(t *testing.T) {
-	b := activeOver(t, newMemory())
-	b.(physical.CacheInvalidationBackend).HookInvalidate(func(...string) {})
+	b := storageOver(t, newMemory(), nil)
+	ignoreInvalidations(b)
+	takeLock(t, b)
 	physical.ExerciseTransactionalBackend(t, view{physical.NewView(b, "view/"), b.(physical.TransactionalBackend)})
 }

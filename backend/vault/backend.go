@@ -35,6 +35,7 @@ func Factory(config map[string]string, logger hclog.Logger) (physical.Backend, e
 //
 // The result is always an io.Closer.
 func New(s *hosting.Store) physical.Backend {
+	s.ReadLocally()
 	can := s.Capabilities()
 	locks, transacts := can.Has(backend.CanLock), can.Has(backend.CanTransact)
 	fences := can.Has(backend.CanLock | backend.CanFence)

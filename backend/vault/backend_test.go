@@ -149,7 +149,7 @@ func TestFormerActiveIsFencedOff(t *testing.T) {
 			require.NoError(t, old.Put(ctx, &physical.Entry{Key: "k", Value: []byte("old")}))
 			endSessions(t, shared)
 			<-lost
-			require.NoError(t, old.Put(ctx, &physical.Entry{Key: "k", Value: []byte("late")}), "nobody else is active yet")
+			require.ErrorIs(t, old.Put(ctx, &physical.Entry{Key: "k", Value: []byte("late")}), context.Canceled, "even before anybody else is active")
 			takeLock(t, next, "next", registers)
 
 			for name, write := range map[string]func(context.Context) error{
@@ -163,7 +163,7 @@ func TestFormerActiveIsFencedOff(t *testing.T) {
 				require.ErrorIs(t, err, backend.ErrFenced, name)
 				require.ErrorContains(t, err, "lock has changed ownership", name)
 			}
-			require.Equal(t, "late", read(t, next, "k"))
+			require.Equal(t, "old", read(t, next, "k"))
 			require.NoError(t, next.Put(ctx, &physical.Entry{Key: "k", Value: []byte("next")}))
 			require.Equal(t, "next", read(t, old, "k"))
 		})

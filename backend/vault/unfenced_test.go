@@ -20,7 +20,7 @@ func TestUnfencedWrites(t *testing.T) {
 	require.NoError(t, old.(physical.Transactional).Transaction(ctx, []*physical.TxnEntry{
 		{Operation: physical.PutOperation, Entry: &physical.Entry{Key: "k", Value: []byte("2")}},
 	}))
-	require.Equal(t, "2", read(t, next, "k"))
+	require.Equal(t, "2", read(t, old, "k"))
 	require.NoError(t, old.Delete(ctx, "k"))
 	require.Error(t, old.Delete(t.Context(), "k"))
 }

@@ -112,20 +112,24 @@ const (
 // rate accepts a rate in bytes per second.
 func rate(to func(*Config) *int) kind {
 	return kind{allowed: "1KiB to 64GiB, or a number of bytes", set: func(c *Config, v string) error {
-		for _, unit := range units {
-			digits, ok := strings.CutSuffix(v, unit.suffix)
-			if !ok {
-				continue
-			}
-			n, err := strconv.Atoi(digits)
-			if err != nil || n < 1 || n > maxRate/unit.bytes || n*unit.bytes < minRate {
-				return errInvalidValue
-			}
-			*to(c) = n * unit.bytes
-			return nil
+		n, ok := ParseBytes(v, minRate, maxRate)
+		if !ok {
+			return errInvalidValue
 		}
-		return errInvalidValue
+		*to(c) = n
+		return nil
 	}}
+}
+
+// ParseBytes parses a number of bytes with an optional unit, and reports whether it is within the bounds.
+func ParseBytes(v string, lower, upper int) (int, bool) {
+	for _, unit := range units {
+		if digits, ok := strings.CutSuffix(v, unit.suffix); ok {
+			n, err := strconv.Atoi(digits)
+			return n * unit.bytes, err == nil && n >= 1 && n <= upper/unit.bytes && n*unit.bytes >= lower
+		}
+	}
+	return 0, false
 }
 
 // rateOrAuto is like rate, but also accepts "auto". That is stored as 0, which selects adaptive throttling.

@@ -1,0 +1,179 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
+)
+
+const (
+	// catchUpTimeout is how long a call waits for the mirror to get the latest changes.
+	catchUpTimeout = time.Second
+	// outageReadTimeout bounds a read that would keep a server without a quorum from stepping down, or from
+	// reporting its health.
+	outageReadTimeout = 500 * time.Millisecond
+	// corePrefix holds the keys that hosts need to unseal, to change their role, and to report their health.
+	corePrefix = "core/"
+)
+
+// ReadLocally declares that only the holder of one lock writes, as in Vault and OpenBao. Call it before any
+// operation. The store then keeps a mirror of the storage, from the first Lock or read-only transaction on.
+//
+// While the store holds the lock:
+//
+//   - Get, List and transactions read snapshots of the mirror. These have every acknowledged write of this store
+//     and of earlier holders. Any other write arrives through the change feed, key by key. Until the feed has
+//     reported one of the store's own writes, its entry has only the value, and at most the modify index.
+//   - Put, Delete and Commit ignore their context once the write has been sent. They fail only if it has had no
+//     effect, or if the lock is lost. The store gives up the lock if it cannot determine an outcome.
+//   - Calls end with the lock. Their errors match context.Canceled.
+//
+// Without the lock, only read-only transactions use the mirror, unless the host has called FollowAsStandby. If the
+// storage has no change feed, all reads go to the storage.
+func (s *Store) ReadLocally() {
+	s.mirror.CompareAndSwap(nil, mirror.New(mirror.Config{
+		Storage: mirrored{s}, Limits: s.limits, Memory: s.stanza.mirrorMemory, Dir: s.stanza.scratchDir(), Log: s.log, Go: s.spawn,
+	}))
+}
+
+// mirrored is the storage as the mirror uses it.
+type mirrored struct{ s *Store }
+
+func (m mirrored) Get(ctx context.Context, key string) (*backend.Entry, error) {
+	return m.s.get(ctx, key)
+}
+
+func (m mirrored) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	return m.s.Snapshot(ctx, q)
+}
+
+func (m mirrored) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	return m.s.txn(ctx, ops)
+}
+
+func (m mirrored) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	r, err := m.s.changes(ctx, q)
+	if backend.CodeOf(err) == backend.Unsupported {
+		err = backend.Errorf(backend.Unsupported, "", "local reads and standby reads begin when you finish the upgrade of the ring: %w", err)
+	}
+	return r, err
+}
+
+// view returns the snapshot that the host reads, or nil if it must ask the storage.
+func (s *Store) view(ctx context.Context) *mirror.View {
+	m := s.mirror.Load()
+	if m == nil || s.closeCtx.Err() != nil {
+		return nil
+	}
+	view := m.View(ctx)
+	if s.deposed() {
+		return nil
+	}
+	return view
+}
+
+// deposed reports whether the host has lost its lock, and may still act as the active server.
+func (s *Store) deposed() bool {
+	t := s.term.Load()
+	return t != nil && !t.unlocked.Load() && t.over()
+}
+
+// canceled returns the error of a local read whose caller has given up. A local read cannot time out: OpenBao
+// keeps stale identities for good if it misses the deadline for reloading them.
+func canceled(ctx context.Context, key string) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return backend.Errorf(backend.NoQuorum, key, "nothing was read: %w", ctx.Err())
+	}
+	return nil
+}
+
+// readAnywhere reads a valid key or prefix for the host: from the view if there is one, and otherwise from the storage.
+func readAnywhere[T any](ctx context.Context, s *Store, key string, local func(*mirror.View) (T, error), remote func(context.Context) (T, error)) (T, error) {
+	view := s.view(ctx)
+	if view == nil {
+		bounded, last := ctx, s.lastResort(key)
+		if last != nil {
+			var cancel context.CancelFunc
+			bounded, cancel = context.WithTimeout(ctx, outageReadTimeout)
+			defer cancel()
+		}
+		v, err := readRemote(bounded, s, key, remote)
+		if view = s.view(ctx); view == nil && err != nil && backend.CodeOf(err) != backend.Closed {
+			view = last
+		}
+		if view == nil {
+			return v, err
+		}
+	}
+	if err := canceled(ctx, key); err != nil {
+		var none T
+		return none, err
+	}
+	return local(view)
+}
+
+// lastResort returns the view that answers a read if the storage does not do so quickly, or nil. That is for the
+// core keys of a server that is not active and seems to have no quorum.
+func (s *Store) lastResort(key string) *mirror.View {
+	m, t := s.mirror.Load(), s.term.Load()
+	if m == nil || !strings.HasPrefix(key, corePrefix) || t != nil && !t.over() {
+		return nil
+	}
+	if view, asOf := m.Last(); s.deposed() || lag(asOf) >= maxLag {
+		return view
+	}
+	return nil
+}
+
+// readRemote reads from the storage for the host. The holder retries the read for as long as it has the lock,
+// because hosts seal themselves if some of their own reads fail.
+func readRemote[T any](ctx context.Context, s *Store, key string, remote func(context.Context) (T, error)) (v T, err error) {
+	switch t := s.term.Load(); {
+	case t == nil || t.unlocked.Load():
+		return remote(ctx)
+	case t.over():
+		ctx, cancel := context.WithTimeout(ctx, outageReadTimeout)
+		defer cancel()
+		if v, err = remote(ctx); err == nil {
+			return v, nil
+		}
+	default:
+		ctx, cancel := t.bind(ctx)
+		defer cancel()
+		if v, err = retry(ctx, remote); err == nil || !t.over() {
+			return v, err
+		}
+	}
+	return v, errDeposed(backend.CodeOf(err), key)
+}
+
+// catchUp waits briefly for the mirror to get the changes that were made before the call.
+func (s *Store) catchUp(ctx context.Context) {
+	if m := s.mirror.Load(); m != nil {
+		ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		defer cancel()
+		m.CatchUp(ctx)
+	}
+}
+
+// Cached returns the entry for key, or nil for a missing key, if the store knows it without asking the
+// storage. It can know it only at the active server of a host that has called ReadLocally or FollowAsStandby,
+// and not during an outage of the change feed.
+//
+// The entry reflects all of this store's writes. Any other write can go unnoticed until the change feed
+// reports it, for at most five seconds.
+func (s *Store) Cached(key string) (e *backend.Entry, ok bool) {
+	view := s.view(s.closeCtx)
+	if view == nil || !s.isActive() {
+		return nil, false
+	}
+	_, asOf := s.mirror.Load().Last()
+	if e, err := view.Get(key); err == nil && lag(asOf) < maxLag && (e == nil || e.CreateIndex != 0) {
+		return e, true
+	}
+	return nil, false
+}

@@ -1,0 +1,166 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
+)
+
+// barrierTimeout is how long a new holder waits for its view. After that it reads from the storage until there is
+// one.
+const barrierTimeout = 10 * time.Second
+
+// A term is the time for which a store that reads locally holds its lock.
+type term struct {
+	held backend.Lock
+	// first is the fence with which the term began.
+	first backend.Fence
+	// ctx is canceled when the term ends.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// unlocked is set once the host has reacted to the loss of the lock.
+	unlocked atomic.Bool
+	// token is that of the last fence that was raised, and raising is held while a higher one is being raised.
+	token   atomic.Uint64
+	raising chanlock.Mutex
+}
+
+// over reports whether the lock is lost. It checks the clock, so it is right even just after a pause of the process.
+func (t *term) over() bool { return t.ctx.Err() != nil || mirror.Holds(mirror.Lease) && isLost(t.held) }
+
+// owns reports whether f is one of the term's fences.
+func (t *term) owns(f backend.Fence) bool { return f.Key == t.first.Key && f.Token >= t.first.Token }
+
+// bind returns a context that also ends with the term.
+func (t *term) bind(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(t.ctx, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+// errDeposed returns the error of a call that has ended with the lock. Hosts recognize a cancellation by its
+// text, and seal themselves after other errors.
+func errDeposed(code backend.Code, key string) error {
+	return backend.Errorf(code, key, "this server has lost its lock: %w", context.Canceled)
+}
+
+// lead begins a term, and waits until the host knows all that its predecessors have written. It does nothing if
+// the store's writes are under another lock. The caller has raised the fence.
+func (s *Store) lead(ctx context.Context, held backend.Lock) error {
+	m, before := s.mirror.Load(), s.term.Load()
+	s.mu.Lock()
+	other := s.registered && s.fence.Key != held.Key()
+	s.mu.Unlock()
+	if m == nil || other || before != nil && !before.over() {
+		return nil
+	}
+	if !s.capabilities.Has(backend.CanFence) { // From its first write on, the host reads from the storage.
+		s.catchUp(ctx)
+		return nil
+	}
+	t := &term{held: held, first: backend.FenceOf(held)}
+	t.ctx, t.cancel = context.WithCancel(s.closeCtx)
+	t.token.Store(t.first.Token)
+	if !s.term.CompareAndSwap(before, t) {
+		t.cancel()
+		return nil
+	}
+	m.Lead(t.ctx, held)
+	s.spawn(func(context.Context) {
+		select {
+		case <-held.Lost():
+		case <-t.ctx.Done():
+		}
+		s.endTerm(t)
+	})
+
+	ctx, cancel := t.bind(ctx)
+	defer cancel()
+	if !mirror.Holds(mirror.Barrier) {
+		m.Activate()
+		return nil
+	}
+	barrier, cancel := context.WithTimeout(ctx, barrierTimeout)
+	defer cancel()
+	caughtUp := m.CatchUp(barrier)
+	if !m.Activate() || !caughtUp {
+		standbys{s}.Reset()
+	}
+	standbys{s}.each(func(v *invalidator) { v.awaitDropped(ctx) })
+	if ctx.Err() != nil || t.over() {
+		return backend.Errorf(backend.LockLost, held.Key(), "the lock was lost before this server could take over")
+	}
+	return nil
+}
+
+// endTerm ends the calls of a term, and its view.
+func (s *Store) endTerm(t *term) {
+	t.cancel()
+	s.mirror.Load().Resign(t.held)
+}
+
+// resign ends the term of a lock that the host is about to release. The term of a lost lock stays known, so that
+// its writes keep failing at once.
+func (s *Store) resign(held backend.Lock) {
+	t := s.term.Load()
+	if t == nil || t.held.Session() != held.Session() {
+		return
+	}
+	lost := t.over()
+	s.endTerm(t)
+	if t.unlocked.Store(true); !lost {
+		s.term.CompareAndSwap(t, nil)
+	}
+}
+
+// fenceOff makes sure that no write with the given token takes effect any more, and keeps the lock.
+func (s *Store) fenceOff(ctx context.Context, t *term, token uint64) error {
+	t.raising.Lock()
+	defer t.raising.Unlock()
+	if t.token.Load() > token {
+		return nil
+	}
+	renewer, ok := t.held.(backend.TokenRenewer)
+	if !ok {
+		return errors.New("the storage cannot renew the token of a lock")
+	}
+	if err := renewer.RenewToken(ctx); err != nil {
+		return err
+	}
+	fence := backend.FenceOf(t.held)
+	_, err := retry(ctx, func(ctx context.Context) (struct{}, error) {
+		return withBackend(ctx, s, fence.Key, func(ctx context.Context, b backend.Backend) (struct{}, error) {
+			return struct{}{}, b.(backend.Fencer).Fence(ctx, fence)
+		})
+	})
+	if err == nil {
+		t.token.Store(fence.Token)
+		s.setFence(fence, false)
+	}
+	return err
+}
+
+// raisedSince reports whether the term itself has fenced off a token.
+func (t *term) raisedSince(token uint64) bool {
+	t.raising.Lock()
+	defer t.raising.Unlock()
+	return t.token.Load() > token
+}
+
+// retry repeats a call that is safe to repeat while the storage is overloaded or unreachable, until ctx ends.
+func retry[T any](ctx context.Context, call func(context.Context) (T, error)) (T, error) {
+	for pause := minRetryPause; ; pause = min(2*pause, maxRetryPause) {
+		v, err := call(ctx)
+		if code := backend.CodeOf(err); code != backend.NotReady && code != backend.NoQuorum && code != backend.UnknownOutcome {
+			return v, err
+		}
+		if sleep(ctx, pause); ctx.Err() != nil {
+			return v, backend.WithContextError(ctx, err)
+		}
+	}
+}
