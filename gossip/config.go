@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	metrics "github.com/armon/go-metrics"
 	"github.com/hashicorp/go-hclog"
-	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/memberlist"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -166,4 +166,13 @@ func (c *Config) check() error {
 		}
 	}
 	return nil
+}
+
+// setLabels gives labels to memberlist, whose type for them depends on the version that a host builds with. The
+// result has no spare capacity, because memberlist appends to it from several goroutines.
+func setLabels[Label ~struct{ Name, Value string }](to *[]Label, labels []metrics.Label) {
+	*to = make([]Label, len(labels))
+	for i, l := range labels {
+		(*to)[i] = Label(l)
+	}
 }

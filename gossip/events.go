@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	metrics "github.com/hashicorp/go-metrics/compat"
+	metrics "github.com/armon/go-metrics"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	metrics "github.com/armon/go-metrics"
 	"github.com/hashicorp/go-hclog"
-	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/memberlist"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -90,7 +90,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	now := c.Env.Wall()
 	g := &Gossip{
 		log:        c.Logger,
-		labels:     slices.Clip(slices.Clone(c.MetricLabels)), // memberlist appends to it from several goroutines
+		labels:     slices.Clip(slices.Clone(c.MetricLabels)), // go-metrics appends to it from several goroutines
 		profile:    p,
 		interval:   c.RejoinInterval,
 		bind:       bind.ip,
@@ -159,7 +159,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 		}
 	}
 	m.Logger = l
-	m.MetricLabels = g.labels
+	setLabels(&m.MetricLabels, g.labels)
 	h := delegate{g}
 	m.Delegate, m.Alive, m.Merge, m.Conflict, m.Ping = h, h, h, h, h
 	m.DisableTcpPingsForNode = g.transport.isBlocked

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	metrics "github.com/hashicorp/go-metrics/compat"
+	metrics "github.com/armon/go-metrics"
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/time/rate"
 
@@ -77,11 +77,11 @@ func listen(network env.Network, addr hostPort, keys [][]byte, l *log.Logger, la
 		return nil, fmt.Errorf("gossip key: %w", err)
 	}
 	c := &memberlist.NetTransportConfig{
-		BindAddrs:    []string{addr.ip.String()},
-		BindPort:     addr.port,
-		Logger:       l,
-		MetricLabels: labels,
+		BindAddrs: []string{addr.ip.String()},
+		BindPort:  addr.port,
+		Logger:    l,
 	}
+	setLabels(&c.MetricLabels, labels)
 	tries := 1
 	if addr.port == 0 {
 		tries = portTries // the chosen TCP port may be taken for UDP

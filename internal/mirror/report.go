@@ -5,6 +5,7 @@ import (
 	"time"
 
 	metrics "github.com/armon/go-metrics"
+	newmetrics "github.com/hashicorp/go-metrics"
 )
 
 const (
@@ -30,13 +31,19 @@ func (m *Mirror) report(ctx context.Context) {
 		disk, err := m.diskBytes, m.err
 		m.mu.Unlock()
 		lag := time.Since(asOf)
-		metrics.SetGauge([]string{"chord", "mirror", "ready"}, ready)
-		metrics.SetGauge([]string{"chord", "mirror", "memory_bytes"}, memory)
-		metrics.SetGauge([]string{"chord", "mirror", "disk_bytes"}, float32(disk))
-		metrics.SetGauge([]string{"chord", "mirror", "lag_seconds"}, float32(lag.Seconds()))
+		setGauge("ready", ready)
+		setGauge("memory_bytes", memory)
+		setGauge("disk_bytes", float32(disk))
+		setGauge("lag_seconds", float32(lag.Seconds()))
 		if err != nil && lag > logDelay && time.Since(logged) > logInterval {
 			logged = time.Now()
 			m.cfg.Log.Warn("cannot update the mirror of the storage; retrying", "lag", lag.Round(time.Second), "error", err)
 		}
 	}
+}
+
+// setGauge reports to go-metrics under both of its import paths. A host configures only one of them.
+func setGauge(name string, value float32) {
+	metrics.SetGauge([]string{"chord", "mirror", name}, value)
+	newmetrics.SetGauge([]string{"chord", "mirror", name}, value)
 }

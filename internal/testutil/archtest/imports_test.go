@@ -69,6 +69,9 @@ var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/
 
 // libraryUsers maps a library to the packages that may import it.
 var libraryUsers = map[string][]string{
+	// Version 0.7 has removed this package, and a host may require that version.
+	"github.com/hashicorp/go-metrics/compat": {},
+
 	"github.com/hashicorp/memberlist":     {"gossip", "internal/base/env", "internal/sim/simnet"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh", "internal/migrate"},
 	"github.com/klauspost/compress":       {"httpapi/internal/server"},
