@@ -1,0 +1,98 @@
+package hosting
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
+)
+
+// undecided is a store whose first put ends with an unknown outcome.
+type undecided struct {
+	*memory.Store
+	locker backend.Locker
+	// applies makes that put take effect, and late sends it again.
+	applies bool
+	late    func() error
+}
+
+func (u *undecided) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	return u.locker.Lock(ctx, opts)
+}
+
+func (u *undecided) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
+	if u.late != nil {
+		return u.Store.Put(ctx, key, value, opts)
+	}
+	u.late = func() error {
+		_, err := u.Store.Put(context.Background(), key, value, opts)
+		return err
+	}
+	if u.applies {
+		if err := u.late(); err != nil {
+			return 0, err
+		}
+	}
+	return 0, backend.Errorf(backend.UnknownOutcome, key, "a member has died")
+}
+
+func TestUnknownOutcomeKeepsTheLock(t *testing.T) {
+	for _, applies := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			u := &undecided{Store: newMemory(), applies: applies}
+			keeper := locking.New(u.Store, nil)
+			defer keeper.Close()
+			u.locker = keeper
+			s := storeOver(t, u)
+			lock, _ := lead(t, s)
+			open := s.Begin(false)
+			require.NoError(t, open.Put("other", nil, false))
+
+			require.NoError(t, s.Put(t.Context(), "k", []byte("v"), false))
+			require.Equal(t, "v", valueAt(t, s, "k"))
+			require.Equal(t, "v", valueAt(t, storeOver(t, u), "k"))
+			require.ErrorIs(t, u.late(), backend.ErrFenced, "the first attempt cannot overwrite a later write")
+			require.NoError(t, open.Commit(t.Context()), "a transaction from before gets the new token")
+			elapse(maxLag)
+			require.True(t, lock.believedHeld())
+			require.NoError(t, lock.Unlock())
+			held, _, err := lock.Value()
+			require.NoError(t, err)
+			require.False(t, held)
+		})
+	}
+}
+
+// The locks of the memory backend cannot renew their tokens.
+func TestUndecidableOutcomeEndsTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := &undecided{Store: newMemory()}
+		u.locker = u.Store
+		s := storeOver(t, u)
+		lock, _ := lead(t, s)
+		err := s.Put(t.Context(), "k", nil, false)
+		require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+		require.ErrorIs(t, err, context.Canceled)
+		require.False(t, lock.believedHeld())
+	})
+}
+
+func TestRingRenewsTokens(t *testing.T) {
+	s, err := Open(map[string]string{"plugin_path": ringPlugin, "memory": "true"}, nil)
+	require.NoError(t, err)
+	defer s.Close()
+	lock, _ := lead(t, s)
+	old := backend.FenceOf(lock.held)
+	require.NoError(t, s.fenceOff(t.Context(), s.term.Load(), old.Token))
+	_, err = s.txn(t.Context(), []backend.TxnOp{{Verb: backend.VerbSet, Key: "k", Fence: old}})
+	require.ErrorIs(t, err, backend.ErrFenced)
+	require.NoError(t, s.Put(t.Context(), "k", nil, false))
+	held, err := lock.IsActivelyHeld(t.Context())
+	require.NoError(t, err)
+	require.True(t, held)
+}
