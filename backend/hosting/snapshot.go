@@ -2,7 +2,6 @@ package hosting
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -88,20 +87,11 @@ func (s *Store) runList(q backend.ListQuery, a, before *sharedList) {
 	a.result, a.err = withBackend(s.closeCtx, s, q.Prefix, func(ctx context.Context, b backend.Backend) (*backend.ListResult, error) {
 		return b.List(ctx, q)
 	})
-	a.result = withoutJournal(a.result)
+	a.result = hostkeys.Hide(a.result) // Older nodes and other plugins list the journal.
 	s.mu.Lock()
 	if s.runningLists[q] == a {
 		delete(s.runningLists, q)
 	}
 	s.mu.Unlock()
 	close(a.done)
-}
-
-// withoutJournal removes the journal from a listing, which may be nil. Nodes of version 0.3.0 and other plugins
-// list it like any other keys.
-func withoutJournal(r *backend.ListResult) *backend.ListResult {
-	if r != nil && len(r.Items) > 0 && hostkeys.InJournal(r.Items[len(r.Items)-1].Name) {
-		r.Items, r.More = slices.DeleteFunc(r.Items, func(it backend.ListItem) bool { return hostkeys.InJournal(it.Name) }), false
-	}
-	return r
 }

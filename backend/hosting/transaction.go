@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
@@ -251,7 +252,7 @@ func (t *Tx) listRemote(ctx context.Context, q backend.ListQuery) (*backend.List
 		t.remotePrefixes = append(t.remotePrefixes, q.Prefix)
 	}
 	r, err := tx.List(ctx, q)
-	return withoutJournal(r), t.translateError(ctx, q.Prefix, err)
+	return hostkeys.Hide(r), t.translateError(ctx, q.Prefix, err)
 }
 
 // writesOf returns the latest writes of some keys, in the order of the keys.

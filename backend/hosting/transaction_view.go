@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
@@ -132,7 +133,7 @@ func (t *Tx) repeatListings(ctx context.Context, tx backend.Tx) error {
 		if err != nil {
 			return t.translateError(ctx, l.q.Prefix, err)
 		}
-		if err := l.check(withoutJournal(r)); err != nil {
+		if err := l.check(hostkeys.Hide(r)); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
@@ -100,6 +101,9 @@ func (x *Export) each(ctx context.Context, take func(*Entry) error) (int, error)
 		if from != nil {
 			defer from.Close() // it was only read
 			_, err = snapfile.Read(from, nil, func(e *jsonl.Entry) error {
+				if hostkeys.InJournal(e.Key) {
+					return nil
+				}
 				return take(&Entry{Key: e.Key, Value: e.Value, Flags: e.Flags, Expires: e.Expires})
 			})
 			return 1, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // errStopWalk ends a walk without an error.
@@ -29,6 +30,7 @@ func walkPages(ctx context.Context, b backend.Backend, timeout time.Duration, q 
 		if err != nil {
 			return n, fmt.Errorf("list keys after %q: %w", q.After, err)
 		}
+		page = hostkeys.Hide(page) // An agent of version 0.3.0 lists the journal.
 		for i := range page.Items {
 			item := &page.Items[i]
 			if item.Name <= q.After {

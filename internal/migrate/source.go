@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
@@ -156,6 +157,9 @@ func (s *source) each(ctx context.Context, take entryFunc) error {
 			if s.scope() == (scope{}) {
 				unchosen.addNamed(e.scope.String(), "further namespaces")
 			}
+			return nil
+		case hostkeys.InJournal(e.Key):
+			s.omitted.add("keys of the standbys' journal")
 			return nil
 		case !s.selects(e.Key):
 			s.omitted.add("keys that -only or -exclude leaves out")

@@ -2,12 +2,14 @@ package feed
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
@@ -71,7 +73,7 @@ func (f *Feed) Changes(ctx context.Context, q backend.ChangesQuery) (_ *backend.
 	if err != nil {
 		return nil, err
 	}
-	return &backend.ChangesResult{Keys: res.Keys, Cursor: res.Cursor.Encode(), More: res.More}, nil
+	return &backend.ChangesResult{Keys: slices.DeleteFunc(res.Keys, hostkeys.InJournal), Cursor: res.Cursor.Encode(), More: res.More}, nil
 }
 
 // countCalls adds to the number of calls in progress, and returns the sum.

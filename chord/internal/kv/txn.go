@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 var verbs = map[backend.Verb]txn.Verb{
@@ -52,6 +53,7 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 	if err != nil {
 		return nil, core.ToBackendError(err, backend.TxnConflict)
 	}
+	results = slices.DeleteFunc(results, func(r txn.Result) bool { return ops[r.Op].Verb == backend.VerbGetTree && hostkeys.InJournal(r.Key) })
 	res := &backend.TxnResult{Results: make([]backend.TxnOpResult, len(results))}
 	for i := range results {
 		res.Results[i] = opResult(ops[results[i].Op].Verb, &results[i])
@@ -192,7 +194,7 @@ func (t *transaction) List(ctx context.Context, q backend.ListQuery) (res *backe
 		}
 		return nil
 	})
-	return res, err
+	return hostkeys.Hide(res), err
 }
 
 // Put implements backend.Tx.

@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
@@ -33,7 +34,7 @@ func (l *Lister) ListWithin(ctx context.Context, q backend.ListQuery, bytes int)
 		if err != nil {
 			return nil, nil, core.ToBackendError(err, backend.Conflict)
 		}
-		return res, next, nil
+		return hostkeys.Hide(res), next, nil
 	})
 }
 

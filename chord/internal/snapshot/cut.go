@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
@@ -326,7 +327,9 @@ func (i *ringCut) each(prefix string, values bool, take func(*cut.Item) error) e
 		if !i.active.Load() {
 			i.active.Store(true)
 		}
-		stopped = take(it)
+		if !hostkeys.InJournal(it.Key) {
+			stopped = take(it)
+		}
 		return stopped
 	})
 	if stopped != nil {
