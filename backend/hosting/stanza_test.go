@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"os"
@@ -146,18 +147,9 @@ func TestKeysAreNotSettings(t *testing.T) {
 
 // The documentation lists every key with its default.
 func TestDocuments(t *testing.T) {
-	for _, file := range []string{"vault.md", "openbao.md"} {
-		text, err := os.ReadFile("../../docs/hosts/" + file)
-		require.NoError(t, err)
-		for _, k := range Keys() {
-			if k.Name == "standby_reads" && file == "vault.md" {
-				continue
-			}
-			def := k.Default
-			if def == "" {
-				def = "none"
-			}
-			require.Contains(t, string(text), "| `"+k.Name+"` | "+def+" |", file)
-		}
+	text, err := os.ReadFile("../../docs/hosts/adapter.md")
+	require.NoError(t, err)
+	for _, k := range Keys() {
+		require.Contains(t, string(text), "| `"+k.Name+"` | "+cmp.Or(k.Default, "none")+" |")
 	}
 }
