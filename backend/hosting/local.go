@@ -113,7 +113,10 @@ func readAnywhere[T any](ctx context.Context, s *Store, key string, local func(*
 		var none T
 		return none, err
 	}
-	return local(view)
+	if v, err := local(view); err == nil {
+		return v, nil
+	}
+	return readRemote(ctx, s, key, remote) // The scratch files have failed.
 }
 
 // lastResort returns the view that answers a read if the storage does not do so quickly, or nil. That is for the
@@ -135,6 +138,8 @@ func readRemote[T any](ctx context.Context, s *Store, key string, remote func(co
 	switch t := s.term.Load(); {
 	case t == nil || t.unlocked.Load():
 		return remote(ctx)
+	case !t.wrote.Load() && strings.HasPrefix(key, corePrefix) && key != t.first.Key:
+		return retry(ctx, remote) // After a cancellation here, OpenBao would never ask for the lock again.
 	case t.over():
 		ctx, cancel := context.WithTimeout(ctx, outageReadTimeout)
 		defer cancel()

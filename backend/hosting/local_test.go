@@ -164,6 +164,8 @@ func TestStandbyRefusesUntilItHasReloaded(t *testing.T) {
 		write(t, f, "users")
 		elapse(maxLag)
 		require.ErrorIs(t, b.Check(), backend.ErrNotReady)
+		elapse(time.Minute)
+		require.ErrorIs(t, b.Check(), backend.ErrNotReady)
 		late, cancel := context.WithTimeout(t.Context(), 0)
 		defer cancel()
 		e, err := s.Get(late, "users")
@@ -171,6 +173,44 @@ func TestStandbyRefusesUntilItHasReloaded(t *testing.T) {
 		require.NotNil(t, e)
 		elapse(flushInterval)
 		require.NoError(t, b.Check())
+	})
+}
+
+// The host reads nothing while the mirror is gone, and must still learn what has changed.
+func TestRebuiltMirrorNamesItsKeys(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		write(t, f, "table/a")
+		standby(s, r)
+		read(t, s, "table/a")
+		f.set(feedMissing)
+		elapse(time.Minute)
+		write(t, f, "table/a", "table/b")
+		require.Empty(t, r.keys())
+		f.set(feedWorks)
+		elapse(2 * maxRetryPause)
+		require.Equal(t, []string{"table/a", "table/b"}, r.keys())
+	})
+}
+
+func TestLeakedInitLockBeginsNoTerm(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		standby(s, r)
+		_, err := s.NewLock(initLockKey, "v").Lock(nil)
+		require.NoError(t, err)
+		require.Nil(t, s.term.Load())
+		lock, _ := lead(t, s)
+		require.Equal(t, lock.held, s.term.Load().held)
+	})
+}
+
+func TestTakeoverWithoutAMirrorWaitsForItsKeyring(t *testing.T) {
+	following(t, map[string]string{"mirror_memory": "0"}, func(t *testing.T, f *faulty, s *Store, _ *record) {
+		write(t, f, "core/keyring")
+		lock, _ := lead(t, s)
+		f.getDelay.Store(int64(time.Hour))
+		time.AfterFunc(time.Second, func() { s.abandonLock(lock.held) })
+		time.AfterFunc(5*time.Minute, func() { f.getDelay.Store(0) })
+		require.NotNil(t, valueAt(t, s, "core/keyring"))
 	})
 }
 

@@ -194,7 +194,7 @@ func (l *Lock) acquireOrStop(stop <-chan struct{}) (backend.Lock, error) {
 		case <-ctx.Done():
 		}
 	})
-	if m := l.s.mirror.Load(); m != nil && l.s.capabilities.Has(backend.CanFence) {
+	if m := l.s.mirror.Load(); m != nil && l.s.makesActive(l.key) {
 		m.Warm(ctx)
 	}
 	held, err := l.acquire(ctx)

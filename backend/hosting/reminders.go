@@ -15,6 +15,8 @@ const (
 	// that it gets to reload one of its core keys.
 	dropTime      = 100 * time.Millisecond
 	maxReloadWait = 2 * time.Second
+	// namespacesPrefix holds the keys of all namespaces but the root.
+	namespacesPrefix = "namespaces/"
 )
 
 // errNotReloaded is the cause of an outage that is due to an overdue reminder.
@@ -81,7 +83,8 @@ func (v *invalidator) remind() {
 			continue
 		}
 		v.queue(key, true)
-		if r.left--; r.left == 0 { // The key's namespace is sealed or gone, so the host holds nothing of it.
+		// A host ignores the keys of a namespace that is sealed or gone. That cannot happen to the root namespace.
+		if r.left--; r.left <= 0 && (!r.authorizes || strings.HasPrefix(key, namespacesPrefix)) {
 			delete(v.reminders, key)
 		}
 	}

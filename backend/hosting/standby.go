@@ -65,7 +65,8 @@ type StandbyOptions struct {
 	// key is not named. Nil means false.
 	OnlyCached func(key string) bool
 	// Authorizes reports whether a key that the host reloads can grant access. If the host has not read it five
-	// seconds after a change, an outage begins. Nil means false.
+	// seconds after a change, an outage begins. It lasts until the read, or for a key under namespaces/ until
+	// the last reminder. Nil means false.
 	Authorizes func(key string) bool
 }
 

@@ -15,6 +15,15 @@ import (
 // one.
 const barrierTimeout = 10 * time.Second
 
+// initLockKey is the lock under which hosts initialize the storage. It does not make a server active, and OpenBao
+// never releases it if it finds that another server was faster.
+const initLockKey = "core/initialize-lock"
+
+// makesActive reports whether a lock begins a term.
+func (s *Store) makesActive(key string) bool {
+	return key != initLockKey && s.capabilities.Has(backend.CanFence)
+}
+
 // A term is the time for which a store that reads locally holds its lock.
 type term struct {
 	held backend.Lock
@@ -23,6 +32,8 @@ type term struct {
 	// ctx is canceled when the term ends.
 	ctx    context.Context
 	cancel context.CancelFunc
+	// wrote is set by the first write, which ends the part of the takeover in which the host reloads its keyring.
+	wrote atomic.Bool
 	// unlocked is set once the host has reacted to the loss of the lock.
 	unlocked atomic.Bool
 	// token is that of the last fence that was raised, and raising is held while a higher one is being raised.
@@ -59,7 +70,7 @@ func (s *Store) lead(ctx context.Context, held backend.Lock) error {
 	if m == nil || other || before != nil && !before.over() {
 		return nil
 	}
-	if !s.capabilities.Has(backend.CanFence) { // From its first write on, the host reads from the storage.
+	if !s.makesActive(held.Key()) { // From its first write on, the host reads from the storage.
 		s.catchUp(ctx)
 		return nil
 	}

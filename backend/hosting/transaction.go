@@ -15,23 +15,26 @@ import (
 
 // Txn applies operations atomically. Writes carry the fence as in Put.
 //
-// Txn bypasses the mirror of ReadLocally, and then waits for the change feed to bring its writes there. A host
-// that reads locally should use Begin.
+// Txn always asks the storage, and can fail with UnknownOutcome. The deletion of a tree reaches the mirror of
+// ReadLocally key by key. A host that reads locally should use Begin instead.
 func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp, unfenced bool) (*backend.TxnResult, error) {
 	fence := s.writeFence(unfenced)
 	fenced := slices.Clone(ops)
-	var written []string
-	for i := range fenced {
-		switch fenced[i].Verb {
-		case backend.VerbGet, backend.VerbGetOrEmpty, backend.VerbGetTree, backend.VerbCheckIndex, backend.VerbCheckNotExists, backend.VerbCheckSession:
+	var access mirror.Access
+	for i, op := range ops {
+		switch op.Verb {
+		case backend.VerbGetTree:
+			access.Prefixes = append(access.Prefixes, op.Key)
+		case backend.VerbGet, backend.VerbGetOrEmpty, backend.VerbCheckIndex, backend.VerbCheckNotExists, backend.VerbCheckSession:
+			access.Reads = append(access.Reads, op.Key)
 		default:
 			fenced[i].Fence = fence
-			written = append(written, fenced[i].Key)
+			access.Writes = append(access.Writes, op.Key)
 		}
 	}
-	defer s.writes.begin(ctx, written...)()
+	defer s.writes.begin(ctx, access.Writes...)()
 	reads := s.BeginReads()
-	r, err := s.txn(ctx, fenced)
+	r, err := s.mirroredTxn(ctx, fenced, access)
 	if err != nil {
 		return nil, s.hostError("", err)
 	}
@@ -40,7 +43,35 @@ func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp, unfenced bool) (*b
 			reads.ServedEntry(ctx, e.Key, e)
 		}
 	}
-	if m := s.mirror.Load(); m != nil && len(written) > 0 {
+	return r, nil
+}
+
+// mirroredTxn runs a one-shot transaction, and applies its writes to the mirror if there is one.
+func (s *Store) mirroredTxn(ctx context.Context, ops []backend.TxnOp, a mirror.Access) (*backend.TxnResult, error) {
+	m := s.mirror.Load()
+	if m == nil {
+		return s.txn(ctx, ops)
+	}
+	a.Writes, a.Reads = slices.Sorted(slices.Values(a.Writes)), slices.Sorted(slices.Values(a.Reads))
+	w, err := m.Begin(ctx, a)
+	if err != nil {
+		return nil, backend.Errorf(backend.NoQuorum, "", "the transaction was not sent: %w", err)
+	}
+	r, err := s.txn(ctx, ops)
+	if err != nil {
+		w.End()
+		return nil, err
+	}
+	var changes []mirror.Change
+	for _, op := range ops {
+		switch op.Verb {
+		case backend.VerbSet, backend.VerbCAS, backend.VerbLock, backend.VerbUnlock:
+			changes = append(changes, mirror.Set(op.Key, &backend.Entry{Value: op.Value, Flags: op.Flags}))
+		case backend.VerbDelete, backend.VerbDeleteCAS:
+			changes = append(changes, mirror.Set(op.Key, nil))
+		}
+	}
+	if w.End(changes...); len(changes) < len(a.Writes) {
 		ctx, cancel := s.withTimeout(context.WithoutCancel(ctx))
 		defer cancel()
 		m.CatchUp(ctx)

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/openbao/openbao/sdk/v2/logical"
@@ -25,7 +26,7 @@ func (b invalidation) HookInvalidate(hook physical.InvalidateFunc) {
 		Changed:    invalidate,
 		Unverified: func(keys ...string) { invalidate(droppedInOutage(keys)...) },
 		Reloads:    reloads,
-		Authorizes: isIdentityBucket,
+		Authorizes: b.reads.isLoadedBucket,
 		OnlyCached: func(key string) bool { return under(key, "sys/token/", "sys/expire/") },
 	}))
 }
@@ -47,6 +48,13 @@ type standbyReads struct {
 	s *hosting.Store
 	// standby is nil unless OpenBao has registered its hook.
 	standby atomic.Pointer[hosting.Standby]
+	// buckets is the set of identity buckets that OpenBao has loaded. A client can give a secret the same kind of name.
+	buckets sync.Map
+}
+
+func (r *standbyReads) isLoadedBucket(key string) bool {
+	_, ok := r.buckets.Load(key)
+	return ok
 }
 
 // forClient returns the standby if a key is being read for a client's request. The keys under core/ do not
@@ -63,6 +71,9 @@ func (r *standbyReads) get(ctx context.Context, key string) (*backend.Entry, err
 	if standby := r.forClient(ctx, key); standby != nil {
 		e, err := standby.Get(ctx, key)
 		return e, refusal(standby, err)
+	}
+	if isIdentityBucket(key) && r.standby.Load() != nil {
+		r.buckets.Store(key, nil)
 	}
 	e, err := r.s.Get(ctx, key)
 	// A server must be able to unseal right after another one has initialized the storage.

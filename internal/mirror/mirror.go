@@ -60,6 +60,8 @@ type Mirror struct {
 	draft, view *View
 	// live is set while view is the draft itself.
 	live bool
+	// withdrawn is set if view was made for a server that wrote without the lock, and is no snapshot for a standby.
+	withdrawn bool
 	// asOf is when the round of the view began.
 	asOf time.Time
 	// unpublished are the keys in which a later view may differ from view.
@@ -167,7 +169,7 @@ func (m *Mirror) Warm(ctx context.Context) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.unlocked {
-		m.unlocked = false
+		m.unlocked, m.withdrawn = false, true
 		m.changeRole()
 	}
 	for !m.loaded && m.err == nil && m.await(ctx) {
@@ -252,7 +254,7 @@ func (m *Mirror) View(ctx context.Context) *View {
 		}
 	}
 	holder := m.term != nil && m.live
-	standby := m.listener != nil && !m.unlocked && (m.term == nil || !m.term.active)
+	standby := m.listener != nil && !m.unlocked && !m.withdrawn && (m.term == nil || !m.term.active)
 	if m.view != nil && (holder || standby) {
 		return m.view
 	}

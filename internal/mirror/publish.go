@@ -67,7 +67,7 @@ func (c *copier) publish(ctx context.Context, r *round, next *View, replayed []C
 	keys, all := c.unpublished.take(r.number)
 	old, reset := c.view, c.readDirectly && !c.live
 	c.readDirectly = c.readDirectly && c.live
-	c.view, c.asOf, c.live = next, r.began, !r.standby()
+	c.view, c.asOf, c.live, c.withdrawn = next, r.began, !r.standby(), false
 	c.mu.Unlock()
 
 	if l := r.listener; l != nil {

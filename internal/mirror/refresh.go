@@ -21,7 +21,8 @@ const (
 	changesWait = time.Second
 	// changesTimeout bounds a call with a cursor, so that one stuck call does not prolong an outage.
 	changesTimeout = 10 * time.Second
-	// maxReads is the number of keys that a round reads at the same time.
+	// minReads and maxReads bound the number of keys that a round reads at the same time. It depends on their size.
+	minReads = 4
 	maxReads = 128
 )
 
@@ -117,8 +118,10 @@ func (c *copier) readKeys(ctx context.Context, r *round, keys []string) (n int, 
 		return 0, err
 	}
 	read := make([]Change, len(entries))
+	c.largest = 0
 	for i, e := range entries {
 		read[i] = Set(keys[i], e)
+		c.largest = max(c.largest, len(read[i].record))
 	}
 	return len(read), c.merge(ctx, r, draft, read)
 }
@@ -129,7 +132,7 @@ func (c *copier) getAll(ctx context.Context, keys []string, maxBytes int) ([]*ba
 	entries := make([]*backend.Entry, len(keys))
 	var size atomic.Int64
 	reads, ctx := errgroup.WithContext(ctx)
-	reads.SetLimit(maxReads)
+	reads.SetLimit(max(minReads, min(maxReads, maxBytes/(c.largest+1))))
 	for i, key := range keys {
 		if size.Load() > int64(maxBytes) {
 			return entries[:i], reads.Wait()

@@ -34,6 +34,8 @@ type copier struct {
 	pending map[string]bool
 	// scratch is nil until the draft outgrows its memory.
 	scratch *scratch
+	// largest is the size of the largest value that the last batch of keys had.
+	largest int
 	// busyRounds counts the consecutive rounds that have found changes.
 	busyRounds int
 	replayer
@@ -135,6 +137,7 @@ func (c *copier) drop() {
 	c.mu.Lock()
 	c.draft, c.view, c.unpublished, c.diskBytes = nil, nil, dirtyKeys{}, 0
 	c.live, c.loaded, c.unavailable = false, false, true
+	c.readDirectly = true // What the host holds can no longer be compared with a view.
 	c.broadcast()
 	c.mu.Unlock()
 	if c.scratch != nil {

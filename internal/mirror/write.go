@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Access names what a write changes and what it depends on. Each list is sorted.
+// Access names what a write changes and what it depends on. Writes and Reads are sorted.
 type Access struct {
 	Writes, Reads []string
 	// Prefixes are those of the listings.
