@@ -142,7 +142,7 @@ sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover
 	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) $(ARGS)
 
 mutations: ## Disable each protocol rule and barrier in turn, and check that a test fails
-	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(SIMS) ./internal/protocol/vote
+	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(SIMS) ./internal/sim/hostsim ./internal/protocol/vote
 
 fuzz: ## Run each fuzz target for FUZZTIME
 	@set -e; for pkg in $$(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n1 dirname | sort -u); do \

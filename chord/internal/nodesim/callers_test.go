@@ -5,6 +5,7 @@ package nodesim
 import (
 	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -14,6 +15,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
+
+var onlyWorkload = flag.String("workload", "", "run this workload, whichever the seed would select")
 
 // storage is what both a node and its HTTP API offer.
 type storage interface {
@@ -39,6 +42,9 @@ type callers struct {
 func (c *callers) start() {
 	workloads := map[string]func(*callers){"lists": startLists, "registers": startRegisters, "locks": startLocks, "hosts": startHosts}
 	name, http := pick("lists", "lists", "registers", "registers", "locks", "hosts"), c.level > 1 && oneIn(3)
+	if name = cmp.Or(*onlyWorkload, name); workloads[name] == nil {
+		c.failf("usage", "there is no workload %q; callers_test.go lists them", name)
+	}
 	c.logf("WORKLOAD %s, HTTP %v", name, http)
 	if http {
 		startHTTP(c)

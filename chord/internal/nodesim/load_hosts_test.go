@@ -11,19 +11,21 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
 	"github.com/chord-plugin/chord-plugin/chord"
-	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
+	"github.com/chord-plugin/chord-plugin/internal/sim/hostsim"
 )
 
 // staleBound is how long a host's cache may miss a change: the five seconds of hosting.Store.Follow, and the
 // interval at which it names keys.
 const staleBound = 7 * time.Second
 
-// hosts is the workload of servers that use package hosting. The one that holds the lock appends to lists,
-// and all of them keep a cache.
+// hosts is the workload of servers that use package hosting: those of package hostsim, and one that only follows
+// the changes of some lists.
 type hosts struct {
 	*lists
-	// terms counts how often a server has acquired the lock.
-	terms int
+	cluster *hostsim.Cluster
+	// servers outlast the callers, so that they can be judged at rest.
+	servers crew
 }
 
 // borrowed is a node that its host does not close, because the run goes on.
@@ -33,61 +35,82 @@ func (borrowed) Close() error { return nil }
 
 func startHosts(c *callers) {
 	h := &hosts{lists: newLists(c)}
+	h.cluster = hostsim.New(hostsim.Config{
+		Seed: rand.Uint64(), StandbyReads: !oneIn(4), Pause: 300 * ms, Direct: h.direct, Logf: c.logf,
+		Fail: func(judgment string, err error) { c.failf(judgment, "%v", err) },
+	})
 	for _, m := range c.machines[max(0, len(c.machines)-3):] {
-		c.loop(1, time.Second, func() {
-			if m.up() {
-				h.serve(m.proc)
-			}
-		})
+		h.servers.loop(1, 500*ms, func() { h.serve(m) })
 	}
-	c.loop(1, time.Second, h.step) // a writer that bypasses the hosts
+	if c.level >= feed.Level && oneIn(2) {
+		h.judgeService()
+	}
+	h.cluster.SetFaults(pick(hostsim.Faults{}, hostsim.Faults{LateWrites: 20, Unknown: 40, Extra: 4, TooOld: 100}))
+	c.loop(1, 8*time.Second, func() { h.cluster.StepDown(); time.Sleep(3 * time.Second) })
+	c.loop(1, time.Second, h.step)
+	c.loop(1, time.Second, func() { h.follow(pick(c.machines...)) })
+	c.Go(func() {
+		for !c.over {
+			time.Sleep(100 * ms)
+		}
+		h.cluster.SetFaults(hostsim.Faults{})
+		c.logf("the hosts were compared at rest: %v", h.cluster.JudgeRest()) // the ring may not have recovered yet
+		h.servers.stop()
+		h.cluster.Close()
+	})
+	c.finally(h.cluster.JudgeHistory)
 }
 
-// serve runs a server for as long as its process lives.
-func (h *hosts) serve(p *process) {
-	s, err := hosting.New(borrowed{p.node}, map[string]string{"timeout": "3s"}, p.logger().Named("host"))
+func (h *hosts) direct(f func(context.Context, backend.Backend) error) error {
+	_, _, err := h.callAt("past the hosts", func(ctx context.Context, p *process) error { return f(ctx, p.node) })
+	return err
+}
+
+// judgeService runs before the scenario's faults. The death of a member must not affect an active server elsewhere.
+func (h *hosts) judgeService() {
+	h.cluster.JudgeService()
+	if h.founders < 3 || h.reap != 0 {
+		return
+	}
+	h.cluster.JudgeNoFailover(func(active string) {
+		defer pick(h.where(func(m *machine) bool { return m.founder && m.name != active })...).inject(pick(powerLoss, crash))()
+		time.Sleep(backend.MinTTL)
+	})
+	h.judgeRecovery()
+}
+
+// serve runs a server for as long as the machine's process lives.
+func (h *hosts) serve(m *machine) {
+	if !m.up() {
+		return
+	}
+	p := m.proc
+	server := h.cluster.Start(m.name, p.node, p.logger().Named("host"), func() bool { return p.dead })
+	for !p.dead && !h.servers.over {
+		time.Sleep(100 * ms)
+	}
+	h.servers.Go(server.Stop)
+}
+
+// follow runs a host without a mirror for as long as the machine's process lives.
+func (h *hosts) follow(m *machine) {
+	if !m.up() {
+		return
+	}
+	p := m.proc
+	s, err := hosting.New(borrowed{p.node}, map[string]string{"timeout": "3s"}, p.logger().Named("follower"))
 	if err != nil {
 		panic(err)
 	}
 	var server crew
-	stop := make(chan struct{})
-	server.loop(1, time.Second, func() { h.lead(p, s, stop) })
 	server.Go(func() { h.cache(p, s, &server) })
-	for !p.dead && !h.over {
-		time.Sleep(100 * ms)
+	for ; !p.dead && !h.over; time.Sleep(rand.N(time.Second)) {
+		t := h.begin()
+		t.end(h.record("host's transaction", p, 3*time.Second, func(ctx context.Context, _ *process) error { return t.hosted(ctx, s) }))
 	}
 	server.over = true
-	close(stop)
-	h.Go(func() {
-		time.Sleep(callBound) // the active server releases its lock
-		s.Close()
-		server.Wait()
-	})
-}
-
-// lead waits for the lock and writes. Like a server that was paused, it goes on after it has lost the lock.
-func (h *hosts) lead(p *process, s *hosting.Store, stop chan struct{}) {
-	lock := s.NewLock("leader", p.name)
-	if lost, _ := lock.Lock(stop); lost == nil {
-		return
-	}
-	defer lock.Unlock()
-	if held, _ := lock.IsActivelyHeld(within(time.Second)); !held || s.Register(lock) != nil {
-		return
-	}
-	h.terms++
-	term := h.terms
-	h.logf("%s is the active server", p)
-	for left := 10 + rand.N(40); left > 0 && !p.dead && !h.over; left-- {
-		if time.Sleep(rand.N(200 * ms)); left == 8 {
-			lock.Unlock()
-		}
-		t, deposed := h.begin(), h.terms > term
-		t.end(h.record("host's transaction", p, 3*time.Second, func(ctx context.Context, _ *process) error { return t.hosted(ctx, s) }))
-		if deposed && t.Outcome == history.Committed {
-			h.failf("safety", "%s has succeeded at a former active server", t.Name)
-		}
-	}
+	s.Close()
+	server.Wait()
 }
 
 func (t *listTxn) hosted(ctx context.Context, s *hosting.Store) error {

@@ -1,0 +1,6 @@
+// Package hostsim runs servers that use hosting.Store as OpenBao and Vault do, and judges what their clients see.
+// It needs the virtual time of testing/synctest.
+//
+// A Cluster works on any storage. This package's tests use backend/memory, behind links that misbehave within
+// the contract of package backend. The whole-node simulation uses real nodes.
+package hostsim

@@ -1,0 +1,191 @@
+package hostsim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+)
+
+// The history covers numKeys keys. Active servers write the first hostKeys, and only foreign writes change the rest.
+const hostKeys, numKeys, keysPerFolder = 18, 20, 3
+
+// A read finds the ID of a write in a key, or one of these.
+const (
+	absent = 0
+	// present is all that a listing of names tells.
+	present = -1
+)
+
+// A finding is what a read has returned for one key.
+type finding struct{ key, id int }
+
+// A floor holds the lowest acceptable ID for each key.
+type floor [numKeys]int
+
+func (f *floor) raise(other *floor) {
+	for k := range f {
+		f[k] = max(f[k], other[k])
+	}
+}
+
+// A write is a put, a delete or a commit. A server finishes a write before it sends one that conflicts with it, and its
+// successor fences it off, so the order of the IDs is a serial order of the writes that take effect.
+type write struct {
+	id            int
+	origin        string
+	began         time.Time
+	sets, deletes []int
+	reads         []finding
+	// needs is what had been acknowledged when the write began.
+	needs floor
+	// effective is set once the write has been acknowledged or read.
+	effective bool
+	// refusal is the error of a write that must have had no effect.
+	refusal error
+	// markSent ends unsent.
+	unsent   context.Context
+	markSent func()
+}
+
+func (w *write) keys() []int { return slices.Concat(w.sets, w.deletes) }
+
+// changesKeyOf reports whether w writes a key that other reads or writes.
+func (w *write) changesKeyOf(other *write) bool {
+	used := other.keys()
+	for _, f := range other.reads {
+		used = append(used, f.key)
+	}
+	return slices.ContainsFunc(w.keys(), func(k int) bool { return slices.Contains(used, k) })
+}
+
+func (w *write) String() string {
+	return fmt.Sprintf("write %d (by %s at %s, sets %v, deletes %v)", w.id, w.origin, stamp(w.began), w.sets, w.deletes)
+}
+
+func stamp(t time.Time) string { return t.Format("04:05.0000") }
+
+// A snapshot is the result of a read-only transaction. last is the newest write that had begun when it ended.
+type snapshot struct {
+	origin string
+	at     time.Time
+	found  []finding
+	last   int
+}
+
+// An ack holds the writes that had been acknowledged at some time.
+type ack struct {
+	at    time.Time
+	acked floor
+}
+
+// A history records the calls of all clients.
+type history struct {
+	// writes is indexed by ID. The first one stands for the empty storage.
+	writes    []*write
+	acks      []ack
+	snapshots []snapshot
+}
+
+func newHistory() history { return history{writes: []*write{{}}, acks: []ack{{}}} }
+
+func (h *history) last() int { return len(h.writes) - 1 }
+
+func (h *history) begin(w *write) {
+	w.id, w.began, w.needs = len(h.writes), time.Now(), h.ackedByHosts()
+	h.writes = append(h.writes, w)
+}
+
+func (h *history) acknowledge(w *write) {
+	acked := h.ackedAt(time.Now())
+	for _, k := range w.keys() {
+		acked[k] = max(acked[k], w.id)
+	}
+	w.effective, h.acks = true, append(h.acks, ack{time.Now(), acked})
+}
+
+func (h *history) ackedAt(t time.Time) floor {
+	return h.acks[sort.Search(len(h.acks), func(i int) bool { return h.acks[i].at.After(t) })-1].acked
+}
+
+func (h *history) ackedByHosts() floor {
+	acked := h.ackedAt(time.Now())
+	clear(acked[hostKeys:])
+	return acked
+}
+
+// explain returns the oldest write with an ID from first to last that a read may have found.
+func (h *history) explain(f finding, first, last int) (id int, ok bool) {
+	if f.id > 0 || f.id == absent && first == 0 {
+		return f.id, first <= f.id && f.id <= last
+	}
+	for _, w := range h.writes[min(first, last+1) : last+1] {
+		if w.refusal == nil && (f.id == absent && slices.Contains(w.deletes, f.key) || f.id == present && slices.Contains(w.sets, f.key)) {
+			return w.id, true
+		}
+	}
+	return 0, false
+}
+
+// require returns an error unless writes between the floor and last explain all findings.
+func (h *history) require(found []finding, least *floor, last int) error {
+	for _, f := range found {
+		if _, ok := h.explain(f, least[f.key], last); !ok {
+			return fmt.Errorf("key %d has %d in spite of %v", f.key, f.id, h.writes[least[f.key]])
+		}
+	}
+	return nil
+}
+
+// observe records that the writes that a read has found have taken effect.
+func (h *history) observe(found []finding) {
+	for _, f := range found {
+		if f.id > 0 {
+			h.writes[f.id].effective = true
+		}
+	}
+}
+
+// check judges what depends on the outcomes of writes. With any write, a snapshot must show all of it, the earlier
+// writes that conflict with it, those that were acknowledged before it began, and whatever these need in turn.
+func (h *history) check() error {
+	var state floor
+	var writers, readers [numKeys]floor
+	needs := make([]floor, len(h.writes))
+	for _, w := range h.writes {
+		if !w.effective || w.origin == foreigner {
+			continue
+		}
+		if w.refusal != nil {
+			return fmt.Errorf("%v took effect, but it failed at a server that kept its lock: %w", w, w.refusal)
+		}
+		if err := h.require(w.reads, &state, w.id-1); err != nil {
+			return fmt.Errorf("%v committed after a stale read: %w", w, err)
+		}
+		n := w.needs
+		for _, f := range w.reads {
+			n.raise(&writers[f.key])
+		}
+		for _, k := range w.keys() {
+			n.raise(&writers[k])
+			n.raise(&readers[k])
+			n[k], state[k] = w.id, w.id
+		}
+		for _, f := range w.reads {
+			readers[f.key].raise(&n)
+		}
+		for _, k := range w.keys() {
+			writers[k] = n
+		}
+		needs[w.id] = n
+	}
+	for _, s := range h.snapshots {
+		for _, f := range s.found {
+			if err := h.require(s.found, &needs[f.id], s.last); err != nil {
+				return fmt.Errorf("the snapshot of %s at %s is torn: it shows %v, but %w", s.origin, stamp(s.at), h.writes[f.id], err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,155 @@
+package hostsim
+
+import (
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+const (
+	// slack allows for goroutines that the whole-node simulation preempts.
+	slack = 200 * ms
+	// staleBound is the age beyond which a standby must not serve data.
+	staleBound = 5*time.Second + slack
+)
+
+// keepReading is a client that reads for as long as the role lasts.
+func (r *role) keepReading() {
+	c := r.c
+	for wait(r.ctx, c.upTo(c.cfg.Pause)) {
+		if r.term == 0 {
+			r.loadSetting(settingKey(int(c.settings.Load())))
+		}
+		r.read(r.readSnapshot)
+		r.readCached(c.IntN(hostKeys))
+		r.read(r.readNames)
+		// Without a view, this client leaves the mirror no round without a direct read.
+		for busy := true; busy; {
+			began, k := time.Now(), hostKeys+c.IntN(numKeys-hostKeys)
+			found := r.read(func() ([]finding, error) { return r.readKey(k) })
+			busy = found != nil && time.Since(began) > ms && c.cfg.Delay > 0
+		}
+	}
+}
+
+// promised returns what a read must find if it begins now. The caller holds c.mu.
+func (r *role) promised() floor {
+	switch {
+	case r.term == 0:
+		return r.c.history.ackedAt(time.Now().Add(-staleBound))
+	case r.evicted.Load():
+		return floor{}
+	}
+	return r.c.history.ackedByHosts()
+}
+
+// read makes a read from the store and judges it. It returns nil if the client gets no result.
+func (r *role) read(f func() ([]finding, error)) []finding {
+	c, h := r.c, &r.c.history
+	c.mu.Lock()
+	began, steady, promised, seen := time.Now(), c.steady.Load(), r.promised(), r.viewed
+	seen.raise(&r.fetched)
+	c.mu.Unlock()
+	found, err := f()
+	local := time.Since(began) == 0 // Any call of a link takes time.
+	switch {
+	case !r.serving():
+		return nil
+	case steady && err != nil:
+		c.failf("progress", "%s has refused a read: %w", r.name, err)
+	case steady && !local:
+		c.failf("cost", "a read at %s has waited for the storage", r.name)
+	}
+	if err != nil {
+		return nil
+	}
+
+	c.mu.Lock()
+	h.observe(found)
+	stale, regressed := h.require(found, &promised, h.last()), h.require(found, &seen, h.last())
+	if len(found) == numKeys {
+		h.snapshots = append(h.snapshots, snapshot{r.name, began, found, h.last()})
+	}
+	for _, f := range found {
+		if id, _ := h.explain(f, r.viewed[f.key], h.last()); local {
+			r.viewed[f.key] = max(r.viewed[f.key], id)
+		} else if r.term != 0 {
+			r.fetched[f.key] = max(r.fetched[f.key], id)
+		}
+	}
+	c.mu.Unlock()
+	if stale != nil {
+		c.failf("safety", "a read at %s in term %d is stale: %w", r.name, r.term, stale)
+	}
+	if regressed != nil {
+		c.failf("safety", "a read at %s in term %d went back in time: %w", r.name, r.term, regressed)
+	}
+	return found
+}
+
+// readCached reads a key through the cache.
+func (r *role) readCached(k int) {
+	c := r.c
+	c.mu.Lock()
+	promised := r.promised()
+	id, version, hit := r.data.get(keyNames[k])
+	stale := c.history.require([]finding{{k, id}}, &promised, c.history.last())
+	c.mu.Unlock()
+	superseded := r.term != 0 && r.term != c.terms.Load() // The store has no say in a hit.
+	if !hit {
+		if found := r.read(func() ([]finding, error) { return r.readKey(k) }); found != nil {
+			r.data.fill(keyNames[k], found[0].id, version)
+		}
+	} else if stale != nil && r.serving() && !superseded {
+		c.failf("safety", "the cache of %s in term %d is stale: %w", r.name, r.term, stale)
+	}
+}
+
+func (r *role) readKey(k int) ([]finding, error) {
+	get := r.store.Get
+	if r.standby != nil {
+		get = r.standby.Get
+	}
+	e, err := get(r.ctx, keyNames[k])
+	return []finding{{k, idOf(e)}}, err
+}
+
+// admit returns the error with which a standby refuses listings and transactions.
+func (r *role) admit() error {
+	if r.standby == nil {
+		return nil
+	}
+	return r.standby.Check()
+}
+
+func (r *role) readNames() ([]finding, error) {
+	if err := r.admit(); err != nil {
+		return nil, err
+	}
+	first := r.c.IntN(hostKeys/keysPerFolder) * keysPerFolder
+	folder, ids := folderOf(first), map[string]int{}
+	names, err := r.store.List(r.ctx, folder, "", 0)
+	for _, name := range names {
+		ids[folder+name] = present
+	}
+	return findings(ids, first, keysPerFolder), err
+}
+
+func (r *role) readSnapshot() ([]finding, error) {
+	ids, err := r.readTree(dataPrefix)
+	return findings(ids, 0, numKeys), err
+}
+
+// readTree reads a prefix in a transaction that writes nothing.
+func (r *role) readTree(prefix string) (map[string]int, error) {
+	if err := r.admit(); err != nil {
+		return nil, err
+	}
+	tx := r.store.Begin(r.c.oneIn(2))
+	defer tx.Rollback(r.ctx)
+	ids, err := contents(tx.List(r.ctx, backend.ListQuery{Prefix: prefix, Values: true}))
+	if err != nil {
+		return nil, err
+	}
+	return ids, tx.Commit(r.ctx)
+}
