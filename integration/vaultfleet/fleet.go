@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
@@ -39,6 +40,9 @@ type Config struct {
 	Stanza string
 	// Settings are extra lines for every server's configuration file. Default: none.
 	Settings string
+	// Delay is the one-way delay between the servers. It applies to the ring's mesh, to Raft and to forwarded
+	// requests, but not to gossip. It requires Linux. Default: none.
+	Delay time.Duration
 	// Patience is the timeout for a server to reach an awaited state. Default: DefaultPatience.
 	Patience time.Duration
 	// Client sends the requests. Default: a client without keep-alives or redirects.
@@ -53,8 +57,9 @@ type Fleet struct {
 	Keys []string
 	Root string
 
-	cfg   Config
-	close func() error
+	cfg     Config
+	close   func() error
+	proxies *cluster.Cluster // nil without a delay
 }
 
 // New prepares the servers without starting them. The caller must close the fleet.
@@ -78,9 +83,14 @@ func New(cfg Config) (*Fleet, error) {
 		}
 		f.Servers = append(f.Servers, s)
 	}
+	if cfg.Delay > 0 {
+		if err := f.addDelay(); err != nil {
+			return nil, fmt.Errorf("fleet: %w", err)
+		}
+	}
 	for i, s := range f.Servers {
 		if err := s.writeConfig(i); err != nil {
-			return nil, fmt.Errorf("fleet: %w", err)
+			return nil, errors.Join(fmt.Errorf("fleet: %w", err), f.Close())
 		}
 	}
 	return f, nil
@@ -190,6 +200,9 @@ func (f *Fleet) closeAll() error {
 		if s.process != nil {
 			errs = append(errs, s.process.Close())
 		}
+	}
+	if f.proxies != nil {
+		errs = append(errs, f.proxies.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -1,6 +1,7 @@
 package vaultfleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,7 @@ type Server struct {
 	fleet                             *Fleet
 	client                            *http.Client // nil means defaultClient
 	clusterAddr, gossipAddr, meshAddr string
+	clusterProxy, meshProxy           string // empty without a delay
 	config                            string // path of the configuration file
 	process                           *process.Process
 }
@@ -75,6 +77,9 @@ func (s *Server) writeConfig(i int) error {
 		if s.hasPlugin() {
 			extra = fmt.Sprintf("  plugin_path = %q\n%s", s.fleet.cfg.Plugin, extra)
 		}
+		if s.meshProxy != "" {
+			extra = fmt.Sprintf("  mesh_advertise = %q\n%s", s.meshProxy, extra)
+		}
 		storage = fmt.Sprintf(`storage "chord" {
   name        = %q
   data_dir    = %q
@@ -96,7 +101,7 @@ api_addr      = "http://%s"
 cluster_addr  = "https://%s"
 disable_mlock = true
 %s
-`, storage, s.Addr, s.clusterAddr, s.Addr, s.clusterAddr, s.fleet.cfg.Settings)
+`, storage, s.Addr, s.clusterAddr, s.Addr, cmp.Or(s.clusterProxy, s.clusterAddr), s.fleet.cfg.Settings)
 	return os.WriteFile(s.config, []byte(text), 0o600)
 }
 

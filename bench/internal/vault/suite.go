@@ -38,10 +38,11 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	flags.IntVar(&cfg.Rounds, "rounds", 5, "number of rounds")
 	flags.IntVar(&cfg.Secrets, "secrets", 5000, "number of secrets")
 	flags.DurationVar(&cfg.Time, "time", 5*time.Second, "duration of each measurement in a round")
+	flags.DurationVar(&cfg.Delay, "delay", 0, "one-way delay between the servers (Linux only)")
 	flags.StringVar(&cfg.Plugin, "bin", "", "`path` of the chord-plugin binary (default: build one, without profile-guided optimization)")
 	flags.StringVar(&cfg.Vault, "server", "", "`path` of a Vault or OpenBao binary to measure (default: build Vault 1.14.2 with the adapter)")
 	flags.StringVar(&cfg.Storages, "storages", "", "comma-separated `list` of raft, adapter and stock (default: all, or raft,stock with -server)")
-	flags.StringVar(&cfg.Workloads, "workloads", "writes,reads", "comma-separated `list` of serial-writes, writes, busy-writes, reads, v1-writes, certificates, logins and lists, or all")
+	flags.StringVar(&cfg.Workloads, "workloads", "writes,reads", "comma-separated `list` of serial-writes, writes, busy-writes, reads, v1-writes, certificates, serial-logins, logins and lists, or all")
 	flags.Func("stanza", "extra `line` for the adapter's storage stanza, such as 'standby_reads = true' (repeatable)", func(line string) error {
 		if !stanzaLine.MatchString(line) {
 			return errors.New("must have the form key = value")
@@ -53,6 +54,9 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	return func(ctx context.Context, out io.Writer) error {
 		if cfg.Clients < 1 || cfg.Rounds < 1 || cfg.Secrets < 1 || cfg.Time <= 0 {
 			return suite.Usagef("-clients, -rounds, -secrets and -time must be positive")
+		}
+		if cfg.Delay < 0 {
+			return suite.Usagef("-delay must not be negative")
 		}
 		if cfg.Vault != "" {
 			cfg.Storages = cmp.Or(cfg.Storages, "raft,stock")

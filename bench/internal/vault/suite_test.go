@@ -16,6 +16,7 @@ func TestInvalidFlags(t *testing.T) {
 		`unknown storage "etcd"`: {"-storages=raft,etcd"},
 		`unknown workload ""`:    {"-workloads=reads,"},
 		"only to the adapter":    {"-server=vault", "-stanza=standby_reads = false"},
+		"must not be negative":   {"-delay=-1ms"},
 		"key = value":            {"-stanza=embedded"},
 		"executable files":       {"-server", t.TempDir()},
 	} {

@@ -39,11 +39,18 @@ var allKinds = []storageKind{
 	}},
 	{name: "adapter", prepare: func(context.Context, *system, *Config) (func(int) string, error) { return nil, nil }},
 	{name: "stock", prepare: func(ctx context.Context, s *system, cfg *Config) (func(int) string, error) {
-		agents, err := cluster.New(cluster.Config{Binary: cfg.Plugin, Dir: s.dir, Members: servers})
+		agents, err := cluster.New(cluster.Config{Binary: cfg.Plugin, Dir: s.dir, Members: servers, Proxied: cfg.Delay > 0})
 		if err != nil {
 			return nil, err
 		}
 		s.agents = agents
+		if cfg.Delay > 0 {
+			for i, a := range agents.Members {
+				for _, b := range agents.Members[:i] {
+					agents.Network.DelayBetween(a, b, cfg.Delay)
+				}
+			}
+		}
 		return func(server int) string {
 			return fmt.Sprintf("storage \"consul\" {\n  address = %q\n  path = \"vault/\"\n}", agents.Members[server].HTTPAddr)
 		}, agents.Start(ctx)
@@ -79,7 +86,7 @@ func startSystem(ctx context.Context, cfg *Config, k storageKind, workloads []wo
 	if err != nil {
 		return s, err
 	}
-	if s.Fleet, err = vaultfleet.New(vaultfleet.Config{Vault: cfg.Vault, Plugin: cfg.Plugin, Dir: s.dir, Servers: servers, Storage: storage, Stanza: cfg.Stanza}); err != nil {
+	if s.Fleet, err = vaultfleet.New(vaultfleet.Config{Vault: cfg.Vault, Plugin: cfg.Plugin, Dir: s.dir, Servers: servers, Storage: storage, Stanza: cfg.Stanza, Delay: cfg.Delay}); err != nil {
 		return s, err
 	}
 	if err := s.Start(ctx); err != nil {

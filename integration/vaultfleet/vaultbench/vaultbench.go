@@ -26,10 +26,12 @@ type Config struct {
 	// Storages is a comma-separated list of raft, adapter and stock, or "all". Default: all.
 	Storages string
 	// Workloads is a comma-separated list of serial-writes, writes, busy-writes, reads, v1-writes,
-	// certificates, logins and lists, or "all". Default: writes and reads.
+	// certificates, serial-logins, logins and lists, or "all". Default: writes and reads.
 	Workloads string
 	// Stanza holds extra lines for the adapter's storage stanza; see vaultfleet.Config. Default: none.
 	Stanza string
+	// Delay is the one-way delay between the servers, and between their agents. Default: none.
+	Delay time.Duration
 	// WaitForVoters delays the first round until all servers on Raft storage are voters, which takes ten
 	// seconds or more. Without it, Raft may commit the first writes on one server alone.
 	WaitForVoters bool

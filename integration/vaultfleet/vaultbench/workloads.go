@@ -37,6 +37,7 @@ var allWorkloads = []workload{
 	{name: "reads", prepare: (*system).fill, do: (*system).read},
 	{name: "v1-writes", prepare: (*system).prepareV1, do: (*system).writeV1},
 	{name: "certificates", prepare: (*system).preparePKI, do: (*system).issue},
+	{name: "serial-logins", oneClient: true, prepare: (*system).prepareAppRole, do: (*system).login},
 	{name: "logins", prepare: (*system).prepareAppRole, do: (*system).login},
 	{name: "lists", oneClient: true, prepare: (*system).prepareList, do: (*system).list},
 }
@@ -118,6 +119,9 @@ func (s *system) issue(ctx context.Context) error {
 // prepareAppRole creates a role whose tokens outlive the run, so that no revocations disturb it.
 func (s *system) prepareAppRole(ctx context.Context) error {
 	const role = "auth/approle/role/bench"
+	if s.credentials != nil { // another workload has created it
+		return nil
+	}
 	if err := s.post(ctx, "sys/auth/approle", `{"type":"approle"}`); err != nil {
 		return err
 	}
