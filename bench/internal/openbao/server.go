@@ -32,8 +32,6 @@ type server struct {
 	writes, logins atomic.Int64
 	// filled is set once the folder that is read and listed has its secrets.
 	filled bool
-	// readSecrets is the number of secrets in that folder that are read.
-	readSecrets int
 }
 
 // activate follows the changes as every server does, acquires and registers the lock, so that all writes are
@@ -63,7 +61,7 @@ func activate(ctx context.Context, store *hosting.Store) (*server, error) {
 	if !ok {
 		return nil, errors.New("the plugin does not support transactions")
 	}
-	return &server{storage: storage, locks: locksutil.CreateLocks(), readSecrets: folderSize}, nil
+	return &server{storage: storage, locks: locksutil.CreateLocks()}, nil
 }
 
 // put stores a value that begins with a number.

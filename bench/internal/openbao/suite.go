@@ -45,7 +45,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	flags.DurationVar(&b.slice, "slice", 2*time.Second, "duration of each measurement in a round")
 	flags.DurationVar(&b.delay, "delay", 40*time.Millisecond, "one-way delay between members while round trips are counted")
 	flags.IntVar(&b.samples, "samples", 7, "number of requests that are timed to count round trips")
-	flags.BoolVar(&b.standbyReads, "standby-reads", true, "value of the stanza key standby_reads, which also enables cached reads at the active server")
+	flags.BoolVar(&b.standbyReads, "standby-reads", true, "value of the stanza key standby_reads, which makes the active server keep a journal")
 	var names []string
 	for _, w := range workloads {
 		names = append(names, w.name)
@@ -91,7 +91,6 @@ func (b *bench) run(ctx context.Context) error {
 	}
 	err = b.withDeployment(ctx, true, func(d *deployment) error {
 		d.delay(b.delay)
-		d.server.readSecrets = 1 // The few timed reads are repeated reads, like most of those under load.
 		for i, w := range b.workloads {
 			r := &results[i]
 			if err := b.countRoundTrips(ctx, d, w, r); err != nil {
@@ -148,7 +147,7 @@ func (b *bench) countRoundTrips(ctx context.Context, d *deployment, w workload, 
 		return err
 	}
 	d.counter.take()
-	timed, err := runLoad(ctx, d, w, measure.Load{Clients: 1, Count: b.samples})
+	timed, err := runLoad(context.WithValue(ctx, requestKey{}, true), d, w, measure.Load{Clients: 1, Count: b.samples})
 	if err != nil {
 		return err
 	}

@@ -26,34 +26,34 @@ func run(t *testing.T, args ...string) (rows [][]string) {
 	return rows
 }
 
-// Without cached reads, the counts are exact. The only assertion on time is a lower bound, which shows that the
+// The counts are exact. The only assertion on time is a lower bound, which shows that the
 // proxies delay the requests and holds on a busy machine too.
 func TestCostOfRequests(t *testing.T) {
 	t.Parallel()
 	calls := map[string]string{}
-	for _, cells := range run(t, "-standby-reads=false") {
+	for _, cells := range run(t) {
 		calls[cells[0]] = cells[4]
 		require.Equal(t, "0", cells[5], "%s lists no values", cells[0])
 		trips, err := strconv.ParseFloat(cells[6], 64)
 		require.NoError(t, err)
-		require.GreaterOrEqual(t, trips, 1.0, cells[0])
+		if cells[4] != "0" {
+			require.GreaterOrEqual(t, trips, 1.0, cells[0])
+		}
 	}
 	require.Equal(t, map[string]string{
-		"kv v2 write":                    "3",  // Two gets and the commit.
-		"kv v2 write of one busy secret": "5",  // Also two gets of old versions.
-		"kv v2 read":                     "2",  // Two gets.
-		"AppRole login":                  "13", // Six gets, four more for the two commits, and three puts.
-		"kv v2 list of 200":              "1",
+		"kv v2 write":                    "1", // The commit.
+		"kv v2 write of one busy secret": "1",
+		"kv v2 read":                     "0",
+		"AppRole login":                  "3", // Three puts.
+		"kv v2 list of 200":              "0",
 	}, calls)
 }
 
-// Whether a read is cached depends on when the change feed reports the writes that prepared it. The adapter's
-// own tests have the exact counts.
-func TestCachedReads(t *testing.T) {
+func TestReadsAreLocalWithoutStandbyReads(t *testing.T) {
 	t.Parallel()
-	rows := run(t, "-workloads=read")
+	rows := run(t, "-workloads=read", "-standby-reads=false")
 	require.Len(t, rows, 1)
-	require.Contains(t, []string{"0", "1", "2"}, rows[0][4])
+	require.Equal(t, "0", rows[0][4])
 }
 
 func TestInvalidFlags(t *testing.T) {

@@ -62,7 +62,7 @@ func (s *server) fillFolder(ctx context.Context) error {
 }
 
 func (s *server) readRandom(ctx context.Context) error {
-	return s.readSecret(ctx, fmt.Sprint(folder, rand.IntN(s.readSecrets)))
+	return s.readSecret(ctx, fmt.Sprint(folder, rand.IntN(folderSize)))
 }
 
 func (s *server) listFolder(ctx context.Context) error { return s.listSecrets(ctx, folder, folderSize) }
