@@ -283,9 +283,14 @@ func (l *Lock) release(held backend.Lock) error {
 }
 
 // Value reports whether anyone holds the lock, and returns the holder's value. It times out after ten
-// seconds, or after the stanza's timeout if that is shorter.
+// seconds, or after the stanza's timeout if that is shorter. A server that has lost its lock and seems to have no
+// quorum gives up much sooner, because OpenBao cannot become a standby or report its health during the call.
 func (l *Lock) Value() (held bool, value string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), min(l.s.stanza.timeout, valueTimeout))
+	timeout := min(l.s.stanza.timeout, valueTimeout)
+	if l.s.term.Load() != nil && l.s.lastResort(l.key) != nil {
+		timeout = outageReadTimeout
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	_, err = withBackend(ctx, l.s, l.key, func(ctx context.Context, b backend.Backend) (v []byte, err error) {
 		v, held, err = backend.LockValue(ctx, b, l.key)

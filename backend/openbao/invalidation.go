@@ -76,8 +76,9 @@ func (r *standbyReads) get(ctx context.Context, key string) (*backend.Entry, err
 		r.buckets.Store(key, nil)
 	}
 	e, err := r.s.Get(ctx, key)
-	// A server must be able to unseal right after another one has initialized the storage.
-	if standby := r.standby.Load(); e == nil && err == nil && standby != nil && strings.HasPrefix(key, "core/") && standby.CatchUp(ctx) {
+	// A server must be able to unseal right after another one has initialized the storage. It begins with the
+	// keyring, and its setup fails for good if it then sees only a part of the initialization.
+	if standby := r.standby.Load(); (e == nil || key == "core/keyring") && err == nil && standby != nil && strings.HasPrefix(key, "core/") && standby.CatchUp(ctx) {
 		return r.s.Get(ctx, key)
 	}
 	return e, err
