@@ -109,6 +109,13 @@ func (v *invalidator) current() (following context.Context, ok bool) {
 	return v.following, v.following != nil && lag(v.delivered) < maxLag // After a pause of the process, run may not have noticed yet.
 }
 
+// currentFor reports whether the host may rely on its caches for d, even if nothing more is confirmed.
+func (v *invalidator) currentFor(d time.Duration) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.following != nil && lag(v.delivered)+d < maxLag
+}
+
 // backlog returns how long the host is assumed to need for the keys that it was given. The caller holds v.mu.
 func (v *invalidator) backlog() time.Duration { return max(0, time.Until(v.busyUntil)) }
 

@@ -73,7 +73,7 @@ type StandbyOptions struct {
 // A Standby follows the changes for a server that answers requests while another one is active.
 type Standby struct {
 	v *invalidator
-	// canForward is set if there is an outage, and the last read that probed the storage succeeded.
+	// canForward is set if an outage has begun or is near, and the last read that probed the storage succeeded.
 	canForward atomic.Bool
 }
 
@@ -110,10 +110,11 @@ func (s *Store) FollowAsStandby(opts StandbyOptions) *Standby {
 // active server and forward a request that Get has refused. Otherwise, that lookup would only time out.
 func (b *Standby) CanForward() bool { return b.canForward.Load() }
 
-// probeReads keeps canForward up to date until ctx ends. It reads only during an outage.
+// probeReads keeps canForward up to date until ctx ends. It reads only during an outage and just before one, so
+// that the first refused requests are forwarded too.
 func (b *Standby) probeReads(ctx context.Context) {
 	for ; ctx.Err() == nil; sleep(ctx, readProbeInterval) {
-		if _, ok := b.v.current(); ok || b.v.ignored() {
+		if b.v.currentFor(2*readProbeInterval) || b.v.ignored() {
 			b.canForward.Store(false)
 			continue
 		}

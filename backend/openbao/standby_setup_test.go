@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/openbao/openbao/sdk/v2/logical"
 	"github.com/openbao/openbao/sdk/v2/physical"
 	"github.com/stretchr/testify/require"
 
@@ -53,5 +54,22 @@ func TestDeposedServerDoesNotWaitForTheHolder(t *testing.T) {
 		_, _, err = lock.Value()
 		require.Error(t, err)
 		require.Less(t, time.Since(began), time.Second)
+	})
+}
+
+// An active server of version 0.3.0 keeps no journal, so a standby gets no new view while keys keep changing.
+func TestLaggingStandbyForwardsFromTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, shared := requestContext(t), newMemory()
+		standby := storageOver(t, &acrossRegions{Store: shared}, nil)
+		ignoreInvalidations(standby)
+		var refused error
+		for i := 0; i < 1000 && refused == nil; i++ {
+			_, err := shared.Put(ctx, "logical/busy", []byte{byte(i)}, backend.PutOptions{})
+			require.NoError(t, err)
+			elapse(regionTrip / 2)
+			_, refused = standby.Get(ctx, "logical/secret")
+		}
+		require.ErrorIs(t, refused, logical.ErrPerfStandbyPleaseForward)
 	})
 }
