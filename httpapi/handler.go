@@ -103,6 +103,10 @@ type Change struct {
 	Object string `json:"object,omitempty"`
 	// Error says why nothing was changed, or why the outcome is unknown.
 	Error string `json:"error,omitempty"`
+	// Name is the name of the policy, role or session that Object identifies, or the token's description.
+	Name string `json:"name,omitempty"`
+	// Options lists what else decides the effect, separated by spaces: "force dry-run", "cas=7".
+	Options string `json:"options,omitempty"`
 }
 
 // Handler serves the HTTP API of one node. In the background it rolls back idle transactions and renews

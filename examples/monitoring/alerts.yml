@@ -131,6 +131,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+      - alert: ChordAuditEntriesLost
+        expr: increase(chord_audit_lost[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} failed to write its audit log; its status gives the cause"
       - alert: ChordNoSnapshot
         expr: time() - max by (job) (max_over_time(chord_snapshot_seconds[3d])) > 26 * 3600
         for: 1h

@@ -136,6 +136,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: chord}
             exp_annotations: {summary: No snapshot has been saved for more than a day}
+  - name: the audit log loses entries
+    interval: 1m
+    input_series:
+      - {series: 'chord_audit_lost{instance="a"}', values: "0x10 57x10"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: ChordAuditEntriesLost}
+      - eval_time: 15m
+        alertname: ChordAuditEntriesLost
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations: {summary: a failed to write its audit log; its status gives the cause}
   - name: hourly snapshots begin to fail
     interval: 1m
     input_series:

@@ -1,19 +1,26 @@
 package agent
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 // auditErrorInterval is the minimum time between two log lines about a failure to write the audit log.
 const auditErrorInterval = time.Minute
+
+// auditProblemTime is how long status keeps reporting lost entries once the log can be written again.
+const auditProblemTime = time.Hour
 
 // audit is the audit log. It records who changed what through the HTTP API, as one line of JSON per change,
 // without values.
@@ -25,6 +32,22 @@ type audit struct {
 	file      *os.File    // nil if disabled
 	info      os.FileInfo // identifies file
 	lastError time.Time
+	// torn is set while the file ends with a partial line.
+	torn bool
+	// gap counts the entries that were lost since the last line, and gapStart is the time of the first.
+	gap      int
+	gapStart time.Time
+
+	// loss is nil until an entry is lost. Reading it needs no lock, because mu is held while a disk stalls.
+	loss atomic.Pointer[auditLoss]
+}
+
+// auditLoss describes the entries that could not be written since the node started.
+type auditLoss struct {
+	entries uint64
+	cause   error
+	// ended is when a write succeeded again, or zero.
+	ended time.Time
 }
 
 // open directs the log to the file at path, or disables it if path is empty.
@@ -50,10 +73,26 @@ func (a *audit) openLocked(path string) error {
 	}
 	before := a.file
 	a.path, a.file, a.info = path, file, info
+	a.torn = file != nil && endsMidLine(path, info.Size())
 	if before != nil {
 		return before.Close()
 	}
 	return nil
+}
+
+// endsMidLine reports whether a file is known to end with a partial line, as it may after a crash.
+func endsMidLine(path string, size int64) bool {
+	if size == 0 {
+		return false
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	var last [1]byte
+	_, err = file.ReadAt(last[:], size-1)
+	return err == nil && last[0] != '\n'
 }
 
 // record appends one change to the log. If the file has been renamed or deleted, record first starts a new
@@ -69,16 +108,79 @@ func (a *audit) record(c httpapi.Change) {
 		reopenErr = a.openLocked(a.path)
 	}
 	c.Time = c.Time.UTC()
-	line, err := json.Marshal(c)
-	if err == nil {
-		_, err = a.file.Write(append(line, '\n'))
-	}
+	err := a.write(c)
+	a.count(c.Time, err)
 	switch {
 	case err != nil:
 		a.logError("failed to write the audit log; entries are being lost", err)
 	case reopenErr != nil:
 		a.logError("failed to reopen the audit log; keeping the current file", reopenErr)
 	}
+}
+
+// write appends an entry, after one that marks the gap if earlier entries were lost. The caller holds mu.
+func (a *audit) write(c httpapi.Change) error {
+	var text bytes.Buffer
+	if a.torn {
+		text.WriteByte('\n')
+	}
+	lines := json.NewEncoder(printable.NewWriter(&text))
+	if a.gap > 0 {
+		if err := lines.Encode(httpapi.Change{Time: a.gapStart, What: "entries lost", Options: fmt.Sprintf("count=%d", a.gap)}); err != nil {
+			return err
+		}
+	}
+	if err := lines.Encode(c); err != nil {
+		return err
+	}
+	n, err := a.file.Write(text.Bytes())
+	if err == nil || n > 0 && !a.undo(n) {
+		a.torn = text.Bytes()[n-1] != '\n'
+	}
+	return err
+}
+
+// undo removes the n bytes of a partial write, at which a JSON parser would stop. It fails if the file is
+// append-only, or if another process has written to it since.
+func (a *audit) undo(n int) bool {
+	end, seekErr := a.file.Seek(0, io.SeekCurrent)
+	info, statErr := a.file.Stat()
+	return seekErr == nil && statErr == nil && info.Size() == end && a.file.Truncate(end-int64(n)) == nil
+}
+
+// count records the outcome of writing the entry with the given time. The caller holds mu.
+func (a *audit) count(at time.Time, err error) {
+	switch {
+	case err != nil:
+		if a.gap++; a.gap == 1 {
+			a.gapStart = at
+		}
+		a.loss.Store(&auditLoss{entries: a.lost() + 1, cause: err})
+	case a.gap > 0:
+		loss := *a.loss.Load()
+		a.gap, loss.ended = 0, time.Now()
+		a.loss.Store(&loss)
+	}
+}
+
+// lost returns the number of entries that could not be written.
+func (a *audit) lost() uint64 {
+	if loss := a.loss.Load(); loss != nil {
+		return loss.entries
+	}
+	return 0
+}
+
+// problem describes a current or recent loss of entries, or returns "".
+func (a *audit) problem(now time.Time) string {
+	switch loss := a.loss.Load(); {
+	case loss == nil:
+	case loss.ended.IsZero():
+		return fmt.Sprintf("the audit log is losing entries, %d so far: %v. Free space on its disk, or repair it", loss.entries, loss.cause)
+	case now.Sub(loss.ended) < auditProblemTime:
+		return fmt.Sprintf(`the audit log works again, but has lost entries, %d in all: %v. Search it for "entries lost" to find the gaps`, loss.entries, loss.cause)
+	}
+	return ""
 }
 
 // logError logs at most one error per auditErrorInterval. The caller holds mu.

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -44,4 +45,33 @@ func TestAuditLogFollowsRotation(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, regexp.MustCompile(`.*"key":"(.)".*\n`).ReplaceAllString(string(lines), "$1"), "audit.log%s", suffix)
 	}
+}
+
+func TestAuditLogReportsLostEntries(t *testing.T) {
+	a := &audit{log: hclog.NewNullLogger()}
+	path := filepath.Join(t.TempDir(), "audit.log")
+	require.NoError(t, os.WriteFile(path, []byte(`{"torn`), 0o600))
+	require.NoError(t, a.open(path))
+	defer func() { require.NoError(t, a.open("")) }()
+	require.Empty(t, a.problem(time.Now()))
+
+	n, err := a.file.WriteString("a partial write")
+	require.NoError(t, err)
+	require.True(t, a.undo(n))
+
+	require.NoError(t, a.file.Close())
+	a.file, err = os.Open(path) // Writes fail.
+	require.NoError(t, err)
+	a.record(httpapi.Change{})
+	a.record(httpapi.Change{})
+	require.Contains(t, a.problem(time.Now().Add(auditProblemTime)), "losing entries, 2 so far")
+
+	require.NoError(t, a.open(path))
+	a.record(httpapi.Change{What: "put", Key: "\u009b\u202e"})
+	require.Contains(t, a.problem(time.Now()), "works again")
+	require.Empty(t, a.problem(time.Now().Add(auditProblemTime)))
+	require.EqualValues(t, 2, a.lost())
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Regexp(t, `^\{"torn\n.*"what":"entries lost","options":"count=2"\}\n.*"key":"\\u009b\\u202e"\}\n$`, string(text))
 }

@@ -163,8 +163,27 @@ func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 	status, err := n.Instance.Status(ctx)
 	if err == nil {
 		status.Hosted = n.hosted
+		n.addProblems(status)
 	}
 	return status, err
+}
+
+// Health implements httpapi.HealthReporter.
+func (n *Node) Health() *backend.Status {
+	status := n.Instance.Health()
+	n.addProblems(status)
+	return status
+}
+
+// addProblems adds the agent's own problems to those of its node.
+func (n *Node) addProblems(status *backend.Status) {
+	if problem := n.audit.problem(time.Now()); problem != "" {
+		all := []string{problem}
+		if status.Problems != nil {
+			all = slices.Concat(*status.Problems, all)
+		}
+		status.Problems = &all
+	}
 }
 
 // Served returns a channel that receives the error with which the HTTP server stopped, once. OpenForHost

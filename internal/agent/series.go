@@ -84,6 +84,7 @@ var AllSeries = []Series{
 	}},
 	{"snapshot_interval_seconds", gauge, "The setting `snapshot_interval`, in seconds; 0 without `snapshot_dir`", "", func(s *nodeState) (float64, bool) { return s.snapshotInterval.Seconds(), true }},
 	{"snapshot_failures", counter, "Scheduled snapshots that this node failed to save", "any: the log gives the cause", func(s *nodeState) (float64, bool) { return float64(s.snapshotFailures), true }},
+	{"audit_lost", counter, "Entries that could not be written to the audit log", "any: `status` gives the cause", func(s *nodeState) (float64, bool) { return float64(s.auditLost), true }},
 	{"http_in_flight", gauge, "Number of data requests in progress", "near the limit of 1,024", func(s *nodeState) (float64, bool) { return float64(s.api.InFlight), true }},
 	{"http_waiting", gauge, "Number of waiting blocking queries and watches", "", func(s *nodeState) (float64, bool) { return float64(s.api.Waiting), true }},
 	{"http_seconds", histogram, "Latency of HTTP requests and of the host's calls in seconds, by `kind` (read, write, wait, other) and `code` (2xx to 5xx)", "1% are 5xx, or latency is higher than usual", nil},
@@ -190,6 +191,7 @@ type nodeState struct {
 	*backend.Status
 	api        httpapi.Stats
 	certExpiry time.Time
+	auditLost  uint64
 	// The remaining fields describe the snapshot schedule, and are zero without one.
 	scheduledAt      int64
 	snapshotInterval time.Duration
@@ -236,7 +238,7 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 	if err != nil || w.node.ctx.Err() != nil {
 		return // the node has stopped
 	}
-	state := &nodeState{Status: status}
+	state := &nodeState{Status: status, auditLost: w.node.audit.lost()}
 	if w.node.api != nil {
 		state.api = w.node.api.Stats()
 	}

@@ -128,7 +128,9 @@ func (m *Import) read(ctx context.Context) error {
 		if keyBytes += int64(len(e.Key)); keyBytes > maxKeyBytes {
 			return fmt.Errorf("the key names in %s take more than %d GiB; import it in parts", m.Path, maxKeyBytes>>30)
 		}
-		if err := limits.CheckPut(e.Key, e.Value, backend.PutOptions{ExpiresAfter: e.Expires}); err != nil {
+		if len(e.Value) > limits.MaxValueSize && limits.CheckKey(e.Key) == nil {
+			m.refuse(e, backend.Errorf(backend.TooLarge, e.Key, "put failed due to value being too large: it has %d bytes and the agent's limit is %d; raise http_max_value_size at the agent, and max_value_size on every member if that is lower too", len(e.Value), limits.MaxValueSize))
+		} else if err := limits.CheckPut(e.Key, e.Value, backend.PutOptions{ExpiresAfter: e.Expires}); err != nil {
 			m.refuse(e, err)
 		} else if e.Expires > 0 && !canExpire {
 			m.report.Refused.addAt(e.line, e.Key, fmt.Sprintf("has a TTL of %v, but this backend does not support expiry", e.Expires))

@@ -109,7 +109,7 @@ func (h *Handler) bootstrap(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(t.Accessor)
+	callerOf(r.Context()).recordToken(t)
 	// Consul's older clients look for the secret in ID.
 	return writeJSON(w, r, http.StatusOK, struct {
 		ID string
@@ -210,6 +210,7 @@ func (h *Handler) readToken(w http.ResponseWriter, r *http.Request, accessor str
 // putToken creates a token, or updates the token with the given accessor.
 func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor string) (err error) {
 	if original, ok := strings.CutSuffix(accessor, "/clone"); ok {
+		callerOf(r.Context()).audit.path = ".../clone"
 		return h.cloneToken(w, r, original)
 	}
 	var in tokenInput
@@ -221,7 +222,7 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 		if before, err = h.resolver.Token(r.Context(), accessor); err != nil {
 			return err
 		}
-		callerOf(r.Context()).recordChange(before.Accessor)
+		callerOf(r.Context()).recordNamed(before.Accessor, before.Description)
 		if in.SecretID == wire.HiddenSecret { // The client sent back the placeholder of an older agent.
 			in.SecretID = ""
 		}
@@ -239,7 +240,7 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(t.Accessor)
+	callerOf(r.Context()).recordToken(t)
 	return h.writeToken(w, r, t, secret)
 }
 
@@ -256,7 +257,8 @@ func (h *Handler) cloneToken(w http.ResponseWriter, r *http.Request, accessor st
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(t.Accessor)
+	callerOf(r.Context()).audit.path = accessor + "/clone"
+	callerOf(r.Context()).recordToken(t)
 	return h.writeToken(w, r, t, secret)
 }
 
@@ -265,7 +267,7 @@ func (h *Handler) deleteToken(w http.ResponseWriter, r *http.Request, accessor s
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(t.Accessor)
+	callerOf(r.Context()).recordToken(t)
 	if err := h.resolver.DeleteToken(r.Context(), t.Accessor); err != nil {
 		return err
 	}
@@ -334,7 +336,7 @@ func (h *Handler) putPolicy(w http.ResponseWriter, r *http.Request, id string) e
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(p.ID)
+	callerOf(r.Context()).recordNamed(p.ID, p.Name)
 	return writeJSON(w, r, http.StatusOK, toPolicy(p))
 }
 
@@ -343,7 +345,7 @@ func (h *Handler) deletePolicy(w http.ResponseWriter, r *http.Request, name stri
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(p.ID)
+	callerOf(r.Context()).recordNamed(p.ID, p.Name)
 	if err := h.resolver.DeletePolicy(r.Context(), p.ID); err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func (h *Handler) putRole(w http.ResponseWriter, r *http.Request, id string) err
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(role.ID)
+	callerOf(r.Context()).recordRole(role)
 	return writeJSON(w, r, http.StatusOK, h.toRole(role))
 }
 
@@ -88,7 +88,7 @@ func (h *Handler) deleteRole(w http.ResponseWriter, r *http.Request, name string
 	if err != nil {
 		return err
 	}
-	callerOf(r.Context()).recordChange(role.ID)
+	callerOf(r.Context()).recordRole(role)
 	if err := h.resolver.DeleteRole(r.Context(), role.ID); err != nil {
 		return err
 	}

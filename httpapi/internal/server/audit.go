@@ -2,7 +2,9 @@ package server
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-// maxAuditText is the size limit, in bytes, of each field of an audit entry except the key.
+// maxAuditText is the size limit, in bytes, of each field of an audit entry except the key and the options.
 const maxAuditText = 512
 
 // minSecret is the length from which the caller's token is removed from a logged error. A shorter
@@ -28,6 +30,14 @@ type auditRule struct {
 	// which could have been pasted there by mistake. Other names are logged only if the handler
 	// confirms them.
 	showName bool
+	// params are the query parameters that decide the request's effect.
+	params []string
+}
+
+// with returns a rule that also logs the given query parameters.
+func (a auditRule) with(params ...string) auditRule {
+	a.params = params
+	return a
 }
 
 type auditWhen uint8
@@ -48,8 +58,10 @@ var (
 	logID = auditRule{when: auditAlways}
 	// logRefusals is for requests that usually change nothing, such as renewals.
 	logRefusals = auditRule{when: auditRefused}
-	// logOperations logs each write of a transaction. A transaction that is rejected before its operations
-	// are known gets a single entry.
+	// logTxn logs each write of a one-shot transaction. One that fails before its operations are known gets
+	// a single entry.
+	logTxn = auditRule{when: auditAlways}
+	// logOperations logs each write of an interactive transaction, or the denial of its commit.
 	logOperations = auditRule{when: auditRefused}
 )
 
@@ -66,9 +78,15 @@ func logRefusedKey(what string, key target) auditRule {
 
 // auditDetails holds what a handler adds to the audit log's record of its request.
 type auditDetails struct {
-	changed     bool
-	key, object string
-	operations  []auditedOperation
+	changed bool
+	// onlyReads reports that the request turned out to change nothing, so that only a denial is logged.
+	onlyReads         bool
+	key, object, name string
+	// path, unless empty, replaces the name that ends the request's path.
+	path string
+	// options, unless nil, replace the parameters that the route declares.
+	options    []string
+	operations []auditedOperation
 }
 
 // An auditedOperation is one write of a transaction.
@@ -82,6 +100,80 @@ type auditedOperation struct {
 // that the name is not a secret, for example because it found an object with that ID.
 func (c *caller) recordChange(object string) {
 	c.audit.changed, c.audit.object = true, object
+}
+
+// recordNamed is recordChange for an object whose ID means nothing once it has been deleted.
+func (c *caller) recordNamed(id, name string) {
+	c.recordChange(id)
+	c.audit.name = acl.WithoutSecrets(name)
+}
+
+// recordFlags sets the options of the audit entry to the flags that are true.
+func (c *caller) recordFlags(flags map[string]bool) {
+	c.audit.options = []string{}
+	for _, name := range slices.Sorted(maps.Keys(flags)) {
+		if flags[name] {
+			c.audit.options = append(c.audit.options, name)
+		}
+	}
+}
+
+// recordToken notes that the request changes a token, and what the token grants.
+func (c *caller) recordToken(t *acl.Token) {
+	c.recordNamed(t.Accessor, t.Description)
+	c.recordGrants(t.Policies, t.Identities)
+	for _, role := range c.h.resolver.RolesOf(t) {
+		c.audit.options = append(c.audit.options, option("role", role.Name))
+	}
+}
+
+// recordRole is like recordToken for a role.
+func (c *caller) recordRole(role *acl.Role) {
+	c.recordNamed(role.ID, role.Name)
+	c.recordGrants(role.Policies, role.Identities)
+}
+
+func (c *caller) recordGrants(policies []string, ids acl.Identities) {
+	var grants []string
+	for _, p := range c.h.policyLinks(policies) {
+		grants = append(grants, option("policy", p.Name))
+	}
+	for _, s := range ids.ServiceIdentities {
+		grants = append(grants, option("service-identity", s.ServiceName))
+	}
+	for _, n := range ids.NodeIdentities {
+		grants = append(grants, option("node-identity", n.NodeName))
+	}
+	c.audit.options = grants
+}
+
+// option formats one option of an audit entry. The value cannot pass for further options.
+func option(name, value string) string {
+	if value == "" {
+		return name
+	}
+	return name + "=" + strings.ReplaceAll(wire.Clip(acl.WithoutSecrets(value), maxAuditText), " ", "%20")
+}
+
+// auditOptions returns the options that decide the request's effect.
+func (c *caller) auditOptions() string {
+	options := c.audit.options
+	if options == nil {
+		for _, name := range c.endpoint.audit.params {
+			if c.query.Has(name) {
+				options = append(options, option(name, c.query.Get(name)))
+			}
+		}
+	}
+	return strings.Join(options, " ")
+}
+
+// auditText returns up to limit bytes of text, without the caller's token.
+func (c *caller) auditText(text string, limit int) string {
+	if len(c.secret) >= minSecret {
+		text = strings.ReplaceAll(text, c.secret, "...")
+	}
+	return wire.Clip(text, limit)
 }
 
 // writeAudit logs a completed request. It takes the outcome from the response's headers, which also report
@@ -102,18 +194,16 @@ func (c *caller) log(err *backend.Error) {
 	rule := c.endpoint.audit
 	refused := err != nil && err.Code == backend.Unauthorized
 	changed := c.audit.changed || len(c.audit.operations) > 0
-	if c.h.cfg.Audit == nil || rule.when == auditNever || rule.when == auditRefused && !refused && !changed {
+	if c.h.cfg.Audit == nil || rule.when == auditNever || (rule.when == auditRefused || c.audit.onlyReads) && !refused && !changed {
 		return
 	}
-	line := wire.Change{Time: time.Now(), From: c.from, Object: wire.Clip(c.audit.object, maxAuditText)}
+	line := wire.Change{Time: time.Now(), From: c.from, Object: c.auditText(c.audit.object, maxAuditText)}
+	line.Name, line.Options = c.auditText(c.audit.name, maxAuditText), c.auditText(c.auditOptions(), wire.MaxEchoedName)
 	if r := c.admitted.Load(); r != nil {
 		line.Token, line.TokenName = r.Accessor, wire.Clip(r.Name, maxAuditText)
 	}
 	emit := func(what, key, failure string) {
-		if len(c.secret) >= minSecret {
-			failure = strings.ReplaceAll(failure, c.secret, "...")
-		}
-		line.What, line.Key, line.Error = wire.Clip(what, maxAuditText), wire.Clip(key, wire.MaxEchoedName), wire.Clip(failure, maxAuditText)
+		line.What, line.Key, line.Error = wire.Clip(what, maxAuditText), wire.Clip(key, wire.MaxEchoedName), c.auditText(failure, maxAuditText)
 		c.h.cfg.Audit(line)
 	}
 	for _, op := range c.audit.operations {
@@ -138,6 +228,9 @@ func (c *caller) log(err *backend.Error) {
 		if c.name != "" && !c.showsName() {
 			failure = strings.ReplaceAll(failure, c.name, "...")
 		}
+		if rule.showName { // The error may repeat a name from the body.
+			failure = acl.WithoutSecrets(failure)
+		}
 	}
 	emit(cmp.Or(rule.what, c.endpoint.method+" "+c.safePath()), key, failure)
 }
@@ -153,6 +246,8 @@ func (c *caller) safePath() string {
 	switch {
 	case !c.endpoint.named:
 		return c.endpoint.path
+	case c.audit.path != "":
+		return c.endpoint.path + c.audit.path
 	case c.name == "":
 		return strings.TrimSuffix(c.endpoint.path, "/")
 	case c.showsName():

@@ -12,11 +12,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-// summaries returns audit lines as "what key object", with "!" after those that have an error.
+// summaries returns audit lines as "what key object name options", with "!" after those that have an error.
 func summaries(lines []wire.Change) []string {
 	all := []string{}
 	for _, c := range lines {
-		text := strings.Join(strings.Fields(c.What+" "+c.Key+" "+c.Object), " ")
+		text := strings.Join(strings.Fields(c.What+" "+c.Key+" "+c.Object+" "+c.Name+" "+c.Options), " ")
 		if c.Error != "" {
 			text += " !"
 		}
@@ -44,7 +44,7 @@ func TestAuditLines(t *testing.T) {
 		want          []string
 	}{
 		{"PUT /v1/kv/k", "v", []string{"put k"}},
-		{"PUT /v1/kv/k?cas=0", "v", []string{"put k !"}},
+		{"PUT /v1/kv/k?cas=0", "v", []string{"put k cas=0 !"}},
 		{"GET /v1/kv/k", "", nil},
 		{"PUT /v1/kv/k?acquire=" + id, "v", []string{"txn lock k"}},
 		{"PUT /v1/session/renew/" + id, "", nil},
@@ -58,13 +58,35 @@ func TestAuditLines(t *testing.T) {
 		{"PUT /v1/agent/check/pass/service:web", "", nil},
 		{"PUT /v1/agent/service/deregister/web", "", []string{"PUT /v1/agent/service/deregister/web web"}},
 		{"POST /v1/ring/verify", `{}`, nil},
-		{"POST /v1/ring/verify", `{"repair":true}`, []string{"POST /v1/ring/verify"}},
+		{"POST /v1/ring/verify", `{"repair":true}`, []string{"POST /v1/ring/verify repair"}},
+		{"POST /v1/ring/remove", `{"names":["b"],"force":true}`, []string{"POST /v1/ring/remove b dry-run force"}},
+		{"POST /v1/ring/remove", `{"names":["b"],"force":true,"confirm":true}`, []string{"POST /v1/ring/remove b force"}},
+		{"POST /v1/ring/remove", `{"names":["` + id + `"]}`, []string{"POST /v1/ring/remove <hidden>"}},
 		{"POST /v1/ring/remove", `{"names":["b"]}`, []string{"POST /v1/ring/remove b"}},
 	} {
 		method, path := split(c.request)
 		got := n.Send(method, path, c.body, wire.HeaderToken, root)
 		require.Equal(t, 200, got.Status, "%s: %s", c.request, got.Body)
 		require.Equal(t, append([]string{}, c.want...), summaries(changes()), c.request)
+	}
+}
+
+func TestAuditTellsRequestsApart(t *testing.T) {
+	n, root, changes := serveWithACLs(t, nil)
+	original := n.accessorOf(n.TokenFor(root, "app", `key "k" { policy = "read" }`))
+	changes()
+	for _, c := range []struct{ request, body, want string }{
+		{"PUT /v1/acl/token/" + original + "/clone", `{"Description":"copy"}`, "^PUT /v1/acl/token/" + original + `/clone \S+ copy policy=app$`},
+		{"PUT /v1/acl/token/" + root + "/clone", "", `^PUT /v1/acl/token/\.\.\./clone !$`},
+		{"DELETE /v1/acl/policy/app", "", " app$"},
+		{"GET /v1/snapshot?prefix=app/", "", "^export app/"},
+		{"PUT /v1/snapshot?abandon&replace", "", "^PUT /v1/snapshot abandon replace"},
+		{"PUT /v1/txn", "[", "^PUT /v1/txn !$"},
+		{"POST /v1/chord/txn", "{", "^POST /v1/chord/txn !$"},
+	} {
+		method, path := split(c.request)
+		n.Send(method, path, c.body, wire.HeaderToken, root)
+		require.Regexp(t, c.want, strings.Join(summaries(changes()), "\n"))
 	}
 }
 

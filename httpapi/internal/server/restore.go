@@ -64,6 +64,7 @@ func (h *Handler) restoreSnapshot(s *streamConn, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	callerOf(r.Context()).recordFlags(map[string]bool{"replace": q.replace, "tokens": q.tokens && !q.abandon, "abandon": q.abandon})
 	into, ok := h.unchecked.(backend.Restorer)
 	if !ok {
 		return backend.Errorf(backend.Invalid, "", "the backend of this agent has no snapshots")

@@ -48,7 +48,8 @@ func (h *Handler) remove(w http.ResponseWriter, r *http.Request) error {
 	if len(req.Names) == 0 {
 		return backend.Errorf(backend.Invalid, "", `names is empty: say which members to remove, as in {"names":["a"]}`)
 	}
-	callerOf(r.Context()).recordChange(strings.Join(req.Names, ", "))
+	callerOf(r.Context()).recordChange(acl.WithoutSecrets(strings.Join(req.Names, ", ")))
+	callerOf(r.Context()).recordFlags(map[string]bool{"force": req.Force, "dry-run": req.Force && !req.Confirm})
 	report, err := h.cfg.Admin.Remove(r.Context(), req)
 	if err != nil {
 		return err
@@ -68,6 +69,7 @@ func (h *Handler) verify(w http.ResponseWriter, r *http.Request) error {
 	if q.Repair {
 		c := callerOf(r.Context())
 		c.recordChange("")
+		c.recordFlags(map[string]bool{"repair": true})
 		if err := c.may(r.Context(), acl.Write, acl.Operator, ""); err != nil {
 			return err
 		}

@@ -45,23 +45,23 @@ func routeTable() []route {
 		{"GET /v1/kv/*", onKey(acl.Read, pathName), unlogged, keyQueryLane, (*Handler).kvGet},
 		{"PUT /v1/kv/*?acquire", onKey(acl.Write, pathName), logKey("txn lock", pathName), dataLane, (*Handler).kvPut},
 		{"PUT /v1/kv/*?release", onKey(acl.Write, pathName), logKey("txn unlock", pathName), dataLane, (*Handler).kvPut},
-		{"PUT /v1/kv/*", onKey(acl.Write, pathName), logKey("put", pathName), dataLane, (*Handler).kvPut},
+		{"PUT /v1/kv/*", onKey(acl.Write, pathName), logKey("put", pathName).with("cas", "expires_after", "fence_key"), dataLane, (*Handler).kvPut},
 		{"DELETE /v1/kv/*?recurse", onTree(acl.Write, pathName), logKey("txn delete-tree", pathName), dataLane, (*Handler).kvDelete},
-		{"DELETE /v1/kv/*", onKey(acl.Write, pathName), logKey("delete", pathName), dataLane, (*Handler).kvDelete},
+		{"DELETE /v1/kv/*", onKey(acl.Write, pathName), logKey("delete", pathName).with("cas", "fence_key"), dataLane, (*Handler).kvDelete},
 		{"GET /v1/chord/list", filteredKeys(param("prefix")), unlogged, dataLane, plain((*Handler).list)},
 		{"GET /v1/chord/watch", watchedKeys, unlogged, watchLane, plain((*Handler).watch)},
 		{"GET /v1/chord/changes", someKeys(param("prefix")), unlogged, changesLane, plain((*Handler).changes)},
 		{"POST /v1/chord/pop/*", onKey(acl.Write, pathName), logKey("pop", pathName), dataLane, (*Handler).pop},
 		{"POST /v1/chord/popitem", onTree(acl.Write, allKeys), logKey("pop", allKeys), dataLane, plain((*Handler).popItem)},
-		{"POST /v1/chord/fence", onKey(acl.Write, param("fence_key")), logKey("fence", param("fence_key")), dataLane, capable(backend.CanFence, (*Handler).fence)},
+		{"POST /v1/chord/fence", onKey(acl.Write, param("fence_key")), logKey("fence", param("fence_key")).with("fence_token"), dataLane, capable(backend.CanFence, (*Handler).fence)},
 		{"GET /v1/chord/fences", global(acl.Read, acl.Operator), unlogged, dataLane, plain((*Handler).listFences)},
 		// The response to a drop reveals whether the lock is held, so its key must be readable.
 		{"DELETE /v1/chord/fences/*", allOf(operate, onKey(acl.Read, pathName)), logKey("fence drop", pathName), dataLane, (*Handler).dropFence},
 		{"GET /v1/chord/limits", public, unlogged, dataLane, plain((*Handler).showLimits)},
 
 		// Transactions. Each operation needs the permission that verbTable names.
-		{"PUT /v1/txn", anyKey, logOperations, dataLane, capable(txns, (*Handler).txn)},
-		{"POST /v1/chord/txn", anyKey, logOperations, dataLane, capable(txns, (*Handler).nativeTxn)},
+		{"PUT /v1/txn", anyKey, logTxn, dataLane, capable(txns, (*Handler).txn)},
+		{"POST /v1/chord/txn", anyKey, logTxn, dataLane, capable(txns, (*Handler).nativeTxn)},
 		{"POST /v1/chord/tx/begin", anyKey, logRefusals, dataLane, capable(txns, (*Handler).beginTx)},
 		{"POST /v1/chord/tx/get", onKey(acl.Read, param("key")), unlogged, dataLane, inTx(false, (*Handler).txGet)},
 		{"POST /v1/chord/tx/list", allOf(anyKey, filteredKeys(param("prefix"))), unlogged, dataLane, inTx(false, (*Handler).txList)},
@@ -158,9 +158,9 @@ func routeTable() []route {
 		{"GET /debug/pprof/*", operate, logPath, operatorLane, (*Handler).profile},
 
 		// Snapshots. A whole snapshot contains the tokens.
-		{"GET /v1/snapshot?prefix", onTree(acl.Read, param("prefix")), unlogged, streamLane, withStream((*Handler).takeSnapshot)},
-		{"GET /v1/snapshot", allOf(writeACL, onTree(acl.Read, allKeys)), logPath, streamLane, withStream((*Handler).takeSnapshot)},
-		{"PUT /v1/snapshot", allOf(writeACL, operate), logPath, streamLane, withStream((*Handler).restoreSnapshot)},
+		{"GET /v1/snapshot?prefix", onTree(acl.Read, param("prefix")), logKey("export", param("prefix")).with("all"), streamLane, withStream((*Handler).takeSnapshot)},
+		{"GET /v1/snapshot", allOf(writeACL, onTree(acl.Read, allKeys)), logPath.with("all"), streamLane, withStream((*Handler).takeSnapshot)},
+		{"PUT /v1/snapshot", allOf(writeACL, operate), logPath.with("abandon", "keys-only", "replace", "tokens"), streamLane, withStream((*Handler).restoreSnapshot)},
 
 		// The web UI asks the gate before it reads a form. It then does its work through the
 		// routes above, which check the particular key, session or member and log the change.

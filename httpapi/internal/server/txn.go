@@ -80,6 +80,7 @@ func (h *Handler) txn(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	callerOf(r.Context()).audit.onlyReads = onlyReads(ops)
 	plan := planTxn(ops)
 	callerOf(r.Context()).endsWithFailingOp = len(plan.invalid) > 0
 	if len(plan.ops) == 0 && len(ops) > 0 {
@@ -119,11 +120,8 @@ func toOps(in []consulOp) ([]backend.TxnOp, error) {
 
 // commit runs a transaction and records the indexes in its results.
 func (h *Handler) commit(r *http.Request, ops []backend.TxnOp) (*backend.TxnResult, error) {
-	if !onlyReads(ops) {
-		callerOf(r.Context()).recordChange("") // It is logged even if it fails before it reaches aclBackend.
-	}
 	if err := h.limits().CheckTxn(ops); err != nil {
-		return nil, err
+		return nil, h.nameValueLimit(err, ops)
 	}
 	if err := h.reserveReads(r.Context(), ops); err != nil {
 		return nil, err
@@ -136,6 +134,21 @@ func (h *Handler) commit(r *http.Request, ops []backend.TxnOp) (*backend.TxnResu
 		callerOf(r.Context()).observeIndex(one.Entry.ModifyIndex)
 	}
 	return res, nil
+}
+
+// nameValueLimit rewrites the errors of CheckTxn for oversized values, so that they name the setting that
+// applies over HTTP.
+func (h *Handler) nameValueLimit(err error, ops []backend.TxnOp) error {
+	failed, limits := wire.BackendError(err).Ops, h.limits()
+	if len(failed) == 0 {
+		return err
+	}
+	for i, f := range failed {
+		if op := ops[f.Op]; f.Code == backend.TooLarge && len(op.Value) > limits.MaxValueSize {
+			failed[i].Message = wire.BackendError(h.tooLarge(op.Key, int64(len(op.Value)), limits.MaxValueSize)).Message
+		}
+	}
+	return backend.OpsError(failed)
 }
 
 // maxTxnReads limits the bytes that concurrent transactions with several gets could read, assuming that

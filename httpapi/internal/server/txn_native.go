@@ -37,6 +37,7 @@ func (h *Handler) nativeTxn(w http.ResponseWriter, r *http.Request) error {
 			ExpiresAfter: time.Duration(op.ExpiresAfter), Fence: backend.Fence{Key: op.FenceKey, Token: op.FenceToken},
 		}
 	}
+	callerOf(r.Context()).audit.onlyReads = onlyReads(ops)
 	res, err := h.commit(r, ops)
 	if err != nil {
 		return err

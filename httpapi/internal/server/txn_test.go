@@ -314,3 +314,8 @@ func TestInvalidOperationWithAFailingBackend(t *testing.T) {
 	require.Equal(t, 409, got.Status)
 	require.Equal(t, `{"Results":null,"Errors":[{"OpIndex":1,"What":"missing session"}]}`, got.Body)
 }
+
+func TestTxnNamesTheLimitOnValues(t *testing.T) {
+	n := serve(t, func(c *Config) { c.MaxValueSize = 2 })
+	require.Contains(t, n.Send("POST", "/v1/chord/txn", `{"Ops":[{"Verb":"set","Key":"k","Value":"AAAA"}]}`).Body, "raise http_max_value_size")
+}

@@ -12,4 +12,6 @@ type Change struct {
 	Key       string    `json:"key,omitempty"`
 	Object    string    `json:"object,omitempty"`
 	Error     string    `json:"error,omitempty"`
+	Name      string    `json:"name,omitempty"`
+	Options   string    `json:"options,omitempty"`
 }

@@ -105,13 +105,14 @@ func setSecurityHeaders(header http.Header) {
 }
 
 func (h *Handler) serveView(w http.ResponseWriter, r *http.Request, name string) {
-	if err := h.origin.Check(r); err != nil {
-		http.Error(w, "cross-origin form submission rejected; nothing was changed", http.StatusForbidden)
-		return
-	}
 	v := &request{h: h, w: w, r: r, q: r.URL.Query()}
 	if c, err := r.Cookie(tokenCookie); err == nil {
 		v.token = c.Value
+	}
+	if h.origin.Check(r) != nil {
+		_ = h.preflight(r, v.token) // The API rejects it too, and writes that to the audit log.
+		http.Error(w, "cross-origin form submission rejected; nothing was changed", http.StatusForbidden)
+		return
 	}
 	var err error
 	if v.agent, err = v.client(v.token); err != nil {
@@ -167,7 +168,7 @@ func (h *Handler) preflight(r *http.Request, token string) error {
 	// The web UI accepts a token only from its cookie.
 	query := r.URL.Query()
 	query.Del("token")
-	question.URL.RawQuery, question.Header = query.Encode(), http.Header{"X-Consul-Token": {token}}
+	question.URL.RawQuery, question.Header = query.Encode(), http.Header{"X-Consul-Token": {token}, "Origin": r.Header["Origin"], "Sec-Fetch-Site": r.Header["Sec-Fetch-Site"]}
 	h.api.ServeHTTP(&responseRecorder{header: http.Header{}}, question)
 	if !decision.Admitted && decision.Err == nil {
 		return backend.Errorf(backend.Internal, "", "the API declares no permission for %s %s", r.Method, r.URL.Path)
