@@ -198,7 +198,7 @@ node-test:
 	@command -v npm >/dev/null || $(call apt,nodejs npm)
 	cd integration/hosts/node && npm ci --ignore-scripts --no-audit --no-fund && $(GOTEST) -count 1 -timeout 5m -tags node .
 
-clients-test: ## Test Consul's Go client, consul-template and Patroni (installs Debian packages if missing)
+clients-test: ## Test Consul's Go client, dskit, consul-template and Patroni (installs Debian packages if missing)
 	@command -v patroni >/dev/null && /usr/bin/python3 -c 'import consul' 2>/dev/null && ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || \
 		$(call apt,patroni python3-consul postgresql)
 	cd integration/clients && $(GOTEST) -count 1 -timeout 10m -v ./...

@@ -92,7 +92,7 @@
 //
 // The backend does not notify the server when a session ends. While blocking queries wait for sessions, the
 // server therefore polls once per second on behalf of all of them. It does the same for the catalog. The
-// index of such a response is derived from its contents, like that of a prefix. A query with an index that
+// index of such a response is derived from its contents. A query with an index that
 // belongs to another state, for example from an agent that sees other members as alive, returns within a
 // second.
 //
@@ -179,14 +179,8 @@
 //
 // # Indexes
 //
-// For a single key, X-Consul-Index is the key's modify index, unless a blocking query has sent an index at
-// least as high for an earlier state. For a missing key it is slightly above the index of the deletion, or 1
-// if none is known. If the backend is backend.Ordered, a missing key instead has the newest index that this
-// server has seen, or that it has returned to the token if that may not read all keys.
-//
-// For a prefix, X-Consul-Index identifies the state under the prefix. For a client that passes it back, it
-// grows with each change, including deletions, and every agent recognizes it. It is not the index of any
-// key: for a conditional write, use the key's ModifyIndex.
+// X-Consul-Index is the index of the newest change of the key or under the prefix, or slightly more. The section
+// "Blocking queries" of docs/http-api.md has the rules. For a conditional write, use the key's ModifyIndex.
 //
 // A PUT of a key returns the new modify index in X-Chord-Index, and so does the creation of a session.
 // After a failed cas, the header has the key's current index, so a stale read that returns this index is

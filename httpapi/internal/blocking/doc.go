@@ -1,10 +1,10 @@
-// Package blocking implements Consul's blocking queries for a backend whose indexes are not totally ordered,
-// such as a ring.
+// Package blocking implements Consul's blocking queries, without relying on a total order of the backend's
+// indexes.
 //
 // A client sends the index of its last response to whichever agent a load balancer picks. That agent must
 // tell from the index alone whether the client has the current state, and must respond to a change with a
-// higher index, because clients treat a lower one as a reset. key.go defines such an index for a key, and
-// state.go for a listing. indexes.go remembers the indexes that an agent has issued.
+// higher index, because clients treat a lower one as a reset. key.go defines such an index for a key,
+// prefixes.go for a listing, and indexes.go for any other response.
 //
 // All queries for the same listing share one follower (followers.go), which reads the backend's change feed
 // (follower.go) and keeps a copy of the listing up to date (mirror.go, listing.go).

@@ -40,9 +40,10 @@ type Source struct {
 	FeedPrefix string
 	// Visible reports whether a key under FeedPrefix belongs to the view.
 	Visible func(key string) bool
-	// List lists the visible keys, and Get reads one of them. Both are linearizable.
+	// List lists the visible keys, and Get reads one of them. Both are linearizable. For a missing key, Get
+	// returns the index of its deletion, or at most 1 if that is unknown.
 	List ListFunc
-	Get  func(ctx context.Context, key string) (*backend.Entry, error)
+	Get  func(ctx context.Context, key string) (e *backend.Entry, deleted uint64, err error)
 	// Fits reports whether List could have returned that many items.
 	Fits func(*backend.ListResult) bool
 }
@@ -144,6 +145,19 @@ func (fs *Followers) Wait(ctx context.Context, q Query) (l *Listing, changed boo
 		}
 		change = r.change
 	}
+}
+
+// Latest returns a listing of the query's view that includes every change made before the call.
+func (fs *Followers) Latest(ctx context.Context, q Query) (*Listing, error) {
+	fs.mu.Lock()
+	f, err := fs.join(q.View, q.Source)
+	fs.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	defer fs.leave(f)
+	r := f.refresh(ctx, false)
+	return r.listing, r.err
 }
 
 // Current returns the current listing of a view, confirmed by a listing of the backend. It returns nil if the

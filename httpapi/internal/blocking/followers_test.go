@@ -85,12 +85,13 @@ func (f *fixture) list(ctx context.Context, q backend.ListQuery) (*backend.ListR
 	return page, nil
 }
 
-func (f *fixture) get(ctx context.Context, key string) (*backend.Entry, error) {
+func (f *fixture) get(ctx context.Context, key string) (*backend.Entry, uint64, error) {
 	f.gets.Add(1)
 	if after := f.afterGet.Load(); after != nil {
 		defer (*after)()
 	}
-	return f.store.Get(ctx, key, backend.GetOptions{})
+	e, err := f.store.Get(ctx, key, backend.GetOptions{})
+	return e, 1, err
 }
 
 func (f *fixture) put(keys ...string) {

@@ -12,7 +12,7 @@ const maxNames = 20_000
 // maxSeen, so that no client can push the others to where their indexes stop growing.
 const maxShared = maxSeen / 2
 
-// Indexes remembers the latest state and index under each name, such as a prefix, so that the index stays the
+// Indexes remembers the latest state and index under each name, so that the index stays the
 // same while the state does, and grows otherwise. The zero value is ready to use.
 type Indexes struct {
 	mu     sync.Mutex

@@ -105,3 +105,15 @@ func TestHugeIndexIsNotShared(t *testing.T) {
 		require.Greater(t, there.Above("p", b, other), other, "after the index %d", huge)
 	}
 }
+
+// Version 0.3.0 gave listings the indexes of Indexes. A client that has one of those waits at both versions.
+func TestReleasedIndexOfAPrefixFits(t *testing.T) {
+	var released Indexes
+	var now Prefixes
+	name, s := Name{Of: "p"}, stateWith("a", 1<<47)
+	index, _ := now.Issue(name, s, 0)
+	old := released.Above("p", s, index)
+	require.True(t, now.Identifies(name, s, old))
+	again, _ := now.Issue(name, s, 0)
+	require.Equal(t, index, again)
+}

@@ -191,8 +191,8 @@ func (m *mirror) reread(ctx context.Context) (same bool, err error) {
 	for i, name := range names {
 		at, existed := slices.BinarySearchFunc(rest, name, func(it backend.ListItem, name string) int { return strings.Compare(it.Name, name) })
 		index := ModifyIndex(&items[i])
-		exists := index != 0
-		if existed && ModifyIndex(&rest[at]) == index {
+		exists := items[i].Name != ""
+		if existed && exists && ModifyIndex(&rest[at]) == index {
 			continue
 		}
 		same = false
@@ -209,8 +209,8 @@ func (m *mirror) reread(ctx context.Context) (same bool, err error) {
 		if existed {
 			rest = rest[1:]
 		}
-		if exists {
-			next.Items, next.Index = append(next.Items, items[i]), max(next.Index, index)
+		if next.Index = max(next.Index, index); exists {
+			next.Items = append(next.Items, items[i])
 		}
 	}
 	if next != nil {
@@ -222,7 +222,7 @@ func (m *mirror) reread(ctx context.Context) (same bool, err error) {
 
 func isLocked(it *backend.ListItem) bool { return it.Entry != nil && it.Entry.Session != "" }
 
-// readItems returns the item of each key, which is the zero value if the key does not exist.
+// readItems returns the item of each key. That of a missing key has only the index of its deletion.
 func (m *mirror) readItems(ctx context.Context, keys []string) ([]backend.ListItem, error) {
 	items := make([]backend.ListItem, len(keys))
 	var size atomic.Int64
@@ -230,7 +230,7 @@ func (m *mirror) readItems(ctx context.Context, keys []string) ([]backend.ListIt
 	reads.SetLimit(rereadWorkers)
 	for i, key := range keys {
 		reads.Go(func() error {
-			e, err := m.source.Get(ctx, key)
+			e, deleted, err := m.source.Get(ctx, key)
 			if e != nil && m.query.Values {
 				if size.Add(int64(len(e.Value))) > maxRereadBytes {
 					return errManyBytes
@@ -238,6 +238,8 @@ func (m *mirror) readItems(ctx context.Context, keys []string) ([]backend.ListIt
 				items[i] = backend.ListItem{Name: key, Entry: e}
 			} else if e != nil {
 				items[i] = backend.ListItem{Name: key, Index: e.ModifyIndex}
+			} else {
+				items[i].Index = deleted
 			}
 			return err
 		})

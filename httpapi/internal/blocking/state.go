@@ -4,24 +4,25 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// The highest index under a prefix does not reflect every change, so the index of a listing is derived from
-// its contents. The low bits come from a hash of all keys and their indexes, which is the same at every
-// agent. The high bits make the index greater than those returned before. From the low bits any agent, even
-// one that has just started, can tell whether the client has seen the current state. If the state changes
-// between two requests, the old index matches the new state by chance once in 16 million times. Only the agent
-// that issued the index can detect that; see Indexes.Identifies.
+// The low bits of an index come from a hash of the response, which is the same at every agent. From them any agent,
+// even one that has just started, can tell whether the client has seen the current state.
 //
 // The hash must not change between versions. Two agents that disagree about it would each respond at once to
 // the other's index, and a client that alternates between them would spin.
 
-// stateBits is the number of index bits that come from the hash. The ring's indexes are timestamps, in which
-// these bits span four seconds.
-const stateBits = 24
+const (
+	// stateBits is the number of those bits in the indexes of sessions, the catalog and health, whose changes
+	// have no timestamps.
+	stateBits = 24
+	// maxStamps is how many of its newest modify indexes the state of a listing keeps.
+	maxStamps = 256
+)
 
 // A State summarizes the contents of a listing or of another response.
 type State struct {
@@ -30,6 +31,12 @@ type State struct {
 	Newest uint64
 	// Read is when the read that found this state began.
 	Read time.Time
+
+	// floor is the lowest index that any agent issues for this state of a listing.
+	floor uint64
+	// stamps are the modify indexes of its entries that exceed forgotten, sorted.
+	stamps    []uint64
+	forgotten uint64
 }
 
 // StateOf returns the state of a listing that started at began.
@@ -45,6 +52,12 @@ func StateOf(page *backend.ListResult, began time.Time) State {
 type Hasher struct {
 	hash hash.Hash
 	buf  []byte
+	// stamps and forgotten are as in State, but stamps is not sorted.
+	stamps    []uint64
+	forgotten uint64
+	// folded is set if there is a folder, and highest is the highest modify index outside them.
+	folded  bool
+	highest uint64
 }
 
 // NewHasher returns the hasher of an empty listing.
@@ -55,11 +68,31 @@ func (h *Hasher) Add(it *backend.ListItem) {
 	h.buf = append(binary.AppendUvarint(h.buf[:0], uint64(len(it.Name))), it.Name...)
 	h.buf = binary.BigEndian.AppendUint64(h.buf, ModifyIndex(it))
 	h.hash.Write(h.buf)
+	h.folded, h.highest = h.folded || it.Folded, max(h.highest, ModifyIndex(it))
+	if stamp := ModifyIndex(it); it.Entry == nil {
+		h.forgotten = h.highest
+	} else if stamp > h.forgotten {
+		if h.stamps = append(h.stamps, stamp); len(h.stamps) == 4*maxStamps {
+			h.trimStamps()
+		}
+	}
+}
+
+func (h *Hasher) trimStamps() {
+	slices.Sort(h.stamps)
+	if excess := len(h.stamps) - maxStamps; excess > 0 {
+		h.forgotten = h.stamps[excess-1]
+		h.stamps = slices.Delete(h.stamps, 0, excess)
+	}
 }
 
 // State returns the state of the hashed listing, whose index from the backend is newest.
 func (h *Hasher) State(newest uint64, began time.Time) State {
-	s := State{Newest: max(newest, 1), Read: began}
+	h.trimStamps()
+	s := State{Newest: max(newest, 1), Read: began, floor: newest, stamps: slices.Clone(h.stamps), forgotten: h.forgotten}
+	if h.folded { // newest depends on how far the listing has looked into the folders.
+		s.floor = h.highest
+	}
 	h.hash.Sum(s.Hash[:0])
 	return s
 }
@@ -74,16 +107,13 @@ func ModifyIndex(it *backend.ListItem) uint64 {
 
 // Matches reports whether index could have been issued for this state.
 func (s State) Matches(index uint64) bool {
-	return index > 0 && (index^s.bits())&(1<<stateBits-1) == 0
+	return index > 0 && s.lowestIndex(index) == index
 }
 
-func (s State) bits() uint64 { return binary.BigEndian.Uint64(s.Hash[:]) & (1<<stateBits - 1) }
-
 // lowestIndex returns the lowest index that matches the state and is at least floor.
-func (s State) lowestIndex(floor uint64) uint64 {
-	index := floor&^(1<<stateBits-1) | s.bits()
-	if index < floor {
-		index += 1 << stateBits
-	}
-	return index
+func (s State) lowestIndex(floor uint64) uint64 { return s.roundUp(floor, stateBits) }
+
+// roundUp returns the lowest index that is at least floor, and whose low bits are those of the hash.
+func (s State) roundUp(floor uint64, bits int) uint64 {
+	return floor + (binary.BigEndian.Uint64(s.Hash[:])-floor)&(1<<bits-1)
 }

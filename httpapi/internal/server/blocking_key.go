@@ -9,12 +9,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-// getByState reads a key of a backend whose indexes are not totally ordered, and returns the index for the
-// response; see blocking.Key. For a blocking query it first waits until the key differs from what the caller
-// has seen, or until the wait expires.
+// getByState reads a key, and returns the index for the response; see blocking.Key. For a blocking query it
+// first waits until the key differs from what the caller has seen, or until the wait expires.
 func (h *Handler) getByState(ctx context.Context, q wire.Query, key string) (*backend.Entry, uint64, error) {
 	if q.Index == 0 || h.watcher == nil {
-		e, state, err := h.readKey(ctx, key, backend.GetOptions{Stale: q.Stale}, 1)
+		e, state, err := h.readKey(ctx, key, backend.GetOptions{Stale: q.Stale})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -22,20 +21,20 @@ func (h *Handler) getByState(ctx context.Context, q wire.Query, key string) (*ba
 	}
 	waiting, cancel := h.waitContext(ctx, q)
 	defer cancel()
-	what, watched := backend.WatchQuery{Key: key, After: q.Index}, uint64(1)
+	what := backend.WatchQuery{Key: key, After: q.Index}
 	for {
 		at, over, err := await(ctx, waiting, h.watcher, what)
 		if err != nil {
 			return nil, 0, err
 		}
 		if !over {
-			what.After, watched = at, at
+			what.After = at
 		}
 		var e *backend.Entry
 		var state blocking.Key
 		// Even with ?stale, the read must be at least as new as the change that ended the watch.
 		err = h.withDataSlot(ctx, func() (err error) {
-			e, state, err = h.readKey(ctx, key, backend.GetOptions{}, watched)
+			e, state, err = h.readKey(ctx, key, backend.GetOptions{})
 			return err
 		})
 		switch {
@@ -49,20 +48,34 @@ func (h *Handler) getByState(ctx context.Context, q wire.Query, key string) (*ba
 	}
 }
 
-// readKey returns a key and its state. If the backend does not report when a missing key was deleted, that
-// index is taken to be watched.
-func (h *Handler) readKey(ctx context.Context, key string, opts backend.GetOptions, watched uint64) (e *backend.Entry, state blocking.Key, err error) {
-	state.Changed = watched
-	if from, ok := h.unchecked.(backend.IndexGetter); !ok {
-		e, err = h.checked.Get(ctx, key, opts)
-	} else if err = callerOf(ctx).may(ctx, acl.Read, acl.Key, key); err == nil {
-		e, state.Changed, err = from.GetWithIndex(ctx, key, opts)
+// readKey returns a key and its state.
+func (h *Handler) readKey(ctx context.Context, key string, opts backend.GetOptions) (e *backend.Entry, state blocking.Key, err error) {
+	if err = callerOf(ctx).may(ctx, acl.Read, acl.Key, key); err == nil {
+		e, state.Changed, err = h.getWithIndex(ctx, key, opts)
 	}
-	if e != nil {
-		state = blocking.Key{Exists: true, Changed: e.ModifyIndex}
+	if state.Exact = h.ordered; e != nil {
+		state.Exists, state.Changed = true, e.ModifyIndex
 		callerOf(ctx).observeIndex(e.ModifyIndex)
 	}
 	return e, state, err
+}
+
+// getWithIndex reads a key without checking any permission. For a missing key it returns the index of the
+// deletion, or 1 if that is unknown.
+func (h *Handler) getWithIndex(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, uint64, error) {
+	if from, ok := h.unchecked.(backend.IndexGetter); ok {
+		return from.GetWithIndex(ctx, key, opts)
+	}
+	e, err := h.unchecked.Get(ctx, key, opts)
+	watcher, ok := h.unchecked.(backend.Watcher)
+	if e != nil || err != nil || opts.Stale || !ok || h.watcher == nil {
+		return e, 1, err
+	}
+	index, err := watcher.Watch(ctx, backend.WatchQuery{Key: key})
+	if err == nil {
+		e, err = h.unchecked.Get(ctx, key, opts) // The index may be that of a new value.
+	}
+	return e, index, err
 }
 
 // keyIndex returns an index for the state of a key that exceeds seen. The agent remembers what it has reported,

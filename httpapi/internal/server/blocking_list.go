@@ -11,29 +11,35 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-// A listView is a listing as one caller sees it. Its index is derived from its contents; see package blocking.
+// settleTime is how long a response with new entries waits for writes with lower stamps. Those began before the
+// newest one, which has been through the change feed since, so only a slow sync can still hold them up.
+const settleTime = 20 * time.Millisecond
+
+// A listView is a listing as one caller sees it. Package blocking defines its index.
 type listView struct {
 	blocking.View
 	rights *acl.Rights
 	// name is the name of the listing's state in Handler.listIndexes.
-	name string
+	name blocking.Name
+	// skips is set if the client may skip entries by their modify indexes, and those can be out of order.
+	skips bool
 }
 
-func newListView(r *acl.Rights, q backend.ListQuery) listView {
-	v := listView{View: blocking.View{Query: q}, rights: acl.Unrestricted, name: q.Prefix}
+func (h *Handler) newListView(r *acl.Rights, q backend.ListQuery) listView {
+	v := listView{View: blocking.View{Query: q}, rights: acl.Unrestricted, name: blocking.Name{Of: q.Prefix, Exact: h.ordered}, skips: q.Values && !h.ordered}
 	if !r.MayAll(acl.Read, acl.Key, q.Prefix) {
-		v.Scope, v.rights, v.name = r.KeyScope(q.Prefix), r, r.Accessor+"\x00"+q.Prefix
+		v.Scope, v.rights, v.name = r.KeyScope(q.Prefix), r, blocking.Name{Of: r.Accessor + "\x00" + q.Prefix}
 	}
 	return v
 }
 
 // shallowName returns the name of the state that covers only the folded names. No prefix contains a control
 // character, so it cannot collide with another name.
-func (v listView) shallowName() string {
-	if v.Query.Separator == "" {
-		return v.name
+func (v listView) shallowName() blocking.Name {
+	if v.Query.Separator != "" {
+		v.name.Of += "\x01" + v.Query.Separator
 	}
-	return v.name + "\x01" + v.Query.Separator
+	return v.name
 }
 
 // watchedPrefix returns the longest prefix of all keys that the view can include.
@@ -66,7 +72,7 @@ func (h *Handler) listByState(ctx context.Context, q wire.Query, list backend.Li
 		if !r.MaySome(list.Prefix) {
 			return listAnswer{page: &backend.ListResult{}, index: blindIndex}, h.waitBlind(ctx, q)
 		}
-		v := newListView(r, list)
+		v := h.newListView(r, list)
 		if q.Index == 0 || h.watcher == nil {
 			return h.listNow(ctx, v)
 		}
@@ -75,7 +81,7 @@ func (h *Handler) listByState(ctx context.Context, q wire.Query, list backend.Li
 			return listAnswer{}, redactError(ctx, err)
 		}
 		// A follower lists with the rights that the caller had when it began to wait.
-		if r, err = callerOf(ctx).rights(ctx); err != nil || newListView(r, list).View == v.View {
+		if r, err = callerOf(ctx).rights(ctx); err != nil || h.newListView(r, list).View == v.View {
 			return a, err
 		}
 	}
@@ -91,7 +97,7 @@ func (h *Handler) listNow(ctx context.Context, v listView) (listAnswer, error) {
 	if err != nil {
 		return listAnswer{}, err
 	}
-	return listAnswer{page: page, index: h.shallowIndex(v, blocking.StateOf(page, began))}, nil
+	return listAnswer{page: page, index: h.shallowIndex(ctx, v, blocking.StateOf(page, began))}, nil
 }
 
 // listFollowed returns folded names with the index that blocking queries have got for them, if their follower
@@ -105,7 +111,7 @@ func (h *Handler) listFollowed(ctx context.Context, v listView) (a listAnswer, o
 		return a, false, redactError(ctx, err)
 	}
 	a, ok = h.shareBody(ctx, l)
-	a.index = h.listIndexes.Above(v.name, l.State, 0)
+	a.index = h.issueIndex(ctx, v, v.name, l.State, 0)
 	return a, ok, nil
 }
 
@@ -123,29 +129,95 @@ func (h *Handler) deepIndexAhead(v listView) uint64 {
 }
 
 // shallowIndex returns the index for a query that does not block and has found the state s.
-func (h *Handler) shallowIndex(v listView, s blocking.State) uint64 {
-	return h.listIndexes.Above(v.shallowName(), s, h.deepIndexAhead(v))
+func (h *Handler) shallowIndex(ctx context.Context, v listView, s blocking.State) uint64 {
+	return h.issueIndex(ctx, v, v.shallowName(), s, h.deepIndexAhead(v))
+}
+
+// issueIndex returns the index of a state. If the client may skip entries, it waits until new writes get stamps
+// above that index, which takes less than a millisecond.
+func (h *Handler) issueIndex(ctx context.Context, v listView, name blocking.Name, s blocking.State, above uint64) uint64 {
+	index, ahead := h.listIndexes.Issue(name, s, above)
+	if v.skips && ahead > 0 {
+		pause(ctx, min(ahead, settleTime))
+	}
+	return index
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
+// A listWatcher is the client of a blocking query on a prefix.
+type listWatcher struct {
+	listView
+	h *Handler
+	// index is the client's last index. has is the state that it got with that index, if known is set.
+	index uint64
+	has   blocking.State
+	known bool
+	// settled, if not 0, is the newest change that has had settleTime.
+	settled uint64
+}
+
+// hasSeen reports whether the client's index belongs to a state.
+func (w *listWatcher) hasSeen(s blocking.State) bool {
+	seen := w.h.listIndexes.Identifies(w.name, s, w.index)
+	if seen {
+		w.has, w.known = s, true
+	}
+	return seen
+}
+
+// nextIndex returns the index for a response with l.
+func (w *listWatcher) nextIndex(ctx context.Context, l *blocking.Listing, changed bool) uint64 {
+	if !changed {
+		return w.index
+	}
+	if w.skips && w.known {
+		if skipped := w.has.Skipped(w.index, l.Body.Items); skipped > 1 {
+			return skipped - 1 // Clients start over when their index falls.
+		}
+	}
+	if w.settled > w.index {
+		if index, ok := w.h.listIndexes.IssueUpTo(w.name, l.State, w.settled); ok {
+			return index
+		}
+	}
+	var shallow uint64
+	if w.Query.Separator != "" {
+		_, shallow = w.h.listIndexes.Latest(w.shallowName())
+	}
+	return w.h.issueIndex(ctx, w.listView, w.name, l.State, shallow)
 }
 
 // awaitListing serves a blocking query.
 func (h *Handler) awaitListing(ctx context.Context, q wire.Query, v listView) (listAnswer, error) {
 	waiting, cancel := h.waitContext(ctx, q)
 	defer cancel()
+	w := &listWatcher{listView: v, h: h, index: q.Index}
+	w.has, w.known = h.listIndexes.Sent(v.name, q.Index)
 	if h.followers == nil {
-		return h.awaitListingWithoutFeed(ctx, waiting, v, q.Index)
+		return h.awaitListingWithoutFeed(ctx, waiting, w)
 	}
-	seen := func(s blocking.State) bool { return h.listIndexes.Identifies(v.name, s, q.Index) }
-	query := blocking.Query{View: v.View, Source: h.sourceOf(v), Seen: seen, Expired: waiting.Done()}
+	query := blocking.Query{View: v.View, Source: h.sourceOf(v), Seen: w.hasSeen, Expired: waiting.Done()}
 	for {
 		l, changed, err := h.followers.Wait(ctx, query)
+		if err == nil && changed && v.skips && w.settled == 0 {
+			w.settled = l.State.Newest
+			pause(ctx, settleTime)
+			l, err = h.followers.Latest(ctx, query)
+		}
 		switch {
 		case backend.CodeOf(err) == backend.Unsupported:
-			return h.awaitListingWithoutFeed(ctx, waiting, v, q.Index)
+			return h.awaitListingWithoutFeed(ctx, waiting, w)
 		case err != nil:
 			return listAnswer{}, err
 		}
 		if a, ok := h.shareBody(ctx, l); ok {
-			a.index = h.indexAfterWait(v, l, q.Index, changed)
+			a.index = w.nextIndex(ctx, l, changed)
 			return a, nil
 		}
 		// Keeping l until a slot is free would let slow clients hold any number of listings in memory. Keeping
@@ -159,19 +231,6 @@ func (h *Handler) awaitListing(ctx context.Context, q wire.Query, v listView) (l
 
 func pageOf(l *blocking.Listing) *backend.ListResult {
 	return &backend.ListResult{Items: l.Body.Items, Index: l.State.Newest}
-}
-
-// indexAfterWait returns the index for a blocking query that sent the index seen.
-func (h *Handler) indexAfterWait(v listView, l *blocking.Listing, seen uint64, changed bool) uint64 {
-	switch {
-	case !changed && l.State.Matches(seen):
-		h.listIndexes.Adopt(v.name, l.State, seen)
-		return seen
-	case !changed && l.Shallow.Matches(seen):
-		h.listIndexes.Adopt(v.shallowName(), l.Shallow, seen)
-		return seen
-	}
-	return h.listIndexes.Above(v.name, l.State, seen)
 }
 
 // shareBody returns an answer, still without an index, that sends a follower's listing. All requests that send
@@ -201,8 +260,8 @@ func (h *Handler) sourceOf(v listView) blocking.Source {
 			defer cancel()
 			return h.listPage(ctx, h.checked, q)
 		},
-		Get: func(ctx context.Context, key string) (*backend.Entry, error) {
-			return h.unchecked.Get(ctx, key, backend.GetOptions{})
+		Get: func(ctx context.Context, key string) (*backend.Entry, uint64, error) {
+			return h.getWithIndex(ctx, key, backend.GetOptions{})
 		},
 		Fits: func(all *backend.ListResult) bool { return len(all.Items) <= h.maxItems && all.Size() <= h.maxBytes },
 	}

@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
 // unorderedStore is a store whose indexes are not totally ordered: keys that end in "late" get theirs from
@@ -30,9 +33,9 @@ func (*unorderedStore) Ordered() bool { return false }
 
 func shifted(key string, index uint64) uint64 {
 	if strings.HasSuffix(key, "late") {
-		return 1<<40 + index
+		return 1<<40 + index<<16
 	}
-	return 1<<40 + 1<<30 + index
+	return 1<<40 + 1<<30 + index<<16
 }
 
 func (c *unorderedStore) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
@@ -88,7 +91,8 @@ func (c *unorderedStore) Watch(ctx context.Context, q backend.WatchQuery) (uint6
 	return q.After, nil // The index does not show whether something changed.
 }
 
-// A blocking query on a prefix returns once per change, with a higher index, at whichever agent it arrives.
+// A blocking query on a prefix returns for each change, at whichever agent it arrives. Its index is that of the
+// newest change.
 func TestPrefixIndex(t *testing.T) {
 	t.Run("with a feed", func(t *testing.T) { testPrefixIndex(t, nil) })
 	t.Run("before the ring has a feed", func(t *testing.T) { testPrefixIndex(t, backend.Errorf(backend.Unsupported, "", "no feed yet")) })
@@ -125,24 +129,29 @@ func testPrefixIndex(t *testing.T, feedErr error) {
 			for i := 1; i <= 40; i++ {
 				n := agents[rng.IntN(len(agents))]
 				do := change[i%len(change)]
+				last := index
 				if rng.IntN(2) == 0 { // The change falls between two requests.
 					do(i)
-					_, next := get(n, index, "60s")
-					require.Greater(t, next, index, "change %d", i)
-					index = next
-					continue
+					_, index = get(n, last, "60s")
+				} else {
+					got := n.sendBlocking(fmt.Sprintf("/v1/kv/p/?%s&wait=60s&index=%d", ask, last))
+					select {
+					case <-got:
+						t.Fatalf("the query returned before change %d", i)
+					case <-time.After(10 * time.Millisecond):
+					}
+					do(i)
+					index = indexIn(t, <-got)
 				}
-				got := n.sendBlocking(fmt.Sprintf("/v1/kv/p/?%s&wait=60s&index=%d", ask, index))
-				select {
-				case <-got:
-					t.Fatalf("the query returned before change %d", i)
-				case <-time.After(10 * time.Millisecond):
+				require.NotEqual(t, last, index, "change %d", i)
+				if i%2 == 0 { // The change has the highest stamp.
+					all, err := c.List(t.Context(), backend.ListQuery{Prefix: "p/"})
+					require.NoError(t, err)
+					require.Greater(t, index, last, "change %d", i)
+					require.Less(t, index-all.Index, uint64(1<<12), "change %d", i)
+				} else if index < last { // Like a client, start over.
+					_, index = get(n, 1, "60s")
 				}
-				do(i)
-				next, err := strconv.ParseUint((<-got).Header.Get("X-Consul-Index"), 10, 64)
-				require.NoError(t, err)
-				require.Greater(t, next, index, "change %d", i)
-				index = next
 			}
 			// When the wait expires, every agent returns the same index.
 			body, index := get(agents[0], 0, "")
@@ -153,8 +162,79 @@ func testPrefixIndex(t *testing.T, feedErr error) {
 			again, next = get(other, index, "5ms")
 			require.Equal(t, body, again)
 			require.Equal(t, index, next)
+
+			_, next = get(other, index+1<<32+1, "60s")
+			require.InDelta(t, index, next, 2<<12, "an index from the future gets the true one back")
 			_, next = get(other, 0, "")
-			require.Equal(t, index, next, "the agent has adopted the index")
+			require.InDelta(t, index, next, 3<<12, "and raises nobody's")
 		})
 	}
+}
+
+// A skipper follows a prefix like Grafana's dskit, which ignores the entries that are not above its last index.
+type skipper struct {
+	index  uint64
+	values map[string]string
+}
+
+func (s *skipper) poll(t *testing.T, n *node, wait string) (changed bool) {
+	got := n.Send("GET", fmt.Sprintf("/v1/kv/p/?recurse&index=%d&wait=%s", s.index, wait), "")
+	var entries []wire.Entry
+	require.NoError(t, json.Unmarshal([]byte(got.Body), &entries))
+	for _, e := range entries {
+		if e.ModifyIndex > s.index {
+			s.values[e.Key] = string(e.Value)
+		}
+	}
+	last := s.index
+	if s.index = indexIn(t, got); s.index < last {
+		s.index = 0
+	}
+	return s.index != last
+}
+
+// A write from a clock that is far behind reaches such a client, even together with a newer one.
+func TestLateWriteIsNotSkipped(t *testing.T) {
+	for _, feedErr := range []error{nil, backend.ErrUnsupported} {
+		c := &unorderedStore{Store: memory.New(backend.DefaultLimits()), raw: map[string]uint64{}, feedErr: feedErr}
+		t.Cleanup(func() { require.NoError(t, c.Close()) })
+		n, s := serve(t, func(cfg *Config) { cfg.Backend = c }), &skipper{values: map[string]string{}}
+		for _, value := range []string{"1", "2", "3"} {
+			n.Send("PUT", "/v1/kv/p/late", value)
+			n.Send("PUT", "/v1/kv/p/a", value)
+			for s.poll(t, n, "1ms") {
+			}
+			require.Equal(t, map[string]string{"p/a": value, "p/late": value}, s.values)
+		}
+	}
+}
+
+func TestWritersAtAllMembersAreNotSkipped(t *testing.T) {
+	var agents []*node
+	for _, m := range ringOfThree(t) {
+		agents = append(agents, serve(t, func(c *Config) { c.Backend = m }))
+	}
+	want := map[string]string{"p/first": "v"}
+	agents[0].Send("PUT", "/v1/kv/p/first", "v")
+	var writing atomic.Int64
+	for i, n := range agents {
+		var keys []string
+		for k := range 80 {
+			keys = append(keys, fmt.Sprintf("p/%d/%d", i, k))
+			want[keys[k]] = "v"
+		}
+		writing.Add(1)
+		go func() {
+			defer writing.Add(-1)
+			for _, key := range keys {
+				n.Send("PUT", "/v1/kv/"+key, "v")
+			}
+		}()
+	}
+	s := &skipper{values: map[string]string{}}
+	for busy := true; busy; {
+		busy = writing.Load() > 0
+		busy = s.poll(t, agents[0], "10ms") || busy
+	}
+	require.Equal(t, want, s.values)
 }

@@ -16,8 +16,9 @@ import (
 // backend.Watcher allows.
 const stateAge = 10 * time.Second
 
-// awaitListingWithoutFeed waits until a view differs from the state with the given index, or waiting ends.
-func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, v listView, index uint64) (listAnswer, error) {
+// awaitListingWithoutFeed waits until a view differs from what the client has seen, or waiting ends.
+func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, w *listWatcher) (listAnswer, error) {
+	v := w.listView
 	// A large listing holds a slot until its context ends. A listing that is not sent must release it.
 	discard := func() {}
 	relist := func() (*blocking.Listing, error) {
@@ -26,13 +27,13 @@ func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, v listVi
 		return blocking.Read(listing, h.listWithDataSlot, v.Query)
 	}
 	seen, latest := h.listIndexes.Latest(v.name)
-	if latest != index || time.Since(seen.Read) > stateAge {
+	if latest != w.index || time.Since(seen.Read) > stateAge {
 		l, err := relist()
 		if err != nil {
 			return listAnswer{}, err
 		}
-		if !h.listIndexes.Identifies(v.name, l.State, index) && !h.listIndexes.Identifies(v.name, l.Shallow, index) {
-			return h.answerOf(v, l, index, true), nil
+		if !w.hasSeen(l.State) && !w.hasSeen(l.Shallow) {
+			return w.answerOf(ctx, l, true), nil
 		}
 		seen = l.State
 	}
@@ -53,15 +54,15 @@ func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, v listVi
 			return listAnswer{}, err
 		}
 		if changed := l.State.Hash != seen.Hash; changed || over {
-			return h.answerOf(v, l, index, changed), nil
+			return w.answerOf(ctx, l, changed), nil
 		}
 		what.After = at
 	}
 }
 
 // answerOf returns the response to a blocking query that has its own listing.
-func (h *Handler) answerOf(v listView, l *blocking.Listing, seen uint64, changed bool) listAnswer {
-	return listAnswer{page: pageOf(l), index: h.indexAfterWait(v, l, seen, changed)}
+func (w *listWatcher) answerOf(ctx context.Context, l *blocking.Listing, changed bool) listAnswer {
+	return listAnswer{page: pageOf(l), index: w.nextIndex(ctx, l, changed)}
 }
 
 // listWithDataSlot lists q while it holds a data slot.

@@ -36,21 +36,21 @@ func TestRequestsOfConsulsClient(t *testing.T) {
 		{"GET", "/v1/kv/app/empty", "", 200, `[{"LockIndex":0,"Key":"app/empty","Flags":18446744073709551615,"Value":null,"CreateIndex":4,"ModifyIndex":4}]`, "4"},
 		{"GET", "/v1/kv/app/a?raw=", "", 200, "hello", "2"},
 		{"GET", "/v1/kv/app/empty?raw", "", 200, "", "4"},
-		{"GET", "/v1/kv/none", "", 404, "", "4"},
-		{"GET", "/v1/kv/none?raw=", "", 404, "", "4"},
+		{"GET", "/v1/kv/none", "", 404, "", "1"},
+		{"GET", "/v1/kv/none?raw=", "", 404, "", "1"},
 		{"HEAD", "/v1/kv/app/a", "", 200, "", "2"},
-		{"HEAD", "/v1/kv/none", "", 404, "", "4"},
+		{"HEAD", "/v1/kv/none", "", 404, "", "1"},
 		{"GET", "/v1/kv/app/?recurse=", "", 200, all, "4"},
 		{"GET", "/v1/kv/?recurse=", "", 200, all, "4"},
 		{"GET", "/v1/kv?recurse=", "", 200, all, "4"},
-		{"GET", "/v1/kv/none/?recurse=", "", 404, "", "4"},
+		{"GET", "/v1/kv/none/?recurse=", "", 404, "", "1"},
 		{"GET", "/v1/kv/app/?keys=", "", 200, `["app/a","app/db/x","app/empty"]`, "4"},
 		{"GET", "/v1/kv/app/?keys=&separator=%2F", "", 200, `["app/a","app/db/","app/empty"]`, "4"},
 		{"GET", "/v1/kv/app/?keys=&seperator=%2F", "", 200, `["app/a","app/db/","app/empty"]`, "4"},
 		{"GET", "/v1/kv/app/?keys=&separator=&seperator=%2F", "", 200, `["app/a","app/db/x","app/empty"]`, "4"},
 		{"GET", "/v1/kv/app/?keys=&recurse=", "", 200, `["app/a","app/db/x","app/empty"]`, "4"},
 		{"GET", "/v1/kv/?keys=&separator=%2F", "", 200, `["app/"]`, "4"},
-		{"GET", "/v1/kv/none/?keys=", "", 404, "", "4"},
+		{"GET", "/v1/kv/none/?keys=", "", 404, "", "1"},
 		{"PUT", "/v1/kv/app/a?cas=9&flags=1", "lost", 200, "false", ""},
 		{"PUT", "/v1/kv/app/a?cas=0", "lost", 200, "false", ""},
 		{"PUT", "/v1/kv/app/a?cas=2", "won", 200, "true", ""},
@@ -139,11 +139,10 @@ func TestIndexIsNeverZeroAndNeverFalls(t *testing.T) {
 	for range 3 {
 		require.Equal(t, 200, n.Send("PUT", "/v1/kv/k", "v").Status)
 	}
-	require.Equal(t, "4", n.Send("GET", "/v1/kv/none", "").Header.Get("X-Consul-Index"))
-	require.EqualValues(t, 4, n.handler.newest.raise(2))
-	require.EqualValues(t, 5, n.handler.newest.raise(5))
-	require.Equal(t, "5", n.Send("GET", "/v1/kv/none", "").Header.Get("X-Consul-Index"))
 	require.Equal(t, "4", n.Send("GET", "/v1/kv/k", "").Header.Get("X-Consul-Index"), "a key's index is its CAS index")
+	n.Send("DELETE", "/v1/kv/k", "")
+	require.Equal(t, "5", n.Send("GET", "/v1/kv/k", "").Header.Get("X-Consul-Index"))
+	require.Equal(t, "5", n.Send("GET", "/v1/kv/k?recurse", "").Header.Get("X-Consul-Index"))
 }
 
 func TestKnownLeaderOfAStaleRead(t *testing.T) {

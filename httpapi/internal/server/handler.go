@@ -92,14 +92,14 @@ type Handler struct {
 	sessionList *polledState[[]wire.Session]
 	catalog     *polledState[catalog.Catalog]
 
-	// ordered is set if the indexes of all keys are totally ordered. Otherwise package blocking derives the
-	// indexes of responses.
+	// ordered is set if the indexes of all keys are totally ordered.
 	ordered bool
 	// followers serves blocking queries on prefixes. It is nil if the backend has no change feed.
 	followers *blocking.Followers
 	// listIndexes holds the latest indexes of listings. deletions holds, for keys that were read, the lowest
 	// index that their latest or next deletion can have.
-	listIndexes, deletions blocking.Indexes
+	listIndexes blocking.Prefixes
+	deletions   blocking.Indexes
 
 	maxItems     int
 	maxBytes     int

@@ -27,11 +27,7 @@ func (h *Handler) kvGet(key string) handlerFunc {
 		case key == "":
 			return errNoKey()
 		}
-		get := h.getByState
-		if h.ordered {
-			get = h.getOrdered
-		}
-		e, index, err := get(r.Context(), q, key)
+		e, index, err := h.getByState(r.Context(), q, key)
 		if err != nil {
 			return wire.ClassifyError(err, key, false)
 		}
@@ -66,14 +62,6 @@ func separatorOf(q wire.Query) string {
 		return q.Get("separator")
 	}
 	return q.Get("seperator")
-}
-
-// blockingList lists a prefix. For a blocking query it first waits for a change.
-func (h *Handler) blockingList(ctx context.Context, q wire.Query, list backend.ListQuery) (listAnswer, error) {
-	if !h.ordered || callerOf(ctx).filtered.Load() {
-		return h.listByState(ctx, q, list)
-	}
-	return h.listOrdered(ctx, q, list)
 }
 
 // setMeta sets the headers that Consul's clients expect after every read. An index of 0 means that nothing

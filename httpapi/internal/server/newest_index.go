@@ -11,7 +11,7 @@ import (
 const maxTokenIndexes = 10_000
 
 // newestIndexes tracks the newest index that was returned to callers. It serves as the index of a response
-// that has none of its own, such as a missing key of a backend with ordered indexes. A token that may not
+// that has none of its own, such as a missing session. A token that may not
 // read every key has its own, because the agent-wide index would reveal when hidden keys change.
 type newestIndexes struct {
 	all atomic.Uint64

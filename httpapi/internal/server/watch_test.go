@@ -70,14 +70,14 @@ func TestBlockingQueries(t *testing.T) {
 	}
 }
 
-// A key that never existed has the server's newest index. A query with that index blocks, and returns the
+// A key that never existed has the index 1. A query with that index blocks, and returns the
 // same index when its wait expires.
 func TestBlockingQueryOfAMissingKey(t *testing.T) {
 	n := serve(t, nil)
 	n.Send("PUT", "/v1/kv/other", "v")
 	for _, target := range []string{"/v1/kv/none?x", "/v1/kv/none/?recurse", "/v1/kv/none/?keys"} {
 		index := n.Send("GET", target, "").Header.Get("X-Consul-Index")
-		require.Equal(t, "2", index)
+		require.Equal(t, "1", index)
 		began := time.Now()
 		again := n.Send("GET", target+"&wait=30ms&index="+index, "")
 		require.GreaterOrEqual(t, time.Since(began), 30*time.Millisecond, target)
