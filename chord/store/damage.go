@@ -84,12 +84,19 @@ func (s *Store) Damage() (all []Damage) {
 		d.end, d.Serial = max(d.end, t.end), max(d.Serial, t.serial)
 		d.Files, d.tables = append(d.Files, t.file), append(d.tables, t)
 		for _, h := range t.holes {
-			if h.overlaps(cellRows) {
+			if h = h.withBorder(); h.overlaps(cellRows) {
 				d.Holes = append(d.Holes, h.clip(cellRows).hole())
 			}
 		}
 	}
 	return all
+}
+
+// withBorder extends a hole by the row at which the previous block ends. If that row has been deleted, a read of it
+// steps on into the hole.
+func (h span) withBorder() span {
+	h.start = strings.TrimSuffix(h.start, "\x00")
+	return h
 }
 
 // loses reports whether rows in any of the spans may be lost.

@@ -228,3 +228,23 @@ func TestScrubRunsAfterEachStartAndDaily(t *testing.T) {
 		require.ErrorIs(t, s.Failed(), ErrDamaged)
 	})
 }
+
+// A purged cell just before a damaged block is unreadable, although its deletion is in an intact one.
+func TestRepairDropsAPurgedCellAtTheBorder(t *testing.T) {
+	mem, tables := layered(t)
+	in := tableOf(tables, cellRows)
+	flipInTable(t, mem, in, in.size/3)
+	s := openUncompacted(t, mem)
+	d, lost := scrubbed(t, s)[0], unreadableKeys(t, s)
+	var border string
+	for i := 0; layeredKey(i) < lost[0]; i++ {
+		border = layeredKey(i)
+	}
+	require.NoError(t, s.db.Delete(append([]byte{tableCell}, border...), nil))
+	s.cache.clear()
+	_, _, err := s.Load(border)
+	require.ErrorIs(t, err, register.ErrUnreadable)
+	require.Less(t, d.Holes[0].After, border, "the other owners must be asked for it")
+	require.NoError(t, s.Repair(d, nil))
+	require.Empty(t, scrubbed(t, s))
+}
