@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
@@ -57,6 +59,10 @@ func readArchive(in input, product string, readState func(*bufio.Reader) error) 
 	if errors.Is(err, io.EOF) {
 		return fmt.Errorf("%s is empty", path)
 	} else if err != nil {
+		if dir := unpackedSnapshotDir(path); dir != "" {
+			return fmt.Errorf("%s holds an unpacked Raft snapshot, which lacks the writes that are only in the Raft log. Pack it by running this there, and import packed.snap: "+
+				"sha256sum meta.json state.bin >SHA256SUMS && tar czf packed.snap meta.json state.bin SHA256SUMS", dir)
+		}
 		return fmt.Errorf("%s is not a Raft snapshot, which would be gzip-compressed: %w", path, err)
 	}
 	s := snapshotReader{path: path, product: product, readState: readState, sums: map[string]string{}}
@@ -84,6 +90,20 @@ func readArchive(in input, product string, readState func(*bufio.Reader) error) 
 		return fmt.Errorf("%s is not a %s snapshot: more than %d bytes follow its last file", path, product, maxSnapshotFile)
 	}
 	return s.check()
+}
+
+// unpackedSnapshotDir returns the directory in which a server keeps a snapshot, if path is that directory or one of
+// its files, and "" otherwise.
+func unpackedSnapshotDir(path string) string {
+	if name := filepath.Base(path); name == snapshotState || name == snapshotMeta {
+		path = filepath.Dir(path)
+	}
+	for _, name := range []string{snapshotMeta, snapshotState} {
+		if _, err := os.Stat(filepath.Join(path, name)); err != nil {
+			return ""
+		}
+	}
+	return path
 }
 
 type snapshotReader struct {
