@@ -25,6 +25,7 @@ build*)
 "list -buildvcs=false")
 	[ -f "$0.list" ] || env -u GOOS -u GOARCH go "$@" >"$0.list"
 	cat "$0.list" ;;
+"env GOVERSION") echo "${GO_VERSION:-go1.26.99}" ;;
 *) go "$@" ;;
 esac
 `
@@ -122,6 +123,8 @@ func TestRelease(t *testing.T) {
 			{"make release VERSION=1.2", "is malformed"},
 			{"make release VERSION='1.2.3 beta'", "is malformed"},
 			{"make release VERSION=../1.2.3", "is malformed"},
+			{"GO_VERSION=go1.26.0 make release VERSION=1.2.3", "go1.26.0 may have known vulnerabilities. Install Go 1.26."},
+			{"GO_VERSION=go1.99rc1 make release VERSION=1.2.3", "has not been checked"},
 			{"BROKEN_OS=linux make release VERSION=1.2.3-rc.1", "building linux/amd64"},
 			{"touch new.go; make release VERSION=1.2.3-rc.1", "?? new.go"},
 			{"rm new.go; echo >>README.md; make release VERSION=1.2.3-rc.1", "uncommitted changes"},
