@@ -66,7 +66,7 @@ func TestRequestsOfConsulsClient(t *testing.T) {
 		{"GET", "/v1/kv/?keys=", "", 200, `["new"]`, "9"},
 		{"DELETE", "/v1/kv/?recurse=", "", 200, "true", ""},
 		{"GET", "/v1/kv/?keys=", "", 200, `[]`, "10"},
-		{"GET", "/v1/kv/app/a", "", 404, "", "10"},
+		{"GET", "/v1/kv/app/a", "", 404, "", "7"},
 	} {
 		name := step.method + " " + step.target
 		headers := []string{"X-Consul-Token", "secret", "User-Agent", "Go-http-client/1.1"}
