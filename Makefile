@@ -151,7 +151,7 @@ fuzz: ## Run each fuzz target for FUZZTIME
 
 ##@ Test with real processes
 
-.PHONY: integration soak upgrade-test hosts-test hosts-fast vault-test node-test clients-test ui-test
+.PHONY: integration soak upgrade-test hosts-test hosts-fast vault-server vault-test node-test clients-test ui-test
 
 # $(call apt,PACKAGES) installs Debian packages, or says how to.
 apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1); } || \
@@ -189,9 +189,13 @@ hosts-fast:
 	cd backend/vault && $(GOTEST) -timeout 8m $(SDK09) $(HOSTARGS) ./...
 	cd backend/openbao && $(GOTEST) -timeout 20m $(HOSTARGS) ./...
 
+# Compiles and vets Vault, which takes about ten minutes with an empty cache.
+vault-server:
+	cd integration/hosts/vault && $(GO) vet -tags vaultsdk09 ./server
+
 # Three real Vault servers, both on the adapter and on the stock "consul" storage.
-vault-test:
-	cd integration/hosts/vault && $(GO) vet -tags vaultsdk09 ./server && $(GOTEST) -count 1 -timeout 40m -tags vaultsdk09 .
+vault-test: vault-server
+	cd integration/hosts/vault && $(GOTEST) -count 1 -timeout 40m -tags vaultsdk09 .
 
 # A host and a plugin written in Node.js.
 node-test:
