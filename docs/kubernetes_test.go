@@ -4,6 +4,7 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -92,4 +93,12 @@ func TestManifestWithoutZoneLabel(t *testing.T) {
 	require.Error(t, err)
 	require.Contains(t, string(out), message)
 	require.Contains(t, readFile(t, "operations.md"), message)
+}
+
+func TestManifestsDifferOnlyInZones(t *testing.T) {
+	read := func(name string) string {
+		return regexp.MustCompile(`(?m)^ *#.*\n`).ReplaceAllString(readFile(t, filepath.Join(root, "cmd/chord-plugin/package/kubernetes", name)), "")
+	}
+	zones := regexp.MustCompile(` +topologySpreadConstraints:\n( {8}.*\n)+|, "-zone=[^"]*"| +- name: POD_ZONE\n.*\n`)
+	require.Equal(t, zones.ReplaceAllString(read("chord-plugin.yaml"), ""), read("chord-plugin-no-zones.yaml"))
 }

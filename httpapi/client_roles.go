@@ -11,6 +11,7 @@ type Role struct {
 	Policies                 []PolicyLink
 	ServiceIdentities        []ServiceIdentity `json:",omitempty"`
 	NodeIdentities           []NodeIdentity    `json:",omitempty"`
+	Hash                     string            `json:",omitempty"`
 	CreateIndex, ModifyIndex uint64
 }
 

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -50,7 +51,8 @@ type RestoreRequest struct {
 	Snapshot io.Reader
 	// Replace deletes the existing keys. Without it, restoring into a ring with keys is an Invalid error.
 	Replace bool
-	// Tokens also restores the ACL tokens, policies and roles. Existing ones are kept.
+	// Tokens also restores the ACL tokens, policies and roles. Existing tokens are kept, but policies and roles
+	// are replaced by their saved versions; see Restored.Warnings.
 	Tokens bool
 }
 
@@ -58,7 +60,7 @@ type RestoreRequest struct {
 // keys until the restore is complete; see backend.Restorer.
 func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, error) {
 	spec := call{method: http.MethodPut, path: "/v1/snapshot", query: url.Values{}, longRunning: true, advice: "see chord-plugin status, and restore again", stream: req.Snapshot}
-	for name, given := range map[string]bool{"replace": req.Replace, "tokens": req.Tokens, "keys-only": !req.Tokens, "abandon": req.Snapshot == nil} {
+	for name, given := range map[string]bool{"replace": req.Replace, "tokens": req.Tokens, "report": req.Tokens, "keys-only": !req.Tokens, "abandon": req.Snapshot == nil} {
 		if given {
 			spec.query.Set(name, "")
 		}
@@ -71,6 +73,13 @@ func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, er
 	done.Keys, err = strconv.Atoi(resp.header.Get(wire.HeaderKeys))
 	if err == nil {
 		done.Tokens, err = strconv.Atoi(resp.header.Get(wire.HeaderTokens))
+	}
+	if err == nil {
+		var report wire.RestoreReport
+		if err = json.NewDecoder(io.LimitReader(resp, c.maxResponse)).Decode(&report); err == io.EOF {
+			err = nil // No report was requested, or the agent is too old to send one.
+		}
+		done.warnings = strings.Join(report.Warnings, "\n")
 	}
 	if err = errors.Join(err, resp.Close()); err != nil {
 		return nil, spec.unknownOutcome("the response of "+c.base.Host+" cannot be read", err)
@@ -128,6 +137,14 @@ type Restored struct {
 	Keys, Tokens int
 	// missed is the value of wire.HeaderMissedMembers. A slice would make Restored incomparable.
 	missed string
+	// warnings has one warning per line.
+	warnings string
+}
+
+// Warnings describes, for people, each permission that a token has gained, what callers without a token may
+// do, and the tokens, policies and roles that were not restored as saved. Agents before 0.4.0 report nothing.
+func (r *Restored) Warnings() []string {
+	return strings.FieldsFunc(r.warnings, func(c rune) bool { return c == '\n' })
 }
 
 // MissedMembers returns the names of the members that were down during the restore. Each of them may hold

@@ -153,6 +153,7 @@
 // Without parameters it fills an empty ring with keys, tokens, policies and roles, and returns 400 if the
 // ring has keys.
 //
+//   - ?report adds a JSON body whose Warnings name the permissions that tokens have gained.
 //   - ?keys-only omits the tokens, policies and roles.
 //   - ?replace deletes the existing keys first, and restores tokens, policies and roles only with ?tokens.
 //   - ?abandon takes no body and leaves an empty ring.

@@ -33,8 +33,6 @@ type clientFlags struct {
 	// verifyServer makes the command check that the server is a chord-plugin agent before it modifies
 	// anything, because Consul uses the same default port.
 	verifyServer bool
-	// changesRing is set if the command changes the ring's members. Its first request identifies the server.
-	changesRing bool
 }
 
 // mutating marks the command as one that modifies state. See verifyServer.
@@ -160,18 +158,14 @@ func (a *clientFlags) address() (addr, from string) {
 // byDefault is the source of an address that nothing selects.
 const byDefault = "by default"
 
-// checkConsulAddr handles a command that is about to call the default address while CONSUL_HTTP_ADDR names
-// another: it refuses a change, and warns about a read. Commands do not follow that variable, because it may
-// name a real Consul server, which must not receive this ring's token.
+// checkConsulAddr warns if a command is about to call the default address while CONSUL_HTTP_ADDR names
+// another. Commands do not follow that variable, because it may name a real Consul server, which must not
+// receive this ring's token.
 func (a *clientFlags) checkConsulAddr() error {
 	other := strings.TrimSpace(agent.Lookup(a.environ, consulAddrVariable))
 	switch strings.TrimSuffix(strings.TrimPrefix(other, "http://"), "/") {
 	case "", httpapi.DefaultAddr, "localhost:8500":
 		return nil
-	}
-	if a.verifyServer || a.changesRing {
-		return usagef("%[1]s is set, but chord-plugin does not read it; to call that agent, set %[2]s=\"$%[1]s\", and to call the default one, set %[2]s=%[3]s. Nothing was changed",
-			consulAddrVariable, agent.AddrVariable, httpapi.DefaultAddr)
 	}
 	_, err := fmt.Fprintf(a.stderr, "warning: calling %s, because chord-plugin does not read %s; set %s to choose the agent\n", httpapi.DefaultAddr, consulAddrVariable, agent.AddrVariable)
 	return err

@@ -16,25 +16,20 @@ import (
 
 func TestConsulAddr(t *testing.T) {
 	for _, test := range []struct {
-		environ          []string
-		mutating         bool
-		warning, refusal string
+		environ []string
+		warning string
 	}{
 		{environ: []string{"CONSUL_HTTP_ADDR=127.0.0.1:1"}, warning: "does not read CONSUL_HTTP_ADDR"},
-		{environ: []string{"CONSUL_HTTP_ADDR=127.0.0.1:1"}, mutating: true, refusal: `set CHORD_ADDR="$CONSUL_HTTP_ADDR"`},
 		{environ: []string{"CONSUL_HTTP_ADDR=http://127.0.0.1:8500"}},
 		{environ: []string{"CONSUL_HTTP_ADDR=127.0.0.1:1", "CHORD_ADDR=127.0.0.1:2"}},
 	} {
 		var stderr strings.Builder
-		a := &clientFlags{streams: &streams{ctx: t.Context(), stderr: &stderr, environ: test.environ}, timeout: time.Second, changesRing: test.mutating}
+		a := &clientFlags{streams: &streams{ctx: t.Context(), stderr: &stderr, environ: test.environ}, timeout: time.Second}
 		err := a.withClient(func(*httpapi.Client) error { return nil })
-		if test.refusal != "" {
-			require.ErrorContains(t, err, test.refusal)
-			continue
-		}
 		require.NoError(t, err)
 		require.Contains(t, stderr.String(), test.warning)
 		require.Equal(t, test.warning == "", stderr.Len() == 0)
+		require.NoError(t, a.mutating().checkConsulAddr(), "a change is not refused")
 	}
 }
 

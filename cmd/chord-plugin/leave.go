@@ -29,7 +29,6 @@ in this directory can join a ring, but does not bootstrap a new one.
 A member that is only stopped by a signal keeps its place and its data. To remove a
 dead member, use chord-plugin remove.`
 	a := addClientFlagsTimeout(s, c.flags, defaultTimeout, "Time out if the agent does not answer the first request within this `DURATION`. Default: "+defaultTimeout.String())
-	a.changesRing = true
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.withClient(func(agent *httpapi.Client) error {
 			before, err := withTimeout(ctx, a, agent.Status)

@@ -33,7 +33,6 @@ them: for a plugin, on its machine with -data-dir.
 A removed member that returns discards its data and joins as a new member.`
 	c.minArgs, c.maxArgs = 1, ring.MaxMembers
 	r := &removeCommand{clientFlags: addPollingFlags(s, c.flags)}
-	r.changesRing = true
 	c.flags.BoolVar(&r.force, "force", false, "Remove the members even though the ring has lost its quorum")
 	c.flags.BoolVar(&r.yes, "yes", false, "Skip the confirmation prompt of -force")
 	c.flags.BoolVar(&r.noWait, "no-wait", false, "Exit as soon as the removal has started")

@@ -19,6 +19,8 @@ func newSnapshotRestore(s *streams) *command {
 until the restore is complete. Afterward all locks are free, and every key has a new
 index. Restoring into a ring that holds keys requires -replace, which deletes them,
 so save a snapshot first. Tokens, policies and roles are restored only with -tokens.
+Saved policies and roles then replace the current ones, and the command warns about
+each permission that a token gains.
 
 The whole snapshot is verified before anything is changed. With - as FILE, it is
 read from standard input and buffered in an encrypted temporary file.
@@ -31,7 +33,7 @@ serving, unless you add -replace.`
 	a := c.snapshotFlags().mutating()
 	req := httpapi.RestoreRequest{}
 	c.flags.BoolVar(&req.Replace, "replace", false, "Delete the ring's existing keys")
-	c.flags.BoolVar(&req.Tokens, "tokens", false, "Also restore tokens, policies and roles, keeping the existing ones")
+	c.flags.BoolVar(&req.Tokens, "tokens", false, "Also restore tokens, policies and roles, keeping existing tokens")
 	abandon := c.flags.Bool("abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	c.run = func(ctx context.Context, args []string) error {
 		switch {
@@ -119,8 +121,11 @@ func (a *clientFlags) restoreSnapshot(ctx context.Context, req httpapi.RestoreRe
 		if len(missed) > 0 {
 			fmt.Fprintf(a.stderr, missedWarning, strings.Join(missed, ", "))
 		}
+		for _, warning := range done.Warnings() {
+			fmt.Fprintln(a.stderr, "warning:", warning)
+		}
 		if a.json {
-			return printJSON(a.stdout, map[string]any{"keys": done.Keys, "tokens": done.Tokens, "left_out": left, "missed_members": missed})
+			return printJSON(a.stdout, map[string]any{"keys": done.Keys, "tokens": done.Tokens, "left_out": left, "missed_members": missed, "warnings": done.Warnings()})
 		}
 		text := fmt.Sprintf("restored: %s, %s\n", count(done.Keys, "key"), count(done.Tokens, "token"))
 		if left.Records > 0 {

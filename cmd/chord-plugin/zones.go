@@ -88,7 +88,6 @@ other change. Without ID, the command shows the change that is waiting and asks.
 It then waits for the members to copy their keys, and shows the progress.`
 	c.maxArgs = 1
 	z := &zonesConfirmCommand{clientFlags: addPollingFlags(s, c.flags)}
-	z.changesRing = true
 	c.flags.BoolVar(&z.yes, "yes", false, "Confirm whichever change is waiting, without asking")
 	c.flags.BoolVar(&z.noWait, "no-wait", false, "Exit as soon as the change has started")
 	c.run = func(ctx context.Context, args []string) error {

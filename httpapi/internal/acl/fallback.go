@@ -176,9 +176,6 @@ func (f *fallback) lookUp(hash string) (*Rights, error) {
 		return b.resolve(hash)
 	}
 	b.tokens[hash] = t
-	if slices.Contains(t.Policies, ManagementPolicy) { // No other policy can limit it.
-		return b.resolve(hash)
-	}
 	// The links that the token had in the last snapshot show which records were already deleted by then.
 	var oldRoles, oldPolicies []string
 	if f.base != nil && f.base.tokens[hash] != nil {
@@ -187,10 +184,8 @@ func (f *fallback) lookUp(hash string) (*Rights, error) {
 	if err := f.readLinked(b, roleRecord, t.Roles, oldRoles, stale); err != nil {
 		return nil, err
 	}
-	if ids := b.effectivePolicies(t); !slices.Contains(ids, ManagementPolicy) {
-		if err := f.readLinked(b, policyRecord, ids, oldPolicies, stale); err != nil {
-			return nil, err
-		}
+	if err := f.readLinked(b, policyRecord, b.effectivePolicies(t), oldPolicies, stale); err != nil {
+		return nil, err
 	}
 	return b.resolve(hash)
 }

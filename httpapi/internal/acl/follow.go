@@ -100,32 +100,10 @@ func (res *Resolver) revoke(rightsNow func(*follower) (*Rights, error)) {
 	}
 }
 
-// covers reports whether now allows everything that before did. The access level changes only at names for
-// which one of the two has a rule, so it is enough to compare those names.
+// covers reports whether now allows everything that before did.
 func covers(now, before *Rights) bool {
-	if now.all || before.all {
-		return now.all
-	}
-	for what, l := range before.plain {
-		if l > Deny && now.plain[what] < l {
-			return false
-		}
-	}
-	for _, r := range []*Rights{now, before} {
-		for what, names := range r.exact {
-			for name := range names {
-				if now.level(what, name) < before.level(what, name) {
-					return false
-				}
-			}
-		}
-		for what, names := range r.prefix {
-			for name := range names {
-				if now.level(what, name) < before.level(what, name) || now.prefixLevel(what, name) < before.prefixLevel(what, name) {
-					return false
-				}
-			}
-		}
+	for range before.beyond(now) {
+		return false
 	}
 	return true
 }

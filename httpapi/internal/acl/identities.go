@@ -23,6 +23,7 @@ type ServiceIdentity struct {
 type NodeIdentity struct{ NodeName, Datacenter string }
 
 var (
+	datacenterName      = regexp.MustCompile(`^[A-Za-z0-9_-]{1,128}$`)
 	serviceIdentityName = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,254}[a-z0-9])?$`)
 	// nodeIdentityName also allows dots and capitals, because a node is named after its host by default.
 	nodeIdentityName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,255}$`)
@@ -31,6 +32,13 @@ var (
 // HasIdentities reports whether there is at least one identity.
 func (ids Identities) HasIdentities() bool {
 	return len(ids.ServiceIdentities)+len(ids.NodeIdentities) > 0
+}
+
+// SameIdentities reports whether both have the same identities in the same order.
+func (ids Identities) SameIdentities(other Identities) bool {
+	return slices.Equal(ids.NodeIdentities, other.NodeIdentities) && slices.EqualFunc(ids.ServiceIdentities, other.ServiceIdentities, func(a, b ServiceIdentity) bool {
+		return a.ServiceName == b.ServiceName && slices.Equal(a.Datacenters, b.Datacenters)
+	})
 }
 
 func (ids Identities) check() error {
@@ -82,5 +90,5 @@ func appliesIn(datacenter string, listed []string) bool {
 }
 
 func validDatacenters(names ...string) bool {
-	return len(names) <= maxDatacenters && !slices.ContainsFunc(names, func(name string) bool { return !policyName.MatchString(name) })
+	return len(names) <= maxDatacenters && !slices.ContainsFunc(names, func(name string) bool { return !datacenterName.MatchString(name) })
 }

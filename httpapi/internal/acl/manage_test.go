@@ -152,7 +152,7 @@ func TestConcurrentChanges(t *testing.T) {
 		}
 		all, err := s.manager.Tokens(s.Context())
 		require.NoError(s, err)
-		require.Len(s, all, 2+len(errs))
+		require.Len(s, all, 2+len(errs)+1, "including the anonymous token")
 	})
 	runScenario(t, "one that runs out of time in the queue says so and has no effect", func(s *scenario) {
 		s.link.set(func(f *faults) { f.latency = time.Second })

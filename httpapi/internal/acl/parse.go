@@ -34,6 +34,7 @@ func parse(text string) (*rules, error) {
 		kind := strings.ToLower(path[0])
 		what := strings.TrimSuffix(kind, "_prefix")
 		switch {
+		case isComment(item):
 		case slices.Contains(named, Resource(what)) || slices.Contains(ignoredNamed, what):
 			err = r.addBlocks(at, kind, path[1:], item.Val)
 		case kind != string(Operator) && kind != string(ACL) && !slices.Contains(ignoredPlain, kind):
@@ -49,6 +50,13 @@ func parse(text string) (*rules, error) {
 		}
 	}
 	return r, nil
+}
+
+// commentKey is the JSON property that holds a comment, except in the place of a rule's name.
+const commentKey = `"//"`
+
+func isComment(item *ast.ObjectItem) bool {
+	return item.Keys[0].Token.JSON && item.Keys[0].Token.Text == commentKey
 }
 
 // addPlain adds a rule such as operator = "read".
@@ -102,6 +110,9 @@ func (r *rules) addBlock(at line, kind, name string, body *ast.ObjectList) error
 	what, isPrefix := strings.CutSuffix(kind, "_prefix")
 	given := map[string]Level{}
 	for _, item := range body.Items {
+		if isComment(item) {
+			continue
+		}
 		path, err := keysOf(item)
 		if err != nil {
 			return err

@@ -20,6 +20,7 @@ var spellings = []string{
 	`key_prefix { "a" { policy = "read" } } acl = "deny" key {}`,
 	`key_prefix = [{ a = [{ policy = "read" }] }] acl = "deny" identity "x" { policy = "write" intentions = "read" }`,
 	`{"key_prefix": {"a": {"policy": "read"}}, "acl": "deny", "operator": null}`,
+	`{"//": "why", "key_prefix": {"a": {"//": "why", "policy": "read"}}, "//": ["two", "lines"], "acl": "deny"}`,
 	`{"key_prefix": [{"\u0061": [{"policy": "read",},]}], "key": [], "acl": "deny",}`,
 }
 
@@ -40,6 +41,7 @@ func TestNamesAreLiteral(t *testing.T) {
 		`key "$${a}" { policy = "read" }`:       "$${a}",
 		`key "é\"\\\n" { policy = "read" }`:     "é\"\\\n",
 		`key "//" { policy = "read" }`:          "//",
+		`{"key": {"//": {"policy": "read"}}}`:   "//",
 		`key "policy" { policy = "read" }`:      "policy",
 		`{"key": {"a\/b": {"policy": "read"}}}`: "a/b",
 	} {

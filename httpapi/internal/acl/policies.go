@@ -33,6 +33,9 @@ func (res *Resolver) Policy(ctx context.Context, name string) (*Policy, error) {
 }
 
 func (b *aclSnapshot) policy(name string) (*Policy, error) {
+	if name == consulReadPolicy {
+		name = ReadPolicy
+	}
 	if p := b.policies[name]; p != nil {
 		return p, nil
 	}
@@ -56,7 +59,7 @@ func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error
 		switch {
 		case p.ID != "" && before == nil:
 			return op, ErrNoPolicy
-		case before != nil && before.created == 1:
+		case before != nil && isBuiltIn(before.ID):
 			return op, invalidf("the policy %s is built in and cannot be changed", before.Name)
 		case before == nil && len(b.policies) >= MaxPolicies:
 			return op, backend.Errorf(backend.TooLarge, "", "the ring has %d policies, its limit; delete some", len(b.policies))
@@ -84,8 +87,10 @@ func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error
 
 func (p *Policy) check() error {
 	switch {
-	case !policyName.MatchString(p.Name):
-		return invalidf("Invalid Policy: invalid Name. Only alphanumeric characters, a '-' and '_' are allowed, 1 to 128 of them")
+	case !policyName.MatchString(p.Name) || len(p.Name) > maxPolicyName:
+		return invalidf("Invalid Policy: invalid Name. Only alphanumeric characters, a '-' and '_' are allowed, 1 to 128 of them, with at most one '/' between them")
+	case strings.HasPrefix(p.Name, builtInPrefix):
+		return invalidf("Invalid Policy: names that begin with %s are reserved; choose another", builtInPrefix)
 	case !validDatacenters(p.Datacenters...):
 		return invalidf("Invalid Policy: Datacenters takes up to %d names of letters, digits, '-' and '_'", maxDatacenters)
 	}
@@ -116,7 +121,7 @@ func (res *Resolver) DeletePolicy(ctx context.Context, name string) error {
 		if err != nil {
 			return op, err
 		}
-		if p.created == 1 {
+		if isBuiltIn(p.ID) {
 			return op, invalidf("the policy %s is built in and cannot be deleted", p.Name)
 		}
 		return backend.TxnOp{Verb: backend.VerbDelete, Key: policyRecord + p.ID}, nil

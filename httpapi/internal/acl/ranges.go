@@ -11,21 +11,9 @@ import (
 // can skip the other parts instead of reading them.
 
 // MayAny reports whether some name of a resource has at least the given level.
-func (r *Rights) MayAny(need Level, what Resource) bool {
-	if r.all {
-		return true
-	}
-	for _, rules := range []map[string]Level{r.exact[what], r.prefix[what]} {
-		for _, l := range rules {
-			if l >= need {
-				return true
-			}
-		}
-	}
-	return false
-}
+func (r *Rights) MayAny(need Level, what Resource) bool { return r.maySome(need, what, "") }
 
-// A Root is a readable key, or a readable prefix. Rules below a prefix may deny parts of it.
+// A Root is an exact name or a prefix. Rules below a prefix may deny parts of it.
 type Root struct {
 	Name  string
 	Exact bool
@@ -36,21 +24,21 @@ func (r *Rights) ReadableRoots(prefix string) []Root {
 	if r.all || r.prefixLevel(Key, prefix) >= Read {
 		return []Root{{Name: prefix}}
 	}
-	var all []Root
-	for name, l := range r.prefix[Key] {
-		if l >= Read && strings.HasPrefix(name, prefix) {
-			all = append(all, Root{Name: name})
+	var all, keys []Root
+	for at := range r.rulesUnder(Key, prefix) {
+		switch {
+		case r.levelAt(Key, at) < Read:
+		case at.Exact:
+			keys = append(keys, at)
+		default:
+			all = append(all, at)
 		}
 	}
-	for name, l := range r.exact[Key] {
-		if l >= Read && strings.HasPrefix(name, prefix) {
-			all = append(all, Root{Name: name, Exact: true})
-		}
-	}
+	all = append(all, keys...)
 	// The sort is stable, so a prefix precedes the key of the same name.
 	slices.SortStableFunc(all, func(a, b Root) int { return strings.Compare(a.Name, b.Name) })
 	var roots []Root
-	for _, root := range all {
+	for _, root := range slices.Compact(all) {
 		if n := len(roots); n == 0 || roots[n-1].Exact || !strings.HasPrefix(root.Name, roots[n-1].Name) {
 			roots = append(roots, root)
 		}
@@ -63,16 +51,12 @@ func (r *Rights) ReadableRoots(prefix string) []Root {
 func (r *Rights) KeyScope(prefix string) string {
 	lines := []string{fmt.Sprint(r.all || r.prefixLevel(Key, prefix) >= Read)}
 	if !r.all {
-		for kind, rules := range []map[string]Level{r.exact[Key], r.prefix[Key]} {
-			for name, l := range rules {
-				if strings.HasPrefix(name, prefix) {
-					lines = append(lines, fmt.Sprintf("%d %q %t", kind, name, l >= Read))
-				}
-			}
+		for at := range r.rulesUnder(Key, prefix) {
+			lines = append(lines, fmt.Sprintf("%t %q %t", at.Exact, at.Name, r.levelAt(Key, at) >= Read))
 		}
 	}
 	slices.Sort(lines)
-	digest := sha256.Sum256([]byte(strings.Join(lines, "\n")))
+	digest := sha256.Sum256([]byte(strings.Join(slices.Compact(lines), "\n")))
 	return string(digest[:])
 }
 
@@ -88,13 +72,13 @@ func (r *Rights) NextReadable(start string) (next string, ok bool) {
 			next, ok = boundary, true
 		}
 	}
-	for name := range r.exact[Key] {
-		consider(name)
-		consider(name + "\x00")
-	}
-	for name := range r.prefix[Key] {
-		consider(name)
-		consider(prefixEnd(name))
+	for at := range r.rulesUnder(Key, "") {
+		consider(at.Name)
+		if at.Exact {
+			consider(at.Name + "\x00")
+		} else {
+			consider(prefixEnd(at.Name))
+		}
 	}
 	return next, ok
 }

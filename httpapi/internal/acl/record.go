@@ -56,7 +56,6 @@ type Policy struct {
 	enforced       string // see storedPolicy
 	// rules is nil if the stored rules cannot be parsed. The policy's tokens may then do nothing.
 	rules *rules
-	all   bool
 }
 
 // Indexes returns the indexes at which the policy was created and last modified.
@@ -86,8 +85,8 @@ type Token struct {
 // Indexes returns the indexes at which the token was created and last modified.
 func (t *Token) Indexes() (create, modify uint64) { return t.created, t.index }
 
-// Hash returns the hash of the secret.
-func (t *Token) Hash() string { return t.hash }
+// HasSecret reports whether secret is the token's.
+func (t *Token) HasSecret(secret string) bool { return hashOf(secret) == t.hash }
 
 // NeedsRoleSupport reports whether the token has roles or identities, which earlier versions ignore.
 func (t *Token) NeedsRoleSupport() bool { return len(t.Roles) > 0 || t.HasIdentities() }
@@ -102,7 +101,14 @@ func hashOf(secret string) string {
 var isID = regexp.MustCompile(`(?i)^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
 
 // policyName matches the policy names that Consul allows.
-var policyName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,128}$`)
+var policyName = regexp.MustCompile(`^[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)?$`)
+
+const (
+	maxPolicyName = 128
+	// builtInPrefix is reserved in policy names. consulReadPolicy is Consul's name for ReadPolicy.
+	builtInPrefix    = "builtin/"
+	consulReadPolicy = builtInPrefix + "global-read-only"
+)
 
 // The names of records.
 const (
@@ -143,7 +149,7 @@ func decode(name string, e *backend.Entry) (r record, err error) {
 			r = t
 		}
 	} else if strings.HasPrefix(name, roleRecord) {
-		role := &Role{index: e.ModifyIndex, created: e.CreateIndex}
+		role := &Role{index: e.ModifyIndex, created: e.CreateIndex, rules: &atomic.Pointer[rules]{}}
 		if err = json.Unmarshal(e.Value, role); err == nil {
 			r = role
 		}

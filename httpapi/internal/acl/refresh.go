@@ -13,6 +13,9 @@ const (
 	// idleRefreshInterval applies otherwise.
 	refreshInterval     = time.Second
 	idleRefreshInterval = 2 * time.Second
+	// Unknown tokens cause at most one refresh per earlyInterval, after a burst of earlyBurst.
+	earlyInterval = 50 * time.Millisecond
+	earlyBurst    = 200
 	// readTimeout bounds the read of one record, and listTimeout the listing of all records. Both grow
 	// after a failure, so that a refresh eventually succeeds on a slow ring.
 	readTimeout = time.Second
@@ -42,9 +45,14 @@ type refreshResult struct {
 
 // run refreshes until the resolver is closed.
 func (res *Resolver) run() {
+	var nextEarly time.Time
 	for res.ctx.Err() == nil {
 		select {
 		case <-res.wake: // This refresh satisfies the pending request.
+		default:
+		}
+		select {
+		case <-res.early:
 		default:
 		}
 		before := res.last.Load()
@@ -61,6 +69,14 @@ func (res *Resolver) run() {
 		}
 		select {
 		case <-tick.Next(every):
+		case <-res.early:
+			wait := max(time.Until(nextEarly), -earlyBurst*earlyInterval)
+			select {
+			case <-time.After(wait):
+				nextEarly = time.Now().Add(min(wait, 0) + earlyInterval)
+			case <-res.wake:
+			case <-res.ctx.Done():
+			}
 		case <-res.wake:
 		case <-res.ctx.Done():
 		}
@@ -75,7 +91,6 @@ func (res *Resolver) refresh(before *refreshResult) *refreshResult {
 	quorum := err == nil
 	var b *aclSnapshot
 	if quorum {
-		res.readTime.Store(int64(min(time.Since(began), readTimeout/2)))
 		b, err = res.load(state, known, listTimeout<<min(before.misses, 4))
 	}
 	if err == nil {

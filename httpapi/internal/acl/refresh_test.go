@@ -69,7 +69,7 @@ func TestRestoreOutwaitsOtherAgents(t *testing.T) {
 	})
 }
 
-// A token that one agent has just created works at another, also if each read takes longer than newTokenWait.
+// A token that one agent has just created works at another, even a distant one.
 func TestNewTokenAtDistantAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRing(t)

@@ -22,15 +22,8 @@ type Store interface {
 	ChangeRecords(ctx context.Context, ops []backend.TxnOp) error
 }
 
-const (
-	// maxAge is the maximum age of a snapshot that may authorize a request.
-	maxAge = 3 * time.Second
-	// newTokenWait is how long a request with an unknown token waits for an early refresh. The time of
-	// newTokenReads reads is added, for distant members: a refresh in progress has to end, and the next one
-	// reads the state and lists the records.
-	newTokenWait  = 250 * time.Millisecond
-	newTokenReads = 4
-)
+// maxAge is the maximum age of a snapshot that may authorize a request.
+const maxAge = 3 * time.Second
 
 // A Resolver maps secrets to rights, and manages tokens, policies and roles. It refreshes its snapshot in the
 // background, so that neither a caller's deadline nor the absence of callers affects the refresh.
@@ -50,8 +43,7 @@ type Resolver struct {
 	attempts   atomic.Uint64                 // counts the refreshes that have begun
 	wake       chan struct{}                 // requests an immediate refresh
 	used       atomic.Bool                   // a request has arrived since the last refresh
-	lastEarly  atomic.Pointer[time.Time]     // when an unknown token last caused a refresh
-	readTime   atomic.Int64                  // duration of the last read from a quorum, at most readTimeout/2
+	early      chan struct{}                 // requests a refresh within the rate limit for unknown tokens
 	changeLock chan struct{}                 // held while this agent changes the records
 	cursorKey  atomic.Pointer[cursorKey]     // nil until a cursor has been sealed or opened
 
@@ -69,7 +61,7 @@ type timedSnapshot struct {
 // rights at this agent, even without a quorum. Policies and identities that list datacenters have an effect
 // only if they list the given one.
 func New(store Store, recovery, datacenter string) *Resolver {
-	res := &Resolver{store: store, datacenter: datacenter, started: time.Now(), wake: make(chan struct{}, 1), changeLock: make(chan struct{}, 1), followers: map[*follower]struct{}{}}
+	res := &Resolver{store: store, datacenter: datacenter, started: time.Now(), wake: make(chan struct{}, 1), early: make(chan struct{}, 1), changeLock: make(chan struct{}, 1), followers: map[*follower]struct{}{}}
 	if recovery != "" {
 		res.recovery, res.recoveryRights = hashOf(recovery), AllRights("recovery", "the recovery token")
 	}
@@ -142,11 +134,11 @@ func (res *Resolver) Resolve(ctx context.Context, secret string) (*Rights, error
 	for {
 		last := res.last.Load()
 		if known := res.known.Load(); known != nil && elapsed(known.at, arrived) < maxAge {
-			rights, err := known.resolve(hash)
-			if err != nil && last.err == nil && res.refreshEarly(ctx, arrived) {
-				return res.known.Load().resolve(hash)
+			if rights, err := known.resolve(hash); err == nil {
+				return rights, nil
 			}
-			return rights, err
+			res.CatchUp(ctx)
+			return res.known.Load().resolve(hash)
 		}
 		if last.fallback != nil {
 			return last.fallback.resolve(ctx, hash)
@@ -160,17 +152,22 @@ func (res *Resolver) Resolve(ctx context.Context, secret string) (*Rights, error
 	}
 }
 
-// refreshEarly refreshes at once, because another agent may have just created the caller's token. It
-// reports whether the refresh succeeded. It runs at most once per second across all callers.
-func (res *Resolver) refreshEarly(ctx context.Context, now time.Time) bool {
-	before := res.lastEarly.Load()
-	if before != nil && now.Sub(*before) < refreshInterval || !res.lastEarly.CompareAndSwap(before, new(now)) {
-		return false
+// CatchUp waits for a refresh that begins after the call, because another agent may have just created the
+// caller's token. Anyone can cause this, so callers share refreshes, whose rate is limited. It does not wait
+// while refreshes fail.
+func (res *Resolver) CatchUp(ctx context.Context) {
+	begun := res.attempts.Load()
+	for last := res.last.Load(); last.err == nil && last.number <= begun; last = res.last.Load() {
+		if res.attempts.Load() == begun {
+			select {
+			case res.early <- struct{}{}:
+			default:
+			}
+		}
+		if res.await(ctx, last) != nil {
+			return
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, newTokenWait+newTokenReads*time.Duration(res.readTime.Load()))
-	defer cancel()
-	_, err := res.latest(ctx)
-	return err == nil
 }
 
 // elapsed returns the time from a to b. It also considers the wall clock, because the monotonic clock does

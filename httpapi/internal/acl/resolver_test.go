@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,7 +40,7 @@ func TestTokens(t *testing.T) {
 
 		first, secret, err := here.Bootstrap(ctx)
 		require.NoError(t, err)
-		require.NotContains(t, first.Hash(), secret)
+		require.NotContains(t, first.hash, secret)
 		_, _, err = there.Bootstrap(ctx)
 		require.ErrorContains(t, err, "ACL bootstrap no longer allowed (reset index: ")
 		require.False(t, may(here, "", Read, "k"), "the bootstrap takes effect at once at its own agent")
@@ -134,8 +135,8 @@ func TestStaleCopyWithoutTokens(t *testing.T) {
 	})
 }
 
-// An agent polls the ring once per second regardless of the number of requests, once more if they have
-// unknown tokens, and every two seconds when idle.
+// An agent polls the ring once per second regardless of the number of requests, and every two seconds when
+// idle. Unknown tokens add reads at a limited rate, and do not keep a new token from working at once.
 func TestTokensCostLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRing(t)
@@ -151,12 +152,25 @@ func TestTokensCostLittle(t *testing.T) {
 		_, _, err := res.Bootstrap(t.Context())
 		require.NoError(t, err)
 		r.asked.Store(0)
+		var callers sync.WaitGroup
 		for i := range 1000 {
-			_, err := res.Resolve(t.Context(), strconv.Itoa(i))
-			require.Equal(t, ErrUnknownToken, err)
-			<-time.After(10 * time.Millisecond)
+			callers.Go(func() {
+				if _, err := res.Resolve(t.Context(), strconv.Itoa(i)); err != ErrUnknownToken {
+					t.Errorf("an unknown token got %v", err)
+				}
+			})
+			<-time.After(time.Millisecond)
 		}
-		require.LessOrEqual(t, r.asked.Swap(0), int32(21))
+		callers.Wait()
+		require.LessOrEqual(t, r.asked.Load(), int32(earlyBurst+time.Second/earlyInterval+5))
+		other := newResolver(t, r, "")
+		for range 20 {
+			_, secret := admin(t, other)
+			_, err := res.Resolve(t.Context(), secret)
+			require.NoError(t, err)
+		}
+		other.Close()
+		r.asked.Store(0)
 
 		<-time.After(time.Minute)
 		require.InDelta(t, 30, r.asked.Load(), 2)

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -18,10 +19,31 @@ const (
 	MaxRecordsBytes = 256 << 20
 )
 
-// CheckRecord returns an error if Restore could not read a record.
+// CheckRecord returns an error if a record cannot be read, or if no agent would have created it.
 func CheckRecord(name string, value []byte) error {
-	_, err := decode(name, &backend.Entry{Value: value})
-	return err
+	r, err := decode(name, &backend.Entry{Value: value})
+	return cmp.Or(err, checkRecord(name, r))
+}
+
+func checkRecord(name string, r record) error {
+	switch r := r.(type) {
+	case *Policy:
+		if name != policyRecord+r.ID || !isID.MatchString(r.ID) || isBuiltIn(r.ID) {
+			return invalidf("the policy has an invalid ID")
+		}
+		return r.check()
+	case *Role:
+		if name != roleRecord+r.ID || !isID.MatchString(r.ID) || len(r.Policies) > maxPoliciesEach {
+			return invalidf("the role has an invalid ID, or too many policies")
+		}
+		return r.check()
+	case *Token:
+		if !isID.MatchString(r.Accessor) || len(r.Policies) > maxPoliciesEach || len(r.Roles) > maxRolesEach {
+			return invalidf("the token has an invalid accessor, or too many policies or roles")
+		}
+		return r.check()
+	}
+	return nil
 }
 
 // RecordNeedsRoleSupport reports whether a record is a role, or a token with roles or identities.
@@ -33,82 +55,82 @@ func RecordNeedsRoleSupport(name string, value []byte) bool {
 	return t.UnmarshalJSON(value) == nil && t.NeedsRoleSupport()
 }
 
-// Restore adds the records from a snapshot file, keyed by name, and returns the number of tokens among
-// them. The ring's existing tokens stay valid. A restored policy or role replaces an existing one with the
-// same name.
-func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (tokens int, err error) {
+// Restored is the outcome of a restore.
+type Restored struct {
+	// Tokens is the number of tokens in the snapshot.
+	Tokens int
+	// Warnings names each permission that a token gains, and whatever is not restored as it was saved.
+	Warnings []string
+}
+
+// Restore adds the records from a snapshot file, keyed by name; see planRestore. If it fails partway, the
+// warnings describe the complete restore.
+func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (Restored, error) {
 	from := newSnapshot(res.datacenter)
 	for name, value := range records {
 		if err := from.decodeAndAdd(name, &backend.Entry{Value: value}); err != nil {
-			return 0, err
+			return Restored{}, err
+		}
+		if err := checkRecord(name, from.record(name)); err != nil {
+			return Restored{}, err
 		}
 	}
 	if !from.enabled {
-		return 0, nil
+		return Restored{}, nil
 	}
-	known, err := res.latest(ctx)
+	before, err := res.latest(ctx)
 	if err != nil {
-		return 0, err
+		return Restored{}, err
 	}
-	ids := map[string]string{} // maps the IDs of restored policies to those of existing policies with the same name
-	var ops []backend.TxnOp
-	put := func(name string, v any) error {
-		op, err := set(name, v)
-		ops = append(ops, op)
-		return err
+	// Each batch is planned against the records that it commits on, since others may change them meanwhile.
+	var plan *restorePlan
+	for more := true; more && err == nil; {
+		err = res.change(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
+			plan = planRestore(b, from)
+			more = !b.enabled || len(plan.writes) > restoreBatch
+			if b.enabled {
+				return plan.ops(restoreBatch)
+			}
+			// This change enables ACLs, which must wait until all records are stored: a restore that died in
+			// between would lock everyone out.
+			ops, err := plan.ops(len(plan.writes))
+			if err != nil {
+				return nil, err
+			}
+			return nil, res.stage(ctx, ops)
+		})
 	}
-	for _, p := range from.policies {
-		if p.created == 1 {
-			continue // It is built in.
-		}
-		if here, err := known.policy(p.Name); err == nil {
-			ids[p.ID], p.ID = here.ID, here.ID
-		}
-		if err := put(policyRecord+p.ID, p); err != nil {
-			return 0, err
-		}
+	if plan == nil {
+		return Restored{}, err
 	}
-	roleIDs := map[string]string{} // the same for roles
-	for _, r := range from.roles {
-		if here, err := known.role(r.Name); err == nil {
-			roleIDs[r.ID], r.ID = here.ID, here.ID
-		}
-		relink(r.Policies, ids)
-		if err := put(roleRecord+r.ID, r); err != nil {
-			return 0, err
-		}
-	}
-	for hash, t := range from.tokens {
-		relink(t.Policies, ids)
-		relink(t.Roles, roleIDs)
-		if err := put(tokenRecord+hash, t); err != nil {
-			return 0, err
-		}
-	}
-	change := func(ops []backend.TxnOp) error {
-		return res.change(ctx, func(*aclSnapshot) ([]backend.TxnOp, error) { return slices.Clone(ops), nil })
-	}
-	// Agents notice only the writes that go through change. But the first change enables ACLs, which must
-	// wait until all records are stored: a restore that died in between would lock everyone out.
-	write := change
-	if !known.enabled {
-		write = func(ops []backend.TxnOp) error { return res.write(ctx, ops) }
-	}
-	for batch := range slices.Chunk(ops, restoreBatch) {
-		if err := write(batch); err != nil {
-			return 0, err
-		}
-	}
-	return len(from.tokens), change(nil)
+	return Restored{Tokens: len(from.tokens), Warnings: append(plan.widened(before.aclSnapshot), plan.notes...)}, err
 }
 
-// relink replaces the IDs that have a replacement.
-func relink(ids []string, replacements map[string]string) {
-	for i, id := range ids {
-		if here := replacements[id]; here != "" {
-			ids[i] = here
+// stage stores records in a ring without ACLs. It first deletes what an interrupted restore has staged, which
+// would otherwise take effect too. It stops if ACLs are enabled meanwhile, since the caller's commit then
+// conflicts and starts over.
+func (res *Resolver) stage(ctx context.Context, sets []backend.TxnOp) error {
+	page, err := res.store.Records(ctx, "")
+	if err != nil {
+		return err
+	}
+	var deletes []backend.TxnOp
+	for _, it := range page.Items {
+		if strings.HasPrefix(it.Name, tokenRecord) || strings.HasPrefix(it.Name, policyRecord) || strings.HasPrefix(it.Name, roleRecord) {
+			deletes = append(deletes, backend.TxnOp{Verb: backend.VerbDelete, Key: it.Name})
 		}
 	}
+	for _, ops := range [][]backend.TxnOp{deletes, sets} {
+		for batch := range slices.Chunk(ops, restoreBatch) {
+			switch err := res.write(ctx, append(batch, backend.TxnOp{Verb: backend.VerbCheckNotExists, Key: stateRecord})); {
+			case backend.CodeOf(err) == backend.Conflict:
+				return nil
+			case err != nil:
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // write applies operations without a change of the state record, and retries if other transactions conflict.

@@ -37,7 +37,7 @@ func TestRestore(t *testing.T) {
 	require.False(t, none.Enabled())
 	n, err = none.Restore(ctx, records)
 	require.NoError(t, err)
-	require.Equal(t, 2, n)
+	require.Equal(t, Restored{Tokens: 2}, n)
 	require.True(t, may(none, first, "k"))
 	require.True(t, may(none, app, "app/k"))
 	require.False(t, may(none, app, "k"))

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
@@ -19,6 +20,15 @@ type Role struct {
 	Identities
 
 	index, created uint64
+	rules          *atomic.Pointer[rules] // nil unless the role was read from a record
+}
+
+// sharedRules returns the rules of the role's identities. The datacenter must be the same in every call.
+func (r *Role) sharedRules(datacenter string) *rules {
+	if r.rules.Load() == nil {
+		r.rules.CompareAndSwap(nil, r.rulesIn(datacenter))
+	}
+	return r.rules.Load()
 }
 
 // Indexes returns the indexes at which the role was created and last modified.

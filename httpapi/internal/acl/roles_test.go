@@ -122,3 +122,20 @@ func TestDatacenterDecidesWhatApplies(t *testing.T) {
 		}
 	})
 }
+
+func TestPoliciesBesideManagement(t *testing.T) {
+	runScenario(t, "their rules are shared, and apply with and without a quorum", func(s *scenario) {
+		role := s.moveLimitToRole()
+		_, secret, err := s.manager.PutToken(s.Context(), Token{Policies: []string{ManagementPolicy}, Roles: []string{role.ID}}, "", true)
+		require.NoError(s, err)
+		rights, err := s.agent.Resolve(s.Context(), secret)
+		require.NoError(s, err)
+		require.Same(s, s.agent.PoliciesByID(role.Policies)[0].rules, rights.sets[1])
+		for range 2 {
+			s.expect("allowed", secret, "other")
+			s.expect("denied", secret, "app/hidden")
+			s.ring.down.Store(true)
+			after(3 * maxAge)
+		}
+	})
+}

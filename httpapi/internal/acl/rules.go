@@ -1,5 +1,7 @@
 package acl
 
+import "slices"
+
 // Level is the access that a rule grants. Zero means that there is no rule.
 type Level uint8
 
@@ -13,6 +15,8 @@ const (
 )
 
 var levels = map[string]Level{"deny": Deny, "read": Read, "list": List, "write": Write}
+
+func (l Level) String() string { return [...]string{"none", "deny", "read", "list", "write"}[l] }
 
 // overrides reports whether l takes precedence when another policy sets a different level for the same
 // name. Deny always wins, and otherwise the higher level does.
@@ -44,14 +48,16 @@ var (
 // MaxRules is the size limit of a policy's rules, in bytes.
 const MaxRules = 64 << 10
 
-// rules holds the parsed rules of one or more policies.
+// rules holds the parsed rules of a policy, or those of a set of identities.
 type rules struct {
 	exact, prefix map[Resource]map[string]Level
 	plain         map[Resource]Level
+	// lengths holds the distinct lengths of each resource's prefixes, in ascending order.
+	lengths map[Resource][]int
 }
 
 func newRules() *rules {
-	return &rules{exact: map[Resource]map[string]Level{}, prefix: map[Resource]map[string]Level{}, plain: map[Resource]Level{}}
+	return &rules{exact: map[Resource]map[string]Level{}, prefix: map[Resource]map[string]Level{}, plain: map[Resource]Level{}, lengths: map[Resource][]int{}}
 }
 
 func (r *rules) add(to map[Resource]map[string]Level, what Resource, name string, l Level) {
@@ -61,25 +67,21 @@ func (r *rules) add(to map[Resource]map[string]Level, what Resource, name string
 	if l.overrides(to[what][name]) {
 		to[what][name] = l
 	}
+	if i, found := slices.BinarySearch(r.lengths[what], len(name)); !found && r.prefix[what][name] != 0 {
+		r.lengths[what] = slices.Insert(r.lengths[what], i, len(name))
+	}
 }
 
-// merge adds the rules of another policy.
-func (r *rules) merge(o *rules) {
-	for what, names := range o.exact {
-		for name, l := range names {
-			r.add(r.exact, what, name, l)
+// longestPrefix returns the length and the level of the longest prefix rule that matches a name, or zeros.
+func (r *rules) longestPrefix(what Resource, name string) (int, Level) {
+	for _, n := range slices.Backward(r.lengths[what]) {
+		if n <= len(name) {
+			if l := r.prefix[what][name[:n]]; l != 0 {
+				return n, l
+			}
 		}
 	}
-	for what, names := range o.prefix {
-		for name, l := range names {
-			r.add(r.prefix, what, name, l)
-		}
-	}
-	for what, l := range o.plain {
-		if l.overrides(r.plain[what]) {
-			r.plain[what] = l
-		}
-	}
+	return 0, 0
 }
 
 var named = []Resource{Key, Session, Agent, Service, Node}

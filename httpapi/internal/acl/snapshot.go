@@ -23,16 +23,25 @@ type aclSnapshot struct {
 }
 
 // builtIn lists the policies that every ring has.
-var builtIn = func() []*Policy {
-	read, err := parse(readEverything)
+var builtIn = []*Policy{
+	{ID: ManagementPolicy, Name: "global-management", Description: "allows everything", Rules: writeEverything, rules: managementRules, index: 1, created: 1},
+	{ID: ReadPolicy, Name: "global-read-only", Description: "allows reading everything", Rules: readEverything, rules: mustParse(readEverything), index: 1, created: 1},
+}
+
+var (
+	writeEverything = strings.ReplaceAll(readEverything, `"read"`, `"write"`)
+	managementRules = mustParse(writeEverything)
+)
+
+func mustParse(constant string) *rules {
+	r, err := parse(constant)
 	if err != nil {
-		panic(err) // The text is a constant.
+		panic(err)
 	}
-	return []*Policy{
-		{ID: ManagementPolicy, Name: "global-management", Description: "allows everything", all: true, rules: newRules(), index: 1, created: 1},
-		{ID: ReadPolicy, Name: "global-read-only", Description: "allows reading everything", Rules: readEverything, rules: read, index: 1, created: 1},
-	}
-}()
+	return r
+}
+
+func isBuiltIn(policyID string) bool { return policyID == ManagementPolicy || policyID == ReadPolicy }
 
 // noTokens is the snapshot of a ring before its ACL bootstrap.
 var noTokens = newSnapshot("")
@@ -157,11 +166,14 @@ func (b *aclSnapshot) rightsOf(t *Token) *Rights {
 
 func (b *aclSnapshot) merge(t *Token) *grant {
 	g, name := &grant{policyIDs: b.effectivePolicies(t)}, cmp.Or(t.Description, t.Accessor)
-	all := []*rules{t.rulesIn(b.datacenter)}
+	var all []*rules
+	if t.HasIdentities() {
+		all = append(all, t.rulesIn(b.datacenter))
+	}
 	for _, id := range t.Roles {
 		r := b.roles[id]
-		if g.roles = append(g.roles, r); r != nil {
-			all = append(all, r.rulesIn(b.datacenter))
+		if g.roles = append(g.roles, r); r != nil && r.HasIdentities() {
+			all = append(all, r.sharedRules(b.datacenter))
 		}
 	}
 	unreadable := false
@@ -170,8 +182,6 @@ func (b *aclSnapshot) merge(t *Token) *grant {
 		g.policies = append(g.policies, p)
 		switch {
 		case p == nil, !appliesIn(b.datacenter, p.Datacenters):
-		case p.all:
-			g.rights = AllRights(t.Accessor, name)
 		case p.rules == nil:
 			unreadable = true
 		default:
@@ -181,8 +191,6 @@ func (b *aclSnapshot) merge(t *Token) *grant {
 	if unreadable { // The unreadable policy may deny what the others allow.
 		all = nil
 	}
-	if g.rights == nil {
-		g.rights = newRights(t.Accessor, name, all)
-	}
+	g.rights = newRights(t.Accessor, name, all)
 	return g
 }

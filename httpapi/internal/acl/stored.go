@@ -92,22 +92,18 @@ func (t *Token) UnmarshalJSON(text []byte) error {
 
 // render returns rules in the JSON form of HCL 2, in which names are literal.
 func (r *rules) render() (string, error) {
-	words := map[Level]string{}
-	for word, l := range levels {
-		words[l] = word
-	}
 	all := map[string]any{}
 	for suffix, kinds := range map[string]map[Resource]map[string]Level{"": r.exact, "_prefix": r.prefix} {
 		for what, names := range kinds {
 			blocks := map[string]any{}
 			for name, l := range names {
-				blocks[name] = map[string]string{"policy": words[l]}
+				blocks[name] = map[string]string{"policy": l.String()}
 			}
 			all[string(what)+suffix] = blocks
 		}
 	}
 	for what, l := range r.plain {
-		all[string(what)] = words[l]
+		all[string(what)] = l.String()
 	}
 	var text strings.Builder
 	enc := json.NewEncoder(&text)

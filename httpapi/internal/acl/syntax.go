@@ -118,18 +118,22 @@ func checkJSON(src []byte) (err error) {
 	strict := bytes.Clone(src)
 	var open []jsontoken.Type
 	var last jsontoken.Token
+	inComment := false // A comment can be a list of lines.
 	for t := s.Scan(); err == nil && t.Type != jsontoken.EOF; last, t = t, s.Scan() {
 		at := line(t.Pos.Line)
 		inList := len(open) > 0 && open[len(open)-1] == jsontoken.LBRACK
-		if inList && t.Type != jsontoken.LBRACE && t.Type != jsontoken.COMMA && t.Type != jsontoken.RBRACK {
+		if inList && (!inComment || t.Type != jsontoken.STRING) && t.Type != jsontoken.LBRACE && t.Type != jsontoken.COMMA && t.Type != jsontoken.RBRACK {
 			return at.errorf("a list can hold only objects")
 		}
 		switch t.Type {
+		case jsontoken.COLON:
+			inComment = last.Text == commentKey
 		case jsontoken.LBRACE, jsontoken.LBRACK:
 			if open = append(open, t.Type); len(open) > maxDepth {
 				return tooDeep(at)
 			}
 		case jsontoken.RBRACE, jsontoken.RBRACK:
+			inComment = false
 			if open = open[:max(len(open)-1, 0)]; last.Type == jsontoken.COMMA {
 				strict[last.Pos.Offset] = ' '
 			}

@@ -32,6 +32,9 @@ func (res *Resolver) BootstrapWith(ctx context.Context, secret string) (*Token, 
 		if b.enabled {
 			return nil, b.bootstrapped()
 		}
+		if err := res.stage(ctx, nil); err != nil {
+			return nil, err
+		}
 		op, err := set(tokenRecord+t.hash, t)
 		return []backend.TxnOp{op}, err
 	})
@@ -82,9 +85,11 @@ func (res *Resolver) Tokens(ctx context.Context) ([]*Token, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := make([]*Token, 0, len(b.tokens))
-	for _, t := range b.tokens {
-		all = append(all, t)
+	all := []*Token{b.anonymous()}
+	for hash, t := range b.tokens {
+		if hash != anonymousHash {
+			all = append(all, t)
+		}
 	}
 	slices.SortFunc(all, func(a, b *Token) int {
 		return cmp.Or(a.Created.Compare(b.Created), strings.Compare(a.Accessor, b.Accessor))
@@ -94,6 +99,9 @@ func (res *Resolver) Tokens(ctx context.Context) ([]*Token, error) {
 
 // Self returns the token of a secret. Anyone can request this, so it is served from memory if possible.
 func (res *Resolver) Self(ctx context.Context, secret string) (*Token, error) {
+	if secret != "" && !res.Enabled() { // It may be the first token.
+		res.CatchUp(ctx)
+	}
 	if _, err := res.Resolve(ctx, secret); err != nil {
 		return nil, err
 	}
@@ -127,10 +135,30 @@ func (res *Resolver) Token(ctx context.Context, accessor string) (*Token, error)
 	return b.token(accessor)
 }
 
+// anonymous returns the anonymous token. It has no record until it is updated, and counts as created just
+// after the oldest token.
+func (b *aclSnapshot) anonymous() *Token {
+	t := Token{Accessor: AnonymousToken, Description: "Anonymous Token", hash: anonymousHash, index: 1, created: 1}
+	if stored := b.tokens[anonymousHash]; stored != nil {
+		t = *stored
+	}
+	if t.Created.IsZero() {
+		for _, other := range b.tokens {
+			if !other.Created.IsZero() && (t.Created.IsZero() || other.Created.Before(t.Created)) {
+				t.Created = other.Created.Add(time.Nanosecond)
+			}
+		}
+	}
+	return &t
+}
+
 // minAccessorPrefix is the length of the shortest prefix that can identify an accessor.
 const minAccessorPrefix = 8
 
 func (b *aclSnapshot) token(accessor string) (*Token, error) {
+	if accessor == AnonymousToken {
+		return b.anonymous(), nil
+	}
 	var found []*Token
 	for _, t := range b.tokens {
 		if t.Accessor == accessor {
@@ -145,8 +173,6 @@ func (b *aclSnapshot) token(accessor string) (*Token, error) {
 		return nil, invalidf("several accessors begin with %q; give a longer prefix", accessor)
 	case len(found) == 1:
 		return found[0], nil
-	case accessor == AnonymousToken:
-		return &Token{Accessor: AnonymousToken, Description: "Anonymous Token", hash: anonymousHash}, nil
 	}
 	return nil, ErrNoToken
 }
@@ -178,8 +204,8 @@ func (res *Resolver) CloneToken(ctx context.Context, accessor, description strin
 		}
 		t, err = b.newToken(Token{
 			Accessor: uuid.New(), Description: cmp.Or(description, from.Description), Identities: from.Identities, Expires: from.Expires, Local: from.Local,
-			Policies: slices.DeleteFunc(slices.Clone(from.Policies), func(id string) bool { return b.policies[id] == nil }),
-			Roles:    slices.DeleteFunc(slices.Clone(from.Roles), func(id string) bool { return b.roles[id] == nil }),
+			Policies: liveLinks(b.policies, from.Policies),
+			Roles:    liveLinks(b.roles, from.Roles),
 		}, secret)
 		if err != nil {
 			return op, err

@@ -146,6 +146,15 @@ func (c Catalog) VisibleTo(v Viewer) Catalog {
 	return out
 }
 
+// ServicesVisibleTo returns the services that a caller may see, without their nodes and checks.
+func (c Catalog) ServicesVisibleTo(v Viewer) Catalog {
+	var all []nodeService
+	for _, m := range c {
+		all = append(all, m.services...)
+	}
+	return Catalog{{services: slices.DeleteFunc(all, func(s nodeService) bool { return !v.Sees(acl.Service, s.Service) })}}
+}
+
 // Nodes is the view for /v1/catalog/nodes.
 func (c Catalog) Nodes(wire.Query, string) any {
 	all := make([]catalogNode, len(c))

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -136,7 +138,8 @@ func (h *Handler) writeToken(w http.ResponseWriter, r *http.Request, t *acl.Toke
 }
 
 func (h *Handler) toToken(t *acl.Token, secret string) wire.Token {
-	out := wire.Token{AccessorID: t.Accessor, SecretID: secret, Description: t.Description, Policies: h.policyLinks(t.Policies), Local: t.Local, CreateTime: t.Created, Hash: t.Hash()}
+	out := wire.Token{AccessorID: t.Accessor, SecretID: secret, Description: t.Description, Policies: h.policyLinks(t.Policies), Local: t.Local, CreateTime: t.Created}
+	out.Hash = contentHash(t.Description, fmt.Sprint(t.Local), t.Policies, t.Roles, t.Identities)
 	out.ServiceIdentities, out.NodeIdentities = toIdentities(t.Identities)
 	out.CreateIndex, out.ModifyIndex = t.Indexes()
 	if !t.Expires.IsZero() {
@@ -146,6 +149,12 @@ func (h *Handler) toToken(t *acl.Token, secret string) wire.Token {
 		out.Roles = append(out.Roles, wire.PolicyLink{ID: role.ID, Name: role.Name})
 	}
 	return out
+}
+
+// contentHash returns the Hash of an object whose fields consist of strings. Consul's clients decode it as
+// base64, which 64 hexadecimal digits also are.
+func contentHash(fields ...any) string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", fields)))
 }
 
 // policyLinks returns links to those of the given policies that still exist.
@@ -240,6 +249,10 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 	if err != nil {
 		return err
 	}
+	if before != nil && in.Roles == nil && len(h.resolver.RolesOf(before)) > 0 {
+		// The CLI of 0.2.0, which knows no roles, sends the same request as -no-roles does.
+		h.log.Warn("an update without Roles removed a token's roles and their deny rules; if that was not intended, attach them again and upgrade the client", "accessor", t.Accessor, "roles", before.Roles)
+	}
 	callerOf(r.Context()).recordToken(t)
 	return h.writeToken(w, r, t, secret)
 }
@@ -250,7 +263,11 @@ func (h *Handler) cloneToken(w http.ResponseWriter, r *http.Request, accessor st
 	if err := (jsonBody{limit: wire.MaxDocument, optional: true}).read(w, r, &in); err != nil {
 		return err
 	}
-	if err := in.checkClone(); err != nil {
+	from, err := h.resolver.Token(r.Context(), accessor)
+	if err != nil {
+		return err
+	}
+	if err := in.checkClone(from, h.toToken(from, "")); err != nil {
 		return err
 	}
 	t, secret, err := h.resolver.CloneToken(r.Context(), accessor, in.Description)
@@ -276,6 +293,7 @@ func (h *Handler) deleteToken(w http.ResponseWriter, r *http.Request, accessor s
 
 func toPolicy(p *acl.Policy) wire.Policy {
 	out := wire.Policy{ID: p.ID, Name: p.Name, Description: p.Description, Rules: p.Rules, Datacenters: p.Datacenters}
+	out.Hash = contentHash(p.Name, p.Description, p.Rules, p.Datacenters)
 	out.CreateIndex, out.ModifyIndex = p.Indexes()
 	return out
 }
@@ -294,15 +312,15 @@ func (h *Handler) policies(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, r, http.StatusOK, out)
 }
 
-// readPolicyByID handles GET /v1/acl/policy/ID. As in 0.2.0, it also finds a policy by name, but not one that
-// a role has: Terraform's provider tells the names in a role from IDs by whether this route finds them, and
-// would plan to replace them on every run.
+// readPolicyByID handles GET /v1/acl/policy/ID. It also finds a policy by name, except that Terraform does not
+// get one that a role has: its provider tells the names in a role from IDs by whether this route finds them,
+// and would plan to replace them on every run.
 func (h *Handler) readPolicyByID(w http.ResponseWriter, r *http.Request, id string) error {
 	p, err := h.resolver.Policy(r.Context(), id)
 	if err != nil {
 		return err
 	}
-	if p.ID != id {
+	if p.ID != id && mayBeTerraform(r) {
 		roles, err := h.resolver.Roles(r.Context())
 		if err != nil {
 			return err

@@ -140,10 +140,17 @@ func (in *tokenInput) token(before *acl.Token) (acl.Token, error) {
 	return t, nil
 }
 
-// checkClone returns an error if a request to clone a token sets more than the description.
-func (in *tokenInput) checkClone() error {
+// checkClone returns an error if a request to clone a token changes more than the description. It may repeat
+// the fields of the original, which a client reads as shown.
+func (in *tokenInput) checkClone(original *acl.Token, shown wire.Token) error {
 	t, err := in.token(nil)
-	if err == nil && (in.SecretID != "" || t.Accessor != "" || len(t.Policies) > 0 || t.NeedsRoleSupport() || t.Local || !t.Expires.IsZero()) {
+	repeats := func(names []string, links []wire.PolicyLink) bool {
+		return len(names) == 0 || slices.EqualFunc(names, links, func(name string, l wire.PolicyLink) bool { return name == l.ID || name == l.Name })
+	}
+	same := (in.SecretID == "" || original.HasSecret(in.SecretID)) && (t.Accessor == "" || t.Accessor == original.Accessor) &&
+		repeats(t.Policies, shown.Policies) && repeats(t.Roles, shown.Roles) && (!t.HasIdentities() || t.SameIdentities(original.Identities)) &&
+		(!t.Local || original.Local) && (t.Expires.IsZero() || t.Expires.Equal(original.Expires))
+	if err == nil && !same {
 		return wire.Invalidf("Invalid Token: a clone can only have a different Description; update it afterwards, or create a token instead")
 	}
 	return err

@@ -25,6 +25,7 @@ func (h *Handler) checkRoleSupport(ctx context.Context) error {
 func (h *Handler) toRole(r *acl.Role) wire.Role {
 	out := wire.Role{ID: r.ID, Name: r.Name, Description: r.Description, Policies: h.policyLinks(r.Policies)}
 	out.ServiceIdentities, out.NodeIdentities = toIdentities(r.Identities)
+	out.Hash = contentHash(r.Name, r.Description, r.Policies, r.Identities)
 	out.CreateIndex, out.ModifyIndex = r.Indexes()
 	return out
 }

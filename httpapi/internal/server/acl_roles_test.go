@@ -52,6 +52,7 @@ func TestPolicyNameInPlaceOfItsID(t *testing.T) {
 	// Terraform now takes the name for an ID. Once the role exists, it must learn that it is a name.
 	m.ok("PUT", "role", `{"Name": "web", "Policies": [{"ID": "app"}]}`)
 	m.refused(404, "/v1/acl/policy/name/NAME", "GET", "policy/app", "")
+	require.Equal(t, 200, m.Send("GET", "/v1/acl/policy/app", "", wire.HeaderToken, m.root, "User-Agent", "curl/8").Status)
 	require.Equal(t, app, m.ok("GET", "policy/name/app", ""))
 	require.Equal(t, app, m.ok("GET", "policy/"+app["ID"].(string), ""))
 	require.Equal(t, other, m.ok("GET", "policy/other", ""))
@@ -126,4 +127,38 @@ func TestSessionNeedsAKnownNode(t *testing.T) {
 			require.Contains(t, got.Body, "Missing node registration")
 		}
 	}
+}
+
+func TestConsulsACLObjects(t *testing.T) {
+	m := managing(t)
+	require.Contains(t, m.ok("GET", "policy/name/global-management", "")["Rules"], `acl = "write"`)
+	require.Equal(t, m.ok("GET", "policy/name/global-read-only", ""), m.ok("GET", "policy/name/builtin/global-read-only", ""))
+	require.Equal(t, m.ok("PUT", "policy", `{"Name": "team/app"}`), m.ok("GET", "policy/name/team/app", ""))
+	for _, name := range []string{"builtin/mine", "a/b/c", "/a", "a/"} {
+		m.refused(400, "Invalid Policy", "PUT", "policy", `{"Name": "`+name+`"}`)
+	}
+	listed := m.Send("GET", "/v1/acl/tokens", "", wire.HeaderToken, m.root).Body
+	require.Contains(t, listed, "Anonymous Token")
+	require.NotContains(t, listed, "0001-01-01")
+
+	for _, one := range [][3]string{{"policy", "ID", `"Name": "a"`}, {"role", "ID", `"Name": "a"`}, {"token", "AccessorID", `"Local": true`}} {
+		made := m.ok("PUT", one[0], "{"+one[2]+"}")
+		path := one[0] + "/" + made[one[1]].(string)
+		require.Equal(t, made["Hash"], m.ok("PUT", path, "{"+one[2]+"}")["Hash"])
+		require.NotEqual(t, made["Hash"], m.ok("PUT", path, `{"Description": "d", `+one[2]+"}")["Hash"])
+	}
+
+	original := m.ok("PUT", "token", `{"Policies": [{"Name": "a"}], "Roles": [{"Name": "a"}], "ExpirationTTL": "1h"}`)
+	whole, err := json.Marshal(original)
+	require.NoError(t, err)
+	require.NotEqual(t, original["SecretID"], m.ok("PUT", "token/"+original["AccessorID"].(string)+"/clone", string(whole))["SecretID"])
+}
+
+func TestServiceNamesNeedNoNodePermission(t *testing.T) {
+	m := managing(t)
+	for _, name := range []string{"web", "db"} {
+		require.Equal(t, 200, m.Send("PUT", "/v1/agent/service/register", `{"Name": "`+name+`"}`, wire.HeaderToken, m.root).Status)
+	}
+	secret := m.TokenFor(m.root, "web", `service "web" { policy = "read" }`)
+	require.JSONEq(t, `{"web": []}`, m.Send("GET", "/v1/catalog/services", "", wire.HeaderToken, secret).Body)
 }

@@ -149,6 +149,9 @@ func (c *caller) resolve(ctx context.Context) (*acl.Rights, error) {
 	if c.isStatusBeforeRing(ctx) && !c.hasRecoveryToken() {
 		return acl.Unrestricted, nil
 	}
+	if c.h.cfg.Guarded && !c.local && c.secret != "" && !c.hasRecoveryToken() && !c.h.resolver.Enabled() {
+		c.h.resolver.CatchUp(ctx) // The caller is about to be denied, but may have the ring's first token.
+	}
 	r, err := c.h.resolver.Resolve(ctx, c.secret)
 	if err == acl.ErrUnknownToken && c.defaulted {
 		err = errUnknownDefaultToken

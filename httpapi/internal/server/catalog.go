@@ -18,19 +18,24 @@ func (h *Handler) readCatalog(ctx context.Context) (catalog.Catalog, uint64, err
 	return h.registry.Catalog(ctx, members)
 }
 
-// catalogOf returns a handler that responds with a view of the catalog.
-func (h *Handler) catalogOf(name string, view catalog.View) handlerFunc {
+// catalogOf returns a handler that responds with a view of the visible part of the catalog.
+func (h *Handler) catalogOf(name string, view catalog.View, visible func(catalog.Catalog, catalog.Viewer) catalog.Catalog) handlerFunc {
 	return serveState(h.catalog, func(v viewer, c catalog.Catalog, q wire.Query) any {
 		if q.Get("node-meta") != "" {
 			c = nil // No node has metadata.
 		}
-		return view(c.VisibleTo(v), q, name)
+		return view(visible(c, v), q, name)
 	})
+}
+
+// serviceNames handles /v1/catalog/services, which names no node and so needs no permission on one.
+func (h *Handler) serviceNames(string) handlerFunc {
+	return h.catalogOf("", catalog.Catalog.Services, catalog.Catalog.ServicesVisibleTo)
 }
 
 // wholeCatalog adapts a view for a path that does not end with a name.
 func wholeCatalog(view catalog.View) func(*Handler, string) handlerFunc {
-	return func(h *Handler, _ string) handlerFunc { return h.catalogOf("", view) }
+	return func(h *Handler, _ string) handlerFunc { return h.catalogOf("", view, catalog.Catalog.VisibleTo) }
 }
 
 // namedCatalog adapts a view for a path that ends with a name.
@@ -41,7 +46,7 @@ func namedCatalog(view catalog.View) func(*Handler, string) handlerFunc {
 				return wire.Invalidf("Missing name: put it at the end of the path")
 			}
 		}
-		return h.catalogOf(name, view)
+		return h.catalogOf(name, view, catalog.Catalog.VisibleTo)
 	}
 }
 

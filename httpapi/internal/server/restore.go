@@ -31,10 +31,10 @@ type recordRestorer interface {
 }
 
 // restoreQuery holds the parameters of PUT /v1/snapshot.
-type restoreQuery struct{ replace, tokens, abandon bool }
+type restoreQuery struct{ replace, tokens, abandon, report bool }
 
 // parseRestoreQuery parses the parameters. Consul's clients send none, which fills an empty ring with the
-// whole snapshot, including its tokens.
+// whole snapshot, including its tokens. The client of 0.2.0 sends none to restore only the keys.
 func parseRestoreQuery(r *http.Request) (rq restoreQuery, err error) {
 	q, err := wire.ParseQuery(r)
 	if err != nil {
@@ -51,8 +51,9 @@ func parseRestoreQuery(r *http.Request) (rq restoreQuery, err error) {
 		return on
 	}
 	rq.replace, rq.abandon = flag("replace", false), flag("abandon", false)
+	rq.report = flag("report", false)
 	keysOnly := flag("keys-only", false)
-	if rq.tokens = flag("tokens", !rq.replace && !keysOnly); rq.tokens && keysOnly {
+	if rq.tokens = flag("tokens", !rq.replace && !keysOnly && !isOwnUpload(r)); rq.tokens && keysOnly {
 		return rq, backend.Errorf(backend.Invalid, "", "Cannot specify ?tokens with ?keys-only")
 	}
 	return rq, err
@@ -98,15 +99,21 @@ func (h *Handler) restoreSnapshot(s *streamConn, r *http.Request) error {
 		return in.read(take)
 	}
 
-	var done struct{ Keys, Tokens int }
+	var done struct {
+		Keys int
+		acl.Restored
+	}
 	records := func(ctx context.Context) (err error) {
 		if tokens {
-			done.Tokens, err = h.resolver.Restore(ctx, in.records)
+			done.Restored, err = h.resolver.Restore(ctx, in.records)
 		}
 		return err
 	}
 	var missed []string
 	done.Keys, missed, err = restoreInto(ctx, into, backend.RestoreOptions{Replace: q.replace}, keys, records)
+	for _, warning := range done.Warnings { // A failed restore may have changed permissions too.
+		h.log.Warn("check the ACLs after the restore", "change", warning)
+	}
 	switch {
 	case q.abandon && backend.CodeOf(err) == backend.Invalid: // The backend's advice to use replace would lose the keys.
 		return backend.Errorf(backend.Invalid, "", "the ring holds keys; nothing was changed. It serves them, so there is no restore to abandon")
@@ -121,6 +128,9 @@ func (h *Handler) restoreSnapshot(s *streamConn, r *http.Request) error {
 	s.Header().Set(wire.HeaderTokens, strconv.Itoa(done.Tokens))
 	if len(missed) > 0 {
 		s.Header().Set(wire.HeaderMissedMembers, wire.EncodeNames(missed))
+	}
+	if q.report {
+		return writeJSON(s, r, http.StatusOK, wire.RestoreReport{Warnings: append([]string{}, done.Warnings...)})
 	}
 	wire.WriteBody(s, http.StatusOK, nil) // Consul's client does not close a longer body.
 	return nil

@@ -92,7 +92,7 @@ func routeTable() []route {
 		{"GET /v1/agent/checks", filtered(acl.Service, acl.Node), unlogged, operatorLane, plain((*Handler).agentChecks)},
 		{"GET /v1/catalog/datacenters", public, unlogged, dataLane, plain((*Handler).datacenters)},
 		{"GET /v1/catalog/nodes", seeNodes, unlogged, queryLane, wholeCatalog(catalog.Catalog.Nodes)},
-		{"GET /v1/catalog/services", seeNodes, unlogged, queryLane, wholeCatalog(catalog.Catalog.Services)},
+		{"GET /v1/catalog/services", filtered(acl.Service), unlogged, queryLane, (*Handler).serviceNames},
 		{"GET /v1/catalog/node/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.Catalog.Node)},
 		{"GET /v1/catalog/service/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.Catalog.Service)},
 		{"GET /v1/health/node/*", seeNodes, unlogged, queryLane, namedCatalog(catalog.Catalog.NodeHealth)},

@@ -40,6 +40,7 @@ type Role struct {
 	Policies                 []PolicyLink
 	ServiceIdentities        []ServiceIdentity `json:",omitempty"`
 	NodeIdentities           []NodeIdentity    `json:",omitempty"`
+	Hash                     string            `json:",omitempty"`
 	CreateIndex, ModifyIndex uint64
 }
 
@@ -51,3 +52,6 @@ type Policy struct {
 	Hash                     string
 	CreateIndex, ModifyIndex uint64
 }
+
+// RestoreReport is the response to PUT /v1/snapshot?report.
+type RestoreReport struct{ Warnings []string }

@@ -119,7 +119,7 @@ func TestTokens(t *testing.T) {
 
 	again, list, ask := submit(409, "lifetime", "24h"), b.get("/ui/tokens", 200), b.get("/ui/tokens?revoke="+accessor, 200)
 	require.Contains(t, again, "no second token was created")
-	require.Contains(t, list, "Two tokens.")
+	require.Contains(t, list, "Three tokens.", "including the anonymous one")
 	require.Contains(t, ask, "Revoke this token?")
 	for _, page := range []string{again, list, ask} {
 		require.Contains(t, page, "&lt;b&gt;ci")

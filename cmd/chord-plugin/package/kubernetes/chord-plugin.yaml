@@ -60,7 +60,7 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
       # A volume stays in the zone where its pod first ran, so the spread must be right from the start.
-      # On a cluster without zones, delete this constraint and the -zone argument below.
+      # On a cluster without zones, use chord-plugin-no-zones.yaml.
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
