@@ -77,7 +77,8 @@ func TestConsulClientACL(t *testing.T) {
 	require.NoError(t, err)
 	role, _, err = acl.RoleReadByName("web", query)
 	require.NoError(t, err)
-	wantRole.ID, wantRole.CreateIndex, wantRole.ModifyIndex = role.ID, role.CreateIndex, role.ModifyIndex
+	require.NotEmpty(t, role.Hash)
+	wantRole.ID, wantRole.Hash, wantRole.CreateIndex, wantRole.ModifyIndex = role.ID, role.Hash, role.CreateIndex, role.ModifyIndex
 	require.Equal(t, &wantRole, role)
 
 	token.Roles, token.ServiceIdentities = []*api.ACLLink{{Name: "web"}}, wantRole.ServiceIdentities
