@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -141,7 +140,7 @@ type commit struct {
 	large bool
 
 	lastBeat   time.Duration // time of the last heartbeat; see heartbeater
-	progressed atomic.Bool   // a call has succeeded since then
+	progressed bool          // a call has succeeded since then
 
 	mu              sync.Mutex
 	err             error // why the attempt can no longer commit; stops its other workers

@@ -58,7 +58,10 @@ func (p progressRegisters) Scan(q Range) (ScanResult, error) {
 
 func (p progressRegisters) record(err error) error {
 	if err == nil {
-		p.commit.progressed.Store(true)
+		h := &p.commit.c.heartbeater
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		p.commit.progressed = true
 	}
 	return err
 }
@@ -127,8 +130,8 @@ func (h *heartbeater) due(now, interval time.Duration) []*commit {
 	h.runningUntil = now + 3*interval
 	due := []*commit{}
 	for k := range h.commits {
-		if now-k.lastBeat >= interval/2 && k.progressed.Swap(false) {
-			k.lastBeat = now
+		if now-k.lastBeat >= interval/2 && k.progressed {
+			k.lastBeat, k.progressed = now, false
 			due = append(due, k)
 		}
 	}
