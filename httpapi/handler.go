@@ -76,9 +76,8 @@ type Config struct {
 	// SessionTTLMin is the shortest session TTL that Consul's clients may request. The default is 10 s, as
 	// in Consul.
 	SessionTTLMin time.Duration
-	// MaxConcurrent is the number of data requests that may run at once; further ones get 503. Each holds
-	// at most one value or JSON body in memory. Uploads therefore use at most MaxConcurrent times the
-	// larger of MaxValueSize and 512 KiB, plus 16 large transactions of 16 MiB each. The default is 1,024.
+	// MaxConcurrent is the number of data requests that may run at once; further ones get 503. Their large
+	// bodies share 64 MiB, and their large responses 128 MiB. The default is 1,024.
 	MaxConcurrent int
 	// RequestTimeout is the timeout of a request that does not specify one, except for a request to leave,
 	// which gets MaxTimeout. It is also the time within which every request's body must arrive. The default

@@ -36,7 +36,7 @@ type apiServers struct {
 // newServer returns a server, and the listener to serve instead of l. Each server has its own connection
 // limits, so that a flood on the network cannot lock an operator out of the socket. It returns nil once the
 // API is closed.
-func (a *apiServers) newServer(l net.Listener, ui bool) (*http.Server, net.Listener) {
+func (a *apiServers) newServer(l net.Listener, conns int, ui bool) (*http.Server, net.Listener) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -50,7 +50,7 @@ func (a *apiServers) newServer(l net.Listener, ui bool) (*http.Server, net.Liste
 		s.Handler = webui.New(a.handler)
 	}
 	a.servers = append(a.servers, s)
-	return s, connlimit.Apply(s, l, connlimit.Limits{Conns: maxWaitingConns, Bytes: maxUnadmittedBytes})
+	return s, connlimit.Apply(s, l, connlimit.Limits{Open: conns, Conns: maxWaitingConns, Bytes: maxUnadmittedBytes})
 }
 
 // Stats returns the handler's counters, which are zero until it has started.
@@ -87,7 +87,7 @@ func (a *apiServers) close() error {
 
 // serveHTTP serves the API on the listener of http_addr.
 func (n *Node) serveHTTP(c *Config, l net.Listener) {
-	server, l := n.api.newServer(l, c.ui)
+	server, l := n.api.newServer(l, n.conns.api, c.ui)
 	if c.httpCertificate == nil || c.httpSocket != "" { // With a socket, the certificate is for the metrics port.
 		n.serving.Go(func() { n.served <- server.Serve(l) })
 		return

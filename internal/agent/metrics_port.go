@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"encoding/json"
@@ -60,7 +61,7 @@ func (n *Node) serveMetrics(l net.Listener, cert *certificate) {
 		ErrorLog: n.log.Named("metrics").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	n.metricsAddr = l.Addr().String()
-	l = connlimit.Apply(server, l, connlimit.Limits{Conns: maxScrapeConns, Bytes: maxScrapeBytes})
+	l = connlimit.Apply(server, l, connlimit.Limits{Open: n.conns.metrics, Conns: maxScrapeConns, Bytes: maxScrapeBytes})
 	if cert != nil {
 		l = tls.NewListener(l, cert.https())
 	}
@@ -76,19 +77,31 @@ func (n *Node) serveMetrics(l net.Listener, cert *certificate) {
 	})
 }
 
-// limitScrapes rejects requests while maxScrapes are in progress.
+// limitScrapes rejects requests while maxScrapes are being rendered. A caller that stalls holds no slot.
 func limitScrapes(next http.Handler) http.Handler {
 	slots := make(chan struct{}, maxScrapes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case slots <- struct{}{}:
-			defer func() { <-slots }()
-			next.ServeHTTP(w, r)
+			scrape := &bufferedResponse{ResponseWriter: w}
+			func() {
+				defer func() { <-slots }()
+				next.ServeHTTP(scrape, r)
+			}()
+			connlimit.Send(w, r, scrape.body.Bytes())
 		default:
 			http.Error(w, "too many scrapes are in progress; try again", http.StatusServiceUnavailable)
 		}
 	})
 }
+
+// bufferedResponse holds back the body of a response.
+type bufferedResponse struct {
+	http.ResponseWriter
+	body bytes.Buffer
+}
+
+func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p) }
 
 func (n *Node) serveHealth(w http.ResponseWriter, r *http.Request) {
 	s := n.Health()

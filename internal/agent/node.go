@@ -31,6 +31,7 @@ type Node struct {
 	// hosted is set if the node runs for a host, as a plugin or embedded.
 	hosted bool
 	api    *apiServers
+	conns  connShares
 	// httpAddr and scheme describe the listener of http_addr.
 	httpAddr, scheme string
 	// socket is the listener in the data directory, if there is one.
@@ -74,6 +75,10 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}()
 	if warning := c.memoryWarning(); warning != "" {
 		logger.Warn(warning)
+	}
+	files := fileLimit()
+	if n.conns = shareFiles(files, c.place); files < minFiles {
+		logger.Warn("the limit on open files is low; raise it with ulimit -n or LimitNOFILE", "limit", files, "recommended", minFiles, "http_connections", n.conns.api)
 	}
 	// Listen first: a node that operators cannot reach must not join a ring.
 	listener, err := c.listenHTTP()

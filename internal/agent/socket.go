@@ -88,7 +88,7 @@ func (n *Node) serveSocket(dataDir string) {
 		if first == nil && n.ctx.Err() != nil {
 			return
 		}
-		server, limited := n.api.newServer(&startedListener{Listener: l, first: first}, false)
+		server, limited := n.api.newServer(&startedListener{Listener: l, first: first}, n.conns.socket, false)
 		if server == nil {
 			if first != nil {
 				first.Close() // The node is stopping.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
@@ -37,11 +39,13 @@ type Feed struct {
 	calls atomic.Int64
 	// rounds holds a token for each round of requests in flight.
 	rounds chan struct{}
+	// pages is the budget of maxPageBytes.
+	pages *semaphore.Weighted
 }
 
 // New returns a feed that nobody waits on yet.
 func New(c *core.Core, replica Replica) *Feed {
-	return &Feed{core: c, replica: replica, tails: newTails(c), rounds: make(chan struct{}, maxRounds)}
+	return &Feed{core: c, replica: replica, tails: newTails(c), rounds: make(chan struct{}, maxRounds), pages: semaphore.NewWeighted(maxPageBytes)}
 }
 
 // RegisterHandlers registers the feed's RPC handlers with the mesh.
@@ -87,6 +91,7 @@ func (f *Feed) countCalls(delta int64) int64 {
 
 // changes runs the protocol, and converts its errors to those of backend.ChangeFeed.
 func (r *callRing) changes(q protocol.Query) (*protocol.Result, error) {
+	defer r.release()
 	res, err := protocol.Changes(r, q)
 	if err == nil {
 		return res, nil

@@ -216,3 +216,18 @@ func BenchmarkWake(b *testing.B) {
 		})
 	}
 }
+
+func TestPagesAreShortWhileTheBudgetIsUsedUp(t *testing.T) {
+	t.Parallel()
+	n := openRing(t, 1)[0]
+	f := follow(t, n, "")
+	for i := range 2 * shortPage {
+		n.Put(t, fmt.Sprint(i), "")
+	}
+	require.True(t, n.feed.pages.TryAcquire(maxPageBytes), "a finished call holds nothing")
+	first, err := f.next(ringtest.Within(t, ringtest.Timeout), 0)
+	require.NoError(t, err)
+	require.True(t, first.More)
+	require.Len(t, first.Keys, shortPage)
+	require.Len(t, f.drain(t), shortPage)
+}

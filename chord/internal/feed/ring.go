@@ -36,6 +36,8 @@ type callRing struct {
 	missed   int
 	// If the last finished round had too few answers, shortfall says how many.
 	shortfall string
+	// reserved is the call's part of maxPageBytes.
+	reserved int64
 }
 
 func (f *Feed) newRing(ctx context.Context, scope protocol.Scope) *callRing {
@@ -61,8 +63,11 @@ func (r *callRing) Rewrite(key string) error {
 
 func (r *callRing) Logs(members []ring.Node, request func(ring.Node) *protocol.LogRequest, receive func(ring.Node, *protocol.LogReply) protocol.Wait) error {
 	requests := make(map[ring.Node]*protocol.LogRequest, len(members))
+	full := r.tryReserve(len(members))
 	for _, m := range members {
-		requests[m] = request(m)
+		if requests[m] = request(m); !full {
+			requests[m].Limit = min(requests[m].Limit, shortPage)
+		}
 	}
 	return round(r, members, receive, func(ctx context.Context, m ring.Node) (*protocol.LogReply, error) {
 		return core.Call(ctx, r.feed.core, m, core.CallLog, requests[m], r.feed.onLog)
@@ -70,12 +75,18 @@ func (r *callRing) Logs(members []ring.Node, request func(ring.Node) *protocol.L
 }
 
 func (r *callRing) Cells(members []ring.Node, request *protocol.CellsRequest, receive func(ring.Node, *protocol.CellsReply) protocol.Wait) error {
+	if !request.Sum {
+		if err := r.reserve(len(members)); err != nil {
+			return err
+		}
+	}
 	return round(r, members, receive, func(ctx context.Context, m ring.Node) (*protocol.CellsReply, error) {
 		return core.Call(ctx, r.feed.core, m, core.CallLogCells, request, r.feed.onCells)
 	})
 }
 
 func (r *callRing) Await(idle *protocol.Idle, d time.Duration) (quiet map[ring.Node]protocol.Position, err error) {
+	r.release()
 	woken := make(chan struct{})
 	w := &waiter{scope: r.scope, idle: idle, wake: func() { close(woken) }}
 	r.feed.tails.add(w)

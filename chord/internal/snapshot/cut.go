@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
@@ -24,7 +26,7 @@ const (
 	// pause in time.
 	backupTries = 20
 	// listTries is the same for a listing, which has a fallback. backupViews is how many of a member's
-	// views listings leave free for backups.
+	// views listings and exports leave free for backups.
 	listTries   = 4
 	backupViews = 2
 	// aheadPages is cutPlan.ahead for a backup: about 100,000 keys, which take a fraction of a second. A
@@ -37,6 +39,8 @@ const (
 	// minTombstoneAge is the minimum time for which all members remember a deletion.
 	minTombstoneAge = time.Minute
 )
+
+var errViewsInUse = errors.New("other snapshots, exports or long listings are using the members' views")
 
 // A cutPlan holds the parameters for taking a consistent cut.
 type cutPlan struct {
@@ -62,7 +66,11 @@ var (
 
 // ReadInstant calls do with a consistent cut of the ring. It implements backend.Instant.
 func (s *Snapshotter) ReadInstant(ctx context.Context, do func(at backend.Instance) error) error {
-	return s.withCut(ctx, backupPlan, func(at *ringCut) error { return do(at) })
+	plan := backupPlan
+	if !admission.MayUseReserve(ctx) {
+		plan.leave = backupViews
+	}
+	return s.withCut(ctx, plan, func(at *ringCut) error { return do(at) })
 }
 
 // ListStream lists a prefix at a consistent cut. It implements backend.StreamLister.
@@ -102,6 +110,8 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		switch {
 		case !undecided && !errors.Is(err, cut.ErrNotPaused) && !errors.Is(err, cut.ErrViewsLost):
 			return cutError(ctx, err)
+		case try == plan.tries && errors.Is(err, errViewsInUse):
+			return backend.Errorf(backend.NotReady, "", "%w; try again when one of them has finished", errViewsInUse)
 		case try == plan.tries:
 			return backend.Errorf(backend.NotReady, "", "no consistent view of the ring after %d tries; see chord-plugin status, and check the load: %w", try, err)
 		}
@@ -187,6 +197,7 @@ type ringViews struct {
 
 	kept   []ring.Node // the members with a view
 	active atomic.Bool // the read has made progress since the views were last renewed
+	full   atomic.Bool // a member had no view to spare
 }
 
 var (
@@ -237,9 +248,13 @@ func (r *ringViews) keepAlive(ctx context.Context) {
 func (r *ringViews) Pause() []ring.Node {
 	req := &PauseRequest{r.id, r.epoch(), r.maxPause, r.leave}
 	return slices.Collect(maps.Keys(core.CallEach(r.ctx, r.asked, r.maxPause, func(ctx context.Context, m ring.Node) (*[]byte, error) {
-		return core.Call(ctx, r.snapshotter.core, m, core.CallPause, req, func(ctx context.Context, req *PauseRequest) (*[]byte, error) {
+		reply, err := core.Call(ctx, r.snapshotter.core, m, core.CallPause, req, func(ctx context.Context, req *PauseRequest) (*[]byte, error) {
 			return &[]byte{}, r.snapshotter.onPause(ctx, req)
 		})
+		if err != nil && strings.Contains(err.Error(), errTooManyViews.Error()) { // A refusal carries only its text.
+			r.full.Store(true)
+		}
+		return reply, err
 	})))
 }
 
@@ -270,6 +285,9 @@ func (r *ringViews) open() (*ringCut, error) {
 		}
 	}
 	members, err := cut.PauseAll(r)
+	if errors.Is(err, cut.ErrNotPaused) && r.full.Load() {
+		return nil, fmt.Errorf("%w: %w", errViewsInUse, err)
+	}
 	if errors.Is(err, cut.ErrRestoring) {
 		return nil, core.CheckNotRestoring(r.Placement().Configuration())
 	}

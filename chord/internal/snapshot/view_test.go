@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 )
 
@@ -140,4 +141,19 @@ func TestCutWithoutQuorumNamesTheCause(t *testing.T) {
 	err := nodes[0].snapshot.ListStream(ringtest.Within(t, ringtest.Timeout), "", false, func(backend.ListWalk) error { return nil })
 	require.ErrorIs(t, err, backend.ErrNotReady)
 	require.ErrorContains(t, err, "see chord-plugin status")
+}
+
+func TestExportsLeaveViewsForBackups(t *testing.T) {
+	t.Parallel()
+	s := openRing(t, 1)[0].snapshot
+	ctx := ringtest.Within(t, ringtest.Timeout)
+	export := admission.WithoutReserve(ctx)
+	require.NoError(t, s.ReadInstant(export, func(backend.Instance) error {
+		return s.ReadInstant(export, func(at backend.Instance) error {
+			third := at.(*ringCut).cutPlan
+			third.tries = 1
+			require.ErrorContains(t, s.withCut(ctx, third, func(*ringCut) error { return nil }), errViewsInUse.Error())
+			return s.ReadInstant(ctx, func(backend.Instance) error { return nil })
+		})
+	}))
 }

@@ -51,7 +51,7 @@ func (g aclBackend) Changes(ctx context.Context, q backend.ChangesQuery) (*backe
 // and fill its pages, even if they are outside the prefix. So readableChanges keeps calling the backend until
 // it has a complete result, and either a readable key or no time left to wait.
 //
-// It sets More in only two cases: more than backend.MaxChangedKeys readable keys have changed, or the backlog
+// It sets More in only two cases: more readable keys have changed than a result may hold, or the backlog
 // takes so long that the call would time out and the caller would never get ahead.
 func (g aclBackend) readableChanges(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 	waitEnd := time.Now().Add(q.Wait)
@@ -72,8 +72,11 @@ func (g aclBackend) readableChanges(ctx context.Context, q backend.ChangesQuery)
 		keys = slices.DeleteFunc(keys, hidden)
 		merged := slices.DeleteFunc(slices.Concat(keys, page.Keys), hidden)
 		slices.Sort(merged)
-		if merged = slices.Compact(merged); len(merged) > backend.MaxChangedKeys {
+		if merged = slices.Compact(merged); len(merged) > backend.MaxChangedKeys || len(merged) > len(keys) && sizeOf(keys) > maxChangedBytes {
 			return &backend.ChangesResult{Keys: keys, Cursor: q.Cursor, More: true}, nil
+		}
+		if err := callerOf(ctx).holdKeys(merged); err != nil {
+			return nil, err
 		}
 		keys, q.Cursor, q.Wait = merged, page.Cursor, 0
 		if len(keys) == 0 && !first {
@@ -83,6 +86,19 @@ func (g aclBackend) readableChanges(ctx context.Context, q backend.ChangesQuery)
 			return &backend.ChangesResult{Keys: keys, Cursor: q.Cursor, More: page.More}, nil
 		}
 	}
+}
+
+// maxChangedBytes is the size of the names above which readableChanges adds no further page to a result.
+const maxChangedBytes = 1 << 20
+
+// holdKeys charges a result of the change feed three times: for the keys, the encoder's buffer and the body.
+func (c *caller) holdKeys(keys []string) error { return c.holdResponse(3 * sizeOf(keys)) }
+
+func sizeOf(keys []string) (bytes int) {
+	for _, key := range keys {
+		bytes += len(key)
+	}
+	return bytes
 }
 
 // rightsUnder returns the caller's current rights, or an error if they cover no key under prefix.

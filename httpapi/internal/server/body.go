@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,12 +38,15 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64, key string) (
 		}
 		return nil, r.ContentLength, nil
 	}
-	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	body, err = receive(w, r, limit)
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
 		n, _ := io.CopyN(io.Discard, r.Body, maxDrain)
 		return nil, limit + 1 + n, nil
+	case backend.CodeOf(err) == backend.NotReady:
+		skipBody(w, r)
+		return nil, 0, err
 	case err != nil && key != "":
 		return nil, 0, backend.Errorf(backend.Invalid, key, "could not read the whole value: %w", err)
 	case err != nil:
@@ -54,6 +58,30 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64, key string) (
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	c := callerOf(r.Context())
 	return body, 0, c.endpoint.requires(r.Context(), c)
+}
+
+// receive reads a body within the budget. A client gets its share only once it has sent freeBytes.
+func receive(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+	from := http.MaxBytesReader(w, r.Body, limit)
+	head, err := io.ReadAll(io.LimitReader(from, freeBytes+1))
+	if err != nil || len(head) <= freeBytes {
+		return head, err
+	}
+	if r.ContentLength > 0 {
+		limit = r.ContentLength
+	}
+	c := callerOf(r.Context())
+	ctx, cancel := context.WithDeadline(r.Context(), c.start.Add(c.h.cfg.RequestTimeout))
+	defer cancel()
+	if err := c.body.await(ctx, limit); err != nil {
+		return nil, err
+	}
+	body := bytes.NewBuffer(head)
+	body.Grow(max(int(r.ContentLength)-len(head), 0) + bytes.MinRead)
+	for n := int64(stallBytes); n == stallBytes && err == nil; {
+		c.body.transfer(http.NewResponseController(w).SetReadDeadline, func() { n, err = body.ReadFrom(io.LimitReader(from, stallBytes)) })
+	}
+	return body.Bytes(), err
 }
 
 // A jsonBody describes the JSON that a route accepts.

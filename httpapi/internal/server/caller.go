@@ -51,6 +51,12 @@ type caller struct {
 	// endsWithFailingOp reports that the handler has appended failingOp to a transaction.
 	endsWithFailingOp bool
 
+	// body and response are the request's shares of the budgets; see budget.go. lacks is the size of a
+	// response that did not fit. unused releases a share for which no response has begun in time.
+	body, response share
+	lacks          int64
+	unused         *time.Timer
+
 	audit auditDetails
 }
 

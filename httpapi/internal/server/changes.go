@@ -34,6 +34,9 @@ func (h *Handler) changes(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return wire.ClassifyError(err, q.Prefix, false)
 	}
+	if err := callerOf(ctx).holdKeys(got.Keys); err != nil {
+		return err
+	}
 	if got.Keys == nil {
 		got.Keys = []string{}
 	}

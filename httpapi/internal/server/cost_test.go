@@ -56,15 +56,15 @@ func TestTreesAreBoundedLikeListings(t *testing.T) {
 	require.Equal(t, 200, n.Send("PUT", "/v1/txn", trees(1)).Status, "a small one does not")
 }
 
-func TestTransactionsWithManyGetsTakeTurns(t *testing.T) {
+func TestTransactionsWithGetsTakeTurns(t *testing.T) {
 	n := serve(t, nil)
 	const get = `{"KV":{"Verb":"get-or-empty","Key":"k"}}`
-	require.NoError(t, n.handler.txnReads.Acquire(t.Context(), maxTxnReads))
-	require.Equal(t, 200, n.Send("PUT", "/v1/txn", "["+get+"]").Status)
+	require.NoError(t, n.handler.responses.free.Acquire(t.Context(), maxResponseBytes))
+	require.Equal(t, 200, n.Send("PUT", "/v1/txn", `[{"KV":{"Verb":"delete","Key":"k"}}]`).Status)
 	require.Equal(t, 503, n.Send("PUT", "/v1/txn", "["+get+","+get+"]", wire.HeaderTimeout, "20ms").Status)
-	n.handler.txnReads.Release(maxTxnReads)
+	n.handler.responses.free.Release(maxResponseBytes)
 	require.Equal(t, 200, n.Send("PUT", "/v1/txn", "["+get+","+get+"]").Status)
-	require.NoError(t, n.handler.txnReads.Acquire(t.Context(), maxTxnReads), "the reservation ends with the request")
+	require.NoError(t, n.handler.responses.free.Acquire(t.Context(), maxResponseBytes), "the reservation ends with the request")
 }
 
 func TestErrorsDoNotRepeatLargeInput(t *testing.T) {

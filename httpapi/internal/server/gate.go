@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -39,7 +40,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.requests.Add(1)
 	rec := &statusRecorder{ResponseWriter: w, caller: c}
 	boundBody(rec, r, h.cfg.RequestTimeout)
-	if served := h.dispatch(rec, r, c); !served && r.ContentLength != 0 {
+	if served := h.dispatch(rec, r, c); r.ContentLength != 0 && (!served || c.endpoint.lane == streamLane && rec.status != http.StatusOK) {
 		drain(rec, r)
 	}
 	if h.cfg.Observe != nil && rec.status > 0 {
@@ -66,14 +67,12 @@ func (h *Handler) dispatch(w http.ResponseWriter, r *http.Request, c *caller) (s
 		err = c.admit(r.Context(), timeout)
 	}
 	if err == nil {
-		slots := c.slots()
-		select {
-		case slots <- struct{}{}:
+		var slots chan struct{}
+		if slots, err = c.takeSlot(r.Context()); err == nil {
 			defer func() { <-slots }()
-			connlimit.Admit(r.Context())
-		default:
+			defer connlimit.Release(r.Context())
+		} else {
 			h.refused.Add(1)
-			err = backend.Errorf(backend.NotReady, "", "too many requests: this node is at its limit of %d; try again", cap(slots))
 		}
 	}
 	if err != nil {
@@ -85,7 +84,7 @@ func (h *Handler) dispatch(w http.ResponseWriter, r *http.Request, c *caller) (s
 		skipBody(w, r)
 	}
 	aborted = true // A handler panics to abort a response that it has begun.
-	err = h.run(w, r, c, timeout)
+	err = h.runWithinBudget(w, r, c, timeout)
 	aborted = false
 	if err != nil {
 		wire.WriteError(w, wire.ClassifyError(err, "", !wire.IsRead(r.Method)))
@@ -151,7 +150,7 @@ func (h *Handler) run(w http.ResponseWriter, r *http.Request, c *caller, timeout
 		err := a(w, r.WithContext(followed))
 		interrupted := followed.Err() != nil && ctx.Err() == nil
 		stop()
-		if err == nil || !interrupted {
+		if err == nil || !interrupted || c.lacks > 0 {
 			return err
 		}
 		if err := c.endpoint.requires(ctx, c); err != nil {
@@ -209,7 +208,8 @@ func drain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// statusRecorder records the status of a response and adds the ACL headers.
+// statusRecorder records the status of a response, adds the ACL headers, and charges the body to the
+// budget. It discards a response that does not fit.
 type statusRecorder struct {
 	http.ResponseWriter
 	caller *caller
@@ -218,6 +218,12 @@ type statusRecorder struct {
 
 func (r *statusRecorder) WriteHeader(status int) {
 	if r.status == 0 {
+		r.caller.keepShare()
+		if length := r.Header().Get("Content-Length"); length != "" {
+			if size, err := strconv.Atoi(length); err == nil && status == http.StatusOK && r.caller.holdResponse(size) != nil {
+				return
+			}
+		}
 		r.status = status
 		r.caller.setACLHeaders(r.Header())
 	}
@@ -225,10 +231,13 @@ func (r *statusRecorder) WriteHeader(status int) {
 }
 
 func (r *statusRecorder) Write(b []byte) (int, error) {
-	if r.status == 0 {
+	if r.status == 0 && r.caller.lacks == 0 {
 		r.WriteHeader(http.StatusOK)
 	}
-	return r.ResponseWriter.Write(b)
+	if r.caller.lacks > 0 {
+		return 0, errNoRoom
+	}
+	return r.caller.response.send(r.ResponseWriter, b)
 }
 
 // Unwrap lets http.ResponseController reach the connection.

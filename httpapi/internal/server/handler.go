@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/opentx"
@@ -72,16 +71,20 @@ type Handler struct {
 	router, pageRouter *router
 	origin             *http.CrossOriginProtection
 
-	// Each of these channels is a pool of slots; see lane.go for the first four.
-	data      chan struct{}
-	operator  chan struct{}
-	waiting   chan struct{}
-	blind     chan struct{}
-	largeTxns chan struct{}
-	listings  chan struct{}
-	snapshots chan struct{}
-	// txnReads limits the bytes that transactions with several gets may read at once.
-	txnReads *semaphore.Weighted
+	// Each of these channels is a pool of slots; see lane.go and listing.go.
+	data          chan struct{}
+	operator      chan struct{}
+	waiting       chan struct{}
+	blind         chan struct{}
+	monitoring    chan struct{}
+	owner         chan struct{}
+	exports       chan struct{}
+	listings      chan struct{}
+	snapshots     chan struct{}
+	smallListings chan struct{}
+	getSlots      map[bool]chan struct{} // see newGetSlots
+	// bodies and responses bound the bytes of all requests together; see budget.go.
+	bodies, responses *budget
 
 	capabilities backend.Capability // of the backend
 	watcher      backend.Watcher    // nil if the backend cannot watch
@@ -149,8 +152,11 @@ func New(cfg Config) *Handler {
 		operator:     make(chan struct{}, maxOperator),
 		waiting:      make(chan struct{}, maxWaiting),
 		blind:        make(chan struct{}, maxBlind),
-		txnReads:     semaphore.NewWeighted(maxTxnReads),
-		largeTxns:    make(chan struct{}, maxLargeTxns),
+		bodies:       newBudget("uploads", maxBodyBytes),
+		responses:    newBudget("responses", maxResponseBytes),
+		monitoring:   make(chan struct{}, maxOperator),
+		owner:        make(chan struct{}, maxOwner),
+		exports:      make(chan struct{}, maxSnapshots),
 		listings:     make(chan struct{}, maxListings),
 		snapshots:    make(chan struct{}, maxSnapshots),
 		capabilities: backend.CapabilitiesOf(cfg.Backend),
@@ -159,6 +165,7 @@ func New(cfg Config) *Handler {
 	}
 	h.cfg.Backend = nil // A handler must choose between checked and unchecked.
 	h.checked = aclBackend{cfg.Backend, h}
+	h.smallListings, h.getSlots = make(chan struct{}, maxSmallListings), newGetSlots(cfg.MaxValueSize)
 	if records, ok := cfg.Backend.(Recorder); ok {
 		h.resolver = acl.New(records, cfg.RecoveryToken, cfg.Datacenter)
 	}

@@ -44,6 +44,9 @@ func (h *Handler) servePop(w http.ResponseWriter, r *http.Request, key string, p
 			return backend.Errorf(backend.Invalid, "", "Invalid query parameter: %q - a pop does not accept a fence; read the key, and delete it with ?cas and the fence", name)
 		}
 	}
+	if err := reserveResponse(r.Context(), int64(h.limits().MaxValueSize)); err != nil {
+		return err
+	}
 	e, err := pop(r.Context())
 	if err != nil {
 		return wire.ClassifyError(err, key, true)
@@ -76,6 +79,9 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request) error {
 }
 
 func writePage(w http.ResponseWriter, r *http.Request, page *backend.ListResult) error {
+	if err := callerOf(r.Context()).holdResponse(page.Size()); err != nil {
+		return err
+	}
 	out := wire.List{Items: make([]wire.ListItem, len(page.Items)), More: page.More, Index: page.Index}
 	for i, it := range page.Items {
 		out.Items[i] = wire.ListItem{Name: it.Name, Folded: it.Folded}

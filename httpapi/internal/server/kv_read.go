@@ -39,6 +39,9 @@ func (h *Handler) kvGet(key string) handlerFunc {
 			wire.WriteBody(w, http.StatusNotFound, nil)
 			return nil
 		}
+		if err := callerOf(r.Context()).holdResponse(len(e.Value)); err != nil {
+			return err
+		}
 		if q.Has("raw") {
 			writeRaw(w, e.Value)
 			return nil

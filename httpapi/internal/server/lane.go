@@ -1,14 +1,18 @@
 package server
 
 import (
+	"context"
 	"strconv"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/connlimit"
 )
 
 const (
-	// maxOperator is how many requests for health, metrics, members and the ring run at once.
+	// maxOperator is how many requests run at once in statusLane, and how many in the other lanes of operators.
 	// They have their own slots so that an operator can inspect a node whose data slots are full.
 	maxOperator = 64
 	// maxWaiting is how many blocking queries and watches wait at once. They have their own slots
@@ -17,6 +21,8 @@ const (
 	// maxBlind is how many requests run at once whose callers may see nothing of what they list. They have
 	// their own slots so that they take none from authorized callers.
 	maxBlind = 256
+	// maxOwner is how many more requests the owner of the data directory may run when their pool is full.
+	maxOwner = 4
 )
 
 // A lane determines which slots the requests of a route take, and how long they may run.
@@ -25,6 +31,8 @@ type lane uint8
 const (
 	// dataLane is for keys, sessions, services and tokens.
 	dataLane lane = 1 + iota
+	// txReadLane is dataLane for the reads of an interactive transaction, whose method is POST.
+	txReadLane
 	// queryLane is dataLane for reads that block when they have ?index.
 	queryLane
 	// keyQueryLane is queryLane for keys, which block only if the backend can watch.
@@ -35,7 +43,7 @@ const (
 	changesLane
 	// operatorLane is for the node and the ring.
 	operatorLane
-	// statusLane is operatorLane for routes that a node also serves before it has joined a ring.
+	// statusLane is for monitoring. A node also serves these routes before it has joined a ring.
 	statusLane
 	// leaveLane is operatorLane for leaving, which takes as long as there is data to hand over.
 	leaveLane
@@ -75,17 +83,54 @@ func (c *caller) kind(method string) string {
 	return "write"
 }
 
-// slots returns the pool from which an admitted request takes a slot.
-func (c *caller) slots() chan struct{} {
-	switch {
+// slots returns the pool from which an admitted request takes a slot, and its claim to a connection.
+func (c *caller) slots() (chan struct{}, connlimit.Priority) {
+	switch lane := c.endpoint.lane; {
 	case c.blind:
-		return c.h.blind
+		return c.h.blind, connlimit.Low
 	case c.blocks():
-		return c.h.waiting
-	case c.endpoint.lane >= operatorLane:
-		return c.h.operator
+		return c.h.waiting, connlimit.Low
+	case c.exports():
+		return c.h.exports, connlimit.Normal
+	case lane == streamLane:
+		return c.h.snapshots, connlimit.High
+	case lane == statusLane:
+		return c.h.monitoring, connlimit.High
+	case lane >= operatorLane:
+		return c.h.operator, connlimit.High
 	}
-	return c.h.data
+	return c.h.data, connlimit.Normal
+}
+
+// exports reports whether the request is for a snapshot of a prefix, which any reader of that prefix may take.
+func (c *caller) exports() bool { return c.endpoint.lane == streamLane && c.endpoint.param == "prefix" }
+
+// takeSlot takes a slot and admits the request's connection. It returns the slot's pool.
+func (c *caller) takeSlot(ctx context.Context) (chan struct{}, error) {
+	slots, priority := c.slots()
+	switch {
+	case tryTake(slots):
+	case c.secret == acl.OwnerSecret && priority > connlimit.Low && tryTake(c.h.owner):
+		slots = c.h.owner
+	case c.endpoint.lane == streamLane:
+		return nil, backend.Errorf(backend.NotReady, "", "too many requests: this agent is already taking or restoring %d snapshots; try again", cap(slots))
+	default:
+		return nil, backend.Errorf(backend.NotReady, "", "too many requests: this node is at its limit of %d; try again", cap(slots))
+	}
+	if err := connlimit.Admit(ctx, priority); err != nil {
+		<-slots
+		return nil, backend.Errorf(backend.NotReady, "", "too many requests: %w", err)
+	}
+	return slots, nil
+}
+
+func tryTake(slots chan struct{}) bool {
+	select {
+	case slots <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }
 
 // defaultTimeout returns the timeout of a request that does not specify one.

@@ -15,8 +15,10 @@ const (
 	// maxListings is how many potentially large listings run at once, because the ring needs several times
 	// their size in memory. Each holds its slot until the response has been sent.
 	maxListings = 4
-	// A listing of up to maxListBytes/smallListing bytes needs no slot.
-	smallListing = 16
+	// A listing of up to maxListBytes/smallListing bytes needs no such slot. maxSmallListings of them are
+	// read at once.
+	smallListing     = 16
+	maxSmallListings = 64
 )
 
 // A lister is a backend or a transaction.
@@ -50,7 +52,11 @@ func (h *Handler) listWithSlot(ctx context.Context, from lister, q backend.ListQ
 	select {
 	case h.listings <- struct{}{}:
 	default:
+		if err := awaitSlot(ctx, h.smallListings, q.Prefix); err != nil {
+			return nil, err
+		}
 		page, err := h.listFirstChunk(ctx, from, q, h.maxBytes/smallListing)
+		<-h.smallListings
 		if err != nil || !page.More || len(page.Items) == q.Limit {
 			return page, err
 		}

@@ -31,6 +31,9 @@ func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.Li
 		}
 		return err
 	}
+	if err := callerOf(r.Context()).holdResponse(page.Size()); err != nil {
+		return err
+	}
 	out := newItemWriter(w, r, q)
 	var err error
 	for i := 0; i < len(page.Items) && err == nil; i++ {

@@ -10,13 +10,17 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
 
 const (
-	// maxSnapshots is how many snapshots may be taken or restored at once.
+	// maxSnapshots is how many snapshots may be taken or restored at once. As many exports may run beside them.
 	maxSnapshots = 4
+	// An export pins the members' files, so it may take Config.MaxTimeout, plus a second for every exportRate
+	// bytes that it has sent.
+	exportRate = 256 << 10
 	// snapshotBuffer is the size of the write buffer for a snapshot, in bytes.
 	snapshotBuffer = 64 << 10
 )
@@ -30,9 +34,16 @@ type streamConn struct {
 	// readTimeout is how long the request's body may stall.
 	readTimeout time.Duration
 	wrote       bool
+	// due is the deadline of an export, and zero for other transfers.
+	due time.Time
 }
 
 func (s *streamConn) Write(b []byte) (int, error) {
+	if !s.due.IsZero() {
+		if s.due = s.due.Add(time.Duration(len(b)) * time.Second / exportRate); time.Now().After(s.due) {
+			return 0, backend.Errorf(backend.NotReady, "", "the export averaged less than %d KiB/s; read it faster, or export a narrower prefix", exportRate>>10)
+		}
+	}
 	_ = s.conn.SetWriteDeadline(time.Now().Add(writeGrace)) // A writer without deadlines is not a connection.
 	s.wrote = true
 	return s.ResponseWriter.Write(b)
@@ -64,13 +75,7 @@ func (h *Handler) serveStream(a func(s *streamConn, r *http.Request) error) http
 		// The token is followed from here on, but may have changed since the gate checked it.
 		err := callerOf(ctx).admit(r.Context(), h.cfg.RequestTimeout)
 		if err == nil {
-			select {
-			case h.snapshots <- struct{}{}:
-				defer func() { <-h.snapshots }()
-				err = a(s, r.WithContext(ctx))
-			default:
-				err = backend.Errorf(backend.NotReady, "", "this agent is already taking or restoring %d snapshots; try again", cap(h.snapshots))
-			}
+			err = a(s, r.WithContext(ctx))
 		}
 		if err == nil {
 			return
@@ -80,6 +85,7 @@ func (h *Handler) serveStream(a func(s *streamConn, r *http.Request) error) http
 			h.log.Warn("aborted a snapshot", "error", err, "from", r.RemoteAddr)
 			panic(http.ErrAbortHandler) // so that the client notices
 		}
+		skipBody(w, r)
 		wire.WriteError(w, wire.ClassifyError(err, "", !wire.IsRead(r.Method)))
 	})
 }
@@ -99,7 +105,11 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 	}
 	whole := !q.Has("prefix")
 	src := &snapfile.Source{All: q.Has("all"), Info: snapfile.Info{Prefix: q.Get("prefix")}}
-	err = from.ReadInstant(r.Context(), func(at backend.Instance) error {
+	ctx := r.Context()
+	if !whole {
+		ctx, s.due = admission.WithoutReserve(ctx), time.Now().Add(h.cfg.MaxTimeout)
+	}
+	err = from.ReadInstant(ctx, func(at backend.Instance) error {
 		src.Instance = at
 		return h.sendSnapshot(s, r, src, whole)
 	})

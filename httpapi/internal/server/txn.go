@@ -151,26 +151,18 @@ func (h *Handler) nameValueLimit(err error, ops []backend.TxnOp) error {
 	return backend.OpsError(failed)
 }
 
-// maxTxnReads limits the bytes that concurrent transactions with several gets could read, assuming that
-// each value has the maximum size. A short request can ask for 128 values.
-const maxTxnReads = 256 << 20
-
-// reserveReads waits until the gets of a transaction fit into maxTxnReads. The reservation lasts until ctx
-// ends, which is when the response has been sent.
+// reserveReads waits for room for the response to a transaction, assuming that each value has the maximum
+// size. A short request can ask for 128 values. Trees that are not small take a listing slot as well.
 func (h *Handler) reserveReads(ctx context.Context, ops []backend.TxnOp) error {
-	gets := 0
+	var entries, trees int64
 	for _, op := range ops {
-		if op.Verb == backend.VerbGet || op.Verb == backend.VerbGetOrEmpty {
-			gets++
+		entries += int64(len(op.Key))
+		switch op.Verb {
+		case backend.VerbGet, backend.VerbGetOrEmpty:
+			entries += int64(h.limits().MaxValueSize)
+		case backend.VerbGetTree:
+			trees = int64(h.maxBytes / smallListing)
 		}
 	}
-	if gets <= 1 {
-		return nil
-	}
-	bytes := min(int64(gets)*int64(h.limits().MaxValueSize), maxTxnReads)
-	if h.txnReads.Acquire(ctx, bytes) != nil {
-		return backend.Errorf(backend.NotReady, "", "too many transactions with many gets are running, and this one timed out waiting for them; try again")
-	}
-	context.AfterFunc(ctx, func() { h.txnReads.Release(bytes) })
-	return nil
+	return reserveResponse(ctx, entries+trees)
 }

@@ -8,24 +8,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-const (
-	// maxNativeTxnBody is the size limit of the body of /v1/chord/txn. It fits backend.MaxTxnSize of values
-	// in base64, and keys of the maximum size with escapes.
-	maxNativeTxnBody = 16 << 20
-	// maxLargeTxns is how many transactions larger than maxTxnBody are read at once. Further ones wait.
-	maxLargeTxns = 16
-)
+// maxNativeTxnBody is the size limit of the body of /v1/chord/txn. It fits backend.MaxTxnSize of values in
+// base64, and keys of the maximum size with escapes.
+const maxNativeTxnBody = 16 << 20
 
 // nativeTxn handles POST /v1/chord/txn, which exposes backend.Transactional's Txn.
 func (h *Handler) nativeTxn(w http.ResponseWriter, r *http.Request) error {
-	if r.ContentLength < 0 || r.ContentLength > maxTxnBody {
-		select {
-		case h.largeTxns <- struct{}{}:
-			defer func() { <-h.largeTxns }()
-		case <-r.Context().Done():
-			return backend.Errorf(backend.NotReady, "", "%d large transactions are running, and this one timed out waiting for a slot; try again", maxLargeTxns)
-		}
-	}
 	var in wire.Txn
 	if err := (jsonBody{limit: maxNativeTxnBody, opsDepth: 2}).read(w, r, &in); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -205,18 +206,18 @@ func TestInvalidNativeTransactions(t *testing.T) {
 	require.Equal(t, `[]`, n.Send("GET", "/v1/kv/?keys", "").Body)
 }
 
-// The server reads no more large transactions at once than it has slots, and a waiting one times out.
+// The server reads no more large transactions at once than its budget allows, and a waiting one times out.
 func TestLargeTransactionsTakeTurns(t *testing.T) {
 	n := serve(t, nil)
-	for range maxLargeTxns {
-		n.handler.largeTxns <- struct{}{}
-	}
+	require.True(t, n.handler.bodies.free.TryAcquire(maxBodyBytes))
 	body := `{"Ops":[{"Verb":"set","Key":"k","Value":"` + base64.StdEncoding.EncodeToString(make([]byte, maxTxnBody)) + `"}]}`
-	got := n.Send("POST", "/v1/chord/txn", body, wire.HeaderTimeout, "20ms")
-	require.Equal(t, 503, got.Status)
-	require.Contains(t, got.Body, "16 large transactions are running")
+	r, got := httptest.NewRequest("POST", "/v1/chord/txn", strings.NewReader(body)), httptest.NewRecorder()
+	r.Header.Set(wire.HeaderTimeout, "20ms")
+	n.handler.ServeHTTP(got, r)
+	require.Equal(t, 503, got.Code)
+	require.Contains(t, got.Body.String(), "too many large uploads")
 	require.Equal(t, 200, n.Send("POST", "/v1/chord/txn", `{"Ops":[{"Verb":"set","Key":"small"}]}`).Status)
-	<-n.handler.largeTxns
+	n.handler.bodies.free.Release(maxBodyBytes)
 	require.Equal(t, 200, n.Send("POST", "/v1/chord/txn", body).Status)
 	require.Equal(t, `["k","small"]`, n.Send("GET", "/v1/kv/?keys", "").Body)
 }

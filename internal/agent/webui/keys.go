@@ -180,7 +180,7 @@ func (v *request) download() error {
 	name := strings.TrimPrefix(key, folderOf(key))
 	v.w.Header().Set("Content-Type", "application/octet-stream")
 	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": strings.ToValidUTF8(visible(name), "_")}))
-	_, _ = v.w.Write(e.Value) // fails only if the browser has disconnected
+	v.send(e.Value)
 	return nil
 }
 

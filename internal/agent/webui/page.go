@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/connlimit"
 	"github.com/chord-plugin/chord-plugin/internal/base/preflight"
 )
 
@@ -28,6 +29,10 @@ const (
 	// rejectedFormTimeout is how long the rest of a rejected form may take to arrive before the connection
 	// closes.
 	rejectedFormTimeout = 2 * time.Second
+	// maxKeyPages is how many pages with keys and values are rendered at once, and maxPages how many others.
+	// Each holds several copies of the API's responses, which the API's own budget no longer covers.
+	maxKeyPages = 4
+	maxPages    = 16
 
 	tokenCookie = "chord_token"
 	themeCookie = "chord_theme"
@@ -41,12 +46,14 @@ type Handler struct {
 	origin *http.CrossOriginProtection
 	views  *template.Template
 	forms  forms
+	// keyPages and pages are pools of slots.
+	keyPages, pages chan struct{}
 }
 
 // New returns a Handler that wraps an agent's API.
 func New(api http.Handler) *Handler {
 	views := template.Must(template.New("").Funcs(functions).ParseFS(assets, "assets/*.html"))
-	return &Handler{api: api, origin: http.NewCrossOriginProtection(), views: views, forms: newForms()}
+	return &Handler{api: api, origin: http.NewCrossOriginProtection(), views: views, forms: newForms(), keyPages: make(chan struct{}, maxKeyPages), pages: make(chan struct{}, maxPages)}
 }
 
 // request is one request to the web UI.
@@ -62,6 +69,8 @@ type request struct {
 	returnTo string
 	// unsaved is the user's input if saving it may have failed.
 	unsaved *keysView
+	// slot is the pool in which the request holds a slot, or nil.
+	slot chan struct{}
 }
 
 // ServeHTTP implements http.Handler.
@@ -152,12 +161,49 @@ func (h *Handler) serveView(w http.ResponseWriter, r *http.Request, name string)
 		}
 		defer done()
 	}
+	if err := v.takeSlot(name); err != nil {
+		v.fail(err)
+		return
+	}
+	defer v.releaseSlot()
 	ctx, cancel := context.WithTimeout(r.Context(), apiTimeout)
 	defer cancel()
 	v.ctx = ctx
 	if err := view(); err != nil {
 		v.fail(err)
 	}
+}
+
+// takeSlot waits for a slot in which to render the named view. The forms that need no token take none.
+func (v *request) takeSlot(name string) error {
+	pool := v.h.pages
+	switch {
+	case slices.Contains(publicForms, name):
+		return nil
+	case name == "keys" || name == "value":
+		pool = v.h.keyPages
+	}
+	select {
+	case pool <- struct{}{}:
+		v.slot = pool
+		return nil
+	case <-v.r.Context().Done():
+	case <-time.After(apiTimeout):
+	}
+	return backend.Errorf(backend.NotReady, "", "The agent is busy with other pages, so nothing was changed. Try again.")
+}
+
+func (v *request) releaseSlot() {
+	if v.slot != nil {
+		<-v.slot
+		v.slot = nil
+	}
+}
+
+// send writes a finished response. A browser that stalls holds its bytes, but no slot.
+func (v *request) send(body []byte) {
+	v.releaseSlot()
+	connlimit.Send(v.w, v.r, body)
 }
 
 // preflight asks the API whether token authorizes r, without executing the request.
@@ -207,7 +253,7 @@ func (v *request) render(status int, view string, f *frame) error {
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.WriteHeader(status)
-	_, _ = v.w.Write(page.Bytes()) // fails only if the browser has disconnected
+	v.send(page.Bytes())
 	return nil
 }
 

@@ -67,8 +67,8 @@ const head = "GET / HTTP/1.1\r\nHost: a\r\n"
 
 func TestOldestWaitingConnectionIsClosed(t *testing.T) {
 	entered, release := make(chan struct{}, 3), make(chan struct{})
-	s, l := serve(t, Limits{Conns: 2, Bytes: 1 << 20}, func(_ http.ResponseWriter, r *http.Request) {
-		Admit(r.Context())
+	s, l := serve(t, Limits{Open: 100, Conns: 2, Bytes: 1 << 20}, func(_ http.ResponseWriter, r *http.Request) {
+		defer admit(t, r)()
 		entered <- struct{}{}
 		<-release
 	})
@@ -87,7 +87,7 @@ func TestOldestWaitingConnectionIsClosed(t *testing.T) {
 
 func TestUnfinishedHeadersShareABudget(t *testing.T) {
 	unfinished := head + "A: " + strings.Repeat("a", 50_000) + "\r\n"
-	s, l := serve(t, Limits{Conns: 10, Bytes: 3*len(unfinished) - 1}, func(_ http.ResponseWriter, r *http.Request) {
+	s, l := serve(t, Limits{Open: 100, Conns: 10, Bytes: 3*len(unfinished) - 1}, func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 	})
 	s.Start()
@@ -104,7 +104,7 @@ func TestUnfinishedHeadersShareABudget(t *testing.T) {
 
 func TestBodiesDoNotCount(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
-		s, l := serve(t, Limits{Conns: 10, Bytes: 256 << 10}, func(_ http.ResponseWriter, r *http.Request) {
+		s, l := serve(t, Limits{Open: 100, Conns: 10, Bytes: 256 << 10}, func(_ http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 		})
 		s.EnableHTTP2 = h2
@@ -121,9 +121,9 @@ func TestBodiesDoNotCount(t *testing.T) {
 
 func TestRequestsThatWereNotAdmittedShareABudget(t *testing.T) {
 	entered := make(chan struct{}, 4)
-	s, l := serve(t, Limits{Conns: 10, Bytes: 3*requestCost - 1}, func(_ http.ResponseWriter, r *http.Request) {
+	s, l := serve(t, Limits{Open: 100, Conns: 10, Bytes: 3*requestCost - 1}, func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/admitted" {
-			Admit(r.Context())
+			defer admit(t, r)()
 		}
 		entered <- struct{}{}
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -143,8 +143,8 @@ func TestRequestsThatWereNotAdmittedShareABudget(t *testing.T) {
 
 // TestStreamsWithoutAWindowShareABudget opens HTTP/2 streams whose responses are blocked by flow control.
 func TestStreamsWithoutAWindowShareABudget(t *testing.T) {
-	s, l := serve(t, Limits{Conns: 10, Bytes: 10 * requestCost}, func(w http.ResponseWriter, r *http.Request) {
-		Admit(r.Context())
+	s, l := serve(t, Limits{Open: 100, Conns: 10, Bytes: 10 * requestCost}, func(w http.ResponseWriter, r *http.Request) {
+		defer admit(t, r)()
 		_, _ = io.WriteString(w, "an answer")
 	})
 	s.EnableHTTP2 = true
@@ -169,4 +169,40 @@ func TestStreamsWithoutAWindowShareABudget(t *testing.T) {
 	_, err = sent.WriteTo(c)
 	require.NoError(t, err)
 	requireClosed(t, c)
+}
+
+func admit(t *testing.T, r *http.Request) (release func()) {
+	if err := Admit(r.Context(), Normal); err != nil {
+		t.Error(err)
+	}
+	return func() { Release(r.Context()) }
+}
+
+func TestAdmittedRequestsLeaveAReserve(t *testing.T) {
+	outcome, release := make(chan error), make(chan struct{})
+	s, l := serve(t, Limits{Open: 16, Conns: 100, Bytes: 1 << 20}, func(_ http.ResponseWriter, r *http.Request) {
+		err := Admit(r.Context(), Priority(len(r.Header.Get("Priority"))))
+		if outcome <- err; err == nil {
+			<-release
+			Release(r.Context())
+		}
+	})
+	s.Start()
+	idle := dial(t, l, "")
+	var admitted []net.Conn
+	for _, p := range []Priority{Low, Normal, High} {
+		request := head + "Priority: " + strings.Repeat("x", int(p)) + "\r\nConnection: close\r\n\r\n"
+		for len(admitted) < int(p) {
+			admitted = append(admitted, dial(t, l, request))
+			require.NoError(t, <-outcome)
+		}
+		refused := dial(t, l, request)
+		require.ErrorContains(t, <-outcome, "limit on open files")
+		requireClosed(t, refused)
+	}
+	requireClosed(t, idle)
+	close(release)
+	for _, c := range admitted {
+		requireServed(t, c, "")
+	}
 }

@@ -1,0 +1,41 @@
+package feed
+
+import "github.com/chord-plugin/chord-plugin/backend"
+
+const (
+	// maxPageBytes limits the keys that the full pages of all calls on a node could have together.
+	maxPageBytes = 64 << 20
+	// shortPage is how many entries a call requests from each log while others use up maxPageBytes. It need not
+	// wait, and most calls want no more.
+	shortPage = 32
+)
+
+// pageBytes returns how much a call reserves for a full page from each of the members.
+func pageBytes(members int) int64 {
+	return int64(min(members*maxKeyBytes, backend.MaxChangedKeys*backend.DefaultMaxKeySize))
+}
+
+// tryReserve reports whether the call may request full pages, until it calls release.
+func (r *callRing) tryReserve(members int) bool {
+	if r.reserved == 0 && r.feed.pages.TryAcquire(pageBytes(members)) {
+		r.reserved = pageBytes(members)
+	}
+	return r.reserved > 0
+}
+
+// reserve waits until the call may request full pages.
+func (r *callRing) reserve(members int) error {
+	if r.reserved == 0 {
+		if r.feed.pages.Acquire(r.Ctx, pageBytes(members)) != nil {
+			return r.endedError()
+		}
+		r.reserved = pageBytes(members)
+	}
+	return nil
+}
+
+// release ends the reservation of a call that returns, or waits for a change.
+func (r *callRing) release() {
+	r.feed.pages.Release(r.reserved)
+	r.reserved = 0
+}

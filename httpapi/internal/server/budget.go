@@ -1,0 +1,219 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// All request bodies share one budget of bytes, and all responses another. A request waits for its share of a
+// budget only while it holds none of it, so requests cannot deadlock. The size of a response is not known in
+// advance. A read whose response does not fit therefore drops it, waits for that many bytes, and runs again
+// (see Handler.runWithinBudget). A request that cannot be repeated reserves an estimate first.
+//
+// The operator's routes use neither budget. Their few slots bound them.
+
+const (
+	maxBodyBytes     = 64 << 20
+	maxResponseBytes = 128 << 20
+	// freeBytes is the size up to which a body or a response needs no share. Locks, sessions and small keys
+	// thus never wait for large transfers.
+	freeBytes = 16 << 10
+	// While others wait for a budget, a client that holds a share must move stallBytes in every stallTime.
+	stallBytes = 256 << 10
+	stallTime  = 5 * time.Second
+)
+
+// errNoRoom ends an attempt whose response does not fit into the budget.
+var errNoRoom = backend.Errorf(backend.NotReady, "", "too many large responses are in progress at this node; try again")
+
+// A budget bounds the bytes that requests hold together.
+type budget struct {
+	// of names what the bytes belong to.
+	of   string
+	free *semaphore.Weighted
+	// largest is the most that one request is charged. Four such requests leave a sixteenth for others.
+	largest int64
+	waiting atomic.Int64
+}
+
+func newBudget(of string, bytes int64) *budget {
+	return &budget{of: of, free: semaphore.NewWeighted(bytes), largest: bytes * 15 / 64}
+}
+
+// A share is the part of a budget that one request holds. Without a budget, it grants everything.
+type share struct {
+	budget *budget
+	held   atomic.Int64
+}
+
+// cost returns how much of the budget the given number of bytes takes.
+func (s *share) cost(bytes int64) int64 {
+	if s.budget == nil || bytes <= freeBytes {
+		return 0
+	}
+	return min(bytes, s.budget.largest)
+}
+
+// grow raises the share to the given size, if that is possible without waiting.
+func (s *share) grow(bytes int64) bool {
+	if more := s.cost(bytes) - s.held.Load(); more > 0 {
+		if !s.budget.free.TryAcquire(more) {
+			return false
+		}
+		s.held.Add(more)
+	}
+	return true
+}
+
+// await raises the share to the given size. It gives up what it holds while it waits.
+func (s *share) await(ctx context.Context, bytes int64) error {
+	if s.grow(bytes) {
+		return nil
+	}
+	s.release()
+	s.budget.waiting.Add(1)
+	defer s.budget.waiting.Add(-1)
+	if s.budget.free.Acquire(ctx, s.cost(bytes)) != nil {
+		return backend.Errorf(backend.NotReady, "", "too many large %s are in progress at this node, and this request timed out waiting for them; try again", s.budget.of)
+	}
+	s.held.Add(s.cost(bytes))
+	return nil
+}
+
+func (s *share) release() {
+	if held := s.held.Swap(0); held > 0 {
+		s.budget.free.Release(held)
+	}
+}
+
+// transfer calls move, which reads or writes up to stallBytes. If the client stalls while others wait for the
+// budget, transfer makes move fail by expiring its deadline.
+func (s *share) transfer(setDeadline func(time.Time) error, move func()) {
+	if s.held.Load() == 0 {
+		move()
+		return
+	}
+	var mu sync.Mutex // The deadline must not change once the connection may serve another request.
+	var timer *time.Timer
+	mu.Lock()
+	timer = time.AfterFunc(stallTime, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
+		case timer == nil:
+		case s.budget.waiting.Load() > 0:
+			_ = setDeadline(time.Now()) // It fails only if there is no connection that could stall.
+		default:
+			timer.Reset(stallTime / 10)
+		}
+	})
+	mu.Unlock()
+	defer func() {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		timer = nil
+	}()
+	move()
+}
+
+// send writes a part of the response that the share is for.
+func (s *share) send(w http.ResponseWriter, b []byte) (sent int, err error) {
+	if s.held.Load() == 0 {
+		return w.Write(b)
+	}
+	for sent < len(b) && err == nil {
+		s.transfer(http.NewResponseController(w).SetWriteDeadline, func() {
+			var n int
+			n, err = w.Write(b[sent:min(sent+stallBytes, len(b))])
+			sent += n
+		})
+	}
+	return sent, err
+}
+
+// holdResponse charges a response of the given size. If it returns an error, the handler must return without
+// responding, and the gate runs it again. The response to a change is sent even if it exceeds its estimate.
+func (c *caller) holdResponse(bytes int) error {
+	if c.response.grow(int64(bytes)) || !c.repeatable() {
+		return nil
+	}
+	c.lacks = int64(bytes)
+	return errNoRoom
+}
+
+// repeatable reports whether the request's handler may run again. Those of reads change nothing, and consume
+// no body.
+func (c *caller) repeatable() bool {
+	return c.endpoint.method == http.MethodGet || c.endpoint.lane == txReadLane
+}
+
+// reserveResponse waits for room for a response with the given bytes of values, which base64 enlarges.
+func reserveResponse(ctx context.Context, bytes int64) error {
+	return callerOf(ctx).response.await(ctx, bytes*4/3)
+}
+
+// runWithinBudget runs the handler of an admitted request until its response fits into the budget.
+func (h *Handler) runWithinBudget(w http.ResponseWriter, r *http.Request, c *caller, timeout time.Duration) error {
+	if c.endpoint.lane < operatorLane {
+		c.body.budget, c.response.budget = h.bodies, h.responses
+		defer c.body.release()
+		defer c.response.release()
+	}
+	err := h.run(w, r, c, timeout)
+	for c.lacks > 0 {
+		need := 2 * c.lacks // It may have been measured before its encoding, and may grow.
+		c.lacks = 0
+		clear(w.Header())
+		skipBody(w, r)
+		ctx, cancel := context.WithTimeout(r.Context(), min(time.Until(c.start.Add(timeout)), h.cfg.RequestTimeout))
+		err = c.response.await(ctx, need)
+		if cancel(); err != nil {
+			return err
+		}
+		if c.blocks() { // It must not keep the share if it goes back to waiting.
+			c.unused = time.AfterFunc(stallTime, c.response.release)
+		}
+		err = h.run(w, r, c, timeout)
+		c.keepShare()
+	}
+	return err
+}
+
+// keepShare stops the timer that takes back the share of a repeated blocking query.
+func (c *caller) keepShare() {
+	if c.unused != nil {
+		c.unused.Stop()
+	}
+}
+
+// newGetSlots returns the pools that bound the values being read, before their responses are charged. Stale gets
+// have their own, because they succeed while others wait for a quorum. For values of the default size, the
+// node's limit on running calls is low enough, and there are no pools.
+func newGetSlots(maxValueSize int) (byStale map[bool]chan struct{}) {
+	if maxValueSize <= DefaultMaxValueSize {
+		return nil
+	}
+	slots := max(maxResponseBytes/maxValueSize, 8) // No ring stores values above 16 MiB.
+	return map[bool]chan struct{}{false: make(chan struct{}, slots), true: make(chan struct{}, slots)}
+}
+
+// awaitSlot waits for a slot in which to read a key or a prefix from the ring.
+func awaitSlot(ctx context.Context, pool chan struct{}, key string) error {
+	if tryTake(pool) {
+		return nil
+	}
+	select {
+	case pool <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return backend.Errorf(backend.NotReady, key, "%d such reads are running, and this one timed out waiting for a slot; see chord-plugin status, and try again", cap(pool))
+	}
+}
