@@ -78,6 +78,9 @@ func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, er
 		var report wire.RestoreReport
 		if err = json.NewDecoder(io.LimitReader(resp, c.maxResponse)).Decode(&report); err == io.EOF {
 			err = nil // No report was requested, or the agent is too old to send one.
+			if done.Tokens > 0 {
+				report.Warnings = []string{"the agent is older than 0.4.0, so it may have reverted existing tokens and merged policies; check all permissions"}
+			}
 		}
 		done.warnings = strings.Join(report.Warnings, "\n")
 	}

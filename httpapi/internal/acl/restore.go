@@ -3,10 +3,12 @@ package acl
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // restoreBatch is how many records are written at once.
@@ -84,9 +86,13 @@ func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (Re
 	}
 	// Each batch is planned against the records that it commits on, since others may change them meanwhile.
 	var plan *restorePlan
+	meanwhile := map[string]bool{}
 	for more := true; more && err == nil; {
 		err = res.change(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
 			plan = planRestore(b, from)
+			for _, line := range plan.widenedMeanwhile(before.aclSnapshot, b) {
+				meanwhile[line] = true
+			}
 			more = !b.enabled || len(plan.writes) > restoreBatch
 			if b.enabled {
 				return plan.ops(restoreBatch)
@@ -97,40 +103,52 @@ func (res *Resolver) Restore(ctx context.Context, records map[string][]byte) (Re
 			if err != nil {
 				return nil, err
 			}
-			return nil, res.stage(ctx, ops)
+			return res.stage(ctx, ops)
 		})
 	}
 	if plan == nil {
 		return Restored{}, err
 	}
-	return Restored{Tokens: len(from.tokens), Warnings: append(plan.widened(before.aclSnapshot), plan.notes...)}, err
+	return Restored{Tokens: len(from.tokens), Warnings: slices.Concat(plan.widened(before.aclSnapshot), slices.Sorted(maps.Keys(meanwhile)), plan.notes)}, err
 }
 
+// stagingRecord identifies the call of stage to which the records of a ring without ACLs belong.
+const stagingRecord = "staging"
+
 // stage stores records in a ring without ACLs. It first deletes what an interrupted restore has staged, which
-// would otherwise take effect too. It stops if ACLs are enabled meanwhile, since the caller's commit then
-// conflicts and starts over.
-func (res *Resolver) stage(ctx context.Context, sets []backend.TxnOp) error {
+// would otherwise take effect too. The caller commits the result. That conflicts, and the caller starts over, if
+// another agent has enabled ACLs or has begun to stage meanwhile.
+func (res *Resolver) stage(ctx context.Context, sets []backend.TxnOp) ([]backend.TxnOp, error) {
 	page, err := res.store.Records(ctx, "")
 	if err != nil {
-		return err
+		return nil, err
+	}
+	claim := backend.TxnOp{Verb: backend.VerbDeleteCAS, Key: stagingRecord}
+	if len(page.Items)+len(sets) == 0 {
+		return []backend.TxnOp{claim}, nil
+	}
+	id, disabled := uuid.New(), backend.TxnOp{Verb: backend.VerbCheckNotExists, Key: stateRecord}
+	if err = res.write(ctx, []backend.TxnOp{disabled, {Verb: backend.VerbSet, Key: stagingRecord, Value: []byte(id)}}); err == nil {
+		page, err = res.store.Records(ctx, "")
 	}
 	var deletes []backend.TxnOp
-	for _, it := range page.Items {
-		if strings.HasPrefix(it.Name, tokenRecord) || strings.HasPrefix(it.Name, policyRecord) || strings.HasPrefix(it.Name, roleRecord) {
+	for i := 0; err == nil && i < len(page.Items); i++ {
+		switch it := page.Items[i]; {
+		case it.Name == stagingRecord && string(it.Entry.Value) == id:
+			claim.Index = it.Entry.ModifyIndex
+		case strings.HasPrefix(it.Name, tokenRecord), strings.HasPrefix(it.Name, policyRecord), strings.HasPrefix(it.Name, roleRecord):
 			deletes = append(deletes, backend.TxnOp{Verb: backend.VerbDelete, Key: it.Name})
 		}
 	}
-	for _, ops := range [][]backend.TxnOp{deletes, sets} {
-		for batch := range slices.Chunk(ops, restoreBatch) {
-			switch err := res.write(ctx, append(batch, backend.TxnOp{Verb: backend.VerbCheckNotExists, Key: stateRecord})); {
-			case backend.CodeOf(err) == backend.Conflict:
-				return nil
-			case err != nil:
-				return err
-			}
+	for batch := range slices.Chunk(append(deletes, sets...), restoreBatch) {
+		if err == nil {
+			err = res.write(ctx, append(batch, disabled, backend.TxnOp{Verb: backend.VerbCheckIndex, Key: stagingRecord, Index: claim.Index}))
 		}
 	}
-	return nil
+	if err != nil && backend.CodeOf(err) != backend.Conflict {
+		return nil, err
+	}
+	return []backend.TxnOp{claim}, nil
 }
 
 // write applies operations without a change of the state record, and retries if other transactions conflict.

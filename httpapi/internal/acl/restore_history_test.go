@@ -258,7 +258,8 @@ func TestRestoreAfterInterruptedRestore(t *testing.T) {
 				return op
 			}
 			ctx, res := t.Context(), newResolver(t, newRing(t), "")
-			require.NoError(t, res.stage(ctx, []backend.TxnOp{token("left over")}))
+			_, err := res.stage(ctx, []backend.TxnOp{token("left over")})
+			require.NoError(t, err)
 			if bootstrap {
 				_, _, err := res.Bootstrap(ctx)
 				require.NoError(t, err)
@@ -270,7 +271,8 @@ func TestRestoreAfterInterruptedRestore(t *testing.T) {
 			}
 			done, err := res.Restore(ctx, records)
 			require.NoError(t, err)
-			require.NoError(t, res.stage(ctx, nil), "a late bootstrap deletes nothing")
+			_, err = res.stage(ctx, nil)
+			require.NoError(t, err, "a late bootstrap deletes nothing")
 			require.NoError(t, res.change(ctx, func(*aclSnapshot) ([]backend.TxnOp, error) { return nil, nil }))
 			for i := range done.Tokens {
 				_, err := res.Resolve(ctx, fmt.Sprint(i))

@@ -45,12 +45,44 @@ func (p *restorePlan) widened(before *aclSnapshot) (lines []string) {
 		switch old := before.tokens[t.hash]; {
 		case t.hash == anonymousHash, t.expired(now):
 		case old != nil:
-			report(t.label()+" gains", before.merge(old).rights, p.after.merge(t).rights)
+			was, is := before.merge(old).rights, p.after.merge(t).rights
+			report(t.label()+" gains", was, is)
+			if was.May(Write, ACL, "") && !is.May(Write, ACL, "") {
+				lines = append(lines, t.label()+" can no longer manage tokens; if no other can, use an agent's recovery_token")
+			}
 		case p.from.tokens[t.hash] != nil:
 			report(t.label()+" is added with", none, p.after.merge(t).rights)
 		}
 	}
 	return lines
+}
+
+// widenedMeanwhile names the tokens that have permissions between two batches which they have neither before nor
+// afterward, because one policy has returned without another's deny rules.
+func (p *restorePlan) widenedMeanwhile(before, now *aclSnapshot) (lines []string) {
+	if !before.enabled || before.version == now.version {
+		return nil
+	}
+	for hash, old := range before.tokens {
+		t := now.tokens[hash]
+		if t == nil {
+			continue
+		}
+		is := now.merge(t).rights
+		if is.exceeds(p.after.merge(p.after.tokens[hash]).rights) && is.exceeds(before.merge(old).rights) {
+			lines = append(lines, t.label()+" may have had further permissions while the restore was incomplete; check the audit log")
+		}
+	}
+	return lines
+}
+
+func (r *Rights) exceeds(other *Rights) bool {
+	if !slices.Equal(r.sets, other.sets) {
+		for range r.beyond(other) {
+			return true
+		}
+	}
+	return false
 }
 
 // label names a token for an operator.

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -62,4 +63,33 @@ func TestRestore(t *testing.T) {
 
 	_, err = none.Restore(ctx, map[string][]byte{"policy/x": []byte("{")})
 	require.Equal(t, backend.Internal, backend.CodeOf(err))
+}
+
+// A restore cannot enable ACLs once another agent has begun to delete what it has staged.
+func TestStagingIsExclusive(t *testing.T) {
+	ctx, r := t.Context(), newRing(t)
+	restore, err := newResolver(t, r, "").stage(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: policyRecord + "p"}})
+	require.NoError(t, err)
+	bootstrap, err := newResolver(t, r, "").stage(ctx, nil)
+	require.NoError(t, err)
+	require.ErrorIs(t, r.ChangeRecords(ctx, restore), backend.ErrConflict)
+	require.NoError(t, r.ChangeRecords(ctx, bootstrap))
+	require.Empty(t, recordsOf(t, r))
+}
+
+func TestRestoreReportsPassingGainsAndLostAdministrators(t *testing.T) {
+	state := func(version uint64, rules ...string) *aclSnapshot {
+		b := newSnapshot("")
+		b.enabled, b.version, b.tokens["hash"] = true, version, &Token{Accessor: "a", Policies: []string{"0", "1"}, hash: "hash"}
+		for i, text := range rules {
+			b.policies[fmt.Sprint(i)] = &Policy{rules: mustParse(text)}
+		}
+		return b
+	}
+	before, between, after := state(1), state(2, `acl = "write"`), state(3, `acl = "write"`, `acl = "deny"`)
+	plan := &restorePlan{from: after, after: after}
+	require.Empty(t, plan.widened(before))
+	require.Empty(t, plan.widenedMeanwhile(before, after))
+	require.Len(t, plan.widenedMeanwhile(before, between), 1)
+	require.Contains(t, plan.widened(between)[0], "can no longer manage tokens")
 }

@@ -32,11 +32,12 @@ func (res *Resolver) BootstrapWith(ctx context.Context, secret string) (*Token, 
 		if b.enabled {
 			return nil, b.bootstrapped()
 		}
-		if err := res.stage(ctx, nil); err != nil {
+		ops, err := res.stage(ctx, nil)
+		if err != nil {
 			return nil, err
 		}
 		op, err := set(tokenRecord+t.hash, t)
-		return []backend.TxnOp{op}, err
+		return append(ops, op), err
 	})
 	if err != nil {
 		return nil, "", err
