@@ -3,6 +3,7 @@ package blocking
 import (
 	"cmp"
 	"context"
+	"math"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -16,8 +17,8 @@ const (
 	pollWait = time.Minute
 	// retryDelay is the delay after a failed call of the backend.
 	retryDelay = 200 * time.Millisecond
-	// maxRecent is how many of its latest states a follower remembers.
-	maxRecent = 16
+	// maxRecent is how many of its latest states a follower remembers, and maxStamped how many with their stamps.
+	maxRecent, maxStamped = 16, 2
 )
 
 // A follower updates the mirror of one view, whenever the feed reports a change or a query asks for it.
@@ -173,6 +174,9 @@ func (f *follower) update(ctx context.Context) error {
 	var changed *outcome
 	if n := len(f.recent); r.err == nil && (n == 0 || f.recent[n-1].Hash != r.listing.State.Hash) {
 		f.recent = append(f.recent[max(0, n+1-maxRecent):], r.listing.State)
+		if old := len(f.recent) - 1 - maxStamped; old >= 0 {
+			f.recent[old].stamps, f.recent[old].forgotten = nil, math.MaxUint64
+		}
 		changed, f.change = f.change, newOutcome()
 	}
 	r.change = f.change

@@ -1,5 +1,7 @@
 package blocking
 
+import "github.com/chord-plugin/chord-plugin/backend"
+
 // The index of an existing key is its modify index, so that clients can also use it for a conditional write.
 // Only a client that has sent a slightly higher index gets another one: the modify index plus a multiple of keyStep.
 //
@@ -39,7 +41,7 @@ func (k Key) Matches(index uint64) bool {
 	case k.Exists:
 		return index-k.Changed <= maxRounding+2*keyStep && (index-k.Changed)%keyStep == 0
 	}
-	return marked(index)
+	return marked(index) && index <= backend.MaxToken
 }
 
 // IndexAbove returns the lowest index for this state that exceeds seen, which is the client's last index or 0.

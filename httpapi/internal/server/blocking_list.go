@@ -165,7 +165,7 @@ type listWatcher struct {
 // hasSeen reports whether the client's index belongs to a state.
 func (w *listWatcher) hasSeen(s blocking.State) bool {
 	seen := w.h.listIndexes.Identifies(w.name, s, w.index)
-	if seen {
+	if seen && (!w.known || w.has.Hash != s.Hash) {
 		w.has, w.known = s, true
 	}
 	return seen
@@ -190,7 +190,11 @@ func (w *listWatcher) nextIndex(ctx context.Context, l *blocking.Listing, change
 	if w.Query.Separator != "" {
 		_, shallow = w.h.listIndexes.Latest(w.shallowName())
 	}
-	return w.h.issueIndex(ctx, w.listView, w.name, l.State, shallow)
+	index, newest := w.h.issueIndex(ctx, w.listView, w.name, l.State, shallow), l.State.Newest
+	if w.skips && !w.known && w.Scope == "" && 1 < newest && newest <= w.index && w.index <= index {
+		return newest - 1 // Whatever the client has missed, it would skip it.
+	}
+	return index
 }
 
 // awaitListing serves a blocking query.

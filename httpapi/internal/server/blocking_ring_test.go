@@ -64,6 +64,8 @@ func TestBlockingQueriesOfARing(t *testing.T) {
 					require.Equal(t, 200, next().Send("PUT", prefix+"new/k", "v").Status)
 					last = next().Send("GET", target+"&wait=60s", "")
 					require.Contains(t, last.Body, "new/")
+					idle := next().Send("GET", fmt.Sprintf("%s%s&wait=5ms&index=%d", prefix, query, indexIn(t, last)), "")
+					require.Equal(t, indexIn(t, last), indexIn(t, idle))
 					target = fmt.Sprintf("%s%s&index=%d", prefix, query, indexIn(t, last))
 				}
 				waiting := next().sendBlocking(target + "&wait=60s")
