@@ -69,9 +69,10 @@ type Config struct {
 	MaxOutgoing int
 	// TLS secures the mesh with mutual TLS. If it is nil, the mesh uses plain TCP.
 	TLS *tls.Config
-	// RenewTLS and Vouches are passed to the mesh; see mesh.Config.
+	// RenewTLS, Vouches and Trusts are passed to the mesh; see mesh.Config.
 	RenewTLS func() *tls.Config
 	Vouches  func(cert *x509.Certificate, p mesh.Peer) error
+	Trusts   func(chains [][]*x509.Certificate) error
 	// HTTPAddr is the address of the node's HTTP API. It is announced to other nodes for display.
 	HTTPAddr string
 	// MembersChanged, unless nil, is called when gossip reports a change to another node. Node.Members

@@ -128,7 +128,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 		ID: c.ID, Name: cfg.Name, Role: c.Role, Start: self.Boot, Returning: self.Rejoins,
 		RingID: ringID, Epoch: epoch, Level: cfg.level, RingLevel: level,
 		BindAddr: cfg.MeshAddr, AdvertiseAddr: cfg.MeshAdvertise, MaxOutgoing: cfg.MaxOutgoing,
-		TLS: cfg.TLS, RenewTLS: cfg.RenewTLS, Vouches: cfg.Vouches,
+		TLS: cfg.TLS, RenewTLS: cfg.RenewTLS, Vouches: cfg.Vouches, Trusts: cfg.Trusts,
 		Env: cfg.env, Logger: c.Log.Named("mesh"), Metrics: cfg.Metrics,
 		OnPeer: c.Peers.OnConnection, Resting: c.NewIdleProbe(), Later: c.Peers.LaterIncarnation,
 		Zone: cfg.Zone, ZoneOf: c.Peers.ZoneOf, Seen: c.Peers.SeenMarks, CheckSeen: n.bootstrap.CheckSeen,

@@ -84,6 +84,10 @@ type Config struct {
 	// Vouches, if not nil, returns an error if cert does not entitle its holder to be the peer that it
 	// claims to be. It is called in every TLS handshake.
 	Vouches func(cert *x509.Certificate, p Peer) error
+	// Trusts, if not nil, returns an error if the holder of the verified chains may no longer be connected, for
+	// example because its certificate was revoked. It is called in every TLS handshake, and for every connection
+	// once per KeepAlive interval, so it must be fast.
+	Trusts func(chains [][]*x509.Certificate) error
 
 	// MaxOutgoing is the number of connections that the node dials, plus one while a connection is being
 	// replaced by a better one. Default 64. A value below the number of the node's successors and fingers

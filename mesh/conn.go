@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +43,7 @@ type Conn struct {
 	since     time.Duration
 	peer      atomic.Pointer[Peer]
 	traffic   *traffic
+	chains    [][]*x509.Certificate // of the peer; nil without TLS
 
 	rtt      atomic.Int64 // smoothed, in nanoseconds; 0 if not measured yet
 	lastRTT  atomic.Int64 // the last sample, in nanoseconds
@@ -66,12 +68,13 @@ type Conn struct {
 
 func (m *Mesh) newConn(nc net.Conn, in *frameReader, theirs *hello, outgoing bool) *Conn {
 	raw := nc
+	var chains [][]*x509.Certificate
 	if tc, ok := nc.(*tls.Conn); ok {
 		// Closing the TLS connection may block on a peer that is not reading. The goodbye frame serves the
 		// purpose of TLS's close alert.
-		raw = tc.NetConn()
+		raw, chains = tc.NetConn(), tc.ConnectionState().VerifiedChains
 	}
-	c := &Conn{m: m, nc: nc, raw: raw, in: in, id: theirs.Peer.ID, node: theirs.Peer.ID.Node(), outgoing: outgoing,
+	c := &Conn{m: m, nc: nc, raw: raw, chains: chains, in: in, id: theirs.Peer.ID, node: theirs.Peer.ID.Node(), outgoing: outgoing,
 		level: theirs.Level, start: theirs.Start, returning: theirs.Returning, boot: theirs.Boot, seq: theirs.Seq, since: m.now(), traffic: new(traffic)}
 	c.cond.L = &c.mu
 	c.peer.Store(&theirs.Peer)

@@ -185,9 +185,14 @@ func (m *Mesh) accept(nc net.Conn) error {
 	return fmt.Errorf("from %s: %w", theirs.Peer, r)
 }
 
-// checkCertificate refuses a peer whose certificate does not match what the peer claims to be.
+// checkCertificate refuses a peer whose certificate is not trusted, or does not match what the peer claims to be.
 func (m *Mesh) checkCertificate(nc net.Conn, p Peer) *RefusedError {
 	tc, ok := nc.(*tls.Conn)
+	if ok && m.cfg.Trusts != nil {
+		if err := m.cfg.Trusts(tc.ConnectionState().VerifiedChains); err != nil {
+			return refuse(RefusedCertificate, "%s: %v", p, err)
+		}
+	}
 	if !ok || m.cfg.Vouches == nil {
 		return nil
 	}

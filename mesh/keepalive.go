@@ -20,8 +20,8 @@ const (
 	rttSamples = 5
 )
 
-// keepAlive runs once per KeepAlive interval. It pings peers, closes connections that are silent or
-// stalled, and emits the metrics.
+// keepAlive runs once per KeepAlive interval. It pings peers, closes connections that are silent,
+// stalled or no longer trusted, and emits the metrics.
 func (m *Mesh) keepAlive() {
 	defer m.wg.Done()
 	for round := 1; ; round++ {
@@ -66,8 +66,14 @@ func (c *Conn) unanswered(now time.Duration) bool {
 }
 
 // keepAlive pings the peer if a ping is due or the last one is unanswered. It closes the connection on a
-// timeout.
+// timeout, or if the peer is no longer trusted.
 func (c *Conn) keepAlive(now time.Duration, due bool) {
+	if trusts := c.m.cfg.Trusts; trusts != nil && c.chains != nil {
+		if err := trusts(c.chains); err != nil {
+			c.close(err)
+			return
+		}
+	}
 	timeout, silent := c.m.cfg.KeepAliveTimeout, c.silence(now)
 	pingPending := silent > now-c.pingedAt // a ping is unanswered
 	if pingPending && min(silent, now-c.pingedAt+c.m.cfg.KeepAlive) >= timeout {

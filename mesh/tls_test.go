@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -124,4 +125,23 @@ func TestTLSConfigMistakes(t *testing.T) {
 		_, err := New(cfg)
 		require.ErrorContains(t, err, name)
 	}
+}
+
+// TestWithdrawnTrust checks that a peer that is no longer trusted loses its connection and gets no new one.
+func TestWithdrawnTrust(t *testing.T) {
+	ca := newAuthority(t)
+	var revoked atomic.Bool
+	cfgA, cfgB := testConfig("a"), testConfig("b")
+	cfgA.TLS, cfgB.TLS = ca.config(t, "127.0.0.1"), ca.config(t, "127.0.0.1")
+	cfgB.Trusts = func(chains [][]*x509.Certificate) error {
+		if revoked.Load() {
+			return fmt.Errorf("%s is revoked", chains[0][0].Subject.CommonName)
+		}
+		return nil
+	}
+	a, b := pair(t, cfgA, cfgB, echo)
+	revoked.Store(true)
+	eventually(t, func() bool {
+		return len(b.RoutingTable()) == 0 && contains(fmt.Sprint(a.Awaiting()), "node is revoked")
+	}, "the peer is refused")
 }

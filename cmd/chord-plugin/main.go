@@ -108,7 +108,7 @@ func (s *streams) commands() map[string]cli.CommandFactory {
 		newAgent, newKV, newGet, newPut, newDelete, newList, newWatch, newTxn,
 		newSession, newSessionCreate, newSessionRenew, newSessionDestroy, newSessionInfo, newSessionList, newLock, newFence, newFenceList, newFenceDrop,
 		newMembers, newRing, newLocate, newStatus, newLeave, newRemove, newZones, newZonesConfirm, newVerify, newCompact, newImport, newExport, newSnapshot, newSnapshotSave, newSnapshotInspect, newSnapshotRestore, newSalvage, newKeygen,
-		newTLS, newTLSCA, newTLSCertificate, newToken, newTokenBootstrap, newTokenCreate, newTokenClone, newTokenList, newTokenInfo, newTokenUpdate, newTokenDelete,
+		newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newToken, newTokenBootstrap, newTokenCreate, newTokenClone, newTokenList, newTokenInfo, newTokenUpdate, newTokenDelete,
 		newPolicy, newPolicyPut, newPolicyGet, newPolicyList, newPolicyDelete, newRole, newRolePut, newRoleInfo, newRoleList, newRoleDelete,
 		newDebug, newVersion, newPlugin,
 	} {

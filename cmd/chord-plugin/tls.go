@@ -32,7 +32,7 @@ const (
 )
 
 func newTLS(s *streams) *command {
-	return newGroup(s, "tls", "Create certificates for the mesh and the HTTP API", "ca", "cert")
+	return newGroup(s, "tls", "Create and revoke certificates for the mesh and the HTTP API", "ca", "cert", "revoke")
 }
 
 // certCommand holds the flags shared by the commands that create certificates.
@@ -123,13 +123,18 @@ from chord-plugin tls ca. List every host name and IP address at which the node 
 reached, without ports; localhost, 127.0.0.1 and ::1 are always included. The same
 certificate works for the mesh and the HTTP API.
 
-Use -client for a node with the client role, or for a caller of an HTTP API that
-requires client certificates.`, caFile, caKeyFile)
+Use -http for a caller of an HTTP API or metrics port that requires client
+certificates. Use -client only for a node with the client role: its holder can read
+and write every key over the mesh, regardless of ACLs.`, caFile, caKeyFile)
 	c.minArgs, c.maxArgs = 1, 64
 	m := c.certFlags(certificateDays)
-	client := c.flags.Bool("client", false, "Create a client certificate, for outgoing connections only")
+	client := c.flags.Bool("client", false, "Create a certificate for a client of the mesh, which bypasses ACLs")
+	caller := c.flags.Bool("http", false, "Create a certificate for a caller of the HTTP API, which the mesh rejects")
 	c.run = func(_ context.Context, args []string) error {
 		name, hosts := args[0], args[1:]
+		if *caller && (*client || len(hosts) > 0) {
+			return usagef("-http is for a caller of the HTTP API, and takes neither -client nor addresses; for a node's certificate, omit -http")
+		}
 		if err := checkCertificate(name, hosts, *client); err != nil {
 			return err
 		}
@@ -144,13 +149,16 @@ requires client certificates.`, caFile, caKeyFile)
 		if a.Cert.NotAfter.Before(until) {
 			until = a.Cert.NotAfter // a certificate must not outlive its CA
 		}
-		cert, key, err := a.Sign(pki.Request{Name: name, Hosts: hosts, Client: *client, Until: until})
+		cert, key, err := a.Sign(pki.Request{Name: name, Hosts: hosts, Client: *client, HTTP: *caller, Until: until})
 		if err != nil {
 			return err
 		}
 		certFile, keyFile := name+".pem", name+"-key.pem"
 		if err := m.write(certFile, cert, keyFile, key); err != nil {
 			return err
+		}
+		if *caller {
+			return m.printVariables(certFile, keyFile, until)
 		}
 		return m.printSettings(certFile, keyFile, until, *client)
 	}
@@ -197,4 +205,53 @@ func (m *certCommand) printSettings(cert, key string, until time.Time, client bo
 	}
 	_, err := fmt.Fprintf(m.stdout, "    %s\n", strings.Join(lines, "\n    "))
 	return err
+}
+
+// printVariables prints the variables with which the commands use a caller's certificate.
+func (m *certCommand) printVariables(cert, key string, until time.Time) error {
+	_, err := fmt.Fprintf(m.stdout, "created %s and its private key %s, valid until %s\n\nGive both files and %s to the caller. For chord-plugin, set:\n\n    CHORD_CACERT=%s\n    %s=%s\n    %s=%s\n",
+		filepath.Join(m.dir, cert), filepath.Join(m.dir, key), until.Format(time.DateOnly), caFile, caFile, agent.ClientCertVariable, cert, agent.ClientKeyVariable, key)
+	return err
+}
+
+func newTLSRevoke(s *streams) *command {
+	c := newCommand(s, "tls revoke", "FILE", "Revoke the certificate of a stolen or retired machine")
+	c.text = fmt.Sprintf(`Appends a revocation list for the certificate in FILE to %s. Copy that
+file to every node. Within a minute, each node closes the holder's connections and
+rejects new ones.`, caFile)
+	c.minArgs, c.maxArgs = 1, 1
+	m := &certCommand{command: c}
+	c.flags.StringVar(&m.dir, "dir", ".", "The `DIRECTORY` with the CA's files. Default: the current directory")
+	c.run = func(_ context.Context, args []string) error {
+		a, err := m.readCA()
+		if err != nil {
+			return err
+		}
+		cert, err := agent.ReadCertificate(agent.PEMFile{Label: "the certificate", Path: args[0]})
+		if err != nil {
+			return err
+		}
+		target := filepath.Join(m.dir, caFile)
+		if cert.Equal(a.Cert) {
+			return fmt.Errorf("%s is the CA itself; specify the certificate of a node or a caller, or rotate the CA", args[0])
+		}
+		if cert.CheckSignatureFrom(a.Cert) != nil {
+			return fmt.Errorf("%s was not issued by the CA in %s; specify the directory of its CA with -dir", args[0], target)
+		}
+		list, err := a.Revoke(cert)
+		if err != nil {
+			return err
+		}
+		f, err := os.OpenFile(target, os.O_WRONLY|os.O_APPEND, 0)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(f, "\n# revoked: %+q, serial %X\n%s", cert.Subject.CommonName, cert.SerialNumber, list)
+		if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(c.stdout, "revoked the certificate of %q in %s\nnext, copy that file to tls_ca and http_tls_ca on every node\n", cert.Subject.CommonName, target)
+		return err
+	}
+	return c
 }

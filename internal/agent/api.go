@@ -92,6 +92,6 @@ func (n *Node) serveHTTP(c *Config, l net.Listener) {
 		n.serving.Go(func() { n.served <- server.Serve(l) })
 		return
 	}
-	n.scheme, server.TLSConfig = "https", c.httpCertificate.https()
+	n.scheme, server.TLSConfig = "https", c.httpCertificate.https(server)
 	n.serving.Go(func() { n.served <- server.ServeTLS(l, "", "") })
 }

@@ -36,17 +36,18 @@ type certificate struct {
 	signedByCA bool
 
 	current atomic.Pointer[loadedCertificate]
+	callers callers
 	// reloadRequests asks watch to check the files immediately.
 	reloadRequests chan struct{}
 }
 
 // loadedCertificate is the most recent valid content of the files.
 type loadedCertificate struct {
-	pair         *tls.Certificate
-	ca           *x509.CertPool // nil without a CA
-	caPEM        []byte         // contents of the CA file
-	expires      time.Time
-	serverConfig *tls.Config // for the HTTP server
+	pair    *tls.Certificate
+	ca      *x509.CertPool // nil without a CA
+	caPEM   []byte         // contents of the CA file
+	expires time.Time
+	trust   *trust // nil without a CA
 }
 
 // pemFiles returns the CA, certificate and key files of the settings that begin with prefix.
@@ -66,6 +67,9 @@ func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 		if next.ca, err = ca.authorities(); err != nil {
 			return false, err
 		}
+		if next.trust, err = ca.trust(); err != nil {
+			return false, err
+		}
 		next.caPEM = ca.text
 	}
 	cert, err := c.cert.read()
@@ -80,18 +84,15 @@ func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if was := c.current.Load(); was != nil && bytes.Equal(was.pair.Certificate[0], pair.Certificate[0]) && bytes.Equal(was.caPEM, next.caPEM) {
+	if was := c.current.Load(); was != nil && slices.EqualFunc(was.pair.Certificate, pair.Certificate, bytes.Equal) && bytes.Equal(was.caPEM, next.caPEM) {
 		return false, nil
 	}
 	next.pair = &pair
 	if next.expires, err = c.check(next, now); err != nil {
 		return false, c.explain(err, ca, cert, now)
 	}
-	next.serverConfig = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}}
-	if next.ca != nil {
-		next.serverConfig.ClientCAs, next.serverConfig.ClientAuth = next.ca, tls.RequireAndVerifyClientCert
-	}
 	c.current.Store(next)
+	c.closeUntrusted()
 	return true, nil
 }
 
@@ -111,6 +112,9 @@ func (c *certificate) check(s *loadedCertificate, now time.Time) (expires time.T
 	}
 	for _, usage := range c.usages {
 		chains, err := s.pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}})
+		if err == nil && c.signedByCA {
+			err = s.trustsNode(chains)
+		}
 		if err != nil {
 			return expires, err
 		}

@@ -44,6 +44,8 @@ func (c *Config) complete() error {
 		return fmt.Errorf("%s: %q conflicts with %s, which is true; remove one of them", c.label("data_dir"), c.node.DataDir, c.source("memory"))
 	case !client && c.node.Memory && c.node.Expect == 0 && len(c.node.Seeds) == 0:
 		return fmt.Errorf("%s: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one", c.label("expect"))
+	case c.httpSocketGroup != "" && c.httpSocket == "":
+		return fmt.Errorf("%s: requires a unix socket; set http_addr to unix:///PATH, or remove it", c.label("http_socket_group"))
 	case c.place != Standalone && c.given("log_json"):
 		return fmt.Errorf("%s: not supported in a plugin, whose log is formatted by the host; remove it", c.from["log_json"])
 	case c.place == Embedded && c.given("log_level"):

@@ -102,7 +102,7 @@ func TestEverySetting(t *testing.T) {
 		"datacenter": "east", "default_token": "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13",
 		"recovery_token": "0123456789abcdefghij", "ui": "false", "audit_log": filepath.Join(tls, "audit"),
 	}
-	require.Len(t, values, len(Settings)-1, "all but config")
+	require.Len(t, values, len(Settings)-2, "all but config and http_socket_group, which needs another http_addr")
 	environ, file := []string{}, ""
 	for key, v := range values {
 		environ = append(environ, Variable(key)+"="+v)
@@ -121,7 +121,7 @@ func TestEverySetting(t *testing.T) {
 			require.NotNil(t, c.node.TLS)
 			require.NotNil(t, c.certificate)
 			require.NotNil(t, c.httpCertificate)
-			c.node.TLS, c.node.RenewTLS = nil, nil // functions cannot be compared
+			c.node.TLS, c.node.RenewTLS, c.node.Trusts = nil, nil, nil // functions cannot be compared
 			require.Equal(t, chord.Config{
 				Name: "n", Role: chord.RoleMember, Zone: "z", DataDir: "d", GossipAddr: "127.0.0.1:1", GossipAdvertise: "127.0.0.2:1",
 				GossipKeys: [][]byte{[]byte("\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f\x10\x11\x12\x13\x14\x15\x16\x17\x18\x19\x1a\x1b\x1c\x1d\x1e\x1f"), []byte("kkkkkkkkkkkkkkkk")},

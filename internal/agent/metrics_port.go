@@ -63,7 +63,7 @@ func (n *Node) serveMetrics(l net.Listener, cert *certificate) {
 	n.metricsAddr = l.Addr().String()
 	l = connlimit.Apply(server, l, connlimit.Limits{Open: n.conns.metrics, Conns: maxScrapeConns, Bytes: maxScrapeBytes})
 	if cert != nil {
-		l = tls.NewListener(l, cert.https())
+		l = tls.NewListener(l, cert.https(server))
 	}
 	n.log.Info("serving /metrics and /health", "addr", n.metricsAddr, "tls", cert != nil)
 	n.serving.Go(func() {

@@ -87,3 +87,16 @@ func ReadAuthority(certFile, keyFile PEMFile) (*pki.Authority, error) {
 	}
 	return pki.AuthorityOf(pair.Leaf, pair.PrivateKey.(crypto.Signer)), nil // crypto/tls parses only keys that can sign
 }
+
+// ReadCertificate reads the first certificate of a file.
+func ReadCertificate(file PEMFile) (*x509.Certificate, error) {
+	text, err := file.read()
+	if err != nil {
+		return nil, err
+	}
+	chain, err := text.certificates()
+	if err != nil {
+		return nil, err
+	}
+	return chain[0].Certificate, nil
+}

@@ -103,6 +103,8 @@ var Settings = []*Setting{
 		doc: "Mesh address to advertise to other nodes, if it differs from the listen address"},
 	{Key: "http_addr", def: httpapi.DefaultAddr, kind: orSocket(optionalAddress("8500", func(c *Config) *string { return &c.httpAddr })),
 		doc: "Listen address of the HTTP API. If it is empty, only the socket in the data directory serves the API"},
+	{Key: "http_socket_group", kind: name(func(c *Config) *string { return &c.httpSocketGroup }), fallback: "the node's own group",
+		doc: "Name or ID of the group that may connect to the unix socket in http_addr. The node's user must be in that group"},
 	{Key: "http_hosts", kind: list(maxHosts, "host names without ports", checkHost, func(c *Config) *[]string { return &c.httpHosts }), fallback: "none if http_addr is loopback, otherwise any name",
 		doc: "Host names that the HTTP API accepts in addition to localhost, IP addresses and the host of http_addr. Other names are rejected to prevent DNS rebinding attacks"},
 	{Key: "metrics_addr", kind: optionalAddress("9500", func(c *Config) *string { return &c.metricsAddr }), fallback: "none",
@@ -222,6 +224,7 @@ type Config struct {
 	insecure         bool
 	leaveOnStop      bool
 	httpSocket       string // the path in http_addr, if that names a unix socket; httpAddr is then empty
+	httpSocketGroup  string
 	defaultToken     string
 	datacenter       string
 	recoveryToken    string

@@ -6,7 +6,9 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/user"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -62,7 +64,28 @@ func (c *Config) listenHTTP() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is %s%s: %w", c.source("http_addr"), unixsock.Scheme, c.httpSocket, err)
 	}
+	if c.httpSocketGroup != "" {
+		if err := setGroup(c.httpSocket, c.httpSocketGroup); err != nil {
+			return nil, errors.Join(fmt.Errorf("%s: %w", c.label("http_socket_group"), err), l.Close())
+		}
+	}
 	return l, nil
+}
+
+// setGroup gives a file to the group with the given name or ID.
+func setGroup(path, group string) error {
+	id := group
+	if found, err := user.LookupGroup(group); err == nil {
+		id = found.Gid
+	}
+	gid, err := strconv.ParseUint(id, 10, 31)
+	if err != nil {
+		return fmt.Errorf("cannot find the group %q; create it, or specify its numeric ID", group)
+	}
+	if err := os.Lchown(path, -1, int(gid)); err != nil {
+		return fmt.Errorf("%w; add the node's user to the group %s, under systemd with SupplementaryGroups", err, group)
+	}
+	return nil
 }
 
 // sameFile reports whether two paths lead to one existing file, for example through a symbolic link.

@@ -3,6 +3,8 @@ package agent
 import (
 	"os"
 	"path/filepath"
+	"strconv"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -50,4 +52,29 @@ func TestSocketInLinkedDataDir(t *testing.T) {
 		}
 		require.ErrorContains(t, err, "the path is in the data directory")
 	}
+}
+
+func TestSocketGroup(t *testing.T) {
+	gid := os.Getgid()
+	if groups, _ := os.Getgroups(); os.Getuid() == 0 {
+		gid++
+	} else if len(groups) > 0 {
+		gid = groups[len(groups)-1]
+	}
+	path := filepath.Join(t.TempDir(), "http.sock")
+	c, err := Load(fromHost(map[string]string{"http_addr": "unix://" + path, "http_socket_group": strconv.Itoa(gid)}), nil, InPlugin)
+	require.NoError(t, err)
+	l, err := c.listenHTTP()
+	require.NoError(t, err)
+	info, err := os.Stat(path)
+	require.NoError(t, err)
+	require.EqualValues(t, gid, info.Sys().(*syscall.Stat_t).Gid)
+	require.NoError(t, l.Close())
+
+	c.httpSocketGroup = "no-such-group"
+	_, err = c.listenHTTP()
+	require.ErrorContains(t, err, `cannot find the group "no-such-group"`)
+	require.NoFileExists(t, path)
+	_, err = Load(fromHost(map[string]string{"http_socket_group": "1"}), nil, InPlugin)
+	require.ErrorContains(t, err, "requires a unix socket")
 }

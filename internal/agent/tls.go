@@ -52,6 +52,7 @@ func (c *Config) loadTLS() error {
 		return err
 	}
 	c.certificate, c.node.TLS, c.node.RenewTLS = own, own.mesh(), own.mesh
+	c.node.Trusts = own.trustsPeer
 	return c.requireNamedPeers(own.current.Load().pair.Leaf)
 }
 
@@ -72,6 +73,21 @@ func (c *Config) requireNamedPeers(own *x509.Certificate) error {
 		}
 		return fmt.Errorf("the certificate of %q is not valid for a %s: it lacks the name %s; create one with chord-plugin tls cert, or see tls_peers",
 			cert.Subject.CommonName, p.Role, map[bool]string{true: pki.MemberName, false: pki.ClientName}[p.Role == mesh.RoleMember])
+	}
+	return nil
+}
+
+// trustsPeer returns an error if the holder of a verified certificate may not use the mesh now.
+func (c *certificate) trustsPeer(chains [][]*x509.Certificate) error {
+	return c.current.Load().trustsNode(chains)
+}
+
+func (s *loadedCertificate) trustsNode(chains [][]*x509.Certificate) error {
+	if err := s.trust.check(chains); err != nil {
+		return err
+	}
+	if leaf := chains[0][0]; pki.HTTPOnly(leaf) {
+		return fmt.Errorf("the certificate of %q is only for callers of the HTTP API; create one for the mesh with chord-plugin tls cert, without -http", leaf.Subject)
 	}
 	return nil
 }
@@ -105,12 +121,4 @@ func (c *Config) loadHTTPS() error {
 	}
 	c.httpCertificate = own
 	return nil
-}
-
-// https returns the TLS configuration of the HTTP server.
-func (c *certificate) https() *tls.Config {
-	return &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.current.Load().serverConfig, nil },
-	}
 }

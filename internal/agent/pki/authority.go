@@ -23,6 +23,9 @@ const (
 	ClientName = "client.chord.internal"
 )
 
+// HTTPName marks the certificate of a caller of the HTTP API, which the mesh rejects.
+const HTTPName = "http.chord.internal"
+
 // backdated is how far a certificate's validity is backdated, to allow for clock skew.
 const backdated = time.Hour
 
@@ -86,15 +89,21 @@ type Request struct {
 	Hosts []string
 	// Client requests a certificate for outgoing connections only. Its holder cannot be a member.
 	Client bool
-	Until  time.Time
+	// HTTP requests a certificate for a caller of the HTTP API. Its holder cannot use the mesh.
+	HTTP  bool
+	Until time.Time
 }
 
 // Sign issues a certificate and returns it with its key, in PEM format.
 func (a *Authority) Sign(r Request) (cert, key []byte, err error) {
 	der, secret, err := a.Issue(func(c *x509.Certificate) {
 		c.SerialNumber, c.Subject, c.NotBefore, c.NotAfter = newSerial(), pkix.Name{CommonName: r.Name}, time.Now().Add(-backdated), r.Until
-		if r.Client {
-			c.IPAddresses, c.DNSNames, c.ExtKeyUsage = nil, []string{ClientName}, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		if r.Client || r.HTTP {
+			name := ClientName
+			if r.HTTP {
+				name = HTTPName
+			}
+			c.IPAddresses, c.DNSNames, c.ExtKeyUsage = nil, []string{name}, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 			return
 		}
 		c.IPAddresses = append(c.IPAddresses, net.IPv6loopback)
@@ -142,3 +151,24 @@ func MayBe(cert *x509.Certificate, member bool) bool {
 	}
 	return slices.Contains(cert.DNSNames, MemberName) || slices.Contains(cert.DNSNames, ClientName)
 }
+
+// HTTPOnly reports whether cert was issued for a caller of the HTTP API, and for no role on the mesh.
+func HTTPOnly(cert *x509.Certificate) bool {
+	return slices.Contains(cert.DNSNames, HTTPName) && !MayBe(cert, false)
+}
+
+// Revoke returns a certificate revocation list (CRL) for one of the CA's certificates, in PEM format.
+func (a *Authority) Revoke(cert *x509.Certificate) ([]byte, error) {
+	now := time.Now()
+	der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{
+		Number: big.NewInt(now.UnixNano()), ThisUpdate: now.Add(-backdated), NextUpdate: a.Cert.NotAfter,
+		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: cert.SerialNumber, RevocationTime: now}},
+	}, a.Cert, a.key)
+	if err != nil {
+		return nil, err
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: CRLType, Bytes: der}), nil
+}
+
+// CRLType is the type of a PEM block that holds a certificate revocation list.
+const CRLType = "X509 CRL"

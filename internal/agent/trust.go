@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
+)
+
+// trust is what a CA file vouches for: the certificates of its CAs, except those in its revocation lists.
+// Whoever can write the file can also add a CA, so the lists' signatures and dates are not checked.
+type trust struct {
+	path        string
+	authorities []*x509.Certificate
+	// revoked maps a serial number to the lists that contain it.
+	revoked map[string][]*x509.RevocationList
+}
+
+// trust parses a CA file. It skips a damaged certificate, as crypto/x509 does, because that grants nothing.
+// A damaged revocation list is an error.
+func (t pemText) trust() (*trust, error) {
+	all := &trust{path: t.path, revoked: map[string][]*x509.RevocationList{}}
+	for block, rest := pem.Decode(t.text); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" {
+			all.authorities = append(all.authorities, cert)
+		}
+	}
+	if !bytes.Contains(t.text, []byte(pemBegin+pki.CRLType)) {
+		return all, nil
+	}
+	sections, err := t.sections()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range sections {
+		if s.Type != pki.CRLType {
+			continue
+		}
+		list, err := x509.ParseRevocationList(s.Bytes)
+		if err != nil {
+			return nil, t.errorf(s.line, "cannot read the revocation list: %w; replace it with an intact CRL of version 2", err)
+		}
+		for _, entry := range list.RevokedCertificateEntries {
+			serial := entry.SerialNumber.String()
+			all.revoked[serial] = append(all.revoked[serial], list)
+		}
+	}
+	return all, nil
+}
+
+// check returns an error unless the file vouches for one of the chains, which a handshake has verified, perhaps
+// against an earlier file. It ignores expiry, so that a missed renewal does not take a running ring down.
+func (t *trust) check(chains [][]*x509.Certificate) error {
+	err := errors.New("the peer has no verified certificate")
+	for _, chain := range chains {
+		if i := slices.IndexFunc(chain, t.revokes); i >= 0 {
+			err = fmt.Errorf("the certificate of %q is revoked in %s; issue a new one", chain[i].Subject, t.path)
+		} else if slices.ContainsFunc(chain, t.hasAuthority) {
+			return nil
+		} else {
+			err = fmt.Errorf("the CA of %q is no longer in %s; issue a new certificate", chain[0].Subject, t.path)
+		}
+	}
+	return err
+}
+
+// hasAuthority compares names and keys, which stay the same when a CA's certificate is extended.
+func (t *trust) hasAuthority(cert *x509.Certificate) bool {
+	return slices.ContainsFunc(t.authorities, func(ca *x509.Certificate) bool {
+		return bytes.Equal(ca.RawSubject, cert.RawSubject) && bytes.Equal(ca.RawSubjectPublicKeyInfo, cert.RawSubjectPublicKeyInfo)
+	})
+}
+
+func (t *trust) revokes(cert *x509.Certificate) bool {
+	return len(t.revoked) > 0 && slices.ContainsFunc(t.revoked[cert.SerialNumber.String()], func(list *x509.RevocationList) bool {
+		sameKey := len(list.AuthorityKeyId) == 0 || len(cert.AuthorityKeyId) == 0 || bytes.Equal(list.AuthorityKeyId, cert.AuthorityKeyId)
+		return sameKey && bytes.Equal(list.RawIssuer, cert.RawIssuer)
+	})
+}
