@@ -56,6 +56,9 @@ type Config struct {
 	GossipAdvertise string
 	// Seeds are the gossip addresses of nodes to contact in order to find the ring.
 	Seeds []string
+	// RingName and Datacenter restrict which ring the node joins or bootstraps: the names must be equal, and so
+	// must the datacenters if both sides have one. They do not affect a member that already has a ring.
+	RingName, Datacenter string
 	// GossipKeys are encryption keys of 16, 24 or 32 bytes. The first one encrypts outgoing gossip, so
 	// every other node must have it in its list, in any position. Without keys, gossip is not encrypted.
 	GossipKeys [][]byte

@@ -156,6 +156,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 		Name: cfg.Name, ID: c.ID, Role: string(c.Role), Boot: self.Boot, Returning: self.Rejoins, Yields: self.Yields,
 		Memory: cfg.Memory && !cfg.actDurable, RingID: ringID, Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
 		BindAddr: cfg.GossipAddr, AdvertiseAddr: cfg.GossipAdvertise, Seeds: cfg.Seeds, Keys: cfg.GossipKeys,
+		RingName: cfg.RingName, Datacenter: cfg.Datacenter, FormerMember: self.FormerMember(),
 		MeshAddr: c.Mesh.Advertised(), HTTPAddr: cfg.HTTPAddr, Version: cfg.Version, Zone: cfg.Zone,
 		Env: cfg.env, Logger: c.Log.Named("gossip"), Profile: cfg.GossipProfile,
 		Busy: c.Activity.NewProbe(), Silence: c.Mesh.Silence, Events: n.onGossip,

@@ -19,7 +19,7 @@ import (
 // fails the join with a reason. NotifyAlive sees every node that any message mentions, at any time. It is
 // the check that keeps rings apart, because a node that it refuses is never gossiped further.
 //
-// A node without a ring admits everyone, and adopts the ring of the first node that has one (unless SetRing
+// A node without a ring adopts the ring of the first node that it admits (see discovery.go; unless SetRing
 // later sets another). A node therefore cannot bridge two rings: it announces the ring that it has adopted,
 // and the other ring then refuses it.
 type delegate struct{ g *Gossip }
@@ -65,6 +65,9 @@ func (h delegate) NotifyAlive(p *memberlist.Node) error {
 		// memberlist still holds and gossips the node's metadata from before it changed rings.
 		return fmt.Errorf("%w: %s has moved to another ring", ErrRefused, p.Name)
 	}
+	if err := g.checkDiscovery(&n); err != nil {
+		return err
+	}
 	if err := g.checkConflict(&n); err != nil {
 		return err
 	}
@@ -84,6 +87,9 @@ func (h delegate) NotifyMerge(peers []*memberlist.Node) error {
 	g := h.g
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if err := g.checkJoin(peers); err != nil {
+		return err
+	}
 	var ours, theirs *Node
 	for _, p := range peers {
 		if p.Name == g.listName || p.State == memberlist.StateDead || p.State == memberlist.StateLeft {
@@ -101,6 +107,9 @@ func (h delegate) NotifyMerge(peers []*memberlist.Node) error {
 			g.addForeign(&n)
 			g.dropNode(n)
 			continue
+		}
+		if g.checkDiscovery(&n) != nil {
+			continue // NotifyAlive will refuse this node
 		}
 		if err := g.checkConflict(&n); err != nil {
 			if conflict := (*ConflictError)(nil); errors.As(err, &conflict) && p.State == memberlist.StateAlive {
@@ -124,6 +133,31 @@ func (h delegate) NotifyMerge(peers []*memberlist.Node) error {
 		return g.refuseOtherRing(theirs)
 	}
 	return nil
+}
+
+// checkJoin returns an error if the peers include a ring that this node must not join, or are all refused. It
+// precedes the search for conflicts, because the names in other rings do not matter. The caller must hold g.mu.
+func (g *Gossip) checkJoin(peers []*memberlist.Node) error {
+	var ringErr, nodeErr error
+	admitted := false
+	for _, p := range peers {
+		n, err := decodePeer(p)
+		if err != nil || p.Name == g.listName || p.State == memberlist.StateDead || p.State == memberlist.StateLeft {
+			continue
+		}
+		switch err := g.checkDiscovery(&n); {
+		case err == nil:
+			admitted = true
+		case n.RingID != "":
+			ringErr = err
+		default:
+			nodeErr = err
+		}
+	}
+	if ringErr != nil || admitted {
+		return ringErr
+	}
+	return nodeErr
 }
 
 // ringsDiffer reports whether n and this node belong to different rings. The caller must hold g.mu.
@@ -170,6 +204,9 @@ func (g *Gossip) setRingLocked(id ring.RingID, epoch uint64) {
 	g.ringChanged = g.ringChanged || g.self.RingID != id
 	g.self.RingID, g.self.Epoch = id, epoch
 	g.announce()
+	if _, refused := g.discovery.refusals[id]; refused {
+		g.wakeRejoin()
+	}
 }
 
 // announceRingChange notifies every node directly if this node's ring has changed, and then drops the nodes
@@ -195,10 +232,11 @@ func (g *Gossip) announceRingChange() {
 	}
 }
 
-// handleNotice drops a node that reports that it now belongs to another ring.
+// handleNotice drops a node that reports that it now belongs to another ring, or handles an invitation.
 func (g *Gossip) handleNotice(n Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.handleInvitation(&n)
 	if e, ok := g.table.nodes[n.ID]; ok && e.sameIncarnation(&n) && g.ringsDiffer(&n) {
 		n.GossipAddr = e.GossipAddr
 		_ = g.refuseOtherRing(&n) // called only to log

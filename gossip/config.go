@@ -35,6 +35,12 @@ type Config struct {
 	// Seeds are the host:port addresses of nodes to join. New contacts them in the background and retries
 	// until they respond.
 	Seeds []string
+	// RingName and Datacenter restrict which ring the node joins: the names must be equal, and so must the
+	// datacenters if both sides have one. They require a Level of at least 4.
+	RingName, Datacenter string
+	// FormerMember lets a node without seeds join a ring that contacts it, even if that ring does not ask for it
+	// by name.
+	FormerMember bool
 	// Keys are AES-128, AES-192 or AES-256 keys of 16, 24 or 32 bytes. The first key encrypts all outgoing
 	// gossip, and any of them may decrypt incoming gossip. Every node must therefore have every other
 	// node's first key. Without keys, gossip is not encrypted.

@@ -169,7 +169,7 @@ func (g *Gossip) rejoinOrphans(since time.Time) bool {
 		g.markDead(&n)
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	if _, err := g.joinAll(addrs[:min(len(addrs), maxJoinsAlone)]); err != nil {
+	if _, err := g.joinAll(addrs[:min(len(addrs), maxJoinsAlone)], nil); err != nil {
 		g.log.Trace("could not announce the new address; retrying", "error", err)
 	}
 	return len(addrs)+len(dead) > 0

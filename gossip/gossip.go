@@ -40,6 +40,7 @@ type Gossip struct {
 	liveCount atomic.Int64 // number of other live nodes, for intents
 	isolated  atomic.Bool  // the node has warned that it is on loopback
 	dirty     chan struct{}
+	rejoinNow chan struct{}
 	// conflicts has capacity for the only conflict that is ever sent.
 	conflicts chan error
 
@@ -59,6 +60,7 @@ type Gossip struct {
 	foreign map[ring.RingID]ForeignNode
 	// seedAddrs maps each seed to the address that it last resolved to.
 	seedAddrs   map[string]string
+	discovery   discovery
 	conflict    *ConflictError
 	leaving     bool
 	ringChanged bool // the ring has changed and the other nodes have yet to be notified
@@ -101,13 +103,15 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 		rivals:     map[string]*rival{},
 		foreign:    map[ring.RingID]ForeignNode{},
 		seedAddrs:  map[string]string{},
+		rejoinNow:  make(chan struct{}, 1),
+		discovery:  discovery{formerMember: c.FormerMember, calls: map[string]int{}, refusals: map[ring.RingID]Refusal{}},
 		busy:       c.Busy,
 		silence:    c.Silence,
 		table:      newTable(),
 		self: Node{
 			ID: c.ID, Name: c.Name, Role: c.Role, State: Alive,
 			MeshAddr: c.MeshAddr, HTTPAddr: c.HTTPAddr, Version: c.Version, Level: c.Level, Zone: c.Zone,
-			RingID: c.RingID, Epoch: c.Epoch, Expect: c.Expect,
+			RingID: c.RingID, Epoch: c.Epoch, Expect: c.Expect, scope: newScope(c.RingName, c.Datacenter),
 			Boot: c.Boot, Started: uint64(now.UnixMilli()), Returning: c.Returning, Memory: c.Memory, Yields: c.Yields,
 		},
 	}
@@ -143,6 +147,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 	if g.transport, err = listen(c.Env.Network, bind, c.Keys, l, g.labels); err != nil {
 		return nil, err
 	}
+	g.transport.onResponse = g.onResponse
 	bind.port = g.transport.GetAutoBindPort()
 	if advertise.port == 0 {
 		advertise.port = bind.port
@@ -302,7 +307,7 @@ func (g *Gossip) Join(seeds []string) (int, error) {
 	if g.ctx.Err() != nil {
 		return 0, errClosed
 	}
-	n, err := g.joinAll(seeds)
+	n, err := g.joinAll(seeds, seeds)
 	if conflict := g.CheckConflicts(); conflict != nil {
 		return n, conflict
 	}

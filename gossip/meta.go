@@ -31,7 +31,7 @@ const (
 	returning   = 1
 )
 
-// The bits of the flags byte, which follows the level. It is omitted if it is zero and no zone follows.
+// The bits of the flags byte, which follows the level. It is omitted if it is zero and nothing follows.
 const (
 	flagMemory = 1 << iota
 	flagFull
@@ -62,8 +62,8 @@ const (
 
 // encodeMeta encodes n's metadata: version, role, ring ID (zero for none), node ID, epoch, boot, start time
 // and expect, followed by name, mesh address, HTTP address and build version, each with a length byte. The
-// returning byte, the level, the flags and the zone (with a length byte) come last, and are omitted when not
-// needed. Numbers are big-endian.
+// returning byte, the level, the flags, the zone (with a length byte) and the scope come last, and are omitted
+// when not needed. Numbers are big-endian.
 func encodeMeta(n *Node) ([]byte, error) {
 	if err := checkMeta(n); err != nil {
 		return nil, err
@@ -101,11 +101,16 @@ func encodeMeta(n *Node) ([]byte, error) {
 	if n.Level > 0 {
 		b = append(b, byte(n.Level))
 	}
-	if flags := n.flags(); n.Level > 0 && (flags != 0 || n.Zone != "") {
+	scoped := n.scope != scope{}
+	if flags := n.flags(); n.Level > 0 && (flags != 0 || n.Zone != "" || scoped) {
 		b = append(b, flags)
 	}
-	if n.Zone != "" {
+	if n.Zone != "" || scoped {
 		b = append(append(b, byte(len(n.Zone))), n.Zone...)
+	}
+	if scoped {
+		b = binary.BigEndian.AppendUint32(b, n.scope.ringName)
+		b = binary.BigEndian.AppendUint32(b, n.scope.datacenter)
 	}
 	return b, nil
 }
@@ -168,7 +173,10 @@ func decodeMeta(b []byte) (Node, error) {
 		if len(b) < end {
 			return n, errShortMeta
 		}
-		n.Zone = string(b[4:end])
+		n.Zone, b = string(b[4:end]), b[end:]
+		if len(b) >= scopeBytes && n.Level >= scopeLevel {
+			n.scope = scope{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
+		}
 	}
 	return n, checkMeta(&n)
 }
@@ -188,6 +196,8 @@ func checkMeta(n *Node) error {
 		return fmt.Errorf("invalid expect %d, must be 0 to %d", n.Expect, ring.MaxMembers)
 	case n.Level < 0 || n.Level > maxLevel:
 		return fmt.Errorf("invalid level %d, must be 0 to %d", n.Level, maxLevel)
+	case n.scope != scope{} && n.Level < scopeLevel:
+		return fmt.Errorf("a node with a ring name or datacenter must support level %d, not %d", scopeLevel, n.Level)
 	case n.RingID == "" && n.Epoch != 0:
 		return fmt.Errorf("epoch %d without a ring", n.Epoch)
 	case n.RingID != "" && !isRingID(n.RingID):
@@ -225,7 +235,11 @@ func checkZone(n *Node) error {
 	if n.Level < ring.ZoneLevel {
 		return fmt.Errorf("a node with a zone must support level %d, not %d", ring.ZoneLevel, n.Level)
 	}
-	if size := len(n.Name) + len(n.MeshAddr) + len(n.HTTPAddr) + len(n.Version) + len(n.Zone); size > textBytes {
+	size := len(n.Name) + len(n.MeshAddr) + len(n.HTTPAddr) + len(n.Version) + len(n.Zone)
+	if n.scope != (scope{}) {
+		size += scopeBytes
+	}
+	if size > textBytes {
 		return fmt.Errorf("name, zone and advertised addresses are %d bytes too long together; shorten one of them", size-textBytes)
 	}
 	return ring.CheckZone(n.Zone)

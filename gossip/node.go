@@ -90,6 +90,7 @@ type Node struct {
 
 	// moves counts how often this incarnation has changed its GossipAddr. It travels in the listName.
 	moves uint32
+	scope scope
 }
 
 // sameIncarnation reports whether two nodes with the same ID are the same process.

@@ -55,6 +55,7 @@ func (g *Gossip) reconnect(n *Node) {
 		e.contacted = time.Now()
 	}
 	g.mu.Unlock()
+	g.invite(*n)
 	// From the first exchange, each side learns that it was declared dead, and refutes that. The second one
 	// delivers the refutations, which gossip would not send to a dead node.
 	for range 2 {

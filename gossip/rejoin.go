@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -16,7 +17,8 @@ const (
 	maxJoinsAlone = 8
 	// joinTime is a generous estimate of how long a join takes.
 	joinTime = time.Second
-	// returningInterval bounds the interval between rounds while the node is returning, and cannot serve.
+	// returningInterval bounds the interval between rounds while the node is returning or has refused a ring,
+	// and cannot serve.
 	returningInterval = 2 * time.Second
 )
 
@@ -30,15 +32,20 @@ func (g *Gossip) rejoinLoop() {
 	for {
 		select {
 		case <-t.C:
+		case <-g.rejoinNow:
 		case <-g.ctx.Done():
 			return
 		}
 		g.mu.Lock()
 		addrs, alone := g.rejoinTargets()
+		missing := g.invitees(addrs)
 		g.mu.Unlock()
 		g.resolveSeeds()
+		for _, n := range missing {
+			g.invite(n)
+		}
 		if len(addrs) > 0 {
-			_, err := g.joinAll(addrs)
+			_, err := g.joinAll(addrs, g.seeds)
 			switch {
 			case g.ctx.Err() != nil:
 				return
@@ -50,7 +57,7 @@ func (g *Gossip) rejoinLoop() {
 		}
 		first.Do(func() { close(g.seedsTried) })
 		interval := g.interval
-		if g.Self().Returning {
+		if g.Self().Returning || len(g.Refusals()) > 0 {
 			interval = min(interval, returningInterval)
 		}
 		// Add jitter, so that two sides that lost each other at the same moment do not reconnect at the
@@ -59,12 +66,20 @@ func (g *Gossip) rejoinLoop() {
 	}
 }
 
+// wakeRejoin starts the next round of rejoinLoop early. It does not block.
+func (g *Gossip) wakeRejoin() {
+	select {
+	case g.rejoinNow <- struct{}{}:
+	default:
+	}
+}
+
 // joinAll joins the nodes at the given host:port addresses, and returns how many admitted this node. The
-// error is nil if any did.
+// error is nil if any did. Only those that are among seeds can lead the node into a ring.
 //
 // memberlist would contact them one after another, so that each unreachable one would delay the rest by
 // the TCP timeout. The same goes for the addresses of one host name.
-func (g *Gossip) joinAll(hostPorts []string) (int, error) {
+func (g *Gossip) joinAll(hostPorts, seeds []string) (int, error) {
 	var (
 		wg     sync.WaitGroup
 		mu     sync.Mutex
@@ -84,7 +99,11 @@ func (g *Gossip) joinAll(hostPorts []string) (int, error) {
 				g.mu.Lock()
 				g.warnLoopback(addr)
 				g.mu.Unlock()
-				wg.Go(func() { record(g.list.Load().Join([]string{addr})) })
+				if slices.Contains(seeds, hostPort) {
+					wg.Go(func() { record(g.joinSeed(addr)) })
+				} else {
+					wg.Go(func() { record(g.list.Load().Join([]string{addr})) })
+				}
 			}
 		})
 	}
@@ -146,6 +165,11 @@ func (g *Gossip) rejoinTargets() (addrs []string, alone bool) {
 	for _, e := range g.table.nodes {
 		if e.State.gone() && e.Role == RoleMember {
 			add(e.GossipAddr)
+		}
+	}
+	for _, addr := range g.discoveryTargets() {
+		if addr != g.self.GossipAddr && !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
 		}
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })

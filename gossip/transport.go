@@ -55,6 +55,9 @@ type transport struct {
 	// inbound holds the connections opened by other nodes.
 	inbound fairshare.Pool
 
+	// onResponse receives the nodes in the response on an outbound connection. It is set before the first dial.
+	onResponse func(dialed string, listed []stateNode)
+
 	pings     pendingPings
 	distances distances
 

@@ -72,20 +72,20 @@ type stateNode struct {
 }
 
 // validateStream reads the single message that a connection carries in each direction, and returns it if a
-// node could have sent it. response selects the direction.
-func validateStream(c io.Reader, keys []cipher.AEAD, response bool) ([]byte, error) {
+// node could have sent it. response selects the direction. each, unless nil, receives the nodes of a state.
+func validateStream(c io.Reader, keys []cipher.AEAD, response bool, each func(stateNode)) ([]byte, error) {
 	var read bytes.Buffer
 	in := bufio.NewReaderSize(io.TeeReader(io.LimitReader(c, maxStream), &read), maxValue)
 	first, err := in.Peek(1)
 	switch {
 	case err != nil:
 	case first[0] == encryptKind && len(keys) > 0:
-		err = validateEncrypted(in, &read, keys, response)
+		err = validateEncrypted(in, &read, keys, response, each)
 	case first[0] == encryptKind, first[0] <= errorKind && len(keys) > 0:
 		// Only one side has a key. memberlist detects that from the first byte and tells the other side.
 		_, err = in.Discard(1)
 	default:
-		err = validatePlain(in, response)
+		err = validatePlain(in, response, each)
 	}
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func validateStream(c io.Reader, keys []cipher.AEAD, response bool) ([]byte, err
 }
 
 // validateEncrypted consumes an encrypted message from in, which copies its input to read.
-func validateEncrypted(in *bufio.Reader, read *bytes.Buffer, keys []cipher.AEAD, response bool) error {
+func validateEncrypted(in *bufio.Reader, read *bytes.Buffer, keys []cipher.AEAD, response bool, each func(stateNode)) error {
 	const headBytes = 1 + 4 // type and length
 	head, err := in.Peek(headBytes + 1)
 	if err != nil {
@@ -111,16 +111,16 @@ func validateEncrypted(in *bufio.Reader, read *bytes.Buffer, keys []cipher.AEAD,
 	if !ok {
 		return nil // memberlist fails too, and tells the other side that the keys differ
 	}
-	return validatePlain(bufio.NewReaderSize(bytes.NewReader(plain), maxValue), response)
+	return validatePlain(bufio.NewReaderSize(bytes.NewReader(plain), maxValue), response, each)
 }
 
 // validatePlain consumes an unencrypted message.
-func validatePlain(in *bufio.Reader, response bool) error {
+func validatePlain(in *bufio.Reader, response bool, each func(stateNode)) error {
 	switch kind, err := in.ReadByte(); {
 	case err != nil:
 		return err
 	case kind == stateKind:
-		return validateState(in)
+		return validateState(in, each)
 	case kind == pingKind && !response, (kind == ackKind || kind == errorKind) && response:
 		return readValue(in, nil)
 	default:
@@ -128,7 +128,7 @@ func validatePlain(in *bufio.Reader, response bool) error {
 	}
 }
 
-func validateState(in *bufio.Reader) error {
+func validateState(in *bufio.Reader, each func(stateNode)) error {
 	var head stateHeader
 	if err := readValue(in, &head); err != nil {
 		return err
@@ -143,6 +143,9 @@ func validateState(in *bufio.Reader) error {
 		}
 		if len(n.Vsn) != versionCount {
 			return fmt.Errorf("%w: a node has %d version numbers instead of %d", errForeign, len(n.Vsn), versionCount)
+		}
+		if each != nil {
+			each(n)
 		}
 	}
 	_, err := in.Discard(head.UserStateLen)
@@ -179,7 +182,15 @@ func readValue(in *bufio.Reader, v any) error {
 func (c *conn) Read(b []byte) (int, error) {
 	c.validate.Do(func() {
 		var message []byte
-		message, c.readErr = validateStream(meteredReader{c}, c.transport.keys, c.outbound)
+		var listed []stateNode
+		var each func(stateNode)
+		if c.outbound && c.transport.onResponse != nil {
+			each = func(n stateNode) { listed = append(listed, n) }
+		}
+		message, c.readErr = validateStream(meteredReader{c}, c.transport.keys, c.outbound, each)
+		if c.readErr == nil && len(listed) > 0 {
+			c.transport.onResponse(c.dialed, listed)
+		}
 		c.message.Reset(message)
 	})
 	if c.readErr != nil {

@@ -82,9 +82,9 @@ func TestValidateStream(t *testing.T) {
 	keys := testCiphers(t)
 	for name, b := range harmful(t) {
 		for _, answer := range []bool{false, true} {
-			_, err := validateStream(bytes.NewReader(b), nil, answer)
+			_, err := validateStream(bytes.NewReader(b), nil, answer, nil)
 			require.ErrorIs(t, err, errForeign, name)
-			_, err = validateStream(bytes.NewReader(encryptStream(t, b)), keys, answer)
+			_, err = validateStream(bytes.NewReader(encryptStream(t, b)), keys, answer, nil)
 			require.ErrorIs(t, err, errForeign, name)
 		}
 	}
@@ -95,7 +95,7 @@ func TestValidateStream(t *testing.T) {
 	}{{state, nil}, {encryptStream(t, state), keys}} {
 		more := append(bytes.Clone(c.sent), "more"...)
 		for _, r := range []io.Reader{bytes.NewReader(more), iotest.OneByteReader(bytes.NewReader(more))} {
-			got, err := validateStream(r, c.keys, false)
+			got, err := validateStream(r, c.keys, false, nil)
 			require.NoError(t, err)
 			require.Equal(t, c.sent, got)
 		}
@@ -105,7 +105,7 @@ func TestValidateStream(t *testing.T) {
 	replayed[5] = 0
 	tooLong := append(binary.BigEndian.AppendUint32([]byte{encryptKind}, maxStream), encryptionVersion)
 	for _, b := range [][]byte{replayed, tooLong, harmful(t)["a label"]} {
-		_, err := validateStream(bytes.NewReader(b), keys, false)
+		_, err := validateStream(bytes.NewReader(b), keys, false, nil)
 		require.ErrorIs(t, err, errForeign)
 	}
 }
@@ -250,7 +250,7 @@ func FuzzValidate(all *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		validatePacket(b, nil, new(transport).onAck)
-		if got, err := validateStream(bytes.NewReader(b), nil, false); err == nil {
+		if got, err := validateStream(bytes.NewReader(b), nil, false, nil); err == nil {
 			require.True(t, bytes.HasPrefix(b, got))
 		}
 	})
@@ -266,11 +266,11 @@ func TestLargestStatePasses(t *testing.T) {
 		parts = append(parts, stateNode{Name: n.listName(), Addr: net.IPv6loopback, Port: 65535, Meta: meta, Incarnation: 1 << 31, Vsn: []uint8{1, 5, 2, 2, 5, 4}})
 	}
 	state := append(message(t, stateKind, parts...), make([]byte, maxUserState)...)
-	got, err := validateStream(bytes.NewReader(state), nil, false)
+	got, err := validateStream(bytes.NewReader(state), nil, false, nil)
 	require.NoError(t, err)
 	require.Equal(t, len(state), len(got))
 	encrypted := encryptStream(t, state)
-	got, err = validateStream(bytes.NewReader(encrypted), testCiphers(t), false)
+	got, err = validateStream(bytes.NewReader(encrypted), testCiphers(t), false, nil)
 	require.NoError(t, err)
 	require.Equal(t, len(encrypted), len(got))
 }

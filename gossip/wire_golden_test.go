@@ -31,6 +31,8 @@ func TestWireMetadata(t *testing.T) {
 		codec.Value(f, "returning client with no level", n)
 		n.Level, n.Returning, n.Zone = ring.ZoneLevel, false, "eu-west-1a"
 		codec.Value(f, "client with a zone", n)
+		n.Level, n.Zone, n.scope = scopeLevel, "", newScope("prod", "east")
+		codec.Value(f, "client with a scope", n)
 	})
 }
 

@@ -24,6 +24,9 @@ func (c *Config) complete() error {
 	if !client && !c.given("expect") && len(c.node.Seeds) == 0 {
 		c.node.Expect = 1
 	}
+	if c.given("datacenter") { // the default must match any ring
+		c.node.Datacenter = c.datacenter
+	}
 	if c.devMode() && c.emptyFile {
 		return fmt.Errorf("%s: %s has no settings; set data_dir in it, or memory = true for a ring that loses its data when the agent stops", c.label("config"), c.file)
 	}

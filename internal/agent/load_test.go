@@ -99,7 +99,7 @@ func TestEverySetting(t *testing.T) {
 		"leave_on_stop": "true", "dead_member_reap_after": "off", "sync_rate": "3MiB", "repair_rate": "5000",
 		"tls_ca": filepath.Join(tls, "ca.pem"), "tls_cert": filepath.Join(tls, "cert.pem"), "tls_key": filepath.Join(tls, "key.pem"),
 		"tls_peers": "any", "http_tls_ca": filepath.Join(tls, "ca.pem"), "http_tls_cert": filepath.Join(tls, "cert.pem"), "http_tls_key": filepath.Join(tls, "key.pem"),
-		"datacenter": "east", "default_token": "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13",
+		"ring_name": "prod", "datacenter": "east", "default_token": "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13",
 		"recovery_token": "0123456789abcdefghij", "ui": "false", "audit_log": filepath.Join(tls, "audit"),
 	}
 	require.Len(t, values, len(Settings)-2, "all but config and http_socket_group, which needs another http_addr")
@@ -127,7 +127,7 @@ func TestEverySetting(t *testing.T) {
 				GossipKeys: [][]byte{[]byte("\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f\x10\x11\x12\x13\x14\x15\x16\x17\x18\x19\x1a\x1b\x1c\x1d\x1e\x1f"), []byte("kkkkkkkkkkkkkkkk")},
 				MeshAddr:   "127.0.0.1:2", MeshAdvertise: "127.0.0.2:2", Seeds: []string{"127.0.0.1:4", "localhost:5"},
 				Expect: 3, IntendedMembers: 2, RestoredDisks: "monday", Replicas: 2, Tokens: 8, GossipProfile: "wan", MaxValueSize: 1000, MaxClockDrift: 5 * time.Second, MaxOutgoing: 7,
-				ReapAfter: -1, SyncRate: 3 << 20, RepairRate: 5000,
+				RingName: "prod", Datacenter: "east", ReapAfter: -1, SyncRate: 3 << 20, RepairRate: 5000,
 			}, c.node)
 			require.Equal(t, "127.0.0.1:3", c.httpAddr)
 			require.Equal(t, []string{"127.0.0.1", "a.example", "b"}, c.hosts())

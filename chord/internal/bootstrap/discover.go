@@ -99,6 +99,9 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 	if self := b.core.Gossip.Self(); self.RingID != "" {
 		return fmt.Errorf("waiting for a member of ring %s to appear; this node has heard of that ring, so it will not bootstrap a new one", self.RingID)
 	}
+	if err := b.checkRefusals(); err != nil {
+		return err
+	}
 	if b.self.retired != "" && b.core.Uptime() >= b.core.Gossip.RejoinWindow() {
 		return fmt.Errorf("%w. To join a ring, set seeds to its members (the seeds are %s). To bootstrap a new, empty ring, delete %s and restart",
 			errRetired, seedList(b.opts.Seeds), b.self.retired)
@@ -121,6 +124,17 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 	return b.bootstrapRing(set)
 }
 
+// checkRefusals returns an error if a ring that gossip has refused may be the one that this node is meant for, so
+// that bootstrapping would put an empty ring next to it.
+func (b *Bootstrapper) checkRefusals() error {
+	for _, s := range b.core.Gossip.Refusals() {
+		if s.Seed || b.opts.Expect == 0 || s.Mismatch == "" && (s.Invites || b.opts.Expect == 1) {
+			return errors.New(s.Reason())
+		}
+	}
+	return nil
+}
+
 // checkBootstrapAlone returns an error while a node that could bootstrap a ring alone must still wait for
 // signs of an existing ring. These may come from its seeds or, if it stores data on disk, from members that
 // are trying to reconnect to it. The first member of a ring may have lost its disk while its settings still
@@ -141,7 +155,9 @@ func (b *Bootstrapper) checkBootstrapAlone() error {
 		return fmt.Errorf("waiting %v for the seeds to report a ring before bootstrapping one alone", SeedGrace)
 	}
 	for _, conn := range b.core.Mesh.RoutingTable() {
-		if p := conn.Peer(); p.RingID != "" {
+		p := conn.Peer()
+		unrelated := func(s gossip.Refusal) bool { return s.RingID == p.RingID && s.Mismatch != "" }
+		if p.RingID != "" && !slices.ContainsFunc(b.core.Gossip.Refusals(), unrelated) {
 			return fmt.Errorf("%q at %s is connected and belongs to ring %s, but gossip does not report that ring; is gossip_key the same on both nodes?", p.Name, p.Addr, p.RingID)
 		}
 	}
@@ -211,6 +227,9 @@ func (b *Bootstrapper) selectFounders(nodes []gossip.Node) ([]founder, error) {
 		err := fmt.Errorf("waiting for %d members to bootstrap a ring, found %d", b.opts.Expect, len(set))
 		if silent, _ := b.core.Gossip.UnreachableSeeds(); len(silent) > 0 {
 			err = fmt.Errorf("%w; no answer from the gossip port of %s (UDP and TCP)", err, strings.Join(silent, ", "))
+		}
+		for _, s := range b.core.Gossip.Refusals() {
+			err = fmt.Errorf("%w; %s", err, s.Reason())
 		}
 		if len(others) > 0 {
 			err = fmt.Errorf("%w; %s: %w", err, strings.Join(others, ", "), errExpectMismatch)

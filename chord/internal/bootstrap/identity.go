@@ -31,6 +31,9 @@ type Identity struct {
 // Expect returns how many members this node bootstraps a ring with, or 0 if it never does.
 func (i *Identity) Expect() int { return i.opts.Expect }
 
+// FormerMember reports whether the data directory has been in a ring that it can no longer name.
+func (i *Identity) FormerMember() bool { return i.retired != "" || i.opts.Damage != nil }
+
 // Identify sets the core's ID and, for a member, opens its store. A member's ID comes from the store.
 // A client gets a new ID at each start.
 func Identify(c *core.Core, opts Options) (_ *Identity, err error) {

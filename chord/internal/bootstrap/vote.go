@@ -114,6 +114,9 @@ func (b *Bootstrapper) onPrepareRing(req *PrepareRequest) *PrepareReply {
 	case b.opts.Replicas != 0 && b.opts.Replicas != cmp.Or(req.Replicas, ring.MaxReplicas):
 		return &PrepareReply{Refused: fmt.Sprintf("%q has replicas = %d, the proposer has %d; start all members with the same replicas", b.core.Name, b.opts.Replicas, cmp.Or(req.Replicas, ring.MaxReplicas))}
 	}
+	if err := b.checkRefusals(); err != nil && b.acceptor.bound() == nil {
+		return &PrepareReply{Refused: fmt.Sprintf("%q will not bootstrap a ring: %v", b.core.Name, err)}
+	}
 	p := b.acceptor.prepare(req, b.membership.Self())
 	p.Level = b.core.Level
 	return &p

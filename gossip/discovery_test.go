@@ -1,0 +1,97 @@
+package gossip
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
+)
+
+func scopedConfig(name string, id ring.RingID, ringName, datacenter string, seeds ...*peer) Config {
+	c := testConfig(name, seeds...)
+	c.Level, c.RingID, c.RingName, c.Datacenter = scopeLevel, id, ringName, datacenter
+	if id != "" {
+		c.Epoch = 1
+	}
+	return c
+}
+
+func TestScopeDecidesJoin(t *testing.T) {
+	for name, test := range map[string]struct{ ringName, datacenter, mismatch string }{
+		"same":             {"prod", "east", ""},
+		"no datacenter":    {"prod", "", ""},
+		"previous name":    {"old", "east", ""},
+		"other name":       {"staging", "east", "ring_name"},
+		"no name":          {"", "east", "ring_name"},
+		"other datacenter": {"prod", "west", "datacenter"},
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			a := start(t, scopedConfig("a", ringA, "prod", ""))
+			b := start(t, scopedConfig("b", ringA, "old", "east", a))
+			waitConverged(t, time.Minute, a, b)
+			c := start(t, scopedConfig("c", "", test.ringName, test.datacenter, a))
+			if test.mismatch == "" {
+				waitConverged(t, time.Minute, a, b, c)
+				require.Equal(t, ringA, c.Self().RingID)
+				return
+			}
+			<-time.After(10 * time.Second)
+			require.Empty(t, c.Self().RingID)
+			require.Empty(t, c.states())
+			require.Contains(t, c.Refusals()[0].Reason(), "has a different "+test.mismatch)
+		})
+	}
+}
+
+// TestNodeAtMissingMembersAddress starts a node without a ring at the address of the stopped member b.
+func TestNodeAtMissingMembersAddress(t *testing.T) {
+	for name, test := range map[string]struct {
+		name, ringName       string
+		seeds, former, joins bool
+	}{
+		"founder with seeds":        {name: "x", seeds: true},
+		"namesake with seeds":       {name: "b", seeds: true},
+		"founder without seeds":     {name: "x"},
+		"namesake in a named ring":  {name: "b", ringName: "staging"},
+		"member that lost its disk": {name: "b", joins: true},
+		"former member":             {name: "x", former: true, joins: true},
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			a := start(t, scopedConfig("a", ringA, "", ""))
+			b := start(t, scopedConfig("b", ringA, "", "", a))
+			waitConverged(t, time.Minute, a, b)
+			require.NoError(t, b.Close())
+			c := scopedConfig(test.name, "", test.ringName, "")
+			c.ID, c.BindAddr, c.FormerMember = testID("new"), b.Self().GossipAddr, test.former
+			if test.seeds {
+				c.Seeds = []string{c.BindAddr, start(t, scopedConfig("seed", "", "", "")).Self().GossipAddr}
+			}
+			x := start(t, c)
+			<-time.After(30 * time.Second)
+			if test.joins {
+				require.Equal(t, ringA, x.Self().RingID)
+				return
+			}
+			require.Empty(t, x.Self().RingID)
+			require.NotContains(t, x.states(), "a")
+			require.Len(t, x.Refusals(), 1)
+			require.Equal(t, test.name == "b" && test.seeds, x.Refusals()[0].Invites)
+		})
+	}
+}
+
+// TestRefusedRingIsJoinedThroughSeed checks that a refusal ends once a seed is in the ring.
+func TestRefusedRingIsJoinedThroughSeed(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		seed := start(t, scopedConfig("seed", "", "", ""))
+		x := start(t, scopedConfig("x", "", "", "", seed))
+		a := start(t, scopedConfig("a", ringA, "", "", x))
+		eventually(t, time.Minute, "the ring is refused", func() bool { return len(x.Refusals()) == 1 })
+		require.NoError(t, seed.SetRing(ringA, 1))
+		waitConverged(t, time.Minute, seed, x, a)
+		require.Equal(t, ringA, x.Self().RingID)
+	})
+}
