@@ -37,6 +37,8 @@ type certificate struct {
 
 	current atomic.Pointer[loadedCertificate]
 	callers callers
+	// problem says why the last reload failed, or is nil.
+	problem atomic.Pointer[string]
 	// reloadRequests asks watch to check the files immediately.
 	reloadRequests chan struct{}
 }
@@ -181,7 +183,11 @@ func (c *certificate) explain(err error, ca, own pemText, now time.Time) error {
 // use that has expired or will expire soon.
 func (c *certificate) poll(now time.Time) (renewed bool, err error) {
 	if renewed, err = c.reload(now); err != nil {
+		problem := fmt.Sprintf("the TLS files for %s cannot be reloaded, so renewals and revocations have no effect: %v", c.purpose, err)
+		c.problem.Store(&problem)
 		err = fmt.Errorf("reload failed, keeping the current certificate: %w", err)
+	} else {
+		c.problem.Store(nil)
 	}
 	in := c.current.Load()
 	leaf := in.pair.Leaf

@@ -182,8 +182,16 @@ func (n *Node) Health() *backend.Status {
 
 // addProblems adds the agent's own problems to those of its node.
 func (n *Node) addProblems(status *backend.Status) {
+	var all []string
 	if problem := n.audit.problem(time.Now()); problem != "" {
-		all := []string{problem}
+		all = append(all, problem)
+	}
+	for _, c := range n.certificates {
+		if problem := c.problem.Load(); problem != nil {
+			all = append(all, *problem)
+		}
+	}
+	if len(all) > 0 {
 		if status.Problems != nil {
 			all = slices.Concat(*status.Problems, all)
 		}

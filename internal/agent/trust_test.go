@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
 )
 
@@ -58,8 +59,11 @@ func TestMeshTrust(t *testing.T) {
 	_, err = c.certificate.reload(time.Now())
 	require.NoError(t, err)
 	i.writeFile(t, "ca.pem", ca, list[:len(list)/2])
-	_, err = c.certificate.reload(time.Now())
+	_, err = c.certificate.poll(time.Now())
 	require.ErrorContains(t, err, "truncated")
+	var status backend.Status
+	(&Node{audit: &audit{}, certificates: []*certificate{c.certificate}}).addProblems(&status)
+	require.Contains(t, (*status.Problems)[0], "revocations have no effect")
 	require.ErrorContains(t, c.node.Trusts(stolen), "is revoked")
 	require.NoError(t, c.node.Trusts(chains(i, pki.Request{Client: true})))
 }
