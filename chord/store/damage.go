@@ -40,6 +40,7 @@ type Damage struct {
 
 	span
 	tables []table
+	lost   []span // the tables' holes, with their unreadable borders
 }
 
 // damageList holds the tables that are known or suspected to be damaged.
@@ -75,8 +76,9 @@ func (s *Store) DamageFound() <-chan struct{} { return s.damage.changed }
 // Damage returns the damage that has been located, in key order.
 func (s *Store) Damage() (all []Damage) {
 	s.damage.mu.Lock()
-	defer s.damage.mu.Unlock()
-	for _, t := range slices.SortedFunc(maps.Values(s.damage.tables), func(a, b table) int { return strings.Compare(a.start, b.start) }) {
+	tables := slices.SortedFunc(maps.Values(s.damage.tables), func(a, b table) int { return strings.Compare(a.start, b.start) })
+	s.damage.mu.Unlock()
+	for _, t := range tables {
 		if len(all) == 0 || !all[len(all)-1].overlaps(t.span) {
 			all = append(all, Damage{span: t.span})
 		}
@@ -84,7 +86,8 @@ func (s *Store) Damage() (all []Damage) {
 		d.end, d.Serial = max(d.end, t.end), max(d.Serial, t.serial)
 		d.Files, d.tables = append(d.Files, t.file), append(d.tables, t)
 		for _, h := range t.holes {
-			if h = h.withBorder(); h.overlaps(cellRows) {
+			h = s.withBorder(h)
+			if d.lost = append(d.lost, h); h.overlaps(cellRows) {
 				d.Holes = append(d.Holes, h.clip(cellRows).hole())
 			}
 		}
@@ -92,10 +95,17 @@ func (s *Store) Damage() (all []Damage) {
 	return all
 }
 
-// withBorder extends a hole by the row at which the previous block ends. If that row has been deleted, a read of it
-// steps on into the hole.
-func (h span) withBorder() span {
-	h.start = strings.TrimSuffix(h.start, "\x00")
+// withBorder extends a hole by the row at which the previous block ends, if that is unreadable too: a read of a
+// deleted row steps on into the hole. A readable row stays outside, because another owner may have lost it.
+func (s *Store) withBorder(h span) span {
+	border, ok := strings.CutSuffix(h.start, "\x00")
+	if !ok || border == "" || s.acquire() != nil {
+		return h
+	}
+	defer s.release()
+	if _, _, err := s.currentRow([]byte(border)); err != nil {
+		h.start = border
+	}
 	return h
 }
 

@@ -240,10 +240,12 @@ func TestRepairDropsAPurgedCellAtTheBorder(t *testing.T) {
 	for i := 0; layeredKey(i) < lost[0]; i++ {
 		border = layeredKey(i)
 	}
+	require.GreaterOrEqual(t, d.Holes[0].After, border, "a readable cell is not in the hole")
 	require.NoError(t, s.db.Delete(append([]byte{tableCell}, border...), nil))
 	s.cache.clear()
 	_, _, err := s.Load(border)
 	require.ErrorIs(t, err, register.ErrUnreadable)
+	d = s.Damage()[0]
 	require.Less(t, d.Holes[0].After, border, "the other owners must be asked for it")
 	require.NoError(t, s.Repair(d, nil))
 	require.Empty(t, scrubbed(t, s))

@@ -152,7 +152,7 @@ func (s *Store) rowsAround(d *Damage) (map[string]bool, error) {
 		}
 		err := s.examine(&t, nil, func(key []byte) {
 			if row := string(key); d.start <= row && row < d.end {
-				rows[row] = !d.loses(span{row, row + "\x00\x00"}) // see withBorder
+				rows[row] = !slices.ContainsFunc(d.lost, span{row, row + "\x00"}.overlaps)
 			}
 		})
 		if err != nil {
