@@ -50,12 +50,12 @@ func access(t *testing.T, r *ring, b *browser) {
 	require.Equal(t, "payment service", own.Description)
 
 	b.navigate(200, chromedp.Reload())
-	b.waitText("Two tokens.")
+	b.waitText("Three tokens.", "Anonymous Token")
 	b.waitNoText(secret)
 	inspect("tokens")
 	b.press(200, "Revoke…")
 	b.waitText("Revoke this token?", "payment service")
 	b.screenshot("revoke")
 	b.press(200, "Revoke token")
-	b.waitText("One token.", "The token is revoked.")
+	b.waitText("Two tokens.", "The token is revoked.")
 }
