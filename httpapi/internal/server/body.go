@@ -73,7 +73,14 @@ func receive(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error
 	c := callerOf(r.Context())
 	ctx, cancel := context.WithDeadline(r.Context(), c.start.Add(c.h.cfg.RequestTimeout))
 	defer cancel()
-	if err := c.body.await(ctx, limit); err != nil {
+	if r.ProtoMajor == 1 {
+		err = c.body.await(ctx, limit)
+	} else {
+		// An unread body fills the flow-control window of its connection. That would stop every other body on
+		// it, including those that this one would wait for.
+		err = c.body.demand(limit)
+	}
+	if err != nil {
 		return nil, err
 	}
 	body := bytes.NewBuffer(head)

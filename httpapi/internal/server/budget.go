@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 )
 
 // All request bodies share one budget of bytes, and all responses another. A request waits for its share of a
@@ -41,21 +42,32 @@ type budget struct {
 	// largest is the most that one request is charged. Four such requests leave a sixteenth for others.
 	largest int64
 	waiting atomic.Int64
+
+	mu     sync.Mutex
+	common map[*blocking.Body]*commonShare
+}
+
+// A commonShare is the part of a budget that all senders of one listing hold together.
+type commonShare struct {
+	held    int64
+	senders int
 }
 
 func newBudget(of string, bytes int64) *budget {
-	return &budget{of: of, free: semaphore.NewWeighted(bytes), largest: bytes * 15 / 64}
+	return &budget{of: of, free: semaphore.NewWeighted(bytes), largest: bytes * 15 / 64, common: map[*blocking.Body]*commonShare{}}
 }
 
 // A share is the part of a budget that one request holds. Without a budget, it grants everything.
 type share struct {
 	budget *budget
 	held   atomic.Int64
+	// joined is set while a commonShare covers the response.
+	joined bool
 }
 
 // cost returns how much of the budget the given number of bytes takes.
 func (s *share) cost(bytes int64) int64 {
-	if s.budget == nil || bytes <= freeBytes {
+	if s.budget == nil || s.joined || bytes <= freeBytes {
 		return 0
 	}
 	return min(bytes, s.budget.largest)
@@ -87,6 +99,50 @@ func (s *share) await(ctx context.Context, bytes int64) error {
 	return nil
 }
 
+// demand is like await for a request that must not wait. If it fails, stalled clients still yield their shares,
+// so that a retry can succeed.
+func (s *share) demand(bytes int64) error {
+	if s.grow(bytes) {
+		return nil
+	}
+	b := s.budget
+	b.waiting.Add(1)
+	time.AfterFunc(stallTime/5, func() { b.waiting.Add(-1) }) // transfer checks twice in that time.
+	return backend.Errorf(backend.NotReady, "", "too many large %s are in progress at this node; try again", b.of)
+}
+
+// join charges an encoded listing once for all requests that send it, until each has called leave. If the first
+// sender finds no room, join does nothing, and the response is charged like any other.
+func (s *share) join(body *blocking.Body, bytes int64) (leave func()) {
+	if s.cost(bytes) == 0 {
+		return func() {}
+	}
+	b := s.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	common := b.common[body]
+	switch {
+	case common != nil:
+		s.release()
+	case s.grow(bytes):
+		common = &commonShare{held: s.held.Swap(0)}
+		b.common[body] = common
+	default:
+		return func() {}
+	}
+	common.senders++
+	s.joined = true
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		s.joined = false
+		if common.senders--; common.senders == 0 {
+			delete(b.common, body)
+			b.free.Release(common.held)
+		}
+	}
+}
+
 func (s *share) release() {
 	if held := s.held.Swap(0); held > 0 {
 		s.budget.free.Release(held)
@@ -96,7 +152,7 @@ func (s *share) release() {
 // transfer calls move, which reads or writes up to stallBytes. If the client stalls while others wait for the
 // budget, transfer makes move fail by expiring its deadline.
 func (s *share) transfer(setDeadline func(time.Time) error, move func()) {
-	if s.held.Load() == 0 {
+	if s.held.Load() == 0 && !s.joined {
 		move()
 		return
 	}
@@ -126,7 +182,7 @@ func (s *share) transfer(setDeadline func(time.Time) error, move func()) {
 
 // send writes a part of the response that the share is for.
 func (s *share) send(w http.ResponseWriter, b []byte) (sent int, err error) {
-	if s.held.Load() == 0 {
+	if s.held.Load() == 0 && !s.joined {
 		return w.Write(b)
 	}
 	for sent < len(b) && err == nil {

@@ -219,6 +219,7 @@ type statusRecorder struct {
 func (r *statusRecorder) WriteHeader(status int) {
 	if r.status == 0 {
 		r.caller.keepShare()
+		r.caller.body.release() // A client that does not read its response must not hold up uploads.
 		if length := r.Header().Get("Content-Length"); length != "" {
 			if size, err := strconv.Atoi(length); err == nil && status == http.StatusOK && r.caller.holdResponse(size) != nil {
 				return

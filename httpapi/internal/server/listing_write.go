@@ -27,6 +27,7 @@ func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.Li
 	if a.shared != nil && !r.URL.Query().Has("pretty") {
 		body, err := a.shared.Encoded(func() ([]byte, error) { return encodeItems(r, q, page.Items) })
 		if err == nil {
+			defer callerOf(r.Context()).response.join(a.shared, int64(len(body)))()
 			wire.WriteBody(w, http.StatusOK, body)
 		}
 		return err
