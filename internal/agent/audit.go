@@ -40,6 +40,8 @@ type audit struct {
 
 	// loss is nil until an entry is lost. Reading it needs no lock, because mu is held while a disk stalls.
 	loss atomic.Pointer[auditLoss]
+	// enabled mirrors file, for the same reason.
+	enabled atomic.Bool
 }
 
 // auditLoss describes the entries that could not be written since the node started.
@@ -74,6 +76,7 @@ func (a *audit) openLocked(path string) error {
 	before := a.file
 	a.path, a.file, a.info = path, file, info
 	a.torn = file != nil && endsMidLine(path, info.Size())
+	a.enabled.Store(file != nil)
 	if before != nil {
 		return before.Close()
 	}
@@ -174,7 +177,7 @@ func (a *audit) lost() uint64 {
 // problem describes a current or recent loss of entries, or returns "".
 func (a *audit) problem(now time.Time) string {
 	switch loss := a.loss.Load(); {
-	case loss == nil:
+	case loss == nil, !a.enabled.Load():
 	case loss.ended.IsZero():
 		return fmt.Sprintf("the audit log is losing entries, %d so far: %v. Free space on its disk, or repair it", loss.entries, loss.cause)
 	case now.Sub(loss.ended) < auditProblemTime:

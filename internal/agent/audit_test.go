@@ -65,6 +65,8 @@ func TestAuditLogReportsLostEntries(t *testing.T) {
 	a.record(httpapi.Change{})
 	a.record(httpapi.Change{})
 	require.Contains(t, a.problem(time.Now().Add(auditProblemTime)), "losing entries, 2 so far")
+	require.NoError(t, a.open(""))
+	require.Empty(t, a.problem(time.Now()), "no write would ever end the problem of a disabled log")
 
 	require.NoError(t, a.open(path))
 	a.record(httpapi.Change{What: "put", Key: "\u009b\u202e"})
