@@ -231,7 +231,7 @@ func (h *Handler) putToken(w http.ResponseWriter, r *http.Request, accessor stri
 		if before, err = h.resolver.Token(r.Context(), accessor); err != nil {
 			return err
 		}
-		callerOf(r.Context()).recordNamed(before.Accessor, before.Description)
+		callerOf(r.Context()).recordNamed(before.Accessor, acl.WithoutSecrets(before.Description))
 		if in.SecretID == wire.HiddenSecret { // The client sent back the placeholder of an older agent.
 			in.SecretID = ""
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
@@ -32,8 +33,9 @@ type aclTx struct {
 
 // A txWrite is the last write of a key in an interactive transaction.
 type txWrite struct {
-	what  string
-	fence backend.Fence
+	what         string
+	fence        backend.Fence
+	expiresAfter time.Duration
 }
 
 func (t *aclTx) Get(ctx context.Context, key string) (*backend.Entry, error) {
@@ -49,11 +51,11 @@ func (t *aclTx) List(ctx context.Context, q backend.ListQuery) (*backend.ListRes
 }
 
 func (t *aclTx) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) error {
-	return t.write(ctx, key, txWrite{"tx put", opts.Fence}, func() error { return t.tx.Put(ctx, key, value, opts) })
+	return t.write(ctx, key, txWrite{"tx put", opts.Fence, opts.ExpiresAfter}, func() error { return t.tx.Put(ctx, key, value, opts) })
 }
 
 func (t *aclTx) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
-	return t.write(ctx, key, txWrite{"tx delete", opts.Fence}, func() error { return t.tx.Delete(ctx, key, opts) })
+	return t.write(ctx, key, txWrite{"tx delete", opts.Fence, 0}, func() error { return t.tx.Delete(ctx, key, opts) })
 }
 
 func (t *aclTx) write(ctx context.Context, key string, w txWrite, do func() error) error {
@@ -85,6 +87,7 @@ func (t *aclTx) Commit(ctx context.Context) error {
 			}
 		}
 		if t.h.cfg.Audit != nil {
+			op.options = writeOptions(t.writes[key].expiresAfter, t.writes[key].fence)
 			c.audit.operations = append(c.audit.operations, op)
 		}
 	}

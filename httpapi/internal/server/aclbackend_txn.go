@@ -76,7 +76,7 @@ func (c *caller) auditOperations(ops []backend.TxnOp, err error) {
 	}
 	for i, op := range ops {
 		if verbTable[op.Verb].level == acl.Write {
-			c.audit.operations = append(c.audit.operations, auditedOperation{"txn " + string(op.Verb), op.Key, own[i]})
+			c.audit.operations = append(c.audit.operations, auditedOperation{"txn " + string(op.Verb), op.Key, writeOptions(op.ExpiresAfter, op.Fence), own[i]})
 		}
 	}
 }

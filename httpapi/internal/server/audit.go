@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -91,7 +92,7 @@ type auditDetails struct {
 
 // An auditedOperation is one write of a transaction.
 type auditedOperation struct {
-	what, key string
+	what, key, options string
 	// err is the operation's own error, if it has one.
 	err *backend.Error
 }
@@ -105,7 +106,26 @@ func (c *caller) recordChange(object string) {
 // recordNamed is recordChange for an object whose ID means nothing once it has been deleted.
 func (c *caller) recordNamed(id, name string) {
 	c.recordChange(id)
-	c.audit.name = acl.WithoutSecrets(name)
+	c.audit.name = name
+}
+
+// recordMembers notes that the request removes members. It hides what may be a secret, unless a member has that name.
+func (c *caller) recordMembers(ctx context.Context, names []string) {
+	if all := strings.Join(names, ", "); c.h.cfg.Audit == nil || acl.WithoutSecrets(all) == all {
+		c.recordChange(all)
+		return
+	}
+	var members []backend.RingMember
+	if ring, err := c.h.cfg.Admin.Ring(ctx); err == nil {
+		members = ring.Members
+	}
+	names = slices.Clone(names)
+	for i, name := range names {
+		if !slices.ContainsFunc(members, func(m backend.RingMember) bool { return m.Name == name || m.ID == name }) {
+			names[i] = acl.WithoutSecrets(name)
+		}
+	}
+	c.recordChange(strings.Join(names, ", "))
 }
 
 // recordFlags sets the options of the audit entry to the flags that are true.
@@ -120,7 +140,7 @@ func (c *caller) recordFlags(flags map[string]bool) {
 
 // recordToken notes that the request changes a token, and what the token grants.
 func (c *caller) recordToken(t *acl.Token) {
-	c.recordNamed(t.Accessor, t.Description)
+	c.recordNamed(t.Accessor, acl.WithoutSecrets(t.Description))
 	c.recordGrants(t.Policies, t.Identities)
 	for _, role := range c.h.resolver.RolesOf(t) {
 		c.audit.options = append(c.audit.options, option("role", role.Name))
@@ -152,7 +172,19 @@ func option(name, value string) string {
 	if value == "" {
 		return name
 	}
-	return name + "=" + strings.ReplaceAll(wire.Clip(acl.WithoutSecrets(value), maxAuditText), " ", "%20")
+	return name + "=" + strings.ReplaceAll(wire.Clip(value, maxAuditText), " ", "%20")
+}
+
+// writeOptions returns the options of one write of a transaction.
+func writeOptions(expiresAfter time.Duration, fence backend.Fence) string {
+	var options []string
+	if expiresAfter != 0 {
+		options = append(options, option("expires_after", expiresAfter.String()))
+	}
+	if fence.Key != "" {
+		options = append(options, option("fence_key", fence.Key))
+	}
+	return strings.Join(options, " ")
 }
 
 // auditOptions returns the options that decide the request's effect.
@@ -161,7 +193,11 @@ func (c *caller) auditOptions() string {
 	if options == nil {
 		for _, name := range c.endpoint.audit.params {
 			if c.query.Has(name) {
-				options = append(options, option(name, c.query.Get(name)))
+				value := c.query.Get(name)
+				if name != "fence_key" { // Keys are logged verbatim.
+					value = acl.WithoutSecrets(value)
+				}
+				options = append(options, option(name, value))
 			}
 		}
 	}
@@ -207,6 +243,7 @@ func (c *caller) log(err *backend.Error) {
 		c.h.cfg.Audit(line)
 	}
 	for _, op := range c.audit.operations {
+		line.Options = c.auditText(op.options, wire.MaxEchoedName)
 		switch {
 		case op.err != nil:
 			emit(op.what, op.key, wire.ErrorText(op.err))
@@ -227,6 +264,11 @@ func (c *caller) log(err *backend.Error) {
 		failure = wire.ErrorText(err)
 		if c.name != "" && !c.showsName() {
 			failure = strings.ReplaceAll(failure, c.name, "...")
+		}
+		for _, name := range rule.params { // The error may repeat an invalid parameter.
+			if value := c.query.Get(name); value != "" && name != "fence_key" {
+				failure = strings.ReplaceAll(failure, value, acl.WithoutSecrets(value))
+			}
 		}
 		if rule.showName { // The error may repeat a name from the body.
 			failure = acl.WithoutSecrets(failure)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
@@ -61,7 +63,6 @@ func TestAuditLines(t *testing.T) {
 		{"POST /v1/ring/verify", `{"repair":true}`, []string{"POST /v1/ring/verify repair"}},
 		{"POST /v1/ring/remove", `{"names":["b"],"force":true}`, []string{"POST /v1/ring/remove b dry-run force"}},
 		{"POST /v1/ring/remove", `{"names":["b"],"force":true,"confirm":true}`, []string{"POST /v1/ring/remove b force"}},
-		{"POST /v1/ring/remove", `{"names":["` + id + `"]}`, []string{"POST /v1/ring/remove <hidden>"}},
 		{"POST /v1/ring/remove", `{"names":["b"]}`, []string{"POST /v1/ring/remove b"}},
 	} {
 		method, path := split(c.request)
@@ -72,10 +73,23 @@ func TestAuditLines(t *testing.T) {
 }
 
 func TestAuditTellsRequestsApart(t *testing.T) {
-	n, root, changes := serveWithACLs(t, nil)
+	const uuid, secret = "11111111-2222-3333-4444-555555555555", "66666666-2222-3333-4444-555555555555"
+	n, root, changes := serveWithACLs(t, func(c *Config) { c.Admin = oneMemberAdmin{c.Admin, uuid} })
 	original := n.accessorOf(n.TokenFor(root, "app", `key "k" { policy = "read" }`))
+	var tx wire.TxBegun
+	require.NoError(t, json.Unmarshal([]byte(n.Send("POST", "/v1/chord/tx/begin", "", wire.HeaderToken, root).Body), &tx))
 	changes()
 	for _, c := range []struct{ request, body, want string }{
+		{"POST /v1/ring/remove", `{"names":["` + uuid + `"]}`, "remove " + uuid + "$"},
+		{"POST /v1/ring/remove", `{"names":["` + secret + `"]}`, "remove <hidden>$"},
+		{"PUT /v1/agent/force-leave/" + uuid, "", "force-leave/" + uuid},
+		{"PUT /v1/acl/policy", `{"Name":"tenant-` + uuid + `"}`, " tenant-" + uuid + "$"},
+		{"PUT /v1/acl/token", `{"Description":"` + secret + `","Policies":[{"Name":"tenant-` + uuid + `"}]}`, " <hidden> policy=tenant-" + uuid + "$"},
+		{"DELETE /v1/kv/t/?recurse&fence_token=1&fence_key=" + uuid, "", "^txn delete-tree t/ fence_key=" + uuid},
+		{"POST /v1/chord/fence?fence_key=k&fence_token=" + secret, "", "fence_token=<hidden> !$"},
+		{"POST /v1/chord/txn", `{"Ops":[{"Verb":"set","Key":"a","ExpiresAfter":"1m"},{"Verb":"set","Key":"b"}]}`, "^txn set a expires_after=1m0s\ntxn set b$"},
+		{"POST /v1/chord/tx/put?key=c&expires_after=1m&id=" + tx.ID, "v", "^$"},
+		{"POST /v1/chord/tx/commit?id=" + tx.ID, "", "^tx put c expires_after=1m0s$"},
 		{"PUT /v1/acl/token/" + original + "/clone", `{"Description":"copy"}`, "^PUT /v1/acl/token/" + original + `/clone \S+ copy policy=app$`},
 		{"PUT /v1/acl/token/" + root + "/clone", "", `^PUT /v1/acl/token/\.\.\./clone !$`},
 		{"DELETE /v1/acl/policy/app", "", " app$"},
@@ -86,8 +100,20 @@ func TestAuditTellsRequestsApart(t *testing.T) {
 	} {
 		method, path := split(c.request)
 		n.Send(method, path, c.body, wire.HeaderToken, root)
-		require.Regexp(t, c.want, strings.Join(summaries(changes()), "\n"))
+		lines := changes()
+		require.Regexp(t, c.want, strings.Join(summaries(lines), "\n"))
+		require.NotContains(t, fmt.Sprint(lines), secret)
 	}
+}
+
+// oneMemberAdmin is an Admin whose ring has one member with the given name.
+type oneMemberAdmin struct {
+	backend.Admin
+	name string
+}
+
+func (a oneMemberAdmin) Ring(context.Context) (*backend.Ring, error) {
+	return &backend.Ring{Members: []backend.RingMember{{Name: a.name}}}, nil
 }
 
 func TestAuditNamesATokenThatDeletesItself(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"net/http"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
@@ -31,6 +30,7 @@ func (h *Handler) forceLeave(name string) handlerFunc {
 		if name == "" {
 			return backend.Errorf(backend.Invalid, "", "Missing node name")
 		}
+		callerOf(r.Context()).recordMembers(r.Context(), []string{name})
 		if _, err := h.cfg.Admin.Remove(r.Context(), backend.RemoveRequest{Names: []string{name}}); err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func (h *Handler) remove(w http.ResponseWriter, r *http.Request) error {
 	if len(req.Names) == 0 {
 		return backend.Errorf(backend.Invalid, "", `names is empty: say which members to remove, as in {"names":["a"]}`)
 	}
-	callerOf(r.Context()).recordChange(acl.WithoutSecrets(strings.Join(req.Names, ", ")))
+	callerOf(r.Context()).recordMembers(r.Context(), req.Names)
 	callerOf(r.Context()).recordFlags(map[string]bool{"force": req.Force, "dry-run": req.Force && !req.Confirm})
 	report, err := h.cfg.Admin.Remove(r.Context(), req)
 	if err != nil {

@@ -73,7 +73,7 @@ func (h *Handler) createSession(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return wire.ClassifyError(err, "", true)
 	}
-	v.c.recordNamed(made.ID, made.Name)
+	v.c.recordNamed(made.ID, acl.WithoutSecrets(made.Name))
 	setChanged(w, r, made.CreateIndex)
 	return writeJSON(w, r, http.StatusOK, wire.SessionCreated{ID: made.ID})
 }
