@@ -80,6 +80,9 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer) error {
 	case err != nil:
 		return fmt.Errorf("dial %s: %w", p, err)
 	case refused != nil:
+		if r := m.checkCertificate(nc, p); r != nil { // a refusal can stop this node
+			return fmt.Errorf("dial %s: %w", p, r)
+		}
 		m.handleWrongNode(p, refused)
 		return fmt.Errorf("dial %s: %w", p, m.handleRefusal(refused))
 	}
@@ -162,7 +165,7 @@ func (m *Mesh) accept(nc net.Conn) error {
 	case err != nil:
 		return err
 	case refused != nil:
-		return m.handleRefusal(refused)
+		return refused.error() // no node begins with a refusal, and the certificate is still unchecked
 	}
 	if r := m.checkCertificate(nc, theirs.Peer); r != nil {
 		m.sendRefusal(nc, r, true)

@@ -3,7 +3,9 @@ package mesh
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -144,4 +146,28 @@ func TestWithdrawnTrust(t *testing.T) {
 	eventually(t, func() bool {
 		return len(b.RoutingTable()) == 0 && contains(fmt.Sprint(a.Awaiting()), "node is revoked")
 	}, "the peer is refused")
+}
+
+// TestUntrustedRefusalIsIgnored checks that a peer whose certificate is rejected cannot stop a node by claiming that
+// the node has been superseded.
+func TestUntrustedRefusalIsIgnored(t *testing.T) {
+	ca := newAuthority(t)
+	var outlived atomic.Bool
+	a, b := testConfig("a"), testConfig("b")
+	a.TLS, b.TLS = ca.config(t, "127.0.0.1"), ca.config(t, "127.0.0.1")
+	a.Start, a.OnOutlived = 1, func(*RefusedError) { outlived.Store(true) }
+	a.Trusts = func([][]*x509.Certificate) error { return errors.New("it is revoked") }
+	b.Later = func(ring.ID, uint64) uint64 { return 2 }
+	ma, mb := newMesh(t, a), newMesh(t, b)
+
+	nc, err := tls.Dial("tcp", ma.self().Addr, b.TLS)
+	require.NoError(t, err)
+	defer nc.Close()
+	mb.sendRefusal(nc, refuse(RefusedSuperseded, "superseded"), true)
+	_, _ = io.Copy(io.Discard, nc) // until a closes the connection
+	require.False(t, outlived.Load(), "as the listener")
+
+	ma.HandlePeers([]Peer{mb.self()})
+	eventually(t, func() bool { return outlived.Load() || contains(fmt.Sprint(ma.Awaiting()), "it is revoked") }, "the dial fails")
+	require.False(t, outlived.Load(), "as the dialer")
 }
