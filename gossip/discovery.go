@@ -18,7 +18,7 @@ import (
 // another ring. A node without a ring therefore adopts only one that is in its scope, and only if:
 //
 //   - a seed lists the ring in its response to this node's join;
-//   - a node that it has admitted enters the ring, as fellow founders do, and it has not refused that ring; or
+//   - a node that it has admitted and follows enters the ring, and it has not refused that ring; or
 //   - it has no seeds, and the ring invites it as the missing member of its name. It needs no invitation if
 //     it was a member before, or if the ring's version sends none.
 
@@ -78,7 +78,7 @@ func (g *Gossip) checkDiscovery(n *Node) error {
 	s := Refusal{ForeignNode: ForeignNode{Node: *n}, Mismatch: g.self.scope.mismatch(*n)}
 	switch {
 	case s.Mismatch != "":
-	case n.RingID == "", admitted && !refused:
+	case n.RingID == "", admitted && !refused && g.follows(n):
 		return nil
 	case before.Mismatch == "" && g.seedless() && (d.formerMember || n.Level < scopeLevel):
 		return nil
@@ -92,6 +92,13 @@ func (g *Gossip) checkDiscovery(n *Node) error {
 		g.log.Warn("refused a node", "because", s.Reason())
 	}
 	return fmt.Errorf("%w: %s", ErrRefused, s.Reason())
+}
+
+// follows reports whether this node enters the ring that the admitted node n enters. That n has made contact proves
+// little, because its seeds may be outdated. It counts only if n is a fellow founder, or if this node can get a ring
+// in no other way. The caller must hold g.mu.
+func (g *Gossip) follows(n *Node) bool {
+	return n.Expect > 0 && n.Expect == g.self.Expect || g.self.Expect != 1 && g.seedless()
 }
 
 // addRefusal merges s into the record of its ring, and returns the result. The caller must hold g.mu.

@@ -1,6 +1,8 @@
 package gossip
 
 import (
+	"context"
+	"net"
 	"testing"
 	"time"
 
@@ -94,4 +96,43 @@ func TestRefusedRingIsJoinedThroughSeed(t *testing.T) {
 		waitConverged(t, time.Minute, seed, x, a)
 		require.Equal(t, ringA, x.Self().RingID)
 	})
+}
+
+// TestVisitorLeadsIntoNoRing has a new node contact x, as it does if x has taken the address of one of its seeds, and
+// then enter a ring.
+func TestVisitorLeadsIntoNoRing(t *testing.T) {
+	for name, test := range map[string]struct {
+		expect, visitorExpect int
+		seeds, joins          bool
+	}{
+		"founder with seeds":           {expect: 3, seeds: true},
+		"joiner with seeds":            {seeds: true},
+		"lone founder":                 {expect: 1},
+		"fellow founder":               {expect: 3, visitorExpect: 3, seeds: true, joins: true},
+		"founder that awaits contacts": {expect: 3, joins: true},
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			c := scopedConfig("x", "", "", "")
+			if c.Expect = test.expect; test.seeds {
+				c.Seeds = []string{start(t, scopedConfig("seed", "", "staging", "")).Self().GossipAddr}
+			}
+			x := start(t, c)
+			c = scopedConfig("visitor", "", "", "", x)
+			c.Expect = test.visitorExpect
+			visitor := start(t, c)
+			waitConverged(t, time.Minute, x, visitor)
+			require.NoError(t, visitor.SetRing(ringA, 1))
+			<-time.After(10 * time.Second)
+			require.Equal(t, test.joins, x.Self().RingID == ringA)
+		})
+	}
+}
+
+func TestSeedNameForSeveralNodes(t *testing.T) {
+	own := hostPort{net.ParseIP("127.0.0.1"), 7946}
+	for second, seedless := range map[string]bool{"127.0.0.2": false, "::1": true} {
+		g := &Gossip{ctx: t.Context(), advertise: own, self: Node{GossipAddr: own.String()}, seeds: []string{"ring.test:7946"}, seedAddrs: map[string]string{}}
+		g.resolveSeeds(func(context.Context, string) ([]net.IP, error) { return []net.IP{own.ip, net.ParseIP(second)}, nil })
+		require.Equal(t, seedless, g.seedless(), second)
+	}
 }

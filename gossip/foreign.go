@@ -1,6 +1,8 @@
 package gossip
 
 import (
+	"context"
+	"net"
 	"slices"
 	"time"
 
@@ -59,10 +61,22 @@ func (g *Gossip) ForeignNodes() []ForeignNode {
 	return all
 }
 
-// resolveSeeds resolves the host names of the seeds.
-func (g *Gossip) resolveSeeds() {
+// resolveSeeds resolves the host names of the seeds. A name for several nodes resolves to another node than this
+// one, which would otherwise seem to have no seeds.
+func (g *Gossip) resolveSeeds(lookup lookupFunc) {
+	g.mu.Lock()
+	own := g.advertise.ip
+	g.mu.Unlock()
+	preferOthers := func(ctx context.Context, host string) ([]net.IP, error) {
+		ips, err := lookup(ctx, host)
+		other := slices.IndexFunc(ips, func(ip net.IP) bool { return !ip.Equal(own) && (ip.To4() == nil) == (own.To4() == nil) })
+		if other >= 0 && slices.ContainsFunc(ips, own.Equal) {
+			ips = ips[other : other+1]
+		}
+		return ips, err
+	}
 	for _, seed := range g.seeds {
-		addr, err := resolve("seed", seed)
+		addr, err := resolveWith(preferOthers, "seed", seed)
 		if g.ctx.Err() != nil {
 			return
 		}

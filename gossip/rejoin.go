@@ -40,7 +40,7 @@ func (g *Gossip) rejoinLoop() {
 		addrs, alone := g.rejoinTargets()
 		missing := g.invitees(addrs)
 		g.mu.Unlock()
-		g.resolveSeeds()
+		g.resolveSeeds(lookupIP)
 		for _, n := range missing {
 			g.invite(n)
 		}
