@@ -119,6 +119,8 @@ type Config struct {
 
 	// damage is set by an Instance whose store is damaged. The node then only stands in for the member.
 	damage error
+	// ringID is set by an Instance that replaces a node. The new node joins no other ring.
+	ringID ring.RingID
 
 	// Only tests set the remaining fields.
 

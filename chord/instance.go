@@ -106,6 +106,9 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 			cfg.Seeds = append(cfg.Seeds, g.GossipAddr)
 		}
 	}
+	if self := old.core.Gossip.Self(); len(cfg.Seeds) > 0 && !self.Yields {
+		cfg.ringID = self.RingID // another ring may have the address of a missing member by now
+	}
 	gossipAddr, meshAddr := old.GossipAddr(), old.MeshAddr()
 	if err := old.Close(); err != nil {
 		old.core.Log.Warn("the removed node did not stop cleanly", "error", err)

@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -154,7 +155,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 
 	c.Gossip, err = gossip.New(gossip.Config{
 		Name: cfg.Name, ID: c.ID, Role: string(c.Role), Boot: self.Boot, Returning: self.Rejoins, Yields: self.Yields,
-		Memory: cfg.Memory && !cfg.actDurable, RingID: ringID, Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
+		Memory: cfg.Memory && !cfg.actDurable, RingID: cmp.Or(ringID, cfg.ringID), Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
 		BindAddr: cfg.GossipAddr, AdvertiseAddr: cfg.GossipAdvertise, Seeds: cfg.Seeds, Keys: cfg.GossipKeys,
 		RingName: cfg.RingName, Datacenter: cfg.Datacenter, FormerMember: self.FormerMember(),
 		MeshAddr: c.Mesh.Advertised(), HTTPAddr: cfg.HTTPAddr, Version: cfg.Version, Zone: cfg.Zone,

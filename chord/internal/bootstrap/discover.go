@@ -87,6 +87,10 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 		return unavailable
 	}
 	if bound := b.acceptor.bound(); bound != nil {
+		if slices.ContainsFunc(b.core.Gossip.Refusals(), func(s gossip.Refusal) bool { return s.RingID == bound.RingID }) {
+			// The ring that this member voted for exists, so it needs no seed to vouch for it.
+			return b.membership.BeforeActivation(func() error { return b.core.Gossip.SetRing(bound.RingID, 0) })
+		}
 		set := make([]founder, len(bound.New.Members))
 		for i, m := range bound.New.Members {
 			set[i] = founder{m.ID, m.Name}
