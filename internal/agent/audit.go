@@ -22,6 +22,11 @@ const auditErrorInterval = time.Minute
 // auditProblemTime is how long status keeps reporting lost entries once the log can be written again.
 const auditProblemTime = time.Hour
 
+// auditStallTime is how long a write may take before further entries are dropped instead of waiting for it.
+const auditStallTime = 5 * time.Second
+
+var errAuditStalled = fmt.Errorf("a write has taken more than %v", auditStallTime)
+
 // audit is the audit log. It records who changed what through the HTTP API, as one line of JSON per change,
 // without values.
 type audit struct {
@@ -34,7 +39,13 @@ type audit struct {
 	lastError time.Time
 	// torn is set while the file ends with a partial line.
 	torn bool
-	// gap counts the entries that were lost since the last line, and gapStart is the time of the first.
+
+	// writing is when the current write began, or nil.
+	writing atomic.Pointer[time.Time]
+
+	// gapMu guards the gap and the changes of loss. It is never held during I/O.
+	gapMu sync.Mutex
+	// gap counts the lost entries that no line reports yet, and gapStart is the time of the first.
 	gap      int
 	gapStart time.Time
 
@@ -101,18 +112,27 @@ func endsMidLine(path string, size int64) bool {
 // record appends one change to the log. If the file has been renamed or deleted, record first starts a new
 // one. Rotation therefore needs no signal, which a plugin or an embedded node would not receive.
 func (a *audit) record(c httpapi.Change) {
+	c.Time = c.Time.UTC()
+	if began := a.writing.Load(); began != nil && time.Since(*began) > auditStallTime {
+		a.count(c.Time, 0, errAuditStalled)
+		return
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.file == nil {
 		return
 	}
+	a.writing.Store(new(time.Now()))
+	defer a.writing.Store(nil)
 	var reopenErr error
 	if info, err := os.Stat(a.path); err != nil || !os.SameFile(info, a.info) {
 		reopenErr = a.openLocked(a.path)
 	}
-	c.Time = c.Time.UTC()
-	err := a.write(c)
-	a.count(c.Time, err)
+	a.gapMu.Lock()
+	gap, gapStart := a.gap, a.gapStart
+	a.gapMu.Unlock()
+	err := a.write(c, gap, gapStart)
+	a.count(c.Time, gap, err)
 	switch {
 	case err != nil:
 		a.logError("failed to write the audit log; entries are being lost", err)
@@ -122,14 +142,14 @@ func (a *audit) record(c httpapi.Change) {
 }
 
 // write appends an entry, after one that marks the gap if earlier entries were lost. The caller holds mu.
-func (a *audit) write(c httpapi.Change) error {
+func (a *audit) write(c httpapi.Change, gap int, gapStart time.Time) error {
 	var text bytes.Buffer
 	if a.torn {
 		text.WriteByte('\n')
 	}
 	lines := json.NewEncoder(printable.NewWriter(&text))
-	if a.gap > 0 {
-		if err := lines.Encode(httpapi.Change{Time: a.gapStart, What: "entries lost", Options: fmt.Sprintf("count=%d", a.gap)}); err != nil {
+	if gap > 0 {
+		if err := lines.Encode(httpapi.Change{Time: gapStart, What: "entries lost", Options: fmt.Sprintf("count=%d", gap)}); err != nil {
 			return err
 		}
 	}
@@ -151,8 +171,10 @@ func (a *audit) undo(n int) bool {
 	return seekErr == nil && statErr == nil && info.Size() == end && a.file.Truncate(end-int64(n)) == nil
 }
 
-// count records the outcome of writing the entry with the given time. The caller holds mu.
-func (a *audit) count(at time.Time, err error) {
+// count records the outcome of writing the entry with the given time, after a line that reports lost ones.
+func (a *audit) count(at time.Time, reported int, err error) {
+	a.gapMu.Lock()
+	defer a.gapMu.Unlock()
 	switch {
 	case err != nil:
 		if a.gap++; a.gap == 1 {
@@ -161,7 +183,7 @@ func (a *audit) count(at time.Time, err error) {
 		a.loss.Store(&auditLoss{entries: a.lost() + 1, cause: err})
 	case a.gap > 0:
 		loss := *a.loss.Load()
-		a.gap, loss.ended = 0, time.Now()
+		a.gap, loss.ended = a.gap-reported, time.Now()
 		a.loss.Store(&loss)
 	}
 }

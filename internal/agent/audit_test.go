@@ -77,3 +77,20 @@ func TestAuditLogReportsLostEntries(t *testing.T) {
 	require.NoError(t, err)
 	require.Regexp(t, `^\{"torn\n.*"what":"entries lost","options":"count=2"\}\n.*"key":"\\u009b\\u202e"\}\n$`, string(text))
 }
+
+func TestAuditDropsEntriesBehindAHungWrite(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit")
+	a := &audit{log: hclog.NewNullLogger()}
+	require.NoError(t, a.open(path))
+	defer a.open("")
+	a.mu.Lock()
+	a.writing.Store(new(time.Now().Add(-2 * auditStallTime)))
+	a.record(httpapi.Change{What: "put"})
+	require.Contains(t, a.problem(time.Now()), "losing entries, 1 so far: a write has taken more than 5s")
+	a.writing.Store(nil)
+	a.mu.Unlock()
+	a.record(httpapi.Change{What: "delete"})
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Regexp(t, `"entries lost","options":"count=1".*\n.*"delete"`, string(text))
+}
