@@ -10,7 +10,6 @@ import (
 	"time"
 
 	armon "github.com/armon/go-metrics"
-	metrics "github.com/armon/go-metrics"
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
@@ -73,7 +72,7 @@ func testMetricsReachArmon(t *testing.T) {
 		require.NoError(t, err)
 	})
 	c := testConfig("a")
-	c.MetricLabels = []metrics.Label{{Name: "node", Value: "a"}}
+	c.MetricLabels = []armon.Label{{Name: "node", Value: "a"}}
 	a := start(t, inRing(ringA, c))
 	b := start(t, inRing(ringA, testConfig("b", a)))
 	other := start(t, inRing(ringB, testConfig("other")))
