@@ -20,6 +20,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -74,6 +75,7 @@ func start(t *testing.T, disk vfs.FS) *starter {
 	require.NoError(t, err)
 	c.Mesh, err = mesh.New(mesh.Config{ID: c.ID, Name: c.Name, Role: c.Role, Level: ring.Level, RingLevel: 1, BindAddr: "127.0.0.1:0"})
 	require.NoError(t, err)
+	c.Gossip = new(gossip.Gossip) // it has heard of no other ring
 	t.Cleanup(func() {
 		c.BeginClose()
 		c.Wait()
