@@ -75,11 +75,12 @@ func start(t *testing.T, disk vfs.FS) *starter {
 	require.NoError(t, err)
 	c.Mesh, err = mesh.New(mesh.Config{ID: c.ID, Name: c.Name, Role: c.Role, Level: ring.Level, RingLevel: 1, BindAddr: "127.0.0.1:0"})
 	require.NoError(t, err)
-	c.Gossip = new(gossip.Gossip) // it has heard of no other ring
+	c.Gossip, err = gossip.New(gossip.Config{Name: c.Name, ID: c.ID, Role: string(c.Role), Level: ring.Level, BindAddr: "127.0.0.1:0", MeshAddr: c.Mesh.Advertised(), Logger: c.Log})
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		c.BeginClose()
 		c.Wait()
-		require.NoError(t, errors.Join(c.Mesh.Close(), c.Store.Close()))
+		require.NoError(t, errors.Join(c.Gossip.Close(), c.Mesh.Close(), c.Store.Close()))
 	})
 	s := &starter{core: c}
 	s.membership = membership.New(c, s, fencing.New(c, nil, nil), nil, nil, membership.Options{})
