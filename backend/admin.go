@@ -73,7 +73,7 @@ type Status struct {
 	// Keys is the number of keys stored on this node. Unless KeysExact is set, it is an estimate that also
 	// counts recent overwrites and deletions, and so differs between members that hold the same keys.
 	Keys uint64 `json:"keys"`
-	// KeysExact reports that Keys was counted, which a node does up to 20,000 keys or 16 MiB. The count may
+	// KeysExact reports that Keys was counted, which a node does up to 20,000 keys or 16 MiB of names. The count may
 	// miss the most recent writes.
 	KeysExact bool `json:"keys_exact,omitempty"`
 	// DiskBytes is the disk space that the data directory occupies, as du counts it.

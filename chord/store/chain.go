@@ -150,6 +150,11 @@ func (s *Store) install(conf *ring.Configuration) error {
 			return err
 		}
 	}
+	if conf.Level >= headFormat {
+		if err := s.beginHeads(); err != nil {
+			return err
+		}
+	}
 	drop := s.chain.excess(len(b))
 	batch := s.db.NewBatch()
 	for _, e := range s.chain.after(0, drop) {

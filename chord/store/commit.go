@@ -341,6 +341,9 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 					err = errors.Join(s.recordGarbage(w.Key, b.Len()-before), addIndexRows(b, w.Key, &w.Cell.Value), s.updateFenced(b, w.Key, &w.Cell))
 				}
 			}
+			if err == nil {
+				scratch, err = s.heads.write(b, scratch, w)
+			}
 			if err != nil {
 				s.disk.fail(fmt.Errorf("write %q: %w", w.Key, err))
 			}

@@ -41,7 +41,7 @@ func (c *keyCount) reusable(changes uint64) bool {
 }
 
 // CountKeys returns the number of live keys, without tombstones and internal keys. It returns false if the
-// store has more than 20,000 cells or 16 MiB of them, or cannot be read; Stats has an estimate for that case.
+// count would read more than 20,000 rows or 16 MiB, or if a read fails; Stats has an estimate for that case.
 //
 // The count may miss the most recent writes. CountKeys waits neither for a sync nor for another caller's count.
 func (s *Store) CountKeys(ctx context.Context) (keys uint64, ok bool) {
@@ -67,7 +67,7 @@ func (s *Store) countKeys(ctx context.Context) (keys uint64, complete bool, err 
 	var row Row
 	cells, size, complete := 0, 0, true
 	lower, upper := cellBounds("", "", false)
-	err = s.walkRows(ctx, nil, lower, upper, func(it *pebble.Iterator) (bool, error) {
+	next := func(it *pebble.Iterator) (bool, error) {
 		err := row.read(it, func(row *Row) error {
 			cells, size = cells+1, size+len(row.Key)+row.Size()
 			if row.Live {
@@ -77,6 +77,10 @@ func (s *Store) countKeys(ctx context.Context) (keys uint64, complete bool, err 
 		})
 		complete = cells <= maxCountedCells && size <= maxCountedBytes
 		return err == nil && complete && it.Next(), err
+	}
+	err = s.withTable(true, func(table byte) error {
+		inTable(table, lower, upper)
+		return s.walkRows(ctx, nil, lower, upper, next)
 	})
 	return keys, complete, err
 }

@@ -31,7 +31,7 @@ func layered(t *testing.T) (*vfs.MemFS, []table) {
 	mem := vfs.NewCrashableMem()
 	s := openUncompacted(t, mem)
 	conf := configuration(1, 1)
-	conf.Level = logFormat
+	conf.Level = headFormat
 	require.NoError(t, s.Install(conf))
 	for version := range uint64(2) {
 		for i := range layeredKeys {
@@ -123,6 +123,7 @@ func TestDamageAnywhereInATableIsRepaired(t *testing.T) {
 				require.NoError(t, s.Repair(damage[0], refill(t, s, damage[0])))
 				require.Empty(t, scrubbed(t, s))
 				require.Empty(t, unreadableKeys(t, s))
+				requireExactHeads(t, s)
 				expiring, err := s.Expiring(t.Context(), "", 0)
 				require.NoError(t, err)
 				require.Len(t, expiring.Keys, layeredKeys)
@@ -155,6 +156,7 @@ func TestRepairDropsOnlyWhatTheCallerGivesUp(t *testing.T) {
 	page, err := s.Scan(t.Context(), ScanOptions{})
 	require.NoError(t, err)
 	require.Len(t, page.Cells, layeredKeys-len(lost), "version 1 must not come back")
+	requireExactHeads(t, s)
 	_, err = cut.Skim(t.Context(), SkimOptions{}, func(*Row) error { return nil })
 	require.ErrorIs(t, err, register.ErrUnreadable)
 }
@@ -197,6 +199,7 @@ func TestCrashDuringRepair(t *testing.T) {
 			require.NoError(t, s.Repair(d, keep))
 		}
 		require.Empty(t, unreadableKeys(t, s))
+		requireExactHeads(t, s)
 		require.NoError(t, s.Close())
 	}
 }

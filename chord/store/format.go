@@ -101,6 +101,8 @@ const (
 	tableRestored      = 'n' // -> the last Options.Restored
 	tableDeparting     = 'u' // -> version 1; exists while Store.Departing is true
 	tableLog           = 'L' // + number of the last entry, 8 bytes big-endian -> the changes of one batch, see log_format.go; from format 3 on; sorts before all other tables
+	tableHead          = 'M' // + key -> the cell's head, encoded as a cell; from format 4 on
+	tableHeadsBuilt    = 'y' // -> version 1; during a build of the heads, the row of the next cell
 	tableSegments      = 's' // -> version 1, then for each segment of the log its identity, start, end and size, 8 bytes big-endian each; from format 3 on
 )
 

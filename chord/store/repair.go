@@ -107,8 +107,14 @@ func (s *Store) flush() error {
 	return cmp.Or(s.disk.err(), s.running.Err())
 }
 
-// rewriteDerived rebuilds the indexes and restarts the change log if they have lost rows.
+// rewriteDerived rebuilds the indexes and restarts the change log if they have lost rows. It discards the heads
+// if they have, or if cells may be dropped.
 func (s *Store) rewriteDerived(d *Damage) error {
+	if d.loses(headRows) || len(d.Holes) > 0 {
+		if err := s.discardHeads(); err != nil {
+			return err
+		}
+	}
 	if d.loses(derivedRows...) {
 		if d.loses(cellRows) {
 			return s.Abandon("a table has lost both cells and their indexes")

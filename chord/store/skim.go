@@ -22,6 +22,9 @@ type SkimOptions struct {
 	Internal            bool
 	// Limit is the maximum number of cells to examine. Zero means no limit.
 	Limit int
+	// Heads allows rows that have no data and only the newest write of each lineage. The cost of the call then
+	// does not depend on the size of the values. A Cut ignores it.
+	Heads bool
 }
 
 // Skimmed reports how far Skim got.
@@ -76,7 +79,7 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 	}
 	var row Row
 	var last []byte
-	err := s.walkRows(ctx, cut, lower, upper, func(it *pebble.Iterator) (bool, error) {
+	next := func(it *pebble.Iterator) (bool, error) {
 		if res.More = opts.Limit > 0 && res.Looked == opts.Limit; res.More {
 			return false, nil
 		}
@@ -91,6 +94,10 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 		res.Looked++
 		last = append(last[:0], row.Key...)
 		return it.Next(), nil
+	}
+	err := s.withTable(opts.Heads && cut == nil, func(table byte) error {
+		inTable(table, lower, upper)
+		return s.walkRows(ctx, cut, lower, upper, next)
 	})
 	if err == nil && cut == nil {
 		err = s.awaitDurable(ctx)
@@ -105,18 +112,28 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 // Pick is like Skim for a list of keys, and passes f the index of each row's key. It skips keys that have
 // no cell, and is fastest if keys is sorted. Unlike Load, it caches only the absence of a cell.
 func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row) error) error {
+	return s.pick(ctx, tableCell, keys, f)
+}
+
+// PickHeads is like Pick, with rows as for SkimOptions.Heads.
+func (s *Store) PickHeads(ctx context.Context, keys []string, f func(i int, row *Row) error) error {
+	return s.withTable(true, func(table byte) error { return s.pick(ctx, table, keys, f) })
+}
+
+func (s *Store) pick(ctx context.Context, table byte, keys []string, f func(i int, row *Row) error) error {
 	if len(keys) == 0 {
 		return nil
 	}
 	writes := s.cache.versions()
 	lower, upper := appendCellKey(nil, slices.Min(keys)), append(appendCellKey(nil, slices.Max(keys)), 0)
+	inTable(table, lower, upper)
 	var row Row
 	var want []byte
 	i, picked, exists := -1, len(keys), make([]bool, len(keys))
 	err := s.readRows(ctx, lower, upper, func(it *pebble.Iterator) (bool, error) {
 		i++
 		more := i+1 < len(keys)
-		if want = appendCellKey(want[:0], keys[i]); !advance(it, want, i > 0 && keys[i-1] < keys[i]) {
+		if want = append(append(want[:0], table), keys[i]...); !advance(it, want, i > 0 && keys[i-1] < keys[i]) {
 			return more, it.Error() // the next seek would clear the error
 		}
 		exists[i] = true
@@ -135,7 +152,7 @@ func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row)
 	}
 	defer s.release()
 	for i, key := range keys[:picked] {
-		if !exists[i] { // a member that copies cells loads each of these keys next
+		if !exists[i] && table == tableCell { // a member that copies cells loads each of these keys next
 			s.cache.fill(key, nil, writes[ShardOf(key, cellCacheStripes)])
 		}
 	}

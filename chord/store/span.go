@@ -12,13 +12,14 @@ type span struct{ start, end string }
 func rowsOf(first, last rune) span { return span{string(first), string(last + 1)} }
 
 // Rows differ in what their loss means. The log starts over, cells are copied from the other owners, and the
-// indexes are rebuilt. All other rows are vital: they exist only here.
+// heads and indexes are rebuilt. All other rows are vital: they exist only here.
 var (
 	logRows     = rowsOf(tableLog, tableLog)
+	headRows    = rowsOf(tableHead, tableHead)
 	cellRows    = rowsOf(tableCell, tableCell)
 	derivedRows = []span{rowsOf(tableExpiring, tableExpiring), rowsOf(tableFenced, tableHeld)}
 	vitalRows   = []span{
-		{logRows.end, cellRows.start}, {cellRows.end, derivedRows[0].start}, {derivedRows[0].end, derivedRows[1].start}, {derivedRows[1].end, "\xff"},
+		{headRows.end, cellRows.start}, {cellRows.end, derivedRows[0].start}, {derivedRows[0].end, derivedRows[1].start}, {derivedRows[1].end, "\xff"},
 	}
 )
 

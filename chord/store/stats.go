@@ -10,7 +10,7 @@ import (
 // Stats describes the contents of a store.
 type Stats struct {
 	// Cells estimates the number of cells, including tombstones and internal keys. It is the number of
-	// entries in Pebble's tables other than those of the change log, minus two per deletion, plus the cells
+	// entries in Pebble's tables other than those of the log and the heads, minus two per deletion, plus the cells
 	// written since the last flush began, minus the rows of the fenced index. An overwritten key counts
 	// again until a flush or compaction merges the versions, so the estimate tends to be high.
 	Cells uint64
@@ -39,7 +39,7 @@ func (s *Store) Stats() (Stats, error) {
 		for _, t := range tables {
 			rows := tableFromInfo(t).span
 			vital := slices.ContainsFunc(vitalRows, func(v span) bool { return rows.clip(v) == rows })
-			if p := t.Properties; p.NumEntries > 2*p.NumDeletions && !isLogKey(t.Smallest.UserKey) && !vital {
+			if p := t.Properties; p.NumEntries > 2*p.NumDeletions && !isLogKey(t.Smallest.UserKey) && rows.clip(headRows) != rows && !vital {
 				st.Cells += p.NumEntries - 2*p.NumDeletions
 			}
 		}

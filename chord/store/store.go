@@ -74,6 +74,7 @@ type Store struct {
 	chain     chain
 	fences    fenceTable
 	fenced    fencedIndex
+	heads     headTable
 	changes   changeLog
 	cache     cellCache
 	metrics   metricsBuffer
@@ -146,7 +147,8 @@ func open(opts Options) (*Store, error) {
 	s.checkExhaustion()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.startSavingPeers()
-	s.wg.Add(6)
+	s.wg.Add(7)
+	go s.buildHeadsInBackground()
 	go s.watchDamage()
 	go s.scrubInBackground()
 	go s.countFenced(s.running)
@@ -277,6 +279,9 @@ func (s *Store) load(ready bool) error {
 		return err
 	}
 	if err := s.loadFenced(); err != nil {
+		return err
+	}
+	if err := s.loadHeads(); err != nil {
 		return err
 	}
 	s.identity.Boot++

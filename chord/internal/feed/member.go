@@ -63,7 +63,7 @@ func (m member) ReadLog(after protocol.Position, match func(key string) bool, li
 
 func (m member) Ballots(keys []string) ([]register.Ballot, error) {
 	ballots := make([]register.Ballot, len(keys))
-	if err := m.core.Store.Pick(m.ctx, keys, func(i int, row *store.Row) error {
+	if err := m.core.Store.PickHeads(m.ctx, keys, func(i int, row *store.Row) error {
 		ballots[i] = row.Accepted
 		return nil
 	}); err != nil {
@@ -73,7 +73,7 @@ func (m member) Ballots(keys []string) ([]register.Ballot, error) {
 }
 
 func (m member) Cells(scope protocol.Scope, after string, visit func(key []byte, accepted register.Ballot, txn register.TxnID) bool) error {
-	opts := store.SkimOptions{Prefix: scope.Prefix, After: after}
+	opts := store.SkimOptions{Prefix: scope.Prefix, After: after, Heads: true}
 	if scope.Exact {
 		opts.UpTo = scope.Prefix
 	}

@@ -185,7 +185,7 @@ func (f *tombstoneGC) pass(ctx context.Context) (found bool, err error) {
 	var firstErr error
 	for after, more := "", true; more; {
 		var old, intents []tombstone.Deletion
-		page, err := c.core.Store.Skim(ctx, store.SkimOptions{After: after, Limit: passPageSize, Internal: true}, func(row *store.Row) error {
+		page, err := c.core.Store.Skim(ctx, store.SkimOptions{After: after, Limit: passPageSize, Internal: true, Heads: true}, func(row *store.Row) error {
 			if row.Live && !row.Intent {
 				return nil
 			}

@@ -144,7 +144,7 @@ func (l *Lister) hadOpenVote(ctx context.Context, req *listing.ScanRequest, page
 // but holds at least one cell. whole is set if the cell's data is requested, and so counts toward the size.
 func (l *Lister) skimPage(ctx context.Context, st *core.RingState, req *listing.ScanRequest, visit func(row *store.Row, whole bool) error) (store.Skimmed, error) {
 	size, read := 0, 0
-	return l.core.Store.Skim(ctx, store.SkimOptions{Prefix: req.Prefix, After: req.After, Limit: req.Limit}, func(row *store.Row) error {
+	return l.core.Store.Skim(ctx, store.SkimOptions{Prefix: req.Prefix, After: req.After, Limit: req.Limit, Heads: !req.Values}, func(row *store.Row) error {
 		first := size == 0
 		whole := req.Values && (req.Sums || listing.SendsData(st.Placement, l.core.ID.Node(), string(row.Key), req.Down))
 		if size += len(row.Key); whole {

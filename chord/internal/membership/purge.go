@@ -40,7 +40,7 @@ type purgeEnv struct {
 }
 
 func (h purgeEnv) Keys(after string) (keys []string, last string, more bool, err error) {
-	page, err := h.reconfigurer.core.Store.Skim(h.reconfigurer.core.Context(), store.SkimOptions{After: after, Limit: purgePageSize, Internal: true}, func(row *store.Row) error {
+	page, err := h.reconfigurer.core.Store.Skim(h.reconfigurer.core.Context(), store.SkimOptions{After: after, Limit: purgePageSize, Internal: true, Heads: true}, func(row *store.Row) error {
 		if key := string(row.Key); key != core.VoteKey {
 			keys = append(keys, key)
 		}

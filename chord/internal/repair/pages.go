@@ -126,22 +126,28 @@ func (r *Repairer) onPage(ctx context.Context, req *PageRequest) (*PageReply, er
 		}
 		add([]byte(key), cell.Front())
 	}
-	if len(req.Keys) > 0 {
+	addRow := func(row *store.Row) error {
+		if !row.Tagged {
+			add(row.Key, row.Front)
+			return nil
+		}
+		cell, err := row.Cell()
+		if err == nil {
+			addCell(string(row.Key), &cell)
+		}
+		return err
+	}
+	switch reply.Scanned = uint64(len(req.Keys)); {
+	case len(req.Keys) > maxPageLimit:
+		err = fmt.Errorf("page request has %d keys; the limit is %d", len(req.Keys), maxPageLimit)
+	case len(req.Keys) > 0 && req.Which == SelectShared:
+		err = r.core.Store.PickHeads(ctx, req.Keys, func(_ int, row *store.Row) error { return addRow(row) })
+	case len(req.Keys) > 0:
 		err = r.loadKeys(ctx, req.Keys, addCell)
-		reply.Scanned = uint64(len(req.Keys))
-	} else {
+	default:
 		var page store.Skimmed
-		page, err = r.core.Store.Skim(ctx, store.SkimOptions{After: req.After, UpTo: req.UpTo, Limit: limit, Internal: true}, func(row *store.Row) error {
-			if !row.Tagged {
-				add(row.Key, row.Front)
-				return nil
-			}
-			cell, err := row.Cell()
-			if err == nil {
-				addCell(string(row.Key), &cell)
-			}
-			return err
-		})
+		heads := req.Which != SelectAll // verify checks the cells themselves
+		page, err = r.core.Store.Skim(ctx, store.SkimOptions{After: req.After, UpTo: req.UpTo, Limit: limit, Internal: true, Heads: heads}, addRow)
 		if reply.More, reply.Scanned = page.More, uint64(page.Looked); page.Looked > 0 {
 			reply.Next = page.Next
 		}
@@ -184,9 +190,6 @@ func keyFilter(p *ring.Placement, member ring.ID, w Selection) func(key []byte) 
 
 // loadKeys calls f for each of the keys that this member has a cell for.
 func (r *Repairer) loadKeys(ctx context.Context, keys []string, f func(key string, cell *register.Cell)) error {
-	if len(keys) > maxPageLimit {
-		return fmt.Errorf("page request has %d keys; the limit is %d", len(keys), maxPageLimit)
-	}
 	for _, key := range keys {
 		cell, ok, err := r.core.Store.Load(key)
 		if err != nil {

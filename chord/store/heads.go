@@ -1,0 +1,209 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+)
+
+// The head of a cell is the cell without any data, and with only the newest write of each lineage. The store
+// keeps the heads in a table of their own, so that a reader of names and ballots does not load values. Pebble
+// cannot provide that: it separates only whole values from their keys, and hides values from block properties.
+//
+// A head is written and removed in the same batch as its cell. The heads of older cells are built in the
+// background. Until they are complete, and while any table is damaged, readers get the cells instead.
+
+const (
+	// headFormat is the format from which the store keeps heads. Builds that would write cells without them do
+	// not open such a directory.
+	headFormat = 4
+	// One step of a build reads about headStepBytes, while writes wait. The next step follows after
+	// headPause times as long, but no sooner than minHeadPause.
+	headStepBytes           = 512 << 10
+	headPause, minHeadPause = 4, 10 * time.Millisecond
+	// headRetry is the delay while the disk is full or a table is damaged.
+	headRetry = time.Second
+)
+
+var headsBuiltKey = []byte{tableHeadsBuilt}
+
+// headTable is the state of the heads. To change it, hold changeLog.writing.
+type headTable struct {
+	kept     bool   // the committer writes heads
+	next     []byte // the row of the first cell that may have no head
+	complete atomic.Bool
+	discards atomic.Uint64
+	wake     chan struct{}
+}
+
+// headOf returns the head of c.
+func headOf(c register.Cell) register.Cell {
+	tags, undo := c.Value.Tags, c.Value.Undo
+	c.Value.DropData()
+	c.Value.Lineage = c.Value.Lineage[:min(len(c.Value.Lineage), 1)]
+	if undo != nil {
+		head := headOf(*undo)
+		c.Value.Tags, c.Value.Undo = tags, &head
+	}
+	return c
+}
+
+// write adds the effect of w on its key's head to b. It returns scratch for reuse.
+func (h *headTable) write(b *pebble.Batch, scratch []byte, w *register.Write) ([]byte, error) {
+	if !h.kept || w.Mark != nil {
+		return scratch, nil
+	}
+	if scratch = append(append(scratch[:0], tableHead), w.Key...); w.Drop {
+		return scratch, b.Delete(scratch, nil)
+	}
+	return setCell(b, scratch, headOf(w.Cell))
+}
+
+// withTable calls read with tableHead if the heads are wanted and usable, and otherwise with tableCell.
+func (s *Store) withTable(heads bool, read func(table byte) error) error {
+	discards := s.heads.discards.Load()
+	if !heads || !s.heads.complete.Load() || s.Damaged() {
+		return read(tableCell)
+	}
+	err := read(tableHead)
+	if err == nil && s.heads.discards.Load() != discards {
+		return fmt.Errorf("a repair began during the read: %w", register.ErrUnreadable)
+	}
+	return err
+}
+
+// inTable converts the bounds of a range of cells, in place, to those of the same keys in table.
+func inTable(table byte, lower, upper []byte) {
+	lower[0], upper[0] = table, table+(upper[0]-tableCell)
+}
+
+// loadHeads reads how far the heads have been built.
+func (s *Store) loadHeads() error {
+	h := &s.heads
+	h.next, h.wake = []byte{tableCell}, make(chan struct{}, 1)
+	if h.kept = s.dir.format.Format >= headFormat; !h.kept {
+		return nil
+	}
+	notify(h.wake)
+	return s.forEachRow(tableHeadsBuilt, nil, func(_, row []byte) error {
+		if len(row) == 0 || row[0] != rowVersion {
+			return fmt.Errorf("invalid progress of the heads: %d bytes, not a row of version %d", len(row), rowVersion)
+		}
+		h.next = bytes.Clone(row[1:])
+		h.complete.Store(len(h.next) == 0)
+		return nil
+	})
+}
+
+// beginHeads starts to keep heads, unless that has already happened, and builds those of a small store at once.
+// The directory must have headFormat, and the caller must hold dbMu.
+func (s *Store) beginHeads() error {
+	s.changes.writing.Lock()
+	defer s.changes.writing.Unlock()
+	if s.heads.kept {
+		return nil
+	}
+	s.heads.kept = true
+	defer notify(s.heads.wake)
+	return unlessUnreadable(s.buildHeads())
+}
+
+// discardHeads durably removes all heads, and has them built again. The caller must hold s.changes.writing.
+func (s *Store) discardHeads() error {
+	h := &s.heads
+	if !h.kept {
+		return nil
+	}
+	h.complete.Store(false)
+	h.discards.Add(1) // after complete, because withTable reads them in the opposite order
+	h.next = []byte{tableCell}
+	notify(h.wake)
+	b := s.db.NewBatch()
+	if err := errors.Join(b.Delete(headsBuiltKey, nil), b.DeleteRange([]byte(headRows.start), []byte(headRows.end), nil)); err != nil {
+		return errors.Join(err, b.Close())
+	}
+	return s.apply(b)
+}
+
+// buildHeadsInBackground runs until the store is closed or has failed.
+func (s *Store) buildHeadsInBackground() {
+	defer s.wg.Done()
+	var again <-chan time.Time
+	for {
+		select {
+		case <-s.heads.wake:
+		case <-again:
+		case <-s.running.Done():
+			return
+		}
+		switch start := time.Now(); {
+		case s.heads.complete.Load():
+		case s.Damaged() || s.Space().Full() || s.lockAndBuildHeads() != nil: // an error is damage, or has failed the store
+			again = time.After(headRetry)
+		default:
+			again = time.After(max(minHeadPause, headPause*time.Since(start)))
+		}
+	}
+}
+
+func (s *Store) lockAndBuildHeads() error {
+	if err := s.acquire(); err != nil {
+		return err
+	}
+	defer s.release()
+	s.changes.writing.Lock()
+	defer s.changes.writing.Unlock()
+	return s.buildHeads()
+}
+
+// buildHeads writes the heads of the next cells, together with its progress. The caller must hold dbMu, and
+// s.changes.writing so that no cell changes.
+func (s *Store) buildHeads() error {
+	b := s.db.NewBatch()
+	next, err := s.addHeads(b)
+	if err == nil {
+		err = b.Set(headsBuiltKey, append([]byte{rowVersion}, next...), nil)
+	}
+	if err = s.readError(err); err != nil {
+		return errors.Join(err, b.Close())
+	}
+	if err := s.apply(b); err != nil {
+		return err
+	}
+	s.heads.next = next
+	s.heads.complete.Store(next == nil)
+	return nil
+}
+
+// addHeads adds the heads of one step to b. It returns the row at which the next step begins, or nil.
+func (s *Store) addHeads(b *pebble.Batch) (next []byte, err error) {
+	it, err := s.newIter(nil, &pebble.IterOptions{LowerBound: s.heads.next, UpperBound: []byte(cellRows.end)})
+	if err != nil {
+		return nil, err
+	}
+	var row Row
+	var scratch []byte
+	size := 0
+	add := func(row *Row) error {
+		size += cellOverhead + len(row.Key) + row.Size()
+		cell, err := row.Cell()
+		if err == nil {
+			scratch, err = s.heads.write(b, scratch, &register.Write{Key: string(row.Key), Cell: cell})
+		}
+		return err
+	}
+	ok := it.First()
+	for ; ok && err == nil && size < headStepBytes; ok = it.Next() {
+		err = row.read(it, add)
+	}
+	if ok {
+		next = bytes.Clone(it.Key())
+	}
+	return next, errors.Join(err, it.Close())
+}
