@@ -1,8 +1,10 @@
 package gc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -27,7 +29,7 @@ const (
 	// indeterminate operation can be resolved from its lineage and the lifetime of a transaction (see
 	// txn.Config.Life). It also avoids invalidating the ballots that proposers have reserved.
 	DefaultTombstoneAge = 90 * time.Second
-	// passInterval is the mean time between two passes over the store. busyPassInterval applies after a
+	// passInterval is the mean time between two passes. busyPassInterval applies after a
 	// pass that collected tombstones.
 	passInterval     = 30 * time.Second
 	busyPassInterval = time.Second
@@ -47,9 +49,13 @@ type tombstoneGC struct {
 	overflowed, prevOverflowed bool
 	// passes counts the completed passes.
 	passes int
-	// cleanCounter is the store's change counter from before the last pass that found no tombstones or
-	// intents.
-	cleanCounter uint64
+	// position is the end of the store's log from before the last pass, and epoch is that pass's epoch, or 0 if
+	// it did not finish. Every older tombstone or intent is in sightings or in handled, waits for an owner in
+	// awaited, or has set prevOverflowed.
+	position store.LogPosition
+	epoch    uint64
+	handled  []string
+	awaited  map[ring.Node]bool
 }
 
 // maxSightings limits the tombstones whose age a tombstoneGC tracks. Any others wait until some of these
@@ -63,7 +69,7 @@ type sighting struct {
 }
 
 func newTombstoneGC(collector *Collector, limit *rate.Limiter) *tombstoneGC {
-	return &tombstoneGC{collector: collector, limit: limit, sightings: map[tombstone.Deletion]sighting{}, capacity: maxSightings}
+	return &tombstoneGC{collector: collector, limit: limit, sightings: map[tombstone.Deletion]sighting{}, capacity: maxSightings, awaited: map[ring.Node]bool{}}
 }
 
 // age returns how long this member has been seeing a tombstone. It does not use the ballot's timestamp,
@@ -169,57 +175,91 @@ func (f *tombstoneGC) run() {
 	}
 }
 
-// pass scans all cells once, unless the store is unchanged since a pass that found nothing. It reports
-// whether it collected any tombstones.
+// pass examines the cells that have changed or become due since the last pass, or all cells if it cannot tell
+// which those are. It reports whether it collected any tombstones.
 func (f *tombstoneGC) pass(ctx context.Context) (found bool, err error) {
 	c := f.collector
 	st := c.core.State()
 	if st == nil || !st.Member || !st.Purged() || st.Placement.Configuration().Joint() {
 		return false, nil
 	}
-	counter := c.core.Store.Counter()
-	if counter == f.cleanCounter {
-		return false, nil
+	end := c.core.Store.LogEnd()
+	keys, known := f.candidates(ctx, st)
+	if f.epoch, f.handled = 0, nil; !known {
+		clear(f.awaited)
 	}
-	none := true
-	var firstErr error
-	for after, more := "", true; more; {
-		var old, intents []tombstone.Deletion
-		page, err := c.core.Store.Skim(ctx, store.SkimOptions{After: after, Limit: passPageSize, Internal: true, Heads: true}, func(row *store.Row) error {
-			if row.Live && !row.Intent {
-				return nil
-			}
-			switch t := (tombstone.Deletion{Key: string(row.Key), Accepted: row.Accepted}); {
-			case isStatusOrSession(t.Key):
-			case row.Intent:
-				intents = append(intents, t)
-			default:
-				old = append(old, t)
-			}
+	var old, intents []tombstone.Deletion
+	visit := func(row *store.Row) error {
+		if row.Live && !row.Intent {
 			return nil
-		})
+		}
+		switch t := (tombstone.Deletion{Key: string(row.Key), Accepted: row.Accepted}); {
+		case isStatusOrSession(t.Key):
+		case row.Intent:
+			intents = append(intents, t)
+		default:
+			old = append(old, t)
+		}
+		return nil
+	}
+	young := func(t tombstone.Deletion) bool { return !f.due(st, t, c.opts.TombstoneAge) }
+	var firstErr error
+	for page := (store.Skimmed{More: true}); page.More; old, intents = nil, nil {
+		if known {
+			page.Looked, page.More = min(len(keys), passPageSize), len(keys) > passPageSize
+			err = c.core.Store.PickHeads(ctx, keys[:page.Looked], func(_ int, row *store.Row) error { return visit(row) })
+			keys = keys[page.Looked:]
+		} else {
+			page, err = c.core.Store.Skim(ctx, store.SkimOptions{After: page.Next, Limit: passPageSize, Internal: true, Heads: true}, visit)
+		}
 		if err != nil {
 			return found, err
 		}
-		none = none && len(old)+len(intents) == 0
-		young := func(t tombstone.Deletion) bool { return !f.due(st, t, c.opts.TombstoneAge) }
 		old = slices.DeleteFunc(old, young)
 		f.resolveIntents(ctx, slices.DeleteFunc(intents, young))
 		if err := core.Throttle(ctx, f.limit, page.Looked*core.KeyCost); err != nil {
 			return found, err
 		}
-		forgot, err := f.forget(ctx, st, old)
-		if firstErr == nil { // one unresponsive owner must not block the rest of the pass
-			firstErr = err
+		for _, t := range old {
+			f.handled = append(f.handled, t.Key)
 		}
+		forgot, err := f.forget(ctx, st, old)
+		firstErr = cmp.Or(firstErr, err) // one unresponsive owner must not block the rest of the pass
 		found = found || forgot > 0
-		after, more = page.Next, page.More
 	}
 	f.endPass()
-	if none {
-		f.cleanCounter = counter
-	}
+	f.position, f.epoch = end, st.Placement.Configuration().Epoch
 	return found, firstErr
+}
+
+// candidates returns the sorted keys that a pass must examine, and renews the sightings of the other keys. It
+// returns false if the pass must examine all keys.
+func (f *tombstoneGC) candidates(ctx context.Context, st *core.RingState) ([]string, bool) {
+	c := f.collector
+	returned := slices.ContainsFunc(slices.Collect(maps.Keys(f.awaited)), c.core.Peers.Usable)
+	if returned || f.prevOverflowed || f.epoch != st.Placement.Configuration().Epoch {
+		return nil, false
+	}
+	keys := map[string]bool{}
+	for page := (store.LogPage{Next: f.position, More: true}); page.More; {
+		var err error
+		page, err = c.core.Store.ReadLog(ctx, store.LogOptions{After: page.Next, Match: func(key string) bool { return !isStatusOrSession(key) }})
+		if err != nil || len(keys) > f.capacity {
+			return nil, false
+		}
+		for _, e := range page.Entries {
+			keys[e.Key] = true
+		}
+	}
+	for _, key := range f.handled { // this member may have failed to forget it
+		keys[key] = true
+	}
+	for t, s := range f.sightings {
+		if !keys[t.Key] && f.due(st, t, c.opts.TombstoneAge) {
+			keys[t.Key], f.sightings[t] = true, s // renewed only if the pass still finds the cell
+		}
+	}
+	return slices.Sorted(maps.Keys(keys)), true
 }
 
 // resolveIntents resolves old intents by reading their keys. Nothing else tracks an intent once its
@@ -248,6 +288,7 @@ func (f *tombstoneGC) due(st *core.RingState, t tombstone.Deletion, age time.Dur
 	}
 	for _, o := range g.Owners() {
 		if !f.collector.core.Peers.Usable(o) {
+			f.awaited[o] = true
 			return false // and it takes no slot in sightings from collectable ones
 		}
 	}

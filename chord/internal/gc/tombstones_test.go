@@ -1,6 +1,7 @@
 package gc
 
 import (
+	"maps"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -9,29 +10,79 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/tombstone"
 )
 
-// The collector skips its scan if nothing was written since a pass that found no tombstones. It scans again
-// as soon as a key is deleted.
-func TestPassIsSkippedWithoutWrites(t *testing.T) {
+// passAndList runs a pass, and returns the candidates of the next one.
+func passAndList(t *testing.T, f *tombstoneGC) ([]string, bool) {
+	t.Helper()
+	_, err := f.pass(t.Context())
+	require.NoError(t, err)
+	return peekCandidates(t, f)
+}
+
+func peekCandidates(t *testing.T, f *tombstoneGC) ([]string, bool) {
+	clone := *f
+	clone.sightings = maps.Clone(f.sightings)
+	return clone.candidates(t.Context(), f.collector.core.State())
+}
+
+func TestPassesFollowTheChanges(t *testing.T) {
 	t.Parallel()
 	n := openRing(t, 1)[0]
-	n.Put(t, "k", "v")
+	n.gc.opts.TombstoneAge = time.Hour
+	n.Fill(t, []string{"early", "kept", "late", "revived"})
+	n.Delete(t, "early")
+	n.Delete(t, "revived")
 	f := newTombstoneGC(n.gc, core.NewLimiter(1<<30))
-	ranPass := func() bool {
-		before := f.passes
-		_, err := f.pass(t.Context())
-		require.NoError(t, err)
-		return f.passes > before
+	expect := func(want ...string) func([]string, bool) {
+		return func(keys []string, known bool) {
+			t.Helper()
+			require.True(t, known)
+			require.ElementsMatch(t, want, keys)
+		}
 	}
-	ringtest.Eventually(t, ranPass, "no pass ran")
-	ringtest.Eventually(t, func() bool { return !ranPass() }, "passes are never skipped")
+	expect()(passAndList(t, f))
+	n.Delete(t, "late")
+	n.Put(t, "revived", "v")
+	expect("late", "revived")(peekCandidates(t, f))
+	expect()(passAndList(t, f))
+	require.Len(t, f.sightings, 2)
+
+	n.gc.opts.TombstoneAge = 0
+	ringtest.DropCells(t, n.Core, []string{"early"}) // as if another owner had collected it
+	expect("early", "late")(peekCandidates(t, f))
+	ringtest.Eventually(t, func() bool { keys, _ := passAndList(t, f); return len(keys) == 0 }, "candidates remain")
+	require.Empty(t, f.sightings)
+	require.Equal(t, 2, ringtest.CountCells(t, n.Core, ""))
+}
+
+func TestTombstonesAreNotExaminedWhileAnOwnerIsDown(t *testing.T) {
+	t.Parallel()
+	n := openRing(t, 1)[0]
+	n.gc.opts.TombstoneAge = 0
+	n.Put(t, "k", "v")
 	n.Delete(t, "k")
-	for range 3 {
-		ringtest.Eventually(t, ranPass, "passes must continue while the tombstone ages")
-	}
+	conf := n.Core.State().Placement.Configuration()
+	down := ring.Member{ID: ring.NodeID([]byte("down")), Name: "down", Addr: "127.0.0.1:1", Tokens: 8}
+	joint, err := conf.Begin(ring.Plan{Join: []ring.Member{down}})
+	require.NoError(t, err)
+	st := n.Core.NewState(joint.Finish(false))
+	st.MarkPurged()
+	n.Core.SetState(st)
+	f := newTombstoneGC(n.gc, core.NewLimiter(1<<30))
+	keys, known := passAndList(t, f)
+	require.True(t, known)
+	require.Empty(t, keys)
+	require.Equal(t, map[ring.Node]bool{down.ID.Node(): true}, f.awaited)
+
+	f.awaited[n.Core.ID.Node()] = true
+	_, known = peekCandidates(t, f)
+	require.False(t, known, "an awaited owner is up")
+	_, known = passAndList(t, f)
+	require.True(t, known)
 }
 
 // The age of a tombstone depends on neither the deleter's nor the collector's wall clock.
