@@ -41,6 +41,7 @@ func sampleRequests() map[mesh.Type]any {
 		core.CallCells:         &repair.CellsRequest{Epoch: 1, Keys: []string{"key"}},
 		core.CallIncarnation:   []byte{},
 		core.CallDigest:        &repair.DigestRequest{Epoch: 1, For: conf.New.Members[0].ID.Bytes()},
+		core.CallWritten:       &repair.WrittenRequest{Epoch: 1, For: conf.New.Members[0].ID.Bytes()},
 		core.CallCompared:      &repair.ComparedRequest{Epoch: 1, From: conf.New.Members[0].ID.Bytes()},
 		core.CallAdopt:         &repair.AdoptRequest{Epoch: 1},
 		core.CallTombstones:    &gc.TombstonesRequest{Epoch: 1, Notes: []antientropy.Note{{Key: "key"}}},

@@ -51,6 +51,7 @@ const (
 	// Versions up to 0.3.0 refuse these.
 	CallFloor
 	CallScrub
+	CallWritten
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have

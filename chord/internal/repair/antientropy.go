@@ -50,16 +50,16 @@ type pair struct {
 	due       time.Time
 	fails     int
 	round     bool // compared in the current round of all partners
-	// interval is the mean time between two comparisons.
-	interval time.Duration
-	idle     idleTracker
+	// compared is where the last complete comparison began. Both members keep it, so it survives the restart
+	// of either.
+	compared Checkpoint
+	plan     plan // of the current comparison
+	// fullDue is when all keys are next compared, or zero if that has not been scheduled.
+	fullDue time.Time
 }
 
 // rewind makes the next comparison start at the first key.
-func (p *pair) rewind() { p.after, p.scanned, p.unsettled = "", 0, 0 }
-
-// scheduleNext schedules the next comparison after one that completed or was skipped.
-func (p *pair) scheduleNext() { p.due = time.Now().Add(p.interval/2 + rand.N(p.interval)) }
+func (p *pair) rewind() { p.after, p.scanned, p.unsettled, p.plan = "", 0, 0, plan{} }
 
 // scheduleRetry schedules the next comparison after one that failed.
 func (p *pair) scheduleRetry() {
@@ -79,9 +79,7 @@ func (r *Repairer) run() {
 			if p == nil {
 				break
 			}
-			if !r.maybeSkip(compareEnv{r.core.Context(), r, st, p.member, r.limit}, p) {
-				r.compare(r.core.Context(), st, p)
-			}
+			r.compare(r.core.Context(), st, p)
 		}
 		select {
 		case <-r.kick:
@@ -133,18 +131,22 @@ func (r *Repairer) compare(ctx context.Context, st *core.RingState, p *pair) {
 	c.Scanned, c.CatchingUp = p.scanned, p.behind
 	r.active, r.fraction = p, 0
 	r.mu.Unlock()
-	var total uint64
-	if stats, err := r.core.Store.Stats(); err == nil {
-		total = stats.Cells
+	whole := false
+	todo, err := r.planComparison(env, p, returns)
+	if err == nil {
+		c.Partial, c.Keys = todo.partial, todo.keys
+		total := uint64(len(todo.keys))
+		if !todo.partial {
+			total = r.estimateCells()
+		}
+		whole, err = r.compareRanges(env, c, p, returns, after, total)
 	}
-	whole, err := r.compareRanges(env, c, p, returns, after, total)
 	if c.Received+c.Given+c.Left > 0 {
 		r.core.Log.Info("repaired copies that differed", "with", p.member.Name, "received", c.Received, "given", c.Given, "unsettled", c.Left, "ranges", c.Ranges, "differing", c.Differing)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.active = nil
-	p.idle.differed = p.idle.differed || c.Differing > 0
 	switch {
 	case p.returns != returns:
 		return // OnGossip has already rescheduled it from the first key
@@ -168,7 +170,7 @@ var errPreempted = errors.New("preempted by a more urgent comparison")
 // compareRanges continues a comparison range by range. It reports whether all keys were compared and the
 // partner was notified. If some keys could not be repaired, it returns false and no error.
 func (r *Repairer) compareRanges(env compareEnv, c *antientropy.Comparison, p *pair, returns int, after string, total uint64) (whole bool, err error) {
-	unsettled := 0
+	unsettled, start := 0, Checkpoint{}
 	for more := true; more; {
 		left := c.Left
 		if after, more, err = c.Next(after); err != nil {
@@ -179,7 +181,7 @@ func (r *Repairer) compareRanges(env compareEnv, c *antientropy.Comparison, p *p
 		if !returned {
 			p.after, p.scanned = after, c.Scanned
 			p.unsettled += c.Left - left
-			unsettled = p.unsettled
+			unsettled, start = p.unsettled, p.plan.start
 			if total > 0 {
 				r.fraction = min(float64(c.Scanned)/float64(total), 1)
 			}
@@ -198,7 +200,11 @@ func (r *Repairer) compareRanges(env compareEnv, c *antientropy.Comparison, p *p
 	if unsettled > 0 {
 		return false, nil
 	}
-	if err = env.call(core.CallCompared, &ComparedRequest{Epoch: env.epoch(), From: r.core.ID.Bytes()}, nil); err != nil {
+	req := &ComparedRequest{Epoch: env.epoch(), From: r.core.ID.Bytes()}
+	if start != (Checkpoint{}) {
+		req.Start = &start
+	}
+	if err = env.call(core.CallCompared, req, nil); err != nil {
 		return false, fmt.Errorf("notifying the partner of completion: %w", err)
 	}
 	return true, nil
@@ -277,6 +283,8 @@ func (r *Repairer) noteBegun(st *core.RingState, id ring.ID) {
 type ComparedRequest struct {
 	Epoch uint64
 	From  []byte // the sender's ID
+	// Start is where the comparison began. It is nil below changesLevel.
+	Start *Checkpoint `codec:",omitempty"`
 }
 
 // errMustRestart means that a member has returned since the comparison began.
@@ -298,18 +306,22 @@ func (r *Repairer) onCompared(req *ComparedRequest) error {
 	if p == nil || !p.begun {
 		return &mesh.RemoteError{Code: core.CodeRefused, Message: errMustRestart.Error()}
 	}
-	p.begun = false
+	if p.begun = false; req.Start != nil {
+		p.plan.start = *req.Start
+	}
 	r.finishComparison(p)
 	return nil
 }
 
 // finishComparison records a complete comparison with a partner. The caller must hold r.mu.
 func (r *Repairer) finishComparison(p *pair) {
-	p.interval = comparisonInterval(p.scanned, len(r.pairs))
+	interval := comparisonInterval(p.scanned, len(r.pairs))
+	p.due, p.compared = time.Now().Add(interval/2+rand.N(interval)), p.plan.start
+	if !p.plan.partial {
+		p.fullDue = time.Now().Add(fullIntervals * interval)
+	}
 	p.rewind()
 	p.behind, p.round, p.fails = false, true, 0
-	p.idle.compared()
-	p.scheduleNext()
 	for _, other := range r.pairs {
 		if !other.round {
 			return
@@ -324,7 +336,7 @@ func (r *Repairer) finishComparison(p *pair) {
 	r.sawDead = sawDead
 }
 
-// comparisonInterval returns the mean time between two comparisons with one partner. Each comparison scans
+// comparisonInterval returns the mean time between two comparisons with one partner. A full comparison scans
 // all cells, even if the two members share few. The interval therefore grows with the number of partners,
 // so that a member runs as many comparisons in any ring as in a ring of three.
 func comparisonInterval(scanned uint64, partners int) time.Duration {

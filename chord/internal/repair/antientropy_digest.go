@@ -71,3 +71,14 @@ func (r *Repairer) onDigest(ctx context.Context, req *DigestRequest) (*DigestRep
 	d.Add(page.Copies)
 	return &DigestReply{Next: page.Next, More: page.More, Hash: d.Sum(), Fences: page.Fences, Changes: changes}, nil
 }
+
+// changeCounter returns a number that changes whenever this member writes a cell, or 0 if a comparison with the
+// given member is needed regardless of writes. Versions 0.2.0 and 0.3.0 use it to skip comparisons.
+func (r *Repairer) changeCounter(id ring.ID) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.pairs[id]; p == nil || p.behind || r.sawDead || r.fencing.SawDead() {
+		return 0
+	}
+	return r.core.Store.Counter()
+}

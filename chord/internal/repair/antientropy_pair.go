@@ -41,27 +41,19 @@ func (p compareEnv) call(t mesh.Type, req, reply any) error {
 }
 
 func (p compareEnv) Digest(after string) (*antientropy.Range, error) {
-	theirs, err := p.digest(after, rangeKeys)
-	if err != nil {
-		return nil, err
-	}
-	return &antientropy.Range{Next: theirs.Next, More: theirs.More, Hash: theirs.Hash}, nil
-}
-
-// digest requests the partner's digest of the given number of keys after a key.
-func (p compareEnv) digest(after string, keys int) (*DigestReply, error) {
 	var theirs DigestReply
-	req := DigestRequest{Epoch: p.epoch(), For: p.repairer.core.ID.Bytes(), After: after, Limit: keys}
+	req := DigestRequest{Epoch: p.epoch(), For: p.repairer.core.ID.Bytes(), After: after, Limit: rangeKeys}
 	if after == "" {
 		req.Fences = p.repairer.fencing.EncodeTable()
 	}
 	if err := p.call(core.CallDigest, &req, &theirs); err != nil {
 		return nil, err
 	}
+	digest := &antientropy.Range{Next: theirs.Next, More: theirs.More, Hash: theirs.Hash}
 	if !barrier.Holds(barrier.RepairFences) {
-		return &theirs, nil
+		return digest, nil
 	}
-	return &theirs, p.repairer.fencing.MergeTable(theirs.Fences)
+	return digest, p.repairer.fencing.MergeTable(theirs.Fences)
 }
 
 // pageRequest builds the request for a page of the keys that the responder shares with requester.

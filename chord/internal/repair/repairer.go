@@ -71,6 +71,7 @@ func (r *Repairer) RegisterHandlers() {
 	core.HandleCall(r.core, core.CallCells, r.onCells)
 	core.HandleCall(r.core, core.CallDigest, r.onDigest)
 	core.HandleCall(r.core, core.CallCompared, func(_ context.Context, req *ComparedRequest) ([]byte, error) { return []byte{}, r.onCompared(req) })
+	core.HandleCall(r.core, core.CallWritten, r.onWritten)
 	core.HandleCall(r.core, core.CallAdopt, r.onAdopt)
 	core.HandleCall(r.core, core.CallFloor, r.onFloor)
 	core.HandleCall(r.core, core.CallScrub, r.onScrub)

@@ -55,6 +55,8 @@ const (
 	// flight. Under load there are always some, and checking them takes resources from the writers. A
 	// comparison that finds real differences does not sleep.
 	throttleDelay = time.Second
+	// partialRange is the number of keys in a range of a partial comparison.
+	partialRange = 1000
 )
 
 // Comparison compares two members.
@@ -62,6 +64,9 @@ type Comparison struct {
 	Pair
 	// CatchingUp means that one of the members has just returned, so real differences are expected.
 	CatchingUp bool
+	// Partial restricts the comparison to Keys, which must be sorted.
+	Partial bool
+	Keys    []string
 	// Scanned counts the keys that this member has scanned.
 	Scanned uint64
 	// Ranges counts the ranges that were compared, and Differing those that differed.
@@ -74,6 +79,9 @@ type Comparison struct {
 // Next compares and repairs the range after a key. If there are more ranges, it returns the key after which
 // the next one begins.
 func (c *Comparison) Next(after string) (upTo string, more bool, err error) {
+	if c.Partial {
+		return c.nextKeys(after)
+	}
 	theirs, err := c.Digest(after)
 	if err != nil {
 		return "", false, err
@@ -96,6 +104,43 @@ func (c *Comparison) Next(after string) (upTo string, more bool, err error) {
 		}
 	}
 	return upTo, theirs.More, nil
+}
+
+// nextKeys is Next for a partial comparison.
+func (c *Comparison) nextKeys(after string) (upTo string, more bool, err error) {
+	first, _ := slices.BinarySearch(c.Keys, after+"\x00")
+	keys := c.Keys[first:]
+	if len(keys) == 0 {
+		return "", false, nil
+	}
+	if more = len(keys) > partialRange; more {
+		keys, upTo = keys[:partialRange], keys[partialRange-1]
+	}
+	diffs, err := c.diffKeys(keys)
+	if err != nil {
+		return "", false, err
+	}
+	c.Scanned += uint64(len(keys))
+	if c.Ranges++; len(diffs) > 0 {
+		c.Differing++
+		if diffs, err = c.dropInFlight(diffs); err == nil {
+			err = c.copyBothWays(diffs)
+		}
+	}
+	return upTo, more, err
+}
+
+// diffKeys finds the differences among sorted keys, of which there must be at least one.
+func (c *Comparison) diffKeys(keys []string) ([]difference, error) {
+	theirs, err := c.Theirs(Query{Keys: keys})
+	if err != nil {
+		return nil, err
+	}
+	mine, err := c.Mine(Query{Keys: keys})
+	if err != nil {
+		return nil, err
+	}
+	return differences(mine.Notes, theirs.Notes), nil
 }
 
 // digest returns the digest of this member's cells in a range. An empty upTo means that the range has no
@@ -220,21 +265,17 @@ func (c *Comparison) recheck(before []difference) (remaining []difference, err e
 	if err := c.Sleep(recheckDelay); err != nil {
 		return nil, err
 	}
-	var q Query
+	var keys []string
 	older := make(map[string]difference, len(before))
 	for _, d := range before {
 		older[d.key] = d
-		q.Keys = append(q.Keys, d.key)
+		keys = append(keys, d.key)
 	}
-	theirs, err := c.Theirs(q)
+	diffs, err := c.diffKeys(keys)
 	if err != nil {
 		return nil, err
 	}
-	mine, err := c.Mine(q)
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range differences(mine.Notes, theirs.Notes) {
+	for _, d := range diffs {
 		if was := older[d.key]; was.theirs == d.theirs && was.older == d.older {
 			remaining = append(remaining, d)
 		}

@@ -12,4 +12,6 @@
 //  3. Differences that may be writes in flight are checked again after a short delay.
 //  4. The newer cells are copied. The receiver applies the rules of register.Shard.Adopt, so safety does
 //     not depend on the comparison.
+//
+// A partial comparison is given the keys that may differ, and begins at step 2.
 package antientropy
