@@ -23,9 +23,10 @@ func cpu() time.Duration {
 }
 
 // BenchmarkCommit runs concurrent writers against the disk of the temporary directory. Each waits for its
-// own write of a 64-byte key and a 256-byte value. The change log is on disk from level 3 on.
+// own write of a 64-byte key and a 256-byte value. The change log is on disk from level 3 on, and the heads
+// from level 4.
 func BenchmarkCommit(b *testing.B) {
-	for _, bc := range []struct{ waiting, level int }{{1, 2}, {1, 3}, {64, 2}, {64, 3}, {256, 2}, {256, 3}} {
+	for _, bc := range []struct{ waiting, level int }{{1, 2}, {1, 3}, {64, 2}, {64, 3}, {64, 4}, {256, 2}, {256, 3}, {256, 4}} {
 		waiting := bc.waiting
 		b.Run(fmt.Sprintf("waiting=%d/level=%d", waiting, bc.level), func(b *testing.B) {
 			s := mustOpen(b, Options{Dir: b.TempDir()})
