@@ -70,7 +70,7 @@ clean: ## Remove build output
 
 ##@ Test
 
-.PHONY: test test-packages test-beside test-sims lint verify test-race race-fast sim sim-node mutations fuzz
+.PHONY: test test-packages test-beside test-sims lint verify test-race race-fast sim sim-node mutations model fuzz
 
 # -w omits debug information, so the binaries that tests build link faster.
 TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GOTEST) -timeout 30m -parallel 6
@@ -143,6 +143,10 @@ sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover
 
 mutations: ## Disable each protocol rule and barrier in turn, and check that a test fails
 	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(SIMS) ./internal/sim/hostsim ./internal/protocol/vote
+
+model: ## Check the Spin model of votes, with and without each rule (installs Debian packages if missing)
+	@command -v spin >/dev/null && command -v gcc >/dev/null || $(call apt,spin gcc libc6-dev)
+	internal/protocol/vote/model/check
 
 fuzz: ## Run each fuzz target for FUZZTIME
 	@set -e; for pkg in $$(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n1 dirname | sort -u); do \
