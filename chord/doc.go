@@ -53,8 +53,8 @@
 //
 //  1. kv.Service.Txn or Begin (kv/txn.go) validates the request and translates its operations for
 //     txn.Coordinator (txn/oneshot.go, txn/tx.go). A lone set or delete is then an ordinary write.
-//  2. If every member owns every key, a member first tries to commit by a vote (txn/vote.go). It hands the
-//     transaction to its vote.Member (replica/votes.go), which sends it to all members in one message. If the
+//  2. A member first tries to commit by a vote (txn/vote.go). It fetches the cells that it lacks, and hands the
+//     transaction to its vote.Member (replica/votes.go), which sends each owner one message. If the
 //     coordinator dies, the other members settle the vote.
 //  3. Otherwise the coordinator writes a status record, places an intent on each key, validates its reads,
 //     and marks the status as committed (txn/commit.go). It then applies the intents and deletes the status.

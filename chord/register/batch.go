@@ -35,6 +35,8 @@ type Access struct {
 	// Change is the write in the form that Place takes, or nil if the key is only read. Its Kind, its
 	// condition and its fences are ignored.
 	Change *Change
+	// Cell is an owner's cell of the key; see Shard.Fetch. A coordinator needs it if it does not own the key.
+	Cell *Cell
 }
 
 // Valid reports whether the batch is well formed and within the limits.

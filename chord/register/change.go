@@ -331,4 +331,6 @@ type Result struct {
 	Value Value
 	// Answered is the number of owners that answered in the last attempt, out of Owners.
 	Answered, Owners int
+	// Cell is the cell that Fetch found. It is never sent to another node.
+	Cell *Cell
 }

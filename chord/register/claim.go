@@ -1,6 +1,10 @@
 package register
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
 
 // This file holds the shard's part in a vote on a transaction, other than the holds in hold.go: it issues
 // the ballot, checks the claims, and answers a member that settles the vote.
@@ -42,6 +46,9 @@ func (s *Shard) Peek(key string) (Cell, bool) {
 	cell, _, ok := s.load(key)
 	return cell, ok
 }
+
+// Group returns the owners of key in the shard's epoch.
+func (s *Shard) Group(key string) ring.Group { return s.placement.Group(key) }
 
 // HeldAgainst reports whether an open vote is in the way of c.
 func (s *Shard) HeldAgainst(c *Claim) bool {
@@ -138,6 +145,11 @@ func (s *Shard) Preempt(now Now, key string, ballot Ballot) bool {
 	}
 	s.acceptor.prepare(key, ballot, cell.Accepted)
 	return true
+}
+
+// Preempted reports whether Preempt may have been called with ballot for a key that never has a cell.
+func (s *Shard) Preempted(key string, ballot Ballot) bool {
+	return !s.acceptor.promised(key, Ballot{}).Less(ballot)
 }
 
 // Includes reports whether the lineage of v shows that it is, or was built on, the write with the given stamp.

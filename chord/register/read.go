@@ -18,6 +18,7 @@ type read struct {
 	key      string
 	group    ring.Group
 	stale    bool
+	fetch    bool // see Fetch
 	askedAll bool // all owners have been asked
 	// replied is the set of owners that have replied. accepted holds the ballot of each, and cells its cell
 	// if it sent one.
@@ -36,6 +37,17 @@ func (s *Shard) Read(now Now, token uint64, key string, stale bool, timeout time
 
 // ReadIn is like Read, for a caller that may read only in one term; see SubmitIn.
 func (s *Shard) ReadIn(now Now, token, term uint64, key string, stale bool, timeout time.Duration) {
+	s.startRead(now, &read{token: token, term: term, key: key, stale: stale}, timeout)
+}
+
+// Fetch is like ReadIn, but also returns the whole cell, on which a vote can build. Result.Cell is nil if the
+// owners disagreed, and the read became a round. That never happens to a stale read.
+func (s *Shard) Fetch(now Now, token, term uint64, key string, stale bool, timeout time.Duration) {
+	s.startRead(now, &read{token: token, term: term, key: key, stale: stale, fetch: true}, timeout)
+}
+
+func (s *Shard) startRead(now Now, r *read, timeout time.Duration) {
+	token, term, key := r.token, r.term, r.key
 	if !s.begin(now) || s.refusesTerm(token, term) {
 		return
 	}
@@ -43,7 +55,7 @@ func (s *Shard) ReadIn(now Now, token, term uint64, key string, stale bool, time
 		s.answerCaller(Result{Token: token, Outcome: Overloaded})
 		return
 	}
-	r := &read{number: s.nextNumber(), token: token, term: term, key: key, group: s.placement.readers(key), stale: stale}
+	r.number, r.group = s.nextNumber(), s.placement.readers(key)
 	s.reads[r.number] = r
 	s.callers[token] = func() { s.abandonRead(r) }
 	if timeout > 0 {
@@ -199,10 +211,15 @@ func (s *Shard) answerRead(r *read, c *Cell) {
 	if i := r.group.Index(s.cfg.Self); i >= 0 && s.cfg.Cells != nil && !r.stale && r.replied>>i&1 == 1 && r.accepted[i].Less(c.Accepted) {
 		s.readRepair(r.key, c)
 	}
-	s.answerCaller(Result{
+	res := Result{
 		Token: r.token, Outcome: Done, Index: c.Value.Index(), Value: c.Value.forCaller(),
 		Answered: bits.OnesCount16(r.replied), Owners: r.group.Len(),
-	})
+	}
+	if r.fetch {
+		cell := *c
+		res.Cell = &cell
+	}
+	s.answerCaller(res)
 }
 
 // abandonRead ends a read that has timed out, was canceled, or has outlived its term.

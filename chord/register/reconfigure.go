@@ -93,7 +93,7 @@ func (s *Shard) Reconfigure(now Now, placement *ring.Placement) {
 func (s *Shard) restartRead(r *read) {
 	delete(s.reads, r.number)
 	s.timers.stop(&r.hedge)
-	*r = read{number: s.nextNumber(), token: r.token, term: r.term, key: r.key, group: s.placement.readers(r.key), stale: r.stale, expiry: r.expiry, hedge: r.hedge}
+	*r = read{number: s.nextNumber(), token: r.token, term: r.term, key: r.key, group: s.placement.readers(r.key), stale: r.stale, fetch: r.fetch, expiry: r.expiry, hedge: r.hedge}
 	s.reads[r.number] = r
 	s.sendReads(r)
 }

@@ -60,7 +60,7 @@ func goldenMessage(kind MessageKind, all *Message) Message {
 		m.Change.Kind, m.Change.First = Put, false
 	case MsgResult:
 		m.Result = all.Result
-		m.Result.Token, m.Result.Outcome, m.Result.Answered, m.Result.Owners = 0, Done, 3, 5
+		m.Result.Token, m.Result.Cell, m.Result.Outcome, m.Result.Answered, m.Result.Owners = 0, nil, Done, 3, 5
 		adjustGoldenValue(&m.Result.Value)
 	case MsgExpired:
 		m.Doubt = all.Doubt

@@ -32,14 +32,15 @@ const (
 	// whereas intents always let the oldest win.
 	maxVotes = 2
 	// maxPeeks limits how often a one-shot transaction runs on this member's own values. A run is
-	// repeated only if another writer has changed them, and costs no round trip.
+	// repeated only if another writer has changed them, and costs no round trip if the member owns the keys.
 	maxPeeks = 64
 )
 
 // voterOf returns r as a Voter, or nil if it cannot vote now.
-func voterOf(r Registers) Voter {
+func voterOf(r Registers) *fetchingVoter {
 	if v, ok := r.(Voter); ok && v.CanVote() {
-		return v
+		f, _ := r.(Fetcher)
+		return &fetchingVoter{Voter: v, fetcher: f, r: r}
 	}
 	return nil
 }
@@ -76,12 +77,15 @@ const (
 )
 
 // runOnPeeks runs a one-shot transaction on this member's own values, and has the vote check them. It needs
-// no round trip for reading.
-func (c *Coordinator) runOnPeeks(r Registers, v Voter, ops []Op) ([]Result, ending, error) {
+// no round trip for reading, except one for the keys that the member does not own.
+func (c *Coordinator) runOnPeeks(r Registers, v *fetchingVoter, ops []Op) ([]Result, ending, error) {
 	var holders []string
 	var refused *peeker
 	votes := 0
 	for range maxPeeks {
+		if !v.prefetch(ops) {
+			break
+		}
 		o := c.newOneShot(r, ID{}, ops)
 		o.tx.peeker = &peeker{voter: v, writes: map[string]register.Ballot{}}
 		err := o.runAll(ops)

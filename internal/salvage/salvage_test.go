@@ -206,6 +206,29 @@ func TestWritesInFlight(t *testing.T) {
 	}
 }
 
+// Each member has its own part of a vote with a scope, and one that has closed its vote has only a receipt.
+func TestVotesWithAScope(t *testing.T) {
+	dirs := build(t, func(i int, s *store.Store, conf *ring.Configuration, _ []ring.ID) {
+		for n, name := range []string{"open", "committed", "refused"} {
+			c := cell(uint64(20+n), "new")
+			b := &vote.Bundle{Members: conf.Nodes(), Scope: &vote.Scope{Layout: 1, Groups: []uint64{3, 6}}}
+			m := &vote.Message{Kind: vote.MsgVote, Epoch: 1, Ballot: c.Accepted, Bundle: b}
+			switch {
+			case i < 2:
+				b.Claims = []register.Claim{{Key: name, Value: &c.Value}}
+			case name == "committed":
+				m.Kind = vote.MsgReceipt
+			case name == "refused":
+				continue
+			}
+			s.CommitVote(nil, c.Accepted, vote.AppendMessage(nil, m), func(error) {})
+		}
+	})
+	got, doubts := run(t, dirs...)
+	require.Empty(t, doubts)
+	require.Equal(t, map[string]string{"open": "new", "committed": "new"}, got)
+}
+
 func TestOldCopyAndUnfinishedRestore(t *testing.T) {
 	dirs := build(t, func(i int, s *store.Store, conf *ring.Configuration, ids []ring.ID) {
 		switch i {

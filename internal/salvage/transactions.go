@@ -57,16 +57,22 @@ func undecided(txn fmt.Stringer, commit bool) string {
 type openVote struct {
 	*vote.Message
 	voters []*directory
+	// writes holds the writes of each voter, which differ if not every member owns every key.
+	writes [][]register.Claim
 }
 
 // settleVotes decides each open vote once for all of its keys, and gives the cells to its voters if it commits.
 func (s *salvager) settleVotes() error {
-	open := map[register.Ballot]openVote{}
+	open, receipts := map[register.Ballot]openVote{}, map[register.Ballot]bool{}
 	for _, d := range s.dirs {
 		for _, encoded := range d.Votes {
-			if m, err := vote.DecodeMessage(encoded); err == nil && m.Bundle != nil {
-				open[m.Ballot] = openVote{m, append(open[m.Ballot].voters, d)}
-			} else {
+			switch m, err := vote.DecodeMessage(encoded); {
+			case err == nil && m.Kind == vote.MsgReceipt:
+				receipts[m.Ballot] = true
+			case err == nil && m.Bundle != nil:
+				v, writes := open[m.Ballot], slices.DeleteFunc(m.Bundle.Claims, func(c register.Claim) bool { return c.Value == nil })
+				open[m.Ballot] = openVote{m, append(v.voters, d), append(v.writes, writes)}
+			default:
 				s.doubt(d.path, "an open vote cannot be read, so its transaction may be missing")
 			}
 		}
@@ -74,16 +80,23 @@ func (s *salvager) settleVotes() error {
 	voted := map[*directory][]votedCell{}
 	for _, ballot := range slices.SortedFunc(maps.Keys(open), register.Ballot.Compare) {
 		v := open[ballot]
-		writes := slices.DeleteFunc(v.Bundle.Claims, func(c register.Claim) bool { return c.Value == nil })
+		writes := slices.Concat(v.writes...)
+		slices.SortFunc(writes, func(a, b register.Claim) int { return strings.Compare(a.Key, b.Key) })
+		writes = slices.CompactFunc(writes, func(a, b register.Claim) bool { return a.Key == b.Key })
 		commit, certain, err := s.settle(v, writes)
 		if err != nil {
 			return err
+		}
+		if receipts[ballot] {
+			commit, certain = true, true
 		}
 		for _, c := range writes {
 			if !certain {
 				s.doubt(describeKey(c.Key), undecided(ballot, commit))
 			}
-			for _, d := range v.voters {
+		}
+		for i, d := range v.voters {
+			for _, c := range v.writes[i] {
 				if commit {
 					voted[d] = append(voted[d], votedCell{c.Key, register.Cell{Accepted: ballot, Value: *c.Value}})
 				}
@@ -112,16 +125,18 @@ func (s *salvager) settle(v openVote, writes []register.Claim) (commit, certain 
 	if committed, ok := vote.Outcome(&status.value); ok || err != nil {
 		return committed, status.quorum, err
 	}
-	voters, unanimous := map[ring.ID]bool{}, true
+	var voters []ring.Node
+	unanimous := true
 	for _, d := range s.dirs {
 		switch {
 		case !d.trusted || !slices.Contains(v.Bundle.Members, d.ID.Node()):
 		case slices.Contains(v.voters, d):
-			voters[d.ID] = true
+			voters = append(voters, d.ID.Node())
 		default:
 			unanimous = false
 		}
 	}
-	certain = visible && status.quorum
-	return len(voters) >= ring.Majority(len(v.Bundle.Members)) || unanimous && !certain, certain, nil
+	won := v.Bundle.Quorum(voters)
+	certain = visible && status.quorum && (won || !unanimous) // otherwise a key lacks a quorum
+	return won || unanimous && !certain, certain, nil
 }

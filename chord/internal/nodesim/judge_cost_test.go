@@ -16,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
 
 // costBound is how long after its recovery a node may still take more round trips than documented.
@@ -78,6 +79,8 @@ func (table costTable) limit(operation string, m *machine, conf *ring.Configurat
 		return row[aloneInZone][down]
 	case member && layout == "[2 2 3]" && down == 0:
 		return row[ofSeven][down]
+	case member && conf.Level >= vote.ScopeLevel && (operation == "transaction of 2 keys" || operation == "put that checks a lock"):
+		return row[aloneInZone][down] + 1 // it fetches the cells that it lacks
 	case layout == "[1 1 1]" && neighbors > 0:
 		return row[clientBeside][down]
 	case layout == "[1 1 1]", operation == "get":

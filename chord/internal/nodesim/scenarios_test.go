@@ -18,7 +18,7 @@ import (
 
 // anyLayout returns the layout of a ring that tolerates the loss of a member.
 func anyLayout() string {
-	return pick("---", "---", "---", "---", "abc", "abc", "-----", "aabbc", "aabbc", "----", "aaabc", "aaabbcc")
+	return pick("---", "---", "---", "---", "abc", "abc", "-----", "aabbc", "aabbc", "----", "aaabc", "aaabbcc", "------")
 }
 
 // anyReapTime returns the default, or a time that many faults outlast.
@@ -102,7 +102,7 @@ func faultsScenario(c *callers) {
 // resizeScenario has members join and leave.
 func resizeScenario(c *callers) {
 	c.reap = anyReapTime()
-	c.form(pick("-", "-", "--", "---", "---", "abc", "-----", "aabbc"), oneIn(5))
+	c.form(pick("-", "-", "--", "---", "---", "abc", "-----", "aabbc", "------"), oneIn(5))
 	c.start()
 	resize := func() {
 		members, idle := c.where(func(m *machine) bool { return !m.client }), c.idle()
@@ -190,7 +190,7 @@ func replaceScenario(c *callers) {
 // behind, and must then keep working.
 func upgradeScenario(c *callers) {
 	c.level = 1 + rand.N(ring.Level-1)
-	c.form(pick("-", "---", "---", "-----"), oneIn(2))
+	c.form(pick("-", "---", "---", "-----", "------"), oneIn(2))
 	c.start()
 	upgrade := func(m *machine) { m.reconfigure(func() { m.level = ring.Level }) }
 	if oneIn(2) {

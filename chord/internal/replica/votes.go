@@ -41,6 +41,27 @@ func (r Registers) Peek(key string) (v register.Value, err error) {
 	return v, nil
 }
 
+var _ txn.Fetcher = Registers{}
+
+// Owns implements txn.Fetcher.
+func (r Registers) Owns(key string) bool {
+	c := r.replica.core
+	st := c.State()
+	return st != nil && st.Placement.Owns(c.ID, key)
+}
+
+// Fetch implements txn.Fetcher.
+func (r Registers) Fetch(key string, stale bool) (*register.Cell, error) {
+	if _, err := r.replica.core.WaitReady(r.Ctx, key); err != nil {
+		return nil, err
+	}
+	t := core.TermOf(r.Ctx)
+	res, err := r.replica.RunOnShard(r.Ctx, key, func(shard *register.Shard, now register.Now, token uint64) {
+		shard.Fetch(now, token, t.Number(), key, stale, core.TimeLeft(r.Ctx))
+	})
+	return res.Cell, t.TranslateError(key, err)
+}
+
 // Vote implements txn.Voter.
 func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, error) {
 	c, d := r.replica.core, r.replica.votes.Load()

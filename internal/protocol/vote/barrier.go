@@ -10,7 +10,10 @@ type barrier struct {
 	done   func()
 }
 
-func (b *barrier) covers(v *vote) bool { return v.number <= b.upTo && v.writesUnder(b.prefix) }
+// covers reports whether b waits for v. Without a prefix, that includes a vote that writes only at other members.
+func (b *barrier) covers(v *vote) bool {
+	return v.number <= b.upTo && (b.prefix == "" || v.writesUnder(b.prefix))
+}
 
 // Barrier calls done once the store shows the outcome of all votes that are open now and write a key under
 // prefix. That may be before Barrier returns. done must not call the Member. cancel releases the barrier.

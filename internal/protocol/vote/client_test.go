@@ -150,11 +150,17 @@ func dataOf(key string, v *register.Value) string {
 	return string(v.Data)
 }
 
-// peek returns the node's own value of key.
-func (n *node) peek(key string) *register.Value {
+// peek returns the value of peekCell.
+func (n *node) peek(key string) *register.Value { return &n.peekCell(key).Value }
+
+// peekCell returns the node's own cell of key, or that of the primary if the node is a member but no owner.
+func (n *node) peekCell(key string) *register.Cell {
+	if g := n.shard(key).Group(key); n.scoped && g.Index(n.self) < 0 {
+		n = n.w.node(g.Owner(0))
+	}
 	cell, ok := n.shard(key).Peek(key)
 	require.True(n.w.t, ok)
-	return &cell.Value
+	return &cell
 }
 
 func (n *node) get(key string) *operation {
@@ -258,6 +264,11 @@ func (n *node) commit(steps ...step) *operation {
 	}}
 	for _, s := range steps {
 		s(o, o.request.Batch)
+	}
+	for i := range o.request.Batch.Accesses {
+		if a := &o.request.Batch.Accesses[i]; n.scoped {
+			a.Cell = n.peekCell(a.Key)
+		}
 	}
 	n.Commit(o.request)
 	n.work()

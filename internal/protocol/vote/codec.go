@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -14,12 +15,14 @@ import (
 // which are 8 bytes big-endian. A ballot is a time and a node, and a string is a length and bytes.
 //
 //	kind, epoch, ballot, and then:
-//	vote, repair: members (count, nodes); fences (count, then key and token each); claims (count, then each:
+//	vote, repair, receipt: if there is a scope: 0, layout, absent, groups (count, sets); then members (count,
+//	  nodes); fences (count, then key and token each); claims (count, then each:
 //	  key, type; unless a session: base; if written: the length and the encoding of the cell)
 //	refused: time, forgot
 //	close: committed, key
 //	ask: key
 //	position: position, status, committed
+//	poll, polled, discard: count, ballots
 
 // The types of claim.
 const (
@@ -32,7 +35,7 @@ const (
 func AppendMessage(dst []byte, m *Message) []byte {
 	dst = appendBallot(binary.AppendUvarint(append(dst, byte(m.Kind)), m.Epoch), m.Ballot)
 	switch m.Kind {
-	case MsgVote, MsgRepair:
+	case MsgVote, MsgRepair, MsgReceipt:
 		return appendBundle(dst, m.Bundle, m.Ballot)
 	case MsgRefused:
 		return appendBallot(binary.AppendUvarint(dst, m.Time), m.Forgot)
@@ -42,19 +45,31 @@ func AppendMessage(dst []byte, m *Message) []byte {
 		return appendString(dst, m.Key)
 	case MsgPosition:
 		return appendBool(appendBallot(append(dst, byte(m.Position)), m.Status), m.Committed)
+	case MsgPoll, MsgPolled, MsgDiscard:
+		dst = binary.AppendUvarint(dst, uint64(len(m.Ballots)))
+		for _, b := range m.Ballots {
+			dst = appendBallot(dst, b)
+		}
 	}
 	return dst
 }
 
 func appendBundle(dst []byte, b *Bundle, ballot register.Ballot) []byte {
-	size := 64
+	size := 64 + 8*len(b.Members)
 	for i := range b.Claims {
 		size += 32 + len(b.Claims[i].Key)
 		if v := b.Claims[i].Value; v != nil {
 			size += 48 + v.Size() + 32*len(v.Lineage)
 		}
 	}
-	dst = binary.AppendUvarint(appendNodes(slices.Grow(dst, size), b.Members), uint64(len(b.Fences)))
+	dst = slices.Grow(dst, size)
+	if s := b.Scope; s != nil {
+		dst = binary.AppendUvarint(binary.AppendUvarint(appendLayout(dst, s.Layout), s.Absent), uint64(len(s.Groups)))
+		for _, group := range s.Groups {
+			dst = binary.AppendUvarint(dst, group)
+		}
+	}
+	dst = binary.AppendUvarint(appendNodes(dst, b.Members), uint64(len(b.Fences)))
 	for _, f := range b.Fences {
 		dst = binary.AppendUvarint(appendString(dst, f.Key), f.Token)
 	}
@@ -73,6 +88,14 @@ func appendBundle(dst []byte, b *Bundle, ballot register.Ballot) []byte {
 		}
 	}
 	return dst
+}
+
+// appendLayout appends a layout, unless it is 0. The leading zero distinguishes it from a count of members.
+func appendLayout(dst []byte, layout uint64) []byte {
+	if layout == 0 {
+		return dst
+	}
+	return binary.AppendUvarint(append(dst, 0), layout)
 }
 
 func appendBallot(dst []byte, b register.Ballot) []byte {
@@ -101,9 +124,9 @@ func appendBool(dst []byte, b bool) []byte {
 // DecodeMessage is the inverse of AppendMessage. The values of a bundle refer to b.
 func DecodeMessage(b []byte) (*Message, error) {
 	d := decoder{b: b}
-	m := &Message{Kind: Kind(d.number(uint64(MsgRepair))), Epoch: d.number(register.MaxTime), Ballot: d.ballot()}
+	m := &Message{Kind: Kind(d.number(uint64(MsgReceipt))), Epoch: d.number(register.MaxTime), Ballot: d.ballot()}
 	switch m.Kind {
-	case MsgVote, MsgRepair:
+	case MsgVote, MsgRepair, MsgReceipt:
 		m.Bundle = d.bundle(m.Ballot)
 	case MsgVoted, MsgClosed:
 	case MsgRefused:
@@ -115,6 +138,10 @@ func DecodeMessage(b []byte) (*Message, error) {
 	case MsgPosition:
 		m.Position, m.Status, m.Committed = Position(d.number(uint64(NoVote))), d.ballot(), d.bool()
 		d.require(m.Position != 0, "the position is missing")
+	case MsgPoll, MsgPolled, MsgDiscard:
+		for range d.number(maxBallots) {
+			m.Ballots = append(m.Ballots, d.ballot())
+		}
 	default:
 		d.require(false, "the kind is missing")
 	}
@@ -175,8 +202,38 @@ func (d *decoder) ballot() register.Ballot {
 	return register.Ballot{Time: d.number(register.MaxTime), Node: d.node()}
 }
 
-func (d *decoder) members() []ring.Node {
-	nodes := make([]ring.Node, d.number(ring.MaxReplicas))
+// layout is the inverse of appendLayout.
+func (d *decoder) layout() uint64 {
+	if len(d.b) == 0 || d.b[0] != 0 {
+		return 0
+	}
+	d.take(1)
+	layout := d.number(math.MaxUint64)
+	d.require(layout != 0, "there are no members")
+	return layout
+}
+
+// scope returns nil if no scope follows.
+func (d *decoder) scope() *Scope {
+	layout := d.layout()
+	if layout == 0 {
+		return nil
+	}
+	s := &Scope{Layout: layout, Absent: d.number(math.MaxUint64), Groups: make([]uint64, d.number(register.MaxBatchKeys))}
+	for i := range s.Groups {
+		s.Groups[i] = d.number(math.MaxUint64)
+	}
+	d.require(len(s.Groups) > 0, "the scope has no keys")
+	return s
+}
+
+// members reads the members of a vote with the given layout.
+func (d *decoder) members(layout uint64) []ring.Node {
+	limit := uint64(maxMembers)
+	if layout == 0 {
+		limit = ring.MaxReplicas
+	}
+	nodes := make([]ring.Node, d.number(limit))
 	for i := range nodes {
 		nodes[i] = d.node()
 		d.require(i == 0 || nodes[i-1] < nodes[i], "the members are not sorted")
@@ -186,7 +243,12 @@ func (d *decoder) members() []ring.Node {
 }
 
 func (d *decoder) bundle(ballot register.Ballot) *Bundle {
-	b := &Bundle{Members: d.members()}
+	b := &Bundle{Scope: d.scope()}
+	if b.Members = d.members(b.layout()); b.Scope != nil {
+		for _, group := range b.Scope.Groups {
+			d.require(group != 0 && group>>len(b.Members) == 0, "the owners of a key are not among the members")
+		}
+	}
 	for range d.number(register.MaxTags) {
 		b.Fences = append(b.Fences, register.Fence{Key: string(d.bytes()), Token: d.number(1<<64 - 1)})
 	}
@@ -204,7 +266,7 @@ func (d *decoder) bundle(ballot register.Ballot) *Bundle {
 			c.Value, writes = d.value(ballot), true
 		}
 	}
-	d.require(writes, "the bundle writes nothing")
+	d.require(writes || b.Scope != nil, "the bundle writes nothing")
 	return b
 }
 

@@ -17,6 +17,7 @@ const minGrace = 10 * time.Millisecond
 // tally is the coordinator's state of a vote.
 type tally struct {
 	request *Request
+	whole   *Bundle // with the claims of all members
 	after   []register.Value
 	// refused includes the members that were never sent the bundle.
 	voted, refused []ring.Node
@@ -25,15 +26,15 @@ type tally struct {
 	graceEnd time.Duration
 }
 
-// majorityUsable reports whether enough members are believed to respond.
-func (m *Member) majorityUsable() bool {
+// majorityUsable reports whether a majority of members is believed to respond.
+func (m *Member) majorityUsable(members []ring.Node) bool {
 	usable := 0
-	for _, member := range m.voters {
+	for _, member := range members {
 		if member == m.self || m.usable(member) {
 			usable++
 		}
 	}
-	return usable >= ring.Majority(len(m.voters))
+	return usable >= ring.Majority(len(members))
 }
 
 func (m *Member) usable(member ring.Node) bool {
@@ -42,10 +43,16 @@ func (m *Member) usable(member ring.Node) bool {
 }
 
 // solicit sends a bundle to the other members. One that seems to be down is left out, so that the status need
-// not be kept until it returns.
+// not be kept until it returns. body is this member's own MsgVote.
 func (m *Member) solicit(v *vote, body []byte) {
 	for _, member := range v.Members {
-		if member != m.self && (!m.usable(member) || !m.env.Send(member, body)) {
+		if member == m.self {
+			continue
+		}
+		if v.Scope != nil {
+			body = AppendMessage(nil, &Message{Kind: MsgVote, Epoch: v.epoch, Ballot: v.ballot, Bundle: v.tally.whole.partFor(member)})
+		}
+		if v.isAbsent(member) || v.Scope == nil && !m.usable(member) || !m.env.Send(member, body) {
 			v.tally.refused = append(v.tally.refused, member)
 		}
 	}
@@ -83,18 +90,20 @@ func (m *Member) onRefused(from ring.Node, msg *Message) {
 
 // decide acts on the replies so far.
 func (m *Member) decide(v *vote) {
-	t, all, majority := v.tally, len(v.Members), ring.Majority(len(v.Members))
+	t := v.tally
+	voted, refused := v.setOf(t.voted...), v.setOf(t.refused...)
+	won := v.isQuorum(voted)
 	switch {
 	case m.forced():
-	case len(t.voted) == all, len(t.voted) >= majority && !holds(ruleUnanimous):
+	case len(t.voted) == len(v.Members), won && !holds(ruleUnanimous):
 		m.recordOpenTime(v)
 		m.conclude(v, true)
-	case all-len(t.refused) < majority, len(t.refused) > 0 && !holds(ruleNoMajority):
+	case !v.isQuorum(^refused), len(t.refused) > 0 && !holds(ruleNoMajority):
 		m.conclude(v, false)
-	case v.hasStatus, len(t.voted)+len(t.refused) < majority:
-	case len(t.voted) >= majority && len(t.refused) > 0:
+	case v.hasStatus, !v.isQuorum(voted | refused):
+	case won && len(t.refused) > 0:
 		m.propose(v, true) // the vote cannot be unanimous anymore
-	case len(t.voted) >= majority:
+	case won:
 		if !m.worthWaiting(v) {
 			m.propose(v, true)
 		}
@@ -124,13 +133,13 @@ func (m *Member) worthWaiting(v *vote) bool {
 
 // conclude closes this member's vote with an outcome that it has established, and has the others close theirs.
 func (m *Member) conclude(v *vote, committed bool) {
-	others := slices.DeleteFunc(slices.Clone(v.Members), func(member ring.Node) bool {
+	others := slices.DeleteFunc(v.solicited(), func(member ring.Node) bool {
 		return member == m.self || v.tally != nil && slices.Contains(v.tally.refused, member)
 	})
 	msg := Message{Kind: MsgClose, Ballot: v.ballot, Committed: committed}
 	var synced func()
 	if v.hasStatus {
-		msg.Key = v.firstWritten()
+		msg.Key = v.anchor()
 		m.startCleanup(&cleanup{ballot: v.ballot, vote: v, committed: committed, pending: append(slices.Clone(others), m.self)})
 		synced = func() { m.onClosed(m.self, v.ballot) }
 	}
@@ -146,12 +155,16 @@ func (m *Member) conclude(v *vote, committed bool) {
 
 // repair sends a committed bundle to members that have not voted.
 func (m *Member) repair(v *vote, members ...ring.Node) {
-	if len(members) == 0 {
-		return
+	whole := v.Bundle
+	if v.tally != nil {
+		whole = v.tally.whole
+	} else if v.Scope != nil {
+		return // this member has only its own part
 	}
-	body := AppendMessage(nil, &Message{Kind: MsgRepair, Epoch: v.epoch, Ballot: v.ballot, Bundle: v.Bundle})
 	for _, member := range members {
-		m.env.Send(member, body)
+		if part := whole.partFor(member); part.writesUnder("") {
+			m.env.Send(member, AppendMessage(nil, &Message{Kind: MsgRepair, Epoch: v.epoch, Ballot: v.ballot, Bundle: part}))
+		}
 	}
 }
 

@@ -1,5 +1,6 @@
-// Package vote commits a small transaction in one round trip, in a ring of level 3 in which every member owns
-// every key. The package is pure: a Member takes one input at a time, and acts only through its Env.
+// Package vote commits a small transaction in one round trip, by a vote of the owners of its keys. The package
+// is pure: a Member takes one input at a time, and acts only through its Env. The first sections assume that
+// every member owns every key, which level 3 requires. The last one lifts that.
 //
 // # Voting
 //
@@ -56,4 +57,27 @@
 // takes the highest, so the transaction commits if any of them applies it. If the survivors are no majority,
 // a transaction that the lost members refused can commit in this way, and one whose status only they held
 // can be lost.
+//
+// # Scopes
+//
+// From level 4 on, members vote in any ring. The members of a vote are its coordinator and the owners of its
+// keys and sessions, and the bundle's Scope says which of them own each. "A majority" then means a majority of
+// the owners of every key. Each member checks, holds and applies only its own part. The caller fetches the
+// bases that the coordinator lacks from any owner, since the vote checks them. model/vote.pml models this.
+//
+// Cells no longer prove a unanimous vote: one key may be overwritten while the owners of another still have
+// their votes open. A member that commits therefore replaces its vote with a receipt, and answers Applied while
+// it has that. Receipts are discarded only after all voters have closed their votes. While a vote is open
+// after a unanimous commit, every member thus answers Voted or Applied, and nobody proposes an abort. Any other
+// commit has a status, which lasts as long. The coordinator polls the voters for many receipts at once, and if
+// it fails to, every holder does.
+//
+// Barriers need no change. They are passed at members that cover the ring, which include a voter of every
+// written key. A ring change that ends with another layout has therefore seen the outcome and copied every
+// part, and members drop their votes and receipts. A member that is behind ignores their positions.
+//
+// In a forced removal the survivors must agree, since each applies only its part. They do: one that commits
+// answers Applied from then on, one that aborts answers NoVote, and nothing else closes their votes. A part is
+// lost with all of its voters, though. If the status is lost too, a part that has been repaired or copied
+// without a receipt can survive alone.
 package vote

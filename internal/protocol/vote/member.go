@@ -10,8 +10,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// Level is the ring level from which members vote.
-const Level = 3
+const (
+	// Level is the ring level from which members vote if each of them owns every key.
+	Level = 3
+	// ScopeLevel is the level from which they vote in any ring.
+	ScopeLevel = 4
+)
 
 const (
 	// MaxOpen limits a member's open votes, and MaxOpenBytes their size. Beyond either, it refuses.
@@ -45,7 +49,7 @@ type Env interface {
 // Write changes the stored votes. The zero value changes nothing.
 type Write struct {
 	Ballot register.Ballot
-	// Vote is the vote to store under Ballot, or nil to remove it.
+	// Vote is the vote or receipt to store under Ballot, or nil to remove it.
 	Vote []byte
 }
 
@@ -65,11 +69,18 @@ type Member struct {
 	conf *ring.Configuration
 	// voters lists the members of conf, sorted, if they can vote. Otherwise it is nil.
 	voters []ring.Node
+	// owners and layout describe the first side of conf. scoped is set unless all of them own every key.
+	owners []ring.Node
+	layout uint64
+	scoped bool
 
 	// votes holds the open votes, and the closed ones whose removal is not durable yet.
 	votes map[register.Ballot]*vote
 	bytes int    // of votes
 	count uint64 // votes opened so far
+
+	receipts map[register.Ballot]*receipt
+	nextPoll time.Duration
 
 	waiting  map[string][]*Request // by the key whose hold they wait for
 	waiters  int                   // requests in waiting
@@ -109,11 +120,20 @@ type vote struct {
 	proposing, hasStatus bool
 }
 
+// anchor returns the key at which members promise not to vote. Without a scope, it is the first written key,
+// where they also look for the bundle's cells.
+func (v *vote) anchor() string {
+	if v.Scope != nil {
+		return promiseKey(v.ballot)
+	}
+	return v.Claims[slices.IndexFunc(v.Claims, func(c register.Claim) bool { return c.Value != nil })].Key
+}
+
 // New returns the Member of a node whose shards are in conf and have had no input yet. stored holds the votes
-// that were durable when the node last stopped.
+// and receipts that were durable when the node last stopped.
 func New(env Env, self ring.Node, conf *ring.Configuration, stored [][]byte) (*Member, error) {
 	m := &Member{
-		env: env, self: self, conf: conf,
+		env: env, self: self, conf: conf, receipts: map[register.Ballot]*receipt{},
 		votes: map[register.Ballot]*vote{}, waiting: map[string][]*Request{}, cleanups: map[register.Ballot]*cleanup{},
 	}
 	if !holds(ruleDurable) {
@@ -121,11 +141,15 @@ func New(env Env, self ring.Node, conf *ring.Configuration, stored [][]byte) (*M
 	}
 	for _, body := range stored {
 		msg, err := DecodeMessage(body)
-		if err == nil && msg.Kind != MsgVote {
+		if err == nil && msg.Kind != MsgVote && msg.Kind != MsgReceipt {
 			err = fmt.Errorf("vote: message of kind %d", msg.Kind)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("a stored vote is damaged: %w", err)
+		}
+		if msg.Kind == MsgReceipt {
+			m.addReceipt(msg.Ballot, msg.Bundle)
+			continue
 		}
 		keys := msg.Bundle.keys()
 		m.open(msg, keys, env.Lock(keys), len(body))
@@ -164,6 +188,12 @@ func (m *Member) Step(from ring.Node, body []byte) error {
 		m.onPosition(from, msg)
 	case MsgRepair:
 		m.onRepair(msg)
+	case MsgPoll:
+		m.onPoll(from, msg.Ballots)
+	case MsgPolled:
+		m.onPolled(from, msg.Ballots)
+	case MsgDiscard:
+		m.discard(msg.Ballots...)
 	}
 	return nil
 }
@@ -187,6 +217,7 @@ func (m *Member) Tick() {
 	}
 	m.expireRequests(now)
 	m.expireCleanups(now)
+	m.pollReceipts(now)
 }
 
 // wakeAt makes sure that Tick is called by the given time, which it returns.

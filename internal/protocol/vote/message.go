@@ -23,13 +23,20 @@ const (
 	MsgClose
 	// MsgClosed reports that the member has no vote and never will.
 	MsgClosed
-	// MsgAsk asks for a member's Position. Key is the bundle's first written key.
+	// MsgAsk asks for a member's Position. Key is the vote's anchor.
 	MsgAsk
 	// MsgPosition answers MsgAsk. During a forced removal, Status is the ballot of the member's cell of the
 	// status, if it has one, and Committed is that cell's outcome.
 	MsgPosition
 	// MsgRepair brings a committed Bundle to a member that did not vote.
 	MsgRepair
+	// MsgPoll asks which of the votes in Ballots the member has closed, and MsgPolled names those.
+	MsgPoll
+	MsgPolled
+	// MsgDiscard reports that nobody needs the receipts of Ballots anymore.
+	MsgDiscard
+	// MsgReceipt is the stored form of a receipt, and is never sent. Its Bundle has no claims.
+	MsgReceipt
 )
 
 // Position is what a member knows of a bundle.
@@ -39,7 +46,7 @@ type Position uint8
 const (
 	// Voted means that the member's vote is open.
 	Voted Position = 1 + iota
-	// Applied means that the member holds a cell of the bundle, or one that is built on it.
+	// Applied means that the member holds the bundle's receipt, one of its cells, or a cell that is built on it.
 	Applied
 	// NoVote means that the member has no open vote and never will.
 	NoVote
@@ -60,29 +67,28 @@ type Message struct {
 	Forgot    register.Ballot
 	Position  Position
 	Status    register.Ballot
+	Ballots   []register.Ballot
 }
 
 // Bundle is a transaction as the members vote on it.
 type Bundle struct {
-	// Members lists all members of the epoch, sorted.
+	// Members lists the coordinator and the owners of the keys, sorted.
 	Members []ring.Node
-	Fences  []register.Fence
-	// Claims have distinct keys, and at least one has a value.
+	// Scope is nil if every member of the ring owns every key.
+	Scope  *Scope
+	Fences []register.Fence
+	// Claims have distinct keys, and at least one has a value. With a scope, a member gets only the claims on
+	// the keys that it owns, so they may all be reads, and the coordinator may have none.
 	Claims []register.Claim
 }
 
 // keys returns the key of each claim.
 func (b *Bundle) keys() []string {
-	keys := make([]string, len(b.Claims), len(b.Claims)+1) // with room for issuerKey
+	keys := make([]string, len(b.Claims), len(b.Claims)+1) // with room for issuerKey or promiseKey
 	for i := range b.Claims {
 		keys[i] = b.Claims[i].Key
 	}
 	return keys
-}
-
-// firstWritten returns the key at which members look for the bundle's cells and promise not to vote.
-func (b *Bundle) firstWritten() string {
-	return b.Claims[slices.IndexFunc(b.Claims, func(c register.Claim) bool { return c.Value != nil })].Key
 }
 
 // writesUnder reports whether the bundle writes a key with the given prefix.

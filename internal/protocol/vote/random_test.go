@@ -21,6 +21,9 @@ func TestRandomSchedules(t *testing.T) {
 	for seed := range *schedules {
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld(t, 2+r.IntN(4))
+		if seed%2 == 1 {
+			w = newScopedWorld(t)
+		}
 		members, keys := w.members(), []string{w.key(w.A), w.key(w.B)}
 		for _, n := range members {
 			n.skew = time.Duration(r.IntN(3)) * time.Duration(r.IntN(1000)) * time.Millisecond

@@ -1,6 +1,7 @@
 package vote
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -11,7 +12,7 @@ import (
 
 // Possible reports whether self can coordinate votes in conf.
 func Possible(conf *ring.Configuration, self ring.Node) bool {
-	return conf.Level >= Level && !conf.Joint() && conf.Restoring == "" && conf.New.FullyReplicated() &&
+	return conf.Level >= Level && !conf.Joint() && conf.Restoring == "" && (conf.Level >= ScopeLevel || conf.New.FullyReplicated()) &&
 		slices.ContainsFunc(conf.New.Members, func(m ring.Member) bool { return m.ID.Node() == self })
 }
 
@@ -25,29 +26,44 @@ func sortedNodes(side *ring.Side) []ring.Node {
 	return nodes
 }
 
-// keepsVotes reports whether the members of an earlier vote still own every key in conf, and no others do
-// except in a ring change that has not ended.
-func keepsVotes(conf *ring.Configuration, members []ring.Node) bool {
-	side := conf.Sides()[0]
-	return side.FullyReplicated() && slices.Equal(sortedNodes(side), members)
+// keepsVotes reports whether the keys of a vote with the given layout and members still have the same owners,
+// and no others except in a ring change that has not ended.
+func (m *Member) keepsVotes(layout uint64, members []ring.Node) bool {
+	if layout != 0 {
+		return layout == m.layout
+	}
+	return !m.scoped && slices.Equal(m.owners, members)
 }
 
 // forced reports whether a forced removal is in progress, during which no register has a quorum.
 func (m *Member) forced() bool { return m.conf.Forced && m.conf.Joint() }
 
+// leftToSurvivors reports whether only the survivors' positions may close v. Each survivor applies its own part,
+// so an outcome that arrives late must not make one of them differ.
+func (m *Member) leftToSurvivors(v *vote) bool {
+	return v.Scope != nil && m.forced() && holds(ruleForcedAlone)
+}
+
 // Reconfigure moves the Member to the next configuration. All shards must have entered it already, or requests
 // of the previous epoch that wait for a dropped vote would be answered with its bases. The node must flush its
 // writes before it enters another configuration.
 func (m *Member) Reconfigure(conf *ring.Configuration) {
+	side := conf.Sides()[0]
 	m.conf, m.voters = conf, nil
+	m.owners, m.layout, m.scoped = sortedNodes(side), layoutOf(side), !side.FullyReplicated()
 	if Possible(conf, m.self) {
-		m.voters = sortedNodes(&conf.New)
+		m.voters = m.owners
+	}
+	for _, ballot := range slices.SortedFunc(maps.Keys(m.receipts), register.Ballot.Compare) {
+		if m.receipts[ballot].layout != m.layout && !m.forced() {
+			m.discard(ballot)
+		}
 	}
 	for _, v := range m.openVotes() {
 		switch {
 		case m.forced() && slices.Contains(conf.Nodes(), m.self):
 			v.answers, v.tries, v.due = nil, 0, m.wakeAt(m.now())
-		case m.forced(), !keepsVotes(conf, v.Members), v.epoch != conf.Epoch && !holds(ruleKeepVotes):
+		case m.forced(), !m.keepsVotes(v.layout(), v.Members), v.epoch != conf.Epoch && !holds(ruleKeepVotes):
 			m.closeUnilaterally(v, false)
 		}
 	}

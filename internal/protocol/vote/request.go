@@ -86,7 +86,7 @@ func (m *Member) start(r *Request) {
 	switch {
 	case r.ended:
 		return
-	case m.voters == nil || !m.hasCapacity(register.MaxBatchData) || !m.majorityUsable():
+	case m.voters == nil || !m.hasCapacity(register.MaxBatchData) || !m.scoped && !m.majorityUsable(m.voters):
 		r.end(register.NoQuorum, nil)
 		return
 	case m.suspensions > 0:
@@ -102,7 +102,8 @@ func (m *Member) start(r *Request) {
 			return
 		}
 	}
-	cells, outcome := m.load(r, shards)
+	whole := m.address(r, shards)
+	cells, outcome := m.load(r, whole, shards)
 	if outcome != register.Done {
 		m.env.Unlock(Write{}, nil)
 		r.end(outcome, nil)
@@ -116,30 +117,39 @@ func (m *Member) start(r *Request) {
 		m.env.Unlock(Write{}, func() { m.start(r) })
 		return
 	}
-	msg, after, outcome := m.bundle(r, shards, cells, ballot)
+	msg, after, outcome := m.bundle(r, whole, shards, cells, ballot)
 	if outcome != register.Done {
 		m.env.Unlock(Write{}, nil)
 		r.end(outcome, nil)
 		return
 	}
 	body := AppendMessage(nil, msg)
-	v := m.open(msg, r.keys, shards, len(body))
-	v.tally, r.sent = &tally{request: r, after: after}, true
+	v := m.open(msg, ownedBy(m.self, whole, r.keys), ownedBy(m.self, whole, shards), len(body))
+	v.tally, r.sent = &tally{request: r, whole: whole, after: after}, true
 	m.env.Unlock(Write{Ballot: ballot, Vote: body}, func() { m.onVoted(m.self, ballot) })
 	m.solicit(v, body)
 }
 
 // load returns a request's cells in the locked shards, and moves the shards' clocks past them. The outcome is
-// Done unless the request cannot continue.
-func (m *Member) load(r *Request, shards []*register.Shard) ([]register.Cell, register.Outcome) {
+// Done unless the request cannot continue. The batch supplies the cells of keys that this member does not own.
+func (m *Member) load(r *Request, whole *Bundle, shards []*register.Shard) ([]register.Cell, register.Outcome) {
+	if whole == nil {
+		return nil, register.NoQuorum
+	}
 	cells, now := make([]register.Cell, len(shards)), m.env.Now()
 	for i, s := range shards {
-		cell, ok := s.Peek(r.keys[i])
+		var cell register.Cell
+		owned, ok := whole.owns(m.self, i), r.claims[i].Session // only its owners check a session
+		if owned {
+			cell, ok = s.Peek(r.keys[i])
+		} else if !ok && r.Batch.Accesses[i].Cell != nil {
+			cell, ok = *r.Batch.Accesses[i].Cell, true
+		}
 		termOver := r.Term != register.AnyTerm && r.Term != s.Term()
 		if !ok || termOver || s.Epoch() != m.conf.Epoch || s.Outdated(r.Batch.Fences) || !s.Observe(now, max(cell.Accepted.Time, cell.Value.Write().Time)) {
 			return nil, register.NoQuorum
 		}
-		if r.claims[i].Session && !cell.Value.IsLiveSession() {
+		if owned && r.claims[i].Session && !cell.Value.IsLiveSession() {
 			return nil, register.Refused
 		}
 		cells[i] = cell
@@ -162,20 +172,33 @@ func (m *Member) issue(shards []*register.Shard) (ballot register.Ballot, ok boo
 	for _, s := range shards {
 		last = max(last, s.Clock(), s.Bound())
 	}
-	ok = true
-	for _, s := range shards {
-		ok = s.ReserveTime(last+2) && ok
+	ballot, ok = register.Ballot{Time: last + 2, Node: m.self}, true
+	if m.scoped {
+		ballot = m.placeStatus(shards[0], ballot)
 	}
-	return register.Ballot{Time: last + 2, Node: m.self}, ok
+	for _, s := range shards {
+		ok = s.ReserveTime(ballot.Time) && ok
+	}
+	return ballot, ok
 }
 
-// bundle applies a request to the cells of the locked shards. If the outcome is Done, this member can vote for
-// the result.
-func (m *Member) bundle(r *Request, shards []*register.Shard, cells []register.Cell, ballot register.Ballot) (msg *Message, after []register.Value, outcome register.Outcome) {
+// newLineageAge is how far back the lineage of a new key reaches in a vote with a scope. The coordinator cannot
+// tell from its own shards what the owners have forgotten, but they keep every tombstone for longer than this.
+const newLineageAge = 10 * time.Second
+
+// bundle applies a request to its cells, and so completes whole. If the outcome is Done, this member can vote
+// for msg, which has its own part.
+func (m *Member) bundle(r *Request, whole *Bundle, shards []*register.Shard, cells []register.Cell, ballot register.Ballot) (msg *Message, after []register.Value, outcome register.Outcome) {
+	forgot := m.peerForgot
+	if m.scoped {
+		if recent := register.Timestamp(register.TimeOf(ballot.Time).Add(-newLineageAge)); forgot.Time < recent {
+			forgot = register.Ballot{Time: recent}
+		}
+	}
 	cur := make([]register.Value, len(r.Batch.Accesses))
 	for i := range cur {
 		if cur[i] = cells[i].Value; cells[i].IsZero() {
-			cur[i] = shards[i].Missing(ballot.Time, m.peerForgot)
+			cur[i] = shards[i].Missing(ballot.Time, forgot)
 		}
 	}
 	next, outcome := r.Batch.Apply(cur, register.Past{Write: ballot, Op: register.OpID{Time: ballot.Time - 1, Node: m.self}})
@@ -189,8 +212,8 @@ func (m *Member) bundle(r *Request, shards []*register.Shard, cells []register.C
 		}
 		cur[i] = v.Head()
 	}
-	msg = &Message{Kind: MsgVote, Epoch: m.conf.Epoch, Ballot: ballot, Bundle: &Bundle{Members: m.voters, Fences: r.Batch.Fences, Claims: r.claims}}
-	if !m.check(msg, shards, cells, &Message{}) {
+	msg = &Message{Kind: MsgVote, Epoch: m.conf.Epoch, Ballot: ballot, Bundle: whole.partFor(m.self)}
+	if !m.check(msg, ownedBy(m.self, whole, shards), ownedBy(m.self, whole, cells), &Message{}) {
 		return nil, nil, register.Held
 	}
 	return msg, cur, register.Done

@@ -37,4 +37,12 @@ const (
 	ruleForcedCommit
 	// A forced removal aborts a vote that a surviving member does not have, unless there is proof of a commit.
 	ruleForcedAbort
+	// A quorum is a majority of the owners of every key, and not of the vote's members.
+	ruleEveryKey
+	// A member that commits its part of a bundle keeps a receipt, because its cells may soon be overwritten.
+	ruleReceipt
+	// A receipt is discarded only after the voters have closed their votes.
+	ruleKeepReceipt
+	// In a forced removal, only the survivors' positions close a vote with a scope.
+	ruleForcedAlone
 )

@@ -8,6 +8,7 @@ import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 var Rules = mutation.New(
 	"votevolatile", "votesameballot", "votemajority", "voteonerefusal", "votenever", "voteapplied", "voteforgetstatus", "votelowballot",
 	"voteepoch", "votebarrier", "votebarrierepoch", "votesuspend", "votedropearly", "voteforceddrop", "voteforcedkeep",
+	"voteeverykey", "votereceipt", "votekeepreceipt", "voteforcedalone",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -14,12 +14,20 @@ import (
 // nothing itself: world.verdict judges the history.
 type script struct {
 	rule, name string
-	members    int
+	members    int // or scoped
 	run        func(w *world)
 }
 
+// scoped stands for the ring of newScopedWorld.
+const scoped = 0
+
 func (s *script) verdict(t *testing.T) error {
-	w := newWorld(t, s.members)
+	var w *world
+	if s.members == scoped {
+		w = newScopedWorld(t)
+	} else {
+		w = newWorld(t, s.members)
+	}
 	s.run(w)
 	return w.verdict()
 }
@@ -202,6 +210,49 @@ var scripts = []script{
 		w.A.commit(write(k, "1"))
 		w.exchange(w.A, w.B, w.C, w.D, w.E)
 		w.finish(w.force(w.A)...)
+	}},
+
+	// The rules for votes with a scope.
+
+	{"voteeverykey", "most members vote, but only one owner of a key", scoped, func(w *world) {
+		k, j := w.overlappingKeys()
+		w.D.full, w.E.full = true, true
+		w.A.commit(write(k, "1"), write(j, "1"))
+		w.run(w.members()...)
+		w.getFrom(j, w.D, w.E)
+	}},
+	{"votenever", "the bundle reaches the owner of a key that it only reads after that was asked", scoped, func(w *world) {
+		k, j := w.overlappingKeys()
+		w.A.commit(write(k, "1"), read(j))
+		w.exchange(w.A, w.B, w.C)
+		w.wait(w.B, w.C, w.D, w.E) // they abort
+		w.drop(func(p *packet) bool { return p.to == w.A })
+		w.exchange(w.A, w.D, w.E)
+		w.getFrom(k, w.B, w.C)
+	}},
+	{"votereceipt", "only the owners of one key learn the outcome", scoped, (*world).closeOneKey},
+	{"votekeepreceipt", "only the owners of one key learn the outcome", scoped, (*world).closeOneKey},
+	{"votereceipt", "one survivor has applied its part", scoped, func(w *world) {
+		k, j := w.overlappingKeys()
+		w.A.commitUnclosed(write(k, "1"), write(j, "1"))
+		w.drop(closes)
+		w.finish(w.force(w.B, w.C, w.D)...)
+	}},
+	{"voteforcedalone", "the outcome in a lost status reaches one survivor late", scoped, func(w *world) {
+		k, j := w.overlappingKeys()
+		w.D.full, w.delayed = true, closes
+		o := w.A.commit(write(k, "1"), write(j, "1"))
+		w.run(w.members()...)
+		o.outcome = register.Unknown // a forced removal may lose it, but not half of it
+		for _, n := range []*node{w.B, w.D, w.E} {
+			clear(n.cells) // as if none of them owned the status
+		}
+		survivors := w.force(w.A, w.C)
+		w.E.timeOut()
+		w.exchange(survivors...)
+		w.delayed = nothing
+		w.deliver(w.A, w.B)
+		w.finish(survivors...)
 	}},
 
 	// The rules of package register. With five members, a put has a prepare phase and an accept phase.

@@ -19,13 +19,16 @@ const (
 	perKiB = 200 * time.Microsecond
 	// maxDoublings is how often the interval between attempts to settle a vote is doubled.
 	maxDoublings = 3
+	// maxSampled limits the members whose round trips determine the patience, and maxTurns the turns in settling.
+	maxSampled = 10
+	maxTurns   = 8
 )
 
 // patience returns how long a vote is expected to stay open at most. Its usual two round trips and a half fit
 // with room to spare.
 func (m *Member) patience() time.Duration {
 	slowest := min(m.openTime, maxPatience/4)
-	for _, member := range m.voters {
+	for _, member := range m.voters[:min(len(m.voters), maxSampled)] {
 		if roundTrip, usable := m.env.Peer(member); usable {
 			slowest = max(slowest, roundTrip)
 		}
@@ -43,7 +46,7 @@ func (m *Member) recordOpenTime(v *vote) {
 func (m *Member) settleDelay(v *vote) time.Duration {
 	turn := 0
 	for _, member := range v.Members {
-		if member < m.self && member != v.ballot.Node && m.self != v.ballot.Node && m.usable(member) {
+		if turn < maxTurns && member < m.self && member != v.ballot.Node && m.self != v.ballot.Node && m.usable(member) {
 			turn++
 		}
 	}
@@ -58,7 +61,7 @@ func (m *Member) onDue(v *vote) {
 	case m.forced():
 		m.ask(v, m.conf.Nodes())
 	case v.proposing:
-	case t != nil && len(t.voted) >= ring.Majority(len(v.Members)):
+	case t != nil && v.Quorum(t.voted):
 		m.propose(v, true)
 	default:
 		m.ask(v, v.Members)
@@ -74,7 +77,7 @@ func (m *Member) ask(v *vote, members []ring.Node) {
 		v.answers = map[ring.Node]*Message{}
 	}
 	for _, member := range members {
-		m.send(member, Message{Kind: MsgAsk, Ballot: v.ballot, Key: v.firstWritten()})
+		m.send(member, Message{Kind: MsgAsk, Ballot: v.ballot, Key: v.anchor()})
 	}
 }
 
@@ -87,7 +90,7 @@ func (m *Member) onAsk(from ring.Node, msg *Message) {
 	switch {
 	case m.find(msg.Ballot) != nil:
 		answer.Position = Voted
-	case cell.Value.Includes(msg.Ballot) && holds(ruleApplied):
+	case m.receipts[msg.Ballot] != nil, cell.Value.Includes(msg.Ballot) && holds(ruleApplied):
 		answer.Position = Applied
 	default:
 		ok = ok && m.preempt(shards[0], msg)
@@ -116,16 +119,18 @@ func (m *Member) onPosition(from ring.Node, msg *Message) {
 		return
 	case v.proposing || !slices.Contains(v.Members, from):
 		return
+	case v.Scope != nil && msg.Epoch > m.conf.Epoch:
+		return // that member may have dropped its vote or its receipt
 	}
 	v.answers[from] = msg
-	var count [NoVote + 1]int
-	for _, a := range v.answers {
-		count[a.Position]++
+	var sets [NoVote + 1]uint64
+	for member, a := range v.answers {
+		sets[a.Position] |= v.setOf(member)
 	}
-	switch majority := ring.Majority(len(v.Members)); {
-	case count[Applied] > 0 || count[Voted] >= majority:
+	switch {
+	case sets[Applied] != 0 || v.isQuorum(sets[Voted]):
 		m.propose(v, true)
-	case len(v.answers) >= majority:
+	case v.isQuorum(sets[Voted] | sets[NoVote]):
 		m.propose(v, false)
 	}
 }
@@ -145,7 +150,7 @@ func (m *Member) propose(v *vote, committed bool) {
 		return
 	}
 	v.proposing, v.hasStatus, v.answers = true, true, nil
-	data := appendStatus(nil, &status{committed: committed, epoch: v.epoch, key: v.firstWritten(), members: v.Members})
+	data := appendStatus(nil, &status{committed: committed, epoch: v.epoch, key: v.anchor(), layout: v.layout(), members: v.solicited()})
 	m.env.Submit(key, register.Change{Kind: register.Put, Data: data, If: true}, func(res register.Result) {
 		switch {
 		case res.Outcome == register.Done:
@@ -166,7 +171,7 @@ func (m *Member) propose(v *vote, committed bool) {
 // onChosen concludes a vote with the outcome in its status.
 func (m *Member) onChosen(v *vote, committed bool) {
 	v.proposing = false
-	if v.closed {
+	if v.closed || m.leftToSurvivors(v) {
 		return
 	}
 	// In an epoch that this Member has not entered yet, the status may have been deleted without regard to

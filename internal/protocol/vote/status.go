@@ -18,7 +18,8 @@ import (
 type status struct {
 	committed bool
 	epoch     uint64
-	key       string // see Bundle.firstWritten
+	key       string // see vote.anchor
+	layout    uint64 // 0 without a scope
 	members   []ring.Node
 }
 
@@ -36,9 +37,9 @@ func parseStatusKey(key string) (ballot register.Ballot, ok bool) {
 	return ballot, err == nil && ballot.Time <= register.MaxTime && statusKey(ballot) == key
 }
 
-// appendStatus appends the encoding of s to dst: committed, epoch, key and members, each as in a message.
+// appendStatus appends the encoding of s to dst: committed, epoch, key, layout and members, as in a message.
 func appendStatus(dst []byte, s *status) []byte {
-	return appendNodes(appendString(binary.AppendUvarint(appendBool(dst, s.committed), s.epoch), s.key), s.members)
+	return appendNodes(appendLayout(appendString(binary.AppendUvarint(appendBool(dst, s.committed), s.epoch), s.key), s.layout), s.members)
 }
 
 var errNoStatus = errors.New("the status does not exist")
@@ -48,7 +49,8 @@ func statusOf(v *register.Value) (status, error) {
 		return status{}, errNoStatus
 	}
 	d := decoder{b: v.Data}
-	s := status{committed: d.bool(), epoch: d.number(register.MaxTime), key: string(d.bytes()), members: d.members()}
+	s := status{committed: d.bool(), epoch: d.number(register.MaxTime), key: string(d.bytes()), layout: d.layout()}
+	s.members = d.members(s.layout)
 	return s, d.end()
 }
 
@@ -159,7 +161,7 @@ func (m *Member) Sweep(key string, local *register.Value, done func()) {
 		done()
 		return
 	}
-	if !keepsVotes(m.conf, s.members) {
+	if !m.keepsVotes(s.layout, s.members) {
 		m.deleteStatus(&cleanup{ballot: ballot, done: done})
 		return
 	}

@@ -14,14 +14,14 @@ func (m *Member) onVote(from ring.Node, msg *Message, body []byte) {
 		return
 	}
 	refusal := Message{Kind: MsgRefused, Ballot: msg.Ballot}
-	sameRing := msg.Epoch == m.conf.Epoch && slices.Equal(msg.Bundle.Members, m.voters) || !holds(ruleEpoch)
+	sameRing := msg.Epoch == m.conf.Epoch && m.voters != nil && m.keepsVotes(msg.Bundle.layout(), msg.Bundle.Members) || !holds(ruleEpoch)
 	if !sameRing || m.suspended() || !m.hasCapacity(len(body)) {
 		m.send(from, refusal)
 		return
 	}
 	keys := msg.Bundle.keys()
-	shards := m.env.Lock(keys)
-	if !m.check(msg, shards, nil, &refusal) {
+	shards, preempted := m.lockBundle(msg, keys, &refusal)
+	if !m.check(msg, shards, nil, &refusal) || preempted {
 		m.env.Unlock(Write{}, nil)
 		m.send(from, refusal)
 		return
@@ -30,8 +30,22 @@ func (m *Member) onVote(from ring.Node, msg *Message, body []byte) {
 	m.env.Unlock(Write{Ballot: v.ballot, Vote: body}, func() { m.send(from, Message{Kind: MsgVoted, Ballot: v.ballot}) })
 }
 
+// lockBundle locks the shards of a bundle's keys. With a scope, it also reports whether this member has promised
+// not to vote, and then adds the bound to refusal. Without one, check finds that promise at a written key.
+func (m *Member) lockBundle(msg *Message, keys []string, refusal *Message) (shards []*register.Shard, preempted bool) {
+	if msg.Bundle.Scope == nil {
+		return m.env.Lock(keys), false
+	}
+	key := promiseKey(msg.Ballot)
+	shards = m.env.Lock(append(keys, key))
+	if s := shards[len(keys)]; s.Preempted(key, msg.Ballot) {
+		refusal.Time, preempted = max(s.Clock(), s.Bound()), true
+	}
+	return shards[:len(keys)], preempted
+}
+
 func (m *Member) hasCapacity(size int) bool {
-	return len(m.votes) < MaxOpen && m.bytes+size <= MaxOpenBytes && m.env.HasCapacity()
+	return len(m.votes) < MaxOpen && m.bytes+size <= MaxOpenBytes && len(m.receipts) < maxReceipts && m.env.HasCapacity()
 }
 
 // check reports whether the locked shards can vote for a bundle. cells holds their cells, or is nil if they
@@ -90,6 +104,7 @@ func (m *Member) onClose(from ring.Node, msg *Message) {
 		reply = func() { m.send(from, Message{Kind: MsgClosed, Ballot: msg.Ballot}) }
 	}
 	switch v := m.find(msg.Ballot); {
+	case v != nil && m.leftToSurvivors(v):
 	case v != nil:
 		if from == v.ballot.Node {
 			m.recordOpenTime(v)
@@ -121,7 +136,11 @@ func (m *Member) close(v *vote, committed bool, synced func()) {
 	for i, s := range shards {
 		s.Release(now, v.ballot, &v.Claims[i], committed)
 	}
-	m.env.Unlock(Write{Ballot: v.ballot}, func() {
+	w := Write{Ballot: v.ballot}
+	if committed && v.Scope != nil && holds(ruleReceipt) {
+		w = m.keepReceipt(v)
+	}
+	m.env.Unlock(w, func() {
 		delete(m.votes, v.ballot)
 		m.bytes -= v.size
 		m.passBarriers(v)

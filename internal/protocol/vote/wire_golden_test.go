@@ -14,7 +14,8 @@ var (
 	sampleStatus = status{committed: true, epoch: 300, key: "key", members: []ring.Node{1, 2, sampleBallot.Node}}
 )
 
-// sampleMessages returns a message of each kind, in order. The tests of package register cover the fields of a cell.
+// sampleMessages returns a message of each kind, in order, and then a vote with a scope.
+// The tests of package register cover the fields of a cell.
 func sampleMessages() []Message {
 	older := func(by uint64) register.Ballot {
 		return register.Ballot{Time: sampleBallot.Time - by, Node: ring.Node(by)}
@@ -29,6 +30,7 @@ func sampleMessages() []Message {
 			{Key: register.SessionKey("id"), Session: true},
 		},
 	}
+	scope := &Scope{Layout: 0xb1b2b3b4b5b6b7b9, Groups: []uint64{3, 6}, Absent: 2}
 	messages := []Message{
 		{Kind: MsgVote, Bundle: bundle},
 		{Kind: MsgVoted},
@@ -38,6 +40,11 @@ func sampleMessages() []Message {
 		{Kind: MsgAsk, Key: "written"},
 		{Kind: MsgPosition, Position: NoVote, Status: older(6), Committed: true},
 		{Kind: MsgRepair, Bundle: bundle},
+		{Kind: MsgPoll, Ballots: []register.Ballot{older(7), older(8)}},
+		{Kind: MsgPolled, Ballots: []register.Ballot{older(7)}},
+		{Kind: MsgDiscard, Ballots: []register.Ballot{older(8)}},
+		{Kind: MsgReceipt, Bundle: &Bundle{Members: bundle.Members, Scope: scope, Claims: []register.Claim{}}},
+		{Kind: MsgVote, Bundle: &Bundle{Members: bundle.Members, Scope: scope, Claims: bundle.Claims[1:]}},
 	}
 	for i := range messages {
 		messages[i].Epoch, messages[i].Ballot = 300, sampleBallot
@@ -55,7 +62,7 @@ func TestWireMessages(t *testing.T) {
 		return *m, nil
 	}, nil)
 	wiretest.Check(t, "messages", func(f *wiretest.File) {
-		for i, name := range [MsgRepair]string{"vote", "voted", "refused", "close", "closed", "ask", "position", "repair"} {
+		for i, name := range [MsgReceipt + 1]string{"vote", "voted", "refused", "close", "closed", "ask", "position", "repair", "poll", "polled", "discard", "receipt", "vote with a scope"} {
 			codec.Value(f, name, sampleMessages()[i])
 		}
 		codec.Value(f, "close after an abort", Message{Kind: MsgClose, Ballot: sampleBallot})
@@ -72,5 +79,7 @@ func TestWireStatus(t *testing.T) {
 		aborted.committed = false
 		codec.Value(f, "committed", sampleStatus)
 		codec.Value(f, "aborted", aborted)
+		aborted.layout = 0xb1b2b3b4b5b6b7b9
+		codec.Value(f, "with a scope", aborted)
 	})
 }

@@ -116,6 +116,17 @@ func (c Caller) CanVote() bool {
 // Peek implements txn.Voter.
 func (c Caller) Peek(key string) (register.Value, error) { return c.node.disk.cells[key].Value, nil }
 
+// Owns implements txn.Fetcher.
+func (c Caller) Owns(key string) bool { return c.node.ring.Placement.Owns(c.node.info.ID, key) }
+
+// Fetch implements txn.Fetcher.
+func (c Caller) Fetch(key string, stale bool) (*register.Cell, error) {
+	res, err := c.call(c.node.driver(key), func(s *register.Shard, now register.Now, token uint64) {
+		s.Fetch(now, token, register.AnyTerm, key, stale, timeout)
+	})
+	return res.Cell, err
+}
+
 // Vote implements txn.Voter.
 func (c Caller) Vote(b *register.Batch) (after []register.Value, outcome register.Outcome, err error) {
 	v := c.node.voter

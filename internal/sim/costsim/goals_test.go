@@ -56,9 +56,11 @@ var goals = []goal{
 	{five, five.columns, []string{opChanges}, count{1, 0, 10}},
 	{seven, seven.columns, []string{opChanges}, count{1, 0, 14}},
 
+	// The coordinator fetches the cells that it lacks within its zone.
+	{seven, []string{member}, []string{opPutChecked, opTxn2, opTxnCAS, opCommit}, count{1, 1, 24}},
+	{seven, []string{member}, []string{opTxn16}, count{1, 1, 50}},
+
 	// Intents are placed all at once, so the number of keys does not add round trips.
-	{seven, []string{member}, []string{opTxn2, opTxnCAS, opCommit}, count{5, 4, 100}},
-	{seven, []string{member}, []string{opTxn16}, count{5, 4, 461}},
 	{threeAtTwo, []string{member, memberOneDown}, []string{opTxn2, opTxnCAS, opCommit}, count{5, 4, 50}},
 	{threeAtTwo, []string{member, memberOneDown}, []string{opTxn16}, count{5, 4, 280}},
 }

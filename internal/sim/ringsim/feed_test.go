@@ -8,7 +8,7 @@ import (
 // feedOptions returns the options for seed n of TestFeed. The other options recur with different periods, so
 // that all of them meet.
 func feedOptions(n uint64) Options {
-	o := Options{Seed: n, Duration: 4 * time.Second, Feed: true, Reconfigure: n%2 == 0, Votes: n%3 == 1, Repair: n%5 != 4, Forget: n%11 < 8, Zones: n%7 == 3}
+	o := Options{Seed: n, Duration: 4 * time.Second, Feed: true, Reconfigure: n%2 == 0, Votes: n%3 == 1, Scoped: n%9 == 7, Repair: n%5 != 4, Forget: n%11 < 8, Zones: n%7 == 3}
 	if o.Zones {
 		o.Repair = true
 	}

@@ -53,6 +53,8 @@ type Options struct {
 	// Votes makes every member own every key most of the time, and has clients and transactions commit by
 	// votes. It adds clients that end sessions and that append to lists, and crashes coordinators.
 	Votes bool
+	// Scoped starts a run with Votes in a ring of up to nine members, which do not all own every key.
+	Scoped bool
 	// Feed adds readers whose caches follow the change feed, and transactions whose coordinators die. The
 	// clients write more keys, less often, and the members' logs are trimmed.
 	Feed bool
@@ -111,6 +113,8 @@ type Stats struct {
 	// Barriers counts the barriers at members with an open vote, ListOperations the appenders' successful
 	// operations, and SavedVotes the unanimous votes that were found after a disaster.
 	Barriers, ListOperations, SavedVotes int
+	// ScopedVotes counts the votes that committed in rings in which not every member owns every key.
+	ScopedVotes int
 	// CompleteCalls and PartialCalls count the results of the change feed, FeedKeys the keys in them, and TooOld
 	// the cursors that it rejected. FeedRewrites counts its identity rounds, and CacheHits the cached keys that
 	// outlived a complete call.
@@ -182,6 +186,7 @@ func (s *Stats) Add(o Stats) {
 	s.RestoredVotes += o.RestoredVotes
 	s.Barriers += o.Barriers
 	s.ListOperations += o.ListOperations
+	s.ScopedVotes += o.ScopedVotes
 	s.SavedVotes += o.SavedVotes
 	s.CompleteCalls += o.CompleteCalls
 	s.PartialCalls += o.PartialCalls
@@ -311,6 +316,7 @@ func (s *Sim) play(o Options) error {
 	}
 	if o.Votes {
 		s.votes = s.newVoteState(o.Duration)
+		s.votes.scoped = o.Scoped
 	}
 	s.populate(o.Zones)
 	f := &faults{sim: s, crash: k.Chance(0.7), cut: k.Chance(0.6), clocks: k.Chance(0.5), disks: k.Chance(0.3), until: o.Duration}

@@ -7,10 +7,11 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
 
-// checkVotesEnded checks that no vote stays open after the last fault, and that no status stays if all members
-// are up. Only anti-entropy removes a status from a minority.
+// checkVotesEnded checks that no vote stays open after the last fault, and that no receipt or status stays if all
+// members are up. Only anti-entropy removes a status from a minority.
 func (s *Sim) checkVotesEnded() error {
 	if s.votes == nil {
 		return nil
@@ -22,8 +23,13 @@ func (s *Sim) checkVotesEnded() error {
 			if n.voter == nil {
 				continue
 			}
-			if open := max(n.voter.member.Open(), len(n.disk.votes)); open > 0 {
+			if open := n.voter.member.Open(); open > 0 {
 				return fmt.Errorf("node %s still has %d open votes", n.name, open)
+			}
+			for _, stored := range n.disk.votes {
+				if vote.Kind(stored[0]) != vote.MsgReceipt || len(gone) == 0 && s.finalOutage() == nil {
+					return fmt.Errorf("node %s still stores %d votes or receipts", n.name, len(n.disk.votes))
+				}
 			}
 			for _, key := range n.voteStatuses() {
 				g := s.newest().Group(key)
@@ -92,7 +98,8 @@ func (s *Sim) voteUntilDisaster() {
 }
 
 // recoverableVotes returns those of the last votes that a forced removal must keep atomic: one of their members
-// survives, and no ring change has replaced those members since.
+// survives, and no ring change has replaced those members since. If they do not all own every key, an owner of
+// each key must survive, and the vote must have been unanimous or have lost no quorum.
 func (s *Sim) recoverableVotes(survivors []*node) (kept []*lastVote) {
 	if s.votes == nil {
 		return nil
@@ -100,7 +107,14 @@ func (s *Sim) recoverableVotes(survivors []*node) (kept []*lastVote) {
 	newest := s.newest().Configuration()
 	for _, last := range s.votes.last {
 		sameRing := newest.Epoch == last.conf.Epoch || newest.Epoch == last.conf.Epoch+1 && newest.Joint()
-		if sameRing && slices.ContainsFunc(survivors, func(n *node) bool { return last.conf.New.Has(n.full) }) {
+		side, placement := &last.conf.New, ring.NewPlacement(last.conf)
+		survives := func(key string) bool {
+			return slices.ContainsFunc(survivors, func(n *node) bool { return placement.Owns(n.full, key) })
+		}
+		covered := side.Covers(func(m ring.Member) bool {
+			return slices.ContainsFunc(survivors, func(n *node) bool { return n.full == m.ID })
+		})
+		if sameRing && survives(last.keys[0]) && survives(last.keys[1]) && (side.FullyReplicated() || last.unanimous || covered) {
 			kept = append(kept, last)
 		}
 	}

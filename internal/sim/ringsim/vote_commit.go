@@ -16,8 +16,20 @@ func (n *node) canVote() bool {
 	return n.up && n.voter != nil && n.admitted && vote.Possible(n.conf(), n.id)
 }
 
-// peek returns the node's own value of key, which may never be chosen.
-func (n *node) peek(key string) register.Value { return n.disk.written(key).Value }
+// peek returns the value of peekCell.
+func (n *node) peek(key string) register.Value { return n.peekCell(key).Value }
+
+// peekCell returns the node's own cell of key or, if it is no owner, that of any owner. It may never be chosen.
+func (n *node) peekCell(key string) *register.Cell {
+	if !n.placement.Owns(n.full, key) {
+		g := n.placement.Group(key)
+		if owner := n.sim.network.nodes[g.Owner(n.sim.kernel.Rand.IntN(g.Len()))]; owner != nil {
+			n = owner
+		}
+	}
+	cell := n.disk.written(key)
+	return &cell
+}
 
 // voteResult is how a vote ended; see vote.Request.
 type voteResult struct {
@@ -30,6 +42,11 @@ type voteResult struct {
 // occasionally does during the vote.
 func (n *node) commit(b *register.Batch, term uint64, timeout time.Duration, done func(voteResult)) {
 	s, k, v := n.sim, n.sim.kernel, n.voter
+	for i := range b.Accesses {
+		if a := &b.Accesses[i]; a.Cell == nil {
+			a.Cell = n.peekCell(a.Key)
+		}
+	}
 	n.token++
 	token := n.token
 	n.calls[token] = func(res register.Result) { done(voteResult{outcome: res.Outcome}) }
@@ -40,6 +57,9 @@ func (n *node) commit(b *register.Batch, term uint64, timeout time.Duration, don
 		}
 		if ended = true; outcome == register.Done {
 			s.votes.maybeSilence(n)
+			if !n.conf().Sides()[0].FullyReplicated() {
+				s.stats.ScopedVotes++
+			}
 		}
 		res := voteResult{outcome, after, outcome == register.Done && v.member.Stats().Unanimous > v.counted.Unanimous}
 		k.After(0, func() {
@@ -60,6 +80,15 @@ var _ txn.Voter = txnEnv{}
 func (r txnEnv) CanVote() bool { return r.node.canVote() && !r.node.sim.votes.faulty(0.2) }
 
 func (r txnEnv) Peek(key string) (register.Value, error) { return r.node.peek(key), nil }
+
+func (r txnEnv) Owns(key string) bool { return r.node.placement.Owns(r.node.full, key) }
+
+func (r txnEnv) Fetch(key string, stale bool) (*register.Cell, error) {
+	res, err := r.call(false, func(now register.Now, token uint64, timeout time.Duration) {
+		r.node.shard.Fetch(now, token, register.AnyTerm, key, stale, timeout)
+	})
+	return res.Cell, err
+}
 
 func (r txnEnv) Vote(b *register.Batch) ([]register.Value, register.Outcome, error) {
 	return r.voteIn(register.AnyTerm, b)

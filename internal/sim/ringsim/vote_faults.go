@@ -31,7 +31,7 @@ func (v *voteState) chooseFaults() {
 		roundTrip: time.Duration(oneOf(0, 0, 10, 40, 150)) * time.Millisecond,
 		lost:      map[vote.Kind]float64{}, late: map[vote.Kind]float64{},
 	}
-	for kind := vote.MsgVote; kind <= vote.MsgRepair; kind++ {
+	for kind := vote.MsgVote; kind <= vote.MsgDiscard; kind++ {
 		v.lost[kind], v.late[kind] = oneOf(0, 0, 0, 0.1, 0.3), oneOf(0, 0, 0.05, 0.3)
 	}
 	if k.Chance(0.85) {

@@ -9,6 +9,7 @@ import (
 // that all of them meet.
 func voteOptions(n uint64) Options {
 	o := Options{Seed: n, Duration: 3 * time.Second, Votes: true, Reconfigure: n%2 == 0, Repair: n%9 != 4, Forget: n%11 != 5, Zones: n%7 == 3}
+	o.Scoped = n%19%2 == 1
 	if n%13 == 6 {
 		o.Restores, o.Snapshots, o.Duration = true, n%3 == 0, 6*time.Second
 		return o
@@ -38,6 +39,7 @@ func TestVotes(t *testing.T) {
 	}{
 		{"unanimous votes", total.UnanimousVotes, 100},
 		{"votes committed by a status", total.StatusVotes, 50},
+		{"votes among the owners of their keys", total.ScopedVotes, 100},
 		{"aborted votes", total.AbortedVotes, 50},
 		{"settled votes", total.SettledVotes, 100},
 		{"votes restored after a crash", total.RestoredVotes, 25},

@@ -18,7 +18,8 @@ type voteState struct {
 	sim   *Sim
 	until time.Duration // when faults stop
 	voteFaults
-	share float64 // the fraction of the clients' writes that are votes
+	scoped bool    // see Options.Scoped
+	share  float64 // the fraction of the clients' writes that are votes
 	// session is the newest session that was created, or "". It may have ended.
 	session  string
 	sessions int
@@ -30,7 +31,7 @@ func (s *Sim) newVoteState(until time.Duration) *voteState {
 	return &voteState{sim: s, until: until, share: []float64{0.2, 0.5, 0.9}[s.kernel.Rand.IntN(3)]}
 }
 
-// chooseRing makes every member of the first configuration own every key, and returns their number. A ring
+// chooseRing sets the replicas of the first configuration, and returns the number of its members. A ring
 // that can change occasionally has to raise its level first.
 func (v *voteState) chooseRing(first *ring.Configuration) (members int) {
 	k := v.sim.kernel
@@ -38,12 +39,19 @@ func (v *voteState) chooseRing(first *ring.Configuration) (members int) {
 	if v.sim.reconfigure && k.Chance(0.1) {
 		first.Level--
 	}
+	if v.scoped {
+		first.New.Replicas = []int{1, 2, 3, 3, 3, 5, 5, 5}[k.Rand.IntN(8)]
+		return first.New.Replicas + 1 + k.Rand.IntN(4)
+	}
 	return []int{1, 2, 3, 3, 3, 3, 4, 5, 5, 5}[k.Rand.IntN(10)]
 }
 
-// chooseLayout returns a layout of zones in which every member can own every key.
+// chooseLayout returns a layout of zones in which every member can own every key, unless the run is scoped.
 func (v *voteState) chooseLayout() []int {
 	small := [][]int{{1, 1, 1}, {2, 2, 1}, {3, 2}, {2, 1, 1, 1}}
+	if v.scoped {
+		small = [][]int{{2, 2, 2}, {3, 2, 2}, {3, 1, 1}, {3, 3, 3}}
+	}
 	return small[v.sim.kernel.Rand.IntN(len(small))]
 }
 

@@ -26,7 +26,7 @@ func newRun(seed uint64, duration time.Duration) *run {
 // start returns a new run with the given options.
 func start(o Options) *run {
 	r := newRun(o.Seed, o.Duration)
-	r.voting = votesIn(o.Seed)
+	r.voting, r.fetching = votesIn(o.Seed), o.Seed%3 == 0
 	if o.Zones {
 		r.spreadOverZones(layouts[o.Seed%uint64(len(layouts))])
 	}

@@ -40,6 +40,19 @@ func (e *port) Peek(key string) (register.Value, error) {
 	return v, nil
 }
 
+// Owns implements txn.Fetcher. If a member owns only some of the keys, those keep changing.
+func (e *port) Owns(string) bool { return !e.w.fetching || e.w.Chance(0.5) }
+
+// Fetch implements txn.Fetcher. An owner's cell is no better than this member's own.
+func (e *port) Fetch(key string, stale bool) (cell *register.Cell, err error) {
+	err = e.call(false, func() {
+		if v, _ := e.Peek(key); stale || e.w.Chance(0.8) {
+			cell = &register.Cell{Accepted: v.Write(), Value: v}
+		}
+	})
+	return cell, err
+}
+
 // Vote implements txn.Voter.
 func (e *port) Vote(b *register.Batch) (after []register.Value, outcome register.Outcome, err error) {
 	if !b.Valid() {

@@ -24,7 +24,9 @@ type world struct {
 	// oldMembers is set while some members do not support large transactions.
 	oldMembers bool
 	// voting is set if the members can vote, once none of them is old.
-	voting    bool
+	// fetching is set if they do not own every key.
+	voting, fetching bool
+
 	crashRate float64 // probability that a process crashes during a call
 
 	values map[string]register.Value

@@ -7,7 +7,8 @@
  *
  * The model leaves out what other tests cover. The status is an atomic register, and rivals appear only as
  * refusals. A cell proves nothing, because it may be overwritten at once. One member collects positions at a
- * time, but the proposals and verdicts of earlier ones stay in flight.
+ * time, but the proposals and verdicts of earlier ones stay in flight. A forced removal loses one member and
+ * possibly the status, and no receipt is discarded after the status is lost.
  */
 
 #define ALL 15
