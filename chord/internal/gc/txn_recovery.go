@@ -3,6 +3,7 @@ package gc
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,9 +34,8 @@ const (
 	statusTombstoneAge = 15 * time.Second
 )
 
-// recoveryStartKey sorts before all sessions and transaction statuses, and after the internal keys that
-// recovery ignores.
-const recoveryStartKey = "\x00s"
+// recoveryPrefixes holds the prefixes of sessions and statuses, in order.
+var recoveryPrefixes = []string{register.SessionPrefix, register.TxnPrefix, register.VotePrefix}
 
 // txnRecovery finishes transactions that their coordinators have abandoned, and collects the tombstones
 // that transactions and sessions leave behind.
@@ -46,6 +46,7 @@ type txnRecovery struct {
 	page        int           // see recoveryPageSize
 	age         time.Duration // see statusTombstoneAge
 	after       string        // where the next scan begins
+	parked      parkedStatuses
 	// emptyCounter is the store's change counter from before the last scan that found no cells at all.
 	emptyCounter uint64
 }
@@ -75,7 +76,7 @@ func (s *txnRecovery) run() {
 // isStatusOrSession reports whether key is a transaction status or a session. txnRecovery collects their
 // tombstones.
 func isStatusOrSession(key string) bool {
-	return strings.HasPrefix(key, register.TxnPrefix) || strings.HasPrefix(key, register.VotePrefix) || strings.HasPrefix(key, register.SessionPrefix)
+	return slices.ContainsFunc(recoveryPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
 // scanPage processes one page of statuses and sessions. It reports whether the next page should follow
@@ -85,16 +86,22 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 	collector := s.collector
 	st := collector.core.State()
 	counter := collector.core.Store.Counter()
-	if st == nil || !st.Member || counter == s.emptyCounter {
+	if st == nil || !st.Member {
 		return false, nil
 	}
-	page, err := collector.core.Store.Scan(ctx, store.ScanOptions{Prefix: core.InternalPrefix, After: max(s.after, recoveryStartKey), Limit: s.page})
+	if s.parked.update(st.Placement, collector.core.Peers.Usable) {
+		s.emptyCounter = 0
+	} else if counter == s.emptyCounter {
+		return false, nil
+	}
+	page, err := s.readPage(ctx)
 	if err != nil {
 		return false, err
 	}
 	if s.after == "" && len(page.Cells) == 0 && !page.More {
 		s.emptyCounter = counter
 	}
+	s.parked.extend(s.after, page.Cells, collector.core.Clock.Now())
 	var found []txn.Found
 	var old []tombstone.Deletion
 	var votes []string
@@ -123,6 +130,21 @@ func (s *txnRecovery) scanPage(ctx context.Context) (more bool, err error) {
 	}
 	_, err = s.tombstoneGC.forget(ctx, st, old)
 	return page.More && (s.tombstoneGC.overflowed || s.tombstoneGC.prevOverflowed), errors.Join(finishErr, err)
+}
+
+// readPage returns the next sessions and statuses, without the parked ones.
+func (s *txnRecovery) readPage(ctx context.Context) (page store.ScanResult, err error) {
+	for _, prefix := range recoveryPrefixes {
+		opts := store.ScanOptions{Prefix: prefix, After: s.after, Limit: max(s.page-len(page.Cells), 1)}
+		if prefix == register.VotePrefix {
+			opts.After = max(s.after, s.parked.upTo)
+		}
+		part, err := s.collector.core.Store.Scan(ctx, opts)
+		if page.Cells, page.More = append(page.Cells, part.Cells...), part.More; err != nil || part.More {
+			return page, err
+		}
+	}
+	return page, nil
 }
 
 // finish completes those of the found transactions that have been open for too long.

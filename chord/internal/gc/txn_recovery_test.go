@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/session"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
@@ -95,4 +96,35 @@ func TestRecoveryScanIsSkippedWithoutWrites(t *testing.T) {
 	for range 3 {
 		require.True(t, scanned(), "a session exists, so the scan must run")
 	}
+}
+
+// While a member is down, recovery reads the status of a vote once. It reads them all again when that one returns.
+func TestStatusesAreParkedWhileAMemberIsDown(t *testing.T) {
+	t.Parallel()
+	nodes := openRing(t, 3)
+	n, ctx := nodes[0], t.Context()
+	require.NoError(t, nodes[2].Close())
+	ringtest.Eventually(t, func() bool {
+		return n.Core.Peers.Usable(nodes[1].Core.ID.Node()) && !n.Core.Peers.Usable(nodes[2].Core.ID.Node())
+	}, "the member does not count as down")
+	b := register.Ballot{Time: register.Timestamp(time.Now().Add(-time.Minute)), Node: 1}
+	var writes []register.Write
+	for _, key := range append(ringtest.Keys(register.VotePrefix, 25), register.SessionKey("ended")) {
+		writes = append(writes, register.Write{Key: key, Cell: register.Cell{Accepted: b, Value: register.Value{Lineage: []register.Past{{Write: b}}}}})
+	}
+	ringtest.WriteCells(t, n.Core, writes)
+	s := newTxnRecovery(n.gc, core.NewLimiter(1<<30))
+	for s.page = 10; s.tombstoneGC.passes == 0; {
+		_, err := s.scanPage(ctx)
+		require.NoError(t, err)
+	}
+	s.page = recoveryPageSize
+	page, err := s.readPage(ctx)
+	require.NoError(t, err)
+	require.Len(t, page.Cells, 1, "only the session")
+
+	require.True(t, s.parked.update(n.Core.State().Placement, func(ring.Node) bool { return true }))
+	page, err = s.readPage(ctx)
+	require.NoError(t, err)
+	require.Len(t, page.Cells, len(writes))
 }

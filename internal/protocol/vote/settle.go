@@ -36,7 +36,7 @@ func (m *Member) patience() time.Duration {
 	return max(4*slowest, minPatience)
 }
 
-// recordOpenTime updates the estimate with a vote that its coordinator has closed.
+// recordOpenTime updates the estimate with a vote that its coordinator has closed, or is still working on.
 func (m *Member) recordOpenTime(v *vote) {
 	m.openTime += (min(m.now()-v.opened, maxPatience) - m.openTime) / 16
 }
@@ -122,6 +122,9 @@ func (m *Member) onPosition(from ring.Node, msg *Message) {
 	case v.Scope != nil && msg.Epoch > m.conf.Epoch:
 		return // that member may have dropped its vote or its receipt
 	}
+	if from == v.ballot.Node && from != m.self && msg.Position == Voted {
+		m.recordOpenTime(v) // or a member that always settles first would never learn to wait
+	}
 	v.answers[from] = msg
 	var sets [NoVote + 1]uint64
 	for member, a := range v.answers {
@@ -178,7 +181,11 @@ func (m *Member) onChosen(v *vote, committed bool) {
 	// this vote.
 	epoch := m.env.Lock([]string{statusKey(v.ballot)})[0].Epoch()
 	m.env.Unlock(Write{}, nil)
-	if epoch == m.conf.Epoch {
-		m.conclude(v, committed)
+	if epoch != m.conf.Epoch {
+		return
 	}
+	if v.tally != nil && committed {
+		m.recordOpenTime(v)
+	}
+	m.conclude(v, committed)
 }

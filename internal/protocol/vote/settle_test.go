@@ -184,3 +184,25 @@ func TestSweep(t *testing.T) {
 		require.Empty(t, w.inFlight)
 	})
 }
+
+// While a member is down, no vote is unanimous. The others must still learn how long votes take.
+func TestPatienceAdaptsWithAMemberDown(t *testing.T) {
+	w := newWorld(t, 3)
+	k := w.key(w.A)
+	w.C.down = true
+	commitSlowly := func(times int) (settled uint64) {
+		for range times {
+			o := w.A.commit(write(k, "1"))
+			w.deliver(w.A, w.B)
+			w.now += 2 * minPatience
+			w.A.Tick()
+			w.B.Tick()
+			w.run(w.A, w.B)
+			require.Equal(t, register.Done, o.outcome)
+		}
+		return w.A.Stats().Settled + w.B.Stats().Settled
+	}
+	settled := commitSlowly(20)
+	require.Positive(t, settled)
+	require.Equal(t, settled, commitSlowly(10))
+}
