@@ -168,6 +168,28 @@ func TestWireExchangesOlderScanReply(t *testing.T) {
 	require.Equal(t, olderReply{Counter: 7, Sum: []byte("sum")}, older)
 }
 
+// TestWireExchangesOlderScanRequest passes a request to and from a member that leaves no cells out of a page.
+func TestWireExchangesOlderScanRequest(t *testing.T) {
+	var req listing.ScanRequest
+	require.NoError(t, mesh.Unmarshal([]byte("\x97\x01\xa1p\xa0\x02\xc2\xc0\xc3"), &req))
+	require.Equal(t, listing.ScanRequest{Epoch: 1, Prefix: "p", Limit: 2, Sums: true}, req)
+
+	type olderRequest struct {
+		Epoch         uint64
+		Prefix, After string
+		Limit         int
+		Values        bool
+		Down          []ring.Node
+		Sums          bool
+	}
+	req.Separator, req.Samples, req.Names, req.Keys = "/", 4, 5, []string{"p1", "p2"}
+	body, err := mesh.Marshal(&req)
+	require.NoError(t, err)
+	var older olderRequest
+	require.NoError(t, mesh.Unmarshal(body, &older))
+	require.Equal(t, olderRequest{Epoch: 1, Prefix: "p", Limit: 2, Sums: true}, older)
+}
+
 // TestWireExchangesOlderPause passes a pause to and from a node that does not know PauseID yet.
 func TestWireExchangesOlderPause(t *testing.T) {
 	var req listing.ChangesRequest

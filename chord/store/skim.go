@@ -46,7 +46,12 @@ type Row struct {
 	register.Front
 	Key  []byte
 	cell []byte
+
+	skipTo string
 }
+
+// SkipTo makes Skim pass over the cells below key without reading them.
+func (r *Row) SkipTo(key string) { r.skipTo = key }
 
 // Cell decodes the whole cell. Its data is valid only until the callback returns.
 func (r *Row) Cell() (register.Cell, error) { return register.DecodeCell(r.cell) }
@@ -93,6 +98,9 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 		}
 		res.Looked++
 		last = append(last[:0], row.Key...)
+		if row.skipTo > string(row.Key) {
+			return it.SeekGE(append([]byte{it.Key()[0]}, row.skipTo...)), nil
+		}
 		return it.Next(), nil
 	}
 	err := s.withTable(opts.Heads && cut == nil, func(table byte) error {

@@ -1,6 +1,10 @@
 package txn
 
-import "github.com/chord-plugin/chord-plugin/chord/register"
+import (
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+)
 
 // session reads a session. It returns the zero Session if there is none.
 func (c *Coordinator) session(r Registers, id string) (register.Session, error) {
@@ -41,6 +45,65 @@ func (c *Coordinator) Ended(r Registers, sessions []string) (map[string]bool, er
 		}
 	}
 	return ended, err
+}
+
+const (
+	// minScannedSessions is the number of sessions from which a scan is cheaper than a read of each, and
+	// sessionPage is the number of sessions in one scan.
+	minScannedSessions = 16
+	sessionPage        = 2048
+)
+
+// EndedHolders is like Ended, for the holders of listed keys. It reads many sessions a page at a time, and so
+// needs the same members as a listing.
+func (c *Coordinator) EndedHolders(r Registers, sessions []string) (map[string]bool, error) {
+	var keys []string
+	for _, id := range sessions {
+		if id != "" {
+			keys = append(keys, register.SessionKey(id))
+		}
+	}
+	slices.Sort(keys)
+	if keys = slices.Compact(keys); len(keys) < minScannedSessions {
+		return c.Ended(r, sessions)
+	}
+	pages := slices.Collect(slices.Chunk(keys, sessionPage))
+	doubtful := make([][]string, len(pages))
+	if err := r.Each(len(pages), func(i int) (err error) {
+		doubtful[i], err = scanSessions(r, pages[i])
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	return c.Ended(r, slices.Concat(doubtful...))
+}
+
+// checkHoldersLive is checkLive for the holders of listed keys.
+func (c *Coordinator) checkHoldersLive(r Registers, sessions []string) error {
+	ended, err := c.EndedHolders(r, sessions)
+	if err == nil && len(ended) > 0 {
+		return conflict("", "a session that the transaction depends on has ended; try again")
+	}
+	return err
+}
+
+// scanSessions reads the sessions with the given keys, and returns the IDs of those that it did not find live.
+func scanSessions(r Registers, keys []string) (doubtful []string, err error) {
+	below := keys[0][:len(keys[0])-1]
+	pic, err := r.Scan(Range{Prefix: register.SessionPrefix, After: below, UpTo: keys[len(keys)-1], Keys: &keys, Values: true})
+	if err != nil {
+		return nil, unavailable("", err)
+	}
+	for _, key := range keys {
+		if at, ok := pic.find(key); ok {
+			if s, err := register.SessionOf(&pic.Keys[at].Value); err == nil && s.State == register.SessionLive {
+				continue
+			}
+		}
+		id, _ := register.ParseSessionKey(key)
+		doubtful = append(doubtful, id)
+	}
+	return doubtful, nil
 }
 
 // Release releases or deletes a key, as the session specified, if the ended session still holds it. A

@@ -12,7 +12,14 @@ import (
 type rangeRead struct {
 	q    Range
 	keys []listedKey
+	// descents counts the listings of folders below the range; see readAhead.
+	descents int
 }
+
+// rangeName identifies a range that covers an entire prefix.
+type rangeName struct{ prefix, separator string }
+
+func (q *Range) name() rangeName { return rangeName{q.Prefix, q.Separator} }
 
 // listedKey is a key that was listed, with its version.
 type listedKey struct {
@@ -30,11 +37,11 @@ func (tx *Tx) addRangeRead(q Range, snap *Snapshot) error {
 	if tx.untracked {
 		return nil
 	}
-	read, keys := rangeRead{q: Range{Prefix: q.Prefix, After: q.After}}, snap.Keys
+	read, keys := rangeRead{q: Range{Prefix: q.Prefix, Separator: q.Separator, After: q.After}}, snap.Keys
 	if snap.More {
 		read.q.UpTo = snap.UpTo
 	}
-	if at, ok := tx.coveringRange(read.q.Prefix); ok {
+	if at, ok := tx.coveringRange(&read.q); ok {
 		return tx.ranges[at].checkUnchanged(&read.q, keys)
 	}
 	if last := len(tx.ranges) - 1; last >= 0 && tx.ranges[last].leadsTo(&read.q) {
@@ -45,15 +52,14 @@ func (tx *Tx) addRangeRead(q Range, snap *Snapshot) error {
 	}
 	read.add(keys)
 	if tx.ranges = append(tx.ranges, read); read.q.After == "" && read.q.UpTo == "" {
-		tx.wholePrefixes[read.q.Prefix] = len(tx.ranges) - 1
+		tx.wholePrefixes[read.q.name()] = len(tx.ranges) - 1
 	}
 	return nil
 }
 
-// cachedRange answers a listing of names from an earlier listing. A caller that walks a tree has already
-// read all of it with the top folder.
+// cachedRange answers a listing of names from an earlier listing.
 func (tx *Tx) cachedRange(q *Range) (snap Snapshot, ok bool) {
-	at, ok := tx.coveringRange(q.Prefix)
+	at, ok := tx.coveringRange(q)
 	if !ok || q.Values {
 		return snap, false
 	}
@@ -80,17 +86,21 @@ func (tx *Tx) countRange(keys []KeyValue) error {
 	return tx.countReads(len(keys), size)
 }
 
-// coveringRange returns the index of a recorded range that covers all keys under prefix.
-func (tx *Tx) coveringRange(prefix string) (at int, ok bool) {
-	for n := 0; n <= len(prefix) && !ok && len(tx.wholePrefixes) > 0; n++ {
-		at, ok = tx.wholePrefixes[prefix[:n]]
+// coveringRange returns the index of a recorded range that covers all names under the prefix of q. It prefers
+// one that is not folded.
+func (tx *Tx) coveringRange(q *Range) (at int, ok bool) {
+	for n := 0; n <= len(q.Prefix) && !ok && len(tx.wholePrefixes) > 0; n++ {
+		at, ok = tx.wholePrefixes[rangeName{prefix: q.Prefix[:n]}]
+	}
+	if !ok {
+		at, ok = tx.wholePrefixes[q.name()]
 	}
 	return at, ok
 }
 
 // leadsTo reports whether q continues the range, starting at or before its end.
 func (read *rangeRead) leadsTo(q *Range) bool {
-	return read.q.Prefix == q.Prefix && read.q.UpTo != "" && read.q.After <= q.After && q.After <= read.q.UpTo && (q.UpTo == "" || read.q.UpTo <= q.UpTo)
+	return read.q.name() == q.name() && read.q.UpTo != "" && read.q.After <= q.After && q.After <= read.q.UpTo && (q.UpTo == "" || read.q.UpTo <= q.UpTo)
 }
 
 // extendRange appends read to last, which leads to it.
@@ -106,7 +116,7 @@ func (tx *Tx) extendRange(last *rangeRead, read rangeRead, keys []KeyValue) erro
 	}
 	last.add(keys[known:])
 	if last.q.UpTo = read.q.UpTo; last.q.After == "" && last.q.UpTo == "" {
-		tx.wholePrefixes[last.q.Prefix] = len(tx.ranges) - 1
+		tx.wholePrefixes[last.q.name()] = len(tx.ranges) - 1
 	}
 	return nil
 }
@@ -114,14 +124,18 @@ func (tx *Tx) extendRange(last *rangeRead, read rangeRead, keys []KeyValue) erro
 func (read *rangeRead) add(keys []KeyValue) {
 	read.keys = slices.Grow(read.keys, len(keys))
 	for i := range keys {
-		read.keys = append(read.keys, listedKey{keys[i].Key, versionOf(&keys[i].Value)})
+		k := listedKey{keys[i].Key, versionOf(&keys[i].Value)}
+		if k.live && read.q.group(k.key) != "" {
+			k.create = keys[i].Create
+		}
+		read.keys = append(read.keys, k)
 	}
 }
 
 // checkUnchanged returns a conflict unless keys match the recorded keys in the subrange q.
 func (read *rangeRead) checkUnchanged(q *Range, keys []KeyValue) error {
-	part := rangeRead{keys: read.part(q)}
-	return part.compare(keys, nil)
+	part := rangeRead{q: read.q, keys: read.part(q)}
+	return part.compare(read.outsideFolders(keys), nil)
 }
 
 // part returns the recorded keys in the subrange q.
@@ -143,13 +157,13 @@ func (read *rangeRead) search(key string) int {
 
 // compare returns a conflict unless every key of the range, present or absent, is unchanged or satisfies
 // mayMatch. The keys need not have been read at a single instant, because all of them held throughout the
-// time between the two reads.
+// time between the two reads. The caller leaves out the keys in recorded folders.
 func (read *rangeRead) compare(keys []KeyValue, mayMatch func(v *register.Value, before version) bool) error {
 	before := read.keys
 	for i := range keys {
 		kv := &keys[i]
 		for ; len(before) > 0 && before[0].key < kv.Key; before = before[1:] {
-			if before[0].live {
+			if before[0].live && read.q.group(before[0].key) == "" {
 				return deletedConflict(before[0].key)
 			}
 		}
@@ -162,7 +176,7 @@ func (read *rangeRead) compare(keys []KeyValue, mayMatch func(v *register.Value,
 		}
 	}
 	for i := range before {
-		if before[i].live {
+		if before[i].live && read.q.group(before[i].key) == "" {
 			return deletedConflict(before[i].key)
 		}
 	}
@@ -173,18 +187,23 @@ func deletedConflict(key string) error {
 	return conflict(key, "the key was deleted since the transaction listed it; try again")
 }
 
-// pieces splits the range into consecutive ranges of at most pieceKeys keys.
+// pieces splits the range into consecutive ranges of about pieceKeys keys. The proofs of a folder stay together.
 func (read *rangeRead) pieces() []rangeRead {
 	var pieces []rangeRead
 	q := read.q
-	for keys := range slices.Chunk(read.keys, pieceKeys) {
-		last := keys[len(keys)-1].key
-		pieces = append(pieces, rangeRead{Range{Prefix: q.Prefix, After: q.After, UpTo: last}, keys})
-		q.After = last
+	for rest := read.keys; len(rest) > 0; {
+		last := &rest[min(len(rest), pieceKeys)-1]
+		q.UpTo = last.key
+		if group := q.group(last.key); group != "" && last.live {
+			q.UpTo = max(last.key, groupEnd(group))
+		}
+		keys := read.part(&q)
+		pieces = append(pieces, rangeRead{q: q, keys: keys})
+		q.After, rest = q.UpTo, rest[len(keys):]
 	}
 	if len(pieces) == 0 {
 		return []rangeRead{*read}
 	}
-	pieces[len(pieces)-1].q.UpTo = q.UpTo
+	pieces[len(pieces)-1].q.UpTo = read.q.UpTo
 	return pieces
 }

@@ -42,6 +42,12 @@ type Range struct {
 	Prefix string
 	// After is the exclusive lower bound. UpTo is the inclusive upper bound, or empty for none.
 	After, UpTo string
+	// Separator, if not empty, folds keys into groups as in Query. A scan may leave out the rest of a group after
+	// a key that exists whether or not its intent is applied.
+	Separator string
+	// Keys, if not nil, lists the only keys that are needed, in order. A scan may leave out the others. It is a
+	// pointer so that ranges are comparable.
+	Keys *[]string
 	// Limit is the approximate number of live keys to return. 0 means all.
 	Limit int
 	// Values requests the data as well.
@@ -78,15 +84,22 @@ type version struct {
 	live   bool
 	stamp  uint64
 	holder string
+	// create, if not 0, is the create index of a key whose value does not matter, but only that it exists.
+	create uint64
 }
 
-func versionOf(v *register.Value) version { return version{v.Live, v.Stamp(), v.Holder()} }
+func versionOf(v *register.Value) version {
+	return version{live: v.Live, stamp: v.Stamp(), holder: v.Holder()}
+}
 
 // unchanged reports whether no visible change was made to a key between two reads. A key that is
 // absent at both reads also counts as unchanged if its tombstone has been collected in between.
 // That cannot hide a change made during a validation or a listing, because registers keep
 // tombstones for longer than either may take; see Config.Memory.
 func (before version) unchanged(now *register.Value) bool {
+	if before.create != 0 { // see sameExistence
+		return now.Live && (now.Create == before.create || !holds(ruleFolderCreate)) && now.Holder() == before.holder
+	}
 	return before.stamp == now.Stamp() || !before.live && !now.Live && now.Stamp() == 0
 }
 

@@ -99,4 +99,12 @@ const (
 	// A vote checks the session of a lock's former holder, because this member may not know of its lock
 	// delay.
 	rulePeekedDelay
+	// A listed folder is validated, because its last key may have been deleted.
+	ruleFolderProof
+	// A key proves its folder only if no other transaction is about to delete it.
+	ruleFolderIntent
+	// A key that was deleted and created again proves nothing, because its folder may have been empty in between.
+	ruleFolderCreate
+	// A folder in which the transaction has deleted keys is listed by itself, because those may be its proofs.
+	ruleFolderDeletes
 )

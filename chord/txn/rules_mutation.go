@@ -12,6 +12,7 @@ var Rules = mutation.New(
 	"movedpending", "movedfrozen", "heldread",
 	"partslate", "partfirst", "deaf", "nudgeislife", "nomemory", "onefence",
 	"batchnoreads", "batchnosessions", "batchnofences", "peekedfault", "peekedstamp", "peekeddelay",
+	"foldernoproof", "folderintent", "folderrecreated", "folderdeletes",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

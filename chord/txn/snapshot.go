@@ -10,7 +10,8 @@ import (
 
 // Snapshot is a range as hosts see it at one instant.
 type Snapshot struct {
-	// Keys are sorted, have no intents, and include tombstones.
+	// Keys are sorted, have no intents, and include tombstones. With Range.Separator, the keys of a group show only
+	// whether it had a live key.
 	Keys []KeyValue
 	// More means that the range continues after UpTo.
 	More bool
@@ -45,16 +46,21 @@ func (c *Coordinator) snapshot(r Registers, q Range, paused *pauses) (_ Snapshot
 		seen := keysWithIntents(&pic)
 		same := true
 		if !holds(ruleStatusBefore) {
-			if same, err = c.scanUnchanged(r, &pic, seen, nil); err != nil {
+			if same, err = c.scanUnchanged(r, &q, &pic, seen, nil); err != nil {
 				return Snapshot{}, unavailable(q.Prefix, err)
 			}
 		}
-		states, settled, err := c.resolveScan(r, &pic)
+		states, settled, err := c.resolveScanIntents(r, &pic)
 		if err != nil {
 			return Snapshot{}, unavailable(q.Prefix, err)
 		}
 		if settled && holds(ruleStatusBefore) && holds(ruleSecondPass) {
-			if same, err = c.scanUnchanged(r, &pic, seen, states); err != nil {
+			if same, err = c.scanUnchanged(r, &q, &pic, seen, states); err != nil {
+				return Snapshot{}, unavailable(q.Prefix, err)
+			}
+		}
+		if settled && same && holds(ruleListHolders) {
+			if same, err = c.holdersLive(r, &pic); err != nil {
 				return Snapshot{}, unavailable(q.Prefix, err)
 			}
 		}
@@ -69,7 +75,7 @@ func (c *Coordinator) snapshot(r Registers, q Range, paused *pauses) (_ Snapshot
 	return Snapshot{}, conflict(q.Prefix, "the keys under this prefix kept changing while they were listed; try again, or list a smaller part")
 }
 
-// keysWithIntents returns the values in a scan that have intents. It must be called before resolveScan.
+// keysWithIntents returns the values in a scan that have intents. It must be called before resolveScanIntents.
 func keysWithIntents(pic *ScanResult) map[string]register.Value {
 	seen := map[string]register.Value{}
 	for i := range pic.Keys {
@@ -82,11 +88,12 @@ func keysWithIntents(pic *ScanResult) map[string]register.Value {
 
 // scanUnchanged reports whether the scan was accurate at the instant at which the transactions had the
 // given states, despite any changes since the scan.
-func (c *Coordinator) scanUnchanged(r Registers, pic *ScanResult, seen map[string]register.Value, states map[ID]register.State) (bool, error) {
+func (c *Coordinator) scanUnchanged(r Registers, q *Range, pic *ScanResult, seen map[string]register.Value, states map[ID]register.State) (bool, error) {
 	moves, ok, err := pic.Moved()
 	if err != nil || !ok {
 		return false, err
 	}
+	var single, grouped []KeyChange
 	for i := range moves {
 		m := &moves[i]
 		if v, had := seen[m.Key]; had {
@@ -94,9 +101,38 @@ func (c *Coordinator) scanUnchanged(r Registers, pic *ScanResult, seen map[strin
 		} else if at, there := pic.find(m.Key); there {
 			m.Before = pic.Keys[at].Value
 		}
+		if q.group(m.Key) == "" {
+			single = append(single, *m)
+		} else {
+			grouped = append(grouped, *m)
+		}
 	}
-	unchanged, err := c.Unchanged(r, false, states, moves)
-	return !slices.Contains(unchanged, false), err
+	unchanged, err := c.Unchanged(r, false, states, single)
+	if err != nil || slices.Contains(unchanged, false) {
+		return false, err
+	}
+	return c.groupsUnchanged(r, q, pic, states, grouped)
+}
+
+// groupsUnchanged reports whether each group in which a key may have been created or deleted has another key
+// that existed at the instant.
+func (c *Coordinator) groupsUnchanged(r Registers, q *Range, pic *ScanResult, states map[ID]register.State, moves []KeyChange) (bool, error) {
+	if len(moves) == 0 {
+		return true, nil
+	}
+	unchanged, err := c.Unchanged(r, true, states, moves)
+	moved, doubtful := map[string]bool{}, map[string]bool{}
+	for i := range moves {
+		if key := moves[i].Key; !unchanged[i] {
+			moved[key], doubtful[q.group(key)] = true, true
+		}
+	}
+	for i := range pic.Keys {
+		if kv := &pic.Keys[i]; kv.Live && !moved[kv.Key] {
+			delete(doubtful, q.group(kv.Key))
+		}
+	}
+	return len(doubtful) == 0, err
 }
 
 // find returns the index of a key in the scan.
@@ -104,22 +140,16 @@ func (pic *ScanResult) find(key string) (int, bool) {
 	return slices.BinarySearchFunc(pic.Keys, key, func(kv KeyValue, key string) int { return strings.Compare(kv.Key, key) })
 }
 
-// resolveScan replaces the values that have intents with the values that hosts see, and returns the states
-// of their transactions. It returns false if a transaction or a holder has ended in the meantime, so that
-// the range must be scanned again.
-func (c *Coordinator) resolveScan(r Registers, pic *ScanResult) (map[ID]register.State, bool, error) {
-	states, settled, err := c.resolveScanIntents(r, pic)
-	if err != nil || !settled || !holds(ruleListHolders) {
-		return states, settled, err
-	}
-	// A holder that is live from here on was also live at the instant of the scan.
+// holdersLive reports whether the holders of all keys in a scan are live, and so were at its instant. It releases
+// the keys of the others.
+func (c *Coordinator) holdersLive(r Registers, pic *ScanResult) (bool, error) {
 	holders := make([]string, len(pic.Keys))
 	for i := range pic.Keys {
 		holders[i] = pic.Keys[i].Holder()
 	}
-	ended, err := c.Ended(r, holders)
+	ended, err := c.EndedHolders(r, holders)
 	if err != nil || len(ended) == 0 {
-		return states, true, err
+		return true, err
 	}
 	var at []int
 	for i := range holders {
@@ -127,9 +157,12 @@ func (c *Coordinator) resolveScan(r Registers, pic *ScanResult) (map[ID]register
 			at = append(at, i)
 		}
 	}
-	return states, false, r.Each(len(at), func(i int) error { return c.Release(r, pic.Keys[at[i]].Key, holders[at[i]]) })
+	return false, r.Each(len(at), func(i int) error { return c.Release(r, pic.Keys[at[i]].Key, holders[at[i]]) })
 }
 
+// resolveScanIntents replaces the values that have intents with the values that hosts see, and returns the states
+// of their transactions. It returns false if a transaction has ended in the meantime, so that the range must be
+// scanned again.
 func (c *Coordinator) resolveScanIntents(r Registers, pic *ScanResult) (map[ID]register.State, bool, error) {
 	var at []int
 	var met []ID

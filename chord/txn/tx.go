@@ -40,7 +40,7 @@ type Tx struct {
 	reads         map[string]register.Value
 	dataDropped   map[string]bool
 	ranges        []rangeRead
-	wholePrefixes map[string]int
+	wholePrefixes map[rangeName]int
 	// readCount counts the reads and listings, each of which was made at a different instant.
 	readCount int
 	// untracked is set once the transaction has read more than it can track. It then cannot commit.
@@ -88,7 +88,7 @@ func (tx *Tx) assignID(r Registers) error {
 }
 
 func (c *Coordinator) begin(r Registers, id ID) *Tx {
-	return &Tx{c: c, id: id, began: r.Now(), reads: map[string]register.Value{}, dataDropped: map[string]bool{}, wholePrefixes: map[string]int{}, writes: map[string]register.Change{}}
+	return &Tx{c: c, id: id, began: r.Now(), reads: map[string]register.Value{}, dataDropped: map[string]bool{}, wholePrefixes: map[rangeName]int{}, writes: map[string]register.Change{}}
 }
 
 // checkUsable returns an error if the transaction has ended, can no longer commit, or is too old. In the

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -34,53 +35,38 @@ type Item struct {
 // page size, up to MaxTree+1.
 const listPage = 256
 
-// fold returns the name that a key is listed under.
-func (q *Query) fold(key string) (name string, folded bool) {
-	if q.Separator == "" {
-		return key, false
-	}
-	if i := strings.Index(key[len(q.Prefix):], q.Separator); i >= 0 {
-		return key[:len(q.Prefix)+i+len(q.Separator)], true
-	}
-	return key, false
-}
-
-// scanAfter returns the key after which the scan begins. If After names a folded group, the scan skips the
-// whole group.
-func (q *Query) scanAfter() string {
-	if strings.HasPrefix(q.After, q.Prefix) {
-		if name, folded := q.fold(q.After); folded && name == q.After {
-			return q.After + "\xff" // above every key of the group
-		}
-	}
-	return q.After
-}
-
 // List returns the sorted items that the transaction sees under a prefix, and whether there are more. If
-// others add keys to the listed range before the commit, the commit fails with Conflict.
+// others add names to the listed range before the commit, the commit fails with Conflict.
 func (tx *Tx) List(r Registers, q Query) (items []Item, more bool, err error) {
 	if err := tx.checkUsable(r); err != nil {
 		return nil, false, err
 	}
 	tx.newest = 0
-	scan := Range{Prefix: q.Prefix, After: q.scanAfter(), Values: q.Values}
+	items, more, err = tx.list(r, q)
+	return items, more, tx.noteConflict(err)
+}
+
+func (tx *Tx) list(r Registers, q Query) (items []Item, more bool, err error) {
+	scan := Range{Prefix: q.Prefix, Separator: q.Separator, After: q.After, Values: q.Values}
+	if group := scan.group(q.After); group != "" {
+		scan.After = max(q.After, groupEnd(group)) // the group's name is not above After
+	}
 	scan.Pause = tx.paused != nil && slices.ContainsFunc(tx.contested, scan.contains)
 	if q.Limit > 0 {
 		scan.Limit = max(listPage, min(q.Limit, MaxTree+1))
 	}
+	if err := tx.readAhead(r, &scan); err != nil {
+		return nil, false, err
+	}
 	for {
-		snap, known := tx.cachedRange(&scan)
-		if !known {
-			if snap, err = tx.c.snapshot(r, scan, tx.paused); err == nil {
-				err = tx.addRangeRead(scan, &snap)
-			}
-			if err != nil {
-				return nil, false, tx.noteConflict(err)
-			}
+		snap, err := tx.readPage(r, scan)
+		if err != nil {
+			return nil, false, err
 		}
 		page := tx.overlayWrites(scan, &snap)
 		for i := range page {
-			name, folded := q.fold(page[i].Key)
+			group := scan.group(page[i].Key)
+			name, folded := cmp.Or(group, page[i].Key), group != ""
 			switch {
 			case !page[i].Live || name <= q.After && q.After != "":
 				continue
@@ -102,14 +88,34 @@ func (tx *Tx) List(r Registers, q Query) (items []Item, more bool, err error) {
 	}
 }
 
+// readPage returns the next page of a listing, and records it for validation.
+func (tx *Tx) readPage(r Registers, q Range) (snap Snapshot, err error) {
+	if at, ok := tx.coveringRange(&q); ok {
+		q.Separator = tx.ranges[at].q.Separator // the page must be comparable with that range
+	}
+	snap, known := tx.cachedRange(&q)
+	if !known {
+		if snap, err = tx.c.snapshot(r, q, tx.paused); err != nil {
+			return snap, err
+		}
+	}
+	for i := range snap.Keys {
+		tx.newest = max(tx.newest, snap.Keys[i].Stamp())
+	}
+	if snap.keepProofs(&q); !known {
+		if err := tx.addRangeRead(q, &snap); err != nil {
+			return snap, err
+		}
+	}
+	err = tx.reviseFolders(r, &q, &snap)
+	return snap, err
+}
+
 // Newest returns the newest timestamp among the keys that the last List had to read, including deletions.
 func (tx *Tx) Newest() uint64 { return tx.newest }
 
 // overlayWrites returns a page with the transaction's own writes applied.
 func (tx *Tx) overlayWrites(q Range, snap *Snapshot) []KeyValue {
-	for i := range snap.Keys {
-		tx.newest = max(tx.newest, snap.Keys[i].Stamp())
-	}
 	if snap.More {
 		q.UpTo = snap.UpTo
 	}

@@ -31,7 +31,7 @@ func (k *commit) validate(r Registers) error {
 	}
 	err := k.tx.recheck(r, keys, func(key string) error {
 		k.ensureHeartbeat(r)
-		return k.validateKey(r, key)
+		return k.validateKey(r, key, k.readVersion(key))
 	}, func(piece *rangeRead) error {
 		k.ensureHeartbeat(r)
 		return k.validateRange(r, piece)
@@ -56,27 +56,31 @@ func (tx *Tx) recheck(r Registers, keys []string, key func(key string) error, pi
 	if holds(ruleSessionAtCommit) {
 		live, delays = tx.liveSessions(), tx.delays
 	}
-	return r.Each(len(keys)+len(pieces)+len(live)+len(delays), func(i int) error {
+	liveChecks, checkLive := len(live), func(i int) error { return tx.c.checkLive(r, live[i]) }
+	if len(tx.ranges) > 0 && len(live) >= minScannedSessions {
+		liveChecks, checkLive = 1, func(int) error { return tx.c.checkHoldersLive(r, live) }
+	}
+	return r.Each(len(keys)+len(pieces)+liveChecks+len(delays), func(i int) error {
 		if i < len(keys) {
 			return key(keys[i])
 		}
 		if i -= len(keys); i < len(pieces) {
 			return piece(&pieces[i])
 		}
-		if i -= len(pieces); i < len(live) {
-			return tx.c.checkLive(r, live[i])
+		if i -= len(pieces); i < liveChecks {
+			return checkLive(i)
 		}
-		return tx.c.checkLockDelay(r, delays[i-len(live)])
+		return tx.c.checkLockDelay(r, delays[i-liveChecks])
 	})
 }
 
-func (k *commit) validateKey(r Registers, key string) error {
+func (k *commit) validateKey(r Registers, key string, was version) error {
 	for range maxRereads {
 		cell, err := r.Read(key)
 		if err != nil {
 			return unavailable(key, err)
 		}
-		if !k.mayMatch(&cell, k.readVersion(key)) {
+		if !k.mayMatch(&cell, was) {
 			return conflict(key, "the key changed since the transaction read it; try again")
 		}
 		if again, err := k.resolveForeignIntent(r, key, cell.Intent); err != nil || !again {
@@ -123,9 +127,9 @@ func (k *commit) resolveForeignIntent(r Registers, key string, in *register.Inte
 
 func (k *commit) validateRange(r Registers, read *rangeRead) error {
 	for range maxRereads {
-		pic, err := r.Scan(read.q)
+		pic, err := read.scanAgain(r, k.id, func(key string, was version) error { return k.validateKey(r, key, was) })
 		if err != nil {
-			return unavailable(read.q.Prefix, err)
+			return err
 		}
 		if err := read.compare(pic.Keys, k.mayMatch); err != nil {
 			return err
@@ -160,16 +164,8 @@ func (tx *Tx) validateReadOnly(r Registers) error {
 		keys = nil
 	}
 	err := tx.recheck(r, keys, func(key string) error {
-		cell, err := r.Read(key)
-		if err != nil {
-			return unavailable(key, err)
-		}
-		cell, err = tx.c.resolveIntent(r, key, cell, false)
 		before := tx.reads[key]
-		if err == nil && !versionOf(&before).unchanged(&cell) {
-			err = conflict(key, "the key changed since the transaction read it; try again")
-		}
-		return err
+		return tx.validateReadOnlyKey(r, key, versionOf(&before))
 	}, func(piece *rangeRead) error { return tx.validateReadOnlyRange(r, piece) })
 	if err != nil {
 		return err
@@ -186,11 +182,23 @@ func (c *Coordinator) checkDuration(r Registers, began time.Duration) error {
 	return conflict("", "validating the transaction's reads took longer than "+c.cfg.Memory.String()+"; read fewer keys")
 }
 
+func (tx *Tx) validateReadOnlyKey(r Registers, key string, was version) error {
+	cell, err := r.Read(key)
+	if err != nil {
+		return unavailable(key, err)
+	}
+	cell, err = tx.c.resolveIntent(r, key, cell, false)
+	if err == nil && !was.unchanged(&cell) {
+		err = conflict(key, "the key changed since the transaction read it; try again")
+	}
+	return err
+}
+
 func (tx *Tx) validateReadOnlyRange(r Registers, read *rangeRead) error {
 	for range maxRereads {
-		pic, err := r.Scan(read.q)
+		pic, err := read.scanAgain(r, ID{}, func(key string, was version) error { return tx.validateReadOnlyKey(r, key, was) })
 		if err != nil {
-			return unavailable(read.q.Prefix, err)
+			return err
 		}
 		_, settled, err := tx.c.resolveScanIntents(r, &pic) // recheck covers the holders
 		if err != nil {

@@ -59,7 +59,7 @@ func WithScanLimit(ctx context.Context, bytes int) context.Context {
 // ScanRange reads a range of keys for a transaction.
 func (l *Lister) ScanRange(ctx context.Context, q txn.Range) (txn.ScanResult, error) {
 	limit := 0
-	if q.Values {
+	if q.Values && q.Keys == nil { // the sessions of holders are not part of a result
 		limit, _ = ctx.Value(scanLimitKey{}).(int)
 	}
 	return listing.ScanWithin(l.OpenRing(ctx, q.Prefix), l.replica.Coordinator(), q, limit)

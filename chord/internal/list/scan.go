@@ -143,8 +143,15 @@ func (l *Lister) hadOpenVote(ctx context.Context, req *listing.ScanRequest, page
 // skimPage calls visit for each row of a page. The page ends before it exceeds the limit on cells or bytes,
 // but holds at least one cell. whole is set if the cell's data is requested, and so counts toward the size.
 func (l *Lister) skimPage(ctx context.Context, st *core.RingState, req *listing.ScanRequest, visit func(row *store.Row, whole bool) error) (store.Skimmed, error) {
-	size, read := 0, 0
-	return l.core.Store.Skim(ctx, store.SkimOptions{Prefix: req.Prefix, After: req.After, Limit: req.Limit, Heads: !req.Values}, func(row *store.Row) error {
+	size, read, selector := 0, 0, listing.NewSelector(req)
+	return l.core.Store.Skim(ctx, store.SkimOptions{Prefix: req.Prefix, After: req.After, Heads: !req.Values}, func(row *store.Row) error {
+		switch selector.Next(row.Key, row.Front) {
+		case listing.Omit:
+			row.SkipTo(selector.Resume())
+			return nil
+		case listing.EndPage:
+			return store.ErrFull
+		}
 		first := size == 0
 		whole := req.Values && (req.Sums || listing.SendsData(st.Placement, l.core.ID.Node(), string(row.Key), req.Down))
 		if size += len(row.Key); whole {

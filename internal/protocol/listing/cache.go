@@ -12,7 +12,7 @@ import (
 // answers, and asks the members only for the changes since.
 type Cache struct {
 	l *listing
-	// until is the expiry time. The cache must expire, because deleted keys stay in it.
+	// until is the expiry time. A new listing includes the members that have returned meanwhile.
 	until time.Duration
 	// Size is the approximate memory usage in bytes.
 	Size int
@@ -69,8 +69,9 @@ func (k *Cache) valid(r Ring) bool {
 	return true
 }
 
-// measured computes k.Size and returns k, or nil if it is too large.
+// measured drops what the next listing does not need, computes k.Size and returns k, or nil if it is too large.
 func (k *Cache) measured() *Cache {
+	k.l.forgetTombstones()
 	k.Size = 0
 	add := func(key string, c heldCell) {
 		if k.Size += plainSize + len(key); c.cell != nil {

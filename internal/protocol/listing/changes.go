@@ -76,7 +76,7 @@ func (l *listing) refresh() (moves []txn.KeyChange, err error) {
 	return moves, nil
 }
 
-// view returns the keys as hosts saw them at the instant of the last decide, and the set of keys for which
+// view returns the keys as hosts saw them at the instant of the last decideIntents, and the set of keys for which
 // that cannot be determined. The sequence is valid until the next answers are merged. again holds the keys
 // that are already known to be in that set.
 func (l *listing) view(moves []txn.KeyChange, again map[string]bool) (seen iter.Seq[*knownKey], moved map[string]bool, err error) {

@@ -1,19 +1,17 @@
 package listing
 
 import (
+	"iter"
+
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
-// decide reads the states of the transactions that have intents on agreed keys, all as of one instant
-// during the call. It then checks which holders of those keys are live. It returns the keys whose state
-// could not be determined, and those that it released from ended sessions. Both count as changed.
-func (l *listing) decide() (again map[string]bool, err error) {
-	if again, err = l.decideIntents(); err != nil {
-		return nil, err
-	}
+// releaseEnded checks the holders of some keys. It releases the keys of those that have ended, and returns
+// them. They count as changed.
+func (l *listing) releaseEnded(view iter.Seq[*knownKey]) (released map[string]bool, err error) {
 	var keys, holders []string
-	for k := range l.agreed.all {
+	for k := range view {
 		if k.cell.cell == nil {
 			continue
 		}
@@ -21,20 +19,26 @@ func (l *listing) decide() (again map[string]bool, err error) {
 			keys, holders = append(keys, k.key), append(holders, h)
 		}
 	}
-	ended, err := l.c.Ended(l, holders)
+	if len(keys) == 0 || !holds(ruleHoldersLive) {
+		return nil, nil
+	}
+	ended, err := l.c.EndedHolders(l, holders)
 	if err != nil {
 		return nil, err
 	}
+	released = map[string]bool{}
 	var over []int
 	for i := range keys {
 		if ended[holders[i]] {
-			again[keys[i]] = true
+			released[keys[i]] = true
 			over = append(over, i)
 		}
 	}
-	return again, l.Each(len(over), func(i int) error { return l.c.Release(l, keys[over[i]], holders[over[i]]) })
+	return released, l.Each(len(over), func(i int) error { return l.c.Release(l, keys[over[i]], holders[over[i]]) })
 }
 
+// decideIntents reads the states of the transactions that have intents on agreed keys, all as of one instant
+// during the call. It returns the keys whose state could not be determined, which count as changed.
 func (l *listing) decideIntents() (again map[string]bool, err error) {
 	var ids []txn.ID
 	var keys []string

@@ -16,8 +16,8 @@
 // becomes the instant of the listing. A transaction that was pending then has been nudged, so it validates
 // its reads again. A transaction without a status has just finished, and its keys count as changed.
 //
-// Keys held by sessions are treated similarly. The sessions are read after the instant, and one that is
-// live then was also live at the instant. The key of a session that has ended is released, and counts as
+// Keys held by sessions are treated similarly. The sessions are read once the instant is found, and one that
+// is live then was also live at the instant. The key of a session that has ended is released, and counts as
 // changed.
 //
 // If every member owns every key, one member of the quorum need not be asked for changes, which saves the

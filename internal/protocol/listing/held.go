@@ -33,6 +33,14 @@ func (h *heldCell) accepted() register.Ballot {
 	return h.plain.Accepted
 }
 
+// isTombstone reports whether the key is absent and has no intent.
+func (h *heldCell) isTombstone() bool {
+	if h.cell != nil {
+		return h.cell.Value.IsTombstone()
+	}
+	return !h.plain.Live
+}
+
 // visibleState returns whether hosts see the key as existing, and the stamp of its last change; see
 // visibleValue.
 func (l *listing) visibleState(h *heldCell) (live bool, stamp uint64) {

@@ -3,6 +3,7 @@ package listing
 import (
 	"errors"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -93,6 +94,8 @@ type listing struct {
 	caughtUp time.Duration
 	// until, if not empty, is the last key of the range. Later keys under the prefix are ignored.
 	until string
+	// only, if not empty, lists the keys to scan, in order.
+	only []string
 	// answers holds the answers of the participating members.
 	answers map[ring.Node]*memberAnswer
 	// agreed holds the scanned keys on which a quorum agrees, and disputed holds the others.
@@ -102,11 +105,13 @@ type listing struct {
 	read []string
 	// unsettled counts, by key, the rounds in which the owners disagreed.
 	unsettled map[string]int
-	skipped   []skippedPart
+	// skipped holds, by folded group, the key after which the scan skipped it. samples is ScanRequest.Samples.
+	skipped map[string]string
+	samples int
 	// before holds the previous cells of the keys that the last refresh found changed. A zero cell means
 	// that there was none.
 	before map[string]heldCell
-	// states holds the states of the transactions with intents in agreed; see decide.
+	// states holds the states of the transactions with intents in agreed; see decideIntents.
 	states map[txn.ID]register.State
 	// orphans holds the keys with an intent whose transaction had no status.
 	orphans map[string]txn.ID
@@ -121,11 +126,9 @@ type memberAnswer struct {
 func newListing(r Ring, c *txn.Coordinator, q Query) *listing {
 	conf := r.Placement().Configuration()
 	l := &listing{Ring: r, c: c, q: q, members: conf.Nodes(), answers: map[ring.Node]*memberAnswer{}, disputed: map[string]bool{}, unsettled: map[string]int{}}
-	l.from = q.After
-	if q.Separator != "" && strings.HasSuffix(q.After, q.Separator) {
-		if name, folded := q.Fold(q.After); folded && name == q.After {
-			l.from = q.After + "\xff" // above every key of the folded group
-		}
+	l.from, l.skipped = q.After, map[string]string{}
+	if group, folded := q.Fold(q.After); folded {
+		l.from = max(q.After, groupEnd(group)) // the group's name is not above After
 	}
 	l.upTo, l.caughtUp = l.from, r.Now()
 	return l
@@ -136,18 +139,21 @@ type RingFunc func(missed int) (Ring, error)
 
 // retry starts new listings until one converges.
 func retry(open RingFunc, c *txn.Coordinator, q Query, try func(l *listing) error) error {
-	for n, missed := 0, 0; n < maxTries; {
+	for n, missed, samples := 0, 0, firstSamples; n < maxTries; {
 		r, err := open(missed) // the ring may have changed
 		if err != nil {
 			return err
 		}
 		l := newListing(r, c, q)
-		l.retried, l.seeksWitness = n > 0, n+missed == 0
+		l.retried, l.seeksWitness, l.samples = n > 0, n+missed == 0, samples
 		switch err = try(l); {
 		case err == nil:
 			return nil
 		case errors.Is(err, ErrTooFewMembers):
 			missed++ // only the caller's deadline limits these tries
+			continue
+		case errors.Is(err, errTooFewSamples) && samples < maxPage:
+			samples *= samplesGrowth
 			continue
 		case !errors.Is(err, errUnsettled):
 			return err
@@ -217,7 +223,7 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 				return nil, err
 			}
 		}
-		again, err := l.decide()
+		again, err := l.decideIntents()
 		if err != nil {
 			return nil, err
 		}
@@ -237,18 +243,64 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 		if err != nil {
 			return nil, err
 		}
-		res, full := l.fold(view, l.agreed.len)
-		if !full && !l.ended {
-			return nil, errUnsettled // keys were deleted, so the scan must go further
-		}
-		if l.resultValid(res, full, moved) {
+		if res, err := l.result(view, moved); err != nil {
+			return nil, err
+		} else if res != nil {
 			return res, l.fetchMissing(res)
+		}
+		if err := l.checkSamplesRemain(); err != nil {
+			return nil, err
 		}
 		if err := l.settle(); err != nil {
 			return nil, err
 		}
 	}
 	return nil, errUnsettled
+}
+
+// result builds the result from the keys as of an instant that has passed. It returns nil if the result depends
+// on the moved keys, which view leaves out. Only a result that is otherwise valid pays for checking its holders,
+// and writes during that check no longer matter.
+func (l *listing) result(view iter.Seq[*knownKey], moved map[string]bool) (*backend.ListResult, error) {
+	res, err := l.foldValid(view, moved)
+	if res == nil {
+		return nil, err
+	}
+	released, err := l.releaseEnded(view)
+	if err != nil || len(released) == 0 {
+		return res, err
+	}
+	maps.Copy(released, moved)
+	if res, err = l.foldValid(without(view, released), released); res == nil && err == nil && l.instant == nil {
+		_, err = l.refresh() // so that the releases do not void the next round too
+	}
+	return res, err
+}
+
+// foldValid is result without the check of holders.
+func (l *listing) foldValid(view iter.Seq[*knownKey], moved map[string]bool) (*backend.ListResult, error) {
+	res, full := l.fold(view, l.agreed.len)
+	switch {
+	case !full && !l.ended:
+		return nil, errUnsettled // keys were deleted, so the scan must go further
+	case !l.resultValid(res, full, moved):
+		return nil, nil
+	}
+	return res, nil
+}
+
+// without returns the keys that are not in omit.
+func without(keys iter.Seq[*knownKey], omit map[string]bool) iter.Seq[*knownKey] {
+	if len(omit) == 0 {
+		return keys
+	}
+	return func(yield func(k *knownKey) bool) {
+		for k := range keys {
+			if !omit[k.key] && !yield(k) {
+				return
+			}
+		}
+	}
 }
 
 // full reports whether the keys scanned so far fill the result.
@@ -283,8 +335,8 @@ func (l *listing) resultValid(res *backend.ListResult, full bool, moved map[stri
 			return false
 		}
 	}
-	for _, s := range l.skipped {
-		if !in(s.group) {
+	for group := range l.skipped {
+		if !in(group) && holds(ruleSampleExists) {
 			return false
 		}
 	}

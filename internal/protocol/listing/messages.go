@@ -25,6 +25,16 @@ type ScanRequest struct {
 	// Sums requests the Sum of the page instead of its cells. The listing node returns both, with the data
 	// of all keys. Members of older versions ignore Sums and return cells.
 	Sums bool
+
+	// The remaining fields let a member leave out cells; see Selector. Versions up to 0.3.0 ignore them, and the
+	// listing discards the surplus.
+
+	// Separator folds keys into groups. The page skips the rest of a group after Samples keys that exist and
+	// have no intent. Unless Names is 0, it ends after that many groups and ungrouped keys of this kind.
+	Separator      string
+	Samples, Names int
+	// Keys, if not empty, lists the only keys that are needed, in order.
+	Keys []string
 }
 
 // ScanReply is one page of cells, including tombstones.
@@ -122,6 +132,15 @@ func (c *Cell) size() int {
 		return len(c.Key) + c.local.cell.Value.Size()
 	}
 	return len(c.Key) + len(c.Cell)
+}
+
+// front returns the first fields of the cell.
+func (c *Cell) front() (register.Front, error) {
+	h, err := c.held()
+	if h.cell != nil {
+		return h.cell.Front(), nil
+	}
+	return register.Front{Accepted: h.plain.Accepted, Live: h.plain.Live}, err
 }
 
 func (c *Cell) held() (heldCell, error) {

@@ -17,9 +17,16 @@ func Scan(open RingFunc, c *txn.Coordinator, q txn.Range) (txn.ScanResult, error
 // ScanWithin is like Scan, but fails with TooLarge once it has received more than the given number of bytes,
 // unless that is 0. Tombstones and the copies of different members count too.
 func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res txn.ScanResult, err error) {
-	query := Query{ListQuery: backend.ListQuery{Prefix: q.Prefix, After: q.After, Limit: q.Limit, Values: q.Values}, MayPause: q.Pause}
+	query := Query{ListQuery: backend.ListQuery{Prefix: q.Prefix, Separator: q.Separator, After: q.After, Limit: q.Limit, Values: q.Values}, MayPause: q.Pause}
 	err = retry(open, c, query, func(l *listing) (err error) {
 		l.until, l.maxReceived = q.UpTo, bytes
+		if q.Keys != nil {
+			l.only = *q.Keys
+		}
+		l.from, l.upTo = q.After, q.After // a range may begin inside a group
+		if q.Pause {
+			l.samples *= samplesGrowth // the samples may be what kept changing
+		}
 		if q.Paused {
 			l.pause = pause{start: l.Now(), scheduled: true}
 		}
@@ -40,6 +47,7 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 		if l.ended || l.q.Limit > 0 && l.countLive() >= l.q.Limit {
 			break
 		}
+		l.skip()
 		if err := l.catchUp(); err != nil {
 			return txn.ScanResult{}, err
 		}
@@ -61,12 +69,16 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 		}
 		res.Keys = append(res.Keys, kv)
 	}
-	return res, l.Each(len(missing), func(i int) error {
+	err := l.Each(len(missing), func(i int) error {
 		kv := &res.Keys[missing[i]]
 		v, err := l.readValue(kv.Key)
 		kv.Value = v // if the key has changed since, use its current value
 		return err
 	})
+	if err != nil {
+		return txn.ScanResult{}, err
+	}
+	return res, l.checkSamplesExist(res.Keys)
 }
 
 // quietRounds limits the rounds of awaitQuiet. A pause does not stop a transaction that has begun.
@@ -112,7 +124,7 @@ func (l *listing) readValue(key string) (register.Value, error) {
 // countLive counts the keys that exist or have an intent.
 func (l *listing) countLive() (n int) {
 	for k := range l.agreed.all {
-		if k.cell.plain.Live || k.cell.cell != nil && !k.cell.cell.Value.IsTombstone() {
+		if !k.cell.isTombstone() {
 			n++
 		}
 	}
@@ -156,13 +168,17 @@ func Stamps(r Ring, c *txn.Coordinator, prefix, after string) (*Page, error) {
 	if err := l.scan(); err != nil {
 		return nil, err
 	}
-	again, err := l.decide()
+	again, err := l.decideIntents()
+	if err != nil {
+		return nil, err
+	}
+	released, err := l.releaseEnded(l.agreed.all)
 	if err != nil {
 		return nil, err
 	}
 	p := &Page{Stamps: make(map[string]uint64, l.agreed.len), Unresolved: sorted(l.disputed), UpTo: l.upTo, Ended: l.ended}
 	for k := range l.agreed.all {
-		if again[k.key] {
+		if again[k.key] || released[k.key] {
 			p.Unresolved = append(p.Unresolved, k.key)
 		} else {
 			_, p.Stamps[k.key] = l.visibleState(&k.cell)

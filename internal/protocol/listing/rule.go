@@ -33,4 +33,11 @@ const (
 	// Cached answers are confirmed by a single request for changes only if it reports none. The members
 	// report their changes at different instants.
 	ruleCacheUnchanged
+	// A partly skipped group needs a scanned key that exists. Otherwise it would be missing although skipped
+	// keys exist.
+	ruleSampleExists
+	// A tombstone stays cached while a member has accepted something newer, which it will not report again.
+	ruleForgetNewest
+	// The holders of keys are checked after the instant, because the end of a session changes no cell of its keys.
+	ruleHoldersLive
 )

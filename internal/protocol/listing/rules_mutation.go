@@ -6,6 +6,7 @@ import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 
 // Rules lists the rules that can be disabled.
 var Rules = mutation.New("listfew", "listone", "listtorn", "listkeysonly",
-	"listnearlate", "listnearonce", "listtwofar", "listfarvotes", "listfarpages", "listfarintents", "listcachemoved")
+	"listnearlate", "listnearonce", "listtwofar", "listfarvotes", "listfarpages", "listfarintents", "listcachemoved",
+	"listnosample", "listforgetnewer", "listnoholders")
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -3,21 +3,29 @@ package listing
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// scan requests the next page from every member and advances upTo.
-func (l *listing) scan() error {
-	req := ScanRequest{Epoch: l.epoch(), Prefix: l.q.Prefix, After: l.upTo, Values: l.q.Values, Limit: l.pageSize()}
+// scanRequest returns the request for the next page.
+func (l *listing) scanRequest() ScanRequest {
+	req := ScanRequest{Epoch: l.epoch(), Prefix: l.q.Prefix, After: l.upTo, Values: l.q.Values, Limit: l.pageSize(), Keys: l.only}
+	if l.q.Separator != "" {
+		req.Separator, req.Samples, req.Names, req.Limit = l.q.Separator, l.samples, req.Limit, maxPage
+	}
 	for _, m := range l.members {
 		// Only the members that answered the first page are asked again.
 		if req.Values && (!l.Usable(m) || len(l.answers) > 0 && l.answers[m] == nil) {
 			req.Down = append(req.Down, m)
 		}
 	}
+	return req
+}
+
+// scan requests the next page from every member and advances upTo.
+func (l *listing) scan() error {
+	req := l.scanRequest()
 	ask, enough := l.members, Covering(l.Placement().Configuration())
 	if !holds(ruleCovered) {
 		enough = func(answered func(ring.Node) bool) bool { return slices.ContainsFunc(l.members, answered) }
@@ -59,7 +67,20 @@ func (l *listing) scan() error {
 		}
 	}
 	if one, ok := allInSync(replies); ok {
+		if err := l.noteSkipped(&req, one.Cells); err != nil {
+			return err
+		}
 		return l.addInSyncPage(one.Cells)
+	}
+	return l.addPages(&req, replies)
+}
+
+// addPages adds the members' versions of a page.
+func (l *listing) addPages(req *ScanRequest, replies map[ring.Node]*ScanReply) error {
+	for _, m := range l.participants() {
+		if err := l.noteSkipped(req, replies[m].Cells); err != nil {
+			return err
+		}
 	}
 	var keys []string
 	for m, reply := range replies {
@@ -68,6 +89,9 @@ func (l *listing) scan() error {
 			c := &reply.Cells[i]
 			if l.beyond(c.Key) {
 				break // not all answers reach this far, so the next page repeats it
+			}
+			if l.wasSkipped(c.Key) {
+				continue
 			}
 			if err := l.take(a, c); err != nil {
 				return err
@@ -135,13 +159,13 @@ func (l *listing) beyond(key string) bool {
 // maxPage is the maximum number of cells in a page.
 const maxPage = 4000
 
-// pageSize returns the number of cells to request next. If a page that should have filled the result did
-// not, there are many tombstones, so the size doubles.
+// pageSize returns the number of cells, or of folded names, to request next. If a page that should have filled
+// the result did not, there are many tombstones, so the size doubles.
 func (l *listing) pageSize() int {
 	switch {
 	case l.page > 0:
 		l.page *= 2
-	case l.q.Limit > 0 && l.q.Separator == "":
+	case l.q.Limit > 0:
 		l.page = l.q.Limit + l.q.Limit/4 + 8
 	default:
 		l.page = maxPage
@@ -160,34 +184,6 @@ func (l *listing) take(a *memberAnswer, c *Cell) (err error) {
 		return err
 	}
 	return l.receive(c.size() - replaced)
-}
-
-// skip moves the scan past a folded group that is already in the result.
-func (l *listing) skip() {
-	group, folded := l.q.Fold(l.upTo)
-	if !folded || group <= l.q.After && l.q.After != "" {
-		return
-	}
-	for k := range l.agreed.backward {
-		if !strings.HasPrefix(k.key, group) {
-			return
-		}
-		if live, _ := l.visibleState(&k.cell); live {
-			l.skipped = append(l.skipped, skippedPart{group, l.upTo})
-			l.upTo = group + "\xff"
-			return
-		}
-	}
-}
-
-// skippedPart is the rest of a folded group, after a key, that the scan skipped.
-type skippedPart struct{ group, after string }
-
-// wasSkipped reports whether the scan skipped a key.
-func (l *listing) wasSkipped(key string) bool {
-	return slices.ContainsFunc(l.skipped, func(s skippedPart) bool {
-		return key > s.after && strings.HasPrefix(key, s.group)
-	})
 }
 
 // agreedCell returns the cell of a key on which a quorum agrees.

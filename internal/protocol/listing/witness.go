@@ -1,6 +1,7 @@
 package listing
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -129,7 +130,7 @@ func (l *listing) movedByInstant() (moved map[string]bool, ok bool, err error) {
 		}
 		for i := range reply.Cells {
 			c := &reply.Cells[i]
-			if l.beyond(c.Key) {
+			if l.wasSkipped(c.Key) || l.beyond(c.Key) {
 				continue
 			}
 			now, err := c.held()
@@ -156,22 +157,16 @@ func (l *listing) hasIntents() bool {
 }
 
 // resultAtInstant returns the result as of l.instant, or nil if that is not known. again is the result of
-// decide, which must have been called after the instant.
+// decideIntents, which must have been called after the instant.
 func (l *listing) resultAtInstant(again map[string]bool) (*backend.ListResult, error) {
 	moved, ok, err := l.movedByInstant()
 	if !ok {
 		return nil, err
 	}
 	maps.Copy(moved, again)
-	res, full := l.fold(func(yield func(k *knownKey) bool) {
-		for k := range l.agreed.all {
-			if !moved[k.key] && !yield(k) {
-				return
-			}
-		}
-	}, l.agreed.len)
-	if !full && !l.ended || !l.resultValid(res, full, moved) {
-		return nil, nil
+	res, err := l.result(without(l.agreed.all, moved), moved)
+	if errors.Is(err, errUnsettled) {
+		return nil, nil // the moved keys may still fill the page
 	}
-	return res, nil
+	return res, err
 }

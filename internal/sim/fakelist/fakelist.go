@@ -18,6 +18,8 @@ type Member struct {
 	MaxCells int
 	// Local is set if this member is the one running the listing.
 	Local bool
+	// Old is set if the member leaves no cells out of a page, like version 0.3.0.
+	Old bool
 	// OpenVotes is set if the member has an open vote that writes a key under the prefix.
 	OpenVotes bool
 	// First reports whether this member is the one that sends the value of key.
@@ -35,12 +37,19 @@ func (m *Member) Page(q *listing.ScanRequest) *listing.ScanReply {
 		}
 	}
 	slices.Sort(keys)
+	selector := listing.NewSelector(q)
+	if m.Old {
+		selector = listing.NewSelector(&listing.ScanRequest{Limit: q.Limit})
+	}
 	for _, key := range keys {
-		if len(p.Cells) == min(q.Limit, m.MaxCells) {
-			p.More = true
+		cell := m.Cells[key]
+		verdict := selector.Next([]byte(key), cell.Front())
+		if verdict == listing.Omit {
+			continue
+		}
+		if p.More = verdict == listing.EndPage || len(p.Cells) == m.MaxCells; p.More {
 			break
 		}
-		cell := m.Cells[key]
 		sum.Add([]byte(key), cell.Accepted)
 		if !q.Values && m.Local {
 			if name, plain, err := register.DecodePlain(register.AppendCell(nil, &cell)); err != nil {

@@ -222,7 +222,8 @@ func TestMutations(t *testing.T) {
 	defer breakRule("")
 	for _, rule := range slices.Concat(ring.Rules.Names(), register.Rules.Names(), fence.Rules.Names(), tombstone.Rules.Names(), transfer.Rules.Names(), reconfig.Rules.Names(), restart.Rules.Names(), restore.Rules.Names(), listing.Rules.Names(), cut.Rules.Names(), feed.Rules.Names()) {
 		scripted := strings.HasPrefix(rule, "vote") || strings.HasPrefix(rule, "hold") // in package vote
-		if !scripted && !slices.ContainsFunc(mutations, func(m mutant) bool { return m.rule == rule }) {
+		inTxnsim := slices.Contains([]string{"listnosample", "listforgetnewer", "listnoholders"}, rule)
+		if !scripted && !inTxnsim && !slices.ContainsFunc(mutations, func(m mutant) bool { return m.rule == rule }) {
 			t.Errorf("no mutation test covers the rule %s", rule)
 		}
 	}

@@ -39,9 +39,10 @@ const (
 	sessionEnds
 	sessionForgotten
 	sessionGet
+	listFolders // val is the limit
 )
 
-var stepNames = map[txn.Verb]string{pop: "pop", expire: "expire", sessionBegins: "begin session", sessionEnds: "end session", sessionForgotten: "forget session", sessionGet: "get session"}
+var stepNames = map[txn.Verb]string{pop: "pop", expire: "expire", sessionBegins: "begin session", sessionEnds: "end session", sessionForgotten: "forget session", sessionGet: "get session", listFolders: "list folders"}
 
 // operation is one client operation: a single read or write, a listing, or a transaction.
 type operation struct {
@@ -203,6 +204,8 @@ func (o *operation) run(s store) (after store, faults []int, match bool) {
 			see(c.String())
 		case txn.GetTree:
 			see(after.listed(st.key))
+		case listFolders:
+			see(after.folders(st.val))
 		case txn.DeleteTree:
 			for key, c := range after {
 				if key[0] != 0 && strings.HasPrefix(key, st.key) {

@@ -73,12 +73,14 @@ var _ listing.WitnessRing = listEnv{}
 
 // Scan implements txn.Registers.
 func (e *port) Scan(q txn.Range) (txn.ScanResult, error) {
-	return listing.Scan(func(int) (listing.Ring, error) {
-		if e.w.Now >= e.deadline {
-			return nil, errNoQuorum
-		}
-		return listEnv{e, e.w.placement(e.w.copies)}, nil
-	}, e.n.c, q)
+	return listing.Scan(e.openRing, e.n.c, q)
+}
+
+func (e *port) openRing(int) (listing.Ring, error) {
+	if e.w.Now >= e.deadline {
+		return nil, errNoQuorum
+	}
+	return listEnv{e, e.w.placement(e.w.copies)}, nil
 }
 
 func (l listEnv) Placement() *ring.Placement { return l.placed }
@@ -118,7 +120,8 @@ func gather[R any](l listEnv, targets []ring.Node, enough listing.Enough, at fun
 }
 
 func (l listEnv) answers(id ring.Node, m *member, down []ring.Node) *fakelist.Member {
-	return &fakelist.Member{Cells: m.cells, Counter: m.changes, MaxCells: 3 + len(m.cells)/3, Local: id == l.Self(), First: func(key string) bool { return listing.SendsData(l.placed, id, key, down) }}
+	return &fakelist.Member{Cells: m.cells, Counter: m.changes, MaxCells: 3 + len(m.cells)/3, Local: id == l.Self(),
+		Old: l.w.oldMembers && id != l.Self() && m != l.w.members[0], First: func(key string) bool { return listing.SendsData(l.placed, id, key, down) }}
 }
 
 func (l listEnv) Pages(targets []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {

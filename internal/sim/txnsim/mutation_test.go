@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/session"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
@@ -30,6 +31,8 @@ var limits = map[string]uint64{
 
 	"onefence": 100, "batchnofences": 100,
 
+	"foldernoproof": 1000, "folderintent": 1000, "folderdeletes": 1000, "listnosample": 1000,
+
 	"batchnoreads": 1000, "peekedfault": 1000, "peekedstamp": 2000,
 }
 
@@ -44,12 +47,16 @@ var sessionRules = append([]string{"deadholder", "listdeadholder", "noalive", "s
 
 // scripts holds the schedules for rules that random runs are unlikely to detect.
 var scripts = map[string]func() error{"manymoments": listOfTwoMoments, "locktombstone": lockOfTombstone, "blindindex": sweptUnderIntent, "forgetunswept": sweptUnderIntent, "heldread": holderEndsUnread, "deaf": slowCommit, "nudgeislife": nudgedAfterCrash, "partfirst": crashAtEachStep, "nomemory": tombstoneCollectedMidway,
-	"placeagain": placeArrivesLate, "movedpending": commitDuringListing, "partslate": crashAfterCommit, "batchnosessions": sessionEndsBeforeVote, "peekeddelay": lockDelayUnseen}
+	"placeagain": placeArrivesLate, "movedpending": commitDuringListing, "partslate": crashAfterCommit, "batchnosessions": sessionEndsBeforeVote, "peekeddelay": lockDelayUnseen,
+	"folderrecreated": folderRecreated, "listnoholders": oneOfManyHoldersEnds, "listforgetnewer": writeOverCachedTombstone}
+
+// listingRules are the rules of package listing that ringsim leaves to this simulation.
+var listingRules = []string{"listnosample", "listforgetnewer", "listnoholders"}
 
 // breakRule disables a rule. The rule "blindindex", that members also index the sessions of intents,
 // belongs to the node rather than to the protocol packages.
 func breakRule(rule string) {
-	mutation.Break(rule, txn.Rules, session.Rules, indexRules)
+	mutation.Break(rule, txn.Rules, session.Rules, listing.Rules, indexRules)
 	blindIndex = indexRules.Has(rule)
 }
 
@@ -59,7 +66,7 @@ var indexRules = mutation.New("blindindex")
 // fails its final checks, and expects the same run to pass with the rule enabled.
 func TestMutations(t *testing.T) {
 	defer breakRule("")
-	for _, rule := range slices.Concat(txn.Rules.Names(), session.Rules.Names(), indexRules.Names()) {
+	for _, rule := range slices.Concat(txn.Rules.Names(), session.Rules.Names(), indexRules.Names(), listingRules) {
 		if *only != "" && rule != *only {
 			continue
 		}
@@ -95,6 +102,8 @@ func runsFor(rule string) (run func(Options) (Stats, error), with func(seed uint
 	switch {
 	case rule == "onefence", rule == "batchnofences":
 		return RunLists, shortLists
+	case strings.HasPrefix(rule, "folder"), rule == "listnosample":
+		return RunFolders, options
 	case slices.Contains(sessionRules, rule):
 		return RunSessions, options
 	}

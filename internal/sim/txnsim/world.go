@@ -158,7 +158,9 @@ func (w *world) collectTombstones() {
 			delete(w.values, key)
 			for _, m := range w.members {
 				delete(m.cells, key)
-				delete(m.changed, key)
+				if key[0] == 0 { // a cached listing must still learn of the deletion of a host's key
+					delete(m.changed, key)
+				}
 			}
 		}
 	}
