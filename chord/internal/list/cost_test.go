@@ -3,6 +3,7 @@ package list
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -82,4 +83,34 @@ func testCacheForgetsTombstones(t *testing.T) {
 	n.Put(t, "q/done/0000005", "v")
 	require.Equal(t, []string{"q/done/0000005", "q/next"}, list().Names())
 	require.Equal(t, 1, c.pages)
+}
+
+// busyRing is a ring whose far members take long to answer.
+type busyRing struct {
+	listingRing
+	roundTrip, delay time.Duration
+}
+
+func (r *busyRing) RoundTrip() time.Duration { return r.roundTrip }
+
+func (r *busyRing) Now() time.Duration { return r.listingRing.Now() + r.delay }
+
+func (r *busyRing) FarPages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest, agrees func(*listing.ScanReply) bool) (map[ring.Node]*listing.ScanReply, error) {
+	r.delay += time.Second
+	return r.listingRing.FarPages(members, enough, q, agrees)
+}
+
+func TestBusyWitnessIsNotDistant(t *testing.T) { ringtest.Virtual(t, testBusyWitnessIsNotDistant) }
+
+func testBusyWitnessIsNotDistant(t *testing.T) {
+	n := openRing(t, 3)[0]
+	for roundTrip, cached := range map[time.Duration]bool{time.Millisecond: true, 40 * time.Millisecond: false} {
+		ringtest.Eventually(t, func() bool { // a member may not be connected yet
+			r, err := n.list.OpenRing(ringtest.Within(t, ringtest.Timeout), "")(0)
+			require.NoError(t, err)
+			busy, tries := &busyRing{listingRing: r.(listingRing), roundTrip: roundTrip}, 0
+			_, kept, err := listing.ListCached(func(int) (listing.Ring, error) { tries++; return busy, nil }, n.Replica.Coordinator(), listing.Query{}, nil)
+			return err == nil && tries == 1 && busy.delay > 0 && (kept != nil) == cached
+		}, "a listing at a distance of %v is cached: %t", roundTrip, cached)
+	}
 }

@@ -74,7 +74,10 @@ type listingRing struct {
 	missed int // see listing.RingFunc
 }
 
-var _ listing.WitnessRing = listingRing{}
+var (
+	_ listing.WitnessRing  = listingRing{}
+	_ listing.MeasuredRing = listingRing{}
+)
 
 // answerSyncs is how many syncs are added to the timeout for a member, which waits for its open votes, and then
 // until its answer is durable.
@@ -105,6 +108,8 @@ func (l *Lister) OpenRing(ctx context.Context, prefix string) listing.RingFunc {
 func (r listingRing) Placement() *ring.Placement { return r.st.Placement }
 
 func (r listingRing) Self() ring.Node { return r.lister.core.ID.Node() }
+
+func (r listingRing) RoundTrip() time.Duration { return r.lister.core.Peers.RoundTrips().Farthest }
 
 func (r listingRing) Usable(member ring.Node) bool {
 	return r.lister.core.Peers.Usable(member) && !r.slow(member)

@@ -32,10 +32,12 @@ func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, q backend.Li
 		}
 		return err
 	}
-	if err := callerOf(r.Context()).holdResponse(page.Size()); err != nil {
+	size := page.Size()
+	if err := callerOf(r.Context()).holdResponse(size); err != nil {
 		return err
 	}
 	out := newItemWriter(w, r, q)
+	out.chunk.Grow(min(size+len(page.Items)*len(`"",`)+len("]"), listChunkSize))
 	var err error
 	for i := 0; i < len(page.Items) && err == nil; i++ {
 		err = out.add(&page.Items[i])

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -36,6 +37,25 @@ type WitnessRing interface {
 
 // distantRatio is how many times longer than the near members a witness must take to count as distant.
 const distantRatio = 4
+
+// A MeasuredRing is a Ring that knows the latency of the network.
+type MeasuredRing interface {
+	Ring
+	// RoundTrip returns the round-trip time to the farthest member, without time in queues, or 0 if it is not known.
+	RoundTrip() time.Duration
+}
+
+// lanRoundTrip is the round-trip time below which a witness that answers late is busy, and not distant.
+const lanRoundTrip = 2 * time.Millisecond
+
+func (l *listing) onLAN() bool {
+	r, ok := l.Ring.(MeasuredRing)
+	if !ok {
+		return false
+	}
+	trip := r.RoundTrip()
+	return 0 < trip && trip < lanRoundTrip
+}
 
 // An instant is a time during the call at which a quorum held the agreed cells, unless one of the near
 // members reports a change.
@@ -101,7 +121,7 @@ func (l *listing) witnessedPages(r WitnessRing, enough Enough, req *ScanRequest)
 	if slices.ContainsFunc(far, func(m ring.Node) bool {
 		return agrees(farReplies[m]) && (!farReplies[m].HadOpenVote || !holds(ruleWitnessNoOpenVote))
 	}) {
-		l.instant = &instant{near: near, distant: l.Now()-asked > distantRatio*(asked-began)}
+		l.instant = &instant{near: near, distant: l.Now()-asked > distantRatio*(asked-began) && !l.onLAN()}
 	}
 	maps.Copy(replies, farReplies)
 	return replies, nil
