@@ -232,6 +232,23 @@ func TestScrubRunsAfterEachStartAndDaily(t *testing.T) {
 	})
 }
 
+func TestNewStoreIsScrubbedAfterTheInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		s := openUncompacted(t, mem)
+		put(t, s, "k", cellOf(1, 500))
+		require.NoError(t, s.db.Flush())
+		synctest.Wait()
+		tables, err := s.tables()
+		require.NoError(t, err)
+		flipInTable(t, mem, tableOf(tables, cellRows), 10)
+		<-time.After(scrubInterval - time.Second)
+		require.False(t, s.Damaged())
+		<-time.After(scrubDelay)
+		require.True(t, s.Damaged())
+	})
+}
+
 // A purged cell just before a damaged block is unreadable, although its deletion is in an intact one.
 func TestRepairDropsAPurgedCellAtTheBorder(t *testing.T) {
 	mem, tables := layered(t)

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// The first scrub begins scrubDelay after each start, so that restarts cannot postpone it. The next
+	// The first scrub begins scrubDelay after each restart, so that restarts cannot postpone it. The next
 	// begins scrubInterval after the end of the previous one, or scrubRetry after an error.
 	scrubDelay, scrubInterval, scrubRetry = time.Minute, 12 * time.Hour, 10 * time.Minute
 	// A scrub reads scrubRate bytes per second, or more if it would otherwise take longer than maxScrubTime.
@@ -57,9 +57,13 @@ func (s *Store) ScrubReport() ScrubReport {
 }
 
 // scrubInBackground runs until the store is closed or has failed.
-func (s *Store) scrubInBackground() {
+func (s *Store) scrubInBackground(isNew bool) {
 	defer s.wg.Done()
-	for wait := scrubDelay; !s.opts.Memory; {
+	wait := scrubDelay
+	if isNew { // no scrub can be overdue, and the member may be busy copying its keys
+		wait = scrubInterval
+	}
+	for !s.opts.Memory {
 		requested := false
 		select {
 		case <-s.scrubber.requested:

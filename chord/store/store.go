@@ -150,7 +150,7 @@ func open(opts Options) (*Store, error) {
 	s.wg.Add(7)
 	go s.buildHeadsInBackground()
 	go s.watchDamage()
-	go s.scrubInBackground()
+	go s.scrubInBackground(s.identity.Boot == firstBoot)
 	go s.countFenced(s.running)
 	go s.compactInBackground()
 	go s.commitLoop()
