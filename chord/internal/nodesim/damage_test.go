@@ -113,7 +113,7 @@ func (d *disk) tables() map[string][]byte {
 	return tables
 }
 
-// isRepairable reports whether a table holds cells, indexes or the change log.
+// isRepairable reports whether a table holds cells, heads, indexes or the change log.
 func isRepairable(table []byte) bool {
 	var file objstorage.MemObj
 	file.Write(bytes.Clone(table))
@@ -128,7 +128,7 @@ func isRepairable(table []byte) bool {
 	}
 	defer it.Close()
 	first := it.First()
-	return first != nil && bytes.ContainsAny(first.K.UserKey[:1], "Lcegh")
+	return first != nil && bytes.ContainsAny(first.K.UserKey[:1], "LMcegh")
 }
 
 // judgeDisks requires that all damage gets repaired.
