@@ -163,7 +163,11 @@ func (l *Lifetimes) due(q *queue, now time.Duration, limit int, rank func(key st
 			l.forget(k)
 			continue
 		}
-		if k.at = k.deadline() + time.Duration(n)*l.step; k.at <= now {
+		// In a backlog, a later owner first takes the registers whose turn came earlier. Otherwise all owners would
+		// work on the same ones.
+		turn := k.deadline() + time.Duration(n)*l.step
+		k.at = max(k.at, turn)
+		if heap.Fix(q, 0); turn <= now && k.heapIndex == 0 {
 			due = append(due, Due{k.key, k.index})
 			k.at = now + l.retryDelay(k.failed)
 		}

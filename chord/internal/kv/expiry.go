@@ -18,13 +18,13 @@ const (
 	expireStagger = 3 * time.Second
 	// expireTimeout bounds one attempt to expire a key or session.
 	expireTimeout = releaseTimeout + 5*time.Second
-	// MaxExpiring limits the concurrent attempts. At most maxRetries of them are retries. At most
+	// MaxExpiring limits the attempts of a lane. At most maxRetries of them are retries. At most
 	// maxQuorumless of those concern keys that appear to have no quorum, so that they do not hold up
 	// retries that can succeed.
 	MaxExpiring   = 64
 	maxRetries    = MaxExpiring / 2
 	maxQuorumless = maxRetries / 2
-	// maxLifetimes is how many expiring registers are tracked. Any others expire late.
+	// maxLifetimes is how many expiring registers a lane tracks. Any others expire late.
 	maxLifetimes = 500_000
 	// sweepInterval is the time between two sweeps of the store's indexes for unfinished work. Each sweep
 	// reads sweepPageSize rows.
@@ -36,8 +36,11 @@ const (
 // finishes work that other nodes abandoned, for example when a node ended a session and died before
 // releasing its keys.
 type expirer struct {
-	service   *Service
-	lifetimes *session.Lifetimes
+	service *Service
+	// Sessions and lock delays have a lane of their own, so that no number of expiring keys delays a failover.
+	locks, keys *expiryLane
+	// ended is signaled when a lane may have room for another attempt.
+	ended chan struct{}
 	// since is the cursor for Store.ExpiringChanges.
 	since uint64
 	// held and expiring are the cursors of the sweep.
@@ -47,8 +50,31 @@ type expirer struct {
 
 	mu            sync.Mutex
 	localSessions map[string]struct{} // keys of the local session registers, without tombstones
-	busy          map[string]attempt  // attempts in progress, by key
-	failed        []string            // keys whose attempts failed since the last check
+}
+
+// An expiryLane is a queue of expiring registers with the attempts on them. expirer.mu guards busy and failed.
+type expiryLane struct {
+	lifetimes *session.Lifetimes
+	busy      map[string]attempt // attempts in progress, by key
+	failed    []string           // keys whose attempts failed since the last check
+}
+
+func newExpiryLane() *expiryLane {
+	return &expiryLane{lifetimes: session.NewLifetimes(expireStagger, maxLifetimes), busy: map[string]attempt{}}
+}
+
+// dueBy reports whether a register of the lane may be due at the given time.
+func (l *expiryLane) dueBy(at time.Duration) bool {
+	next, ok := l.lifetimes.Next()
+	return ok && next <= at
+}
+
+// laneOf returns the lane of a register. Those of sessions have internal keys.
+func (e *expirer) laneOf(key string) *expiryLane {
+	if key < " " {
+		return e.locks
+	}
+	return e.keys
 }
 
 // attempt describes an attempt to expire a key: whether it is a retry, and whether the key appears to have
@@ -56,7 +82,7 @@ type expirer struct {
 type attempt struct{ retry, quorumless bool }
 
 func newExpirer(service *Service) *expirer {
-	return &expirer{service: service, lifetimes: session.NewLifetimes(expireStagger, maxLifetimes), localSessions: map[string]struct{}{}, busy: map[string]attempt{}}
+	return &expirer{service: service, locks: newExpiryLane(), keys: newExpiryLane(), ended: make(chan struct{}, 1), localSessions: map[string]struct{}{}}
 }
 
 // now reads the clock that expiry uses.
@@ -80,12 +106,18 @@ func (e *expirer) run() {
 	for loaded := false; ; {
 		changed := e.service.core.Store.ExpiringChanged() // before the check, so that no change is missed
 		var err error
+		var ended <-chan struct{} // set during a backlog, which does not wait for the next tick
 		if !loaded {
 			err = e.load(ctx)
 			loaded = err == nil
 		} else if loaded = e.loadChanges(); loaded {
 			err = e.sweep(ctx)
-			e.expireDue(ctx)
+			now := e.now()
+			for _, lane := range []*expiryLane{e.locks, e.keys} {
+				if e.expireDue(ctx, lane, now); lane.dueBy(now) {
+					ended = e.ended
+				}
+			}
 		}
 		if err != nil && ctx.Err() == nil {
 			e.service.core.Log.Debug("could not check for expired keys and sessions", "error", err)
@@ -97,12 +129,15 @@ func (e *expirer) run() {
 		select {
 		case <-tick.Next(every):
 			continue
+		case <-ended:
+			continue
 		case <-changed:
 		case <-ctx.Done():
 			return
 		}
 		select { // batch the changes that follow
 		case <-tick.Next(core.BusyInterval):
+		case <-ended:
 		case <-ctx.Done():
 			return
 		}
@@ -113,8 +148,8 @@ func (e *expirer) run() {
 func (e *expirer) idle() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	next, ok := e.lifetimes.Next()
-	return len(e.busy)+len(e.failed) == 0 && (!ok || next > e.now()+core.IdleInterval)
+	idle := func(l *expiryLane) bool { return len(l.busy)+len(l.failed) == 0 && !l.dueBy(e.now()+core.IdleInterval) }
+	return idle(e.locks) && idle(e.keys)
 }
 
 // load reads all expiring registers and all sessions from the store.
@@ -162,7 +197,7 @@ func (e *expirer) observe(keys []string) {
 		if err != nil {
 			continue // the refill of a damaged cell is reported as a change
 		}
-		e.lifetimes.Observe(e.now(), key, &cell.Value)
+		e.laneOf(key).lifetimes.Observe(e.now(), key, &cell.Value)
 		if _, ok := register.ParseSessionKey(key); ok {
 			e.trackSession(key, cell.Value.Live)
 		}
@@ -185,15 +220,14 @@ func (e *expirer) trackSession(key string, live bool) {
 
 // expireDue starts attempts for the registers that are due, within the concurrency limits. Retries have
 // their own limit, so that they do not hold up first attempts.
-func (e *expirer) expireDue(ctx context.Context) {
+func (e *expirer) expireDue(ctx context.Context, lane *expiryLane, now time.Duration) {
 	st := e.service.core.State()
 	if st == nil || !st.Member {
 		return
 	}
-	now := e.now()
 	e.mu.Lock()
 	retries, quorumless := 0, 0
-	for _, a := range e.busy {
+	for _, a := range lane.busy {
 		if a.retry {
 			retries++
 		}
@@ -201,33 +235,46 @@ func (e *expirer) expireDue(ctx context.Context) {
 			quorumless++
 		}
 	}
-	capacity := MaxExpiring - len(e.busy)
+	capacity := MaxExpiring - len(lane.busy)
 	retries = min(capacity, maxRetries-retries)
-	failed := e.failed
-	e.failed = nil
+	failed := lane.failed
+	lane.failed = nil
 	e.mu.Unlock()
 	for _, key := range failed {
-		e.lifetimes.Failed(now, key)
+		lane.lifetimes.Failed(now, key)
 	}
 	rank := func(key string) int { return e.service.core.OwnerRank(st, key) }
-	for _, d := range e.lifetimes.DueRetries(now, retries, rank) {
+	for _, d := range lane.lifetimes.DueRetries(now, retries, rank) {
 		a := attempt{retry: true, quorumless: !e.service.core.QuorumReachable(st, d.Key)}
 		if a.quorumless {
 			quorumless++
 		}
 		if a.quorumless && quorumless > maxQuorumless {
-			e.lifetimes.Failed(now, d.Key)
+			lane.lifetimes.Failed(now, d.Key)
 			continue
 		}
 		e.expireKey(ctx, d, a)
 		capacity--
 	}
-	for _, d := range e.lifetimes.Due(now, capacity, rank) {
+	examined := 0
+	due := lane.lifetimes.Due(now, capacity, func(key string) int { examined++; return rank(key) })
+	if examined > 0 { // Some registers take no attempt, because they have changed or it is another owner's turn.
+		e.wake()
+	}
+	for _, d := range due {
 		if e.service.core.QuorumReachable(st, d.Key) {
 			e.expireKey(ctx, d, attempt{})
 		} else {
-			e.lifetimes.Failed(now, d.Key) // it would probably fail; retry later, since the owners may be up after all
+			lane.lifetimes.Failed(now, d.Key) // it would probably fail; retry later, since the owners may be up after all
 		}
+	}
+}
+
+// wake lets a backlog continue.
+func (e *expirer) wake() {
+	select {
+	case e.ended <- struct{}{}:
+	default:
 	}
 }
 
@@ -238,7 +285,7 @@ func (e *expirer) expireKey(ctx context.Context, d session.Due, a attempt) {
 		return // the cell is damaged, or the node has failed
 	}
 	if v := &cell.Value; v.Index() != d.Index || v.Expires == 0 {
-		e.lifetimes.Observe(e.now(), d.Key, v) // it has changed, no longer expires, or is gone
+		e.laneOf(d.Key).lifetimes.Observe(e.now(), d.Key, v) // it has changed, no longer expires, or is gone
 		return
 	}
 	e.startAttempt(ctx, d.Key, a, func(ctx context.Context) error {
@@ -252,10 +299,11 @@ func (e *expirer) expireKey(ctx context.Context, d session.Due, a attempt) {
 
 // startAttempt runs do in the background, unless an attempt for the key is already in progress.
 func (e *expirer) startAttempt(ctx context.Context, key string, a attempt, do func(ctx context.Context) error) {
+	lane := e.laneOf(key)
 	e.mu.Lock()
-	_, busy := e.busy[key]
+	_, busy := lane.busy[key]
 	if !busy {
-		e.busy[key] = a
+		lane.busy[key] = a
 	}
 	e.mu.Unlock()
 	if busy {
@@ -270,10 +318,11 @@ func (e *expirer) startAttempt(ctx context.Context, key string, a attempt, do fu
 		}
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		delete(e.busy, key)
+		delete(lane.busy, key)
 		if err != nil {
-			e.failed = append(e.failed, key)
+			lane.failed = append(lane.failed, key)
 		}
+		e.wake()
 	})
 }
 
