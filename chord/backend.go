@@ -67,11 +67,19 @@ func (n *Node) PopItem(ctx context.Context) (*backend.Entry, error) {
 // List implements backend.Backend. It fails with Conflict if concurrent writes under the prefix never let
 // the listing settle.
 func (n *Node) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	return n.list.List(ctx, q)
+	return n.ListWithin(ctx, q, 0)
 }
 
 // ListWithin implements backend.BoundedLister. Zero bytes means no bound.
 func (n *Node) ListWithin(ctx context.Context, q backend.ListQuery, bytes int) (*backend.ListResult, error) {
+	if err := n.core.Limits.CheckList(q); err != nil {
+		return nil, err
+	}
+	pass, err := n.replica.Admit(ctx, q.Prefix)
+	if err != nil {
+		return nil, err
+	}
+	defer pass.Leave()
 	return n.list.ListWithin(ctx, q, bytes)
 }
 

@@ -46,6 +46,8 @@ type call struct {
 	secretName string
 	// keyInPath is set if the path ends with the key.
 	keyInPath bool
+	// queued is set if the call passes admission control although it has no key in its path.
+	queued bool
 	// allowNotFound is set if a 404 with Consul's headers means that the key does not exist.
 	allowNotFound bool
 	// readOnly is set if the call changes nothing, although its method could.
@@ -97,7 +99,7 @@ func (c *Client) do(ctx context.Context, spec call) (*reply, error) {
 		return nil, c.closedError(spec.key)
 	}
 	defer c.calls.Done()
-	if spec.keyInPath && !spec.longRunning {
+	if spec.queued || spec.keyInPath && !spec.longRunning {
 		// Queue here: a call that waited for a connection instead would be sent with no time left.
 		pass, err := c.gate.Enter(ctx, spec.key)
 		if err != nil {

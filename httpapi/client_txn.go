@@ -8,6 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 )
 
 // verbsWithValues are the verbs whose results include values.
@@ -28,7 +29,7 @@ func (c *Client) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResu
 		}
 	}
 	var answer wire.TxnResults
-	spec := call{method: http.MethodPost, path: "/v1/chord/txn", readOnly: wire.OnlyReads(ops), advice: "read the transaction's keys to check the outcome"}
+	spec := call{method: http.MethodPost, path: "/v1/chord/txn", queued: !admission.ChangesLock(ops), readOnly: wire.OnlyReads(ops), advice: "read the transaction's keys to check the outcome"}
 	if err := c.exchangeJSON(ctx, spec, in, &answer); err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ type Client struct {
 	// batching.
 	batch      *batchStream
 	maxBundled int
-	// gate applies admission control to batched calls. It is nil unless the plugin sets
+	// gate applies admission control to batched calls and transactions. It is nil unless the plugin sets
 	// ServeConfig.LinesUp.
 	gate *admission.Gate
 	// closeTimeout is how long Close waits for the plugin before killing it.

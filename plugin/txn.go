@@ -10,6 +10,7 @@ import (
 	protobuf "google.golang.org/protobuf/proto"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -118,6 +119,13 @@ func sendFailed(stream grpc.BidiStreamingServer[proto.TxnOp, proto.TxnChunk], fa
 func (c *Client) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	if err := c.checkTxn(ops); err != nil {
 		return nil, err
+	}
+	if c.gate != nil && !admission.ChangesLock(ops) {
+		pass, err := c.gate.Enter(ctx, "")
+		if err != nil {
+			return nil, err
+		}
+		defer pass.Leave()
 	}
 	var failed []backend.OpError
 	r, err := invoke(ctx, c, writes, "", func(ctx context.Context) (*backend.TxnResult, error) {

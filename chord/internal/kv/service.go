@@ -59,6 +59,8 @@ type Service struct {
 	opts    Options
 
 	expirer *expirer // nil for a client
+	// lockGate admits the operations on sessions and locks, except for renewals.
+	lockGate admission.Gate
 }
 
 // New returns the service of a node whose store, if it has one, is open.

@@ -53,6 +53,11 @@ func (s *Service) createSession(ctx context.Context, sess *backend.Session) (*ba
 	if err != nil {
 		return nil, err
 	}
+	pass, err := s.lockGate.Enter(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	defer pass.Leave()
 	sess.ID = uuid.New()
 	if err := s.checkSessionCapacity(ctx, s.core.State(), sess.ID); err != nil {
 		return nil, err
@@ -128,7 +133,12 @@ func (s *Service) DestroySession(ctx context.Context, id string) error {
 	if err := backend.CheckSessionID(id); err != nil {
 		return err
 	}
-	err := session.Destroy(s.replica.Coordinator(), releaseRegisters{s.replica.Registers(ctx)}, sessionID(id), s.heldBy(s.core.Context()))
+	pass, err := s.lockGate.Enter(ctx, "")
+	if err != nil {
+		return err
+	}
+	defer pass.Leave()
+	err = session.Destroy(s.replica.Coordinator(), releaseRegisters{s.replica.Registers(ctx)}, sessionID(id), s.heldBy(s.core.Context()))
 	if err != nil {
 		return sessionError(id, err)
 	}
@@ -140,6 +150,11 @@ func (s *Service) Session(ctx context.Context, id string) (*backend.Session, err
 	if err := backend.CheckSessionID(id); err != nil {
 		return nil, err
 	}
+	pass, err := s.lockGate.Enter(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	defer pass.Leave()
 	info, err := session.Get(s.replica.Registers(ctx), sessionID(id))
 	if err != nil {
 		return nil, sessionError(id, err)
@@ -149,6 +164,11 @@ func (s *Service) Session(ctx context.Context, id string) (*backend.Session, err
 
 // Sessions atomically lists the live sessions. Renewals do not count as concurrent changes.
 func (s *Service) Sessions(ctx context.Context) ([]*backend.Session, error) {
+	pass, err := s.replica.Admit(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	defer pass.Leave()
 	page, err := s.list.Query(ctx, listing.Query{ListQuery: backend.ListQuery{Prefix: register.SessionPrefix, Values: true}, Equivalent: sameExceptRenewals})
 	if err != nil {
 		return nil, sessionError("", err)

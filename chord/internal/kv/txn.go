@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
@@ -31,6 +32,15 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 	if err != nil {
 		return nil, err
 	}
+	admit := s.replica.Admit
+	if admission.ChangesLock(ops) {
+		admit = s.lockGate.Enter
+	}
+	pass, err := admit(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	defer pass.Leave()
 	txnOps := s.toOps(ops)
 	for i := range txnOps {
 		if op := &txnOps[i]; op.Fenced { // no shard sees this write, so record its rejection here
@@ -159,18 +169,30 @@ func (t *transaction) inTerm(ctx context.Context, key string, f func(r replica.R
 	return backend.Errorf(backend.TxnConflict, key, "%s after the transaction began, so it cannot commit; begin another", t.term.EndReason())
 }
 
+// admitted passes a call that asks the ring through admission control.
+func (t *transaction) admitted(key string, f func(r replica.Registers) error) func(r replica.Registers) error {
+	return func(r replica.Registers) error {
+		pass, err := t.service.replica.Admit(r.Ctx, key)
+		if err != nil {
+			return err
+		}
+		defer pass.Leave()
+		return f(r)
+	}
+}
+
 // Get implements backend.Tx.
 func (t *transaction) Get(ctx context.Context, key string) (e *backend.Entry, err error) {
 	if err := t.service.core.Limits.CheckKey(key); err != nil {
 		return nil, err
 	}
-	err = t.call(ctx, key, func(r replica.Registers) error {
+	err = t.call(ctx, key, t.admitted(key, func(r replica.Registers) error {
 		v, err := t.tx.Get(r, key)
 		if err == nil {
 			e = core.ToEntryCopy(key, &v)
 		}
 		return err
-	})
+	}))
 	return e, err
 }
 
@@ -179,7 +201,7 @@ func (t *transaction) List(ctx context.Context, q backend.ListQuery) (res *backe
 	if err := t.service.core.Limits.CheckList(q); err != nil {
 		return nil, err
 	}
-	err = t.call(ctx, q.Prefix, func(r replica.Registers) error {
+	err = t.call(ctx, q.Prefix, t.admitted(q.Prefix, func(r replica.Registers) error {
 		items, more, err := t.tx.List(r, txn.Query{Prefix: q.Prefix, Separator: q.Separator, After: q.After, Limit: max(q.Limit, 0), Values: q.Values})
 		if err != nil {
 			return err
@@ -193,7 +215,7 @@ func (t *transaction) List(ctx context.Context, q backend.ListQuery) (res *backe
 			}
 		}
 		return nil
-	})
+	}))
 	return hostkeys.Hide(res), err
 }
 
@@ -220,10 +242,10 @@ func (t *transaction) Delete(ctx context.Context, key string, opts backend.Delet
 // Commit implements backend.Tx.
 func (t *transaction) Commit(ctx context.Context) error {
 	return t.end(ctx, func() error {
-		return t.inTerm(ctx, "", func(r replica.Registers) error {
+		return t.inTerm(ctx, "", t.admitted("", func(r replica.Registers) error {
 			_, err := t.tx.Commit(r)
 			return err
-		})
+		}))
 	})
 }
 

@@ -44,7 +44,7 @@ type Replica struct {
 	shards atomic.Pointer[[]*Driver]  // nil until the node has a configuration
 	votes  atomic.Pointer[voteDriver] // nil until then too, and always on a client
 	txns   *txn.Coordinator
-	gate   admission.Gate // admits hosts' operations on single keys
+	gate   admission.Gate // admits hosts' operations on data
 	pause  writePause
 	lags   lagTracker
 

@@ -73,6 +73,8 @@ type Handler struct {
 
 	// Each of these channels is a pool of slots; see lane.go and listing.go.
 	data          chan struct{}
+	renewals      chan struct{}
+	feed          chan struct{}
 	operator      chan struct{}
 	waiting       chan struct{}
 	blind         chan struct{}
@@ -149,6 +151,8 @@ func New(cfg Config) *Handler {
 		log:          cfg.Logger,
 		origin:       http.NewCrossOriginProtection(),
 		data:         make(chan struct{}, cfg.MaxConcurrent),
+		renewals:     make(chan struct{}, maxRenewals),
+		feed:         make(chan struct{}, maxChanges),
 		operator:     make(chan struct{}, maxOperator),
 		waiting:      make(chan struct{}, maxWaiting),
 		blind:        make(chan struct{}, maxBlind),

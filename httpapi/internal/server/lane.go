@@ -21,6 +21,9 @@ const (
 	// maxBlind is how many requests run at once whose callers may see nothing of what they list. They have
 	// their own slots so that they take none from authorized callers.
 	maxBlind = 256
+	// maxRenewals and maxChanges are how many renewals, and how many reads of the change feed that do not wait,
+	// run at once. They have their own slots so that hosts keep their locks and mirrors under any load.
+	maxRenewals, maxChanges = 1024, 1024
 	// maxOwner is how many more requests the owner of the data directory may run when their pool is full.
 	maxOwner = 4
 )
@@ -31,6 +34,8 @@ type lane uint8
 const (
 	// dataLane is for keys, sessions, services and tokens.
 	dataLane lane = 1 + iota
+	// renewalLane is for the requests that keep a session or a check alive.
+	renewalLane
 	// txReadLane is dataLane for the reads of an interactive transaction, whose method is POST.
 	txReadLane
 	// queryLane is dataLane for reads that block when they have ?index.
@@ -39,7 +44,7 @@ const (
 	keyQueryLane
 	// watchLane is for reads that always block.
 	watchLane
-	// changesLane is dataLane for the change feed, which blocks when a request has a cursor and a wait.
+	// changesLane is for the change feed, which blocks when a request has a cursor and a wait.
 	changesLane
 	// operatorLane is for the node and the ring.
 	operatorLane
@@ -94,6 +99,10 @@ func (c *caller) slots() (chan struct{}, connlimit.Priority) {
 		return c.h.exports, connlimit.Normal
 	case lane == streamLane:
 		return c.h.snapshots, connlimit.High
+	case lane == renewalLane:
+		return c.h.renewals, connlimit.Renewal
+	case lane == changesLane:
+		return c.h.feed, connlimit.Normal
 	case lane == statusLane:
 		return c.h.monitoring, connlimit.High
 	case lane >= operatorLane:

@@ -72,7 +72,7 @@ func routeTable() []route {
 
 		// Sessions. The handler then checks the node that the stored session belongs to.
 		{"PUT /v1/session/create", writeSession, logID, dataLane, capable(sessions, (*Handler).createSession)},
-		{"PUT /v1/session/renew/*", writeSession, logRefusals, dataLane, (*Handler).renewSession},
+		{"PUT /v1/session/renew/*", writeSession, logRefusals, renewalLane, (*Handler).renewSession},
 		{"PUT /v1/session/destroy/*", writeSession, logID, dataLane, (*Handler).destroySession},
 		{"GET /v1/session/info/*", seeSessions, unlogged, queryLane, (*Handler).sessionInfo},
 		{"GET /v1/session/node/*", seeSessions, unlogged, queryLane, (*Handler).nodeSessions},
@@ -84,8 +84,8 @@ func routeTable() []route {
 		{"PUT /v1/agent/service/deregister/*", writeService, logPath, dataLane, withID((*Handler).deregisterService)},
 		{"PUT /v1/agent/check/register", changeCheck, logPath, dataLane, plain((*Handler).registerCheck)},
 		{"PUT /v1/agent/check/deregister/*", changeCheck, logPath, dataLane, withID((*Handler).deregisterCheck)},
-		{"PUT /v1/agent/check/update/*", changeCheck, logRefusals, dataLane, withID((*Handler).updateCheck)},
-		{"PUT /v1/agent/check/pass/*", changeCheck, logRefusals, dataLane, withID(setCheckStatus(catalog.Passing))},
+		{"PUT /v1/agent/check/update/*", changeCheck, logRefusals, renewalLane, withID((*Handler).updateCheck)},
+		{"PUT /v1/agent/check/pass/*", changeCheck, logRefusals, renewalLane, withID(setCheckStatus(catalog.Passing))},
 		{"PUT /v1/agent/check/warn/*", changeCheck, logRefusals, dataLane, withID(setCheckStatus(catalog.Warning))},
 		{"PUT /v1/agent/check/fail/*", changeCheck, logRefusals, dataLane, withID(setCheckStatus(catalog.Critical))},
 		{"GET /v1/agent/services", filtered(acl.Service), unlogged, operatorLane, plain((*Handler).agentServices)},

@@ -28,6 +28,9 @@ const (
 	unmonitored = 4
 	// minMeanWindow is the minimum number of operations over which meanHold is averaged.
 	minMeanWindow = 32
+	// assumedTimeout decides how long an operation without a deadline is queued. Its caller probably gives up
+	// at some point too.
+	assumedTimeout = 8 * time.Second
 )
 
 // A Gate admits operations. The zero value is ready for use.
@@ -54,8 +57,7 @@ type Pass struct {
 	since time.Time     // when the operation was admitted
 	// deadline is the operation's deadline, or zero if it has none.
 	deadline time.Time
-	// admitBy is when a third of the operation's time is used up, after which it is no longer admitted. It
-	// is zero if there is no deadline.
+	// admitBy is when a third of the operation's time is used up, after which it is no longer admitted.
 	admitBy  time.Time
 	admitted chan bool // receives whether the operation was admitted
 }
@@ -66,7 +68,9 @@ type Pass struct {
 func (g *Gate) Enter(ctx context.Context, key string) (*Pass, error) {
 	p, now := &Pass{gate: g}, time.Now()
 	deadline, hasDeadline := ctx.Deadline()
-	p.deadline = deadline
+	if p.deadline = deadline; !hasDeadline {
+		deadline = now.Add(assumedTimeout)
+	}
 	g.mu.Lock()
 	slots := g.limiter.slots()
 	if g.running.Len() < slots {
@@ -75,13 +79,11 @@ func (g *Gate) Enter(ctx context.Context, key string) (*Pass, error) {
 		return p, nil
 	}
 	estimate := g.meanHold * time.Duration(slots+g.waiting.Len()) / time.Duration(slots)
-	if g.waiting.Len() >= MaxWaiting || hasDeadline && estimate > deadline.Sub(now)/4 {
+	if g.waiting.Len() >= MaxWaiting || estimate > deadline.Sub(now)/4 {
 		g.mu.Unlock()
 		return nil, overloadError(ctx, key)
 	}
-	if hasDeadline {
-		p.admitBy = now.Add(deadline.Sub(now) / 3)
-	}
+	p.admitBy = now.Add(deadline.Sub(now) / 3)
 	p.admitted = make(chan bool, 1)
 	queued := g.waiting.PushBack(p)
 	g.mu.Unlock()
@@ -133,7 +135,7 @@ func (g *Gate) release(p *Pass, now time.Time) {
 func (g *Gate) admitWaiting(now time.Time) {
 	for g.running.Len() < g.limiter.slots() && g.waiting.Len() > 0 {
 		next := g.waiting.Remove(g.waiting.Front()).(*Pass)
-		in := next.admitBy.IsZero() || now.Before(next.admitBy)
+		in := now.Before(next.admitBy)
 		if in {
 			g.admit(next, now)
 		}

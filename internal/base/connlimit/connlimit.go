@@ -40,17 +40,19 @@ const (
 // slotCost is the memory of a request that the handler's slots account for. A header beyond it is large.
 const slotCost = requestCost + 8<<10
 
-// A Priority says how many sixteenths of Limits.Open may have admitted requests before a request is refused.
+// A Priority says how many 32nds of Limits.Open may have admitted requests before a request is refused.
 // The last sixteenth lets new callers connect and get an answer.
 type Priority int
 
 const (
 	// Low is for requests that may last for minutes.
-	Low Priority = 12
+	Low Priority = 24
 	// Normal is for reads and writes.
-	Normal Priority = 14
+	Normal Priority = 28
+	// Renewal is for requests that keep a lock alive.
+	Renewal Priority = 29
 	// High is for monitoring and backups.
-	High Priority = 15
+	High Priority = 30
 )
 
 // Apply makes s enforce the limits, and returns the listener to serve instead of l. It sets the
@@ -70,7 +72,7 @@ func Apply(s *http.Server, l net.Listener, limits Limits) net.Listener {
 func Admit(ctx context.Context, p Priority) (err error) {
 	withRequest(ctx, func(t *tracker, req *request) {
 		switch {
-		case req.conn.admitted == 0 && t.busy >= t.limits.Open*int(p)/16:
+		case req.conn.admitted == 0 && t.busy >= t.limits.Open*int(p)/32:
 			err = fmt.Errorf("%d connections have requests in progress, and the node's limit on open files allows no more; try again, or raise that limit", t.busy)
 		case t.largeHeaders+req.cost-slotCost > t.limits.Bytes:
 			err = errors.New("too many requests with large headers are in progress; try again, or send a smaller header")

@@ -180,7 +180,7 @@ func admit(t *testing.T, r *http.Request) (release func()) {
 
 func TestAdmittedRequestsLeaveAReserve(t *testing.T) {
 	outcome, release := make(chan error), make(chan struct{})
-	s, l := serve(t, Limits{Open: 16, Conns: 100, Bytes: 1 << 20}, func(_ http.ResponseWriter, r *http.Request) {
+	s, l := serve(t, Limits{Open: 32, Conns: 100, Bytes: 1 << 20}, func(_ http.ResponseWriter, r *http.Request) {
 		err := Admit(r.Context(), Priority(len(r.Header.Get("Priority"))))
 		if outcome <- err; err == nil {
 			<-release
@@ -190,7 +190,7 @@ func TestAdmittedRequestsLeaveAReserve(t *testing.T) {
 	s.Start()
 	idle := dial(t, l, "")
 	var admitted []net.Conn
-	for _, p := range []Priority{Low, Normal, High} {
+	for _, p := range []Priority{Low, Normal, Renewal, High} {
 		request := head + "Priority: " + strings.Repeat("x", int(p)) + "\r\nConnection: close\r\n\r\n"
 		for len(admitted) < int(p) {
 			admitted = append(admitted, dial(t, l, request))
