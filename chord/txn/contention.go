@@ -3,6 +3,8 @@ package txn
 import (
 	"errors"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // pauses holds the ScanResult.Resume of each scan with which a call has paused writers. The pauses last through
@@ -49,4 +51,19 @@ func markContended(err error, lost, last time.Duration) error {
 	marked := *e
 	marked.Contended = true
 	return &marked
+}
+
+// Yielder is an optional interface of Registers, for a caller that has a better answer to rivals than intents.
+type Yielder interface {
+	// Outvoted is called when a one-shot transaction has lost its last vote, and has had no effect. If it returns an
+	// error, Run returns that error instead of using intents.
+	Outvoted() error
+}
+
+// yield returns the error with which a transaction ends after a last vote with the given outcome, or nil.
+func yield(r Registers, outcome register.Outcome) error {
+	if y, ok := r.(Yielder); ok && outcome == register.Held {
+		return y.Outvoted()
+	}
+	return nil
 }

@@ -109,7 +109,7 @@ func (c *Coordinator) runOnPeeks(r Registers, v *fetchingVoter, ops []Op) ([]Res
 		}
 		refused = nil
 		if votes++; !c.worthAnotherVote(r, b, outcome, votes) {
-			return nil, needsIntents, nil
+			return nil, needsIntents, yield(r, outcome)
 		}
 		if holders, err = o.tx.refresh(r, b); err != nil && KindOf(err) != Conflict {
 			return nil, needsIntents, err

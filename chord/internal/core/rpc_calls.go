@@ -52,6 +52,8 @@ const (
 	CallFloor
 	CallScrub
 	CallWritten
+	// CallTxn is sent only at level 4.
+	CallTxn
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have

@@ -115,6 +115,9 @@ const LevelLargeTxns = 2
 // LevelRingTime is the ring level from which all nodes can follow a ring time that is ahead of their clocks.
 const LevelRingTime = 4
 
+// LevelForwardedTxns is the ring level from which members run transactions for other nodes.
+const LevelForwardedTxns = 4
+
 // AtLevel reports whether the node's configuration has at least the given level (see ring.Level). Until it
 // does, the node must neither send nor store that level's formats, which older builds cannot read.
 //

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -61,11 +62,15 @@ type Service struct {
 	expirer *expirer // nil for a client
 	// lockGate admits the operations on sessions and locks, except for renewals.
 	lockGate admission.Gate
+	// forwarded counts the transactions that are running for other nodes.
+	forwarded  atomic.Int32
+	turns      turns
+	contention contention
 }
 
 // New returns the service of a node whose store, if it has one, is open.
 func New(c *core.Core, replica Replica, list Lister, fencing Fencer, opts Options) *Service {
-	s := &Service{core: c, replica: replica, list: list, fencing: fencing, opts: opts}
+	s := &Service{core: c, replica: replica, list: list, fencing: fencing, opts: opts, turns: turns{last: map[string]chan struct{}{}}}
 	if c.Store != nil {
 		s.expirer = newExpirer(s)
 	}
@@ -74,6 +79,7 @@ func New(c *core.Core, replica Replica, list Lister, fencing Fencer, opts Option
 
 // RegisterHandlers registers the service's RPC handlers with the mesh.
 func (s *Service) RegisterHandlers() {
+	core.HandleCall(s.core, core.CallTxn, s.onTxn)
 	core.HandleCall(s.core, core.CallSessionKeys, s.onSessionKeys)
 	s.core.Mesh.HandleCall(core.CallSessions, func(context.Context, ring.Node, mesh.Decoder) (any, error) { return s.onSessions() })
 }

@@ -41,13 +41,26 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 		return nil, err
 	}
 	defer pass.Leave()
+	if mayForward(ops) {
+		if s.core.State().Member {
+			return s.runAtMember(ctx, ops, false)
+		}
+		if res, err := s.forwardToNearest(ctx, ops); err != errNotForwarded {
+			return res, err
+		}
+	}
+	return s.run(ctx, s.replica.Registers(ctx), ops)
+}
+
+// run runs a transaction with this node as its coordinator.
+func (s *Service) run(ctx context.Context, r txn.Registers, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	txnOps := s.toOps(ops)
 	for i := range txnOps {
 		if op := &txnOps[i]; op.Fenced { // no shard sees this write, so record its rejection here
 			s.fencing.RecordRefusal("refused", &register.Refusal{Key: op.Key, From: s.core.ID.Node(), Fence: op.Fence, InForce: s.fencing.InForce(op.Fence.Key)})
 		}
 	}
-	results, err := s.replica.Coordinator().Run(s.replica.Registers(ctx), txnOps)
+	results, err := s.replica.Coordinator().Run(r, txnOps)
 	if txn.KindOf(err) == txn.Fenced {
 		// Nothing was changed. Refresh the fences and run again, so that the error names each outdated
 		// operation.
@@ -58,7 +71,7 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 				}
 			}
 		}
-		results, err = s.replica.Coordinator().Run(s.replica.Registers(ctx), s.toOps(ops))
+		results, err = s.replica.Coordinator().Run(r, s.toOps(ops))
 	}
 	if err != nil {
 		return nil, core.ToBackendError(err, backend.TxnConflict)

@@ -260,8 +260,7 @@ func write(c Caller, key string, change register.Change) error {
 }
 
 func runTxn(c Caller, ops ...txn.Op) error {
-	_, err := c.Txns().Run(c, ops)
-	return err
+	return c.RunSmall(ops)
 }
 
 // setAll writes keys in one transaction.

@@ -1,0 +1,95 @@
+package chord
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
+)
+
+// messagesDuring returns how many messages the nodes send while f runs.
+func messagesDuring(nodes []*Node, f func()) (sent float64) {
+	for _, n := range nodes {
+		sent -= float64(n.core.Mesh.Stats().FramesSent)
+	}
+	f()
+	for _, n := range nodes {
+		sent += float64(n.core.Mesh.Stats().FramesSent)
+	}
+	return sent
+}
+
+func openWithClientNode(t *testing.T) (members []*Node, client *Node) {
+	members = openRingWithLatency(t, 3, time.Millisecond, func(*Config) {})
+	client = openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{members[0].GossipAddr()}})
+	waitReady(t, client)
+	<-time.After(5 * time.Second)
+	return members, client
+}
+
+func TestClientNodeAddsTwoMessagesToATransaction(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		const count = 100
+		members, client := openWithClientNode(t)
+		cost := func(n *Node) float64 {
+			return messagesDuring(append(members, client), func() {
+				for i := range count {
+					_, err := n.Txn(t.Context(), setOps("v", fmt.Sprint(n.cfg.Name, i, "a"), fmt.Sprint(n.cfg.Name, i, "b")))
+					require.NoError(t, err)
+				}
+			}) / count
+		}
+		require.Less(t, cost(client), cost(members[0])+2+1.5) // with a margin for background work
+	})
+}
+
+func TestForwardedTransactionWithoutAReplyIsUnknown(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		_, client := openWithClientNode(t)
+		ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return time.Millisecond, false })
+		_, err := client.Txn(context.Background(), setOps("v", "a", "b"))
+		require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+	})
+}
+
+func TestForwardedTransactionNeedsTheSameEpoch(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		members, client := openWithClientNode(t)
+		req := &kv.TxnRequest{Epoch: client.core.State().Placement.Configuration().Epoch - 1, Ops: setOps("v", "a", "b")}
+		require.ErrorContains(t, client.core.Mesh.Call(within(t, testTimeout), members[0].core.ID.Node(), core.CallTxn, req, nil), "epoch")
+		require.Empty(t, listNames(t, client, backend.ListQuery{}))
+	})
+}
+
+func TestRivalsTakeTurns(t *testing.T) {
+	for _, callers := range []int{6, 60} {
+		ringtest.RunVirtual(t, fmt.Sprint(callers), func(t *testing.T) {
+			const count = 300
+			members, _ := openWithClientNode(t)
+			sent := messagesDuring(members, func() {
+				var wg sync.WaitGroup
+				for c := range callers {
+					wg.Go(func() {
+						for i := range count / callers {
+							_, err := members[c%3].Txn(within(t, testTimeout), setOps("v", "popular", fmt.Sprint((c+i)%7)))
+							assert.NoError(t, err)
+						}
+					})
+				}
+				wg.Wait()
+			})
+			t.Logf("%.1f messages per transaction", sent/count)
+			require.Less(t, sent/count, 14.0)
+		})
+	}
+}

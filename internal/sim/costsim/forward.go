@@ -1,0 +1,38 @@
+package costsim
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/txn"
+)
+
+// levelForwarded is the ring level from which client nodes forward transactions.
+const levelForwarded = 4
+
+// RunSmall runs a small transaction that writes. Like a real client node, a client forwards it to the nearest owner of
+// its last key.
+func (c Caller) RunSmall(ops []txn.Op) (err error) {
+	n, r := c.node, c.node.ring
+	if n.disk != nil || len(ops) < 2 || r.Placement.Configuration().Level < levelForwarded {
+		_, err = n.txns.Run(c, ops)
+		return err
+	}
+	g := r.Placement.Group(ops[len(ops)-1].Key)
+	owners := slices.DeleteFunc(slices.Clone(g.Owners()), func(o ring.Node) bool { return r.byNode[o].unreachable })
+	m := r.byNode[slices.MinFunc(owners, func(a, b ring.Node) int { return cmp.Compare(n.roundTrip(r.byNode[a]), n.roundTrip(r.byNode[b])) })]
+	size := 0
+	for _, op := range ops {
+		size += len(op.Key) + len(op.Data)
+	}
+	c.wait(func(done func()) {
+		n.send(m, size, func() {
+			m.spawn(func() {
+				err = Caller{m}.RunSmall(ops)
+				m.send(n, 0, done)
+			})
+		})
+	})
+	return err
+}
