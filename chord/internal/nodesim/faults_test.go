@@ -193,7 +193,7 @@ func (w *world) storm(aimAt []string, during func()) {
 	defer with(&w.preempt, pick(0, 500, 5000))()
 	var kinds []fault
 	for range 2 + rand.N(4) {
-		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{blackout, split, blockedMesh, badTimeServer, badTimeServer})...))
+		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{blackout, split, blockedMesh, overload, overload, badTimeServer, badTimeServer})...))
 	}
 	var c crew
 	defer c.stop()
