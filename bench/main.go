@@ -1,7 +1,7 @@
 // Command bench runs the project's end-to-end benchmarks, one suite per
 // subcommand:
 //
-//	bench peers|distance|plugin|reshape|snapshot|scale|strain|vault|openbao [flags]
+//	bench peers|distance|plugin|reshape|snapshot|scale|strain|cliffs|vault|openbao [flags]
 //
 // Run it from the root of the repository; `make bench-SUITE` builds and runs it.
 // docs/benchmarks.md describes the methods and lists the results. The program is
@@ -22,6 +22,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/chord-plugin/chord-plugin/bench/internal/cliffs"
 	"github.com/chord-plugin/chord-plugin/bench/internal/distance"
 	"github.com/chord-plugin/chord-plugin/bench/internal/openbao"
 	"github.com/chord-plugin/chord-plugin/bench/internal/peers"
@@ -42,6 +43,7 @@ var suites = []suite.Suite{
 	snapshot.Suite,
 	scale.Suite,
 	strain.Suite,
+	cliffs.Suite,
 	vault.Suite,
 	openbao.Suite,
 }

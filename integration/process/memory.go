@@ -26,6 +26,17 @@ func Memory(pid int) (int64, error) {
 	return int64(status.RssAnon), nil
 }
 
+// BytesRead returns what a process has read from files and sockets, including from the page cache, but not from
+// mapped files.
+func BytesRead(pid int) (uint64, error) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return 0, err
+	}
+	counts, err := p.IO()
+	return counts.RChar, err
+}
+
 // memoryPollInterval is how often Peak samples memory usage.
 const memoryPollInterval = 20 * time.Millisecond
 
