@@ -50,6 +50,20 @@ func TestClientNodeAddsTwoMessagesToATransaction(t *testing.T) {
 			}) / count
 		}
 		require.Less(t, cost(client), cost(members[0])+2+1.5) // with a margin for background work
+
+		begin := func() backend.Tx {
+			tx, err := client.Begin(t.Context(), backend.TxOptions{})
+			require.NoError(t, err)
+			_, err = tx.Get(t.Context(), "a")
+			require.NoError(t, err)
+			require.NoError(t, tx.Put(t.Context(), "a", nil, backend.PutOptions{}))
+			require.NoError(t, tx.Delete(t.Context(), "b", backend.DeleteOptions{}))
+			return tx
+		}
+		first, second, began := begin(), begin(), time.Now()
+		require.NoError(t, first.Commit(t.Context()))
+		require.Less(t, time.Since(began), 6*time.Millisecond, "two round trips in virtual time")
+		require.ErrorIs(t, second.Commit(t.Context()), backend.ErrTxnConflict)
 	})
 }
 

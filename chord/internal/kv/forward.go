@@ -8,8 +8,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -86,6 +88,29 @@ func (s *Service) forwardToNearest(ctx context.Context, ops []backend.TxnOp) (*b
 	}
 	s.core.Peers.SortByDistance(owners)
 	return s.forward(ctx, owners[0], &TxnRequest{Ops: ops})
+}
+
+// forwardCommit has a member commit a client node's interactive transaction.
+func (s *Service) forwardCommit(r replica.Registers, tx *txn.Tx) error {
+	if s.core.State().Member {
+		return errNotForwarded
+	}
+	var ops []backend.TxnOp
+	for _, op := range tx.Equivalent(r) {
+		ops = append(ops, backend.TxnOp{Verb: backend.Verb(op.Verb.String()), Key: op.Key, Value: op.Data, Flags: op.Flags, Index: op.Index, ExpiresAfter: op.Expires, Fence: backend.Fence(op.Fence)})
+	}
+	if !mayForward(ops) {
+		return errNotForwarded
+	}
+	_, err := s.forwardToNearest(r.Ctx, ops)
+	e, ok := err.(*backend.Error)
+	if !ok || len(e.Ops) == 0 {
+		return err
+	}
+	if last := e.Ops[len(e.Ops)-1]; last.Code != backend.Conflict { // the writes come last, and may be fenced
+		return &backend.Error{Code: last.Code, Key: last.Key, Message: last.Message}
+	}
+	return backend.Errorf(backend.TxnConflict, e.Key, "the key changed since the transaction read it; try again")
 }
 
 func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest) (*backend.TxnResult, error) {

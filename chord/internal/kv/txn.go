@@ -256,6 +256,9 @@ func (t *transaction) Delete(ctx context.Context, key string, opts backend.Delet
 func (t *transaction) Commit(ctx context.Context) error {
 	return t.end(ctx, func() error {
 		return t.inTerm(ctx, "", t.admitted("", func(r replica.Registers) error {
+			if err := t.service.forwardCommit(r, t.tx); err != errNotForwarded {
+				return err
+			}
 			_, err := t.tx.Commit(r)
 			return err
 		}))

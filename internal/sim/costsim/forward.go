@@ -11,11 +11,15 @@ import (
 // levelForwarded is the ring level from which client nodes forward transactions.
 const levelForwarded = 4
 
+func (c Caller) forwards() bool {
+	return c.node.disk == nil && c.node.ring.Placement.Configuration().Level >= levelForwarded
+}
+
 // RunSmall runs a small transaction that writes. Like a real client node, a client forwards it to the nearest owner of
 // its last key.
 func (c Caller) RunSmall(ops []txn.Op) (err error) {
 	n, r := c.node, c.node.ring
-	if n.disk != nil || len(ops) < 2 || r.Placement.Configuration().Level < levelForwarded {
+	if !c.forwards() || len(ops) < 2 {
 		_, err = n.txns.Run(c, ops)
 		return err
 	}

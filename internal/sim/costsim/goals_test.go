@@ -32,7 +32,7 @@ var goals = []goal{
 	{three, []string{memberOneDown}, changes, count{1, 2, 2}},
 	{three, []string{member}, small, count{1, 1, 8}},
 	{three, []string{memberOneDown}, small, count{2, 2, 8}},
-	{three, []string{client}, []string{opPutChecked, opTxn2, opTxn16, opTxnCAS}, count{1, 1, 10}},
+	{three, []string{client}, small, count{1, 1, 10}},
 	{three, []string{client}, changes, count{1, 1, 6}},
 	{three, []string{farClient}, changes, count{2, 1, 6}},
 	{three, []string{client, farClient}, reads, count{1, 0, 8}},

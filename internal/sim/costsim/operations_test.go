@@ -225,6 +225,9 @@ func (s *sample) interactive(readOnly bool) func(Caller) error {
 		return err
 	})
 	return func(c Caller) error {
+		if ops := tx.Equivalent(c); ops != nil && c.forwards() {
+			return c.RunSmall(ops)
+		}
 		_, err := tx.Commit(c)
 		return err
 	}
