@@ -189,6 +189,7 @@ func TestAdmittedRequestsLeaveAReserve(t *testing.T) {
 	})
 	s.Start()
 	idle := dial(t, l, "")
+	dial(t, l, "") // two connections are spare
 	var admitted []net.Conn
 	for _, p := range []Priority{Low, Normal, Renewal, High} {
 		request := head + "Priority: " + strings.Repeat("x", int(p)) + "\r\nConnection: close\r\n\r\n"
