@@ -137,6 +137,9 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 	}
 	s.contention.mark(s.core.Uptime(), reply.Contended)
 	if e := reply.Err; e != nil {
+		if e.Code == backend.UnknownOutcome {
+			e.Message = "the transaction was forwarded to " + s.core.NameOf(member) + ", which reports: " + e.Message
+		}
 		return nil, &backend.Error{Code: e.Code, Key: e.Key, Message: e.Message, Index: e.Index, Ops: e.Ops}
 	}
 	return &backend.TxnResult{Results: reply.Results}, nil

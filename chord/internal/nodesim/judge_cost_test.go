@@ -70,6 +70,7 @@ func (table costTable) limit(operation string, m *machine, conf *ring.Configurat
 		}
 	}
 	row, member, layout := table[operation], slices.Contains(members, m), fmt.Sprint(slices.Sorted(maps.Values(sizes)))
+	voted := operation == "transaction of 2 keys" || operation == "put that checks a lock"
 	switch full := conf.New.FullyReplicated(); {
 	case member && full && layout == "[1 1 1]":
 		return row[ofThree][down]
@@ -79,8 +80,12 @@ func (table costTable) limit(operation string, m *machine, conf *ring.Configurat
 		return row[aloneInZone][down]
 	case member && layout == "[2 2 3]" && down == 0:
 		return row[ofSeven][down]
-	case member && conf.Level >= vote.ScopeLevel && (operation == "transaction of 2 keys" || operation == "put that checks a lock"):
-		return row[aloneInZone][down] + 1 // it fetches the cells that it lacks
+	case voted && (member || full && neighbors == 0):
+		return row[aloneInZone][down] + 1 // a member fetches the cells that it lacks, and a client forwards
+	case voted && full:
+		return row[aloneInZone][down]
+	case voted:
+		return row[aloneInZone][down] + 2
 	case layout == "[1 1 1]" && neighbors > 0:
 		return row[clientBeside][down]
 	case layout == "[1 1 1]", operation == "get":
@@ -122,6 +127,8 @@ func (m *machine) measureCosts(table costTable, session string) error {
 	}
 	if conf.Level < 3 {
 		operations = operations[:1] // the other figures need offers and votes
+	} else if conf.Level < vote.ScopeLevel && !(conf.New.FullyReplicated() && slices.Contains(w.members(), m)) {
+		operations = operations[:len(operations)-2] // its transactions use intents
 	}
 	for _, op := range operations {
 		time.Sleep(3 * w.far) // the previous write reaches all owners

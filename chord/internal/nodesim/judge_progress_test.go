@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -112,11 +113,13 @@ func (w *world) judgeLoad(healthy []*machine) {
 	session, release := w.holdLock(healthy[0])
 	defer release()
 	var load, sickLoad crew
-	commits := 0
+	commits, unanswered := 0, 0
 	load.loop(3, 400*ms, func() {
 		m, began := pick(healthy...), w.now()
 		kind, err := m.steadyCall(session)
-		if err != nil && !w.undecidable(err, began) {
+		if lostAt(err, w.others(healthy...)) && unanswered < 3+commits/20 { // nodes must learn to avoid that member
+			unanswered++
+		} else if err != nil && !w.undecidable(err, began) {
 			w.failf("progress", "%s at the healthy %s failed after %v: %v", kind, m, w.now()-began, err)
 		}
 		if strings.HasSuffix(kind, "txn") {
@@ -133,6 +136,13 @@ func (w *world) judgeLoad(healthy []*machine) {
 	w.judgeGrowth(&commits)
 	sickLoad.over = true // its call may hang in the disk
 	load.stop()
+}
+
+// lostAt reports whether err is the unknown outcome of a transaction that was forwarded to one of the machines.
+func lostAt(err error, sick []*machine) bool {
+	return backend.CodeOf(err) == backend.UnknownOutcome && slices.ContainsFunc(sick, func(m *machine) bool {
+		return strings.Contains(err.Error(), "forwarded to "+m.name+",")
+	})
 }
 
 // undecidable reports whether err is an unknown outcome that a restart explains. If a reply about a missing key is
