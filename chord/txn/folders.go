@@ -127,6 +127,9 @@ func (tx *Tx) reviseFolders(r Registers, q *Range, snap *Snapshot) error {
 	if q.Separator == "" || len(tx.writes) == 0 || !holds(ruleFolderDeletes) {
 		return nil
 	}
+	if tx.remaining == nil {
+		tx.remaining = map[string]KeyValue{}
+	}
 	keys := make([]KeyValue, 0, len(snap.Keys))
 	last, revised := "", false
 	for _, kv := range snap.Keys {
@@ -134,13 +137,16 @@ func (tx *Tx) reviseFolders(r Registers, q *Range, snap *Snapshot) error {
 			inside := Range{Prefix: group}
 			last = group
 			revised = group != "" && slices.ContainsFunc(tx.written.in(&inside), func(key string) bool { return tx.writes[key].Remove })
-			if revised {
+			if kept, ok := tx.remaining[group]; revised && ok && !tx.writes[kept.Key].Remove {
+				keys = append(keys, kept)
+			} else if revised {
 				first, _, err := tx.list(r, Query{Prefix: group, Limit: 1})
 				if err != nil {
 					return err
 				}
 				for _, it := range first {
 					keys = append(keys, KeyValue{it.Name, it.Value})
+					tx.remaining[group] = keys[len(keys)-1]
 				}
 			}
 		}
@@ -155,7 +161,7 @@ func (tx *Tx) reviseFolders(r Registers, q *Range, snap *Snapshot) error {
 // readAhead counts a folded listing below earlier ones, and reads their whole tree once that is cheaper than a
 // round trip for each folder. If the tree is too large or too busy, it tries again after twice as many.
 func (tx *Tx) readAhead(r Registers, q *Range) error {
-	if _, known := tx.coveringRange(q); known || q.Separator == "" || q.Values {
+	if _, known := tx.coveringRange(q); known || q.Separator == "" || q.Values || q.After != "" {
 		return nil
 	}
 	for n := range len(q.Prefix) {

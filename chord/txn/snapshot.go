@@ -34,7 +34,7 @@ func (c *Coordinator) snapshot(r Registers, q Range, paused *pauses) (_ Snapshot
 	began := first
 	defer func() { err = markContended(err, began-first, r.Now()-began) }()
 	var pause time.Duration
-	for range maxListTries {
+	for try := range maxListTries {
 		q.Paused = paused.extend(q.Prefix)
 		pic, err := r.Scan(q)
 		if err != nil {
@@ -62,6 +62,9 @@ func (c *Coordinator) snapshot(r Registers, q Range, paused *pauses) (_ Snapshot
 		if settled && same && holds(ruleListHolders) {
 			if same, err = c.holdersLive(r, &pic); err != nil {
 				return Snapshot{}, unavailable(q.Prefix, err)
+			}
+			if !same && try > 0 { // an ended session may hold many more keys of a group than a scan samples
+				q.Separator = ""
 			}
 		}
 		if settled && same && c.checkDuration(r, began) == nil {

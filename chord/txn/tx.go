@@ -41,6 +41,8 @@ type Tx struct {
 	dataDropped   map[string]bool
 	ranges        []rangeRead
 	wholePrefixes map[rangeName]int
+	// remaining holds a key of each folder that reviseFolders has listed.
+	remaining map[string]KeyValue
 	// readCount counts the reads and listings, each of which was made at a different instant.
 	readCount int
 	// untracked is set once the transaction has read more than it can track. It then cannot commit.
