@@ -52,6 +52,13 @@ type TxnError struct {
 // errNotForwarded means that no other node has run the transaction, or ever will.
 var errNotForwarded = errors.New("the transaction was not forwarded")
 
+// errOverloaded is the cause of a refusal that reaches the caller, because intents would only add to the load.
+var errOverloaded = errors.New("overloaded")
+
+func overloaded(message string) error {
+	return &backend.Error{Code: backend.NotReady, Message: message, Cause: errOverloaded}
+}
+
 // mayForward reports whether ops fit into a vote, and their results into a reply. Locks are not forwarded, so that
 // they depend on no particular member.
 func mayForward(ops []backend.TxnOp) bool {
@@ -140,6 +147,9 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 		if e.Code == backend.UnknownOutcome {
 			e.Message = "the transaction was forwarded to " + s.core.NameOf(member) + ", which reports: " + e.Message
 		}
+		if e.Code == backend.NotReady { // the member hands back a transaction for any other cause
+			return nil, overloaded(e.Message)
+		}
 		return nil, &backend.Error{Code: e.Code, Key: e.Key, Message: e.Message, Index: e.Index, Ops: e.Ops}
 	}
 	return &backend.TxnResult{Results: reply.Results}, nil
@@ -176,7 +186,7 @@ func (s *Service) onTxn(ctx context.Context, req *TxnRequest) (*TxnReply, error)
 		return &TxnReply{Results: res.Results, Contended: s.contention.observe(s.core.Uptime(), req.Rival, blindWrites(req.Ops))}, nil
 	case err == nil:
 		return &TxnReply{Results: res.Results}, nil
-	case code == backend.NoQuorum, code == backend.NotReady && err != errLongQueue:
+	case code == backend.NoQuorum, code == backend.NotReady && !errors.Is(err, errOverloaded):
 		return nil, core.Refused(err)
 	}
 	return failedReply(err), nil

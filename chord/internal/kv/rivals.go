@@ -28,9 +28,6 @@ const (
 	turnLease = time.Second
 )
 
-// errLongQueue is the error of a transaction that has spent half of its time waiting for its turn.
-var errLongQueue error = backend.Errorf(backend.NotReady, "", "overloaded: too many transactions are queued for the same keys, and this one was not started; try again")
-
 // blindWrites returns the keys that a transaction writes, or nil if it has any condition other than a lock.
 func blindWrites(ops []backend.TxnOp) (keys []string) {
 	for i := range ops {
@@ -84,7 +81,7 @@ func (yielding) Outvoted() error { return errContended }
 func (s *Service) runInTurn(ctx context.Context, ops []backend.TxnOp, keys []string, mayYield bool) (*backend.TxnResult, error) {
 	end, ok := s.turns.await(ctx, keys)
 	if !ok {
-		return nil, errLongQueue
+		return nil, backend.WithContextError(ctx, overloaded("overloaded: too many transactions are queued for the same keys, and this one was not started; try again"))
 	}
 	defer end()
 	defer time.AfterFunc(s.core.ExtendForSyncs(turnLease, 2), end).Stop()
