@@ -117,7 +117,9 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		}
 		backoff := time.Duration(try) * retryDelay
 		backoff = backoff/2 + rand.N(backoff)
-		if plan.holdWriters = plan.holdWriters || undecided; plan.holdWriters {
+		// In a large ring, the members that pause first can block the status that the others' votes wait for.
+		blocked := errors.Is(err, cut.ErrNotPaused) && !errors.Is(err, errViewsInUse) && !s.core.State().Placement.Configuration().New.FullyReplicated()
+		if plan.holdWriters = plan.holdWriters || undecided || blocked; plan.holdWriters {
 			backoff += s.list.PauseCooldown(ctx, plan.prefix)
 		}
 		if core.Sleep(ctx, backoff) != nil {
