@@ -68,7 +68,7 @@ var AllSeries = []Series{
 	{"ring_epoch", gauge, "Epoch of the ring's configuration", "", func(s *nodeState) (float64, bool) { return float64(s.Epoch), true }},
 	{"ring_changing", gauge, "1 while a ring change is in progress", "1 for an hour", func(s *nodeState) (float64, bool) { return boolValue(s.Change != ""), true }},
 	{"ring_shrunk", gauge, "1 while the ring has shrunk so far that it tolerates no failure, unless `intended_members` accepts that size", "1", nil},
-	{"keys", gauge, "Number of keys on this node; above 20,000 keys or 16 MiB, an estimate that includes recent overwrites and deletions", "", func(s *nodeState) (float64, bool) { return float64(s.Keys), true }},
+	{"keys", gauge, "Number of keys on this node; above 20,000 keys or 16 MiB of names, an estimate that includes recent overwrites and deletions", "", func(s *nodeState) (float64, bool) { return float64(s.Keys), true }},
 	{"data_bytes", gauge, "Disk space that the data directory occupies, as `du` counts it, in bytes", "", func(s *nodeState) (float64, bool) { return float64(s.DiskBytes), true }},
 	{"copies_behind", gauge, "Number of members with which anti-entropy repair is pending", "above 0 for an hour", func(s *nodeState) (float64, bool) {
 		if s.Repair == nil {
