@@ -129,11 +129,12 @@ test-race: ## Run the tests under the race detector
 # These tests reopen a store hundreds of times, which takes minutes under the race detector.
 RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync|TestIndexesAgainstAModel|TestFileSweep)$$
 
-# Only the most concurrent code under the race detector, in about ten minutes.
+# Only the most concurrent code under the race detector, in about ten minutes. Whole rings get one thread:
+# all timers of a synctest bubble share one context of the detector, which can crash if two fire at once.
 race-fast:
 	$(GOTEST) -race -timeout 20m -skip '$(RACESLOW)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
 		$(addprefix ./chord/internal/,core replica list feed watch snapshot) ./httpapi/internal/blocking
-	$(GOTEST) -race -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes' ./chord
+	$(GOTEST) -race -cpu 1 -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes|TestRivals' ./chord
 
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
 	$(GO) test -timeout 0 -count 1 -v -run TestSeeds ./internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
