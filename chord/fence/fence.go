@@ -3,6 +3,7 @@ package fence
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -34,7 +35,7 @@ type Ring interface {
 	Sums() bool
 	// Sum returns a member's checksums for one or more consecutive buckets, starting at from. A Summer
 	// computes them over all of the member's durable cells that are Fenced. by lists all members that are
-	// asked.
+	// asked. The errors of Sum and the listings match register.ErrUnreadable if the member's store has failed them.
 	Sum(member ring.Node, by []ring.Node, from int) (epoch uint64, some []Sum, err error)
 	// List returns, in key order, a page of a member's durable cells that concern the lock
 	// (Value.Concerns), starting after the given key.
@@ -135,8 +136,9 @@ func Complete(r Ring, lock string) error {
 	}
 }
 
-// raise makes one attempt.
-func raise(r Ring, lock string, token uint64) error {
+// raise makes one attempt, and another for each member that turns out to be damaged. Such a member counts as
+// missing, because its repair may be waiting for a key that this fence has yet to settle.
+func raise(r Ring, lock string, token uint64, damaged ...ring.Node) error {
 	e, index, err := load(r, lock)
 	switch {
 	case err != nil:
@@ -159,9 +161,16 @@ func raise(r Ring, lock string, token uint64) error {
 	if err != nil {
 		return err
 	}
+	by = slices.DeleteFunc(by, func(m ring.Node) bool { return slices.Contains(damaged, m) })
+	if err := checkCovered(p.Configuration(), by); err != nil {
+		return fmt.Errorf("%w and can read their data; see chord-plugin status", err)
+	}
 	if holds(ruleSettle) {
 		s := settler{r: r, p: p, e: e, by: by}
-		if err := s.run(); err != nil {
+		var at *memberError
+		if err := s.run(); errors.As(err, &at) && errors.Is(at.error, register.ErrUnreadable) {
+			return raise(r, lock, token, append(damaged, at.member)...)
+		} else if err != nil {
 			return err
 		}
 	}

@@ -31,6 +31,14 @@ type cursor struct {
 	after string
 }
 
+// memberError is the error of a request to one member.
+type memberError struct {
+	error
+	member ring.Node
+}
+
+func (e *memberError) Unwrap() error { return e.error }
+
 func (s *settler) run() error {
 	if s.r.Sums() {
 		if err := s.compare(); err != nil || len(s.parts) == 0 {
@@ -68,7 +76,7 @@ func (s *settler) compare() error {
 			epoch, some, err := s.r.Sum(s.by[i], s.by, len(sums[i]))
 			switch {
 			case err != nil:
-				return err
+				return &memberError{err, s.by[i]}
 			case epoch != s.p.Configuration().Epoch:
 				return errRetry
 			case len(some) == 0 || len(some) > register.FencedParts-len(sums[i]):
@@ -107,7 +115,7 @@ func (s *settler) fill() error {
 		for l := &s.cursors[i]; len(l.cells) == 0 && l.more; {
 			page, err := s.list(s.by[i], l.after)
 			if err != nil {
-				return err
+				return &memberError{err, s.by[i]}
 			}
 			if page.Epoch != s.p.Configuration().Epoch {
 				return errRetry

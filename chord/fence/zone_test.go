@@ -128,3 +128,31 @@ func TestFanoutAsksMembersThatAreDown(t *testing.T) {
 	require.ErrorContains(t, Drop(r, "lock", 7), "only 8 of 15 members answered")
 	require.Zero(t, r.waited)
 }
+
+// damagedRing is a ring in which some members install a fence, but cannot list their cells.
+type damagedRing struct {
+	*outageRing
+	damaged zonetest.Outage
+}
+
+func (r damagedRing) List(member ring.Node, lock, after string) (Page, error) {
+	if r.damaged.Has(member) {
+		return Page{}, register.ErrUnreadable
+	}
+	return r.outageRing.List(member, lock, after)
+}
+
+func TestRaiseWithDamagedMembers(t *testing.T) {
+	zonetest.EachOutage(t, func(t *testing.T, conf *ring.Configuration, o zonetest.Outage) {
+		r := damagedRing{newOutageRing(conf, zonetest.Outage{}), o}
+		raised := Raise(r, "lock", 7)
+		require.Equal(t, o.Tolerated, raised == nil, "%v", raised)
+		e, err := Load(r, "lock")
+		require.NoError(t, err)
+		if o.Tolerated {
+			require.ElementsMatch(t, o.Up(conf), e.By)
+		} else {
+			require.Zero(t, e.Sealed)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -37,13 +38,21 @@ func (r Ring) Sum(member ring.Node, by []ring.Node, from int) (epoch uint64, sum
 	req := SumsRequest{By: by, From: from}
 	reply, err := core.Call(ctx, r.fencer.core, member, core.CallFencedSums, &req, r.fencer.onFencedSums)
 	if err != nil {
-		return 0, nil, err
+		return 0, nil, markUnreadable(err)
 	}
 	r.recordProgress()
 	for b := reply.Sums; len(b) >= len(fence.Sum{}); b = b[len(fence.Sum{}):] {
 		sums = append(sums, fence.Sum(b[:len(fence.Sum{})]))
 	}
 	return reply.Epoch, sums, nil
+}
+
+// markUnreadable makes the error of a member's store match register.ErrUnreadable.
+func markUnreadable(err error) error {
+	if errors.Is(err, &mesh.RemoteError{Code: core.CodeStore}) {
+		return fmt.Errorf("%w: %w", register.ErrUnreadable, err)
+	}
+	return err
 }
 
 // List implements fence.Ring.
@@ -58,7 +67,7 @@ func (r Ring) ListParts(member ring.Node, lock string, parts []int, after string
 	req := CellsRequest{Lock: lock, After: after, Parts: parts}
 	reply, err := core.Call(ctx, r.fencer.core, member, core.CallFenced, &req, r.fencer.onFencedCells)
 	if err != nil {
-		return page, err
+		return page, markUnreadable(err)
 	}
 	r.recordProgress()
 	page = fence.Page{Epoch: reply.Epoch, More: reply.More, Next: reply.Next, Cells: make([]fence.Held, len(reply.Copies))}
