@@ -95,6 +95,7 @@ func restoreScenario(c *callers) {
 // forceScenario loses a majority for good, and removes it by force.
 func forceScenario(c *callers) {
 	c.form(pick("---", "-----", "aabbc"), false)
+	c.mayLoseKeys = true
 	writes := c.startPairs()
 	c.stormDuring(func() {
 		var lost []string

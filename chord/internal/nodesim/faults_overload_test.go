@@ -32,7 +32,7 @@ var overload = fault{"overload", func(m *machine) func() {
 	return func() {
 		calls.Wait()
 		both, err := readPrefix(within(time.Second), m.proc.node, "popular", "list")
-		if a, b := orEmpty(both["popular"]).Value, orEmpty(both["popular'"]).Value; err == nil && string(a) != string(b) {
+		if a, b := orEmpty(both["popular"]).Value, orEmpty(both["popular'"]).Value; err == nil && !w.mayLoseKeys && string(a) != string(b) {
 			w.failf("safety", "two keys that are written together have the values %q and %q", a, b)
 		}
 	}

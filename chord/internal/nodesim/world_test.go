@@ -59,6 +59,8 @@ type world struct {
 	timeError time.Duration
 	// lastStart is when a node was last started.
 	lastStart time.Duration
+	// mayLoseKeys is set if the scenario destroys more members than the ring tolerates.
+	mayLoseKeys bool
 	// One in preempt locks is delayed, or none if it is 0.
 	preempt int
 	// ambushes holds the faults that wait for a protocol step.
