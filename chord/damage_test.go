@@ -124,3 +124,31 @@ func TestDamageWithoutAQuorumIsAnError(t *testing.T) {
 		})
 	}
 }
+
+// A member cannot read a fenced write that another has missed, and cannot be repaired. A new holder still takes over.
+func TestFenceIsRaisedBesideADamagedMember(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openThreeOnDisk(t, func(int, *Config) {}), &blockValues{}
+		lock, fence := lockAndFence(t, hostAt(t, nodes[0]), "lock")
+		require.NoError(t, nodes[2].Close())
+		for i := range values {
+			values[i] = make([]byte, 5000)
+			rand.Read(values[i])
+			var opts backend.PutOptions
+			if i == 7 {
+				opts.Fence = fence
+			}
+			_, err := nodes[0].Put(within(t, testTimeout), fmt.Sprint(i), values[i], opts)
+			require.NoError(t, err)
+		}
+		require.NoError(t, lock.Unlock(t.Context()))
+		require.NoError(t, nodes[1].Close())
+		values.flip(t, nodes[1], 7)
+		values.restartFlipped(t, nodes, 3, 3, 3)
+		lock, err := hostAt(t, nodes[0]).Lock(within(t, testTimeout), backend.LockOptions{Key: "lock"})
+		require.NoError(t, err)
+		require.NoError(t, nodes[0].Fence(within(t, testTimeout), backend.FenceOf(lock)))
+		values.requireKey(t, nodes[2], 7, false)
+	})
+}
