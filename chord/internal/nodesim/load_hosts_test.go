@@ -68,7 +68,11 @@ func (h *hosts) direct(f func(context.Context, backend.Backend) error) error {
 
 // judgeService runs before the scenario's faults. The death of a member must not affect an active server elsewhere.
 func (h *hosts) judgeService() {
-	h.cluster.JudgeService()
+	unknown := 2
+	if h.far >= 30*ms { // two in a row can make standbys refuse reads; see docs/hosts/openbao.md
+		unknown = 1
+	}
+	h.cluster.JudgeServiceWith(unknown)
 	if h.founders < 3 || h.reap != 0 {
 		return
 	}
