@@ -153,7 +153,7 @@ func dataOf(key string, v *register.Value) string {
 // peek returns the value of peekCell.
 func (n *node) peek(key string) *register.Value { return &n.peekCell(key).Value }
 
-// peekCell returns the node's own cell of key, or that of the primary if the node is a member but no owner.
+// peekCell returns the node's own cell of key, or the primary's if the node is a member that does not own it.
 func (n *node) peekCell(key string) *register.Cell {
 	if g := n.shard(key).Group(key); n.scoped && g.Index(n.self) < 0 {
 		n = n.w.node(g.Owner(0))

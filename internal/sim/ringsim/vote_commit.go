@@ -19,7 +19,7 @@ func (n *node) canVote() bool {
 // peek returns the value of peekCell.
 func (n *node) peek(key string) register.Value { return n.peekCell(key).Value }
 
-// peekCell returns the node's own cell of key or, if it is no owner, that of any owner. It may never be chosen.
+// peekCell returns the node's own cell of key, or any owner's if it does not own the key. It may never be chosen.
 func (n *node) peekCell(key string) *register.Cell {
 	if !n.placement.Owns(n.full, key) {
 		g := n.placement.Group(key)
