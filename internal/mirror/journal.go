@@ -20,8 +20,9 @@ const (
 
 // A journal stores the holder's writes for the standbys.
 type journal struct {
-	m    *Mirror
-	lock backend.Lock
+	m      *Mirror
+	lock   backend.Lock
+	writer writer
 	// due is signaled when the standbys need another segment.
 	due chan struct{}
 	// changes make up the next segment, unless their size is too large. m.mu guards both.
@@ -35,7 +36,7 @@ type journal struct {
 }
 
 func newJournal(m *Mirror, lock backend.Lock) *journal {
-	j := &journal{m: m, lock: lock, due: make(chan struct{}, 1)}
+	j := &journal{m: m, lock: lock, writer: writer{backend.FenceOf(lock), lock.Session()}, due: make(chan struct{}, 1)}
 	signal(j.due)
 	return j
 }
@@ -109,10 +110,10 @@ func (j *journal) store(ctx context.Context) error {
 	}
 
 	j.n, j.stored = j.n+1, min(j.stored+1, slots)
-	h := head{backend.FenceOf(j.lock), j.n}
-	ops := []backend.TxnOp{{Verb: backend.VerbCAS, Key: headKey, Value: encodeSegment(h, nil), Index: j.index, Fence: h.lock}}
+	h, fence := head{j.writer, j.n}, backend.FenceOf(j.lock)
+	ops := []backend.TxnOp{{Verb: backend.VerbCAS, Key: headKey, Value: encodeSegment(h, nil), Index: j.index, Fence: fence}}
 	if segment := encodeSegment(h, changes); size <= maxSegmentBytes && len(segment) <= m.cfg.Limits.MaxValueSize {
-		ops = append(ops, backend.TxnOp{Verb: backend.VerbSet, Key: slotKey(j.n), Value: segment, Fence: h.lock})
+		ops = append(ops, backend.TxnOp{Verb: backend.VerbSet, Key: slotKey(j.n), Value: segment, Fence: fence})
 	}
 	r, err := m.cfg.Storage.Txn(ctx, ops)
 	if err == nil {

@@ -68,11 +68,7 @@ func (h *hosts) direct(f func(context.Context, backend.Backend) error) error {
 
 // judgeService runs before the scenario's faults. The death of a member must not affect an active server elsewhere.
 func (h *hosts) judgeService() {
-	unknown := 2
-	if h.far >= 30*ms { // two in a row can make standbys refuse reads; see docs/hosts/openbao.md
-		unknown = 1
-	}
-	h.cluster.JudgeServiceWith(unknown)
+	h.cluster.JudgeService()
 	if h.founders < 3 || h.reap != 0 {
 		return
 	}

@@ -75,10 +75,7 @@ func (c *Cluster) awaitCommits() {
 
 // JudgeService needs a healthy storage with a change feed, and a cluster whose faults have ended. Under steady
 // writes, all reads must be local and each write must make one call. Unknown outcomes must not interrupt the reads.
-func (c *Cluster) JudgeService() { c.JudgeServiceWith(2) }
-
-// JudgeServiceWith is JudgeService with the given number of unknown outcomes in quick succession.
-func (c *Cluster) JudgeServiceWith(unknown int) {
+func (c *Cluster) JudgeService() {
 	since := time.Now()
 	if !c.await(func() error {
 		err := c.ready()
@@ -97,7 +94,7 @@ func (c *Cluster) JudgeServiceWith(unknown int) {
 		c.metered.Store(true)
 		time.Sleep(staleBound / 2)
 		c.metered.Store(false)
-		for range unknown {
+		for range 2 {
 			c.loseNext.Store(true)
 			time.Sleep(staleBound / 4)
 		}
