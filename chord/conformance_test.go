@@ -27,8 +27,10 @@ func TestRingConformance(t *testing.T) {
 	t.Run("a client of three members", func(t *testing.T) {
 		t.Parallel()
 		backendtest.RunWith(t, func(t *testing.T) backend.Backend {
-			members := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.MaxValueSize = largestValue })
-			client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{members[0].GossipAddr()}, MaxValueSize: largestValue})
+			// On a busy machine, the profile for loopback can declare a node dead, which loses the replies to forwarded
+			// transactions.
+			members := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.MaxValueSize, cfg.GossipProfile = largestValue, "lan" })
+			client := openNode(t, Config{Name: "client", Role: RoleClient, GossipProfile: "lan", Seeds: []string{members[0].GossipAddr()}, MaxValueSize: largestValue})
 			waitReady(t, client)
 			return newInstance(client)
 		}, conformanceOptions)

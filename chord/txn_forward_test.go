@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 )
 
@@ -30,8 +31,8 @@ func messagesDuring(nodes []*Node, f func()) (sent float64) {
 }
 
 func openWithClientNode(t *testing.T) (members []*Node, client *Node) {
-	members = openRingWithLatency(t, 3, time.Millisecond, func(*Config) {})
-	client = openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{members[0].GossipAddr()}})
+	members = openRingWithLatency(t, 3, time.Millisecond, func(cfg *Config) { cfg.GossipProfile = "lan" })
+	client = openNode(t, Config{Name: "client", Role: RoleClient, GossipProfile: "lan", Seeds: []string{members[0].GossipAddr()}})
 	waitReady(t, client)
 	<-time.After(5 * time.Second)
 	return members, client
@@ -73,6 +74,21 @@ func TestForwardedTransactionWithoutAReplyIsUnknown(t *testing.T) {
 		ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return time.Millisecond, false })
 		_, err := client.Txn(context.Background(), setOps("v", "a", "b"))
 		require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+	})
+}
+
+func TestForwardedTransactionOutlastsASuspicion(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		members, client := openWithClientNode(t)
+		until := time.Now().Add(2 * time.Second)
+		ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return max(time.Millisecond, time.Until(until)), true })
+		time.AfterFunc(100*time.Millisecond, func() {
+			for _, m := range members {
+				client.core.Peers.OnGossip(gossip.Node{ID: m.core.ID, State: gossip.Suspect, Returning: true})
+			}
+		})
+		_, err := client.Txn(within(t, testTimeout), setOps("v", "a", "b"))
+		require.NoError(t, err)
 	})
 }
 

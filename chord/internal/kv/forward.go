@@ -24,6 +24,9 @@ const (
 	maxForwarded = 1024
 	// forwardTimeout bounds a forwarded transaction whose caller has no deadline, or a later one.
 	forwardTimeout = time.Minute
+	// suspectPatience is how long a node waits for a member that seems to have failed but is still connected. Such
+	// a member is often just short of CPU, and giving up on it makes the outcome unknown.
+	suspectPatience = 5 * time.Second
 )
 
 // TxnRequest asks a member to run a transaction, in the term to which Epoch belongs.
@@ -129,9 +132,8 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 	s.core.Activity.RecordKey(req.Ops[0].Key)
 	call, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
-	defer time.AfterFunc(core.BusyInterval, func() { // a member that has died will not answer
-		for s.core.Peers.Usable(member) && core.Sleep(call, core.BusyInterval) == nil {
-		}
+	defer time.AfterFunc(core.BusyInterval, func() {
+		s.awaitFailure(call, member)
 		cancel()
 	}).Stop()
 	var reply TxnReply
@@ -153,6 +155,20 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 		return nil, &backend.Error{Code: e.Code, Key: e.Key, Message: e.Message, Index: e.Index, Ops: e.Ops}
 	}
 	return &backend.TxnResult{Results: reply.Results}, nil
+}
+
+// awaitFailure returns when a member can no longer be expected to answer, or when ctx ends.
+func (s *Service) awaitFailure(ctx context.Context, member ring.Node) {
+	for usableAt := time.Now(); ; {
+		if s.core.Peers.Usable(member) {
+			usableAt = time.Now()
+		} else if _, connected := s.core.Mesh.Silence(member); !connected || time.Since(usableAt) > suspectPatience {
+			return
+		}
+		if core.Sleep(ctx, core.BusyInterval) != nil {
+			return
+		}
+	}
 }
 
 // hadNoEffect reports whether a forwarded transaction was not delivered, or was handed back.
