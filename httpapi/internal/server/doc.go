@@ -1,4 +1,4 @@
-// Package server implements the HTTP API. Package httpapi exposes it, and documents the routes.
+// Package server implements the HTTP API. Package httpapi exposes it, and docs/http-api.md specifies it.
 //
 // A table (routes.go) declares each route's pattern, required permission, audit rule and lane. The gate
 // (gate.go) enforces that declaration before the handler runs. Handlers reach the keys through a backend
