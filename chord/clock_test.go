@@ -81,6 +81,21 @@ func TestWrongClocks(t *testing.T) {
 	}
 }
 
+// Members never follow a client's ring time, so a client must not get ahead of theirs.
+func TestClientIgnoresBrieflyWrongClocks(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		var off atomic.Int64
+		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.env.Wall = skewed(&off) })
+		client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
+		require.NoError(t, core.Sleep(t.Context(), 10*time.Second+time.Millisecond))
+		off.Store(int64(year))
+		client.health.CompareClocks()
+		off.Store(0)
+		requireRingTime(t, append(nodes, client), 0)
+	})
+}
+
 // spoil gives a closed member the mark that version 0.3.0 stored while its clock was ahead.
 func spoil(t *testing.T, n *Node, ahead time.Duration) {
 	t.Helper()

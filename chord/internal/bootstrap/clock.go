@@ -43,6 +43,9 @@ func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Sk
 	}
 	var readings []core.Reading
 	for _, s := range samples {
+		if !slices.Contains(members, c.ID) { // no member would follow this node to a wall clock that only it has seen
+			s.Wall = cmp.Or(s.Ring, s.Wall)
+		}
 		readings = append(readings, s.Reading)
 	}
 	quorum = len(samples) >= ring.Majority(len(members)) || conf.Sides()[0].Covers(func(m ring.Member) bool { _, ok := samples[m.ID]; return ok })
