@@ -47,7 +47,12 @@ var localFaults = []fault{
 	powerLoss, powerLoss, crash, shutdown, isolation, stall, slowDisk, slowDisk,
 	smallMTU, narrowLink, hangingReads,
 	{"crash loop", func(m *machine) func() {
+		rounds := 0
 		return repeating(6*time.Second, func() {
+			// A damaged member gives up its store after about 20 starts, which is beyond repair if all are damaged.
+			if rounds++; rounds > 4 && m.up() && m.core().Store != nil && m.core().Store.Damaged() {
+				return
+			}
 			m.proc.powerOff()
 			var starting sync.WaitGroup
 			starting.Go(m.start)

@@ -91,6 +91,7 @@ func (m *machine) compareHealth(observers []*machine) error {
 		return nil
 	case s.Ready():
 		return fmt.Errorf("%s is ready, but its caller gets: %w", m, err)
+	case s.Level == 1 && conditionOf(s, m) == "stalled": // members announce a stall from level 2 on
 	case member && !slices.ContainsFunc(observers, func(o *machine) bool { return conditionOf(o.proc.node.Health(), m) != "" }):
 		return fmt.Errorf("no node names %s, whose caller gets: %w", m, err)
 	}
