@@ -1,6 +1,8 @@
 package chord
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -88,6 +90,26 @@ func TestForwardedTransactionOutlastsASuspicion(t *testing.T) {
 			}
 		})
 		_, err := client.Txn(within(t, testTimeout), setOps("v", "a", "b"))
+		require.NoError(t, err)
+	})
+}
+
+func TestMemberLosesOnlyOneForwardedTransaction(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		_, client := openWithClientNode(t)
+		const value = "a value that one link drops"
+		var first string
+		ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+			if p.From != "client" || !bytes.Contains(p.Data, []byte(value)) {
+				return time.Millisecond, true
+			}
+			first = cmp.Or(first, p.To)
+			return time.Millisecond, p.To != first
+		})
+		_, err := client.Txn(t.Context(), setOps(value, "a", "b"))
+		require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+		<-time.After(10 * time.Second) // the connection is back
+		_, err = client.Txn(t.Context(), setOps(value, "a", "b"))
 		require.NoError(t, err)
 	})
 }

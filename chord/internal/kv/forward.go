@@ -27,6 +27,9 @@ const (
 	// suspectPatience is how long a node waits for a member that seems to have failed but is still connected. Such
 	// a member is often just short of CPU, and giving up on it makes the outcome unknown.
 	suspectPatience = 5 * time.Second
+	// shunFor is how long a member gets no transactions after it has lost one. Probes can take that long to detect a
+	// connection that keeps breaking.
+	shunFor = 30 * time.Second
 )
 
 // TxnRequest asks a member to run a transaction, in the term to which Epoch belongs.
@@ -86,7 +89,8 @@ func (s *Service) healthyOwners(key string) []ring.Node {
 	}
 	g := st.Placement.Group(key)
 	return slices.DeleteFunc(slices.Clone(g.Owners()), func(o ring.Node) bool {
-		return !s.core.Peers.Usable(o) || s.core.Peers.Avoided(o) || s.core.Peers.Slow(o)
+		_, shunned := s.shunned.Load(o)
+		return shunned || !s.core.Peers.Usable(o) || s.core.Peers.Avoided(o) || s.core.Peers.Slow(o)
 	})
 }
 
@@ -141,6 +145,9 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 	case hadNoEffect(err):
 		return nil, errNotForwarded
 	case err != nil:
+		if ctx.Err() == nil {
+			s.shun(member)
+		}
 		return nil, backend.WithContextError(ctx, backend.Errorf(backend.UnknownOutcome, "",
 			"the transaction was forwarded to %s, which did not answer; it may have committed, so read its keys before you retry: %v", s.core.NameOf(member), err))
 	}
@@ -155,6 +162,13 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 		return nil, &backend.Error{Code: e.Code, Key: e.Key, Message: e.Message, Index: e.Index, Ops: e.Ops}
 	}
 	return &backend.TxnResult{Results: reply.Results}, nil
+}
+
+// shun keeps transactions away from a member for shunFor.
+func (s *Service) shun(member ring.Node) {
+	if _, was := s.shunned.Swap(member, true); !was {
+		time.AfterFunc(shunFor, func() { s.shunned.Delete(member) })
+	}
 }
 
 // awaitFailure returns when a member can no longer be expected to answer, or when ctx ends.

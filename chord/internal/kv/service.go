@@ -2,6 +2,7 @@ package kv
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -63,7 +64,9 @@ type Service struct {
 	// lockGate admits the operations on sessions and locks, except for renewals.
 	lockGate admission.Gate
 	// forwarded counts the transactions that are running for other nodes.
-	forwarded  atomic.Int32
+	forwarded atomic.Int32
+	// shunned has a key for each ring.Node that has recently left a forwarded transaction unanswered.
+	shunned    sync.Map
 	turns      turns
 	contention contention
 }
