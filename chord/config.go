@@ -49,6 +49,9 @@ type Config struct {
 	// RestoredDisks is a label for a restore of all members' disks. At its first start with a new label, a
 	// member forgets what it has seen of the others' directories, and that its own was rejected as stale.
 	RestoredDisks string
+	// MaxRingLevel, unless 0, keeps the ring from rising above a level while this member belongs to it. The format
+	// of the data directories follows the level, so the members can still go back to an earlier version.
+	MaxRingLevel int
 
 	// GossipAddr is the host:port on which gossip listens, for UDP and TCP. Port 0 picks a free port.
 	GossipAddr string
@@ -191,6 +194,12 @@ func (c *Config) setDefaults() error {
 		return fmt.Errorf("expect: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one")
 	case c.IntendedMembers < 0 || c.IntendedMembers >= health.MinTolerantMembers:
 		return fmt.Errorf("intended_members: must be 1 or 2, got %d", c.IntendedMembers)
+	case c.MaxRingLevel < 0 || c.MaxRingLevel > ring.Level:
+		return fmt.Errorf("max_ring_level: must be between 1 and %d, got %d", ring.Level, c.MaxRingLevel)
+	case c.MaxRingLevel > 0 && c.Role == RoleClient:
+		return fmt.Errorf("max_ring_level: a client cannot hold the level; set it on the members instead")
+	case c.MaxRingLevel > 0 && c.MaxRingLevel < ring.ZoneLevel && c.Zone != "":
+		return fmt.Errorf("max_ring_level: set to %d, but zone needs level %d; remove one of the two", c.MaxRingLevel, ring.ZoneLevel)
 	case c.Expect < 0 || c.Expect > ring.MaxMembers:
 		return fmt.Errorf("expect: must be between 0 and %d, got %d", ring.MaxMembers, c.Expect)
 	case c.Replicas < 0 || c.Replicas > ring.MaxReplicas:

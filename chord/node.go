@@ -57,7 +57,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	}
 	n := &Node{cfg: cfg, core: core.New(core.Config{
 		Name: cfg.Name, Role: mesh.Role(role), Zone: cfg.Zone, DataDir: cfg.DataDir, Memory: cfg.Memory,
-		Level: cfg.level, MaxClockDrift: cfg.MaxClockDrift, Env: cfg.env, MeasureDisk: cfg.measureDisk,
+		Level: cfg.level, HeldLevel: cfg.MaxRingLevel, MaxClockDrift: cfg.MaxClockDrift, Env: cfg.env, MeasureDisk: cfg.measureDisk,
 		Limits: backend.Limits{MaxKeySize: backend.DefaultMaxKeySize, MaxValueSize: cfg.MaxValueSize},
 		Log:    cfg.Logger, Metrics: cfg.Metrics,
 		NewRemovedError: func(reason string) error { return &RemovedError{Reason: reason} },

@@ -87,6 +87,49 @@ func upgrade(t *testing.T, rel golden.Release, old string) {
 	requireGoldenData(r, rel, r.targets(m)[0].Backend)
 }
 
+// TestUpgradeCanBeRolledBack upgrades all members with max_ring_level, and then returns them to the last release,
+// under load. Without INTEGRATION_RELEASED, it ends before the return.
+func TestUpgradeCanBeRolledBack(t *testing.T) {
+	rel, released := golden.All[len(golden.All)-1], os.Getenv("INTEGRATION_RELEASED")
+	old, hold := filepath.Join(released, rel.Version), []string{"-max-ring-level", fmt.Sprint(rel.Level)}
+	r := startRing(t, func(c *cluster.Config) {
+		c.Members, c.Zones = 3, rel.Zones
+		require.NoError(t, rel.Unpack(c.Dir))
+		if released == "" {
+			c.Args = append(c.Args, hold...)
+		} else {
+			c.Binary = old
+		}
+	})
+	rollOut := func(binary string, args []string) {
+		for _, m := range r.Members {
+			r.must(m.Stop())
+			m.Binary, m.ExtraArgs = binary, args
+			r.must(m.Restart(r.ctx))
+			r.must(m.WaitAlive(r.ctx, 3))
+		}
+	}
+	l := r.startLoad()
+	if released != "" {
+		rollOut(binary, hold)
+	}
+	raiseFences(r)
+	r.must(cluster.Wait(r.ctx, "the time by which the level would have risen", func(ctx context.Context) error {
+		if s, err := r.Members[2].Status(ctx); err != nil || s.UptimeSeconds < 8 {
+			return fmt.Errorf("%+v, %w", s, err)
+		}
+		return nil
+	}))
+	require.Equal(t, rel.Level, r.awaitRing(r.Members, nil).Level)
+	if released != "" {
+		rollOut(old, nil)
+	}
+	r.check(l.Stop())
+	for _, target := range r.targets() {
+		requireGoldenData(r, rel, target.Backend)
+	}
+}
+
 // upgradeLock is the lock that raiseFences uses.
 const upgradeLock = "upgrade/lock"
 

@@ -93,7 +93,7 @@ func TestEverySetting(t *testing.T) {
 	values := map[string]string{
 		"name": "n", "role": "member", "zone": "z", "data_dir": "d", "memory": "false", "gossip_addr": "127.0.0.1:1", "gossip_advertise": "127.0.0.2:1",
 		"gossip_key": key32 + ",a2tra2tra2tra2tra2traw==", "mesh_addr": "127.0.0.1:2", "mesh_advertise": "127.0.0.2:2", "http_addr": "127.0.0.1:3", "http_hosts": "a.example,b", "seeds": "127.0.0.1:4,localhost:5",
-		"expect": "3", "intended_members": "2", "restored_disks": "monday", "replicas": "2", "tokens": "8", "profile": "wan", "max_value_size": "1000", "http_max_value_size": "100",
+		"expect": "3", "intended_members": "2", "restored_disks": "monday", "max_ring_level": "3", "replicas": "2", "tokens": "8", "profile": "wan", "max_value_size": "1000", "http_max_value_size": "100",
 		"max_clock_drift": "5s", "session_ttl_min": "2s", "max_outgoing": "7", "log_level": "debug", "log_json": "true", "insecure": "true",
 		"metrics_addr": "127.0.0.1:6", "snapshot_dir": "s", "snapshot_interval": "2h", "snapshot_keep": "3",
 		"leave_on_stop": "true", "dead_member_reap_after": "off", "sync_rate": "3MiB", "repair_rate": "5000",
@@ -126,7 +126,7 @@ func TestEverySetting(t *testing.T) {
 				Name: "n", Role: chord.RoleMember, Zone: "z", DataDir: "d", GossipAddr: "127.0.0.1:1", GossipAdvertise: "127.0.0.2:1",
 				GossipKeys: [][]byte{[]byte("\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f\x10\x11\x12\x13\x14\x15\x16\x17\x18\x19\x1a\x1b\x1c\x1d\x1e\x1f"), []byte("kkkkkkkkkkkkkkkk")},
 				MeshAddr:   "127.0.0.1:2", MeshAdvertise: "127.0.0.2:2", Seeds: []string{"127.0.0.1:4", "localhost:5"},
-				Expect: 3, IntendedMembers: 2, RestoredDisks: "monday", Replicas: 2, Tokens: 8, GossipProfile: "wan", MaxValueSize: 1000, MaxClockDrift: 5 * time.Second, MaxOutgoing: 7,
+				Expect: 3, IntendedMembers: 2, RestoredDisks: "monday", MaxRingLevel: 3, Replicas: 2, Tokens: 8, GossipProfile: "wan", MaxValueSize: 1000, MaxClockDrift: 5 * time.Second, MaxOutgoing: 7,
 				RingName: "prod", Datacenter: "east", ReapAfter: -1, SyncRate: 3 << 20, RepairRate: 5000,
 			}, c.node)
 			require.Equal(t, "127.0.0.1:3", c.httpAddr)

@@ -119,6 +119,8 @@ var Settings = []*Setting{
 		doc: "Accept that the ring has shrunk to this size and tolerates no failure. Otherwise status, health and the metrics report that as a problem"},
 	{Key: "restored_disks", kind: name(func(c *Config) *string { return &c.node.RestoredDisks }), fallback: "none",
 		doc: "A label, such as the date, to set on every member after restoring the disks of all of them. The members then accept each other's old data directories. A label takes effect only once"},
+	{Key: "max_ring_level", kind: integer(1, ring.Level, "", func(c *Config) *int { return &c.node.MaxRingLevel }), fallback: "none",
+		doc: "Highest level to which this member lets the ring and its disk format rise. Set it to the current level during an upgrade, to be able to roll back afterward"},
 	{Key: "replicas", kind: integer(1, ring.MaxReplicas, "", func(c *Config) *int { return &c.node.Replicas }), fallback: "the ring's value; 5 for a new ring",
 		doc: "Number of copies of each key, the same on every bootstrapping member"},
 	{Key: "tokens", kind: integer(1, ring.MaxTokens, "", func(c *Config) *int { return &c.node.Tokens }), fallback: "the ring's value; 64 for a new ring",

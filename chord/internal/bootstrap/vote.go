@@ -118,7 +118,7 @@ func (b *Bootstrapper) onPrepareRing(req *PrepareRequest) *PrepareReply {
 		return &PrepareReply{Refused: fmt.Sprintf("%q will not bootstrap a ring: %v", b.core.Name, err)}
 	}
 	p := b.acceptor.prepare(req, b.membership.Self())
-	p.Level = b.core.Level
+	p.Level = b.core.AllowedLevel()
 	return &p
 }
 

@@ -30,7 +30,9 @@ type Config struct {
 	Memory  bool
 	Limits  backend.Limits
 	// Level is the highest ring level that this node knows.
-	Level         int
+	Level int
+	// HeldLevel is chord.Config.MaxRingLevel.
+	HeldLevel     int
 	MaxClockDrift time.Duration
 	// Env provides Network, FS and Wall.
 	env.Env

@@ -118,6 +118,14 @@ const LevelRingTime = 4
 // LevelForwardedTxns is the ring level from which members run transactions for other nodes.
 const LevelForwardedTxns = 4
 
+// AllowedLevel returns the highest level at which this member bootstraps a ring, or to which it lets one rise.
+func (c *Core) AllowedLevel() int {
+	if c.HeldLevel > 0 {
+		return min(c.HeldLevel, c.Level)
+	}
+	return c.Level
+}
+
 // AtLevel reports whether the node's configuration has at least the given level (see ring.Level). Until it
 // does, the node must neither send nor store that level's formats, which older builds cannot read.
 //

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -20,6 +21,9 @@ func (mon *Monitor) Ring(ctx context.Context) (*backend.Ring, error) {
 	}
 	conf := st.Placement.Configuration()
 	r := &backend.Ring{RingID: string(conf.RingID), Epoch: conf.Epoch, Joint: conf.Joint(), Replicas: conf.New.Replicas, Level: conf.Level, Upgrade: mon.membership.UpgradeBlockers(conf), Change: mon.membership.WaitingFor()}
+	if r.Upgrade == "" && conf.Level < mon.core.Level {
+		r.Upgrade = fmt.Sprintf("level %d follows shortly, unless another member sets max_ring_level", conf.Level+1)
+	}
 	r.Copies = zonedCopies(conf)
 	zones, former := zonesByMember(conf.Sides()...), map[ring.ID]string{}
 	if conf.Joint() {
@@ -63,4 +67,15 @@ func (mon *Monitor) meshAddrs() map[ring.ID]string {
 	}
 	addrs[mon.core.ID] = mon.core.Mesh.Advertised()
 	return addrs
+}
+
+// levelWarnings reports a max_ring_level that holds the ring back, or that came too late.
+func (mon *Monitor) levelWarnings(conf *ring.Configuration) []string {
+	switch held := mon.core.HeldLevel; {
+	case held > 0 && held < conf.Level:
+		return []string{fmt.Sprintf("max_ring_level is %d, but the ring has already reached level %d, and needs %s. Remove the setting", held, conf.Level, ring.VersionsFor(conf.Level))}
+	case held == conf.Level && held < mon.core.Level:
+		return []string{mon.membership.UpgradeBlockers(conf)}
+	}
+	return nil
 }

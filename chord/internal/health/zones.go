@@ -88,7 +88,8 @@ func (mon *Monitor) warnings(st *core.RingState) []string {
 	if st == nil {
 		return nil
 	}
-	return zoneWarnings(st.Placement.Configuration(), mon.zoneSettings())
+	conf := st.Placement.Configuration()
+	return append(zoneWarnings(conf, mon.zoneSettings()), mon.levelWarnings(conf)...)
 }
 
 // zoneWarnings says why the zones that members announce protect the ring less than they could.

@@ -19,6 +19,9 @@ func (r *Reconfigurer) UpgradeBlockers(conf *ring.Configuration) string {
 	if next > r.core.Level {
 		return ""
 	}
+	if next > r.core.AllowedLevel() {
+		return fmt.Sprintf("level %d is held back by max_ring_level on %s; remove that setting from all members once you no longer need to roll back", next, r.core.Name)
+	}
 	supports := map[ring.ID]bool{}
 	var blockers []string
 	for _, g := range r.core.Gossip.Members() {

@@ -62,7 +62,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply := &ProgressReply{Epoch: st.Placement.Configuration().Epoch, Clean: st.Purged(), Level: r.core.Level}
+	reply := &ProgressReply{Epoch: st.Placement.Configuration().Epoch, Clean: st.Purged(), Level: r.core.AllowedLevel()}
 	if s := r.copierFor(st); s != nil {
 		reply.Synced = s.done.Load() && r.core.InQuorum()
 		reply.Sync, reply.Held = s.progress()
