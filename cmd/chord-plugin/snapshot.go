@@ -31,7 +31,7 @@ const (
 )
 
 func newSnapshot(s *streams) *command {
-	return newGroup(s, "snapshot", "Save, inspect and restore snapshots", "save", "inspect", "restore")
+	return newGroup(s, "snapshot", "Save, inspect and restore snapshots", "save", "inspect", "restore", "revert")
 }
 
 func (c *command) snapshotFlags() *clientFlags {

@@ -40,7 +40,7 @@ func checkOrigin(in input, format string) error {
 	}
 	defer f.Close() // read-only
 	origin := snapfile.Identify(f)
-	if origin == snapfile.Unknown || origin == snapfile.Vault && format == VaultSnapshot || origin == snapfile.Consul && format == ConsulSnapshot {
+	if origin == snapfile.Unknown || origin == snapfile.Chord && format == ownSnapshot || origin == snapfile.Vault && format == VaultSnapshot || origin == snapfile.Consul && format == ConsulSnapshot {
 		return nil
 	}
 	return fmt.Errorf("%s is %s", in.path, origin.Advice())

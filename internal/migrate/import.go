@@ -67,11 +67,22 @@ type item struct {
 	line uint32
 	// equal means that the backend already has the same entry.
 	equal bool
+	// held means that a session holds the key in the backend.
+	held bool
 }
 
 // Run performs the import. The report is never nil. If there are problems with keys, the report lists them
 // and the error gives their number. Run can be repeated after any error.
 func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
+	f, err := formatOf(m.Format)
+	if err != nil {
+		return &ImportReport{Format: m.Format, Path: m.Path, DryRun: m.DryRun}, err
+	}
+	return m.run(ctx, f, m.read, m.plan, m.write, m.deleteOthers, m.verify)
+}
+
+// run prepares the source, and takes the steps in order.
+func (m *Import) run(ctx context.Context, f format, steps ...func(context.Context) error) (*ImportReport, error) {
 	m.items, m.extras = nil, nil
 	m.report = &ImportReport{Format: m.Format, Path: m.Path, DryRun: m.DryRun}
 	if m.Show == nil {
@@ -79,10 +90,6 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 	}
 	if m.limit == 0 {
 		m.limit = MaxKeys
-	}
-	f, err := formatOf(m.Format)
-	if err != nil {
-		return m.report, err
 	}
 	if m.scope() != (scope{}) && m.Format != ConsulSnapshot {
 		return m.report, fmt.Errorf("-namespace and -partition apply only to %s", ConsulSnapshot)
@@ -100,7 +107,7 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 	if err := checkReachable(ctx, m.Backend, m.Timeout); err != nil {
 		return m.report, err
 	}
-	for _, step := range []func(context.Context) error{m.read, m.plan, m.write, m.deleteOthers, m.verify} {
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return m.report, interrupted(ctx, err)
 		}
@@ -252,7 +259,7 @@ func (m *Import) compare(ctx context.Context, doing string) (*digest, error) {
 		if it := &m.items[next]; it.key == of.Name {
 			got := fromBackend(of.Entry).sum()
 			stored.add(got)
-			it.index, it.equal = of.Entry.ModifyIndex, got == it.sum
+			it.index, it.equal, it.held = of.Entry.ModifyIndex, got == it.sum, of.Entry.Session != ""
 		}
 		m.Show(Progress{Doing: doing, Keys: next, Of: len(m.items)})
 		return nil

@@ -34,8 +34,11 @@ type extraKey struct {
 // forEachExtra calls found for every key under the prefix that is not in the source. It skips a Vault's
 // storage-specific keys, such as its HA lock, and the keys that the selection would leave out.
 func (m *Import) forEachExtra(ctx context.Context, found func(key string) error) error {
-	next := 0
-	_, err := walkPages(ctx, m.Backend, m.Timeout, backend.ListQuery{Prefix: m.Prefix}, func(it *backend.ListItem) error {
+	next, q := 0, backend.ListQuery{Prefix: m.Prefix}
+	if m.Strip == "" {
+		q.Prefix += m.Only
+	}
+	_, err := walkPages(ctx, m.Backend, m.Timeout, q, func(it *backend.ListItem) error {
 		for next < len(m.items) && m.items[next].key < it.Name {
 			next++
 		}

@@ -12,13 +12,16 @@ type Selection struct {
 	// Only is the prefix that a key must have. Exclude lists prefixes that it must not have.
 	Only    string
 	Exclude []string
+	// Exact makes Only a whole key.
+	Exact bool
 	// Partition and Namespace choose among the keys in a snapshot of Consul Enterprise. If both are empty,
 	// all keys must be in the default namespace of the default partition.
 	Partition, Namespace string
 }
 
 func (s *Selection) selects(key string) bool {
-	return strings.HasPrefix(key, s.Only) && !slices.ContainsFunc(s.Exclude, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	return strings.HasPrefix(key, s.Only) && (!s.Exact || key == s.Only) &&
+		!slices.ContainsFunc(s.Exclude, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
 func (s *Selection) scope() scope { return scope{s.Partition, s.Namespace} }

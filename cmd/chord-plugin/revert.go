@@ -1,0 +1,79 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/migrate"
+)
+
+func newSnapshotRevert(s *streams) *command {
+	c := newCommand(s, "snapshot revert", "FILE", "Restore one key or prefix while the ring keeps serving")
+	c.text = `Without -apply, this is a dry run: it lists each key that differs from the snapshot,
+and changes nothing. FILE is read as by snapshot restore, and verified first.
+
+Keys are written one by one. The command stops if another client changes one of them
+in the meantime; run it again to resume. It skips keys that a session holds.`
+	c.minArgs, c.maxArgs = 1, 1
+	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
+	key := c.flags.String("key", "", "Restore this `KEY`")
+	prefix := c.flags.String("prefix", "", "Restore the keys that begin with this `PREFIX`")
+	remove := c.flags.Bool("delete", false, "Also delete the selected keys that the snapshot lacks")
+	apply := c.flags.Bool("apply", false, "Make the changes")
+	c.run = func(ctx context.Context, args []string) error {
+		if (*key == "") == (*prefix == "") {
+			return usagef("expected either -key or -prefix; to restore all keys, use snapshot restore")
+		}
+		in, name, done, err := s.openSnapshot(args[0])
+		if err != nil {
+			return err
+		}
+		defer done()
+		again, err := newSpool(in)
+		if err != nil {
+			return err
+		}
+		defer again.close()
+		return a.withClient(func(agent *httpapi.Client) error {
+			p := a.progress()
+			r := migrate.Revert{
+				Backend: agent, Path: name, Content: again.open, Selection: migrate.Selection{Only: *key + *prefix, Exact: *key != ""},
+				Delete: *remove, DryRun: !*apply, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
+			}
+			report, err := r.Run(ctx)
+			if err = cmp.Or(again.err, err, p.end()); err != nil {
+				return errors.Join(err, printProblems(a.stderr, report.Refused))
+			}
+			if err := a.explainHidden(ctx, agent, "current keys", report.Unchanged); err != nil {
+				return err
+			}
+			return a.printReverted(report)
+		})
+	}
+	return c
+}
+
+func (a *clientFlags) printReverted(r *migrate.RevertReport) error {
+	if a.json {
+		return printJSON(a.stdout, r)
+	}
+	w := bufio.NewWriter(a.stdout)
+	fmt.Fprintf(w, "snapshot of ring %s, taken %s\n", r.Snapshot.RingID, r.Snapshot.Time.Local().Format(time.DateTime))
+	reasons := map[migrate.Action]string{migrate.Keep: " (not in the snapshot; see -delete)", migrate.Skip: " (held by a session)"}
+	n := map[migrate.Action]int{}
+	for _, c := range r.Changes {
+		n[c.Action]++
+		fmt.Fprintf(w, "%-9s  %q%s\n", c.Action, c.Key, reasons[c.Action])
+	}
+	format := "created: %d, overwritten: %d, deleted: %d; unchanged: %d\n"
+	if !r.Applied {
+		format = "would be " + format + "This was a dry run. Add -apply to make the changes.\n"
+	}
+	fmt.Fprintf(w, format, n[migrate.Create], n[migrate.Overwrite], n[migrate.Delete], r.Unchanged)
+	return w.Flush()
+}

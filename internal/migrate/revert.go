@@ -1,0 +1,146 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
+	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+)
+
+// ownSnapshot is the format that a Revert reads.
+const ownSnapshot = "snapshot"
+
+// An Action is what a Revert does to a key that differs from the snapshot.
+type Action string
+
+// The actions. Keep is for a key that the snapshot lacks, and Skip for one that a session holds.
+const (
+	Create    Action = "create"
+	Overwrite Action = "overwrite"
+	Delete    Action = "delete"
+	Keep      Action = "keep"
+	Skip      Action = "skip"
+)
+
+// A Change is an action on a key.
+type Change struct {
+	Action Action `json:"action"`
+	Key    string `json:"key"`
+}
+
+// Revert returns some keys of a serving backend to their values in a snapshot of a ring. Each write is conditional
+// on the version that was compared.
+type Revert struct {
+	// Backend, Path, Content, Selection, DryRun, Timeout and Show are as in Import.
+	Backend backend.Backend
+	Path    string
+	Content func() io.Reader
+	Selection
+	DryRun  bool
+	Timeout time.Duration
+	Show    func(Progress)
+	// Delete deletes the selected keys that the snapshot lacks.
+	Delete bool
+}
+
+// RevertReport reports what a Revert has planned.
+type RevertReport struct {
+	Snapshot *snapfile.Info `json:"snapshot"`
+	// Changes are in key order. Applied is set once all of them have been made.
+	Changes   []Change `json:"changes"`
+	Applied   bool     `json:"applied"`
+	Unchanged int      `json:"unchanged"`
+	// Refused lists the keys that the backend cannot store.
+	Refused Problems `json:"refused"`
+}
+
+// Run performs the revert. The report is never nil, and Run can be repeated after any error.
+func (r *Revert) Run(ctx context.Context) (*RevertReport, error) {
+	report := &RevertReport{Changes: []Change{}}
+	m := &Import{Backend: r.Backend, Path: r.Path, Content: r.Content, Selection: r.Selection, DryRun: r.DryRun, Timeout: r.Timeout, Show: r.Show}
+	read := func(in input, take entryFunc) error { return r.read(in, report, take) }
+	plan := func(ctx context.Context) error { return r.plan(ctx, m, report) }
+	imported, err := m.run(ctx, format{name: ownSnapshot, read: read}, m.read, plan, m.write, m.deleteOthers)
+	report.Refused, report.Applied = imported.Refused, err == nil && !r.DryRun
+	return report, err
+}
+
+// read passes the selected keys to take.
+func (r *Revert) read(in input, report *RevertReport, take entryFunc) error {
+	f, err := in.open()
+	if err != nil {
+		return err
+	}
+	defer f.Close() // read-only
+	var stopped error
+	_, err = snapfile.Read(f, func(info *snapfile.Info) error {
+		if report.Snapshot = info; !strings.HasPrefix(r.Only, info.Prefix) {
+			return fmt.Errorf("it holds only the keys under %q; select keys within that prefix", info.Prefix)
+		}
+		return nil
+	}, func(e *jsonl.Entry) error {
+		if !e.Record && r.selects(e.Key) {
+			stopped = take(&Entry{Key: e.Key, Value: e.Value, Flags: e.Flags, Expires: e.Expires})
+		}
+		return stopped
+	})
+	if err != nil && stopped == nil {
+		return fmt.Errorf("%s: %w", in.path, err)
+	}
+	return stopped
+}
+
+// plan decides what m writes and deletes. Snapshots have no sessions, so it leaves their keys alone.
+func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) error {
+	if _, err := m.compare(ctx, "compared"); err != nil {
+		return err
+	}
+	add := func(a Action, key string) { report.Changes = append(report.Changes, Change{a, key}) }
+	for i := range m.items {
+		it := &m.items[i]
+		switch {
+		case it.equal:
+			report.Unchanged++
+		case it.held:
+			add(Skip, it.key)
+			it.equal = true
+		case it.index == 0:
+			add(Create, it.key)
+			m.report.Written++
+		default:
+			add(Overwrite, it.key)
+			m.report.Written++
+		}
+	}
+	err := m.forEachExtra(ctx, func(key string) error {
+		if len(report.Changes) >= m.limit {
+			return fmt.Errorf("more than %d keys differ; select fewer, or restore the whole snapshot", m.limit)
+		}
+		if !r.Delete {
+			add(Keep, key)
+			return nil
+		}
+		switch e, err := m.get(ctx, key); {
+		case err != nil || e == nil:
+			return err
+		case e.Session != "":
+			add(Skip, key)
+		default:
+			add(Delete, key)
+			m.extras = append(m.extras, extraKey{key, e.ModifyIndex})
+		}
+		return nil
+	})
+	m.report.Deleted = len(m.extras)
+	slices.SortFunc(report.Changes, func(a, b Change) int { return strings.Compare(a.Key, b.Key) })
+	if err == nil && len(m.items) == 0 && !r.Delete {
+		return fmt.Errorf("%s has no key that matches %q; check the name, or use another snapshot", r.Path, r.Only)
+	}
+	return err
+}
