@@ -188,6 +188,10 @@ type RingMember struct {
 	// is its progress, or nil if the member did not report any.
 	Synced bool          `json:"synced,omitempty"`
 	Sync   *SyncProgress `json:"sync,omitempty"`
+	// DownSeconds is how long this node has seen the member down, or 0. ReapSeconds is the downtime at which
+	// the member is due for removal, or 0 if no such limit applies.
+	DownSeconds float64 `json:"down_seconds,omitempty"`
+	ReapSeconds float64 `json:"reap_seconds,omitempty"`
 }
 
 // Location describes where a key is stored.

@@ -16,6 +16,8 @@ import (
 
 const key = "config/payments"
 
+var memberNames = []string{"oslo", "lima", "quito", "kyoto", "accra", "delhi"}
+
 // views maps every view to its URL.
 var views = map[string]string{"ring": "/ui/?key=" + key, "keys": "/ui/keys?key=" + key, "sessions": "/ui/sessions", "members": "/ui/members", "now": "/ui/now"}
 
@@ -31,7 +33,7 @@ func startRing(t *testing.T) *ring {
 	c, err := cluster.New(cluster.Config{Binary: agentBinary, Dir: t.TempDir(), Members: 6, Founders: 5, Patience: limit})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	for i, name := range []string{"oslo", "lima", "quito", "kyoto", "accra", "delhi"} {
+	for i, name := range memberNames {
 		c.Members[i].Name = name
 	}
 	require.NoError(t, c.Start(t.Context()))
@@ -244,7 +246,7 @@ func memberFails(t *testing.T, r *ring, b *browser) {
 	b.open(views["ring"])
 	b.waitText("The ring can tolerate two failures.")
 	require.NoError(t, r.Members[2].Kill())
-	b.waitText("quito is down. The ring can tolerate one more failure.", "no response")
+	b.waitText("quito is down. The ring can tolerate one more failure.", "Down for ")
 	b.screenshot("dead")
 	b.press(200, "Members")
 	b.waitText("Four of five members are alive.", "Remove…", "No status available.")
@@ -289,7 +291,7 @@ func logIn(t *testing.T, r *ring, b *browser) {
 	b.screenshot("log-in-failed")
 	b.fill("input[name=token]", first.SecretID)
 	b.press(200, "Log in")
-	b.waitText(key, "version")
+	b.waitText(key, "modified")
 	require.Empty(t, eval[string](b, "document.cookie"), "scripts cannot read the token")
 	b.press(403, "Log out")
 }

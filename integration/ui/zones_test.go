@@ -9,19 +9,25 @@ import (
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
 )
 
-// TestZones shows a ring of nine members in three zones, before and after it loses one zone.
+// TestZones shows a ring of six members in three zones, before and after it loses one zone.
 func TestZones(t *testing.T) {
 	zones := []string{"eu-west-1a", "eu-west-1b", "eu-west-1c"}
-	c, err := cluster.New(cluster.Config{Binary: agentBinary, Dir: t.TempDir(), Members: 9, Zones: zones, Patience: limit})
+	c, err := cluster.New(cluster.Config{Binary: agentBinary, Dir: t.TempDir(), Members: 6, Zones: zones, Patience: limit})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	for i, name := range memberNames {
+		c.Members[i].Name = name
+	}
 	require.NoError(t, c.Start(t.Context()))
+	api, err := c.Members[0].Client()
+	require.NoError(t, err)
+	(&ring{Cluster: c, api: api}).put(t, key, "{}")
 	b := openBrowser(t, c.Members[0].HTTPAddr)
 
 	b.open(views["ring"])
-	b.waitText("Two more members, or any one zone, may fail.", "at most 2 in any zone", "eu-west-1b 3 of 3 alive")
+	b.waitText("the loss of two members, or of any one zone.", "at most 2 in any zone", "eu-west-1b 2 of 2 alive")
 	require.Equal(t, zones, bandLabels(b))
-	require.Equal(t, 9, eval[int](b, `document.querySelectorAll(".owners .zone").length`), "each member's zone is shown")
+	require.Equal(t, 6, eval[int](b, `document.querySelectorAll(".owners .zone").length`), "each member's zone is shown")
 	inspectZones(t, b, "zones")
 
 	lost, _ := cluster.SplitZone(c.Members, zones[1])
@@ -29,7 +35,7 @@ func TestZones(t *testing.T) {
 		require.NoError(t, m.Kill())
 	}
 	b.open(views["ring"])
-	b.waitText("Zone eu-west-1b is down. No further member may fail.", "eu-west-1b 0 of 3 alive")
+	b.waitText("All keys are available.", "Down for ", "Zone eu-west-1b is down. No further member may fail.", "eu-west-1b 0 of 2 alive")
 	require.Equal(t, []string{zones[0], zones[1] + " is down", zones[2]}, bandLabels(b))
 	inspectZones(t, b, "zone-down")
 }

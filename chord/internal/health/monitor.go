@@ -27,6 +27,7 @@ type Repairer interface {
 // Reconfigurer is the part of membership.Reconfigurer that this package uses.
 type Reconfigurer interface {
 	Departing() bool
+	Downtime(member ring.ID) time.Duration
 	InMemory(member ring.ID) bool
 	Leaving() bool
 	RequestProgress(ctx context.Context, conf *ring.Configuration, with []byte) map[ring.ID]*membership.ProgressReply

@@ -52,6 +52,10 @@ func (mon *Monitor) Ring(ctx context.Context) (*backend.Ring, error) {
 			member.Synced = reply.Synced || reply.Epoch > conf.Epoch
 			member.Sync = &reply.Sync
 		}
+		member.DownSeconds = mon.membership.Downtime(m.ID).Seconds()
+		if member.DownSeconds > 0 && member.Change == "" && !mon.membership.InMemory(m.ID) {
+			member.ReapSeconds = max(0, mon.opts.ReapAfter.Seconds())
+		}
 		r.Members = append(r.Members, member)
 	}
 	slices.SortFunc(r.Members, func(a, b backend.RingMember) int { return strings.Compare(a.ID, b.ID) })

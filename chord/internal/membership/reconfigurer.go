@@ -145,6 +145,9 @@ func (r *Reconfigurer) Self() ring.Member {
 	return ring.Member{ID: r.core.ID, Name: r.core.Name, Addr: r.core.Mesh.Advertised(), Tokens: tokens, Zone: r.core.Zone}
 }
 
+// Downtime returns how long this node has seen a member down, or 0.
+func (r *Reconfigurer) Downtime(member ring.ID) time.Duration { return r.driver.Down.Downtime(member) }
+
 // InMemory reports whether a member keeps its data in memory, as far as gossip knows.
 func (r *Reconfigurer) InMemory(member ring.ID) bool {
 	for _, g := range r.core.Gossip.Members() {

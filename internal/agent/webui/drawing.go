@@ -53,6 +53,14 @@ func (m *member) Staff() []staffLine {
 	return all
 }
 
+// Classes returns the CSS classes that color the member. The members of a band share its color.
+func (m *member) Classes() string {
+	if m.band > 0 {
+		return fmt.Sprintf("m%d z%d", m.Color, m.band)
+	}
+	return fmt.Sprintf("m%d", m.Color)
+}
+
 // Down reports whether the member is neither alive nor merely suspected.
 func (m *member) Down() bool { return m.State != "alive" && m.State != "suspect" }
 
@@ -205,7 +213,14 @@ func draw(members []*member, owners []owner, key string) *disc {
 	gap := min(34, depth/float64(lines))
 	radius := func(m *member) float64 { return outer - float64(m.Line)*gap - float64(m.band)*labelHeight }
 	inner := outer - float64(lines-1)*gap - float64(bands)*labelHeight - 20 - gap*.4
-	d := &disc{Bands: drawBands(members, radius, gap)}
+	points := pointsOf(key)
+	var needles []float64
+	for i, o := range owners {
+		if o.In != nil {
+			needles = append(needles, float64(points[i])/turn, o.In.place(points[i]))
+		}
+	}
+	d := &disc{Bands: drawBands(members, radius, gap, needles)}
 	for _, m := range members {
 		r := discRing{member: m, Radius: fmt.Sprintf("%.1f", radius(m)), Width: fmt.Sprintf("%.1f", gap*.74), Dashes: dashes(m.arcs, 1)}
 		if m.Change == "joins" {
@@ -216,7 +231,6 @@ func draw(members []*member, owners []owner, key string) *disc {
 	if key == "" || len(owners) == 0 {
 		return d
 	}
-	points := pointsOf(key)
 	d.Figure = polygon(inner, points[:len(owners)])
 	for i, o := range owners {
 		if o.In == nil {

@@ -2,10 +2,12 @@ package webui
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"html/template"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -104,6 +106,22 @@ func formatDuration(d time.Duration) string {
 	}
 	n := max(0, int(d/time.Second))
 	return fmt.Sprintf("%d %s", n, plural(n, "second"))
+}
+
+// goDuration matches a word that time.Duration prints for a minute or more.
+var goDuration = regexp.MustCompile(` (\d+h)?\d+m\d+s\b`)
+
+// spellDurations replaces each duration in text, such as 1h30m0s, with words.
+func spellDurations(text string) string {
+	return goDuration.ReplaceAllStringFunc(text, func(word string) (spelled string) {
+		d, _ := time.ParseDuration(word[1:]) // An overflow gives 0, which keeps the word.
+		for _, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
+			if d >= unit {
+				spelled, d = spelled+" "+formatDuration(d), d%unit
+			}
+		}
+		return cmp.Or(spelled, word)
+	})
 }
 
 // formatSkew formats a clock offset in seconds.

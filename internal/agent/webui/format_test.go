@@ -48,3 +48,10 @@ func TestAxisTop(t *testing.T) {
 		require.InEpsilon(t, want, axisTop(peak), 1e-9, "%v", peak)
 	}
 }
+
+func TestSentence(t *testing.T) {
+	f := &frame{Members: []*member{{RingMember: backend.RingMember{Name: "oslo"}}}}
+	require.Equal(t, "Members go after 1 hour 30 minutes of downtime.", f.Sentence("members go after 1h30m0s of downtime"))
+	require.Equal(t, "oslo has no zone.", f.Sentence("oslo has no zone"))
+	require.Equal(t, "snapshot_dir is full.", f.Sentence("snapshot_dir is full."))
+}

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -92,25 +94,88 @@ func (f *frame) Headline() string {
 		return "Some keys are unavailable."
 	case may < 0:
 		return fmt.Sprintf("%s %s down. Some keys are unavailable.", capital(number(len(down))), is(len(down)))
-	case f.status.Zones != nil && len(f.Members) > 1:
-		return f.zoneHeadline()
-	case len(down) > 0 && may == 0:
-		return fmt.Sprintf("%s %s down. No further failure can be tolerated.", joinNames(down), is(len(down)))
-	case len(down) > 0:
-		return fmt.Sprintf("%s %s down. The ring can tolerate %s more %s.", joinNames(down), is(len(down)), number(may), plural(may, "failure"))
+	case len(down) > 0 || len(f.Problems) > 0 || f.Alarm:
+		return "All keys are available."
+	}
+	return "Healthy."
+}
+
+// Available reports whether the ring serves all keys.
+func (f *frame) Available() bool {
+	return f.status.RingID != "" && !f.status.Halted && f.mayFail() >= 0
+}
+
+// Outage names the zones, or else the members, that are down. It returns "" if there are none.
+func (f *frame) Outage() string {
+	if zones := verdict.ZonesDown(f.status); zones != "" {
+		return capital(zones) + "."
+	}
+	if down := f.downMembers(); len(down) > 0 {
+		return fmt.Sprintf("%s %s down.", joinNames(down), is(len(down)))
+	}
+	return ""
+}
+
+// Tolerance says which failures an available ring would survive.
+func (f *frame) Tolerance() string {
+	may, degraded := f.mayFail(), len(f.downMembers()) > 0
+	switch {
 	case len(f.Members) == 1:
 		return "A single member stores all keys."
+	case f.status.Zones != nil:
+		return f.zoneTolerance(degraded)
+	case degraded && may == 0:
+		return "No further failure can be tolerated."
+	case degraded:
+		return fmt.Sprintf("The ring can tolerate %s more %s.", number(may), plural(may, "failure"))
 	case may == 0:
 		return "The ring cannot tolerate a failure."
-	case may == 1:
-		return "The ring can tolerate one failure."
 	}
-	return fmt.Sprintf("The ring can tolerate %s failures.", number(may))
+	return fmt.Sprintf("The ring can tolerate %s %s.", number(may), plural(may, "failure"))
+}
+
+// Downtime says how long a member has been down and when it is due for removal, or "" if that is unknown.
+func (f *frame) Downtime(m *member) string {
+	if m == nil || !m.Down() || m.DownSeconds == 0 {
+		return ""
+	}
+	text := "Down for " + formatDuration(time.Duration(m.DownSeconds)*time.Second)
+	switch left := time.Duration(m.ReapSeconds-m.DownSeconds) * time.Second; {
+	case m.ReapSeconds == 0 || !f.Available(): // A removal needs a quorum.
+		return text
+	case left > 0:
+		return text + ", due for removal in " + formatDuration(left)
+	}
+	return text + ", due for removal"
+}
+
+// KeyShare returns the fraction of all keys of which a member stores a copy.
+func (f *frame) KeyShare(m *member) float64 { return min(1, m.Share*float64(f.copies())) }
+
+// copies returns the number of copies of each key, after the current ring change if there is one.
+func (f *frame) copies() int {
+	staying := 0
+	for _, m := range f.Members {
+		if m.Change != "leaves" {
+			staying++
+		}
+	}
+	return cmp.Or(f.ring.Copies, min(f.ring.Replicas, staying))
+}
+
+// Sentence rewrites a problem or a warning, which is worded like a log line. Names keep their case.
+func (f *frame) Sentence(text string) string {
+	first, _, _ := strings.Cut(text, " ")
+	isName := slices.ContainsFunc(f.Members, func(m *member) bool { return m.Name == first })
+	if first != "" && !isName && !strings.ContainsAny(first, "_/.,:0123456789") {
+		text = capital(text)
+	}
+	return strings.TrimSuffix(spellDurations(text), ".") + "."
 }
 
 // Detail returns the explanation below the headline.
 func (f *frame) Detail() string {
-	copies := cmp.Or(f.ring.Copies, min(f.ring.Replicas, len(f.Members)))
+	copies := f.copies()
 	switch {
 	case f.status.RingID == "":
 		return f.status.Reason
@@ -120,8 +185,6 @@ func (f *frame) Detail() string {
 		return "Too many members or disks are not responding. Waiting loses no data."
 	case f.mayFail() < 0:
 		return fmt.Sprintf("Restart %s. Waiting loses no data: each key is available again once a quorum of its owners responds.", joinNames(f.downMembers()))
-	case verdict.ZonesDown(f.status) != "":
-		return "All keys are available in the other zones."
 	case copies == 1:
 		return "Each key has only one copy. Start more members to add redundancy."
 	case f.status.Zones != nil && len(*f.status.Zones) >= ring.MinZones && copies >= ring.MinZones && !f.ring.Joint:

@@ -44,7 +44,7 @@ func id(name string) string { return ring.NodeID([]byte(name)).String() }
 
 func (a three) Ring(context.Context) (*backend.Ring, error) {
 	return &backend.Ring{RingID: "r", Replicas: 3, Members: []backend.RingMember{
-		{Name: "a", ID: id("a"), State: "alive", Tokens: 8, Share: 0.3}, {Name: "b", ID: id("b"), State: "dead", Tokens: 8, Share: 0.3},
+		{Name: "a", ID: id("a"), State: "alive", Tokens: 8, Share: 0.3}, {Name: "b", ID: id("b"), State: "dead", DownSeconds: 90, ReapSeconds: 600, Tokens: 8, Share: 0.3},
 		{Name: "c", ID: id("c"), State: "alive", Tokens: 8, Share: 0.4, Change: "joins", Sync: &backend.SyncProgress{Done: 0.5}},
 	}}, nil
 }
@@ -169,13 +169,13 @@ func version(t *testing.T, page string) string {
 func TestRing(t *testing.T) {
 	b := open(t, three{})
 	page := b.get("/ui/?key=config/payments", 200)
-	for _, want := range []string{"b is down. No further failure can be tolerated.", "b is not responding; start it", "c is joining.</strong> It has copied 50%", "no response", "no copy", ">up to date<", `class="figure" d="M`} {
+	for _, want := range []string{"b is down. No further failure can be tolerated.", "b is not responding; start it", "c is joining.</strong> It has copied 50%", `"alarm">down<`, "Down for 1 minute, due for removal in 8 minutes", "<h1>All keys are available.", "no copy", ">up to date<", `class="figure" d="M`} {
 		require.Contains(t, page, want)
 	}
 	require.Equal(t, 3, strings.Count(page, `class="note`))
 	require.Contains(t, b.get("/", 200), "Locate a key", "/ redirects to the UI")
 	members := b.get("/ui/members", 200)
-	for _, want := range []string{"One of two members is alive; one more is joining.", "Remove…", "about 12,000 keys (estimate)", "differs between members", "3.0 MiB", "1.5s ahead", "No status available."} {
+	for _, want := range []string{"One of two members is alive; one more is joining.", "Remove…", "about 12,000 keys (estimate)", "differs between members", "90% of keys", "3.0 MiB", "1.5s ahead", "No status available."} {
 		require.Contains(t, members, want)
 	}
 	now := b.get("/ui/now", 200)
@@ -291,7 +291,7 @@ func TestEscaping(t *testing.T) {
 		}
 		page := b.get("/ui/keys?key="+url.QueryEscape(key), 200)
 		require.Equal(t, 1, strings.Count(page, "<script"), "%q", key)
-		require.Contains(t, page, "version ", "the key exists")
+		require.Contains(t, page, " ago (index ", "the key exists")
 		if isText([]byte(value)) {
 			require.Contains(t, html.UnescapeString(page), value)
 		}

@@ -88,6 +88,8 @@ func (r *ringView) setOwners(found *backend.Location) {
 	one := func(o *backend.OwnerCopy, number int) owner {
 		own := owner{In: owns[o.ID], Number: number, Name: o.Name, Zone: o.Zone, Newest: o.Error == "" && o.Index == newest && newest > 0}
 		switch {
+		case o.Error != "" && own.In != nil && own.In.Down():
+			own.Holds = "down"
 		case o.Error != "":
 			own.Holds = "no response"
 		case o.Index == 0:

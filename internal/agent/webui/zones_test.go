@@ -63,7 +63,7 @@ func TestZones(t *testing.T) {
 	b := open(t, zoned{members: 9, zones: 3})
 	page := b.get("/ui/?key=k", 200)
 	for _, want := range []string{
-		"Two more members, or any one zone, may fail.", "Each key has 5 copies, at most 2 in any zone", " or a zone</span>",
+		"<h1>Healthy.", "the loss of two members, or of any one zone.", "not an owner", "Each key has 5 copies, at most 2 in any zone", " or a zone</span>",
 		"Warning:</strong> m4 has no setting", "<strong>z2</strong> 3 of 3 alive", `m1 <span class="soft zone"><span class="hidden">in zone </span>z1`,
 	} {
 		require.Contains(t, page, want)
@@ -96,4 +96,10 @@ func TestBands(t *testing.T) {
 		require.Equal(t, 5, strings.Count(page, `class="note`), "%+v", c)
 		require.NotContains(t, page, `r="-`, "%+v: a circle does not fit", c)
 	}
+}
+
+func TestLabelsAvoidNeedles(t *testing.T) {
+	require.Zero(t, placeLabels([]float64{0.3}, 0.1))
+	require.InDelta(t, -0.07, placeLabels([]float64{0.985, 0.05}, 0.1), 1e-9)
+	require.InDelta(t, 0.4, placeLabels([]float64{0, 0.2, 0.6, 0.8}, 0.9), 1e-9, "the widest gap")
 }
