@@ -74,11 +74,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if logger == nil {
 		logger = hclog.NewNullLogger()
 	}
-	// The plugin's sockets get their own directory, so that the host can clean up after a plugin that
-	// crashed.
-	socketDir, err := os.MkdirTemp("", "chord-")
+	socketDir, err := makeSocketDir(logger, os.Getenv(goplugin.EnvUnixSocketDir), os.TempDir(), "/tmp")
 	if err != nil {
-		return nil, backend.Errorf(backend.Internal, "", "make a directory for the plugin's socket: %w", err)
+		return nil, err
 	}
 
 	alive, kill := context.WithCancel(context.Background())

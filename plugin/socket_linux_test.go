@@ -57,3 +57,16 @@ func TestSocketServesOnlyItsHost(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, e)
 }
+
+func TestSocketAvoidsUnusableTMPDIR(t *testing.T) {
+	dir := useSocketDir(t)
+	long := dir + "/" + strings.Repeat("x", 80)
+	require.NoError(t, os.Mkdir(long, 0o700))
+	for _, unusable := range []string{long, dir + "/missing"} {
+		t.Setenv("TMPDIR", unusable)
+		open(t, nil)
+	}
+	t.Setenv("PLUGIN_UNIX_SOCKET_DIR", dir)
+	open(t, nil)
+	connectedSocket(t, dir)
+}
