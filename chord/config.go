@@ -35,6 +35,8 @@ const (
 type Config struct {
 	// Name identifies the node, and must be unique among running nodes. It is required.
 	Name string
+	// PreferStoredName makes a member keep the name in its data directory. Otherwise a different Name is an error.
+	PreferStoredName bool
 	// Role is RoleMember (default) or RoleClient.
 	Role Role
 	// Zone is the availability zone that the node runs in, or empty. Once every member has one, a ring with

@@ -138,7 +138,7 @@ func parse(config map[string]string, isOpen bool) (*stanza, error) {
 		setting := nodes[name]
 		switch {
 		case i >= 0:
-			s.given[name] = true
+			s.given[name], value = true, agent.TrimSpace(value)
 			if err := keys[i].set(s, value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: invalid value %q; %w", name, value, err))
 			}
@@ -147,7 +147,7 @@ func parse(config map[string]string, isOpen bool) (*stanza, error) {
 		case setting == nil:
 			errs = append(errs, fmt.Errorf("%s: unknown key; did you mean %q?", name, agent.Nearest(name, allKeyNames())))
 		default:
-			s.plugin.Configuration[name] = value
+			s.plugin.Configuration[name] = setting.Trim(value)
 			if setting.List {
 				s.plugin.Configuration[name] = joinJSONList(value)
 			}

@@ -62,6 +62,12 @@ func (c *Config) complete() error {
 			return fmt.Errorf("%s: not supported for a client, which stores no keys and does not bootstrap a ring; remove %s, or set role = \"member\"", c.from[key], key)
 		}
 	}
+	if c.auditLog == "-" {
+		if c.place != Standalone {
+			return fmt.Errorf("%s: standard output belongs to the host; specify a file", c.label("audit_log"))
+		}
+		c.auditLog = "/dev/stdout"
+	}
 	if err := c.checkDataDir(); err != nil {
 		return err
 	}
@@ -122,6 +128,7 @@ func (c *Config) setDefaultName() error {
 		suffix = "-" + hex.EncodeToString(b)
 	}
 	c.node.Name = host[:min(len(host), gossip.MaxName-len(suffix))] + suffix
+	c.node.PreferStoredName = true // A recreated container has a new host name.
 	return nil
 }
 

@@ -24,13 +24,17 @@ import (
 // maxFile is the maximum size of a configuration file in bytes.
 const maxFile = 1 << 20
 
-// readFile reads settings from an HCL file of key = value lines, or from its JSON equivalent.
-func readFile(name string) (Layer, error) {
+// readFile reads settings from an HCL file of key = value lines, or from its JSON equivalent. If piped is not
+// nil, it takes the place of the file.
+func readFile(name string, piped []byte) (Layer, error) {
+	if piped != nil {
+		name = "standard input"
+	}
 	var attributes hcl.Attributes
 	l := Layer{Values: map[string]string{}, Label: func(key string) string {
 		return fmt.Sprintf("%s:%d: %s", name, attributes[key].Range.Start.Line, key)
 	}}
-	text, err := readBounded(name)
+	text, err := readBounded(name, piped)
 	if err != nil {
 		return l, err
 	}
@@ -121,7 +125,10 @@ func attributeValues(a *hcl.Attribute) ([]string, error) {
 }
 
 // readBounded reads a configuration file of at most maxFile bytes.
-func readBounded(name string) ([]byte, error) {
+func readBounded(name string, piped []byte) ([]byte, error) {
+	if piped != nil {
+		return decodeText(name, piped)
+	}
 	raw, err := readRaw(name)
 	if err != nil {
 		return nil, err

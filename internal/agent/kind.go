@@ -23,7 +23,7 @@ var errInvalidValue = errors.New("refused")
 // that receives the value.
 
 func path(to func(*Config) *string) kind {
-	return kind{allowed: "a path", keepSpaces: true, set: func(c *Config, v string) error {
+	return kind{allowed: "a path", isPath: true, set: func(c *Config, v string) error {
 		switch {
 		case pemBlock.MatchString(v):
 			return errors.New("this is the content of a PEM file; save it in a file, and give that file's path")
@@ -40,7 +40,7 @@ func path(to func(*Config) *string) kind {
 }
 
 func name(to func(*Config) *string) kind {
-	return kind{allowed: fmt.Sprintf("1 to %d bytes of printable text without spaces", gossip.MaxName), keepSpaces: true, set: func(c *Config, v string) error {
+	return kind{allowed: fmt.Sprintf("1 to %d bytes of printable text without spaces", gossip.MaxName), set: func(c *Config, v string) error {
 		if v == "" || len(v) > gossip.MaxName || !utf8.ValidString(v) || strings.ContainsFunc(v, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }) {
 			return errInvalidValue
 		}

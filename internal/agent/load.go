@@ -17,6 +17,8 @@ import (
 type Layer struct {
 	Values map[string]string
 	Label  func(key string) string
+	// ConfigText, if not nil, is the content of the configuration file, which came from standard input.
+	ConfigText []byte
 }
 
 // Load builds the configuration from, in order of precedence, the top Layer (flags or a host's map), the
@@ -36,7 +38,7 @@ func load(top Layer, environ []string, place Place) (*Config, error) {
 	var fromFile Layer
 	if file, label := fileOf(layers); file != "" {
 		var err error
-		if fromFile, err = readFile(file); err != nil {
+		if fromFile, err = readFile(file, top.ConfigText); err != nil {
 			return nil, errors.Join(append(errs, fmt.Errorf("%s: %w", label, err))...)
 		}
 		errs = append(errs, unknownKeys(fromFile)...)
@@ -81,22 +83,6 @@ func (s *Setting) apply(c *Config, v string) error {
 		return fmt.Errorf("%s: invalid value %s; expected %s", c.from[s.Key], shown, s.allowed)
 	}
 	return fmt.Errorf("%s: invalid value %s; expected %s: %w", c.from[s.Key], shown, s.allowed, err)
-}
-
-// trimmed returns the layer with accidental whitespace removed from its values: the carriage returns of an
-// env file saved on Windows, and surrounding spaces where they cannot be significant.
-func (l Layer) trimmed() Layer {
-	values := maps.Clone(l.Values)
-	for _, s := range Settings {
-		v, ok := values[s.Key]
-		if !ok {
-			continue
-		}
-		if values[s.Key] = strings.TrimRight(v, "\r\n"); !s.keepSpaces {
-			values[s.Key] = strings.TrimSpace(v)
-		}
-	}
-	return Layer{Values: values, Label: l.Label}
 }
 
 // fileOf returns the configuration file named by the layer with the highest precedence, and that layer's

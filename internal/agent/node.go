@@ -65,6 +65,7 @@ type Node struct {
 func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *Node, err error) {
 	n := &Node{log: logger, hosted: c.place != Standalone, api: &apiServers{}, scheme: "http", leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
 	c.logOverrides(logger)
+	c.logKeptSpace(logger)
 	if err := n.audit.open(c.auditLog); err != nil {
 		return nil, fmt.Errorf("%s: %w", c.label("audit_log"), explainOpen(errors.Unwrap(err), c.auditLog))
 	}
@@ -106,6 +107,8 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 		}
 		return nil, c.explainListen(err)
 	}
+	c.node.Name = n.Health().Name // It may come from the data directory.
+	conf.Name = c.node.Name
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	for _, one := range []*certificate{c.certificate, c.httpCertificate} {
 		if one != nil {

@@ -28,12 +28,18 @@ type pemText struct {
 
 func (f pemFile) read() (pemText, error) {
 	text, err := readRaw(f.path)
+	if err != nil {
+		return pemText{}, fmt.Errorf("%s: %w", f.label, err)
+	}
+	return f.decode(text)
+}
+
+// decode normalizes the content of the file.
+func (f pemFile) decode(text []byte) (pemText, error) {
 	if bytes.Contains(text, []byte(pemBegin)) {
 		text = bytes.ToValidUTF8(text, []byte("?")) // CA bundles have comments in other encodings
 	}
-	if err == nil {
-		text, err = decodeText(f.path, text)
-	}
+	text, err := decodeText(f.path, text)
 	if err != nil {
 		return pemText{}, fmt.Errorf("%s: %w", f.label, err)
 	}

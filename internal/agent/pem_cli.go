@@ -14,9 +14,19 @@ import (
 // a node and give the same explanations.
 
 // PEMFile is a PEM file that a command reads. Label names the flag or variable that selects it.
-type PEMFile struct{ Label, Path string }
+type PEMFile struct {
+	Label, Path string
+	// Text, if not nil, is the content. Path then only names it in messages.
+	Text []byte
+}
 
-func (f PEMFile) read() (pemText, error) { return pemFile{f.Path, f.Label, f.Label}.read() }
+func (f PEMFile) read() (pemText, error) {
+	file := pemFile{f.Path, f.Label, f.Label}
+	if f.Text != nil {
+		return file.decode(f.Text)
+	}
+	return file.read()
+}
 
 // ReadCAs reads a file of trusted CA certificates. It calls warn if the file also has a damaged block, whose
 // certificate is then not trusted.

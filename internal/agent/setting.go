@@ -34,8 +34,8 @@ type kind struct {
 	// set parses a value into c. Its error may add detail to allowed.
 	set func(c *Config, value string) error
 	// Boolean means that the flag takes no value, and List that the flag can be repeated. secret hides the
-	// value in errors. keepSpaces makes surrounding spaces part of the value.
-	Boolean, List, secret, keepSpaces bool
+	// value in errors. isPath means that the value names a file; see TrimPath.
+	Boolean, List, secret, isPath bool
 }
 
 // Flag returns the name of the setting's flag.
@@ -80,8 +80,8 @@ const maxHosts = 64
 // Settings lists all settings, in the order of the reference manual.
 var Settings = []*Setting{
 	{Key: "config", kind: path(func(c *Config) *string { return &c.file }),
-		doc: "Configuration file in HCL or JSON, with settings such as data_dir = \"/var/lib/chord\""},
-	{Key: "name", kind: name(func(c *Config) *string { return &c.node.Name }), fallback: "the host name, with a random suffix for a client",
+		doc: "Configuration file in HCL or JSON, with settings such as data_dir = \"/var/lib/chord\". The flag also takes - for standard input"},
+	{Key: "name", kind: name(func(c *Config) *string { return &c.node.Name }), fallback: "the name in data_dir, or else the host name, with a random suffix for a client",
 		doc: "Name of the node, unique among live nodes"},
 	{Key: "role", def: string(chord.RoleMember), kind: choice(func(c *Config) *chord.Role { return &c.node.Role }, chord.RoleMember, chord.RoleClient),
 		doc: "Role of the node: a member stores keys, and a client only accesses them"},

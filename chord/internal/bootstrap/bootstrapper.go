@@ -20,6 +20,8 @@ type Reconfigurer interface {
 
 // Options are the settings of a bootstrapper. chord.Config documents them.
 type Options struct {
+	PreferStoredName bool
+
 	Seeds    []string
 	Expect   int
 	Replicas int

@@ -73,6 +73,10 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 		if t := opts.Tokens; t != 0 && t != m.Tokens {
 			return nil, fmt.Errorf("tokens: set to %d, but the ring has %d for %q; omit it, or set it to %d", t, m.Tokens, m.Name, m.Tokens)
 		}
+		if c.Name != m.Name && opts.PreferStoredName {
+			c.Log.Info("keeping the member's name from the data directory", "name", m.Name, "instead_of", c.Name)
+			c.Name = m.Name
+		}
 		if c.Name != m.Name {
 			return nil, fmt.Errorf("name: set to %q, but the data directory %s belongs to %q of ring %s; start the node under that name", c.Name, c.DataDir, m.Name, conf.RingID)
 		}
