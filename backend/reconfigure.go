@@ -39,6 +39,8 @@ type VerifyQuery struct {
 type VerifyPage struct {
 	// Keys is the number of keys checked, including tombstones.
 	Keys int `json:"keys"`
+	// Internal is how many of those are the ring's own records, such as sessions and ACL tokens.
+	Internal int `json:"internal,omitempty"`
 	// Problems lists the keys whose copies differ.
 	Problems []KeyProblem `json:"problems,omitempty"`
 	// Repaired is the number of keys that were repaired. They are not listed in Problems.

@@ -35,7 +35,13 @@ type rawFlag struct {
 	values  map[string]string
 }
 
-func (f *rawFlag) String() string   { return "" }
+func (f *rawFlag) String() string {
+	if f.setting == nil {
+		return ""
+	}
+	return f.values[f.setting.Key]
+}
+
 func (f *rawFlag) IsBoolFlag() bool { return f.setting != nil && f.setting.Boolean }
 
 func (f *rawFlag) Set(v string) error {
@@ -55,7 +61,7 @@ func newAgent(s *streams) *command {
 	}
 	c.run = func(ctx context.Context, _ []string) error {
 		s.hangup.markAgent()
-		top := agent.Layer{Values: values, Label: func(key string) string { return "-" + strings.ReplaceAll(key, "_", "-") }}
+		top := agent.Layer{Values: values, ConfigText: s.piped, Label: func(key string) string { return "-" + strings.ReplaceAll(key, "_", "-") }}
 		load := func() (*agent.Config, error) { return agent.Load(top, s.environ, agent.Standalone) }
 		conf, err := load()
 		if err != nil {

@@ -1,10 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"net"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,7 +37,12 @@ type clientFlags struct {
 	// verifyServer makes the command check that the server is a chord-plugin agent before it modifies
 	// anything, because Consul uses the same default port.
 	verifyServer bool
+	// diagnoses lets the command fall back to this machine's member; see localMember.
+	diagnoses bool
 }
+
+// diagnosticCommands neither change anything nor read values, so calling an unexpected ring does no harm.
+var diagnosticCommands = []string{"status", "members", "ring", "zones", "debug"}
 
 // mutating marks the command as one that modifies state. See verifyServer.
 func (a *clientFlags) mutating() *clientFlags {
@@ -59,10 +68,10 @@ func addClientFlagsTimeout(s *streams, f *flag.FlagSet, timeout time.Duration, u
 
 // addConnectionFlags is like addClientFlagsTimeout, but omits -json.
 func addConnectionFlags(s *streams, f *flag.FlagSet, timeout time.Duration, usage string) *clientFlags {
-	a := &clientFlags{streams: s}
+	a := &clientFlags{streams: s, diagnoses: slices.Contains(diagnosticCommands, f.Name())}
 	f.StringVar(&a.addr, "http-addr", "", "The agent's `ADDRESS`, as host:port, a URL or unix:///path\nDefault: CHORD_ADDR, then CHORD_HTTP_ADDR, then "+httpapi.DefaultAddr)
 	f.Func("data-dir", "Call the member, agent or plugin, that stores its data in `DIR` on this machine\nThis needs no token, but only the member's user and root can do it", func(dir string) error {
-		if dir == "" { // probably an unset shell variable
+		if dir = agent.TrimPath(dir); dir == "" { // probably an unset shell variable
 			return errors.New("expected a directory")
 		}
 		a.dataDir = dir
@@ -96,6 +105,14 @@ func (a *clientFlags) withClient(f func(agent *httpapi.Client) error) error {
 		if err := a.checkConsulAddr(); err != nil {
 			return err
 		}
+		switch dir := a.localMember(); {
+		case dir == "":
+		case !a.diagnoses: // The command may be meant for an agent that is still starting.
+			from += "; for this machine's member, add -data-dir " + dir
+		default:
+			fmt.Fprintf(a.stderr, "no agent listens on %s, so using -data-dir %s\n", addr, dir)
+			addr, from = agent.SocketAddr(dir), "-data-dir"
+		}
 	}
 	agent, err := a.newWaitingClient(addr, from, min(startWait, a.timeout/2))
 	if err != nil {
@@ -128,6 +145,7 @@ func (a *clientFlags) newWaitingClient(addr, from string, wait time.Duration) (*
 		return nil, usagef("invalid agent address %q (%s); put an IPv6 address in brackets, as in %s", addr, from, right)
 	}
 	cfg := httpapi.ClientConfig{Addr: addr, From: from, StartWait: wait}
+	a.credentials.piped = a.piped
 	if err := a.credentials.apply(a.environ, a.stderr, &cfg); err != nil {
 		return nil, &usageError{err}
 	}
@@ -142,7 +160,7 @@ func (a *clientFlags) newWaitingClient(addr, from string, wait time.Duration) (*
 // address, so it also works for commands that run on the same machine.
 func (a *clientFlags) address() (addr, from string) {
 	if a.addr != "" {
-		return a.addr, "-http-addr"
+		return cmp.Or(agent.TrimSpace(a.addr), a.addr), "-http-addr"
 	}
 	if a.dataDir != "" {
 		return agent.SocketAddr(a.dataDir), "-data-dir"
@@ -153,6 +171,24 @@ func (a *clientFlags) address() (addr, from string) {
 		}
 	}
 	return httpapi.DefaultAddr, byDefault
+}
+
+// packagedDataDir is the data directory of the Debian package and of the image.
+const packagedDataDir = "/var/lib/chord-plugin"
+
+// localMember returns the data directory of this machine's member, if the user can reach its socket and
+// nothing listens on the default address. Otherwise it returns "".
+func (a *clientFlags) localMember() string {
+	dir := cmp.Or(agent.TrimPath(agent.Lookup(a.environ, agent.Variable("data_dir"))), packagedDataDir)
+	if _, err := os.Stat(strings.TrimPrefix(agent.SocketAddr(dir), "unix://")); err != nil {
+		return ""
+	}
+	conn, err := net.DialTimeout("tcp", httpapi.DefaultAddr, min(startWait, a.timeout/2))
+	if err != nil {
+		return dir
+	}
+	conn.Close() // never written
+	return ""
 }
 
 // byDefault is the source of an address that nothing selects.

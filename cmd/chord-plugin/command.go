@@ -67,6 +67,9 @@ func (e exitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 func (c *command) Run(args []string) int {
 	args, err := c.parse(args)
 	if err == nil {
+		err = c.readPipedFlag()
+	}
+	if err == nil {
 		err = c.run(c.ctx, args)
 	}
 	if err == nil {

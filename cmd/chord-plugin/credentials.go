@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"crypto/tls"
 	"flag"
 	"fmt"
@@ -15,18 +16,24 @@ import (
 
 // credentials holds a command's TLS and token flags. No flag takes the token itself, because flags are
 // visible in the process list.
-type credentials struct{ ca, cert, key, tokenFile string }
+type credentials struct {
+	ca, cert, key, tokenFile string
+	piped                    []byte // see streams
+}
 
 func (t *credentials) flags(f *flag.FlagSet) {
 	f.StringVar(&t.ca, "ca-file", "", "The CA certificate `FILE` for verifying an https:// agent\nDefault: "+agent.CACertVariable+", then the system's CAs")
 	f.StringVar(&t.cert, "client-cert", "", "The client certificate `FILE`, if the agent requires one\nDefault: "+agent.ClientCertVariable)
 	f.StringVar(&t.key, "client-key", "", "The private key `FILE` of the client certificate\nDefault: "+agent.ClientKeyVariable)
-	f.StringVar(&t.tokenFile, "token-file", "", "The `FILE` that contains the ACL token\nDefault: the token in "+agent.TokenVariable+", then the file in "+agent.TokenFileVariable)
+	f.StringVar(&t.tokenFile, "token-file", "", "The `FILE` that contains the ACL token, or - for standard input\nDefault: the token in "+agent.TokenVariable+", then the file in "+agent.TokenFileVariable)
 }
 
 // apply sets the token and TLS configuration of cfg from the flags and the environment.
 func (t *credentials) apply(environ []string, stderr io.Writer, cfg *httpapi.ClientConfig) error {
 	lookup := func(flag, given, variable string) agent.PEMFile {
+		if given == standardStream {
+			return agent.PEMFile{Label: flag, Path: "standard input", Text: t.piped}
+		}
 		if given != "" {
 			return agent.PEMFile{Label: flag, Path: given}
 		}
@@ -73,12 +80,18 @@ func (t *credentials) token(environ []string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	f, err := os.Open(file)
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", from, err)
+	var in io.Reader
+	if t.tokenFile == standardStream {
+		in, file = bytes.NewReader(t.piped), "standard input"
+	} else {
+		f, err := os.Open(file)
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", from, err)
+		}
+		defer f.Close() // read-only
+		in = f
 	}
-	defer f.Close() // read-only
-	text, err := textfile.Read(f, maxToken)
+	text, err := textfile.Read(in, maxToken)
 	if err != nil {
 		return "", fmt.Errorf("%s: %s: %w", from, file, err)
 	}

@@ -36,7 +36,12 @@ func (path cursorFile) read() (backend.Cursor, error) {
 		return "", err
 	}
 	defer f.Close() // read-only
-	text, err := textfile.Read(f, 2*backend.MaxCursorSize)
+	return parseCursor(f, string(path))
+}
+
+// parseCursor reads the content of a cursor file. path names it in errors.
+func parseCursor(in io.Reader, path string) (backend.Cursor, error) {
+	text, err := textfile.Read(in, 2*backend.MaxCursorSize)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}

@@ -30,11 +30,11 @@ var debugPages = []struct{ file, path, query string }{
 }
 
 func newDebug(s *streams) *command {
-	c := newCommand(s, "debug", "[FILE]", "Collect a debug bundle from an agent")
+	c := newCommand(s, "debug", "[FILE|-]", "Collect a debug bundle from an agent")
 	c.text = `The bundle is a gzipped tar archive of the agent's status, members, ring, metrics
 and profiles. The CPU profile takes five seconds. The bundle contains node names
 and addresses, but no keys, values, tokens or settings. The default file name
-includes the current time.
+includes the current time. With -, the bundle goes to standard output.
 
 The profiles require a token with operator = "write". Anything that cannot be
 collected is reported both in the bundle and on standard error.`
@@ -44,15 +44,23 @@ collected is reported both in the bundle and on standard error.`
 		path := append(args, "chord-debug-"+time.Now().UTC().Format(backup.StampLayout)+".tar.gz")[0]
 		var missing []error
 		err := a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-			return atomicfile.Save(path, false, func(w io.Writer) (err error) {
+			write := func(w io.Writer) (err error) {
 				missing, err = writeDebug(ctx, w, agent)
 				return err
-			}, func(string) error { return nil })
+			}
+			if path == standardStream {
+				if err := c.checkBinaryOutput(); err != nil {
+					return err
+				}
+				return write(c.stdout)
+			}
+			if err := atomicfile.Save(path, false, write, func(string) error { return nil }); err != nil {
+				return fmt.Errorf("%w; specify another FILE, or - for standard output", err)
+			}
+			_, err := fmt.Fprintln(c.stdout, path)
+			return err
 		})
 		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprintln(c.stdout, path); err != nil {
 			return err
 		}
 		if len(missing) > 0 {

@@ -50,7 +50,7 @@ With -acquire or -release, the command fails with a conflict if the lock cannot 
 acquired or released.`
 	c.minArgs, c.maxArgs, c.takesValue = 1, 2, true
 	a := addClientFlags(s, c.flags).mutating()
-	file := c.flags.String("file", "", "Read the value from the file at `PATH`")
+	file := c.flags.String("file", "", "Read the value from the file at `PATH`, or - for standard input")
 	var cas condition
 	c.flags.Var(&cas, "cas", casUsage)
 	flags := c.flags.Uint64("flags", 0, "An opaque `NUMBER` to store with the value. Default: 0")
@@ -121,7 +121,7 @@ func applyLockOp(ctx context.Context, agent *httpapi.Client, op backend.TxnOp) (
 // value returns the value from the command line, a file or standard input. Reading it does not count
 // against the timeout, which applies only to the agent.
 func (s *streams) value(key string, typed []string, file string, agent *httpapi.Client) ([]byte, error) {
-	if len(typed) == 0 {
+	if len(typed) == 0 && file != standardStream {
 		f, err := os.Open(file)
 		if err != nil {
 			return nil, fmt.Errorf("-file: %w", err)
@@ -129,7 +129,7 @@ func (s *streams) value(key string, typed []string, file string, agent *httpapi.
 		defer f.Close() // read-only
 		return readValue(key, f, file, agent.Limits().MaxValueSize)
 	}
-	if typed[0] != "-" {
+	if len(typed) > 0 && typed[0] != standardStream {
 		s.explainAt(key, typed[0])
 		return []byte(typed[0]), nil
 	}

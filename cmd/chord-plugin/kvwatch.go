@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -59,6 +60,11 @@ code is 4 if the ring no longer knows the changes since the cursor.
 			return usagef("-cursor: a cursor has only letters, digits, dashes and underscores; pass it exactly as it was printed")
 		case slices.Contains(fallbacks, ""):
 			return usagef("-fallback-addr is empty; expected host:port or a URL")
+		case w.file == standardStream:
+			if w.cursor, err = parseCursor(bytes.NewReader(s.piped), "standard input"); err != nil {
+				return usagef("-cursor-file: %w", err)
+			}
+			w.file = ""
 		case w.file != "":
 			if w.cursor, err = w.file.read(); err != nil {
 				return usagef("-cursor-file: %w", err)

@@ -99,6 +99,7 @@ type streams struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	environ        []string
+	piped          []byte  // the content of the flag's file that is "-", or nil
 	hangup         *hangup // nil in tests
 }
 

@@ -98,7 +98,7 @@ func syncText(m backend.RingMember) string {
 	}
 	parts := []string{
 		percent(m.Sync.Done),
-		fmt.Sprintf("%d keys", m.Sync.Keys),
+		count(int(m.Sync.Keys), "key"),
 		fmt.Sprintf("%s at %s/s", size(float64(m.Sync.Bytes)), size(m.Sync.Rate)),
 	}
 	if m.Sync.SecondsLeft >= 0 {

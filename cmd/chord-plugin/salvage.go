@@ -16,13 +16,14 @@ import (
 )
 
 func newSalvage(s *streams) *command {
-	c := newCommand(s, "salvage", "FILE DIR...", "Write a snapshot from the data directories of stopped members")
+	c := newCommand(s, "salvage", "FILE|- DIR...", "Write a snapshot from the data directories of stopped members")
 	c.text = `This is the last resort for a ring that cannot start. Stop all members, and name all
 directories that are left, including damaged or rejected ones and stores that were set
 aside, such as DIR/damaged-1. The command only reads them, and needs no agent.
 
 It prints the state of each directory, and a line that begins with ! for each key or
 range that it cannot vouch for. If there is any, it still writes FILE, and exits with 5.
+With -, the snapshot goes to standard output, and those lines to standard error.
 
 Restore FILE into a new ring with snapshot restore -tokens. See docs/recovery.md.`
 	c.minArgs, c.maxArgs = 2, math.MaxInt
@@ -32,6 +33,13 @@ Restore FILE into a new ring with snapshot restore -tokens. See docs/recovery.md
 		if err := checkSalvagePaths(file, dirs); err != nil {
 			return err
 		}
+		out := c.stdout
+		if file == standardStream {
+			if err := c.checkBinaryOutput(); err != nil {
+				return err
+			}
+			out = c.stderr
+		}
 		var info *snapfile.Info
 		var printErr error
 		doubts, p := 0, c.progress()
@@ -39,19 +47,24 @@ Restore FILE into a new ring with snapshot restore -tokens. See docs/recovery.md
 			if f.Doubt {
 				doubts, f.Subject = doubts+1, "! "+f.Subject
 			}
-			_, err := fmt.Fprintf(c.stdout, "%s: %s\n", f.Subject, f.Problem)
+			_, err := fmt.Fprintf(out, "%s: %s\n", f.Subject, f.Problem)
 			printErr = cmp.Or(printErr, err)
 		}
-		err := atomicfile.Save(file, *overwrite, func(w io.Writer) error {
-			return salvage.Write(ctx, w, dirs, version, report)
-		}, func(path string) (err error) {
-			info, err = s.readSnapshot(ctx, path, p, skipEntry)
-			return cmp.Or(err, printErr)
-		})
+		write := func(w io.Writer) error { return salvage.Write(ctx, w, dirs, version, report) }
+		var err error
+		if file == standardStream {
+			info, err = streamSalvaged(c.stdout, write)
+			err = cmp.Or(err, printErr)
+		} else {
+			err = atomicfile.Save(file, *overwrite, write, func(path string) (err error) {
+				info, err = s.readSnapshot(ctx, path, p, skipEntry)
+				return cmp.Or(err, printErr)
+			})
+		}
 		if err = errors.Join(err, p.end()); err != nil {
 			return err
 		}
-		if err := (&clientFlags{streams: s}).printSnapshot(c.stdout, file, info, nil); err != nil || doubts == 0 {
+		if err := (&clientFlags{streams: s}).printSnapshot(out, file, info, nil); err != nil || doubts == 0 {
 			return err
 		}
 		fmt.Fprintf(c.stderr, "chord-plugin salvage: wrote %s with %s; read the lines that begin with ! before you restore it\n", file, count(doubts, "doubt"))
@@ -60,9 +73,26 @@ Restore FILE into a new ring with snapshot restore -tokens. See docs/recovery.md
 	return c
 }
 
+// streamSalvaged sends the snapshot that write produces to out, and verifies it on the way.
+func streamSalvaged(out io.Writer, write func(io.Writer) error) (*snapfile.Info, error) {
+	r, w := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		err := write(io.MultiWriter(out, w))
+		w.CloseWithError(err)
+		written <- err
+	}()
+	info, err := snapfile.Read(r, nil, skipEntry)
+	r.CloseWithError(err)
+	if err = cmp.Or(<-written, err); err != nil {
+		return nil, fmt.Errorf("the output is not a complete snapshot: %w", err)
+	}
+	return info, nil
+}
+
 // checkSalvagePaths rejects swapped arguments, and a file that would change one of the directories.
 func checkSalvagePaths(file string, dirs []string) error {
-	if info, err := os.Stat(file); file == "" || file == standardStream || err == nil && info.IsDir() {
+	if info, err := os.Stat(file); file == "" || file != standardStream && err == nil && info.IsDir() {
 		return usagef("%q is not a file; name the snapshot to write first, and then the data directories", file)
 	}
 	target, err := filepath.Abs(file)
@@ -82,7 +112,7 @@ func checkSalvagePaths(file string, dirs []string) error {
 		} else if !info.IsDir() {
 			return usagef("%s is not a directory; name the snapshot to write first, and then the data directories", dir)
 		}
-		for path := real; path != filepath.Dir(path); path = filepath.Dir(path) {
+		for path := real; file != standardStream && path != filepath.Dir(path); path = filepath.Dir(path) {
 			if parent, err := os.Stat(path); err == nil && os.SameFile(parent, info) {
 				return usagef("%s is inside the data directory %s, which must not change; write it to another disk", file, dir)
 			}

@@ -32,3 +32,12 @@ func TestSalvageExitCodes(t *testing.T) {
 		require.Contains(t, out.String(), c.want)
 	}
 }
+
+func TestSalvageToStandardOutput(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, golden.All[2].Unpack(dir))
+	var snapshot, report strings.Builder
+	require.Equal(t, exitDoubts, run(t.Context(), []string{"salvage", "-", dir + "/a"}, strings.NewReader(""), &snapshot, &report), &report)
+	require.Contains(t, report.String(), "! ACL records and all keys: no quorum")
+	require.Equal(t, exitDone, run(t.Context(), []string{"snapshot", "inspect", "-"}, strings.NewReader(snapshot.String()), &report, &report), &report)
+}

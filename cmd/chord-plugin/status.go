@@ -218,7 +218,7 @@ func zonesText(s *backend.Status) string {
 
 // diskText describes the member's disk usage and the free space.
 func diskText(s *backend.Status) string {
-	text := strconv.FormatUint(s.DiskBytes, 10) + " bytes"
+	text := size(float64(s.DiskBytes))
 	if s.DiskTotal > 0 {
 		text += fmt.Sprintf("; %s of %s free", size(float64(s.DiskFree)), size(float64(s.DiskTotal)))
 	}

@@ -25,6 +25,12 @@ const (
 	caKeyFile = "chord-ca-key.pem"
 )
 
+// The names of a node's certificate and key in the manual and the packaged configuration.
+const (
+	nodeFile    = "node.pem"
+	nodeKeyFile = "node-key.pem"
+)
+
 const (
 	caDays          = 3650
 	certificateDays = 365
@@ -40,11 +46,13 @@ type certCommand struct {
 	*command
 	dir  string
 	days int
+	// archived holds the files on standard input, by name, if dir is "-".
+	archived map[string][]byte
 }
 
 func (c *command) certFlags(days int) *certCommand {
 	m := &certCommand{command: c}
-	c.flags.StringVar(&m.dir, "dir", ".", "The `DIRECTORY` for the CA's files and the output. Default: the current directory")
+	c.flags.StringVar(&m.dir, "dir", ".", "The `DIRECTORY` for the CA's files and the output. With -, it is a tar archive on standard input and output. Default: the current directory")
 	c.flags.IntVar(&m.days, "days", days, fmt.Sprintf("Validity in `DAYS`. Default: %d", days))
 	return m
 }
@@ -56,21 +64,35 @@ func (m *certCommand) until() (time.Time, error) {
 	return time.Now().AddDate(0, 0, m.days), nil
 }
 
+// path returns the path of a file in the directory.
+func (m *certCommand) path(name string) string {
+	if m.dir == standardStream {
+		return name
+	}
+	return filepath.Join(m.dir, name)
+}
+
 // write creates both files, or neither.
 func (m *certCommand) write(certFile string, cert []byte, keyFile string, key []byte) error {
+	if m.dir == standardStream {
+		if m.archived[certFile] != nil || m.archived[keyFile] != nil { // Unpacking the output would overwrite it.
+			return fmt.Errorf("the archive already has %s or its key; choose another NAME", certFile)
+		}
+		return m.writeArchive(map[string][]byte{certFile: cert, keyFile: key})
+	}
 	for _, name := range []string{certFile, keyFile} {
-		if _, err := os.Lstat(filepath.Join(m.dir, name)); err == nil {
-			return fmt.Errorf("%s already exists, so nothing was changed; move it away, or use another -dir", filepath.Join(m.dir, name))
+		if _, err := os.Lstat(m.path(name)); err == nil {
+			return fmt.Errorf("%s already exists, so nothing was changed; move it away, or use another -dir", m.path(name))
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	// Write the key first, because a certificate is useless without it.
-	if err := writeNew(filepath.Join(m.dir, keyFile), key, 0o600); err != nil {
+	if err := writeNew(m.path(keyFile), key, 0o600); err != nil {
 		return err
 	}
-	if err := writeNew(filepath.Join(m.dir, certFile), cert, 0o644); err != nil {
-		return errors.Join(err, os.Remove(filepath.Join(m.dir, keyFile)))
+	if err := writeNew(m.path(certFile), cert, 0o644); err != nil {
+		return errors.Join(err, os.Remove(m.path(keyFile)))
 	}
 	return nil
 }
@@ -110,7 +132,7 @@ the ring's machines. Existing files are never overwritten.`, caFile, caKeyFile)
 		if err := m.write(caFile, cert, caKeyFile, key); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.stdout, "created %s and its private key %s\nnext, run for each member: chord-plugin tls cert NAME ADDRESS\n", filepath.Join(m.dir, caFile), filepath.Join(m.dir, caKeyFile))
+		_, err = fmt.Fprintf(m.messages(), "created %s and its private key %s\nnext, run for each member: chord-plugin tls cert NAME ADDRESS\n", m.path(caFile), m.path(caKeyFile))
 		return err
 	}
 	return c
@@ -169,6 +191,9 @@ func checkCertificate(name string, hosts []string, client bool) error {
 	if name == "" || strings.ContainsAny(name, "/\\\x00") || strings.HasPrefix(name, ".") || len(name) > 64 {
 		return usagef("invalid NAME %q: it is used in file names, and must be 1 to 64 characters without slashes or a leading dot", name)
 	}
+	if name != agent.TrimSpace(name) {
+		return usagef("invalid NAME %q: it begins or ends with white space", name)
+	}
 	if client && len(hosts) > 0 {
 		return usagef("a client certificate has no addresses; omit either the addresses or -client")
 	}
@@ -176,7 +201,7 @@ func checkCertificate(name string, hosts []string, client bool) error {
 		if _, port, err := net.SplitHostPort(host); err == nil && port != "" && net.ParseIP(host) == nil {
 			return usagef("%q includes a port; specify only the host", host)
 		}
-		if net.ParseIP(host) == nil && (host == "" || strings.ContainsAny(host, "/:@ ")) {
+		if net.ParseIP(host) == nil && (host == "" || host != agent.TrimSpace(host) || strings.ContainsAny(host, "/:@ ")) {
 			return usagef("%q is neither a host name nor an IP address", host)
 		}
 	}
@@ -185,53 +210,65 @@ func checkCertificate(name string, hosts []string, client bool) error {
 
 // readCA reads the CA from the directory.
 func (m *certCommand) readCA() (*pki.Authority, error) {
-	cert := agent.PEMFile{Label: "the CA", Path: filepath.Join(m.dir, caFile)}
+	if m.dir == standardStream {
+		return m.readArchivedCA()
+	}
+	cert := agent.PEMFile{Label: "the CA", Path: m.path(caFile)}
 	if _, err := os.Stat(cert.Path); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s not found; create it with chord-plugin tls ca, or specify its directory with -dir", cert.Path)
 	}
-	return agent.ReadAuthority(cert, agent.PEMFile{Label: "the CA's key", Path: filepath.Join(m.dir, caKeyFile)})
+	return agent.ReadAuthority(cert, agent.PEMFile{Label: "the CA's key", Path: m.path(caKeyFile)})
 }
 
 // printSettings prints the settings that use the new certificate.
 func (m *certCommand) printSettings(cert, key string, until time.Time, client bool) error {
-	if _, err := fmt.Fprintf(m.stdout, "created %s and its private key %s, valid until %s\n\nCopy both files and %s to %s on the node, and add these settings:\n\n",
-		filepath.Join(m.dir, cert), filepath.Join(m.dir, key), until.Format(time.DateOnly), caFile, configDir); err != nil {
+	if _, err := fmt.Fprintf(m.messages(), "created %s and its private key %s, valid until %s\n\nCopy them to %s on the node as %s and %s, with %s, and add these settings:\n\n",
+		m.path(cert), m.path(key), until.Format(time.DateOnly), configDir, nodeFile, nodeKeyFile, caFile); err != nil {
 		return err
 	}
 	line := func(key, name string) string { return fmt.Sprintf("%-13s = %q", key, path.Join(configDir, name)) }
-	lines := []string{line("tls_ca", caFile), line("tls_cert", cert), line("tls_key", key)}
+	lines := []string{line("tls_ca", caFile), line("tls_cert", nodeFile), line("tls_key", nodeKeyFile)}
 	if !client {
-		lines = append(lines, line("http_tls_cert", cert), line("http_tls_key", key))
+		lines = append(lines, line("http_tls_cert", nodeFile), line("http_tls_key", nodeKeyFile))
 	}
-	_, err := fmt.Fprintf(m.stdout, "    %s\n", strings.Join(lines, "\n    "))
+	_, err := fmt.Fprintf(m.messages(), "    %s\n", strings.Join(lines, "\n    "))
 	return err
 }
 
 // printVariables prints the variables with which the commands use a caller's certificate.
 func (m *certCommand) printVariables(cert, key string, until time.Time) error {
-	_, err := fmt.Fprintf(m.stdout, "created %s and its private key %s, valid until %s\n\nGive both files and %s to the caller. For chord-plugin, set:\n\n    CHORD_CACERT=%s\n    %s=%s\n    %s=%s\n",
-		filepath.Join(m.dir, cert), filepath.Join(m.dir, key), until.Format(time.DateOnly), caFile, caFile, agent.ClientCertVariable, cert, agent.ClientKeyVariable, key)
+	_, err := fmt.Fprintf(m.messages(), "created %s and its private key %s, valid until %s\n\nGive both files and %s to the caller. For chord-plugin, set:\n\n    CHORD_CACERT=%s\n    %s=%s\n    %s=%s\n",
+		m.path(cert), m.path(key), until.Format(time.DateOnly), caFile, caFile, agent.ClientCertVariable, cert, agent.ClientKeyVariable, key)
 	return err
 }
 
 func newTLSRevoke(s *streams) *command {
-	c := newCommand(s, "tls revoke", "FILE", "Revoke the certificate of a stolen or retired machine")
+	c := newCommand(s, "tls revoke", "FILE|-", "Revoke the certificate of a stolen or retired machine")
 	c.text = fmt.Sprintf(`Appends a revocation list for the certificate in FILE to %s. Copy that
 file to every node. Within a minute, each node closes the holder's connections and
 rejects new ones.`, caFile)
 	c.minArgs, c.maxArgs = 1, 1
 	m := &certCommand{command: c}
-	c.flags.StringVar(&m.dir, "dir", ".", "The `DIRECTORY` with the CA's files. Default: the current directory")
+	c.flags.StringVar(&m.dir, "dir", ".", "The `DIRECTORY` with the CA's files. With -, it is a tar archive on standard input and output. Default: the current directory")
 	c.run = func(_ context.Context, args []string) error {
 		a, err := m.readCA()
 		if err != nil {
 			return err
 		}
-		cert, err := agent.ReadCertificate(agent.PEMFile{Label: "the certificate", Path: args[0]})
+		file := agent.PEMFile{Label: "the certificate", Path: args[0]}
+		if m.dir == standardStream {
+			file, err = m.archivedFile(file.Label, file.Path)
+		} else if file.Path == standardStream {
+			file.Text, err = c.readStdin(file.Label)
+		}
 		if err != nil {
 			return err
 		}
-		target := filepath.Join(m.dir, caFile)
+		cert, err := agent.ReadCertificate(file)
+		if err != nil {
+			return err
+		}
+		target := m.path(caFile)
 		if cert.Equal(a.Cert) {
 			return fmt.Errorf("%s is the CA itself; specify the certificate of a node or a caller, or rotate the CA", args[0])
 		}
@@ -242,16 +279,24 @@ rejects new ones.`, caFile)
 		if err != nil {
 			return err
 		}
-		f, err := os.OpenFile(target, os.O_WRONLY|os.O_APPEND, 0)
-		if err != nil {
+		if err := m.appendToCA(fmt.Appendf(nil, "\n# revoked: %+q, serial %X\n%s", cert.Subject.CommonName, cert.SerialNumber, list)); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(f, "\n# revoked: %+q, serial %X\n%s", cert.Subject.CommonName, cert.SerialNumber, list)
-		if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-			return err
-		}
-		_, err = fmt.Fprintf(c.stdout, "revoked the certificate of %q in %s\nnext, copy that file to tls_ca and http_tls_ca on every node\n", cert.Subject.CommonName, target)
+		_, err = fmt.Fprintf(m.messages(), "revoked the certificate of %q in %s\nnext, copy that file to tls_ca and http_tls_ca on every node\n", cert.Subject.CommonName, target)
 		return err
 	}
 	return c
+}
+
+// appendToCA appends text to the file with the CA's certificate.
+func (m *certCommand) appendToCA(text []byte) error {
+	if m.dir == standardStream {
+		return m.writeArchive(map[string][]byte{caFile: append(m.archived[caFile], text...)})
+	}
+	f, err := os.OpenFile(m.path(caFile), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	return errors.Join(err, f.Sync(), f.Close())
 }

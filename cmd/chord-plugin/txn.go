@@ -19,7 +19,7 @@ type resultJSON struct {
 }
 
 func newTxn(s *streams) *command {
-	c := newCommand(s, "txn", "", "Apply several operations atomically")
+	c := newCommand(s, "txn", "[-]", "Apply several operations atomically")
 	c.text = `Reads a JSON array of operations from standard input, such as:
 
     [{"verb": "check-index", "key": "a", "index": 7},
@@ -33,7 +33,11 @@ absent, empty or zero. The verbs are
 
 The command prints the results, with values for get, get-or-empty and get-tree.`
 	a := addClientFlags(s, c.flags).mutating()
-	c.run = func(ctx context.Context, _ []string) error {
+	c.maxArgs = 1
+	c.run = func(ctx context.Context, args []string) error {
+		if len(args) > 0 && args[0] != standardStream {
+			return usagef("unexpected argument %q; pass the operations on standard input", args[0])
+		}
 		ops, lines, err := c.readOps()
 		if err != nil {
 			return err

@@ -25,6 +25,7 @@ const (
 // verifyReport is the result of verify, and its -json output.
 type verifyReport struct {
 	Keys     int `json:"keys"`
+	Internal int `json:"internal,omitempty"` // included in Keys
 	Problems int `json:"problems"`
 	Repaired int `json:"repaired"`
 	// Silent lists the members that did not respond, in sorted order.
@@ -95,7 +96,7 @@ func (a *clientFlags) verifyPages(ctx context.Context, agent *httpapi.Client, re
 		if err != nil {
 			return v, err
 		}
-		v.Keys, v.Repaired = v.Keys+page.Keys, v.Repaired+page.Repaired
+		v.Keys, v.Internal, v.Repaired = v.Keys+page.Keys, v.Internal+page.Internal, v.Repaired+page.Repaired
 		for _, name := range page.Silent {
 			silent[name] = true
 		}
@@ -186,7 +187,11 @@ func (a *clientFlags) printVerifySummary(v *verifyReport) error {
 			return err
 		}
 	}
-	text := fmt.Sprintf("%s: ", count(v.Keys, "key"))
+	text := count(v.Keys-v.Internal, "key")
+	if v.Internal > 0 && v.Problems+v.Repaired > 0 { // The numbers that follow may include them.
+		text += " and " + count(v.Internal, "internal record")
+	}
+	text += ": "
 	switch {
 	case v.Problems == 0 && len(v.Silent) > 0:
 		text += "all replicated on the members that responded"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,6 +39,7 @@ type survey struct {
 	names    map[ring.Node]string // member names
 	silent   map[ring.Node]bool
 	keys     int
+	internal int        // how many of the keys are the ring's own records
 	findings []*finding // in key order
 	next     string
 	more     bool
@@ -97,7 +99,7 @@ func (r *Repairer) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.
 	if s.more {
 		v.upTo = s.next
 	}
-	page := &backend.VerifyPage{Keys: s.keys, More: s.more}
+	page := &backend.VerifyPage{Keys: s.keys, Internal: s.internal, More: s.more}
 	if s.more {
 		page.Next = s.next
 	}
@@ -335,6 +337,9 @@ func newSurvey(st *core.RingState, pages map[ring.Node]*PageReply, after string,
 		f, known := s.compareCopies(key, st.Placement.Group(key), copies[key])
 		if known {
 			s.keys++
+			if strings.HasPrefix(key, core.InternalPrefix) {
+				s.internal++
+			}
 		}
 		if len(f.lags) > 0 {
 			s.findings = append(s.findings, f)
