@@ -98,6 +98,9 @@ type Status struct {
 	Change string `json:"change,omitempty"`
 	// Repair is nil for a client.
 	Repair *RepairStatus `json:"repair,omitempty"`
+	// Snapshots lists who saves the ring's snapshots on a schedule, with the newest snapshot first. It is nil if
+	// nobody does.
+	Snapshots *[]SnapshotSchedule `json:"snapshots,omitempty"`
 }
 
 // Ready reports whether the node holds its copies and can serve.

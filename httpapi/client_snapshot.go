@@ -90,6 +90,19 @@ func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, er
 	return done, nil
 }
 
+// ReportSnapshotSchedule tells the ring that the caller saves snapshots periodically, and with what result. The
+// ring reports a problem if they become overdue. It sets Command, Since and Overdue itself.
+func (c *Client) ReportSnapshotSchedule(ctx context.Context, s backend.SnapshotSchedule) error {
+	_, err := c.sendJSON(ctx, &call{method: http.MethodPut, path: "/v1/snapshot/schedule", advice: "see chord-plugin status"}, s)
+	return err
+}
+
+// ForgetSnapshotSchedule makes the ring stop expecting the snapshots with a name and, unless it is empty, a target.
+func (c *Client) ForgetSnapshotSchedule(ctx context.Context, name, target string) error {
+	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v1/snapshot/schedule", query: url.Values{"name": {name}, "target": {target}}, advice: "see chord-plugin status"})
+	return err
+}
+
 // responseStream is the body of a response that may be long.
 type responseStream struct {
 	io.ReadCloser

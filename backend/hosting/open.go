@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"context"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -88,7 +89,8 @@ type Store struct {
 // An invalid stanza fails with backend.Invalid. The error lists every problem, and suggests the closest
 // match for an unknown key.
 //
-// The plugin inherits none of the host's environment. The logger may be nil.
+// The plugin inherits none of the host's environment, except what it needs to reach a bucket in snapshot_dir.
+// The logger may be nil.
 func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 	st, err := parse(config, false)
 	if err != nil {
@@ -108,6 +110,7 @@ func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 		return newStore(st, node.ForHost(), logger).markOpen(), nil
 	}
 	st.plugin.Logger = logger
+	st.plugin.Env = agent.PluginEnviron(st.plugin.Configuration, os.Environ())
 	client, err := st.start(context.Background())
 	if err != nil {
 		return nil, err

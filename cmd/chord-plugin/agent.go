@@ -10,6 +10,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/s3"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
@@ -93,6 +94,7 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 	}
 	defer m.Dump(s.stderr)()
 
+	c.OpenBucket = s3.Open
 	n, err := agent.Open(c, logger, m, version)
 	if err != nil {
 		return err

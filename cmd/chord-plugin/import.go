@@ -38,7 +38,7 @@ hashed. To resume an interrupted import, run the same command again: it skips ke
 that are already identical.
 
 With - as PATH, any format but vault-file is read from standard input and buffered
-in an encrypted temporary file.`
+as by snapshot restore.`
 	c.minArgs, c.maxArgs = 2, 2
 	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
 	prefix := c.flags.String("prefix", "", "Prepend this `PREFIX` to every key")
@@ -68,7 +68,7 @@ in an encrypted temporary file.`
 		path, piped := args[1], &spool{}
 		if path == standardStream {
 			var err error
-			if piped, err = s.spoolImport(args[0]); err != nil {
+			if piped, err = a.spoolImport(args[0]); err != nil {
 				return err
 			}
 			defer piped.close()
@@ -97,14 +97,14 @@ in an encrypted temporary file.`
 }
 
 // spoolImport returns a spool of standard input, which holds a source in the given format.
-func (s *streams) spoolImport(format string) (*spool, error) {
+func (a *clientFlags) spoolImport(format string) (*spool, error) {
 	switch {
 	case format == migrate.VaultFile:
 		return nil, usagef("%s cannot be read from standard input; specify the directory", format)
-	case isTerminal(s.stdin):
+	case isTerminal(a.stdin):
 		return nil, usagef("refusing to import from a terminal; pipe the source to standard input, or specify a PATH")
 	}
-	return newSpool(s.stdin)
+	return a.newSpool(a.stdin)
 }
 
 // checkFormat returns a usage error unless format is one of allowed.

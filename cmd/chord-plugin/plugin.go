@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/s3"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
 	"github.com/chord-plugin/chord-plugin/plugin"
@@ -31,7 +32,7 @@ func servePlugin(stderr io.Writer) int {
 	err := plugin.Serve(plugin.ServeConfig{
 		Logger: logger, Version: version, LinesUp: true,
 		Open: func(ctx context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
-			n, err := agent.OpenForHost(ctx, given, os.Environ(), agent.InPlugin, logger, version)
+			n, err := agent.OpenPlugin(ctx, given, os.Environ(), s3.Open, logger, version)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -22,8 +22,9 @@ so save a snapshot first. Tokens, policies and roles are restored only with -tok
 Saved policies and roles then replace the current ones, and the command warns about
 each permission that a token gains.
 
-The whole snapshot is verified before anything is changed. With - as FILE, it is
-read from standard input and buffered in an encrypted temporary file.
+The whole snapshot is verified before anything is changed. FILE may be
+s3://BUCKET/PATH, or - for standard input. Either is buffered in an encrypted file in
+the temporary directory or, without one, in the data directory or in memory.
 
 A failed restore into an empty ring is rolled back. Otherwise, run the command
 again, or run it with -abandon and no FILE, which deletes the partially restored
@@ -35,6 +36,7 @@ serving, unless you add -replace.`
 	c.flags.BoolVar(&req.Replace, "replace", false, "Delete the ring's existing keys")
 	c.flags.BoolVar(&req.Tokens, "tokens", false, "Also restore tokens, policies and roles, keeping existing tokens")
 	abandon := c.flags.Bool("abandon", false, "Abandon an interrupted restore, leaving the ring empty")
+	input := c.snapshotInput()
 	c.run = func(ctx context.Context, args []string) error {
 		switch {
 		case *abandon == (len(args) == 1):
@@ -42,14 +44,9 @@ serving, unless you add -replace.`
 		case *abandon:
 			return a.restoreSnapshot(ctx, req, leftOut{})
 		}
-		in, name, done, err := s.openSnapshot(args[0])
+		again, name, err := input.spool(ctx, a, args[0])
 		if err != nil {
 			return err
-		}
-		defer done()
-		again, err := newSpool(in)
-		if err != nil {
-			return fmt.Errorf("nothing was changed: %w", err)
 		}
 		defer again.close()
 		p := a.progress()
@@ -93,7 +90,7 @@ func (a *clientFlags) watchKeys(ctx context.Context, agent *httpapi.Client) (sto
 				return
 			}
 			if status, err := agent.Status(ctx); err == nil {
-				_ = p.show(time.Now(), fmt.Sprintf("restoring: about %d keys stored on this agent", status.Keys)) // a display error must not abort the restore
+				_ = p.show(time.Now(), "restoring: about "+count(int(status.Keys), "key")+" stored on this agent") // a display error must not abort the restore
 			}
 		}
 	}()

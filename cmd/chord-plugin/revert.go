@@ -25,16 +25,12 @@ in the meantime; run it again to resume. It skips keys that a session holds.`
 	prefix := c.flags.String("prefix", "", "Restore the keys that begin with this `PREFIX`")
 	remove := c.flags.Bool("delete", false, "Also delete the selected keys that the snapshot lacks")
 	apply := c.flags.Bool("apply", false, "Make the changes")
+	input := c.snapshotInput()
 	c.run = func(ctx context.Context, args []string) error {
 		if (*key == "") == (*prefix == "") {
 			return usagef("expected either -key or -prefix; to restore all keys, use snapshot restore")
 		}
-		in, name, done, err := s.openSnapshot(args[0])
-		if err != nil {
-			return err
-		}
-		defer done()
-		again, err := newSpool(in)
+		again, name, err := input.spool(ctx, a, args[0])
 		if err != nil {
 			return err
 		}

@@ -1,19 +1,17 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
@@ -31,7 +29,7 @@ const (
 )
 
 func newSnapshot(s *streams) *command {
-	return newGroup(s, "snapshot", "Save, inspect and restore snapshots", "save", "inspect", "restore", "revert")
+	return newGroup(s, "snapshot", "Save, inspect and restore snapshots", "save", "list", "inspect", "restore", "revert", "forget")
 }
 
 func (c *command) snapshotFlags() *clientFlags {
@@ -40,25 +38,40 @@ func (c *command) snapshotFlags() *clientFlags {
 
 func newSnapshotSave(s *streams) *command {
 	c := newCommand(s, "snapshot save", "FILE", "Save a point-in-time snapshot of the ring to a file")
-	c.text = `Each member pauses briefly: usually for milliseconds and at most 90 ms, or up to half
-a second if the members are far apart or busy. If keys change too quickly, a retry
-also holds back new writes for up to half a second.
+	c.text = `Each member pauses briefly, usually for milliseconds. The limit is 90 ms, or half a
+second if members are busy, plus four round trips to the farthest member and eight slow
+syncs. If keys change too quickly, a retry also delays new writes for up to a second.
 
 The snapshot includes tokens, policies and roles, so the command needs a token that
 may manage them. It omits sessions, lock holders, and keys that are deleted when their
-session ends. FILE appears only after the snapshot has been read back and verified.
+session ends. It is verified, and an interrupted save leaves no FILE.
+
+FILE may be s3://BUCKET/PATH. The server and the credentials come from the usual AWS_*
+variables and files.
 
 With - as FILE, the snapshot goes to standard output and the summary to standard
 error. The output is complete only if the exit code is 0.
 
 With -every, the command runs until it is stopped, and adds a timestamp to each file
-name: ring.snap becomes ring-20261224T180000Z.snap.`
+name: ring.snap becomes ring-20261224T180000Z.snap. With -recipient, the name also gets
+the ring's ID and .age. The ring reports a problem if these snapshots become overdue.`
 	c.minArgs, c.maxArgs = 1, 1
 	a := c.snapshotFlags()
 	overwrite := c.flags.Bool("overwrite", false, "Overwrite the file if it exists")
 	every := c.flags.Duration("every", 0, "Save repeatedly at this `INTERVAL`, such as 1h")
-	keep := c.flags.Int("keep", 0, "With -every, keep only this `NUMBER` of files. Default: keep all")
+	keep := c.flags.Int("keep", 0, "With -every, keep only this `NUMBER` of the ring's files. Default: keep all")
+	var keys []string
+	c.flags.Func("recipient", "Encrypt to this public age `KEY`\nMay be repeated", func(key string) error {
+		keys = append(keys, key)
+		return nil
+	})
 	c.run = func(ctx context.Context, args []string) error {
+		var recipients backup.Recipients
+		for _, key := range keys {
+			if err := recipients.Add(key); err != nil {
+				return usagef("-recipient: %v", err)
+			}
+		}
 		switch {
 		case *every < 0 || *every > 0 && *every < time.Second:
 			return usagef("-every: invalid value %v; expected at least 1s", *every)
@@ -71,101 +84,75 @@ name: ring.snap becomes ring-20261224T180000Z.snap.`
 		case args[0] == standardStream && isTerminal(s.stdout):
 			return usagef("refusing to write a binary snapshot to a terminal; redirect standard output, or specify a FILE")
 		case args[0] == standardStream:
-			return a.pipeSnapshot(ctx)
+			return a.pipeSnapshot(ctx, recipients)
 		}
-		if *every == 0 {
-			info, err := a.saveSnapshot(ctx, args[0], *overwrite)
-			if err != nil {
-				return err
-			}
-			return a.printSnapshot(a.stdout, args[0], info, nil)
+		store, name, err := locateFile(args[0])
+		if err != nil {
+			return err
 		}
-		return a.saveEvery(ctx, args[0], *every, *keep)
+		if *every > 0 {
+			return a.saveEvery(ctx, &backup.Series{Source: a.takeSnapshot, Store: store, Name: name, Recipients: recipients, Keep: *keep}, *every)
+		}
+		var info *snapfile.Info
+		if err := a.takeSnapshot(ctx, func(ctx context.Context, from io.Reader) (err error) {
+			info, err = backup.Put(ctx, store, name, *overwrite, from, recipients)
+			return err
+		}); err != nil {
+			return err
+		}
+		return a.printSnapshot(a.stdout, args[0], info, nil)
 	}
 	return c
 }
 
-// saveSnapshot writes a snapshot to a file.
-func (a *clientFlags) saveSnapshot(ctx context.Context, path string, overwrite bool) (info *snapfile.Info, err error) {
+// takeSnapshot is the backup.Source of the command's agent.
+func (a *clientFlags) takeSnapshot(ctx context.Context, use func(context.Context, io.Reader) error) error {
 	p := a.progress()
-	err = a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-		return atomicfile.Save(path, overwrite, func(w io.Writer) error {
-			from, err := agent.Snapshot(ctx, httpapi.SnapshotQuery{})
-			if err != nil {
-				return err
-			}
-			defer from.Close() // read-only
-			_, err = io.Copy(w, &progressReader{Reader: from, ctx: ctx, show: p, what: "saved"})
-			return err
-		}, func(path string) (err error) {
-			info, err = a.readSnapshot(ctx, path, p, skipEntry)
-			return err
-		})
+	err := a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+		from := &snapshotDownload{ctx: ctx, agent: agent}
+		defer from.close()
+		return use(ctx, &progressReader{Reader: from, ctx: ctx, show: p, what: "saved"})
 	})
-	return info, errors.Join(err, p.end())
+	return errors.Join(err, p.end())
+}
+
+// snapshotDownload requests a snapshot when it is first read, so that a wrong destination pauses no member.
+type snapshotDownload struct {
+	ctx   context.Context
+	agent *httpapi.Client
+	body  io.ReadCloser
+}
+
+func (d *snapshotDownload) Read(b []byte) (_ int, err error) {
+	if d.body == nil {
+		if d.body, err = d.agent.Snapshot(d.ctx, httpapi.SnapshotQuery{}); err != nil {
+			return 0, err
+		}
+	}
+	return d.body.Read(b)
+}
+
+func (d *snapshotDownload) close() {
+	if d.body != nil {
+		d.body.Close() // read-only
+	}
 }
 
 // pipeSnapshot writes a snapshot to standard output, verifying it as it streams.
-func (a *clientFlags) pipeSnapshot(ctx context.Context) error {
-	p := a.progress()
+func (a *clientFlags) pipeSnapshot(ctx context.Context, recipients backup.Recipients) error {
 	var info *snapfile.Info
-	err := a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-		from, err := agent.Snapshot(ctx, httpapi.SnapshotQuery{})
-		if err != nil {
-			return err
-		}
-		defer from.Close() // read-only
-		if info, err = copySnapshot(a.stdout, &progressReader{Reader: from, ctx: ctx, show: p, what: "saved"}); err != nil {
+	if err := a.takeSnapshot(ctx, func(_ context.Context, from io.Reader) (err error) {
+		if info, err = backup.Copy(a.stdout, from, recipients); err != nil {
 			return fmt.Errorf("the output is not a complete snapshot: %w", err)
 		}
 		return nil
-	})
-	if err = errors.Join(err, p.end()); err != nil {
+	}); err != nil {
 		return err
 	}
 	return a.printSnapshot(a.stderr, standardStream, info, nil)
 }
 
-// copySnapshot copies a snapshot and verifies it.
-func copySnapshot(to io.Writer, from io.Reader) (*snapfile.Info, error) {
-	w := bufio.NewWriterSize(to, 64<<10)
-	info, err := snapfile.Read(io.TeeReader(from, w), nil, skipEntry)
-	if failed := w.Flush(); failed != nil { // Read would report a write error as corruption
-		return nil, failed
-	}
-	return info, err
-}
-
 func skipEntry(*jsonl.Entry) error { return nil }
-
-// openSnapshot opens the file at path, or standard input for "-". name identifies the input in messages.
-func (s *streams) openSnapshot(path string) (in io.Reader, name string, done func(), err error) {
-	if path == standardStream {
-		if isTerminal(s.stdin) {
-			return nil, "", nil, usagef("refusing to read a snapshot from a terminal; pipe it to standard input, or specify a FILE")
-		}
-		return s.stdin, "standard input", func() {}, nil
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, "", nil, err
-	}
-	return f, path, func() { f.Close() }, nil // read-only
-}
-
-// readSnapshot reads and verifies a whole snapshot, and calls take for each entry.
-func (s *streams) readSnapshot(ctx context.Context, path string, p *progress, take func(*jsonl.Entry) error) (*snapfile.Info, error) {
-	in, name, done, err := s.openSnapshot(path)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	info, err := snapfile.Read(&progressReader{Reader: in, ctx: ctx, show: p, what: "checked"}, nil, take)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, cmp.Or(ctx.Err(), err))
-	}
-	return info, nil
-}
 
 // progressReader displays the number of bytes read, and fails once ctx is canceled.
 type progressReader struct {
@@ -195,12 +182,13 @@ func (r *progressReader) Read(b []byte) (int, error) {
 func newSnapshotInspect(s *streams) *command {
 	c := newCommand(s, "snapshot inspect", "FILE", "Verify a snapshot and summarize its contents")
 	c.text = `This command does not need an agent. It groups keys by the part before their first
-slash. With - as FILE, it reads standard input.`
+slash. FILE may be s3://BUCKET/PATH, or - for standard input.`
 	c.minArgs, c.maxArgs = 1, 1
+	input := c.snapshotInput()
 	json := c.flags.Bool("json", false, "Print the output as JSON")
 	c.run = func(ctx context.Context, args []string) error {
 		a, p, parts := &clientFlags{streams: s, json: *json}, c.progress(), map[string]*snapshotPart{}
-		info, err := s.readSnapshot(ctx, args[0], p, func(e *jsonl.Entry) error {
+		info, err := input.read(ctx, args[0], p, func(e *jsonl.Entry) error {
 			if e.Record {
 				return nil
 			}
@@ -253,6 +241,10 @@ func (a *clientFlags) printSnapshot(w io.Writer, path string, info *snapfile.Inf
 	if info.Fleeting > 0 {
 		left = count(info.Fleeting, "key") + " that would be deleted with a session"
 	}
+	policies := fmt.Sprintf("%d policies", info.ACLs.Policies)
+	if info.ACLs.Policies == 1 {
+		policies = "1 policy"
+	}
 	prefix := ""
 	if info.Prefix != "" {
 		prefix = fmt.Sprintf("%q (a partial snapshot cannot be restored)", info.Prefix)
@@ -260,7 +252,7 @@ func (a *clientFlags) printSnapshot(w io.Writer, path string, info *snapfile.Inf
 	if err := printPairs(w, [][2]string{
 		{"checksum", "OK (SHA-256)"}, {"taken", info.Time.Local().Format(time.DateTime)}, {"ring", info.RingID}, {"version", info.Agent},
 		{"prefix", prefix}, {"keys", fmt.Sprint(info.Keys)}, {"values", size(float64(info.Bytes))},
-		{"records", fmt.Sprintf("%d (tokens, policies and roles)", info.Records)}, {"left out", left},
+		{"records", count(info.ACLs.Tokens, "token") + ", " + policies + ", " + count(info.ACLs.Roles, "role")}, {"left out", left},
 	}); err != nil || len(parts) == 0 {
 		return err
 	}

@@ -1,57 +1,130 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
-// saveEvery saves snapshots periodically until ctx is canceled. Only a failure of the first snapshot is
-// fatal, so that the user notices a setup that cannot work.
-func (a *clientFlags) saveEvery(ctx context.Context, path string, every time.Duration, keep int) error {
-	files := backup.SeriesOf(path)
-	for first := true; ; first = false {
-		began := time.Now()
-		err := a.saveOne(ctx, files, keep)
-		if ctx.Err() != nil {
-			return nil // asked to stop
-		}
-		next := began.Add(every)
-		if err != nil {
-			if first {
-				return err
-			}
-			next = time.Now().Add(every / backup.RetryDivisor)
-			if _, err := fmt.Fprintf(a.stderr, "%s snapshot failed: %v; retrying at %s\n", time.Now().Format(time.DateTime), err, next.Format(time.TimeOnly)); err != nil {
-				return err
-			}
-		}
-		wait := time.NewTimer(time.Until(next))
-		select {
-		case <-wait.C:
-		case <-ctx.Done():
-			wait.Stop()
-			return nil
-		}
-	}
+// periodicSave is the state of snapshot save -every.
+type periodicSave struct {
+	*clientFlags
+	series *backup.Series
+	// entry is what the command reports to the ring, and reported is set once the ring has accepted it.
+	entry    backend.SnapshotSchedule
+	reported bool
 }
 
-// saveOne saves one snapshot and deletes all but the newest keep.
-func (a *clientFlags) saveOne(ctx context.Context, files backup.Series, keep int) error {
-	name := files.At(time.Now())
-	info, err := a.saveSnapshot(ctx, name, false)
+// saveEvery saves snapshots periodically until ctx is canceled. Only a failure of the first snapshot is
+// fatal, so that the user notices a setup that cannot work.
+func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, every time.Duration) (fatal error) {
+	if err := series.Store.Probe(ctx); err != nil {
+		return err
+	}
+	host, _ := os.Hostname() // only for display
+	p := &periodicSave{clientFlags: a, series: series}
+	p.entry = backend.SnapshotSchedule{Name: cmp.Or(host, "localhost"), Target: absolute(series.Store.Path(series.Name)), IntervalSeconds: every.Seconds()}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	schedule := &backup.Schedule{Jobs: &backup.LocalJobs{}, Node: p.entry.Name, Interval: every, Log: hclog.NewNullLogger()}
+	schedule.Save = func(ctx context.Context) error {
+		err := p.save(ctx)
+		switch {
+		case err == nil || ctx.Err() != nil:
+		case p.entry.Last.Time.IsZero():
+			fatal = err
+			stop()
+		default:
+			now := time.Now()
+			fmt.Fprintf(a.stderr, "%s snapshot failed: %v; retrying at %s\n", now.Format(time.DateTime), err, now.Add(schedule.RetryDelay()).Format(time.TimeOnly))
+			p.report(ctx, err)
+		}
+		return err
+	}
+	schedule.Run(ctx)
+	// A schedule that is failing stays a problem, also across a restart of the command.
+	if p.reported && p.entry.Error == "" {
+		p.tellRing(ctx, "the ring still expects these snapshots; run chord-plugin snapshot forget "+p.entry.Name, func(ctx context.Context, agent *httpapi.Client) error {
+			return agent.ForgetSnapshotSchedule(ctx, p.entry.Name, p.entry.Target)
+		})
+	}
+	return fatal
+}
+
+// absolute returns a location that does not depend on the working directory, if it can.
+func absolute(location string) string {
+	if path, err := filepath.Abs(location); err == nil && !backup.IsURL(location) {
+		return path
+	}
+	return location
+}
+
+// save saves, reports and prints one snapshot.
+func (p *periodicSave) save(ctx context.Context) error {
+	saved, err := p.series.Save(ctx)
 	if err != nil {
 		return err
 	}
-	if a.json {
-		err = a.printSnapshot(a.stdout, name, info, nil)
-	} else {
-		_, err = fmt.Fprintf(a.stdout, "%s: %s, %s\n", name, count(info.Keys, "key"), size(float64(info.Bytes)))
+	p.entry.Last = saved.SavedSnapshot
+	p.entry.Last.File = absolute(saved.File)
+	if errors.Is(saved.PruneError, context.Canceled) {
+		saved.PruneError = nil // asked to stop
+	} else if saved.PruneError != nil {
+		fmt.Fprintln(p.stderr, "warning:", saved.PruneError)
 	}
-	if keep == 0 || err != nil {
+	p.report(ctx, saved.PruneError)
+	if p.json {
+		return p.printSnapshot(p.stdout, saved.File, saved.Info, nil)
+	}
+	_, err = fmt.Fprintf(p.stdout, "%s: %s, %s\n", saved.File, count(saved.Keys, "key"), size(float64(saved.Info.Bytes)))
+	return err
+}
+
+// report tells the ring the result of an attempt.
+func (p *periodicSave) report(ctx context.Context, result error) {
+	if p.entry.Error = ""; result != nil {
+		p.entry.Error = result.Error()
+	}
+	p.tellRing(ctx, "status will not show this result", func(ctx context.Context, agent *httpapi.Client) error {
+		err := agent.ReportSnapshotSchedule(ctx, p.entry)
+		p.reported = p.reported || err == nil
 		return err
+	})
+}
+
+// tellRing calls the agent, even if the command is stopping. A failure only prints a warning.
+func (p *periodicSave) tellRing(ctx context.Context, warning string, call func(context.Context, *httpapi.Client) error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultTimeout)
+	defer cancel()
+	if err := p.do(ctx, call); err != nil {
+		fmt.Fprintf(p.stderr, "warning: %s: %v\n", warning, err)
 	}
-	return files.Prune(name, keep)
+}
+
+func newSnapshotForget(s *streams) *command {
+	c := newCommand(s, "snapshot forget", "NAME", "Stop expecting snapshots from a node or machine that is gone")
+	c.text = `NAME is a node that had snapshot_dir, or a machine that ran snapshot save -every, as
+status names it. No file is deleted. A schedule that still runs registers again.`
+	c.minArgs, c.maxArgs = 1, 1
+	a := addConnectionFlags(s, c.flags, defaultTimeout, "Time out after this `DURATION`. Default: "+defaultTimeout.String()).mutating()
+	c.run = func(ctx context.Context, args []string) error {
+		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+			if err := agent.ForgetSnapshotSchedule(ctx, args[0], ""); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintln(s.stdout, "the ring no longer expects snapshots from", args[0])
+			return err
+		})
+	}
+	return c
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
@@ -8,7 +10,13 @@ import (
 	"io"
 	"math"
 	"os"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
+
+// maxMemorySpool bounds an input that is buffered in memory, in bytes.
+const maxMemorySpool = 64 << 20
 
 // spool makes an input readable more than once.
 type spool struct {
@@ -22,7 +30,7 @@ type spool struct {
 // newSpool returns a spool for an input that has not been read yet. A regular file is simply read again.
 // Any other input goes to a temporary file as it is read, encrypted with a key that only this process
 // knows, because users pipe secrets to keep the plaintext off the disk.
-func newSpool(in io.Reader) (*spool, error) {
+func (a *clientFlags) newSpool(in io.Reader) (*spool, error) {
 	if f, ok := in.(*os.File); ok {
 		if stat, err := f.Stat(); err == nil && stat.Mode().IsRegular() {
 			at, err := f.Seek(0, io.SeekCurrent)
@@ -35,22 +43,59 @@ func newSpool(in io.Reader) (*spool, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.CreateTemp("", "chord-plugin-*.tmp")
+	f, discard, err := a.newScratch()
 	if err != nil {
-		return nil, fmt.Errorf("create a temporary file (set TMPDIR to change the location): %w", err)
+		return nil, err
 	}
-	removed := os.Remove(f.Name()) == nil // so that a crash leaves nothing behind; fails on Windows
-	s := &spool{close: func() {
-		f.Close() // the contents are no longer needed
-		if !removed {
-			os.Remove(f.Name())
-		}
-	}}
+	s := &spool{close: discard}
 	rest := &spoolFiller{spool: s, in: in, keep: cipher.StreamWriter{S: cipher.NewCTR(block, iv), W: f}}
 	s.open = func() io.Reader {
 		return io.MultiReader(cipher.StreamReader{S: cipher.NewCTR(block, iv), R: io.NewSectionReader(f, 0, math.MaxInt64)}, rest)
 	}
 	return s, nil
+}
+
+// scratch is where a spool keeps its input.
+type scratch interface {
+	io.Writer
+	io.ReaderAt
+}
+
+// newScratch returns a temporary file. A container may have no temporary directory, so unless the user has
+// chosen one, it falls back to the member's data directory, and then to memory.
+func (a *clientFlags) newScratch() (_ scratch, discard func(), _ error) {
+	const pattern = "chord-plugin-*.tmp"
+	f, err := os.CreateTemp("", pattern)
+	if err != nil && agent.Lookup(a.environ, "TMPDIR") != "" {
+		return nil, nil, fmt.Errorf("create a temporary file (set TMPDIR to change the location): %w", err)
+	}
+	if dir := cmp.Or(a.dataDir, strings.TrimSpace(agent.Lookup(a.environ, agent.Variable("data_dir")))); err != nil && dir != "" {
+		f, err = os.CreateTemp(dir, pattern)
+	}
+	if err != nil {
+		return &memoryScratch{}, func() {}, nil
+	}
+	removed := os.Remove(f.Name()) == nil // so that a crash leaves nothing behind; fails on Windows
+	return f, func() {
+		f.Close() // the contents are no longer needed
+		if !removed {
+			os.Remove(f.Name())
+		}
+	}, nil
+}
+
+type memoryScratch struct{ data []byte }
+
+func (m *memoryScratch) Write(b []byte) (int, error) {
+	if len(m.data)+len(b) > maxMemorySpool {
+		return 0, fmt.Errorf("no directory is writable, and the input exceeds the %d MiB that are kept in memory", maxMemorySpool>>20)
+	}
+	m.data = append(m.data, b...)
+	return len(b), nil
+}
+
+func (m *memoryScratch) ReadAt(b []byte, at int64) (int, error) {
+	return bytes.NewReader(m.data).ReadAt(b, at)
 }
 
 // spoolFiller reads the part of the input that is not in the temporary file yet, and appends it there.

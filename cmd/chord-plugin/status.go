@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
 )
 
@@ -185,6 +186,7 @@ func statusPairs(s *backend.Status) [][2]string {
 		{"quorum", quorum},
 		{"change", change},
 		{"repair", repairText(s.Repair)},
+		{"snapshots", snapshotsText(s)},
 		{"local keys", keysText(s)},
 		{"disk", diskText(s)},
 		{"data", s.DataDir},
@@ -202,6 +204,14 @@ func keysText(s *backend.Status) string {
 		return strconv.FormatUint(s.Keys, 10)
 	}
 	return fmt.Sprintf("about %d (an estimate that includes recent overwrites and deletions)", s.Keys)
+}
+
+// snapshotsText describes the last good snapshot of each schedule.
+func snapshotsText(s *backend.Status) string {
+	if s.Snapshots == nil {
+		return ""
+	}
+	return strings.Join(backup.Summarize(*s.Snapshots), "; ")
 }
 
 // zonesText says how many members of each zone are alive.

@@ -148,8 +148,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to save a scheduled snapshot; its log gives the cause"
       - alert: ChordSnapshotOverdue
-        expr: time() - max by (job) (chord_snapshot_seconds) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)
+        expr: max by (job) (chord_snapshot_overdue) > 0 or time() - max by (job) (chord_snapshot_seconds) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: No node has saved a snapshot for more than twice snapshot_interval
+          summary: A schedule has saved no snapshot for two intervals; status gives the cause

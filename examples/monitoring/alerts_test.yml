@@ -167,4 +167,4 @@ tests:
         alertname: ChordSnapshotOverdue
         exp_alerts:
           - exp_labels: {severity: critical, job: chord}
-            exp_annotations: {summary: No node has saved a snapshot for more than twice snapshot_interval}
+            exp_annotations: {summary: A schedule has saved no snapshot for two intervals; status gives the cause}

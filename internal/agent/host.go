@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 )
 
@@ -30,10 +31,20 @@ const (
 // If a plugin's data directory or one of its addresses is in use, OpenForHost retries for inUseTimeout or
 // until ctx ends. The context does not bound the lifetime of the node.
 func OpenForHost(ctx context.Context, given map[string]string, environ []string, place Place, logger hclog.Logger, version string) (*Node, error) {
+	return openForHost(ctx, given, environ, place, nil, logger, version)
+}
+
+// OpenPlugin is like OpenForHost, for a plugin that can save snapshots to buckets.
+func OpenPlugin(ctx context.Context, given map[string]string, environ []string, buckets backup.BucketOpener, logger hclog.Logger, version string) (*Node, error) {
+	return openForHost(ctx, given, environ, InPlugin, buckets, logger, version)
+}
+
+func openForHost(ctx context.Context, given map[string]string, environ []string, place Place, buckets backup.BucketOpener, logger hclog.Logger, version string) (*Node, error) {
 	c, err := Load(Layer{Values: given, Label: func(key string) string { return key }}, environ, place)
 	if err != nil {
 		return nil, backend.Errorf(backend.Invalid, "", "%w", err)
 	}
+	c.OpenBucket = buckets
 	if place == InPlugin {
 		logger.SetLevel(c.Level())
 	}

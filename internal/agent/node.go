@@ -59,6 +59,7 @@ type Node struct {
 	metricsAddr string
 	// schedule is nil without snapshot_dir.
 	schedule atomic.Pointer[backup.Schedule]
+	backups  backup.Registry
 }
 
 // openNode starts the node and its HTTP API; see Open.
@@ -109,6 +110,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	c.node.Name = n.Health().Name // It may come from the data directory.
 	conf.Name = c.node.Name
+	n.backups.Jobs, n.backups.Node = n, conf.Name
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	for _, one := range []*certificate{c.certificate, c.httpCertificate} {
 		if one != nil {
@@ -185,7 +187,7 @@ func (n *Node) Health() *backend.Status {
 
 // addProblems adds the agent's own problems to those of its node.
 func (n *Node) addProblems(status *backend.Status) {
-	var all []string
+	all := n.addSnapshots(status)
 	if problem := n.audit.problem(time.Now()); problem != "" {
 		all = append(all, problem)
 	}

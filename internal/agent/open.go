@@ -8,7 +8,8 @@ import (
 // advertised to other nodes for display.
 func Open(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, error) {
 	// Whatever a wrong setting can make fail comes first, before the node joins a ring.
-	if err := c.prepareSnapshotDir(); err != nil {
+	saver, err := c.newSnapshotSaver(logger.Named("snapshot"))
+	if err != nil {
 		return nil, err
 	}
 	port, err := c.listenMetrics()
@@ -23,7 +24,7 @@ func Open(c *Config, logger hclog.Logger, m *Metrics, version string) (*Node, er
 		return nil, err
 	}
 	n.metrics = m
-	n.scheduleSnapshots(c)
+	n.scheduleSnapshots(saver)
 	if port != nil {
 		n.serveMetrics(port, c.httpCertificate)
 	}

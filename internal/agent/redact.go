@@ -14,8 +14,10 @@ const hidden = "[hidden]"
 var (
 	// pemBlock matches PEM text, even if it is truncated or base64-encoded as in a Kubernetes secret.
 	pemBlock = regexp.MustCompile(`(?s)-----BEGIN .*?(?:-----END [A-Z0-9 ]*-----|$)|LS0tLS1CRUdJTi[A-Za-z0-9+/=]*`)
-	// userInfo matches the credentials in a URL.
-	userInfo = regexp.MustCompile(`://[^/\s"]+@`)
+	// ageIdentity matches a private age key.
+	ageIdentity = regexp.MustCompile(`(?i)AGE-SECRET-KEY-[A-Z0-9-]+`)
+	// userInfo matches the credentials in a URL. An AWS secret may contain slashes.
+	userInfo = regexp.MustCompile(`://([^/\s"]+|[A-Z0-9]{16,}:[A-Za-z0-9+/]+)@`)
 	// word matches anything that could be a token, a key or a path.
 	word = regexp.MustCompile(`\\[nrt]|[A-Za-z0-9+/._-]+=*`)
 	// tokenShape matches a UUID, and keyShape matches 16, 24 or 32 bytes in base64.
@@ -28,6 +30,7 @@ var (
 // misplaced secrets, such as a key that was given instead of its file name.
 func Redact(message string) string {
 	message = pemBlock.ReplaceAllString(message, hidden)
+	message = ageIdentity.ReplaceAllString(message, hidden)
 	message = userInfo.ReplaceAllString(message, "://"+hidden+"@")
 	return word.ReplaceAllStringFunc(message, func(w string) string {
 		// Only the number of capital letters distinguishes an unpadded key from a path or a name.

@@ -79,9 +79,10 @@ var AllSeries = []Series{
 	{"certificate_ends_seconds", gauge, "Earliest expiry of the node's certificates, in Unix time", "less than 14 days away", func(s *nodeState) (float64, bool) {
 		return float64(s.certExpiry.Unix()), !s.certExpiry.IsZero()
 	}},
-	{"snapshot_seconds", gauge, "Time of the ring's last scheduled snapshot (on nodes with `snapshot_dir`) or of the last full snapshot taken through this node, in Unix time; 0 if none is known", "more than a day or two intervals ago on every member", func(s *nodeState) (float64, bool) {
+	{"snapshot_seconds", gauge, "Time of the ring's last scheduled snapshot or of the last full snapshot taken through this node, in Unix time; 0 if none is known", "more than a day or two intervals ago on every member", func(s *nodeState) (float64, bool) {
 		return float64(max(s.api.Snapshot.Unix(), s.scheduledAt, 0)), true
 	}},
+	{"snapshot_overdue", gauge, "1 if a schedule of the ring has saved no snapshot for two intervals", "1: `status` gives the cause", func(s *nodeState) (float64, bool) { return s.snapshotOverdue, true }},
 	{"snapshot_interval_seconds", gauge, "The setting `snapshot_interval`, in seconds; 0 without `snapshot_dir`", "", func(s *nodeState) (float64, bool) { return s.snapshotInterval.Seconds(), true }},
 	{"snapshot_failures", counter, "Scheduled snapshots that this node failed to save", "any: the log gives the cause", func(s *nodeState) (float64, bool) { return float64(s.snapshotFailures), true }},
 	{"audit_lost", counter, "Entries that could not be written to the audit log", "any: `status` gives the cause", func(s *nodeState) (float64, bool) { return float64(s.auditLost), true }},
@@ -196,6 +197,7 @@ type nodeState struct {
 	scheduledAt      int64
 	snapshotInterval time.Duration
 	snapshotFailures uint64
+	snapshotOverdue  float64
 }
 
 // collectTimeout bounds the time to read the node's state during a scrape.
@@ -244,6 +246,11 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	if s := w.node.schedule.Load(); s != nil {
 		state.scheduledAt, state.snapshotInterval, state.snapshotFailures = s.Latest(), s.Interval, s.Failures()
+	}
+	for _, s := range w.node.backups.Schedules() {
+		if state.scheduledAt = max(state.scheduledAt, s.Last.Time.Unix()); s.Overdue {
+			state.snapshotOverdue = 1
+		}
 	}
 	for _, c := range w.node.certificates {
 		if ends := c.current.Load().expires; state.certExpiry.IsZero() || ends.Before(state.certExpiry) {

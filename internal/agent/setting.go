@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
@@ -133,12 +134,14 @@ var Settings = []*Setting{
 		doc: "Rate in bytes per second at which a member copies keys during rebalancing. With auto, it copies at full speed while the ring is idle, and otherwise pauses six times as long as it works, to keep request latency low"},
 	{Key: "repair_rate", def: "4MiB", kind: rate(func(c *Config) *int { return &c.node.RepairRate }),
 		doc: "Maximum rate of the continuous anti-entropy repair, in bytes per second"},
-	{Key: "snapshot_dir", kind: path(func(c *Config) *string { return &c.snapshotDir }), fallback: "none (no scheduled snapshots)",
-		doc: "Directory for scheduled snapshots, ideally on another disk than data_dir. Of the nodes that set it, one saves each snapshot, and another takes over if it fails"},
+	{Key: "snapshot_dir", kind: snapshotTarget(), fallback: "none (no scheduled snapshots)",
+		doc: "Directory or bucket for scheduled snapshots, not on the disk of data_dir. Of the nodes that set it, one saves each snapshot, and another takes over if it fails"},
 	{Key: "snapshot_interval", def: "1h", kind: upToADay(func(c *Config) *time.Duration { return &c.snapshotInterval }),
 		doc: "Time between scheduled snapshots, the same on every node with snapshot_dir"},
 	{Key: "snapshot_keep", def: "24", kind: integer(1, maxSnapshotKeep, "", func(c *Config) *int { return &c.snapshotKeep }),
 		doc: "Number of scheduled snapshots that this node keeps in snapshot_dir"},
+	{Key: "snapshot_recipients", kind: snapshotRecipients(), fallback: "none (not encrypted)",
+		doc: "Public keys to which this node encrypts scheduled snapshots. The private key of any of them decrypts"},
 	{Key: "profile", kind: choice(func(c *Config) *string { return &c.node.GossipProfile }, "local", "lan", "wan"), fallback: "local if gossip_addr is loopback, otherwise lan",
 		doc: "Network profile, which determines how quickly failures are detected and how much packet loss is tolerated. Every profile adapts to the distance between members"},
 	{Key: "max_value_size", def: "8388608", kind: integer(1, 15<<20, " bytes", func(c *Config) *int { return &c.node.MaxValueSize }),
@@ -202,37 +205,41 @@ var hostDefaults = map[string]string{"gossip_addr": "127.0.0.1:0", "mesh_addr": 
 
 // Config is a validated set of settings.
 type Config struct {
-	node             chord.Config
-	file             string
-	emptyFile        bool // file has no settings
-	httpAddr         string
-	httpHosts        []string
-	httpMaxValueSize int
-	sessionTTLMin    time.Duration
-	metricsAddr      string
-	snapshotDir      string
-	snapshotInterval time.Duration
-	snapshotKeep     int
-	logLevel         string
-	json             bool
-	tlsCA            string
-	tlsCert          string
-	tlsKey           string
-	tlsPeers         string
-	certificate      *certificate // nil without TLS
-	httpTLSCA        string
-	httpTLSCert      string
-	httpTLSKey       string
-	httpCertificate  *certificate // nil without TLS
-	ui               bool
-	insecure         bool
-	leaveOnStop      bool
-	httpSocket       string // the path in http_addr, if that names a unix socket; httpAddr is then empty
-	httpSocketGroup  string
-	defaultToken     string
-	datacenter       string
-	recoveryToken    string
-	auditLog         string
+	// OpenBucket lets snapshot_dir be a URL. It is nil in embedded mode.
+	OpenBucket backup.BucketOpener
+
+	node               chord.Config
+	file               string
+	emptyFile          bool // file has no settings
+	httpAddr           string
+	httpHosts          []string
+	httpMaxValueSize   int
+	sessionTTLMin      time.Duration
+	metricsAddr        string
+	snapshotDir        string
+	snapshotInterval   time.Duration
+	snapshotRecipients backup.Recipients
+	snapshotKeep       int
+	logLevel           string
+	json               bool
+	tlsCA              string
+	tlsCert            string
+	tlsKey             string
+	tlsPeers           string
+	certificate        *certificate // nil without TLS
+	httpTLSCA          string
+	httpTLSCert        string
+	httpTLSKey         string
+	httpCertificate    *certificate // nil without TLS
+	ui                 bool
+	insecure           bool
+	leaveOnStop        bool
+	httpSocket         string // the path in http_addr, if that names a unix socket; httpAddr is then empty
+	httpSocketGroup    string
+	defaultToken       string
+	datacenter         string
+	recoveryToken      string
+	auditLog           string
 
 	place Place
 	// from and values hold the origin and the text of each setting that was given explicitly.

@@ -2,8 +2,10 @@ package agent
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
@@ -11,14 +13,38 @@ import (
 // maxSnapshotKeep bounds snapshot_keep.
 const maxSnapshotKeep = 100000
 
+// snapshotTarget accepts a path or an s3:// URL.
+func snapshotTarget() kind {
+	k := path(func(c *Config) *string { return &c.snapshotDir })
+	setPath := k.set
+	k.allowed = "a path, or s3://BUCKET/PATH"
+	k.set = func(c *Config, v string) error {
+		if url := strings.TrimSpace(v); backup.IsURL(url) {
+			if _, _, err := backup.ParseURL(url); err != nil {
+				return err
+			}
+			v = url
+		}
+		return setPath(c, v)
+	}
+	return k
+}
+
+func snapshotRecipients() kind {
+	return kind{List: true, allowed: "age public keys, separated by commas", set: func(c *Config, v string) error {
+		c.snapshotRecipients = nil
+		return c.snapshotRecipients.Add(v)
+	}}
+}
+
 // checkSnapshots rejects inconsistent settings for scheduled snapshots.
 func (c *Config) checkSnapshots() error {
-	for _, key := range []string{"snapshot_interval", "snapshot_keep"} {
+	for _, key := range []string{"snapshot_interval", "snapshot_keep", "snapshot_recipients"} {
 		if c.snapshotDir == "" && c.given(key) {
 			return fmt.Errorf("%s: no snapshots are scheduled; set snapshot_dir, or remove it", c.label(key))
 		}
 	}
-	if c.snapshotDir != "" && c.node.DataDir != "" && isWithin(c.snapshotDir, c.node.DataDir) {
+	if c.snapshotDir != "" && !backup.IsURL(c.snapshotDir) && c.node.DataDir != "" && isWithin(c.snapshotDir, c.node.DataDir) {
 		return fmt.Errorf("%s: %s is in the data directory, and would be lost with it; choose another directory, ideally on another disk", c.label("snapshot_dir"), c.snapshotDir)
 	}
 	return nil
@@ -32,40 +58,19 @@ func isWithin(path, dir string) bool {
 	return pathErr == nil && dirErr == nil && err == nil && filepath.IsLocal(rel)
 }
 
-// prepareSnapshotDir creates snapshot_dir and checks that it is writable. Otherwise a mistake could stay
-// hidden until the day on which this node has to take over. A full disk does not keep the node from starting.
-func (c *Config) prepareSnapshotDir() error {
-	if c.snapshotDir == "" {
+// bucketVariable matches the variables that say how to reach a bucket.
+var bucketVariable = regexp.MustCompile(`^(AWS_\w+|HOME|PATH|SSL_CERT_(FILE|DIR)|(?i:(https?|no)_proxy))=`)
+
+// PluginEnviron returns the part of a host's environment that a plugin with the given settings needs. That is
+// nothing, unless it saves snapshots to a bucket.
+func PluginEnviron(given map[string]string, environ []string) []string {
+	target, ok := given["snapshot_dir"]
+	if file := strings.TrimSpace(given["config"]); !ok && file != "" {
+		settings, _ := readFile(file, nil) // the plugin reports the error
+		target = settings.Values["snapshot_dir"]
+	}
+	if !backup.IsURL(strings.TrimSpace(target)) {
 		return nil
 	}
-	if err := os.MkdirAll(c.snapshotDir, 0o700); err != nil {
-		return fmt.Errorf("%s: %w", c.label("snapshot_dir"), err)
-	}
-	probe, err := os.CreateTemp(c.snapshotDir, ".probe")
-	if err == nil {
-		probe.Close() // empty
-		return os.Remove(probe.Name())
-	}
-	if os.IsPermission(err) {
-		return fmt.Errorf("%s: %s is not writable for user %d; change its owner, or choose another directory", c.label("snapshot_dir"), c.snapshotDir, os.Getuid())
-	}
-	return nil
-}
-
-// scheduleSnapshots follows the ring's snapshot schedule until the node is closed, if snapshot_dir is set.
-func (n *Node) scheduleSnapshots(c *Config) {
-	if c.snapshotDir == "" {
-		return
-	}
-	log := n.log.Named("snapshot")
-	dir := &backup.Directory{Ring: n, Path: c.snapshotDir, Keep: c.snapshotKeep, Log: log}
-	schedule := &backup.Schedule{Jobs: n, Node: c.node.Name, Interval: c.snapshotInterval, Save: dir.Save, Log: log}
-	n.schedule.Store(schedule)
-	n.serving.Go(func() {
-		select {
-		case <-n.Ready():
-			schedule.Run(n.ctx)
-		case <-n.ctx.Done():
-		}
-	})
+	return slices.DeleteFunc(slices.Clone(environ), func(v string) bool { return !bucketVariable.MatchString(v) })
 }

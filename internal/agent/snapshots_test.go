@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
@@ -33,6 +34,7 @@ func TestScheduledSnapshot(t *testing.T) {
 	// A save deletes older files of this ring, even one from a wrong clock, and nothing else.
 	status, err := n.Status(ctx)
 	require.NoError(t, err)
+	require.FileExists(t, (*status.Snapshots)[0].Last.File)
 	own, foreign := "chord-"+status.RingID[:8], "chord-another-20000101T000000Z.snap"
 	for _, name := range []string{foreign, own + "-20000101T000000Z.snap", own + "-29990101T000000Z.snap", "." + own + "-20000101T000000Z.snap.1.tmp"} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
@@ -40,7 +42,8 @@ func TestScheduledSnapshot(t *testing.T) {
 	_, err = n.Put(ctx, "k", []byte("v"), backend.PutOptions{})
 	require.NoError(t, err)
 	require.NoError(t, n.ChangeRecords(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: "record", Value: []byte("{}")}}))
-	require.NoError(t, (&backup.Directory{Ring: n, Path: dir, Keep: 1, Log: hclog.NewNullLogger()}).Save(ctx))
+	_, err = (&backup.Series{Source: backup.SourceOf(n), Store: backup.NewDirectory(dir), Name: "chord.snap", NameRing: true, Keep: 1}).Save(ctx)
+	require.NoError(t, err)
 	require.NoError(t, os.Remove(filepath.Join(dir, foreign)))
 	files, err := os.ReadDir(dir)
 	require.NoError(t, err)
@@ -61,14 +64,39 @@ func TestScheduledSnapshot(t *testing.T) {
 func TestSnapshotSettings(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(dir+"/file", nil, 0o600))
+	key := newAgeKey(t)
+	public := key.Recipient().String()
 	for want, settings := range map[string]map[string]string{
-		"snapshot_keep: no snapshots are scheduled":     {"snapshot_keep": "3"},
-		"snapshot_interval: no snapshots are scheduled": {"snapshot_interval": "1h"},
-		"is in the data directory":                      {"data_dir": dir, "snapshot_dir": dir + "/x/../snapshots"},
-		"not a directory":                               {"snapshot_dir": dir + "/file"},
+		"snapshot_keep: no snapshots are scheduled":       {"snapshot_keep": "3"},
+		"snapshot_interval: no snapshots are scheduled":   {"snapshot_interval": "1h"},
+		"is in the data directory":                        {"data_dir": dir, "snapshot_dir": dir + "/x/../snapshots"},
+		"snapshot_recipients: no snapshots are scheduled": {"snapshot_recipients": public},
+		"key 2 is mistyped":                               {"snapshot_dir": dir, "snapshot_recipients": public + "," + public[:40]},
+		"this is a private key":                           {"snapshot_dir": dir, "snapshot_recipients": key.String()},
+		"an embedded node has no S3 client":               {"snapshot_dir": "s3://bucket/ring"},
+		"must have the form s3://BUCKET/PATH":             {"snapshot_dir": "gs://bucket"},
+		"takes no server, credentials or options":         {"snapshot_dir": "s3://ABCDEFGHIJKLMNOP:a/SECRET@bucket"},
+		"not a directory":                                 {"snapshot_dir": dir + "/file"},
 	} {
 		_, err := OpenForHost(t.Context(), settings, nil, Embedded, hclog.NewNullLogger(), "test")
 		require.ErrorContains(t, err, want)
+		require.NotContains(t, err.Error(), "SECRET")
 	}
 	require.False(t, isWithin("/var/lib/chord-snapshots", "/var/lib/chord"))
+}
+
+func newAgeKey(t *testing.T) *age.X25519Identity {
+	key, err := age.GenerateX25519Identity()
+	require.NoError(t, err)
+	return key
+}
+
+func TestPluginEnviron(t *testing.T) {
+	environ := []string{"AWS_REGION=r", "HOME=/h", "https_proxy=p", "VAULT_TOKEN=t", "CHORD_NAME=n"}
+	file := filepath.Join(t.TempDir(), "node.hcl")
+	require.NoError(t, os.WriteFile(file, []byte(`snapshot_dir = "s3://bucket"`), 0o600))
+	require.Equal(t, environ[:3], PluginEnviron(map[string]string{"snapshot_dir": "s3://bucket"}, environ))
+	require.Equal(t, environ[:3], PluginEnviron(map[string]string{"config": file}, environ))
+	require.Empty(t, PluginEnviron(map[string]string{"config": file, "snapshot_dir": "/backups"}, environ))
+	require.Empty(t, PluginEnviron(nil, environ))
 }

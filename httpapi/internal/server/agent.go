@@ -136,6 +136,8 @@ type wireHealth struct {
 	Zones       *[]backend.ZoneStatus `json:"zones,omitempty"`
 	Problems    *[]string             `json:"problems,omitempty"`
 	Warnings    *[]string             `json:"warnings,omitempty"`
+
+	Snapshots *[]backend.SnapshotSchedule `json:"snapshots,omitempty"`
 }
 
 // healthTimeout bounds the wait for the ring's tokens in a health check, which must respond quickly.
@@ -155,9 +157,9 @@ func (h *Handler) health(w http.ResponseWriter, r *http.Request) error {
 	out := wireHealth{State: status.State, Reason: cmp.Or(status.Reason, status.NotReady), Quorum: status.Quorum, MayFail: status.MayFail, ZoneMayFail: status.ZoneMayFail}
 	ctx, cancel := context.WithTimeout(r.Context(), healthTimeout)
 	defer cancel()
-	hasDetails := status.Zones != nil || status.Problems != nil || status.Warnings != nil
+	hasDetails := status.Zones != nil || status.Problems != nil || status.Warnings != nil || status.Snapshots != nil
 	if hasDetails && callerOf(ctx).may(ctx, acl.Read, acl.Agent, status.Name) == nil {
-		out.Zones, out.Problems, out.Warnings = status.Zones, status.Problems, status.Warnings
+		out.Zones, out.Problems, out.Warnings, out.Snapshots = status.Zones, status.Problems, status.Warnings, status.Snapshots
 	}
 	return writeJSON(w, r, code, out)
 }

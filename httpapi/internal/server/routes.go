@@ -161,6 +161,8 @@ func routeTable() []route {
 		{"GET /v1/snapshot?prefix", onTree(acl.Read, param("prefix")), logKey("export", param("prefix")).with("all"), streamLane, withStream((*Handler).takeSnapshot)},
 		{"GET /v1/snapshot", allOf(writeACL, onTree(acl.Read, allKeys)), logPath.with("all"), streamLane, withStream((*Handler).takeSnapshot)},
 		{"PUT /v1/snapshot", allOf(writeACL, operate), logPath.with("abandon", "keys-only", "replace", "tokens"), streamLane, withStream((*Handler).restoreSnapshot)},
+		{"PUT /v1/snapshot/schedule", writeACL, logPath, operatorLane, plain((*Handler).reportSchedule)},
+		{"DELETE /v1/snapshot/schedule", writeACL, logPath, operatorLane, plain((*Handler).forgetSchedule)},
 
 		// The web UI asks the gate before it reads a form. It then does its work through the
 		// routes above, which check the particular key, session or member and log the change.
@@ -170,6 +172,7 @@ func routeTable() []route {
 		{"GET /ui/value", onKey(acl.Read, param("key")), unlogged, pageLane, nil},
 		{"GET /ui/sessions", readAgent, unlogged, pageLane, nil},
 		{"GET /ui/members", readAgent, unlogged, pageLane, nil},
+		{"GET /ui/backups", readAgent, unlogged, pageLane, nil},
 		{"GET /ui/tokens", allOf(readAgent, readACL), unlogged, pageLane, nil},
 		{"GET /ui/policies", allOf(readAgent, readACL), unlogged, pageLane, nil},
 		{"POST /ui/keys", allOf(readAgent, writeAnyKey), logRefusals, pageLane, nil},

@@ -21,6 +21,8 @@ const (
 	// An export pins the members' files, so it may take Config.MaxTimeout, plus a second for every exportRate
 	// bytes that it has sent.
 	exportRate = 256 << 10
+	// snapshotStall is how long the reader of a whole snapshot may pause, as it does to upload a part to a bucket.
+	snapshotStall = 3 * time.Minute
 	// snapshotBuffer is the size of the write buffer for a snapshot, in bytes.
 	snapshotBuffer = 64 << 10
 )
@@ -39,12 +41,14 @@ type streamConn struct {
 }
 
 func (s *streamConn) Write(b []byte) (int, error) {
+	grace := snapshotStall
 	if !s.due.IsZero() {
+		grace = writeGrace
 		if s.due = s.due.Add(time.Duration(len(b)) * time.Second / exportRate); time.Now().After(s.due) {
 			return 0, backend.Errorf(backend.NotReady, "", "the export averaged less than %d KiB/s; read it faster, or export a narrower prefix", exportRate>>10)
 		}
 	}
-	_ = s.conn.SetWriteDeadline(time.Now().Add(writeGrace)) // A writer without deadlines is not a connection.
+	_ = s.conn.SetWriteDeadline(time.Now().Add(grace)) // A writer without deadlines is not a connection.
 	s.wrote = true
 	return s.ResponseWriter.Write(b)
 }

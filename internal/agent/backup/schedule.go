@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 const (
 	// job is the name of the schedule's state in the ring.
 	job = "snapshot"
+	// retryDivisor sets the delay before a failed snapshot is retried: the interval divided by this number.
+	retryDivisor = 10
 	// maxPoll is the longest pause between two reads of the state.
 	maxPoll = 10 * time.Second
 	// headStartPolls is for how many polls the other nodes leave a due snapshot to the node that saved the
@@ -33,12 +33,6 @@ const (
 	// callTimeout bounds one access to the state.
 	callTimeout = 30 * time.Second
 )
-
-// Jobs holds the state that the nodes of a ring share; see chord.Node.JobState.
-type Jobs interface {
-	JobState(ctx context.Context, job string) (*backend.Entry, error)
-	SwapJobState(ctx context.Context, job string, state []byte, index uint64) error
-}
 
 // state is the schedule's state in the ring.
 type state struct {
@@ -63,7 +57,9 @@ type Schedule struct {
 	Interval time.Duration
 	// Save saves a snapshot.
 	Save func(ctx context.Context) error
-	Log  hclog.Logger
+	// Standby, if not nil, is called whenever another node has saved, to check that this one could take over.
+	Standby func(ctx context.Context)
+	Log     hclog.Logger
 
 	latest   atomic.Int64 // state.Saved as last seen, in Unix seconds
 	failures atomic.Uint64
@@ -91,7 +87,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		}
 		if err != nil {
 			s.failures.Add(1)
-			pause = max(s.Interval/RetryDivisor, retryPolls*s.poll())
+			pause = s.RetryDelay()
 			s.Log.Error("scheduled snapshot failed; another node with snapshot_dir takes over if it can", "error", err, "retry_in", pause)
 		}
 		select {
@@ -102,7 +98,12 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 }
 
-func (s *Schedule) poll() time.Duration { return min(s.Interval/RetryDivisor, maxPoll) }
+// RetryDelay returns the pause after a failure.
+func (s *Schedule) RetryDelay() time.Duration {
+	return max(s.Interval/retryDivisor, retryPolls*s.poll())
+}
+
+func (s *Schedule) poll() time.Duration { return min(s.Interval/retryDivisor, maxPoll) }
 
 // step saves a snapshot if it is this node's turn, and returns the pause before the next step.
 func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
@@ -111,6 +112,9 @@ func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
 	}
 	current, err := s.read(ctx)
 	if err == nil && (current.index != s.seen.index || s.seenAt.IsZero()) {
+		if s.Standby != nil && current.SavedBy != s.Node && !current.Saved.Equal(s.seen.Saved) {
+			s.Standby(ctx)
+		}
 		s.seen, s.seenAt = current, time.Now()
 	}
 	if wait := s.untilTurn(); wait > 0 {
@@ -121,7 +125,7 @@ func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
 	}
 	current.Saving = s.Node
 	err = s.write(ctx, current)
-	if code := backend.CodeOf(err); code == backend.Conflict || code == backend.TxnConflict {
+	if isConflict(err) {
 		return s.poll(), nil // another node was faster
 	} else if err != nil {
 		return 0, fmt.Errorf("claim the snapshot in the ring: %w", err)
@@ -196,16 +200,11 @@ func (s *Schedule) release(ctx context.Context) error {
 	return nil
 }
 
-func (s *Schedule) read(ctx context.Context) (state, error) {
+func (s *Schedule) read(ctx context.Context) (current state, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	e, err := s.Jobs.JobState(ctx, job)
-	if err != nil || e == nil {
+	if current.index, err = readJob(ctx, s.Jobs, job, &current); err != nil {
 		return state{}, err
-	}
-	current := state{index: e.ModifyIndex}
-	if err := json.Unmarshal(e.Value, &current); err != nil {
-		return state{}, fmt.Errorf("decode the state: %w", err)
 	}
 	if !current.Saved.IsZero() {
 		s.latest.Store(current.Saved.Unix())

@@ -130,7 +130,7 @@ func (h *Handler) serveView(w http.ResponseWriter, r *http.Request, name string)
 	}
 	defer v.agent.Close() // always nil
 	views := map[string]func() error{
-		"": v.ring, "keys": v.keys, "value": v.download, "sessions": v.sessions, "members": v.members, "now": v.now,
+		"": v.ring, "keys": v.keys, "value": v.download, "sessions": v.sessions, "members": v.members, "now": v.now, "backups": v.backups,
 		"tokens": v.withACLs(v.tokens), "policies": v.withACLs(v.policies),
 	}
 	if r.Method == http.MethodPost {

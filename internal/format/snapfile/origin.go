@@ -2,6 +2,7 @@ package snapfile
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
 	"compress/gzip"
 	"encoding/binary"
@@ -18,6 +19,8 @@ const (
 	Chord
 	Consul
 	Vault
+	// Encrypted is a file in the age format, whose origin cannot be told.
+	Encrypted
 )
 
 // Advice describes a snapshot of this origin, and names the command that reads it.
@@ -29,6 +32,8 @@ func (o Origin) Advice() string {
 		return "a Consul snapshot; use chord-plugin import consul-snapshot"
 	case Vault:
 		return "a Vault or OpenBao snapshot; use chord-plugin import vault-raft-snapshot"
+	case Encrypted:
+		return "encrypted with age; give the private key to a chord-plugin snapshot command with -identity, or decrypt it with age -d"
 	}
 	return "not a known kind of snapshot"
 }
@@ -40,7 +45,11 @@ func (e foreignError) Error() string { return "this is " + e.origin.Advice() }
 
 // Identify returns the origin of a snapshot. It reads only the beginning, and verifies nothing.
 func Identify(r io.Reader) Origin {
-	unpacked, err := gzip.NewReader(r)
+	in := bufio.NewReader(r)
+	if IsEncrypted(in) {
+		return Encrypted
+	}
+	unpacked, err := gzip.NewReader(in)
 	if err != nil {
 		return Unknown
 	}
@@ -49,6 +58,12 @@ func Identify(r io.Reader) Origin {
 		return Unknown
 	}
 	return originOfNext(archive)
+}
+
+// IsEncrypted reports whether the input is in the age format, binary or armored. It consumes nothing.
+func IsEncrypted(in *bufio.Reader) bool {
+	head, _ := in.Peek(32) // a shorter input is reported by its reader
+	return bytes.HasPrefix(head, []byte("age-encryption.org/")) || bytes.HasPrefix(head, []byte("-----BEGIN AGE ENCRYPTED"))
 }
 
 // originOfNext returns the origin that the archive's next file indicates, if that is state.bin.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
@@ -41,6 +42,19 @@ func (b *limitedReader) Read(p []byte) (int, error) {
 // ErrDamaged is wrapped by the error for a corrupt or truncated snapshot.
 var ErrDamaged = errors.New("the snapshot is damaged or truncated")
 
+// ErrWrongKey is the error of a decrypting reader that lacks the right key. Read does not report it as damage.
+var ErrWrongKey = errors.New("the snapshot is encrypted to another key than the one in -identity")
+
+// ReadInfo reads only a snapshot's metadata, and does not verify it.
+func ReadInfo(r io.Reader) (*Info, error) {
+	enough := errors.New("enough")
+	info, err := Read(r, func(*Info) error { return enough }, nil)
+	if err != enough {
+		return nil, err
+	}
+	return info, nil
+}
+
 // Read calls begin, which may be nil, with a snapshot's metadata, and then take with each entry. The
 // checksums come last, so the entries can be trusted only if Read returns no error.
 func Read(r io.Reader, begin func(*Info) error, take func(e *jsonl.Entry) error) (*Info, error) {
@@ -58,6 +72,8 @@ func Read(r io.Reader, begin func(*Info) error, take func(e *jsonl.Entry) error)
 	switch {
 	case refused != nil:
 		return info, refused
+	case errors.Is(err, ErrWrongKey):
+		return info, err
 	case errors.As(err, &foreign):
 		return info, backend.Errorf(backend.Invalid, "", "%w", foreign)
 	case err != nil:
@@ -68,7 +84,13 @@ func Read(r io.Reader, begin func(*Info) error, take func(e *jsonl.Entry) error)
 
 func read(r io.Reader, begin func(*Info) error, take func(line int, e *jsonl.Entry) error) (*Info, error) {
 	in := bufio.NewReader(r)
-	if head, err := in.Peek(2); err != nil || !bytes.Equal(head, []byte{0x1f, 0x8b}) {
+	switch head, err := in.Peek(2); {
+	case err != nil && err != io.EOF:
+		return nil, err
+	case bytes.Equal(head, []byte{0x1f, 0x8b}):
+	case IsEncrypted(in):
+		return nil, foreignError{Encrypted}
+	default:
 		return nil, errors.New("not a gzip file, as snapshots are; use import for a file from chord-plugin export")
 	}
 	packed, err := gzip.NewReader(in)
@@ -159,6 +181,7 @@ func read(r io.Reader, begin func(*Info) error, take func(line int, e *jsonl.Ent
 	if seen.keys != meta.Chord.Keys || seen.records != meta.Chord.Records {
 		return &meta.Chord, fmt.Errorf("declares %d keys and %d records, but contains %d and %d", meta.Chord.Keys, meta.Chord.Records, seen.keys, seen.records)
 	}
+	meta.Chord.ACLs = seen.acls
 	return &meta.Chord, nil
 }
 
@@ -168,12 +191,21 @@ type tally struct {
 	keys, records int
 	bytes         int64
 	last          string
+	acls          ACLCounts
 }
 
 func (t *tally) add(e *jsonl.Entry, declared *Info) error {
 	switch {
 	case e.Record:
 		t.records++
+		switch kind, _, _ := strings.Cut(e.Key, "/"); kind {
+		case "token":
+			t.acls.Tokens++
+		case "policy":
+			t.acls.Policies++
+		case "role":
+			t.acls.Roles++
+		}
 	case t.keys > 0 && e.Key == t.last:
 		return fmt.Errorf("duplicate key %.200q", e.Key)
 	default:

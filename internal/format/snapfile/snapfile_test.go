@@ -61,7 +61,7 @@ func TestRoundTrip(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 500, keys)
 	require.Equal(t, 1, records)
-	require.Equal(t, &Info{RingID: "r", Agent: "test", Time: time.UnixMilli(1e12).UTC(), Keys: 500, Records: 1, Bytes: 64750, Fleeting: 1, LongestKey: 8, LargestValue: 299}, info)
+	require.Equal(t, &Info{RingID: "r", Agent: "test", Time: time.UnixMilli(1e12).UTC(), Keys: 500, Records: 1, Bytes: 64750, Fleeting: 1, LongestKey: 8, LargestValue: 299, ACLs: ACLCounts{Tokens: 1}}, info)
 	var first *jsonl.Entry
 	_, err = Read(bytes.NewReader(packed(t, 0, true)), nil, func(e *jsonl.Entry) error { first = e; return nil })
 	require.NoError(t, err)

@@ -54,7 +54,12 @@ type Info struct {
 	// Older snapshots do not have them.
 	LongestKey   int `json:",omitempty"`
 	LargestValue int `json:",omitempty"`
+	// ACLs is not stored. Read counts it.
+	ACLs ACLCounts `json:",omitzero"`
 }
+
+// ACLCounts counts the records that users know of.
+type ACLCounts struct{ Tokens, Policies, Roles int }
 
 // Source is the data to write to a snapshot.
 type Source struct {

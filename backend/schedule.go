@@ -1,0 +1,36 @@
+package backend
+
+import "time"
+
+// SnapshotSchedule describes a node with the setting snapshot_dir, or a command that saves snapshots
+// periodically. The nodes of a ring take turns, so they are overdue only if none of them has saved.
+type SnapshotSchedule struct {
+	// Name is the name of the node or, if Command is set, of the machine on which the command runs.
+	Name    string `json:"name"`
+	Command bool   `json:"command,omitempty"`
+	// Target is the path or URL at which the snapshots are stored. It is empty if unknown.
+	Target          string  `json:"target,omitempty"`
+	IntervalSeconds float64 `json:"interval_seconds"`
+	// Since is when the ring learned of the schedule.
+	Since time.Time `json:"since,omitzero"`
+	// Last is the last snapshot that was stored and verified, or zero.
+	Last SavedSnapshot `json:"last,omitzero"`
+	// Error says why the latest attempt to use the target failed, or is empty if it succeeded.
+	Error string `json:"error,omitempty"`
+	// Overdue reports that no snapshot has been saved for two intervals.
+	Overdue bool `json:"overdue,omitempty"`
+}
+
+// Interval returns the time between two snapshots.
+func (s SnapshotSchedule) Interval() time.Duration {
+	return time.Duration(s.IntervalSeconds * float64(time.Second))
+}
+
+// SavedSnapshot describes a stored snapshot. Nodes before 0.4.0 report only its Time.
+type SavedSnapshot struct {
+	Time time.Time `json:"time"`
+	// File is the path or URL of the snapshot.
+	File      string `json:"file,omitempty"`
+	Keys      int    `json:"keys,omitempty"`
+	Encrypted bool   `json:"encrypted,omitempty"`
+}

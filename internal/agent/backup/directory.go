@@ -1,0 +1,117 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
+)
+
+// unfinishedName matches the temporary files of atomicfile.Save, and captures the final name.
+var unfinishedName = regexp.MustCompile(`^\.(.+)\.[0-9]+\.tmp$`)
+
+// Directory is a Store in the file system. It never creates its directory, and notices if the volume is
+// unmounted. Snapshots would otherwise go to the disk below the mount point.
+type Directory struct {
+	path string
+	// mount is the mount point of the directory's file system at startup, or empty if unknown.
+	mount string
+}
+
+// NewDirectory returns the store at path.
+func NewDirectory(path string) *Directory {
+	path = filepath.Clean(path)
+	return &Directory{path: path, mount: mountPoint(path)}
+}
+
+// Path implements Store.
+func (d *Directory) Path(name string) string { return filepath.Join(d.path, name) }
+
+func (d *Directory) checkPresent() error {
+	if d.mount == "" {
+		return nil
+	}
+	if _, err := os.Stat(d.path); err != nil {
+		return fmt.Errorf("the directory has disappeared; mount its volume or create it again: %w", err)
+	}
+	if now := mountPoint(d.path); now != d.mount && strings.HasPrefix(d.mount, now) {
+		return fmt.Errorf("the volume of %s is no longer mounted at %s; mount it again", d.path, d.mount)
+	}
+	return nil
+}
+
+// Probe implements Store.
+func (d *Directory) Probe(context.Context) error {
+	if err := d.checkPresent(); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(d.path, ".probe")
+	if err == nil {
+		_, err = f.WriteString("probe") // an empty file fits on a full disk
+		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%s is not writable for user %d; change its owner, or choose another directory", d.path, os.Getuid())
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("the directory %s does not exist; create it", d.path)
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return nil
+}
+
+// Put implements Store.
+func (d *Directory) Put(_ context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error {
+	if err := d.checkPresent(); err != nil {
+		return err
+	}
+	return atomicfile.Save(d.Path(name), overwrite, write, func(path string) error {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer f.Close() // read-only
+		return check(f)
+	})
+}
+
+// Open implements Store.
+func (d *Directory) Open(_ context.Context, name string) (io.ReadCloser, error) {
+	return os.Open(d.Path(name))
+}
+
+// List implements Store.
+func (d *Directory) List(_ context.Context, prefix string) (files []File, _ error) {
+	all, err := os.ReadDir(d.path)
+	for _, f := range all {
+		if !strings.HasPrefix(f.Name(), prefix) || unfinishedName.MatchString(f.Name()) {
+			continue
+		}
+		if info, err := os.Stat(d.Path(f.Name())); err == nil && info.Mode().IsRegular() { // it may just have been pruned
+			files = append(files, File{f.Name(), info.Size(), info.ModTime()})
+		}
+	}
+	return files, err
+}
+
+// Remove implements Store.
+func (d *Directory) Remove(_ context.Context, name string) error { return os.Remove(d.Path(name)) }
+
+// RemoveUnfinished implements Store.
+func (d *Directory) RemoveUnfinished(ctx context.Context, match func(string) bool) error {
+	all, err := os.ReadDir(d.path)
+	for _, f := range all {
+		if m := unfinishedName.FindStringSubmatch(f.Name()); m != nil && match(m[1]) {
+			err = errors.Join(err, d.Remove(ctx, f.Name()))
+		}
+	}
+	return err
+}

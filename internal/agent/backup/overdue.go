@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+)
+
+// overdueGrace is allowed beyond two intervals, so that a slow save does not make a very short interval overdue.
+const overdueGrace = 5 * time.Second
+
+// group is the entries that share a schedule: all nodes, or one command.
+type group []*backend.SnapshotSchedule
+
+// groupsOf returns the groups. Within each, the entries keep their order.
+func groupsOf(all schedules) (groups []group) {
+	var nodes group
+	for i := range all {
+		if all[i].Command {
+			groups = append(groups, group{&all[i]})
+		} else {
+			nodes = append(nodes, &all[i])
+		}
+	}
+	if nodes != nil {
+		groups = slices.Insert(groups, 0, nodes)
+	}
+	return groups
+}
+
+// markOverdue marks the groups that have existed for two intervals, and have not saved in that time.
+func markOverdue(all schedules, now time.Time) {
+	for _, g := range groupsOf(all) {
+		saved, established := false, false
+		for _, s := range g {
+			// A time far in the future comes from a wrong clock, and must not hide a failure.
+			recent := func(t time.Time) bool { return now.Sub(t).Abs() <= 2*s.Interval()+overdueGrace }
+			saved, established = saved || recent(s.Last.Time), established || !recent(s.Since)
+		}
+		for _, s := range g {
+			s.Overdue = established && !saved
+		}
+	}
+}
+
+// Diagnose returns a problem for each overdue schedule in the result of Registry.Schedules, and a warning for
+// each failure that has not made one overdue.
+func Diagnose(all []backend.SnapshotSchedule) (problems, warnings []string) {
+	for _, g := range groupsOf(all) {
+		var names, failures []string
+		for _, s := range g {
+			if names = append(names, author(s)); s.Error != "" {
+				failures = append(failures, author(s)+": "+s.Error)
+			}
+		}
+		switch {
+		case !g[0].Overdue:
+			for _, failure := range failures {
+				warnings = append(warnings, "scheduled snapshots have an error at "+failure)
+			}
+		case len(failures) > 0:
+			problems = append(problems, fmt.Sprintf("a snapshot is overdue (%s). It fails at %s", g.summary(), failures[0]))
+		default:
+			problems = append(problems, fmt.Sprintf("a snapshot is overdue (%s). Check %s; if one is gone for good, run chord-plugin snapshot forget NAME", g.summary(), strings.Join(names, ", ")))
+		}
+	}
+	return problems, warnings
+}
+
+// Summarize describes the last good snapshot of each schedule in the result of Registry.Schedules.
+func Summarize(all []backend.SnapshotSchedule) (lines []string) {
+	for _, g := range groupsOf(all) {
+		line := g.summary()
+		if file := g[0].Last.File; file != "" {
+			line += ": " + file
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func (g group) summary() string {
+	s := g[0]
+	every := "every " + printable.Duration(s.Interval())
+	if s.Last.Time.IsZero() {
+		return every + ", none saved yet"
+	}
+	return fmt.Sprintf("%s, last saved %s UTC by %s", every, s.Last.Time.UTC().Format(time.DateTime), author(s))
+}
+
+func author(s *backend.SnapshotSchedule) string {
+	if s.Command {
+		return "the command on " + s.Name
+	}
+	return s.Name
+}

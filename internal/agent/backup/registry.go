@@ -1,0 +1,200 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+)
+
+const (
+	// registryJob names the registry in the ring. It is not part of the schedule's state, from which older nodes
+	// would drop it.
+	registryJob = "snapshot-schedules"
+	// maxSchedules bounds the nodes in the registry, and also the commands. Further nodes save all the same.
+	maxSchedules = 16
+	// maxText bounds each text of an entry, in characters.
+	maxText = 400
+	// maxSwaps is how often a change of the registry is tried while other nodes change it too.
+	maxSwaps = 5
+)
+
+type schedules = []backend.SnapshotSchedule
+
+// Registry is one node's access to the ring's list of who saves snapshots, and with what result. An entry
+// outlives its node or command, so that the others notice when the snapshots stop.
+type Registry struct {
+	Jobs Jobs
+	// Node is the name of this node.
+	Node string
+
+	// own is this node's entry, or nil if it has no schedule. seen is the list as last read.
+	own  atomic.Pointer[backend.SnapshotSchedule]
+	seen atomic.Pointer[schedules]
+	// updating keeps an earlier read from replacing a later one in seen.
+	updating sync.Mutex
+}
+
+// SetOwn sets the entry that Run and Update publish for this node. Without one, they remove the node's entry.
+func (r *Registry) SetOwn(own backend.SnapshotSchedule) { r.own.Store(&own) }
+
+// Run keeps this node's entry and its copy of the list current until ctx is canceled.
+func (r *Registry) Run(ctx context.Context) {
+	for {
+		_ = r.Update(ctx, nil) // An unreachable ring is reported anyway, and the last copy becomes overdue.
+		pause := maxPoll
+		for _, s := range r.Schedules() {
+			pause = min(pause, max(s.Interval(), time.Second)/2)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Update publishes this node's entry, and removes those for which drop, if it is not nil, returns true.
+func (r *Registry) Update(ctx context.Context, drop func(backend.SnapshotSchedule) bool) error {
+	return r.change(ctx, func(all schedules) (schedules, error) {
+		own := r.own.Load()
+		all = slices.DeleteFunc(all, func(s backend.SnapshotSchedule) bool {
+			if !s.Command && s.Name == r.Node {
+				return own == nil
+			}
+			return drop != nil && drop(s)
+		})
+		if own != nil {
+			all, _ = merge(all, *own)
+		}
+		return all, nil
+	})
+}
+
+// Report adds or updates the entry of a command.
+func (r *Registry) Report(ctx context.Context, s backend.SnapshotSchedule) error {
+	s.Command = true
+	if now := time.Now(); s.Last.Time.After(now) { // the command's clock is ahead
+		s.Last.Time = now
+	}
+	return r.change(ctx, func(all schedules) (schedules, error) {
+		all, ok := merge(all, s)
+		if !ok {
+			return nil, backend.Errorf(backend.Invalid, "", "the ring already tracks %d commands; remove those that have ended with chord-plugin snapshot forget", maxSchedules)
+		}
+		return all, nil
+	})
+}
+
+// Forget removes the entries with a name and, unless it is empty, a target.
+func (r *Registry) Forget(ctx context.Context, name, target string) error {
+	return r.change(ctx, func(all schedules) (schedules, error) {
+		rest := slices.DeleteFunc(all, func(s backend.SnapshotSchedule) bool {
+			return s.Name == clip(name) && (target == "" || s.Target == clip(target))
+		})
+		if len(rest) == len(all) {
+			return nil, backend.Errorf(backend.Invalid, "", "no snapshot schedule has that name; chord-plugin status shows the names")
+		}
+		return rest, nil
+	})
+}
+
+func clip(text string) string { return fmt.Sprintf("%.*s", maxText, printable.Line(text)) }
+
+// merge adds or replaces an entry, but keeps what a restart has made its author forget. It returns false if
+// the list is full.
+func merge(all schedules, s backend.SnapshotSchedule) (schedules, bool) {
+	s.Name, s.Target, s.Error, s.Last.File = clip(s.Name), clip(s.Target), clip(s.Error), clip(s.Last.File)
+	s.Since, s.Last.Time, s.Overdue = time.Now().UTC(), s.Last.Time.UTC(), false
+	peers := 0
+	for i, old := range all {
+		if old.Command != s.Command {
+			continue
+		}
+		peers++
+		// A bucket is the same from every machine, and a container gets a new name with each start.
+		if !s.Command && old.Name == s.Name || s.Command && old.Target == s.Target && (old.Name == s.Name || IsURL(s.Target)) {
+			s.Since, s.Last = old.Since, cmp.Or(s.Last, old.Last)
+			all[i] = s
+			return all, true
+		}
+	}
+	if peers >= maxSchedules {
+		return all, false
+	}
+	return append(all, s), true
+}
+
+// change applies edit to the ring's list. It writes only if that changes something.
+func (r *Registry) change(ctx context.Context, edit func(schedules) (schedules, error)) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	r.updating.Lock()
+	defer r.updating.Unlock()
+	for range maxSwaps {
+		if err = r.tryChange(ctx, edit); !isConflict(err) {
+			break
+		}
+	}
+	return err
+}
+
+func (r *Registry) tryChange(ctx context.Context, edit func(schedules) (schedules, error)) error {
+	var before schedules
+	index, err := readJob(ctx, r.Jobs, registryJob, &before)
+	if err != nil {
+		return err
+	}
+	all, err := edit(slices.Clone(before))
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(all, before) {
+		var value []byte
+		if value, err = json.Marshal(all); err == nil {
+			err = r.Jobs.SwapJobState(ctx, registryJob, value, index)
+		}
+	}
+	all = r.withUnlisted(ctx, all)
+	r.seen.Store(&all) // even if the ring cannot be written, this node knows its own state
+	return err
+}
+
+// withUnlisted adds the nodes' latest snapshot if no entry has it, as when an older version has saved it.
+func (r *Registry) withUnlisted(ctx context.Context, all schedules) schedules {
+	node := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return !s.Command })
+	if node < 0 {
+		return all
+	}
+	var shared state
+	if _, err := readJob(ctx, r.Jobs, job, &shared); err != nil || shared.Saved.IsZero() {
+		return all
+	}
+	i := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return !s.Command && s.Name == shared.SavedBy })
+	if i < 0 {
+		i, all = len(all), append(all, backend.SnapshotSchedule{Name: shared.SavedBy, IntervalSeconds: all[node].IntervalSeconds, Since: all[node].Since})
+	}
+	if shared.Saved.After(all[i].Last.Time) {
+		all[i].Last = backend.SavedSnapshot{Time: shared.Saved}
+	}
+	return all
+}
+
+// Schedules returns the list as last read, with the newest snapshot first. It does not block.
+func (r *Registry) Schedules() []backend.SnapshotSchedule {
+	seen := r.seen.Load()
+	if seen == nil {
+		return nil
+	}
+	all := slices.Clone(*seen)
+	slices.SortStableFunc(all, func(a, b backend.SnapshotSchedule) int { return b.Last.Time.Compare(a.Last.Time) })
+	markOverdue(all, time.Now())
+	return all
+}

@@ -1,0 +1,63 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
+	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+)
+
+// Source takes a snapshot, and lets use read it.
+type Source func(ctx context.Context, use func(context.Context, io.Reader) error) error
+
+// Node is a node in this process.
+type Node interface {
+	backend.Instant
+	Status(ctx context.Context) (*backend.Status, error)
+}
+
+// SourceOf returns a source of snapshots of a node's ring.
+func SourceOf(n Node) Source {
+	return func(ctx context.Context, use func(context.Context, io.Reader) error) error {
+		status, err := n.Status(ctx)
+		if err != nil {
+			return err
+		}
+		var writing sync.WaitGroup
+		defer writing.Wait()
+		r, w := io.Pipe()
+		defer r.Close() // stops the writer
+		writing.Go(func() {
+			w.CloseWithError(n.ReadInstant(ctx, func(at backend.Instance) error { return write(w, at, status) }))
+		})
+		return use(ctx, r)
+	}
+}
+
+// write writes the keys, tokens, policies and roles of a cut.
+func write(w io.Writer, at backend.Instance, status *backend.Status) error {
+	withRecords, ok := at.(interface {
+		Records() (*backend.ListResult, error)
+	})
+	if !ok {
+		return errors.New("the snapshot would lack the ring's tokens, policies and roles")
+	}
+	records, err := withRecords.Records()
+	if err != nil {
+		return err
+	}
+	src := &snapfile.Source{Instance: at, Info: snapfile.Info{RingID: status.RingID, Agent: status.Version}}
+	for _, it := range records.Items {
+		src.Records = append(src.Records, &jsonl.Entry{Key: it.Name, Value: it.Entry.Value, Record: true})
+	}
+	buffered := bufio.NewWriterSize(w, writeBuffer)
+	if err := src.Write(buffered); err != nil {
+		return err
+	}
+	return buffered.Flush()
+}

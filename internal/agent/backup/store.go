@@ -1,0 +1,79 @@
+// Package backup stores snapshots. It verifies and encrypts them, names and prunes the files of a series, lets
+// the nodes of a ring share one schedule, and tells every node when a snapshot is overdue.
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"time"
+)
+
+var (
+	// ErrUnavailable is wrapped by errors that may pass without a change of the settings, such as an outage.
+	ErrUnavailable = errors.New("the storage is unavailable")
+	// ErrMismatch means that a store has corrupted a file.
+	ErrMismatch = errors.New("the stored file differs from what was written; check the storage")
+)
+
+// Store is a directory, or a folder in a bucket. Names are relative to it.
+type Store interface {
+	// Path returns the path or URL of a file.
+	Path(name string) string
+	// Probe returns an error if a file could not be saved. It leaves nothing behind.
+	Probe(ctx context.Context) error
+	// Put stores what write writes, and lets check read it back. The file never appears if write fails, and
+	// does not remain if check returns ErrMismatch.
+	Put(ctx context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error
+	Open(ctx context.Context, name string) (io.ReadCloser, error)
+	// List returns the complete files whose names begin with prefix.
+	List(ctx context.Context, prefix string) ([]File, error)
+	Remove(ctx context.Context, name string) error
+	// RemoveUnfinished deletes what interrupted calls of Put have left, for the names that match.
+	RemoveUnfinished(ctx context.Context, match func(name string) bool) error
+}
+
+// File is a file in a Store.
+type File struct {
+	Name     string
+	Size     int64
+	Modified time.Time
+}
+
+// BucketOpener returns the store at an s3:// URL. Only the chord-plugin program has one, so that hosts do not
+// link an S3 client.
+type BucketOpener func(url string) (Store, error)
+
+var (
+	// urlStart also matches "s3:/bucket", which is more likely a typo than a directory.
+	urlStart = regexp.MustCompile(`^(?i:[a-z][a-z0-9+.-]+://|s3:)`)
+	// urlSecrets matches credentials, which may contain slashes, and options.
+	urlSecrets = regexp.MustCompile(`(://)[^/]*:.*(@)|(\?).*`)
+	bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,61}[A-Za-z0-9]$`)
+)
+
+// IsURL reports whether a location is meant as a URL rather than a path.
+func IsURL(location string) bool { return urlStart.MatchString(location) }
+
+// ParseURL splits s3://BUCKET/KEY. As in the AWS CLI, the key is not percent-encoded.
+func ParseURL(url string) (bucket, key string, err error) {
+	scheme, rest, _ := strings.Cut(url, "://")
+	bucket, key, _ = strings.Cut(rest, "/")
+	switch {
+	case !strings.EqualFold(scheme, "s3"):
+		err = errors.New("a URL must have the form s3://BUCKET/PATH; set AWS_ENDPOINT_URL to choose the server")
+	case strings.ContainsAny(bucket, "@:") || strings.Contains(rest, "?"):
+		err = errors.New("an s3:// URL takes no server, credentials or options; set AWS_ENDPOINT_URL and the other AWS_* variables")
+	case !bucketName.MatchString(bucket):
+		err = fmt.Errorf("%q is not the name of a bucket", bucket)
+	case strings.Contains(rest, "//") || strings.Contains(rest+"/", "/./") || strings.Contains(rest+"/", "/../"):
+		err = errors.New(`the path has an empty, "." or ".." segment; remove it`)
+	}
+	return bucket, key, err
+}
+
+// RedactURL hides the parts of an invalid URL that may be secret.
+func RedactURL(url string) string { return urlSecrets.ReplaceAllString(url, "$1$3[hidden]$2") }

@@ -1,0 +1,43 @@
+package webui
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// backupsView lists who saves snapshots, with the newest snapshot first.
+type backupsView []backend.SnapshotSchedule
+
+func (v *request) backups() error { return v.show(http.StatusOK, "backups", "Backups", nil) }
+
+// Backups returns the ring's snapshot schedules.
+func (f *frame) Backups() backupsView {
+	if f.status.Snapshots == nil {
+		return nil
+	}
+	return *f.status.Snapshots
+}
+
+// Overdue reports whether any schedule is overdue.
+func (b backupsView) Overdue() bool {
+	return slices.ContainsFunc(b, func(s backend.SnapshotSchedule) bool { return s.Overdue })
+}
+
+// Headline says whether the ring is backed up.
+func (b backupsView) Headline() string {
+	switch {
+	case len(b) == 0:
+		return "No snapshots are scheduled."
+	case b.Overdue():
+		return "A snapshot is overdue."
+	case b[0].Last.Time.IsZero():
+		return "No snapshot has been saved yet."
+	}
+	return "The last snapshot was saved " + b.Ago(b[0].Last.Time) + "."
+}
+
+// Ago formats the time since t.
+func (backupsView) Ago(t time.Time) string { return formatDuration(time.Since(t)) + " ago" }
