@@ -56,6 +56,9 @@ type Config struct {
 	// RecoveryToken, if set, is a secret that has all permissions on this node, even while the ring has no
 	// quorum.
 	RecoveryToken string
+	// InitialToken, if set, is a UUID that becomes the secret of the first token if ACLs are not enabled yet.
+	// Requests wait until they are. Like all tokens, it needs a Backend that is a Recorder.
+	InitialToken string
 	// Guarded restricts the API to callers on this machine until the ring has ACL tokens.
 	Guarded bool
 	// Audit, if set, is called for each change that a caller makes or attempts through the API. It must be
@@ -125,6 +128,7 @@ func serverConfig(cfg Config) server.Config {
 		Datacenter:     cfg.Datacenter,
 		DefaultToken:   cfg.DefaultToken,
 		RecoveryToken:  cfg.RecoveryToken,
+		InitialToken:   cfg.InitialToken,
 		Guarded:        cfg.Guarded,
 		Observe:        cfg.Observe,
 		Hosts:          cfg.Hosts,

@@ -33,6 +33,8 @@ type Resolver struct {
 	recovery       string // the hash of the recovery token, or empty
 	recoveryRights *Rights
 	started        time.Time
+	initial        string                // the secret given to RequireTokens, or empty
+	initialErr     atomic.Pointer[error] // the result of the last attempt to store it
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -120,6 +122,13 @@ func (res *Resolver) isRecovery(hash string) bool {
 // is known to have no tokens. If the rights are not known before ctx ends, it fails with an error other than
 // Unauthorized.
 func (res *Resolver) Resolve(ctx context.Context, secret string) (*Rights, error) {
+	if res.initial != "" {
+		return res.awaitInitial(ctx, secret)
+	}
+	return res.resolve(ctx, secret)
+}
+
+func (res *Resolver) resolve(ctx context.Context, secret string) (*Rights, error) {
 	hash := callerHash(secret)
 	if hash == ownerHash {
 		return ownerRights, nil

@@ -23,6 +23,13 @@ func (res *Resolver) BootstrapWith(ctx context.Context, secret string) (*Token, 
 	if known := res.recent(); known != nil && known.enabled {
 		return nil, "", known.bootstrapped() // Anyone can send this request, so it must not reach the ring.
 	}
+	if res.initial != "" {
+		return nil, "", errInitialOnly
+	}
+	return res.bootstrap(ctx, secret)
+}
+
+func (res *Resolver) bootstrap(ctx context.Context, secret string) (*Token, string, error) {
 	if err := checkID("BootstrapSecret", secret); err != nil {
 		return nil, "", err
 	}

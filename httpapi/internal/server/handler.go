@@ -46,6 +46,7 @@ type Config struct {
 	Datacenter     string
 	DefaultToken   string
 	RecoveryToken  string
+	InitialToken   string
 	Guarded        bool
 	Audit          func(wire.Change)
 	Observe        func(kind string, status int, took time.Duration)
@@ -172,6 +173,9 @@ func New(cfg Config) *Handler {
 	h.smallListings, h.getSlots = make(chan struct{}, maxSmallListings), newGetSlots(cfg.MaxValueSize)
 	if records, ok := cfg.Backend.(Recorder); ok {
 		h.resolver = acl.New(records, cfg.RecoveryToken, cfg.Datacenter)
+		if cfg.InitialToken != "" {
+			h.resolver.RequireTokens(cfg.InitialToken)
+		}
 	}
 	if h.capabilities.Has(backend.CanWatch) {
 		h.watcher = h.checked.(backend.Watcher)
