@@ -22,8 +22,8 @@ Every setting is also available as an environment variable (CHORD_DATA_DIR for
 
 Signals:
   SIGTERM, SIGINT   Stop the agent. The member keeps its place in the ring unless
-                    leave_on_stop is set or its data is in memory. A second signal
-                    exits immediately.
+                    leave_on_stop is set, its data is in memory, or its pod was
+                    scaled away. A second signal exits immediately.
   SIGHUP            Reload the certificates, and the settings that do not require
                     a restart.
   SIGUSR1           Print the metrics of the last minute.
@@ -84,7 +84,11 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 		defer func() {
 			if err != nil {
 				logger.Error("agent exiting", "error", err)
-				err = exitCode(exitFailed)
+				if errors.Is(err, agent.ErrLeft) {
+					err = exitCode(exitUsage)
+				} else {
+					err = exitCode(exitFailed)
+				}
 			}
 		}()
 	}
@@ -96,6 +100,9 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 
 	c.OpenBucket = s3.Open
 	n, err := agent.Open(c, logger, m, version)
+	if errors.Is(err, agent.ErrLeft) {
+		return &usageError{err} // this exit code tells a supervisor that a restart will not help
+	}
 	if err != nil {
 		return err
 	}
@@ -130,6 +137,8 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 		}
 		logger.Info("member left the ring, shutting down")
 		return nil
+	case err := <-n.Restart():
+		return err
 	case err := <-n.Served():
 		if errors.Is(err, http.ErrServerClosed) {
 			return nil

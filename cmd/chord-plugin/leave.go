@@ -18,10 +18,12 @@ func newLeave(s *streams) *command {
 The time this takes depends on the amount of data; progress is shown on standard
 error. Interrupting the command does not cancel the leave.
 
-Afterward, an agent empties its data directory and exits. A plugin keeps serving its
-host as a client, and empties its data directory when the host stops. Stop the host
-or reconfigure it: with the same settings, the plugin's next start makes it a member
-again, and the host also restarts a plugin that has died.
+Afterward, an agent empties its data directory and exits. It refuses to start there
+again until you give it a new -rejoin label, or entirely different seeds.
+
+A plugin keeps serving its host as a client, and empties its data directory when the
+host stops. Stop the host or reconfigure it: with the same settings, the plugin's next
+start makes it a member again, and the host also restarts a plugin that has died.
 
 The emptied directory keeps a file named NO_BOOTSTRAP. While that file exists, a node
 in this directory can join a ring, but does not bootstrap a new one.

@@ -47,6 +47,7 @@ type Member struct {
 	served  bool // the current process has been seen serving
 	exiting bool // the current process was told to exit
 	founder bool
+	leaves  int // how often the member was told to leave
 	clients []*httpapi.Client
 }
 
@@ -77,6 +78,9 @@ func (m *Member) Args() []string {
 	}
 	if m.founder {
 		args = append(args, "-expect", fmt.Sprint(m.cluster.cfg.Founders))
+	}
+	if m.leaves > 0 {
+		args = append(args, "-rejoin", fmt.Sprint(m.leaves))
 	}
 	if m.Zone != "" {
 		args = append(args, "-zone", m.Zone)

@@ -51,6 +51,7 @@ func (m *Member) Leave(ctx context.Context) error {
 		return err
 	}
 	m.log.Notef("leave")
+	m.leaves++
 	m.exiting = true
 	if err := api.Leave(ctx); err != nil {
 		return fmt.Errorf("member %q failed to leave: %w", m.Name, err)

@@ -49,6 +49,10 @@ func (c *Config) complete() error {
 		return fmt.Errorf("%s: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one", c.label("expect"))
 	case c.httpSocketGroup != "" && c.httpSocket == "":
 		return fmt.Errorf("%s: requires a unix socket; set http_addr to unix:///PATH, or remove it", c.label("http_socket_group"))
+	case c.initialToken != "" && c.httpAddr == "" && c.httpSocket == "":
+		return fmt.Errorf("%s: the HTTP API is disabled; set http_addr, or remove it", c.label("initial_management_token"))
+	case c.rejoin != "" && c.departure() == nil:
+		return fmt.Errorf("%s: only for an agent with data_dir, since other nodes always join again; remove it", c.label("rejoin"))
 	case c.place != Standalone && c.given("log_json"):
 		return fmt.Errorf("%s: not supported in a plugin, whose log is formatted by the host; remove it", c.from["log_json"])
 	case c.place == Embedded && c.given("log_level"):
@@ -72,6 +76,9 @@ func (c *Config) complete() error {
 		return err
 	}
 	if err := c.checkSnapshots(); err != nil {
+		return err
+	}
+	if err := c.checkStatefulSet(); err != nil {
 		return err
 	}
 	if err := c.checkPorts(); err != nil {

@@ -19,6 +19,21 @@ func mustLoad(t *testing.T, place Place, values map[string]string) *Config {
 	return c
 }
 
+func TestInvalidPodSettings(t *testing.T) {
+	for want, values := range map[string]map[string]string{
+		"statefulset: only for an agent": {"statefulset": "kv"},
+		"such as kv-0":                   {"statefulset": "kv", "data_dir": "d", "name": "a"},
+		"conflicts with leave_on_stop":   {"statefulset": "kv", "data_dir": "d", "name": "kv-0", "leave_on_stop": "true"},
+		"remove expect":                  {"statefulset": "kv", "data_dir": "d", "name": "kv-0", "expect": "3"},
+		"run the agent in a pod":         {"statefulset": "kv", "data_dir": "d", "name": "kv-0"},
+		"rejoin: only for an agent":      {"rejoin": "today"},
+		"expected a random UUID":         {"initial_management_token": "00000000-0000-0000-0000-000000000002"},
+	} {
+		_, err := Load(fromHost(values), nil, Standalone)
+		require.ErrorContains(t, err, want)
+	}
+}
+
 func TestDerived(t *testing.T) {
 	c := mustLoad(t, Standalone, map[string]string{"data_dir": "d"})
 	require.Equal(t, 1, c.node.Expect, "without seeds it bootstraps alone")

@@ -1,6 +1,9 @@
 package agent
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 // This file parses the settings that correspond to those of a Consul agent.
 
@@ -15,6 +18,16 @@ func datacenter() kind {
 			return errInvalidValue
 		}
 		c.datacenter = v
+		return nil
+	}}
+}
+
+func initialToken() kind {
+	return kind{secret: true, allowed: "a random UUID (generate one with uuidgen)", set: func(c *Config, v string) error {
+		if !tokenSecret.MatchString(v) || strings.HasPrefix(v, "00000000-0000-") { // the built-in IDs are reserved
+			return errInvalidValue
+		}
+		c.initialToken = v
 		return nil
 	}}
 }

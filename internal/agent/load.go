@@ -30,7 +30,7 @@ func Load(top Layer, environ []string, place Place) (*Config, error) {
 }
 
 func load(top Layer, environ []string, place Place) (*Config, error) {
-	c := &Config{place: place, from: map[string]string{}, values: map[string]string{}}
+	c := &Config{place: place, kubernetesAddr: kubernetesAddr(environ), from: map[string]string{}, values: map[string]string{}}
 	environment, errs := readEnvironment(environ)
 	errs = append(errs, unknownKeys(top)...)
 

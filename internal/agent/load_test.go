@@ -100,9 +100,10 @@ func TestEverySetting(t *testing.T) {
 		"tls_ca": filepath.Join(tls, "ca.pem"), "tls_cert": filepath.Join(tls, "cert.pem"), "tls_key": filepath.Join(tls, "key.pem"),
 		"tls_peers": "any", "http_tls_ca": filepath.Join(tls, "ca.pem"), "http_tls_cert": filepath.Join(tls, "cert.pem"), "http_tls_key": filepath.Join(tls, "key.pem"),
 		"ring_name": "prod", "datacenter": "east", "default_token": "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13",
+		"rejoin": "monday", "initial_management_token": "5c1f0a52-7d0e-4b6f-9a53-0e6f4d1c2b3a",
 		"recovery_token": "0123456789abcdefghij", "ui": "false", "audit_log": filepath.Join(tls, "audit"),
 	}
-	require.Len(t, values, len(Settings)-2, "all but config and http_socket_group, which needs another http_addr")
+	require.Len(t, values, len(Settings)-3, "all but config, http_socket_group, which needs another http_addr, and statefulset, which needs a pod")
 	environ, file := []string{}, ""
 	for key, v := range values {
 		environ = append(environ, Variable(key)+"="+v)

@@ -18,6 +18,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/agent/kube"
 )
 
 // Node is a running node and its optional HTTP API. It is the plugin.Stopper and backend.Admin that a host
@@ -44,6 +45,13 @@ type Node struct {
 	served  chan error
 	serving sync.WaitGroup
 
+	departure *departure
+	// unrecorded makes Close try again to record the departure, once it has freed the disk.
+	unrecorded atomic.Bool
+	// pod and restart are nil without the setting statefulset.
+	pod     *kube.Pod
+	restart chan error
+
 	// ctx is canceled by Close.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -67,6 +75,11 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	n := &Node{log: logger, hosted: c.place != Standalone, api: &apiServers{}, scheme: "http", leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
 	c.logOverrides(logger)
 	c.logKeptSpace(logger)
+	n.pod = c.discoverPod(logger)
+	n.departure = c.departure()
+	if err := n.departure.admit(); err != nil {
+		return nil, err
+	}
 	if err := n.audit.open(c.auditLog); err != nil {
 		return nil, fmt.Errorf("%s: %w", c.label("audit_log"), explainOpen(errors.Unwrap(err), c.auditLog))
 	}
@@ -126,7 +139,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	api := httpapi.Config{
 		Backend: n, Admin: n, Logger: logger.Named("http"), Metrics: m.handler, NodeName: conf.Name, Hosts: c.hosts(), MaxValueSize: c.httpMaxValueSize, SessionTTLMin: c.sessionTTLMin,
-		Datacenter: c.datacenter, DefaultToken: c.defaultToken,
+		Datacenter: c.datacenter, DefaultToken: c.defaultToken, InitialToken: c.initialToken,
 		RecoveryToken: c.recoveryToken, Guarded: !c.insecure, Observe: m.observeRequest, Recent: m.recent.all,
 	}
 	n.serving.Go(func() {
@@ -140,6 +153,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 		api.Audit = n.audit.record
 	}
 	n.api.config = api
+	n.followStatefulSet(c)
 	if listener != nil {
 		n.serveHTTP(c, listener)
 	}
@@ -190,6 +204,11 @@ func (n *Node) addProblems(status *backend.Status) {
 	all := n.addSnapshots(status)
 	if problem := n.audit.problem(time.Now()); problem != "" {
 		all = append(all, problem)
+	}
+	if n.pod != nil {
+		if problem := n.pod.Problem(); problem != "" {
+			all = append(all, problem)
+		}
 	}
 	for _, c := range n.certificates {
 		if problem := c.problem.Load(); problem != nil {
@@ -246,7 +265,7 @@ func (c *Config) explainListen(err error) error {
 // Leave leaves the ring; see backend.Admin. If the caller stops waiting, the member continues to leave, and
 // Done is still closed once it has left.
 func (n *Node) Leave(ctx context.Context) error {
-	err := n.Instance.Leave(ctx)
+	err := n.leaveForGood(ctx)
 	if err == nil || ctx.Err() == nil {
 		return err
 	}
@@ -255,7 +274,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	if n.ctx.Err() == nil && !n.leaving {
 		n.leaving = true
 		n.serving.Go(func() {
-			if err := n.Instance.Leave(n.ctx); err != nil && n.ctx.Err() == nil {
+			if err := n.leaveForGood(n.ctx); err != nil && n.ctx.Err() == nil {
 				n.log.Warn("failed to leave the ring", "because", err)
 			}
 		})
@@ -263,9 +282,20 @@ func (n *Node) Leave(ctx context.Context) error {
 	return err
 }
 
+// leaveForGood leaves the ring, and records the departure.
+func (n *Node) leaveForGood(ctx context.Context) error {
+	if err := n.Instance.Leave(ctx); err != nil {
+		return err
+	}
+	n.unrecorded.Store(n.departure.record() != nil)
+	return nil
+}
+
 // StopTimeout returns how long Stop may take.
 func (n *Node) StopTimeout() time.Duration {
 	switch {
+	case n.pod != nil:
+		return scaleDownTimeout
 	case n.leaveOnStop:
 		return leaveTimeout
 	case n.ephemeral:
@@ -277,6 +307,10 @@ func (n *Node) StopTimeout() time.Duration {
 // Stop leaves the ring, if the node is in one that has other members. Call it before Close if StopTimeout
 // is not 0.
 func (n *Node) Stop(ctx context.Context) error {
+	if n.pod != nil {
+		n.pod.Stop(ctx, n.Instance)
+		return nil
+	}
 	select {
 	case <-n.Done():
 		return nil // it has already left or failed
@@ -288,7 +322,7 @@ func (n *Node) Stop(ctx context.Context) error {
 		return n.leaveEphemeral(ctx)
 	}
 	n.log.Info("leaving the ring before shutdown because leave_on_stop is set", "at_most", leaveTimeout)
-	err := n.Leave(ctx)
+	err := n.Instance.Leave(ctx)
 	if backend.CodeOf(err) == backend.Invalid {
 		n.log.Warn("not leaving the ring", "because", err)
 		return nil
@@ -307,7 +341,7 @@ func (n *Node) leaveEphemeral(ctx context.Context) error {
 		return err
 	}
 	n.log.Info("leaving the ring before shutdown because this member's data is in memory", "at_most", ephemeralLeaveTimeout)
-	if err := n.Leave(ctx); err != nil {
+	if err := n.Instance.Leave(ctx); err != nil {
 		n.log.Info("shutting down before the leave completed; the other members will remove this one", "because", err)
 	}
 	return nil
@@ -323,5 +357,11 @@ func (n *Node) Close() error {
 		err = errors.Join(err, n.socket.Close()) // while the node still holds the directory's lock
 	}
 	n.serving.Wait()
-	return errors.Join(err, n.Instance.Close(), n.audit.open(""))
+	err = errors.Join(err, n.Instance.Close(), n.audit.open(""))
+	if n.unrecorded.Load() {
+		if err := n.departure.record(); err != nil {
+			n.log.Warn("failed to record the leave; the agent will join again if it is restarted", "error", err)
+		}
+	}
+	return err
 }

@@ -69,6 +69,9 @@ func (s *Setting) Usage() string {
 // leaveTimeout is how long a stopping member with leave_on_stop may take to leave the ring.
 const leaveTimeout = 10 * time.Minute
 
+// scaleDownTimeout is the same limit for a pod that was scaled away. Its grace period normally ends sooner.
+const scaleDownTimeout = 24 * time.Hour
+
 // ephemeralLeaveTimeout is the same limit for an in-memory member that does not set leave_on_stop.
 const ephemeralLeaveTimeout = 10 * time.Second
 
@@ -128,6 +131,10 @@ var Settings = []*Setting{
 		doc: "Number of virtual nodes per member"},
 	{Key: "leave_on_stop", def: "false", kind: boolean(func(c *Config) *bool { return &c.leaveOnStop }), fallback: "false, but an in-memory member leaves if it can within " + ephemeralLeaveTimeout.String(),
 		doc: "Leave the ring before stopping on a signal or when the host closes the plugin, waiting up to " + printable.Duration(leaveTimeout) + ". Otherwise the member keeps its place"},
+	{Key: "rejoin", kind: name(func(c *Config) *string { return &c.rejoin }), fallback: "none",
+		doc: "A label, such as the date, that lets an agent join again after chord-plugin leave. It must differ from the label with which the agent left"},
+	{Key: "statefulset", kind: name(func(c *Config) *string { return &c.statefulSet }), fallback: "none",
+		doc: "Name of the agent's Kubernetes StatefulSet and of its headless Service. The member leaves the ring when its pod is scaled away. Unless seeds is set, the replicas also determine seeds and expect"},
 	{Key: "dead_member_reap_after", def: "10m", kind: reapAfter(),
 		doc: "How long a member can be down before the ring removes it and copies its keys to other members"},
 	{Key: "sync_rate", def: "auto", kind: rateOrAuto(func(c *Config) *int { return &c.node.SyncRate }),
@@ -172,6 +179,8 @@ var Settings = []*Setting{
 		doc: "PEM file of the private key for http_tls_cert"},
 	{Key: "http_tls_ca", kind: path(func(c *Config) *string { return &c.httpTLSCA }), fallback: "none (no client certificate is required)",
 		doc: "PEM file of a CA. If set, callers of the HTTP API must present a certificate signed by it"},
+	{Key: "initial_management_token", kind: initialToken(), fallback: "none",
+		doc: "Secret of the first ACL token, the same on every node with http_addr. The node enables ACLs with it before it serves requests, and ignores it once they are enabled. Avoid the flag, which is visible in the process list"},
 	{Key: "recovery_token", kind: recoveryToken(),
 		doc: "Token with every permission on this agent, which works even without a quorum or when the ring's tokens are lost. Avoid the flag, which is visible in the process list"},
 	{Key: "default_token", kind: defaultToken(), fallback: "none (the anonymous token applies)",
@@ -240,6 +249,11 @@ type Config struct {
 	datacenter         string
 	recoveryToken      string
 	auditLog           string
+
+	initialToken   string
+	rejoin         string
+	statefulSet    string
+	kubernetesAddr string // of the API server, if the node runs in a pod
 
 	place Place
 	// from and values hold the origin and the text of each setting that was given explicitly.

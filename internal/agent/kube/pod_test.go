@@ -1,0 +1,109 @@
+package kube
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// member takes an hour to leave.
+type member struct {
+	status  backend.Status
+	ring    backend.Ring
+	removed []string
+	left    bool
+}
+
+func (m *member) Health() *backend.Status                     { return &m.status }
+func (m *member) Ring(context.Context) (*backend.Ring, error) { return &m.ring, nil }
+
+func (m *member) Remove(_ context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+	m.removed = req.Names
+	return &backend.RemoveReport{}, nil
+}
+
+func (m *member) Leave(ctx context.Context) error {
+	select {
+	case <-time.After(time.Hour):
+		m.left = true
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+var errUnreachable = errors.New("unreachable")
+
+// newPod returns the pod chord-3, whose API server gives each answer in turn, and repeats the last.
+func newPod(answers ...any) *Pod {
+	return &Pod{Set: "chord", Name: "chord-3", Log: hclog.NewNullLogger(), Replicas: func(context.Context) (int, error) {
+		replicas, _ := answers[0].(int)
+		err, _ := answers[0].(error)
+		if len(answers) > 1 {
+			answers = answers[1:]
+		}
+		return replicas, err
+	}}
+}
+
+func TestStop(t *testing.T) {
+	for name, c := range map[string]struct {
+		pod    *Pod
+		leaves bool
+	}{
+		"scaled away":                  {newPod(3), true},
+		"unreliable API server":        {newPod(errUnreachable, 3, errUnreachable), true},
+		"restarted":                    {newPod(4), false},
+		"scaled to zero":               {newPod(0), false},
+		"uninstalled":                  {newPod(errRefused), false},
+		"no API server":                {newPod(errUnreachable), false},
+		"scaled up during the leave":   {newPod(3, 5), false},
+		"uninstalled during the leave": {newPod(3, errRefused), false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := &member{status: backend.Status{RingID: "ring"}}
+			c.pod.Stop(t.Context(), m)
+			require.Equal(t, c.leaves, m.left, name)
+		})
+	}
+}
+
+func follow(t *testing.T, p *Pod, m *member) (err error) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*problemAfter)
+		defer cancel()
+		err = p.Follow(ctx, m, func(int) {})
+	})
+	return err
+}
+
+func TestRemovesOnlyDeadMembersThatWereScaledAway(t *testing.T) {
+	for answer, want := range map[any][]string{4: {"chord-4"}, 5: nil, 0: nil, errUnreachable: nil} {
+		p, m := newPod(answer), &member{status: backend.Status{RingID: "ring", Members: 6, Alive: 1}}
+		for name, state := range map[string]string{"chord-1": "dead", "chord-4": "dead", "chord-5": "alive", "chord-b-7": "dead", "chord-08": "dead", "9": "dead"} {
+			m.ring.Members = append(m.ring.Members, backend.RingMember{Name: name, ID: name, State: state})
+		}
+		require.NoError(t, follow(t, p, m))
+		require.Equal(t, want, m.removed, answer)
+		require.Equal(t, answer == errUnreachable, p.Problem() != "", answer)
+	}
+}
+
+func TestBootstrapWaitsForTheAPIServer(t *testing.T) {
+	p := newPod(errUnreachable, 4)
+	seeds, expect := p.Discover(t.Context(), "7946", 2)
+	require.Equal(t, []string{"chord-0.chord:7946", "chord-1.chord:7946"}, seeds)
+	require.Zero(t, expect)
+	require.NoError(t, follow(t, p, &member{status: backend.Status{RingID: "ring"}}))
+	require.ErrorContains(t, follow(t, p, &member{}), "restart")
+
+	_, expect = p.Discover(t.Context(), "7946", 2)
+	require.Equal(t, 4, expect)
+	require.NoError(t, follow(t, p, &member{}))
+}
