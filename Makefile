@@ -94,7 +94,7 @@ test-sims:
 
 # $(call check,DIR,ARGS) runs vet and staticcheck, tests included, in the module at DIR.
 check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
-TAGGED = -tags mutation,node,nodesim $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (mutation|node|nodesim)$$' -- '*.go'))))
+TAGGED = -tags kubernetes,mutation,node,nodesim $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (kubernetes|mutation|node|nodesim)$$' -- '*.go'))))
 
 # Some files get only gofmt here, because checking them would compile every
 # dependency again: those for other systems, for -race or for builds with cgo,
@@ -156,7 +156,7 @@ fuzz: ## Run each fuzz target for FUZZTIME
 
 ##@ Test with real processes
 
-.PHONY: integration soak upgrade-test hosts-test hosts-fast vault-server vault-test node-test clients-test ui-test
+.PHONY: integration soak upgrade-test hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test
 
 # $(call apt,PACKAGES) installs Debian packages, or says how to.
 apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1); } || \
@@ -206,6 +206,14 @@ vault-test: vault-server
 node-test:
 	@command -v npm >/dev/null || $(call apt,nodejs npm)
 	cd integration/hosts/node && npm ci --ignore-scripts --no-audit --no-fund && $(GOTEST) -count 1 -timeout 5m -tags node .
+
+kubernetes-test: export PATH := $(abspath bin/kubernetes/bin):$(PATH):/usr/sbin
+kubernetes-test: ## Test the Helm chart with a real API server (installs programs from conda-forge if missing)
+	@command -v ip >/dev/null || $(call apt,iproute2)
+	@for program in helm kubectl kube-apiserver kube-controller-manager etcd; do command -v $$program >/dev/null || \
+		micromamba create -qy -p $(abspath bin/kubernetes) -c conda-forge kubernetes-helm kubernetes-server=1.34 kubernetes-client=1.34 etcd || \
+		{ echo "$$program is missing; put it, or micromamba, on PATH" >&2; exit 1; }; done
+	CGO_ENABLED=0 $(GOTEST) -count 1 -timeout 15m -parallel 6 -tags kubernetes ./integration/kubernetes $(ARGS)
 
 clients-test: ## Test Consul's Go client, dskit, consul-template and Patroni (installs Debian packages if missing)
 	@command -v patroni >/dev/null && /usr/bin/python3 -c 'import consul' 2>/dev/null && ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || \

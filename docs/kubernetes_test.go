@@ -92,7 +92,7 @@ func TestManifestWithoutZoneLabel(t *testing.T) {
 	out, err := agent.CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), message)
-	require.Contains(t, readFile(t, "operations.md"), message)
+	require.Contains(t, readFile(t, "kubernetes.md"), message)
 }
 
 func TestManifestsDifferOnlyInZones(t *testing.T) {

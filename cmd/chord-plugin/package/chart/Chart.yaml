@@ -1,0 +1,7 @@
+apiVersion: v2
+name: chord-plugin
+description: A leaderless key/value store with Consul's HTTP API
+type: application
+version: 0.4.0
+appVersion: "0.4.0"
+kubeVersion: ">=1.27.0-0"

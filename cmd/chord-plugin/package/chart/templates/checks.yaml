@@ -1,0 +1,44 @@
+{{- /* These are the mistakes that the schema cannot see, or cannot explain. */}}
+{{- $v := .Values }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" .Release.Name) }}
+{{- fail "the release name becomes the name of a Service; use up to 52 lowercase letters, digits and hyphens, starting with a letter" }}
+{{- else if and $v.tls.existingSecret (or $v.tls.issuerRef $v.tls.extraNames) }}
+{{- fail "tls.existingSecret: conflicts with tls.issuerRef and tls.extraNames; remove it or them" }}
+{{- else if and $v.tls.issuerRef (not $v.tls.issuerRef.name) }}
+{{- fail "tls.issuerRef.name: not set; name a cert-manager issuer" }}
+{{- else if and $v.token.optional (not $v.token.existingSecret) }}
+{{- fail "token.optional: requires token.existingSecret" }}
+{{- else if gt (list $v.backup.url $v.backup.volume $v.backup.size | compact | len) 1 }}
+{{- fail "backup: set only one of backup.url, backup.volume and backup.size" }}
+{{- else if and $v.backup.credentialsSecret (not $v.backup.url) }}
+{{- fail "backup.credentialsSecret: requires backup.url" }}
+{{- else if and $v.backup.className (not $v.backup.size) }}
+{{- fail "backup.className: requires backup.size" }}
+{{- else if and $v.backup.recipients (not (or $v.backup.url $v.backup.volume $v.backup.size)) }}
+{{- fail "backup.recipients: no snapshots are scheduled; set backup.url, backup.volume or backup.size" }}
+{{- else if and $v.zones ($v.settings).zone }}
+{{- fail "settings.zone: conflicts with zones; remove one of them" }}
+{{- else if ($v.podLabels).app }}
+{{- fail "podLabels.app: the chart selects its pods by this label; choose another" }}
+{{- end }}
+
+{{- /* A missing Secret would stop a rollout with one member down. Lookups find nothing without a cluster. */}}
+{{- if lookup "v1" "ServiceAccount" .Release.Namespace "default" }}
+{{- range $value, $needs := dict
+  "tls.existingSecret" (list $v.tls.existingSecret "chord-ca.pem" "node.pem" "node-key.pem")
+  "gossip.existingSecret" (list $v.gossip.existingSecret "key")
+  "token.existingSecret" (list (and (not $v.token.optional) $v.token.existingSecret) "token")
+  "backup.credentialsSecret" (list $v.backup.credentialsSecret) }}
+{{- with $name := first $needs }}
+{{- $data := (lookup "v1" "Secret" $.Release.Namespace $name).data }}
+{{- if not $data }}
+{{- fail (printf "%s: the namespace %s has no Secret %q; create it first" $value $.Release.Namespace $name) }}
+{{- end }}
+{{- range rest $needs }}
+{{- if not (get $data .) }}
+{{- fail (printf "%s: the Secret %q has no entry %q; add it" $value $name .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,31 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {app: {{ .Release.Name }}}
+spec:
+  clusterIP: None
+  # Members must find each other before they are ready, and while they leave.
+  publishNotReadyAddresses: true
+  selector: {app: {{ .Release.Name }}}
+  ports:
+    - {name: http, port: 8500}
+    - {name: gossip, port: 7946}
+    - {name: gossip-udp, port: 7946, protocol: UDP}
+    - {name: mesh, port: 7947}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-client
+  labels: {app: {{ .Release.Name }}}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  # An interactive transaction lives at one agent.
+  sessionAffinity: ClientIP
+  selector: {app: {{ .Release.Name }}}
+  ports:
+    - {name: https, port: 8500}

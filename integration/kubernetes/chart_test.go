@@ -1,0 +1,92 @@
+//go:build kubernetes
+
+package kubernetes
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/agent"
+)
+
+var rewrite = flag.Bool("rewrite", false, "regenerate the plain manifests")
+
+const manifestHeader = `# A ring of three members. "Without Helm" in docs/kubernetes.md creates the Secrets that it needs.
+# Generated from ../chart by: make kubernetes-test ARGS='-run TestManifests -rewrite'
+`
+
+// plainValues keep secrets out of the manifests. A ring name or a NetworkPolicy would lock out the mesh clients
+// of a ring that was deployed without them.
+const plainValues = "tls.existingSecret=chord-tls,gossip.existingSecret=chord-gossip,token.existingSecret=chord-token," +
+	"token.optional=true,settings.ring_name=,networkPolicy.enabled=false"
+
+func TestManifests(t *testing.T) {
+	for file, values := range map[string]string{"chord-plugin.yaml": "zones=true", "chord-plugin-no-zones.yaml": "zones=false"} {
+		want := run(t, "helm", "template", "chord", chart, "-n", "elsewhere", "--set", plainValues, "--set", values)
+		want = manifestHeader + strings.TrimPrefix(regexp.MustCompile(`(?m)^(# Source: .*)?\n`).ReplaceAllString(want, ""), "---\n")
+		require.NotContains(t, want, "kind: Secret")
+		require.NotContains(t, want, "elsewhere")
+		if *rewrite {
+			require.NoError(t, os.WriteFile(manifests+file, []byte(want), 0o644))
+		}
+		got, err := os.ReadFile(manifests + file)
+		require.NoError(t, err)
+		require.Equal(t, want, string(got), "regenerate %s with the command in its header", file)
+	}
+}
+
+func TestInvalidValues(t *testing.T) {
+	for values, named := range map[string]string{
+		"replica=3":                                 "replica",
+		"replicas=-1":                               "replicas",
+		"image.tga=1":                               "tga",
+		"storage.size=10GB":                         "size",
+		"settings.log_levle=debug":                  "log_levle",
+		"settings.leave_on_stop=true":               "leave_on_stop",
+		"backup.url=https://bucket":                 "url",
+		"backup.url=s3://b,backup.size=1Gi":         "only one of backup.url",
+		"backup.url=s3://b,backup.recipients={x}":   "recipients",
+		"backup.credentialsSecret=s3":               "requires backup.url",
+		"tls.existingSecret=a,tls.issuerRef.name=b": "tls.existingSecret",
+		"podLabels.app=other":                       "podLabels.app",
+	} {
+		_, err := try("", "helm", "template", "chord", chart, "--set", values)
+		require.ErrorContains(t, err, named, values)
+	}
+}
+
+func TestOptionalValues(t *testing.T) {
+	run(t, "helm", "lint", "--strict", chart, "-f", "testdata/values.yaml")
+	out := run(t, "helm", "template", "kv", chart, "-n", "prod", "-f", "testdata/values.yaml")
+	for _, want := range []string{
+		`CHORD_MAX_VALUE_SIZE, value: "8388608"`, `CHORD_MAX_RING_LEVEL, value: "3"`, `CHORD_UI, value: "false"`,
+		`CHORD_HTTP_HOSTS, value: "a,b"`, `CHORD_RING_NAME, value: "kv.prod"`,
+		`CHORD_SNAPSHOT_DIR, value: "s3://backups/kv"`, `CHORD_SNAPSHOT_RECIPIENTS, value: "age1`, `secretRef: {name: "s3"}`,
+		"kind: Certificate", "*.kv.prod.svc.example.org", `CHORD_TLS_CA, value: "/tls/ca.crt"`,
+		`secret: {name: "kv-tls", key: ca.crt}`, "app: bao", "disk: ssd", `- name: "registry"`,
+	} {
+		require.Contains(t, out, want)
+	}
+	require.NotContains(t, out, "chord-ca-key.pem")
+}
+
+func TestSchemaHasEverySetting(t *testing.T) {
+	// The chart sets these itself, or they are secret, or they would break its pods or probes.
+	excluded := regexp.MustCompile(`^(name|role|data_dir|memory|.*_addr|gossip_key|http_socket_group|leave_on_stop|rejoin|statefulset|(http_)?tls_(ca|cert|key)|.*_token|snapshot_(dir|interval|keep|recipients))$`)
+	text, err := os.ReadFile(chart + "/values.schema.json")
+	require.NoError(t, err)
+	var schema struct {
+		Properties struct{ Settings struct{ Properties object } }
+	}
+	require.NoError(t, json.Unmarshal(text, &schema))
+	for _, s := range agent.Settings {
+		_, listed := schema.Properties.Settings.Properties[s.Key]
+		require.Equal(t, !excluded.MatchString(s.Key), listed, "settings.%s in values.schema.json", s.Key)
+	}
+}
