@@ -42,7 +42,7 @@ func TestMirroredTypesHaveTheSameFields(t *testing.T) {
 func TestNewPassesOnEverySetting(t *testing.T) {
 	cfg := Config{
 		Backend: &apitest.Scripted{}, Admin: apitest.NewAdmin(), Logger: hclog.NewNullLogger(), Metrics: http.NotFoundHandler(),
-		NodeName: "a", Datacenter: "east", DefaultToken: "default", RecoveryToken: "secret", Guarded: true, Hosts: []string{"a.example"},
+		NodeName: "a", Datacenter: "east", DefaultToken: "default", InitialToken: "initial", RecoveryToken: "secret", Guarded: true, Hosts: []string{"a.example"},
 		Audit: func(Change) {}, Observe: func(string, int, time.Duration) {}, Recent: func() *Recent { return nil },
 		MaxValueSize: 1, SessionTTLMin: 2, MaxConcurrent: 3, RequestTimeout: 4, MaxTimeout: 5,
 	}
