@@ -94,7 +94,7 @@ test-sims:
 
 # $(call check,DIR,ARGS) runs vet and staticcheck, tests included, in the module at DIR.
 check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
-TAGGED = -tags kubernetes,mutation,node,nodesim $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (kubernetes|mutation|node|nodesim)$$' -- '*.go'))))
+TAGGED = -tags kubernetes,mutation,node,nodesim,s3 $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (kubernetes|mutation|node|nodesim|s3)$$' -- '*.go'))))
 
 # Some files get only gofmt here, because checking them would compile every
 # dependency again: those for other systems, for -race or for builds with cgo,
@@ -156,7 +156,7 @@ fuzz: ## Run each fuzz target for FUZZTIME
 
 ##@ Test with real processes
 
-.PHONY: integration soak upgrade-test hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test
+.PHONY: integration soak upgrade-test hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test s3-test
 
 # $(call apt,PACKAGES) installs Debian packages, or says how to.
 apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1); } || \
@@ -223,6 +223,13 @@ clients-test: ## Test Consul's Go client, dskit, consul-template and Patroni (in
 ui-test: ## Test the web UI in Chromium, with screenshots in bin/ui (installs Debian packages if missing)
 	@command -v chromium >/dev/null && fc-list | grep -q 'URW Gothic' || $(call apt,chromium fontconfig fonts-dejavu-core fonts-urw-base35)
 	cd integration/ui && $(GOTEST) -count 1 -timeout 5m -v ./...
+
+s3-test: export PATH := $(abspath bin/s3/bin):$(PATH)
+s3-test: ## Test snapshots with SeaweedFS and age (installs them from conda-forge if missing)
+	@for program in weed age age-keygen; do command -v $$program >/dev/null || \
+		micromamba create -qy -p $(abspath bin/s3) -c conda-forge seaweedfs=4.18 age || \
+		{ echo "$$program is missing; put it, or micromamba, on PATH" >&2; exit 1; }; done
+	$(GOTEST) -count 1 -timeout 10m -tags s3 -run TestS3 ./cmd/chord-plugin
 
 ##@ Benchmark
 

@@ -89,7 +89,7 @@ func (a *clientFlags) watchKeys(ctx context.Context, agent *httpapi.Client) (sto
 				ended <- p.end()
 				return
 			}
-			if status, err := agent.Status(ctx); err == nil {
+			if status, err := agent.Status(ctx); err == nil && status.Keys > 0 {
 				_ = p.show(time.Now(), "restoring: about "+count(int(status.Keys), "key")+" stored on this agent") // a display error must not abort the restore
 			}
 		}

@@ -97,8 +97,13 @@ var reserved = struct {
 	blocks []net.Listener // held until the process exits
 }{}
 
+// failer is a test or a script.
+type failer interface {
+	Fatalf(format string, args ...any)
+}
+
 // nextPort returns this process's next port, reserving a new block if necessary.
-func nextPort(ts *testscript.TestScript) int {
+func nextPort(ts failer) int {
 	if reserved.next%portBlock == 0 {
 		const blocks = (lastPort - firstPort) / portBlock
 		first := rand.N(blocks)
@@ -120,14 +125,19 @@ func ports(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: ports NAME...")
 	}
+	for _, name := range args {
+		ts.Setenv(name, freePort(ts))
+	}
+}
+
+func freePort(ts failer) string {
 	reserved.Lock()
 	defer reserved.Unlock()
-	for len(args) > 0 {
+	for {
 		port := strconv.Itoa(nextPort(ts))
 		reserved.next++
 		if portFree("127.0.0.1:" + port) {
-			ts.Setenv(args[0], port)
-			args = args[1:]
+			return port
 		}
 	}
 }

@@ -147,6 +147,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations: {summary: a failed to write its audit log; its status gives the cause}
+  - name: the periodic command has stopped
+    interval: 1m
+    input_series:
+      - {series: 'chord_snapshot_overdue{job="chord",instance="a"}', values: "0x20 1x20"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: ChordSnapshotOverdue}
+      - eval_time: 40m
+        alertname: ChordSnapshotOverdue
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chord}
+            exp_annotations: {summary: A schedule has saved no snapshot for two intervals; status gives the cause}
   - name: hourly snapshots begin to fail
     interval: 1m
     input_series:

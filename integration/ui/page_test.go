@@ -19,7 +19,7 @@ const key = "config/payments"
 var memberNames = []string{"oslo", "lima", "quito", "kyoto", "accra", "delhi"}
 
 // views maps every view to its URL.
-var views = map[string]string{"ring": "/ui/?key=" + key, "keys": "/ui/keys?key=" + key, "sessions": "/ui/sessions", "members": "/ui/members", "now": "/ui/now"}
+var views = map[string]string{"ring": "/ui/?key=" + key, "keys": "/ui/keys?key=" + key, "sessions": "/ui/sessions", "members": "/ui/members", "now": "/ui/now", "backups": "/ui/backups"}
 
 // ring is the ring under test: five members, and a sixth that joins at the end.
 type ring struct {

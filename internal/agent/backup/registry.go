@@ -80,6 +80,9 @@ func (r *Registry) Update(ctx context.Context, drop func(backend.SnapshotSchedul
 
 // Report adds or updates the entry of a command.
 func (r *Registry) Report(ctx context.Context, s backend.SnapshotSchedule) error {
+	if !s.Last.Time.IsZero() && s.Last.Time.Unix() < 0 { // JSON cannot encode every such time in UTC
+		return backend.Errorf(backend.Invalid, "", "last.time is before 1970; omit it if nothing was saved")
+	}
 	s.Command = true
 	if now := time.Now(); s.Last.Time.After(now) { // the command's clock is ahead
 		s.Last.Time = now

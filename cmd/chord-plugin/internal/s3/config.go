@@ -111,8 +111,13 @@ func findCredentials(transport *http.Transport, region string, keys, config prof
 		switch {
 		case p.values["role_arn"] != "" || p.values["sso_account_id"] != "":
 			return nil, "", fmt.Errorf("%s uses role_arn or SSO, which is not supported; use credential_process, or aws configure export-credentials", origin)
-		case p.values["aws_access_key_id"] != "" || p.values["credential_process"] != "":
+		case p.values["aws_access_key_id"] != "" && p.values["aws_secret_access_key"] != "" || p.values["credential_process"] != "":
 			return &credentials.FileAWSCredentials{Filename: p.file, Profile: p.section}, origin, nil
+		}
+		for name := range p.values {
+			if strings.Contains(strings.ToLower(name), "access_key") {
+				return nil, "", fmt.Errorf("%s is incomplete; set aws_access_key_id and aws_secret_access_key, in lowercase", origin)
+			}
 		}
 	}
 	transport = transport.Clone()

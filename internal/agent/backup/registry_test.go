@@ -1,0 +1,110 @@
+package backup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+func hourly(name string, saved time.Time, failure string) backend.SnapshotSchedule {
+	return backend.SnapshotSchedule{Name: name, Target: "/backups", IntervalSeconds: 3600, Last: backend.SavedSnapshot{Time: saved}, Error: failure}
+}
+
+// observer is a node without a schedule.
+type observer struct {
+	*Registry
+	t *testing.T
+}
+
+// publish acts like a node that has just started.
+func (o observer) publish(s backend.SnapshotSchedule) {
+	r := &Registry{Jobs: o.Jobs, Node: s.Name}
+	r.SetOwn(s)
+	require.NoError(o.t, r.Update(o.t.Context(), nil))
+}
+
+// expect lets d pass, and matches the problems and the warnings.
+func (o observer) expect(d time.Duration, problem, warning string) {
+	o.t.Helper()
+	<-time.After(d)
+	problems, warnings := Diagnose(o.Schedules())
+	require.Regexp(o.t, "^"+problem+"$", strings.Join(problems, "\n"))
+	require.Regexp(o.t, "^"+warning+"$", strings.Join(warnings, "\n"))
+}
+
+func TestRegistry(t *testing.T) {
+	const overdue = "a snapshot is overdue .*"
+	var never time.Time
+	for name, test := range map[string]func(*testing.T, observer){
+		"a failure is a warning, and then a problem that restarts do not hide": func(t *testing.T, o observer) {
+			o.publish(hourly("a", time.Now(), ""))
+			o.expect(time.Hour, "", "")
+			o.publish(hourly("a", never, "disk full"))
+			o.expect(59*time.Minute, "", ".* at a: disk full")
+			o.publish(hourly("a", never, "disk full"))
+			o.expect(2*time.Minute, overdue+"2000-01-01 00:00:00 UTC by a.*disk full", "")
+			o.publish(hourly("b", time.Now(), ""))
+			o.expect(time.Minute, "", ".* at a: disk full")
+		},
+		"a node that starts without its schedule withdraws it": func(t *testing.T, o observer) {
+			o.publish(hourly("a", never, ""))
+			o.expect(3*time.Hour, overdue+"none saved yet.*Check a;.*", "")
+			require.NoError(t, (&Registry{Jobs: o.Jobs, Node: "a"}).Update(t.Context(), nil))
+			o.expect(time.Minute, "", "")
+			require.Empty(t, o.Schedules())
+		},
+		"a dead command is overdue beside healthy nodes, until it is forgotten": func(t *testing.T, o observer) {
+			require.NoError(t, o.Report(t.Context(), hourly("host", time.Now(), "")))
+			o.expect(time.Hour, "", "")
+			o.publish(hourly("a", time.Now(), ""))
+			o.expect(61*time.Minute, overdue+"Check the command on host;.*", "")
+			require.ErrorContains(t, o.Forget(t.Context(), "typo", ""), "no snapshot schedule")
+			require.NoError(t, o.Forget(t.Context(), "host", ""))
+			o.expect(0, "", "")
+		},
+		"the snapshots of an older version count": func(t *testing.T, o observer) {
+			o.publish(hourly("a", never, ""))
+			o.expect(3*time.Hour, overdue, "")
+			require.NoError(t, o.Jobs.SwapJobState(t.Context(), job, []byte(`{"saved":"2000-01-01T03:00:00Z","saved_by":"old"}`), 0))
+			o.expect(time.Minute, "", "")
+			require.Equal(t, []string{"every 1h, last saved 2000-01-01 03:00:00 UTC by old"}, Summarize(o.Schedules()))
+		},
+		"a time in the future hides nothing": func(t *testing.T, o observer) {
+			o.publish(hourly("a", time.Now().AddDate(1, 0, 0), ""))
+			o.expect(3*time.Hour, overdue, "")
+		},
+		"a time that status could not encode is rejected": func(t *testing.T, o observer) {
+			require.ErrorContains(t, o.Report(t.Context(), hourly("host", never.AddDate(-2, 0, 0), "")), "before 1970")
+			require.Empty(t, o.Schedules())
+		},
+		"an unchanged entry is written once": func(t *testing.T, o observer) {
+			o.SetOwn(hourly(o.Node, time.Now(), strings.Repeat("é\n\xff", maxText)))
+			o.expect(time.Hour, "", ".+")
+			e, err := o.Jobs.JobState(t.Context(), registryJob)
+			require.NoError(t, err)
+			require.EqualValues(t, 1, e.ModifyIndex)
+		},
+		"commands are bounded, and leave room for nodes": func(t *testing.T, o observer) {
+			for i := range maxSchedules {
+				require.NoError(t, o.Report(t.Context(), hourly(fmt.Sprint(i), never, "")))
+			}
+			require.ErrorContains(t, o.Report(t.Context(), hourly("more", never, "")), "snapshot forget")
+			o.publish(hourly("a", never, "disk full"))
+			o.expect(time.Minute, "", ".*disk full")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o := observer{&Registry{Jobs: &LocalJobs{}, Node: "observer"}, t}
+				go o.Run(t.Context())
+				test(t, o)
+			})
+		})
+	}
+}
