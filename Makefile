@@ -56,10 +56,11 @@ run: build ## Demo: start five members and a host, then kill two members (KEEP=1
 vault-demo: ## Demo: run three Vault servers on their plugins, then kill the active one
 	@cd integration/hosts/vault && $(GO) run ./demo
 
-package: build ## Build a .deb, an archive and a binary for Linux on amd64 and arm64 in bin/package (VERSION is optional)
+package: build ## Build a .deb, an archive, an image and a binary for Linux on amd64 and arm64 in bin/package (VERSION is optional)
 	@for arch in amd64 arm64; do GO="$(GO)" PGO="$(PGO)" cmd/chord-plugin/package/build bin/package linux/$$arch "$(or $(VERSION),$$($(BIN) version -short))" || exit 1; done
+	@$(GO) -C cmd/chord-plugin/package/image run . -context "$(abspath bin/package)" "$(or $(VERSION),$$($(BIN) version -short))"
 
-release: ## Build reproducible archives for Linux and macOS, .deb files and checksums in bin/release (needs VERSION=1.2.3)
+release: ## Build reproducible archives for Linux and macOS, .deb files, images and checksums in bin/release (needs VERSION=1.2.3)
 	@GO="$(GO)" PGO="$(PGO)" cmd/chord-plugin/package/release "$$VERSION"
 
 generate: ## Regenerate the gRPC code (needs protoc, from Debian's protobuf-compiler)
@@ -108,6 +109,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	cd backend/vault && $(GO) vet $(SDK09) ./...
 	$(call check,backend/openbao,./...)
 	$(call check,bench,./...)
+	$(call check,cmd/chord-plugin/package/image,./...)
 	$(call check,integration/clients,./...)
 	$(call check,integration/ui,./...)
 	$(call check,integration/hosts/vault,-tags vaultsdk09 . ./demo ./fleet ./pace)
@@ -214,6 +216,10 @@ kubernetes-test: ## Test the Helm chart with a real API server (installs program
 		micromamba create -qy -p $(abspath bin/kubernetes) -c conda-forge kubernetes-helm kubernetes-server=1.34 kubernetes-client=1.34 etcd || \
 		{ echo "$$program is missing; put it, or micromamba, on PATH" >&2; exit 1; }; done
 	CGO_ENABLED=0 $(GOTEST) -count 1 -timeout 15m -parallel 6 -tags kubernetes ./integration/kubernetes $(ARGS)
+
+.PHONY: image-test
+image-test: ## Build the container image, and run it in Linux user namespaces
+	cd cmd/chord-plugin/package/image && $(GOTEST) -count 1 -timeout 10m ./...
 
 clients-test: ## Test Consul's Go client, dskit, consul-template and Patroni (installs Debian packages if missing)
 	@command -v patroni >/dev/null && /usr/bin/python3 -c 'import consul' 2>/dev/null && ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || \

@@ -5,8 +5,8 @@ go 1.26.0
 replace github.com/chord-plugin/chord-plugin => ..
 
 require (
-	github.com/chord-plugin/chord-plugin v0.0.0
-	github.com/chord-plugin/chord-plugin/backend/openbao v0.0.0
+	github.com/chord-plugin/chord-plugin v0.4.0
+	github.com/chord-plugin/chord-plugin/backend/openbao v0.4.0
 	github.com/google/pprof v0.0.0-20261118010117-084b33a85f63
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-immutable-radix v1.3.1

@@ -3,7 +3,7 @@ module github.com/chord-plugin/chord-plugin/backend/openbao
 go 1.26.0
 
 require (
-	github.com/chord-plugin/chord-plugin v0.0.0
+	github.com/chord-plugin/chord-plugin v0.4.0
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-metrics v0.6.0
 	github.com/openbao/openbao/sdk/v2 v2.6.0

@@ -3,7 +3,7 @@ module github.com/chord-plugin/chord-plugin/backend/vault
 go 1.26.0
 
 require (
-	github.com/chord-plugin/chord-plugin v0.0.0
+	github.com/chord-plugin/chord-plugin v0.4.0
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/vault/sdk v0.23.0
 	github.com/stretchr/testify v1.12.1

@@ -3,7 +3,7 @@ module github.com/chord-plugin/chord-plugin/integration/clients
 go 1.26.0
 
 require (
-	github.com/chord-plugin/chord-plugin v0.0.0
+	github.com/chord-plugin/chord-plugin v0.4.0
 	github.com/go-kit/log v0.2.1
 	github.com/grafana/dskit v0.0.0-20260909113722-8b24b9af5808
 	github.com/hashicorp/consul/api v1.34.4

@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/chord-plugin/chord-plugin => ../..
 
 require (
-	github.com/chord-plugin/chord-plugin v0.0.0-00010101000000-000000000000
+	github.com/chord-plugin/chord-plugin v0.4.0
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
 	github.com/stretchr/testify v1.12.1

@@ -15,7 +15,8 @@ import (
 )
 
 // fakeGo writes the platform and the arguments of a build in place of the binary, and fails for
-// BROKEN_OS. It lists the real dependencies, but only once and for this machine.
+// BROKEN_OS. It lists the real dependencies, but only once and for this machine. The images, which have
+// tests of their own, become one empty file.
 const fakeGo = `#!/usr/bin/env bash
 set -e
 case "$1 $2" in
@@ -25,6 +26,8 @@ build*)
 "list -buildvcs=false")
 	[ -f "$0.list" ] || env -u GOOS -u GOARCH go "$@" >"$0.list"
 	cat "$0.list" ;;
+"-C cmd/chord-plugin/package/image") touch "$5/chord-plugin-$6-image.oci.tar" ;;
+-C*) [ "$3" != "$BROKEN_COMMAND" ] ;;
 "env GOVERSION") echo "${GO_VERSION:-go1.26.99}" ;;
 *) go "$@" ;;
 esac
@@ -52,8 +55,8 @@ func newWorkspace(t *testing.T) workspace {
 	require.NoError(t, err)
 	w.run(t, `mkdir checkout
 		(cd "$1" && git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T -) | tar -x -C checkout
-		cd checkout; git init -q; git -c core.compression=0 add -A
-		git -c user.name=test -c user.email=test@example.invalid -c maintenance.auto=false commit -q -m test`, project)
+		cd checkout; git init -q; git -c core.compression=0 add -A; cmd/chord-plugin/package/require-version 1.2.3-rc.1
+		git -c user.name=test -c user.email=test@example.invalid -c maintenance.auto=false commit -q -a -m test`, project)
 	return w
 }
 
@@ -89,6 +92,7 @@ func TestRelease(t *testing.T) {
 			"chord-plugin_1.2.3-rc.1_amd64.deb", "chord-plugin_1.2.3-rc.1_arm64.deb",
 			"chord-plugin-1.2.3-rc.1-darwin-amd64.tar.gz", "chord-plugin-1.2.3-rc.1-darwin-arm64.tar.gz",
 			"chord-plugin-1.2.3-rc.1-linux-amd64.tar.gz", "chord-plugin-1.2.3-rc.1-linux-arm64.tar.gz",
+			"chord-plugin-1.2.3-rc.1-image.oci.tar",
 		}
 		require.ElementsMatch(t, append(want, "SHA256SUMS"), strings.Fields(w.run(t, "ls -A "+release)))
 		require.Equal(t, want, strings.Fields(w.run(t, "cd "+release+"; sha256sum --quiet -c SHA256SUMS; cut -c67- SHA256SUMS")))
@@ -125,6 +129,8 @@ func TestRelease(t *testing.T) {
 			{"make release VERSION=../1.2.3", "is malformed"},
 			{"GO_VERSION=go1.26.0 make release VERSION=1.2.3", "go1.26.0 may have known vulnerabilities. Install Go 1.26."},
 			{"GO_VERSION=go1.99rc1 make release VERSION=1.2.3", "has not been checked"},
+			{"make release VERSION=1.2.3", "backend/openbao/go.mod does not require v1.2.3"},
+			{"BROKEN_COMMAND=get make release VERSION=1.2.3-rc.1", "cannot be installed from its tag"},
 			{"BROKEN_OS=linux make release VERSION=1.2.3-rc.1", "building linux/amd64"},
 			{"touch new.go; make release VERSION=1.2.3-rc.1", "?? new.go"},
 			{"rm new.go; echo >>README.md; make release VERSION=1.2.3-rc.1", "uncommitted changes"},

@@ -3,8 +3,8 @@ module github.com/chord-plugin/chord-plugin/integration/hosts/vault
 go 1.26.0
 
 require (
-	github.com/chord-plugin/chord-plugin v0.0.0
-	github.com/chord-plugin/chord-plugin/backend/vault v0.0.0
+	github.com/chord-plugin/chord-plugin v0.4.0
+	github.com/chord-plugin/chord-plugin/backend/vault v0.4.0
 	github.com/hashicorp/vault v1.14.2
 	github.com/hashicorp/vault/sdk v0.23.0
 	github.com/stretchr/testify v1.12.1
