@@ -139,7 +139,10 @@ func (f *frame) Downtime(m *member) string {
 	if m == nil || !m.Down() || m.DownSeconds == 0 {
 		return ""
 	}
-	text := "Down for " + formatDuration(time.Duration(m.DownSeconds)*time.Second)
+	text := "Down for less than a minute"
+	if down := time.Duration(m.DownSeconds) * time.Second; down >= time.Minute {
+		text = "Down for " + formatDuration(down)
+	}
 	switch left := time.Duration(m.ReapSeconds-m.DownSeconds) * time.Second; {
 	case m.ReapSeconds == 0 || !f.Available(): // A removal needs a quorum.
 		return text
