@@ -92,7 +92,7 @@ func TestRelease(t *testing.T) {
 			"chord-plugin_1.2.3-rc.1_amd64.deb", "chord-plugin_1.2.3-rc.1_arm64.deb",
 			"chord-plugin-1.2.3-rc.1-darwin-amd64.tar.gz", "chord-plugin-1.2.3-rc.1-darwin-arm64.tar.gz",
 			"chord-plugin-1.2.3-rc.1-linux-amd64.tar.gz", "chord-plugin-1.2.3-rc.1-linux-arm64.tar.gz",
-			"chord-plugin-1.2.3-rc.1-image.oci.tar",
+			"chord-plugin-1.2.3-rc.1-image.oci.tar", "chord-plugin-1.2.3-rc.1.tgz",
 		}
 		require.ElementsMatch(t, append(want, "SHA256SUMS"), strings.Fields(w.run(t, "ls -A "+release)))
 		require.Equal(t, want, strings.Fields(w.run(t, "cd "+release+"; sha256sum --quiet -c SHA256SUMS; cut -c67- SHA256SUMS")))
@@ -112,6 +112,12 @@ func TestRelease(t *testing.T) {
 			require.Greater(t, checkLinks(t, doc), 100, "links checked")
 			require.Regexp(t, `(?m)^=+ github.com/cockroachdb/pebble/v2@\S+: LICENSE$`, w.run(t, `grep ^==== "$1/THIRD-PARTY-NOTICES"`, doc))
 		}
+	})
+
+	t.Run("chart", func(t *testing.T) {
+		chart := w.run(t, "tar -xzOf "+release+"/*.tgz chord-plugin/Chart.yaml")
+		require.Contains(t, chart, `version: "1.2.3-rc.1"`)
+		require.Contains(t, chart, `appVersion: "1.2.3-rc.1"`)
 	})
 
 	t.Run("reproducible", func(t *testing.T) {
