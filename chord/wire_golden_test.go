@@ -76,11 +76,12 @@ func pinStatus() goldenCall {
 		zoneless := reply
 		zoneless.Adjust = func(s *backend.Status) {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
-			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy = false, false, "", nil
+			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy, s.Snapshots = false, false, "", nil, nil
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
+		status.Snapshots = nil      // the agent adds it, so it never crosses the mesh
 		extended := status
 		status.NotReady, status.Unhealthy = "", nil
 		reply.Value(f, "reply with zones", status)
