@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -26,7 +27,8 @@ type snapshotSaver struct {
 }
 
 // newSnapshotSaver returns nil without snapshot_dir. It probes the target, because a mistake could otherwise stay
-// hidden until this node has to take over. An outage or a full disk does not keep the node from starting.
+// hidden until this node has to take over. An outage or a full disk does not keep the node from starting. Nor
+// does a bucket that refuses an existing member: an expired credential must not take the ring down at its next restart.
 func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 	if c.snapshotDir == "" {
 		return nil, nil
@@ -37,16 +39,24 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 		entry:  backend.SnapshotSchedule{Target: c.snapshotDir, IntervalSeconds: c.snapshotInterval.Seconds()},
 		log:    log,
 	}
+	tolerated := false
 	if err == nil {
 		err = s.probe(context.Background())
+		tolerated = err != nil && backup.IsURL(c.snapshotDir) && c.hasData()
 	}
-	if errors.Is(err, backup.ErrUnavailable) {
+	if tolerated || errors.Is(err, backup.ErrUnavailable) {
 		log.Warn("snapshot_dir is unusable at the moment; starting anyway", "error", err)
 		s.entry.Error = err.Error()
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.label("snapshot_dir"), RedactError(err))
 	}
 	return s, nil
+}
+
+// hasData reports whether a member has run in the data directory before.
+func (c *Config) hasData() bool {
+	_, err := os.Stat(filepath.Join(c.node.DataDir, "FORMAT"))
+	return c.node.DataDir != "" && err == nil
 }
 
 func (c *Config) openSnapshotStore() (backup.Store, error) {

@@ -86,7 +86,7 @@ func TestSnapshotSettings(t *testing.T) {
 }
 
 func newAgeKey(t *testing.T) *age.X25519Identity {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	return key
 }

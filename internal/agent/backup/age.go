@@ -31,6 +31,7 @@ func (r *Recipients) Add(keys string) error {
 		return errors.New("this is a private key; give the public key, which age-keygen -y prints")
 	}
 	for _, key := range fields {
+		//lint:ignore SA1019 Most existing age keys are X25519. Post-quantum keys are accepted too.
 		parsed, err := age.ParseRecipients(strings.NewReader(key))
 		if err != nil {
 			return fmt.Errorf("key %d is mistyped, or is not a public key from age-keygen, which begins with age1", len(*r)+1)

@@ -30,7 +30,7 @@ func snapshotOf(t *testing.T, ring string) *bytes.Buffer {
 }
 
 func newKeys(t *testing.T) (recipients Recipients, ids Identities) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	require.NoError(t, recipients.Add(key.Recipient().String()+"\n"))
 	ids, err = ReadIdentities(strings.NewReader("\ufeff# a comment\r\n " + key.String() + " \r\n"))
