@@ -85,7 +85,7 @@ func TestSnapshotSettings(t *testing.T) {
 	require.False(t, isWithin("/var/lib/chord-snapshots", "/var/lib/chord"))
 }
 
-func newAgeKey(t *testing.T) *age.X25519Identity {
+func newAgeKey(t *testing.T) *age.HybridIdentity {
 	key, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	return key
