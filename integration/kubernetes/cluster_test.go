@@ -119,6 +119,12 @@ func testRestarts(t *testing.T) {
 		_, err := try("", "helm", "upgrade", "chord", chart, "-n", r.namespace, "--set", value)
 		require.ErrorContains(t, err, strings.Split(value, "=")[0])
 	}
+	leftover := object{"metadata": object{"name": "data-other-1"}, "spec": object{
+		"accessModes": []string{"ReadWriteOnce"}, "resources": object{"requests": object{"storage": "1Gi"}},
+	}}
+	require.NoError(t, call("POST", "/api/v1/namespaces/restarts/persistentvolumeclaims", leftover, nil))
+	_, refusal := try("", "helm", "install", "other", chart, "-n", r.namespace, "--set", "replicas=1")
+	require.ErrorContains(t, refusal, "would bootstrap a new ring")
 	r.upgrade("image.tag=next,tls.extraNames={kv.example.com}")
 	require.Equal(t, members, r.settle(3))
 	require.NotEqual(t, certificate["node.pem"], r.secret("tls")["node.pem"])

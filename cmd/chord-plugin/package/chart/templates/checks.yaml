@@ -22,6 +22,19 @@
 {{- fail "podLabels.app: the chart selects its pods by this label; choose another" }}
 {{- end }}
 
+{{- /* Pods that all get new volumes would bootstrap a second ring beside the one on the remaining volumes. */}}
+{{- $claim := printf "data-%s-%%d" .Release.Name }}
+{{- $next := printf $claim (int $v.replicas) }}
+{{- if and $v.replicas (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $next) }}
+{{- $kept := false }}
+{{- range until (int $v.replicas) }}
+{{- $kept = or $kept (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf $claim .)) }}
+{{- end }}
+{{- if not $kept }}
+{{- fail (printf "replicas: these pods would bootstrap a new ring, but the volume %s remains of an earlier one; set its number of replicas, or delete its volumes" $next) }}
+{{- end }}
+{{- end }}
+
 {{- /* A missing Secret would stop a rollout with one member down. Lookups find nothing without a cluster. */}}
 {{- if lookup "v1" "ServiceAccount" .Release.Namespace "default" }}
 {{- range $value, $needs := dict

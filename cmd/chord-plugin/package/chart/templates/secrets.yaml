@@ -48,9 +48,9 @@ data:
 {{- end }}
 
 {{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- range $suffix, $kept := dict "gossip" $old.gossip "tls" (or $old.tls $old.ca) }}
+{{- range $suffix, $kept := dict "gossip" $old.gossip "token" $old.token "tls" (or $old.tls $old.ca) }}
 {{- if and (get $new $suffix) (not $kept) }}
-{{- fail (printf "the Secret %s-%s is missing, and a new one would split the running ring; restore it, or set %s.existingSecret" $name $suffix $suffix) }}
+{{- fail (printf "the Secret %s-%s is missing, and the running ring would not accept a new one; restore it, or set %s.existingSecret" $name $suffix $suffix) }}
 {{- end }}
 {{- end }}
 {{- end }}
