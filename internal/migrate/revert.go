@@ -139,7 +139,7 @@ func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) erro
 	})
 	m.report.Deleted = len(m.extras)
 	slices.SortFunc(report.Changes, func(a, b Change) int { return strings.Compare(a.Key, b.Key) })
-	if err == nil && len(m.items) == 0 && !r.Delete {
+	if err == nil && len(m.items) == 0 { // with the wrong snapshot, Delete would remove every selected key
 		return fmt.Errorf("%s has no key that matches %q; check the name, or use another snapshot", r.Path, r.Only)
 	}
 	return err
