@@ -20,9 +20,8 @@ import (
 type periodicSave struct {
 	*clientFlags
 	series *backup.Series
-	// entry is what the command reports to the ring, and reported is set once the ring has accepted it.
-	entry    backend.SnapshotSchedule
-	reported bool
+	// entry is what the command reports to the ring. It outlasts the command, which may fail to start again.
+	entry backend.SnapshotSchedule
 }
 
 // saveEvery saves snapshots periodically until ctx is canceled. Only a failure of the first snapshot is
@@ -52,12 +51,6 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 		return err
 	}
 	schedule.Run(ctx)
-	// A schedule that is failing stays a problem, also across a restart of the command.
-	if p.reported && p.entry.Error == "" {
-		p.tellRing(ctx, "the ring still expects these snapshots; run chord-plugin snapshot forget "+p.entry.Name, func(ctx context.Context, agent *httpapi.Client) error {
-			return agent.ForgetSnapshotSchedule(ctx, p.entry.Name, p.entry.Target)
-		})
-	}
 	return fatal
 }
 
@@ -90,24 +83,17 @@ func (p *periodicSave) save(ctx context.Context) error {
 	return err
 }
 
-// report tells the ring the result of an attempt.
+// report tells the ring the result of an attempt, even if the command is stopping.
 func (p *periodicSave) report(ctx context.Context, result error) {
 	if p.entry.Error = ""; result != nil {
 		p.entry.Error = result.Error()
 	}
-	p.tellRing(ctx, "status will not show this result", func(ctx context.Context, agent *httpapi.Client) error {
-		err := agent.ReportSnapshotSchedule(ctx, p.entry)
-		p.reported = p.reported || err == nil
-		return err
-	})
-}
-
-// tellRing calls the agent, even if the command is stopping. A failure only prints a warning.
-func (p *periodicSave) tellRing(ctx context.Context, warning string, call func(context.Context, *httpapi.Client) error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultTimeout)
 	defer cancel()
-	if err := p.do(ctx, call); err != nil {
-		fmt.Fprintf(p.stderr, "warning: %s: %v\n", warning, err)
+	if err := p.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+		return agent.ReportSnapshotSchedule(ctx, p.entry)
+	}); err != nil {
+		fmt.Fprintln(p.stderr, "warning: status will not show this result:", err)
 	}
 }
 

@@ -65,11 +65,11 @@ var bucketVariable = regexp.MustCompile(`^(AWS_\w+|HOME|PATH|SSL_CERT_(FILE|DIR)
 // nothing, unless it saves snapshots to a bucket.
 func PluginEnviron(given map[string]string, environ []string) []string {
 	target, ok := given["snapshot_dir"]
-	if file := strings.TrimSpace(given["config"]); !ok && file != "" {
+	if file := TrimSpace(given["config"]); !ok && file != "" {
 		settings, _ := readFile(file, nil) // the plugin reports the error
 		target = settings.Values["snapshot_dir"]
 	}
-	if !backup.IsURL(strings.TrimSpace(target)) {
+	if !backup.IsURL(TrimSpace(target)) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(environ), func(v string) bool { return !bucketVariable.MatchString(v) })

@@ -28,7 +28,7 @@ type snapshotSaver struct {
 
 // newSnapshotSaver returns nil without snapshot_dir. It probes the target, because a mistake could otherwise stay
 // hidden until this node has to take over. An outage or a full disk does not keep the node from starting. Nor
-// does a bucket that refuses an existing member: an expired credential must not take the ring down at its next restart.
+// does a bucket that refuses a node of an existing ring: an expired credential must not cause an outage.
 func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 	if c.snapshotDir == "" {
 		return nil, nil
@@ -42,7 +42,7 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 	tolerated := false
 	if err == nil {
 		err = s.probe(context.Background())
-		tolerated = err != nil && backup.IsURL(c.snapshotDir) && c.hasData()
+		tolerated = err != nil && backup.IsURL(c.snapshotDir) && (c.hasData() || c.node.Expect == 0 || c.statefulSet != "")
 	}
 	if tolerated || errors.Is(err, backup.ErrUnavailable) {
 		log.Warn("snapshot_dir is unusable at the moment; starting anyway", "error", err)
