@@ -265,9 +265,9 @@ bench-compare: ## Compare the microbenchmarks with those of commit BASE, using b
 bench-program:
 	@cd bench && $(GO) build -o ../bin/bench .
 
-# Without flags, bench-peers and bench-distance also write their results into docs/benchmarks.md.
-bench-peers: ARGS ?= $(or $(PEERS),-page docs/benchmarks.md -commit $$(git rev-parse --short HEAD))
-bench-distance: ARGS ?= -page docs/benchmarks.md -commit $$(git rev-parse --short HEAD)
+# Without flags, bench-peers and bench-distance also write their results into bench/results.md.
+bench-peers: ARGS ?= $(or $(PEERS),-page bench/results.md -summary docs/benchmarks.md -commit $$(git rev-parse --short HEAD))
+bench-distance: ARGS ?= -page bench/results.md -commit $$(git rev-parse --short HEAD)
 bench-scale: SUITEARGS = -keys $(KEYS)
 
 bench-%: build bench-program ## Run peers, distance, plugin, reshape, snapshot, scale, strain, cliffs, vault or openbao (ARGS=-h lists its flags)

@@ -43,6 +43,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	systems := flags.String("systems", "", "comma-separated `systems` to measure (default "+strings.Join(systemNames(), ",")+")")
 	workloads := flags.String("workloads", "", "comma-separated `workloads` to run (default "+strings.Join(workloadNames(), ",")+")")
 	pagePath := flags.String("page", "", "Markdown `file` to write the results into")
+	summary := flags.String("summary", "", "Markdown `file` to write only the headline table into")
 	profile := flags.String("profile", "", "write a CPU profile of the ring's members to this `file`, for profile-guided optimization")
 	commit := flags.String("commit", "", "`commit` to name in the results")
 	return func(ctx context.Context, out io.Writer) error {
@@ -52,7 +53,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 		b.progress = out
 		return suite.WithTempDir(func(dir string) error {
 			b.dir = dir
-			return b.runAndReport(ctx, *commit, *pagePath, *profile)
+			return b.runAndReport(ctx, *commit, *pagePath, *summary, *profile)
 		})
 	}
 }
@@ -75,10 +76,15 @@ func (b *bench) configure(systems, workloads string) (err error) {
 }
 
 // runAndReport runs the benchmark and prints the results. It also writes them to
-// pagePath, and a CPU profile to profile, unless those paths are empty.
-func (b *bench) runAndReport(ctx context.Context, commit, pagePath, profile string) error {
+// pagePath, the headline to summary, and a CPU profile to profile, unless those paths are empty.
+func (b *bench) runAndReport(ctx context.Context, commit, pagePath, summary, profile string) error {
 	if pagePath != "" { // fail now rather than after the run
 		if err := page.Check(pagePath, resultsStart); err != nil {
+			return err
+		}
+	}
+	if summary != "" {
+		if err := page.Check(summary, headlineStart); err != nil {
 			return err
 		}
 	}
@@ -97,9 +103,12 @@ func (b *bench) runAndReport(ctx context.Context, commit, pagePath, profile stri
 		fmt.Fprintf(&text, "The key sets have %v times as many keys as the titles say.\n", b.scale)
 	}
 	b.writeTables(&text)
+	top := page.Section{Start: headlineStart, Text: "\n" + b.format(headline, b.pairs()).Markdown(), Optional: true}
 	if err == nil && pagePath != "" {
-		err = page.Update(pagePath, page.Section{Start: resultsStart, Text: text.String()},
-			page.Section{Start: headlineStart, Text: "\n" + b.format(headline, nil).Markdown(), Optional: true})
+		err = page.Update(pagePath, page.Section{Start: resultsStart, Text: text.String()}, top)
+	}
+	if err == nil && summary != "" {
+		err = page.Update(summary, top)
 	}
 	if err == nil && profile != "" {
 		err = b.profiler.write(profile)

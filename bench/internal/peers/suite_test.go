@@ -29,8 +29,9 @@ func TestMain(m *testing.M) {
 func TestSuite(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "page.md")
 	require.NoError(t, os.WriteFile(path, []byte("before\n"+headlineStart+"old\n"+page.SectionEnd+resultsStart+"old\n"+page.SectionEnd+"after\n"), 0o600))
+	require.NoError(t, os.WriteFile(path+".summary", []byte(headlineStart+page.SectionEnd), 0o600))
 	var out bytes.Buffer
-	err := Suite.Run(t.Context(), []string{"-bin", binary, "-rounds", "1", "-slice", "10ms", "-scale", "0.002", "-commit", "abc", "-page", path}, &out)
+	err := Suite.Run(t.Context(), []string{"-bin", binary, "-rounds", "1", "-slice", "10ms", "-scale", "0.002", "-commit", "abc", "-page", path, "-summary", path + ".summary"}, &out)
 	t.Logf("\n%s", &out)
 	require.NoError(t, err)
 	text, err := os.ReadFile(path)
@@ -38,8 +39,11 @@ func TestSuite(t *testing.T) {
 	require.Regexp(t, `(?s)^before\n.*Commit abc.*\nafter\n$`, string(text))
 	require.NotRegexp(t, `\bold\b|NaN|Inf`, string(text))
 	summary, details, _ := strings.Cut(string(text), resultsStart)
+	alone, err := os.ReadFile(path + ".summary")
+	require.NoError(t, err)
+	require.Equal(t, summary, "before\n"+string(alone))
 	for _, r := range headline.rows {
-		require.Regexp(t, `\n\| `+r.title+`( \| [\d.,]+){6} \|\n`, summary)
+		require.Regexp(t, `\n\| `+r.title+`( \| [\d.,]+){9} \|\n`, summary)
 	}
 	for _, table := range tables() {
 		for _, r := range table.rows {

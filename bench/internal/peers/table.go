@@ -29,11 +29,13 @@ type table struct {
 	rows  []row
 }
 
-// headline is the summary at the top of docs/benchmarks.md.
+// headline is the summary in docs/benchmarks.md.
 var headline = table{"Three members", []row{
 	{"puts per second, 64 clients", "put-64", rate},
 	{"gets per second, 64 clients", "get-64", rate},
 	{"transactions of 2 keys per second, 16 clients", "txn-2", rate},
+	{"the same with 16 keys", "txn-16", rate},
+	{"listings of 1,000 names per second, 64 clients", "names-64", rate},
 	{"median latency of a put, 1 client, ms", "put-1", p50},
 	{"median latency of a get, 1 client, ms", "get-1", p50},
 	{"longest gap between writes when a member is killed, ms", "kill", gap},
@@ -69,14 +71,18 @@ func tables() []table {
 	}})
 }
 
-// writeTables writes all results as Markdown.
-func (b *bench) writeTables(out io.Writer) {
+// pairs returns the comparisons of which both systems were measured.
+func (b *bench) pairs() []comparison {
 	measured := func(system string) bool {
 		return slices.ContainsFunc(b.kinds, func(k kind) bool { return k.name == system })
 	}
-	pairs := slices.DeleteFunc(slices.Clone(comparisons), func(c comparison) bool { return !measured(c.ours) || !measured(c.theirs) })
+	return slices.DeleteFunc(slices.Clone(comparisons), func(c comparison) bool { return !measured(c.ours) || !measured(c.theirs) })
+}
+
+// writeTables writes all results as Markdown.
+func (b *bench) writeTables(out io.Writer) {
 	for _, t := range tables() {
-		if formatted := b.format(t, pairs); len(formatted) > 1 {
+		if formatted := b.format(t, b.pairs()); len(formatted) > 1 {
 			fmt.Fprint(out, "\n", formatted.Markdown())
 		}
 	}
