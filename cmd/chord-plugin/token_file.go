@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
 )
@@ -67,6 +69,7 @@ func (a *clientFlags) issueToken(ctx context.Context, secretFile string, create 
 
 // printSecret prints a token's secret on standard output, and its other fields on standard error.
 func (a *clientFlags) printSecret(t *httpapi.Token) error {
+	signal.Ignore(syscall.SIGPIPE) // a closed pipe must not end the process that has the only copy
 	rest := &clientFlags{streams: &streams{stdout: a.stderr, stderr: a.stderr}}
 	if _, err := fmt.Fprintln(a.stdout, t.SecretID); err != nil {
 		return errors.Join(fmt.Errorf("the token was created, but its secret could not be saved, so it is printed instead: %w", err), rest.printToken(t))

@@ -70,13 +70,18 @@ func (a *audit) open(path string) error {
 	return a.openLocked(path)
 }
 
+// auditStdout is the path of standard output, which cannot be opened again if it is a socket, as under systemd.
+const auditStdout = "/dev/stdout"
+
 // openLocked is open for a caller that holds mu. If it cannot open the file, the current one stays in use.
 func (a *audit) openLocked(path string) error {
 	var file *os.File
 	var info os.FileInfo
 	if path != "" {
 		var err error
-		if file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
+		if path == auditStdout {
+			file = os.Stdout
+		} else if file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
 			return fmt.Errorf("audit_log: %w", err)
 		}
 		if info, err = file.Stat(); err != nil {
@@ -88,7 +93,7 @@ func (a *audit) openLocked(path string) error {
 	a.path, a.file, a.info = path, file, info
 	a.torn = file != nil && endsMidLine(path, info.Size())
 	a.enabled.Store(file != nil)
-	if before != nil {
+	if before != nil && before != os.Stdout {
 		return before.Close()
 	}
 	return nil

@@ -70,7 +70,7 @@ func (c *Config) complete() error {
 		if c.place != Standalone {
 			return fmt.Errorf("%s: standard output belongs to the host; specify a file", c.label("audit_log"))
 		}
-		c.auditLog = "/dev/stdout"
+		c.auditLog = auditStdout
 	}
 	if err := c.checkDataDir(); err != nil {
 		return err
@@ -85,7 +85,7 @@ func (c *Config) complete() error {
 		return err
 	}
 	if err := errors.Join(c.loadTLS(), c.loadHTTPS()); err != nil {
-		return err
+		return TemporaryError{err}
 	}
 	return c.checkSafety()
 }
