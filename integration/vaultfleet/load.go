@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -46,6 +47,7 @@ type Load struct {
 	name    string
 	stop    context.CancelFunc
 	running sync.WaitGroup
+	ignored atomic.Pointer[Server]
 
 	mu         sync.Mutex
 	asked      int
@@ -89,6 +91,9 @@ func (f *Fleet) StartLoad(ctx context.Context, name string, writers int) *Load {
 	}
 	return l
 }
+
+// IgnoreReads discards the responses of one server to reads, until it is called with nil.
+func (l *Load) IgnoreReads(s *Server) { l.ignored.Store(s) }
 
 // WaitAcknowledged waits until n more writes are acknowledged.
 func (l *Load) WaitAcknowledged(ctx context.Context, n int) error {
@@ -250,7 +255,7 @@ func (w *writer) request(ctx context.Context, method, path string, body any) *An
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	a, err := s.Ask(ctx, l.fleet.Root, method, KV+"/data/"+path, body)
-	if err != nil {
+	if err != nil || method == http.MethodGet && s == l.ignored.Load() {
 		return nil
 	}
 	if a.OK() {

@@ -74,6 +74,9 @@ func freeze(s *stage, name string, withPlugin bool, length time.Duration, readin
 		rest := time.NewTimer(time.Until(start.Add(length)))
 		defer rest.Stop()
 		<-rest.C
+		if !reading { // With its cache, Vault may answer stale reads until it has stepped down.
+			l.IgnoreReads(old)
+		}
 		s.must(old.Thaw())
 		late := waiting()
 		require.NotEmpty(s, late.writes, "no queued write got a response")
@@ -88,6 +91,7 @@ func freeze(s *stage, name string, withPlugin bool, length time.Duration, readin
 		s.must(err)
 		s.Log(line)
 		s.must(old.WaitHealth(s.ctx, http.StatusTooManyRequests))
+		l.IgnoreReads(nil)
 		require.Equal(s, next, s.active(), "the resumed server must be a standby")
 		require.Equal(s, 2.0, s.ok(next, http.MethodGet, witness, nil).Get("data", "data", "n"))
 		for i := range queued {
