@@ -35,6 +35,10 @@ var All = []Release{
 		Version: "0.3.0", Level: 3, Session: "b8022eed-b8d0-4f8e-ba4e-a3044a6e0d1e", Zones: []string{"zone-a", "zone-b", "zone-c"},
 		Cursor: "rAfc1vhxkh1GjR_YRIMH1h9EBxiXjpQADH7MTGQu9RnjrwV4pGesgd4KAgICAIAMBAD1goN18xYxQ_pJ8dutkcgyCgICAgCADAQDUIyOObTlK4jnfTjxy_JEbgYCAgIAgAwEAAAAA3_1wnSs",
 	},
+	{
+		Version: "0.4.0", Level: 4, Session: "", Zones: []string{"zone-a", "zone-b", "zone-c"},
+		Cursor: "rAREWidAq-6MDR_YRIMH1h9EBlxuSzAADQSup7VotabCnQBPIXInV-oKAgICAIAMBAJWk4ip2V2LrVEi8LtQgKAOCgICAgCADAQDKRugpY6BJx4yCOOS9My-HgoCAgIAgAwEAAAAAAEEvSQA",
+	},
 }
 
 //go:embed *.tar.gz
