@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -66,7 +65,7 @@ func newAgent(s *streams) *command {
 		top := agent.Layer{Values: values, ConfigText: s.piped, Label: func(key string) string { return "-" + strings.ReplaceAll(key, "_", "-") }}
 		load := func() (*agent.Config, error) { return agent.Load(top, s.environ, agent.Standalone) }
 		conf, err := load()
-		if errors.As(err, new(agent.TemporaryError)) && os.Getenv("NOTIFY_SOCKET") != "" {
+		if errors.As(err, new(agent.TemporaryError)) && agent.Lookup(s.environ, "NOTIFY_SOCKET") != "" {
 			return err // systemd would not restart the agent after a usage error
 		}
 		if err != nil {

@@ -176,10 +176,15 @@ func (a *clientFlags) address() (addr, from string) {
 // packagedDataDir is the data directory of the Debian package and of the image.
 const packagedDataDir = "/var/lib/chord-plugin"
 
+// environDataDir returns the data directory that the environment gives to an agent, or "".
+func (s *streams) environDataDir() string {
+	return agent.TrimPath(agent.Lookup(s.environ, agent.Variable("data_dir")))
+}
+
 // localMember returns the data directory of this machine's member, if the user can reach its socket and
 // nothing listens on the default address. Otherwise it returns "".
 func (a *clientFlags) localMember() string {
-	dir := cmp.Or(agent.TrimPath(agent.Lookup(a.environ, agent.Variable("data_dir"))), packagedDataDir)
+	dir := cmp.Or(a.environDataDir(), packagedDataDir)
 	if _, err := os.Stat(strings.TrimPrefix(agent.SocketAddr(dir), "unix://")); err != nil {
 		return ""
 	}

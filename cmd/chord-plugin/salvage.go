@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/salvage"
@@ -78,11 +79,11 @@ func streamSalvaged(out io.Writer, write func(io.Writer) error) (*snapfile.Info,
 	r, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		err := write(io.MultiWriter(out, w))
+		err := write(w)
 		w.CloseWithError(err)
 		written <- err
 	}()
-	info, err := snapfile.Read(r, nil, skipEntry)
+	info, err := backup.Copy(out, r, nil)
 	r.CloseWithError(err)
 	if err = cmp.Or(<-written, err); err != nil {
 		return nil, fmt.Errorf("the output is not a complete snapshot: %w", err)

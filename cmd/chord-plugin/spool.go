@@ -10,7 +10,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
@@ -69,7 +68,7 @@ func (a *clientFlags) newScratch() (_ scratch, discard func(), _ error) {
 	if err != nil && agent.Lookup(a.environ, "TMPDIR") != "" {
 		return nil, nil, fmt.Errorf("create a temporary file (set TMPDIR to change the location): %w", err)
 	}
-	if dir := cmp.Or(a.dataDir, strings.TrimSpace(agent.Lookup(a.environ, agent.Variable("data_dir")))); err != nil && dir != "" {
+	if dir := cmp.Or(a.dataDir, a.environDataDir()); err != nil && dir != "" {
 		f, err = os.CreateTemp(dir, pattern)
 	}
 	if err != nil {

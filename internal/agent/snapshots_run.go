@@ -55,8 +55,7 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 
 // hasData reports whether a member has run in the data directory before.
 func (c *Config) hasData() bool {
-	_, err := os.Stat(filepath.Join(c.node.DataDir, "FORMAT"))
-	return c.node.DataDir != "" && err == nil
+	return c.node.DataDir != "" && exists(filepath.Join(c.node.DataDir, "FORMAT"))
 }
 
 func (c *Config) openSnapshotStore() (backup.Store, error) {
