@@ -98,6 +98,9 @@ func (r *Revert) read(in input, report *RevertReport, take entryFunc) error {
 
 // plan decides what m writes and deletes. Snapshots have no sessions, so it leaves their keys alone.
 func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) error {
+	if len(m.items) == 0 { // with the wrong snapshot, Delete would remove every selected key
+		return fmt.Errorf("%s has no key that matches %q; check the name, or use another snapshot", r.Path, r.Only)
+	}
 	if _, err := m.compare(ctx, "compared"); err != nil {
 		return err
 	}
@@ -139,8 +142,5 @@ func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) erro
 	})
 	m.report.Deleted = len(m.extras)
 	slices.SortFunc(report.Changes, func(a, b Change) int { return strings.Compare(a.Key, b.Key) })
-	if err == nil && len(m.items) == 0 { // with the wrong snapshot, Delete would remove every selected key
-		return fmt.Errorf("%s has no key that matches %q; check the name, or use another snapshot", r.Path, r.Only)
-	}
 	return err
 }
