@@ -22,6 +22,9 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 SIMS  := ./internal/sim/ringsim ./internal/sim/txnsim
 SDK09 := -modfile=sdk09.mod -tags vaultsdk09
 
+# The build of a host that the guides describe, without embedded mode.
+PLUGINONLY := -tags chordpluginonly
+
 # Tests skip vet because `make lint` runs it, and on a cold cache it analyzes
 # every dependency.
 GOTEST = $(GO) test -vet=off
@@ -105,6 +108,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	GOBIN=$(abspath bin) $(GO) install $(STATICCHECK)
 	$(call check,.,./...)
 	$(call check,.,$(TAGGED))
+	$(call check,.,$(PLUGINONLY) ./backend/hosting)
 	$(call check,backend/vault,./...)
 	cd backend/vault && $(GO) vet $(SDK09) ./...
 	$(call check,backend/openbao,./...)
@@ -113,7 +117,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	$(call check,integration/clients,./...)
 	$(call check,integration/ui,./...)
 	$(call check,integration/hosts/vault,-tags vaultsdk09 . ./demo ./fleet ./pace)
-	$(GOTEST) -count 1 -run TestReleasedAPI ./internal/testutil/archtest -args -all-modules
+	$(GOTEST) -count 1 -run 'TestReleasedAPI|TestPluginOnlyBuild' ./internal/testutil/archtest -args -all-modules
 
 # Lint, and check that go.mod is tidy and that everything builds.
 verify: lint
@@ -190,11 +194,15 @@ hosts-test: node-test ## Test the Vault and OpenBao adapters, real Vault servers
 	$(MAKE) vault-test
 
 # The adapters for Vault (both SDKs) and OpenBao, without the SDKs' slowest suites.
+# Then the tests that open a storage run again without embedded mode.
 HOSTARGS := -skip ^TestLong
 hosts-fast:
 	cd backend/vault && $(GOTEST) -timeout 8m $(HOSTARGS) ./...
 	cd backend/vault && $(GOTEST) -timeout 8m $(SDK09) $(HOSTARGS) ./...
 	cd backend/openbao && $(GOTEST) -timeout 20m $(HOSTARGS) ./...
+	$(GOTEST) $(PLUGINONLY) -run 'Stanza|Setting|Embedded|InMemory|Zone' ./backend/hosting
+	cd backend/vault && $(GOTEST) $(PLUGINONLY) -run '^Test(Backend|FactoryErrors)$$' .
+	cd backend/openbao && $(GOTEST) $(PLUGINONLY) -run '^Test(Backend|FactoryErrors)$$' .
 
 # Compiles and vets Vault, which takes about ten minutes with an empty cache.
 vault-server:

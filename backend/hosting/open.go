@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
@@ -86,8 +86,8 @@ type Store struct {
 // and any setting of the node. Open returns once the node is listening, and operations wait until there is
 // a ring.
 //
-// An invalid stanza fails with backend.Invalid. The error lists every problem, and suggests the closest
-// match for an unknown key.
+// An invalid stanza fails with backend.Invalid, before anything is written. Open checks its own keys, and then
+// the node checks the rest. Each lists every problem, and suggests the closest match for an unknown key.
 //
 // The plugin inherits none of the host's environment, except what it needs to reach a bucket in snapshot_dir.
 // The logger may be nil.
@@ -103,14 +103,14 @@ func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 		logger.Warn("memory is true: the node stores nothing on disk, so data that no other member holds is lost when its process exits")
 	}
 	if st.mode == ModeEmbedded {
-		node, err := agent.OpenForHost(context.Background(), st.plugin.Configuration, nil, agent.Embedded, logger, "embedded")
+		node, err := openEmbedded(st.plugin.Configuration, logger)
 		if err != nil {
 			return nil, err
 		}
-		return newStore(st, node.ForHost(), logger).markOpen(), nil
+		return newStore(st, node, logger).markOpen(), nil
 	}
 	st.plugin.Logger = logger
-	st.plugin.Env = agent.PluginEnviron(st.plugin.Configuration, os.Environ())
+	st.plugin.Env = pluginEnviron(st.plugin.Configuration, os.Environ())
 	client, err := st.start(context.Background())
 	if err != nil {
 		return nil, err
@@ -164,7 +164,11 @@ func (s *Store) markOpen() *Store {
 func (st *stanza) start(ctx context.Context) (*plugin.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, st.plugin.StartTimeout+openTimeout)
 	defer cancel()
-	return plugin.Open(ctx, st.plugin)
+	client, err := plugin.Open(ctx, st.plugin)
+	if backend.CodeOf(err) == backend.Invalid {
+		return nil, conftext.RedactError(err) // The plugin may quote a misplaced secret.
+	}
+	return client, err
 }
 
 // supervise restarts the plugin whenever it dies. It backs off if the plugin keeps dying soon after it

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,7 +14,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
@@ -27,7 +26,8 @@ type Mode string
 const (
 	// ModePlugin runs the node in a separate process that the host starts.
 	ModePlugin Mode = "plugin"
-	// ModeEmbedded runs the node in the host's own process.
+	// ModeEmbedded runs the node in the host's own process. The build tag chordpluginonly leaves this mode
+	// out, so that the host links only the plugin's client.
 	ModeEmbedded Mode = "embedded"
 )
 
@@ -73,7 +73,7 @@ var keys = []Key{
 	{"lock_delay", "0s", "how long the lock stays unavailable after that, 0s to 1m; the default is 15s if the storage lacks fences, which reject late writes from a former holder", duration(0, backend.MaxLockDelay, func(s *stanza) *time.Duration { return &s.lockDelay })},
 	{"mirror_memory", "256MiB", "how much of the host's memory the mirror of the storage may use, 16MiB to 1024GiB; the rest goes to scratch files; 0 turns local reads and standby reads off", func(s *stanza, v string) error {
 		var ok bool
-		if s.mirrorMemory, ok = agent.ParseBytes(v, 16<<20, 1<<40); !ok && v != "0" {
+		if s.mirrorMemory, ok = conftext.ParseBytes(v, 16<<20, 1<<40); !ok && v != "0" {
 			return errors.New("expected 16MiB to 1024GiB, such as 512MiB, or 0 for no mirror")
 		}
 		return nil
@@ -117,7 +117,8 @@ type stanza struct {
 }
 
 // parse parses the stanza of a backend, which may already be open. The error has the code Invalid and lists
-// every problem with the stanza's own keys. The node validates the values of its settings itself.
+// every problem with the stanza's own keys. All other keys go to the node, which may be newer than the host and
+// validates them itself.
 func parse(config map[string]string, isOpen bool) (*stanza, error) {
 	s := &stanza{given: map[string]bool{}, plugin: plugin.Config{Configuration: map[string]string{}}}
 	var errs []error
@@ -128,37 +129,29 @@ func parse(config map[string]string, isOpen bool) (*stanza, error) {
 			}
 		}
 	}
-	nodes := map[string]*agent.Setting{}
-	for _, setting := range agent.Settings {
-		nodes[setting.Key] = setting
-	}
 	for _, name := range slices.Sorted(maps.Keys(config)) {
 		value := config[name]
 		i := slices.IndexFunc(keys, func(k Key) bool { return k.Name == name })
-		setting := nodes[name]
+		meant := intendedKey(name)
 		switch {
 		case i >= 0:
-			s.given[name], value = true, agent.TrimSpace(value)
+			s.given[name], value = true, conftext.TrimSpace(value)
 			if err := keys[i].set(s, value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: invalid value %q; %w", name, value, err))
 			}
-		case setting == nil && agent.Equivalent(name) != "":
-			errs = append(errs, fmt.Errorf("%s: unknown key; %s", name, agent.Equivalent(name)))
-		case setting == nil:
-			errs = append(errs, fmt.Errorf("%s: unknown key; did you mean %q?", name, agent.Nearest(name, allKeyNames())))
+		case meant != "":
+			errs = append(errs, fmt.Errorf("%s: unknown key; did you mean %q?", name, meant))
 		default:
-			s.plugin.Configuration[name] = setting.Trim(value)
-			if setting.List {
-				s.plugin.Configuration[name] = joinJSONList(value)
-			}
+			s.plugin.Configuration[name] = normalizeSetting(name, value)
 		}
 	}
 	errs = append(errs, s.contradictions()...)
 	if !isOpen && s.lacksStorage() {
+		errs = append(errs, s.storageTypos()...)
 		errs = append(errs, errors.New("data_dir: not set, and there are no seeds; set data_dir to run a member, seeds to run a client of an existing ring, or memory = true for a single-member ring that is lost when its process exits"))
 	}
 	if len(errs) > 0 {
-		return nil, backend.Errorf(backend.Invalid, "", "the storage stanza: %w", agent.RedactError(errors.Join(errs...)))
+		return nil, backend.Errorf(backend.Invalid, "", "the storage stanza: %w", conftext.RedactError(errors.Join(errs...)))
 	}
 	return s, nil
 }
@@ -166,7 +159,11 @@ func parse(config map[string]string, isOpen bool) (*stanza, error) {
 func (s *stanza) contradictions() []error {
 	var errs []error
 	if s.mode == ModePlugin && s.plugin.Path == "" {
-		errs = append(errs, errors.New("plugin_path: not set; give the path of the plugin's binary, or set mode to embedded"))
+		advice := "give the path of the plugin's binary"
+		if canEmbed {
+			advice += ", or set mode to embedded"
+		}
+		errs = append(errs, errors.New("plugin_path: not set; "+advice))
 	}
 	for _, name := range []string{"plugin_path", "plugin_sha256", "plugin_start_timeout"} {
 		if s.mode == ModeEmbedded && s.given[name] {
@@ -179,15 +176,32 @@ func (s *stanza) contradictions() []error {
 	return errs
 }
 
+// storageSettings are the settings of the node that say where the data is stored.
+var storageSettings = []string{"data_dir", "memory", "seeds", "expect"}
+
 // lacksStorage reports whether the stanza fails to say where the data is stored. The node would default to
 // a single-member ring in memory, which is meant for experiments. A host would lose its data that way.
 func (s *stanza) lacksStorage() bool {
-	for _, name := range []string{"data_dir", "memory", "seeds", "expect"} {
+	for _, name := range storageSettings {
 		if _, ok := s.plugin.Configuration[name]; ok {
 			return false
 		}
 	}
 	return s.plugin.Configuration["role"] != "client" // A client needs seeds, and the node reports that itself.
+}
+
+// storageTypos returns advice for the keys that may explain why the stanza lacks storage. The node, which would
+// otherwise give that advice, is not started with such a stanza.
+func (s *stanza) storageTypos() []error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(s.plugin.Configuration)) {
+		if advice := conftext.Equivalent(name); advice != "" {
+			errs = append(errs, fmt.Errorf("%s: unknown key; %s", name, advice))
+		} else if meant := conftext.Near(strings.ToLower(name), storageSettings); meant != "" {
+			errs = append(errs, fmt.Errorf("%s: unknown key; did you mean %q?", name, meant))
+		}
+	}
+	return errs
 }
 
 // scratchDir returns the directory for the mirror's scratch files.
@@ -201,27 +215,31 @@ func (s *stanza) inMemory() bool {
 	return err == nil && memory
 }
 
-// allKeyNames returns the names of all stanza keys and node settings, sorted.
-func allKeyNames() []string {
-	var all []string
+// intendedKey returns the key of Keys that name is a typo of, or "" if name may be a setting of the node. The node
+// does not know these keys, so it could not suggest them. No setting begins with "plugin". Refusing all such names
+// here keeps an unverified binary from being started because its checksum is under the wrong key.
+func intendedKey(name string) string {
+	var names []string
 	for _, k := range keys {
-		all = append(all, k.Name)
+		names = append(names, k.Name)
 	}
-	for _, s := range agent.Settings {
-		all = append(all, s.Key)
+	if strings.HasPrefix(name, "plugin") {
+		return conftext.Nearest(name, names)
 	}
-	slices.Sort(all)
-	return all
+	return conftext.Misspelled(name, names)
 }
 
-// joinJSONList converts a list to the comma-separated form of the node's settings. A host passes the lists
-// in its configuration file as JSON.
-func joinJSONList(value string) string {
-	var all []string
-	if json.Unmarshal([]byte(value), &all) != nil {
-		return value
+// oldListSettings are the lists that plugins up to 0.4.0 have, and accept only in comma-separated form. Later plugins
+// also accept JSON, so this list does not grow.
+var oldListSettings = []string{"gossip_key", "http_hosts", "seeds", "snapshot_recipients"}
+
+// normalizeSetting returns the value of a node's setting in a form that plugins of every version understand. Those up
+// to 0.3.0 trim nothing, and any setting may be a path.
+func normalizeSetting(name, value string) string {
+	if slices.Contains(oldListSettings, name) {
+		value = conftext.JoinJSONList(value)
 	}
-	return strings.Join(all, ",")
+	return conftext.TrimPath(value)
 }
 
 func duration(lower, upper time.Duration, to func(*stanza) *time.Duration) func(*stanza, string) error {

@@ -6,6 +6,8 @@ import (
 	"context"
 	"maps"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +19,18 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
+
+// secret has the form of a gossip key.
+const secret = "MDEyMzQ1Njc4OWFiY2RlZg=="
+
+// modes returns the start of a stanza for each mode that this build has.
+func modes() []map[string]string {
+	all := []map[string]string{{"plugin_path": ringPlugin}}
+	if canEmbed {
+		all = append(all, map[string]string{"mode": "embedded"})
+	}
+	return all
+}
 
 func TestDefaults(t *testing.T) {
 	s, err := parse(map[string]string{"plugin_path": "p", "memory": "true"}, false)
@@ -67,6 +81,9 @@ func TestStanzaErrors(t *testing.T) {
 		{"path", "x", `path: unknown key; use data_dir`},
 		{"datadir", "x", `datadir: unknown key; did you mean "data_dir"?`},
 		{"plugin-path", "x", `plugin-path: unknown key; did you mean "plugin_path"?`},
+		{"plugin_checksum", "x", `plugin_checksum: unknown key; did you mean "plugin_`},
+		{"sesion_ttl", "x", `sesion_ttl: unknown key; did you mean "session_ttl"?`},
+		{"HA_ENABLED", "x", `HA_ENABLED: unknown key; did you mean "ha_enabled"?`},
 	} {
 		_, err := parse(map[string]string{"plugin_path": "p", test.key: test.value}, false)
 		require.ErrorContains(t, err, test.want)
@@ -85,7 +102,7 @@ func TestStanzaErrors(t *testing.T) {
 // A host that forgets to configure its storage does not silently get an in-memory ring, and a host that
 // asks for one is warned.
 func TestInMemoryRingMustBeExplicit(t *testing.T) {
-	for _, mode := range []map[string]string{{"mode": "embedded"}, {"plugin_path": ringPlugin}} {
+	for _, mode := range modes() {
 		for _, given := range []string{"memory=true", "", "name=n", "memory=false", "expect=1", "role=client"} {
 			stanza := maps.Clone(mode)
 			if name, value, ok := strings.Cut(given, "="); ok {
@@ -109,14 +126,20 @@ func TestInMemoryRingMustBeExplicit(t *testing.T) {
 	}
 }
 
-// The node validates its own settings in both modes.
+// The node validates its own settings in both modes, before it writes anything.
 func TestSettingsErrors(t *testing.T) {
-	_, err := Open(map[string]string{"mode": "embedded", "memory": "true", "replicas": "9"}, nil)
-	require.ErrorIs(t, err, backend.ErrInvalid)
-	require.ErrorContains(t, err, `replicas: invalid value "9"; expected 1 to 5`)
-	_, err = Open(map[string]string{"mode": "embedded", "memory": "true", "log_level": "warn"}, nil)
-	require.ErrorContains(t, err, "log_level: not supported in an embedded node")
-	_, err = Open(map[string]string{"plugin_path": memoryPlugin, "memory": "true", "max_value_size": "x"}, nil)
+	for _, stanza := range modes() {
+		dir := filepath.Join(t.TempDir(), "data")
+		maps.Copy(stanza, map[string]string{"data_dir": dir, "replicas": "9", "gosip_key": secret, "retry_join": "x"})
+		_, err := Open(stanza, nil)
+		require.ErrorIs(t, err, backend.ErrInvalid)
+		require.ErrorContains(t, err, `replicas: invalid value "9"; expected 1 to 5`)
+		require.ErrorContains(t, err, `gosip_key: unknown setting; did you mean "gossip_key"?`)
+		require.ErrorContains(t, err, "retry_join: unknown setting; use seeds")
+		require.NotContains(t, err.Error(), secret)
+		require.NoDirExists(t, dir)
+	}
+	_, err := Open(map[string]string{"plugin_path": memoryPlugin, "memory": "true", "max_value_size": "x"}, nil)
 	require.ErrorIs(t, err, backend.ErrInvalid)
 	require.ErrorContains(t, err, "max_value_size")
 	_, err = New(newMemory(), map[string]string{"name": "n"}, nil)
@@ -124,7 +147,7 @@ func TestSettingsErrors(t *testing.T) {
 }
 
 func TestZoneReachesTheNode(t *testing.T) {
-	for _, stanza := range []map[string]string{{"mode": "embedded"}, {"plugin_path": ringPlugin}} {
+	for _, stanza := range modes() {
 		stanza["memory"], stanza["zone"] = "true", "eu-west-1a"
 		s, err := Open(stanza, nil)
 		require.NoError(t, err)
@@ -137,10 +160,60 @@ func TestZoneReachesTheNode(t *testing.T) {
 	}
 }
 
-func TestKeysAreNotSettings(t *testing.T) {
-	for _, k := range Keys() {
-		for _, s := range agent.Settings {
-			require.NotEqual(t, k.Name, s.Key)
+func TestEmbeddedModeDependsOnTheBuild(t *testing.T) {
+	want := "built with the tag chordpluginonly, which leaves out embedded mode"
+	if canEmbed {
+		want = "log_level: not supported in an embedded node"
+	}
+	_, err := Open(map[string]string{"mode": "embedded", "memory": "true", "log_level": "warn"}, nil)
+	require.ErrorIs(t, err, backend.ErrInvalid)
+	require.ErrorContains(t, err, want)
+}
+
+// Only the test plugin has the setting closed_file.
+func TestPluginMayHaveSettingsThatTheHostLacks(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "closed")
+	s, err := Open(map[string]string{"plugin_path": memoryPlugin, "memory": "true", "closed_file": file}, nil)
+	require.NoError(t, err)
+	require.NoError(t, s.Close())
+	require.FileExists(t, file)
+}
+
+// The test plugin quotes a value that it rejects, as the first releases did.
+func TestErrorsHideSecrets(t *testing.T) {
+	for _, key := range []string{"timeout", "max_value_size"} {
+		_, err := Open(map[string]string{"plugin_path": memoryPlugin, "memory": "true", key: secret}, nil)
+		require.Equal(t, backend.Invalid, backend.CodeOf(err))
+		require.ErrorContains(t, err, "[hidden]")
+		require.NotContains(t, err.Error(), secret)
+	}
+}
+
+// Older plugins neither trim values nor accept JSON lists.
+func TestSettingsAreNormalized(t *testing.T) {
+	spaced := filepath.Join(t.TempDir(), "data ")
+	require.NoError(t, os.Mkdir(spaced, 0o700))
+	s, err := parse(map[string]string{
+		"plugin_path": "p", "name": " n\u200b\n", "data_dir": spaced, "tls_ca": "ca.pem ", "audit_log": `["a"]`,
+		"seeds": ` ["a:1"]`, "gossip_key": `["a","b"]`, "http_hosts": "a,b", "snapshot_recipients": `["a","b"]`,
+	}, false)
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{
+		"name": "n", "data_dir": spaced, "tls_ca": "ca.pem", "audit_log": `["a"]`,
+		"seeds": "a:1", "gossip_key": "a,b", "http_hosts": "a,b", "snapshot_recipients": "a,b",
+	}, s.plugin.Configuration)
+}
+
+// A new setting must not resemble a key of the adapter, or hosts that are already built would refuse it as a typo.
+func TestEverySettingReachesTheNode(t *testing.T) {
+	for _, setting := range agent.Settings {
+		s, err := parse(map[string]string{"plugin_path": "p", "memory": "true", setting.Key: "v"}, false)
+		require.NoError(t, err)
+		require.Equal(t, "v", s.plugin.Configuration[setting.Key], setting.Key)
+		if !slices.Contains(storageSettings, setting.Key) {
+			s, err = parse(map[string]string{"plugin_path": "p", setting.Key: "v"}, true)
+			require.NoError(t, err)
+			require.Empty(t, s.storageTypos())
 		}
 	}
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"strings"
 	"syscall"
@@ -14,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
+	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 )
 
 const (
@@ -40,7 +42,7 @@ func OpenPlugin(ctx context.Context, given map[string]string, environ []string, 
 }
 
 func openForHost(ctx context.Context, given map[string]string, environ []string, place Place, buckets backup.BucketOpener, logger hclog.Logger, version string) (*Node, error) {
-	c, err := Load(Layer{Values: given, Label: func(key string) string { return key }}, environ, place)
+	c, err := Load(Layer{Values: joinLists(given), Label: func(key string) string { return key }}, environ, place)
 	if err != nil {
 		return nil, backend.Errorf(backend.Invalid, "", "%w", err)
 	}
@@ -79,6 +81,18 @@ func openForHost(ctx context.Context, given map[string]string, environ []string,
 		})
 	}
 	return n, nil
+}
+
+// joinLists returns a host's settings with its JSON lists in comma-separated form. Only the node knows which of its
+// settings are lists.
+func joinLists(given map[string]string) map[string]string {
+	given = maps.Clone(given)
+	for _, s := range Settings {
+		if value, ok := given[s.Key]; ok && s.List {
+			given[s.Key] = conftext.JoinJSONList(value)
+		}
+	}
+	return given
 }
 
 // isInUse reports whether a node failed to start because another process has its data directory or one of

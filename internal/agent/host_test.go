@@ -48,3 +48,12 @@ func TestPluginWaitsForItsPredecessor(t *testing.T) {
 		})
 	}
 }
+
+func TestHostMayGiveListsAsJSON(t *testing.T) {
+	given := map[string]string{"http_hosts": `["a.example","b.example"]`, "memory": "true"}
+	n, err := OpenForHost(t.Context(), given, nil, Embedded, hclog.NewNullLogger(), "test")
+	require.NoError(t, err)
+	require.NoError(t, n.Close())
+	require.Equal(t, map[string]string{"seeds": "a:1,b:1", "data_dir": `["d"]`},
+		joinLists(map[string]string{"seeds": `["a:1","b:1"]`, "data_dir": `["d"]`}))
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 )
 
 // errInvalidValue rejects a value without further detail. The message then only says what is expected.
@@ -25,7 +26,7 @@ var errInvalidValue = errors.New("refused")
 func path(to func(*Config) *string) kind {
 	return kind{allowed: "a path", isPath: true, set: func(c *Config, v string) error {
 		switch {
-		case pemBlock.MatchString(v):
+		case conftext.HasPEM(v):
 			return errors.New("this is the content of a PEM file; save it in a file, and give that file's path")
 		case v == "" || strings.ContainsFunc(v, unicode.IsControl):
 			return errInvalidValue
@@ -97,12 +98,6 @@ func integer(lo, hi int, unit string, to func(*Config) *int) kind {
 	}}
 }
 
-// units are the suffixes accepted on a number of bytes.
-var units = []struct {
-	suffix string
-	bytes  int
-}{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"", 1}}
-
 // Bounds of a rate, in bytes per second.
 const (
 	minRate = 1 << 10
@@ -112,24 +107,13 @@ const (
 // rate accepts a rate in bytes per second.
 func rate(to func(*Config) *int) kind {
 	return kind{allowed: "1KiB to 64GiB, or a number of bytes", set: func(c *Config, v string) error {
-		n, ok := ParseBytes(v, minRate, maxRate)
+		n, ok := conftext.ParseBytes(v, minRate, maxRate)
 		if !ok {
 			return errInvalidValue
 		}
 		*to(c) = n
 		return nil
 	}}
-}
-
-// ParseBytes parses a number of bytes with an optional unit, and reports whether it is within the bounds.
-func ParseBytes(v string, lower, upper int) (int, bool) {
-	for _, unit := range units {
-		if digits, ok := strings.CutSuffix(v, unit.suffix); ok {
-			n, err := strconv.Atoi(digits)
-			return n * unit.bytes, err == nil && n >= 1 && n <= upper/unit.bytes && n*unit.bytes >= lower
-		}
-	}
-	return 0, false
 }
 
 // rateOrAuto is like rate, but also accepts "auto". That is stored as 0, which selects adaptive throttling.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
+	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 )
 
 // key32 is a gossip key.
@@ -264,7 +265,7 @@ func TestFile(t *testing.T) {
 		{"fraction", "expect = 1.5\n", `agent.hcl:1: expect: invalid value "1.5"; expected 0 to 1024`},
 		{"list", "name = [\"a\", \"b\\n\"]\n", "agent.hcl:1: name: expected a single value, got a list of 2"},
 		{"file", "config = \"x\"\n", "a configuration file cannot include another"},
-		{"long", strings.Repeat("#", maxFile+1), "exceeds 1048576 bytes"},
+		{"long", strings.Repeat("#", conftext.MaxFile+1), "exceeds 1048576 bytes"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := Load(fromFlags(map[string]string{"config": writeConfig(t, test.text)}), nil, Standalone)
@@ -274,11 +275,6 @@ func TestFile(t *testing.T) {
 }
 
 func TestNearest(t *testing.T) {
-	require.Equal(t, 0, distance("abc", "abc"))
-	require.Equal(t, 3, distance("", "abc"))
-	require.Equal(t, 3, distance("abc", ""))
-	require.Equal(t, 3, distance("kitten", "sitting"))
-	require.Equal(t, 2, distance("ab", "ba"))
 	require.Equal(t, "seeds", Nearest("sedes", keys()))
 	require.Equal(t, "mesh_addr", Nearest("meshaddr", keys()))
 }

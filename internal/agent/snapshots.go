@@ -3,8 +3,6 @@ package agent
 import (
 	"fmt"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
@@ -56,21 +54,4 @@ func isWithin(path, dir string) bool {
 	dir, dirErr := filepath.Abs(dir)
 	rel, err := filepath.Rel(dir, path)
 	return pathErr == nil && dirErr == nil && err == nil && filepath.IsLocal(rel)
-}
-
-// bucketVariable matches the variables that say how to reach a bucket.
-var bucketVariable = regexp.MustCompile(`^(AWS_\w+|HOME|PATH|SSL_CERT_(FILE|DIR)|(?i:(https?|no)_proxy))=`)
-
-// PluginEnviron returns the part of a host's environment that a plugin with the given settings needs. That is
-// nothing, unless it saves snapshots to a bucket.
-func PluginEnviron(given map[string]string, environ []string) []string {
-	target, ok := given["snapshot_dir"]
-	if file := TrimSpace(given["config"]); !ok && file != "" {
-		settings, _ := readFile(file, nil) // the plugin reports the error
-		target = settings.Values["snapshot_dir"]
-	}
-	if !backup.IsURL(TrimSpace(target)) {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(environ), func(v string) bool { return !bucketVariable.MatchString(v) })
 }

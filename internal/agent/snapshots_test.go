@@ -90,13 +90,3 @@ func newAgeKey(t *testing.T) *age.HybridIdentity {
 	require.NoError(t, err)
 	return key
 }
-
-func TestPluginEnviron(t *testing.T) {
-	environ := []string{"AWS_REGION=r", "HOME=/h", "https_proxy=p", "VAULT_TOKEN=t", "CHORD_NAME=n"}
-	file := filepath.Join(t.TempDir(), "node.hcl")
-	require.NoError(t, os.WriteFile(file, []byte(`snapshot_dir = "s3://bucket"`), 0o600))
-	require.Equal(t, environ[:3], PluginEnviron(map[string]string{"snapshot_dir": "s3://bucket"}, environ))
-	require.Equal(t, environ[:3], PluginEnviron(map[string]string{"config": file}, environ))
-	require.Empty(t, PluginEnviron(map[string]string{"config": file, "snapshot_dir": "/backups"}, environ))
-	require.Empty(t, PluginEnviron(nil, environ))
-}

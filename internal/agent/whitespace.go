@@ -3,25 +3,9 @@ package agent
 import (
 	"maps"
 	"strconv"
-	"strings"
-	"unicode"
 
 	"github.com/hashicorp/go-hclog"
 )
-
-// TrimSpace removes the white space around a value, including the zero-width kinds that pasted text can have.
-func TrimSpace(v string) string {
-	return strings.TrimFunc(v, func(r rune) bool { return unicode.IsSpace(r) || r == '\u200b' || r == '\ufeff' })
-}
-
-// TrimPath is like TrimSpace, but keeps the spaces if a file of that very name exists. Versions up to 0.3.0
-// created such data directories.
-func TrimPath(v string) string {
-	if v = strings.TrimRight(v, "\r\n"); v == TrimSpace(v) || exists(v) {
-		return v
-	}
-	return TrimSpace(v)
-}
 
 // Trim removes accidental white space from a value of the setting.
 func (s *Setting) Trim(v string) string {

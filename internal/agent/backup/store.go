@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 )
 
 var (
@@ -48,15 +50,13 @@ type File struct {
 type BucketOpener func(url string) (Store, error)
 
 var (
-	// urlStart also matches "s3:/bucket", which is more likely a typo than a directory.
-	urlStart = regexp.MustCompile(`^(?i:[a-z][a-z0-9+.-]+://|s3:)`)
 	// urlSecrets matches credentials, which may contain slashes, and options.
 	urlSecrets = regexp.MustCompile(`(://)[^/]*:.*(@)|(\?).*`)
 	bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,61}[A-Za-z0-9]$`)
 )
 
 // IsURL reports whether a location is meant as a URL rather than a path.
-func IsURL(location string) bool { return urlStart.MatchString(location) }
+func IsURL(location string) bool { return conftext.IsURL(location) }
 
 // ParseURL splits s3://BUCKET/KEY. As in the AWS CLI, the key is not percent-encoded.
 func ParseURL(url string) (bucket, key string, err error) {

@@ -58,7 +58,7 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson"},
 	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup"},
-	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/mirror", "plugin"},
+	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
 	"internal/mirror":               {"backend", "internal/base/hostkeys"},
 }
 
@@ -85,7 +85,7 @@ var libraryUsers = map[string][]string{
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
 	"github.com/hashicorp/cli":            {"cmd/chord-plugin"},
-	"github.com/hashicorp/hcl":            {"httpapi/internal/acl", "internal/agent"},
+	"github.com/hashicorp/hcl":            {"httpapi/internal/acl", "internal/agent", "internal/format/conftext"},
 	"github.com/anishathalye/porcupine":   {"backend/backendtest", "internal/sim/ringsim", "internal/sim/txnsim", "integration"},
 	"github.com/prometheus/client_golang": {"internal/agent"},
 }

@@ -1,7 +1,8 @@
-package agent
+package conftext
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/agext/levenshtein"
 )
@@ -22,6 +23,17 @@ func Near(word string, names []string) string {
 	}
 	name := Nearest(word, names)
 	if distance(word, name) > max(1, min(len(word), len(name))/2) {
+		return ""
+	}
+	return name
+}
+
+// Misspelled is a stricter Near, for a word that may be a valid name that the caller does not know. It ignores
+// case, and allows one edit for every four characters of the name.
+func Misspelled(word string, names []string) string {
+	word = strings.ToLower(word)
+	name := Near(word, names)
+	if distance(word, name) > len(name)/4 {
 		return ""
 	}
 	return name

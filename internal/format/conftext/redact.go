@@ -1,15 +1,12 @@
-package agent
+package conftext
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"strings"
-
-	"github.com/hashicorp/hcl/v2"
 )
 
-const hidden = "[hidden]"
+// Hidden takes the place of a secret.
+const Hidden = "[hidden]"
 
 var (
 	// pemBlock matches PEM text, even if it is truncated or base64-encoded as in a Kubernetes secret.
@@ -29,18 +26,21 @@ var (
 // text and the credentials in a URL. Secret settings are never quoted in the first place. Redact covers
 // misplaced secrets, such as a key that was given instead of its file name.
 func Redact(message string) string {
-	message = pemBlock.ReplaceAllString(message, hidden)
-	message = ageIdentity.ReplaceAllString(message, hidden)
-	message = userInfo.ReplaceAllString(message, "://"+hidden+"@")
+	message = pemBlock.ReplaceAllString(message, Hidden)
+	message = ageIdentity.ReplaceAllString(message, Hidden)
+	message = userInfo.ReplaceAllString(message, "://"+Hidden+"@")
 	return word.ReplaceAllStringFunc(message, func(w string) string {
 		// Only the number of capital letters distinguishes an unpadded key from a path or a name.
 		random := strings.HasSuffix(w, "=") || len(w)-len(strings.Map(withoutCapitals, w)) > 3
 		if tokenShape.MatchString(w) || keyShape.MatchString(w) && random {
-			return hidden
+			return Hidden
 		}
 		return w
 	})
 }
+
+// HasPEM reports whether v contains PEM text.
+func HasPEM(v string) bool { return pemBlock.MatchString(v) }
 
 func withoutCapitals(r rune) rune {
 	if 'A' <= r && r <= 'Z' {
@@ -61,22 +61,3 @@ type redacted struct{ err error }
 
 func (r redacted) Error() string { return Redact(r.err.Error()) }
 func (r redacted) Unwrap() error { return r.err }
-
-// quotedText matches text that a diagnostic quotes from the file.
-var quotedText = regexp.MustCompile(` ?"(\\.|[^"\\])*"`)
-
-// syntaxError returns the position and summary of the first error in a configuration file. It omits the
-// details of HCL's diagnostic, which repeat text from the file that may be a secret.
-func syntaxError(diags hcl.Diagnostics, hint string) error {
-	for _, d := range diags {
-		if d.Severity != hcl.DiagError {
-			continue
-		}
-		what := quotedText.ReplaceAllString(d.Summary, "")
-		if at := d.Subject; at != nil {
-			what = fmt.Sprintf("%s:%d, column %d: %s", at.Filename, at.Start.Line, at.Start.Column, what)
-		}
-		return errors.New(what + "; " + hint)
-	}
-	return nil
-}

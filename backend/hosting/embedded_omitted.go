@@ -1,0 +1,16 @@
+//go:build chordpluginonly
+
+package hosting
+
+import (
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+const canEmbed = false
+
+func openEmbedded(map[string]string, hclog.Logger) (backend.Backend, error) {
+	return nil, backend.Errorf(backend.Invalid, "", "the storage stanza: mode: this host was built with the tag "+
+		"chordpluginonly, which leaves out embedded mode; replace mode with plugin_path, or rebuild without the tag")
+}
