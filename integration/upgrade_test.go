@@ -87,10 +87,18 @@ func upgrade(t *testing.T, rel golden.Release, old string) {
 	requireGoldenData(r, rel, r.targets(m)[0].Backend)
 }
 
-// TestUpgradeCanBeRolledBack upgrades all members with max_ring_level, and then returns them to the last release,
-// under load. Without INTEGRATION_RELEASED, it ends before the return.
+// TestUpgradeCanBeRolledBack upgrades all members with max_ring_level, and then returns them to their release, under
+// load. It starts from the releases of the current and the previous level. Without INTEGRATION_RELEASED, it ends
+// before the return.
 func TestUpgradeCanBeRolledBack(t *testing.T) {
-	rel, released := golden.All[len(golden.All)-1], os.Getenv("INTEGRATION_RELEASED")
+	for _, rel := range golden.All {
+		if rel.Level >= placing.Level-1 {
+			t.Run(rel.Version, func(t *testing.T) { rollBack(t, rel, os.Getenv("INTEGRATION_RELEASED")) })
+		}
+	}
+}
+
+func rollBack(t *testing.T, rel golden.Release, released string) {
 	old, hold := filepath.Join(released, rel.Version), []string{"-max-ring-level", fmt.Sprint(rel.Level)}
 	r := startRing(t, func(c *cluster.Config) {
 		c.Members, c.Zones = 3, rel.Zones

@@ -36,7 +36,7 @@ var All = []Release{
 		Cursor: "rAfc1vhxkh1GjR_YRIMH1h9EBxiXjpQADH7MTGQu9RnjrwV4pGesgd4KAgICAIAMBAD1goN18xYxQ_pJ8dutkcgyCgICAgCADAQDUIyOObTlK4jnfTjxy_JEbgYCAgIAgAwEAAAAA3_1wnSs",
 	},
 	{
-		Version: "0.4.0", Level: 4, Session: "", Zones: []string{"zone-a", "zone-b", "zone-c"},
+		Version: "0.4.0", Level: 4, Session: "f0532d27-ee56-46d4-8339-9625b76f6994", Zones: []string{"zone-a", "zone-b", "zone-c"},
 		Cursor: "rAREWidAq-6MDR_YRIMH1h9EBlxuSzAADQSup7VotabCnQBPIXInV-oKAgICAIAMBAJWk4ip2V2LrVEi8LtQgKAOCgICAgCADAQDKRugpY6BJx4yCOOS9My-HgoCAgIAgAwEAAAAAAEEvSQA",
 	},
 }
