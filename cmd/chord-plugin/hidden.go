@@ -13,8 +13,15 @@ const howToGiveToken = "provide one with -token-file, CHORD_TOKEN_FILE or CHORD_
 // explainHidden keeps an ACL-filtered listing from being mistaken for a complete one. Call it after a
 // request for a list of things that returned shown items. It returns an error if the request had no token
 // and the anonymous token has no policies. Otherwise it notes on standard error that items may be missing.
-func (a *clientFlags) explainHidden(ctx context.Context, agent *httpapi.Client, things string, shown int) (err error) {
-	switch agent.Hidden() {
+func (a *clientFlags) explainHidden(ctx context.Context, agent *httpapi.Client, things string, shown int) error {
+	return a.explainHiddenAs(ctx, agent, agent.Hidden(), things, shown)
+}
+
+// explainHiddenAs is like explainHidden, for a value that agent.Hidden returned earlier.
+func (a *clientFlags) explainHiddenAs(
+	ctx context.Context, agent *httpapi.Client, hidden httpapi.Hidden, things string, shown int,
+) (err error) {
+	switch hidden {
 	case httpapi.HiddenByRules:
 		_, err = fmt.Fprintf(a.stderr, "%s that the token may not read are left out\n", things)
 	case httpapi.HiddenUntold:

@@ -38,7 +38,10 @@ hashed. To resume an interrupted import, run the same command again: it skips ke
 that are already identical.
 
 With - as PATH, any format but vault-file is read from standard input and buffered
-as by snapshot restore.`
+as by snapshot restore.
+
+If the import would change the keys of an active Vault or OpenBao server, it prints
+a warning, and asks for confirmation at a terminal.`
 	c.minArgs, c.maxArgs = 2, 2
 	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
 	prefix := c.flags.String("prefix", "", "Prepend this `PREFIX` to every key")
@@ -58,6 +61,7 @@ as by snapshot restore.`
 	overwrite := c.flags.Bool("overwrite", false, "Overwrite existing keys that differ")
 	others := c.flags.String("others", "", "`refuse|keep|delete`: What to do with keys under -prefix that are not in PATH\nDefault: refuse for Vault's keys, otherwise keep")
 	dryRun := c.flags.Bool("dry-run", false, "Validate and compare, but write nothing")
+	yes := c.flags.Bool("yes", false, yesUsage)
 	c.run = func(ctx context.Context, args []string) error {
 		if err := checkFormat(args[0], migrate.Readable()); err != nil {
 			return err
@@ -79,6 +83,9 @@ as by snapshot restore.`
 			m := migrate.Import{
 				Backend: agent, Format: args[0], Path: path, Content: piped.open, Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
+			}
+			m.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
+				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
 			}
 			moved, err := m.Run(ctx)
 			if piped.err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -26,30 +27,31 @@ func newDelete(s *streams) *command {
 
 With -recurse, the command deletes every key that begins with KEY; use a/ for the
 folder a. The delete is not atomic if it covers thousands of keys, or more than
-32 MiB of values while a disk is full.`
+32 MiB of values while a disk is full. If it covers keys of an active Vault or OpenBao
+server, the command prints a warning, and asks for confirmation at a terminal.`
 	c.minArgs, c.maxArgs = 1, 1
 	a := addClientFlagsTimeout(s, c.flags, defaultTimeout,
 		fmt.Sprintf("Time out after this `DURATION`. Default: %v, or %v with -recurse", defaultTimeout, printable.Duration(treeTimeout))).mutating()
 	var cas condition
 	c.flags.Var(&cas, "cas", casUsage)
 	recurse := c.flags.Bool("recurse", false, "Delete every key that begins with KEY")
-	yes := c.flags.Bool("yes", false, "Confirm that -recurse with an empty KEY should delete all keys")
+	yes := c.flags.Bool("yes", false, "Confirm -recurse with an empty KEY, or under an active Vault or OpenBao server")
 	c.run = func(ctx context.Context, args []string) error {
 		switch given := c.given("cas", "recurse"); {
 		case len(given) > 1:
 			return usagef("-cas and -recurse are mutually exclusive")
-		case *yes && (!*recurse || args[0] != ""):
-			return usagef("-yes applies only to -recurse with an empty KEY")
+		case *yes && !*recurse:
+			return usagef("-yes applies only to -recurse")
 		case *recurse && args[0] == "" && !*yes:
 			return usagef("an empty KEY matches every key; add -yes to delete them all")
 		}
 		if *recurse && len(c.given("timeout")) == 0 {
 			a.timeout = treeTimeout
 		}
+		if *recurse {
+			return a.withClient(func(agent *httpapi.Client) error { return a.deleteTree(ctx, agent, args[0], *yes) })
+		}
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-			if *recurse {
-				return a.deleteTree(ctx, agent, args[0])
-			}
 			if len(c.given("cas")) == 0 && absent(ctx, agent, args[0]) {
 				return a.nothingDeleted(ctx, agent, args[0])
 			}
@@ -87,7 +89,13 @@ func (a *clientFlags) nothingDeleted(ctx context.Context, agent *httpapi.Client,
 }
 
 // deleteTree deletes the keys under prefix and prints how many it had listed beforehand.
-func (a *clientFlags) deleteTree(ctx context.Context, agent *httpapi.Client, prefix string) error {
+func (a *clientFlags) deleteTree(ctx context.Context, agent *httpapi.Client, prefix string, yes bool) error {
+	overlaps := func(other string) bool { return strings.HasPrefix(prefix, other) || strings.HasPrefix(other, prefix) }
+	if err := a.confirmUnderHost(ctx, agent, yes, overlaps); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
 	names, err := list(ctx, agent, backend.ListQuery{Prefix: prefix})
 	if err != nil {
 		return err

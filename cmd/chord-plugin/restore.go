@@ -29,20 +29,24 @@ the temporary directory or, without one, in the data directory or in memory.
 A failed restore into an empty ring is rolled back. Otherwise, run the command
 again, or run it with -abandon and no FILE, which deletes the partially restored
 data and leaves the ring empty. -abandon never deletes the keys of a ring that is
-serving, unless you add -replace.`
+serving, unless you add -replace.
+
+Seal all Vault or OpenBao servers first, and restart them afterward. If one is
+active, -replace prints a warning, and asks for confirmation at a terminal.`
 	c.maxArgs = 1
 	a := c.snapshotFlags().mutating()
 	req := httpapi.RestoreRequest{}
 	c.flags.BoolVar(&req.Replace, "replace", false, "Delete the ring's existing keys")
 	c.flags.BoolVar(&req.Tokens, "tokens", false, "Also restore tokens, policies and roles, keeping existing tokens")
 	abandon := c.flags.Bool("abandon", false, "Abandon an interrupted restore, leaving the ring empty")
+	yes := c.flags.Bool("yes", false, yesUsage)
 	input := c.snapshotInput()
 	c.run = func(ctx context.Context, args []string) error {
 		switch {
 		case *abandon == (len(args) == 1):
 			return usagef("expected either FILE or -abandon\nUsage: %s", c.usageLine())
 		case *abandon:
-			return a.restoreSnapshot(ctx, req, leftOut{})
+			return a.restoreSnapshot(ctx, req, leftOut{}, *yes)
 		}
 		again, name, err := input.spool(ctx, a, args[0])
 		if err != nil {
@@ -55,7 +59,7 @@ serving, unless you add -replace.`
 			return fmt.Errorf("nothing was changed: %s: %w", name, err)
 		}
 		req.Snapshot = again.open()
-		return a.restoreSnapshot(ctx, req, leftOutOf(info, req.Tokens))
+		return a.restoreSnapshot(ctx, req, leftOutOf(info, req.Tokens), *yes)
 	}
 	return c
 }
@@ -107,8 +111,15 @@ member. It can still appear, under a key that the snapshot lacks. To rule that o
 the member with an empty data directory (see "Replace a member's data" in docs/recovery.md).
 `
 
-func (a *clientFlags) restoreSnapshot(ctx context.Context, req httpapi.RestoreRequest, left leftOut) error {
-	return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+func (a *clientFlags) restoreSnapshot(ctx context.Context, req httpapi.RestoreRequest, left leftOut, yes bool) error {
+	return a.withClient(func(agent *httpapi.Client) error {
+		if req.Replace { // otherwise the agent refuses a ring that has a host's keys
+			if err := a.confirmUnderHost(ctx, agent, yes, everyPrefix); err != nil {
+				return err
+			}
+		}
+		ctx, cancel := context.WithTimeout(ctx, a.timeout)
+		defer cancel()
 		stop := a.watchKeys(ctx, agent)
 		done, err := agent.Restore(ctx, req)
 		if err = errors.Join(err, stop()); err != nil {

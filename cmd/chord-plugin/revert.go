@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
@@ -18,13 +19,17 @@ func newSnapshotRevert(s *streams) *command {
 and changes nothing. FILE is read as by snapshot restore, and verified first.
 
 Keys are written one by one. The command stops if another client changes one of them
-in the meantime; run it again to resume. It skips keys that a session holds.`
+in the meantime; run it again to resume. It skips keys that a session holds.
+
+Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
+-apply prints a warning, and asks for confirmation at a terminal.`
 	c.minArgs, c.maxArgs = 1, 1
 	a := addClientFlagsTimeout(s, c.flags, migrationTimeout, migrationTimeoutUsage+migrationTimeout.String()).mutating()
 	key := c.flags.String("key", "", "Restore this `KEY`")
 	prefix := c.flags.String("prefix", "", "Restore the keys that begin with this `PREFIX`")
 	remove := c.flags.Bool("delete", false, "Also delete the selected keys that the snapshot lacks")
 	apply := c.flags.Bool("apply", false, "Make the changes")
+	yes := c.flags.Bool("yes", false, yesUsage)
 	input := c.snapshotInput()
 	c.run = func(ctx context.Context, args []string) error {
 		if (*key == "") == (*prefix == "") {
@@ -41,11 +46,17 @@ in the meantime; run it again to resume. It skips keys that a session holds.`
 				Backend: agent, Path: name, Content: again.open, Selection: migrate.Selection{Only: *key + *prefix, Exact: *key != ""},
 				Delete: *remove, DryRun: !*apply, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
 			}
+			// Only the revert's own listings count as filtered, not that of the sessions.
+			hidden := sync.OnceValue(agent.Hidden)
+			r.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
+				hidden()
+				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
+			}
 			report, err := r.Run(ctx)
 			if err = cmp.Or(again.err, err, p.end()); err != nil {
 				return errors.Join(err, printProblems(a.stderr, report.Refused))
 			}
-			if err := a.explainHidden(ctx, agent, "current keys", report.Unchanged); err != nil {
+			if err := a.explainHiddenAs(ctx, agent, hidden(), "current keys", report.Unchanged); err != nil {
 				return err
 			}
 			return a.printReverted(report)

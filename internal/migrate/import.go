@@ -47,6 +47,9 @@ type Import struct {
 	Timeout time.Duration
 	// Show, if not nil, receives progress updates from a single goroutine.
 	Show func(Progress)
+	// Confirm, if not nil, is called once before the first change, and cancels the import by returning an error.
+	// changes reports whether a key under a prefix is about to be written or deleted.
+	Confirm func(ctx context.Context, changes func(prefix string) bool) error
 
 	from   *source
 	items  []item
@@ -78,7 +81,7 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 	if err != nil {
 		return &ImportReport{Format: m.Format, Path: m.Path, DryRun: m.DryRun}, err
 	}
-	return m.run(ctx, f, m.read, m.plan, m.write, m.deleteOthers, m.verify)
+	return m.run(ctx, f, m.read, m.plan, m.confirm, m.write, m.deleteOthers, m.verify)
 }
 
 // run prepares the source, and takes the steps in order.
@@ -223,6 +226,25 @@ func (m *Import) plan(ctx context.Context) error {
 		m.report.Verified, m.report.SHA256 = true, stored.text()
 	}
 	return nil
+}
+
+// confirm calls Confirm, unless nothing is going to change.
+func (m *Import) confirm(ctx context.Context) error {
+	if m.Confirm == nil || m.DryRun || !m.changes("") {
+		return nil
+	}
+	err := m.Confirm(ctx, m.changes)
+	if err != nil {
+		m.report.Written, m.report.Overwritten, m.report.Deleted = 0, 0, 0
+	}
+	return err
+}
+
+// changes reports whether the plan writes or deletes a key under prefix.
+func (m *Import) changes(prefix string) bool {
+	written := func(it item) bool { return !it.equal && strings.HasPrefix(it.key, prefix) }
+	deleted := func(extra extraKey) bool { return strings.HasPrefix(extra.key, prefix) }
+	return slices.ContainsFunc(m.items, written) || slices.ContainsFunc(m.extras, deleted)
 }
 
 // refusedError returns the error for an import that is refused because keys differ or the backend has extra

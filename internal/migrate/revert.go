@@ -37,7 +37,7 @@ type Change struct {
 // Revert returns some keys of a serving backend to their values in a snapshot of a ring. Each write is conditional
 // on the version that was compared.
 type Revert struct {
-	// Backend, Path, Content, Selection, DryRun, Timeout and Show are as in Import.
+	// Backend, Path, Content, Selection, DryRun, Timeout, Show and Confirm are as in Import.
 	Backend backend.Backend
 	Path    string
 	Content func() io.Reader
@@ -45,6 +45,7 @@ type Revert struct {
 	DryRun  bool
 	Timeout time.Duration
 	Show    func(Progress)
+	Confirm func(ctx context.Context, changes func(prefix string) bool) error
 	// Delete deletes the selected keys that the snapshot lacks.
 	Delete bool
 }
@@ -64,9 +65,10 @@ type RevertReport struct {
 func (r *Revert) Run(ctx context.Context) (*RevertReport, error) {
 	report := &RevertReport{Changes: []Change{}}
 	m := &Import{Backend: r.Backend, Path: r.Path, Content: r.Content, Selection: r.Selection, DryRun: r.DryRun, Timeout: r.Timeout, Show: r.Show}
+	m.Confirm = r.Confirm
 	read := func(in input, take entryFunc) error { return r.read(in, report, take) }
 	plan := func(ctx context.Context) error { return r.plan(ctx, m, report) }
-	imported, err := m.run(ctx, format{name: ownSnapshot, read: read}, m.read, plan, m.write, m.deleteOthers)
+	imported, err := m.run(ctx, format{name: ownSnapshot, read: read}, m.read, plan, m.confirm, m.write, m.deleteOthers)
 	report.Refused, report.Applied = imported.Refused, err == nil && !r.DryRun
 	return report, err
 }
