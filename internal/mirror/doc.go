@@ -21,5 +21,6 @@
 // n+2 over the draft thus gives the holder's state at the end of n+2. No round depends on an earlier one's
 // segments, so the journal needs no recovery.
 //
-// Foreign writes arrive key by key everywhere. rule.go lists the rules that this argument relies on.
+// Foreign writes arrive key by key everywhere. rule.go lists the rules that this argument relies on, and state.go the
+// states of a Mirror with their transitions.
 package mirror

@@ -49,7 +49,8 @@ func (j *journal) add(changes []Change) {
 	for _, c := range changes {
 		j.size += c.size()
 	}
-	if j.changes = append(j.changes, changes...); j.size > maxSegmentBytes {
+	j.changes = append(j.changes, changes...)
+	if j.size > maxSegmentBytes {
 		j.changes = nil
 	}
 	signal(j.due)
@@ -68,7 +69,8 @@ func (j *journal) run(ctx context.Context) {
 			failures = 0
 			continue
 		}
-		if failures++; failures > 2 && time.Since(logged) > logInterval {
+		failures++
+		if failures > 2 && time.Since(logged) > logInterval {
 			logged = time.Now()
 			j.m.cfg.Log.Warn("cannot store the journal; standbys will forward requests while keys keep changing", "error", err)
 		}
@@ -95,7 +97,8 @@ func (j *journal) store(ctx context.Context) error {
 	m.mu.Lock()
 	earlier := m.inFlight()
 	m.mu.Unlock()
-	if pause(ctx, segmentPause, nil); !Holds(Drain) {
+	pause(ctx, segmentPause, nil)
+	if !Holds(Drain) {
 		earlier = nil
 	}
 	if err := awaitWrites(ctx, earlier); err != nil {

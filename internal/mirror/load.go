@@ -21,7 +21,10 @@ func (c *copier) load(ctx context.Context, r *round) error {
 		if c.draft == nil {
 			c.draft = newView(nil)
 		}
-		c.unavailable, c.err = false, nil
+		if c.copyState == dropped {
+			c.copyState = loading
+		}
+		c.err = nil
 		c.mu.Unlock()
 	}
 	if c.scan == nil {
@@ -39,7 +42,7 @@ func (c *copier) load(ctx context.Context, r *round) error {
 		r.listener.Reset()
 	}
 	c.mu.Lock()
-	c.loaded = true
+	c.copyState = loaded
 	c.mu.Unlock()
 	if !Holds(CursorFirst) {
 		return c.takeCursor(ctx)
@@ -83,7 +86,8 @@ func (c *copier) loadPage(ctx context.Context, r *round) error {
 	if err := c.merge(ctx, r, draft, read); err != nil {
 		return err
 	}
-	if c.scan.After, c.scan.Limit = last, backend.NextPage(page, *c.scan); last == beyond {
+	c.scan.After, c.scan.Limit = last, backend.NextPage(page, *c.scan)
+	if last == beyond {
 		c.scan = nil
 	}
 	return nil

@@ -56,12 +56,11 @@ type Mirror struct {
 
 	mu sync.Mutex
 	role
-	// draft is nil while the mirror has no cursor and no entries. view is nil until it is first published.
+	copyState   copyState
+	viewState   viewState
+	bypassState bypassState
+	// draft is nil while the mirror has no cursor and no entries. view is what the last round has published.
 	draft, view *View
-	// live is set while view is the draft itself.
-	live bool
-	// withdrawn is set if view was made for a server that wrote without the lock, and is no snapshot for a standby.
-	withdrawn bool
 	// asOf is when the round of the view began.
 	asOf time.Time
 	// unpublished are the keys in which a later view may differ from view.
@@ -73,15 +72,10 @@ type Mirror struct {
 	progress chan struct{}
 	// interrupt ends a call of the feed that is waiting for a change.
 	interrupt context.CancelFunc
-	// loaded is set once the draft has had all keys. err is the error of the last round, and unavailable is set
-	// if the draft had to be dropped because of it.
-	loaded      bool
-	err         error
-	unavailable bool
-	// directAt is the last round in which a read went directly to the storage, and readDirectly is set until the
-	// listener has been told of that. holding makes such reads wait.
-	directAt              uint64
-	readDirectly, holding bool
+	// err is the error of the last round.
+	err error
+	// bypassedAt is the last round in which a read went to the storage.
+	bypassedAt uint64
 	// writes are the writes in progress, oldest first. While a round reads or stores keys, touched collects the
 	// keys of those that end.
 	writes  []*Write
@@ -90,29 +84,6 @@ type Mirror struct {
 	head head
 	// diskBytes is the size of the scratch files.
 	diskBytes uint64
-}
-
-// A role says what a server is doing. A round publishes nothing if the role has changed since it began.
-type role struct {
-	epoch    uint64
-	listener Listener
-	// term is nil unless the server holds the lock.
-	term *term
-	// unlocked is set if the server has written without the lock, and has not asked for it since. It may be
-	// active by a lock in another storage.
-	unlocked bool
-}
-
-// standby reports whether the server needs snapshots of another server's writes.
-func (r role) standby() bool { return r.listener != nil && r.term == nil && !r.unlocked }
-
-// A term is one acquisition of the lock.
-type term struct {
-	lock backend.Lock
-	// active is set once the host acts as the holder.
-	active bool
-	// journal is nil if the host has no standbys that read.
-	journal *journal
 }
 
 // New returns a Mirror.
@@ -134,13 +105,6 @@ func (m *Mirror) Start() {
 	})
 }
 
-// changeRole freezes the view until a round has run in the new role. The caller holds m.mu.
-func (m *Mirror) changeRole() {
-	m.epoch++
-	m.live, m.holding = false, false
-	m.hurry()
-}
-
 // hurry asks for a new round without delay, and returns its number. The caller holds m.mu.
 func (m *Mirror) hurry() uint64 {
 	m.wanted = m.begun + 1
@@ -154,9 +118,9 @@ func (m *Mirror) Follow(l Listener) {
 	defer m.Start()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.listener == nil && m.term == nil {
-		m.view = nil // It may hold half of the holder's transaction.
-		m.changeRole()
+	if m.listener == nil && m.duty == direct {
+		m.view, m.viewState = nil, missing // It may hold half of the holder's transaction.
+		m.assume(standby)
 	}
 	m.listener = l
 	m.hurry()
@@ -168,12 +132,13 @@ func (m *Mirror) Warm(ctx context.Context) {
 	m.Start()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.unlocked {
-		m.unlocked, m.withdrawn = false, true
-		m.changeRole()
+	if m.duty == direct && m.listener != nil {
+		if m.viewState != missing {
+			m.viewState = withdrawn
+		}
+		m.assume(standby)
 	}
-	for !m.loaded && m.err == nil && m.await(ctx) {
-	}
+	m.awaitRounds(ctx, func() bool { return m.copyState == loaded || m.err != nil })
 }
 
 // Lead begins a term, which lasts until ctx ends. The caller has raised the fence of the lock. It must call
@@ -184,8 +149,8 @@ func (m *Mirror) Lead(ctx context.Context, lock backend.Lock) {
 	if m.listener != nil {
 		t.journal = newJournal(m, lock)
 	}
-	m.term, m.unlocked = t, false
-	m.changeRole()
+	m.term = t
+	m.assume(takingOver)
 	m.mu.Unlock()
 	if t.journal != nil {
 		m.cfg.Go(func(context.Context) { t.journal.run(ctx) })
@@ -197,25 +162,37 @@ func (m *Mirror) Lead(ctx context.Context, lock backend.Lock) {
 func (m *Mirror) Activate() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.term != nil {
-		m.term.active = true
+	if m.duty == takingOver {
+		m.duty = active
 	}
-	return m.live
+	return m.viewState == live
 }
 
 // Resign ends the term of lock, if it is the current one.
 func (m *Mirror) Resign(lock backend.Lock) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.term != nil && m.term.lock.Session() == lock.Session() {
-		m.term = nil
-		m.changeRole()
+	if m.term == nil || m.term.lock.Session() != lock.Session() {
+		return
+	}
+	m.term = nil
+	if m.listener != nil {
+		m.assume(standby)
+	} else {
+		m.assume(direct)
 	}
 }
 
-// await waits for the end of a round, and returns false if ctx ends first. The caller holds m.mu, which await
-// releases while it waits.
-func (m *Mirror) await(ctx context.Context) bool {
+// awaitRounds waits until done returns true or ctx ends. The caller holds m.mu, as does done.
+func (m *Mirror) awaitRounds(ctx context.Context, done func() bool) {
+	for !done() && ctx.Err() == nil {
+		m.awaitRound(ctx)
+	}
+}
+
+// awaitRound waits for the end of a round, and returns false if ctx ends first. The caller holds m.mu, which
+// awaitRound releases while it waits.
+func (m *Mirror) awaitRound(ctx context.Context) bool {
 	progress := m.progress
 	m.mu.Unlock()
 	defer m.mu.Lock()
@@ -232,12 +209,11 @@ func (m *Mirror) await(ctx context.Context) bool {
 func (m *Mirror) CatchUp(ctx context.Context) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.begun == 0 || m.unavailable {
+	if m.begun == 0 || m.copyState == dropped {
 		return false
 	}
 	want := m.hurry()
-	for m.published < want && !m.unavailable && m.await(ctx) {
-	}
+	m.awaitRounds(ctx, func() bool { return m.published >= want || m.copyState == dropped })
 	return m.published >= want
 }
 
@@ -246,19 +222,21 @@ func (m *Mirror) CatchUp(ctx context.Context) bool {
 func (m *Mirror) View(ctx context.Context) *View {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.holding {
+	if m.bypassState == holding {
 		ctx, cancel := context.WithTimeout(ctx, maxHold)
 		defer cancel()
-		if !m.await(ctx) {
-			m.holding = false // This read spoils the round.
+		ended := m.awaitRound(ctx)
+		if !ended {
+			m.stopHolding() // This read spoils the round.
 		}
 	}
-	holder := m.term != nil && m.live
-	standby := m.listener != nil && !m.unlocked && !m.withdrawn && (m.term == nil || !m.term.active)
-	if m.view != nil && (holder || standby) {
+	if m.readsView() {
 		return m.view
 	}
-	m.directAt, m.readDirectly = m.begun, true
+	m.bypassedAt = m.begun
+	if m.bypassState == notBypassed {
+		m.bypassState = bypassed
+	}
 	return nil
 }
 
@@ -268,18 +246,16 @@ func (m *Mirror) Snapshot(ctx context.Context, patience time.Duration) *View {
 	m.Start()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	usable := func() bool { return m.term == nil && !m.standby() && m.err == nil }
-	if !usable() {
+	unusable := func() bool { return m.duty != direct || m.err != nil }
+	if unusable() {
 		return nil
 	}
 	want := m.hurry()
 	brief, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for usable() && m.published < want && m.await(brief) {
-	}
-	for usable() && !m.live && m.await(ctx) {
-	}
-	if !usable() || !m.live {
+	m.awaitRounds(brief, func() bool { return unusable() || m.published >= want })
+	m.awaitRounds(ctx, func() bool { return unusable() || m.viewState == live })
+	if unusable() || m.viewState != live {
 		return nil
 	}
 	return m.view
@@ -296,15 +272,15 @@ func (m *Mirror) Last() (*View, time.Time) {
 func (m *Mirror) Loaded() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.loaded
+	return m.copyState == loaded
 }
 
 // Unled reports whether the server is a standby whose view shows no holder that keeps a journal.
 func (m *Mirror) Unled() bool {
 	m.mu.Lock()
-	standby, view, head := m.standby(), m.view, m.head
+	duty, view, head := m.duty, m.view, m.head
 	m.mu.Unlock()
-	if !standby || view == nil {
+	if duty != standby || view == nil {
 		return false
 	}
 	lock, _ := view.Get(head.lock.Key) // An error counts as no holder.
@@ -313,7 +289,8 @@ func (m *Mirror) Unled() bool {
 
 // apply changes the draft. The caller holds m.mu.
 func (m *Mirror) apply(changes []Change) {
-	if m.draft = m.draft.With(changes...); m.live {
+	m.draft = m.draft.With(changes...)
+	if m.viewState == live {
 		m.view = m.draft
 	} else if m.listener != nil {
 		m.unpublished.add(changes, m.begun)

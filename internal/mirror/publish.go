@@ -44,18 +44,44 @@ func (d *dirtyKeys) take(round uint64) (keys []string, all bool) {
 // publish gives the host the view of a round, and names the keys that have changed. If next is nil, the view is
 // the draft. Otherwise, it is an earlier draft with the changes in replayed.
 func (c *copier) publish(ctx context.Context, r *round, next *View, replayed []Change) error {
-	c.mu.Lock()
-	if !Holds(TellAfter) && r.standby() {
-		c.unpublished.add(replayed, r.number)
-		keys, _ := c.unpublished.take(r.number)
-		c.mu.Unlock()
-		r.listener.Changed(ctx, keys)
-		pause(ctx, standbyPause, nil)
-		c.mu.Lock()
-	}
-	if c.epoch != r.epoch || r.term != nil && !c.live && c.directAt >= r.number && Holds(Floor) {
-		c.mu.Unlock()
+	c.breakTellAfter(ctx, r, replayed)
+	swap, ok := c.swapView(r, next, replayed)
+	if !ok {
 		return nil
+	}
+	if r.listener != nil {
+		if err := swap.tell(ctx, r.listener); err != nil {
+			return err
+		}
+		r.listener.Confirm(r.began)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.published = r.number
+	return nil
+}
+
+// A viewSwap is the replacement of one view by another.
+type viewSwap struct {
+	// old is nil if there was no view.
+	old, next *View
+	// keys are those in which the views may differ, unless all is set.
+	keys []string
+	all  bool
+	// bypassed is set if the host may hold something that old did not have.
+	bypassed bool
+}
+
+// swapView replaces the view, unless the round has been overtaken.
+func (c *copier) swapView(r *round, next *View, replayed []Change) (swap viewSwap, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.epoch != r.epoch {
+		return viewSwap{}, false
+	}
+	firstOfTerm := r.term != nil && c.viewState != live
+	if firstOfTerm && c.bypassedAt >= r.number && Holds(Floor) {
+		return viewSwap{}, false
 	}
 	if next == nil {
 		next = c.draft
@@ -63,34 +89,39 @@ func (c *copier) publish(ctx context.Context, r *round, next *View, replayed []C
 	if !Holds(Age) {
 		r.began = time.Now()
 	}
-	c.unpublished.add(replayed, c.begun+1) // The next view may not replay them.
-	keys, all := c.unpublished.take(r.number)
-	old, reset := c.view, c.readDirectly && !c.live
-	c.readDirectly = c.readDirectly && c.live
-	c.view, c.asOf, c.live, c.withdrawn = next, r.began, !r.standby(), false
-	c.mu.Unlock()
 
-	if l := r.listener; l != nil {
-		used := reset && (!Holds(TellDirect) || l.Reset())
-		var err error
-		switch {
-		case old == nil && used: // A host learns of some new keys only when they are named.
-			err = tellAll(ctx, l, newView(nil), next)
-		case old == nil:
-		case all:
-			err = tellAll(ctx, l, old, next)
-		default:
-			err = tell(ctx, l, old, next, keys)
-		}
-		if err != nil {
-			return err
-		}
-		l.Confirm(r.began)
+	swap = viewSwap{old: c.view, next: next}
+	c.unpublished.add(replayed, c.begun+1) // The next view may not replay them.
+	swap.keys, swap.all = c.unpublished.take(r.number)
+	if c.viewState != live {
+		swap.bypassed = c.bypassState != notBypassed
+		c.bypassState = notBypassed
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.published = r.number
-	return nil
+	c.view, c.asOf = next, r.began
+	if r.duty == standby {
+		c.viewState = frozen
+	} else {
+		c.viewState = live
+	}
+	return swap, true
+}
+
+// tell names the keys that the host must drop.
+func (s viewSwap) tell(ctx context.Context, l Listener) error {
+	used := s.bypassed
+	if s.bypassed && Holds(TellDirect) {
+		used = l.Reset()
+	}
+	switch {
+	case s.old == nil && used: // A host learns of some new keys only when they are named.
+		return tellAll(ctx, l, newView(nil), s.next)
+	case s.old == nil:
+		return nil
+	case s.all:
+		return tellAll(ctx, l, s.old, s.next)
+	default:
+		return tell(ctx, l, s.old, s.next, s.keys)
+	}
 }
 
 // tell names those of the keys in which two views differ.

@@ -138,7 +138,8 @@ func (c *copier) getAll(ctx context.Context, keys []string, maxBytes int) ([]*ba
 			return entries[:i], reads.Wait()
 		}
 		reads.Go(func() (err error) {
-			if entries[i], err = c.cfg.Storage.Get(ctx, key); entries[i] != nil {
+			entries[i], err = c.cfg.Storage.Get(ctx, key)
+			if entries[i] != nil {
 				size.Add(int64(len(entries[i].Value)))
 			}
 			return err
@@ -177,7 +178,8 @@ func (c *copier) merge(ctx context.Context, r *round, draft *View, read []Change
 			c.pending[change.key] = true
 			continue
 		}
-		if delete(c.pending, change.key); differs[i] {
+		delete(c.pending, change.key)
+		if differs[i] {
 			changes = append(changes, change)
 		}
 	}

@@ -46,7 +46,8 @@ func (c *copier) follow(ctx context.Context, r *round) error {
 	c.head = to
 	next := candidate{r, c.draft, from, to.n + 2}
 	c.mu.Unlock()
-	if len(entries) == 1 || to.lock != from.lock || to.n < from.n || !from.heldBy(entries[1]) && Holds(SameHolder) {
+	sameJournal := len(entries) == 2 && to.lock == from.lock && to.n >= from.n
+	if !sameJournal || (!from.heldBy(entries[1]) && Holds(SameHolder)) {
 		c.replayer = replayer{}
 		return nil
 	}
@@ -97,10 +98,6 @@ func (c *copier) replay(ctx context.Context, ready *candidate) error {
 		}
 		replayed = append(replayed, changes...)
 	}
-	if !Holds(KeepDraft) {
-		c.mu.Lock()
-		c.apply(replayed)
-		c.mu.Unlock()
-	}
+	c.breakKeepDraft(replayed)
 	return c.publish(ctx, ready.round, ready.draft.With(replayed...), replayed)
 }

@@ -25,7 +25,7 @@ func (m *Mirror) report(ctx context.Context) {
 		if m.draft != nil {
 			memory = float32(m.draft.size)
 		}
-		if m.view != nil && (m.live || m.term == nil) {
+		if m.viewState == live || (m.viewState != missing && m.term == nil) {
 			asOf, ready = m.asOf, 1
 		}
 		disk, err := m.diskBytes, m.err

@@ -46,7 +46,7 @@ type round struct {
 	role
 	number uint64
 	began  time.Time
-	// live is Mirror.live at the start, and mayWait allows the round to wait for a change.
+	// live is set if the view was live at the start, and mayWait allows the round to wait for a change.
 	live, mayWait bool
 	// changed is set if the round has read any key.
 	changed bool
@@ -59,7 +59,7 @@ func (c *copier) run(ctx context.Context) {
 		err := c.refresh(ctx, r)
 		switch {
 		case err != nil:
-		case r.standby():
+		case r.duty == standby:
 			err = c.follow(ctx, r)
 		default:
 			err = c.publish(ctx, r, nil, nil)
@@ -97,7 +97,10 @@ func (c *copier) begin() *round {
 	}
 	c.begun++
 	current := c.published == c.begun-1 && time.Since(c.asOf) < 2*changesWait
-	return &round{role: c.role, number: c.begun, began: time.Now(), live: c.live, mayWait: current && len(c.pending) == 0}
+	return &round{
+		role: c.role, number: c.begun, began: time.Now(),
+		live: c.viewState == live, mayWait: current && len(c.pending) == 0,
+	}
 }
 
 func (c *copier) end(r *round, err error) {
@@ -107,7 +110,11 @@ func (c *copier) end(r *round, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.err = err
-	if c.holding = err == nil && c.term != nil && c.epoch == r.epoch && !c.live && Holds(Hold); c.holding {
+	c.stopHolding()
+	// Only a read that went to the storage keeps a holder's successful round from being published.
+	spoiled := err == nil && c.term != nil && c.epoch == r.epoch && c.viewState != live
+	if spoiled && Holds(Hold) {
+		c.bypassState = holding
 		c.hurry()
 	}
 	c.broadcast()
@@ -120,11 +127,12 @@ func (c *copier) broadcast() {
 }
 
 func (c *copier) pauseAfter(r *round) time.Duration {
-	if c.busyRounds++; !r.changed {
+	c.busyRounds++
+	if !r.changed {
 		c.busyRounds = 0
 	}
 	switch {
-	case !r.standby():
+	case r.duty != standby:
 		return otherPause
 	case c.busyRounds == 1: // After a lone change, the next round finds the storage quiet.
 		return 0
@@ -136,8 +144,8 @@ func (c *copier) pauseAfter(r *round) time.Duration {
 func (c *copier) drop() {
 	c.mu.Lock()
 	c.draft, c.view, c.unpublished, c.diskBytes = nil, nil, dirtyKeys{}, 0
-	c.live, c.loaded, c.unavailable = false, false, true
-	c.readDirectly = true // What the host holds can no longer be compared with a view.
+	c.copyState, c.viewState = dropped, missing
+	c.bypassState = bypassed // What the host holds can no longer be compared with a view.
 	c.broadcast()
 	c.mu.Unlock()
 	if c.scratch != nil {
@@ -182,7 +190,7 @@ func (c *copier) spill(ctx context.Context) error {
 		}
 	}
 	c.draft, c.diskBytes = newView(base).With(since...), diskBytes
-	if c.live {
+	if c.viewState == live {
 		c.view = c.draft
 	}
 	return nil

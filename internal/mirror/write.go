@@ -15,7 +15,10 @@ type Access struct {
 
 // precedes reports whether a later write must wait for a.
 func (a *Access) precedes(later *Access) bool {
-	return Holds(OrderWrites) && intersect(a.Writes, later.Writes) || Holds(OrderReads) && (a.dependsOn(later.Writes) || later.dependsOn(a.Writes))
+	if Holds(OrderWrites) && intersect(a.Writes, later.Writes) {
+		return true
+	}
+	return Holds(OrderReads) && (a.dependsOn(later.Writes) || later.dependsOn(a.Writes))
 }
 
 func (a *Access) dependsOn(keys []string) bool {
@@ -85,7 +88,7 @@ func (w *Write) View() *View {
 	m := w.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if w.term == nil || w.term != m.term || !m.live {
+	if w.term == nil || w.term != m.term || m.viewState != live {
 		return nil
 	}
 	return m.view
@@ -105,12 +108,14 @@ func (w *Write) End(changes ...Change) {
 			m.touched[key] = true
 		}
 	}
-	if len(changes) == 0 || w.term != nil && w.term != m.term { // The feed reports a write of an earlier term.
+	if len(changes) == 0 {
 		return
 	}
-	if m.term == nil && m.listener != nil && !m.unlocked {
-		m.unlocked = true
-		m.changeRole()
+	if w.term != nil && w.term != m.term {
+		return // The feed reports a write of an earlier term.
+	}
+	if m.duty == standby {
+		m.assume(direct)
 	}
 	if m.draft != nil && Holds(Through) {
 		m.apply(changes)
