@@ -7,81 +7,80 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
-// Commit applies all writes atomically. It fails with TxnConflict unless all reads and writes can take effect
-// at a single instant. A transaction that has only read a snapshot, or a single key, always commits.
-func (t *Tx) Commit(ctx context.Context) (err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err := t.checkActive(""); err != nil {
-		return err
-	}
-	t.done = true
+func (t *storageTx) commit(ctx context.Context) (err error) {
 	switch {
-	case len(t.writes) > 0:
-		err = t.commitWrites(ctx)
-	case t.view != nil, t.tx == nil && len(t.reads) <= 1 && !t.expects:
+	case len(t.writes.latest) > 0:
+		err = t.commitWrites(ctx, nil)
+	case t.state == inHost && len(t.reads) <= 1 && t.expected == 0: // A single read is a snapshot.
 		return canceled(ctx, "")
 	default:
-		_, err = readRemote(ctx, t.s, "", func(ctx context.Context) (struct{}, error) { return struct{}{}, t.commitInBackend(ctx, nil) })
+		_, err = readRemote(ctx, t.s, "", func(ctx context.Context) (struct{}, error) { return struct{}{}, t.tryCommit(ctx, nil) })
 	}
 	_ = t.rollback(ctx) // There is something left only after an error, which takes precedence.
-	return t.s.hostError("", err)
+	return err
 }
 
-func (t *Tx) commitWrites(ctx context.Context) (err error) {
-	u := update{ops: t.writesOf(maps.Keys(t.writes)), reads: slices.AppendSeq(t.remoteKeys, maps.Keys(t.reads)), prefixes: t.remotePrefixes}
-	if t.view != nil {
-		for key := range t.reads {
-			if t.reads[key], err = t.view.Get(key); err != nil {
-				return err
-			}
-		}
-		for _, l := range t.listings {
-			u.prefixes = append(u.prefixes, l.q.Prefix)
-		}
-		u.validate = t.validateIn
+// commitWrites commits a transaction that has written. validate becomes that field of its update.
+func (t *storageTx) commitWrites(ctx context.Context, validate func(*mirror.View) error) error {
+	u := update{
+		ops: t.writes.all(), validate: validate,
+		reads: slices.AppendSeq(t.remoteKeys, maps.Keys(t.reads)), prefixes: t.remotePrefixes,
+	}
+	for _, l := range t.listings {
+		u.prefixes = append(u.prefixes, l.q.Prefix)
 	}
 	slices.Sort(u.reads)
 	slices.Sort(u.prefixes)
 	u.prefixes = slices.Compact(u.prefixes)
-	u.send = func(ctx context.Context) error { return t.commitInBackend(ctx, u.ops) }
+	u.send = func(ctx context.Context) error { return t.tryCommit(ctx, u.ops) }
 	return t.s.update(ctx, u)
 }
 
-// commitInBackend has the backend validate the reads and apply the writes: in one call if possible, and
-// otherwise in an interactive transaction. It is the send function of an update.
-func (t *Tx) commitInBackend(ctx context.Context, writes []backend.TxnOp) error {
-	if t.spent {
-		return backend.Errorf(backend.TxnConflict, "", "the commit was interrupted, and had no effect; begin a new transaction")
-	}
+// tryCommit has the backend validate the reads and apply the writes: in one call if possible, and otherwise in an
+// interactive transaction. It is the send function of an update.
+func (t *storageTx) tryCommit(ctx context.Context, writes []backend.TxnOp) error {
 	ctx, cancel := t.s.withTimeout(ctx)
 	defer cancel()
-	if t.tx == nil {
-		for _, op := range writes {
-			t.writes[op.Key], t.unsent[op.Key] = op, true
-		}
-		if ops, fits := t.oneShotOps(); fits {
-			return t.commitOneShot(ctx, ops, writes)
-		}
+	switch t.state {
+	case spent:
+		return backend.Errorf(backend.TxnConflict, "", "the commit was interrupted, and had no effect; begin a new transaction")
+	case inBackend:
+		return t.commitInteractive(ctx, spent)
 	}
-	t.spent = t.tx != nil || len(t.reads) > 0
-	tx, err := t.backendTx(ctx)
-	if err != nil {
+	for _, op := range writes { // Their fences may be newer than in the last attempt.
+		t.writes.latest[op.Key], t.writes.unsent[op.Key] = op, true
+	}
+	if ops, fits := t.oneShotOps(); fits {
+		return t.commitOneShot(ctx, ops, writes)
+	}
+	if err := t.begin(ctx); err != nil {
 		return err
 	}
-	defer func() { t.tx = nil }()
-	if err := t.flush(ctx, tx); err != nil {
+	if len(t.reads) > 0 { // flush forgets them.
+		return t.commitInteractive(ctx, spent)
+	}
+	return t.commitInteractive(ctx, inHost)
+}
+
+// commitInteractive commits the backend's transaction, and enters the next state whatever the outcome.
+func (t *storageTx) commitInteractive(ctx context.Context, next storageTxState) error {
+	err := t.flush(ctx)
+	if err == nil {
+		err = t.translateError(ctx, "", t.tx.Commit(ctx))
+	} else {
 		_ = t.rollback(ctx) // The earlier error takes precedence.
-		return err
 	}
-	return t.translateError(ctx, "", tx.Commit(ctx))
+	t.state, t.tx = next, nil
+	return err
 }
 
 // oneShotOps returns the transaction as one operation per key, and whether they fit a one-shot transaction.
-func (t *Tx) oneShotOps() (ops []backend.TxnOp, fits bool) {
-	if len(t.writes) > backend.MaxTxnOps || len(t.listings) > 0 {
+func (t *storageTx) oneShotOps() (ops []backend.TxnOp, fits bool) {
+	if len(t.writes.latest) > backend.MaxTxnOps || len(t.listings) > 0 {
 		return nil, false
 	}
 	for _, e := range t.reads {
@@ -90,9 +89,8 @@ func (t *Tx) oneShotOps() (ops []backend.TxnOp, fits bool) {
 		}
 	}
 	size := 0
-	for _, key := range slices.Sorted(maps.Keys(t.writes)) {
-		op := t.writes[key]
-		if e, read := t.reads[key]; read {
+	for _, op := range t.writes.all() {
+		if e, read := t.reads[op.Key]; read {
 			if e != nil {
 				op.Index = e.ModifyIndex
 			}
@@ -105,7 +103,7 @@ func (t *Tx) oneShotOps() (ops []backend.TxnOp, fits bool) {
 		ops, size = append(ops, op), size+len(op.Value)
 	}
 	for key, e := range t.reads {
-		switch _, wrote := t.writes[key]; {
+		switch _, wrote := t.writes.latest[key]; {
 		case wrote:
 		case e == nil:
 			ops = append(ops, backend.TxnOp{Verb: backend.VerbCheckNotExists, Key: key})
@@ -118,7 +116,7 @@ func (t *Tx) oneShotOps() (ops []backend.TxnOp, fits bool) {
 
 // commitOneShot runs the operations of oneShotOps, and reports a failed check as an interactive transaction
 // would. It records the new modify indexes in writes, which are in the order of the first operations.
-func (t *Tx) commitOneShot(ctx context.Context, ops, writes []backend.TxnOp) error {
+func (t *storageTx) commitOneShot(ctx context.Context, ops, writes []backend.TxnOp) error {
 	r, err := t.s.txn(ctx, ops)
 	if err == nil {
 		for _, result := range r.Results {
@@ -139,41 +137,61 @@ func (t *Tx) commitOneShot(ctx context.Context, ops, writes []backend.TxnOp) err
 	return errChanged(failed.Key)
 }
 
-// flush sends tx everything that only the host knows so far.
-func (t *Tx) flush(ctx context.Context, tx backend.Tx) error {
+// flush sends the backend's transaction everything that only the host knows so far.
+func (t *storageTx) flush(ctx context.Context) error {
 	for key := range t.reads {
-		if err := t.repeatRead(ctx, tx, key); err != nil {
+		if err := t.repeatRead(ctx, key); err != nil {
 			return err
 		}
 	}
-	if err := t.repeatListings(ctx, tx); err != nil {
-		return err
+	for _, l := range t.listings {
+		if err := t.repeatListing(ctx, l); err != nil {
+			return err
+		}
 	}
-	return t.flushWrites(ctx, tx)
+	return t.flushWrites(ctx)
 }
 
-// repeatRead hands the validation of a key over to tx, if the key is in t.reads.
-func (t *Tx) repeatRead(ctx context.Context, tx backend.Tx, key string) error {
-	was, read := t.reads[key]
-	if !read {
-		return nil
+// repeatListing hands the validation of a listing over to the backend's transaction.
+func (t *storageTx) repeatListing(ctx context.Context, l viewListing) error {
+	for _, op := range l.writes {
+		op.Fence = t.writes.latest[op.Key].Fence
+		if err := t.sendWrite(ctx, op); err != nil {
+			return err
+		}
 	}
-	is, err := tx.Get(ctx, key)
+	r, err := t.tx.List(ctx, l.q)
 	if err != nil {
-		return t.translateError(ctx, key, err)
+		return t.translateError(ctx, l.q.Prefix, err)
 	}
-	if err := checkUnchanged(key, was, is); err != nil {
-		return err // The key stays in t.reads, so Commit fails too.
-	}
-	delete(t.reads, key)
-	return nil
+	return l.check(hostkeys.Hide(r))
 }
 
-// checkUnchanged returns a conflict unless two reads of a key returned the same version.
-func checkUnchanged(key string, was, is *backend.Entry) error {
-	byIndex := was != nil && is != nil && was.ModifyIndex != 0
-	if !sameValue(was, is) && !byIndex || byIndex && was.ModifyIndex != is.ModifyIndex {
-		return errChanged(key)
+// validateIn checks the reads and listings of a viewTx against the holder's current view, which rules out a
+// conflict with its own writes. The storage then checks the reads for foreign writes, as far as that takes no
+// further call. began is the view that the transaction has read.
+func (t *storageTx) validateIn(current, began *mirror.View) error {
+	for key, was := range t.reads {
+		is, err := current.Get(key)
+		switch {
+		case err != nil:
+			return err
+		case !sameValue(was, is):
+			return errChanged(key)
+		case is != nil && is.ModifyIndex == 0:
+			delete(t.reads, key)
+		default:
+			t.reads[key] = is
+		}
+	}
+	if current != began {
+		if err := checkListings(t.listings, current); err != nil {
+			return err
+		}
+	}
+	t.listings = nil
+	if _, fits := t.oneShotOps(); !fits {
+		clear(t.reads)
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func TestCommitValidatesReadsMadeInTheHost(t *testing.T) {
 			for i := range 2 * maxLocalReads {
 				readAll(t, tx, fmt.Sprint(i))
 			}
-			require.Len(t, tx.reads, maxLocalReads)
+			require.Len(t, tx.source.(*storageTx).reads, maxLocalReads)
 		},
 		"writes as many as one call takes": func(t *testing.T, tx *Tx) {
 			for i := range backend.MaxTxnOps {
@@ -151,7 +151,7 @@ func TestLargeReadsAreNotKeptInTheHost(t *testing.T) {
 	require.NoError(t, s.Put(t.Context(), "large", make([]byte, maxLocalReadBytes), false))
 	tx := s.Begin(false)
 	readAll(t, tx, "large", "next")
-	require.Len(t, tx.reads, 1)
+	require.Len(t, tx.source.(*storageTx).reads, 1)
 	require.NoError(t, tx.Commit(t.Context()))
 }
 

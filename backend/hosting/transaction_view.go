@@ -4,13 +4,22 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
+
+// A viewTx is the source of a transaction that reads a snapshot of the mirror. It holds nothing in the backend, so
+// it has no states.
+type viewTx struct {
+	txBase
+	// view is the snapshot, and written is view with the writes before the last listing.
+	view, written *mirror.View
+	// keys and listings are what the commit must validate. A read-only transaction records neither.
+	keys     map[string]bool
+	listings []viewListing
+}
 
 // A viewListing is a listing that a transaction has made in its view.
 type viewListing struct {
@@ -20,54 +29,77 @@ type viewListing struct {
 	items  []backend.ListItem
 }
 
-// hasView reports whether the transaction reads a snapshot of the mirror. Its first read decides that.
-func (t *Tx) hasView(ctx context.Context) bool {
-	if !t.decided {
-		t.decided, t.view = true, t.s.view(ctx)
-		if m := t.s.mirror.Load(); t.view == nil && t.readOnly && m != nil && !t.s.deposed() && t.s.closeCtx.Err() == nil {
-			ctx, cancel := t.s.withTimeout(ctx)
-			defer cancel()
-			t.view = m.Snapshot(ctx, catchUpTimeout)
-		}
-		t.written = t.view
-	}
-	return t.view != nil
+func newViewTx(base txBase, view *mirror.View) *viewTx {
+	return &viewTx{txBase: base, view: view, written: view, keys: map[string]bool{}}
 }
 
-func (t *Tx) getInView(ctx context.Context, key string) (*backend.Entry, error) {
+// viewForTx returns the snapshot for a transaction, or nil if it must read from the storage.
+func (s *Store) viewForTx(ctx context.Context, readOnly bool) *mirror.View {
+	if view := s.view(ctx); view != nil {
+		return view
+	}
+	m := s.mirror.Load()
+	if m == nil || !readOnly || s.deposed() || s.closeCtx.Err() != nil {
+		return nil
+	}
+	ctx, cancel := s.withTimeout(ctx)
+	defer cancel()
+	return m.Snapshot(ctx, catchUpTimeout)
+}
+
+func (t *viewTx) get(ctx context.Context, key string) (*backend.Entry, error) {
 	if err := cmp.Or(t.s.limits.CheckKey(key), canceled(ctx, key)); err != nil {
-		return nil, t.s.hostError(key, err)
+		return nil, err
 	}
 	e, err := t.view.Get(key)
 	if err != nil {
 		return nil, err
 	}
 	if !t.readOnly {
-		t.reads[key] = nil // Commit looks the entry up again, if it is needed.
+		t.keys[key] = true
 	}
-	t.served.ServedEntry(ctx, key, e)
 	return e, nil
 }
 
-func (t *Tx) listInView(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+func (t *viewTx) list(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	if err := cmp.Or(t.s.limits.CheckList(q), canceled(ctx, q.Prefix)); err != nil {
-		return nil, t.s.hostError(q.Prefix, err)
+		return nil, err
 	}
-	l := viewListing{writes: t.writesOf(maps.Keys(t.unsent)), q: q}
+	l := viewListing{writes: t.writes.pending(), q: q}
 	written, r, err := l.runIn(t.written)
 	if err != nil {
 		return nil, err
 	}
-	if !t.readOnly {
-		l.items = slices.Clone(r.Items)
-		for i := range l.items {
-			l.items[i].Entry = l.items[i].Entry.Clone()
-		}
-		t.written, t.listings, t.unsent = written, append(t.listings, l), map[string]bool{}
+	if t.readOnly {
+		return r, nil
 	}
-	t.served.servedItems(ctx, r.Items)
+	l.items = slices.Clone(r.Items)
+	for i := range l.items {
+		l.items[i].Entry = l.items[i].Entry.Clone()
+	}
+	t.written, t.listings = written, append(t.listings, l)
+	clear(t.writes.unsent)
 	return r, nil
 }
+
+// commit hands the reads and writes over to a storageTx. Reads alone need no validation.
+func (t *viewTx) commit(ctx context.Context) error {
+	if len(t.writes.latest) == 0 {
+		return canceled(ctx, "")
+	}
+	remote := newStorageTx(t.txBase)
+	remote.listings = t.listings
+	for key := range t.keys {
+		e, err := t.view.Get(key)
+		if err != nil {
+			return err
+		}
+		remote.reads[key] = e
+	}
+	return remote.commitWrites(ctx, func(current *mirror.View) error { return remote.validateIn(current, t.view) })
+}
+
+func (t *viewTx) rollback(context.Context) error { return nil }
 
 // runIn applies the writes to a view, and lists the result.
 func (l *viewListing) runIn(view *mirror.View) (*mirror.View, *backend.ListResult, error) {
@@ -88,54 +120,17 @@ func sameValue(a, b *backend.Entry) bool {
 	return (a == nil) == (b == nil) && (a == nil || bytes.Equal(a.Value, b.Value))
 }
 
-// validateIn checks the reads and listings against the holder's current view, which rules out a conflict with
-// its own writes. The storage then checks the reads for foreign writes, as far as that takes no further call.
-func (t *Tx) validateIn(view *mirror.View) error {
-	for key, was := range t.reads {
-		is, err := view.Get(key)
-		switch {
-		case err != nil:
-			return err
-		case !sameValue(was, is):
-			return errChanged(key)
-		case is != nil && is.ModifyIndex == 0:
-			delete(t.reads, key)
-		default:
-			t.reads[key] = is
-		}
-	}
-	for i := 0; i < len(t.listings) && view != t.view; i++ {
-		next, r, err := t.listings[i].runIn(view)
-		if err == nil {
-			err = t.listings[i].check(r)
-		}
-		if view = next; err != nil {
-			return err
-		}
-	}
-	t.listings = nil
-	if _, fits := t.oneShotOps(); !fits {
-		clear(t.reads)
-	}
-	return nil
-}
-
-// repeatListings hands the validation of the listings over to tx.
-func (t *Tx) repeatListings(ctx context.Context, tx backend.Tx) error {
-	for _, l := range t.listings {
-		for _, op := range l.writes {
-			op.Fence = t.writes[op.Key].Fence
-			if err := t.sendWrite(ctx, tx, op); err != nil {
-				return err
-			}
-		}
-		r, err := tx.List(ctx, l.q)
+// checkListings repeats a transaction's listings in a newer view, and returns a conflict if a result differs.
+func checkListings(listings []viewListing, view *mirror.View) error {
+	for _, l := range listings {
+		next, r, err := l.runIn(view)
 		if err != nil {
-			return t.translateError(ctx, l.q.Prefix, err)
-		}
-		if err := l.check(hostkeys.Hide(r)); err != nil {
 			return err
 		}
+		if err := l.check(r); err != nil {
+			return err
+		}
+		view = next
 	}
 	return nil
 }

@@ -84,7 +84,8 @@ func changesOf(ops []backend.TxnOp) []mirror.Change {
 // sendInTerm sends an update until its outcome is known, or the term has ended. The view may be nil.
 func (s *Store) sendInTerm(caller context.Context, t *term, u update, view *mirror.View, fenced bool) error {
 	key := u.ops[0].Key
-	if t.wrote.Store(true); t.over() {
+	t.wrote.Store(true)
+	if t.over() {
 		return errDeposed(backend.Fenced, key)
 	}
 	if fenced && view != nil && u.validate != nil {
