@@ -64,8 +64,7 @@ type Store struct {
 	// lock was lost.
 	mirror atomic.Pointer[mirror.Mirror]
 	term   atomic.Pointer[term]
-	// standbyReads is the result of StandbyReads.
-	standbyReads     bool
+	// standbyReadsOnce lets StandbyReads warn once.
 	standbyReadsOnce sync.Once
 
 	mu sync.Mutex

@@ -9,49 +9,28 @@ import (
 )
 
 const (
-	// feedProbeTimeout is how long StandbyReads waits to learn whether the ring has a change feed.
-	feedProbeTimeout = time.Second
 	// readProbeInterval is the time between two of the reads on which Standby.CanForward is based, and
 	// readProbeTimeout bounds each of them.
 	readProbeInterval = 500 * time.Millisecond
 	readProbeTimeout  = 2 * time.Second
 )
 
-// StandbyReads reports whether the host should let its standbys serve reads. That is the value of the stanza
-// key standby_reads. With auto, the default, it is true unless high availability or the mirror is disabled, or
-// the storage is known to have no change feed. A ring that does not answer within a second, such as one that
-// has not formed yet, is assumed to have one.
-//
-// Hosts cannot change their choice while they run, so the first call decides and logs the result.
+// StandbyReads reports whether the host should let its standbys serve reads. That is so only if the stanza sets
+// standby_reads = true, which is deprecated. The first call then logs a warning.
 func (s *Store) StandbyReads() bool {
-	s.standbyReadsOnce.Do(func() { s.standbyReads = s.chooseStandbyReads() })
-	return s.standbyReads
+	if s.stanza.standbyReads {
+		s.standbyReadsOnce.Do(func() {
+			s.log.Warn("standby_reads = true is deprecated: standbys can honor rights that were taken away, and refuse " +
+				"valid writes; remove the key from the storage stanza, so that they forward all requests")
+		})
+	}
+	return s.stanza.standbyReads
 }
 
-// DefaultToForwarding makes StandbyReads false unless the stanza sets standby_reads, and logs the reason. It is
-// for an adapter that does not know how its host reloads changed keys.
-func (s *Store) DefaultToForwarding(reason string) {
-	if !s.stanza.given["standby_reads"] {
-		s.standbyReadsOnce.Do(func() { s.log.Info("standby reads are off unless you set standby_reads", "reason", reason) })
-	}
-}
-
-func (s *Store) chooseStandbyReads() bool {
-	if s.stanza.standbyReads != nil {
-		return *s.stanza.standbyReads
-	}
-	if !s.HAEnabled() || s.stanza.mirrorMemory == 0 || !s.capabilities.Has(backend.CanLock) {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(s.closeCtx, feedProbeTimeout)
-	defer cancel()
-	if _, err := s.changes(ctx, backend.ChangesQuery{Prefix: probePrefix}); backend.CodeOf(err) == backend.Unsupported {
-		s.log.Warn("standby reads are off, because the storage has no change feed yet; restart this server after the upgrade to turn them on", "reason", err)
-		return false
-	}
-	s.log.Info("standby reads are on; set standby_reads = false to forward all requests to the active server")
-	return true
-}
+// DefaultToForwarding has no effect.
+//
+// Deprecated: Standbys forward requests by default.
+func (s *Store) DefaultToForwarding(reason string) {}
 
 // StandbyOptions describes a host to FollowAsStandby.
 type StandbyOptions struct {

@@ -12,33 +12,16 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-func TestStandbyReads(t *testing.T) {
-	auto := map[string]string{"standby_reads": "auto"}
-	for name, test := range map[string]struct {
-		stanza map[string]string
-		fault  feedFault
-		want   bool
-		log    string
-	}{
-		"default":         {nil, feedWorks, true, "standby reads are on"},
-		"auto":            {auto, feedWorks, true, "standby reads are on"},
-		"no ring yet":     {auto, feedFails, true, "standby reads are on"},
-		"no feed":         {auto, feedMissing, false, "restart this server after the upgrade"},
-		"no HA":           {map[string]string{"standby_reads": "auto", "ha_enabled": "false"}, feedWorks, false, ""},
-		"false":           {map[string]string{"standby_reads": "false"}, feedWorks, false, ""},
-		"true, no feed":   {map[string]string{"standby_reads": "true"}, feedMissing, true, ""},
-		"true, with feed": {map[string]string{"standby_reads": "true"}, feedWorks, true, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			following(t, test.stanza, func(t *testing.T, f *faulty, s *Store, r *record) {
-				f.set(test.fault)
-				require.Equal(t, test.want, s.StandbyReads())
-				f.set(feedWorks)
-				require.Equal(t, test.want, s.StandbyReads(), "the first call decides")
-				_, log := r.take()
-				require.Contains(t, log, test.log)
-				require.Equal(t, test.log == "", f.changes.Load() == 0)
-			})
+func TestStandbysForwardUnlessTheStanzaSaysOtherwise(t *testing.T) {
+	for value, want := range map[string]bool{"": false, "auto": false, "false": false, "true": true} {
+		stanza := map[string]string{}
+		if value != "" {
+			stanza["standby_reads"] = value
+		}
+		following(t, stanza, func(t *testing.T, _ *faulty, s *Store, r *record) {
+			require.Equal(t, want, s.StandbyReads(), value)
+			_, log := r.take()
+			require.Equal(t, want, strings.Contains(log, "[WARN]  standby_reads = true is deprecated"), log)
 		})
 	}
 }

@@ -31,7 +31,7 @@ const (
 	ModeEmbedded Mode = "embedded"
 )
 
-// standbyReadsAuto is the value of standby_reads that leaves the choice to Store.StandbyReads.
+// standbyReadsAuto is the default of standby_reads, and means false.
 const standbyReadsAuto = "auto"
 
 // A Key is a key of the stanza that is not a setting of the node.
@@ -87,15 +87,16 @@ var keys = []Key{
 		}
 		return nil
 	}},
-	{"standby_reads", standbyReadsAuto, "whether standbys serve reads (OpenBao): true, false, or auto for true if the ring has a change feed; the default is false for versions of OpenBao that have not been checked", func(s *stanza, v string) error {
-		if s.standbyReads = nil; v == standbyReadsAuto {
+	{"standby_reads", standbyReadsAuto, "whether standbys serve reads (OpenBao): with auto or false they forward all requests; true is deprecated, because standbys can then honor rights that were taken away", func(s *stanza, v string) error {
+		if v == standbyReadsAuto {
+			s.standbyReads = false
 			return nil
 		}
 		on, err := strconv.ParseBool(v)
 		if err != nil {
 			return errors.New("expected true or false, or auto")
 		}
-		s.standbyReads = &on
+		s.standbyReads = on
 		return nil
 	}},
 }
@@ -110,8 +111,7 @@ type stanza struct {
 	lockDelay    time.Duration
 	mirrorMemory int
 	mirrorDir    string
-	// standbyReads is nil for auto.
-	standbyReads *bool
+	standbyReads bool
 	// given holds the keys that the host set explicitly.
 	given map[string]bool
 }
@@ -170,7 +170,7 @@ func (s *stanza) contradictions() []error {
 			errs = append(errs, fmt.Errorf("%s: embedded mode starts no plugin; omit %s", name, name))
 		}
 	}
-	if s.mirrorMemory == 0 && (s.given["mirror_dir"] || s.standbyReads != nil && *s.standbyReads) {
+	if s.mirrorMemory == 0 && (s.given["mirror_dir"] || s.standbyReads) {
 		errs = append(errs, errors.New("mirror_memory: mirror_dir and standby_reads = true need a mirror; omit them, or set a size"))
 	}
 	return errs

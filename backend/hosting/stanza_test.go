@@ -42,7 +42,7 @@ func TestDefaults(t *testing.T) {
 	require.True(t, s.haEnabled)
 	require.Equal(t, 10*time.Second, s.sessionTTL)
 	require.Zero(t, s.lockDelay)
-	require.Nil(t, s.standbyReads)
+	require.False(t, s.standbyReads)
 	require.Equal(t, 256<<20, s.mirrorMemory)
 	require.Equal(t, os.TempDir(), s.scratchDir())
 	require.Equal(t, map[string]string{"memory": "true"}, s.plugin.Configuration)
@@ -60,7 +60,7 @@ func TestEveryKeyIsRead(t *testing.T) {
 	require.False(t, s.haEnabled)
 	require.Equal(t, time.Minute, s.sessionTTL)
 	require.Equal(t, 3*time.Second, s.lockDelay)
-	require.True(t, *s.standbyReads)
+	require.True(t, s.standbyReads)
 	require.Equal(t, map[string]string{"name": "n", "seeds": "127.0.0.1:1,127.0.0.1:2"}, s.plugin.Configuration)
 }
 

@@ -38,9 +38,6 @@ func Factory(config map[string]string, logger hclog.Logger) (physical.Backend, e
 // The result is always an io.Closer.
 func New(s *hosting.Store) physical.Backend {
 	s.ReadLocally()
-	if !isSDK26 {
-		s.DefaultToForwarding("the adapter has been checked only against the keys and caches of OpenBao 2.6")
-	}
 	can := s.Capabilities()
 	locks, transacts := can.Has(backend.CanLock), can.Has(backend.CanTransact)
 	fences := can.Has(backend.CanLock | backend.CanFence)

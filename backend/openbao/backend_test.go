@@ -42,6 +42,13 @@ func TestTypeFitsTheBackend(t *testing.T) {
 	}
 }
 
+// OpenBao lets its standbys serve reads if the storage can invalidate their caches.
+func TestStandbysForwardByDefault(t *testing.T) {
+	for _, stanza := range []map[string]string{defaults, {"standby_reads": "auto"}} {
+		require.NotImplements(t, (*physical.CacheInvalidationBackend)(nil), storageOver(t, newMemory(), stanza))
+	}
+}
+
 // OpenBao matches on these texts.
 func TestTooLarge(t *testing.T) {
 	b := open(t, map[string]string{"plugin_path": memoryPlugin, "memory": "true", "max_value_size": "10"})
@@ -96,7 +103,7 @@ func TestTransactionErrors(t *testing.T) {
 func TestFormerActiveIsFencedOff(t *testing.T) {
 	ctx := t.Context()
 	shared := newMemory()
-	old, next := storageOver(t, shared, nil), storageOver(t, shared, nil)
+	old, next := storageOver(t, shared, defaults), storageOver(t, shared, defaults)
 	_, lock := takeLock(t, old)
 	held, err := lock.(physical.RemoteLock).IsActivelyHeld(ctx)
 	require.NoError(t, err)

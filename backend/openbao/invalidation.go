@@ -31,10 +31,8 @@ func (b invalidation) HookInvalidate(hook physical.InvalidateFunc) {
 	}))
 }
 
-// isSDK26 is set if OpenBao's hook has the signature of version 2.6. Version 2.7 added a replication index.
-var isSDK26 = reflect.TypeFor[physical.InvalidateFunc]().NumIn() == 1
-
-// withoutIndex adapts the hook of either version. A storage without replication indexes passes an empty one.
+// withoutIndex adapts the hook of OpenBao 2.6 or 2.7. Version 2.7 added a replication index, which a storage without
+// one leaves empty.
 func withoutIndex[Hook ~func(...string) | ~func(string, ...string)](hook Hook) func(keys ...string) {
 	f := reflect.ValueOf(hook)
 	return func(keys ...string) {

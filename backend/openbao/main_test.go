@@ -32,9 +32,16 @@ func open(t *testing.T, stanza map[string]string) physical.Backend {
 	return b
 }
 
-// storageOver returns one host's storage over a backend, which several hosts may share.
+// defaults is a stanza without settings.
+var defaults = map[string]string{}
+
+// storageOver returns one host's storage over a backend, which several hosts may share. A nil stanza turns standby
+// reads on.
 func storageOver(t *testing.T, b backend.Backend, stanza map[string]string) physical.Backend {
 	t.Helper()
+	if stanza == nil {
+		stanza = map[string]string{"standby_reads": "true"}
+	}
 	s, err := hosting.New(b, stanza, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })

@@ -19,6 +19,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/integration/hostring"
 )
 
+// withStandbyReads is Factory with standby_reads = true.
+func withStandbyReads(stanza map[string]string, logger hclog.Logger) (physical.Backend, error) {
+	stanza["standby_reads"] = "true"
+	return Factory(stanza, logger)
+}
+
 // A server is a storage behind OpenBao's cache, with the hook connected as in OpenBao's core.
 type server struct {
 	physical.TransactionalCache
@@ -119,7 +125,7 @@ func churn(t *testing.T, active *server, keys []string, round int, want map[stri
 // processes and also after one of those has been killed.
 func TestRingStandbysFollow(t *testing.T) {
 	const rounds = 12
-	r, hosts := hostring.Start(t, ringPlugin, 3, Factory)
+	r, hosts := hostring.Start(t, ringPlugin, 3, withStandbyReads)
 	ctx := t.Context()
 	active, standbys := newServer(t, hosts[0]), []*server{newServer(t, hosts[1]), newServer(t, hosts[2])}
 	takeLock(t, hosts[0])
@@ -154,7 +160,7 @@ func TestRingStandbysFollow(t *testing.T) {
 // A standby that has lost its quorum stops answering from its cache, and uses it again once it has caught up.
 func TestRingStandbyWithoutQuorum(t *testing.T) {
 	const revoked, valid = "sys/token/id/revoked", "sys/token/id/valid"
-	r, hosts := hostring.Start(t, ringPlugin, 2, Factory)
+	r, hosts := hostring.Start(t, ringPlugin, 2, withStandbyReads)
 	active := hosts[0]
 	put(t, active, revoked, "root")
 	put(t, active, valid, "root")

@@ -138,3 +138,22 @@ func (j *journal) clear(ctx context.Context) error {
 	_, err := j.m.cfg.Storage.Txn(ctx, ops)
 	return err
 }
+
+// removeJournal deletes what a predecessor with a journal has left, because segments hold copies of values that the
+// host may delete. It tries until ctx ends.
+func (m *Mirror) removeJournal(ctx context.Context, lock backend.Lock) {
+	for ; ctx.Err() == nil; pause(ctx, journalRest, nil) {
+		e, err := m.cfg.Storage.Get(ctx, headKey)
+		if err != nil {
+			continue
+		}
+		if e == nil {
+			return
+		}
+		ops := []backend.TxnOp{{Verb: backend.VerbDelete, Key: headKey, Fence: backend.FenceOf(lock)}}
+		for n := range uint64(slots) {
+			ops = append(ops, backend.TxnOp{Verb: backend.VerbDelete, Key: slotKey(n), Fence: backend.FenceOf(lock)})
+		}
+		_, _ = m.cfg.Storage.Txn(ctx, ops) // The next read shows whether it has worked.
+	}
+}

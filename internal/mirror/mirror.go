@@ -154,6 +154,8 @@ func (m *Mirror) Lead(ctx context.Context, lock backend.Lock) {
 	m.mu.Unlock()
 	if t.journal != nil {
 		m.cfg.Go(func(context.Context) { t.journal.run(ctx) })
+	} else {
+		m.cfg.Go(func(context.Context) { m.removeJournal(ctx, lock) })
 	}
 }
 

@@ -45,7 +45,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	flags.DurationVar(&b.slice, "slice", 2*time.Second, "duration of each measurement in a round")
 	flags.DurationVar(&b.delay, "delay", 40*time.Millisecond, "one-way delay between members while round trips are counted")
 	flags.IntVar(&b.samples, "samples", 7, "number of requests that are timed to count round trips")
-	flags.BoolVar(&b.standbyReads, "standby-reads", true, "value of the stanza key standby_reads, which makes the active server keep a journal")
+	flags.BoolVar(&b.standbyReads, "standby-reads", false, "value of the stanza key standby_reads, which makes the active server keep a journal")
 	var names []string
 	for _, w := range workloads {
 		names = append(names, w.name)

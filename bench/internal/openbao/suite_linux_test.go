@@ -49,9 +49,9 @@ func TestCostOfRequests(t *testing.T) {
 	}, calls)
 }
 
-func TestReadsAreLocalWithoutStandbyReads(t *testing.T) {
+func TestReadsAreLocalWithStandbyReads(t *testing.T) {
 	t.Parallel()
-	rows := run(t, "-workloads=read", "-standby-reads=false")
+	rows := run(t, "-workloads=read", "-standby-reads=true")
 	require.Len(t, rows, 1)
 	require.Equal(t, "0", rows[0][4])
 }
