@@ -16,8 +16,10 @@ const (
 	// minRetryPause and maxRetryPause bound the exponential backoff after a failed round.
 	minRetryPause = 50 * time.Millisecond
 	maxRetryPause = time.Second
-	// scratchRetryPause is the time between a failure of the scratch files and the next scan.
-	scratchRetryPause = time.Minute
+	// minScratchPause and maxScratchPause bound the exponential backoff after a failure of the scratch files. Each
+	// attempt reads all keys again.
+	minScratchPause = time.Minute
+	maxScratchPause = 16 * time.Minute
 )
 
 // errInterrupted ends a round in favor of a new one.
@@ -54,7 +56,8 @@ type round struct {
 
 func (c *copier) run(ctx context.Context) {
 	defer c.drop()
-	for retry := minRetryPause; ctx.Err() == nil; {
+	retry, scratchPause := minRetryPause, minScratchPause
+	for ctx.Err() == nil {
 		r := c.begin()
 		err := c.refresh(ctx, r)
 		switch {
@@ -77,13 +80,14 @@ func (c *copier) run(ctx context.Context) {
 		c.end(r, err)
 		switch {
 		case broken:
-			pause(ctx, scratchRetryPause, nil)
+			pause(ctx, scratchPause, nil)
+			scratchPause = min(2*scratchPause, maxScratchPause)
 		case err != nil:
 			pause(ctx, retry, c.wake)
 			retry = min(2*retry, maxRetryPause)
 		default:
 			pause(ctx, c.pauseAfter(r), c.wake)
-			retry = minRetryPause
+			retry, scratchPause = minRetryPause, minScratchPause
 		}
 	}
 }
@@ -161,6 +165,9 @@ func (c *copier) spill(ctx context.Context) error {
 	defer stop()
 	limit := c.cfg.Memory
 	if c.scratch != nil {
+		if err := c.scratch.fs.checkRoom(); err != nil { // The member's data may have grown.
+			return c.scratch.failure(err)
+		}
 		c.scratch.collect()
 		limit /= 4
 	}

@@ -3,12 +3,16 @@ package mirror
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
 // A scratchFS keeps Pebble's tables in unlinked files, and everything else in memory. Hosts never close their
@@ -20,9 +24,32 @@ type scratchFS struct {
 	dir string
 	// tables maps the name of a table to its vfs.File.
 	tables sync.Map
+	// usage measures the disk. unchecked counts the bytes that have been written since.
+	usage     func(dir string) (vfs.DiskUsage, error)
+	unchecked atomic.Int64
 }
 
-func newScratchFS(dir string) *scratchFS { return &scratchFS{FS: vfs.NewMem(), dir: dir} }
+// checkBytes is how much is written between two measurements of the disk.
+const checkBytes = 1 << 20
+
+func newScratchFS(dir string) *scratchFS {
+	return &scratchFS{FS: vfs.NewMem(), dir: dir, usage: vfs.Default.GetDiskUsage}
+}
+
+// checkRoom returns an error if the disk is too full for scratch files. They leave twice the space that a member
+// needs, because its data directory is usually on the same disk, and the host can do without them.
+func (fs *scratchFS) checkRoom() error {
+	fs.unchecked.Store(0)
+	u, err := fs.usage(fs.dir)
+	if err != nil {
+		return nil // A member has no limit on such a file system either.
+	}
+	keep := 2 * diskspace.MinFree(u.UsedBytes+u.AvailBytes)
+	if u.AvailBytes < keep {
+		return fmt.Errorf("the disk has %d MiB free, and scratch files must leave %d MiB", u.AvailBytes>>20, keep>>20)
+	}
+	return nil
+}
 
 // CheckDir returns an error unless scratch files can be created in dir.
 func CheckDir(dir string) error {
@@ -53,12 +80,12 @@ func (fs *scratchFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 		return nil, errors.Join(err, fs.FS.Remove(name))
 	}
 	fs.tables.Store(name, f)
-	return table{f}, nil
+	return table{f, fs}, nil
 }
 
 func (fs *scratchFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if f, ok := fs.tables.Load(name); ok {
-		return table{f.(vfs.File)}, nil
+		return table{f.(vfs.File), fs}, nil
 	}
 	return fs.FS.Open(name, opts...)
 }
@@ -85,7 +112,20 @@ func (fs *scratchFS) close() {
 }
 
 // A table is a handle on an unlinked file, which must stay open until it is removed.
-type table struct{ vfs.File }
+type table struct {
+	vfs.File
+	fs *scratchFS
+}
+
+func (t table) Write(p []byte) (int, error) {
+	unchecked := t.fs.unchecked.Add(int64(len(p)))
+	if unchecked >= checkBytes {
+		if err := t.fs.checkRoom(); err != nil {
+			return 0, err
+		}
+	}
+	return t.File.Write(p)
+}
 
 func (table) Close() error               { return nil }
 func (table) Sync() error                { return nil }
