@@ -10,15 +10,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
-const (
-	// catchUpTimeout is how long a call waits for the mirror to get the latest changes.
-	catchUpTimeout = time.Second
-	// outageReadTimeout bounds a read that would keep a server without a quorum from stepping down, or from
-	// reporting its health.
-	outageReadTimeout = 500 * time.Millisecond
-	// corePrefix holds the keys that hosts need to unseal, to change their role, and to report their health.
-	corePrefix = "core/"
-)
+// catchUpTimeout is how long a call waits for the mirror to get the latest changes.
+const catchUpTimeout = time.Second
 
 // ReadLocally declares that only the holder of one lock writes, as in Vault and OpenBao. Call it before any
 // operation. The store then keeps a mirror of the storage, from the first Lock or read-only transaction on.
@@ -33,7 +26,12 @@ const (
 //   - Calls end with the lock. Their errors match context.Canceled.
 //
 // Without the lock, only read-only transactions use the mirror, unless the host has called FollowAsStandby. If the
-// storage has no change feed, all reads go to the storage.
+// storage has no change feed, all reads go to the storage. A store without the lock also protects the host's cluster:
+//
+//   - It reports a key under core/ as missing only if the storage has just said so.
+//   - Until it first acquires a lock, its writes fail with backend.Fenced if another server holds core/lock, or has
+//     acquired it since the first of them.
+//   - Until then, a Put or Delete under core/ fails with backend.Conflict if core/keyring is not what the host has read.
 func (s *Store) ReadLocally() {
 	s.mirror.CompareAndSwap(nil, mirror.New(mirror.Config{
 		Storage: mirrored{s}, Limits: s.limits, Memory: s.stanza.mirrorMemory, Dir: s.stanza.scratchDir(), Log: s.log, Go: s.spawn,
@@ -95,17 +93,9 @@ func canceled(ctx context.Context, key string) error {
 func readAnywhere[T any](ctx context.Context, s *Store, key string, local func(*mirror.View) (T, error), remote func(context.Context) (T, error)) (T, error) {
 	view := s.view(ctx)
 	if view == nil {
-		bounded, last := ctx, s.lastResort(key)
-		if last != nil {
-			var cancel context.CancelFunc
-			bounded, cancel = context.WithTimeout(ctx, outageReadTimeout)
-			defer cancel()
-		}
-		v, err := readRemote(bounded, s, key, remote)
-		if view = s.view(ctx); view == nil && err != nil && backend.CodeOf(err) != backend.Closed {
-			view = last
-		}
-		if view == nil {
+		v, err := readRemote(ctx, s, key, remote)
+		view = s.view(ctx)
+		if view == nil || s.distrustsView(key) {
 			return v, err
 		}
 	}
@@ -119,50 +109,37 @@ func readAnywhere[T any](ctx context.Context, s *Store, key string, local func(*
 	return readRemote(ctx, s, key, remote) // The scratch files have failed.
 }
 
-// lastResort returns the view that answers a read if the storage does not do so quickly, or nil. That is for the
-// core keys of a server that is not active and seems to have no quorum.
-func (s *Store) lastResort(key string) *mirror.View {
-	m, t := s.mirror.Load(), s.term.Load()
-	if m == nil || !strings.HasPrefix(key, corePrefix) || t != nil && !t.over() {
-		return nil
-	}
-	if view, asOf := m.Last(); s.deposed() || lag(asOf) >= maxLag {
-		return view
-	}
-	return nil
-}
-
 // readRemote reads from the storage for the host. The holder retries the read for as long as it has the lock,
 // because hosts seal themselves if some of their own reads fail.
 func readRemote[T any](ctx context.Context, s *Store, key string, remote func(context.Context) (T, error)) (v T, err error) {
 	switch t := s.term.Load(); {
 	case t == nil || t.unlocked.Load():
 		return remote(ctx)
-	case !t.wrote.Load() && strings.HasPrefix(key, corePrefix) && key != t.first.Key:
+	case t.reloadsKeyring() && strings.HasPrefix(key, corePrefix) && key != t.first.Key:
 		return retry(ctx, remote) // After a cancellation here, OpenBao would never ask for the lock again.
 	case t.over():
 		ctx, cancel := context.WithTimeout(ctx, outageReadTimeout)
 		defer cancel()
-		if v, err = remote(ctx); err == nil {
+		v, err = remote(ctx)
+		if err == nil {
 			return v, nil
 		}
 	default:
 		ctx, cancel := t.bind(ctx)
 		defer cancel()
-		if v, err = retry(ctx, remote); err == nil || !t.over() {
+		v, err = retry(ctx, remote)
+		if err == nil || !t.over() {
 			return v, err
 		}
 	}
 	return v, errDeposed(backend.CodeOf(err), key)
 }
 
-// catchUp waits briefly for the mirror to get the changes that were made before the call.
-func (s *Store) catchUp(ctx context.Context) {
-	if m := s.mirror.Load(); m != nil {
-		ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-		defer cancel()
-		m.CatchUp(ctx)
-	}
+// catchUp waits briefly for the mirror to get the changes that were made before the call, and reports whether it has.
+func (s *Store) catchUp(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	return s.mirror.Load().CatchUp(ctx)
 }
 
 // Cached returns the entry for key, or nil for a missing key, if the store knows it without asking the

@@ -40,22 +40,31 @@ func valueAt(t *testing.T, s *Store, key string) any {
 
 func TestWarmTakeoverCostsTheSameAtAnySize(t *testing.T) {
 	for _, keys := range []int{10, 10_000} {
-		following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
-			for i := range keys {
-				write(t, f, fmt.Sprint("k/", i))
-			}
-			standby(s, r)
-			elapse(time.Minute)
-			before := f.gets.Load() + f.lists.Load()
-			lead(t, s)
-			names, err := s.List(t.Context(), "k/", "", 0)
-			require.NoError(t, err)
-			require.Len(t, names, keys)
-			for _, name := range names {
-				read(t, s, "k/"+name)
-			}
-			require.Less(t, f.gets.Load()+f.lists.Load()-before, int64(12))
-		})
+		for _, standbyReads := range []bool{false, true} {
+			following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+				for i := range keys {
+					write(t, f, fmt.Sprint("k/", i))
+				}
+				s.ReadLocally()
+				if standbyReads {
+					standby(s, r)
+				}
+				former, _ := lead(t, host(t, f.Store))
+				var waiting sync.WaitGroup
+				waiting.Go(func() { lead(t, s) })
+				elapse(time.Minute)
+				before := f.gets.Load() + f.lists.Load()
+				require.NoError(t, former.Unlock())
+				waiting.Wait()
+				names, err := s.List(t.Context(), "k/", "", 0)
+				require.NoError(t, err)
+				require.Len(t, names, keys)
+				for _, name := range names {
+					read(t, s, "k/"+name)
+				}
+				require.Less(t, f.gets.Load()+f.lists.Load()-before, int64(12))
+			})
+		}
 	}
 }
 
@@ -236,6 +245,24 @@ func TestJournalIsHiddenAndDeletedAtRest(t *testing.T) {
 		require.Len(t, atRest.Items, 1)
 		elapse(time.Hour)
 		require.Equal(t, atRest, journal(), "an idle server writes nothing")
+	})
+}
+
+func TestHolderWithoutStandbyReadsLeavesNoJournal(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, former *Store, r *record) {
+		standby(former, r)
+		lock, _ := lead(t, former)
+		require.NoError(t, put(t, former, "secret", "v"))
+		elapse(time.Second)
+		require.NoError(t, lock.Unlock())
+
+		s := host(t, f)
+		lead(t, s)
+		require.NoError(t, s.Delete(t.Context(), "secret", false))
+		elapse(time.Second)
+		journal, err := f.List(t.Context(), backend.ListQuery{Prefix: hostkeys.Journal})
+		require.NoError(t, err)
+		require.Empty(t, journal.Items)
 	})
 }
 

@@ -26,6 +26,9 @@ func (s *Store) writeFence(unfenced bool) backend.Fence {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.fence == (backend.Fence{}) && s.usesIdleFence() {
+		return backend.Fence{Key: activeLockKey, Token: max(s.idleToken.Load(), firstIdleToken)}
+	}
 	return s.fence
 }
 
@@ -47,7 +50,8 @@ type Lock struct {
 func (s *Store) NewLock(key, value string) *Lock { return &Lock{s: s, key: key, value: value} }
 
 // Lock blocks until it acquires the lock, and returns a channel that is closed when the lock is lost. If
-// stop is closed first, Lock returns nil and no error. The stop channel may be nil.
+// stop is closed first, Lock returns nil and no error. The stop channel may be nil. Lock keeps waiting while the
+// storage has no quorum, and if its session ends.
 //
 // If the backend supports fences, writes by earlier holders fail from then on. This store's writes carry
 // the lock's fence until the host registers a lock explicitly, so even hosts that are unaware of fencing
@@ -60,6 +64,9 @@ func (l *Lock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	if busy {
 		return nil, errors.New("the lock is already held or being acquired")
 	}
+	if l.s.counted {
+		lockRequested.Store(true)
+	}
 	l.s.warnOnce.Do(l.s.warnIfMultipleStores)
 	held, err := l.acquireOrStop(stop)
 	l.mu.Lock()
@@ -70,9 +77,6 @@ func (l *Lock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	}
 	l.held, l.givenUp = held, new(atomic.Bool)
 	l.s.logWhenLost(held, l.givenUp)
-	if l.s.capabilities.Has(backend.CanFence) {
-		l.s.setFence(backend.FenceOf(held), false)
-	}
 	return held.Lost(), nil
 }
 
@@ -196,8 +200,9 @@ func (l *Lock) acquireOrStop(stop <-chan struct{}) (backend.Lock, error) {
 	})
 	if m := l.s.mirror.Load(); m != nil && l.s.makesActive(l.key) {
 		m.Warm(ctx)
+		l.s.awaitInitialization(ctx)
 	}
-	held, err := l.acquire(ctx)
+	held, err := withBackendNoTimeout(ctx, l.s, l.key, l.acquireOn)
 	if err == nil {
 		err = l.s.lead(ctx, held)
 	}
@@ -215,8 +220,30 @@ func (l *Lock) acquireOrStop(stop <-chan struct{}) (backend.Lock, error) {
 	}
 }
 
-func (l *Lock) acquire(ctx context.Context) (backend.Lock, error) {
-	return withBackendNoTimeout(ctx, l.s, l.key, l.acquireOn)
+// awaitLock waits for the lock. If the session ends or cannot be created, as without a quorum, it goes on with a new
+// one. Hosts would pause for ten seconds after an error.
+func (l *Lock) awaitLock(ctx context.Context, locker backend.Locker) (backend.Lock, error) {
+	delay := l.s.stanza.lockDelay
+	if delay == 0 {
+		delay = backend.NoLockDelay
+	}
+	opts := backend.LockOptions{
+		Key: l.key, Value: []byte(l.value),
+		Own: backend.SessionOptions{Name: sessionName, TTL: l.s.stanza.sessionTTL, LockDelay: delay},
+	}
+	var logged time.Time
+	for pause := minRetryPause; ; pause = min(2*pause, maxRetryPause) {
+		held, err := locker.Lock(ctx, opts)
+		mayPass := isTransient(err) || backend.CodeOf(err) == backend.SessionInvalid
+		if !mayPass || ctx.Err() != nil {
+			return held, err
+		}
+		if time.Since(logged) > outageLogInterval {
+			logged = time.Now()
+			l.s.log.Warn("could not acquire the lock; retrying with a new session", "key", l.key, "error", err)
+		}
+		sleep(ctx, pause)
+	}
 }
 
 func (l *Lock) acquireOn(ctx context.Context, b backend.Backend) (backend.Lock, error) {
@@ -224,14 +251,7 @@ func (l *Lock) acquireOn(ctx context.Context, b backend.Backend) (backend.Lock, 
 	if !ok {
 		return nil, backend.Errorf(backend.Invalid, l.key, "the storage does not support locks")
 	}
-	delay := l.s.stanza.lockDelay
-	if delay == 0 {
-		delay = backend.NoLockDelay
-	}
-	held, err := locker.Lock(ctx, backend.LockOptions{
-		Key: l.key, Value: []byte(l.value),
-		Own: backend.SessionOptions{Name: sessionName, TTL: l.s.stanza.sessionTTL, LockDelay: delay},
-	})
+	held, err := l.awaitLock(ctx, locker)
 	if err != nil {
 		return nil, err
 	}
@@ -239,15 +259,29 @@ func (l *Lock) acquireOn(ctx context.Context, b backend.Backend) (backend.Lock, 
 	if !l.s.capabilities.Has(backend.CanFence) {
 		return held, nil
 	}
+	if l.key == initLockKey && l.s.mirror.Load() != nil {
+		return held, nil // An initialization keeps the idle fence, which the first active server fences off.
+	}
 	if !mirror.Holds(mirror.FenceFirst) {
 		_ = l.s.lead(ctx, held)
 	}
-	bounded, cancel := l.s.withTimeout(ctx)
-	defer cancel()
-	if err := b.(backend.Fencer).Fence(bounded, backend.FenceOf(held)); err != nil {
+	if err := l.s.raiseFence(ctx, b.(backend.Fencer), backend.FenceOf(held)); err != nil {
 		return nil, errors.Join(err, l.release(held))
 	}
 	return held, nil
+}
+
+// raiseFence fences off the former holders of a lock, and makes the store's writes carry its fence.
+func (s *Store) raiseFence(ctx context.Context, fencer backend.Fencer, f backend.Fence) error {
+	s.raisingFence.Lock()
+	defer s.raisingFence.Unlock()
+	ctx, cancel := s.withTimeout(ctx)
+	defer cancel()
+	if err := fencer.Fence(ctx, f); err != nil {
+		return err
+	}
+	s.setFence(f, false)
+	return nil
 }
 
 // Unlock releases the lock. It is not an error if the lock is no longer held, for example because the
@@ -287,7 +321,7 @@ func (l *Lock) release(held backend.Lock) error {
 // quorum gives up much sooner, because OpenBao cannot become a standby or report its health during the call.
 func (l *Lock) Value() (held bool, value string, err error) {
 	timeout := min(l.s.stanza.timeout, valueTimeout)
-	if l.s.term.Load() != nil && l.s.lastResort(l.key) != nil {
+	if l.s.term.Load() != nil && l.s.lastResort() != nil {
 		timeout = outageReadTimeout
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	"github.com/chord-plugin/chord-plugin/plugin"
@@ -66,6 +67,11 @@ type Store struct {
 	term   atomic.Pointer[term]
 	// standbyReadsOnce lets StandbyReads warn once.
 	standbyReadsOnce sync.Once
+	// raisingFence is held while a new holder raises its fence, so that a write which that fence rejects finds it.
+	raisingFence chanlock.Mutex
+	// idleToken is the token of the idle fence, or 0 until the store has committed itself to one; see unlocked.go.
+	idleToken atomic.Uint64
+	keyring   keyringGuard
 
 	mu sync.Mutex
 	// current is nil while the plugin is restarting. changed is closed when current changes.

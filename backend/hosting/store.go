@@ -20,13 +20,22 @@ func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	if err := s.limits.CheckKey(key); err != nil {
 		return nil, s.IgnoreLongKey(key, err)
 	}
-	e, err := readAnywhere(ctx, s, key,
+	e, err := s.getAnywhere(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	reads.ServedEntry(ctx, key, e)
+	s.keyring.servedEntry(key, e)
+	return e, nil
+}
+
+func (s *Store) getAnywhere(ctx context.Context, key string) (*backend.Entry, error) {
+	if s.distrustsView(key) {
+		return s.getCore(ctx, key)
+	}
+	return readAnywhere(ctx, s, key,
 		func(view *mirror.View) (*backend.Entry, error) { return view.Get(key) },
 		func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
-	if err == nil {
-		reads.ServedEntry(ctx, key, e)
-	}
-	return e, err
 }
 
 // get reads a key from the storage.
@@ -40,28 +49,39 @@ func (s *Store) get(ctx context.Context, key string) (*backend.Entry, error) {
 // acquired the lock that this host held or registered.
 func (s *Store) Put(ctx context.Context, key string, value []byte, unfenced bool) error {
 	reads := s.BeginReads()
-	ops := []backend.TxnOp{{Verb: backend.VerbSet, Key: key, Value: value, Fence: s.writeFence(unfenced)}}
-	err := s.update(ctx, update{ops: ops, send: func(ctx context.Context) (err error) {
-		ops[0].Index, err = withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (uint64, error) {
-			return b.Put(ctx, key, value, backend.PutOptions{Fence: ops[0].Fence})
-		})
-		return err
-	}})
+	err := s.writeKey(ctx, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value, Fence: s.writeFence(unfenced)})
 	if err == nil {
 		reads.served(ctx, key, gotEntry) // Hosts cache what they write.
 	}
-	return s.hostError(key, err)
+	return err
 }
 
 // Delete removes key. A missing key is not an error. Fencing works as in Put.
 func (s *Store) Delete(ctx context.Context, key string, unfenced bool) error {
-	ops := []backend.TxnOp{{Verb: backend.VerbDelete, Key: key, Fence: s.writeFence(unfenced)}}
-	return s.hostError(key, s.update(ctx, update{ops: ops, send: func(ctx context.Context) error {
-		_, err := withBackend(ctx, s, key, func(ctx context.Context, b backend.Backend) (struct{}, error) {
-			return struct{}{}, b.Delete(ctx, key, backend.DeleteOptions{Fence: ops[0].Fence})
-		})
+	return s.writeKey(ctx, backend.TxnOp{Verb: backend.VerbDelete, Key: key, Fence: s.writeFence(unfenced)})
+}
+
+// writeKey sets or deletes a key for the host.
+func (s *Store) writeKey(ctx context.Context, op backend.TxnOp) error {
+	ops := []backend.TxnOp{op}
+	send := func(ctx context.Context) (err error) {
+		if s.dependsOnKeyring(op.Key) {
+			return s.sendIfKeyringKnown(ctx, ops[0])
+		}
+		ops[0].Index, err = s.sendKey(ctx, ops[0])
 		return err
-	}}))
+	}
+	return s.hostError(op.Key, s.update(ctx, update{ops: ops, send: send}))
+}
+
+// sendKey makes one attempt to set or delete a key. It returns the modify index of a key that it has set.
+func (s *Store) sendKey(ctx context.Context, op backend.TxnOp) (uint64, error) {
+	return withBackend(ctx, s, op.Key, func(ctx context.Context, b backend.Backend) (uint64, error) {
+		if op.Verb == backend.VerbDelete {
+			return 0, b.Delete(ctx, op.Key, backend.DeleteOptions{Fence: op.Fence})
+		}
+		return b.Put(ctx, op.Key, op.Value, backend.PutOptions{Fence: op.Fence})
+	})
 }
 
 // List returns the names directly under prefix, relative to it and in byte order. Names of folders end with
@@ -72,15 +92,22 @@ func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]st
 	if err := s.limits.CheckList(q); err != nil {
 		return nil, s.IgnoreLongKey(prefix, err)
 	}
-	r, err := readAnywhere(ctx, s, prefix,
-		func(view *mirror.View) (*backend.ListResult, error) { return view.List(q) },
-		func(ctx context.Context) (*backend.ListResult, error) { return s.Snapshot(ctx, q) })
+	r, err := s.listAnywhere(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	names := Names(r, prefix)
 	reads.ServedNames(ctx, prefix, names)
+	s.keyring.servedListing(q, r)
 	return names, nil
+}
+
+func (s *Store) listAnywhere(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	remote := func(ctx context.Context) (*backend.ListResult, error) { return s.Snapshot(ctx, q) }
+	if s.distrustsView(q.Prefix) {
+		return readCore(ctx, s, q.Prefix, remote)
+	}
+	return readAnywhere(ctx, s, q.Prefix, func(view *mirror.View) (*backend.ListResult, error) { return view.List(q) }, remote)
 }
 
 // Query returns the query for the names directly under a prefix.

@@ -41,6 +41,10 @@ type term struct {
 	raising chanlock.Mutex
 }
 
+// reloadsKeyring reports whether the host is in the first part of a takeover, in which it survives no failed read.
+// The term may be nil.
+func (t *term) reloadsKeyring() bool { return t != nil && !t.wrote.Load() && !t.unlocked.Load() }
+
 // over reports whether the lock is lost. It checks the clock, so it is right even just after a pause of the process.
 func (t *term) over() bool { return t.ctx.Err() != nil || mirror.Holds(mirror.Lease) && isLost(t.held) }
 
@@ -67,11 +71,10 @@ func (s *Store) lead(ctx context.Context, held backend.Lock) error {
 	s.mu.Lock()
 	other := s.registered && s.fence.Key != held.Key()
 	s.mu.Unlock()
-	if m == nil || other || before != nil && !before.over() {
+	if m == nil || other || !s.makesActive(held.Key()) {
 		return nil
 	}
-	if !s.makesActive(held.Key()) { // From its first write on, the host reads from the storage.
-		s.catchUp(ctx)
+	if before != nil && !before.over() {
 		return nil
 	}
 	t := &term{held: held, first: backend.FenceOf(held)}
@@ -124,7 +127,8 @@ func (s *Store) resign(held backend.Lock) {
 	}
 	lost := t.over()
 	s.endTerm(t)
-	if t.unlocked.Store(true); !lost {
+	t.unlocked.Store(true)
+	if !lost {
 		s.term.CompareAndSwap(t, nil)
 	}
 }
@@ -167,11 +171,18 @@ func (t *term) raisedSince(token uint64) bool {
 func retry[T any](ctx context.Context, call func(context.Context) (T, error)) (T, error) {
 	for pause := minRetryPause; ; pause = min(2*pause, maxRetryPause) {
 		v, err := call(ctx)
-		if code := backend.CodeOf(err); code != backend.NotReady && code != backend.NoQuorum && code != backend.UnknownOutcome {
+		if !isTransient(err) {
 			return v, err
 		}
-		if sleep(ctx, pause); ctx.Err() != nil {
+		sleep(ctx, pause)
+		if ctx.Err() != nil {
 			return v, backend.WithContextError(ctx, err)
 		}
 	}
+}
+
+// isTransient reports whether a call has failed because the storage is overloaded or unreachable.
+func isTransient(err error) bool {
+	code := backend.CodeOf(err)
+	return code == backend.NotReady || code == backend.NoQuorum || code == backend.UnknownOutcome
 }

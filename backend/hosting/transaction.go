@@ -75,13 +75,13 @@ func (t *Tx) checkActive(key string) error {
 	return nil
 }
 
-// sourceFor returns the source, and chooses it at the first read.
-func (t *Tx) sourceFor(ctx context.Context) txSource {
+// sourceFor returns the source, and chooses it at the first read, which is of the given key or prefix.
+func (t *Tx) sourceFor(ctx context.Context, key string) txSource {
 	if t.state == txReading {
 		return t.source
 	}
 	t.state = txReading
-	if view := t.s.viewForTx(ctx, t.readOnly); view != nil {
+	if view := t.s.viewForTx(ctx, key, t.readOnly); view != nil {
 		t.source = newViewTx(t.txBase, view)
 	} else {
 		t.source = newStorageTx(t.txBase)
@@ -99,7 +99,7 @@ func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	if op, wrote := t.writes.latest[key]; wrote {
 		return entryOf(op).Clone(), nil
 	}
-	e, err := t.sourceFor(ctx).get(ctx, key)
+	e, err := t.sourceFor(ctx, key).get(ctx, key)
 	if err != nil {
 		return nil, t.s.hostError(key, err)
 	}
@@ -128,7 +128,7 @@ func (t *Tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult
 	if err := t.checkActive(q.Prefix); err != nil {
 		return nil, err
 	}
-	r, err := t.sourceFor(ctx).list(ctx, q)
+	r, err := t.sourceFor(ctx, q.Prefix).list(ctx, q)
 	if err != nil {
 		return nil, t.s.hostError(q.Prefix, err)
 	}

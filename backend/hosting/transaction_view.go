@@ -33,8 +33,21 @@ func newViewTx(base txBase, view *mirror.View) *viewTx {
 	return &viewTx{txBase: base, view: view, written: view, keys: map[string]bool{}}
 }
 
-// viewForTx returns the snapshot for a transaction, or nil if it must read from the storage.
-func (s *Store) viewForTx(ctx context.Context, readOnly bool) *mirror.View {
+// viewForTx returns the snapshot for a transaction that first reads a key or prefix, or nil if it must read from
+// the storage.
+func (s *Store) viewForTx(ctx context.Context, key string, readOnly bool) *mirror.View {
+	view := s.latestView(ctx, readOnly)
+	if view == nil || !s.distrustsView(key) {
+		return view
+	}
+	if !s.catchUp(ctx) {
+		return nil
+	}
+	return s.latestView(ctx, readOnly)
+}
+
+// latestView returns the view that the host reads. A read-only transaction can have one even if the host has none.
+func (s *Store) latestView(ctx context.Context, readOnly bool) *mirror.View {
 	if view := s.view(ctx); view != nil {
 		return view
 	}
@@ -52,6 +65,9 @@ func (t *viewTx) get(ctx context.Context, key string) (*backend.Entry, error) {
 		return nil, err
 	}
 	e, err := t.view.Get(key)
+	if err == nil && e == nil && t.s.distrustsView(key) {
+		err = t.s.confirmMissing(ctx, key)
+	}
 	if err != nil {
 		return nil, err
 	}

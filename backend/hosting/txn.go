@@ -52,7 +52,11 @@ func (s *Store) mirroredTxn(ctx context.Context, ops []backend.TxnOp, a mirror.A
 	if err != nil {
 		return nil, backend.Errorf(backend.NoQuorum, "", "the transaction was not sent: %w", err)
 	}
-	r, err := s.txn(ctx, ops)
+	var r *backend.TxnResult
+	err = s.sendWithIdleFence(ctx, ops, func(ctx context.Context) (err error) {
+		r, err = s.txn(ctx, ops)
+		return err
+	})
 	if err != nil {
 		w.End()
 		return nil, err

@@ -40,6 +40,8 @@ func (s *Store) update(ctx context.Context, u update) error {
 	if m == nil {
 		return u.send(ctx)
 	}
+	attempt := u.send
+	u.send = func(ctx context.Context) error { return s.sendWithIdleFence(ctx, u.ops, attempt) }
 	t := s.term.Load()
 	fenced := t != nil && slices.ContainsFunc(u.ops, func(op backend.TxnOp) bool { return t.owns(op.Fence) })
 	if t != nil && !fenced && t.over() {

@@ -73,13 +73,12 @@ func (r *standbyReads) get(ctx context.Context, key string) (*backend.Entry, err
 	if isIdentityBucket(key) && r.standby.Load() != nil {
 		r.buckets.Store(key, nil)
 	}
-	e, err := r.s.Get(ctx, key)
 	// A server must be able to unseal right after another one has initialized the storage. It begins with the
 	// keyring, and its setup fails for good if it then sees only a part of the initialization.
-	if standby := r.standby.Load(); (e == nil || key == "core/keyring") && err == nil && standby != nil && strings.HasPrefix(key, "core/") && standby.CatchUp(ctx) {
-		return r.s.Get(ctx, key)
+	if standby := r.standby.Load(); standby != nil && key == "core/keyring" {
+		standby.CatchUp(ctx)
 	}
-	return e, err
+	return r.s.Get(ctx, key)
 }
 
 // admit refuses a listing or a transaction like get.

@@ -1,0 +1,91 @@
+package hosting
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
+)
+
+// A host that finds no keyring initializes the storage, and a standby that finds no address of the active server
+// cannot forward. A view of a server without the lock can be of any age. So such a server reports a key under core/
+// as missing only if the storage has just said so.
+
+const (
+	// corePrefix holds the keys that hosts need to unseal, to change their role, and to report their health.
+	corePrefix = "core/"
+	// outageReadTimeout bounds a read that would keep a server without a quorum from stepping down, or from
+	// reporting its health.
+	outageReadTimeout = 500 * time.Millisecond
+)
+
+// distrustsView reports whether a view is no evidence that a key, or a key under a prefix, is missing.
+func (s *Store) distrustsView(key string) bool {
+	if s.mirror.Load() == nil || !strings.HasPrefix(key, corePrefix) {
+		return false
+	}
+	t := s.term.Load()
+	return t == nil || t.over()
+}
+
+// getCore is Get for a key of which distrustsView is true.
+func (s *Store) getCore(ctx context.Context, key string) (*backend.Entry, error) {
+	if e := entryIn(s.view(ctx), key); e != nil {
+		return e, nil
+	}
+	remote := func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) }
+	known := entryIn(s.lastResort(), key)
+	if known == nil {
+		return readCore(ctx, s, key, remote)
+	}
+	ctx, cancel := context.WithTimeout(ctx, outageReadTimeout)
+	defer cancel()
+	e, err := readRemote(ctx, s, key, remote)
+	if err != nil && backend.CodeOf(err) != backend.Closed {
+		return known, nil
+	}
+	return e, err
+}
+
+// entryIn returns the entry of a key in a view, or nil if there is no view, no entry, or the scratch files fail.
+func entryIn(view *mirror.View, key string) *backend.Entry {
+	if view == nil {
+		return nil
+	}
+	e, _ := view.Get(key)
+	return e
+}
+
+// readCore makes a read that only the storage can answer. A server that seems to have no quorum gives up early,
+// because a standby cannot seal itself while it looks for an update of its keyring. In a takeover it must not.
+func readCore[T any](ctx context.Context, s *Store, key string, remote func(context.Context) (T, error)) (T, error) {
+	if s.lastResort() != nil && !s.term.Load().reloadsKeyring() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxLag)
+		defer cancel()
+	}
+	return readRemote(ctx, s, key, remote)
+}
+
+// lastResort returns the last view of a server that is not active and seems to have no quorum, and otherwise nil.
+func (s *Store) lastResort() *mirror.View {
+	if !s.distrustsView(corePrefix) {
+		return nil
+	}
+	view, asOf := s.mirror.Load().Last()
+	if s.deposed() || lag(asOf) >= maxLag {
+		return view
+	}
+	return nil
+}
+
+// confirmMissing returns a conflict if the storage has a key that a transaction's view lacks.
+func (s *Store) confirmMissing(ctx context.Context, key string) error {
+	e, err := readCore(ctx, s, key, func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
+	if err == nil && e != nil {
+		return errChanged(key)
+	}
+	return err
+}

@@ -1,0 +1,89 @@
+package hosting
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// waysToLook report whether a server finds the keyring.
+var waysToLook = map[string]func(context.Context, *Store) (bool, error){
+	"get": func(ctx context.Context, s *Store) (bool, error) {
+		e, err := s.Get(ctx, keyringKey)
+		return e != nil, err
+	},
+	"list": func(ctx context.Context, s *Store) (bool, error) {
+		names, err := s.List(ctx, corePrefix, "keyrinf", 1)
+		return len(names) == 1 && names[0] == "keyring", err
+	},
+	"get in a transaction": func(ctx context.Context, s *Store) (bool, error) {
+		e, err := s.Begin(true).Get(ctx, keyringKey)
+		return e != nil, err
+	},
+	"second get in a transaction": func(ctx context.Context, s *Store) (bool, error) {
+		tx := s.Begin(true)
+		if _, err := tx.Get(ctx, "other"); err != nil {
+			return false, err
+		}
+		e, err := tx.Get(ctx, keyringKey)
+		return e != nil, err
+	},
+	"list in a transaction": func(ctx context.Context, s *Store) (bool, error) {
+		tx := s.Begin(true)
+		defer tx.Rollback(ctx)
+		r, err := tx.List(ctx, backend.ListQuery{Prefix: keyringKey})
+		return err == nil && len(r.Items) == 1, err
+	},
+}
+
+func TestOldViewHidesNoCoreKey(t *testing.T) {
+	roles := map[string]func(*testing.T, *Store, *record){
+		"standby that reads": func(_ *testing.T, s *Store, r *record) { standby(s, r) },
+		"server that was active": func(t *testing.T, s *Store, _ *record) {
+			lock, _ := lead(t, s)
+			require.NoError(t, lock.Unlock())
+		},
+		"deposed server": func(t *testing.T, s *Store, _ *record) {
+			lock, _ := lead(t, s)
+			require.NoError(t, put(t, s, "k", "v"))
+			s.abandonLock(lock.held)
+		},
+	}
+	for role, assume := range roles {
+		for way, look := range waysToLook {
+			for _, getDelay := range []time.Duration{0, time.Hour} {
+				t.Run(role+"/"+way, func(t *testing.T) {
+					following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+						assume(t, s, r)
+						elapse(time.Second)
+						f.set(feedHangs)
+						elapse(2 * time.Second)
+						write(t, f, keyringKey)
+						f.getDelay.Store(int64(getDelay))
+						elapse(time.Minute)
+						found, err := look(t.Context(), s)
+						require.True(t, found || err != nil, "the keyring is missing a minute after it was written")
+						if getDelay == 0 && (way == "get" || way == "list") {
+							require.NoError(t, err, "the storage answers")
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// OpenBao shuts down, or never asks for the lock again, if it cannot tell whether its keyring has an update.
+func TestTakeoverWaitsForMissingCoreKeys(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
+		lock, _ := lead(t, s)
+		f.getDelay.Store(int64(time.Hour))
+		s.abandonLock(lock.held)
+		time.AfterFunc(5*time.Minute, func() { f.getDelay.Store(0) })
+		require.Nil(t, valueAt(t, s, "core/upgrade/2"))
+	})
+}

@@ -1,0 +1,155 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// Hosts write without their lock when they initialize the storage, in recovery mode, in operator migrate, and
+// always with ha_enabled = false. Until a server first acquires a lock, its writes carry an idle fence: a token of the
+// active server's lock from a time when that lock was free. Every later holder fences it off. keyring.go protects
+// a cluster that has no active server.
+
+const (
+	// activeLockKey is the lock of the active server.
+	activeLockKey = "core/lock"
+	// firstIdleToken is below every real token, so it is valid until the lock first has a holder.
+	firstIdleToken = 1
+	// initializationPause is the time without a write after which an initialization counts as finished, and
+	// maxInitializationWait bounds the wait for that, because other programs may write too.
+	initializationPause   = 5 * time.Second
+	maxInitializationWait = 30 * time.Second
+)
+
+// lockRequested is set once a store from Open has been asked for a lock.
+var lockRequested atomic.Bool
+
+// usesIdleFence reports whether writes carry an idle fence until the store has a real one. They do not at a host
+// with ha_storage, whose lock is held through its other store.
+func (s *Store) usesIdleFence() bool {
+	if s.counted && openStores.Load() > 1 && lockRequested.Load() {
+		return false
+	}
+	return s.mirror.Load() != nil && s.capabilities.Has(backend.CanFence)
+}
+
+// hasIdleFence reports whether a write carries one of the store's idle fences.
+func (s *Store) hasIdleFence(op backend.TxnOp) bool {
+	if op.Fence.Key != activeLockKey {
+		return false
+	}
+	return op.Fence.Token == firstIdleToken || op.Fence.Token == s.idleToken.Load()
+}
+
+// sendWithIdleFence calls send, which reads the fences in ops. If an idle fence is rejected although no other server
+// has become active since this one began to write, it replaces the fence and calls send again.
+func (s *Store) sendWithIdleFence(ctx context.Context, ops []backend.TxnOp, send func(context.Context) error) error {
+	for {
+		i := slices.IndexFunc(ops, s.hasIdleFence)
+		err := send(ctx)
+		if i < 0 {
+			return err
+		}
+		if err == nil {
+			s.idleToken.CompareAndSwap(0, ops[i].Fence.Token)
+		}
+		if !isFenced(err) {
+			return err
+		}
+		next, err := s.replaceIdleFence(ctx, ops[i])
+		if err != nil {
+			return err
+		}
+		for i := range ops {
+			if s.hasIdleFence(ops[i]) {
+				ops[i].Fence = next
+			}
+		}
+	}
+}
+
+// isFenced reports whether a write or a one-shot transaction has failed because of a fence.
+func isFenced(err error) bool {
+	var e *backend.Error
+	if !errors.As(err, &e) {
+		return false
+	}
+	return e.Code == backend.Fenced || slices.ContainsFunc(e.Ops, func(op backend.OpError) bool { return op.Code == backend.Fenced })
+}
+
+// replaceIdleFence returns the fence with which a rejected write may be sent again, or the reason why it may not.
+func (s *Store) replaceIdleFence(ctx context.Context, rejected backend.TxnOp) (backend.Fence, error) {
+	s.raisingFence.Lock()
+	defer s.raisingFence.Unlock()
+	if current := s.writeFence(false); current != rejected.Fence {
+		return current, nil // This server has taken the lock itself, or another write has found the token.
+	}
+	if s.idleToken.Load() != 0 {
+		return backend.Fence{}, backend.Errorf(backend.Fenced, rejected.Key,
+			"another server has become active since this one began to write without the lock; restart this one")
+	}
+	token, err := s.freeLockIndex(ctx)
+	if err != nil {
+		return backend.Fence{}, err
+	}
+	if token == 0 {
+		return backend.Fence{}, backend.Errorf(backend.Fenced, rejected.Key,
+			"another server is active, and this one does not hold the lock; "+
+				"seal or stop all servers before a recovery or a migration, and set ha_enabled = true if they share the storage")
+	}
+	s.idleToken.Store(token)
+	return s.writeFence(false), nil
+}
+
+// freeLockIndex returns the modify index of the active server's lock, or 0 if it is held. That index is above the
+// tokens of all former holders, and below those of all later ones.
+func (s *Store) freeLockIndex(ctx context.Context) (uint64, error) {
+	e, err := s.get(ctx, activeLockKey)
+	switch {
+	case err != nil:
+		return 0, err
+	case e != nil && e.Session != "":
+		return 0, nil
+	case e != nil:
+		return e.ModifyIndex, nil
+	}
+	// The key has been deleted, but its fence is still in force.
+	index, err := withBackend(ctx, s, activeLockKey, func(ctx context.Context, b backend.Backend) (uint64, error) {
+		return b.Put(ctx, activeLockKey, nil, backend.PutOptions{If: backend.IfAbsent()})
+	})
+	if backend.CodeOf(err) == backend.Conflict {
+		return 0, nil // Only a server that takes the lock creates its key.
+	}
+	return index, err
+}
+
+// awaitInitialization waits while another server may be initializing the storage. With auto-unseal, this server can
+// ask for the lock as soon as the other has stored its keys. Taking it then would fence off the rest of the
+// initialization, and nobody would get the root token. Only the first holder of a storage's lock waits.
+func (s *Store) awaitInitialization(ctx context.Context) {
+	if !s.keyring.isAnothers() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxInitializationWait)
+	defer cancel()
+	var q backend.ChangesQuery
+	for {
+		lock, err := s.get(ctx, activeLockKey)
+		if err != nil || lock != nil {
+			return
+		}
+		r, err := s.changes(ctx, q)
+		if err != nil {
+			return
+		}
+		if q.Cursor != "" && len(r.Keys) == 0 && !r.More {
+			return
+		}
+		q = backend.ChangesQuery{Cursor: r.Cursor, Wait: initializationPause}
+	}
+}
