@@ -39,6 +39,8 @@ type term struct {
 	// token is that of the last fence that was raised, and raising is held while a higher one is being raised.
 	token   atomic.Uint64
 	raising chanlock.Mutex
+	// refusals decides when the server gives up the lock because it cannot write.
+	refusals refusals
 }
 
 // reloadsKeyring reports whether the host is in the first part of a takeover, in which it survives no failed read.

@@ -105,6 +105,9 @@ func (s *Store) sendInTerm(caller context.Context, t *term, u update, view *mirr
 			}
 		}
 		err := u.send(ctx)
+		if t.refusals.record(u.ops, err) {
+			s.spawn(func(context.Context) { s.yield(t, err) })
+		}
 		code := backend.CodeOf(err)
 		certain := code != backend.UnknownOutcome && code != backend.Internal
 		switch {

@@ -1,0 +1,75 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// A host can use only its own node. If that node refuses writes but renews sessions, nothing else ends the term.
+
+// A holder gives up the lock once its node has refused all writes for refusalPatience, and at least minRefusals.
+const (
+	refusalPatience = 10 * time.Second
+	minRefusals     = 3
+)
+
+// refusals counts the writes that the server's own node has refused since it last stored a value.
+type refusals struct {
+	mu    sync.Mutex
+	count int
+	since time.Time
+}
+
+// record notes the result of an attempt, and reports whether the node keeps refusing. It then starts over.
+func (r *refusals) record(ops []backend.TxnOp, err error) (persistent bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil && slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return op.Verb == backend.VerbSet }) {
+		r.count = 0 // A deletion proves nothing, because a full disk takes it.
+	}
+	if !isLocalFailure(err) {
+		return false
+	}
+	if r.count == 0 {
+		r.since = time.Now()
+	}
+	r.count++
+	if r.count < minRefusals || time.Since(r.since) < refusalPatience {
+		return false
+	}
+	r.count = 0
+	return true
+}
+
+// isLocalFailure reports whether another node might have accepted a write. An error that counts the key's owners
+// is about the ring. Every server would get it, and a successor could not even finish its takeover.
+func isLocalFailure(err error) bool {
+	var e *backend.Error
+	if !errors.As(err, &e) || e.Owners > 0 {
+		return false
+	}
+	return e.Code == backend.NotReady || e.Code == backend.Internal
+}
+
+// yield gives up the lock if another server waits for it. Otherwise, the holder goes on serving reads.
+func (s *Store) yield(t *term, cause error) {
+	sessions, err := withBackend(t.ctx, s, "", func(ctx context.Context, b backend.Backend) ([]*backend.Session, error) {
+		if keeper, ok := b.(backend.Sessions); ok {
+			return keeper.Sessions(ctx)
+		}
+		return nil, nil
+	})
+	isStandby := func(other *backend.Session) bool { return other.Name == sessionName && other.ID != t.held.Session() }
+	alone := err == nil && !slices.ContainsFunc(sessions, isStandby)
+	if alone || t.over() {
+		return
+	}
+	s.log.Error("giving up the lock, because this server's node keeps refusing writes", "error", cause)
+	s.endTerm(t)
+	s.abandonLock(t.held)
+}

@@ -1,0 +1,127 @@
+package hosting
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
+)
+
+// refusing is a node that fails puts with an error, if one is set.
+type refusing struct {
+	*memory.Store
+	err atomic.Pointer[backend.Error]
+}
+
+func (b *refusing) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
+	if err := b.err.Load(); err != nil {
+		return 0, err
+	}
+	return b.Store.Put(ctx, key, value, opts)
+}
+
+func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
+	notReady := &backend.Error{Code: backend.NotReady}
+	for name, test := range map[string]struct {
+		err *backend.Error
+		// accepts makes one in that many puts succeed.
+		accepts     int
+		alone, want bool
+	}{
+		"its node refuses":      {err: notReady, want: true},
+		"its node fails":        {err: &backend.Error{Code: backend.Internal}, want: true},
+		"nobody can take over":  {err: notReady, alone: true},
+		"it sheds some load":    {err: notReady, accepts: 8},
+		"the owners are full":   {err: &backend.Error{Code: backend.NotReady, Answered: 1, Owners: 3}},
+		"the values are faulty": {err: &backend.Error{Code: backend.TooLarge}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				node := &refusing{Store: newMemory()}
+				s := host(t, node)
+				lock, _ := lead(t, s)
+				if !test.alone {
+					next := host(t, node.Store).NewLock(activeLockKey, "next")
+					go next.Lock(t.Context().Done())
+				}
+				began := time.Now()
+				for i := 1; i < 60 && lock.believedHeld(); i++ {
+					node.err.Store(test.err)
+					if test.accepts > 0 && i%test.accepts == 0 {
+						node.err.Store(nil)
+					}
+					require.NoError(t, s.Delete(t.Context(), "lease", false))
+					_ = put(t, s, "k", "v")
+					elapse(time.Second)
+				}
+				require.Equal(t, test.want, !lock.believedHeld())
+				if test.want {
+					require.LessOrEqual(t, time.Since(began), refusalPatience+time.Second)
+					_, holder, err := lock.Value()
+					require.NoError(t, err)
+					require.Equal(t, "next", holder)
+				}
+			})
+		})
+	}
+}
+
+// unsteady is a node whose first calls of Lock fail.
+type unsteady struct {
+	*memory.Store
+	failures []backend.Code
+}
+
+func (b *unsteady) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	if len(b.failures) == 0 {
+		return b.Store.Lock(ctx, opts)
+	}
+	code := b.failures[0]
+	b.failures = b.failures[1:]
+	return nil, backend.Errorf(code, opts.Key, "failed")
+}
+
+func TestLockOutlastsAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		outage := []backend.Code{backend.SessionInvalid, backend.NoQuorum, backend.NotReady, backend.UnknownOutcome}
+		began := time.Now()
+		lead(t, host(t, &unsteady{newMemory(), outage}))
+		require.Less(t, time.Since(began), 2*time.Second)
+
+		refused := &unsteady{newMemory(), []backend.Code{backend.Unauthorized}}
+		_, err := host(t, refused).NewLock(activeLockKey, "v").Lock(nil)
+		require.ErrorIs(t, err, backend.ErrUnauthorized)
+	})
+}
+
+func TestWaitingLockSurvivesItsSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := newMemory()
+		first, _ := lead(t, host(t, shared))
+		result := make(chan error)
+		next := host(t, shared).NewLock(activeLockKey, "next")
+		go func() {
+			_, err := next.Lock(nil)
+			result <- err
+		}()
+		elapse(time.Second)
+		sessions, err := shared.Sessions(t.Context())
+		require.NoError(t, err)
+		require.Len(t, sessions, 2)
+		for _, session := range sessions {
+			if session.ID != first.held.Session() {
+				require.NoError(t, shared.DestroySession(t.Context(), session.ID))
+			}
+		}
+		require.NoError(t, first.Unlock())
+		began := time.Now()
+		require.NoError(t, <-result)
+		require.Less(t, time.Since(began), time.Second)
+	})
+}
