@@ -20,7 +20,8 @@ import (
 // fetchPages requests a page from each of the given members.
 func (l *listing) fetchPages(ask []ring.Node, enough Enough, req *ScanRequest) (replies map[ring.Node]*ScanReply, err error) {
 	self, conf := l.Self(), l.Placement().Configuration()
-	req.Sums = !conf.Joint() && conf.New.FullyReplicated() && len(ask) > 1 && slices.Contains(ask, self)
+	hasOwnPage := slices.Contains(ask, self) && l.Usable(self) // otherwise the sums would only cost a round trip
+	req.Sums = !conf.Joint() && conf.New.FullyReplicated() && len(ask) > 1 && hasOwnPage
 	if holds(ruleInstantOnePage) {
 		l.instant = nil
 	}
