@@ -16,7 +16,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
@@ -37,9 +36,8 @@ func TestDiskSpaceThresholds(t *testing.T) {
 	}
 }
 
-// TestFullDisk checks that a full member refuses writes that need more space but accepts deletes, and that
-// the others continue while they have a quorum. With two full members, such writes fail until space is
-// available again.
+// TestFullDisk checks that a full member stores no new data but accepts deletes, and that writes continue while
+// the others are a quorum. With two full members, such writes fail until space is available again.
 func TestFullDisk(t *testing.T) { ringtest.Virtual(t, testFullDisk) }
 
 func testFullDisk(t *testing.T) {
@@ -61,11 +59,7 @@ func testFullDisk(t *testing.T) {
 	eventually(t, func() bool {
 		return nodes[0].core.DiskFull() && strings.Contains(problems(t, nodes[1]), `the disk of "m0" is nearly full`)
 	}, "the other member learns of the new state")
-	_, err := nodes[0].Put(within(t, testTimeout), "new", []byte("v"), backend.PutOptions{})
-	require.ErrorIs(t, err, backend.ErrNotReady)
-	require.ErrorContains(t, err, "the disk of this member is nearly full")
-	_, err = nodes[0].Txn(within(t, testTimeout), []backend.TxnOp{{Verb: backend.VerbSet, Key: "new", Value: []byte("v")}})
-	require.Error(t, err)
+	put(t, nodes[0], "new", "v")
 	put(t, nodes[0], "old", "smaller")
 	began := time.Now()
 	for range 20 {
@@ -85,7 +79,7 @@ func testFullDisk(t *testing.T) {
 	full[1].Store(true)
 	eventually(t, func() bool { return nodes[1].core.DiskFull() }, "the second member's disk is full")
 	_, err = nodes[2].Put(within(t, 2*time.Second), "more", []byte("v"), backend.PutOptions{})
-	require.Error(t, err)
+	require.ErrorIs(t, err, backend.ErrNotReady)
 	require.NoError(t, nodes[2].Delete(within(t, testTimeout), "new", backend.DeleteOptions{}))
 	full[0].Store(false)
 	full[1].Store(false)
@@ -237,8 +231,8 @@ func TestExhaustedMemberAcceptsPlainDeletes(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestRefusedWriteDoesNotBlockATreeDelete runs with one member down and one full. A put then reaches only
-// the third member, and the key cannot be listed until the full member accepts it too.
+// TestRefusedWriteDoesNotBlockATreeDelete runs with one member down and one full. A proposer that does not check
+// for room has left a value at the third member, and the key cannot be listed until the full member accepts it too.
 func TestRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	ringtest.Virtual(t, testRefusedWriteDoesNotBlockATreeDelete)
 }
@@ -264,14 +258,14 @@ func testRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	full.Store(true)
 	nodes[1].core.UpdateDiskSpace()
 	eventually(t, func() bool { return strings.Contains(problems(t, nodes[0]), "nearly full") }, "the other member reports the full disk")
-	eventually(t, func() bool {
-		_, err := nodes[0].Put(within(t, 500*time.Millisecond), "bulk/new", []byte("v"), backend.PutOptions{})
-		require.Error(t, err)
-		cell, _, err := nodes[0].core.Store.Load("bulk/new")
-		return err == nil && cell.Value.Live
-	}, "one owner stores the value")
+	require.NoError(t, core.Sleep(t.Context(), 10*time.Second)) // every proposer has had time to hear of it
+	at := register.Ballot{Time: register.Timestamp(time.Now()), Node: nodes[0].core.ID.Node()}
+	value := register.Value{Live: true, Data: []byte("v"), Create: at.Time, Lineage: []register.Past{{Write: at}}}
+	ringtest.WriteCells(t, nodes[0].core, []register.Write{{Seq: 1, Key: "bulk/new", Cell: register.Cell{Accepted: at, Value: value}}})
+	_, err := nodes[0].Get(within(t, time.Second), "bulk/new", backend.GetOptions{})
+	require.ErrorIs(t, err, backend.ErrNoQuorum, "the full member accepted a write that may still be retried")
 
-	ahead.Store(int64(2 * replica.StrandedAge))
+	ahead.Store(int64(time.Minute))
 	eventually(t, func() bool { return deleteBulkTree(within(t, 5*time.Second), nodes[0]) == nil }, "the tree is deleted")
 	requireNoBulk(t, nodes[0])
 }

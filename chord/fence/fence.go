@@ -165,6 +165,7 @@ func raise(r Ring, lock string, token uint64, damaged ...ring.Node) error {
 	if err := checkCovered(p.Configuration(), by); err != nil {
 		return fmt.Errorf("%w and can read their data; see chord-plugin status", err)
 	}
+	by = withoutLagging(r, p.Configuration(), by)
 	if holds(ruleSettle) {
 		s := settler{r: r, p: p, e: e, by: by}
 		var at *memberError
@@ -182,6 +183,26 @@ func raise(r Ring, lock string, token uint64, damaged ...ring.Node) error {
 	}
 	broadcast(r, e)
 	return nil
+}
+
+// A LaggingRing is a Ring that knows of members that answer but miss writes.
+type LaggingRing interface {
+	Ring
+	// Lags reports whether a member is expected to lack many values, and not to store them if they are settled.
+	Lags(member ring.Node) bool
+}
+
+// withoutLagging counts the lagging members among by as missing, if the others are enough. Each attempt would otherwise
+// settle every key that they lack.
+func withoutLagging(r Ring, conf *ring.Configuration, by []ring.Node) []ring.Node {
+	lagging, ok := r.(LaggingRing)
+	if !ok {
+		return by
+	}
+	if current := slices.DeleteFunc(slices.Clone(by), lagging.Lags); checkCovered(conf, current) == nil {
+		return current
+	}
+	return by
 }
 
 // install installs an attempt on members that cover each side, all in the same epoch and at the same

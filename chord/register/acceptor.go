@@ -232,6 +232,10 @@ func (s *Shard) acceptCell(from ring.Node, m *Message, accepted Ballot) {
 		s.send(from, Message{Kind: MsgRefuse, Key: m.Key, Round: m.Round, Fences: []FenceEntry{by}})
 		return
 	}
+	if s.rejectsForSpace(from, m) {
+		s.send(from, Message{Kind: MsgRefuse, Key: m.Key, Round: m.Round})
+		return
+	}
 	next := m.Next
 	if next.Time > s.durableMark {
 		// Never promise above the durable mark. The proposer can do without the reservation.
@@ -261,7 +265,9 @@ func (s *Shard) readRepair(key string, cell *Cell) {
 	if !ok || !have.Accepted.Less(cell.Accepted) || cell.Accepted.Less(s.acceptor.promised(key, have.Accepted)) {
 		return
 	}
-	s.storeCell(key, Cell{Accepted: cell.Accepted, Value: cell.Value.settled()})
+	if v := cell.Value.settled(); s.fits(key, &v, &have.Value) {
+		s.storeCell(key, Cell{Accepted: cell.Accepted, Value: v})
+	}
 }
 
 // storeCell makes cell this owner's accepted cell, and returns the sequence number of the write that

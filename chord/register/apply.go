@@ -52,6 +52,9 @@ func (s *Shard) apply(r *round, cell Cell) (v Value, changed, force bool) {
 		if len(o.change.Fences) > 0 && did && taggedSize(v, cell.Value) > MaxCellData {
 			v, did, r.results[i] = before, false, Result{Outcome: Oversized, Index: before.Index()}
 		}
+		if did && !s.hasRoom(r, o, &v) {
+			v, did, r.results[i] = before, false, Result{Outcome: Overloaded}
+		}
 		r.wrote[i] = did
 		changed = changed || did
 	}

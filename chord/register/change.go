@@ -274,7 +274,8 @@ const (
 	NoQuorum
 	// Unknown means that the operation may have taken effect, or may still do so.
 	Unknown
-	// Overloaded means that a queue was full. The operation had no effect and never will.
+	// Overloaded means that a queue was full or, if Result.Owners is set, that the disks of too many owners were.
+	// The operation had no effect and never will.
 	Overloaded
 	// Drifted means that the owners rejected this node's clock. The operation had no effect and never will.
 	Drifted

@@ -23,7 +23,7 @@ const (
 	// MsgAccepted reports that the cell at Ballot is durable, and that Next is promised unless it is zero.
 	MsgAccepted
 	// MsgRefuse rejects a Prepare, an Accept or an Offer. Either Ballot is the current promise, or Fences
-	// holds the entry that outdates the value's tags.
+	// holds the entry that outdates the value's tags. With neither, the acceptor's disk has no room for the value.
 	MsgRefuse
 	// MsgRead requests the accepted cell, or only its ballot if Digest is set.
 	MsgRead

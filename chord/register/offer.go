@@ -25,8 +25,8 @@ import (
 // offerLevel is the ring level from which all nodes understand MsgOffer and MsgDecline.
 const offerLevel = 3
 
-// offer is the state of a round that offers its value. All fields are sets of owners, and are empty in any
-// other round.
+// offer is the state of a round that offers its value, or that sends it to some owners first; see sendAccepts. All
+// fields are sets of owners, and are empty in any other round.
 type offer struct {
 	near, takers uint16
 	// deferred holds the owners that get an Accept once a taker has accepted: those that got no offer, and
@@ -155,11 +155,10 @@ func (s *Shard) sendDeferred(r *round) {
 // limitWaitForTakers shortens the timeout of an open offer that a taker has rejected. The other takers may
 // never answer, and a Prepare could succeed without them.
 func (s *Shard) limitWaitForTakers(r *round) {
-	if !r.offer.open() || r.no&^r.unsent == 0 {
+	if !r.offer.open() || r.no&^(r.unsent|r.noRoom) == 0 {
 		return
 	}
-	wait := s.cfg.Hedge + s.roundTime() + s.pings.farthest + time.Duration(r.bytes>>10)*perKiB
-	s.timers.shorten(&r.timer, s.now.Mono+wait, func() {
+	s.timers.shorten(&r.timer, s.now.Mono+s.stragglerTime(r), func() {
 		if !holds(ruleOfferBallot) {
 			r.offer, r.no = offer{}, 0
 			s.prepare(r)

@@ -39,6 +39,8 @@ type op struct {
 	minStamp uint64
 	// observations records the operation's fate according to the values of other proposers.
 	observations []observation
+	// noRoom lists the owners that have rejected the change because their disks are full.
+	noRoom []ring.Node
 	// to and forward are the recipient and the number of the outstanding Forward.
 	to      ring.Node
 	forward uint64

@@ -74,7 +74,8 @@ func (s *Shard) startRound(q *queue) {
 	}
 	r.began, r.asked, r.timeout = s.now.Mono, s.now.Mono, s.roundTimeout(q, r.bytes)
 	s.timers.set(&r.timer, r.began+r.timeout, func() { s.onRoundTimeout(r) })
-	if owner && !blind && !q.mustPrepare && !q.byOld && !r.hasIndeterminate() && !r.forced() && s.quorumUsable(&r.group) && s.tryFastPath(r, cell) {
+	current := owner && !blind && !s.mayBeBehind(q.key)
+	if current && !q.mustPrepare && !q.byOld && !r.hasIndeterminate() && !r.forced() && s.quorumHasRoom(q.key, &r.group) && s.tryFastPath(r, cell) {
 		return
 	}
 	s.prepare(r)
@@ -168,7 +169,11 @@ func (s *Shard) onPromise(from ring.Node, m *Message) {
 	r.cells[i] = m.Cell
 	s.countBlindPromise(r)
 	if r.group.Tally(r.yes, r.no) == ring.VoteWon && (r.allAnswered() || !r.base.IsZero() || !r.forced()) {
-		s.onPrepared(r)
+		if s.needsOwnersWithRoom(r) {
+			s.timers.shorten(&r.timer, s.now.Mono+s.stragglerTime(r), func() { s.onRoundTimeout(r) })
+		} else {
+			s.onPrepared(r)
+		}
 	}
 	s.limitWaitForSuspects(r)
 }
@@ -198,6 +203,11 @@ func (s *Shard) onPrepared(r *round) {
 		return
 	}
 	v, changed, force := s.apply(r, r.base)
+	if !best.chosen && r.deleteNeedsBase() {
+		s.settleBase(r)
+		return
+	}
+	s.finishWithoutRoom(r)
 	force = force || r.dead
 	if !changed && (!force || !holds(ruleDeadShortcut)) && r.group.Quorum(r.agreeing(r.base.Accepted)) {
 		s.onChosen(r)
@@ -206,10 +216,17 @@ func (s *Shard) onPrepared(r *round) {
 	if changed && !best.chosen && (len(r.base.Value.Tags) > 0 || len(v.Tags) > 0) && holds(ruleSettleFirst) {
 		// Get the base chosen first. A tagged base may be dead, and would take the new value with it. A new
 		// tagged value needs a chosen base to fall back on.
-		r.settling, v = true, r.base.Value
-		clear(r.wrote)
+		s.settleBase(r)
+		return
 	}
 	s.accept(r, v)
+}
+
+// settleBase makes a round get only its base chosen. Its operations are applied in the next one.
+func (s *Shard) settleBase(r *round) {
+	r.settling = true
+	clear(r.wrote)
+	s.accept(r, r.base.Value)
 }
 
 // accept sends the round's value to all owners, or offers it.
@@ -228,11 +245,12 @@ func (s *Shard) accept(r *round, v Value) {
 		}
 	}
 	r.phase, r.value, r.asked = phaseAccept, v, s.now.Mono
+	promised := r.yes
 	r.yes, r.no, r.drift, r.unsent = 0, 0, 0, 0
 	if r.offer.takers != 0 {
 		s.sendOffer(r)
 	} else {
-		s.sendAll(&r.group, r.acceptMessage())
+		s.sendAccepts(r, promised)
 	}
 	s.awaitAccepted(r)
 }

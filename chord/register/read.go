@@ -65,8 +65,8 @@ func (s *Shard) startRead(now Now, r *read, timeout time.Duration) {
 	s.drain()
 }
 
-// sendReads sends the read to the smallest set of owners that can answer it: this node first, and then
-// the nearest responsive owners. Only the first owner is asked for the value.
+// sendReads sends the read to the smallest set of owners that can answer it: this node first, unless its
+// disk has made it fall behind, and then the nearest responsive owners. Only the first owner is asked for the value.
 func (s *Shard) sendReads(r *read) {
 	if r.stale {
 		r.group = r.group.Old() // a new owner may not have copied the key yet
@@ -77,7 +77,8 @@ func (s *Shard) sendReads(r *read) {
 		asked |= 1 << i
 	}
 	enough := func() bool { return r.stale && asked != 0 || r.group.Quorum(asked) }
-	if i := r.group.Index(s.cfg.Self); i >= 0 && s.cfg.Cells != nil {
+	behind := s.mayBeBehind(r.key) && s.quorumHasRoom(r.key, &r.group)
+	if i := r.group.Index(s.cfg.Self); i >= 0 && s.cfg.Cells != nil && !behind {
 		ask(i)
 	}
 	order := s.distances.nearestFirst(&r.group)

@@ -25,6 +25,9 @@ func (s *Shard) onRefuse(from ring.Node, m *Message) {
 	if err := s.clock.observe(m.Ballot.Time, s.now.Wall); err != nil {
 		r.drift |= 1 << i
 	}
+	if r.phase == phaseAccept && m.lacksRoom() {
+		r.noRoom |= 1 << i
+	}
 	s.voteNo(r, from)
 }
 
@@ -73,13 +76,14 @@ func (s *Shard) voteNo(r *round, from ring.Node) {
 func (s *Shard) retryRound(r *round, refused bool) {
 	q := r.queue
 	fastPath := r.phase == phaseConfirm || r.skippedPrepare || r.offer.takers != 0
-	if refused && r.no&^(r.unsent|r.drift) != 0 {
+	if refused && r.no&^(r.unsent|r.drift|r.noRoom) != 0 {
 		q.contended = true
 		if r.phase != phaseNear {
 			s.observeRejection(s.now.Mono - r.asked)
 		}
 	}
 	r.observeOwnValue()
+	r.noteLackOfRoom()
 	for i, o := range r.ops {
 		o.answered, o.owners = r.replyCount()
 		if r.mayHaveWritten(o) {

@@ -60,6 +60,7 @@ type round struct {
 	yes, no  uint16 // owners that agreed, and owners that certainly will not
 	promised uint16 // owners that promised next
 	unsent   uint16 // owners that never received the request; they also count in no
+	noRoom   uint16 // owners whose disks had no room for the value; they also count in no
 	drift    uint16
 	drifted  bool
 	accepted [ring.MaxGroup]Ballot

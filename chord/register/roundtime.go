@@ -59,6 +59,11 @@ func (s *Shard) observeRejection(took time.Duration) {
 // hedge returns how long to wait for the nearest quorum before turning to other owners.
 func (s *Shard) hedge() time.Duration { return s.cfg.Hedge + s.pings.majority }
 
+// stragglerTime returns how long a round waits for the remaining owners if it could also go on without them.
+func (s *Shard) stragglerTime(r *round) time.Duration {
+	return s.cfg.Hedge + s.roundTime() + s.pings.farthest + time.Duration(r.bytes>>10)*perKiB
+}
+
 // contendedTime returns how long a forwarded change may take without any fault, if its proposer first has to
 // prevail over others.
 func (s *Shard) contendedTime() time.Duration { return 12*s.roundTime() + 4*s.pings.farthest }

@@ -65,6 +65,7 @@ type Shard struct {
 	peers          map[ring.Node]peer // nodes that are unreachable or avoided
 	slow           []ring.Node        // see SetSlow
 	nearby         []ring.Node        // see SetNearby
+	disks          Disks              // see SetDisks
 	silent         silentZone         // see zone.go
 	distances      Distances          // see SetDistances
 	roundLatency   time.Duration      // usual duration of a round
@@ -422,8 +423,12 @@ func (s *Shard) usable(node ring.Node) bool {
 	return s.responsive(node) && !slices.Contains(s.slow, node)
 }
 
-// responsive reports whether a node is reachable and not avoided.
+// responsive reports whether a node is reachable and not avoided. The others take a member with a full disk for
+// unreachable, so it judges itself alike.
 func (s *Shard) responsive(node ring.Node) bool {
+	if node == s.cfg.Self && s.disks.Full {
+		return false
+	}
 	p := s.peers[node]
 	return !p.unreachable && p.avoid <= s.now.Mono
 }

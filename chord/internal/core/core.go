@@ -77,6 +77,7 @@ type Core struct {
 	inQuorum atomic.Bool               // see InQuorum
 
 	disk       atomic.Pointer[DiskSpace] // nil until the disk has been measured
+	fullSince  atomic.Int64              // the uptime at which the disk last became full
 	quorumSync atomic.Int64              // see SetQuorumSyncTime
 	overdue    atomic.Int64              // how many checks in a row found a sync overdue
 

@@ -3,6 +3,7 @@ package core
 import (
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
@@ -13,8 +14,8 @@ import (
 //     that stores a value. That includes deletes in transactions and fenced deletes, which store the old
 //     value once more until they are decided.
 //
-// To the other members a refusal looks like a lost message. They keep writing a key as long as it has a
-// quorum of owners with free space.
+// It refuses them only as an owner. Every node, including this one, keeps writing a key as long as that has a
+// quorum of owners with free space; see chord/register/space.go.
 
 // DiskInterval is how often a member measures its disk.
 const DiskInterval = 5 * time.Second
@@ -50,10 +51,13 @@ func (c *Core) UpdateDiskSpace() {
 	if err != nil {
 		return // the store reports its own failures
 	}
+	if r.Full() && !c.measuredFull() {
+		c.fullSince.Store(int64(c.Uptime()))
+	}
 	before := c.disk.Swap(&r)
 	if was := before != nil && before.Full(); was != r.Full() {
 		if r.Full() {
-			c.Log.Error("the disk is nearly full: this member rejects new data until space is freed; deletes still work", "dir", c.DataDir, "free", r.Free, "of", r.Total)
+			c.Log.Error("the disk is nearly full: this member stores no new data until space is freed; deletes still work, and so do writes that enough other members have room for", "dir", c.DataDir, "free", r.Free, "of", r.Total)
 		} else {
 			c.Log.Info("the disk has free space again", "dir", c.DataDir, "free", r.Free)
 		}
@@ -67,15 +71,33 @@ func (c *Core) UpdateDiskSpace() {
 	}
 }
 
-// DiskFull reports whether the disk is full. A fast writer fills a disk between two periodic
-// measurements, so it also consults the store, which measures as it writes.
-func (c *Core) DiskFull() bool {
-	r := c.DiskSpace()
-	if (r == nil || !r.Full()) && c.Store != nil && c.Store.Space().Full() {
+// NoticeFullDisk measures the disk if the store, which measures as it writes, has found it full. A fast writer fills a
+// disk between two periodic measurements.
+func (c *Core) NoticeFullDisk() {
+	if !c.measuredFull() && c.Store != nil && c.Store.Space().Full() {
 		c.UpdateDiskSpace()
-		r = c.DiskSpace()
 	}
+}
+
+// DiskFull reports whether the disk is full.
+func (c *Core) DiskFull() bool {
+	c.NoticeFullDisk()
+	return c.measuredFull()
+}
+
+// measuredFull reports whether the last measurement found the disk full.
+func (c *Core) measuredFull() bool {
+	r := c.DiskSpace()
 	return r != nil && r.Full()
+}
+
+// Disks returns what the shards need to know about full disks. It measures nothing and takes no lock.
+func (c *Core) Disks() register.Disks {
+	d := register.Disks{FullPeers: *c.Peers.full.Load()}
+	if c.measuredFull() {
+		d.Full, d.Exhausted, d.Since = true, c.Store.Exhausted(), time.Duration(c.fullSince.Load())
+	}
+	return d
 }
 
 // DiskSpace returns the last measurement of the disk, or nil if there is none.

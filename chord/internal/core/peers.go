@@ -22,6 +22,7 @@ type Peers struct {
 	kick chan struct{}
 
 	avoided   atomic.Pointer[[]ring.Node] // sorted; see Avoided
+	full      atomic.Pointer[[]ring.Node] // sorted; see Full
 	slow      atomic.Pointer[[]ring.Node] // members whose link or disk is much slower than the median
 	nearby    atomic.Pointer[[]ring.Node] // slow members that share a far site with this node
 	distances atomic.Pointer[register.Distances]
@@ -66,6 +67,7 @@ const lostGrace = 3 * time.Second
 func newPeers(c *Core) *Peers {
 	p := &Peers{core: c, all: map[ring.Node]*peerState{}, kick: make(chan struct{}, 1)}
 	p.avoided.Store(new([]ring.Node))
+	p.full.Store(new([]ring.Node))
 	return p
 }
 
@@ -206,7 +208,12 @@ func (p *Peers) Notify() {
 		}
 	}
 	avoided := slices.DeleteFunc(members, p.preferred)
+	full := slices.DeleteFunc(slices.Clone(avoided), func(member ring.Node) bool {
+		s := p.all[member]
+		return s == nil || !s.full || !p.answers(s)
+	})
 	p.mu.Unlock()
+	p.full.Store(&full)
 	before := *p.avoided.Swap(&avoided)
 	for _, node := range slices.Concat(avoided, before) {
 		if inSorted(avoided, node) != inSorted(before, node) {
@@ -226,13 +233,27 @@ func inSorted(nodes []ring.Node, node ring.Node) bool {
 // on. It takes no lock.
 func (p *Peers) Avoided(node ring.Node) bool { return inSorted(*p.avoided.Load(), node) }
 
-// preferred reports whether a member is expected to answer requests about keys. The caller must hold p.mu.
+// Full reports whether a member, which may be this node, answers requests but has a full disk. Such a member lacks the
+// values that the others have stored meanwhile. It takes no lock.
+func (p *Peers) Full(member ring.Node) bool {
+	if member == p.core.ID.Node() {
+		return p.core.measuredFull()
+	}
+	return inSorted(*p.full.Load(), member)
+}
+
+// preferred reports whether a member is expected to serve all requests about keys. The caller must hold p.mu.
 func (p *Peers) preferred(member ring.Node) bool {
 	s := p.all[member]
 	if s == nil {
 		return member == p.core.ID.Node()
 	}
-	return !p.unreachable(s) && !s.routeless() && !s.full && !s.stalled && !s.rejoining && p.core.InQuorum()
+	return p.answers(s) && !s.full
+}
+
+// answers reports whether another member is expected to answer requests about keys. The caller must hold p.mu.
+func (p *Peers) answers(s *peerState) bool {
+	return !p.unreachable(s) && !s.routeless() && !s.stalled && !s.rejoining && p.core.InQuorum()
 }
 
 func (p *Peers) unreachable(s *peerState) bool {

@@ -129,6 +129,11 @@ func (r Ring) Install(member ring.Node, e register.FenceEntry) (epoch uint64, kn
 	return reply.Epoch, known, err
 }
 
+var _ fence.LaggingRing = Ring{}
+
+// Lags implements fence.LaggingRing.
+func (r Ring) Lags(member ring.Node) bool { return r.fencer.core.Peers.Full(member) }
+
 // Confirm implements fence.DropRing. A bound that is too far in the future counts as no answer, because as
 // the floor of all members it would make them reject every ballot.
 func (r Ring) Confirm(member ring.Node, e register.FenceEntry) (epoch uint64, known register.FenceEntry, bound uint64, err error) {

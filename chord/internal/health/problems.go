@@ -162,13 +162,13 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 	if r := mon.core.DiskSpace(); r != nil && r.Low() {
 		text := "the warning threshold is 85%%"
 		if r.Full() {
-			text = "this member rejects writes that would grow its data, but still accepts deletes"
+			text = "this member stores no new data, so a write succeeds only if a quorum of other owners has room. Deletes still work"
 		}
 		add("disk", "the disk of %s is %.0f%% full: "+text+". Free some space or enlarge the disk", mon.core.DataDir, 100*float64(r.Total-r.Free)/float64(r.Total))
 	}
 	for _, g := range mon.core.Gossip.Members() {
 		if g.Full && g.ID != mon.core.ID && (g.State == gossip.Alive || g.State == gossip.Suspect) {
-			add("disk "+g.Name, "the disk of %q is nearly full: it rejects writes that would grow its data. Free some space or enlarge the disk", g.Name)
+			add("disk "+g.Name, "the disk of %q is nearly full: it stores no new data, so a write succeeds only if a quorum of other owners has room. Free some space or enlarge the disk", g.Name)
 		}
 	}
 	return all

@@ -36,7 +36,7 @@ const (
 type TxnRequest struct {
 	Epoch uint64
 	Ops   []backend.TxnOp
-	// Rival is the member that sends the transaction to the arbiter, or zero for a client node.
+	// Rival is the member that sends the transaction to the arbiter, or zero for a node that holds no votes.
 	Rival ring.Node
 }
 
@@ -90,11 +90,15 @@ func (s *Service) healthyOwners(key string) []ring.Node {
 	g := st.Placement.Group(key)
 	return slices.DeleteFunc(slices.Clone(g.Owners()), func(o ring.Node) bool {
 		_, shunned := s.shunned.Load(o)
-		return shunned || !s.core.Peers.Usable(o) || s.core.Peers.Avoided(o) || s.core.Peers.Slow(o)
+		return shunned || !s.core.Peers.Usable(o) || s.core.Peers.Avoided(o) || s.core.Peers.Full(o) || s.core.Peers.Slow(o)
 	})
 }
 
-// forwardToNearest has the nearest owner of its last key run a client node's transaction.
+// holdsVotes reports whether this node can commit a transaction by a vote. A client cannot, and neither can a member
+// whose disk has no room for its own vote.
+func (s *Service) holdsVotes() bool { return s.core.State().Member && !s.core.DiskFull() }
+
+// forwardToNearest has the nearest owner of its last key run a transaction for a node that holds no votes.
 func (s *Service) forwardToNearest(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	owners := s.healthyOwners(ops[len(ops)-1].Key)
 	if len(owners) == 0 {
@@ -104,9 +108,9 @@ func (s *Service) forwardToNearest(ctx context.Context, ops []backend.TxnOp) (*b
 	return s.forward(ctx, owners[0], &TxnRequest{Ops: ops})
 }
 
-// forwardCommit has a member commit a client node's interactive transaction.
+// forwardCommit has a member commit an interactive transaction for a node that holds no votes.
 func (s *Service) forwardCommit(r replica.Registers, tx *txn.Tx) error {
-	if s.core.State().Member {
+	if s.holdsVotes() {
 		return errNotForwarded
 	}
 	var ops []backend.TxnOp
@@ -234,7 +238,7 @@ func (s *Service) checkForwarded(ctx context.Context, req *TxnRequest) (*core.Ri
 	default:
 		return nil, errors.New("this member does not serve yet")
 	}
-	if !mayForward(req.Ops) || slices.ContainsFunc(req.Ops, func(op backend.TxnOp) bool { return !s.core.QuorumReachable(st, op.Key) }) {
+	if !s.holdsVotes() || !mayForward(req.Ops) || slices.ContainsFunc(req.Ops, func(op backend.TxnOp) bool { return !s.core.QuorumReachable(st, op.Key) }) {
 		return nil, errors.New("this member cannot hold a vote on the transaction")
 	}
 	return st, errors.Join(s.core.CheckOpen(ctx, ""), core.CheckNotRestoring(st.Placement.Configuration()), s.core.Limits.CheckTxn(req.Ops))

@@ -42,7 +42,7 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 	}
 	defer pass.Leave()
 	if mayForward(ops) {
-		if s.core.State().Member {
+		if s.holdsVotes() {
 			return s.runAtMember(ctx, ops, false)
 		}
 		if res, err := s.forwardToNearest(ctx, ops); err != errNotForwarded {

@@ -72,6 +72,9 @@ type listingRing struct {
 	lister *Lister
 	st     *core.RingState
 	missed int // see listing.RingFunc
+	// passOverFull treats members with full disks as slow. A listing that counted on one would have to settle every
+	// key that it lacks.
+	passOverFull bool
 }
 
 var (
@@ -101,8 +104,17 @@ func (l *Lister) OpenRing(ctx context.Context, prefix string) listing.RingFunc {
 			p.Answered = last.Answered
 		}
 		last = &p
-		return listingRing{l.replica.Registers(ctx), last, l, st, missed}, nil
+		return listingRing{l.replica.Registers(ctx), last, l, st, missed, l.canPassOverFull(st)}, nil
 	}
+}
+
+// canPassOverFull reports whether some members have full disks, and the others are enough for a listing.
+func (l *Lister) canPassOverFull(st *core.RingState) bool {
+	peers, conf := l.core.Peers, st.Placement.Configuration()
+	if disks := l.core.Disks(); !disks.Full && len(disks.FullPeers) == 0 {
+		return false
+	}
+	return conf.Covers(func(m ring.Member) bool { return !peers.Full(m.ID.Node()) && !peers.Avoided(m.ID.Node()) })
 }
 
 func (r listingRing) Placement() *ring.Placement { return r.st.Placement }
@@ -117,6 +129,9 @@ func (r listingRing) Usable(member ring.Node) bool {
 
 func (r listingRing) slow(member ring.Node) bool {
 	c := r.lister.core
+	if r.passOverFull && c.Peers.Full(member) {
+		return true
+	}
 	return c.Peers.Slow(member) || member == r.Self() && c.SyncsSlowly() && slices.Contains(c.Peers.SlowMembers(), member)
 }
 

@@ -118,6 +118,7 @@ func (d *Driver) beginInput() *outbox {
 	d.shard.SetDistances(d.replica.core.Peers.Distances())
 	d.shard.SetSlow(d.replica.core.Peers.SlowMembers())
 	d.shard.SetNearby(d.replica.core.Peers.NearbyMembers())
+	d.shard.SetDisks(d.replica.core.Disks())
 	trips := d.replica.core.Peers.RoundTrips()
 	d.shard.SetSyncTime(d.replica.core.SyncTime())
 	d.shard.SetRoundTrips(trips.Majority, trips.Farthest)

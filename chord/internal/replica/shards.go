@@ -90,9 +90,10 @@ func (r *Replica) onRegister(from ring.Node, body []byte) {
 	if r.core.Store != nil && r.core.Store.Overloaded() && m.Writes() {
 		return // shed load: to the sender this is a lost message
 	}
-	if r.core.Store != nil && r.dropsForSpace(&m) || r.opts.Drop != nil && r.opts.Drop(m) {
+	if r.opts.Drop != nil && r.opts.Drop(m) {
 		return
 	}
+	r.core.NoticeFullDisk()
 	r.core.Activity.RecordKey(m.Key)
 	r.Driver(m.Key).step(from, &m)
 }

@@ -21,7 +21,7 @@ import (
 // CanVote implements txn.Voter.
 func (r Registers) CanVote() bool {
 	d := r.replica.votes.Load()
-	return d != nil && d.possible.Load() && r.replica.core.InQuorum()
+	return d != nil && d.possible.Load() && r.replica.core.InQuorum() && !r.replica.core.DiskFull()
 }
 
 // Peek implements txn.Voter.

@@ -38,9 +38,7 @@ func (r *Replica) Propose(ctx context.Context, key string, c register.Change) (r
 	if err := r.core.CheckDiskStall(key); err != nil {
 		return register.Result{}, err
 	}
-	if err := r.checkDiskSpace(key, &c); err != nil {
-		return register.Result{}, err
-	}
+	r.core.NoticeFullDisk()
 	r.pause.waitChange(ctx, r.core.Done(), key, &c)
 	if _, err := r.core.WaitReady(ctx, key); err != nil {
 		return register.Result{}, err
@@ -49,6 +47,9 @@ func (r *Replica) Propose(ctx context.Context, key string, c register.Change) (r
 	res, err := r.RunOnShard(ctx, key, func(shard *register.Shard, now register.Now, token uint64) {
 		shard.SubmitIn(now, token, t.Number(), key, c, core.TimeLeft(ctx))
 	})
+	if lacksRoom(&res) {
+		return res, r.noRoomError(key, &c)
+	}
 	if backend.CodeOf(err) == backend.Closed {
 		err = backend.Errorf(backend.UnknownOutcome, key, "this node stopped while the change was in progress; it may have happened")
 	}
