@@ -42,10 +42,15 @@ var (
 	slowDisk  = fault{"slow disk", func(m *machine) func() { return with(&m.disk.syncLag, pick(100*ms, 300*ms, 700*ms)) }}
 )
 
+var fullDisk = fault{"full disk", func(m *machine) func() {
+	m.disk.free = pick[int64](0, diskSize/6)
+	return with(&m.disk.full, true)
+}}
+
 // localFaults leave the other machines healthy. A fault that is listed twice is twice as likely.
 var localFaults = []fault{
 	powerLoss, powerLoss, crash, shutdown, isolation, stall, slowDisk, slowDisk,
-	smallMTU, narrowLink, hangingReads,
+	smallMTU, narrowLink, hangingReads, fullDisk,
 	{"crash loop", func(m *machine) func() {
 		rounds := 0
 		return repeating(6*time.Second, func() {
@@ -79,10 +84,6 @@ var localFaults = []fault{
 		return repeating(time.Second, func() { m.proc.host.Reset(func() bool { return oneIn(2) }) })
 	}},
 	{"slow link", func(m *machine) func() { return with(&m.lag, pick(40*ms, 140*ms)) }},
-	{"full disk", func(m *machine) func() {
-		m.disk.free = pick[int64](0, diskSize/6)
-		return with(&m.disk.full, true)
-	}},
 	{"failing disk", func(m *machine) func() {
 		repair := with(&m.disk.broken, true)
 		return func() { m.proc.powerOff(); repair(); m.start() }

@@ -87,7 +87,7 @@ func (m *machine) compareHealth(observers []*machine) error {
 	switch {
 	case err == nil && member && !s.Ready() && conditionOf(s, m) == "":
 		return fmt.Errorf("%s serves, but reports %q", m, s.NotReady)
-	case err == nil, m.disk.full && s.Problems != nil: // a full member stays ready, because deletes must reach it
+	case err == nil:
 		return nil
 	case s.Ready():
 		return fmt.Errorf("%s is ready, but its caller gets: %w", m, err)

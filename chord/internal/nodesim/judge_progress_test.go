@@ -89,6 +89,14 @@ func (w *world) confirmZones() {
 	}
 }
 
+// lastingFault returns the fault that the flag names, or any local one.
+func lastingFault() fault {
+	if i := slices.IndexFunc(localFaults, func(f fault) bool { return f.name == *lasting }); i >= 0 {
+		return localFaults[i]
+	}
+	return pick(localFaults...)
+}
+
 // beginLastingFault gives a fault to a member that the ring can do without, if there is one. Another node may
 // then restart, so that it has never seen that member healthy.
 func (w *world) beginLastingFault() (healthy []*machine, heal func()) {
@@ -96,7 +104,7 @@ func (w *world) beginLastingFault() (healthy []*machine, heal func()) {
 	if !w.configuration().Covers(func(m ring.Member) bool { return m.Name != sick.name }) {
 		return w.running(), func() {}
 	}
-	healthy, heal = w.others(sick), sick.inject(pick(localFaults...))
+	healthy, heal = w.others(sick), sick.inject(lastingFault())
 	if m := pick(healthy...); oneIn(3) && m.level == ring.Level {
 		time.Sleep(rand.N(time.Minute))
 		m.inject(pick(crash, shutdown))()
@@ -107,15 +115,16 @@ func (w *world) beginLastingFault() (healthy []*machine, heal func()) {
 	return healthy, heal
 }
 
-// judgeLoad keeps using the same few keys at all nodes. Each call at a healthy node must succeed, and the nodes
-// must not accumulate garbage.
+// judgeLoad keeps using the same few keys at all nodes. Each call must succeed at a healthy node, and at a member
+// whose only fault is a full disk. The nodes must not accumulate garbage.
 func (w *world) judgeLoad(healthy []*machine) {
 	session, release := w.holdLock(healthy[0])
 	defer release()
+	serving := w.where(func(m *machine) bool { return slices.Contains(healthy, m) || m.disk.full })
 	var load, sickLoad crew
 	commits, unanswered := 0, 0
 	load.loop(3, 400*ms, func() {
-		m, began := pick(healthy...), w.now()
+		m, began := pick(serving...), w.now()
 		kind, err := m.steadyCall(session)
 		if lostAt(err, w.others(healthy...)) && unanswered < 3+commits/20 { // nodes must learn to avoid that member
 			unanswered++
@@ -126,7 +135,7 @@ func (w *world) judgeLoad(healthy []*machine) {
 			commits++
 		}
 	})
-	for _, m := range w.others(healthy...) {
+	for _, m := range w.others(serving...) {
 		sickLoad.loop(1, time.Second, func() {
 			if m.up() {
 				m.steadyCall(session)

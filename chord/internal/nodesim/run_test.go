@@ -9,7 +9,10 @@ import (
 	"time"
 )
 
-var only = flag.String("scenario", "", "run this scenario, whichever the seed would select")
+var (
+	only    = flag.String("scenario", "", "run this scenario, whichever the seed would select")
+	lasting = flag.String("lasting", "", "the name of the fault that lasts after the scenario, instead of a random one")
+)
 
 // stormTime is how long the faults of a scenario usually last.
 const stormTime = 20 * time.Second
@@ -35,6 +38,9 @@ func TestSeed(t *testing.T) {
 		s = scenarios[i]
 	} else if *only != "" {
 		t.Fatalf("there is no scenario %q; run_test.go lists them", *only)
+	}
+	if *lasting != "" && !slices.ContainsFunc(localFaults, func(f fault) bool { return f.name == *lasting }) {
+		t.Fatalf("there is no local fault %q; faults_test.go lists them", *lasting)
 	}
 	table := readCostTable(t)
 	simulate(t, func(w *world) {
