@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
@@ -29,6 +31,8 @@ type fillableRing struct {
 	t     *testing.T
 	nodes []*Node
 	full  []atomic.Bool
+	// proposers holds the nodes from which a member has received a Prepare for the key "new".
+	proposers sync.Map
 }
 
 func openFillableRing(t *testing.T, members int) *fillableRing {
@@ -36,6 +40,12 @@ func openFillableRing(t *testing.T, members int) *fillableRing {
 	ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return diskTrip / 2, true })
 	r.nodes = openMembers(t, members, members, func(i int, cfg *Config) {
 		useSmallDisk(cfg, quotafs.New(smallDiskBytes))
+		cfg.dropMessage = func(m register.Message) bool {
+			if m.Kind == register.MsgPrepare && m.Key == "new" {
+				r.proposers.Store(m.Ballot.Node, true)
+			}
+			return false
+		}
 		cfg.measureDisk = func(string) (core.DiskSpace, error) {
 			if r.full[i].Load() {
 				return core.DiskSpace{Free: 1, Total: 100 << 30}, nil
@@ -320,6 +330,7 @@ func testWritesAreRefused(t *testing.T, members, full, down int) {
 		}
 	}
 	for _, n := range running {
+		r.proposers.Clear()
 		for _, w := range diskWrites {
 			var err error
 			took := trips(func() { err = w.do(within(t, testTimeout), n, "new", []byte("v")) })
@@ -327,6 +338,10 @@ func testWritesAreRefused(t *testing.T, members, full, down int) {
 			require.ErrorContains(t, err, "nearly full")
 			require.ErrorContains(t, err, "Delete keys")
 			require.Less(t, took, 25, "%s at %s waited for a timeout", w.name, n.cfg.Name)
+		}
+		for proposer := range r.proposers.Range {
+			own := proposer == n.core.ID.Node()
+			require.True(t, own || n == client, "%s left the refusal to another member, which might run 0.4.0", n.cfg.Name)
 		}
 	}
 	for _, n := range running[1:] {

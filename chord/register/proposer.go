@@ -75,7 +75,8 @@ func (s *Shard) startRound(q *queue) {
 	r.began, r.asked, r.timeout = s.now.Mono, s.now.Mono, s.roundTimeout(q, r.bytes)
 	s.timers.set(&r.timer, r.began+r.timeout, func() { s.onRoundTimeout(r) })
 	current := owner && !blind && !s.mayBeBehind(q.key)
-	if current && !q.mustPrepare && !q.byOld && !r.hasIndeterminate() && !r.forced() && s.quorumHasRoom(q.key, &r.group) && s.tryFastPath(r, cell) {
+	ordinary := !q.mustPrepare && !q.byOld && !r.hasIndeterminate() && !r.forced()
+	if current && ordinary && s.quorumHasRoom(q.key, &r.group) && s.tryFastPath(r, cell) {
 		return
 	}
 	s.prepare(r)

@@ -57,7 +57,8 @@ func (c *Core) UpdateDiskSpace() {
 	before := c.disk.Swap(&r)
 	if was := before != nil && before.Full(); was != r.Full() {
 		if r.Full() {
-			c.Log.Error("the disk is nearly full: this member stores no new data until space is freed; deletes still work, and so do writes that enough other members have room for", "dir", c.DataDir, "free", r.Free, "of", r.Total)
+			c.Log.Error("the disk is nearly full: this member stores no new data until space is freed; "+
+				"writes depend on the other members, and deletes still work", "dir", c.DataDir, "free", r.Free, "of", r.Total)
 		} else {
 			c.Log.Info("the disk has free space again", "dir", c.DataDir, "free", r.Free)
 		}

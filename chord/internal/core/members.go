@@ -49,6 +49,20 @@ func (c *Core) QuorumReachable(st *RingState, key string) bool {
 	return g.Quorum(up)
 }
 
+// ShortOfRoom reports whether a quorum of a key's owners needs one whose disk is full.
+func (c *Core) ShortOfRoom(st *RingState, key string) bool {
+	g := st.Placement.Group(key)
+	var full, withRoom uint16
+	for i, o := range g.Owners() {
+		if c.Peers.Full(o) {
+			full |= 1 << i
+		} else if !c.Peers.Avoided(o) {
+			withRoom |= 1 << i
+		}
+	}
+	return full != 0 && !g.Quorum(withRoom)
+}
+
 // NameOf returns a member's name. It describes any other node as a client.
 func (c *Core) NameOf(node ring.Node) string {
 	if st := c.State(); st != nil {

@@ -136,6 +136,9 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 	if st.Term != core.TermOf(ctx) || ctx.Err() != nil {
 		return nil, errNotForwarded
 	}
+	if slices.ContainsFunc(req.Ops, func(op backend.TxnOp) bool { return s.core.ShortOfRoom(st, op.Key) }) {
+		return nil, errNotForwarded // no vote can win, and a member that runs 0.4.0 would try until the deadline
+	}
 	req.Epoch = st.Placement.Configuration().Epoch
 	s.core.Activity.RecordKey(req.Ops[0].Key)
 	call, cancel := context.WithTimeout(ctx, forwardTimeout)

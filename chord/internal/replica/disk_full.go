@@ -22,12 +22,15 @@ func (r *Replica) noRoomError(key string, c *register.Change) error {
 	why := r.describeDisks(key)
 	switch {
 	case len(c.Data) > 0:
-		return backend.Errorf(backend.NotReady, key, "too few owners of the key have room for new data: %s; nothing was changed. Delete keys, or enlarge the disks", why)
+		return backend.Errorf(backend.NotReady, key, "too few owners of the key have room for new data: %s; "+
+			"nothing was changed. Delete keys, or enlarge the disks", why)
 	case c.Kind == register.Place:
 		// This code makes a recursive delete fall back to deleting key by key.
-		return backend.Errorf(backend.TooLarge, key, "the transaction is too large for the space that the key's owners have left: %s; delete keys without a transaction, or enlarge the disks", why)
+		return backend.Errorf(backend.TooLarge, key, "the transaction is too large for the space that is left: %s; "+
+			"delete keys without a transaction, or enlarge the disks", why)
 	}
-	return backend.Errorf(backend.NotReady, key, "too few owners of the key have room for anything but plain deletes: %s; delete keys without a fence or a transaction, or enlarge the disks", why)
+	return backend.Errorf(backend.NotReady, key, "the owners of the key have room only for plain deletes: %s; "+
+		"delete keys without a fence or a transaction, or enlarge the disks", why)
 }
 
 // describeDisks names the owners of a key that are full or down.
@@ -38,7 +41,8 @@ func (r *Replica) describeDisks(key string) string {
 		switch full := r.core.Peers.Full(owner); {
 		case full && owner == self:
 			space := r.core.DiskSpace()
-			parts = append(parts, fmt.Sprintf("the disk of this member is nearly full (%d of %d MiB free)", space.Free>>20, space.Total>>20))
+			free := fmt.Sprintf("%d of %d MiB free", space.Free>>20, space.Total>>20)
+			parts = append(parts, "the disk of this member is nearly full ("+free+")")
 		case full:
 			parts = append(parts, fmt.Sprintf("the disk of %q is nearly full", r.core.NameOf(owner)))
 		case owner != self && r.core.Peers.Avoided(owner):
