@@ -178,7 +178,11 @@ func testFullMemberServes(t *testing.T, members int) {
 				require.Equal(t, "vvv", string(item.Entry.Value), item.Name)
 			}
 		})
-		require.LessOrEqual(t, took, 2, "round trips of a listing at %s", n.cfg.Name)
+		limit := 2
+		if members == 3 && n != full {
+			limit = 1
+		}
+		require.LessOrEqual(t, took, limit, "round trips of a listing at %s", n.cfg.Name)
 	}
 
 	r.setFull(0, false)
