@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
 // Space describes the file system of a data directory. The zero value means that its size
@@ -19,7 +21,7 @@ type Space struct {
 }
 
 // minFree is the free space below which a disk counts as full.
-func (s Space) minFree() uint64 { return min(max(s.Total/20, 256<<20), 2<<30, s.Total/4) }
+func (s Space) minFree() uint64 { return diskspace.MinFree(s.Total) }
 
 // Full reports whether the store should stop growing. It needs the space that is left for
 // deletes and compactions.

@@ -26,7 +26,7 @@ var allowedImports = map[string][]string{
 	"chord/fence":         {"chord/register", "chord/ring"},
 	"chord/txn":           {"chord/register"},
 	"chord/session":       {"chord/register", "chord/txn"},
-	"chord/store":         {"chord/ring", "chord/register", "internal/base/tick", barriers},
+	"chord/store":         {"chord/ring", "chord/register", "internal/base/diskspace", "internal/base/tick", barriers},
 	"gossip":              {"chord/ring", "internal/base/chanlock", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
 	"mesh":                {"chord/ring", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck"},
 	"chord": {
@@ -59,7 +59,7 @@ var allowedImports = map[string][]string{
 	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup"},
 	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
-	"internal/mirror":               {"backend", "internal/base/hostkeys"},
+	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys"},
 }
 
 // pure lists the packages that may import neither third-party libraries nor the standard packages in
