@@ -79,8 +79,8 @@ type Error struct {
 	Key string
 	// Message says what happened and what to do about it. It does not repeat the key.
 	Message string
-	// Answered and Owners report how many of the key's owners answered, for NoQuorum and UnknownOutcome.
-	// Both are 0 if unknown.
+	// Answered and Owners report how many of the key's owners answered, for NoQuorum and UnknownOutcome, and for
+	// a NotReady that is due to the owners rather than the node that was called. Both are 0 if unknown.
 	Answered, Owners int
 	// Index is the key's actual modify index when a condition required a different one. A stale read that
 	// returns this index or a higher one is recent enough for a retry. Index is 0 if the key does not exist

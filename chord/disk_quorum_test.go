@@ -341,6 +341,9 @@ func testWritesAreRefused(t *testing.T, members, full, down int) {
 			require.ErrorIs(t, err, backend.ErrNotReady, "%s at %s", w.name, n.cfg.Name)
 			require.ErrorContains(t, err, "nearly full")
 			require.ErrorContains(t, err, "Delete keys")
+			var refusal *backend.Error
+			require.ErrorAs(t, err, &refusal)
+			require.Positive(t, refusal.Owners, "%s at %s seems to be that node's fault", w.name, n.cfg.Name)
 			require.Less(t, took, 25, "%s at %s waited for a timeout", w.name, n.cfg.Name)
 		}
 		for proposer := range r.proposers.Range {

@@ -18,7 +18,7 @@ func lacksRoom(res *register.Result) bool {
 }
 
 // noRoomError returns the error for a change for which lacksRoom holds.
-func (r *Replica) noRoomError(key string, c *register.Change) error {
+func (r *Replica) noRoomError(key string, c *register.Change) *backend.Error {
 	why := r.describeDisks(key)
 	switch {
 	case len(c.Data) > 0:

@@ -48,7 +48,9 @@ func (r *Replica) Propose(ctx context.Context, key string, c register.Change) (r
 		shard.SubmitIn(now, token, t.Number(), key, c, core.TimeLeft(ctx))
 	})
 	if lacksRoom(&res) {
-		return res, r.noRoomError(key, &c)
+		err := r.noRoomError(key, &c)
+		err.Answered, err.Owners = res.Answered, res.Owners // tells a host that another node would fail too
+		return res, err
 	}
 	if backend.CodeOf(err) == backend.Closed {
 		err = backend.Errorf(backend.UnknownOutcome, key, "this node stopped while the change was in progress; it may have happened")
