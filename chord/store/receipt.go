@@ -169,6 +169,8 @@ func (s *Store) loadLastBatch() error {
 // checkReceipt returns ErrDamaged if the last batches are missing. Without a receipt, it requires a log.
 func (s *Store) checkReceipt() error {
 	switch want, have := s.readReceipt(), s.receipt.batch; {
+	case want == have+1 && !barrier.Holds(barrier.LastBatch):
+		return nil
 	case want > have:
 		return fmt.Errorf("%w: the member has acknowledged %d batches of writes and has only %d, because a log or a part of the manifest is lost", ErrDamaged, want, have)
 	case want > 0:

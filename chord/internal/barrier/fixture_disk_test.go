@@ -1,6 +1,10 @@
 package barrier_test
 
 import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -10,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
@@ -37,6 +42,60 @@ func (m *member) replaceDisk() {
 		}
 		return nil
 	})))
+}
+
+// damageDisk gives a member that has not started a disk with an unreadable cell for testKey.
+func (m *member) damageDisk() {
+	t, disk := m.t, vfs.NewMem()
+	reopen := func() {
+		require.NoError(t, m.Core.Store.Close())
+		s, err := store.Open(store.Options{Dir: "data", FS: disk})
+		require.NoError(t, err)
+		m.Core.Store = s
+	}
+	reopen()
+	// Large values, here and in the neighbors, keep all other rows out of the cell's block.
+	var writes []register.Write
+	for _, key := range []string{testPrefix + "a", testKey, testPrefix + "z"} {
+		cell := newCell()
+		cell.Value.Data = make([]byte, 64<<10)
+		rand.Read(cell.Value.Data)
+		writes = append(writes, register.Write{Key: key, Cell: cell})
+	}
+	done := make(chan error, 1)
+	m.Core.Store.Commit(0, writes, func(_ uint64, err error) { done <- err })
+	require.NoError(t, <-done)
+	m.Core.Store.Scrub() // which writes the cells to a table
+	ringtest.Eventually(t, func() bool { return !m.Core.Store.ScrubReport().Running }, "the scrub ends")
+	names, err := disk.List("data/db")
+	require.NoError(t, err)
+	for _, name := range names {
+		table := readFile(t, disk, "data/db/"+name)
+		at := bytes.Index(table, writes[1].Cell.Value.Data[100:116])
+		if strings.HasSuffix(name, ".sst") && at >= 0 {
+			table[at] ^= 1
+			writeFile(t, disk, "data/db/"+name, table)
+		}
+	}
+	reopen()
+	_, _, err = m.Core.Store.Load(testKey)
+	require.ErrorIs(t, err, register.ErrUnreadable)
+}
+
+func readFile(t *testing.T, disk vfs.FS, path string) []byte {
+	f, err := disk.Open(path)
+	require.NoError(t, err)
+	defer f.Close()
+	data, err := io.ReadAll(f)
+	require.NoError(t, err)
+	return data
+}
+
+func writeFile(t *testing.T, disk vfs.FS, path string, data []byte) {
+	f, err := disk.Create(path, vfs.WriteCategoryUnspecified)
+	require.NoError(t, err)
+	_, err = f.Write(data)
+	require.NoError(t, errors.Join(err, f.Close()))
 }
 
 // afterPowerLoss returns the store with which the member would restart if it lost power now.

@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/gc"
 	"github.com/chord-plugin/chord-plugin/chord/internal/health"
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
@@ -129,9 +130,16 @@ func openPair(t *testing.T) (a, b *member) {
 }
 
 func openRing(t *testing.T, members int) []*member {
-	return ringtest.Open(t, ringtest.Options{Members: members}, func(n *ringtest.Node) *member {
+	return openNodes(t, ringtest.Options{Members: members}, (*member).replaceDisk)
+}
+
+// openNodes starts a ring. It calls setDisk for each member before its components exist.
+func openNodes(t *testing.T, opts ringtest.Options, setDisk func(*member)) []*member {
+	return ringtest.Open(t, opts, func(n *ringtest.Node) *member {
 		m := &member{Node: n, t: t, ctx: ringtest.Within(t, ringtest.Timeout), markers: make(chan struct{}, 1)}
-		m.replaceDisk()
+		if n.Core.Store != nil {
+			setDisk(m)
+		}
 		c, r := n.Core, hookedReplica{n.Replica, &m.hooks}
 		lister := list.New(c, r)
 		m.fencing = fencing.New(c, r, lister)
@@ -142,6 +150,7 @@ func openRing(t *testing.T, members int) []*member {
 		t.Cleanup(snapshotter.Close)
 		for _, component := range []interface{ RegisterHandlers() }{
 			lister, m.fencing, m.repair, m.kv, m.membership, snapshotter, feed.New(c, r), health.New(c, r, m.repair, m.membership, nil, health.Options{}),
+			gc.New(c, r, m.repair, gc.Options{}),
 		} {
 			component.RegisterHandlers()
 		}

@@ -6,7 +6,7 @@ package barrier
 // Rule identifies a barrier.
 type Rule uint8
 
-// The rules concern open votes, the disk, fences, epochs and starts, in that order.
+// The rules concern open votes, the disk, fences, epochs, repairs, forwarding and starts, in that order.
 const (
 	// ListVotes: a member waits for its open votes before it answers a listing. Otherwise the listing could miss a
 	// committed transaction.
@@ -99,9 +99,26 @@ const (
 	// CopyFlush: a copy ends only once the cells that the member already had are durable, because it did not fetch
 	// those.
 	CopyFlush
+
 	// RefillFloor: before a member lists its keys for a damaged one, it promises the ballots that were lost, and
 	// waits for its open votes and earlier accepts. Otherwise a cell that the damaged member drops could be chosen.
 	RefillFloor
+	// RefillCover: a damaged member does not count itself among those that name the keys of a hole. Otherwise it
+	// could drop a key whose only other copy is at a member that is down.
+	RefillCover
+	// Abstain: a member that cannot read a cell does not report it as absent. Otherwise it could form a quorum
+	// with an owner that has missed the write.
+	Abstain
+	// HoldTombstone: an owner agrees to the collection of a tombstone only if it holds it or has forgotten it.
+	// Otherwise its older value could return.
+	HoldTombstone
+
+	// ForwardFence: a commit that is forwarded keeps the fences of its writes. Otherwise a former lock holder could
+	// write through a client node.
+	ForwardFence
+	// ForwardOnce: a node does not run a transaction that it may have delivered to a member. Otherwise the
+	// transaction could commit twice, or commit and be reported as failed.
+	ForwardOnce
 
 	// FounderDurable: a founder acknowledges a ring's first configuration only once it is durable. Otherwise it
 	// could help to form a second ring.
@@ -114,6 +131,9 @@ const (
 	// Receipt: the store notes each batch outside its database before it acknowledges it. Otherwise a lost log
 	// would look like a crash.
 	Receipt
+	// LastBatch: the store does not open if even one batch on its receipt is missing. Unlike a batch that a crash
+	// has cut off, that one may have been acknowledged.
+	LastBatch
 	// SeenDurable: what a member has seen of its peers is durable with its next write. Otherwise it could drop a
 	// tombstone, restart, and admit an old directory that still has the key.
 	SeenDurable

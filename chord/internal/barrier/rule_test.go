@@ -21,6 +21,11 @@ func each(name string, check func(t *testing.T, r request), requests ...request)
 	return all
 }
 
+// inVirtualTime returns a check that runs in virtual time.
+func inVirtualTime(check func(t *testing.T)) func(t *testing.T) {
+	return func(t *testing.T) { ringtest.Virtual(t, check) }
+}
+
 // checksOf lists the checks of each rule. Every one of them must fail without that rule; see TestMutations.
 var checksOf = [barrier.Count]checks{
 	barrier.ListVotes:    each("awaits votes", awaitsVotes, listScan, listChanges),
@@ -61,13 +66,24 @@ var checksOf = [barrier.Count]checks{
 	barrier.EnterFlush:   {"epoch awaits accepts": epochAwaitsAccepts},
 	barrier.CopyPromise:  {"copy takes over promises": copyTakesPromises},
 	barrier.CopyFlush:    {"copy awaits accepts": copyAwaitsAccepts},
-	barrier.RefillFloor:  {"floor is promised": floorIsPromised, "floor awaits accepts": floorAwaitsAccepts},
+
+	barrier.RefillFloor: {"floor is promised": floorIsPromised, "floor awaits accepts": floorAwaitsAccepts},
+	barrier.RefillCover: {"refill awaits the only other copy": inVirtualTime(refillAwaitsOtherCopy)},
+	barrier.Abstain:     {"unreadable cell is not absent": inVirtualTime(unreadableIsNotAbsent)},
+	barrier.HoldTombstone: {
+		"older value keeps a tombstone":  olderValueKeepsTombstone,
+		"missing cell keeps a tombstone": missingCellKeepsTombstone,
+	},
+
+	barrier.ForwardFence: {"forwarded commit keeps its fence": inVirtualTime(forwardedCommitKeepsFence)},
+	barrier.ForwardOnce:  {"forwarded transaction runs once": inVirtualTime(forwardedTxnRunsOnce)},
 
 	barrier.FounderDurable:  {"accept of a founder is durable": foundersAcceptIsDurable},
 	barrier.RestartPromises: {"restart keeps promises": restartKeepsPromises},
 	barrier.RestartFences:   {"restart keeps fences": restartKeepsFences},
 	barrier.RestartVotes:    {"restart reopens votes": restartReopensVotes},
 	barrier.Receipt:         {"lost log is noticed": lostLogIsNoticed},
+	barrier.LastBatch:       {"lost batch is noticed": lostBatchIsNoticed},
 	barrier.SeenDurable:     {"restart keeps what was seen": restartKeepsSeen},
 }
 

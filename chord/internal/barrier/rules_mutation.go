@@ -12,8 +12,11 @@ var Rules = mutation.New(
 	"fenceunflushed", "volatilefence", "volatiletable", "volatiledrop", "unfencedjoiner", "unfencedrepair",
 	"unfencedrevert",
 	"anyepoch", "epochpassed", "answerunverified", "unpurged", "volatileepoch", "enterunflushed", "copyunpromised",
-	"copyunflushed", "refillunpromised",
-	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes", "noreceipt", "volatileseen",
+	"copyunflushed",
+	"refillunpromised", "refillself", "absent", "forgetearly",
+	"commitfence", "resend",
+	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes", "noreceipt", "lastbatch",
+	"volatileseen",
 )
 
 // Holds reports whether a rule is enabled.

@@ -136,11 +136,23 @@ func lostLogIsNoticed(t *testing.T) {
 	require.NoError(t, err)
 	for _, name := range names {
 		if strings.HasSuffix(name, ".log") {
-			empty, err := disk.Create("data/db/"+name, vfs.WriteCategoryUnspecified)
-			require.NoError(t, err)
-			require.NoError(t, empty.Close())
+			writeFile(t, disk, "data/db/"+name, nil)
 		}
 	}
+	requireDamaged(t, disk)
+}
+
+// The database is as it was before the last write, and the receipt as it was afterward.
+func lostBatchIsNoticed(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	s := start(t, disk).core.Store
+	before := disk.CrashClone(vfs.CrashCloneCfg{})
+	require.NoError(t, s.SaveFences([]register.FenceEntry{testFence}))
+	writeFile(t, before, "data/RECEIPT", readFile(t, disk, "data/RECEIPT"))
+	requireDamaged(t, before)
+}
+
+func requireDamaged(t *testing.T, disk vfs.FS) {
 	s, err := store.Open(store.Options{Dir: "data", FS: disk})
 	if err == nil {
 		defer s.Close()

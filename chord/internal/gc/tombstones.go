@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -132,7 +133,7 @@ func (c *Collector) onTombstones(ctx context.Context, req *TombstonesRequest) (*
 			t := &req.Notes[i]
 			d := c.replica.Driver(t.Key)
 			d.ApplyAndWait(func(shard *register.Shard, _ register.Now) {
-				reply.Yes[i] = shard.Forgettable(req.Epoch, t.Key, t.Accepted())
+				reply.Yes[i] = shard.Forgettable(req.Epoch, t.Key, t.Accepted()) || !barrier.Holds(barrier.HoldTombstone)
 			})
 		}
 		return reply, nil

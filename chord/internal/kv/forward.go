@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -115,6 +116,9 @@ func (s *Service) forwardCommit(r replica.Registers, tx *txn.Tx) error {
 	}
 	var ops []backend.TxnOp
 	for _, op := range tx.Equivalent(r) {
+		if !barrier.Holds(barrier.ForwardFence) {
+			op.Fence = register.Fence{}
+		}
 		ops = append(ops, backend.TxnOp{Verb: backend.Verb(op.Verb.String()), Key: op.Key, Value: op.Data, Flags: op.Flags, Index: op.Index, ExpiresAfter: op.Expires, Fence: backend.Fence(op.Fence)})
 	}
 	if !mayForward(ops) {
@@ -154,6 +158,9 @@ func (s *Service) forward(ctx context.Context, member ring.Node, req *TxnRequest
 	case err != nil:
 		if ctx.Err() == nil {
 			s.shun(member)
+			if !barrier.Holds(barrier.ForwardOnce) {
+				return nil, errNotForwarded
+			}
 		}
 		return nil, backend.WithContextError(ctx, backend.Errorf(backend.UnknownOutcome, "",
 			"the transaction was forwarded to %s, which did not answer; it may have committed, so read its keys before you retry: %v", s.core.NameOf(member), err))

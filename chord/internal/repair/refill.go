@@ -174,6 +174,9 @@ func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damag
 func (r *refiller) listHole(ctx context.Context, st *core.RingState, hole store.Hole) ([]string, error) {
 	conf := st.Placement.Configuration()
 	keys, answered := map[string]bool{}, map[ring.ID]bool{}
+	if !barrier.Holds(barrier.RefillCover) {
+		answered[r.core.ID] = true
+	}
 	var missing []string
 	for _, m := range conf.All() {
 		if m.ID == r.core.ID {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -43,6 +44,9 @@ type storeCells struct{ store *store.Store }
 
 func (c storeCells) Load(key string) (register.Cell, error) {
 	cell, _, err := c.store.Load(key)
+	if !barrier.Holds(barrier.Abstain) && errors.Is(err, register.ErrUnreadable) {
+		return register.Cell{}, nil
+	}
 	return cell, err
 }
 

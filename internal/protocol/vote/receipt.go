@@ -93,7 +93,12 @@ func (m *Member) sendBallots(kind Kind, ballots map[ring.Node][]register.Ballot)
 
 // onPoll names the votes that are not open here, and would not be after a restart.
 func (m *Member) onPoll(from ring.Node, ballots []register.Ballot) {
-	if closed := slices.DeleteFunc(ballots, func(b register.Ballot) bool { return m.votes[b] != nil }); len(closed) > 0 {
+	mayBeOpen := func(b register.Ballot) bool {
+		v := m.votes[b]
+		return v != nil && (!v.closed || holds(rulePollDurable))
+	}
+	closed := slices.DeleteFunc(ballots, mayBeOpen)
+	if len(closed) > 0 {
 		m.send(from, Message{Kind: MsgPolled, Ballots: closed})
 	}
 }

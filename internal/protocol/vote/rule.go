@@ -45,4 +45,9 @@ const (
 	ruleKeepReceipt
 	// In a forced removal, only the survivors' positions close a vote with a scope.
 	ruleForcedAlone
+	// Each part of a bundle has all of its fences, because the coordinator may have missed a newer one.
+	rulePartFences
+	// A poll reports a vote as closed only once that is durable. Otherwise a restart could reopen the vote after
+	// the receipts are gone.
+	rulePollDurable
 )

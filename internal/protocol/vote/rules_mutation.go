@@ -8,7 +8,7 @@ import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 var Rules = mutation.New(
 	"votevolatile", "votesameballot", "votemajority", "voteonerefusal", "votenever", "voteapplied", "voteforgetstatus", "votelowballot",
 	"voteepoch", "votebarrier", "votebarrierepoch", "votesuspend", "votedropearly", "voteforceddrop", "voteforcedkeep",
-	"voteeverykey", "votereceipt", "votekeepreceipt", "voteforcedalone",
+	"voteeverykey", "votereceipt", "votekeepreceipt", "voteforcedalone", "partfence", "pollearly",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -97,7 +97,11 @@ func (b *Bundle) partFor(member ring.Node) *Bundle {
 	if b.Scope == nil {
 		return b
 	}
-	return &Bundle{Members: b.Members, Scope: b.Scope, Fences: b.Fences, Claims: ownedBy(member, b, b.Claims)}
+	part := &Bundle{Members: b.Members, Scope: b.Scope, Claims: ownedBy(member, b, b.Claims)}
+	if holds(rulePartFences) {
+		part.Fences = b.Fences
+	}
+	return part
 }
 
 // address returns the whole bundle of a request whose shards are locked, still without bases and values. It

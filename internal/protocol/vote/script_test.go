@@ -232,6 +232,24 @@ var scripts = []script{
 	}},
 	{"votereceipt", "only the owners of one key learn the outcome", scoped, (*world).closeOneKey},
 	{"votekeepreceipt", "only the owners of one key learn the outcome", scoped, (*world).closeOneKey},
+	{"pollearly", "the owners of one key restart before they have synced the outcome", scoped, func(w *world) {
+		k, j := w.overlappingKeys()
+		w.A.commitUnclosed(write(k, "1"), write(j, "1"))
+		w.D.stalled, w.E.stalled, w.delayed = true, true, nothing
+		w.wait(w.members()...)
+		for _, n := range []*node{w.D, w.E} {
+			n.restart()
+			n.stalled = false
+		}
+		w.wait(w.members()...)
+		w.getFrom(j, w.D, w.E)
+	}},
+	{"partfence", "a coordinator that owns none of the keys has missed the fence", scoped, func(w *world) {
+		k := w.keyOf(w.B, w.C, w.D)
+		w.fence(w.B, w.C, w.D)
+		w.A.commit(fenced, write(k, "1"))
+		w.run(w.members()...)
+	}},
 	{"votereceipt", "one survivor has applied its part", scoped, func(w *world) {
 		k, j := w.overlappingKeys()
 		w.A.commitUnclosed(write(k, "1"), write(j, "1"))
