@@ -176,17 +176,21 @@ soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats
 
 RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42 \
 	0.3.0=778ba2a36e43327a076f92a99d271194484e57de 0.4.0=2d8b50af38601d23ca2987e9106278a4d82a3de8
+VERSIONS := $(foreach r,$(RELEASED),$(firstword $(subst =, ,$(r))))
 
-upgrade-test: build ## Test rolling upgrades from each earlier release, under write load
-	@set -e; rm -rf bin/source bin/released; export INTEGRATION_RELEASED=$(abspath bin/released); \
-	for r in $(RELEASED); do \
-		if ! git cat-file -e $${r#*=}^{commit} 2>/dev/null; then \
-			echo "version $${r%=*} is not in the Git history (shallow clone?); testing only the upgrade of data that earlier versions wrote"; \
-			unset INTEGRATION_RELEASED; break; \
-		fi; \
-		mkdir -p bin/source; git archive $${r#*=} | tar -x -C bin/source; \
-		(cd bin/source && $(GO) build -o ../released/$${r%=*} ./cmd/chord-plugin); rm -rf bin/source; \
-	done; \
+# Builds an earlier release. If the Git history lacks its commit, this says so and creates no file.
+bin/released/%:
+	@set -e; commit=$(lastword $(subst =, ,$(filter $*=%,$(RELEASED)))); \
+	if [ -z "$$commit" ]; then echo "$* is not a release; choose from $(VERSIONS)" >&2; exit 1; fi; \
+	if ! git cat-file -e $$commit^{commit} 2>/dev/null; then echo "version $* is not in the Git history (shallow clone?)"; exit 0; fi; \
+	rm -rf bin/source/$*; mkdir -p bin/source/$*; git archive $$commit | tar -x -C bin/source/$*; \
+	$(GO) -C bin/source/$* build -o $(abspath $@) ./cmd/chord-plugin; rm -rf bin/source/$*
+
+upgrade-test: build $(addprefix bin/released/,$(VERSIONS)) ## Test rolling upgrades from each earlier release, under write load
+	@export INTEGRATION_RELEASED=$(abspath bin/released); \
+	if ! ls $(addprefix bin/released/,$(VERSIONS)) >/dev/null 2>&1; then \
+		echo "testing only the upgrade of data that earlier versions wrote"; unset INTEGRATION_RELEASED; \
+	fi; \
 	INTEGRATION_BINARY=$(abspath $(BIN)) $(GOTEST) -count 1 -timeout 5m -v -run TestUpgrade ./integration
 
 hosts-test: node-test ## Test the Vault and OpenBao adapters, real Vault servers, and a Node.js host
