@@ -56,20 +56,44 @@ func isLocalFailure(err error) bool {
 	return e.Code == backend.NotReady || e.Code == backend.Internal
 }
 
-// yield gives up the lock if another server waits for it. Otherwise, the holder goes on serving reads.
+// yield gives up the lock if another server is likely to do better. Otherwise, the holder goes on serving reads.
 func (s *Store) yield(t *term, cause error) {
-	sessions, err := withBackend(t.ctx, s, "", func(ctx context.Context, b backend.Backend) ([]*backend.Session, error) {
-		if keeper, ok := b.(backend.Sessions); ok {
-			return keeper.Sessions(ctx)
-		}
-		return nil, nil
+	better, _ := withBackend(t.ctx, s, "", func(ctx context.Context, b backend.Backend) (bool, error) {
+		return standsOut(ctx, b) && hasStandby(ctx, b, t.held), nil
 	})
-	isStandby := func(other *backend.Session) bool { return other.Name == sessionName && other.ID != t.held.Session() }
-	alone := err == nil && !slices.ContainsFunc(sessions, isStandby)
-	if alone || t.over() {
+	if !better || t.over() {
 		return
 	}
 	s.log.Error("giving up the lock, because this server's node keeps refusing writes", "error", cause)
 	s.endTerm(t)
 	s.abandonLock(t.held)
+}
+
+// standsOut reports whether a node's status confirms that it is worse off than some others. Overload, and the full
+// disks of version 0.4.0, look local at every node at once. A storage without a status is taken at its word.
+func standsOut(ctx context.Context, b backend.Backend) bool {
+	admin, ok := b.(backend.Admin)
+	if !ok {
+		return true
+	}
+	status, err := admin.Status(ctx)
+	if err != nil {
+		return false
+	}
+	var unhealthy []backend.MemberCondition
+	if status.Unhealthy != nil {
+		unhealthy = *status.Unhealthy
+	}
+	named := slices.ContainsFunc(unhealthy, func(m backend.MemberCondition) bool { return m.Name == status.Name })
+	return (named || status.State != "serving") && len(unhealthy) < status.Members
+}
+
+// hasStandby reports whether another server is known to wait for a lock.
+func hasStandby(ctx context.Context, b backend.Backend, held backend.Lock) bool {
+	keeper, ok := b.(backend.Sessions)
+	if !ok {
+		return false
+	}
+	sessions, _ := keeper.Sessions(ctx) // After an error, none is known.
+	return slices.ContainsFunc(sessions, func(s *backend.Session) bool { return s.Name == sessionName && s.ID != held.Session() })
 }

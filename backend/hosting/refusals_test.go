@@ -26,6 +26,21 @@ func (b *refusing) Put(ctx context.Context, key string, value []byte, opts backe
 	return b.Store.Put(ctx, key, value, opts)
 }
 
+// reporting is such a node, named a, in a ring of three with some slow members.
+type reporting struct {
+	*refusing
+	backend.Admin
+	slow []string
+}
+
+func (b reporting) Status(context.Context) (*backend.Status, error) {
+	var unhealthy []backend.MemberCondition
+	for _, name := range b.slow {
+		unhealthy = append(unhealthy, backend.MemberCondition{Name: name, Condition: "slow"})
+	}
+	return &backend.Status{Name: "a", State: "serving", Members: 3, Unhealthy: &unhealthy}, nil
+}
+
 func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 	notReady := &backend.Error{Code: backend.NotReady}
 	for name, test := range map[string]struct {
@@ -33,9 +48,14 @@ func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 		// accepts makes one in that many puts succeed.
 		accepts     int
 		alone, want bool
+		// slow, unless it is nil, gives the node a status.
+		slow []string
 	}{
 		"its node refuses":      {err: notReady, want: true},
 		"its node fails":        {err: &backend.Error{Code: backend.Internal}, want: true},
+		"its member is slow":    {err: notReady, slow: []string{"a"}, want: true},
+		"all members are slow":  {err: notReady, slow: []string{"a", "b", "c"}},
+		"its member looks well": {err: notReady, slow: []string{"b"}},
 		"nobody can take over":  {err: notReady, alone: true},
 		"it sheds some load":    {err: notReady, accepts: 8},
 		"the owners are full":   {err: &backend.Error{Code: backend.NotReady, Answered: 1, Owners: 3}},
@@ -45,6 +65,9 @@ func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node := &refusing{Store: newMemory()}
 				s := host(t, node)
+				if test.slow != nil {
+					s = host(t, reporting{refusing: node, slow: test.slow})
+				}
 				lock, _ := lead(t, s)
 				if !test.alone {
 					next := host(t, node.Store).NewLock(activeLockKey, "next")
