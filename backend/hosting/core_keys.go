@@ -2,7 +2,9 @@ package hosting
 
 import (
 	"context"
+	"math"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -35,18 +37,18 @@ func (s *Store) getCore(ctx context.Context, key string) (*backend.Entry, error)
 	if e := entryIn(s.view(ctx), key); e != nil {
 		return e, nil
 	}
-	remote := func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) }
-	known := entryIn(s.lastResort(), key)
-	if known == nil {
-		return readCore(ctx, s, key, remote)
+	patience := s.patienceForMissing()
+	if last, _ := s.mirror.Load().Last(); entryIn(last, key) != nil {
+		patience = outageReadTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, outageReadTimeout)
-	defer cancel()
-	e, err := readRemote(ctx, s, key, remote)
-	if err != nil && backend.CodeOf(err) != backend.Closed {
+	e, err := readCore(ctx, s, key, patience, func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
+	if err == nil || backend.CodeOf(err) == backend.Closed {
+		return e, err
+	}
+	if known := entryIn(s.lastResort(), key); known != nil {
 		return known, nil
 	}
-	return e, err
+	return nil, err
 }
 
 // entryIn returns the entry of a key in a view, or nil if there is no view, no entry, or the scratch files fail.
@@ -58,14 +60,28 @@ func entryIn(view *mirror.View, key string) *backend.Entry {
 	return e
 }
 
-// readCore makes a read that only the storage can answer. A server that seems to have no quorum gives up early,
-// because a standby cannot seal itself while it looks for an update of its keyring. In a takeover it must not.
-func readCore[T any](ctx context.Context, s *Store, key string, remote func(context.Context) (T, error)) (T, error) {
-	if s.lastResort() != nil && !s.term.Load().reloadsKeyring() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, maxLag)
-		defer cancel()
+// patienceForMissing returns how long a server without a quorum waits for what only the storage can answer. A standby
+// cannot seal itself while it looks for an update of its keyring. But a takeover does not survive a failed read.
+func (s *Store) patienceForMissing() time.Duration {
+	if s.term.Load().reloadsKeyring() {
+		return math.MaxInt64
 	}
+	return maxLag
+}
+
+// readCore reads from the storage. After patience, it gives up as soon as the server seems to have no quorum.
+func readCore[T any](ctx context.Context, s *Store, key string, patience time.Duration, remote func(context.Context) (T, error)) (T, error) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() {
+		sleep(ctx, patience)
+		for ctx.Err() == nil && s.lastResort() == nil {
+			sleep(ctx, outageReadTimeout)
+		}
+		cancel()
+	})
 	return readRemote(ctx, s, key, remote)
 }
 
@@ -83,7 +99,7 @@ func (s *Store) lastResort() *mirror.View {
 
 // confirmMissing returns a conflict if the storage has a key that a transaction's view lacks.
 func (s *Store) confirmMissing(ctx context.Context, key string) error {
-	e, err := readCore(ctx, s, key, func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
+	e, err := readCore(ctx, s, key, s.patienceForMissing(), func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
 	if err == nil && e != nil {
 		return errChanged(key)
 	}

@@ -87,3 +87,22 @@ func TestTakeoverWaitsForMissingCoreKeys(t *testing.T) {
 		require.Nil(t, valueAt(t, s, "core/upgrade/2"))
 	})
 }
+
+// A standby cannot stop during its periodic read of a missing key, and cannot report its health during another.
+func TestReadsThatBeganBeforeAnOutageEnd(t *testing.T) {
+	for _, key := range []string{"core/upgrade/2", keyringKey} {
+		following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
+			write(t, f, keyringKey)
+			lock, _ := lead(t, s)
+			require.NoError(t, lock.Unlock())
+			elapse(time.Second)
+			f.set(feedFails)
+			f.getDelay.Store(int64(time.Hour))
+			began := time.Now()
+			e, err := s.Get(t.Context(), key)
+			require.Equal(t, key == keyringKey, e != nil)
+			require.Equal(t, key == keyringKey, err == nil)
+			require.LessOrEqual(t, time.Since(began), maxLag+time.Second)
+		})
+	}
+}

@@ -105,7 +105,7 @@ func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]st
 func (s *Store) listAnywhere(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	remote := func(ctx context.Context) (*backend.ListResult, error) { return s.Snapshot(ctx, q) }
 	if s.distrustsView(q.Prefix) {
-		return readCore(ctx, s, q.Prefix, remote)
+		return readCore(ctx, s, q.Prefix, s.patienceForMissing(), remote)
 	}
 	return readAnywhere(ctx, s, q.Prefix, func(view *mirror.View) (*backend.ListResult, error) { return view.List(q) }, remote)
 }
