@@ -71,7 +71,9 @@ type Store struct {
 	raisingFence chanlock.Mutex
 	// idleToken is the token of the idle fence, or 0 until the store has committed itself to one; see unlocked.go.
 	idleToken atomic.Uint64
-	keyring   keyringGuard
+	// refusedInTerm is the lock index of the holder that has kept the store from writing, or 0. raisingFence guards it.
+	refusedInTerm uint64
+	keyring       keyringGuard
 
 	mu sync.Mutex
 	// current is nil while the plugin is restarting. changed is closed when current changes.

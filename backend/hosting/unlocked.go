@@ -21,7 +21,7 @@ const (
 	// firstIdleToken is below every real token, so it is valid until the lock first has a holder.
 	firstIdleToken = 1
 	// initializationPause is the time without a write after which an initialization counts as finished, and
-	// maxInitializationWait bounds the wait for that, because other programs may write too.
+	// maxInitializationWait bounds the wait for that. Other programs may write too, and OpenBao can leak its lock.
 	initializationPause   = 5 * time.Second
 	maxInitializationWait = 30 * time.Second
 )
@@ -89,43 +89,42 @@ func (s *Store) replaceIdleFence(ctx context.Context, rejected backend.TxnOp) (b
 	if current := s.writeFence(false); current != rejected.Fence {
 		return current, nil // This server has taken the lock itself, or another write has found the token.
 	}
+	superseded := backend.Errorf(backend.Fenced, rejected.Key,
+		"another server has become active since this one began to write without the lock; restart this one")
 	if s.idleToken.Load() != 0 {
-		return backend.Fence{}, backend.Errorf(backend.Fenced, rejected.Key,
-			"another server has become active since this one began to write without the lock; restart this one")
+		return backend.Fence{}, superseded
 	}
-	token, err := s.freeLockIndex(ctx)
-	if err != nil {
+	lock, err := s.lockEntry(ctx)
+	switch {
+	case err != nil:
 		return backend.Fence{}, err
-	}
-	if token == 0 {
+	case s.refusedInTerm != 0 && lock.LockIndex > s.refusedInTerm:
+		return backend.Fence{}, superseded
+	case lock.Session != "":
+		s.refusedInTerm = lock.LockIndex // The holder may have just died, so its end lifts the refusal.
 		return backend.Fence{}, backend.Errorf(backend.Fenced, rejected.Key,
 			"another server is active, and this one does not hold the lock; "+
 				"seal or stop all servers before a recovery or a migration, and set ha_enabled = true if they share the storage")
 	}
-	s.idleToken.Store(token)
+	s.idleToken.Store(lock.ModifyIndex) // It is above the tokens of all former holders, and below those of all later ones.
 	return s.writeFence(false), nil
 }
 
-// freeLockIndex returns the modify index of the active server's lock, or 0 if it is held. That index is above the
-// tokens of all former holders, and below those of all later ones.
-func (s *Store) freeLockIndex(ctx context.Context) (uint64, error) {
-	e, err := s.get(ctx, activeLockKey)
-	switch {
-	case err != nil:
-		return 0, err
-	case e != nil && e.Session != "":
-		return 0, nil
-	case e != nil:
-		return e.ModifyIndex, nil
+// lockEntry returns the entry of the active server's lock. If that has been deleted while its fence is in force,
+// lockEntry creates it.
+func (s *Store) lockEntry(ctx context.Context) (*backend.Entry, error) {
+	for {
+		e, err := s.get(ctx, activeLockKey)
+		if e != nil || err != nil {
+			return e, err
+		}
+		_, err = withBackend(ctx, s, activeLockKey, func(ctx context.Context, b backend.Backend) (uint64, error) {
+			return b.Put(ctx, activeLockKey, nil, backend.PutOptions{If: backend.IfAbsent()})
+		})
+		if err != nil && backend.CodeOf(err) != backend.Conflict {
+			return nil, err
+		}
 	}
-	// The key has been deleted, but its fence is still in force.
-	index, err := withBackend(ctx, s, activeLockKey, func(ctx context.Context, b backend.Backend) (uint64, error) {
-		return b.Put(ctx, activeLockKey, nil, backend.PutOptions{If: backend.IfAbsent()})
-	})
-	if backend.CodeOf(err) == backend.Conflict {
-		return 0, nil // Only a server that takes the lock creates its key.
-	}
-	return index, err
 }
 
 // awaitInitialization waits while another server may be initializing the storage. With auto-unseal, this server can
@@ -140,16 +139,23 @@ func (s *Store) awaitInitialization(ctx context.Context) {
 	var q backend.ChangesQuery
 	for {
 		lock, err := s.get(ctx, activeLockKey)
-		if err != nil || lock != nil {
+		if err != nil || (lock != nil && lock.LockIndex > 0) { // It has had a holder.
 			return
 		}
 		r, err := s.changes(ctx, q)
 		if err != nil {
 			return
 		}
-		if q.Cursor != "" && len(r.Keys) == 0 && !r.More {
+		quiet := q.Cursor != "" && len(r.Keys) == 0 && !r.More
+		if quiet && !s.initLockIsHeld(ctx) {
 			return
 		}
 		q = backend.ChangesQuery{Cursor: r.Cursor, Wait: initializationPause}
 	}
+}
+
+// initLockIsHeld reports whether a server is known to hold the lock under which OpenBao initializes the storage.
+func (s *Store) initLockIsHeld(ctx context.Context) bool {
+	e, err := s.get(ctx, initLockKey)
+	return err == nil && e != nil && e.Session != ""
 }

@@ -3,6 +3,7 @@ package hosting
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -212,25 +213,66 @@ func TestOwnTakeoverFencesOffNoWrite(t *testing.T) {
 	})
 }
 
+// A stray server is refused beside a live cluster. It must not get its chance in a later failover.
+func TestRefusedWriterStaysRefused(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, stray *Store, _ *record) {
+		stray.ReadLocally()
+		lock, _ := lead(t, host(t, f))
+		require.ErrorContains(t, put(t, stray, "k", "v"), "another server is active")
+		require.NoError(t, lock.Unlock())
+		lock, _ = lead(t, host(t, f))
+		require.NoError(t, lock.Unlock())
+		require.ErrorContains(t, put(t, stray, "k", "v"), "restart this one")
+	})
+}
+
 // With auto-unseal, a peer asks for the lock as soon as the root key is stored.
 func TestFirstTermWaitsForTheInitialization(t *testing.T) {
-	following(t, nil, func(t *testing.T, f *faulty, first *Store, _ *record) {
-		first.ReadLocally()
-		initialize(t, first, "first")
-		peer := host(t, f)
+	for name, test := range map[string]struct {
+		prepare func(t *testing.T, f *faulty, first *Store)
+		pause   time.Duration
+	}{
+		"new ring": {func(*testing.T, *faulty, *Store) {}, initializationPause / 3},
+		"emptied ring": {func(t *testing.T, f *faulty, _ *Store) {
+			lock, _ := lead(t, host(t, f))
+			require.NoError(t, lock.Unlock())
+			require.NoError(t, f.Delete(t.Context(), activeLockKey, backend.DeleteOptions{}))
+		}, initializationPause / 3},
+		"slow seal": {func(t *testing.T, _ *faulty, first *Store) {
+			_, err := first.NewLock(initLockKey, "v").Lock(nil)
+			require.NoError(t, err)
+		}, 2 * initializationPause},
+	} {
+		t.Run(name, func(t *testing.T) {
+			following(t, nil, func(t *testing.T, f *faulty, first *Store, _ *record) {
+				first.ReadLocally()
+				test.prepare(t, f, first)
+				initialize(t, first, "first")
+				peer := host(t, f)
+				unseal(t, peer)
+				began := time.Now()
+				var waiting sync.WaitGroup
+				waiting.Go(func() { lead(t, peer) })
+				for time.Since(began) < 3*initializationPause {
+					elapse(test.pause)
+					require.NoError(t, put(t, first, "core/mounts/sys", "v"))
+				}
+				waiting.Wait()
+				require.LessOrEqual(t, time.Since(began), maxInitializationWait+time.Second)
+			})
+		})
+	}
+}
+
+func TestOnlyTheFirstTermWaits(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, peer *Store, _ *record) {
+		initialize(t, host(t, f), "first")
+		peer.ReadLocally()
 		unseal(t, peer)
-		active := make(chan *Lock)
-		go func() {
-			lock, _ := lead(t, peer)
-			active <- lock
-		}()
-		for i := range 10 {
-			elapse(initializationPause / 3)
-			require.NoError(t, put(t, first, fmt.Sprint("core/mounts/", i), "v"))
-		}
 		began := time.Now()
-		require.NoError(t, (<-active).Unlock())
-		require.LessOrEqual(t, time.Since(began), initializationPause)
+		lock, _ := lead(t, peer)
+		require.LessOrEqual(t, time.Since(began), initializationPause+time.Second)
+		require.NoError(t, lock.Unlock())
 
 		next := host(t, f)
 		unseal(t, next)
