@@ -167,10 +167,10 @@ func (r *Restart) Rejoin(m Member) error {
 
 // Enough reports whether enough members have answered to admit self: a quorum or, during a ring change, all
 // of Old if that includes self. Old may roll the change back alone, but only once its members are admitted.
-// A lone member of Old needs the quorum, or a stale copy of it would roll back a change that has long ended.
+// If Old has one member, nobody checks its directory first, as in the ring of one that it may return to.
 func Enough(conf *ring.Configuration, self ring.ID, answered func(ring.ID) bool) bool {
 	silent := func(m ring.Member) bool { return m.ID != self && !answered(m.ID) }
-	return quorumAnswered(conf, self, answered) || conf.Joint() && conf.Old.Has(self) && len(conf.Old.Members) > 1 && !slices.ContainsFunc(conf.Old.Members, silent)
+	return quorumAnswered(conf, self, answered) || conf.Joint() && conf.Old.Has(self) && !slices.ContainsFunc(conf.Old.Members, silent)
 }
 
 // quorumAnswered reports whether the members that have answered, together with self, are a

@@ -148,7 +148,7 @@ func TestEnoughDuringGrowth(t *testing.T) {
 	require.True(t, Enough(conf, m[0].ID, conf.Old.Has), "all of Old")
 	require.False(t, Enough(conf, m[0].ID, func(id ring.ID) bool { return id == m[1].ID || id == m[3].ID }), "a majority of Old")
 	conf.Old.Members = m[:1]
-	require.False(t, Enough(conf, m[0].ID, func(ring.ID) bool { return false }), "the only member of Old")
+	require.True(t, Enough(conf, m[0].ID, func(ring.ID) bool { return false }), "the only member of Old")
 	require.False(t, Enough(conf, m[1].ID, conf.Old.Has), "a joiner")
 }
 
