@@ -25,6 +25,9 @@ func (s *Shard) apply(r *round, cell Cell) (v Value, changed, force bool) {
 		force = force || o.force && !cell.IsZero()
 		if o.indeterminate && holds(ruleReapply) {
 			f, at := found.fateOf(o)
+			if f == fateUnknown && s.neverChosen(r, o) {
+				f = fateNotApplied
+			}
 			force = true
 			switch f {
 			case fateApplied:

@@ -34,6 +34,9 @@ type op struct {
 	indeterminate bool
 	// sent holds the operation's result in each of this node's rounds that may have been accepted.
 	sent []sentRound
+	// firstSent is the round that made the operation indeterminate. It is zero if another node may have sent the
+	// operation first.
+	firstSent firstRound
 	// minStamp is the lowest stamp with which any node can have sent the operation. If it is 0, the ID is
 	// the only lower bound.
 	minStamp uint64
@@ -61,6 +64,12 @@ type op struct {
 type sentRound struct {
 	write Ballot
 	res   Result
+}
+
+// firstRound bounds the ballots and the epochs at which any owner can have accepted an operation.
+type firstRound struct {
+	ballot Ballot
+	epoch  uint64
 }
 
 // maxSent limits the rounds that an operation remembers. If an older round turns out to have taken effect

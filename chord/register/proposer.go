@@ -64,7 +64,7 @@ func (s *Shard) startRound(q *queue) {
 		s.dropIfEmpty(q)
 		return
 	}
-	r := &round{number: s.nextNumber(), queue: q, group: g, ops: q.batch(), first: last - uint64(n) - 1}
+	r := &round{number: s.nextNumber(), queue: q, group: g, epoch: s.epoch, ops: q.batch(), first: last - uint64(n) - 1}
 	r.ballot, r.next = Ballot{Time: last - 1, Node: s.cfg.Self}, Ballot{Time: last, Node: s.cfg.Self}
 	q.round, r.blind = r, blind
 	s.rounds[r.number] = r

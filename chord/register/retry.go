@@ -87,6 +87,9 @@ func (s *Shard) retryRound(r *round, refused bool) {
 	for i, o := range r.ops {
 		o.answered, o.owners = r.replyCount()
 		if r.mayHaveWritten(o) {
+			if !o.indeterminate {
+				o.firstSent = firstRound{r.ballot, r.epoch}
+			}
 			o.indeterminate = true
 			o.sent = append(o.sent, sentRound{r.stamp(s.cfg.Self, i), r.results[i]})
 			if len(o.sent) > maxSent {

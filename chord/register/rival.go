@@ -54,6 +54,6 @@ func (s *Shard) resolveByRival(q *queue, o *op) {
 		res.Answered, res.Owners = o.answered, o.owners
 		s.finish(o, res)
 	case f == fateNotApplied && (o.sent[len(o.sent)-1].write.Time < chosen.Write().Time || !holds(ruleRivalNewer) && len(chosen.Lineage) > 0):
-		o.indeterminate, o.sent = false, nil
+		o.indeterminate, o.sent, o.firstSent = false, nil, firstRound{}
 	}
 }

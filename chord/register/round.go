@@ -29,6 +29,7 @@ type round struct {
 	queue  *queue
 	group  ring.Group
 	ops    []*op
+	epoch  uint64 // in which the round began
 	ballot Ballot
 	// next is the ballot that the Accepts ask the owners to promise.
 	next Ballot

@@ -177,4 +177,8 @@ const (
 	ruleRivalChosen
 	// For the same reason, a chosen value rules out only the changes with lower stamps.
 	ruleRivalNewer
+	// A proposer without a cell rules out that its indeterminate change was chosen and collected only if its own
+	// floor is below the change. Otherwise it may have agreed to the collection, and the change could take effect
+	// twice.
+	ruleForgetOwn
 )

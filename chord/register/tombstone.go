@@ -118,3 +118,21 @@ func (r *round) emptyValue() Value {
 	}
 	return Value{Lineage: []Past{{Write: r.forgot}}}
 }
+
+// neverChosen reports whether an indeterminate operation cannot have been chosen, although no promise of the round
+// reported a cell and some owner may have forgotten one. An owner that has just restarted always says that it may.
+//
+// Had the operation been chosen, a tombstone at or above its first ballot would have been collected since. Every
+// owner must agree to that, and from then on has either a cell or a floor at or above the tombstone; see
+// Forgettable. So it has not happened if this node has been an owner all along and has neither.
+func (s *Shard) neverChosen(r *round, o *op) bool {
+	key, first := r.queue.key, o.firstSent
+	if r.agreeing(Ballot{}) != r.yes || first.ballot.IsZero() || first.epoch != s.epoch || !s.owns(key) {
+		return false
+	}
+	cell, _, ok := s.load(key)
+	if !ok || !cell.IsZero() {
+		return false
+	}
+	return s.acceptor.floor.Less(first.ballot) || !holds(ruleForgetOwn)
+}

@@ -105,6 +105,7 @@ var mutations = []mutant{
 	{rule: "forgetfate", maintenance: true, limit: 300, want: lin},
 	{rule: "nogone", maintenance: true, limit: 300, want: lin},
 	{rule: "forgetstamp", script: "testdata/forgetstamp.txt"},
+	{rule: "forgetown", script: "testdata/forgetown.txt"},
 	{rule: "aebelowpromise", maintenance: true, limit: 5000},
 	{rule: "mergebelowfloor", hot: true, maintenance: true, limit: 3000},
 	{rule: "mergebelowfloor", script: "testdata/mergebelowfloor.txt"},
