@@ -50,6 +50,7 @@ func TestRoundTripWithoutDeadline(t *testing.T) {
 
 // The largest value that a plugin can be configured for fits in a message.
 func TestLargestValue(t *testing.T) {
+	t.Parallel()
 	const largest = 63 << 20
 	c := open(t, map[string]string{"max_value_size": fmt.Sprint(largest)})
 	_, err := c.Put(t.Context(), "k", make([]byte, largest), backend.PutOptions{})
@@ -65,6 +66,7 @@ func TestLargestValue(t *testing.T) {
 
 // A listing is not limited by the maximum message size.
 func TestListLargerThanAMessage(t *testing.T) {
+	t.Parallel()
 	const entries, size = 5000, 16 << 10 // 80 MiB
 	c := open(t, nil)
 	value := bytes.Repeat([]byte("v"), size)

@@ -19,6 +19,7 @@ import (
 // version of the protocol. That covers an older plugin, an older host, and newer peers that send unknown
 // fields.
 func TestConformanceWithFrozen(t *testing.T) {
+	t.Parallel()
 	for name, can := range map[string]backend.Capability{frozen.V1: backend.AllCapabilities, frozen.First: 0} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -42,6 +42,7 @@ func connectTo(t *testing.T, rpc proto.BackendClient, clock locking.Clock) *Clie
 
 // The contract holds under a fake clock, which lets the timed cases run quickly.
 func TestConformanceInProcess(t *testing.T) {
+	t.Parallel()
 	var clock memory.ManualClock
 	backendtest.RunWith(t, func(t *testing.T) backend.Backend {
 		c, _ := connect(t, memory.NewWithClock(backend.DefaultLimits(), &clock), &clock)

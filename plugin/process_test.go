@@ -147,6 +147,7 @@ func TestCloseFails(t *testing.T) {
 
 // Neither a backend that does not close nor a frozen process blocks the host.
 func TestCloseOfAPluginThatHangs(t *testing.T) {
+	t.Parallel()
 	t.Run("backend", func(t *testing.T) {
 		t.Parallel()
 		c, err := plugin.Open(t.Context(), plugin.Config{Path: testPlugin, Configuration: map[string]string{"close": "wait"}})

@@ -92,6 +92,7 @@ func TestMessagesRoundTrip(t *testing.T) {
 
 // A transaction of the maximum size works, and so does a result that is larger than one message.
 func TestLargeTransactions(t *testing.T) {
+	t.Parallel()
 	c, _ := connect(t, memory.New(backend.DefaultLimits()), nil)
 	ctx := t.Context()
 	value := bytes.Repeat([]byte("v"), backend.MaxTxnSize)
