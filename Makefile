@@ -46,8 +46,8 @@ run test profile: PGO = off
 # Like a release, these builds have neither cgo nor debug information. The tests thus
 # cover the code that is released, and the first run compiles faster. .ci/run uses
 # the same flags for all targets.
-run test lint: export CGO_ENABLED = 0
-run test lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w
+run test quick lint: export CGO_ENABLED = 0
+run test quick lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w
 
 build: ## Build bin/chord-plugin
 	$(GO) build -pgo=$(PGO) -o $(BIN) ./cmd/chord-plugin
@@ -74,25 +74,42 @@ clean: ## Remove build output
 
 ##@ Test
 
-.PHONY: test test-packages test-beside test-sims lint verify test-race race-fast sim sim-node mutations model fuzz
+.PHONY: test quick test-packages test-beside test-sims lint verify test-race race-fast sim sim-node mutations model fuzz
 
 # -w omits debug information, so the binaries that tests build link faster.
 TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GOTEST) -timeout 30m -parallel 6
 
+# With -short, the slowest tests use fewer seeds, steps and rings. None is skipped.
+SHORT = $(if $(filter-out 0,$(FULL)),,-short)
+
+# The packages under test. `make quick` passes fewer.
+PACKAGES = $(patsubst $(shell $(GO) list -m)/%,./%,$(shell $(GO) list ./...))
+SLOWEST := ./chord ./plugin
+ordered = $(strip $(filter $(SLOWEST),$(1)) $(filter-out $(SLOWEST) $(SIMS) ./integration ./integration/soak,$(1)))
+
+# $(call test-each,FLAGS,PACKAGES,ARGS) does nothing if there are no packages.
+test-each = $(if $(2),$(TEST) $(SHORT) $(1) $(2) $(3),@:)
+
 # The slowest packages start first. The ring's conformance suite runs in its own
 # process, alongside the rest of ./chord.
-test: build ## Run unit tests, protocol scripts, in-process rings, crash tests and short simulations
+test: build ## Run unit tests, protocol scripts, in-process rings, crash tests and short simulations (FULL=1 for the sizes of CI)
 	@$(MAKE) --no-print-directory -j 2 -k test-packages test-beside
 
+quick: BASE = main
+quick: ## Like test, for only the packages that are affected by changes that are uncommitted or not in BASE (main)
+	@packages=$$($(GO) run ./internal/testutil/affected $(BASE)) || exit 1; \
+	[ -n "$$packages" ] || echo "no package is affected by the changes since $(BASE)"; \
+	$(MAKE) --no-print-directory -j 2 -k test-packages test-beside PACKAGES="$$(echo $$packages)"
+
 test-packages:
-	$(TEST) -p 3 -skip '^TestRingConformance$$' ./chord ./plugin \
-		$$($(GO) list ./... | grep -vE '/(integration|integration/soak|chord|plugin|ringsim|txnsim)$$')
+	$(call test-each,-p 3 -skip '^TestRingConformance$$',$(call ordered,$(PACKAGES)))
 
+# FULL does not change the number of seeds, because test-sims has the full sizes.
 test-beside:
-	$(TEST) -run '^TestRingConformance$$' ./chord
-	$(TEST) $(SIMS) -args -seeds=50
+	$(call test-each,-run '^TestRingConformance$$',$(filter ./chord,$(PACKAGES)))
+	$(call test-each,,$(filter $(SIMS),$(PACKAGES)),-args -seeds=10)
 
-# Both simulations, with six and ten times as many seeds as in `make test`.
+# Both simulations, with 300 and 500 seeds per scenario.
 test-sims:
 	$(TEST) $(SIMS)
 
@@ -118,6 +135,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	$(call check,integration/ui,./...)
 	$(call check,integration/hosts/vault,-tags vaultsdk09 . ./demo ./fleet ./pace)
 	$(GOTEST) -count 1 -run 'TestReleasedAPI|TestPluginOnlyBuild' ./internal/testutil/archtest -args -all-modules
+	$(GOTEST) -count 1 -run TestGoPrograms ./docs/hosts -args -vet-programs
 
 # Lint, and check that go.mod is tidy and that everything builds.
 verify: lint

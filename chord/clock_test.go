@@ -40,10 +40,14 @@ func requireRingTime(t *testing.T, nodes []*Node, ahead time.Duration) {
 // and restarts all. Only a majority moves the ring time, and only forward.
 func TestWrongClocks(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
+	rings := []struct {
 		wrong      int
 		off, ahead time.Duration
-	}{{1, time.Hour, 0}, {1, -year, 0}, {2, year, year}, {3, time.Hour, time.Hour}, {3, -50 * year, 0}, {3, 100 * year, 0}} {
+	}{{1, time.Hour, 0}, {2, year, year}, {1, -year, 0}, {3, time.Hour, time.Hour}, {3, -50 * year, 0}, {3, 100 * year, 0}}
+	if testing.Short() {
+		rings = rings[:2]
+	}
+	for _, c := range rings {
 		ringtest.RunVirtual(t, fmt.Sprint(c.wrong, " by ", c.off), func(t *testing.T) {
 			var off atomic.Int64
 			nodes := openThreeOnDisk(t, func(i int, cfg *Config) {

@@ -14,25 +14,30 @@ import (
 var conformanceOptions = backendtest.Options{Must: backend.KnownCapabilities, Patience: 5 * time.Second, Virtual: ringtest.Virtual}
 
 func TestRingConformance(t *testing.T) {
-	t.Run("one member", func(t *testing.T) {
-		t.Parallel()
-		backendtest.RunWith(t, func(t *testing.T) backend.Backend { return newInstance(openRing(t, 1)[0]) }, conformanceOptions)
-	})
-	t.Run("five members", func(t *testing.T) {
-		t.Parallel()
-		backendtest.RunWith(t, func(t *testing.T) backend.Backend {
-			return newInstance(openMembers(t, 5, 5, func(_ int, cfg *Config) { cfg.MaxValueSize = largestValue })[3])
-		}, conformanceOptions)
-	})
-	t.Run("a client of three members", func(t *testing.T) {
-		t.Parallel()
-		backendtest.RunWith(t, func(t *testing.T) backend.Backend {
+	rings := []struct {
+		name string
+		open func(t *testing.T) backend.Backend
+	}{
+		{"a client of three members", func(t *testing.T) backend.Backend {
 			// On a busy machine, the profile for loopback can declare a node dead, which loses the replies to forwarded
 			// transactions.
 			members := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.MaxValueSize, cfg.GossipProfile = largestValue, "lan" })
 			client := openNode(t, Config{Name: "client", Role: RoleClient, GossipProfile: "lan", Seeds: []string{members[0].GossipAddr()}, MaxValueSize: largestValue})
 			waitReady(t, client)
 			return newInstance(client)
-		}, conformanceOptions)
-	})
+		}},
+		{"one member", func(t *testing.T) backend.Backend { return newInstance(openRing(t, 1)[0]) }},
+		{"five members", func(t *testing.T) backend.Backend {
+			return newInstance(openMembers(t, 5, 5, func(_ int, cfg *Config) { cfg.MaxValueSize = largestValue })[3])
+		}},
+	}
+	if testing.Short() {
+		rings = rings[:1] // its calls pass through a client and through members
+	}
+	for _, ring := range rings {
+		t.Run(ring.name, func(t *testing.T) {
+			t.Parallel()
+			backendtest.RunWith(t, ring.open, conformanceOptions)
+		})
+	}
 }

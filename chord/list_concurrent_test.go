@@ -232,8 +232,12 @@ func startFolderWriters(t testing.TB, n *Node, writers int) (whole func(*backend
 // transactions overlap continuously, and that the writers make progress.
 func TestListDuringTransactions(t *testing.T) {
 	nodes := openRing(t, 5)
-	whole, commits := startFolderWriters(t, nodes[0], folderWriters)
-	for i := range 12 {
+	writers, listings := folderWriters, 12
+	if testing.Short() {
+		writers, listings = 8, 4
+	}
+	whole, commits := startFolderWriters(t, nodes[0], writers)
+	for i := range listings {
 		res, err := nodes[i%2].List(within(t, 3*testTimeout), backend.ListQuery{Values: i%4 < 2})
 		require.NoError(t, err)
 		require.NoError(t, whole(res))

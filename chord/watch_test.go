@@ -20,7 +20,10 @@ import (
 func TestWatchRounds(t *testing.T) { ringtest.Virtual(t, testWatchRounds) }
 
 func testWatchRounds(t *testing.T) {
-	const rounds = 2000
+	rounds := 2000
+	if testing.Short() {
+		rounds = 400
+	}
 	nodes := openRing(t, 3)
 	ctx := within(t, 4*testTimeout)
 	rng := rand.New(rand.NewPCG(1, 2))

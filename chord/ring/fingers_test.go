@@ -209,10 +209,14 @@ func (c *network) relay(t *testing.T, from, to ID) (hops int) {
 // the mesh's relaying.
 func TestPathLength(t *testing.T) {
 	const lookups = 5_000
+	largest := 14
+	if testing.Short() {
+		largest = 10
+	}
 	random := rand.New(rand.NewPCG(1, 2))
 	var b strings.Builder
 	fmt.Fprintf(&b, "%8s %14s | %21s | %21s | %s\n", "N", "paper: ½log2N", "lookup: mean p1 p99", "relay: mean p1 p99", "connections per node")
-	for k := 4; k <= 14; k++ {
+	for k := 4; k <= largest; k++ {
 		c := newNetwork(1<<k, random)
 		node := func() ID { return c.nodes[random.IntN(len(c.nodes))] }
 		var lookup, relay []int

@@ -21,8 +21,12 @@ func TestMovement(t *testing.T) {
 		replicas = 5
 		within   = 0.15
 	)
+	step := 1
+	if testing.Short() {
+		step = 7
+	}
 	t.Logf("%9s %12s %15s %8s %9s %7s", "members", "to newcomer", "between others", "in all", "r/(n+1)", "ratio")
-	for n := 5; n <= 40; n++ {
+	for n := 5; n <= 40; n += step {
 		var toNewcomer, toOthers int
 		for join := range joins {
 			before := testConfiguration(0, replicas)

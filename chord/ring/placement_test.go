@@ -331,7 +331,11 @@ func TestSharesAgainstArcs(t *testing.T) {
 // TestSharesAgainstKeys uses several copies per key, and compares Shares with a large sample of keys. That
 // sample has its own relative error of 1/sqrt(n) for a count of n.
 func TestSharesAgainstKeys(t *testing.T) {
-	for _, tt := range []struct{ members, replicas, keys int }{{6, 5, 50_000}, {4, 3, 50_000}, {20, 5, 100_000}, {200, 3, 400_000}} {
+	rings := []struct{ members, replicas, keys int }{{6, 5, 50_000}, {4, 3, 50_000}, {20, 5, 100_000}, {200, 3, 400_000}}
+	if testing.Short() {
+		rings = rings[:2]
+	}
+	for _, tt := range rings {
 		p := NewPlacement(testConfiguration(tt.members, tt.replicas))
 		checkShares(t, fmt.Sprintf("%d members, %d copies, %d keys", tt.members, tt.replicas, tt.keys), p.Shares(), shareByKeys(p, tt.keys))
 	}

@@ -170,7 +170,11 @@ func changesDisk(op errorfs.Op) bool {
 // Everything acknowledged by then must survive, both with only the synced data and with a random part of
 // the unsynced data.
 func TestCrashAtEverySync(t *testing.T) {
-	for seed := range uint64(2) {
+	seeds, boots, rounds := uint64(2), 3, 40
+	if testing.Short() {
+		seeds, boots, rounds = 1, 2, 20
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			mem := vfs.NewCrashableMem()
 			w := newOracle()
@@ -195,10 +199,10 @@ func TestCrashAtEverySync(t *testing.T) {
 				return nil
 			}))
 			rng := rand.New(rand.NewPCG(seed, 2))
-			for range 3 {
-				require.NoError(t, w.work(small(fs), rng, 40))
+			for range boots {
+				require.NoError(t, w.work(small(fs), rng, rounds))
 			}
-			require.Greater(t, crashes, 150)
+			require.Greater(t, crashes, 50*boots)
 			require.Len(t, w.acked.cells, 12)
 			t.Logf("%d crashes, each twice", crashes)
 		})

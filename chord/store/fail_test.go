@@ -147,6 +147,10 @@ func TestFailedStore(t *testing.T) {
 // TestFailingOpen fails the n-th operation of a first start and of a restart, for every n. Open must report
 // the error, and the next Open, on a healthy disk, must find everything.
 func TestFailingOpen(t *testing.T) {
+	step := 1
+	if testing.Short() {
+		step = 4
+	}
 	for _, err := range []error{syscall.EIO, syscall.ENOSPC} {
 		for _, first := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%v, first %v", err, first), func(t *testing.T) {
@@ -155,7 +159,7 @@ func TestFailingOpen(t *testing.T) {
 				if !first {
 					require.NoError(t, w.work(small(used), rng, 40))
 				}
-				for n := int64(1); hit; n++ {
+				for n := int64(1); hit; n += int64(step) {
 					mem := used.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng})
 					var ops atomic.Int64
 					f := &fault{err: err, hit: func(errorfs.Op) bool { return ops.Add(1) == n }}
@@ -177,7 +181,7 @@ func TestFailingOpen(t *testing.T) {
 					require.NoError(t, w.check(mem.CrashClone(vfs.CrashCloneCfg{}), w.snapshot()), "operation %d", n)
 					require.NoError(t, w.check(mem, w.snapshot()), "operation %d", n)
 				}
-				require.Greater(t, refused, 25)
+				require.Greater(t, refused, 25/step)
 			})
 		}
 	}

@@ -76,6 +76,10 @@ func sweepImages(t *testing.T, rng *rand.Rand, writes uint64) (images [2]image, 
 // TestFileSweep flips a bit in, truncates and deletes each file. The store must refuse to open, or return for
 // each key its last value or an error.
 func TestFileSweep(t *testing.T) {
+	places := 4 // in each file
+	if testing.Short() {
+		places = 1
+	}
 	for seed := range *sweepSeeds {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		images, want := sweepImages(t, rng, []uint64{45, 4}[seed%2])
@@ -88,7 +92,7 @@ func TestFileSweep(t *testing.T) {
 				}
 				delete(files, name)
 				try("deleted")
-				for range min(len(good), 4) {
+				for range min(len(good), places) {
 					at := rng.IntN(len(good))
 					files[name] = good[:at]
 					try("truncated", at)

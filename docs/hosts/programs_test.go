@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,10 +13,16 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 
-// TestGoPrograms vets, builds and runs the host program in the first Go block of each page, with the
-// path of the plugin as its argument.
+// Vet analyzes every dependency, which `make lint` has done already.
+var vetPrograms = flag.Bool("vet-programs", false, "vet the programs instead of running them")
+
+// TestGoPrograms builds and runs the host program in the first Go block of each page, with the path of the
+// plugin as its argument.
 func TestGoPrograms(t *testing.T) {
-	agentBinary := testbinary.Agent(t)
+	var agentBinary string
+	if !*vetPrograms {
+		agentBinary = testbinary.Agent(t)
+	}
 	for _, tc := range []struct {
 		page     string
 		maxLines int // in main, to keep the program readable at a glance
@@ -37,9 +44,12 @@ func TestGoPrograms(t *testing.T) {
 
 			file := filepath.Join(t.TempDir(), "main.go")
 			require.NoError(t, os.WriteFile(file, []byte(program), 0o600))
-			out, err := exec.CommandContext(t.Context(), "go", "vet", file).CombinedOutput()
-			require.NoError(t, err, "%s", out)
-			out, err = exec.CommandContext(t.Context(), testbinary.Program(t, file), agentBinary).CombinedOutput()
+			if *vetPrograms {
+				out, err := exec.CommandContext(t.Context(), "go", "vet", file).CombinedOutput()
+				require.NoError(t, err, "%s", out)
+				return
+			}
+			out, err := exec.CommandContext(t.Context(), testbinary.Program(t, file), agentBinary).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			require.Equal(t, tc.output, string(out))
 		})
