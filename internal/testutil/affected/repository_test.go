@@ -13,11 +13,11 @@ func TestAffectedBy(t *testing.T) {
 	r := repository{
 		files: fstest.MapFS{
 			"ring/host/go.mod":   {},
-			"node/table_test.go": {Data: []byte(`os.ReadFile("../docs/table.md")`)},
+			"node/flags_test.go": {Data: []byte(`os.ReadFile("../docs/reference.md")`)},
 		},
 		packages: map[string]pkg{
 			"ring":                       {},
-			"node":                       {imports: []string{"ring"}, testImports: []string{"fixture"}, testFiles: []string{"node/table_test.go"}},
+			"node":                       {imports: []string{"ring"}, testImports: []string{"fixture"}, testFiles: []string{"node/flags_test.go"}},
 			"fixture":                    {},
 			"cmd/chord-plugin":           {imports: []string{"node"}},
 			"docs":                       {testImports: builds},
@@ -32,8 +32,8 @@ func TestAffectedBy(t *testing.T) {
 		{"test data", "ring/testdata/script/a.txt", "ring", ""},
 		{"fixture", "fixture/ring.go", "fixture " + checksCode + " node", ""},
 		{"test plugin", "plugin/internal/testplugin/main.go", checksCode + " plugin plugin/internal/testplugin", ""},
-		{"page", "docs/other.md", "docs", ""},
-		{"page that a test reads", "docs/table.md", "docs node", ""},
+		{"page", "docs/design.md", "docs", ""},
+		{"page that a test reads", "docs/reference.md", "docs node", ""},
 		{"nested module", "ring/host/sdk/a.go", checksCode, "ring/host"},
 		{"dependencies", "go.sum", "cmd/chord-plugin docs fixture node plugin plugin/internal/testplugin ring", ""},
 		{"no package", "Makefile", "", ""},
