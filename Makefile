@@ -88,7 +88,7 @@ SLOWEST := ./chord ./plugin
 ordered = $(strip $(filter $(SLOWEST),$(1)) $(filter-out $(SLOWEST) $(SIMS) ./integration ./integration/soak,$(1)))
 
 # $(call test-each,FLAGS,PACKAGES,ARGS) does nothing if there are no packages.
-test-each = $(if $(2),$(TEST) $(SHORT) $(1) $(2) $(3),@:)
+test-each = $(if $(2),$(TEST) $(1) $(2) $(3),@:)
 
 # The slowest packages start first. The ring's conformance suite runs in its own
 # process, alongside the rest of ./chord.
@@ -102,12 +102,12 @@ quick: ## Like test, for only the packages that are affected by changes that are
 	$(MAKE) --no-print-directory -j 2 -k test-packages test-beside PACKAGES="$$(echo $$packages)"
 
 test-packages:
-	$(call test-each,-p 3 -skip '^TestRingConformance$$',$(call ordered,$(PACKAGES)))
+	$(call test-each,$(SHORT) -p 3 -skip '^TestRingConformance$$',$(call ordered,$(PACKAGES)))
 
-# FULL does not change the number of seeds, because test-sims has the full sizes.
+# The simulations are short even with FULL, because test-sims has their full sizes.
 test-beside:
-	$(call test-each,-run '^TestRingConformance$$',$(filter ./chord,$(PACKAGES)))
-	$(call test-each,,$(filter $(SIMS),$(PACKAGES)),-args -seeds=10)
+	$(call test-each,$(SHORT) -run '^TestRingConformance$$',$(filter ./chord,$(PACKAGES)))
+	$(call test-each,-short,$(filter $(SIMS),$(PACKAGES)),-args -seeds=10)
 
 # Both simulations, with 300 and 500 seeds per scenario.
 test-sims:

@@ -15,6 +15,9 @@ type state map[string]int
 // scenario runs five clients under every fault, once for each seed. setUp returns the clients' workload.
 func scenario(t *testing.T, seeds uint64, setUp func(r *run) func(e *port, o **operation) error) {
 	t.Helper()
+	if testing.Short() {
+		seeds = max(seeds/5, 1)
+	}
 	var total Stats
 	for n := uint64(1); n <= seeds; n++ {
 		r := newRun(n, 2*time.Second)
