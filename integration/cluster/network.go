@@ -22,6 +22,8 @@ type Network struct {
 	wg      sync.WaitGroup
 	// disturbed is set by the first partition or delay. Until then, senders need not be identified.
 	disturbed atomic.Bool
+	// messages and bytes count the traffic of the mesh.
+	messages, bytes atomic.Int64
 
 	socketsMu sync.Mutex
 	sockets   map[string]*Member // the members' open files at the last scan, by link target

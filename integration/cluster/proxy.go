@@ -139,9 +139,10 @@ func (p *proxy) connect(from net.Conn, target string) {
 		return // closing tells the dialer that the member is down
 	}
 	defer p.drop(to)
+	isMesh := target == p.member.MeshAddr
 	var both sync.WaitGroup
-	both.Go(func() { p.copy(to, from, sender) })
-	both.Go(func() { p.copy(from, to, sender) })
+	both.Go(func() { p.copy(to, from, sender, isMesh) })
+	both.Go(func() { p.copy(from, to, sender, isMesh) })
 	both.Wait()
 }
 
@@ -170,14 +171,19 @@ func (p *proxy) read(from net.Conn, sender func() *Member, chunks chan<- chunk) 
 }
 
 // copy forwards one direction of a connection, blocking while the members are partitioned.
-func (p *proxy) copy(to, from net.Conn, sender func() *Member) {
+func (p *proxy) copy(to, from net.Conn, sender func() *Member, isMesh bool) {
 	chunks := make(chan chunk, maxChunks)
 	go p.read(from, sender, chunks)
 	defer func() {
 		for range chunks { // read returns once the connection closes
 		}
 	}()
+	var frames frameCounter
 	for next := range chunks {
+		if isMesh {
+			p.network.messages.Add(frames.count(next.data))
+			p.network.bytes.Add(int64(len(next.data)))
+		}
 		sleepUntil(next.due)
 		if !p.network.waitConnected(sender(), p.member) {
 			return
