@@ -1,7 +1,7 @@
 // Command bench runs the project's end-to-end benchmarks, one suite per
 // subcommand:
 //
-//	bench peers|distance|plugin|reshape|snapshot|scale|strain|cliffs|vault|openbao [flags]
+//	bench peers|distance|plugin|reshape|snapshot|scale|strain|cliffs|vault|openbao|regress [flags]
 //
 // Run it from the root of the repository; `make bench-SUITE` builds and runs it.
 // docs/benchmarks.md describes the methods and lists the results. The program is
@@ -27,6 +27,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/bench/internal/openbao"
 	"github.com/chord-plugin/chord-plugin/bench/internal/peers"
 	"github.com/chord-plugin/chord-plugin/bench/internal/plugin"
+	"github.com/chord-plugin/chord-plugin/bench/internal/regress"
 	"github.com/chord-plugin/chord-plugin/bench/internal/reshape"
 	"github.com/chord-plugin/chord-plugin/bench/internal/scale"
 	"github.com/chord-plugin/chord-plugin/bench/internal/snapshot"
@@ -46,6 +47,7 @@ var suites = []suite.Suite{
 	cliffs.Suite,
 	vault.Suite,
 	openbao.Suite,
+	regress.Suite,
 }
 
 func main() {

@@ -3,13 +3,11 @@ package distance
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"slices"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/bench/internal/etcd"
+	"github.com/chord-plugin/chord-plugin/bench/internal/suite"
 	"github.com/chord-plugin/chord-plugin/bench/kv"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/process"
@@ -58,15 +56,8 @@ func startAgent(_ context.Context, _ string, _ *cluster.Cluster, m *cluster.Memb
 }
 
 func startPlugin(ctx context.Context, binary string, c *cluster.Cluster, m *cluster.Member) (*member, error) {
-	gossip, mesh := m.Advertised()
-	settings := map[string]string{
-		"name": m.Name, "data_dir": m.DataDir, "profile": gossipProfile, "expect": fmt.Sprint(len(c.Members)),
-		"gossip_addr": m.GossipAddr, "gossip_advertise": gossip, "mesh_addr": m.MeshAddr, "mesh_advertise": mesh,
-		"seeds": strings.Join(slices.DeleteFunc(c.Seeds(), func(seed string) bool { return seed == gossip }), ","),
-	}
-	if m.Zone != "" {
-		settings["zone"] = m.Zone
-	}
+	settings := suite.PluginSettings(c, m)
+	settings["profile"] = gossipProfile
 	client, err := plugin.Open(ctx, plugin.Config{Path: binary, Configuration: settings, StartTimeout: settleTimeout})
 	if err != nil {
 		return nil, err

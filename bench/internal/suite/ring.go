@@ -3,7 +3,10 @@ package suite
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
@@ -49,6 +52,20 @@ func WithRing(ctx context.Context, cfg cluster.Config, f func(*Ring) error) erro
 		}
 		return f(ring)
 	})
+}
+
+// PluginSettings returns the settings of a plugin that founds a ring in the place of member m.
+func PluginSettings(c *cluster.Cluster, m *cluster.Member) map[string]string {
+	gossip, mesh := m.Advertised()
+	settings := map[string]string{
+		"name": m.Name, "data_dir": m.DataDir, "expect": fmt.Sprint(len(c.Members)),
+		"gossip_addr": m.GossipAddr, "gossip_advertise": gossip, "mesh_addr": m.MeshAddr, "mesh_advertise": mesh,
+		"seeds": strings.Join(slices.DeleteFunc(c.Seeds(), func(seed string) bool { return seed == gossip }), ","),
+	}
+	if m.Zone != "" {
+		settings["zone"] = m.Zone
+	}
+	return settings
 }
 
 // CPUDuring calls f and returns the CPU time that all members used meanwhile.

@@ -1,0 +1,107 @@
+package regress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"sync"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
+)
+
+// A comparison runs trials on two rings of the same configuration.
+type comparison struct {
+	configuration string
+	trials        []trial
+	progress      *log.Logger
+
+	base, next  *ring
+	table       measure.Table
+	regressions []string
+}
+
+func (c *comparison) run(ctx context.Context, baseBinary, nextBinary string) error {
+	c.table.Add("workload", "protocol", "round trip", "calls/s", "CPU ms", "messages", "KiB", "round trips", "refused")
+	return withRing(ctx, baseBinary, c.configuration, func(base *ring) error {
+		return withRing(ctx, nextBinary, c.configuration, func(next *ring) error {
+			c.base, c.next = base, next
+			for _, t := range c.trials {
+				if err := c.judge(ctx, t); err != nil {
+					return fmt.Errorf("%s: %w", c.describe(t), err)
+				}
+			}
+			return nil
+		})
+	})
+}
+
+func (c *comparison) describe(t trial) string {
+	return fmt.Sprintf("%s, %s, %s, %s", t.workload.name, t.protocol, t.distance(), c.configuration)
+}
+
+// judge runs a trial, and repeats it while the new version does worse.
+func (c *comparison) judge(ctx context.Context, t trial) error {
+	base, next, err := c.runBoth(ctx, t)
+	if err != nil {
+		return err
+	}
+	c.addRow(t, base, next)
+	suspected := t.compare(base, next)
+	if len(suspected) > 0 {
+		c.progress.Printf("repeating %s to check %s: %s", c.describe(t), suspected[0].subject, suspected[0].detail)
+	}
+	found, err := t.confirm(suspected, func(again trial) ([]finding, error) {
+		base, next, err := c.runBoth(ctx, again)
+		if err != nil {
+			return nil, err
+		}
+		return again.compare(base, next), nil
+	})
+	for _, f := range found {
+		c.regressions = append(c.regressions, fmt.Sprintf("%s: %s: %s", c.describe(t), f.subject, f.detail))
+	}
+	return err
+}
+
+// runBoth runs a trial on both rings at once, so that other work on the machine affects them alike.
+func (c *comparison) runBoth(ctx context.Context, t trial) (base, next *result, err error) {
+	c.base.setRoundTrip(t.roundTrip)
+	c.next.setRoundTrip(t.roundTrip)
+	var baseErr, nextErr error
+	var both sync.WaitGroup
+	both.Go(func() { base, baseErr = c.base.run(ctx, t.workload, t.protocol, t.rounds) })
+	both.Go(func() { next, nextErr = c.next.run(ctx, t.workload, t.protocol, t.rounds) })
+	both.Wait()
+	return base, next, errors.Join(baseErr, nextErr)
+}
+
+func (c *comparison) addRow(t trial, base, next *result) {
+	row := []string{t.workload.name, t.protocol, t.distance()}
+	was, is := t.figures(base), t.figures(next)
+	for i := range was {
+		cell := ""
+		if was[i] != 0 || is[i] != 0 {
+			cell = measure.Number(was[i]) + " > " + measure.Number(is[i])
+		}
+		row = append(row, cell)
+	}
+	c.table.Add(row...)
+}
+
+// figures returns the numbers of a row of the table.
+func (t trial) figures(r *result) []float64 {
+	latencies, refused := r.totals()
+	trips := 0.0
+	if t.roundTrip > 0 {
+		trips = t.roundTrips(latencies)
+	}
+	return []float64{
+		float64(len(latencies)-refused) / r.elapsed.Seconds(),
+		r.perCall(r.cpu.Microseconds()) / 1000,
+		r.perCall(r.messages),
+		r.perCall(r.bytes) / 1024,
+		trips,
+		float64(refused),
+	}
+}

@@ -1,0 +1,71 @@
+package regress
+
+import (
+	"slices"
+	"time"
+)
+
+// distantRoundTrip is long compared with the CPU time of a call.
+const distantRoundTrip = 100 * time.Millisecond
+
+// A trial is a workload over one protocol, at one distance between the members.
+type trial struct {
+	workload  workload
+	protocol  string
+	roundTrip time.Duration
+	// rounds is how often each client runs its script.
+	rounds int
+}
+
+func (t trial) distance() string {
+	if t.roundTrip == 0 {
+		return "loopback"
+	}
+	return t.roundTrip.String()
+}
+
+// plan returns the trials for one configuration.
+func plan(workloads []workload, configuration string, short bool) (trials []trial) {
+	for d, roundTrip := range []time.Duration{distantRoundTrip, 0} {
+		for i, w := range workloads {
+			usable := slices.DeleteFunc(slices.Clone(protocols), func(protocol string) bool {
+				return !w.groups[0].script.needs.metBy(protocol, configuration)
+			})
+			if short {
+				turn := i + d + slices.Index(configurations, configuration)
+				usable = w.shortProtocols(usable, roundTrip, turn)
+			}
+			for _, protocol := range usable {
+				trials = append(trials, trial{w, protocol, roundTrip, w.rounds(roundTrip, short)})
+			}
+		}
+	}
+	return trials
+}
+
+// shortProtocols returns the protocols over which the short form runs a workload. Crowds keep only the distance
+// at which queues show, and transfers only the one at which they are quick. Most workloads take turns at the
+// protocols, so that each distance and configuration has a different one.
+func (w workload) shortProtocols(usable []string, roundTrip time.Duration, turn int) []string {
+	switch {
+	case w.short == omitted, len(usable) == 0, w.kind == crowded && roundTrip == 0, w.kind == bulk && roundTrip > 0:
+		return nil
+	case w.short == everyProtocol:
+		return usable
+	}
+	return []string{usable[turn%len(usable)]}
+}
+
+func (w workload) rounds(roundTrip time.Duration, short bool) int {
+	rounds := 4
+	if short {
+		rounds = 2
+	}
+	switch {
+	case w.kind == bulk:
+		return 1
+	case w.kind == alone && roundTrip == 0:
+		return 4 * rounds // These are quick, and give the most exact counts.
+	}
+	return rounds
+}

@@ -1,0 +1,27 @@
+package regress
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestShortFormRunsEveryScriptOverEveryProtocol(t *testing.T) {
+	covered := map[string][]string{}
+	for _, configuration := range configurations {
+		for _, trial := range plan(allWorkloads(), configuration, true) {
+			covered[trial.workload.name] = append(covered[trial.workload.name], trial.protocol)
+		}
+	}
+	for _, w := range allWorkloads() {
+		require.Equal(t, w.short == omitted, len(covered[w.name]) == 0, w.name)
+		if w.short == omitted || (w.kind != alone && w.short == oneProtocol) {
+			continue
+		}
+		for _, protocol := range protocols {
+			usable := w.groups[0].script.needs.metBy(protocol, recommended)
+			require.Equal(t, usable, slices.Contains(covered[w.name], protocol), "%s over %s", w.name, protocol)
+		}
+	}
+}
