@@ -180,7 +180,7 @@ fuzz: ## Run each fuzz target for FUZZTIME
 
 ##@ Test with real processes
 
-.PHONY: integration soak upgrade-test hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test s3-test
+.PHONY: integration soak upgrade-test regress hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test s3-test
 
 # $(call apt,PACKAGES) installs Debian packages, or says how to.
 apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1); } || \
@@ -195,6 +195,7 @@ soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats
 RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42 \
 	0.3.0=778ba2a36e43327a076f92a99d271194484e57de 0.4.0=2d8b50af38601d23ca2987e9106278a4d82a3de8
 VERSIONS := $(foreach r,$(RELEASED),$(firstword $(subst =, ,$(r))))
+RELEASE  := $(lastword $(VERSIONS))
 
 # Builds an earlier release. If the Git history lacks its commit, this says so and creates no file.
 bin/released/%:
@@ -210,6 +211,12 @@ upgrade-test: build $(addprefix bin/released/,$(VERSIONS)) ## Test rolling upgra
 		echo "testing only the upgrade of data that earlier versions wrote"; unset INTEGRATION_RELEASED; \
 	fi; \
 	INTEGRATION_BINARY=$(abspath $(BIN)) $(GOTEST) -count 1 -timeout 5m -v -run TestUpgrade ./integration
+
+# The release is built without the profile, so this checkout is too.
+regress: PGO = off
+regress: build bench-program bin/released/$(RELEASE) ## Fail if this checkout serves less or costs more than the last release, or than RELEASE (ARGS=-short)
+	@if [ -f bin/released/$(RELEASE) ]; then bin/bench regress -bin $(BIN) -base bin/released/$(RELEASE) $(ARGS); \
+	else echo "nothing was compared; run git fetch --unshallow"; fi
 
 hosts-test: node-test ## Test the Vault and OpenBao adapters, real Vault servers, and a Node.js host
 	$(MAKE) hosts-fast HOSTARGS=
