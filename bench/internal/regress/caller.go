@@ -120,24 +120,28 @@ func (c *caller) call(name string, f func(ctx context.Context) error) {
 	c.failed = err != nil
 }
 
-// request calls a route of Consul's API, and returns the body of the response.
-func (c *caller) request(name, method, path string, body []byte) (response []byte) {
+// request calls a route of Consul's API.
+func (c *caller) request(name, method, path string, body []byte) {
 	c.call(name, func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, method, c.url+path, bytes.NewReader(body))
 		if err != nil {
 			return err
 		}
-		req.Header.Set("X-Consul-Token", c.token)
-		resp, err := c.transport.RoundTrip(req)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = resp.Body.Close() }() // the body has been read, or has failed
-		response, err = io.ReadAll(resp.Body)
-		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("%s: %.200s", resp.Status, response)
-		}
-		return err
+		return c.send(c.transport, req)
 	})
-	return response
+}
+
+// send reads the whole response to a request, and fails unless its status is 200.
+func (c *caller) send(transport *http.Transport, req *http.Request) error {
+	req.Header.Set("X-Consul-Token", c.token)
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }() // the body has been read, or has failed
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %.200s", resp.Status, bytes.TrimSpace(body))
+	}
+	return err
 }

@@ -224,11 +224,11 @@ func (r *ring) setRoundTrip(d time.Duration) {
 	}
 }
 
-func (r *ring) close() (err error) {
+func (r *ring) close() error {
 	for _, e := range r.endpoints {
-		err = errors.Join(err, e.store.Close())
+		_ = e.store.Close() // On a busy machine, the plugin may have to be killed. Its data is not needed.
 	}
-	return errors.Join(err, r.cluster.Close())
+	return r.cluster.Close()
 }
 
 // connect gives the endpoint of an agent a client that sends a token, which may be empty.

@@ -1,7 +1,7 @@
 package regress
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -118,17 +118,32 @@ func put(s size) func(*caller) {
 	return func(c *caller) { c.put("put of a "+s.name+" value", s.value(), backend.PutOptions{}) }
 }
 
-// putIfAbsent uploads a value for a key that exists, which costs the members no disk space.
-func putIfAbsent(s size) func(*caller) {
+// upload sends a value over a slow connection of its own. The put is conditional and the key exists, so the members
+// need not store the value.
+func upload(s size) func(*caller) {
 	return func(c *caller) {
-		c.call("conditional put of a "+s.name+" value", func(ctx context.Context) error {
-			_, err := c.store.Put(ctx, small.key(c.number), s.value(), backend.PutOptions{If: backend.IfAbsent()})
-			if backend.CodeOf(err) == backend.Conflict {
-				return nil
+		transport := c.transport.Clone()
+		defer transport.CloseIdleConnections()
+		c.call("slow upload of a "+s.name+" value", func(ctx context.Context) error {
+			first, second := s.value()[:s.bytes/2], s.value()[s.bytes/2:]
+			body := io.MultiReader(bytes.NewReader(first), hiccup{ctx}, bytes.NewReader(second))
+			url := c.url + "/v1/kv/" + small.key(c.number) + "?cas=0"
+			req, err := http.NewRequestWithContext(ctx, http.MethodPut, url, body)
+			if err != nil {
+				return err
 			}
-			return cmp.Or(err, errors.New("the put replaced an existing key"))
+			req.ContentLength = int64(s.bytes)
+			return c.send(transport, req)
 		})
 	}
+}
+
+// hiccup is an empty reader that takes a second, so that uploads overlap on any machine.
+type hiccup struct{ ctx context.Context }
+
+func (h hiccup) Read([]byte) (int, error) {
+	measure.Sleep(h.ctx, time.Second)
+	return 0, io.EOF
 }
 
 func listValues(s size) func(*caller) {

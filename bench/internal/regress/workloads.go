@@ -99,7 +99,7 @@ var transfers = []transfer{
 	{group{script{"export", needsHTTP, export(large, readerPause)}, few}, oneProtocol},
 	{group{script{"get-huge", needsRecommended, get(huge)}, few}, omitted},
 	// These two have more bytes in flight than an agent may buffer.
-	{group{script{"upload-huge", needsHTTP | needsRecommended, putIfAbsent(huge)}, 24}, everyProtocol},
+	{group{script{"upload-huge", needsHTTP | needsRecommended, upload(huge)}, 24}, everyProtocol},
 	{group{script{"put-huge", needsRecommended, put(huge)}, 24}, omitted},
 }
 
