@@ -47,6 +47,11 @@ func (c *comparison) judge(ctx context.Context, t trial) error {
 		return err
 	}
 	c.addRow(t, base, next)
+	for name, o := range base.calls {
+		if o.refused > 0 { // Little is compared then, so say why.
+			c.progress.Printf("%s: the base refused %d of %q: %v", c.describe(t), o.refused, name, o.firstErr)
+		}
+	}
 	suspected := t.compare(base, next)
 	if len(suspected) > 0 {
 		c.progress.Printf("repeating %s to check %s: %s", c.describe(t), suspected[0].subject, suspected[0].detail)
