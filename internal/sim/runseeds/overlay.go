@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -141,10 +142,15 @@ func writeOverlay(goTool, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	shrinkable, err := editLimits(".", limits)
+	if err != nil {
+		return "", err
+	}
+	maps.Copy(files, shrinkable)
 	files[filepath.Join(simulation, "bridge_test.go")] = bridge
 	replace := map[string]string{}
 	for path, text := range files {
-		replace[path] = filepath.Join(dir, filepath.Base(path)+".overlay")
+		replace[path] = filepath.Join(dir, filepath.Base(filepath.Dir(path))+"-"+filepath.Base(path)+".overlay")
 		if err := os.WriteFile(replace[path], []byte(text), 0o644); err != nil {
 			return "", err
 		}

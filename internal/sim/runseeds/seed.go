@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/sim/shrink"
 )
 
 // seedTimeout ends a run in which a goroutine spins, so that virtual time stops.
@@ -48,6 +50,7 @@ func (r runner) run(ctx context.Context, seed uint64) result {
 	cmd := exec.CommandContext(ctx, r.binary, append([]string{fmt.Sprint("-seed=", seed)}, r.args...)...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // prints the goroutines
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = simulation, []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC"}, log, log
+	cmd.Env = append(cmd.Env, fmt.Sprint(shrink.Variable, "=", seed))
 	profile := res.path + ".cover"
 	if *cover {
 		cmd.Args = append(cmd.Args, "-test.coverprofile="+profile)
