@@ -74,7 +74,7 @@ clean: ## Remove build output
 
 ##@ Test
 
-.PHONY: test quick test-packages test-beside test-sims lint verify test-race race-fast sim sim-node mutations model fuzz
+.PHONY: test quick test-packages test-beside test-sims lint verify test-race race-fast sim sim-node sim-rules mutations model fuzz
 
 # -w omits debug information, so the binaries that tests build link faster.
 TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GOTEST) -timeout 30m -parallel 6
@@ -165,6 +165,11 @@ sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fai
 
 sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover reports their coverage)
 	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) $(ARGS)
+
+RULES ?= all
+sim-rules: SEEDS = 300
+sim-rules: ## Disable each of RULES in turn, and report after how many of SEEDS whole-node simulations one fails
+	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) -rules $(RULES) $(ARGS)
 
 mutations: ## Disable each protocol rule and barrier in turn, and check that a test fails
 	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(SIMS) ./internal/sim/hostsim ./internal/protocol/vote

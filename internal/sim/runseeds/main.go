@@ -31,6 +31,7 @@ var (
 	count   = flag.Uint64("seeds", 100, "the number of seeds; 0 runs until one fails")
 	workers = flag.Uint("j", uint(runtime.GOMAXPROCS(0)), "how many seeds run at once")
 	cover   = flag.Bool("cover", false, "report the statement coverage of the node")
+	rules   = flag.String("rules", "", "disable each of these rules in turn, or \"all\", and report which seed finds it")
 	outDir  = flag.String("dir", "bin/nodesim", "the directory for the binary and the logs")
 )
 
@@ -48,6 +49,9 @@ func run(ctx context.Context) error {
 	if *workers == 0 {
 		return errors.New("-j must be at least 1")
 	}
+	if *rules != "" && (*count == 0 || *cover) {
+		return errors.New("-rules needs a number of seeds, and reports no coverage")
+	}
 	dir, err := filepath.Abs(*outDir)
 	if err != nil {
 		return err
@@ -55,6 +59,9 @@ func run(ctx context.Context) error {
 	r := runner{dir: dir, binary: filepath.Join(dir, "nodesim.test"), args: flag.Args()}
 	if err := r.build(); err != nil {
 		return err
+	}
+	if *rules != "" {
+		return r.searchRules(ctx, *rules)
 	}
 	var (
 		mu                      sync.Mutex
@@ -112,7 +119,11 @@ func (r runner) build() error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(*goTool, "test", "-c", "-vet=off", "-tags=nodesim", "-overlay="+overlay, "-o="+r.binary, simulation)
+	tags := "-tags=nodesim"
+	if *rules != "" {
+		tags += ",mutation"
+	}
+	cmd := exec.Command(*goTool, "test", "-c", "-vet=off", tags, "-overlay="+overlay, "-o="+r.binary, simulation)
 	if *cover {
 		cmd.Args = append(cmd.Args, "-coverpkg="+node)
 	}

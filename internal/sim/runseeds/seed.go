@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ var (
 type runner struct {
 	dir, binary string
 	args        []string
+	// rule is the rule that is disabled, if any.
+	rule string
 }
 
 // result is the outcome of one run.
@@ -39,7 +42,7 @@ type result struct {
 }
 
 func (r runner) run(ctx context.Context, seed uint64) result {
-	res := result{seed: seed, path: filepath.Join(r.dir, fmt.Sprintf("seed-%d.log", seed))}
+	res := result{seed: seed, path: filepath.Join(r.dir, strings.TrimPrefix(fmt.Sprintf("%s-seed-%d.log", r.rule, seed), "-"))}
 	log, err := os.Create(res.path)
 	if res.err = err; err != nil {
 		return res
@@ -51,6 +54,9 @@ func (r runner) run(ctx context.Context, seed uint64) result {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // prints the goroutines
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = simulation, []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC"}, log, log
 	cmd.Env = append(cmd.Env, fmt.Sprint(shrink.Variable, "=", seed))
+	if r.rule != "" {
+		cmd.Args = append(cmd.Args, "-rule="+r.rule)
+	}
 	profile := res.path + ".cover"
 	if *cover {
 		cmd.Args = append(cmd.Args, "-test.coverprofile="+profile)
@@ -82,14 +88,16 @@ func (r runner) replay(ctx context.Context, before result) error {
 	return nil
 }
 
+// reason returns why a run has failed.
+func (res result) reason() string {
+	return cmp.Or(strings.TrimSpace(failureLine.FindString(res.log)), res.err.Error())
+}
+
 // report describes a failure. The history has the phases, faults, starts and crashes that led to it.
 func (res result) report(withHistory bool) string {
-	why, history := res.err.Error(), ""
-	if at := failureLine.FindStringIndex(res.log); at != nil {
-		why = strings.TrimSpace(res.log[at[0]:at[1]])
-		if withHistory {
-			history = strings.Join(eventLine.FindAllString(res.log[:at[1]], -1), "\n") + "\n"
-		}
+	history := ""
+	if at := failureLine.FindStringIndex(res.log); at != nil && withHistory {
+		history = strings.Join(eventLine.FindAllString(res.log[:at[1]], -1), "\n") + "\n"
 	}
-	return fmt.Sprintf("--- FAIL: seed %d: %s\n%s    calls and logs: %s; replay: make sim-node SEEDS=1 SEED=%[1]d\n", res.seed, why, history, res.path)
+	return fmt.Sprintf("--- FAIL: seed %d: %s\n%s    calls and logs: %s; replay: make sim-node SEEDS=1 SEED=%[1]d\n", res.seed, res.reason(), history, res.path)
 }
