@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,11 +35,17 @@ type callers struct {
 	crew
 	calls, succeeded, lastValue int
 	checks                      []func()
+	audits                      []audit
+	// cold is nil in the scenarios that undo writes.
+	cold *registers
 	// healthy is set for the final reads, which must succeed.
 	healthy []*machine
 }
 
-// start starts one of the workloads.
+// An audit reads all keys of a workload, which adds to its history, and finally checks that history.
+type audit struct{ read, check func() }
+
+// start starts the cold keys and one of the workloads. Former lock holders may write beside them.
 func (c *callers) start() {
 	workloads := map[string]func(*callers){"lists": startLists, "registers": startRegisters, "locks": startLocks, "hosts": startHosts}
 	name, http := pick("lists", "lists", "registers", "registers", "locks", "hosts"), c.level > 1 && oneIn(3)
@@ -49,7 +56,11 @@ func (c *callers) start() {
 	if http {
 		startHTTP(c)
 	}
+	c.startCold()
 	workloads[name](c)
+	if name != "locks" && oneIn(3) {
+		startLocks(c)
+	}
 	if oneIn(4) {
 		startBulk(c)
 	}
@@ -60,7 +71,10 @@ func (c *callers) start() {
 func (c *callers) finally(check func()) { c.checks = append(c.checks, check) }
 
 func (c *callers) judgeSafety(healthy []*machine) {
-	c.healthy = healthy
+	defer with(&c.healthy, healthy)()
+	for _, a := range c.audits {
+		a.read()
+	}
 	for _, check := range c.checks {
 		check()
 	}
@@ -70,15 +84,25 @@ func (c *callers) unique() int { c.lastValue++; return c.lastValue }
 
 // call runs f at a random node, directly or over HTTP.
 func (c *callers) call(what string, f func(context.Context, storage) error) (name string, _ history.Outcome, _ error) {
+	return c.callAmong(c.machines, what, f)
+}
+
+// callAmong is call for some of the machines.
+func (c *callers) callAmong(at []*machine, what string, f func(context.Context, storage) error) (name string, _ history.Outcome, _ error) {
 	if c.adminToken != "" && oneIn(2) {
-		return c.callAt("HTTP "+what, func(ctx context.Context, p *process) error { return f(ctx, p.httpClient(c.adminToken)) })
+		return c.callAtOneOf(at, "HTTP "+what, func(ctx context.Context, p *process) error { return f(ctx, p.httpClient(c.adminToken)) })
 	}
-	return c.callAt(what, func(ctx context.Context, p *process) error { return f(ctx, p.node) })
+	return c.callAtOneOf(at, what, func(ctx context.Context, p *process) error { return f(ctx, p.node) })
 }
 
 // callAt runs f at a random process.
 func (c *callers) callAt(what string, f func(context.Context, *process) error) (name string, _ history.Outcome, _ error) {
-	up, timeout := c.running(), pick(2*time.Second, 2*time.Second, 500*ms, 500*ms, 6*time.Second, rand.N(6*c.far+4*c.sync))
+	return c.callAtOneOf(c.machines, what, f)
+}
+
+func (c *callers) callAtOneOf(at []*machine, what string, f func(context.Context, *process) error) (name string, _ history.Outcome, _ error) {
+	up := c.where(func(m *machine) bool { return m.up() && slices.Contains(at, m) })
+	timeout := pick(2*time.Second, 2*time.Second, 500*ms, 500*ms, 6*time.Second, rand.N(6*c.far+4*c.sync))
 	if c.healthy != nil {
 		up, timeout = c.healthy, callBound
 	}

@@ -75,6 +75,16 @@ func damageScenario(c *callers) {
 	}
 }
 
+// flipCells flips a bit among the member's cells.
+func (m *machine) flipCells() {
+	m.damage(func(table []byte) int {
+		if firstTable(table) != cellTable {
+			return -1
+		}
+		return rand.N(len(table) * 3 / 4)
+	})
+}
+
 // damage flips a bit in each table for which where returns an offset. The member may be stopped for that.
 func (m *machine) damage(where func(table []byte) int) {
 	m.w.claim(func(o *machine) bool { return o == m })
@@ -113,22 +123,30 @@ func (d *disk) tables() map[string][]byte {
 	return tables
 }
 
+// cellTable is the first byte of the rows of cells.
+const cellTable = 'c'
+
 // isRepairable reports whether a table holds cells, heads, indexes or the change log.
-func isRepairable(table []byte) bool {
+func isRepairable(table []byte) bool { return strings.ContainsRune("LMcegh", rune(firstTable(table))) }
+
+// firstTable returns the first byte of the first row in a table, or 0 if that cannot be read.
+func firstTable(table []byte) byte {
 	var file objstorage.MemObj
 	file.Write(bytes.Clone(table))
 	r, err := sstable.NewReader(context.Background(), &file, pebble.DefaultOptions().MakeReaderOptions())
 	if err != nil {
-		return false
+		return 0
 	}
 	defer r.Close()
 	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
 	if err != nil {
-		return false
+		return 0
 	}
 	defer it.Close()
-	first := it.First()
-	return first != nil && bytes.ContainsAny(first.K.UserKey[:1], "LMcegh")
+	if first := it.First(); first != nil {
+		return first.K.UserKey[0]
+	}
+	return 0
 }
 
 // judgeDisks requires that all damage gets repaired.

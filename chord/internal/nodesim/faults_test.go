@@ -39,6 +39,7 @@ var (
 	shutdown  = fault{"shutdown", func(m *machine) func() { m.proc.stop(); return m.start }}
 	isolation = fault{"isolation", func(m *machine) func() { return m.w.isolate(anyPort, m) }}
 	stall     = fault{"stalled disk", func(m *machine) func() { return with(&m.disk.stalled, true) }}
+	hangUp    = fault{"lost connections", func(m *machine) func() { m.proc.host.Reset(func() bool { return true }); return func() {} }}
 	slowDisk  = fault{"slow disk", func(m *machine) func() { return with(&m.disk.syncLag, pick(100*ms, 300*ms, 700*ms)) }}
 )
 
@@ -188,7 +189,7 @@ func (w *world) strike(m *machine, f fault) {
 func (w *world) ambush(steps []string) {
 	if m := w.awaitStep(pick(steps...), 3*time.Second); m != nil {
 		time.Sleep(pick(0, 0, rand.N(w.far), rand.N(10*w.far)))
-		w.strike(pick(m, nil), pick(powerLoss, powerLoss, crash, isolation, isolation, stall, blackout))
+		w.strike(pick(m, nil), pick(powerLoss, powerLoss, crash, isolation, isolation, stall, blackout, hangUp))
 	}
 }
 
@@ -199,7 +200,7 @@ func (w *world) storm(aimAt []string, during func()) {
 	defer with(&w.preempt, pick(0, 500, 5000))()
 	var kinds []fault
 	for range 2 + rand.N(4) {
-		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{blackout, split, blockedMesh, overload, overload, badTimeServer, badTimeServer})...))
+		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{relay, relay, relay, blackout, split, blockedMesh, overload, overload, badTimeServer, badTimeServer})...))
 	}
 	var c crew
 	defer c.stop()

@@ -30,7 +30,7 @@ type lists struct {
 
 func newLists(c *callers) *lists {
 	l := &lists{callers: c, acked: map[string]int{}, snapshots: map[string]map[string][]int{}}
-	c.finally(l.check)
+	c.audits = append(c.audits, audit{l.readAll, l.check})
 	return l
 }
 
@@ -207,12 +207,15 @@ func (l *lists) follower() func() {
 	}
 }
 
-func (l *lists) check() {
+func (l *lists) readAll() {
 	for _, key := range slices.Sorted(maps.Keys(l.acked)) {
 		t := l.begin()
 		t.read(key, l.mustGet(key))
 		t.end("the final read", history.Committed, nil)
 	}
+}
+
+func (l *lists) check() {
 	if err := history.Check(l.txns); err != nil {
 		l.failf("safety", "%v", err)
 	}

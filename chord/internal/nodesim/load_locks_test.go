@@ -21,6 +21,8 @@ type locks struct {
 	// locked and fenced are the highest tokens that were acknowledged.
 	locked, fenced uint64
 	refused, read  map[int]bool
+	// holders are those whose fences were raised.
+	holders []holder
 }
 
 // holder is a caller that has had the lock.
@@ -36,7 +38,7 @@ func startLocks(c *callers) {
 		if _, _, err := c.call("lock", func(ctx context.Context, s storage) error { return l.acquire(ctx, s, &h) }); err != nil {
 			return
 		}
-		l.fenced = max(l.fenced, h.fence.Token)
+		l.fenced, l.holders = max(l.fenced, h.fence.Token), append(l.holders, h)
 		var wg sync.WaitGroup
 		wg.Go(func() { l.use(h, "f/0", true) })
 		wg.Go(func() { l.use(h, "f/1", true) })
@@ -44,13 +46,33 @@ func startLocks(c *callers) {
 		wg.Wait()
 	})
 	c.loop(1, 8*time.Second, l.dropOtherFence)
-	c.finally(func() {
-		for value := range l.refused {
-			if l.read[value] {
-				c.failf("safety", "the write of %d was refused, but has taken effect", value)
-			}
+	c.loop(1, time.Second, l.writeAsFormerHolder)
+	c.audits = append(c.audits, audit{l.readAll, l.check})
+}
+
+// writeAsFormerHolder writes with a token that has been fenced off, if there is one.
+func (l *locks) writeAsFormerHolder() {
+	former := slices.DeleteFunc(slices.Clone(l.holders), func(h holder) bool { return h.fence.Token == l.fenced })
+	if len(former) > 0 {
+		l.write(pick(former[len(former)-1], pick(former...)), pick("f/0", "f/1"), true)
+	}
+}
+
+func (l *locks) readAll() {
+	for range 3 {
+		l.writeAsFormerHolder()
+	}
+	for _, key := range []string{"f/0", "f/1", "s/0"} {
+		l.read[append(numbers(l.mustGet(key)), 0, 0)[1]] = true
+	}
+}
+
+func (l *locks) check() {
+	for value := range l.refused {
+		if l.read[value] {
+			l.failf("safety", "the write of %d was refused, but has taken effect", value)
 		}
-	})
+	}
 }
 
 func (l *locks) acquire(ctx context.Context, s storage, h *holder) error {
@@ -104,15 +126,53 @@ func (l *locks) write(h holder, key string, byFence bool) bool {
 		ops[0].Fence, newest = backend.Fence{}, l.locked
 		ops = append(ops, backend.TxnOp{Verb: backend.VerbCheckSession, Key: "lock", Session: h.session})
 	}
-	name, outcome, err := l.call(fmt.Sprintf("write %s=%s in %d operations", key, ops[0].Value, len(ops)),
-		func(ctx context.Context, s storage) error { return errOf(s.Txn(ctx, ops)) })
-	if err == nil && newest > h.fence.Token {
+	how := "txn"
+	if byFence {
+		how = pick("txn", "txn", "put", "tx")
+	}
+	var refusal error
+	name, outcome, err := l.call(fmt.Sprintf("write %s=%s by %s in %d operations", key, ops[0].Value, how, len(ops)), func(ctx context.Context, s storage) error {
+		err := writeOps(ctx, s, ops, how)
+		if code := backend.CodeOf(err); code == backend.Fenced || code == backend.Conflict { // the right answer, also in the final reads
+			refusal, err = err, nil
+		}
+		return err
+	})
+	succeeded := err == nil && refusal == nil
+	if succeeded && newest > h.fence.Token {
 		l.failf("safety", "%s has succeeded for a former holder", name)
 	}
-	if outcome == history.Aborted {
+	if outcome == history.Aborted || refusal != nil {
+		l.logf("     refused: %v", refusal)
 		l.refused[value] = true
 	}
-	return err == nil
+	return succeeded
+}
+
+// writeOps sends a set and perhaps another operation as a "txn", as an interactive "tx", or only the set as a "put".
+func writeOps(ctx context.Context, s storage, ops []backend.TxnOp, how string) error {
+	switch how {
+	case "txn":
+		return errOf(s.Txn(ctx, ops))
+	case "put":
+		return errOf(s.Put(ctx, ops[0].Key, ops[0].Value, backend.PutOptions{Fence: ops[0].Fence}))
+	}
+	tx, err := s.Begin(ctx, backend.TxOptions{})
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback(ctx)
+	for _, op := range ops {
+		if op.Verb == backend.VerbSet {
+			err = tx.Put(ctx, op.Key, op.Value, backend.PutOptions{Fence: op.Fence})
+		} else {
+			_, err = tx.Get(ctx, op.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return tx.Commit(ctx)
 }
 
 // dropOtherFence raises and drops the fence of another lock, which must not affect the first.

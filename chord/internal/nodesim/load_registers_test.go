@@ -4,9 +4,13 @@ package nodesim
 
 import (
 	"context"
+	crand "crypto/rand"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -51,27 +55,49 @@ var folderModel = porcupine.Model{
 // registers is the workload of blind writes and deletes, which lists cannot express. It must be linearizable.
 type registers struct {
 	*callers
+	// root is the first part of the keys. If padded is set, some values are large enough for a block of their own.
+	root   string
+	padded bool
 	// weight counts the calls. Those with an unknown outcome count more, because each one doubles the search.
 	weight  int
 	folders map[int][]porcupine.Operation
+	// unknown counts the writes with an unknown outcome in each folder.
+	unknown map[int]int
+}
+
+func newRegisters(c *callers, root string) *registers {
+	r := &registers{callers: c, root: root, folders: map[int][]porcupine.Operation{}, unknown: map[int]int{}}
+	c.audits = append(c.audits, audit{r.readAll, r.check})
+	return r
 }
 
 func startRegisters(c *callers) {
-	r := &registers{callers: c, folders: map[int][]porcupine.Operation{}}
+	r := newRegisters(c, "r")
 	c.loop(5, 250*ms, func() {
 		r.weight++
-		r.step(max(0, r.weight/accessesPerFolder-rand.N(8)/7),
-			pick("get", "get", "put", "put", "create", "delete", "pop", "txn", "txn", "txn", "txn", "list", "names", "tree", "prune"))
+		r.step(c.machines, max(0, r.weight/accessesPerFolder-rand.N(8)/7),
+			pick("get", "get", "put", "put", "create", "delete", "pop", "txn", "txn", "txn", "txn", "tx", "list", "names", "tree", "prune"))
 	})
 	c.loop(3, 4*time.Second, c.expire)
 	c.loop(1, time.Second, c.watch)
-	c.finally(r.check)
 }
 
-func (r *registers) step(folder int, kind string) {
+// step makes one call of a kind at one of the machines. The kind "gets" makes one for each key.
+func (r *registers) step(at []*machine, folder int, kind string) {
+	if kind != "gets" {
+		r.access(at, folder, kind, rand.N(3))
+		return
+	}
+	for i := range 3 {
+		r.access(at, folder, "get", i)
+	}
+}
+
+// access makes a call, and adds it to the history. If it concerns one key, that is key i.
+func (r *registers) access(at []*machine, folder int, kind string, i int) {
 	none := [3]int{untouched, untouched, untouched}
-	a, prefix, began := &access{saw: none, wrote: none}, fmt.Sprintf("r/%d/", folder), r.now()
-	name, outcome, err := r.call(kind+" "+prefix, func(ctx context.Context, s storage) error { return r.apply(ctx, s, a, prefix, kind) })
+	a, prefix, began := &access{saw: none, wrote: none}, fmt.Sprintf("%s/%d/", r.root, folder), r.now()
+	name, outcome, err := r.callAmong(at, kind+" "+prefix, func(ctx context.Context, s storage) error { return r.apply(ctx, s, a, prefix, kind, i) })
 	r.logf("     saw %v, wrote %v", a.saw, a.wrote)
 	op := porcupine.Operation{Input: a, Call: int64(began), Return: int64(r.now())}
 	switch a.name = name; {
@@ -80,17 +106,23 @@ func (r *registers) step(folder int, kind string) {
 	case err != nil:
 		a.maybe, op.Return = true, math.MaxInt64
 		r.weight += accessesPerFolder / 8
+		r.unknown[folder]++
 	}
 	r.folders[folder] = append(r.folders[folder], op)
 }
 
 func (r *registers) write(a *access, i int) []byte {
 	a.wrote[i] = r.unique()
-	return encode(a.wrote[i])
+	value := encode(a.wrote[i])
+	if r.padded && oneIn(3) {
+		noise := make([]byte, 2500)
+		crand.Read(noise)
+		value = fmt.Appendf(value, " %x", noise)
+	}
+	return value
 }
 
-func (r *registers) apply(ctx context.Context, s storage, a *access, prefix, kind string) error {
-	i := rand.N(3)
+func (r *registers) apply(ctx context.Context, s storage, a *access, prefix, kind string, i int) error {
 	switch key := fmt.Sprint(prefix, i); kind {
 	case "get":
 		e, err := s.Get(ctx, key, backend.GetOptions{})
@@ -115,7 +147,13 @@ func (r *registers) apply(ctx context.Context, s storage, a *access, prefix, kin
 		a.wrote = [3]int{}
 		return errOf(s.Txn(ctx, []backend.TxnOp{{Verb: backend.VerbDeleteTree, Key: prefix}}))
 	case "txn":
-		return r.txn(ctx, s, a, prefix)
+		return r.txn(ctx, s, a, prefix, func() int { return rand.N(8) })
+	case "fill":
+		return r.txn(ctx, s, a, prefix, func() int { return 0 })
+	case "read txn":
+		return r.txn(ctx, s, a, prefix, func() int { return 7 })
+	case "tx":
+		return r.interactive(ctx, s, a, prefix)
 	}
 	entries, err := readPrefix(ctx, s, prefix, kind)
 	for i := range a.saw {
@@ -127,12 +165,13 @@ func (r *registers) apply(ctx context.Context, s storage, a *access, prefix, kin
 	return err
 }
 
-func (r *registers) txn(ctx context.Context, s storage, a *access, prefix string) error {
+// txn runs a one-shot transaction on two or three keys. For each, choose returns the case below.
+func (r *registers) txn(ctx context.Context, s storage, a *access, prefix string, choose func() int) error {
 	var ops []backend.TxnOp
 	order := rand.Perm(3)[:2+rand.N(2)]
 	for _, i := range order {
 		op := backend.TxnOp{Key: fmt.Sprint(prefix, i), Verb: backend.VerbGetOrEmpty}
-		switch rand.N(8) {
+		switch choose() {
 		case 0, 1, 2:
 			op.Verb, op.Value = backend.VerbSet, r.write(a, i)
 		case 3, 4:
@@ -154,15 +193,53 @@ func (r *registers) txn(ctx context.Context, s storage, a *access, prefix string
 	return nil
 }
 
+// interactive reads one key, and then sets or deletes the two others.
+func (r *registers) interactive(ctx context.Context, s storage, a *access, prefix string) error {
+	tx, err := s.Begin(ctx, backend.TxOptions{})
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback(ctx)
+	order := rand.Perm(3)
+	e, err := tx.Get(ctx, fmt.Sprint(prefix, order[0]))
+	if err != nil {
+		return err
+	}
+	a.saw[order[0]] = number(e)
+	for _, i := range order[1:] {
+		if key := fmt.Sprint(prefix, i); oneIn(3) {
+			a.wrote[i], err = 0, tx.Delete(ctx, key, backend.DeleteOptions{})
+		} else {
+			err = tx.Put(ctx, key, r.write(a, i), backend.PutOptions{})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return tx.Commit(ctx)
+}
+
+// readAll reads every key, including those that were deleted.
+func (r *registers) readAll() {
+	var calls sync.WaitGroup
+	for _, folder := range slices.Sorted(maps.Keys(r.folders)) {
+		calls.Go(func() {
+			r.step(r.machines, folder, pick("names", "names", "read txn"))
+			r.step(r.machines, folder, pick("gets", "list", "tree"))
+		})
+	}
+	calls.Wait()
+}
+
 func (r *registers) check() {
-	for folder := range r.folders {
-		if r.step(folder, "list"); porcupine.CheckOperations(folderModel, r.folders[folder]) {
+	for _, folder := range slices.Sorted(maps.Keys(r.folders)) {
+		if porcupine.CheckOperations(folderModel, r.folders[folder]) {
 			continue
 		}
 		for _, op := range r.folders[folder] {
 			r.logf("ACCESS %+v until %.4f", op.Input, time.Duration(op.Return).Seconds())
 		}
-		r.failf("safety", "the accesses to r/%d/ are not linearizable", folder)
+		r.failf("safety", "the accesses to %s/%d/ are not linearizable", r.root, folder)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 
 // lostScenario has one member lose a part of what it has acknowledged.
 func lostScenario(c *callers) {
-	c.form(anyLayout(), oneIn(4))
+	c.form(anyLayout(), oneIn(3))
 	c.start()
 	if oneIn(3) {
 		c.claim((*machine).isFounder).returnFromOldCopy()
@@ -36,6 +36,30 @@ func lostScenario(c *callers) {
 
 // spoilFile deletes, truncates or flips a bit in the newest file of a kind, if there is one.
 func (m *machine) spoilFile(kind string) error {
+	return m.rewriteFile(kind, func(b []byte) []byte {
+		if len(b) == 0 || oneIn(3) {
+			return nil
+		}
+		at := rand.N(len(b))
+		if kind == ".sst" || oneIn(2) {
+			return b[:at]
+		}
+		b[at] ^= 1 << rand.N(8)
+		return b
+	})
+}
+
+// loseLastWrites restarts a member whose disk has dropped the last batch of its log, or the last few, after the sync.
+func (m *machine) loseLastWrites() {
+	defer m.inject(crash)()
+	err := m.rewriteFile(".log", func(b []byte) []byte { return b[:max(0, len(b)-pick(1, 1, rand.N(2000)))] })
+	if err != nil {
+		m.w.failf("progress", "cannot damage the log of %s: %v", m, err)
+	}
+}
+
+// rewriteFile replaces the contents of the newest file of a kind, if there is one. If change returns nil, it deletes it.
+func (m *machine) rewriteFile(kind string, change func([]byte) []byte) error {
 	files, dir := m.disk.files, path.Join(dataDir, "db")
 	names, err := files.List(dir)
 	if names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, kind) }); len(names) == 0 {
@@ -48,13 +72,11 @@ func (m *machine) spoilFile(kind string) error {
 	}
 	b, err := io.ReadAll(f)
 	m.w.logf("FAULT %s: damage to %s", m, name)
-	if err := errors.Join(err, f.Close(), files.Remove(name)); err != nil || len(b) == 0 || oneIn(3) {
+	if err := errors.Join(err, f.Close(), files.Remove(name)); err != nil {
 		return err
 	}
-	if at := rand.N(len(b)); kind == ".sst" || oneIn(2) {
-		b = b[:at]
-	} else {
-		b[at] ^= 1 << rand.N(8)
+	if b = change(b); b == nil {
+		return nil
 	}
 	if f, err = files.Create(name, vfs.WriteCategoryUnspecified); err != nil {
 		return err

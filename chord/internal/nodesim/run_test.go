@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/sim/shrink"
 )
 
 var (
@@ -28,7 +30,8 @@ var scenarios = []scenario{
 	{"slow", slowScenario}, {"resize", resizeScenario}, {"faults", faultsScenario}, {"upgrade", upgradeScenario},
 	{"zones", zonesScenario}, {"faults", faultsScenario}, {"shrink", shrinkScenario}, {"joiners", joinersScenario},
 	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario}, {"lost", lostScenario},
-	{"damage", damageScenario},
+	{"damage", damageScenario}, {"majority", majorityScenario}, {"majority", majorityScenario}, {"majority", majorityScenario},
+	{"majority", majorityScenario},
 }
 
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.
@@ -48,19 +51,23 @@ func TestSeed(t *testing.T) {
 		w.replicas = pick(5, 5, 3)
 		c := &callers{world: w}
 
+		w.logf("LIMITS %v", shrink.Shrunk)
 		w.logf("PHASE scenario %s", s.name)
 		s.run(c)
 		c.stop()
 
 		w.logf("PHASE recovery, after %d of %d calls succeeded", c.succeeded, c.calls)
 		w.judgeRecovery()
+		w.judgeStores()
 		w.judgeCost(table, w.running())
 		w.judgeBusyPrefix()
 		w.judgeCleanHealth()
 
 		w.logf("PHASE lasting fault")
 		healthy, heal := w.beginLastingFault()
+		stop := c.keepUsingCold()
 		w.judgeLoad(healthy)
+		stop()
 		w.judgeHealth(healthy)
 		if len(w.running()) == len(healthy) {
 			w.judgeCost(table, healthy)
@@ -68,15 +75,19 @@ func TestSeed(t *testing.T) {
 		c.judgeSafety(healthy)
 
 		heal()
+		w.judgeRecovery()
 		if oneIn(4) {
 			w.logf("PHASE idle")
-			w.judgeRecovery()
 			w.judgeIdleRing()
 		} else if oneIn(3) {
 			w.logf("PHASE no quorum")
-			w.judgeRecovery()
 			w.judgeHealthWithoutQuorum()
-		} else if oneIn(4) {
+		}
+
+		w.logf("PHASE bare majorities, after %d of %d calls succeeded", c.succeeded, c.calls)
+		c.judgeMajorities()
+		w.judgeStores()
+		if oneIn(8) {
 			w.logf("PHASE join")
 			w.judgeRecovery()
 			w.judgeJoinBesideBadDisk()

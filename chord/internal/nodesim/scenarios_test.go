@@ -18,7 +18,7 @@ import (
 
 // anyLayout returns the layout of a ring that tolerates the loss of a member.
 func anyLayout() string {
-	return pick("---", "---", "---", "---", "abc", "abc", "-----", "aabbc", "aabbc", "----", "aaabc", "aaabbcc", "------")
+	return pick("---", "---", "---", "---", "abc", "abc", "-----", "aabbc", "aabbc", "----", "aaabc", "aaabbcc", "------", "------", "aabbcc")
 }
 
 // anyReapTime returns the default, or a time that many faults outlast.
@@ -94,7 +94,7 @@ func (m *machine) reconfigure(change func()) {
 
 func faultsScenario(c *callers) {
 	c.reap = anyReapTime()
-	c.form(anyLayout(), oneIn(3))
+	c.form(anyLayout(), oneIn(2))
 	c.start()
 	c.storm(writeSteps, func() { time.Sleep(stormTime) })
 }
@@ -102,7 +102,7 @@ func faultsScenario(c *callers) {
 // resizeScenario has members join and leave.
 func resizeScenario(c *callers) {
 	c.reap = anyReapTime()
-	c.form(pick("-", "-", "--", "---", "---", "abc", "-----", "aabbc", "------"), oneIn(5))
+	c.form(pick("-", "-", "--", "---", "---", "abc", "-----", "aabbc", "------"), oneIn(3))
 	c.start()
 	resize := func() {
 		members, idle := c.where(func(m *machine) bool { return !m.client }), c.idle()
@@ -172,7 +172,7 @@ func joinersScenario(c *callers) {
 
 // replaceScenario replaces a member that has lost its disk.
 func replaceScenario(c *callers) {
-	c.form(anyLayout(), oneIn(4))
+	c.form(anyLayout(), oneIn(2))
 	c.start()
 	c.stormDuring(func() {
 		m := c.claim((*machine).isFounder)
@@ -211,7 +211,7 @@ func upgradeScenario(c *callers) {
 
 // zonesScenario has a ring adopt zones, or moves members between them.
 func zonesScenario(c *callers) {
-	c.form(pick("---", "-----", "abc", "aabbc", "aabbcc"), oneIn(4))
+	c.form(pick("---", "-----", "abc", "aabbc", "aabbcc"), oneIn(3))
 	c.start()
 	c.stormDuring(func() {
 		for i, m := range c.machines {
