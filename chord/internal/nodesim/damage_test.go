@@ -27,16 +27,8 @@ import (
 func damageScenario(c *callers) {
 	c.form(pick("--", "---", "---", "---", "abc", "-----"), oneIn(4))
 	members := c.members()
-	values := make([][]byte, 4*len(members))
-	key := func(i int) string { return fmt.Sprintf("cold/%02d", i) }
-	for i := range values {
-		values[i] = make([]byte, 5000) // a block of its own
-		crand.Read(values[i])
-		c.await("progress", callBound, func() error {
-			return errOf(members[0].proc.node.Put(within(callBound), key(i), values[i], backend.PutOptions{}))
-		})
-	}
-	time.Sleep(time.Second)
+	c.losesMembers = true // keeps the storms from adding to the damage
+	values := c.putBlocks(4 * len(members))
 	c.start()
 	if c.configuration().New.FullyReplicated() { // otherwise the ranges of different blocks can overlap
 		together(members, func(m *machine) {
@@ -54,25 +46,49 @@ func damageScenario(c *callers) {
 			if time.Sleep(rand.N(stormTime / 4)); i == 2 && oneIn(2) {
 				c.add(victim.zone).start()
 			}
-			victim.damage(func(table []byte) int {
-				if !isRepairable(table) || oneIn(2) {
-					return -1
-				}
-				return len(table) - 1 - rand.N(pick(len(table), min(len(table), 2000)))
-			})
+			victim.damage(anyRepairableByte)
 		}
 	})
 	c.stop()
 	c.judgeDisks()
+	c.requireBlocks(victim, values)
+}
+
+func blockKey(i int) string { return fmt.Sprintf("blocks/%02d", i) }
+
+// putBlocks writes n values that each get a block of their own, and waits until all owners have them.
+func (c *callers) putBlocks(n int) (values [][]byte) {
+	for i := range n {
+		value := make([]byte, 5000)
+		crand.Read(value)
+		c.await("progress", callBound, func() error {
+			return errOf(c.machines[0].proc.node.Put(within(callBound), blockKey(i), value, backend.PutOptions{}))
+		})
+		values = append(values, value)
+	}
+	time.Sleep(time.Second)
+	return values
+}
+
+// requireBlocks reads the values of putBlocks.
+func (c *callers) requireBlocks(at *machine, values [][]byte) {
 	for i, want := range values {
 		c.await("safety", callBound, func() error {
-			e, err := victim.proc.node.Get(within(callBound), key(i), backend.GetOptions{})
+			e, err := at.proc.node.Get(within(callBound), blockKey(i), backend.GetOptions{})
 			if err == nil && (e == nil || !bytes.Equal(e.Value, want)) {
-				c.failf("safety", "%s has changed", key(i))
+				c.failf("safety", "%s has changed", blockKey(i))
 			}
 			return err
 		})
 	}
+}
+
+// anyRepairableByte picks an offset in about half of the tables that a member can repair, often in their metadata.
+func anyRepairableByte(table []byte) int {
+	if !isRepairable(table) || oneIn(2) {
+		return -1
+	}
+	return len(table) - 1 - rand.N(pick(len(table), min(len(table), 2000)))
 }
 
 // flipCells flips a bit among the member's cells.
@@ -88,11 +104,29 @@ func (m *machine) flipCells() {
 // damage flips a bit in each table for which where returns an offset. The member may be stopped for that.
 func (m *machine) damage(where func(table []byte) int) {
 	m.w.claim(func(o *machine) bool { return o == m })
+	m.harmed = true
+	m.moveCellsToTables()
 	s := m.core().Store
-	for s.Scrub(); s.ScrubReport().Running && s.Failed() == nil; { // moves all cells into tables
-		time.Sleep(10 * ms)
+	if s == nil { // it has given up its store
+		m.busy = false
+		return
 	}
 	defer m.inject(pick(shutdown, powerLoss, fault{"damage while running", func(*machine) func() { return s.Scrub }}))()
+	m.flipBits(where)
+}
+
+// moveCellsToTables makes a member flush its memtables.
+func (m *machine) moveCellsToTables() {
+	s := m.core().Store
+	if s == nil {
+		return
+	}
+	for s.Scrub(); s.ScrubReport().Running && s.Failed() == nil; {
+		time.Sleep(10 * ms)
+	}
+}
+
+func (m *machine) flipBits(where func(table []byte) int) {
 	tables := m.disk.tables()
 	for _, path := range slices.Sorted(maps.Keys(tables)) {
 		at := where(tables[path])

@@ -3,13 +3,16 @@
 package nodesim
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 
@@ -62,7 +65,8 @@ func (c *callers) checkPairs(writes map[int]pairWrite, finished time.Duration, c
 }
 
 func restoreScenario(c *callers) {
-	c.form(anyLayout(), oneIn(4))
+	c.form(anyLayout(), oneIn(3))
+	c.mayHalt = true
 	writes := c.startPairs()
 	snapshot := func(take func(*backend.Entry) error) (err error) {
 		for i := 0; i < 2*restoredPairs && err == nil; i++ {
@@ -95,7 +99,9 @@ func restoreScenario(c *callers) {
 // forceScenario loses a majority for good, and removes it by force.
 func forceScenario(c *callers) {
 	c.form(pick("---", "-----", "aabbc"), false)
-	c.mayLoseKeys = true
+	placement := c.machines[0].core().State().Placement
+	c.losesMembers, c.mayHalt, c.mayLoseKeys = true, true, !placement.Configuration().New.FullyReplicated()
+	blocks := c.putBlocks(8)
 	writes := c.startPairs()
 	c.stormDuring(func() {
 		var lost []string
@@ -108,6 +114,14 @@ func forceScenario(c *callers) {
 		c.checkPairs(writes, c.now(), func(pair, a, b int) {
 			if a != 0 && writes[a].pair != pair || b != 0 && writes[b].pair != pair {
 				c.failf("safety", "nobody has written %d, %d to pair %d", a, b, pair)
+			}
+		})
+		c.finally(func() {
+			for i, want := range blocks { // all owners had these, so each survivor that owns one must keep it
+				survives := slices.ContainsFunc(placement.Owners(blockKey(i)), func(o ring.Member) bool { return !slices.Contains(lost, o.Name) })
+				if survives && !bytes.Equal(orEmpty(c.mustGet(blockKey(i))).Value, want) {
+					c.failf("safety", "the forced removal has lost %s, which a survivor had", blockKey(i))
+				}
 			}
 		})
 	})

@@ -25,13 +25,20 @@ type disk struct {
 	// syncLag is added to each sync. While stalled is set, no sync returns.
 	syncLag time.Duration
 	stalled bool
-	// While readsHang is set, no read returns.
-	readsHang bool
+	// While readsHang is set, no read returns. While readsFail is, those of tables fail, as do those of badSector.
+	readsHang, readsFail bool
+	badSector            sector
 	// While the disk is full, only free bytes can be written.
 	full bool
 	free int64
 	// broken makes syncs fail.
 	broken bool
+}
+
+// A sector is a place in a file.
+type sector struct {
+	path   string
+	offset int64
 }
 
 func newDisk() disk { return disk{files: vfs.NewCrashableMem(), ballast: map[string]int64{}} }
@@ -51,6 +58,9 @@ func (m mount) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := m.FS.Create(name, c)
 	if err != nil {
 		return nil, err
+	}
+	if m.p.disk.badSector.path == name && !m.p.dead { // a new store has the same names
+		m.p.disk.badSector = sector{}
 	}
 	return file{f, name, m.p}, nil
 }

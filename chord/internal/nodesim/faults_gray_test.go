@@ -3,6 +3,9 @@
 package nodesim
 
 import (
+	"io/fs"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -46,19 +49,25 @@ func (m mount) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openedFile{f, m.p}, nil
+	return openedFile{f, name, m.p}, nil
 }
 
 // openedFile is a file that is open for reading.
 type openedFile struct {
 	vfs.File
-	p *process
+	name string
+	p    *process
 }
 
 func (f openedFile) ReadAt(b []byte, offset int64) (int, error) {
 	for f.p.disk.readsHang && !f.p.dead {
 		time.Sleep(50 * ms)
 		f.p.lastStalled = f.p.w.now()
+	}
+	d := &f.p.disk
+	hitsSector := f.name == d.badSector.path && offset <= d.badSector.offset && d.badSector.offset < offset+int64(len(b))
+	if hitsSector || (d.readsFail && strings.HasSuffix(f.name, ".sst")) {
+		return 0, &fs.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
 	}
 	return f.File.ReadAt(b, offset)
 }

@@ -56,7 +56,8 @@ var localFaults = []fault{
 		rounds := 0
 		return repeating(6*time.Second, func() {
 			// A damaged member gives up its store after about 20 starts, which is beyond repair if all are damaged.
-			if rounds++; rounds > 4 && m.up() && m.core().Store != nil && m.core().Store.Damaged() {
+			rounds++
+			if !*openFaults && rounds > 4 && m.up() && m.core().Store != nil && m.core().Store.Damaged() {
 				return
 			}
 			m.proc.powerOff()
@@ -95,7 +96,7 @@ var localFaults = []fault{
 }
 
 // blackout cuts the power of all machines that no other fault has.
-var blackout = fault{"blackout", func(m *machine) func() {
+var blackout = spreading(fault{"blackout", func(m *machine) func() {
 	all := append(m.w.idle(), m)
 	for _, o := range all {
 		o.busy = true
@@ -108,7 +109,7 @@ var blackout = fault{"blackout", func(m *machine) func() {
 			o.busy = o == m
 		})
 	}
-}}
+}})
 
 const year = 365 * 24 * time.Hour
 
@@ -118,6 +119,15 @@ var badTimeServer = fault{"bad time server", func(m *machine) func() {
 	m.w.timeError += by
 	return func() { m.w.timeError -= by }
 }}
+
+// driftingClock gains time in steps that are too small to be taken for an error, and is then corrected.
+func driftingClock(m *machine) {
+	defer m.inject(fault{"drifting clock", func(m *machine) func() { return with(&m.skew, 0) }})()
+	for range 15 {
+		m.skew += time.Minute
+		time.Sleep(35 * time.Second)
+	}
+}
 
 // split cuts off the machine's zone or, without zones, about half of the ring.
 var split = fault{"split", func(m *machine) func() {
@@ -168,13 +178,13 @@ func (m *machine) inject(f fault) (heal func()) {
 	return func() {
 		m.w.logf("HEAL %s: %s", m, f.name)
 		end()
-		m.busy = false
+		m.busy, m.lastFault = false, m.w.now()
 	}
 }
 
 // strike gives a machine a fault for a while. If m is not idle, it picks another one.
 func (w *world) strike(m *machine, f fault) {
-	idle := w.idle()
+	idle := slices.DeleteFunc(w.idle(), func(m *machine) bool { return slices.Contains(w.spared, m) })
 	if len(idle) == 0 {
 		return
 	}
@@ -183,28 +193,44 @@ func (w *world) strike(m *machine, f fault) {
 	}
 	defer m.inject(f)()
 	time.Sleep(rand.N(pick(300*ms, 3*time.Second, 3*time.Second, 15*time.Second)))
+	if f.name == blackout.name && oneIn(10) { // outlasts the sessions, and all that a member keeps for its peers
+		time.Sleep(rand.N(5 * time.Minute))
+	}
 }
 
 // ambush strikes at one of the steps, or just after it.
-func (w *world) ambush(steps []string) {
+func (w *world) ambush(steps []string, kinds []fault) {
 	if m := w.awaitStep(pick(steps...), 3*time.Second); m != nil {
 		time.Sleep(pick(0, 0, rand.N(w.far), rand.N(10*w.far)))
-		w.strike(pick(m, nil), pick(powerLoss, powerLoss, crash, isolation, isolation, stall, blackout, hangUp))
+		w.strike(pick(m, nil), pick(kinds...))
 	}
 }
 
 // storm injects overlapping faults while during runs, and then heals them. Each storm has only a few kinds of
-// fault, so that they meet each other often.
+// fault, so that they meet each other often. Some spare a quorum, which must then keep serving.
 func (w *world) storm(aimAt []string, during func()) {
 	defer with(&w.spikes, oneIn(2))()
 	defer with(&w.preempt, pick(0, 500, 5000))()
+	possible := slices.Concat(localFaults, diskFaults())
+	sudden := []fault{powerLoss, powerLoss, crash, isolation, isolation, stall, hangUp}
+	if minorities := w.minorities(); len(minorities) > 0 && len(minorities[0]) > 0 && oneIn(4) {
+		w.logf("STORM only at %v", minorities[0])
+		defer with(&w.spared, w.others(minorities[0]...))()
+	} else {
+		possible = append(possible, relay, relay, relay, blackout)
+		for _, f := range []fault{split, blockedMesh, overload, overload, badTimeServer, badTimeServer} {
+			possible = append(possible, spreading(f))
+		}
+		sudden = append(sudden, blackout)
+	}
 	var kinds []fault
 	for range 2 + rand.N(4) {
-		kinds = append(kinds, pick(slices.Concat(localFaults, []fault{relay, relay, relay, blackout, split, blockedMesh, overload, overload, badTimeServer, badTimeServer})...))
+		kinds = append(kinds, pick(possible...))
 	}
 	var c crew
 	defer c.stop()
 	c.loop(1+rand.N(2), 4*time.Second, func() { w.strike(nil, pick(kinds...)) })
-	c.loop(1, 2*time.Second, func() { w.ambush(aimAt) })
+	c.loop(1, 2*time.Second, func() { w.ambush(aimAt, sudden) })
+	c.loop(1, time.Second, w.probeProgress)
 	during()
 }

@@ -25,6 +25,8 @@ const (
 	// lateBound is how long after its deadline any call may return. A snapshot still tells the members
 	// to resume, and then to drop their views.
 	lateBound = 5 * time.Second
+	// maxUnanswered is how many transactions may end as unknown because they were forwarded to a faulty member.
+	maxUnanswered = 6
 )
 
 // serves reports why the node cannot write or list.
@@ -70,7 +72,7 @@ func (w *world) settled() error {
 		if self, in := conf.Member(m.proc.node.ID()); !m.client && !m.proc.leaving && (!in || self.Zone != m.zone) {
 			return fmt.Errorf("%s is not a member in zone %q", m, m.zone)
 		}
-		level = min(level, m.level)
+		level = min(level, cmp.Or(m.heldLevel, m.level))
 	}
 	if len(w.members()) != len(conf.New.Members) {
 		return fmt.Errorf("some of the members %v are gone", conf.Names())
@@ -126,7 +128,7 @@ func (w *world) judgeLoad(healthy []*machine) {
 	load.loop(3, 400*ms, func() {
 		m, began := pick(serving...), w.now()
 		kind, err := m.steadyCall(session)
-		if lostAt(err, w.others(healthy...)) && unanswered < 3+commits/20 { // nodes must learn to avoid that member
+		if lostAt(err, w.others(healthy...)) && unanswered < maxUnanswered { // nodes must learn to avoid that member
 			unanswered++
 		} else if err != nil && !w.undecidable(err, began) {
 			w.failf("progress", "%s at the healthy %s failed after %v: %v", kind, m, w.now()-began, err)

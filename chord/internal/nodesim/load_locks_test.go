@@ -133,7 +133,9 @@ func (l *locks) write(h holder, key string, byFence bool) bool {
 	var refusal error
 	name, outcome, err := l.call(fmt.Sprintf("write %s=%s by %s in %d operations", key, ops[0].Value, how, len(ops)), func(ctx context.Context, s storage) error {
 		err := writeOps(ctx, s, ops, how)
-		if code := backend.CodeOf(err); code == backend.Fenced || code == backend.Conflict { // the right answer, also in the final reads
+		code := backend.CodeOf(err)
+		cannotLand := code == backend.UnknownOutcome && newest > h.fence.Token // whatever its caller is told
+		if code == backend.Fenced || code == backend.Conflict || cannotLand {
 			refusal, err = err, nil
 		}
 		return err

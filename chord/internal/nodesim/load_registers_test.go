@@ -114,7 +114,7 @@ func (r *registers) access(at []*machine, folder int, kind string, i int) {
 func (r *registers) write(a *access, i int) []byte {
 	a.wrote[i] = r.unique()
 	value := encode(a.wrote[i])
-	if r.padded && oneIn(3) {
+	if r.padded && oneIn(6) {
 		noise := make([]byte, 2500)
 		crand.Read(noise)
 		value = fmt.Appendf(value, " %x", noise)

@@ -17,6 +17,7 @@ import (
 
 // lostScenario has one member lose a part of what it has acknowledged.
 func lostScenario(c *callers) {
+	c.losesMembers = true
 	c.form(anyLayout(), oneIn(3))
 	c.start()
 	if oneIn(3) {
@@ -30,7 +31,7 @@ func lostScenario(c *callers) {
 			c.failf("progress", "cannot damage a file of %s: %v", m, err)
 		}
 		m.start()
-		m.busy = false
+		m.busy, m.harmed = false, true
 	})
 }
 

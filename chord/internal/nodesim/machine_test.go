@@ -37,6 +37,11 @@ type machine struct {
 	proc      *process
 	// busy is set while a fault has the machine, and gone if it will never run again.
 	busy, gone bool
+	// harmed is set once it may have lost data, and lastFault is when its last fault ended.
+	harmed    bool
+	lastFault time.Duration
+	// heldLevel is its max_ring_level.
+	heldLevel int
 }
 
 // process is one run of a node.
@@ -117,6 +122,7 @@ func (w *world) form(layout string, withClient bool) {
 	together(w.machines, (*machine).start)
 	for _, m := range w.machines {
 		w.await("progress", time.Minute, m.serves)
+		m.lastFault = 0
 	}
 }
 
@@ -131,7 +137,7 @@ func together(machines []*machine, f func(*machine)) {
 
 func (m *machine) start() {
 	w, p := m.w, &process{machine: m, host: m.w.net.Host(m.name)}
-	m.proc, w.lastStart = p, w.now()
+	m.proc, w.lastStart, m.lastFault = p, w.now(), w.now()
 	w.logf("START %s %s", m, m.zone)
 	node, err := chord.Start(p.config())
 	switch {
@@ -175,6 +181,9 @@ func (p *process) config() chord.Config {
 		cfg.Role = chord.RoleClient
 	} else if p.founder {
 		cfg.Expect = w.founders
+	}
+	if !p.client {
+		cfg.MaxRingLevel, cfg.RestoredDisks = p.heldLevel, w.restoredDisks
 	}
 	wall := func() time.Time { return time.Now().Add(p.skew + w.timeError) }
 	return cfg.Simulated(env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall}, p.level, p.onMessage, p.onVote)

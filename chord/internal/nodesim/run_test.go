@@ -31,11 +31,17 @@ var scenarios = []scenario{
 	{"zones", zonesScenario}, {"faults", faultsScenario}, {"shrink", shrinkScenario}, {"joiners", joinersScenario},
 	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario}, {"lost", lostScenario},
 	{"damage", damageScenario}, {"majority", majorityScenario}, {"majority", majorityScenario}, {"majority", majorityScenario},
-	{"majority", majorityScenario},
+	{"majority", majorityScenario}, {"faults", faultsScenario}, {"restored disks", restoredDisksScenario},
 }
+
+// openScenarios run only with -open-faults.
+var openScenarios = []scenario{{"beyond repair", beyondRepairScenario}, {"drift", driftScenario}}
 
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.
 func TestSeed(t *testing.T) {
+	if *openFaults {
+		scenarios = append(scenarios, openScenarios...)
+	}
 	s := scenarios[*seed%uint64(len(scenarios))]
 	if i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == *only }); i >= 0 {
 		s = scenarios[i]

@@ -103,6 +103,7 @@ func faultsScenario(c *callers) {
 func resizeScenario(c *callers) {
 	c.reap = anyReapTime()
 	c.form(pick("-", "-", "--", "---", "---", "abc", "-----", "aabbc", "------"), oneIn(3))
+	c.losesMembers = c.founders < 5
 	c.start()
 	resize := func() {
 		members, idle := c.where(func(m *machine) bool { return !m.client }), c.idle()
@@ -145,7 +146,8 @@ func (m *machine) leave() {
 
 // joinersScenario loses the joiners of a change that has just begun. They may return after its rollback.
 func joinersScenario(c *callers) {
-	c.form(pick("--", "---", "---", "abc"), false)
+	c.losesMembers = true
+	c.form(pick("-", "--", "---", "---", "abc"), false)
 	c.start()
 	old := c.running()
 	for i := range pick(1, 2, 3, 3) {
@@ -172,6 +174,7 @@ func joinersScenario(c *callers) {
 
 // replaceScenario replaces a member that has lost its disk.
 func replaceScenario(c *callers) {
+	c.losesMembers = true
 	c.form(anyLayout(), oneIn(2))
 	c.start()
 	c.stormDuring(func() {
@@ -192,7 +195,15 @@ func upgradeScenario(c *callers) {
 	c.level = 1 + rand.N(ring.Level-1)
 	c.form(pick("-", "---", "---", "-----", "------"), oneIn(2))
 	c.start()
-	upgrade := func(m *machine) { m.reconfigure(func() { m.level = ring.Level }) }
+	holder := pick(pick(c.members()...), nil, nil, nil) // keeps the way back open
+	upgrade := func(m *machine) {
+		m.reconfigure(func() {
+			if m == holder {
+				m.heldLevel = m.level
+			}
+			m.level = ring.Level
+		})
+	}
 	if oneIn(2) {
 		// A client that is down or cut off does not hold the level back, so this upgrade has no faults.
 		time.Sleep(stormTime / 4)
@@ -207,6 +218,24 @@ func upgradeScenario(c *callers) {
 			upgrade(m)
 		}
 	})
+}
+
+// restoredDisksScenario starts all members from copies of their disks of one instant, as after a blackout.
+func restoredDisksScenario(c *callers) {
+	c.form(anyLayout(), false)
+	c.start()
+	c.storm(writeSteps, func() { time.Sleep(stormTime / 4) })
+	heal := pick(c.running()...).inject(blackout)
+	c.restoredDisks = "label"
+	heal()
+	c.storm(writeSteps, func() { time.Sleep(stormTime / 2) })
+}
+
+// driftScenario lets the clock of a client run ahead, or that of a member while the level is held.
+func driftScenario(c *callers) {
+	c.level = 3
+	c.form("---", true)
+	driftingClock(pick(c.machines...))
 }
 
 // zonesScenario has a ring adopt zones, or moves members between them.

@@ -19,6 +19,8 @@ const (
 	// Beside a slow member, the median of each kind of call may be slowdownBound times the healthy one, plus
 	// a few steps. No call may take as long as the slowest of its syncs.
 	slowdownBound, slowestSync = 3, 5 * time.Second
+	// The same holds for the 95th percentile, which also has the timers that do not depend on the distance.
+	fixedTimers = 50 * ms
 )
 
 var samples = flag.Int("samples", 200, "the calls per measurement in the scenario slow")
@@ -54,6 +56,10 @@ func slowScenario(c *callers) {
 		now, before := percentile(took, 50), percentile(healthy[kind], 50)
 		if now > slowdownBound*before+8*(c.far+c.sync) || slices.Max(took) >= slowestSync {
 			c.failf("cost", "beside the slow %s, a %s takes %v instead of %v, and up to %v", sick, kind, now, before, slices.Max(took))
+		}
+		now, before = percentile(took, 95), percentile(healthy[kind], 95)
+		if now > slowdownBound*before+fixedTimers+10*(c.far+c.sync) {
+			c.failf("cost", "beside the slow %s, the 95th percentile of %s is %v instead of %v", sick, kind, now, before)
 		}
 	}
 }

@@ -59,8 +59,14 @@ type world struct {
 	timeError time.Duration
 	// lastStart is when a node was last started.
 	lastStart time.Duration
-	// mayLoseKeys is set if the scenario destroys more members than the ring tolerates.
-	mayLoseKeys bool
+	// losesMembers is set if the scenario takes members away for good, and mayLoseKeys if those can be all owners
+	// of a key. mayHalt is set if it makes the ring stop serving for a while.
+	losesMembers, mayLoseKeys, mayHalt bool
+	// widespread counts the faults that affect more than one machine, and lastWidespread is when one last ended.
+	widespread     int
+	lastWidespread time.Duration
+	// spared are the machines that the current storm leaves alone.
+	spared []*machine
 	// One in preempt locks is delayed, or none if it is 0.
 	preempt int
 	// ambushes holds the faults that wait for a protocol step.
@@ -68,6 +74,7 @@ type world struct {
 
 	// These are the settings of the nodes.
 	founders, replicas, level int
+	restoredDisks             string
 	reap                      time.Duration
 	// adminToken is set once the ring has ACLs. From then on, callers also use the HTTP API.
 	adminToken string
