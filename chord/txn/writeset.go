@@ -131,7 +131,10 @@ func (l *writeSet) clear(r Registers, commit bool) (progressed bool, err error) 
 		}
 		l.cleared, progressed = n+1, true
 	}
-	return true, deleteStatus(r, l.id.Key())
+	if err := deleteStatus(r, l.id.Key()); err != nil {
+		return progressed, err
+	}
+	return true, nil
 }
 
 // resolveAll applies or removes the intents at keys.
