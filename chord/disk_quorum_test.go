@@ -397,8 +397,9 @@ func testContendedKeyAtAFullMember(t *testing.T) {
 	r := openFillableRing(t, 3)
 	r.setFull(0, true)
 	for _, w := range diskWrites[:2] {
-		for _, key := range numberedKeys(w.name, 6) {
-			took := trips(func() {
+		keys, total := numberedKeys(w.name, 6), 0
+		for _, key := range keys {
+			total += trips(func() {
 				require.NoError(t, core.ForEach(len(r.nodes), func(i int) (err error) {
 					for size := 1; size <= 20 && err == nil; size++ {
 						err = w.do(within(t, testTimeout), r.nodes[i], key, make([]byte, size))
@@ -406,8 +407,8 @@ func testContendedKeyAtAFullMember(t *testing.T) {
 					return err
 				}))
 			})
-			require.Less(t, took, 20*6, "round trips of 20 times %s", w.name)
 		}
+		require.Less(t, total/len(keys), 110, "mean round trips of 20 times %s", w.name)
 	}
 }
 
