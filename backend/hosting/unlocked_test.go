@@ -175,7 +175,7 @@ func TestWritesWithoutTheLockNeedItToBeFree(t *testing.T) {
 			t.Run(fmt.Sprint(name, " ", deleted), func(t *testing.T) {
 				following(t, nil, func(t *testing.T, f *faulty, tool *Store, _ *record) {
 					tool.ReadLocally()
-					active := host(t, f)
+					active := host(t, f.Store) // Its reads are not counted.
 					lock, _ := lead(t, active)
 					require.NoError(t, put(t, active, keyringKey, "live"))
 					require.ErrorContains(t, writeLate(t.Context(), tool, keyringKey), "another server is active")
