@@ -110,18 +110,20 @@ func (s *surveyor) visit(field string, v reflect.Value) {
 	}
 }
 
-var knownFields = map[reflect.Type][]string{}
+// knownFields is keyed by the address of a type, because the overlay makes a map with interfaces as keys a list.
+var knownFields = map[uintptr][]string{}
 
 // fieldNames returns the qualified names of a struct's fields, or nil if it is not part of the node.
 func fieldNames(t reflect.Type) []string {
-	names, known := knownFields[t]
+	address := reflect.ValueOf(t).Pointer()
+	names, known := knownFields[address]
 	if !known {
 		if pkg := t.PkgPath(); pkg == "" || strings.Contains(pkg, "/chord-plugin/") && !strings.Contains(pkg, "sim") {
 			for f := range t.Fields() {
 				names = append(names, t.String()+"."+f.Name)
 			}
 		}
-		knownFields[t] = names
+		knownFields[address] = names
 	}
 	return names
 }

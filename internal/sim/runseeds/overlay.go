@@ -36,7 +36,10 @@ var edits = []edit{
 	{"internal/runtime/maps/runtime_fast64.go", "typ.Hasher(", "simHash(typ, "},
 	{"internal/runtime/maps/table.go", "typ.Hasher(", "simHash(typ, "},
 	{"internal/runtime/maps/table.go", "const maxTableCapacity = 1024", "const maxTableCapacity = 8192"},
-	// A run is short, so page faults would take much of its time.
+	// A run is short, so page faults and growing stacks would take much of its time.
+	{"runtime/stack.go", "var startingStackSize uint32 = fixedStack", "var startingStackSize uint32 = 16 << 10"},
+	{"runtime/stack.go", "if debug.adaptivestackstart == 0 {", "if true {"},
+	{"runtime/proc.go", "newg = malg(stackMin)", "newg = malg(int32(startingStackSize))"},
 	{"runtime/mem_linux.go", "if debug.disablethp != 0 {", "sysHugePageOS(v, n); if debug.disablethp != 0 {"},
 	// In place of time slices, the simulation preempts goroutines at locks.
 	{"sync/mutex.go", "func (m *Mutex) Lock() {", "func (m *Mutex) Lock() { if BeforeLock != nil { BeforeLock() }"},
