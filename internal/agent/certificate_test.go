@@ -168,14 +168,14 @@ func TestRenewedCertificate(t *testing.T) {
 		require.Contains(t, after(certPollInterval), "no such file")
 		serves(8)
 		require.Contains(t, after(certWarnInterval), "no such file", "the warning is repeated daily")
-		i.issue(t, 9, 40*24*time.Hour, nil)
+		i.issue(t, 9, 40*time.Hour, nil)
 		require.Contains(t, after(certPollInterval), "loaded a renewed certificate")
 		serves(9)
 
-		// The node warns before the expiry, and after it.
-		require.Empty(t, after(29*24*time.Hour))
-		require.Contains(t, after(3*24*time.Hour), "expires at")
-		require.Contains(t, after(8*24*time.Hour), "so new connections fail")
+		// The node warns in the last quarter of the certificate's life, and after its expiry.
+		require.Empty(t, after(29*time.Hour))
+		require.Contains(t, after(3*time.Hour), "expires at")
+		require.Contains(t, after(8*time.Hour), "so new connections fail")
 		other.issue(t, 10, year, nil)
 		said := after(certPollInterval)
 		require.Contains(t, said, "must be signed by the CA in tls_ca")
