@@ -22,6 +22,7 @@ const headerSize = 1 << 10
 // TestLicenses checks the license header of every source file that is compiled into the public modules,
 // except for the standard library.
 func TestLicenses(t *testing.T) {
+	licenses := map[string][]byte{} // by file, because the modules share most dependencies
 	for _, module := range []string{".", "backend/vault", "backend/openbao"} {
 		cmd := exec.Command("go", "list", "-deps", "-json=Dir,GoFiles,Standard", "./...")
 		cmd.Dir = filepath.Join("../../..", module)
@@ -47,7 +48,12 @@ func TestLicenses(t *testing.T) {
 				}
 				seen++
 				file := filepath.Join(p.Dir, name)
-				if l := restrictiveLicense.Find(header(t, file)); l != nil {
+				l, known := licenses[file]
+				if !known {
+					l = restrictiveLicense.Find(header(t, file))
+					licenses[file] = l
+				}
+				if l != nil {
 					t.Errorf("%s depends on %s: %s", module, file, l)
 				}
 			}
