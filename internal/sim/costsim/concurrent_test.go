@@ -107,6 +107,10 @@ func readAndWrite(c Caller, keys []string) error {
 // their transactions then fall back on intents. That must not starve a caller, leave an outcome unknown, or
 // commit fewer transactions than a ring of level 2, which uses only intents.
 func TestContendedTransactions(t *testing.T) {
+	sizes := []int{3, 5}
+	if testing.Short() {
+		sizes = sizes[:1]
+	}
 	for _, w := range []struct {
 		name string
 		// Each member has one caller for each of the rivals. The first one's calls are compared.
@@ -116,7 +120,7 @@ func TestContendedTransactions(t *testing.T) {
 		{"blind writes and puts", []rival{setAll, plainPut}},
 		{"interactive transactions", []rival{readAndWrite}},
 	} {
-		for _, members := range []int{3, 5} {
+		for _, members := range sizes {
 			name := fmt.Sprintf("%s, %d members", w.name, members)
 			byIntents, byVotes := compete(t, members, 2, w.rivals), compete(t, members, ring.Level, w.rivals)
 			t.Logf("%s: calls by rival and member: %v at level 2, %v at level %d", name, byIntents, byVotes, ring.Level)

@@ -79,7 +79,8 @@ func (l *layout) open(t *testing.T, d delays, seed uint64) *Ring {
 	return newRing(t, cfg)
 }
 
-// outages returns the sets of members that are down in turn: none, each member, and each pair.
+// outages returns the sets of members that are down in turn: none, each member, and each pair. It omits those
+// for which the layout has no column.
 func (l *layout) outages(r *Ring) [][]int {
 	outages := [][]int{nil}
 	for i := range r.members {
@@ -88,7 +89,14 @@ func (l *layout) outages(r *Ring) [][]int {
 			outages = append(outages, zone)
 		}
 	}
-	return outages
+	return slices.DeleteFunc(outages, func(down []int) bool {
+		for caller := range r.nodes {
+			if l.column(r, caller, down) != "" {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // zoneOf returns the members in the zone of a node.
@@ -247,13 +255,19 @@ The messages include those that follow the reply to the caller. TestCosts writes
 // TestCosts counts the round trips, syncs and messages of each operation. It compares them with
 // the goals, which -update does not change, and with testdata/costs.txt and docs/guarantees.md.
 func TestCosts(t *testing.T) {
+	if partial() {
+		counted := three.count(t)
+		checkGoals(t, three, counted)
+		checkPart(t, "testdata/costs.txt", three.table(counted))
+		return
+	}
 	all := map[*layout]counts{}
 	tables := []string{legend}
 	for _, l := range layouts {
 		all[l] = l.count(t)
+		checkGoals(t, l, all[l])
 		tables = append(tables, l.table(all[l]))
 	}
-	checkGoals(t, all)
 	checkFile(t, "testdata/costs.txt", strings.Join(tables, "\n"))
 	checkPage(t, "guarantees.md", roundTripTable(all))
 }

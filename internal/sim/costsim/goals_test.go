@@ -66,12 +66,15 @@ var goals = []goal{
 	{threeAtTwo, []string{member, memberOneDown}, []string{opTxn16}, count{5, 4, 280}},
 }
 
-func checkGoals(t *testing.T, all map[*layout]counts) {
+func checkGoals(t *testing.T, l *layout, counted counts) {
 	t.Helper()
 	for _, g := range goals {
+		if g.layout != l {
+			continue
+		}
 		for _, op := range g.ops {
 			for _, column := range g.columns {
-				switch c, ok := all[g.layout][place{op, column}]; {
+				switch c, ok := counted[place{op, column}]; {
 				case !ok:
 					t.Errorf("%s, %s, %s: not counted", g.layout.name, op, column)
 				case c.trips > g.most.trips || c.syncs > g.most.syncs || c.messages > g.most.messages:

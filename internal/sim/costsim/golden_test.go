@@ -5,6 +5,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -43,4 +44,15 @@ func checkPage(t *testing.T, name string, table measure.Table) {
 		return
 	}
 	require.Equal(t, string(page[at[0]:at[1]]), table.Markdown(), costChanged)
+}
+
+// partial reports whether a test counts only its smallest rings. It then has too little to rewrite a file.
+func partial() bool { return testing.Short() && !*update }
+
+// checkPart checks that a file contains part.
+func checkPart(t *testing.T, path, part string) {
+	t.Helper()
+	recorded, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.True(t, strings.Contains(string(recorded), part), "%s; %s lacks:\n%s", costChanged, path, part)
 }

@@ -34,10 +34,14 @@ const maxTotal, maxBusiest = 1.25, 1.6
 // TestScaleOut checks that the work of each member falls about as 5/N, and that docs/benchmarks.md has the
 // current counts.
 func TestScaleOut(t *testing.T) {
+	sizes := []int{5, 10, 20, 40}
+	if partial() {
+		sizes = sizes[:2]
+	}
 	table := measure.Table{{"members", "zones", "5/N", "largest share of the keys", "messages", "network, KiB", "disk, KiB", "syncs", "syncs at 500 puts per second"}}
 	for _, zones := range [][]string{nil, {"a", "b", "c"}} {
 		var five, fiveTotal Cost
-		for _, n := range []int{5, 10, 20, 40} {
+		for _, n := range sizes {
 			cfg := Config{Members: n, Zones: zones, Delay: uniform(linkDelay), Sync: syncTime}
 			r := newRing(t, cfg)
 			costs := runPuts(t, r, n*ratePerMember)
@@ -58,6 +62,12 @@ func TestScaleOut(t *testing.T) {
 		}
 	}
 	t.Log("\n" + table.Text())
+	if partial() {
+		for row := range strings.Lines(table.Markdown()) {
+			checkPart(t, "../../../docs/benchmarks.md", row)
+		}
+		return
+	}
 	checkPage(t, "benchmarks.md", table)
 }
 
