@@ -11,10 +11,20 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 )
 
-func TestConformance(t *testing.T) { conforms(t, backend.DefaultLimits()) }
-
-func TestConformanceWithSmallLimits(t *testing.T) {
-	conforms(t, backend.Limits{MaxKeySize: 256, MaxValueSize: 1 << 10})
+func TestConformance(t *testing.T) {
+	variants := []struct {
+		name   string
+		limits backend.Limits
+	}{
+		{"default limits", backend.DefaultLimits()},
+		{"small limits", backend.Limits{MaxKeySize: 256, MaxValueSize: 1 << 10}},
+	}
+	if testing.Short() {
+		variants = variants[:1] // TestConformanceWithoutTransactions has small limits too
+	}
+	for _, v := range variants {
+		t.Run(v.name, func(t *testing.T) { conforms(t, v.limits) })
+	}
 }
 
 // conforms runs the backend conformance suite on a client of an in-memory agent. Both share one manual

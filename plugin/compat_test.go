@@ -22,7 +22,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin/internal/frozen"
 )
 
-// These tests pair a host and a plugin from different releases. See also TestConformanceWithFrozen.
+// These tests pair a host and a plugin from different releases. See also TestConformanceInProcess.
 
 // oldHost is a host that shares no code with package plugin. It uses a frozen copy of the protocol.
 type oldHost struct {

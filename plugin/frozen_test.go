@@ -15,27 +15,21 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
-// The contract holds, for the capabilities that both sides have, through a proxy that knows only a frozen
-// version of the protocol. That covers an older plugin, an older host, and newer peers that send unknown
-// fields.
-func TestConformanceWithFrozen(t *testing.T) {
-	t.Parallel()
-	for name, can := range map[string]backend.Capability{frozen.V1: backend.AllCapabilities, frozen.First: 0} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			p, err := frozen.Load(name)
-			require.NoError(t, err)
-			var clock memory.ManualClock
-			backendtest.RunWith(t, func(t *testing.T) backend.Backend {
-				store := limited{memory.NewWithClock(backend.DefaultLimits(), &clock), can}
-				today := dialServer(t, func(server *grpc.Server) { proto.RegisterBackendServer(server, serviceOf(store)) })
-				conn := dialServer(t, func(server *grpc.Server) { server.RegisterService(p.Between(today), nil) })
-				c := connectTo(t, proto.NewBackendClient(conn), &clock)
-				require.Equal(t, can, c.Capabilities())
-				return c
-			}, backendtest.Options{Must: can, Advance: clock.Advance, Patience: 2 * time.Second})
-		})
-	}
+// conformsWithFrozen checks the contract, for the capabilities that both sides have, through a proxy that knows
+// only a frozen version of the protocol. That covers an older plugin, an older host, and newer peers that send
+// unknown fields.
+func conformsWithFrozen(t *testing.T, name string, can backend.Capability) {
+	p, err := frozen.Load(name)
+	require.NoError(t, err)
+	var clock memory.ManualClock
+	backendtest.RunWith(t, func(t *testing.T) backend.Backend {
+		store := limited{memory.NewWithClock(backend.DefaultLimits(), &clock), can}
+		today := dialServer(t, func(server *grpc.Server) { proto.RegisterBackendServer(server, serviceOf(store)) })
+		conn := dialServer(t, func(server *grpc.Server) { server.RegisterService(p.Between(today), nil) })
+		c := connectTo(t, proto.NewBackendClient(conn), &clock)
+		require.Equal(t, can, c.Capabilities())
+		return c
+	}, backendtest.Options{Must: can, Advance: clock.Advance, Patience: 2 * time.Second})
 }
 
 // The parts of the protocol that descriptors do not capture are unchanged since version 1 was frozen.
