@@ -153,7 +153,7 @@ func deleteBulkTree(ctx context.Context, n *Node) error {
 // TestDeletesFitOnAFullDisk deletes more data than the disk has free space, using each kind of delete that
 // rewrites the old values.
 func TestDeletesFitOnAFullDisk(t *testing.T) {
-	for name, deleteAll := range map[string]func(t *testing.T, n *Node, keys []string){
+	kinds := map[string]func(t *testing.T, n *Node, keys []string){
 		"tree": func(t *testing.T, n *Node, _ []string) {
 			require.NoError(t, deleteBulkTree(within(t, testTimeout), n))
 		},
@@ -170,7 +170,13 @@ func TestDeletesFitOnAFullDisk(t *testing.T) {
 				require.NoError(t, n.Delete(within(t, testTimeout), key, backend.DeleteOptions{Fence: backend.Fence{Key: "lock", Token: 1}}))
 			}
 		},
-	} {
+	}
+	if testing.Short() {
+		// TestFullRingRecoversByItself also deletes in a transaction.
+		delete(kinds, "tree")
+		delete(kinds, "interactive transaction")
+	}
+	for name, deleteAll := range kinds {
 		t.Run(name, func(t *testing.T) {
 			nodes, disks := openOnSmallDisks(t, 1)
 			keys := fillDisk(t, nodes[0])

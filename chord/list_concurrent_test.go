@@ -465,13 +465,17 @@ func (b pageHookRing) Now() time.Duration { return b.Ring.Now() + time.Duration(
 // list the same prefix concurrently.
 func TestSharedListingsAreFresh(t *testing.T) {
 	t.Parallel()
+	rounds := 40
+	if testing.Short() {
+		rounds = 13
+	}
 	nodes := openRing(t, 3)
 	ctx := within(t, testTimeout)
 	var wg sync.WaitGroup
 	for c := range 12 {
 		wg.Go(func() {
 			n := nodes[c%len(nodes)]
-			for i := range 40 {
+			for i := range rounds {
 				key := fmt.Sprintf("s/%02d/%03d", c, i)
 				if _, err := n.Put(ctx, key, []byte(key), backend.PutOptions{}); err != nil {
 					t.Error(err)

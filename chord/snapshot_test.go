@@ -111,7 +111,11 @@ func TestReadInstant(t *testing.T) {
 			return nil
 		}))
 	}
-	for i := range 12 {
+	snapshots := 12
+	if testing.Short() {
+		snapshots = 4
+	}
+	for i := range snapshots {
 		checkSnapshot([]*Node{nodes[i%4], client}[i%2])
 	}
 	require.NoError(t, nodes[3].Close())

@@ -296,13 +296,17 @@ func testIntentsSurviveRestart(t *testing.T) {
 // owner, and that a larger combination is refused without effect. It writes through the key's first owner
 // to avoid competing proposals of that size.
 func TestLargestTransaction(t *testing.T) {
+	fillers := []byte("123")
+	if testing.Short() {
+		fillers = fillers[:2] // the second intent meets the first value
+	}
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.MaxValueSize = largestValue + 1 })
 	for _, n := range nodes {
 		waitReady(t, n)
 	}
 	first := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n.ID() == n.core.State().Placement.Owners("large")[0].ID })]
 	ctx := within(t, 3*testTimeout)
-	for _, c := range []byte("123") {
+	for _, c := range fillers {
 		_, err := first.Txn(ctx, append(setOps(string(bytes.Repeat([]byte{c}, largestValue)), "large"), setOps("", "small")...))
 		require.NoError(t, err)
 		for _, n := range nodes {
@@ -368,7 +372,10 @@ func testSlowTransaction(t *testing.T) {
 // TestLargeTransaction checks that an interactive transaction can write thousands of keys, even with a
 // member down, and leaves no status record behind.
 func TestLargeTransaction(t *testing.T) {
-	const keys = 3000
+	keys := 3000
+	if testing.Short() {
+		keys = 1100
+	}
 	nodes := openMembers(t, 3, 3, func(_ int, cfg *Config) { cfg.tombstoneAge = 100 * time.Millisecond })
 	for _, n := range nodes {
 		waitReady(t, n)

@@ -16,7 +16,11 @@ import (
 // TestZoneLoss stops the largest zone of a ring, and checks that every kind of operation still works. It
 // then stops one more member, after which the operations that need every key's quorum must fail.
 func TestZoneLoss(t *testing.T) {
-	for _, layout := range [][]int{{1, 1, 1}, {2, 2, 1}, {3, 1, 1}, {2, 2, 2}, {3, 3, 3}, {5, 2, 2}, {7, 4, 4}} {
+	layouts := [][]int{{1, 1, 1}, {2, 2, 1}, {3, 1, 1}, {2, 2, 2}, {3, 3, 3}, {5, 2, 2}, {7, 4, 4}}
+	if testing.Short() {
+		layouts = [][]int{{2, 2, 1}, {3, 1, 1}}
+	}
+	for _, layout := range layouts {
 		ringtest.RunVirtual(t, zonetest.Name(layout), func(t *testing.T) {
 			z := loseZone(t, layout)
 			z.getsAndPuts(t)

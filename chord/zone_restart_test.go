@@ -54,7 +54,11 @@ func putEventually(t *testing.T, n *Node, value string) {
 // TestRestartWithoutLargestZone restarts one survivor, and then all of them at once, while the zone with
 // at least half of the members is down.
 func TestRestartWithoutLargestZone(t *testing.T) {
-	for _, zones := range []string{"aabc", "aaabc", "aaaaabbcc"} {
+	layouts := []string{"aabc", "aaabc", "aaaaabbcc"}
+	if testing.Short() {
+		layouts = layouts[:1]
+	}
+	for _, zones := range layouts {
 		ringtest.RunVirtual(t, zones, func(t *testing.T) {
 			nodes, configs := ringWithoutZoneA(t, zones, func([]*Node) {})
 			want := "old"

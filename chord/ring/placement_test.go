@@ -294,7 +294,11 @@ func TestBalance(t *testing.T) {
 
 // TestBalanceOfOtherRings checks that the result of TestBalance is not a lucky case.
 func TestBalanceOfOtherRings(t *testing.T) {
-	const members, rings = 200, 10
+	const members = 200
+	rings := 10
+	if testing.Short() {
+		rings = 2
+	}
 	for _, replicas := range []int{1, 3, 5} {
 		var p99s []float64
 		for r := range rings {

@@ -149,7 +149,7 @@ func TestFailedStore(t *testing.T) {
 func TestFailingOpen(t *testing.T) {
 	step := 1
 	if testing.Short() {
-		step = 4
+		step = 7
 	}
 	for _, err := range []error{syscall.EIO, syscall.ENOSPC} {
 		for _, first := range []bool{true, false} {

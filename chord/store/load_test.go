@@ -18,7 +18,11 @@ func TestLoadFindsTheLastWrite(t *testing.T) {
 	fs, r := vfs.NewCrashableMem(), rand.New(rand.NewPCG(1, 2))
 	s := mustOpen(t, small(fs))
 	want := map[string]uint64{}
-	for n := uint64(1); n <= 600; n++ {
+	steps := uint64(600)
+	if testing.Short() {
+		steps = 150
+	}
+	for n := uint64(1); n <= steps; n++ {
 		switch key, step := fmt.Sprint("k", r.IntN(keys)), r.IntN(100); {
 		case step < 2:
 			crashed := s

@@ -70,7 +70,11 @@ func TestLogAfterCrash(t *testing.T) {
 		}
 		return nil
 	}))
-	const batches, cells, lag = 48, 3, 8
+	const cells, lag = 3, 8
+	batches := 48
+	if testing.Short() {
+		batches = 28
+	}
 	s := openLogged(t, options(fs))
 	var positions []LogPosition
 	for batch := range batches {

@@ -20,7 +20,10 @@ func TestReclaim(t *testing.T) {
 		s.Commit(0, writes, func(_ uint64, err error) { done <- err })
 		require.NoError(t, <-done)
 	}
-	const keys = 40_000
+	keys := 40_000
+	if testing.Short() {
+		keys = 8000
+	}
 	var seq uint64
 	for part := range 40 {
 		var puts []register.Write
@@ -53,7 +56,7 @@ func TestReclaim(t *testing.T) {
 	left, err := s.Stats()
 	require.NoError(t, err)
 	require.InDelta(t, keys/40, left.Cells, 5) // plus a few rows that are not cells
-	_, ok, err := s.Load("k/39/0999")
+	_, ok, err := s.Load(fmt.Sprintf("k/39/%04d", keys/40-1))
 	require.NoError(t, err)
 	require.True(t, ok)
 }

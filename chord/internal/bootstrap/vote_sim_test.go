@@ -225,11 +225,15 @@ func (s *bootstrapSim) settled() bool {
 }
 
 func TestBootstrapSimulation(t *testing.T) {
+	seeds := uint64(300)
+	if testing.Short() {
+		seeds = 40
+	}
 	type shape struct{ members, expect int }
 	two := 0
 	for _, sh := range []shape{{3, 3}, {4, 3}, {5, 3}, {2, 1}, {6, 3}, {5, 5}, {6, 5}} {
 		t.Run(fmt.Sprintf("%d members expect %d", sh.members, sh.expect), func(t *testing.T) {
-			for seed := range uint64(300) {
+			for seed := range seeds {
 				s := newBootstrapSim(t, seed, sh.members, sh.expect)
 				for range 50 + s.rng.IntN(400) {
 					s.step()

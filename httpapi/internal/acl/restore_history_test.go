@@ -218,7 +218,11 @@ func recordsOf(t *testing.T, r *ring) map[string][]byte {
 }
 
 func TestRestoreHistories(t *testing.T) {
-	for seed := range uint64(30) {
+	seeds := uint64(30)
+	if testing.Short() {
+		seeds = 6
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed) // IDs decide the order of a restore.
 			synctest.Test(t, func(t *testing.T) {

@@ -156,10 +156,18 @@ func (w *twin) ask(p probe, token string) apitest.Response {
 	return apitest.Response{Status: got.Code, Header: got.Header(), Body: strings.ReplaceAll(got.Body.String(), w.accessor, "ACCESSOR")}
 }
 
+// viewSeeds returns the number of random rule sets that a test tries.
+func viewSeeds() uint64 {
+	if testing.Short() {
+		return 12
+	}
+	return 80
+}
+
 // TestHiddenKeysChangeNoAnswer sends the same requests to two rings that differ only in keys which
 // the caller may not read, and requires the same status, headers and body from both.
 func TestHiddenKeysChangeNoAnswer(t *testing.T) {
-	for seed := range uint64(80) {
+	for seed := range viewSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			d := generator{rand.New(rand.NewPCG(seed, 0))}
 			rules, readable := d.rules()
@@ -252,7 +260,7 @@ func TestHiddenKeysChangeNoAnswerOfARing(t *testing.T) {
 // TestPartialViewListsTheReadableKeys compares a narrow token's listings with those of a backend
 // that holds only the readable keys.
 func TestPartialViewListsTheReadableKeys(t *testing.T) {
-	for seed := range uint64(80) {
+	for seed := range viewSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			d := generator{rand.New(rand.NewPCG(seed, 1))}
 			rules, readable := d.rules()

@@ -18,7 +18,11 @@ var schedules = flag.Uint64("schedules", 100, "the number of schedules in TestRa
 // TestRandomSchedules reorders, delays and loses single messages among a few transactions on two keys, with
 // stalled disks, crashes and early timeouts. In the end, a sweep must leave no status.
 func TestRandomSchedules(t *testing.T) {
-	for seed := range *schedules {
+	count := *schedules
+	if testing.Short() {
+		count = max(count/4, 1)
+	}
+	for seed := range count {
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld(t, 2+r.IntN(4))
 		if seed%2 == 1 {

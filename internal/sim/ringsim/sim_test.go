@@ -130,7 +130,11 @@ func runEach(t *testing.T, first, count uint64, run func(seed uint64) (Stats, er
 
 // TestSameSeedSameRun checks that a seed reproduces a run exactly.
 func TestSameSeedSameRun(t *testing.T) {
-	for _, n := range []uint64{3, 7, 11, 12, 13} {
+	samples := []uint64{3, 7, 11, 12, 13}
+	if testing.Short() {
+		samples = []uint64{11}
+	}
+	for _, n := range samples {
 		o := Options{Seed: n, Duration: 2 * time.Second, Reconfigure: n > 10}
 		a, _ := Run(o)
 		b, _ := Run(o)

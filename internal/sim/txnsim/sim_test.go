@@ -60,7 +60,11 @@ func runSeeds(t *testing.T, first, count uint64, run func(Options) (Stats, error
 
 // TestSameSeedSameRun checks that a seed reproduces a run exactly.
 func TestSameSeedSameRun(t *testing.T) {
-	for n := range uint64(5) {
+	count := uint64(5)
+	if testing.Short() {
+		count = 1
+	}
+	for n := range count {
 		for name, run := range map[string]func(Options) (Stats, error){"Run": Run, "RunSessions": RunSessions, "RunLists": RunLists} {
 			a, _ := run(options(n))
 			b, _ := run(options(n))
