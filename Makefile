@@ -82,8 +82,12 @@ TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GOTEST) -timeout 30m -paral
 # With -short, the slowest tests use fewer seeds, steps and rings. None is skipped.
 SHORT = $(if $(filter-out 0,$(FULL)),,-short)
 
-# The packages under test. `make quick` passes fewer.
-PACKAGES = $(patsubst $(shell $(GO) list -m)/%,./%,$(shell $(GO) list ./...))
+# These packages test the packaging, the demos, the examples and the tools of other tests, rather than the product.
+TOOLING := ./cmd/chord-plugin/package ./docs/hosts ./examples/% ./integration/% ./internal/sim/runseeds \
+	$(addprefix ./internal/testutil/,affected fuzzseed history measure)
+
+# The packages under test. `make quick` passes those that a change affects, even if they are in TOOLING.
+PACKAGES = $(filter-out $(if $(SHORT),$(TOOLING)),$(patsubst $(shell $(GO) list -m)/%,./%,$(shell $(GO) list ./...)))
 SLOWEST := ./chord ./plugin
 ordered = $(strip $(filter $(SLOWEST),$(1)) $(filter-out $(SLOWEST) $(SIMS) ./integration ./integration/soak,$(1)))
 
@@ -92,7 +96,7 @@ test-each = $(if $(2),$(TEST) $(1) $(2) $(3),@:)
 
 # The slowest packages start first. The ring's conformance suite runs in its own
 # process, alongside the rest of ./chord.
-test: build ## Run unit tests, protocol scripts, in-process rings, crash tests and short simulations (FULL=1 for the sizes of CI)
+test: build ## Run unit tests, protocol scripts, in-process rings, crash tests and short simulations (FULL=1 for the sizes of CI and the tooling)
 	@$(MAKE) --no-print-directory -j 2 -k test-packages test-beside
 
 quick: BASE = main
@@ -107,7 +111,7 @@ test-packages:
 # The simulations are short even with FULL, because test-sims has their full sizes.
 test-beside:
 	$(call test-each,$(SHORT) -run '^TestRingConformance$$',$(filter ./chord,$(PACKAGES)))
-	$(call test-each,-short,$(filter $(SIMS),$(PACKAGES)),-args -seeds=10)
+	$(call test-each,-short,$(filter $(SIMS),$(PACKAGES)),-args -seeds=$(if $(SHORT),4,10))
 
 # Both simulations, with 300 and 500 seeds per scenario.
 test-sims:
