@@ -51,5 +51,8 @@ func (c *callers) keepUsingCold() (stop func()) {
 	if c.cold == nil {
 		return func() {}
 	}
-	return repeating(200*ms, func() { c.useCold(c.running()) })
+	return repeating(200*ms, func() {
+		// A call can hang in a disk for as long as the disk does.
+		c.useCold(c.where(func(m *machine) bool { return !m.disk.readsHang && !m.disk.stalled }))
+	})
 }
