@@ -103,6 +103,9 @@ func (c *callers) callAt(what string, f func(context.Context, *process) error) (
 func (c *callers) callAtOneOf(at []*machine, what string, f func(context.Context, *process) error) (name string, _ history.Outcome, _ error) {
 	up := c.where(func(m *machine) bool { return m.up() && slices.Contains(at, m) })
 	timeout := pick(2*time.Second, 2*time.Second, 500*ms, 500*ms, 6*time.Second, rand.N(6*c.far+4*c.sync))
+	if oneIn(50) { // outlasts a fault, and the cleanup that others do meanwhile
+		timeout = time.Minute
+	}
 	if c.healthy != nil {
 		up, timeout = c.healthy, callBound
 	}

@@ -64,16 +64,40 @@ func (c *callers) checkPairs(writes map[int]pairWrite, finished time.Duration, c
 	})
 }
 
+// onlyRestored is a key that nothing but the restore writes.
+const onlyRestored = "only/restored"
+
+// awaitRestore starts a watch that the restore must wake, although it ends all cursors of the change feed.
+func (c *callers) awaitRestore(m *machine) {
+	n, q := m.proc.node, pick(backend.WatchQuery{Key: onlyRestored}, backend.WatchQuery{Prefix: "only/"})
+	c.await("progress", callBound, func() (err error) {
+		q.After, err = n.Watch(within(callBound), q)
+		return err
+	})
+	woken := false
+	go func() {
+		n.Watch(context.Background(), q)
+		woken = true
+	}()
+	c.finally(func() {
+		if !woken && slices.Contains(c.healthy, m) {
+			c.failf("safety", "the watch of %+v at %s has missed the restore", q, m)
+		}
+	})
+}
+
 func restoreScenario(c *callers) {
 	c.form(anyLayout(), oneIn(3))
 	c.mayHalt = true
 	writes := c.startPairs()
 	snapshot := func(take func(*backend.Entry) error) (err error) {
+		err = take(&backend.Entry{Key: onlyRestored})
 		for i := 0; i < 2*restoredPairs && err == nil; i++ {
 			err = take(&backend.Entry{Key: pairKey(i/2, i%2), Value: encode(restoredValue)})
 		}
 		return err
 	}
+	together(c.running(), c.awaitRestore)
 	c.stormDuring(func() {
 		var began time.Duration
 		var missed []string
@@ -114,6 +138,9 @@ func forceScenario(c *callers) {
 		c.checkPairs(writes, c.now(), func(pair, a, b int) {
 			if a != 0 && writes[a].pair != pair || b != 0 && writes[b].pair != pair {
 				c.failf("safety", "nobody has written %d, %d to pair %d", a, b, pair)
+			}
+			if a != b && !c.mayLoseKeys {
+				c.failf("safety", "the forced removal has split pair %d into %d, %d", pair, a, b)
 			}
 		})
 		c.finally(func() {

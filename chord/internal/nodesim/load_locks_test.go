@@ -41,7 +41,8 @@ func startLocks(c *callers) {
 		l.fenced, l.holders = max(l.fenced, h.fence.Token), append(l.holders, h)
 		var wg sync.WaitGroup
 		wg.Go(func() { l.use(h, "f/0", true) })
-		wg.Go(func() { l.use(h, "f/1", true) })
+		key := l.newestKey()
+		wg.Go(func() { l.use(h, key, true) })
 		l.use(h, "s/0", false)
 		wg.Wait()
 	})
@@ -50,11 +51,14 @@ func startLocks(c *callers) {
 	c.audits = append(c.audits, audit{l.readAll, l.check})
 }
 
+// newestKey returns a key that only two holders use, so that the first write of a key can be a former holder's.
+func (l *locks) newestKey() string { return fmt.Sprint("f/", 1+len(l.holders)/2) }
+
 // writeAsFormerHolder writes with a token that has been fenced off, if there is one.
 func (l *locks) writeAsFormerHolder() {
 	former := slices.DeleteFunc(slices.Clone(l.holders), func(h holder) bool { return h.fence.Token == l.fenced })
 	if len(former) > 0 {
-		l.write(pick(former[len(former)-1], pick(former...)), pick("f/0", "f/1"), true)
+		l.write(pick(former[len(former)-1], pick(former...)), pick("f/0", l.newestKey()), true)
 	}
 }
 
@@ -62,7 +66,7 @@ func (l *locks) readAll() {
 	for range 3 {
 		l.writeAsFormerHolder()
 	}
-	for _, key := range []string{"f/0", "f/1", "s/0"} {
+	for _, key := range []string{"f/0", l.newestKey(), "s/0"} {
 		l.read[append(numbers(l.mustGet(key)), 0, 0)[1]] = true
 	}
 }

@@ -94,7 +94,7 @@ func (r *registers) step(at []*machine, folder int, kind string) {
 }
 
 // access makes a call, and adds it to the history. If it concerns one key, that is key i.
-func (r *registers) access(at []*machine, folder int, kind string, i int) {
+func (r *registers) access(at []*machine, folder int, kind string, i int) history.Outcome {
 	none := [3]int{untouched, untouched, untouched}
 	a, prefix, began := &access{saw: none, wrote: none}, fmt.Sprintf("%s/%d/", r.root, folder), r.now()
 	name, outcome, err := r.callAmong(at, kind+" "+prefix, func(ctx context.Context, s storage) error { return r.apply(ctx, s, a, prefix, kind, i) })
@@ -102,13 +102,14 @@ func (r *registers) access(at []*machine, folder int, kind string, i int) {
 	op := porcupine.Operation{Input: a, Call: int64(began), Return: int64(r.now())}
 	switch a.name = name; {
 	case outcome == history.Aborted, err != nil && a.wrote == none:
-		return
+		return history.Aborted
 	case err != nil:
 		a.maybe, op.Return = true, math.MaxInt64
 		r.weight += accessesPerFolder / 8
 		r.unknown[folder]++
 	}
 	r.folders[folder] = append(r.folders[folder], op)
+	return outcome
 }
 
 func (r *registers) write(a *access, i int) []byte {
@@ -243,19 +244,31 @@ func (r *registers) check() {
 	}
 }
 
-// expire checks that a key lives for its whole lifetime, and rewrites it just as it is due.
+// expire checks that a key lives for the whole lifetime of its last write. It rewrites the key at any time up to when
+// it is due, with a shorter or longer lifetime, or none.
 func (c *callers) expire() {
-	const lifetime = 10 * time.Second
-	for key := fmt.Sprint("t/", c.unique()); !c.over; time.Sleep(time.Second + rand.N(time.Second)) {
-		began := c.now()
-		name, _, err := c.call("expiring "+key, func(ctx context.Context, s storage) error {
+	const shortest = 10 * time.Second
+	for key := fmt.Sprint("t/", c.unique()); !c.over; time.Sleep(rand.N(2 * time.Second)) {
+		began, lifetime := c.now(), pick(shortest, shortest, time.Hour, 0)
+		name, outcome, _ := c.call(fmt.Sprint("expiring ", key, " in ", lifetime), func(ctx context.Context, s storage) error {
 			ops := []backend.TxnOp{{Verb: backend.VerbSet, Key: key, ExpiresAfter: lifetime}, {Verb: backend.VerbGetOrEmpty, Key: "t/"}}
 			return errOf(s.Txn(ctx, ops[:1+rand.N(2)]))
 		})
-		time.Sleep(lifetime - time.Second)
-		if e, ok := c.get(key); err == nil && ok && e == nil && c.now() < began+lifetime {
-			c.failf("safety", "%s has expired early", name)
+		requireKey := func() {
+			e, ok := c.get(key)
+			if outcome == history.Committed && ok && e == nil && (lifetime != shortest || c.now() < began+lifetime) {
+				c.failf("safety", "%s has expired early", name)
+			}
 		}
+		if lifetime != shortest || outcome == history.Indeterminate { // the latter could overwrite the next write
+			c.finally(func() {
+				requireKey()
+				c.call("delete "+key, func(ctx context.Context, s storage) error { return s.Delete(ctx, key, backend.DeleteOptions{}) })
+			})
+			return
+		}
+		time.Sleep(pick(shortest-time.Second, rand.N(shortest)))
+		requireKey()
 	}
 }
 
