@@ -4,6 +4,7 @@ package chord
 
 import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
@@ -20,3 +21,6 @@ func (c Config) Simulated(e env.Env, level int, onMessage func(register.Message)
 
 // Core lets the simulation inspect the node.
 func (n *Node) Core() *core.Core { return n.core }
+
+// Repairer lets the simulation suspend anti-entropy.
+func (n *Node) Repairer() *repair.Repairer { return n.repair }

@@ -47,6 +47,7 @@ func covers(conf *ring.Configuration, machines []*machine) bool {
 // one, and then checks their histories.
 func (c *callers) judgeMajorities() {
 	for _, away := range c.minorities() {
+		c.awaitTokens()
 		c.logf("AWAY %v", away)
 		heal := c.isolate(meshPort, away...)
 		c.healthy = c.others(away...)

@@ -80,6 +80,18 @@ func startHTTP(c *callers) {
 	c.finally(c.judgeRevocation)
 }
 
+// awaitTokens waits until all agents accept tokens. One that has had no quorum does so at its next reading of the ACLs.
+func (c *callers) awaitTokens() {
+	if c.adminToken == "" {
+		return
+	}
+	for _, m := range c.running() {
+		c.await("progress", revocationBound, func() error {
+			return errOf(m.proc.httpClient(c.adminToken).Get(within(callBound), "app/k", backend.GetOptions{}))
+		})
+	}
+}
+
 func (c *callers) putWith(token, key string) (name string, err error) {
 	name, _, err = c.callAt(fmt.Sprintf("HTTP put %s with token %q", key, token), func(ctx context.Context, p *process) error {
 		return errOf(p.httpClient(token).Put(ctx, key, nil, backend.PutOptions{}))

@@ -15,14 +15,23 @@ func majorityScenario(c *callers) {
 	c.form(anyLayout(), oneIn(2))
 	c.start()
 	defer with(&c.preempt, pick(0, 500, 5000))()
-	for range 3 {
-		c.majorityRound()
+	for range 2 {
+		c.majorityRound(c.readWhileHarmed)
 		c.judgeRecovery()
 		c.judgeDisks()
 	}
+	defer c.suspendAntiEntropy()()
+	c.majorityRound(c.readAfterRepair)
+	c.judgeRecovery()
 }
 
-func (c *callers) majorityRound() {
+// A cast has the roles of the members in a round. Those behind miss the writes, and the good ones miss the reads.
+type cast struct {
+	behind, good []*machine
+	victim       *machine
+}
+
+func (c *callers) majorityRound(play func(cast)) {
 	minorities := c.minorities()
 	behind := minorities[0]
 	i := slices.IndexFunc(minorities, func(other []*machine) bool {
@@ -35,21 +44,53 @@ func (c *callers) majorityRound() {
 	victim := pick(slices.DeleteFunc(c.members(), func(m *machine) bool { return slices.Contains(behind, m) || slices.Contains(good, m) })...)
 
 	c.logf("ROUND with %v behind, %s harmed and %v gone", behind, victim, good)
-	catchUp := injectAll(behind, pick(isolation, isolation, powerLoss, shutdown, stall))
+	play(cast{behind, good, victim})
+}
+
+// readWhileHarmed takes the good copies away before the victim can be repaired from them.
+func (c *callers) readWhileHarmed(roles cast) {
+	catchUp := injectAll(roles.behind, pick(isolation, isolation, powerLoss, shutdown, stall))
 	time.Sleep(rand.N(2 * time.Second))
-	c.eachColdFolder(func(folder int) { c.writeCold(c.others(behind...), folder) })
+	c.eachColdFolder(func(folder int) { c.writeCold(c.others(roles.behind...), folder) })
 	if oneIn(3) { // gives anti-entropy and the collection of tombstones a chance to go wrong
 		time.Sleep(rand.N(15 * time.Second))
 	}
+	victim := roles.victim
 	pick(victim.losePower, victim.losePower, victim.loseLastWrites, victim.flipCells, victim.flipCells)()
 
-	bringBack := injectAll(good, pick(isolation, isolation, powerLoss))
+	bringBack := injectAll(roles.good, pick(isolation, isolation, powerLoss))
 	catchUp()
 	for range 2 + rand.N(3) {
 		time.Sleep(rand.N(3 * time.Second))
-		c.eachColdFolder(func(folder int) { c.useColdFolder(c.others(good...), folder, 8) })
+		c.eachColdFolder(func(folder int) { c.useColdFolder(c.others(roles.good...), folder, 8) })
 	}
 	bringBack()
+}
+
+// readAfterRepair lets the victim be repaired or replaced, and then relies on what that has brought it. The keys are
+// its own, because any other read would repair them too.
+func (c *callers) readAfterRepair(roles cast) {
+	r := newRegisters(c, "m")
+	r.padded = true
+	c.eachColdFolder(func(folder int) { r.step(c.running(), folder, "fill") })
+	catchUp := injectAll(roles.behind, pick(severed, powerLoss))
+	time.Sleep(rand.N(2 * time.Second))
+	c.eachColdFolder(func(folder int) { r.step(c.others(roles.behind...), folder, pick(coldWrites...)) })
+	catchUp()
+
+	pick(roles.victim.flipCells, roles.victim.replaceDisk)()
+	c.await("progress", recoveryBound, c.settled)
+	c.judgeDisks()
+
+	defer injectAll(roles.good, isolation)()
+	time.Sleep(rand.N(3 * time.Second))
+	c.eachColdFolder(func(folder int) { r.step(c.others(roles.good...), folder, pick(coldReads...)) })
+}
+
+// replaceDisk restarts a member with an empty disk.
+func (m *machine) replaceDisk() {
+	defer m.inject(powerLoss)()
+	m.disk, m.founder, m.harmed = newDisk(), false, true
 }
 
 // eachColdFolder calls f for all cold folders at once, and waits.

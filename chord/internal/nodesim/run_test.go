@@ -31,7 +31,8 @@ var scenarios = []scenario{
 	{"zones", zonesScenario}, {"faults", faultsScenario}, {"shrink", shrinkScenario}, {"joiners", joinersScenario},
 	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario}, {"lost", lostScenario},
 	{"damage", damageScenario}, {"majority", majorityScenario}, {"majority", majorityScenario}, {"majority", majorityScenario},
-	{"majority", majorityScenario}, {"faults", faultsScenario}, {"restored disks", restoredDisksScenario},
+	{"shifting", shiftingScenario}, {"shifting", shiftingScenario}, {"shifting", shiftingScenario},
+	{"restored disks", restoredDisksScenario},
 }
 
 // openScenarios run only with -open-faults.
@@ -97,6 +98,9 @@ func TestSeed(t *testing.T) {
 			w.logf("PHASE join")
 			w.judgeRecovery()
 			w.judgeJoinBesideBadDisk()
+		} else if oneIn(3) {
+			w.logf("PHASE salvage")
+			c.judgeSalvage()
 		}
 	})
 }
