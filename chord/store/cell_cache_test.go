@@ -100,3 +100,17 @@ func TestPickCachesAbsenceUntilAWrite(t *testing.T) {
 		require.EqualValues(t, 1, numberOf(c))
 	}
 }
+
+// A write replaces the cached cell at every size, also if its data fits into the cache and its encoding does not.
+func TestLoadReturnsLastWriteAroundCacheLimit(t *testing.T) {
+	s := mustOpen(t, Options{Memory: true})
+	for size := maxCachedCell - 128; size <= maxCachedCell; size++ {
+		key := fmt.Sprint("k", size)
+		put(t, s, key, cellOf(1, 0))
+		put(t, s, key, cellOf(2, size))
+		c, exists, err := s.Load(key)
+		require.NoError(t, err)
+		require.True(t, exists)
+		require.EqualValues(t, 2, numberOf(c), "%d bytes", size)
+	}
+}
