@@ -279,3 +279,16 @@ func TestTxnID(t *testing.T) {
 		}
 	}
 }
+
+// The outcome of one attempt, which may arrive late, says nothing about the intent of the next attempt.
+func TestIntentOutlivesEarlierAttempt(t *testing.T) {
+	retry := TxnID{Start: txn1.Start, Attempt: txn1.Attempt + 1}
+	s := &store{t: t}
+	s.do(Change{Kind: Place, Txn: retry, Data: []byte("a")}) // at 10
+	s.do(Change{Kind: Resolve, Over: Ended{Txn: txn1}})
+	if res := s.do(Change{Kind: Put, Data: []byte("b"), Over: Ended{Txn: txn1}}); res.Outcome != Held {
+		t.Fatalf("a write over the intent of the retry: %v", res.Outcome)
+	}
+	s.do(Change{Kind: Resolve, Over: Ended{Txn: retry, Committed: true}})
+	s.is(true, "a", 10, 10)
+}
