@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/transfer"
 )
 
 // All lanes hit large values at once. Together the values exceed the mesh's queue for a peer, so the lanes
@@ -30,4 +31,20 @@ func TestLanesTakeLargeValuesInTurn(t *testing.T) {
 		return err
 	}))
 	require.Zero(t, nodes[0].Core.Mesh.Stats().RepliesDropped)
+}
+
+// A copy resumes only its own checkpoint. In another ring change, the member may gain keys below it.
+func TestCheckpointBelongsToItsEpoch(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		n := openRing(t, 1)[0]
+		copierIn := func(epoch uint64) *keyCopier {
+			conf := *n.Core.State().Placement.Configuration()
+			conf.Epoch = epoch
+			return &keyCopier{reconfigurer: n.membership, st: n.Core.NewState(&conf)}
+		}
+		reached := transfer.Progress{After: "k", Bound: 7, Part: 0.5}
+		copierIn(2).Checkpoint(reached)
+		require.Equal(t, reached, copierIn(2).loadCheckpoint())
+		require.Zero(t, copierIn(4).loadCheckpoint())
+	})
 }
