@@ -318,3 +318,17 @@ func TestBackoff(t *testing.T) {
 	each := []time.Duration{10, 20, 40, 80, 160, 200, 200}
 	require.Equal(t, append(each, each...), l.slept[:2*l.waits])
 }
+
+// A member that already has a key may have missed its last write. It must fetch the key unless its own cell is at
+// least as new as those of the sources.
+func TestOlderCellsAreReplaced(t *testing.T) {
+	f := newFake(1)
+	older, newer := f.cell(), f.cell()
+	older.Accepted.Time--
+	newer.Accepted.Time++
+	f.has["k001"], f.has["k002"], f.has["k003"] = older, f.cell(), newer
+	require.NoError(t, Copy(f, f.p, f.self(), Progress{}))
+	require.Equal(t, f.cell(), f.has["k001"])
+	require.Equal(t, newer, f.has["k003"])
+	require.Equal(t, len(f.keys)-2, f.chosen, "only missing and older cells are fetched")
+}
