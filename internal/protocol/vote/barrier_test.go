@@ -54,3 +54,22 @@ func TestSuspendedMemberStartsNoVoteUntilTheLastResume(t *testing.T) {
 	require.Equal(t, register.Done, waiting.outcome)
 	require.NoError(t, w.verdict())
 }
+
+// A vote that opens after a barrier and closes first must not count in place of the one that the barrier awaits.
+func TestLaterVoteDoesNotReleaseBarrier(t *testing.T) {
+	for _, prefix := range []string{"", "p/"} {
+		w := newWorld(t, 3)
+		w.A.commitUnclosed(write("p/1", "1"))
+		passed := false
+		w.B.Barrier(1, prefix, func(ok bool) { passed = ok })
+		w.C.commitUnclosed(write("p/2", "1"))
+		require.Equal(t, 2, w.B.Open())
+
+		w.delayed = nothing
+		w.deliver(w.C, w.B)
+		require.Equal(t, 1, w.B.Open())
+		require.False(t, passed, "prefix %q", prefix)
+		w.deliver(w.A, w.B)
+		require.True(t, passed, "prefix %q", prefix)
+	}
+}
