@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -44,4 +45,31 @@ func TestWatchDelaysRereadAfterManyChanges(t *testing.T) {
 		w.enqueueDelayed()
 	}
 	ringtest.Eventually(t, idle, "the delayed read never ran")
+}
+
+// The feed reports a change only once. If the read of its key fails, a retry must still find the change.
+func TestWatchRetriesFailedReadOfChangedKey(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		// The watcher is not started, so the test takes the place of the feed and the readers.
+		n := ringtest.Open(t, ringtest.Options{Members: 1}, attach)[0]
+		w := n.watch
+		x := &target{targetName: targetName{"p/", true}, stamps: map[uint64]uint64{}, updated: make(chan struct{})}
+		w.targets[x.targetName] = x
+		read := func(ctx context.Context) error {
+			queued, whole, keys := w.dequeue()
+			require.Same(t, x, queued)
+			r, err := w.readTarget(ctx, x, whole, keys)
+			w.finishRead(x, whole, r, err)
+			return err
+		}
+		index := n.Put(t, "p/k", "v")
+		w.mu.Lock()
+		w.reread(x, "p/k", false)
+		w.mu.Unlock()
+
+		require.Error(t, read(ringtest.Within(t, 0)))
+		w.enqueueDelayed()
+		require.NoError(t, read(ringtest.Within(t, ringtest.Timeout)))
+		require.Equal(t, index, x.index)
+	})
 }
