@@ -68,6 +68,51 @@ func TestUnknownOutcomeKeepsTheLock(t *testing.T) {
 	}
 }
 
+// lostCommit is a store whose first commit has no effect, and ends with an unknown outcome.
+type lostCommit struct {
+	*memory.Store
+	locker backend.Locker
+	lost   bool
+}
+
+func (l *lostCommit) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	return l.locker.Lock(ctx, opts)
+}
+
+func (l *lostCommit) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if len(ops) > 1 && !l.lost {
+		l.lost = true
+		return nil, backend.Errorf(backend.UnknownOutcome, "", "a member has died")
+	}
+	return l.Store.Txn(ctx, ops)
+}
+
+// A key that a commit leaves as it was does not show whether the commit has taken effect.
+func TestUnknownCommitIsDecidedByAllKeys(t *testing.T) {
+	keys := []string{"a", "b", "c"}
+	for _, changed := range keys {
+		synctest.Test(t, func(t *testing.T) {
+			l := &lostCommit{Store: newMemory()}
+			keeper := locking.New(l.Store, nil)
+			defer keeper.Close()
+			l.locker = keeper
+			write(t, l, keys...)
+			s := storeOver(t, l)
+			lock, _ := lead(t, s)
+			tx := s.Begin(false)
+			for _, key := range keys {
+				require.NoError(t, tx.Put(key, nil, false))
+			}
+			require.NoError(t, tx.Put(changed, []byte("v"), false))
+
+			require.NoError(t, tx.Commit(t.Context()))
+			require.True(t, l.lost)
+			require.Equal(t, "v", valueAt(t, storeOver(t, l), changed), "the storage has the write of %q", changed)
+			require.NoError(t, lock.Unlock())
+		})
+	}
+}
+
 // The locks of the memory backend cannot renew their tokens.
 func TestUndecidableOutcomeEndsTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
