@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
@@ -186,4 +188,42 @@ func TestEviction(t *testing.T) {
 		eventually(t, func() bool { return converged([]*Mesh{m}) && len(m.RoutingTable()) >= min(i+1, 6) }, "converged")
 	}
 	require.NotEmpty(t, others)
+}
+
+// A request that a relay has passed on may have been executed. If the relay then stops, the caller must not be told
+// that the request was not delivered, or it would run it again.
+func TestRelayStopsDuringCall(t *testing.T) { virtual.Test(t, testRelayStopsDuringCall) }
+
+func testRelayStopsDuringCall(t *testing.T) {
+	cfg, near, far := testConfig("client"), testConfig("a"), testConfig("b")
+	if cfg.ID.Distance(near.ID).Compare(cfg.ID.Distance(far.ID)) > 0 {
+		near, far = far, near // a relay must precede the destination
+	}
+	delivered := make(chan struct{})
+	relay, member := pair(t, near, far, func(m *Mesh) {
+		m.HandleCall(typeBlock, func(ctx context.Context, _ ring.Node, _ Decoder) (any, error) {
+			close(delivered)
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+	})
+	virtual.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+		return virtual.LinkDelay, p.From != cfg.Name || p.To != far.Name
+	})
+	cfg.Role, cfg.BindAddr = RoleClient, ""
+	client := newMesh(t, cfg)
+	client.HandlePeers([]Peer{relay.self(), member.self()})
+	eventually(t, func() bool { return client.Connected(relay.node) }, "the client is connected to the relay")
+
+	called := make(chan error, 1)
+	go func() { called <- client.Call(withTimeout(t, time.Minute), member.node, typeBlock, nil, nil) }()
+	select {
+	case <-delivered:
+	case err := <-called:
+		t.Fatalf("the request was not delivered: %v", err)
+	}
+	require.NoError(t, relay.Close())
+	err := <-called
+	require.ErrorIs(t, err, ErrConnLost)
+	require.NotErrorIs(t, err, ErrNoRoute)
 }
