@@ -46,3 +46,15 @@ func TestDroppedFenceStaysGone(t *testing.T) {
 		require.Equal(t, want, mustOpen(t, small(fs.CrashClone(vfs.CrashCloneCfg{}))).Fences())
 	}
 }
+
+// A member that has installed an attempt must refuse older tokens after a crash, even if it never hears of the seal.
+func TestUnsealedAttemptSurvivesCrash(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	s := mustOpen(t, small(fs))
+	sealed := register.Attempt{Token: 7, Number: 1}
+	for _, try := range []register.Attempt{sealed, {Token: 8, Number: 1}, {Token: 8, Number: 2}} {
+		want := []register.FenceEntry{{Key: "lock", Try: try, Sealed: sealed}}
+		require.NoError(t, s.SaveFences(want))
+		require.Equal(t, want, mustOpen(t, small(fs.CrashClone(vfs.CrashCloneCfg{}))).Fences())
+	}
+}
