@@ -144,3 +144,17 @@ func TestFailed(t *testing.T) {
 	}
 	again(now + time.Hour)
 }
+
+// TestWriteReplacesLifetime checks that only the lifetime of the latest write counts, be it longer or shorter.
+func TestWriteReplacesLifetime(t *testing.T) {
+	l := NewLifetimes(step, 10)
+	l.Observe(0, "longer", at(1, 2*time.Second))
+	l.Observe(0, "shorter", at(1, time.Hour))
+	l.Observe(time.Second, "longer", at(2, 128*time.Second))
+	l.Observe(time.Second, "shorter", at(2, 64*time.Second))
+	due(t, l, 66*time.Second-1, first)
+	due(t, l, 66*time.Second, first, Due{"shorter", 2})
+	l.Observe(66*time.Second, "shorter", &register.Value{})
+	due(t, l, 131*time.Second-1, first)
+	due(t, l, 131*time.Second, first, Due{"longer", 2})
+}
