@@ -1,0 +1,51 @@
+package fence
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/zonetest"
+)
+
+// listingRing is a ring whose members have fenced cells. It records the keys that are settled.
+type listingRing struct {
+	*outageRing
+	cells   map[ring.Node][]Held
+	settled []string
+}
+
+func (r *listingRing) List(member ring.Node, lock, after string) (Page, error) {
+	page, err := r.outageRing.List(member, lock, after)
+	page.Cells = r.cells[member]
+	return page, err
+}
+
+func (r *listingRing) Settle(key string, _ register.FenceEntry) error {
+	r.settled = append(r.settled, key)
+	return nil
+}
+
+// A write that has reached only some owners could become visible after the fence, so Raise must settle its key. An
+// owner without a fenced cell differs from one that has one.
+func TestRaiseSettlesUnlessOwnersAgree(t *testing.T) {
+	const owners, kinds = 3, 3 // no cell, or one of two
+	conf := zonetest.Configuration(1, 1, 1)
+	for combination := range kinds * kinds * kinds {
+		r := &listingRing{outageRing: newOutageRing(conf, zonetest.Outage{}), cells: map[ring.Node][]Held{}}
+		held := [owners]int{combination % kinds, combination / kinds % kinds, combination / kinds / kinds}
+		for i, member := range conf.Nodes() {
+			if held[i] != 0 {
+				r.cells[member] = []Held{{Key: "k", Accepted: register.Ballot{Time: uint64(held[i]), Node: 1}}}
+			}
+		}
+		var want []string
+		if held[0] != held[1] || held[1] != held[2] {
+			want = []string{"k"}
+		}
+		require.NoError(t, Raise(r, "lock", 7))
+		require.Equal(t, want, r.settled, "the owners hold the ballots %v", held)
+	}
+}
