@@ -256,9 +256,7 @@ func TestMutations(t *testing.T) {
 		t.Logf("%-14s %-28s %s", m.rule, how, firstLine(err))
 		if m.script == "" && m.check == nil {
 			m.limit, _ = strconv.ParseUint(strings.TrimPrefix(how, "seed "), 10, 64)
-		}
-		if m.feed {
-			m.skip = m.limit - 1 // TestFeed runs the earlier seeds
+			m.skip = m.limit - 1
 		}
 		if err := run(); err != nil {
 			t.Errorf("%s: %s fails even with the rule enabled: %v", m.rule, how, err)
