@@ -185,6 +185,7 @@ func (s *Shard) onPrepare(from ring.Node, m *Message) {
 	}
 	cell, seq, ok := s.load(m.Key)
 	if !ok {
+		s.promiseBlind(from, m)
 		return
 	}
 	promised, ok := s.acceptor.prepare(m.Key, m.Ballot, cell.Accepted)
@@ -215,7 +216,7 @@ func (s *Shard) onAccept(from ring.Node, m *Message) {
 	var accepted Ballot
 	if !s.acceptor.isLatestPromise(m.Key, m.Cell.Accepted) { // otherwise the cell need not be loaded
 		cell, _, ok := s.load(m.Key)
-		if !ok && !s.isBlindAccept(from, m) {
+		if !ok && s.blindRound(from, m) == nil {
 			return
 		}
 		accepted = cell.Accepted

@@ -10,7 +10,8 @@ import (
 // Cells reads the cells that an acceptor has persisted or has handed out to be persisted.
 type Cells interface {
 	// Load returns the cell of key, or the zero cell if there is none. An error stops the shard
-	// permanently, unless it is ErrUnreadable.
+	// permanently, unless it is ErrUnreadable. With that error, the cell's Accepted is either zero or the
+	// ballot of the cell that cannot be read.
 	Load(key string) (Cell, error)
 }
 

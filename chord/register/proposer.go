@@ -196,6 +196,10 @@ func (s *Shard) onPrepared(r *round) {
 		s.retryRound(r, false)
 		return
 	}
+	if r.needsLost && best.cell.Accepted.Less(r.lost) {
+		s.retryRound(r, false) // a fence has made that cell dead while the round was waiting
+		return
+	}
 	r.base = best.cell
 	if r.first <= max(r.base.Value.Write().Time, r.forgot.Time) {
 		// The stamps must be above the base, and above any forgotten value. The clock has observed those by

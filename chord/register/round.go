@@ -48,6 +48,10 @@ type round struct {
 	settling bool
 	// blind is set if this node is an owner that could not read its cell; see unreadable.go.
 	blind bool
+	// lost is the ballot of that cell, once this owner has promised the round's ballot. It is zero if it is unknown.
+	lost Ballot
+	// needsLost is set if this owner's promise counts only because another owner has reported a cell at or above lost.
+	needsLost bool
 	// dead is set if a promise reported a dead write.
 	dead bool
 	// forgot is the highest ballot up to which the promises reported that cells may have been forgotten.

@@ -17,7 +17,7 @@ import (
 // cannot provide that: it separates only whole values from their keys, and hides values from block properties.
 //
 // A head is written and removed in the same batch as its cell. The heads of older cells are built in the
-// background. Until they are complete, and while any table is damaged, readers get the cells instead.
+// background. Until they are complete, and while one of their tables is damaged, readers get the cells instead.
 
 const (
 	// headFormat is the format from which the store keeps heads. Builds that would write cells without them do
@@ -68,7 +68,7 @@ func (h *headTable) write(b *pebble.Batch, scratch []byte, w *register.Write) ([
 // withTable calls read with tableHead if the heads are wanted and usable, and otherwise with tableCell.
 func (s *Store) withTable(heads bool, read func(table byte) error) error {
 	discards := s.heads.discards.Load()
-	if !heads || !s.heads.complete.Load() || s.Damaged() {
+	if !heads || !s.heads.complete.Load() || s.headsDamaged() {
 		return read(tableCell)
 	}
 	err := read(tableHead)
@@ -76,6 +76,72 @@ func (s *Store) withTable(heads bool, read func(table byte) error) error {
 		return fmt.Errorf("a repair began during the read: %w", register.ErrUnreadable)
 	}
 	return err
+}
+
+// headsDamaged reports whether a table of heads is known to be damaged.
+func (s *Store) headsDamaged() bool {
+	if !s.Damaged() {
+		return false
+	}
+	s.damage.mu.Lock()
+	defer s.damage.mu.Unlock()
+	for _, t := range s.damage.tables {
+		if t.overlaps(headRows) {
+			return true
+		}
+	}
+	return false
+}
+
+// lostBallot returns the ballot of an unreadable cell, or zero if the heads do not show it. The caller must hold dbMu.
+func (s *Store) lostBallot(key string) register.Ballot {
+	var head register.Front
+	err := s.withTable(true, func(table byte) error {
+		if table != tableHead {
+			return nil
+		}
+		_, err := s.lookup(append([]byte{tableHead}, key...), func(row []byte) (err error) {
+			head, err = register.DecodeFront(row)
+			return err
+		})
+		return err
+	})
+	if err != nil {
+		return register.Ballot{}
+	}
+	return head.Accepted
+}
+
+// intactHeads returns the keys that have a head in the holes of d. It returns false if the heads do not stay valid
+// once the unreadable cells are dropped. The caller must hold dbMu and s.changes.writing.
+func (s *Store) intactHeads(d *Damage) (keys []string, ok bool) {
+	if d.loses(headRows) {
+		return nil, false
+	}
+	for _, hole := range d.lost {
+		if !hole.overlaps(cellRows) {
+			continue
+		}
+		hole = hole.clip(cellRows)
+		lower, upper := []byte(hole.start), []byte(hole.end)
+		inTable(tableHead, lower, upper)
+		it, err := s.newIter(nil, &pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		if err != nil {
+			return nil, false
+		}
+		for it.First(); it.Valid(); it.Next() {
+			keys = append(keys, string(it.Key()[1:]))
+		}
+		if s.readError(it.Close()) != nil {
+			return nil, false
+		}
+	}
+	for _, key := range keys {
+		if _, found, _ := s.currentRow(appendCellKey(nil, key)); !found {
+			return nil, false
+		}
+	}
+	return keys, true
 }
 
 // inTable converts the bounds of a range of cells, in place, to those of the same keys in table.

@@ -16,12 +16,12 @@ var keyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Load returns the newest durable cell of a key, or false if there is none. It may also return a newer cell
 // that is written but not yet synced; see the package comment. The caller owns the returned data. A read
-// that depends on a damaged block returns register.ErrUnreadable. Any other read error, or an undecodable
-// cell, fails the store.
+// that depends on a damaged block returns register.ErrUnreadable, with a cell that has only the ballot of the
+// lost one, if that is known. Any other read error, or an undecodable cell, fails the store.
 func (s *Store) Load(key string) (register.Cell, bool, error) {
 	cell, ok, err := s.loadCell(key)
 	if err != nil {
-		return register.Cell{}, false, fmt.Errorf("store: load %q: %w", key, err)
+		return register.Cell{Accepted: cell.Accepted}, false, fmt.Errorf("store: load %q: %w", key, err)
 	}
 	return cell, ok, nil
 }
@@ -44,10 +44,14 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 		cell, err = register.DecodeCell(b)
 		return err
 	})
-	if err == nil {
-		s.cache.fill(key, b, writes)
+	switch {
+	case errors.Is(err, register.ErrUnreadable):
+		return register.Cell{Accepted: s.lostBallot(key)}, false, err
+	case err != nil:
+		return register.Cell{}, false, err
 	}
-	return cell, ok, err
+	s.cache.fill(key, b, writes)
+	return cell, ok, nil
 }
 
 // lookup calls read with a row's value, which is valid only until read returns. Errors are handled by

@@ -44,6 +44,11 @@ func (s *Store) repair(d *Damage, keep []string) error {
 	defer s.repairing.Unlock()
 	s.changes.writing.Lock()
 	defer s.changes.writing.Unlock()
+	if held, ok := s.intactHeads(d); ok {
+		keep = slices.Concat(keep, held)
+	} else if err := s.discardHeads(); err != nil {
+		return err
+	}
 	if err := s.rewriteDerived(d); err != nil {
 		return err
 	}
@@ -107,14 +112,8 @@ func (s *Store) flush() error {
 	return cmp.Or(s.disk.err(), s.running.Err())
 }
 
-// rewriteDerived rebuilds the indexes and restarts the change log if they have lost rows. It discards the heads
-// if they have, or if cells may be dropped.
+// rewriteDerived rebuilds the indexes and restarts the change log if they have lost rows.
 func (s *Store) rewriteDerived(d *Damage) error {
-	if d.loses(headRows) || len(d.Holes) > 0 {
-		if err := s.discardHeads(); err != nil {
-			return err
-		}
-	}
 	if d.loses(derivedRows...) {
 		if d.loses(cellRows) {
 			return s.Abandon("a table has lost both cells and their indexes")

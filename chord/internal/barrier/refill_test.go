@@ -69,3 +69,12 @@ func refillAwaitsOtherCopy(t *testing.T) {
 	behind.requireUnavailable(testKey)
 	require.Contains(t, damaged.repair.DamageProblem(), "it needs the copies of m2")
 }
+
+func refillTakesNoOlderValue(t *testing.T) {
+	damaged, behind := openWithoutGoodCopy(t)
+	older := newCell()
+	older.Accepted.Time = register.Timestamp(time.Now().Add(-time.Minute))
+	older.Value.Lineage = []register.Past{{Write: older.Accepted, Op: older.Accepted}}
+	ringtest.WriteCells(t, behind.Core, []register.Write{{Key: testKey, Cell: older}})
+	damaged.requireUnavailable(testKey)
+}

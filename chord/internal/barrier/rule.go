@@ -109,6 +109,9 @@ const (
 	// Abstain: a member that cannot read a cell does not report it as absent. Otherwise it could form a quorum
 	// with an owner that has missed the write.
 	Abstain
+	// LostBallot: such a member counts in its own round only if another owner has a cell at or above the ballot of its
+	// head. Otherwise it could refill the key with an outdated value.
+	LostBallot
 	// HoldTombstone: an owner agrees to the collection of a tombstone only if it holds it or has forgotten it.
 	// Otherwise its older value could return.
 	HoldTombstone

@@ -70,6 +70,7 @@ var checksOf = [barrier.Count]checks{
 	barrier.RefillFloor: {"floor is promised": floorIsPromised, "floor awaits accepts": floorAwaitsAccepts},
 	barrier.RefillCover: {"refill awaits the only other copy": inVirtualTime(refillAwaitsOtherCopy)},
 	barrier.Abstain:     {"unreadable cell is not absent": inVirtualTime(unreadableIsNotAbsent)},
+	barrier.LostBallot:  {"refill takes no older value": inVirtualTime(refillTakesNoOlderValue)},
 	barrier.HoldTombstone: {
 		"older value keeps a tombstone":  olderValueKeepsTombstone,
 		"missing cell keeps a tombstone": missingCellKeepsTombstone,

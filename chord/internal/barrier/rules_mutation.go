@@ -13,7 +13,7 @@ var Rules = mutation.New(
 	"unfencedrevert",
 	"anyepoch", "epochpassed", "answerunverified", "unpurged", "volatileepoch", "enterunflushed", "copyunpromised",
 	"copyunflushed",
-	"refillunpromised", "refillself", "absent", "forgetearly",
+	"refillunpromised", "refillself", "absent", "lostballot", "forgetearly",
 	"commitfence", "resend",
 	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes", "noreceipt", "lastbatch",
 	"volatileseen",

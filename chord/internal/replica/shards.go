@@ -47,6 +47,9 @@ func (c storeCells) Load(key string) (register.Cell, error) {
 	if !barrier.Holds(barrier.Abstain) && errors.Is(err, register.ErrUnreadable) {
 		return register.Cell{}, nil
 	}
+	if !barrier.Holds(barrier.LostBallot) && errors.Is(err, register.ErrUnreadable) {
+		return register.Cell{Accepted: register.Ballot{Time: 1}}, err
+	}
 	return cell, err
 }
 
