@@ -45,6 +45,9 @@ type Status struct {
 	Level int `json:"level,omitempty"`
 	// Quorum reports that enough members answer this node for every key to be served.
 	Quorum bool `json:"quorum"`
+	// NeedsDamaged reports that Quorum holds only because it counts members with damaged data. The keys that those
+	// cannot read may be unavailable.
+	NeedsDamaged bool `json:"needs_damaged,omitempty"`
 	// MayFail is the number of further member failures that the ring tolerates before some keys become
 	// unavailable. A negative value is the number of members by which the ring is already short. It is nil
 	// if there is no ring or the node runs an older version.

@@ -23,6 +23,9 @@ type RemoveReport struct {
 	// Missing lists the survivors that do not answer. A forced removal requires each of them to answer or
 	// to be removed as well.
 	Missing []string `json:"missing,omitempty"`
+	// Unreadable has a line for each survivor with damaged data, which names the keys that it cannot read. A forced
+	// removal drops those copies, so these keys may lose acknowledged writes too, whatever AtRisk says.
+	Unreadable []string `json:"unreadable,omitempty"`
 }
 
 // VerifyQuery selects a page of keys whose copies Verify compares.

@@ -103,12 +103,22 @@ func TestDamageAtEveryMemberLosesNothing(t *testing.T) {
 	}
 }
 
+func TestOneIntactCopyRepairsTheOthers(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		values.restartFlipped(t, nodes, 3, 3, 7)
+		awaitRepair(t, nodes...)
+		values.requireAll(t, nodes[0])
+	})
+}
+
 func TestDamageWithoutAQuorumIsAnError(t *testing.T) {
 	t.Parallel()
 	for _, members := range []int{1, 3} {
 		ringtest.RunVirtual(t, fmt.Sprint(members), func(t *testing.T) {
 			nodes, values := openWithTables(t, members)
-			values.restartFlipped(t, nodes, 3, 3, 7)
+			values.restartFlipped(t, nodes, 3, 3, 3)
 			values.requireKey(t, nodes[0], 7, false)
 			disks := verifyDisks(t, nodes[0])
 			require.Len(t, disks[0].Damaged, 1)
@@ -117,7 +127,7 @@ func TestDamageWithoutAQuorumIsAnError(t *testing.T) {
 			for _, n := range nodes {
 				_, err := n.Get(within(t, 5*time.Second), "3", backend.GetOptions{})
 				require.Regexp(t, "damaged data at .*"+nodes[0].cfg.Name, err)
-				_, err = n.List(within(t, 5*time.Second), backend.ListQuery{})
+				_, err = n.List(within(t, 5*time.Second), backend.ListQuery{Values: true})
 				require.Regexp(t, "damaged data at .*"+nodes[0].cfg.Name, err)
 				require.NoError(t, backend.Update(within(t, testTimeout), n, map[string][]byte{"7": nil, "8": nil}))
 			}

@@ -123,7 +123,7 @@ func TestDamagedMemberIsNamedAndNotReady(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes, values := openWithTables(t, 3)
-		values.restartFlipped(t, nodes, 3, 3, 7) // no quorum is left to repair key 3 from
+		values.restartFlipped(t, nodes, 3, 3, 3) // no copy is left to repair key 3 from
 		values.requireKey(t, nodes[0], 7, false)
 		verifyDisks(t, nodes[2])
 		eventually(t, func() bool { return conditions(nodes[2])["m0"] == "damaged" }, "a peer names the member")

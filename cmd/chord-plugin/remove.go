@@ -111,8 +111,14 @@ func riskText(names []string, report *backend.RemoveReport) string {
 		fmt.Fprintf(&b, "%s of the keys may lose acknowledged writes, because none of their remaining\n"+
 			"owners is guaranteed to have the latest value. Such a key may revert to an older value\n"+
 			"or disappear. There is no way to tell afterward which keys were affected.\n", share)
-	} else {
+	} else if len(report.Unreadable) == 0 {
 		b.WriteString("No acknowledged writes will be lost: enough owners of every key remain.\n")
+	}
+	if len(report.Unreadable) > 0 {
+		b.WriteString("Damaged copies will be dropped, so these keys may revert to an older value or disappear:\n")
+	}
+	for _, line := range report.Unreadable {
+		fmt.Fprintf(&b, "  %s\n", line)
 	}
 	return b.String()
 }

@@ -117,6 +117,8 @@ func healthSummary(s *backend.Status) (lines []string) {
 		lines = append(lines, "some keys are unavailable: too many members are down; "+verdict.ZonesDown(s))
 	case *s.MayFail < 0:
 		lines = append(lines, "some keys are unavailable: too many members are down")
+	case s.NeedsDamaged:
+		lines = append(lines, "some keys may be unavailable: their quorum needs a member with damaged data")
 	case *s.MayFail == 0 && s.Members == 1:
 		lines = append(lines, "all keys are available; the ring has a single member and no redundancy")
 	case verdict.ZonesDown(s) != "":

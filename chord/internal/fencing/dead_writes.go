@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // RevertDead merges known into the node's table, and restores the values that dead writes replaced. A write
@@ -18,9 +19,26 @@ func (f *Fencer) RevertDead(ctx context.Context, known Table) error {
 	if err := f.MergeTable(known); err != nil || f.core.Store == nil {
 		return err // a client stores no cells
 	}
-	return f.forEachTagged(ctx, func(v *register.Value) bool { return len(v.Tags) > 0 }, func(shard *register.Shard, now register.Now, token uint64, key string) {
-		shard.Revert(now, token, key)
-	})
+	// The heads name these cells even if some of them are unreadable.
+	for after, more := "", true; more; {
+		var tagged []string
+		opts := store.SkimOptions{After: after, Limit: pageScanLimit, Internal: true, Heads: true}
+		page, err := f.core.Store.Skim(ctx, opts, func(row *store.Row) error {
+			if row.Tagged {
+				tagged = append(tagged, string(row.Key))
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		// NoQuorum means that the cell is unreadable, and the forced removal drops those.
+		if err := f.resolveEach(ctx, tagged, (*register.Shard).Revert, register.Done, register.NoQuorum); err != nil {
+			return err
+		}
+		after, more = page.Next, page.More
+	}
+	return nil
 }
 
 // SettleDead makes a quorum decide each write that this member considers dead.
@@ -28,42 +46,52 @@ func (f *Fencer) SettleDead(ctx context.Context) error {
 	if !f.missedSeal() {
 		return nil // skip the scan of all fenced cells
 	}
-	return f.forEachTagged(ctx, f.isDead, func(shard *register.Shard, now register.Now, token uint64, key string) {
+	rewrite := func(shard *register.Shard, now register.Now, token uint64, key string) {
 		shard.Rewrite(now, token, key, f.core.ExtendForSyncs(settleTimeout, 1))
-	})
-}
-
-// taggedBatchSize is how many keys forEachTagged processes at a time.
-const taggedBatchSize = 256
-
-// forEachTagged starts the shard operation do for each local cell that was written with a fence and
-// satisfies where, and waits for the results.
-func (f *Fencer) forEachTagged(ctx context.Context, where func(*register.Value) bool, do func(shard *register.Shard, now register.Now, token uint64, key string)) error {
+	}
 	parts := make([]int, register.FencedParts)
 	for i := range parts {
 		parts[i] = i
 	}
 	for after, more := "", true; more; {
-		page, err := f.core.Store.FencedCells(ctx, parts, after, pageScanLimit, where)
+		page, err := f.core.Store.FencedCells(ctx, parts, after, pageScanLimit, f.isDead)
 		if err != nil {
 			return err
 		}
+		dead := make([]string, len(page.Cells))
+		for i := range page.Cells {
+			dead[i] = page.Cells[i].Key
+		}
+		if err := f.resolveEach(ctx, dead, rewrite, register.Done); err != nil {
+			return err
+		}
 		after, more = page.Next, page.More
-		for batch := range slices.Chunk(page.Cells, taggedBatchSize) {
-			results := make([]<-chan register.Result, len(batch))
-			for i := range batch {
-				d := f.replica.Driver(batch[i].Key)
-				_, results[i] = d.Begin(func(shard *register.Shard, now register.Now, token uint64) { do(shard, now, token, batch[i].Key) })
-			}
-			for i, result := range results {
-				select {
-				case res := <-result:
-					if res.Outcome != register.Done {
-						return fmt.Errorf("resolve a former lock holder's write to %q: %v", batch[i].Key, res.Outcome)
-					}
-				case <-ctx.Done():
-					return ctx.Err()
+	}
+	return nil
+}
+
+// taggedBatchSize is how many keys resolveEach processes at a time.
+const taggedBatchSize = 256
+
+// keyOperation begins an operation on a key at its shard.
+type keyOperation func(shard *register.Shard, now register.Now, token uint64, key string)
+
+// resolveEach runs an operation for each key, and fails unless all of them end with one of the wanted outcomes.
+func (f *Fencer) resolveEach(ctx context.Context, keys []string, do keyOperation, wanted ...register.Outcome) error {
+	for batch := range slices.Chunk(keys, taggedBatchSize) {
+		results := make([]<-chan register.Result, len(batch))
+		for i, key := range batch {
+			d := f.replica.Driver(key)
+			_, results[i] = d.Begin(func(shard *register.Shard, now register.Now, token uint64) { do(shard, now, token, key) })
+		}
+		for i, result := range results {
+			select {
+			case res := <-result:
+				if !slices.Contains(wanted, res.Outcome) {
+					return fmt.Errorf("resolve a former lock holder's write to %q: %v", batch[i], res.Outcome)
 				}
+			case <-ctx.Done():
+				return ctx.Err()
 			}
 		}
 	}

@@ -46,6 +46,11 @@ func (l liveness) working(m ring.Member) bool { return !l.down[m.ID] && !l.faile
 // reliable reports whether a member would keep working if another one failed.
 func (l liveness) reliable(m ring.Member) bool { return l.working(m) && !l.dependent[m.ID] }
 
+// intact reports whether a member can take part in the quorum of all its keys.
+func (l liveness) intact(m ring.Member) bool {
+	return l.working(m) && l.conditions[m.ID] != core.Damaged
+}
+
 // hasQuorum reports whether the working members include a quorum of every key's owners.
 func (l liveness) hasQuorum(conf *ring.Configuration) bool {
 	if conf.Forced { // the old side is lost
@@ -68,6 +73,7 @@ func namesWithout(members []ring.Member, property func(ring.Member) bool) (names
 // report sets the fields of s that say whether all keys are available and what else may fail.
 func (l liveness) report(conf *ring.Configuration, s *backend.Status) {
 	s.Quorum = l.hasQuorum(conf)
+	s.NeedsDamaged = s.Quorum && !beingForced(conf) && !conf.Covers(l.intact)
 	mayFail := ring.MaxMembers
 	for _, side := range conf.Sides() {
 		mayFail = min(mayFail, l.margin(side))

@@ -21,6 +21,7 @@ type Replica interface {
 // Repairer is the part of repair.Repairer that this package uses.
 type Repairer interface {
 	DamageProblem() string
+	Dropped(conf *ring.Configuration) string
 	Status() *backend.RepairStatus
 }
 

@@ -101,6 +101,10 @@ func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 		if err := core.CheckNotRestoring(conf); err != nil {
 			texts = append(texts, err.Error())
 		}
+		if keys := mon.repair.Dropped(conf); keys != "" {
+			texts = append(texts, fmt.Sprintf("the forced removal has dropped this member's damaged copies of %s. Check those keys: "+
+				"each has the value of another survivor, or is gone", keys))
+		}
 		if beingForced(conf) {
 			texts = append(texts, "members were removed by force: the ring is unavailable until the survivors have copied all keys from each other. If a survivor cannot finish, stop it and remove it by force too")
 		}
@@ -157,7 +161,7 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 	}
 	all = append(all, mon.clockProblems()...)
 	if why := mon.repair.DamageProblem(); why != "" {
-		add("damage", "the damage in %s. Start or upgrade the members that it needs. If too few copies are intact, keep all data directories and restore a snapshot into a new ring; see docs/recovery.md", why)
+		add("damage", "the damage in %s. Start or upgrade the members that it needs. If they are lost, see remove -force and salvage in docs/recovery.md", why)
 	}
 	if r := mon.core.DiskSpace(); r != nil && r.Low() {
 		text := "the warning threshold is 85%%"

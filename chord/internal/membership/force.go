@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -27,6 +28,9 @@ func (r *Reconfigurer) forceRemove(ctx context.Context, st *core.RingState, drop
 		names := strings.Join(survey.Lost, ", ")
 		return nil, backend.Errorf(backend.NotReady, "", "%s missed ring changes that this member does not have either. Send the request to a survivor that has been in the ring longer (on its machine, with -data-dir); if there is none, stop %s, keep the data directory, and remove it too. Nothing was changed", names, names)
 	}
+	if err := f.reportDamage(report, drop); err != nil {
+		return nil, err
+	}
 	report.Missing = survey.Silent
 	if !confirmed {
 		return report, nil
@@ -48,6 +52,23 @@ type forceEnv struct {
 	reconfigurer *Reconfigurer
 	ctx          context.Context
 	fences       fencing.Table // collected from the survivors
+	replies      map[ring.ID]*ProgressReply
+}
+
+// reportDamage adds the survivors' unreadable keys to report. It fails if a survivor cannot name them, because that
+// member may be unable to enter the forced configuration.
+func (f *forceEnv) reportDamage(report *backend.RemoveReport, drop []ring.ID) error {
+	for _, m := range f.Current().Force(drop).New.Members {
+		switch reply := f.replies[m.ID]; {
+		case reply == nil:
+		case reply.UnknownDamage:
+			return backend.Errorf(backend.NotReady, "", "%q has damaged data, and cannot tell which keys are affected. Stop it, "+
+				"keep its data directory, and remove it too; or use chord-plugin salvage. Nothing was changed", m.Name)
+		case reply.Unreadable != "":
+			report.Unreadable = append(report.Unreadable, fmt.Sprintf("%q cannot read %s", m.Name, reply.Unreadable))
+		}
+	}
+	return nil
 }
 
 func (f *forceEnv) Current() *ring.Configuration { return stepEnv{f.reconfigurer}.Current() }
@@ -57,6 +78,7 @@ func (f *forceEnv) PollProgress(conf *ring.Configuration) map[ring.ID]reconfig.M
 	for _, reply := range replies {
 		f.fences = append(f.fences, reply.Fences...)
 	}
+	f.replies = replies
 	return toAnswers(replies)
 }
 

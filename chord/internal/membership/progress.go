@@ -15,7 +15,8 @@ import (
 // progressTimeout bounds a request for a member's progress.
 const progressTimeout = 2 * time.Second
 
-// withFences is the body of a progress request that also asks for the member's fence table.
+// withFences is the body of a progress request before a forced removal. It also asks for the member's fence table and
+// its damage.
 var withFences = []byte{1}
 
 // ProgressReply reports a member's progress in a ring change.
@@ -33,6 +34,10 @@ type ProgressReply struct {
 	Level int
 	// Fences is the member's fence table, if the request was withFences.
 	Fences fencing.Table `codec:",omitempty"`
+	// Unreadable names the keys that the member cannot read, and UnknownDamage is set if it cannot tell which those are.
+	// Both are set only if the request was withFences.
+	Unreadable    string `codec:",omitempty"`
+	UnknownDamage bool   `codec:",omitempty"`
 	// Zone is the zone in the member's settings, once the member counts toward quorums.
 	Zone string `codec:",omitempty"`
 	// Unconfirmed is the change that waits for the operator at the member: a backend.ZoneChange, as JSON.
@@ -78,6 +83,8 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 	}
 	if len(with) > 0 {
 		reply.Fences = r.fencing.EncodeTable()
+		reply.Unreadable, err = r.repair.Unreadable(r.core.Context())
+		reply.UnknownDamage = err != nil
 	}
 	return reply, nil
 }

@@ -28,6 +28,8 @@ const (
 	SelectNew
 	// SelectShared includes the keys that the requester also owns.
 	SelectShared
+	// SelectHeads includes all keys, like SelectAll, but does not read the cells if the heads can name them.
+	SelectHeads
 )
 
 // PageRequest asks a member for one page of its keys.

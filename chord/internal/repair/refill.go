@@ -27,6 +27,9 @@ import (
 //     they name every key that has a chosen value.
 //  3. It runs a round for each of those keys that it cannot read, which gives it a new cell.
 //  4. It has the store drop the rest of the holes.
+//
+// If too few members answer in step 2, its own heads name the keys. During a forced removal no round can run, so it
+// only drops the holes; see refill_forced.go.
 
 const (
 	// refillRetry is the delay after a failed refill. It doubles up to maxRefillRetry.
@@ -123,7 +126,7 @@ func (r *refiller) refillAll(ctx context.Context) bool {
 	for _, d := range r.core.Store.Damage() {
 		files := strings.Join(d.Files, ", ")
 		if err := r.refill(ctx, st, d); err != nil {
-			problem = cmp.Or(problem, fmt.Sprintf("%s cannot be repaired yet: %v", files, err)) // the indexes wait for the cells
+			problem = cmp.Or(problem, describeUnrepaired(d, err)) // the indexes wait for the cells
 			r.core.Log.Debug("could not repair damaged tables; will retry", "files", files, "holes", fmt.Sprintf("%q", d.Holes), "error", err)
 		} else {
 			r.core.Log.Info("repaired damaged tables", "files", files)
@@ -141,9 +144,16 @@ func (r *refiller) refillAll(ctx context.Context) bool {
 	return problem == ""
 }
 
+func describeUnrepaired(d store.Damage, why error) string {
+	return fmt.Sprintf("%s cannot be repaired yet: %v", strings.Join(d.Files, ", "), why)
+}
+
 func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damage) error {
 	if len(d.Holes) == 0 {
 		return r.core.Store.Repair(d, nil)
+	}
+	if conf := st.Placement.Configuration(); conf.Forced && conf.Joint() {
+		return r.dropHoles(ctx, conf, d)
 	}
 	if d.Serial > r.serial {
 		r.serial = d.Serial
@@ -155,19 +165,61 @@ func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damag
 		return err
 	}
 	var keep []string
+	var failed error
 	for _, hole := range d.Holes {
-		keys, err := r.listHole(ctx, st, hole)
-		for batch := range slices.Chunk(keys, refillLanes) {
-			if err == nil {
-				err = core.ForEachAtOnce(len(batch), refillLanes, func(i int) error { return r.refillKey(ctx, batch[i]) })
-			}
-		}
-		if err != nil {
-			return err
-		}
+		keys, err := r.refillHole(ctx, st, d, hole)
+		failed = cmp.Or(failed, err) // the other holes may have better luck
 		keep = append(keep, keys...)
 	}
+	if failed != nil {
+		return failed
+	}
 	return r.core.Store.Repair(d, keep)
+}
+
+// refillHole makes all keys in a hole readable that may have a chosen value, and returns them.
+func (r *refiller) refillHole(ctx context.Context, st *core.RingState, d store.Damage, hole store.Hole) ([]string, error) {
+	keys, err := r.listHole(ctx, st, hole)
+	if err == nil {
+		return keys, r.refillKeys(ctx, st, keys)
+	}
+	keys, headsErr := r.heldKeys(ctx, hole)
+	if headsErr != nil || hasOneCopy(st.Placement.Configuration()) {
+		return nil, err
+	}
+	problem := describeUnrepaired(d, err)
+	r.unrepaired.Store(&problem) // now, because each round without a quorum takes seconds
+	keys = slices.DeleteFunc(keys, func(key string) bool { return !st.Placement.Owns(r.core.ID, key) })
+	if roundErr := r.refillKeys(ctx, st, keys); roundErr != nil {
+		return nil, fmt.Errorf("%w, and %w", roundErr, err)
+	}
+	return keys, nil
+}
+
+// refillKeys goes on after a key has failed, so that a key without a quorum keeps no other one unreadable.
+func (r *refiller) refillKeys(ctx context.Context, st *core.RingState, keys []string) error {
+	var failed error
+	for batch := range slices.Chunk(keys, refillLanes) {
+		if failed != nil && (ctx.Err() != nil || r.core.State() != st) {
+			break
+		}
+		err := core.ForEachAtOnce(len(batch), refillLanes, func(i int) error { return r.refillKey(ctx, batch[i]) })
+		failed = cmp.Or(failed, err)
+	}
+	return failed
+}
+
+// heldKeys returns the keys that this member has in a hole. It fails unless the heads are complete and intact.
+func (r *Repairer) heldKeys(ctx context.Context, hole store.Hole) (keys []string, err error) {
+	opts := store.SkimOptions{After: hole.After, UpTo: hole.UpTo, Limit: maxRefillKeys, Internal: true, Heads: true}
+	page, err := r.core.Store.Skim(ctx, opts, func(row *store.Row) error {
+		keys = append(keys, string(row.Key))
+		return nil
+	})
+	if page.More {
+		return nil, errHoleTooLarge
+	}
+	return keys, err
 }
 
 // listHole returns the keys in a hole that this member owns and that may have a chosen value.
@@ -224,7 +276,8 @@ func (r *refiller) listAt(ctx context.Context, st *core.RingState, member ring.I
 	}
 	for after, more := hole.After, true; more; {
 		var page PageReply
-		if err := call(core.CallPage, &PageRequest{Epoch: epoch, For: r.core.ID.Bytes(), After: after, UpTo: hole.UpTo}, &page); err != nil {
+		req := &PageRequest{Epoch: epoch, For: r.core.ID.Bytes(), Which: SelectHeads, After: after, UpTo: hole.UpTo}
+		if err := call(core.CallPage, req, &page); err != nil {
 			return err
 		}
 		for _, c := range page.Copies {
@@ -250,7 +303,7 @@ func (r *refiller) refillKey(ctx context.Context, key string) error {
 	select {
 	case res := <-result:
 		if res.Outcome != register.Done {
-			return fmt.Errorf("rewriting a key: %v", res.Outcome)
+			return fmt.Errorf("the key %q cannot be rewritten (%v)", key, res.Outcome)
 		}
 		r.countReceived(1)
 		return errors.Join(r.core.Flush(ctx), core.Throttle(ctx, r.limit, core.KeyCost+res.Value.Size()))

@@ -43,6 +43,7 @@ type Repairer struct {
 	kick            chan struct{}
 	received, given atomic.Uint64
 	unrepaired      atomic.Pointer[string] // see DamageProblem
+	dropped         atomic.Pointer[droppedCells]
 
 	mu sync.Mutex
 	// seen holds the incarnation number of each node that gossip reports alive.

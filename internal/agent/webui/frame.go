@@ -94,6 +94,8 @@ func (f *frame) Headline() string {
 		return "Some keys are unavailable."
 	case may < 0:
 		return fmt.Sprintf("%s %s down. Some keys are unavailable.", capital(number(len(down))), is(len(down)))
+	case f.status.NeedsDamaged:
+		return "Data is damaged. Some keys may be unavailable."
 	case len(down) > 0 || len(f.Problems) > 0 || f.Alarm:
 		return "All keys are available."
 	}

@@ -1,0 +1,136 @@
+package chord
+
+import (
+	"crypto/rand"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+)
+
+// These tests combine damage with a second fault. It must cost only the keys that it hits.
+
+// rewrite gives a key a new value.
+func (v *blockValues) rewrite(t *testing.T, n *Node, key, size int) {
+	v[key] = make([]byte, size)
+	rand.Read(v[key])
+	_, err := n.Put(within(t, testTimeout), fmt.Sprint(key), v[key], backend.PutOptions{})
+	require.NoError(t, err)
+	require.NoError(t, core.Sleep(t.Context(), time.Second))
+}
+
+func (v *blockValues) requireAll(t *testing.T, n *Node) {
+	for key := range v {
+		v.requireKey(t, n, key, false)
+	}
+}
+
+func awaitRepair(t *testing.T, nodes ...*Node) {
+	for _, n := range nodes {
+		n.core.Store.Scrub()
+		eventually(t, func() bool { return !n.core.Store.ScrubReport().Running && !n.core.Damaged() }, "the damage is repaired")
+	}
+}
+
+// One block holds the first and the last key, so its hole includes that of the other member.
+func TestOverlappingHolesAreRepaired(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		values.rewrite(t, nodes[0], 0, 600)
+		values.rewrite(t, nodes[0], 9, 600)
+		for _, n := range nodes {
+			require.NoError(t, n.Close())
+		}
+		values.flip(t, nodes[0], 0)
+		values.flip(t, nodes[1], 5)
+		for i, n := range nodes {
+			nodes[i] = startAgain(t, n, nodes...)
+		}
+		eventually(t, nodes[2].health.HasQuorum, "the ring serves")
+		verifyDisks(t, nodes[2])
+		awaitRepair(t, nodes...)
+		values.requireAll(t, nodes[0])
+		_, err := nodes[2].List(within(t, testTimeout), backend.ListQuery{})
+		require.NoError(t, err)
+	})
+}
+
+// The intact member has the very cell that the head of the damaged one describes, or a newer one.
+func TestDamageIsRepairedBesideALostMember(t *testing.T) {
+	t.Parallel()
+	for _, missesWrite := range []bool{false, true} {
+		ringtest.RunVirtual(t, fmt.Sprint("misses a write: ", missesWrite), func(t *testing.T) {
+			nodes, values := openWithTables(t, 3)
+			require.NoError(t, nodes[1].Close())
+			values.flip(t, nodes[1], 5)
+			if missesWrite {
+				values.rewrite(t, nodes[0], 5, 5000)
+			}
+			require.NoError(t, nodes[2].Close())
+			nodes[1] = startAgain(t, nodes[1], nodes...)
+			awaitRepair(t, nodes[1])
+			values.requireAll(t, nodes[0])
+		})
+	}
+}
+
+// loseNewestCopies leaves two members of three. Of those, only the second had the newest value of key 5, and has lost it.
+// It returns the previous value.
+func loseNewestCopies(t *testing.T, nodes []*Node, values *blockValues) (previous []byte) {
+	previous = values[5]
+	require.NoError(t, nodes[0].Close())
+	values.rewrite(t, nodes[1], 5, 5000)
+	require.NoError(t, nodes[2].Close())
+	require.NoError(t, nodes[1].Close())
+	values.flip(t, nodes[1], 5)
+	nodes[1] = startAgain(t, nodes[1], nodes...)
+	nodes[0] = startAgain(t, nodes[0], nodes...)
+	return previous
+}
+
+func TestForcedRemovalNamesWhatDamageCosts(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		previous := loseNewestCopies(t, nodes, values)
+		nodes[1].core.Store.Scrub()
+		eventually(t, func() bool { return status(t, nodes[0]).NeedsDamaged }, "status admits that keys are unavailable")
+		require.True(t, status(t, nodes[0]).Ready(), "the other keys are served")
+		_, err := nodes[0].Get(within(t, 30*time.Second), "5", backend.GetOptions{})
+		require.ErrorIs(t, err, backend.ErrNoQuorum)
+
+		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		report, err := nodes[0].Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		require.Equal(t, []string{fmt.Sprintf(`%q cannot read "5"`, nodes[1].cfg.Name)}, report.Unreadable)
+		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
+		values[5] = previous
+		values.requireAll(t, nodes[1])
+		require.Contains(t, problems(t, nodes[1]), `damaged copies of "5"`)
+		eventually(t, func() bool { return !status(t, nodes[0]).NeedsDamaged }, "status calls all keys available")
+	})
+}
+
+// Nobody knows of the damage until the survivors copy from each other.
+func TestForcedRemovalFindsDamage(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		require.NoError(t, nodes[2].Close())
+		values.flip(t, nodes[1], 5)
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		report, err := nodes[0].Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		require.Empty(t, report.Unreadable)
+		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
+		awaitRepair(t, nodes[1])
+		values.requireAll(t, nodes[1])
+	})
+}

@@ -1,0 +1,94 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+)
+
+// A forced removal continues with the copies that survive, and an unreadable cell is not among them. The member drops
+// such cells, copies those keys from the other survivors like any that it lacks, and tells the operator which they are.
+
+// maxNamedKeys is how many keys a report names. The log has all of them.
+const maxNamedKeys = 20
+
+// droppedCells describes what a member has dropped during the forced removal of an epoch.
+type droppedCells struct {
+	epoch uint64
+	keys  []string // quoted keys, or descriptions of ranges
+}
+
+// dropHoles repairs damage during a forced removal.
+func (r *refiller) dropHoles(ctx context.Context, conf *ring.Configuration, d store.Damage) error {
+	var lost []string
+	for _, hole := range d.Holes {
+		keys, err := r.unreadableKeys(ctx, hole)
+		if err != nil {
+			keys = []string{fmt.Sprintf("some keys between %q and %q", hole.After, hole.UpTo)}
+		}
+		lost = append(lost, keys...)
+	}
+	if err := r.core.Store.Repair(d, nil); err != nil {
+		return err
+	}
+	for _, key := range lost {
+		r.core.Log.Warn("dropped an unreadable copy during a forced removal", "key", key)
+	}
+	if before := r.dropped.Load(); before != nil && before.epoch == conf.Epoch {
+		lost = append(lost, before.keys...)
+	}
+	r.dropped.Store(&droppedCells{conf.Epoch, lost})
+	return nil
+}
+
+// unreadableKeys returns the keys in a hole whose cells this member cannot read, quoted.
+func (r *Repairer) unreadableKeys(ctx context.Context, hole store.Hole) (quoted []string, err error) {
+	keys, err := r.heldKeys(ctx, hole)
+	for _, key := range keys {
+		if _, _, err := r.core.Store.Load(key); errors.Is(err, register.ErrUnreadable) {
+			quoted = append(quoted, strconv.Quote(key))
+		}
+	}
+	return quoted, err
+}
+
+// Unreadable names the keys that a forced removal would drop at this member, or returns "" if there are none. It fails
+// if the member has holes and cannot tell which keys are in them.
+func (r *Repairer) Unreadable(ctx context.Context) (string, error) {
+	if !r.core.Damaged() {
+		return "", nil
+	}
+	var all []string
+	for _, d := range r.core.Store.Damage() {
+		for _, hole := range d.Holes {
+			keys, err := r.unreadableKeys(ctx, hole)
+			if err != nil {
+				return "", err
+			}
+			all = append(all, keys...)
+		}
+	}
+	return nameKeys(all), nil
+}
+
+// Dropped names the keys that this member has dropped in the forced removal that led to conf, or returns "".
+func (r *Repairer) Dropped(conf *ring.Configuration) string {
+	d := r.dropped.Load()
+	if d == nil || conf.Epoch > d.epoch+1 {
+		return ""
+	}
+	return nameKeys(d.keys)
+}
+
+func nameKeys(keys []string) string {
+	if len(keys) <= maxNamedKeys {
+		return strings.Join(keys, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(keys[:maxNamedKeys], ", "), len(keys)-maxNamedKeys)
+}
