@@ -8,13 +8,15 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // Instance runs a Node and replaces it if the ring removed it while it was down or partitioned. The
 // instance then discards its data and rejoins as a new member. It does the same if its store is damaged,
-// but waits until the other members have a quorum of every key, and keeps the damaged store.
+// but waits until the other members have a quorum of every key, and keeps the damaged store. While it waits,
+// it returns to that store if it can.
 //
 // An Instance is done once it was closed, has left the ring, or its node has failed for any other reason.
 type Instance struct {
@@ -34,15 +36,21 @@ type Instance struct {
 
 // Start opens a node, as Open does, and keeps it in the ring.
 func Start(cfg Config) (*Instance, error) {
-	node, err := Open(cfg)
-	if errors.Is(err, store.ErrDamaged) {
-		cfg.damage = err
-		node, err = Open(cfg)
-	}
+	node, err := openOrStandIn(cfg)
 	if err != nil {
 		return nil, err
 	}
 	return newInstance(node), nil
+}
+
+// openOrStandIn opens a node, or a stand-in for it if its store is damaged.
+func openOrStandIn(cfg Config) (*Node, error) {
+	node, err := Open(cfg)
+	if errors.Is(err, store.ErrDamaged) {
+		cfg.damage = err
+		return Open(cfg)
+	}
+	return node, err
 }
 
 // newInstance returns an Instance for a node that is already open.
@@ -58,7 +66,11 @@ const maxKnownSeeds = 64
 
 // replaceable reports whether the node has stopped in a way that an Instance answers with a new node.
 func (n *Node) replaceable() bool {
-	return errors.As(n.Err(), new(*RemovedError)) || errors.Is(n.Err(), store.ErrDamaged) && n.cfg.damage == nil
+	err := n.Err()
+	if errors.As(err, new(*RemovedError)) || errors.Is(err, bootstrap.ErrStoreOpens) {
+		return true
+	}
+	return errors.Is(err, store.ErrDamaged) && n.cfg.damage == nil
 }
 
 // supervise replaces the node each time it is removed from the ring or its store is damaged.
@@ -117,7 +129,7 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 	switch cfg.damage = nil; {
 	case errors.Is(old.Err(), store.ErrDamaged):
 		cfg.damage = old.Err()
-	case cfg.Memory:
+	case cfg.Memory, errors.Is(old.Err(), bootstrap.ErrStoreOpens):
 	case old.cfg.damage != nil:
 		old.core.Log.Warn("setting the damaged store aside", "damage", old.cfg.damage)
 		err = store.SetAside(cfg.env.FS, cfg.DataDir)
@@ -129,9 +141,9 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 	}
 	fixed := cfg
 	fixed.GossipAddr, fixed.MeshAddr = samePort(cfg.GossipAddr, gossipAddr), samePort(cfg.MeshAddr, meshAddr)
-	node, err := Open(fixed)
+	node, err := openOrStandIn(fixed)
 	if err != nil && (fixed.GossipAddr != cfg.GossipAddr || fixed.MeshAddr != cfg.MeshAddr) {
-		node, err = Open(cfg) // another process took the ephemeral port
+		node, err = openOrStandIn(cfg) // another process took the ephemeral port
 	}
 	return node, err
 }

@@ -137,6 +137,40 @@ func TestDamagedWhileRunningStartsOver(t *testing.T) {
 	})
 }
 
+func TestMembersReturnToStoresThatTheRingNeeds(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, _ := startFixedRing(t)
+		var old []*Node
+		for _, n := range nodes {
+			old = append(old, n.Node())
+			n.Node().core.Fail(fmt.Errorf("%w: %w", store.ErrFailed, store.ErrDamaged))
+		}
+		eventually(t, func() bool { return nodes[0].Node() != old[0] && nodes[0].Node().health.HasQuorum() }, "the ring serves again")
+		require.Equal(t, "v", get(t, nodes[0].Node(), "kept"))
+		requireRingIntact(t, nodes)
+	})
+}
+
+// The directory lacks its tables for a while, as if a part of it were mounted late.
+func TestStandInFindsItsStoreRestored(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, configs := startFixedRing(t)
+		id := nodes[2].ID()
+		stopInstances(t, nodes[1:]...)
+		tables, err := filepath.Glob(configs[2].DataDir + "/db/*.sst")
+		require.NoError(t, err)
+		away := filepath.Join(t.TempDir(), "table")
+		require.NoError(t, os.Rename(tables[0], away))
+		nodes[2] = startInstance(t, configs[2])
+		require.NoError(t, core.Sleep(t.Context(), time.Minute))
+		require.Contains(t, status(t, nodes[2].Node()).Reason, "no quorum without b, c")
+
+		require.NoError(t, os.Rename(away, tables[0]))
+		eventually(t, func() bool { return nodes[2].ID() == id }, "the member is back")
+		require.Equal(t, "v", get(t, nodes[2].Node(), "kept"))
+	})
+}
+
 func TestDamagedLoneMemberStops(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes, configs := startRing(t, time.Hour, "a")
@@ -151,16 +185,17 @@ func TestDamagedLoneMemberStops(t *testing.T) {
 	})
 }
 
-// TestDamagedPeersDoNotCover damages a key at two members, so that the third store may have its only copy.
+// TestDamagedPeersDoNotCover damages a key at all members, so that the others cannot tell what the third store has.
 func TestDamagedPeersDoNotCover(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes, values := openWithTables(t, 3)
-		values.restartFlipped(t, nodes, 3, 3, 7)
+		values.restartFlipped(t, nodes, 3, 3, 3)
 		values.requireKey(t, nodes[0], 7, false)
 		verifyDisks(t, nodes[0])
 		third := hostAt(t, nodes[2])
 		nodes[2].core.Fail(store.ErrDamaged)
-		require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
+		require.NoError(t, core.Sleep(t.Context(), 4*time.Second))
 		require.Contains(t, status(t, third.Node()).Reason, "no quorum without m0, m1, m2")
+		eventually(t, func() bool { return third.ID() == nodes[2].ID() }, "the member returns to its store")
 	})
 }

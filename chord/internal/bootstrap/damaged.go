@@ -10,15 +10,24 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
 )
 
 // A member whose store is damaged may not even know its ring. A client stands in for it, which serves nothing and
 // only finds out whether the ring can do without that store. A stand-in does not answer for its member, so two
-// damaged members never count on each other.
+// damaged members never count on each other. As long as the ring needs the store, the stand-in tries it again, because
+// the cause of the failure may have passed.
 
-// coverInterval is how often a stand-in asks the members.
-const coverInterval = time.Second
+const (
+	// coverInterval is how often a stand-in asks the members.
+	coverInterval = time.Second
+	// storeRetry is how often it tries the store.
+	storeRetry = 5 * time.Second
+)
+
+// ErrStoreOpens is the error of a stand-in that has stopped so that its member can start again.
+var ErrStoreOpens = errors.New("the store opens again, so the member restarts with it")
 
 const damageRemedy = "The data directory is left as it is; do not empty it. Start the other members. If too few of them are intact, " +
 	"stop all members, write a snapshot from their directories with chord-plugin salvage, and restore it into a new ring"
@@ -26,15 +35,24 @@ const damageRemedy = "The data directory is left as it is; do not empty it. Star
 var errNoMembers = errors.New("no other member is reachable")
 
 // awaitCover stops the stand-in as a removed node once the other members cover the ring. It fails the stand-in if
-// there seem to be no others.
+// the store can be opened again, or if there seem to be no others.
 func (b *Bootstrapper) awaitCover() {
 	c := b.core
+	nextTry := storeRetry
 	for logged := ""; ; {
 		err := b.checkCover()
 		if err == nil {
 			c.Gossip.Leave(time.Second) // the new member needs the name
 			c.FailRemoved("its store is damaged and will be set aside, since the other members have a quorum of every key")
 			return
+		}
+		if c.Uptime() >= nextTry {
+			if b.storeOpens() {
+				c.Gossip.Leave(time.Second)
+				c.Fail(ErrStoreOpens)
+				return
+			}
+			nextTry = c.Uptime() + storeRetry
 		}
 		alone := err == errNoMembers && len(b.opts.Seeds) == 0 && c.Gossip.Self().RingID == ""
 		err = fmt.Errorf("%w. The member cannot start over by itself, because %w. %s", b.opts.Damage, err, damageRemedy)
@@ -51,6 +69,12 @@ func (b *Bootstrapper) awaitCover() {
 			return
 		}
 	}
+}
+
+// storeOpens reports whether the member's store opens and closes without an error.
+func (b *Bootstrapper) storeOpens() bool {
+	s, err := store.Open(store.Options{Dir: b.core.DataDir, FS: b.core.FS, Restored: b.opts.RestoredDisks})
+	return err == nil && s.Close() == nil
 }
 
 // checkCover returns nil if admitted, intact members that include a quorum of every key answer now.
