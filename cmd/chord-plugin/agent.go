@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/hashicorp/go-hclog"
@@ -62,6 +65,10 @@ func newAgent(s *streams) *command {
 	}
 	c.run = func(ctx context.Context, _ []string) error {
 		s.hangup.markAgent()
+		// Without a handler, a write to standard output or error ends the process once the reader has exited.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+		s.log = agent.NewLogWriter(s.stderr)
+		s.stdout, s.stderr = agent.NewLogWriter(s.stdout), s.log
 		top := agent.Layer{Values: values, ConfigText: s.piped, Label: func(key string) string { return "-" + strings.ReplaceAll(key, "_", "-") }}
 		load := func() (*agent.Config, error) { return agent.Load(top, s.environ, agent.Standalone) }
 		conf, err := load()
@@ -101,7 +108,7 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 	}
 	defer m.Dump(s.stderr)()
 
-	c.OpenBucket = s3.Open
+	c.OpenBucket, c.LogWriter = s3.Open, s.log
 	n, err := agent.Open(c, logger, m, version)
 	if errors.Is(err, agent.ErrLeft) {
 		return &usageError{err} // this exit code tells a supervisor that a restart will not help

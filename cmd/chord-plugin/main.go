@@ -86,6 +86,9 @@ func (s *streams) run(args []string) int {
 		HelpFunc: func(map[string]cli.CommandFactory) string { return help(commands) }, HelpWriter: stdout, ErrorWriter: stderr, Autocomplete: completing,
 	}
 	code, err := c.Run()
+	if s.log != nil {
+		s.log.Flush()
+	}
 	if err != nil {
 		fmt.Fprintf(stderr, "chord-plugin: %v\n", err)
 		return exitFailed
@@ -99,8 +102,9 @@ type streams struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	environ        []string
-	piped          []byte  // the content of the flag's file that is "-", or nil
-	hangup         *hangup // nil in tests
+	piped          []byte           // the content of the flag's file that is "-", or nil
+	hangup         *hangup          // nil in tests
+	log            *agent.LogWriter // stderr of an agent; nil for other commands
 }
 
 func (s *streams) commands() map[string]cli.CommandFactory {

@@ -27,12 +27,14 @@ func newPlugin(s *streams) *command {
 
 // servePlugin serves the host that started this process, and returns the exit code.
 func servePlugin(stderr io.Writer) int {
+	log := agent.NewLogWriter(stderr)
+	defer log.Flush()
 	// The host's logger decides which lines are printed.
-	logger := logfields.AsText(hclog.New(&hclog.LoggerOptions{Name: "chord-plugin", Level: hclog.Info, Output: stderr, JSONFormat: true}))
+	logger := logfields.AsText(hclog.New(&hclog.LoggerOptions{Name: "chord-plugin", Level: hclog.Info, Output: log, JSONFormat: true}))
 	err := plugin.Serve(plugin.ServeConfig{
 		Logger: logger, Version: version, LinesUp: true,
 		Open: func(ctx context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
-			n, err := agent.OpenPlugin(ctx, given, os.Environ(), s3.Open, logger, version)
+			n, err := agent.OpenPlugin(ctx, given, os.Environ(), s3.Open, log, logger, version)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -40,7 +42,7 @@ func servePlugin(stderr io.Writer) int {
 		},
 	})
 	if err != nil {
-		fmt.Fprintf(stderr, "chord-plugin: %v\n", err)
+		fmt.Fprintf(log, "chord-plugin: %v\n", err)
 		return exitFailed
 	}
 	return exitDone

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,84 +18,88 @@ import (
 // auditErrorInterval is the minimum time between two log lines about a failure to write the audit log.
 const auditErrorInterval = time.Minute
 
-// auditProblemTime is how long status keeps reporting lost entries once the log can be written again.
-const auditProblemTime = time.Hour
-
-// auditStallTime is how long a write may take before further entries are dropped instead of waiting for it.
-const auditStallTime = 5 * time.Second
-
-var errAuditStalled = fmt.Errorf("a write has taken more than %v", auditStallTime)
+// auditStdout is the path of standard output, which cannot be opened again if it is a socket, as under systemd.
+const auditStdout = "/dev/stdout"
 
 // audit is the audit log. It records who changed what through the HTTP API, as one line of JSON per change,
 // without values.
 type audit struct {
 	log hclog.Logger
+	// path is the setting, or nil while the log is disabled.
+	path    atomic.Pointer[string]
+	backlog backlog
+	losses  lossCounter
+	// openError says why the last attempt to open the file failed, or is nil.
+	openError atomic.Pointer[error]
 
-	mu        sync.Mutex
-	path      string
-	file      *os.File    // nil if disabled
+	// The remaining fields belong to the functions that the backlog runs.
+	file      *os.File
 	info      os.FileInfo // identifies file
 	lastError time.Time
 	// torn is set while the file ends with a partial line.
 	torn bool
-
-	// writing is when the current write began, or nil.
-	writing atomic.Pointer[time.Time]
-
-	// gapMu guards the gap and the changes of loss. It is never held during I/O.
-	gapMu sync.Mutex
-	// gap counts the lost entries that no line reports yet, and gapStart is the time of the first.
-	gap      int
-	gapStart time.Time
-
-	// loss is nil until an entry is lost. Reading it needs no lock, because mu is held while a disk stalls.
-	loss atomic.Pointer[auditLoss]
-	// enabled mirrors file, for the same reason.
-	enabled atomic.Bool
 }
 
-// auditLoss describes the entries that could not be written since the node started.
-type auditLoss struct {
-	entries uint64
-	cause   error
-	// ended is when a write succeeded again, or zero.
-	ended time.Time
-}
-
-// open directs the log to the file at path, or disables it if path is empty.
-func (a *audit) open(path string) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.openLocked(path)
-}
-
-// auditStdout is the path of standard output, which cannot be opened again if it is a socket, as under systemd.
-const auditStdout = "/dev/stdout"
-
-// openLocked is open for a caller that holds mu. If it cannot open the file, the current one stays in use.
-func (a *audit) openLocked(path string) error {
-	var file *os.File
-	var info os.FileInfo
-	if path != "" {
-		var err error
-		if path == auditStdout {
-			file = os.Stdout
-		} else if file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
-			return fmt.Errorf("audit_log: %w", err)
-		}
-		if info, err = file.Stat(); err != nil {
-			file.Close() // never written
-			return fmt.Errorf("audit_log: %w", err)
-		}
+// open directs the log to the file at path, or disables it if path is empty. A failure shows in status.
+func (a *audit) open(path string) {
+	if path == "" {
+		a.path.Store(nil)
+		_ = a.backlog.submit(a.closeFile) // otherwise the garbage collector closes it
+		return
 	}
-	before := a.file
-	a.path, a.file, a.info = path, file, info
-	a.torn = file != nil && endsMidLine(path, info.Size())
-	a.enabled.Store(file != nil)
-	if before != nil && before != os.Stdout {
-		return before.Close()
+	a.path.Store(&path)
+	_ = a.backlog.submit(func() { _ = a.follow(path) }) // each entry tries again
+}
+
+// close disables the log, and waits briefly for the queued entries.
+func (a *audit) close() {
+	a.open("")
+	if !a.backlog.flush() {
+		a.log.Error("the audit log is blocked; stopping without its last entries")
 	}
-	return nil
+}
+
+// follow opens the file at path, unless it is open already. If that fails, the current file stays in use. Rotation
+// therefore needs no signal, which a plugin or an embedded node would not receive.
+func (a *audit) follow(path string) error {
+	info, err := os.Stat(path)
+	if err != nil || !os.SameFile(info, a.info) {
+		err = a.openFile(path)
+	}
+	if err == nil {
+		a.openError.Store(nil)
+		return nil
+	}
+	err = RedactError(explainOpen(err, path))
+	a.openError.Store(&err)
+	a.logError("failed to open the audit log", err)
+	return err
+}
+
+func (a *audit) openFile(path string) (err error) {
+	file := os.Stdout
+	if path != auditStdout {
+		file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	}
+	if err != nil {
+		return err
+	}
+	a.closeFile()
+	a.file = file
+	a.info, err = file.Stat()
+	a.torn = err == nil && endsMidLine(path, a.info.Size())
+	return err
+}
+
+func (a *audit) closeFile() {
+	file := a.file
+	a.file, a.info = nil, nil
+	if file == nil || file == os.Stdout {
+		return
+	}
+	if err := file.Close(); err != nil {
+		a.logError("failed to close the audit log; its last entries may be lost", err)
+	}
 }
 
 // endsMidLine reports whether a file is known to end with a partial line, as it may after a crash.
@@ -114,39 +117,34 @@ func endsMidLine(path string, size int64) bool {
 	return err == nil && last[0] != '\n'
 }
 
-// record appends one change to the log. If the file has been renamed or deleted, record first starts a new
-// one. Rotation therefore needs no signal, which a plugin or an embedded node would not receive.
+// record appends one change to the log.
 func (a *audit) record(c httpapi.Change) {
+	path := a.path.Load()
+	if path == nil {
+		return
+	}
 	c.Time = c.Time.UTC()
-	if began := a.writing.Load(); began != nil && time.Since(*began) > auditStallTime {
-		a.count(c.Time, 0, errAuditStalled)
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.file == nil {
-		return
-	}
-	a.writing.Store(new(time.Now()))
-	defer a.writing.Store(nil)
-	var reopenErr error
-	if info, err := os.Stat(a.path); err != nil || !os.SameFile(info, a.info) {
-		reopenErr = a.openLocked(a.path)
-	}
-	a.gapMu.Lock()
-	gap, gapStart := a.gap, a.gapStart
-	a.gapMu.Unlock()
-	err := a.write(c, gap, gapStart)
-	a.count(c.Time, gap, err)
-	switch {
-	case err != nil:
-		a.logError("failed to write the audit log; entries are being lost", err)
-	case reopenErr != nil:
-		a.logError("failed to reopen the audit log; keeping the current file", reopenErr)
+	if err := a.backlog.submit(func() { a.append(*path, c) }); err != nil {
+		a.losses.add(c.Time, err)
 	}
 }
 
-// write appends an entry, after one that marks the gap if earlier entries were lost. The caller holds mu.
+// append writes an entry to the file at path, or counts it as lost.
+func (a *audit) append(path string, c httpapi.Change) {
+	if err := a.follow(path); a.file == nil {
+		a.losses.add(c.Time, err)
+		return
+	}
+	loss := a.losses.get()
+	if err := a.write(c, loss.gap, loss.gapStart); err != nil {
+		a.losses.add(c.Time, err)
+		a.logError("failed to write the audit log; entries are being lost", err)
+		return
+	}
+	a.losses.endGap(loss.gap)
+}
+
+// write appends an entry, after one that marks the gap if earlier entries were lost.
 func (a *audit) write(c httpapi.Change, gap int, gapStart time.Time) error {
 	var text bytes.Buffer
 	if a.torn {
@@ -176,47 +174,29 @@ func (a *audit) undo(n int) bool {
 	return seekErr == nil && statErr == nil && info.Size() == end && a.file.Truncate(end-int64(n)) == nil
 }
 
-// count records the outcome of writing the entry with the given time, after a line that reports lost ones.
-func (a *audit) count(at time.Time, reported int, err error) {
-	a.gapMu.Lock()
-	defer a.gapMu.Unlock()
-	switch {
-	case err != nil:
-		if a.gap++; a.gap == 1 {
-			a.gapStart = at
-		}
-		a.loss.Store(&auditLoss{entries: a.lost() + 1, cause: err})
-	case a.gap > 0:
-		loss := *a.loss.Load()
-		a.gap, loss.ended = a.gap-reported, time.Now()
-		a.loss.Store(&loss)
-	}
-}
-
-// lost returns the number of entries that could not be written.
-func (a *audit) lost() uint64 {
-	if loss := a.loss.Load(); loss != nil {
-		return loss.entries
-	}
-	return 0
-}
-
-// problem describes a current or recent loss of entries, or returns "".
+// problem describes a current failure or a recent loss of entries, or returns "".
 func (a *audit) problem(now time.Time) string {
-	switch loss := a.loss.Load(); {
-	case loss == nil, !a.enabled.Load():
-	case loss.ended.IsZero():
-		return fmt.Sprintf("the audit log is losing entries, %d so far: %v. Free space on its disk, or repair it", loss.entries, loss.cause)
-	case now.Sub(loss.ended) < auditProblemTime:
-		return fmt.Sprintf(`the audit log works again, but has lost entries, %d in all: %v. Search it for "entries lost" to find the gaps`, loss.entries, loss.cause)
+	if a.path.Load() == nil {
+		return ""
+	}
+	const remedy = "Check its volume, or the program that reads it"
+	switch loss, openError := a.losses.get(), a.openError.Load(); {
+	case loss.gap > 0:
+		return fmt.Sprintf("the audit log is losing entries, %d so far: %v. %s", loss.total, loss.cause, remedy)
+	case a.backlog.blocked(now):
+		return fmt.Sprintf("the audit log has been blocked for more than %v. %s", blockedAfter, remedy)
+	case openError != nil:
+		return fmt.Sprintf("the audit log cannot be opened: %v. Correct audit_log or its directory; each entry tries again", *openError)
+	case loss.recent(now):
+		return fmt.Sprintf(`the audit log works again, but has lost entries, %d in all: %v. Search it for "entries lost" to find the gaps`, loss.total, loss.cause)
 	}
 	return ""
 }
 
-// logError logs at most one error per auditErrorInterval. The caller holds mu.
+// logError logs at most one error per auditErrorInterval.
 func (a *audit) logError(msg string, err error) {
 	if time.Since(a.lastError) > auditErrorInterval {
 		a.lastError = time.Now()
-		a.log.Error(msg, "file", a.path, "error", err)
+		a.log.Error(msg, "error", err)
 	}
 }

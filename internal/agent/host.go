@@ -33,20 +33,20 @@ const (
 // If a plugin's data directory or one of its addresses is in use, OpenForHost retries for inUseTimeout or
 // until ctx ends. The context does not bound the lifetime of the node.
 func OpenForHost(ctx context.Context, given map[string]string, environ []string, place Place, logger hclog.Logger, version string) (*Node, error) {
-	return openForHost(ctx, given, environ, place, nil, logger, version)
+	return openForHost(ctx, given, environ, place, nil, nil, logger, version)
 }
 
-// OpenPlugin is like OpenForHost, for a plugin that can save snapshots to buckets.
-func OpenPlugin(ctx context.Context, given map[string]string, environ []string, buckets backup.BucketOpener, logger hclog.Logger, version string) (*Node, error) {
-	return openForHost(ctx, given, environ, InPlugin, buckets, logger, version)
+// OpenPlugin is like OpenForHost, for a plugin that can save snapshots to buckets, and whose logger writes to out.
+func OpenPlugin(ctx context.Context, given map[string]string, environ []string, buckets backup.BucketOpener, out *LogWriter, logger hclog.Logger, version string) (*Node, error) {
+	return openForHost(ctx, given, environ, InPlugin, buckets, out, logger, version)
 }
 
-func openForHost(ctx context.Context, given map[string]string, environ []string, place Place, buckets backup.BucketOpener, logger hclog.Logger, version string) (*Node, error) {
+func openForHost(ctx context.Context, given map[string]string, environ []string, place Place, buckets backup.BucketOpener, out *LogWriter, logger hclog.Logger, version string) (*Node, error) {
 	c, err := Load(Layer{Values: joinLists(given), Label: func(key string) string { return key }}, environ, place)
 	if err != nil {
 		return nil, backend.Errorf(backend.Invalid, "", "%w", err)
 	}
-	c.OpenBucket = buckets
+	c.OpenBucket, c.LogWriter = buckets, out
 	if place == InPlugin {
 		logger.SetLevel(c.Level())
 	}

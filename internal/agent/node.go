@@ -26,6 +26,7 @@ import (
 type Node struct {
 	*chord.Instance
 	log         hclog.Logger
+	logWriter   *LogWriter // nil in embedded mode
 	leaveOnStop bool
 	// ephemeral is set if the member's data is lost when it stops, so that it tries a quick leave first.
 	ephemeral bool
@@ -80,12 +81,11 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	if err := n.departure.admit(); err != nil {
 		return nil, err
 	}
-	if err := n.audit.open(c.auditLog); err != nil {
-		return nil, fmt.Errorf("%s: %w", c.label("audit_log"), explainOpen(errors.Unwrap(err), c.auditLog))
-	}
+	n.logWriter = c.LogWriter
+	n.audit.open(c.auditLog)
 	defer func() {
 		if err != nil {
-			_ = n.audit.open("") // the first error takes precedence
+			n.audit.close()
 		}
 	}()
 	if warning := c.memoryWarning(); warning != "" {
@@ -181,47 +181,6 @@ func (n *Node) HTTPAddr() string { return n.httpAddr }
 
 // Scheme returns the URL scheme of the API: http, https or unix.
 func (n *Node) Scheme() string { return n.scheme }
-
-// Status implements backend.Admin.
-func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
-	status, err := n.Instance.Status(ctx)
-	if err == nil {
-		status.Hosted = n.hosted
-		n.addProblems(status)
-	}
-	return status, err
-}
-
-// Health implements httpapi.HealthReporter.
-func (n *Node) Health() *backend.Status {
-	status := n.Instance.Health()
-	n.addProblems(status)
-	return status
-}
-
-// addProblems adds the agent's own problems to those of its node.
-func (n *Node) addProblems(status *backend.Status) {
-	all := n.addSnapshots(status)
-	if problem := n.audit.problem(time.Now()); problem != "" {
-		all = append(all, problem)
-	}
-	if n.pod != nil {
-		if problem := n.pod.Problem(); problem != "" {
-			all = append(all, problem)
-		}
-	}
-	for _, c := range n.certificates {
-		if problem := c.problem.Load(); problem != nil {
-			all = append(all, *problem)
-		}
-	}
-	if len(all) > 0 {
-		if status.Problems != nil {
-			all = slices.Concat(*status.Problems, all)
-		}
-		status.Problems = &all
-	}
-}
 
 // Served returns a channel that receives the error with which the HTTP server stopped, once. OpenForHost
 // consumes it itself.
@@ -357,7 +316,8 @@ func (n *Node) Close() error {
 		err = errors.Join(err, n.socket.Close()) // while the node still holds the directory's lock
 	}
 	n.serving.Wait()
-	err = errors.Join(err, n.Instance.Close(), n.audit.open(""))
+	err = errors.Join(err, n.Instance.Close())
+	n.audit.close()
 	if n.unrecorded.Load() {
 		if err := n.departure.record(); err != nil {
 			n.log.Warn("failed to record the leave; the agent will join again if it is restarted", "error", err)

@@ -32,9 +32,7 @@ func (n *Node) Reload(c *Config, log hclog.Logger) {
 	n.SetRates(c.node.SyncRate, c.node.RepairRate)
 	n.SetIntendedMembers(c.node.IntendedMembers)
 	if n.audits {
-		if err := n.audit.open(c.auditLog); err != nil { // also starts a new file after rotation
-			log.Error("failed to reopen the audit log; keeping the current file", "error", err)
-		}
+		n.audit.open(c.auditLog) // also starts a new file after rotation
 	}
 	for _, one := range n.certificates {
 		one.requestReload()

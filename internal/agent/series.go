@@ -240,7 +240,7 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 	if err != nil || w.node.ctx.Err() != nil {
 		return // the node has stopped
 	}
-	state := &nodeState{Status: status, auditLost: w.node.audit.lost()}
+	state := &nodeState{Status: status, auditLost: w.node.audit.losses.get().total}
 	if w.node.api != nil {
 		state.api = w.node.api.Stats()
 	}

@@ -216,6 +216,8 @@ var hostDefaults = map[string]string{"gossip_addr": "127.0.0.1:0", "mesh_addr": 
 type Config struct {
 	// OpenBucket lets snapshot_dir be a URL. It is nil in embedded mode.
 	OpenBucket backup.BucketOpener
+	// LogWriter is the output of the logger, whose failures status reports. It is nil in embedded mode.
+	LogWriter *LogWriter
 
 	node               chord.Config
 	file               string

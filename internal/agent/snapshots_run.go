@@ -131,22 +131,6 @@ func (n *Node) scheduleSnapshots(s *snapshotSaver) {
 	}
 }
 
-// addSnapshots adds the ring's snapshot schedules and their warnings to status, and returns their problems.
-func (n *Node) addSnapshots(status *backend.Status) []string {
-	all := n.backups.Schedules()
-	if len(all) > 0 {
-		status.Snapshots = &all
-	}
-	problems, warnings := backup.Diagnose(all)
-	if len(warnings) > 0 {
-		if status.Warnings != nil {
-			warnings = slices.Concat(*status.Warnings, warnings)
-		}
-		status.Warnings = &warnings
-	}
-	return problems
-}
-
 // ReportSnapshotSchedule serves httpapi.Client.ReportSnapshotSchedule.
 func (n *Node) ReportSnapshotSchedule(ctx context.Context, s backend.SnapshotSchedule) error {
 	return n.backups.Report(ctx, s)
