@@ -1,11 +1,16 @@
 package agent
 
 const (
-	// nodeFiles is how many file descriptors a node can need apart from HTTP: 512 for the store's tables, 1,152
-	// for the mesh, 128 for incoming gossip, and the rest for logs, snapshots and outgoing gossip.
-	nodeFiles = 2048
+	// nodeFiles is how many file descriptors a node keeps from HTTP: 512 for the store's tables, 128 for incoming
+	// gossip, 64 for mesh handshakes, 256 for mesh connections, and the rest for logs, snapshots and outgoing gossip.
+	nodeFiles = 1024
+	// maxNodeFiles also covers the 1,088 connections that the mesh can have in the largest rings.
+	maxNodeFiles = 2048
+	// httpFiles is how many HTTP gets even if the node is then left with less than nodeFiles. Such a limit suits
+	// only a small store in a small ring.
+	httpFiles = 768
 	// minFiles is the limit on open files below which the node warns.
-	minFiles = 2 * nodeFiles
+	minFiles = 4096
 	// maxFiles stands in for a higher limit, or for none.
 	maxFiles = 1 << 20
 	// minConns is the least that a listener needs to keep a reserve.
@@ -18,7 +23,8 @@ type connShares struct{ api, socket, metrics int }
 // shareFiles divides the file descriptors of the process. An embedded node leaves its host half of what HTTP
 // would get.
 func shareFiles(limit int, place Place) connShares {
-	free := max(limit-nodeFiles, limit/4)
+	kept := min(max(limit/4, nodeFiles), maxNodeFiles)
+	free := max(limit-kept, min(limit*3/4, httpFiles))
 	if place == Embedded {
 		free /= 2
 	}

@@ -46,7 +46,7 @@ type Priority int
 
 const (
 	// Low is for requests that may last for minutes.
-	Low Priority = 24
+	Low Priority = 26
 	// Normal is for reads and writes.
 	Normal Priority = 28
 	// Renewal is for requests that keep a lock alive.
