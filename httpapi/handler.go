@@ -173,7 +173,8 @@ func (h *Handler) Close() error { return h.server.Close() }
 
 // NewServer returns a server for h with limits that keep slow or greedy clients from tying it up. The
 // handler itself bounds bodies and responses, because it knows each request's deadline. The caller
-// listens, serves and shuts down.
+// listens, serves and shuts down. A server of its own should copy the HTTP2 settings, without which an upload that
+// waits its turn stalls the others on its connection.
 //
 // Shutdown first answers blocking queries with the current state, and fails watches. The backend must
 // therefore stay open until Shutdown returns.

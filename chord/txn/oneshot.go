@@ -144,6 +144,9 @@ func (o *oneShot) attempt(ops []Op) ([]Result, error) {
 		}
 		return nil, &Failed{o.failed}
 	}
+	if err := o.chargeResults(); err != nil {
+		return nil, err
+	}
 	after, err := o.tx.Commit(o.r)
 	if err != nil {
 		return nil, err
@@ -159,6 +162,25 @@ func (o *oneShot) runAll(ops []Op) error {
 		}
 	}
 	return nil
+}
+
+// resultMeter is an optional interface of Registers, for a caller that bounds the memory of results.
+type resultMeter interface {
+	// ChargeResults is called with the size of the results' keys and values, before each attempt to commit. If it
+	// returns an error, Run returns that error, and the transaction has had no effect.
+	ChargeResults(bytes int) error
+}
+
+func (o *oneShot) chargeResults() error {
+	meter, ok := o.r.(resultMeter)
+	if !ok {
+		return nil
+	}
+	bytes := 0
+	for i := range o.results {
+		bytes += len(o.results[i].Key) + len(o.results[i].Value.Data)
+	}
+	return meter.ChargeResults(bytes)
 }
 
 // resultsAfter returns the results, given the values that the written keys have after the commit.

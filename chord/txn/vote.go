@@ -96,6 +96,9 @@ func (c *Coordinator) runOnPeeks(r Registers, v *fetchingVoter, ops []Op) ([]Res
 		if err != nil || len(o.failed) > 0 || refused != nil && maps.Equal(refused.writes, o.tx.peeker.writes) {
 			return nil, needsReads, nil
 		}
+		if err := o.chargeResults(); err != nil {
+			return nil, needsIntents, err
+		}
 		b := o.tx.batch(holders)
 		after, outcome, err := vote(v, b)
 		switch {

@@ -6,6 +6,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
@@ -33,6 +34,9 @@ func (s *Service) Pop(ctx context.Context, key string) (*backend.Entry, error) {
 	for range popTries {
 		v, err := s.replica.ReadCommitted(ctx, key, false)
 		if err != nil || !v.Live {
+			return nil, err
+		}
+		if err := admission.ChargeResult(ctx, len(key)+len(v.Data)); err != nil {
 			return nil, err
 		}
 		_, err = s.replica.Write(ctx, key, register.Change{Kind: register.Delete, If: true, Index: v.Index()})

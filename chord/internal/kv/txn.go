@@ -49,8 +49,14 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 			return res, err
 		}
 	}
-	return s.run(ctx, s.replica.Registers(ctx), ops)
+	return s.run(ctx, metered{s.replica.Registers(ctx)}, ops)
 }
+
+// metered is the registers of a transaction whose results may be much larger than its operations.
+type metered struct{ replica.Registers }
+
+// ChargeResults is called by txn.Coordinator.Run before it commits.
+func (m metered) ChargeResults(bytes int) error { return admission.ChargeResult(m.Ctx, bytes) }
 
 // run runs a transaction with this node as its coordinator.
 func (s *Service) run(ctx context.Context, r txn.Registers, ops []backend.TxnOp) (*backend.TxnResult, error) {

@@ -50,12 +50,6 @@ func (h *Handler) getByState(ctx context.Context, q wire.Query, key string) (*ba
 
 // readKey returns a key and its state.
 func (h *Handler) readKey(ctx context.Context, key string, opts backend.GetOptions) (e *backend.Entry, state blocking.Key, err error) {
-	if pool := h.getSlots[opts.Stale]; pool != nil {
-		if err = awaitSlot(ctx, pool, key); err != nil {
-			return nil, state, err
-		}
-		defer func() { <-pool }()
-	}
 	if err = callerOf(ctx).may(ctx, acl.Read, acl.Key, key); err == nil {
 		e, state.Changed, err = h.getWithIndex(ctx, key, opts)
 	}

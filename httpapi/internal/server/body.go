@@ -60,35 +60,53 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64, key string) (
 	return body, 0, c.endpoint.requires(r.Context(), c)
 }
 
-// receive reads a body within the budget. A client gets its share only once it has sent freeBytes.
+// receive reads a body within the budget. Its buffer doubles whenever it is full, so a client is charged for at
+// most twice what it has sent.
 func receive(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+	c := callerOf(r.Context())
+	if c.received != nil {
+		return c.received, nil
+	}
 	from := http.MaxBytesReader(w, r.Body, limit)
-	head, err := io.ReadAll(io.LimitReader(from, freeBytes+1))
-	if err != nil || len(head) <= freeBytes {
-		return head, err
+	body, err := io.ReadAll(io.LimitReader(from, freeBytes+1))
+	if err != nil || len(body) <= freeBytes {
+		c.received = body
+		return body, err
 	}
 	if r.ContentLength > 0 {
 		limit = r.ContentLength
 	}
-	c := callerOf(r.Context())
 	ctx, cancel := context.WithDeadline(r.Context(), c.start.Add(c.h.cfg.RequestTimeout))
 	defer cancel()
-	if r.ProtoMajor == 1 {
-		err = c.body.await(ctx, limit)
-	} else {
-		// An unread body fills the flow-control window of its connection. That would stop every other body on
-		// it, including those that this one would wait for.
-		err = c.body.demand(limit)
+	defer func() { c.body.settle(int64(cap(body))) }()
+	for err == nil {
+		size := min(2*int64(len(body)), limit+1) // Only a read beyond the limit finds the end.
+		if err := c.body.extend(ctx, size, limit+1); err != nil {
+			return nil, err
+		}
+		body = append(make([]byte, 0, size), body...)
+		for len(body) < cap(body) && err == nil {
+			c.body.transfer(http.NewResponseController(w).SetReadDeadline, func() {
+				body, err = readMore(from, body, stallBytes)
+			})
+		}
 	}
-	if err != nil {
+	if err != io.EOF {
 		return nil, err
 	}
-	body := bytes.NewBuffer(head)
-	body.Grow(max(int(r.ContentLength)-len(head), 0) + bytes.MinRead)
-	for n := int64(stallBytes); n == stallBytes && err == nil; {
-		c.body.transfer(http.NewResponseController(w).SetReadDeadline, func() { n, err = body.ReadFrom(io.LimitReader(from, stallBytes)) })
+	c.received = body
+	return body, nil
+}
+
+// readMore appends count bytes to b, or as many as its capacity allows. Unlike io.ReadFull, it tells the end of a
+// body from a connection that broke.
+func readMore(from io.Reader, b []byte, count int) (_ []byte, err error) {
+	for end := min(len(b)+count, cap(b)); len(b) < end && err == nil; {
+		var n int
+		n, err = from.Read(b[len(b):end])
+		b = b[:len(b)+n]
 	}
-	return body.Bytes(), err
+	return b, err
 }
 
 // A jsonBody describes the JSON that a route accepts.

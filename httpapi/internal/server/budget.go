@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/base64"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -11,12 +12,17 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 )
 
-// All request bodies share one budget of bytes, and all responses another. A request waits for its share of a
-// budget only while it holds none of it, so requests cannot deadlock. The size of a response is not known in
-// advance. A read whose response does not fit therefore drops it, waits for that many bytes, and runs again
-// (see Handler.runWithinBudget). A request that cannot be repeated reserves an estimate first.
+// All request bodies share one budget of bytes, and all responses another. A request is charged for the bytes that
+// it has in memory, and waits its turn if they do not fit.
+//
+// A body is charged as it arrives (see share.extend). A response is charged once its size is known, which for a
+// transaction or a pop is before the change (see caller.meter). If it does not fit, the request drops it, waits for
+// that many bytes, and runs again (see Handler.runWithinBudget).
+//
+// Requests cannot deadlock, because they wait in one order: for the body, for the response, for a listing slot.
 //
 // The operator's routes use neither budget. Their few slots bound them.
 
@@ -42,6 +48,8 @@ type budget struct {
 	// largest is the most that one request is charged. Four such requests leave a sixteenth for others.
 	largest int64
 	waiting atomic.Int64
+	// partial bounds the shares that may have to grow, to half of the budget.
+	partial *semaphore.Weighted
 
 	mu     sync.Mutex
 	common map[*blocking.Body]*commonShare
@@ -54,13 +62,18 @@ type commonShare struct {
 }
 
 func newBudget(of string, bytes int64) *budget {
-	return &budget{of: of, free: semaphore.NewWeighted(bytes), largest: bytes * 15 / 64, common: map[*blocking.Body]*commonShare{}}
+	return &budget{
+		of: of, free: semaphore.NewWeighted(bytes), partial: semaphore.NewWeighted(bytes / 2), largest: bytes * 15 / 64,
+		common: map[*blocking.Body]*commonShare{},
+	}
 }
 
 // A share is the part of a budget that one request holds. Without a budget, it grants everything.
 type share struct {
 	budget *budget
 	held   atomic.Int64
+	// partial is how much the share holds of budget.partial.
+	partial int64
 	// joined is set while a commonShare covers the response.
 	joined bool
 }
@@ -84,31 +97,52 @@ func (s *share) grow(bytes int64) bool {
 	return true
 }
 
-// await raises the share to the given size. It gives up what it holds while it waits.
+// await raises the share to the given size, and waits its turn if necessary.
 func (s *share) await(ctx context.Context, bytes int64) error {
 	if s.grow(bytes) {
 		return nil
 	}
-	s.release()
+	more := s.cost(bytes) - s.held.Load()
 	s.budget.waiting.Add(1)
 	defer s.budget.waiting.Add(-1)
-	if s.budget.free.Acquire(ctx, s.cost(bytes)) != nil {
+	if s.budget.free.Acquire(ctx, more) != nil {
 		return backend.Errorf(backend.NotReady, "", "too many large %s are in progress at this node, and this request timed out waiting for them; try again", s.budget.of)
 	}
-	s.held.Add(s.cost(bytes))
+	s.held.Add(more)
 	return nil
 }
 
-// demand is like await for a request that must not wait. If it fails, stalled clients still yield their shares,
-// so that a retry can succeed.
-func (s *share) demand(bytes int64) error {
-	if s.grow(bytes) {
+// extend raises the share of a body that is still arriving, and may grow to total. If such bodies could take the
+// whole budget, they would wait for each other forever. Beyond half of it, a body therefore waits for room for its
+// total, and so needs nothing more to finish.
+func (s *share) extend(ctx context.Context, bytes, total int64) error {
+	more := s.cost(bytes) - s.held.Load()
+	if more <= 0 {
 		return nil
 	}
-	b := s.budget
-	b.waiting.Add(1)
-	time.AfterFunc(stallTime/5, func() { b.waiting.Add(-1) }) // transfer checks twice in that time.
-	return backend.Errorf(backend.NotReady, "", "too many large %s are in progress at this node; try again", b.of)
+	if s.budget.partial.TryAcquire(more) {
+		s.partial += more
+		if s.grow(bytes) {
+			return nil
+		}
+	}
+	if err := s.await(ctx, total); err != nil {
+		return err
+	}
+	s.settle(total)
+	return nil
+}
+
+// settle lowers a share that will not grow anymore to the given size.
+func (s *share) settle(bytes int64) {
+	if s.partial > 0 {
+		s.budget.partial.Release(s.partial)
+		s.partial = 0
+	}
+	if spare := s.held.Load() - s.cost(bytes); spare > 0 {
+		s.held.Add(-spare)
+		s.budget.free.Release(spare)
+	}
 }
 
 // join charges an encoded listing once for all requests that send it, until each has called leave. If the first
@@ -195,8 +229,8 @@ func (s *share) send(w http.ResponseWriter, b []byte) (sent int, err error) {
 	return sent, err
 }
 
-// holdResponse charges a response of the given size. If it returns an error, the handler must return without
-// responding, and the gate runs it again. The response to a change is sent even if it exceeds its estimate.
+// holdResponse charges a response of the given size. If it returns an error, the handler must return it, and the
+// gate runs the handler again. The response to a change is always sent.
 func (c *caller) holdResponse(bytes int) error {
 	if c.response.grow(int64(bytes)) || !c.repeatable() {
 		return nil
@@ -205,15 +239,25 @@ func (c *caller) holdResponse(bytes int) error {
 	return errNoRoom
 }
 
-// repeatable reports whether the request's handler may run again. Those of reads change nothing, and consume
-// no body.
+// repeatable reports whether the request changes nothing, so that its handler may run again.
 func (c *caller) repeatable() bool {
-	return c.endpoint.method == http.MethodGet || c.endpoint.lane == txReadLane
+	return c.endpoint.method == http.MethodGet || c.endpoint.lane == txReadLane || c.audit.onlyReads
 }
 
-// reserveResponse waits for room for a response with the given bytes of values, which base64 enlarges.
-func reserveResponse(ctx context.Context, bytes int64) error {
-	return callerOf(ctx).response.await(ctx, bytes*4/3)
+// meter is like holdResponse for the result of a change that has not been made yet; see admission.WithMeter.
+func (c *caller) meter(bytes int) error {
+	c.lacks = 0
+	encoded := int64(base64.StdEncoding.EncodedLen(bytes))
+	if c.response.grow(encoded) {
+		return nil
+	}
+	c.lacks = encoded
+	return errNoRoom
+}
+
+// metered returns the context for a change that returns values.
+func metered(ctx context.Context) context.Context {
+	return admission.WithMeter(ctx, callerOf(ctx).meter)
 }
 
 // runWithinBudget runs the handler of an admitted request until its response fits into the budget.
@@ -225,10 +269,13 @@ func (h *Handler) runWithinBudget(w http.ResponseWriter, r *http.Request, c *cal
 	}
 	err := h.run(w, r, c, timeout)
 	for c.lacks > 0 {
-		need := 2 * c.lacks // It may have been measured before its encoding, and may grow.
-		c.lacks = 0
+		need := 2 * c.lacks // The values and their encoding are in memory together.
+		c.lacks, c.audit.operations = 0, nil
+		c.response.release()
 		clear(w.Header())
-		skipBody(w, r)
+		if c.received == nil {
+			skipBody(w, r)
+		}
 		ctx, cancel := context.WithTimeout(r.Context(), min(time.Until(c.start.Add(timeout)), h.cfg.RequestTimeout))
 		err = c.response.await(ctx, need)
 		if cancel(); err != nil {
@@ -247,29 +294,5 @@ func (h *Handler) runWithinBudget(w http.ResponseWriter, r *http.Request, c *cal
 func (c *caller) keepShare() {
 	if c.unused != nil {
 		c.unused.Stop()
-	}
-}
-
-// newGetSlots returns the pools that bound the values being read, before their responses are charged. Stale gets
-// have their own, because they succeed while others wait for a quorum. For values of the default size, the
-// node's limit on running calls is low enough, and there are no pools.
-func newGetSlots(maxValueSize int) (byStale map[bool]chan struct{}) {
-	if maxValueSize <= DefaultMaxValueSize {
-		return nil
-	}
-	slots := max(maxResponseBytes/maxValueSize, 8) // No ring stores values above 16 MiB.
-	return map[bool]chan struct{}{false: make(chan struct{}, slots), true: make(chan struct{}, slots)}
-}
-
-// awaitSlot waits for a slot in which to read a key or a prefix from the ring.
-func awaitSlot(ctx context.Context, pool chan struct{}, key string) error {
-	if tryTake(pool) {
-		return nil
-	}
-	select {
-	case pool <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return backend.Errorf(backend.NotReady, key, "%d such reads are running, and this one timed out waiting for a slot; see chord-plugin status, and try again", cap(pool))
 	}
 }

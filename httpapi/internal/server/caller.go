@@ -56,6 +56,8 @@ type caller struct {
 	body, response share
 	lacks          int64
 	unused         *time.Timer
+	// received is the body, once it has arrived. A handler that runs again gets it from here.
+	received []byte
 
 	audit auditDetails
 }

@@ -60,7 +60,8 @@ func TestTransactionsWithGetsTakeTurns(t *testing.T) {
 	n := serve(t, nil)
 	const get = `{"KV":{"Verb":"get-or-empty","Key":"k"}}`
 	require.NoError(t, n.handler.responses.free.Acquire(t.Context(), maxResponseBytes))
-	require.Equal(t, 200, n.Send("PUT", "/v1/txn", `[{"KV":{"Verb":"delete","Key":"k"}}]`).Status)
+	require.Equal(t, 200, n.Send("PUT", "/v1/txn", "["+get+","+get+"]").Status, "a small result needs no room")
+	require.Equal(t, 200, n.Send("PUT", "/v1/kv/k", strings.Repeat("v", freeBytes)).Status)
 	require.Equal(t, 503, n.Send("PUT", "/v1/txn", "["+get+","+get+"]", wire.HeaderTimeout, "20ms").Status)
 	n.handler.responses.free.Release(maxResponseBytes)
 	require.Equal(t, 200, n.Send("PUT", "/v1/txn", "["+get+","+get+"]").Status)

@@ -188,10 +188,14 @@ func prepareRefusal(w http.ResponseWriter, r *http.Request) {
 }
 
 // skipBody keeps net/http from waiting for an unread body before it sends the response. The price is that
-// the connection cannot be reused.
+// the connection cannot be reused. Over HTTP/2, it keeps net/http from buffering the body.
 func skipBody(w http.ResponseWriter, r *http.Request) {
-	if r.ContentLength != 0 && r.ProtoMajor == 1 {
+	switch {
+	case r.ContentLength == 0:
+	case r.ProtoMajor == 1:
 		w.Header().Set("Connection", "close")
+	default:
+		_ = r.Body.Close() // It cannot fail.
 	}
 }
 
@@ -219,12 +223,15 @@ type statusRecorder struct {
 func (r *statusRecorder) WriteHeader(status int) {
 	if r.status == 0 {
 		r.caller.keepShare()
-		r.caller.body.release() // A client that does not read its response must not hold up uploads.
-		if length := r.Header().Get("Content-Length"); length != "" {
-			if size, err := strconv.Atoi(length); err == nil && status == http.StatusOK && r.caller.holdResponse(size) != nil {
-				return
-			}
+		if length := r.Header().Get("Content-Length"); length != "" && status == http.StatusOK {
+			size, _ := strconv.Atoi(length) // The handler has formatted it.
+			_ = r.caller.holdResponse(size) // A failure sets lacks.
 		}
+		if r.caller.lacks > 0 {
+			return
+		}
+		r.caller.received = nil
+		r.caller.body.release() // A client that does not read its response must not hold up uploads.
 		r.status = status
 		r.caller.setACLHeaders(r.Header())
 	}

@@ -123,7 +123,7 @@ func TestGateDecidesEveryRoute(t *testing.T) {
 	n.deleteToken(root, deleted)
 	h := n.handler
 	h.data, h.operator, h.waiting, h.blind = nil, nil, nil, nil
-	h.monitoring, h.snapshots, h.exports, h.renewals, h.feed = nil, nil, nil, nil, nil
+	h.monitoring, h.snapshots, h.renewals, h.feed = nil, nil, nil, nil
 
 	var patterns []string
 	for _, r := range routeTable() {

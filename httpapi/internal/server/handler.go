@@ -34,6 +34,11 @@ const (
 	// MaxHeaderBytes is the size limit of a request's header, including the key; a larger header gets 431.
 	// Escaping can triple the size of a key of 2,048 bytes.
 	MaxHeaderBytes = 64 << 10
+	// maxStreams is how many requests an HTTP/2 connection carries at once, and streamWindow is how much of each
+	// body may be unread. The connection's window covers them all. Otherwise the bodies that wait for the budget
+	// would stop the others on their connection, including those that they wait for.
+	maxStreams   = 250
+	streamWindow = 256 << 10
 )
 
 // Config mirrors httpapi.Config, which documents the fields.
@@ -73,19 +78,18 @@ type Handler struct {
 	origin             *http.CrossOriginProtection
 
 	// Each of these channels is a pool of slots; see lane.go and listing.go.
-	data          chan struct{}
-	renewals      chan struct{}
-	feed          chan struct{}
-	operator      chan struct{}
-	waiting       chan struct{}
-	blind         chan struct{}
-	monitoring    chan struct{}
-	owner         chan struct{}
-	exports       chan struct{}
-	listings      chan struct{}
-	snapshots     chan struct{}
-	smallListings chan struct{}
-	getSlots      map[bool]chan struct{} // see newGetSlots
+	data       chan struct{}
+	renewals   chan struct{}
+	feed       chan struct{}
+	operator   chan struct{}
+	waiting    chan struct{}
+	blind      chan struct{}
+	monitoring chan struct{}
+	owner      chan struct{}
+	listings   chan struct{}
+	snapshots  chan struct{}
+	// exportTurn is held by the export that is next to get a view of the ring; see snapshot.go.
+	exportTurn chan struct{}
 	// bodies and responses bound the bytes of all requests together; see budget.go.
 	bodies, responses *budget
 
@@ -161,7 +165,7 @@ func New(cfg Config) *Handler {
 		responses:    newBudget("responses", maxResponseBytes),
 		monitoring:   make(chan struct{}, maxOperator),
 		owner:        make(chan struct{}, maxOwner),
-		exports:      make(chan struct{}, maxSnapshots),
+		exportTurn:   make(chan struct{}, 1),
 		listings:     make(chan struct{}, maxListings),
 		snapshots:    make(chan struct{}, maxSnapshots),
 		capabilities: backend.CapabilitiesOf(cfg.Backend),
@@ -170,7 +174,6 @@ func New(cfg Config) *Handler {
 	}
 	h.cfg.Backend = nil // A handler must choose between checked and unchecked.
 	h.checked = aclBackend{cfg.Backend, h}
-	h.smallListings, h.getSlots = make(chan struct{}, maxSmallListings), newGetSlots(cfg.MaxValueSize)
 	if records, ok := cfg.Backend.(Recorder); ok {
 		h.resolver = acl.New(records, cfg.RecoveryToken, cfg.Datacenter)
 		if cfg.InitialToken != "" {
@@ -254,6 +257,11 @@ func NewServer(h *Handler) *http.Server {
 		IdleTimeout:                  IdleTimeout,
 		MaxHeaderBytes:               MaxHeaderBytes,
 		ErrorLog:                     h.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
+	}
+	s.HTTP2 = &http.HTTP2Config{
+		MaxConcurrentStreams:          maxStreams,
+		MaxReceiveBufferPerStream:     streamWindow,
+		MaxReceiveBufferPerConnection: maxStreams * streamWindow,
 	}
 	s.RegisterOnShutdown(h.cancel)
 	return s

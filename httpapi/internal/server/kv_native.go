@@ -44,10 +44,7 @@ func (h *Handler) servePop(w http.ResponseWriter, r *http.Request, key string, p
 			return backend.Errorf(backend.Invalid, "", "Invalid query parameter: %q - a pop does not accept a fence; read the key, and delete it with ?cas and the fence", name)
 		}
 	}
-	if err := reserveResponse(r.Context(), int64(h.limits().MaxValueSize)); err != nil {
-		return err
-	}
-	e, err := pop(r.Context())
+	e, err := pop(metered(r.Context()))
 	if err != nil {
 		return wire.ClassifyError(err, key, true)
 	}

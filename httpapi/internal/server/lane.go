@@ -15,7 +15,7 @@ const (
 	// maxOperator is how many requests run at once in statusLane, and how many in the other lanes of operators.
 	// They have their own slots so that an operator can inspect a node whose data slots are full.
 	maxOperator = 64
-	// maxWaiting is how many blocking queries and watches wait at once. They have their own slots
+	// maxWaiting is how many blocking queries, watches and exports wait at once. They have their own slots
 	// so that they do not keep others from reading and writing.
 	maxWaiting = 16384
 	// maxBlind is how many requests run at once whose callers may see nothing of what they list. They have
@@ -93,10 +93,8 @@ func (c *caller) slots() (chan struct{}, connlimit.Priority) {
 	switch lane := c.endpoint.lane; {
 	case c.blind:
 		return c.h.blind, connlimit.Low
-	case c.blocks():
+	case c.blocks(), c.exports():
 		return c.h.waiting, connlimit.Low
-	case c.exports():
-		return c.h.exports, connlimit.Normal
 	case lane == streamLane:
 		return c.h.snapshots, connlimit.High
 	case lane == renewalLane:
@@ -121,7 +119,7 @@ func (c *caller) takeSlot(ctx context.Context) (chan struct{}, error) {
 	case tryTake(slots):
 	case c.secret == acl.OwnerSecret && priority > connlimit.Low && tryTake(c.h.owner):
 		slots = c.h.owner
-	case c.endpoint.lane == streamLane:
+	case slots == c.h.snapshots:
 		return nil, backend.Errorf(backend.NotReady, "", "too many requests: this agent is already taking or restoring %d snapshots; try again", cap(slots))
 	default:
 		return nil, backend.Errorf(backend.NotReady, "", "too many requests: this node is at its limit of %d; try again", cap(slots))

@@ -15,10 +15,10 @@ const (
 	// maxListings is how many potentially large listings run at once, because the ring needs several times
 	// their size in memory. Each holds its slot until the response has been sent.
 	maxListings = 4
-	// A listing of up to maxListBytes/smallListing bytes needs no such slot. maxSmallListings of them are
-	// read at once.
-	smallListing     = 16
-	maxSmallListings = 64
+	// A listing of up to maxListBytes/smallListing bytes needs no such slot while it is sent, and one of up to
+	// maxListBytes/tinyListing bytes needs none at all. The node's limit on running calls bounds those.
+	smallListing = 16
+	tinyListing  = 64
 )
 
 // A lister is a backend or a transaction.
@@ -46,17 +46,13 @@ func (h *Handler) listPage(ctx context.Context, from lister, q backend.ListQuery
 }
 
 // listWithSlot lists up to the given number of bytes of q while it holds a listing slot. If no slot is
-// free, it first tries a listing that is certain to be small, and waits for a slot only if that is
+// free, it first tries a tiny listing, and waits for a slot only if that is
 // incomplete.
 func (h *Handler) listWithSlot(ctx context.Context, from lister, q backend.ListQuery, bytes int, all bool) (*backend.ListResult, error) {
 	select {
 	case h.listings <- struct{}{}:
 	default:
-		if err := awaitSlot(ctx, h.smallListings, q.Prefix); err != nil {
-			return nil, err
-		}
-		page, err := h.listFirstChunk(ctx, from, q, h.maxBytes/smallListing)
-		<-h.smallListings
+		page, err := h.listTiny(ctx, from, q)
 		if err != nil || !page.More || len(page.Items) == q.Limit {
 			return page, err
 		}
@@ -93,6 +89,16 @@ func (h *Handler) acquireListingSlot(ctx context.Context, prefix string) error {
 
 // releaseListingSlot releases a slot that a large listing held.
 func (h *Handler) releaseListingSlot() { <-h.listings }
+
+// listTiny lists as much of q as needs no slot.
+func (h *Handler) listTiny(ctx context.Context, from lister, q backend.ListQuery) (*backend.ListResult, error) {
+	if g, ok := from.(aclBackend); ok {
+		if page, can, err := g.listWithin(ctx, q, h.maxBytes/tinyListing); can {
+			return page, err
+		}
+	}
+	return h.listFirstChunk(ctx, from, q, h.maxBytes/smallListing) // Its items are rarely of the maximum size.
+}
 
 // listFirstChunk lists as many items of q as are certain to fit into the given number of bytes.
 func (h *Handler) listFirstChunk(ctx context.Context, from lister, q backend.ListQuery, bytes int) (*backend.ListResult, error) {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -16,7 +18,7 @@ import (
 )
 
 const (
-	// maxSnapshots is how many snapshots may be taken or restored at once. As many exports may run beside them.
+	// maxSnapshots is how many snapshots may be taken or restored at once.
 	maxSnapshots = 4
 	// An export pins the members' files, so it may take Config.MaxTimeout, plus a second for every exportRate
 	// bytes that it has sent.
@@ -25,6 +27,10 @@ const (
 	snapshotStall = 3 * time.Minute
 	// snapshotBuffer is the size of the write buffer for a snapshot, in bytes.
 	snapshotBuffer = 64 << 10
+	// viewsInUse is in the error of a backend whose members have no view to spare, and viewRetry is the delay
+	// before the next try.
+	viewsInUse = "are using the members' views"
+	viewRetry  = 100 * time.Millisecond
 )
 
 // streamConn is a connection without an overall deadline. Each read and write has its own timeout, so only
@@ -109,11 +115,10 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 	}
 	whole := !q.Has("prefix")
 	src := &snapfile.Source{All: q.Has("all"), Info: snapfile.Info{Prefix: q.Get("prefix")}}
-	ctx := r.Context()
-	if !whole {
-		ctx, s.due = admission.WithoutReserve(ctx), time.Now().Add(h.cfg.MaxTimeout)
-	}
-	err = from.ReadInstant(ctx, func(at backend.Instance) error {
+	err = h.readInstant(r.Context(), from, whole, func(at backend.Instance) error {
+		if !whole {
+			s.due = time.Now().Add(h.cfg.MaxTimeout)
+		}
 		src.Instance = at
 		return h.sendSnapshot(s, r, src, whole)
 	})
@@ -122,6 +127,37 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 		h.lastSnapshot.Store(&now)
 	}
 	return err
+}
+
+// readInstant calls from.ReadInstant, and waits for up to Config.MaxTimeout while others use all views of the ring.
+// Exports can be many, so they queue here, and only the first one keeps asking the members.
+func (h *Handler) readInstant(ctx context.Context, from backend.Instant, whole bool, do func(backend.Instance) error) error {
+	waiting, cancel := context.WithTimeout(ctx, h.cfg.MaxTimeout)
+	defer cancel()
+	endTurn := func() {}
+	if !whole {
+		select {
+		case h.exportTurn <- struct{}{}:
+		case <-waiting.Done():
+			return backend.Errorf(backend.NotReady, "", "this export timed out waiting for earlier ones; try again")
+		}
+		ctx, endTurn = admission.WithoutReserve(ctx), sync.OnceFunc(func() { <-h.exportTurn })
+		defer endTurn()
+	}
+	for {
+		err := from.ReadInstant(ctx, func(at backend.Instance) error {
+			endTurn()
+			return do(at)
+		})
+		if backend.CodeOf(err) != backend.NotReady || !strings.Contains(err.Error(), viewsInUse) {
+			return err
+		}
+		select {
+		case <-time.After(viewRetry):
+		case <-waiting.Done():
+			return err
+		}
+	}
 }
 
 // recordsAt returns the ring's records. They belong to the snapshot's point in time if the backend supports

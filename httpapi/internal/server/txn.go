@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -123,10 +122,7 @@ func (h *Handler) commit(r *http.Request, ops []backend.TxnOp) (*backend.TxnResu
 	if err := h.limits().CheckTxn(ops); err != nil {
 		return nil, h.nameValueLimit(err, ops)
 	}
-	if err := h.reserveReads(r.Context(), ops); err != nil {
-		return nil, err
-	}
-	res, err := h.txns().Txn(r.Context(), ops)
+	res, err := h.txns().Txn(metered(r.Context()), ops)
 	if err != nil {
 		return nil, wire.ClassifyError(err, "", !onlyReads(ops))
 	}
@@ -149,20 +145,4 @@ func (h *Handler) nameValueLimit(err error, ops []backend.TxnOp) error {
 		}
 	}
 	return backend.OpsError(failed)
-}
-
-// reserveReads waits for room for the response to a transaction, assuming that each value has the maximum
-// size. A short request can ask for 128 values. Trees that are not small take a listing slot as well.
-func (h *Handler) reserveReads(ctx context.Context, ops []backend.TxnOp) error {
-	var entries, trees int64
-	for _, op := range ops {
-		entries += int64(len(op.Key))
-		switch op.Verb {
-		case backend.VerbGet, backend.VerbGetOrEmpty:
-			entries += int64(h.limits().MaxValueSize)
-		case backend.VerbGetTree:
-			trees = int64(h.maxBytes / smallListing)
-		}
-	}
-	return reserveResponse(ctx, entries+trees)
 }

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+)
+
+// refusalsSeen reports each call of ReadInstant that fails.
+type refusalsSeen struct {
+	*chord.Instance
+	refusals chan error
+}
+
+func (r refusalsSeen) ReadInstant(ctx context.Context, do func(backend.Instance) error) error {
+	err := r.Instance.ReadInstant(ctx, do)
+	if err != nil {
+		r.refusals <- err
+	}
+	return err
+}
+
+func TestExportsWaitForAView(t *testing.T) {
+	t.Parallel()
+	const exports = 6
+	m := refusalsSeen{ringOfOne(t), make(chan error, 100)}
+	n := serve(t, func(c *Config) { c.Backend = m })
+	got := make(chan apitest.Response, exports)
+	elsewhere := admission.WithoutReserve(t.Context()) // Exports at other agents use the same views.
+	require.NoError(t, m.ReadInstant(elsewhere, func(backend.Instance) error {
+		return m.ReadInstant(elsewhere, func(backend.Instance) error {
+			for range exports {
+				go func() { got <- n.Send("GET", "/v1/snapshot?prefix=", "") }()
+			}
+			require.ErrorContains(t, <-m.refusals, viewsInUse)
+			require.Equal(t, http.StatusOK, n.Send("GET", "/v1/snapshot", "").Status, "a backup does not queue")
+			return nil
+		})
+	}))
+	for range exports {
+		require.Equal(t, http.StatusOK, (<-got).Status)
+	}
+}
