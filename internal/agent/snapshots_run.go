@@ -2,10 +2,7 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -15,72 +12,64 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
-// probeTimeout bounds a probe of snapshot_dir, and so the delay of a start during an outage of the bucket.
-const probeTimeout = 10 * time.Second
-
 // snapshotSaver saves a node's scheduled snapshots, and tells the ring the results.
 type snapshotSaver struct {
 	node   *Node
-	series backup.Series
+	target *backupTarget
+	series backup.Series // without its Store
 	entry  backend.SnapshotSchedule
 	log    hclog.Logger
+	// usable is set once a probe or a save has succeeded, and until a probe fails.
+	usable bool
 }
 
-// newSnapshotSaver returns nil without snapshot_dir. It probes the target, because a mistake could otherwise stay
-// hidden until this node has to take over. An outage or a full disk does not keep the node from starting. Nor
-// does a bucket that refuses a node of an existing ring: an expired credential must not cause an outage.
+// newSnapshotSaver returns nil without snapshot_dir. It does not touch the target.
 func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 	if c.snapshotDir == "" {
 		return nil, nil
 	}
-	store, err := c.openSnapshotStore()
-	s := &snapshotSaver{
-		series: backup.Series{Store: store, Name: "chord.snap", NameRing: true, Recipients: c.snapshotRecipients, Keep: c.snapshotKeep},
+	if backup.IsURL(c.snapshotDir) && c.OpenBucket == nil {
+		return nil, fmt.Errorf("%s: an embedded node has no S3 client for %s; give a directory, "+
+			"run the node as a plugin, or use chord-plugin snapshot save -every", c.label("snapshot_dir"), c.snapshotDir)
+	}
+	return &snapshotSaver{
+		target: &backupTarget{location: c.snapshotDir, openBucket: c.OpenBucket},
+		series: backup.Series{Name: "chord.snap", NameRing: true, Recipients: c.snapshotRecipients, Keep: c.snapshotKeep},
 		entry:  backend.SnapshotSchedule{Target: c.snapshotDir, IntervalSeconds: c.snapshotInterval.Seconds()},
 		log:    log,
-	}
-	tolerated := false
-	if err == nil {
-		err = s.probe(context.Background())
-		tolerated = err != nil && backup.IsURL(c.snapshotDir) && (c.hasData() || c.node.Expect == 0 || c.statefulSet != "")
-	}
-	if tolerated || errors.Is(err, backup.ErrUnavailable) {
-		log.Warn("snapshot_dir is unusable at the moment; starting anyway", "error", err)
-		s.entry.Error = err.Error()
-	} else if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.label("snapshot_dir"), RedactError(err))
-	}
-	return s, nil
+	}, nil
 }
 
-// hasData reports whether a member has run in the data directory before.
-func (c *Config) hasData() bool {
-	return c.node.DataDir != "" && exists(filepath.Join(c.node.DataDir, "FORMAT"))
-}
-
-func (c *Config) openSnapshotStore() (backup.Store, error) {
-	switch {
-	case !backup.IsURL(c.snapshotDir):
-		err := os.MkdirAll(c.snapshotDir, 0o700)
-		return backup.NewDirectory(c.snapshotDir), err
-	case c.OpenBucket == nil:
-		return nil, fmt.Errorf("an embedded node has no S3 client for %s; give a directory, run the node as a plugin, or use chord-plugin snapshot save -every", c.snapshotDir)
+// probe reports whether this node could save. A mistake would otherwise stay hidden until it has to take over.
+func (s *snapshotSaver) probe(ctx context.Context) {
+	err := s.target.probe(ctx)
+	if err != nil && s.entry.Error == "" && ctx.Err() == nil {
+		s.log.Warn("snapshot_dir is unusable; retrying", "error", err)
 	}
-	return c.OpenBucket(c.snapshotDir)
+	s.usable = err == nil
+	s.report(ctx, err, nil)
 }
 
-func (s *snapshotSaver) probe(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	return s.series.Store.Probe(ctx)
+// probeUntilUsable makes the first probe, and repeats one that has failed, so that its warning ends with its cause.
+func (s *snapshotSaver) probeUntilUsable(ctx context.Context) {
+	if !s.usable {
+		s.probe(ctx)
+	}
 }
 
 func (s *snapshotSaver) save(ctx context.Context) error {
-	saved, err := s.series.Save(ctx)
+	var saved backup.Saved
+	err := s.target.use(ctx, func(store backup.Store) (err error) {
+		series := s.series
+		series.Store = store
+		saved, err = series.Save(ctx)
+		return err
+	})
 	if err != nil {
 		s.report(ctx, err, nil)
 		return err
 	}
+	s.usable = true
 	s.log.Info("saved a scheduled snapshot", "file", saved.File, "keys", saved.Keys, "took", time.Since(saved.Time).Round(time.Millisecond))
 	if saved.PruneError != nil {
 		s.log.Warn("failed to delete old snapshots", "error", saved.PruneError)
@@ -115,7 +104,7 @@ func (n *Node) scheduleSnapshots(s *snapshotSaver) {
 		n.backups.SetOwn(s.entry)
 		schedule := &backup.Schedule{
 			Jobs: n, Node: s.entry.Name, Interval: s.entry.Interval(), Save: s.save, Log: s.log,
-			Standby: func(ctx context.Context) { s.report(ctx, s.probe(ctx), nil) },
+			Standby: s.probe, Poll: s.probeUntilUsable,
 		}
 		n.schedule.Store(schedule)
 		loops = append(loops, schedule.Run)

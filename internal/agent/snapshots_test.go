@@ -1,10 +1,13 @@
 package agent
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"filippo.io/age"
@@ -63,7 +66,6 @@ func TestScheduledSnapshot(t *testing.T) {
 
 func TestSnapshotSettings(t *testing.T) {
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(dir+"/file", nil, 0o600))
 	key := newAgeKey(t)
 	public := key.Recipient().String()
 	for want, settings := range map[string]map[string]string{
@@ -76,13 +78,59 @@ func TestSnapshotSettings(t *testing.T) {
 		"an embedded node has no S3 client":               {"snapshot_dir": "s3://bucket/ring"},
 		"must have the form s3://BUCKET/PATH":             {"snapshot_dir": "gs://bucket"},
 		"takes no server, credentials or options":         {"snapshot_dir": "s3://ABCDEFGHIJKLMNOP:a/SECRET@bucket"},
-		"not a directory":                                 {"snapshot_dir": dir + "/file"},
 	} {
 		_, err := OpenForHost(t.Context(), settings, nil, Embedded, hclog.NewNullLogger(), "test")
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "SECRET")
 	}
 	require.False(t, isWithin("/var/lib/chord-snapshots", "/var/lib/chord"))
+}
+
+func TestNodeStartsWithoutItsBackupVolume(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(dir+"/volume", dir+"/backups"))
+	n := openEmbedded(t, map[string]string{"snapshot_dir": dir + "/backups", "snapshot_interval": "1s"})
+	awaitNotice(t, n, "mount the volume of snapshot_dir", true)
+	require.True(t, n.Health().Ready())
+	require.NoError(t, os.Mkdir(dir+"/volume", 0o700))
+	awaitNotice(t, n, "mount the volume of snapshot_dir", false)
+}
+
+// awaitNotice waits until the node has a problem or a warning with text, or until it has none.
+func awaitNotice(t *testing.T, n *Node, text string, present bool) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		status := n.Health()
+		return strings.Contains(fmt.Sprint(status.Problems, status.Warnings), text) == present
+	}, time.Minute, 10*time.Millisecond, text)
+}
+
+// hungStore ignores its context, as a directory on an unreachable file server does.
+type hungStore struct {
+	backup.Store
+	resume chan struct{}
+}
+
+func (s hungStore) Probe(context.Context) error {
+	<-s.resume
+	return nil
+}
+
+func TestHungTargetHoldsNoCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, opened := hungStore{resume: make(chan struct{})}, 0
+		target := &backupTarget{location: "s3://bucket", openBucket: func(string) (backup.Store, error) {
+			opened++
+			return store, nil
+		}}
+		for range 2 * maxHungCalls {
+			require.ErrorContains(t, target.probe(t.Context()), "does not respond")
+		}
+		require.Equal(t, maxHungCalls, opened, "each attempt reads the credentials again, and threads are bounded")
+		close(store.resume)
+		synctest.Wait()
+		require.NoError(t, target.probe(t.Context()))
+	})
 }
 
 func newAgeKey(t *testing.T) *age.HybridIdentity {

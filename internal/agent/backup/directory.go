@@ -62,10 +62,8 @@ func (d *Directory) Probe(context.Context) error {
 		return fmt.Errorf("%s is not writable for user %d; change its owner, or choose another directory", d.path, os.Getuid())
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("the directory %s does not exist; create it", d.path)
-	case err != nil:
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	return nil
+	return err
 }
 
 // Put implements Store.

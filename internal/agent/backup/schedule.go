@@ -59,7 +59,9 @@ type Schedule struct {
 	Save func(ctx context.Context) error
 	// Standby, if not nil, is called whenever another node has saved, to check that this one could take over.
 	Standby func(ctx context.Context)
-	Log     hclog.Logger
+	// Poll, if not nil, is called before each read of the state.
+	Poll func(ctx context.Context)
+	Log  hclog.Logger
 
 	latest   atomic.Int64 // state.Saved as last seen, in Unix seconds
 	failures atomic.Uint64
@@ -109,6 +111,9 @@ func (s *Schedule) poll() time.Duration { return min(s.Interval/retryDivisor, ma
 func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
 	if !s.unrecorded.IsZero() && s.release(ctx) != nil && time.Since(s.unrecorded) < s.Interval {
 		return s.poll(), nil
+	}
+	if s.Poll != nil {
+		s.Poll(ctx)
 	}
 	current, err := s.read(ctx)
 	if err == nil && (current.index != s.seen.index || s.seenAt.IsZero()) {

@@ -32,6 +32,8 @@ func SourceOf(n Node) Source {
 		defer writing.Wait()
 		r, w := io.Pipe()
 		defer r.Close() // stops the writer
+		// If use hangs on its target, the writer must still release the node's store.
+		defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
 		writing.Go(func() {
 			w.CloseWithError(n.ReadInstant(ctx, func(at backend.Instance) error { return write(w, at, status) }))
 		})

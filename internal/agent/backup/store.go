@@ -14,12 +14,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 )
 
-var (
-	// ErrUnavailable is wrapped by errors that may pass without a change of the settings, such as an outage.
-	ErrUnavailable = errors.New("the storage is unavailable")
-	// ErrMismatch means that a store has corrupted a file.
-	ErrMismatch = errors.New("the stored file differs from what was written; check the storage")
-)
+// ErrMismatch means that a store has corrupted a file.
+var ErrMismatch = errors.New("the stored file differs from what was written; check the storage")
 
 // Store is a directory, or a folder in a bucket. Names are relative to it.
 type Store interface {

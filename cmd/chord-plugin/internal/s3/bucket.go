@@ -113,8 +113,7 @@ func (f *folder) RemoveUnfinished(ctx context.Context, match func(string) bool) 
 	return err
 }
 
-// explain adds the object, the server and a remedy to the library's error, which may be nil. Unless the server
-// has rejected the settings, the result wraps backup.ErrUnavailable.
+// explain adds the object, the server and a remedy to the library's error, which may be nil.
 func (f *folder) explain(verb, name string, err error) error {
 	if err == nil {
 		return nil
@@ -128,10 +127,10 @@ func (f *folder) explain(verb, name string, err error) error {
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.HostnameError)), errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Errorf("%s: %w; check AWS_ENDPOINT_URL and AWS_CA_BUNDLE", what, err)
 	case status == 0:
-		return fmt.Errorf("%s: %w: %w (credentials: %s)", what, backup.ErrUnavailable, err, f.origin)
+		return fmt.Errorf("%s: the storage is unavailable: %w (credentials: %s)", what, err, f.origin)
 	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout,
 		strings.HasPrefix(response.Code, "RequestTime"), strings.Contains(response.Code, "Quota"):
-		return fmt.Errorf("%s: %w: %s", what, backup.ErrUnavailable, reason)
+		return fmt.Errorf("%s: the storage is unavailable: %s", what, reason)
 	case response.Code == minio.NoSuchBucket:
 		return fmt.Errorf("%s: the bucket %q does not exist; create it, or check the URL and AWS_ENDPOINT_URL", what, f.bucket)
 	case response.Code == minio.NoSuchKey:
