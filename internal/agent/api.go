@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/http"
@@ -92,6 +93,6 @@ func (n *Node) serveHTTP(c *Config, l net.Listener) {
 		n.serving.Go(func() { n.served <- server.Serve(l) })
 		return
 	}
-	n.scheme, server.TLSConfig = "https", c.httpCertificate.https(server)
+	n.scheme, server.TLSConfig = "https", c.httpCertificate.https(server, tls.RequireAndVerifyClientCert)
 	n.serving.Go(func() { n.served <- server.ServeTLS(l, "", "") })
 }

@@ -23,12 +23,12 @@ func (f onWait) Accept(_ string, _ hclog.Level, msg string, _ ...any) {
 }
 
 func TestPluginWaitsForItsPredecessor(t *testing.T) {
-	for _, key := range []string{"data_dir", "http_addr", "metrics_addr", "mesh_addr", "gossip_addr"} {
+	for _, key := range []string{"data_dir", "http_addr", "mesh_addr", "gossip_addr"} {
 		t.Run(key, func(t *testing.T) {
-			held := map[string]string{"data_dir": t.TempDir(), "http_addr": "unix://" + filepath.Join(t.TempDir(), "s"), "metrics_addr": "127.0.0.1:0"}
+			held := map[string]string{"data_dir": t.TempDir(), "http_addr": "unix://" + filepath.Join(t.TempDir(), "s")}
 			old, err := OpenForHost(t.Context(), held, nil, Embedded, hclog.NewNullLogger(), "test")
 			require.NoError(t, err)
-			held["metrics_addr"], held["mesh_addr"], held["gossip_addr"] = old.metricsAddr, old.MeshAddr(), old.GossipAddr()
+			held["mesh_addr"], held["gossip_addr"] = old.MeshAddr(), old.GossipAddr()
 			open := func(ctx context.Context, waiting onWait) (*Node, error) {
 				logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard})
 				logger.RegisterSink(&waiting)

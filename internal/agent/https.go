@@ -16,7 +16,8 @@ type callers struct {
 }
 
 // https returns the TLS configuration for server. It wraps server.ConnState, which must not be replaced afterwards.
-func (c *certificate) https(server *http.Server) *tls.Config {
+// clientAuth applies if there is a CA for clients.
+func (c *certificate) https(server *http.Server, clientAuth tls.ClientAuthType) *tls.Config {
 	next := server.ConnState
 	server.ConnState = func(conn net.Conn, state http.ConnState) {
 		if secured, ok := conn.(*tls.Conn); ok && (state == http.StateClosed || state == http.StateHijacked) {
@@ -32,9 +33,14 @@ func (c *certificate) https(server *http.Server) *tls.Config {
 		now := c.current.Load()
 		config := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*now.pair}, NextProtos: []string{"h2", "http/1.1"}}
 		if now.ca != nil {
-			config.ClientCAs, config.ClientAuth = now.ca, tls.RequireAndVerifyClientCert
+			config.ClientCAs, config.ClientAuth = now.ca, clientAuth
 			// Unlike VerifyPeerCertificate, this also runs for a resumed session.
-			config.VerifyConnection = func(s tls.ConnectionState) error { return c.admitCaller(hello.Conn, s.VerifiedChains) }
+			config.VerifyConnection = func(s tls.ConnectionState) error {
+				if len(s.PeerCertificates) == 0 && clientAuth == tls.VerifyClientCertIfGiven {
+					return nil
+				}
+				return c.admitCaller(hello.Conn, s.VerifiedChains)
+			}
 		}
 		return config, nil
 	}}

@@ -3,9 +3,9 @@ package agent
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"net"
 	"net/http"
 	"time"
@@ -35,21 +35,30 @@ type portHealth struct {
 	ZoneMayFail *bool  `json:"zone_may_fail,omitempty"`
 }
 
-// listenMetrics opens the metrics port. It returns nil if metrics_addr is not set.
-func (c *Config) listenMetrics() (net.Listener, error) {
+// serveMetrics opens the metrics port, if metrics_addr is set.
+func (n *Node) serveMetrics(c *Config) {
 	if c.metricsAddr == "" {
-		return nil, nil
+		return
 	}
-	l, err := net.Listen("tcp", c.metricsAddr)
-	if err != nil {
-		return nil, c.explainListen(err)
-	}
-	return l, nil
+	n.keepListening(optionalListener{
+		what:   "the metrics port",
+		remedy: "Free the address, or correct " + c.source("metrics_addr"),
+		listen: func() (net.Listener, error) {
+			ctx, cancel := context.WithTimeout(n.ctx, resolveTimeout)
+			defer cancel()
+			l, err := new(net.ListenConfig).Listen(ctx, "tcp", c.metricsAddr)
+			if err == nil {
+				n.metricsAddr.Store(new(l.Addr().String()))
+			}
+			return l, err
+		},
+		serve: func(l net.Listener) error { return n.serveMetricsOn(l, c.httpCertificate) },
+	})
 }
 
-// serveMetrics serves metrics and health on l until the node is closed, with TLS if cert is not nil. The port
+// serveMetricsOn serves metrics and health on l until that is closed, with TLS if cert is not nil. The port
 // shares no routes with the HTTP API, so no path or token leads from it to a key.
-func (n *Node) serveMetrics(l net.Listener, cert *certificate) {
+func (n *Node) serveMetricsOn(l net.Listener, cert *certificate) error {
 	routes := http.NewServeMux()
 	routes.Handle("GET /metrics", limitScrapes(n.metrics.handler))
 	routes.HandleFunc("GET /health", n.serveHealth)
@@ -57,23 +66,38 @@ func (n *Node) serveMetrics(l net.Listener, cert *certificate) {
 		http.Error(w, "this port (metrics_addr) serves only /metrics and /health; the HTTP API is at http_addr", http.StatusNotFound)
 	})
 	server := &http.Server{
-		Handler: routes, ReadTimeout: scrapeTimeout, WriteTimeout: scrapeTimeout, IdleTimeout: scrapeIdleExpiry, MaxHeaderBytes: maxScrapeHeader,
+		Handler:     n.guardMetrics(routes, cert != nil && cert.ca.path != ""),
+		ReadTimeout: scrapeTimeout, WriteTimeout: scrapeTimeout, IdleTimeout: scrapeIdleExpiry, MaxHeaderBytes: maxScrapeHeader,
 		ErrorLog: n.log.Named("metrics").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
-	n.metricsAddr = l.Addr().String()
+	defer server.Close() // an aborted scrape loses nothing
+	n.log.Info("serving /metrics and /health", "addr", l.Addr().String(), "tls", cert != nil)
 	l = connlimit.Apply(server, l, connlimit.Limits{Open: n.conns.metrics, Conns: maxScrapeConns, Bytes: maxScrapeBytes})
 	if cert != nil {
-		l = tls.NewListener(l, cert.https(server))
+		l = tls.NewListener(l, cert.https(server, tls.VerifyClientCertIfGiven))
 	}
-	n.log.Info("serving /metrics and /health", "addr", n.metricsAddr, "tls", cert != nil)
-	n.serving.Go(func() {
-		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			n.log.Error("the metrics port stopped; the node continues without it", "addr", n.metricsAddr, "error", err)
+	return server.Serve(l)
+}
+
+// guardMetrics answers liveness probes, and passes other requests to routes if they may be served.
+//
+// The probe is a parameter of /metrics because older versions ignore it there and answer with 200 too. A route of
+// its own would make a kubelet kill every pod that still runs an older image. A kubelet has no client certificate.
+func (n *Node) guardMetrics(routes http.Handler, needsCertificate bool) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch started := n.started.Load(); {
+		case r.URL.Path == "/metrics" && r.URL.Query().Has("alive"):
+			if started {
+				n.Ping()
+			}
+		case needsCertificate && len(r.TLS.VerifiedChains) == 0:
+			w.Header().Set("Connection", "close")
+			http.Error(w, "a client certificate is required, because http_tls_ca is set", http.StatusForbidden)
+		case !started:
+			http.Error(w, "the node is starting; try again", http.StatusServiceUnavailable)
+		default:
+			routes.ServeHTTP(w, r)
 		}
-	})
-	n.serving.Go(func() {
-		<-n.ctx.Done()
-		server.Close() // an aborted scrape loses nothing
 	})
 }
 

@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"crypto/tls"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -14,7 +16,7 @@ import (
 // askMetricsPort sends a request to the node's metrics port, and returns the status and the body.
 func askMetricsPort(t *testing.T, n *Node, method, path string) (int, string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.metricsAddr+path, nil)
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+*n.metricsAddr.Load()+path, nil)
 	require.NoError(t, err)
 	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
@@ -44,9 +46,43 @@ func TestMetricsPort(t *testing.T) {
 	}
 	status, _ = askMetricsPort(t, n, "PUT", "/v1/kv/k")
 	require.Equal(t, http.StatusMethodNotAllowed, status)
+}
 
-	_, err = OpenForHost(t.Context(), map[string]string{"metrics_addr": n.metricsAddr}, nil, Embedded, hclog.NewNullLogger(), "test")
-	require.ErrorContains(t, err, "metrics_addr", "the port is taken")
+func TestMetricsPortOpensOnceItIsFree(t *testing.T) {
+	other, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	n := openEmbedded(t, map[string]string{"metrics_addr": other.Addr().String()})
+	awaitNotice(t, n, "the metrics port is not open", true)
+	require.NoError(t, other.Close())
+	awaitNotice(t, n, "the metrics port is not open", false)
+	status, _ := askMetricsPort(t, n, "GET", "/metrics")
+	require.Equal(t, http.StatusOK, status)
+}
+
+func TestOnlyLivenessNeedsNoClientCertificate(t *testing.T) {
+	i := newIssuer(t)
+	i.issue(t, 7, year, nil)
+	n := openEmbedded(t, map[string]string{
+		"metrics_addr": "127.0.0.1:0",
+		"http_tls_ca":  i.dir + "/ca.pem", "http_tls_cert": i.dir + "/cert.pem", "http_tls_key": i.dir + "/key.pem",
+	})
+	trusted := &tls.Config{RootCAs: n.certificates[0].current.Load().ca}
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: trusted, DisableKeepAlives: true}}
+	for path, want := range map[string]int{"/metrics?alive": 200, "/metrics": 403, "/health": 403, "/health?alive": 403} {
+		resp, err := client.Get("https://" + *n.metricsAddr.Load() + path)
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		require.Equal(t, want, resp.StatusCode, path)
+	}
+}
+
+func TestLivenessWhileTheStoreOpens(t *testing.T) {
+	port := new(Node).guardMetrics(http.NotFoundHandler(), false)
+	for path, want := range map[string]int{"/metrics?alive": 200, "/metrics": 503, "/health": 503} {
+		answer := httptest.NewRecorder()
+		port.ServeHTTP(answer, httptest.NewRequest("GET", path, nil))
+		require.Equal(t, want, answer.Code, path)
+	}
 }
 
 func TestMetricsPortWithoutRing(t *testing.T) {
@@ -54,6 +90,9 @@ func TestMetricsPortWithoutRing(t *testing.T) {
 	status, body := askMetricsPort(t, n, "GET", "/health")
 	require.Equal(t, http.StatusServiceUnavailable, status)
 	require.Contains(t, body, `"quorum":false`)
+	status, body = askMetricsPort(t, n, "GET", "/metrics?alive")
+	require.Equal(t, http.StatusOK, status)
+	require.Empty(t, body)
 	_, body = askMetricsPort(t, n, "GET", "/metrics")
 	require.Contains(t, body, "\nchord_serving 0\n")
 }

@@ -36,8 +36,6 @@ type Node struct {
 	conns  connShares
 	// httpAddr and scheme describe the listener of http_addr.
 	httpAddr, scheme string
-	// socket is the listener in the data directory, if there is one.
-	socket net.Listener
 	// certificates are the TLS certificates in use.
 	certificates []*certificate
 	audit        *audit
@@ -64,8 +62,12 @@ type Node struct {
 	values map[string]string
 
 	metrics *Metrics
-	// metricsAddr is the listen address of the metrics port, or empty.
-	metricsAddr string
+	// metricsAddr is the listen address of the metrics port, or nil until that is open.
+	metricsAddr atomic.Pointer[string]
+	// started is set when Open returns. Until then, the metrics port must not use the Instance.
+	started atomic.Bool
+	// warnings holds those of the node's optional parts.
+	warnings notices
 	// schedule is nil without snapshot_dir.
 	schedule atomic.Pointer[backup.Schedule]
 	backups  backup.Registry
@@ -81,10 +83,13 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	if err := n.departure.admit(); err != nil {
 		return nil, err
 	}
-	n.logWriter = c.LogWriter
+	n.logWriter, n.metrics = c.LogWriter, m
+	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.audit.open(c.auditLog)
 	defer func() {
 		if err != nil {
+			n.cancel()
+			n.serving.Wait()
 			n.audit.close()
 		}
 	}()
@@ -100,6 +105,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	if err != nil {
 		return nil, err
 	}
+	n.serveMetrics(c) // It answers liveness probes however long the store takes to open.
 	conf := c.node
 	if c.httpSocket != "" {
 		n.httpAddr, n.scheme = c.httpSocket, "unix"
@@ -124,7 +130,6 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	c.node.Name = n.Health().Name // It may come from the data directory.
 	conf.Name = c.node.Name
 	n.backups.Jobs, n.backups.Node = n, conf.Name
-	n.ctx, n.cancel = context.WithCancel(context.Background())
 	for _, one := range []*certificate{c.certificate, c.httpCertificate} {
 		if one != nil {
 			n.certificates = append(n.certificates, one)
@@ -312,10 +317,7 @@ func (n *Node) Close() error {
 	n.cancel()
 	n.mu.Unlock()
 	err := n.api.close()
-	if n.socket != nil {
-		err = errors.Join(err, n.socket.Close()) // while the node still holds the directory's lock
-	}
-	n.serving.Wait()
+	n.serving.Wait() // The socket must be gone before the node releases the directory's lock.
 	err = errors.Join(err, n.Instance.Close())
 	n.audit.close()
 	if n.unrecorded.Load() {

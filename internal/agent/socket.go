@@ -96,32 +96,30 @@ func sameFile(a, b string) bool {
 }
 
 // serveSocket serves the API in the data directory. The node must be running: its lock on the directory
-// proves that an existing socket is stale. A member whose disk cannot hold a socket still has to store its
-// keys, so a failure is only logged.
+// proves that an existing socket is stale. A member whose disk cannot hold a socket still has to store its keys.
 func (n *Node) serveSocket(dataDir string) {
-	path := filepath.Join(dataDir, socketName)
-	l, err := unixsock.ListenOwner(path)
-	if err != nil {
-		n.log.Warn("cannot create the socket in the data directory, so commands cannot use -data-dir; set http_addr to reach this member", "path", path, "error", err)
-		return
-	}
-	n.socket = l
-	n.serving.Go(func() {
-		first, _ := l.Accept() // If this fails, the server retries or reports the error.
-		if first == nil && n.ctx.Err() != nil {
-			return
-		}
-		server, limited := n.api.newServer(&startedListener{Listener: l, first: first}, n.conns.socket, false)
-		if server == nil {
-			if first != nil {
-				first.Close() // The node is stopping.
-			}
-			return
-		}
-		if err := server.Serve(limited); !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
-			n.log.Error("stopped serving the socket in the data directory", "path", path, "error", err)
-		}
+	n.keepListening(optionalListener{
+		what:   "the socket in the data directory",
+		remedy: "Commands cannot use -data-dir meanwhile; set http_addr to reach this member",
+		listen: func() (net.Listener, error) { return unixsock.ListenOwner(filepath.Join(dataDir, socketName)) },
+		serve:  n.serveOwner,
 	})
+}
+
+// serveOwner starts the socket's server when the first command connects.
+func (n *Node) serveOwner(l net.Listener) error {
+	first, err := l.Accept() // If this fails, the server retries or reports the error.
+	if err != nil && n.ctx.Err() != nil {
+		return err
+	}
+	server, limited := n.api.newServer(&startedListener{Listener: l, first: first}, n.conns.socket, false)
+	if server != nil {
+		return server.Serve(limited)
+	}
+	if first != nil {
+		first.Close() // The node is stopping.
+	}
+	return http.ErrServerClosed
 }
 
 // startedListener is a listener whose first connection has already been accepted.

@@ -26,6 +26,10 @@ func (n *Node) Health() *backend.Status {
 	return status
 }
 
+// Ping returns unless the node is deadlocked. It needs neither a quorum nor the disk, since a restart would bring
+// back neither.
+func (n *Node) Ping() { n.Instance.Health() }
+
 // addProblems adds the snapshot schedules, and the agent's own problems and warnings, to the status of its node.
 // None of them affects readiness.
 func (n *Node) addProblems(status *backend.Status) {
@@ -37,6 +41,7 @@ func (n *Node) addProblems(status *backend.Status) {
 	problems, warnings := backup.Diagnose(schedules)
 	problems = append(problems, n.audit.problem(now))
 	warnings = append(warnings, n.logWriter.warning(now))
+	warnings = append(warnings, n.warnings.all()...)
 	if n.pod != nil {
 		problems = append(problems, n.pod.Problem())
 	}

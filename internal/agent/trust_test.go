@@ -110,7 +110,7 @@ func TestUntrustedCallersAreClosed(t *testing.T) {
 	pairs := map[string]tls.Certificate{"kept": i.signPair(t, r), "revoked": i.signPair(t, r), "removed": removed.signPair(t, r)}
 	var checks []func()
 	for name, pair := range pairs {
-		for _, addr := range []string{n.HTTPAddr(), n.metricsAddr} {
+		for _, addr := range []string{n.HTTPAddr(), *n.metricsAddr.Load()} {
 			config := &tls.Config{RootCAs: c.httpCertificate.current.Load().ca, Certificates: []tls.Certificate{pair}, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 			conn, err := tls.Dial("tcp", addr, config)
 			require.NoError(t, err)

@@ -163,17 +163,19 @@ spec:
             - {name: mesh, containerPort: 7947}
             - {name: metrics, containerPort: 9500}
           # Readiness means that the member holds its copies and reaches a quorum, so a rollout waits for a
-          # replaced volume to be filled. Liveness only checks the port, because restarting a member that has
-          # lost its quorum would not help.
+          # replaced volume to be filled. Liveness means only that the process answers, which it also does while
+          # it opens its store. Restarting a member that has lost its quorum would not help.
           readinessProbe:
             httpGet: {path: /v1/health, port: http, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 4
           livenessProbe:
-            tcpSocket: {port: http}
-            periodSeconds: 10
+            httpGet: {path: "/metrics?alive", port: metrics, scheme: HTTPS}
+            initialDelaySeconds: 10
+            periodSeconds: 5
+            timeoutSeconds: 4
             failureThreshold: 6
-            terminationGracePeriodSeconds: 30
+            terminationGracePeriodSeconds: 5
           volumeMounts:
             - {name: data, mountPath: /var/lib/chord-plugin}
             - {name: tls, mountPath: /tls, readOnly: true}
