@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/rand"
+	"log"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -256,7 +257,7 @@ func NewServer(h *Handler) *http.Server {
 		DisableGeneralOptionsHandler: true,
 		IdleTimeout:                  IdleTimeout,
 		MaxHeaderBytes:               MaxHeaderBytes,
-		ErrorLog:                     h.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
+		ErrorLog:                     log.New(errorLog{h.log}, "", 0),
 	}
 	s.HTTP2 = &http.HTTP2Config{
 		MaxConcurrentStreams:          maxStreams,
