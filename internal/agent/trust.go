@@ -40,9 +40,9 @@ func (t pemText) trust() (*trust, error) {
 		if s.Type != pki.CRLType {
 			continue
 		}
-		list, err := x509.ParseRevocationList(s.Bytes)
+		list, err := parseCRL(s.Bytes)
 		if err != nil {
-			return nil, t.errorf(s.line, "cannot read the revocation list: %w; replace it with an intact CRL of version 2", err)
+			return nil, t.errorf(s.line, "cannot read the revocation list: %w; replace it with an intact CRL", err)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
 			serial := entry.SerialNumber.String()
