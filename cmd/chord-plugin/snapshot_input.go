@@ -31,8 +31,8 @@ func openStore(location string) (backup.Store, error) {
 
 // locateFile returns the store and the name of the file at a path or URL.
 func locateFile(location string) (store backup.Store, name string, err error) {
-	_, name = filepath.Split(location)
-	if backup.IsURL(location) {
+	dir, name := filepath.Split(location)
+	if backup.IsURL(dir) { // A name alone is a file, even if it begins with "s3:".
 		_, key, err := backup.ParseURL(location)
 		if err != nil {
 			return nil, "", usagef("%s: %v", backup.RedactURL(location), err)

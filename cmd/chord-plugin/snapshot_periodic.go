@@ -56,7 +56,7 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 
 // absolute returns a location that does not depend on the working directory, if it can.
 func absolute(location string) string {
-	if path, err := filepath.Abs(location); err == nil && !backup.IsURL(location) {
+	if path, err := filepath.Abs(location); err == nil && !backup.IsURL(filepath.Dir(location)) {
 		return path
 	}
 	return location

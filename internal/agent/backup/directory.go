@@ -27,6 +27,10 @@ type Directory struct {
 
 // NewDirectory returns the store at path.
 func NewDirectory(path string) *Directory {
+	// Clean would drop "link/..", whereas the system goes to the parent of the link's target.
+	if resolved, err := filepath.EvalSymlinks(path); err == nil && strings.Contains(path, "..") {
+		path = resolved
+	}
 	path = filepath.Clean(path)
 	return &Directory{path: path, mount: mountPoint(path)}
 }
