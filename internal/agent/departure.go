@@ -29,7 +29,11 @@ func (c *Config) departure() *departure {
 	if c.place != Standalone || c.node.DataDir == "" {
 		return nil
 	}
-	return &departure{path: filepath.Join(c.node.DataDir, store.RetiredName), Rejoin: c.rejoin, Seeds: c.node.Seeds}
+	label := c.rejoin
+	if label == "" && c.kubernetesAddr != "" {
+		label = c.node.GossipAddr // A new pod has a new address, and a restarted container does not.
+	}
+	return &departure{path: filepath.Join(c.node.DataDir, store.RetiredName), Rejoin: label, Seeds: c.node.Seeds}
 }
 
 func (d *departure) record() error {
