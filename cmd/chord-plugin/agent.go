@@ -71,21 +71,26 @@ func newAgent(s *streams) *command {
 		s.stdout, s.stderr = agent.NewLogWriter(s.stdout), s.log
 		top := agent.Layer{Values: values, ConfigText: s.piped, Label: func(key string) string { return "-" + strings.ReplaceAll(key, "_", "-") }}
 		load := func() (*agent.Config, error) { return agent.Load(top, s.environ, agent.Standalone) }
+		timeout, _ := daemon.SdWatchdogEnabled(false) // 0 unless systemd has asked for it
+		dog := startWatchdog(timeout, func(message string) { _, _ = daemon.SdNotify(false, message) })
+		defer dog.stop()
 		conf, err := load()
-		if errors.As(err, new(agent.TemporaryError)) && agent.Lookup(s.environ, "NOTIFY_SOCKET") != "" {
-			return err // systemd would not restart the agent after a usage error
+		if err != nil && agent.Lookup(s.environ, "NOTIFY_SOCKET") != "" {
+			// At boot, a route, a file or the correct time may still arrive. The unit of 0.4.0, and copies of
+			// it, would never restart the agent after a usage error.
+			return err
 		}
 		if err != nil {
 			return &usageError{err}
 		}
-		return s.serve(ctx, conf, load)
+		return s.serve(ctx, conf, load, dog)
 	}
 	return c
 }
 
 // serve runs the agent until ctx is canceled, the member leaves the ring, or the node fails. Only the last
 // case is an error.
-func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agent.Config, error)) (err error) {
+func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agent.Config, error), dog *watchdog) (err error) {
 	logger := hclog.New(&hclog.LoggerOptions{Name: c.Name(), Level: c.Level(), Output: s.stderr, JSONFormat: c.JSON()})
 	for _, open := range c.Unprotected() {
 		logger.Warn("insecure", "because", open)
@@ -117,14 +122,9 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 		return err
 	}
 	defer func() { err = errors.Join(err, n.Close()) }()
-	s.hangup.onReload(func() {
-		again, err := load()
-		if err != nil {
-			logger.Error("configuration reload failed; keeping the current settings", "error", err)
-			return
-		}
-		n.Reload(again, logger)
-	})
+	dog.watch(n.Ping)
+	defer dog.watch(func() {}) // Closing the store may take any time.
+	s.hangup.onReload(func() { n.Reload(load, logger) })
 	if err := s.printBanner(c, n, logger); err != nil {
 		return fmt.Errorf("print the startup banner: %w", err)
 	}
@@ -159,10 +159,7 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 
 // printBanner prints the agent's identity and listen addresses.
 func (s *streams) printBanner(c *agent.Config, n *agent.Node, logger hclog.Logger) error {
-	status, err := n.Status(context.Background())
-	if err != nil {
-		return err
-	}
+	status := n.Health()
 	ring := "none yet: " + c.Intention()
 	if status.RingID != "" {
 		ring = fmt.Sprintf("%s, epoch %d, %s", status.RingID, status.Epoch, count(status.Members, "member"))

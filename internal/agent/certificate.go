@@ -19,9 +19,6 @@ const (
 	certPollInterval = time.Minute
 	// certWarnInterval is how often an unchanged warning is repeated.
 	certWarnInterval = 24 * time.Hour
-	// certExpiryWarning is how long before expiry the warnings begin. For a certificate that is valid for
-	// less than eight weeks, they begin in the last quarter of its lifetime.
-	certExpiryWarning = 14 * 24 * time.Hour
 )
 
 // certificate is a TLS certificate that the node presents, on the mesh or over HTTP. Renewed files are
@@ -34,6 +31,8 @@ type certificate struct {
 	usages        []x509.ExtKeyUsage // all are required
 	// signedByCA requires the certificate to chain to ca.
 	signedByCA bool
+	// mayStartExpired lets the first load succeed with an expired certificate, because the ring does not need it.
+	mayStartExpired bool
 
 	current atomic.Pointer[loadedCertificate]
 	callers callers
@@ -45,11 +44,11 @@ type certificate struct {
 
 // loadedCertificate is the most recent valid content of the files.
 type loadedCertificate struct {
-	pair    *tls.Certificate
-	ca      *x509.CertPool // nil without a CA
-	caPEM   []byte         // contents of the CA file
-	expires time.Time
-	trust   *trust // nil without a CA
+	pair     *tls.Certificate
+	ca       *x509.CertPool // nil without a CA
+	caPEM    []byte         // contents of the CA file
+	expiries []expiry
+	trust    *trust // nil without a CA
 }
 
 // pemFiles returns the CA, certificate and key files of the settings that begin with prefix.
@@ -90,27 +89,34 @@ func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 		return false, nil
 	}
 	next.pair = &pair
-	if next.expires, err = c.check(next, now); err != nil {
+	if c.mayStartExpired && c.current.Load() == nil && now.After(pair.Leaf.NotAfter) {
+		now = pair.Leaf.NotAfter
+	}
+	chain, err := c.check(next, now)
+	if err != nil {
 		return false, c.explain(err, ca, cert, now)
 	}
+	next.expiries = c.expiries(next, chain)
 	c.current.Store(next)
 	c.closeUntrusted()
 	return true, nil
 }
 
-// check verifies a certificate as a peer would, and returns the time at which it or its chain expires.
-func (c *certificate) check(s *loadedCertificate, now time.Time) (expires time.Time, err error) {
+// check verifies a certificate as a peer would, and returns the chain that lasts longest.
+func (c *certificate) check(s *loadedCertificate, now time.Time) (chain []*x509.Certificate, err error) {
 	intermediates, roots := x509.NewCertPool(), s.ca
 	if !c.signedByCA {
 		roots = x509.NewCertPool() // only the clients know which CAs they trust
 		roots.AddCert(s.pair.Leaf)
 	}
+	presented := []*x509.Certificate{s.pair.Leaf}
 	for _, der := range s.pair.Certificate[1:] {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
-			return expires, err
+			return nil, err
 		}
 		intermediates.AddCert(cert)
+		presented = append(presented, cert)
 	}
 	for _, usage := range c.usages {
 		chains, err := s.pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}})
@@ -118,22 +124,14 @@ func (c *certificate) check(s *loadedCertificate, now time.Time) (expires time.T
 			err = s.trustsNode(chains)
 		}
 		if err != nil {
-			return expires, err
+			return nil, err
 		}
-		expires = time.Time{}
-		for _, chain := range chains {
-			first := chain[0].NotAfter
-			for _, cert := range chain[1:] {
-				if cert.NotAfter.Before(first) {
-					first = cert.NotAfter
-				}
-			}
-			if first.After(expires) {
-				expires = first
-			}
-		}
+		chain = slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return chainEnd(a).Compare(chainEnd(b)) })
 	}
-	return expires, nil
+	if !c.signedByCA {
+		return presented, nil
+	}
+	return chain, nil
 }
 
 // explain turns a verification error into one that names the file and line at fault, and gives advice.
@@ -189,16 +187,11 @@ func (c *certificate) poll(now time.Time) (renewed bool, err error) {
 	} else {
 		c.problem.Store(nil)
 	}
-	in := c.current.Load()
-	leaf := in.pair.Leaf
-	var old error
-	switch left := in.expires.Sub(now); {
-	case left <= 0:
-		old = fmt.Errorf("%s: %s expired at %s, so new connections fail; renew it (the files are reloaded within a minute)", c.cert.key, c.cert.path, in.expires.UTC().Format(time.RFC3339))
-	case left < min(certExpiryWarning, leaf.NotAfter.Sub(leaf.NotBefore)/4):
-		old = fmt.Errorf("%s: %s expires at %s; renew it (the files are reloaded within a minute)", c.cert.key, c.cert.path, in.expires.UTC().Format(time.RFC3339))
+	problems, warnings := c.current.Load().diagnose(now)
+	for _, text := range slices.Concat(problems, warnings) {
+		err = errors.Join(err, errors.New(text))
 	}
-	return renewed, errors.Join(err, old)
+	return renewed, err
 }
 
 // watch polls the files until ctx is canceled, and logs renewals and problems.
@@ -210,7 +203,7 @@ func (c *certificate) watch(ctx context.Context, log hclog.Logger) {
 		now := time.Now()
 		renewed, err := c.poll(now)
 		if renewed {
-			log.Info("loaded a renewed certificate for "+c.purpose, "expires", c.current.Load().expires)
+			log.Info("loaded a renewed certificate for "+c.purpose, "expires", c.current.Load().expires())
 		}
 		switch {
 		case err == nil:

@@ -85,7 +85,7 @@ func (c *Config) complete() error {
 		return err
 	}
 	if err := errors.Join(c.loadTLS(), c.loadHTTPS()); err != nil {
-		return TemporaryError{err}
+		return err
 	}
 	return c.checkSafety()
 }

@@ -29,12 +29,6 @@ func Load(top Layer, environ []string, place Place) (*Config, error) {
 	return c, RedactError(err)
 }
 
-// A TemporaryError from Load may end without a change of the settings. At boot, an address, a certificate or the
-// correct time can arrive after the agent has started.
-type TemporaryError struct{ error }
-
-func (e TemporaryError) Unwrap() error { return e.error }
-
 func load(top Layer, environ []string, place Place) (*Config, error) {
 	c := &Config{place: place, kubernetesAddr: kubernetesAddr(environ), from: map[string]string{}, values: map[string]string{}}
 	environment, errs := readEnvironment(environ)

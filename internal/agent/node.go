@@ -68,6 +68,8 @@ type Node struct {
 	started atomic.Bool
 	// warnings holds those of the node's optional parts.
 	warnings notices
+	// reloadProblem says why the last reload failed, or is nil.
+	reloadProblem atomic.Pointer[string]
 	// schedule is nil without snapshot_dir.
 	schedule atomic.Pointer[backup.Schedule]
 	backups  backup.Registry

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -10,9 +11,17 @@ import (
 // reloadable lists the settings that can change without a restart.
 var reloadable = []string{"log_level", "sync_rate", "repair_rate", "intended_members", "audit_log"}
 
-// Reload applies the changed settings that do not require a restart, checks the certificates for renewal,
-// and logs the result.
-func (n *Node) Reload(c *Config, log hclog.Logger) {
+// Reload loads the settings again, applies the changed ones that do not require a restart, checks the certificates
+// for renewal, and logs the result.
+func (n *Node) Reload(load func() (*Config, error), log hclog.Logger) {
+	c, err := load()
+	if err != nil {
+		log.Error("configuration reload failed; keeping the current settings", "error", err)
+		n.reloadProblem.Store(new(fmt.Sprintf(
+			"the configuration is invalid, so this agent could not start again: %v. Correct it, and send SIGHUP", err)))
+		return
+	}
+	n.reloadProblem.Store(nil)
 	var taken, waiting []string
 	n.mu.Lock()
 	for _, s := range Settings {

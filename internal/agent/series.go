@@ -253,7 +253,7 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	for _, c := range w.node.certificates {
-		if ends := c.current.Load().expires; state.certExpiry.IsZero() || ends.Before(state.certExpiry) {
+		if ends := c.current.Load().expires(); state.certExpiry.IsZero() || ends.Before(state.certExpiry) {
 			state.certExpiry = ends
 		}
 	}

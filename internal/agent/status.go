@@ -42,6 +42,9 @@ func (n *Node) addProblems(status *backend.Status) {
 	problems = append(problems, n.audit.problem(now))
 	warnings = append(warnings, n.logWriter.warning(now))
 	warnings = append(warnings, n.warnings.all()...)
+	if problem := n.reloadProblem.Load(); problem != nil {
+		problems = append(problems, *problem)
+	}
 	if n.pod != nil {
 		problems = append(problems, n.pod.Problem())
 	}
@@ -49,6 +52,8 @@ func (n *Node) addProblems(status *backend.Status) {
 		if problem := c.problem.Load(); problem != nil {
 			problems = append(problems, *problem)
 		}
+		urgent, later := c.current.Load().diagnose(now)
+		problems, warnings = append(problems, urgent...), append(warnings, later...)
 	}
 	status.Problems = appendTexts(status.Problems, problems)
 	status.Warnings = appendTexts(status.Warnings, warnings)

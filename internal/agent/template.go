@@ -36,7 +36,7 @@ func expandAddress(v string) (string, error) {
 	}
 	switch len(ips) {
 	case 0:
-		return "", TemporaryError{errors.New("the template gives no address on this machine; check the interface's name and addresses (GetInterfaceIP and GetPrivateIP skip loopback and link-local ones)")}
+		return "", errors.New("the template gives no address on this machine; check the interface's name and addresses (GetInterfaceIP and GetPrivateIP skip loopback and link-local ones)")
 	case 1:
 		return net.JoinHostPort(ips[0], port), nil
 	}

@@ -114,7 +114,7 @@ func (c *Config) loadHTTPS() error {
 	case c.httpAddr == "" && c.metricsAddr == "":
 		return fmt.Errorf("%s: the HTTP API is disabled; set http_addr, or remove it", c.label("http_tls_cert"))
 	}
-	own := &certificate{purpose: "the HTTP API", usages: serverUsage, reloadRequests: make(chan struct{}, 1)}
+	own := &certificate{purpose: "the HTTP API", usages: serverUsage, mayStartExpired: true, reloadRequests: make(chan struct{}, 1)}
 	own.ca, own.cert, own.key = c.pemFiles("http_tls", c.httpTLSCA, c.httpTLSCert, c.httpTLSKey)
 	if _, err := own.reload(time.Now()); err != nil {
 		return err

@@ -94,7 +94,7 @@ func TestHTTPS(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 7, serial)
 	i.issue(t, 8, year, nil)
-	n.Reload(c, hclog.NewNullLogger())
+	n.Reload(func() (*Config, error) { return c, nil }, hclog.NewNullLogger())
 	require.Eventually(t, func() bool {
 		serial, err := ask([]tls.Certificate{pair})
 		return err == nil && serial == 8
