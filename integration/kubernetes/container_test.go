@@ -50,11 +50,13 @@ type pod struct {
 				Name          string
 				ContainerPort int
 			}
-			ReadinessProbe struct {
-				HTTPGet struct{ Scheme, Port, Path string }
-			}
+			ReadinessProbe, LivenessProbe httpProbe
 		}
 	}
+}
+
+type httpProbe struct {
+	HTTPGet struct{ Scheme, Port, Path string }
 }
 
 type volume struct {
@@ -169,9 +171,9 @@ func (c *container) start(p *pod, root string, volumes map[string]string, log io
 	return err
 }
 
-// probe runs the pod's readiness probe.
-func (c *container) probe(p *pod) bool {
-	get, ports := p.Spec.Containers[0].ReadinessProbe.HTTPGet, map[string]int{}
+// probe runs one of the pod's probes.
+func (c *container) probe(p *pod, probe httpProbe) bool {
+	get, ports := probe.HTTPGet, map[string]int{}
 	for _, port := range p.Spec.Containers[0].Ports {
 		ports[port.Name] = port.ContainerPort
 	}

@@ -116,7 +116,9 @@ func (r *runner) syncPod(p *pod, c *container) error {
 	}
 	ready := "False"
 	if c.running() {
-		if c.probe(p) {
+		// Instead of killing the container, a failed liveness probe keeps it from being ready. 0.3.0 has none over HTTP.
+		readiness, liveness := p.Spec.Containers[0].ReadinessProbe, p.Spec.Containers[0].LivenessProbe
+		if c.probe(p, readiness) && (liveness.HTTPGet.Path == "" || c.probe(p, liveness)) {
 			ready = "True"
 		}
 	} else if c.name != r.down && time.Since(c.started) > restartDelay {

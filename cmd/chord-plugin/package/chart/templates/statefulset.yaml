@@ -34,6 +34,7 @@ metadata:
 spec:
   serviceName: {{ $name }}
   # Nothing in the pods' template depends on this number, so scaling restarts no member.
+  # After kubectl scale, set it to the current number before you apply this again.
   replicas: {{ $v.replicas }}
   # The members bootstrap the ring together, so none may wait for another to be ready.
   podManagementPolicy: Parallel
