@@ -209,6 +209,7 @@ func (s *Store) commitLoop() {
 		clear(batch)
 		clear(barriers)
 		s.throttle(uint64(written))
+		s.awaitCompactions(uint64(written))
 	}
 }
 

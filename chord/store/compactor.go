@@ -27,6 +27,7 @@ const (
 	eagerInterval    = 5 * time.Second
 	maxThrottle      = time.Second
 	measureEvery     = 256 << 10 // bytes written
+	stallPoll        = 10 * time.Millisecond
 	fullPassInterval = time.Hour
 	fullPassRetry    = time.Minute
 	exhaustedBelow   = 2 * memTableBytes // of usable space, on a large disk
@@ -40,6 +41,7 @@ type compactor struct {
 	// Only the committer uses these. They count the bytes written since it last measured the disk, last
 	// woke the compactor, and last waited for it.
 	unmeasured, unannounced, uncollected uint64
+	unchecked                            uint64 // bytes written since it last looked at L0
 }
 
 func (c *compactor) init() {
@@ -81,6 +83,33 @@ func (s *Store) compactInBackground() {
 		s.resizeReserve()
 		s.checkExhaustion()
 	}
+}
+
+// awaitCompactions blocks while compactions lag far behind the writes. The committer calls it after each batch.
+//
+// Pebble can do that too, but would also wait for the compaction of a damaged table, and so stop the member and the
+// repair. Here, the reads of a damaged member only become slower.
+func (s *Store) awaitCompactions(written uint64) {
+	c := &s.compactor
+	c.unchecked += written
+	if c.unchecked < s.opts.memTable/2 {
+		return
+	}
+	c.unchecked = 0
+	lagging := func() bool {
+		return s.running.Err() == nil && !s.Damaged() && s.db.Metrics().Levels[0].Sublevels >= stopWritesL0
+	}
+	if lagging() {
+		s.reportStall("too many tables await a compaction")
+	}
+	for lagging() {
+		<-time.After(stallPoll)
+	}
+}
+
+func (s *Store) reportStall(reason string) {
+	s.log.Warn("write stall: writes are waiting for the disk", "reason", reason)
+	s.metrics.count("stalls")
 }
 
 // throttle blocks if writes are consuming the last free space faster than the compactor frees it. The

@@ -151,7 +151,7 @@ func TestCloseDoesNotWaitForCompactions(t *testing.T) {
 	for _, tables := range []int{stopWritesL0 - 2, stopWritesL0 - 1, stopWritesL0} {
 		mem := vfs.NewMem()
 		opts := small(mem)
-		opts.noCompactions = true
+		opts.tune = noCompactions
 		s := mustOpen(t, opts)
 		for i := range tables {
 			put(t, s, "key", cellOf(uint64(i), 0))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -15,15 +16,14 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// A damaged table stays in place until Repair replaces it. A read that depends on a damaged block fails its
-// checksum, so no read is ever wrong, whether or not the damage is known. Nothing in this file is durable.
+// A damaged table stays in place until Repair replaces it. A read that depends on a damaged block fails,
+// so no read is ever wrong, whether or not the damage is known. Nothing in this file is durable.
 
 const (
 	// damagePoll is how often the store checks on damage that it knows of.
 	damagePoll = time.Second
-	// damagedL0 is the number of L0 sublevels at which a damaged store gives up. A damaged table cannot be
-	// compacted, and once writes stall it cannot be replaced either.
-	damagedL0 = stopWritesL0 - 4
+	// recheckInterval is how often it examines a damaged table again, whose blocks may have become readable.
+	recheckInterval = 15 * time.Second
 )
 
 // Hole is a range of keys in which cells may be lost. After and UpTo are as in SkimOptions.
@@ -50,14 +50,17 @@ type damageList struct {
 	changed chan struct{}
 
 	mu       sync.Mutex
-	suspects map[string]bool // files in which Pebble has met damage
+	suspects map[string]error // files in which Pebble has met damage, with its error
 	tables   map[uint64]table
-	serial   uint64
+	serial   uint64 // rises whenever damage is met outside the known tables, and whenever those change
+
+	abandoned   error       // why the damage cannot be repaired in place, or nil
+	dispensable func() bool // see DeferAbandon
 }
 
 func (l *damageList) init() {
 	l.wake, l.changed = make(chan struct{}, 1), make(chan struct{}, 1)
-	l.suspects, l.tables = map[string]bool{}, map[uint64]table{}
+	l.suspects, l.tables = map[string]error{}, map[uint64]table{}
 }
 
 func notify(c chan<- struct{}) {
@@ -114,12 +117,6 @@ func (d *Damage) loses(spans ...span) bool {
 	return slices.ContainsFunc(d.tables, func(t table) bool { return t.loses(spans...) })
 }
 
-// Abandon fails the store with ErrDamaged, because its damage cannot be repaired in place. It returns the failure.
-func (s *Store) Abandon(reason string) error {
-	s.disk.fail(fmt.Errorf("%w: %s", ErrDamaged, reason))
-	return s.disk.err()
-}
-
 // readError returns the error for a read that ended with err, which may be nil. A damaged table affects only
 // that read. Any other error fails the store.
 func (s *Store) readError(err error) error {
@@ -155,7 +152,14 @@ func (s *Store) suspect(info *pebble.DataCorruptionInfo) {
 	l := &s.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.suspects[s.dir.fs.PathBase(info.Path)] = true
+	file := s.dir.fs.PathBase(info.Path)
+	for _, t := range l.tables {
+		if t.file == file && t.fault != nil {
+			return // it is examined again anyway
+		}
+	}
+	l.suspects[file] = info.Details
+	l.serial++
 	if !l.present.Swap(true) {
 		notify(l.wake)
 	}
@@ -165,6 +169,7 @@ func (s *Store) suspect(info *pebble.DataCorruptionInfo) {
 func (s *Store) watchDamage() {
 	defer s.wg.Done()
 	var poll <-chan time.Time
+	var failing bool
 	for {
 		select {
 		case <-s.damage.wake:
@@ -175,43 +180,77 @@ func (s *Store) watchDamage() {
 		if s.acquire() != nil {
 			return
 		}
-		if err := s.locateDamage(); err != nil && s.running.Err() == nil {
-			s.log.Warn("could not examine a damaged table; will retry", "error", err)
+		err := s.locateDamage()
+		if err != nil && !failing && s.running.Err() == nil {
+			s.log.Warn("could not examine a table after a failed read; will retry. Check the disk", "error", err)
 		}
-		if s.Damaged() && s.db.Metrics().Levels[0].Sublevels >= damagedL0 {
-			_ = s.Abandon("a damaged table has blocked compactions for too long")
-		}
-		if poll = nil; s.pause.endIfDue() || s.Damaged() {
+		failing = err != nil
+		if poll = nil; s.endPauseIfDue() || s.Damaged() {
 			poll = time.After(damagePoll)
 		}
 		s.release()
+		s.failIfDispensable()
 	}
 }
 
-// locateDamage examines the suspects, and forgets the tables that are gone. The caller must hold dbMu.
+// locateDamage examines the suspects, and the damaged tables that are due. The caller must hold dbMu.
 func (s *Store) locateDamage() error {
 	l := &s.damage
+	if err := s.forgetReplaced(); err != nil {
+		return err
+	}
 	l.mu.Lock()
-	suspects, gone := maps.Clone(l.suspects), maps.Clone(l.tables)
+	suspects, known := maps.Clone(l.suspects), maps.Clone(l.tables)
 	l.mu.Unlock()
 	tables, err := s.tables()
 	if err != nil {
 		return err
 	}
 	for _, t := range tables {
-		if _, known := gone[t.number]; !known && suspects[t.file] {
-			if err := s.examine(&t, nil, nil); err != nil {
-				return err
-			}
-			s.recordDamage(t) // even if it is intact now: a table that has failed once is rewritten
+		cause, suspected := suspects[t.file]
+		was, damaged := known[t.number]
+		if !suspected && (!damaged || time.Since(was.examined) < recheckInterval) {
+			continue
 		}
+		err := s.examine(&t, examination{patience: badSectorTime})
+		if err == errTableGone {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", t.file, err)
+		}
+		// A table that has returned wrong data is rewritten even if it is intact now. A passing EIO leaves no trace.
+		if t.fault != nil || damaged || !errors.Is(cause, syscall.EIO) {
+			s.recordDamage(t)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for file := range suspects {
+		delete(l.suspects, file)
+	}
+	s.publishDamage()
+	return nil
+}
+
+// forgetReplaced forgets the damaged tables that are no longer in use. The caller must hold dbMu.
+func (s *Store) forgetReplaced() error {
+	l := &s.damage
+	l.mu.Lock()
+	gone := maps.Clone(l.tables)
+	l.mu.Unlock()
+	tables, err := s.tables()
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
 		delete(gone, t.number)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.suspects, func(file string, _ bool) bool { return suspects[file] })
-	for number := range gone {
+	for number, t := range gone {
 		delete(l.tables, number)
+		delete(l.suspects, t.file)
 	}
 	s.publishDamage()
 	return nil
@@ -219,20 +258,29 @@ func (s *Store) locateDamage() error {
 
 // recordDamage records the result of examining a damaged table.
 func (s *Store) recordDamage(t table) {
-	if t.loses(vitalRows...) {
-		_ = s.Abandon(fmt.Sprintf("%s has lost rows that no other member has, such as promises: %v", t.file, t.fault))
-		return
-	}
 	l := &s.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if was, known := l.tables[t.number]; known && slices.Equal(was.holes, t.holes) {
+	t.examined = time.Now()
+	if was, known := l.tables[t.number]; known && was.sameDamage(t) {
+		was.examined = t.examined
+		l.tables[t.number] = was
 		return
 	}
-	s.log.Warn("a table is damaged; this member abstains for the keys that it cannot read, and will copy them from the others. Check the disk", "file", t.file, "error", t.fault)
+	if t.fault != nil {
+		s.log.Warn("a table is damaged; this member abstains for the keys that it cannot read, and will copy them from the others. Check the disk", "file", t.file, "error", t.fault)
+	} else {
+		s.log.Warn("a table was damaged and is intact now; this member will rewrite it. Check the disk", "file", t.file)
+	}
 	l.serial++
 	t.serial = l.serial
 	l.tables[t.number] = t
+	if t.fault == nil {
+		l.abandoned = nil // the next repair finds out whether that still holds
+	}
+	if err := t.checkVital(); err != nil {
+		l.abandoned = err
+	}
 	s.publishDamage()
 	notify(l.wake)
 	notify(l.changed)
@@ -247,18 +295,8 @@ func (s *Store) publishDamage() {
 		}
 	}
 	s.disk.badBlocks.Store(&bad)
+	if len(bad) == 0 {
+		s.damage.abandoned = nil
+	}
 	s.damage.present.Store(len(s.damage.suspects)+len(s.damage.tables) > 0)
-}
-
-// blockEnd identifies a block by its file and the offset at which it ends.
-type blockEnd struct {
-	path string
-	end  int64
-}
-
-// isBad reports whether a block is known to be damaged. Such a block is not read again, because Pebble
-// spends many milliseconds on diagnosing each checksum mismatch.
-func (d *disk) isBad(b blockEnd) bool {
-	bad := d.badBlocks.Load()
-	return bad != nil && (*bad)[b]
 }

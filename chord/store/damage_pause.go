@@ -2,7 +2,6 @@ package store
 
 import (
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -12,12 +11,7 @@ import (
 // imposes on compactions, and on the collection of table statistics.
 const compactionPauseTime, statisticsPauseTime = 10 * time.Second, 100 * time.Millisecond
 
-// compactionPause holds back all compactions after one has met damage.
-type compactionPause struct {
-	scheduler pebble.CompactionScheduler // of the open database
-	cause     atomic.Pointer[failedCompaction]
-}
-
+// failedCompaction is a compaction that has met damage, and so holds back all others for a while.
 type failedCompaction struct {
 	err error
 	at  time.Time
@@ -25,7 +19,8 @@ type failedCompaction struct {
 
 func (s *Store) onCompactionEnd(info pebble.CompactionInfo) {
 	if pebble.IsCorruptionError(info.Err) {
-		s.pause.cause.Store(&failedCompaction{info.Err, time.Now()})
+		s.scheduler.pause()
+		s.pausedBy.Store(&failedCompaction{info.Err, time.Now()})
 		notify(s.damage.wake)
 	}
 }
@@ -36,7 +31,7 @@ func (s *Store) onBackgroundError(err error) {
 	}
 	_ = s.readError(err)
 	// A compaction reports its error while it holds the database's lock, and must not wait here.
-	if c := s.pause.cause.Load(); pebble.IsCorruptionError(err) && (c == nil || !errors.Is(c.err, err)) {
+	if c := s.pausedBy.Load(); pebble.IsCorruptionError(err) && (c == nil || !errors.Is(c.err, err)) {
 		select {
 		case <-time.After(statisticsPauseTime):
 		case <-s.disk.closed:
@@ -44,41 +39,16 @@ func (s *Store) onBackgroundError(err error) {
 	}
 }
 
-// endIfDue ends a pause that has lasted long enough, and reports whether there was a pause.
-func (p *compactionPause) endIfDue() bool {
-	c := p.cause.Load()
+// endPauseIfDue ends a pause that has lasted long enough, and reports whether there was a pause.
+func (s *Store) endPauseIfDue() bool {
+	c := s.pausedBy.Load()
 	if c != nil && time.Since(c.at) >= compactionPauseTime {
-		p.end()
+		s.endPause()
 	}
 	return c != nil
 }
 
-func (p *compactionPause) end() {
-	p.cause.Store(nil)
-	if ok, grant := p.scheduler.TrySchedule(); ok {
-		grant.Done() // the scheduler passes the slot on to a compaction that is waiting
-	}
-}
-
-// pausingScheduler starts no compaction during a pause.
-type pausingScheduler struct {
-	pebble.CompactionScheduler
-	pause *compactionPause
-}
-
-func (s pausingScheduler) Register(goroutines int, db pebble.DBForCompaction) {
-	s.pause.scheduler = s.CompactionScheduler
-	s.CompactionScheduler.Register(goroutines, pausingDB{db, s.pause})
-}
-
-type pausingDB struct {
-	pebble.DBForCompaction
-	pause *compactionPause
-}
-
-func (db pausingDB) GetAllowedWithoutPermission() int {
-	if db.pause.cause.Load() != nil {
-		return 0
-	}
-	return db.DBForCompaction.GetAllowedWithoutPermission()
+func (s *Store) endPause() {
+	s.pausedBy.Store(nil)
+	s.scheduler.resume()
 }

@@ -48,7 +48,7 @@ func layered(t *testing.T) (*vfs.MemFS, []table) {
 
 func openUncompacted(t *testing.T, fs vfs.FS) *Store {
 	opts := small(fs)
-	opts.noCompactions = true
+	opts.tune = noCompactions
 	return mustOpen(t, opts)
 }
 

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -29,8 +28,8 @@ var errFrozen = errors.New("data was not written because the disk has failed")
 // errors and hides them. After the first error the disk is frozen: it discards every modification and
 // reports success. See the package comment.
 //
-// A full disk is an error only once the reserve is used up, and never for a compaction; see
-// disk_compaction.go.
+// A bad block of a table is not such an error; see disk_tables.go. A full disk is one only once the reserve is
+// used up, and never for a compaction; see disk_compaction.go.
 type disk struct {
 	vfs.FS
 	cause  atomic.Pointer[error]
@@ -45,6 +44,8 @@ type disk struct {
 	starved   atomic.Int32              // writes waiting for compactions to release space
 
 	badBlocks atomic.Pointer[map[blockEnd]bool] // see isBad
+	cutting   atomic.Pointer[map[string]bool]   // the tables that a repair is cutting, by path
+	patient   atomic.Int32                      // see bePatient
 }
 
 var _ vfs.FS = (*disk)(nil)
@@ -172,6 +173,9 @@ func (d *disk) Remove(name string) error {
 }
 
 func (d *disk) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	if strings.HasSuffix(name, tableSuffix) {
+		return d.openTable(name, opts)
+	}
 	f, err := d.FS.Open(name, opts...)
 	if err := d.checkRead("open", name, err); err != nil {
 		return nil, err
@@ -250,30 +254,37 @@ func (f *diskFile) Close() error {
 	return nil
 }
 
-func (f *diskFile) Read(p []byte) (int, error) {
-	defer f.d.reads.begin().Add(-1)
-	n, err := f.File.Read(p)
-	if err != nil && err != io.EOF {
-		f.d.fail(fmt.Errorf("read %s: %w", f.name, err))
-	}
+func (f *diskFile) Read(p []byte) (n int, err error) {
+	err = f.read(func() error {
+		n, err = f.File.Read(p)
+		if n > 0 {
+			return nil // the next read reports the error
+		}
+		return err
+	})
 	return n, err
 }
 
-func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
-	if f.d.isBad(blockEnd{f.name, off + int64(len(p))}) {
-		return 0, pebble.ErrCorruption
-	}
-	defer f.d.reads.begin().Add(-1)
-	n, err := f.File.ReadAt(p, off)
-	if errors.Is(err, syscall.EIO) && strings.HasSuffix(f.name, tableSuffix) {
-		if _, again := f.File.ReadAt(p, off); errors.Is(again, syscall.EIO) {
-			err = fmt.Errorf("%w: %w", ErrDamaged, err) // a restart would meet the same sector
-		}
-	}
-	if err != nil && err != io.EOF {
+func (f *diskFile) ReadAt(p []byte, off int64) (n int, err error) {
+	err = f.read(func() error {
+		n, err = f.File.ReadAt(p, off)
+		return err
+	})
+	return n, err
+}
+
+// read runs a read of a file that is not a table, such as a log. Those are read only at a start and in a repair.
+func (f *diskFile) read(run func() error) error {
+	defer f.d.bePatient()()
+	err := f.d.readWithPatience(f.name, run)
+	switch {
+	case err == nil, err == io.EOF:
+	case errors.Is(err, syscall.EIO) && !errors.Is(err, errDiskUnreadable):
+		f.d.fail(fmt.Errorf("%w: read %s: %w", ErrDamaged, f.name, err)) // a restart would meet the same sector
+	default:
 		f.d.fail(fmt.Errorf("read %s: %w", f.name, err))
 	}
-	return n, err
+	return err
 }
 
 // Stat hides its error as a write does, because Pebble calls it when it starts a new WAL.

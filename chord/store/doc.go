@@ -20,10 +20,10 @@
 //
 // # Disk failures
 //
-// The first failed write, sync or read fails the store permanently. From
-// then on it acknowledges no writes, reads return the failure, and OnFail is called once. Only a restart
-// recovers, because after a failed sync the contents of the disk are unknown (Rebello et al., "Can
-// Applications Recover from fsync Failures?", 2020).
+// The first failed write or sync fails the store permanently. From then on it acknowledges no writes, reads
+// return the failure, and OnFail is called once. Only a restart recovers, because after a failed sync the
+// contents of the disk are unknown (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
+// The failure leaves no mark in the directory.
 //
 // Depending on the file, Pebble reacts to a failed write with Logger.Fatalf, a panic that leaves its locks
 // held, or endless retries. The store therefore never lets Pebble see one. The file system below Pebble
@@ -32,6 +32,7 @@
 //
 // # Damaged tables
 //
-// A checksum mismatch in a table fails only the reads that depend on that block. Reads, compactions and the
-// scrub (scrub.go) find such damage. Damage reports the keys that it may affect, and Repair replaces the table.
+// A checksum mismatch or an EIO in a table fails only the reads that depend on that block. Reads, compactions and
+// the scrub (scrub.go) find such damage. Damage reports the keys that it may affect, and Repair replaces the table.
+// An EIO counts as damage only once it has lasted; see disk_errors.go.
 package store

@@ -60,8 +60,8 @@ func TestDiskFailures(t *testing.T) {
 		{"create a table", on(errorfs.OpCreate, ".sst"), syscall.ENOSPC},
 		{"write a table", on(errorfs.OpFileWrite, ".sst"), syscall.ENOSPC},
 		{"sync a table", onSync(".sst"), syscall.EIO},
-		{"open a table", on(errorfs.OpOpen, ".sst"), syscall.EIO},
-		{"read a table", on(errorfs.OpFileReadAt, ".sst"), syscall.EIO},
+		{"open a table", on(errorfs.OpOpen, ".sst"), syscall.EMFILE},
+		{"read a table", on(errorfs.OpFileReadAt, ".sst"), syscall.ESTALE},
 		{"remove a table", on(errorfs.OpRemove, ".sst"), syscall.EIO},
 		{"write the manifest", on(errorfs.OpFileWrite, "MANIFEST"), syscall.ENOSPC},
 		{"sync the manifest", onSync("MANIFEST"), syscall.EIO},
@@ -165,7 +165,6 @@ func TestFailingOpen(t *testing.T) {
 					f := &fault{err: err, hit: func(errorfs.Op) bool { return ops.Add(1) == n }}
 					f.on.Store(true)
 					opts := small(f.wrap(mem))
-					opts.noCompactions = true
 					s, openErr := Open(opts)
 					hit = f.hits.Load() > 0
 					if openErr != nil {

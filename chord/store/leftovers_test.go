@@ -45,7 +45,7 @@ func TestFailedStartsKeepNoSpace(t *testing.T) {
 	disk.SetFree(0)
 
 	for freed := 0; ; freed += step {
-		s, err := Open(Options{Dir: "data", FS: disk, noCompactions: true})
+		s, err := Open(Options{Dir: "data", FS: disk, tune: noCompactions})
 		if err == nil {
 			requireBulk(t, s, 0, keys)
 			require.NoError(t, s.Close())

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"math"
 
 	metrics "github.com/armon/go-metrics"
 	"github.com/cockroachdb/pebble/v2"
@@ -33,7 +34,8 @@ const memTableBytes, memTables = 16 << 20, 3
 // the level below L0. Both are Pebble's defaults.
 const tableBytes, baseLevelBytes = 2 << 20, 64 << 20
 
-// stopWritesL0 is the number of L0 sublevels at which writes stall until a compaction completes.
+// stopWritesL0 is the number of L0 sublevels at which writes stall until a compaction completes; see
+// awaitCompactions.
 const stopWritesL0 = 24
 
 // Options configures a Store. A field's zero value selects its default.
@@ -68,12 +70,9 @@ type Options struct {
 	// Close waits for, so it must not call Close.
 	OnFail func(error)
 
-	memTable uint64 // tests use a small one
-	logBytes uint64 // size of the change log; tests use a small one
-	// noCompactions disables automatic compactions. When pebble.Open fails late, it frees the file cache
-	// under a running compaction, which then panics. The test of failing opens avoids that with this
-	// option.
-	noCompactions bool
+	memTable uint64                // tests use a small one
+	logBytes uint64                // size of the change log; tests use a small one
+	tune     func(*pebble.Options) // tests change Pebble's options with it
 }
 
 // complete fills in the defaults and validates the options.
@@ -136,9 +135,8 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		ErrorIfNotExists:            exists,
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
 		MemTableSize:                s.opts.memTable,
-		DisableAutomaticCompactions: s.opts.noCompactions,
 		MemTableStopWritesThreshold: memTables,
-		L0StopWritesThreshold:       stopWritesL0,
+		L0StopWritesThreshold:       math.MaxInt32, // see awaitCompactions
 		MaxOpenFiles:                512,
 		CompactionConcurrencyRange:  s.compactionConcurrency,
 		LBaseMaxBytes:               int64(s.volume.atOpen.scale(baseLevelBytes)),
@@ -147,20 +145,14 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 			BackgroundError: s.onBackgroundError,
 			CompactionEnd:   s.onCompactionEnd,
 			DataCorruption:  func(info pebble.DataCorruptionInfo) { s.suspect(&info) },
-			WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
-				s.log.Warn("write stall: writes are waiting for the disk", "reason", info.Reason)
-				s.metrics.count("stalls")
-			},
-			FlushBegin: func(pebble.FlushInfo) { s.unflushed.Store(0) },
+			WriteStallBegin: func(info pebble.WriteStallBeginInfo) { s.reportStall(info.Reason) },
+			FlushBegin:      func(pebble.FlushInfo) { s.unflushed.Store(0) },
 		},
 	}
 	o.TargetFileSizes[0] = int64(s.volume.atOpen.scale(tableBytes))
 	o.Experimental.SpanPolicyFunc = s.tableSpan
-	o.Experimental.ReadSamplingMultiplier = -1 // no read-triggered compactions
-	// Pebble's test scheduler is the default scheduler minus a goroutine that checks ten times a second
-	// whether a second compaction may run. Here, that compaction waits for the first instead. A failed
-	// pebble.Open would leak the goroutine.
-	o.Experimental.CompactionScheduler = pausingScheduler{pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest(), &s.pause}
+	o.Experimental.ReadSamplingMultiplier = -1          // no read-triggered compactions
+	o.Experimental.CompactionScheduler = newScheduler() // paused; only the database that serves gets s.scheduler
 	for i := range o.Levels {
 		// Listing, anti-entropy and copying read sequentially. Twice Pebble's default block size cuts their
 		// time per key by a third, and does not slow down point lookups.
@@ -169,6 +161,9 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		// Give each large value its own block, so that reading a small cell next to it does not read the
 		// value too. For that, the threshold of 1% must be below the size of any cell.
 		o.Levels[i].BlockSizeThreshold = 1
+	}
+	if s.opts.tune != nil {
+		s.opts.tune(o)
 	}
 	return o
 }

@@ -152,7 +152,7 @@ func (f *remainingFiles) check(t *table) error {
 	if err != nil {
 		return err
 	}
-	return f.store.examineContent(t, content, nil)
+	return f.store.examineContent(t, content)
 }
 
 // addUnlisted reads a table to find its bounds.

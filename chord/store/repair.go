@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxRepairBytes limits the tables that overlap the damage. Repair reads them while all writes wait.
+	// maxRepairBytes limits the tables that overlap the damage. Repair copies their rows while all writes wait.
 	maxRepairBytes = 256 << 20
 	// repairName is the directory, inside the database, in which Repair writes its tables.
 	repairName = "repair"
@@ -27,7 +27,7 @@ const (
 // again each cell in d.Holes that it cannot load and that matters, and must list all keys that matter in keep.
 // If one of those is unreadable, or if there is more damage than d describes, Repair drops nothing and fails.
 //
-// Writes wait for Repair, and open cuts become invalid.
+// Writes wait while Repair copies the rows, and open cuts become invalid.
 func (s *Store) Repair(d Damage, keep []string) error {
 	if err := s.repair(&d, keep); err != nil {
 		return fmt.Errorf("store: replace the damaged tables: %w", err)
@@ -42,10 +42,37 @@ func (s *Store) repair(d *Damage, keep []string) error {
 	defer s.release()
 	s.repairing.Lock()
 	defer s.repairing.Unlock()
+	for _, t := range d.tables {
+		if err := t.checkVital(); err != nil {
+			return s.abandon(err)
+		}
+	}
+	// The tables are examined before writes wait, which leaves only those that are written in the meantime.
+	around := &surroundings{damage: d, rows: map[string]bool{}, examined: map[uint64]bool{}}
+	err := s.examineAround(around, true)
+	if err == nil {
+		err = s.replace(around, keep)
+	}
+	if err == errRepairTooLarge {
+		return s.giveUp(d)
+	}
+	if err != nil {
+		return err
+	}
+	s.endPause()
+	return s.forgetReplaced()
+}
+
+// replace is the part of a repair for which writes wait.
+func (s *Store) replace(around *surroundings, keep []string) error {
+	d, rows := around.damage, around.rows
 	s.changes.writing.Lock()
 	defer s.changes.writing.Unlock()
+	serial := s.damageSerial()
 	if held, ok := s.intactHeads(d); ok {
 		keep = slices.Concat(keep, held)
+	} else if s.damageSerial() != serial {
+		return errOtherDamage
 	} else if err := s.discardHeads(); err != nil {
 		return err
 	}
@@ -57,11 +84,7 @@ func (s *Store) repair(d *Damage, keep []string) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	rows, err := s.rowsAround(d)
-	if err == errRepairTooLarge {
-		return s.giveUp(d)
-	}
-	if err != nil {
+	if err := s.examineAround(around, false); err != nil {
 		return err
 	}
 	for _, key := range keep {
@@ -71,17 +94,25 @@ func (s *Store) repair(d *Damage, keep []string) error {
 	}
 	defer s.removeRepairFiles()
 	paths, err := s.copyRows(rows)
-	if err == nil {
-		err = s.swapTables(d.span, paths)
-	}
 	if err != nil {
 		return err
 	}
-	s.pause.end()
-	return s.locateDamage()
+	if s.damageSerial() != serial {
+		return errOtherDamage // a row that was skipped may be intact
+	}
+	return s.swapTables(around, paths)
 }
 
-var errRepairTooLarge = errors.New("affects too much data to be repaired in place")
+func (s *Store) damageSerial() uint64 {
+	s.damage.mu.Lock()
+	defer s.damage.mu.Unlock()
+	return s.damage.serial
+}
+
+var (
+	errRepairTooLarge = errors.New("affects too much data to be repaired in place")
+	errOtherDamage    = errors.New("a read of another table has failed")
+)
 
 // giveUp abandons the store, unless the tables have failed only once and were intact when they were examined.
 func (s *Store) giveUp(d *Damage) error {
@@ -133,42 +164,90 @@ func (s *Store) rewriteDerived(d *Damage) error {
 	return s.apply(b)
 }
 
-// rowsAround returns the keys that any table has in the range of d, and for each whether it is outside the holes.
-//
-// It also checks that those tables have no other damage. Pebble cuts the ones that reach beyond the range, and
-// would take a damaged block at the cut for the end of the table.
-func (s *Store) rowsAround(d *Damage) (map[string]bool, error) {
+// surroundings describes the tables that overlap some damage.
+type surroundings struct {
+	damage *Damage
+	// rows holds the keys that they have in the range of the damage, and for each whether it is outside the holes.
+	rows     map[string]bool
+	examined map[uint64]bool // by number
+	cut      map[string]bool // the paths of those that reach beyond the damage
+}
+
+// examineAround adds the tables that have not been examined yet, and fails if their damage is not as described.
+// Unless diagnose is set, it leaves it to watchDamage to find out what has changed.
+func (s *Store) examineAround(a *surroundings, diagnose bool) error {
 	pin, err := s.db.NewIter(nil) // keeps compactions from removing the files
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer pin.Close()
 	tables, err := s.tables()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	rows, size := map[string]bool{}, uint64(0)
+	d := a.damage
+	tables = slices.DeleteFunc(tables, func(t table) bool { return !t.overlaps(d.span) })
+	size := uint64(0)
 	for _, t := range tables {
-		if !t.overlaps(d.span) {
+		size += t.size
+	}
+	if size > maxRepairBytes {
+		return errRepairTooLarge
+	}
+	e := examination{visit: a.addRow}
+	if diagnose {
+		e.patience = badSectorTime
+	}
+	a.cut = map[string]bool{}
+	for _, t := range tables {
+		if t.clip(d.span) != t.span {
+			a.cut[s.tablePath(t.file)] = true
+		}
+		described := d.describe(t.number)
+		if recorded := s.recorded(t.number); !recorded.sameDamage(described) {
+			return fmt.Errorf("%s has further damage", t.file)
+		}
+		if a.examined[t.number] {
 			continue
 		}
-		if size += t.size; size > maxRepairBytes {
-			return nil, errRepairTooLarge
+		if err := s.examine(&t, e); err != nil {
+			return fmt.Errorf("read %s: %w", t.file, err)
 		}
-		err := s.examine(&t, nil, func(key []byte) {
-			if row := string(key); d.start <= row && row < d.end {
-				rows[row] = !slices.ContainsFunc(d.lost, span{row, row + "\x00"}.overlaps)
-			}
-		})
-		if err != nil {
-			return nil, err
+		if t.sameDamage(described) {
+			a.examined[t.number] = true
+			continue
 		}
-		if t.fault != nil && !slices.ContainsFunc(d.tables, func(o table) bool { return o.number == t.number && slices.Equal(o.holes, t.holes) }) {
+		if diagnose {
 			s.recordDamage(t)
-			return nil, fmt.Errorf("%s has further damage", t.file)
+		} else {
+			s.suspect(&pebble.DataCorruptionInfo{Path: t.file, Details: t.fault})
+		}
+		return fmt.Errorf("%s has further damage, or less", t.file)
+	}
+	return nil
+}
+
+func (a *surroundings) addRow(key []byte) {
+	if d, row := a.damage, string(key); d.start <= row && row < d.end {
+		a.rows[row] = !slices.ContainsFunc(d.lost, span{row, row + "\x00"}.overlaps)
+	}
+}
+
+// describe returns a table of d, or an intact one if d has none of that number.
+func (d *Damage) describe(number uint64) table {
+	for _, t := range d.tables {
+		if t.number == number {
+			return t
 		}
 	}
-	return rows, nil
+	return table{}
+}
+
+// recorded returns a damaged table, or an intact one if none of that number is known.
+func (s *Store) recorded(number uint64) table {
+	s.damage.mu.Lock()
+	defer s.damage.mu.Unlock()
+	return s.damage.tables[number]
 }
 
 // copyRows writes the current values of rows to new tables. It skips a row that is unreadable, unless the map
@@ -226,8 +305,13 @@ func (s *Store) currentRow(row []byte) (value []byte, found bool, err error) {
 	return value, found && err == nil, err
 }
 
-// swapTables replaces all rows in a span with those of the tables at paths.
-func (s *Store) swapTables(rows span, paths []string) (err error) {
+// swapTables replaces all rows in the range of the damage with those of the tables at paths. Pebble cuts the tables
+// that reach beyond that range, and must not meet a bad block while it does; see disk.badBlock.
+func (s *Store) swapTables(around *surroundings, paths []string) (err error) {
+	rows := around.damage.span
+	defer s.disk.bePatient()()
+	s.disk.cutting.Store(&around.cut)
+	defer s.disk.cutting.Store(nil)
 	s.swapping.Lock()
 	defer s.swapping.Unlock()
 	if err := s.disk.err(); err != nil {

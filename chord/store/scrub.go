@@ -106,9 +106,9 @@ func (s *Store) scrub(requested, flush bool) (found []string, err error) {
 	rand.Shuffle(len(tables), func(i, j int) { tables[i], tables[j] = tables[j], tables[i] })
 	pace := s.scrubPace(tables, requested)
 	for _, t := range tables {
-		switch failed := s.examine(&t, pace, nil); {
+		switch failed := s.examine(&t, examination{patience: badSectorTime, pace: pace}); {
 		case failed == errTableGone:
-		case failed == errScrubRequested, s.running.Err() != nil:
+		case failed == errScrubRequested, errors.Is(failed, errDiskUnreadable), s.running.Err() != nil:
 			return found, cmp.Or(failed, s.running.Err())
 		case failed != nil:
 			err = failed

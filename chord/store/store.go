@@ -81,7 +81,8 @@ type Store struct {
 	compactor compactor
 	counted   keyCounter
 	damage    damageList
-	pause     compactionPause
+	scheduler *scheduler
+	pausedBy  atomic.Pointer[failedCompaction]
 	scrubber  scrubber
 	expiring  recentChanges // backs ExpiringChanges
 	unflushed atomic.Uint64 // cells and fenced index rows written since the last flush began
@@ -135,6 +136,7 @@ func open(opts Options) (*Store, error) {
 	s.commits.init()
 	s.cache.init()
 	s.damage.init()
+	s.scheduler = newScheduler()
 	s.scrubber.requested = make(chan struct{}, 1)
 	if err := s.openDatabase(); err != nil {
 		return nil, errors.Join(err, dir.close())
@@ -160,6 +162,7 @@ func open(opts Options) (*Store, error) {
 
 // openDatabase opens Pebble and loads the state that is not read on demand.
 func (s *Store) openDatabase() error {
+	defer s.disk.bePatient()()
 	ready := s.dir.format.State != stateNew
 	// Pebble charges memtables to the cache: the active one, and the one that is being flushed or kept for
 	// reuse.
@@ -178,9 +181,12 @@ func (s *Store) openDatabase() error {
 		err = s.createDatabase(cache)
 	}
 	if err == nil {
-		s.db, err = pebble.Open(s.dir.join(databaseName), s.pebbleOptions(cache, true))
+		opts := s.pebbleOptions(cache, true)
+		opts.Experimental.CompactionScheduler = s.scheduler
+		s.db, err = pebble.Open(s.dir.join(databaseName), opts)
 	}
 	if err == nil {
+		s.scheduler.resume()
 		err = s.load(ready)
 	}
 	if err == nil {
@@ -456,7 +462,7 @@ func (s *Store) flushWAL() error {
 		return err
 	}
 	m := s.db.Metrics()
-	if m.MemTable.Size >= memTables*s.opts.memTable || m.Levels[0].Sublevels >= stopWritesL0-1 {
+	if m.MemTable.Size >= memTables*s.opts.memTable {
 		return nil
 	}
 	flushed, err := s.db.AsyncFlush()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/stretchr/testify/require"
@@ -27,6 +28,8 @@ const deadline = 20 * time.Second
 func small(fs vfs.FS) Options {
 	return Options{Dir: "data", FS: fs, CacheBytes: 1 << 20, memTable: 256 << 10}
 }
+
+func noCompactions(o *pebble.Options) { o.DisableAutomaticCompactions = true }
 
 func mustOpen(t testing.TB, opts Options) *Store {
 	t.Helper()

@@ -58,7 +58,7 @@ func killed(fs *vfs.MemFS) *vfs.MemFS {
 func sweepImages(t *testing.T, rng *rand.Rand, writes uint64) (images [2]image, want map[string]uint64) {
 	fs, want := vfs.NewCrashableMem(), map[string]uint64{}
 	for boot := range uint64(2) {
-		s := mustOpen(t, Options{Dir: "data", FS: fs, noCompactions: true})
+		s := mustOpen(t, Options{Dir: "data", FS: fs, tune: noCompactions})
 		for i := range writes {
 			key, n := fmt.Sprint("key", rng.IntN(60)), 100*boot+i
 			put(t, s, key, cellOf(n, 8000+rng.IntN(4000)))
@@ -108,7 +108,7 @@ func TestFileSweep(t *testing.T) {
 // opensRight checks the outcome of damage to one file, and reports whether the store opens.
 func opensRight(t *testing.T, files image, damaged string, want map[string]uint64) bool {
 	fs, table := files.mount(t), strings.HasSuffix(damaged, tableSuffix)
-	s, err := Open(Options{Dir: "data", FS: fs, noCompactions: true})
+	s, err := Open(Options{Dir: "data", FS: fs, tune: noCompactions})
 	if err != nil {
 		if !strings.Contains(err.Error(), "run the version that wrote it") { // the flip hit the format's number
 			require.ErrorIs(t, err, ErrDamaged)

@@ -5,11 +5,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage"
@@ -17,10 +17,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/block/blockkind"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// readChunk is how much of a table is read at a time.
-const readChunk = 256 << 10
+// paceBytes is how much of a table is read between pauses.
+const paceBytes = 256 << 10
 
 // errTableGone means that a compaction has removed a table before it could be examined.
 var errTableGone = errors.New("a compaction has replaced the table")
@@ -31,10 +32,15 @@ type table struct {
 	number, size uint64
 	file         string
 
-	fault   error   // the first error, or nil if the file is intact
-	holes   []span  // the rows that each damaged block may have held, in order; a span can be empty
-	badEnds []int64 // where those blocks end
-	serial  uint64  // see Damage.Serial
+	fault    error   // the first error, or nil if the file is intact
+	holes    []span  // the rows that each damaged block may have held, in order; a span can be empty
+	badEnds  []int64 // where those blocks end
+	serial   uint64  // see Damage.Serial
+	examined time.Time
+}
+
+func (t *table) sameDamage(o table) bool {
+	return slices.Equal(t.holes, o.holes) && slices.Equal(t.badEnds, o.badEnds)
 }
 
 func (t *table) loses(spans ...span) bool {
@@ -69,81 +75,126 @@ func (s *Store) tableOptions() *pebble.Options {
 	return o
 }
 
-// examine reads a table from the disk, checks all of its blocks and records the result in t. It calls pace
-// after each read, and visit with the key of each row in an intact block. Both may be nil. The caller must
-// hold dbMu.
-func (s *Store) examine(t *table, pace func(bytes int) error, visit func(row []byte)) error {
-	content, err := s.readUncached(s.tablePath(t.file), pace)
-	if errors.Is(err, syscall.EIO) { // one failure does not show a bad sector
-		content, err = s.readUncached(s.tablePath(t.file), pace)
-	}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
+// examination holds the options of examine.
+type examination struct {
+	// patience is how long a block must stay unreadable to count as bad.
+	patience time.Duration
+	// pace is called between reads, and visit with the key of each row in an intact block. Both may be nil.
+	pace  func(bytes int) error
+	visit func(row []byte)
+}
+
+// examine reads a table, from the disk and not the page cache where possible. It checks all blocks and records the
+// result in t. The caller must hold dbMu.
+func (s *Store) examine(t *table, e examination) error {
+	c := &tableChecker{table: t, examination: e, store: s, path: s.tablePath(t.file)}
+	var f vfs.File
+	var info vfs.FileInfo
+	err := c.confirm(func() (err error) {
+		f, info, err = openWithInfo(s.dir.fs, c.path)
+		return err
+	})
+	if errors.Is(err, fs.ErrNotExist) {
 		if live, err := s.tables(); !slices.ContainsFunc(live, func(o table) bool { return o.number == t.number }) {
 			return cmp.Or(err, errTableGone)
 		}
-	case errors.Is(err, syscall.EIO): // Pebble's own read of that sector would fail the store
-		return s.Abandon(fmt.Sprintf("the disk cannot read %s: %v", t.file, err))
-	case err != nil:
-		return err
-	}
-	return s.examineContent(t, content, visit)
-}
-
-// examineContent is examine for a table that has been read.
-func (s *Store) examineContent(t *table, content []byte, visit func(row []byte)) (err error) {
-	c := &tableChecker{table: t, content: bytes.NewReader(content)}
-	if c.reader, err = sstable.NewReader(s.running, c, s.tableOptions().MakeReaderOptions()); err == nil {
-		defer c.reader.Close()
-		err = c.checkBlocks()
+	} else if c.aborted != nil {
+		return c.aborted
 	}
 	if !c.passes(err) {
 		t.holes = []span{t.span}
-	} else if visit != nil {
-		return c.visitRows(visit)
-	}
-	return nil
-}
-
-// readUncached returns the content of a file. Where possible, it comes from the disk and not the page cache.
-func (s *Store) readUncached(path string, pace func(bytes int) error) ([]byte, error) {
-	f, err := s.dir.fs.Open(path)
-	if err != nil {
-		return nil, err
+		return nil
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
 	dropPageCache(f)
-	content := make([]byte, info.Size())
-	for chunk := range slices.Chunk(content, readChunk) {
-		if _, err = io.ReadFull(f, chunk); err == nil && pace != nil {
-			err = pace(len(chunk))
-		}
-		if err = cmp.Or(err, s.running.Err()); err != nil {
-			return nil, err
-		}
-	}
-	return content, nil
+	c.content, c.size = f, info.Size()
+	return c.check()
+}
+
+// examineContent is examine for a table that has been read.
+func (s *Store) examineContent(t *table, content []byte) error {
+	c := &tableChecker{table: t, store: s, content: bytes.NewReader(content), size: int64(len(content))}
+	return c.check()
 }
 
 // tableChecker checks the content of a table, which it serves to its reader as an objstorage.Readable.
 type tableChecker struct {
 	*table
-	content *bytes.Reader
+	examination
+	store   *Store
+	path    string
+	content io.ReaderAt
+	size    int64
 	reader  *sstable.Reader
-	lastEnd int64 // of the latest read
+
+	lastEnd  int64 // of the latest read
+	unpaced  int   // bytes read since the last pause
+	visiting bool  // all blocks have been checked
+	aborted  error // why the examination has no result
+}
+
+func (c *tableChecker) check() (err error) {
+	c.reader, err = sstable.NewReader(c.store.running, c, c.store.tableOptions().MakeReaderOptions())
+	if err == nil {
+		defer c.reader.Close()
+		err = c.checkBlocks()
+	}
+	switch {
+	case c.aborted != nil:
+		return c.aborted
+	case !c.passes(err):
+		c.holes = []span{c.span}
+	case c.visit != nil:
+		c.visiting = true
+		err = c.visitRows()
+		return cmp.Or(c.aborted, err)
+	}
+	return nil
 }
 
 func (c *tableChecker) ReadAt(_ context.Context, p []byte, off int64) error {
 	c.lastEnd = off + int64(len(p))
-	_, err := c.content.ReadAt(p, off)
+	c.unpaced += len(p)
+	if c.pace != nil && c.unpaced >= paceBytes && c.aborted == nil {
+		c.aborted = c.pace(c.unpaced)
+		c.unpaced = 0
+	}
+	c.aborted = cmp.Or(c.aborted, c.store.running.Err())
+	if c.aborted != nil {
+		return c.aborted
+	}
+	if c.visiting && slices.Contains(c.badEnds, c.lastEnd) {
+		return c.fault
+	}
+	err := c.confirm(func() error { return readBlock(c.content, c.size, p, off) })
+	if c.visiting {
+		c.aborted = err // the caller would miss the rows that follow
+	}
 	return err
 }
 
-func (c *tableChecker) Size() int64 { return c.content.Size() }
+// confirm runs a read, and makes sure that an EIO is that of a bad sector. An error that says nothing about the table
+// aborts the examination.
+func (c *tableChecker) confirm(read func() error) error {
+	err := read()
+	if errors.Is(err, syscall.EIO) && !c.store.disk.isBad(blockEnd{c.path, c.lastEnd}) {
+		began := time.Now()
+		err = c.store.disk.reread(c.path, read, func() bool {
+			return time.Since(began) < c.patience && c.store.running.Err() == nil
+		})
+		if err != nil {
+			c.patience = 0 // a table can have thousands of bad blocks
+		}
+	}
+	if errors.Is(err, errDiskUnreadable) || (err != nil && !isBadBlock(err)) {
+		c.aborted = err
+	} else if err != nil {
+		c.aborted = c.store.running.Err()
+	}
+	return err
+}
+
+func (c *tableChecker) Size() int64 { return c.size }
 
 func (c *tableChecker) Close() error { return nil }
 
@@ -222,14 +273,14 @@ func (c *tableChecker) checkBlocks() error {
 }
 
 // visitRows reads from the start of the table and from the end of each hole, up to the next hole.
-func (c *tableChecker) visitRows(visit func(row []byte)) error {
+func (c *tableChecker) visitRows() error {
 	for _, hole := range slices.Concat([]span{{}}, c.holes) {
 		it, err := c.reader.NewIter(sstable.NoTransforms, nil, []byte(c.end), sstable.AssertNoBlobHandles)
 		if err != nil {
 			return err
 		}
 		for kv := it.SeekGE([]byte(max(c.start, hole.end)), 0); kv != nil; kv = it.Next() {
-			visit(kv.K.UserKey)
+			c.visit(kv.K.UserKey)
 		}
 		if err := it.Close(); err != nil && len(c.holes) == 0 {
 			return err

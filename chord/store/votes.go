@@ -55,6 +55,7 @@ func (w *voteWrite) addTo(b *pebble.Batch) error {
 func (s *Store) Votes() (votes [][]byte, err error) {
 	if err = s.acquire(); err == nil {
 		defer s.release()
+		defer s.disk.bePatient()()
 		err = s.forEachRow(tableVote, nil, func(_, value []byte) error {
 			votes = append(votes, bytes.Clone(value))
 			return nil

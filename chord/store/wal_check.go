@@ -118,6 +118,12 @@ func parseChunk(b []byte, log uint32) (length int, synced uint64, ok bool) {
 	if b[6] < firstSyncChunk || b[6] > lastSyncChunk || binary.LittleEndian.Uint32(b[7:]) != log || chunkHeader+length > len(b) {
 		return 0, 0, false
 	}
-	sum := crc32.Checksum(b[6:chunkHeader+length], castagnoli)
-	return length, binary.LittleEndian.Uint64(b[11:]), binary.LittleEndian.Uint32(b) == sum>>15|sum<<17+0xa282ead8
+	ok = binary.LittleEndian.Uint32(b) == maskedChecksum(b[6:chunkHeader+length])
+	return length, binary.LittleEndian.Uint64(b[11:]), ok
+}
+
+// maskedChecksum returns the checksum of b in the form that logs and tables store.
+func maskedChecksum(b []byte) uint32 {
+	sum := crc32.Checksum(b, castagnoli)
+	return (sum>>15 | sum<<17) + 0xa282ead8
 }
