@@ -97,6 +97,7 @@ func (b *Bootstrapper) Start() error {
 		}
 	}
 	if c.Store != nil {
+		c.Store.DeferAbandon(b.dispensable)
 		c.Go(func() { b.announceMarks(start) })
 	}
 	c.Go(b.watchConflict)
