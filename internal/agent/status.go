@@ -28,7 +28,7 @@ func (n *Node) Health() *backend.Status {
 
 // Ping returns unless the node is deadlocked. It needs neither a quorum nor the disk, since a restart would bring
 // back neither.
-func (n *Node) Ping() { n.Instance.Health() }
+func (n *Node) Ping() { n.HasQuorum() }
 
 // addProblems adds the snapshot schedules, and the agent's own problems and warnings, to the status of its node.
 // None of them affects readiness.
