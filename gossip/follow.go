@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/go-sockaddr"
+
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 )
 
@@ -16,6 +18,35 @@ const (
 	// moveLevel is the lowest Level whose nodes accept a node that has changed its address while running.
 	moveLevel = 3
 )
+
+// firstAddress resolves c.AdvertiseAddr. A node that has had a ring does not depend on DNS to start: it advertises
+// an address of its machine until followLoop gets an answer.
+func (g *Gossip) firstAddress(c *Config) (hostPort, error) {
+	addr, err := resolveWith(c.lookupIP, "gossip advertise", c.AdvertiseAddr)
+	if err == nil || c.RingID == "" {
+		return addr, err
+	}
+	ip := g.bind
+	if ip.IsUnspecified() {
+		ip = machineIP()
+	}
+	_, port, splitErr := splitAddr(c.AdvertiseAddr)
+	if ip == nil || splitErr != nil {
+		return addr, err
+	}
+	g.log.Warn("the advertised name does not resolve; advertising an address of this machine meanwhile", "ip", ip, "error", err)
+	g.guessed = true
+	return hostPort{ip, port}, nil
+}
+
+// machineIP returns an address at which other machines probably reach this one, or nil.
+func machineIP() net.IP {
+	ip, _ := sockaddr.GetPrivateIP()
+	if ip == "" {
+		ip, _ = sockaddr.GetPublicIP()
+	}
+	return net.ParseIP(ip)
+}
 
 // followLoop resolves the advertised host name periodically, and announces the new address when it changes.
 // A pod that restarts at a new address, for example, first finds its old one in DNS.
@@ -56,6 +87,7 @@ func (g *Gossip) move(ips []net.IP) (moved bool, err error) {
 	g.mu.Lock()
 	from, moves := g.advertise, g.self.moves
 	if g.leaving || slices.ContainsFunc(ips, from.ip.Equal) {
+		g.guessed = false
 		g.mu.Unlock()
 		return false, nil
 	}
@@ -73,6 +105,9 @@ func (g *Gossip) move(ips []net.IP) (moved bool, err error) {
 		g.setAddress(from, moves)
 		return false, err
 	}
+	g.mu.Lock()
+	g.guessed = false
+	g.mu.Unlock()
 	g.isolated.Store(false) // that warning concerned the previous address
 	return true, nil
 }
@@ -83,7 +118,7 @@ func (g *Gossip) move(ips []net.IP) (moved bool, err error) {
 func (g *Gossip) chooseAddress(ips []net.IP) (to hostPort, err error) {
 	err = fmt.Errorf("%s has another IP version; correct DNS, or restart this node to advertise it", ips[0])
 	for _, ip := range ips {
-		if (ip.To4() == nil) != (g.advertise.ip.To4() == nil) {
+		if !g.guessed && (ip.To4() == nil) != (g.advertise.ip.To4() == nil) {
 			continue
 		}
 		to = hostPort{ip, g.advertise.port}
@@ -99,7 +134,7 @@ func (g *Gossip) checkMove(to hostPort) error {
 	switch from := g.advertise.ip; {
 	case to.ip.IsUnspecified() || to.ip.IsLoopback() && !from.IsLoopback():
 		return fmt.Errorf("other machines cannot reach %s; correct DNS or /etc/hosts", to)
-	case g.listensAt(from) && !g.listensAt(to.ip): // the record is stale, or names this node's replacement
+	case !g.guessed && g.listensAt(from) && !g.listensAt(to.ip): // the record is stale, or names this node's replacement
 		return fmt.Errorf("this node does not listen at %s; correct DNS, or restart this node if that address is forwarded to it", to.ip)
 	}
 	if name, ok := g.findOlderNode(); ok {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
@@ -46,6 +47,22 @@ func startNamed(t *testing.T, c Config, ip string) (*peer, *fakeDNS) {
 	dns.ip.Store(ip)
 	c.AdvertiseAddr, c.lookupIP, c.RejoinInterval = "b.ring.test:0", dns.lookup, 100*time.Millisecond
 	return start(t, c), dns
+}
+
+func TestMemberStartsWhileItsNameDoesNotResolve(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c, down := testConfig("b"), &fakeDNS{}
+		down.ip.Store("")
+		c.AdvertiseAddr, c.lookupIP = "b.ring.test:0", down.lookup
+		_, err := New(c)
+		require.ErrorContains(t, err, "no such host", "for a new node, it is probably a typo")
+
+		c.RingID = ring.RingID(strings.Repeat("a", 32))
+		b, dns := startNamed(t, c, "")
+		require.Contains(t, b.Self().GossipAddr, "127.0.0.1:")
+		dns.answer(t, "127.0.0.9") // as behind NAT
+		require.Contains(t, b.Self().GossipAddr, "127.0.0.9:")
+	})
 }
 
 func TestAdvertisedNameFollowsItsAddress(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -67,26 +68,27 @@ func (g *Gossip) resolveSeeds(lookup lookupFunc) {
 	g.mu.Lock()
 	own := g.advertise.ip
 	g.mu.Unlock()
-	preferOthers := func(ctx context.Context, host string) ([]net.IP, error) {
-		ips, err := lookup(ctx, host)
+	preferOthers := func(_ context.Context, host string) ([]net.IP, error) {
+		ips, err := lookup(g.ctx, host) // Close must not wait for DNS.
 		other := slices.IndexFunc(ips, func(ip net.IP) bool { return !ip.Equal(own) && (ip.To4() == nil) == (own.To4() == nil) })
 		if other >= 0 && slices.ContainsFunc(ips, own.Equal) {
 			ips = ips[other : other+1]
 		}
 		return ips, err
 	}
+	var lookups sync.WaitGroup // A hung name server would otherwise delay the round by one timeout per seed.
+	defer lookups.Wait()
 	for _, seed := range g.seeds {
-		addr, err := resolveWith(preferOthers, "seed", seed)
-		if g.ctx.Err() != nil {
-			return
-		}
-		g.mu.Lock()
-		if err == nil {
-			g.seedAddrs[seed] = addr.String()
-		} else {
-			delete(g.seedAddrs, seed)
-		}
-		g.mu.Unlock()
+		lookups.Go(func() {
+			addr, err := resolveWith(preferOthers, "seed", seed)
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			if err == nil {
+				g.seedAddrs[seed] = addr.String()
+			} else {
+				delete(g.seedAddrs, seed)
+			}
+		})
 	}
 }
 

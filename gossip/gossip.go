@@ -62,6 +62,7 @@ type Gossip struct {
 	seedAddrs   map[string]string
 	discovery   discovery
 	conflict    *ConflictError
+	guessed     bool // advertise does not come from DNS yet; see firstAddress
 	leaving     bool
 	ringChanged bool // the ring has changed and the other nodes have yet to be notified
 }
@@ -134,7 +135,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 
 	advertise := bind
 	if c.AdvertiseAddr != "" {
-		if advertise, err = resolveWith(c.lookupIP, "gossip advertise", c.AdvertiseAddr); err != nil {
+		if advertise, err = g.firstAddress(&c); err != nil {
 			return nil, err
 		}
 	} else if bind.ip.IsUnspecified() {

@@ -87,6 +87,8 @@ func (c *Config) complete() error {
 	if err := errors.Join(c.loadTLS(), c.loadHTTPS()); err != nil {
 		return err
 	}
+	c.names = c.newHostNames()
+	c.names.recall()
 	return c.checkSafety()
 }
 
@@ -166,14 +168,14 @@ func (c *Config) checkSafety() error {
 // than loopback.
 func (c *Config) Unprotected() []string {
 	var open []string
-	gossips, meshes := !isLoopback(c.node.GossipAddr), !isLoopback(c.node.MeshAddr)
+	gossips, meshes := !c.isLoopback(c.node.GossipAddr), !c.isLoopback(c.node.MeshAddr)
 	if (gossips || meshes) && len(c.node.GossipKeys) == 0 {
 		open = append(open, fmt.Sprintf("gossip_key: not set, but the node listens beyond loopback (%s is %s, %s is %s), so anyone on the network could join the ring; set the same gossip_key on every node (generate one with chord-plugin keygen)", c.source("gossip_addr"), c.node.GossipAddr, c.source("mesh_addr"), c.node.MeshAddr))
 	}
 	if (gossips || meshes) && c.node.TLS == nil {
 		open = append(open, fmt.Sprintf("tls_ca: not set, but the node listens beyond loopback (%s is %s, %s is %s), so anyone on the network could read and write every key; set tls_ca, tls_cert and tls_key", c.source("gossip_addr"), c.node.GossipAddr, c.source("mesh_addr"), c.node.MeshAddr))
 	}
-	if c.httpAddr != "" && !isLoopback(c.httpAddr) && c.httpCertificate == nil {
+	if c.httpAddr != "" && !c.isLoopback(c.httpAddr) && c.httpCertificate == nil {
 		open = append(open, fmt.Sprintf("%s: %s is not a loopback address and http_tls_cert is not set, so keys and tokens could be intercepted; set http_tls_cert and http_tls_key (see chord-plugin tls), or listen on loopback", c.label("http_addr"), c.httpAddr))
 	}
 	return open
@@ -181,7 +183,7 @@ func (c *Config) Unprotected() []string {
 
 // hosts returns the host names that the HTTP API accepts, or nil to accept any.
 func (c *Config) hosts() []string {
-	if len(c.httpHosts) == 0 && !isLoopback(c.httpAddr) {
+	if len(c.httpHosts) == 0 && !c.isLoopback(c.httpAddr) {
 		return nil
 	}
 	host, _, _ := net.SplitHostPort(c.httpAddr) // validated when it was set
@@ -197,8 +199,8 @@ const resolveTimeout = 5 * time.Second
 
 // isLoopback reports whether addr is reachable only from this machine. A name that cannot be resolved does
 // not count as loopback.
-func isLoopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
+func (c *Config) isLoopback(addr string) bool {
+	host, _, err := net.SplitHostPort(c.names.listenAddr(addr))
 	if err != nil {
 		return false
 	}

@@ -109,6 +109,8 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	n.serveMetrics(c) // It answers liveness probes however long the store takes to open.
 	conf := c.node
+	conf.GossipAddr, conf.MeshAddr = c.names.listenAddr(conf.GossipAddr), c.names.listenAddr(conf.MeshAddr)
+	conf.Seeds = c.names.seeds(conf.Seeds)
 	if c.httpSocket != "" {
 		n.httpAddr, n.scheme = c.httpSocket, "unix"
 	} else if listener != nil {
@@ -161,6 +163,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	n.api.config = api
 	n.followStatefulSet(c)
+	n.serving.Go(func() { c.names.watch(n.ctx, func(warning string) { n.warnings.set("DNS", warning) }) })
 	if listener != nil {
 		n.serveHTTP(c, listener)
 	}

@@ -220,6 +220,7 @@ type Config struct {
 	LogWriter *LogWriter
 
 	node               chord.Config
+	names              *hostNames
 	file               string
 	emptyFile          bool // file has no settings
 	httpAddr           string

@@ -43,7 +43,7 @@ func orSocket(k kind) kind {
 // listenHTTP returns the listener of http_addr, or nil if that is empty.
 func (c *Config) listenHTTP() (net.Listener, error) {
 	if c.httpAddr != "" {
-		l, err := net.Listen("tcp", c.httpAddr)
+		l, err := net.Listen("tcp", c.names.listenAddr(c.httpAddr))
 		if err != nil {
 			return nil, c.explainListen(err)
 		}

@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"context"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord"
+)
+
+func TestLastAddressesStandInForDNS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		seeds := []string{"b.test:1", "gone.test:1", "127.0.0.4:1"}
+		c := &Config{node: chord.Config{DataDir: t.TempDir(), MeshAddr: "a.test:2", Seeds: seeds}}
+		records := map[string][]string{"a.test": {"::1", "127.0.0.1"}, "b.test": {"127.0.0.2"}, "gone.test": {"127.0.0.3"}}
+		working := func(_ context.Context, host string) ([]string, error) {
+			if records[host] == nil {
+				return nil, &net.DNSError{IsNotFound: true}
+			}
+			return records[host], nil
+		}
+		hung := func(ctx context.Context, _ string) ([]string, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		// run starts a node, and stops it after its first round of lookups.
+		run := func(lookup func(context.Context, string) ([]string, error)) (h *hostNames, warning string) {
+			h = c.newHostNames()
+			h.lookup = lookup
+			began := time.Now()
+			h.recall()
+			require.LessOrEqual(t, time.Since(began), startLookupTimeout)
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			h.watch(ctx, func(text string) {
+				warning = text
+				stop()
+			})
+			return h, warning
+		}
+		run(working)
+		delete(records, "gone.test")
+		h, warning := run(working)
+		require.Empty(t, warning)
+		require.Equal(t, "a.test:2", h.listenAddr("a.test:2"))
+		require.Equal(t, seeds, h.seeds(seeds))
+
+		for range 2 { // an outage does not erase the file
+			h, warning = run(hung)
+			require.Contains(t, warning, "do not resolve: a.test, b.test, gone.test")
+			require.Equal(t, "127.0.0.1:2", h.listenAddr("a.test:2"))
+			require.Equal(t, append(seeds, "127.0.0.2:1"), h.seeds(seeds))
+		}
+	})
+}
