@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -25,23 +26,38 @@ func newPlugin(s *streams) *command {
 	return c
 }
 
-// servePlugin serves the host that started this process, and returns the exit code.
+// failureNotice is how long a plugin whose node has failed keeps answering its host with the reason.
+const failureNotice = time.Second
+
+// reportFailure sends an error to ended if the node fails.
+func reportFailure(n *agent.Node, ended chan<- error) {
+	<-n.Done()
+	if err := n.Err(); err != nil {
+		time.AfterFunc(failureNotice, func() { ended <- fmt.Errorf("node failed: %w", err) })
+	}
+}
+
+// servePlugin serves the host that started this process, and returns the exit code. Like an agent, the process exits
+// if its node fails. The host then starts another, which serves once the cause is gone.
 func servePlugin(stderr io.Writer) int {
 	log := agent.NewLogWriter(stderr)
 	defer log.Flush()
 	// The host's logger decides which lines are printed.
 	logger := logfields.AsText(hclog.New(&hclog.LoggerOptions{Name: "chord-plugin", Level: hclog.Info, Output: log, JSONFormat: true}))
-	err := plugin.Serve(plugin.ServeConfig{
+	ended := make(chan error, 2) // by Serve, or by the node's failure
+	config := plugin.ServeConfig{
 		Logger: logger, Version: version, LinesUp: true,
 		Open: func(ctx context.Context, given map[string]string) (backend.Backend, backend.Admin, error) {
 			n, err := agent.OpenPlugin(ctx, given, os.Environ(), s3.Open, log, logger, version)
 			if err != nil {
 				return nil, nil, err
 			}
+			go reportFailure(n, ended)
 			return n.ForHost(), n, nil
 		},
-	})
-	if err != nil {
+	}
+	go func() { ended <- plugin.Serve(config) }()
+	if err := <-ended; err != nil {
 		fmt.Fprintf(log, "chord-plugin: %v\n", err)
 		return exitFailed
 	}

@@ -106,6 +106,24 @@ func TestPluginRejectsInvalidSettings(t *testing.T) {
 	}
 }
 
+// A plugin whose node has failed exits, because its host restarts only a plugin that has died.
+func TestFailedPluginExits(t *testing.T) {
+	agent, url, log := runAgent(t, "-name", "twin")
+	waitForLog(t, log, "serving as a member")
+	c, err := openHere(t, map[string]string{"name": "twin", "seeds": gossipOf(t, url)})
+	require.NoError(t, err)
+	defer c.Close()
+	_, err = c.Get(bounded(t), "k", backend.GetOptions{})
+	require.ErrorContains(t, err, `the name "twin" is taken`)
+	select {
+	case <-c.Done():
+	case <-bounded(t).Done():
+		t.Error("the plugin is still running")
+	}
+	require.NoError(t, agent.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, agent.Wait())
+}
+
 // With leave_on_stop, a plugin leaves the ring when its host closes it. Otherwise it keeps its place.
 func TestPluginLeaves(t *testing.T) {
 	agent, url, log := runAgent(t, "-name", "agent")

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"strings"
@@ -77,6 +78,7 @@ func openForHost(ctx context.Context, given map[string]string, environ []string,
 		n.serving.Go(func() {
 			if err := <-n.served; !errors.Is(err, http.ErrServerClosed) {
 				logger.Error("HTTP server stopped; the plugin continues without it", "addr", n.httpAddr, "error", err)
+				n.warnings.set("HTTP", fmt.Sprintf("the HTTP API has stopped: %v. Restart the host to serve it again", err))
 			}
 		})
 	}
