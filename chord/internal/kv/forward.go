@@ -224,7 +224,7 @@ func (s *Service) onTxn(ctx context.Context, req *TxnRequest) (*TxnReply, error)
 		return failedReply(err), nil
 	}
 	defer pass.Leave()
-	res, err := s.runAtMember(ctx, req.Ops, req.Rival != 0)
+	res, err := s.runAtMember(ctx, pass, req.Ops, req.Rival != 0)
 	switch code := backend.CodeOf(err); {
 	case err == nil && req.Rival != 0:
 		return &TxnReply{Results: res.Results, Contended: s.contention.observe(s.core.Uptime(), req.Rival, blindWrites(req.Ops))}, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 )
 
 // Transactions without conditions on the keys that they write cannot fail on each other, so they take turns instead
@@ -43,29 +44,29 @@ func blindWrites(ops []backend.TxnOp) (keys []string) {
 }
 
 // runAtMember runs a transaction for which mayForward holds. It does not pass on one that a rival has forwarded.
-func (s *Service) runAtMember(ctx context.Context, ops []backend.TxnOp, fromRival bool) (*backend.TxnResult, error) {
+func (s *Service) runAtMember(ctx context.Context, pass *admission.Pass, ops []backend.TxnOp, fromRival bool) (*backend.TxnResult, error) {
 	keys := blindWrites(ops)
 	if keys == nil {
 		return s.run(ctx, s.replica.Registers(ctx), ops)
 	}
 	if fromRival {
-		return s.runInTurn(ctx, ops, keys, false)
+		return s.runInTurn(ctx, pass, ops, keys, false)
 	}
 	self := s.core.ID.Node()
 	arbiter := append(s.healthyOwners(arbiterKey), self)[0]
 	if arbiter == self {
 		s.contention.observe(s.core.Uptime(), self, keys)
-		return s.runInTurn(ctx, ops, keys, false)
+		return s.runInTurn(ctx, pass, ops, keys, false)
 	}
 	if !s.contention.any(s.core.Uptime(), keys) {
-		if res, err := s.runInTurn(ctx, ops, keys, true); !errors.Is(err, errContended) {
+		if res, err := s.runInTurn(ctx, pass, ops, keys, true); !errors.Is(err, errContended) {
 			return res, err
 		}
 	}
 	if res, err := s.forward(ctx, arbiter, &TxnRequest{Ops: ops, Rival: self}); err != errNotForwarded {
 		return res, err
 	}
-	return s.runInTurn(ctx, ops, keys, false)
+	return s.runInTurn(ctx, pass, ops, keys, false)
 }
 
 // errContended ends a transaction that has had no effect, and should go to the arbiter.
@@ -78,8 +79,8 @@ type yielding struct{ replica.Registers }
 func (yielding) Outvoted() error { return errContended }
 
 // runInTurn runs a transaction after those that are queued for its keys. If it may yield, it can fail with errContended.
-func (s *Service) runInTurn(ctx context.Context, ops []backend.TxnOp, keys []string, mayYield bool) (*backend.TxnResult, error) {
-	end, ok := s.turns.await(ctx, keys)
+func (s *Service) runInTurn(ctx context.Context, pass *admission.Pass, ops []backend.TxnOp, keys []string, mayYield bool) (*backend.TxnResult, error) {
+	end, ok := s.turns.await(ctx, keys, pass.IgnoreLatency)
 	if !ok {
 		return nil, backend.WithContextError(ctx, overloaded("overloaded: too many transactions are queued for the same keys, and this one was not started; try again"))
 	}
@@ -106,8 +107,9 @@ type turns struct {
 	last map[string]chan struct{}
 }
 
-// await waits for a turn, for half of the time that ctx has left. end may be called more than once.
-func (t *turns) await(ctx context.Context, keys []string) (end func(), ok bool) {
+// await waits for a turn, for half of the time that ctx has left. It calls onQueued unless the keys are free. end
+// may be called more than once.
+func (t *turns) await(ctx context.Context, keys []string, onQueued func()) (end func(), ok bool) {
 	own := make(chan struct{})
 	var before []chan struct{}
 	t.mu.Lock()
@@ -128,6 +130,9 @@ func (t *turns) await(ctx context.Context, keys []string) (end func(), ok bool) 
 		}
 		close(own)
 	})
+	if len(before) > 0 {
+		onQueued()
+	}
 	if left := core.TimeLeft(ctx); left > 0 && len(before) > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, left/2)

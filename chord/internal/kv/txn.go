@@ -43,7 +43,7 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 	defer pass.Leave()
 	if mayForward(ops) {
 		if s.holdsVotes() {
-			return s.runAtMember(ctx, ops, false)
+			return s.runAtMember(ctx, pass, ops, false)
 		}
 		if res, err := s.forwardToNearest(ctx, ops); err != errNotForwarded {
 			return res, err

@@ -22,7 +22,7 @@ const (
 	// most likely waiting for owners that are down, or for a transaction. It continues without a slot, so
 	// that operations on other keys can proceed.
 	slotLease = 500 * time.Millisecond
-	// adjustInterval is how often the gate expires leases and adjusts its limit.
+	// adjustInterval is how often the gate expires leases and a reduced limit.
 	adjustInterval = slotLease / 5
 	// unmonitored is the number of operations that may run without starting the adjustment timer.
 	unmonitored = 4
@@ -35,12 +35,13 @@ const (
 
 // A Gate admits operations. The zero value is ready for use.
 type Gate struct {
-	mu         sync.Mutex
-	running    list.List     // of *Pass, oldest first
-	waiting    list.List     // of *Pass, oldest first
-	meanHold   time.Duration // moving average of how long a slot is held
-	limiter    limiter
-	nextAdjust time.Time // when the timer is due; zero if it is not set
+	mu       sync.Mutex
+	running  list.List     // of *Pass, oldest first
+	waiting  list.List     // of *Pass, oldest first
+	active   int           // admitted operations that have not left, with or without a slot
+	meanHold time.Duration // moving average of how long a slot is held
+	limiter  limiter
+	timerSet bool
 }
 
 // WideMaxConcurrent is the maximum number of concurrent operations at a wide gate.
@@ -55,7 +56,9 @@ type Pass struct {
 	gate  *Gate
 	slot  *list.Element // nil while the operation holds no slot
 	since time.Time     // when the operation was admitted
-	// deadline is the operation's deadline, or zero if it has none.
+	// concurrency is Gate.active as of the admission, and 0 before that and after Leave.
+	concurrency int
+	// deadline is the operation's deadline, or zero if the limiter ignores the operation.
 	deadline time.Time
 	// admitBy is when a third of the operation's time is used up, after which it is no longer admitted.
 	admitBy  time.Time
@@ -106,22 +109,36 @@ func overloadError(ctx context.Context, key string) error {
 	return backend.WithContextError(ctx, &backend.Error{Code: backend.NotReady, Key: key, Message: "overloaded: too many operations are queued, and this one was not started; try again"})
 }
 
+// IgnoreLatency is for an operation that waits for its own keys. That is no sign of overload, and must not lower the
+// limit for other keys.
+func (p *Pass) IgnoreLatency() {
+	p.gate.mu.Lock()
+	defer p.gate.mu.Unlock()
+	p.deadline = time.Time{}
+}
+
 // Leave releases the slot to the next waiting operation.
 func (p *Pass) Leave() {
 	g, now := p.gate, time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.nextAdjust.IsZero() && !p.deadline.IsZero() && !p.since.IsZero() {
-		g.limiter.observe(p.since, now, p.deadline)
+	if p.concurrency == 0 {
+		return
 	}
+	if !p.deadline.IsZero() {
+		g.limiter.observe(p.since, now, p.deadline, p.concurrency)
+	}
+	g.active--
+	p.concurrency = 0
 	if p.slot != nil {
 		g.release(p, now)
 	}
 }
 
 func (g *Gate) admit(p *Pass, now time.Time) {
-	p.slot, p.since = g.running.PushBack(p), now
-	g.scheduleAdjust(now)
+	g.active++
+	p.slot, p.since, p.concurrency = g.running.PushBack(p), now, g.active
+	g.scheduleAdjust()
 }
 
 func (g *Gate) release(p *Pass, now time.Time) {
@@ -145,9 +162,9 @@ func (g *Gate) admitWaiting(now time.Time) {
 
 // scheduleAdjust keeps the timer running while more than a few operations are active or the limit is
 // reduced.
-func (g *Gate) scheduleAdjust(now time.Time) {
-	if g.nextAdjust.IsZero() && (g.running.Len() > unmonitored || g.limiter.withheld > 0) {
-		g.nextAdjust = now.Add(adjustInterval)
+func (g *Gate) scheduleAdjust() {
+	if !g.timerSet && (g.running.Len() > unmonitored || g.limiter.withheld > 0) {
+		g.timerSet = true
 		time.AfterFunc(adjustInterval, g.adjust)
 	}
 }
@@ -156,13 +173,13 @@ func (g *Gate) adjust() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	g.limiter.adjust(now, now.Sub(g.nextAdjust), g.running.Len())
+	g.limiter.expire(now)
 	g.admitWaiting(now)
 	if g.running.Len() >= g.limiter.slots() {
 		g.expireLeases(now)
 	}
-	g.nextAdjust = time.Time{}
-	g.scheduleAdjust(now)
+	g.timerSet = false
+	g.scheduleAdjust()
 }
 
 func (g *Gate) expireLeases(now time.Time) {
@@ -170,6 +187,9 @@ func (g *Gate) expireLeases(now time.Time) {
 		oldest := g.running.Front().Value.(*Pass)
 		if now.Sub(oldest.since) < slotLease {
 			break
+		}
+		if g.limiter.withheld > 0 && !oldest.deadline.IsZero() && oldest.deadline.Sub(now) < 2*slotLease {
+			break // Under overload, its successor would only time out with it.
 		}
 		g.release(oldest, now)
 	}
