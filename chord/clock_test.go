@@ -100,6 +100,111 @@ func TestClientIgnoresBrieflyWrongClocks(t *testing.T) {
 	})
 }
 
+// TestDriftingClockCarriesNobodyAway lets one clock gain time in steps that are too small to be taken for an error.
+func TestDriftingClockCarriesNobodyAway(t *testing.T) {
+	t.Parallel()
+	for _, drifter := range []string{"m0", "c"} {
+		ringtest.RunVirtual(t, drifter, func(t *testing.T) {
+			var off atomic.Int64
+			configure := func(cfg *Config) {
+				cfg.MaxClockDrift = time.Minute
+				if cfg.Name == drifter {
+					cfg.env.Wall = skewed(&off)
+				}
+			}
+			nodes := openThreeOnDisk(t, func(_ int, cfg *Config) {
+				cfg.MaxRingLevel = core.LevelRingTime - 1
+				configure(cfg)
+			})
+			cfg := Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}}
+			configure(&cfg)
+			nodes = append(nodes, openNode(t, cfg))
+			for range 10 {
+				requireRingTime(t, nodes, 0)
+				off.Add(int64(20 * time.Second))
+				for _, n := range nodes {
+					n.health.CompareClocks()
+				}
+			}
+			off.Store(0)
+			requireRingTime(t, nodes, 0)
+		})
+	}
+}
+
+func TestClientThatIsAheadStartsOver(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openThreeOnDisk(t, nil)
+		client := startInstance(t, Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
+		first := client.Node()
+		put(t, first, "k", "v")
+		require.NoError(t, first.core.Clock.Resume(register.Timestamp(time.Now().Add(year))))
+		_, err := first.Put(within(t, time.Second), "k", nil, backend.PutOptions{})
+		require.Error(t, err)
+		require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
+		require.ErrorContains(t, first.Err(), "ahead of the members'")
+		require.NotEqual(t, first.ID(), client.ID())
+		requireRingTime(t, append(nodes, client.Node()), 0)
+	})
+}
+
+// Members that restart after a long downtime are behind a client only until they have compared their clocks.
+func TestClientOutlastsADowntime(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.MaxClockDrift = 30 * time.Second })
+		client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}, MaxClockDrift: 30 * time.Second})
+		put(t, client, "k", "v")
+		for _, n := range nodes {
+			require.NoError(t, n.Close())
+		}
+		require.NoError(t, core.Sleep(t.Context(), 2*time.Minute))
+		for i, n := range nodes {
+			nodes[i] = startAgain(t, n, nodes...)
+		}
+		require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
+		require.NoError(t, client.Err())
+		requireRingTime(t, append(nodes, client), 0)
+	})
+}
+
+func TestRingAtAHeldLevelFollowsAMemberThatIsAhead(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.MaxRingLevel = core.LevelRingTime - 1 })
+		client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[1].GossipAddr()}})
+		requireRingTime(t, nodes, 0)
+		require.NoError(t, nodes[0].Close())
+		spoil(t, nodes[0], year)
+		nodes[0] = startAgain(t, nodes[0], nodes...)
+		require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
+		requireRingTime(t, append(nodes, client), year)
+	})
+}
+
+func TestMemberThatIsAheadWaitsForOlderVersions(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.level = core.LevelRingTime - 1 })
+		requireRingTime(t, nodes, 0)
+		require.NoError(t, nodes[0].Close())
+		spoil(t, nodes[0], register.DefaultMaxDrift+2*time.Minute)
+		nodes[0] = startAgain(t, nodes[0], nodes...)
+		require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
+		require.Contains(t, problems(t, nodes[0]), "has put this node's timestamps")
+		for _, n := range nodes {
+			blamed := &[]backend.MemberCondition{{Name: "m0", Condition: string(core.WrongClock)}}
+			require.Equal(t, blamed, status(t, n).Unhealthy, n.cfg.Name)
+		}
+		requireRingTime(t, nodes[1:], 0)
+
+		require.NoError(t, core.Sleep(t.Context(), 2*time.Minute))
+		put(t, nodes[0], "k", "v")
+		require.NotContains(t, problems(t, nodes[0]), "timestamps")
+	})
+}
+
 // spoil gives a closed member the mark that version 0.3.0 stored while its clock was ahead.
 func spoil(t *testing.T, n *Node, ahead time.Duration) {
 	t.Helper()
@@ -130,7 +235,7 @@ func TestSpoiledDirectoryHealsWithUpgrade(t *testing.T) {
 				requireRingTime(t, nodes[1:], 0)
 			}
 		}
-		requireRingTime(t, nodes, year)
+		requireRingTime(t, nodes, year-70*time.Second) // m0 has stood still during two of the waits
 	})
 }
 

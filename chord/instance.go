@@ -16,7 +16,7 @@ import (
 // Instance runs a Node and replaces it if the ring removed it while it was down or partitioned. The
 // instance then discards its data and rejoins as a new member. It does the same if its store is damaged,
 // but waits until the other members have a quorum of every key, and keeps the damaged store. While it waits,
-// it returns to that store if it can.
+// it returns to that store if it can. A client is replaced if its ring time has got too far ahead of the members'.
 //
 // An Instance is done once it was closed, has left the ring, or its node has failed for any other reason.
 type Instance struct {
@@ -67,7 +67,7 @@ const maxKnownSeeds = 64
 // replaceable reports whether the node has stopped in a way that an Instance answers with a new node.
 func (n *Node) replaceable() bool {
 	err := n.Err()
-	if errors.As(err, new(*RemovedError)) || errors.Is(err, bootstrap.ErrStoreOpens) {
+	if errors.As(err, new(*RemovedError)) || errors.Is(err, bootstrap.ErrStoreOpens) || errors.Is(err, bootstrap.ErrAhead) {
 		return true
 	}
 	return errors.Is(err, store.ErrDamaged) && n.cfg.damage == nil
@@ -129,7 +129,7 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 	switch cfg.damage = nil; {
 	case errors.Is(old.Err(), store.ErrDamaged):
 		cfg.damage = old.Err()
-	case cfg.Memory, errors.Is(old.Err(), bootstrap.ErrStoreOpens):
+	case cfg.Memory, errors.Is(old.Err(), bootstrap.ErrStoreOpens), errors.Is(old.Err(), bootstrap.ErrAhead):
 	case old.cfg.damage != nil:
 		old.core.Log.Warn("setting the damaged store aside", "damage", old.cfg.damage)
 		err = store.SetAside(cfg.env.FS, cfg.DataDir)

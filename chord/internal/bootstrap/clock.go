@@ -4,19 +4,24 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
+
+// ErrAhead is wrapped in the error of a client that has stopped because the members reject its timestamps.
+var ErrAhead = errors.New("this client's ring time is ahead of the members'")
 
 // Skew is how far the wall clock and the ring time of a member are ahead of this node's.
 type Skew struct{ Wall, Ring time.Duration }
 
 // SyncClock reads the clocks of the connected members, and adjusts this node's ring time. It returns the skews
-// that remain, and whether a quorum has answered.
+// that remain, and whether a quorum has answered. It fails a client that is too far ahead to work with them.
 func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Skew, quorum bool) {
 	c := b.core
 	type sample struct {
@@ -33,6 +38,7 @@ func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Sk
 			asked = append(asked, id)
 		}
 	}
+	start := c.Uptime()
 	samples := core.CallEach(c.Context(), asked, core.MemberTimeout, func(ctx context.Context, id ring.ID) (sample, error) {
 		began := c.Uptime()
 		reading, err := b.readClocks(ctx, id)
@@ -42,18 +48,22 @@ func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Sk
 		return nil, false
 	}
 	var readings []core.Reading
+	var walls []time.Time
 	for _, s := range samples {
+		walls = append(walls, s.Wall)
 		if !slices.Contains(members, c.ID) { // no member would follow this node to a wall clock that only it has seen
 			s.Wall = cmp.Or(s.Ring, s.Wall)
 		}
 		readings = append(readings, s.Reading)
 	}
 	quorum = len(samples) >= ring.Majority(len(members)) || conf.Sides()[0].Covers(func(m ring.Member) bool { _, ok := samples[m.ID]; return ok })
-	witnesses := 1
-	if conf.Level < core.LevelRingTime { // older versions cannot follow
-		witnesses = (len(members) + 1) / 2
+	lead := c.Clock.Adjust(readings, c.Uptime()-start, quorum, b.witnesses(conf, readings))
+	if c.Role == mesh.RoleClient && lead > c.MaxClockDrift && !b.membersWillFollow(walls) {
+		// It may have issued timestamps, and must never repeat one under the same ID.
+		c.Gossip.Leave(time.Second)
+		lead = lead.Round(time.Second)
+		c.Fail(fmt.Errorf("%w by %v, which is more than max_clock_drift. It has to start over", ErrAhead, lead))
 	}
-	c.Clock.Adjust(readings, quorum, witnesses)
 
 	delete(samples, c.ID)
 	skews = map[ring.ID]Skew{}
@@ -62,6 +72,42 @@ func (b *Bootstrapper) SyncClock(conf *ring.Configuration) (skews map[ring.ID]Sk
 		skews[id] = Skew{Wall: s.Wall.Add(age).Sub(c.Wall()), Ring: cmp.Or(s.Ring, s.Wall).Add(age).Sub(c.Clock.Now())}
 	}
 	return skews, quorum
+}
+
+// witnesses returns how many members must have reached a ring time for this node to follow it.
+func (b *Bootstrapper) witnesses(conf *ring.Configuration, readings []core.Reading) int {
+	if conf.Level >= core.LevelRingTime {
+		return 1
+	}
+	// An older version cannot follow, nor take over after a rollback. So the ring follows a single member only if
+	// that could not work otherwise, and no such version is running.
+	limit := b.core.Clock.Now().Add(b.core.MaxClockDrift)
+	stranded := slices.ContainsFunc(readings, func(r core.Reading) bool { return r.Ring.After(limit) })
+	if stranded && b.allKeepRingTime(conf) {
+		return 1
+	}
+	return (len(conf.All()) + 1) / 2
+}
+
+// allKeepRingTime reports whether all members, and all clients that are running, can follow a ring time.
+func (b *Bootstrapper) allKeepRingTime(conf *ring.Configuration) bool {
+	able := map[ring.ID]bool{}
+	for _, g := range b.core.Gossip.Members() {
+		able[g.ID] = ring.SupportedLevel(g.Level) >= core.LevelRingTime
+		running := g.State == gossip.Alive || g.State == gossip.Suspect
+		if running && !able[g.ID] {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(conf.All(), func(m ring.Member) bool { return !able[m.ID] })
+}
+
+// membersWillFollow reports whether the members' wall clocks are about to bring them close to this node's ring time,
+// as they do when the members have just restarted after a long downtime.
+func (b *Bootstrapper) membersWillFollow(walls []time.Time) bool {
+	slices.SortFunc(walls, time.Time.Compare)
+	median := walls[(len(walls)-1)/2]
+	return !median.After(core.LastDate) && b.core.Clock.Now().Sub(median) <= b.core.MaxClockDrift
 }
 
 // readClocks reads the clocks of a member, which may be this node.

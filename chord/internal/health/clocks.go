@@ -28,6 +28,8 @@ type clockSkews struct {
 	ahead map[string]time.Duration
 	// apart has the sorted names of the members whose ring time is too far from this node's to work with it.
 	apart []string
+	// lead is how far this node's ring time is ahead of most members', if that is too far, and otherwise 0.
+	lead time.Duration
 }
 
 // clockLoop compares the clocks until the node stops.
@@ -57,15 +59,23 @@ func (mon *Monitor) CompareClocks() (settled bool) {
 	skews, quorum := mon.bootstrap.SyncClock(conf)
 	ahead := map[string]time.Duration{}
 	var apart []string
+	var leads []time.Duration
 	for id, skew := range skews {
+		if -skew.Ring > mon.core.MaxClockDrift {
+			leads = append(leads, -skew.Ring)
+		}
 		m, _ := conf.Member(id)
 		if ahead[m.Name] = skew.Wall; skew.Ring.Abs() > mon.core.MaxClockDrift {
 			apart = append(apart, m.Name)
 		}
 	}
 	slices.Sort(apart)
+	var lead time.Duration
+	if 2*len(leads) > len(skews) {
+		lead = slices.Min(leads)
+	}
 	mon.clocks.mu.Lock()
-	mon.clocks.ahead, mon.clocks.apart = ahead, apart
+	mon.clocks.ahead, mon.clocks.apart, mon.clocks.lead = ahead, apart, lead
 	mon.clocks.mu.Unlock()
 	if m := mon.core.Metrics; m != nil {
 		m.SetGauge([]string{"clock", "ahead", "seconds"}, float32(mon.clocks.ownSkew().Seconds()))
@@ -75,16 +85,24 @@ func (mon *Monitor) CompareClocks() (settled bool) {
 
 // clockProblems names the members whose clocks are wrong.
 func (mon *Monitor) clockProblems() (all []problem) {
+	lead := mon.clocks.ownLead()
 	own, others := mon.clocks.exceeding(mon.core.MaxClockDrift / 2)
 	if err := mon.core.Clock.CheckWall(); err != nil {
 		all = append(all, problem{"clock", err.Error()})
-	} else if own != 0 {
+	} else if own != 0 && own != lead {
 		all = append(all, problem{"clock", fmt.Sprintf("the clock of this machine is %s most members' clocks. Synchronize the clock", describeSkew(own))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		all = append(all, problem{"clock " + name, fmt.Sprintf("the clock of %q is %s this node's clock. Synchronize the clocks", name, describeSkew(others[name]))})
 	}
-	if apart := mon.clocks.apartMembers(); len(apart) > 0 && !mon.core.AtLevel(core.LevelRingTime) {
+	switch apart := mon.clocks.apartMembers(); {
+	case mon.core.AtLevel(core.LevelRingTime): // all nodes follow at once
+	case lead != 0:
+		text := fmt.Sprintf("a wrong clock has put this node's timestamps %s most members', so they reject them. "+
+			"It serves again in about %v, or once all nodes run %s",
+			describeSkew(lead), (lead - mon.core.MaxClockDrift).Round(time.Second), ring.VersionsFor(core.LevelRingTime))
+		all = append(all, problem{"timestamps", text})
+	case len(apart) > 0:
 		all = append(all, problem{"timestamps", fmt.Sprintf("this node cannot work with %s, because a wrong clock has put their timestamps more than max_clock_drift apart. Synchronize the clocks, and upgrade all nodes to %s",
 			strings.Join(apart, ", "), ring.VersionsFor(core.LevelRingTime))})
 	}
@@ -95,6 +113,12 @@ func (c *clockSkews) apartMembers() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.apart
+}
+
+func (c *clockSkews) ownLead() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lead
 }
 
 // ownSkew returns how far this node's clock is ahead of the median clock.
@@ -122,13 +146,16 @@ func (c *clockSkews) ownSkewSeconds() *float64 {
 }
 
 // exceeding returns the skews that exceed limit. If this node's own clock is off, it returns only that
-// skew.
+// skew, and likewise its lead if its ring time is off.
 func (c *clockSkews) exceeding(limit time.Duration) (own time.Duration, others map[string]time.Duration) {
 	if off := c.ownSkew(); off.Abs() > limit {
 		return off, nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.lead != 0 {
+		return c.lead, nil
+	}
 	others = map[string]time.Duration{}
 	for name, d := range c.ahead {
 		if d.Abs() > limit {
