@@ -32,11 +32,11 @@ var scenarios = []scenario{
 	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario}, {"lost", lostScenario},
 	{"damage", damageScenario}, {"majority", majorityScenario}, {"majority", majorityScenario}, {"majority", majorityScenario},
 	{"shifting", shiftingScenario}, {"shifting", shiftingScenario}, {"shifting", shiftingScenario},
-	{"restored disks", restoredDisksScenario},
+	{"restored disks", restoredDisksScenario}, {"drift", driftScenario},
 }
 
 // openScenarios run only with -open-faults.
-var openScenarios = []scenario{{"beyond repair", beyondRepairScenario}, {"drift", driftScenario}}
+var openScenarios = []scenario{{"beyond repair", beyondRepairScenario}}
 
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.
 func TestSeed(t *testing.T) {

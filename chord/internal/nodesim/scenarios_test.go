@@ -235,6 +235,16 @@ func restoredDisksScenario(c *callers) {
 func driftScenario(c *callers) {
 	c.level = 3
 	c.form("---", true)
+	if oneIn(2) { // otherwise all nodes announce an older version
+		for _, m := range c.machines {
+			m.reconfigure(func() {
+				if m.isFounder() {
+					m.heldLevel = m.level
+				}
+				m.level = ring.Level
+			})
+		}
+	}
 	driftingClock(pick(c.machines...))
 }
 
