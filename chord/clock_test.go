@@ -154,7 +154,8 @@ func TestClientOutlastsADowntime(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.MaxClockDrift = 30 * time.Second })
-		client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}, MaxClockDrift: 30 * time.Second})
+		seeds := []string{nodes[0].GossipAddr()}
+		client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: seeds, MaxClockDrift: 30 * time.Second})
 		put(t, client, "k", "v")
 		for _, n := range nodes {
 			require.NoError(t, n.Close())

@@ -48,5 +48,6 @@ func (t *table) checkVital() error {
 	if !t.loses(vitalRows...) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has lost rows that no other member has, such as promises: %v", ErrDamaged, t.file, t.fault)
+	return fmt.Errorf("%w: %s has lost rows that no other member has, such as promises: %v",
+		ErrDamaged, t.file, t.fault)
 }

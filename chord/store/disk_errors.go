@@ -90,7 +90,8 @@ func (d *disk) bePatient() (end func()) {
 	return func() { d.patient.Add(-1) }
 }
 
-// readWithPatience runs a read, and repeats it while the disk is patient. It then fails the store if no file can be read.
+// readWithPatience runs a read, and repeats it while the disk is patient. It then fails the store if no file
+// can be read.
 func (d *disk) readWithPatience(name string, read func() error) error {
 	defer d.reads.begin().Add(-1)
 	err := read()

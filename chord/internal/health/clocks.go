@@ -98,9 +98,10 @@ func (mon *Monitor) clockProblems() (all []problem) {
 	switch apart := mon.clocks.apartMembers(); {
 	case mon.core.AtLevel(core.LevelRingTime): // all nodes follow at once
 	case lead != 0:
+		wait := (lead - mon.core.MaxClockDrift).Round(time.Second)
 		text := fmt.Sprintf("a wrong clock has put this node's timestamps %s most members', so they reject them. "+
 			"It serves again in about %v, or once all nodes run %s",
-			describeSkew(lead), (lead - mon.core.MaxClockDrift).Round(time.Second), ring.VersionsFor(core.LevelRingTime))
+			describeSkew(lead), wait, ring.VersionsFor(core.LevelRingTime))
 		all = append(all, problem{"timestamps", text})
 	case len(apart) > 0:
 		all = append(all, problem{"timestamps", fmt.Sprintf("this node cannot work with %s, because a wrong clock has put their timestamps more than max_clock_drift apart. Synchronize the clocks, and upgrade all nodes to %s",
