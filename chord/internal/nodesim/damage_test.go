@@ -27,17 +27,14 @@ import (
 func damageScenario(c *callers) {
 	c.form(pick("--", "---", "---", "---", "abc", "-----"), oneIn(4))
 	members := c.members()
-	c.losesMembers = true // keeps the storms from adding to the damage
 	values := c.putBlocks(4 * len(members))
 	c.start()
-	if c.configuration().New.FullyReplicated() { // otherwise the ranges of different blocks can overlap
-		together(members, func(m *machine) {
-			value := values[4*slices.Index(members, m)+1]
-			m.damage(func(table []byte) int { return bytes.Index(table, value[2000:2016]) })
-		})
-		c.storm(writeSteps, func() { time.Sleep(stormTime / 4) })
-		c.judgeDisks()
-	}
+	together(members, func(m *machine) {
+		value := values[4*slices.Index(members, m)+1]
+		m.damage(func(table []byte) int { return bytes.Index(table, value[2000:2016]) })
+	})
+	c.storm(writeSteps, func() { time.Sleep(stormTime / 4) })
+	c.judgeDisks()
 
 	victim := pick(members...)
 	c.storm(writeSteps, func() {

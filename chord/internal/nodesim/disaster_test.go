@@ -124,7 +124,7 @@ func restoreScenario(c *callers) {
 func forceScenario(c *callers) {
 	c.form(pick("---", "-----", "aabbc"), false)
 	placement := c.machines[0].core().State().Placement
-	c.losesMembers, c.mayHalt, c.mayLoseKeys = true, true, !placement.Configuration().New.FullyReplicated()
+	c.mayHalt, c.mayLoseKeys = true, !placement.Configuration().New.FullyReplicated()
 	blocks := c.putBlocks(8)
 	writes := c.startPairs()
 	c.stormDuring(func() {
@@ -139,14 +139,15 @@ func forceScenario(c *callers) {
 			if a != 0 && writes[a].pair != pair || b != 0 && writes[b].pair != pair {
 				c.failf("safety", "nobody has written %d, %d to pair %d", a, b, pair)
 			}
-			if a != b && !c.mayLoseKeys {
+			damaged := slices.Contains(c.namedLost, pairKey(pair, 0)) || slices.Contains(c.namedLost, pairKey(pair, 1))
+			if a != b && !c.mayLoseKeys && !damaged {
 				c.failf("safety", "the forced removal has split pair %d into %d, %d", pair, a, b)
 			}
 		})
 		c.finally(func() {
 			for i, want := range blocks { // all owners had these, so each survivor that owns one must keep it
 				survives := slices.ContainsFunc(placement.Owners(blockKey(i)), func(o ring.Member) bool { return !slices.Contains(lost, o.Name) })
-				if survives && !bytes.Equal(orEmpty(c.mustGet(blockKey(i))).Value, want) {
+				if survives && !slices.Contains(c.namedLost, blockKey(i)) && !bytes.Equal(orEmpty(c.mustGet(blockKey(i))).Value, want) {
 					c.failf("safety", "the forced removal has lost %s, which a survivor had", blockKey(i))
 				}
 			}

@@ -4,7 +4,6 @@ package nodesim
 
 import (
 	"bytes"
-	"flag"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -12,8 +11,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
-
-var openFaults = flag.Bool("open-faults", false, "also inject the faults from which a ring does not yet recover by itself")
 
 // These faults can cost a member its data.
 var (
@@ -44,13 +41,8 @@ var sharedReadErrors = fault{"read errors at all members", func(m *machine) func
 	}
 }}
 
-// diskFaults returns those that a storm may inject.
-func diskFaults() []fault {
-	if *openFaults {
-		return []fault{flippedBit, flippedBit, badSector, badSector, readErrors, spreading(sharedReadErrors)}
-	}
-	return []fault{flippedBit, flippedBit, badSector, readErrors}
-}
+// diskFaults are those that a storm may inject.
+var diskFaults = []fault{flippedBit, flippedBit, badSector, badSector, readErrors, spreading(sharedReadErrors)}
 
 // harming returns a fault that spares a machine whose data the ring may need.
 func harming(name string, begin func(*machine) (heal func())) fault {
@@ -65,31 +57,16 @@ func harming(name string, begin func(*machine) (heal func())) fault {
 	}}
 }
 
-// mayBeHarmed reports whether the ring would recover if the member lost its data.
+// mayBeHarmed reports whether the machine has a store, and the ring has redundancy.
 func (m *machine) mayBeHarmed() bool {
-	w := m.w
-	if m.client || m.core().Store == nil || len(w.members()) < 3 {
-		return false
-	}
-	if *openFaults {
-		return true
-	}
-	alreadyHarmed := w.where(func(o *machine) bool { return o.harmed && o != m })
-	return len(alreadyHarmed) == 0 && !w.losesMembers && w.reap == 0
+	return !m.client && m.core().Store != nil && len(m.w.members()) >= 3
 }
 
-// failReads fails all reads of tables until heal is called. A supervisor then restarts the member if it has exited.
+// failReads fails all reads of tables until heal is called.
 func failReads(m *machine) (heal func()) {
-	p := m.proc
-	p.mayExit = true
-	repair := with(&m.disk.readsFail, true)
+	heal = with(&m.disk.readsFail, true)
 	m.scrub()
-	return func() {
-		repair()
-		if p.dead && m.proc == p && !m.gone {
-			m.start()
-		}
-	}
+	return heal
 }
 
 // scrub has a member read its tables, if it has a store.
@@ -110,15 +87,15 @@ func (m *machine) spoilSector() {
 	}
 }
 
-// beyondRepairScenario damages more than one member, or one beside a member that is lost. Every key keeps an intact copy.
-func beyondRepairScenario(c *callers) {
+// doubleDamageScenario damages more than one member, or one beside a member that is lost. Every key keeps an intact copy.
+func doubleDamageScenario(c *callers) {
 	c.form("---", false)
 	values := c.putBlocks(12)
 	first, second, intact := c.machines[0], c.machines[1], c.machines[2]
 	hit := func(i int) func([]byte) int {
 		return func(table []byte) int { return bytes.Index(table, values[i][2000:2016]) }
 	}
-	switch kind := pick("sectors", "replacement", "forced removal"); kind {
+	switch kind := pick("sectors", "overlap", "replacement", "forced removal"); kind {
 	case "sectors":
 		for i, m := range []*machine{first, second} {
 			m.moveCellsToTables()
@@ -130,6 +107,21 @@ func beyondRepairScenario(c *callers) {
 		}
 		_, err := intact.proc.node.Verify(within(time.Minute), backend.VerifyQuery{})
 		c.logf("OPERATOR verify with two bad sectors: %v", err)
+	case "overlap": // one block gets the first and the last key, so its hole includes the other member's
+		together(c.machines, (*machine).moveCellsToTables)
+		for _, i := range []int{0, len(values) - 1} {
+			values[i] = values[i][1900:2100]
+			c.await("progress", callBound, func() error {
+				return errOf(intact.proc.node.Put(within(callBound), blockKey(i), values[i], backend.PutOptions{}))
+			})
+		}
+		time.Sleep(time.Second)
+		first.moveCellsToTables()
+		heal := intact.inject(blackout)
+		first.flipBits(func(table []byte) int { return bytes.Index(table, values[0][100:116]) })
+		second.flipBits(hit(5))
+		heal()
+		c.judgeDisks()
 	default:
 		first.destroy()
 		second.damage(hit(5))
@@ -140,5 +132,5 @@ func beyondRepairScenario(c *callers) {
 			c.remove(true, first.name)
 		}
 	}
-	c.finally(func() { c.requireBlocks(intact, values) })
+	c.finally(func() { c.requireBlocks(pick(c.healthy...), values) })
 }

@@ -53,13 +53,7 @@ var localFaults = []fault{
 	powerLoss, powerLoss, crash, shutdown, isolation, stall, slowDisk, slowDisk,
 	smallMTU, narrowLink, hangingReads, fullDisk,
 	{"crash loop", func(m *machine) func() {
-		rounds := 0
 		return repeating(6*time.Second, func() {
-			// A damaged member gives up its store after about 20 starts, which is beyond repair if all are damaged.
-			rounds++
-			if !*openFaults && rounds > 4 && m.up() && m.core().Store != nil && m.core().Store.Damaged() {
-				return
-			}
 			m.proc.powerOff()
 			var starting sync.WaitGroup
 			starting.Go(m.start)
@@ -193,7 +187,8 @@ func (w *world) strike(m *machine, f fault) {
 	}
 	defer m.inject(f)()
 	time.Sleep(rand.N(pick(300*ms, 3*time.Second, 3*time.Second, 15*time.Second)))
-	if f.name == blackout.name && oneIn(10) { // outlasts the sessions, and all that a member keeps for its peers
+	// This outlasts the sessions, and all that a member keeps for its peers. It would also outlast an operator's patience.
+	if f.name == blackout.name && !w.operating && oneIn(10) {
 		time.Sleep(rand.N(5 * time.Minute))
 	}
 }
@@ -211,7 +206,7 @@ func (w *world) ambush(steps []string, kinds []fault) {
 func (w *world) storm(aimAt []string, during func()) {
 	defer with(&w.spikes, oneIn(2))()
 	defer with(&w.preempt, pick(0, 500, 5000))()
-	possible := slices.Concat(localFaults, diskFaults())
+	possible := slices.Concat(localFaults, diskFaults)
 	sudden := []fault{powerLoss, powerLoss, crash, isolation, isolation, stall, hangUp}
 	if minorities := w.minorities(); len(minorities) > 0 && len(minorities[0]) > 0 && oneIn(4) {
 		w.logf("STORM only at %v", minorities[0])

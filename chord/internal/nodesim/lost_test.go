@@ -17,7 +17,6 @@ import (
 
 // lostScenario has one member lose a part of what it has acknowledged.
 func lostScenario(c *callers) {
-	c.losesMembers = true
 	c.form(anyLayout(), oneIn(3))
 	c.start()
 	if oneIn(3) {

@@ -136,6 +136,9 @@ func together(machines []*machine, f func(*machine)) {
 }
 
 func (m *machine) start() {
+	if m.proc != nil {
+		m.proc.kill() // in case its supervisor has started it meanwhile
+	}
 	w, p := m.w, &process{machine: m, host: m.w.net.Host(m.name)}
 	m.proc, w.lastStart, m.lastFault = p, w.now(), w.now()
 	w.logf("START %s %s", m, m.zone)
@@ -156,10 +159,22 @@ func (m *machine) start() {
 }
 
 func (p *process) exited(err error) {
-	if !p.dead && !p.mayExit {
+	switch {
+	case p.dead, p.mayExit:
+	case p.disk.readsFail:
+		go p.restartLater()
+	default:
 		p.w.failf("progress", "%s has stopped: %v", p, err)
 	}
 	p.kill()
+}
+
+// restartLater does what a supervisor does, unless the machine has been started or removed meanwhile.
+func (p *process) restartLater() {
+	time.Sleep(2 * time.Second)
+	if p.proc == p && !p.gone {
+		p.start()
+	}
 }
 
 func (p *process) config() chord.Config {
@@ -208,6 +223,9 @@ func (p *process) Write(b []byte) (int, error) {
 	text := strings.TrimSpace(string(b))
 	if line := p.w.line("%s", text); !p.dead && (*verbose || !strings.HasPrefix(text, "[DEBUG]")) {
 		os.Stdout.Write(line)
+	}
+	if _, key, ok := strings.Cut(text, "dropped an unreadable copy during a forced removal: key="); ok {
+		p.w.namedLost = append(p.w.namedLost, strings.Trim(key, `"\`))
 	}
 	for _, step := range ringSteps {
 		if strings.Contains(text, step) {

@@ -32,17 +32,11 @@ var scenarios = []scenario{
 	{"replace", replaceScenario}, {"restore", restoreScenario}, {"force", forceScenario}, {"lost", lostScenario},
 	{"damage", damageScenario}, {"majority", majorityScenario}, {"majority", majorityScenario}, {"majority", majorityScenario},
 	{"shifting", shiftingScenario}, {"shifting", shiftingScenario}, {"shifting", shiftingScenario},
-	{"restored disks", restoredDisksScenario}, {"drift", driftScenario},
+	{"restored disks", restoredDisksScenario}, {"double damage", doubleDamageScenario}, {"drift", driftScenario},
 }
-
-// openScenarios run only with -open-faults.
-var openScenarios = []scenario{{"beyond repair", beyondRepairScenario}}
 
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.
 func TestSeed(t *testing.T) {
-	if *openFaults {
-		scenarios = append(scenarios, openScenarios...)
-	}
 	s := scenarios[*seed%uint64(len(scenarios))]
 	if i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == *only }); i >= 0 {
 		s = scenarios[i]

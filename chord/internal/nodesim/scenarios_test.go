@@ -52,6 +52,7 @@ func (w *world) remove(force bool, names ...string) {
 
 // stormDuring has a storm last as long as command runs, but no longer than stormTime. It waits for both.
 func (w *world) stormDuring(command func()) {
+	defer with(&w.operating, true)()
 	ctx, done := context.WithTimeout(context.Background(), stormTime)
 	var operator sync.WaitGroup
 	operator.Go(func() {
@@ -103,7 +104,6 @@ func faultsScenario(c *callers) {
 func resizeScenario(c *callers) {
 	c.reap = anyReapTime()
 	c.form(pick("-", "-", "--", "---", "---", "abc", "-----", "aabbc", "------"), oneIn(3))
-	c.losesMembers = c.founders < 5
 	c.start()
 	resize := func() {
 		members, idle := c.where(func(m *machine) bool { return !m.client }), c.idle()
@@ -146,7 +146,6 @@ func (m *machine) leave() {
 
 // joinersScenario loses the joiners of a change that has just begun. They may return after its rollback.
 func joinersScenario(c *callers) {
-	c.losesMembers = true
 	c.form(pick("-", "--", "---", "---", "abc"), false)
 	c.start()
 	old := c.running()
@@ -174,7 +173,6 @@ func joinersScenario(c *callers) {
 
 // replaceScenario replaces a member that has lost its disk.
 func replaceScenario(c *callers) {
-	c.losesMembers = true
 	c.form(anyLayout(), oneIn(2))
 	c.start()
 	c.stormDuring(func() {

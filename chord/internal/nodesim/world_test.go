@@ -59,9 +59,13 @@ type world struct {
 	timeError time.Duration
 	// lastStart is when a node was last started.
 	lastStart time.Duration
-	// losesMembers is set if the scenario takes members away for good, and mayLoseKeys if those can be all owners
-	// of a key. mayHalt is set if it makes the ring stop serving for a while.
-	losesMembers, mayLoseKeys, mayHalt bool
+	// mayLoseKeys is set if the scenario can take all owners of a key away for good. mayHalt is set if it makes the
+	// ring stop serving for a while.
+	mayLoseKeys, mayHalt bool
+	// operating is set while a storm accompanies an operator's command, which must succeed within recoveryBound.
+	operating bool
+	// namedLost lists the keys of which a forced removal has reported that it dropped a damaged copy.
+	namedLost []string
 	// widespread counts the faults that affect more than one machine, and lastWidespread is when one last ended.
 	widespread     int
 	lastWidespread time.Duration
