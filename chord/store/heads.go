@@ -17,7 +17,7 @@ import (
 // cannot provide that: it separates only whole values from their keys, and hides values from block properties.
 //
 // A head is written and removed in the same batch as its cell. The heads of older cells are built in the
-// background. Until they are complete, and while one of their tables is damaged, readers get the cells instead.
+// background. Until they are complete, and while only they are damaged, readers get the cells instead.
 
 const (
 	// headFormat is the format from which the store keeps heads. Builds that would write cells without them do
@@ -68,7 +68,7 @@ func (h *headTable) write(b *pebble.Batch, scratch []byte, w *register.Write) ([
 // withTable calls read with tableHead if the heads are wanted and usable, and otherwise with tableCell.
 func (s *Store) withTable(heads bool, read func(table byte) error) error {
 	discards := s.heads.discards.Load()
-	if !heads || !s.heads.complete.Load() || s.headsDamaged() {
+	if !heads || !s.heads.complete.Load() || s.onlyHeadsDamaged() {
 		return read(tableCell)
 	}
 	err := read(tableHead)
@@ -78,15 +78,18 @@ func (s *Store) withTable(heads bool, read func(table byte) error) error {
 	return err
 }
 
-// headsDamaged reports whether a table of heads is known to be damaged.
-func (s *Store) headsDamaged() bool {
+// onlyHeadsDamaged reports whether heads are known to be lost, and no cell is.
+func (s *Store) onlyHeadsDamaged() bool { return s.hasLost(headRows) && !s.hasLost(cellRows) }
+
+// hasLost reports whether a table that is known to be damaged may have lost some of the rows.
+func (s *Store) hasLost(rows span) bool {
 	if !s.Damaged() {
 		return false
 	}
 	s.damage.mu.Lock()
 	defer s.damage.mu.Unlock()
 	for _, t := range s.damage.tables {
-		if t.overlaps(headRows) {
+		if t.loses(rows) {
 			return true
 		}
 	}

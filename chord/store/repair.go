@@ -47,6 +47,9 @@ func (s *Store) repair(d *Damage, keep []string) error {
 			return s.abandon(err)
 		}
 	}
+	if d.loses(headRows) && !d.loses(cellRows) && s.hasLost(cellRows) {
+		return errors.New("the remaining heads are kept until the cells are repaired") // they name the lost cells
+	}
 	// The tables are examined before writes wait, which leaves only those that are written in the meantime.
 	around := &surroundings{damage: d, rows: map[string]bool{}, examined: map[uint64]bool{}}
 	err := s.examineAround(around, true)

@@ -123,10 +123,12 @@ func (r *refiller) refillAll(ctx context.Context) bool {
 		return false
 	}
 	var problem string
-	for _, d := range r.core.Store.Damage() {
+	damage := r.core.Store.Damage()
+	slices.SortStableFunc(damage, func(a, b store.Damage) int { return cmp.Compare(len(b.Holes), len(a.Holes)) })
+	for _, d := range damage { // the heads and the indexes wait for the cells
 		files := strings.Join(d.Files, ", ")
 		if err := r.refill(ctx, st, d); err != nil {
-			problem = cmp.Or(problem, describeUnrepaired(d, err)) // the indexes wait for the cells
+			problem = cmp.Or(problem, describeUnrepaired(d, err))
 			r.core.Log.Debug("could not repair damaged tables; will retry", "files", files, "holes", fmt.Sprintf("%q", d.Holes), "error", err)
 		} else {
 			r.core.Log.Info("repaired damaged tables", "files", files)
