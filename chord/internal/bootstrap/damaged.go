@@ -77,10 +77,16 @@ func (b *Bootstrapper) storeOpens() bool {
 	return err == nil && s.Close() == nil
 }
 
-// checkCover returns nil if admitted, intact members that include a quorum of every key answer now.
+// dispensable reports whether the ring can do without this member's store. Until then, one that cannot be repaired
+// keeps serving.
+func (b *Bootstrapper) dispensable() bool { return b.checkCover() == nil }
+
+// checkCover returns nil if other members that are admitted and intact answer now, and include a quorum of every key.
 func (b *Bootstrapper) checkCover() error {
 	c := b.core
-	nodes := slices.DeleteFunc(c.Gossip.Members(), func(g gossip.Node) bool { return g.Role != gossip.RoleMember || g.Epoch == 0 })
+	nodes := slices.DeleteFunc(c.Gossip.Members(), func(g gossip.Node) bool {
+		return g.ID == c.ID || g.Role != gossip.RoleMember || g.Epoch == 0
+	})
 	var ids []ring.ID
 	for _, g := range nodes {
 		if g.State == gossip.Alive || g.State == gossip.Suspect {

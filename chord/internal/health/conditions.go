@@ -25,7 +25,7 @@ var remedies = map[core.Condition]string{
 	core.Unreachable: "%q answers gossip, but not this node's requests. Check the firewall for the mesh port, the link's MTU and bandwidth, and the load on both machines",
 	core.Stalled:     "the disk of %q is stalled, so the member cannot store writes. Check the disk; if it has failed, kill the member and start it on a new disk",
 	core.Rejoining:   "%q has restarted, and counts in no quorum until its peers have admitted it. If this lasts, its log says what it is waiting for",
-	core.Damaged:     "%q has damaged data, which it refills from the other owners. Keep them running until it has finished, and check its disk",
+	core.Damaged:     "%q has damaged data, or its disk fails reads. It refills what is lost from the other owners, so keep them running, and check its disk",
 	core.Relayed:     "%q is running, but this node has no direct link to it. Check the network between the two, for both the gossip and the mesh port",
 	core.Slow:        "%q is slow: its disk or link takes much longer than its distance explains. It still serves. Check its disk, network and load",
 }
