@@ -90,6 +90,7 @@ func (m *machine) spoilSector() {
 // doubleDamageScenario damages more than one member, or one beside a member that is lost. Every key keeps an intact copy.
 func doubleDamageScenario(c *callers) {
 	c.form("---", false)
+	c.keepsCopies = true
 	values := c.putBlocks(12)
 	first, second, intact := c.machines[0], c.machines[1], c.machines[2]
 	hit := func(i int) func([]byte) int {

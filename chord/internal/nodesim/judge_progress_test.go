@@ -58,7 +58,7 @@ func (w *world) judgeRecovery() {
 	})
 }
 
-// settled reports what the ring has yet to do about its members, zones and level.
+// settled reports what the ring has yet to do about its members, zones, level and damage.
 func (w *world) settled() error {
 	conf, level := w.configuration(), ring.Level
 	if conf == nil || conf.Joint() {
@@ -71,6 +71,9 @@ func (w *world) settled() error {
 		}
 		if self, in := conf.Member(m.proc.node.ID()); !m.client && !m.proc.leaving && (!in || self.Zone != m.zone) {
 			return fmt.Errorf("%s is not a member in zone %q", m, m.zone)
+		}
+		if m.core().Damaged() {
+			return fmt.Errorf("%s has not repaired its damage", m)
 		}
 		level = min(level, cmp.Or(m.heldLevel, m.level))
 	}

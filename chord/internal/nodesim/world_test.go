@@ -64,6 +64,8 @@ type world struct {
 	mayLoseKeys, mayHalt bool
 	// operating is set while a storm accompanies an operator's command, which must succeed within recoveryBound.
 	operating bool
+	// keepsCopies is set if the scenario leaves each key a copy from which it can be repaired.
+	keepsCopies bool
 	// namedLost lists the keys of which a forced removal has reported that it dropped a damaged copy.
 	namedLost []string
 	// widespread counts the faults that affect more than one machine, and lastWidespread is when one last ended.
@@ -101,10 +103,12 @@ func simulate(t *testing.T, run func(*world)) {
 		go w.supervise(t.Context())
 		goroutines := runtime.NumGoroutine()
 		run(w)
-		w.logf("END after %d packets with checksum %08x", w.packets, w.checksum)
+		w.logEnd()
 		w.judgeShutdown(goroutines)
 	})
 }
+
+func (w *world) logEnd() { w.logf("END after %d packets with checksum %08x", w.packets, w.checksum) }
 
 func (w *world) beforeLock() {
 	if w.preempt == 0 {
@@ -165,6 +169,7 @@ func (w *world) await(judgment string, bound time.Duration, try func() error) {
 		if err := try(); err == nil {
 			return
 		} else if w.now() > end {
+			w.endIfBeyondRepair()
 			w.failf(judgment, "after %v: %v", bound, err)
 		}
 	}

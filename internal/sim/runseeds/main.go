@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -88,6 +89,9 @@ func run(ctx context.Context) error {
 				}
 				covered.add(res.profile)
 				simulated, cpu = simulated+res.simulated, cpu+res.cpu
+				if strings.Contains(res.log, "BEYOND REPAIR") {
+					fmt.Printf("seed %d ended early: its faults destroyed most copies of a key\n", seed)
+				}
 				if res.err != nil {
 					failed++
 					fmt.Print(res.report(failed == 1))
