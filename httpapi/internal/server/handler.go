@@ -89,8 +89,7 @@ type Handler struct {
 	owner      chan struct{}
 	listings   chan struct{}
 	snapshots  chan struct{}
-	// exportTurn is held by the export that is next to get a view of the ring; see snapshot.go.
-	exportTurn chan struct{}
+	exporting  chan struct{}
 	// bodies and responses bound the bytes of all requests together; see budget.go.
 	bodies, responses *budget
 
@@ -166,7 +165,7 @@ func New(cfg Config) *Handler {
 		responses:    newBudget("responses", maxResponseBytes),
 		monitoring:   make(chan struct{}, maxOperator),
 		owner:        make(chan struct{}, maxOwner),
-		exportTurn:   make(chan struct{}, 1),
+		exporting:    make(chan struct{}, exportViews),
 		listings:     make(chan struct{}, maxListings),
 		snapshots:    make(chan struct{}, maxSnapshots),
 		capabilities: backend.CapabilitiesOf(cfg.Backend),

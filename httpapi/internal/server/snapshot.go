@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -20,6 +19,8 @@ import (
 const (
 	// maxSnapshots is how many snapshots may be taken or restored at once.
 	maxSnapshots = 4
+	// exportViews is how many of the ring's views exports can use.
+	exportViews = 2
 	// An export pins the members' files, so it may take Config.MaxTimeout, plus a second for every exportRate
 	// bytes that it has sent.
 	exportRate = 256 << 10
@@ -130,25 +131,21 @@ func (h *Handler) takeSnapshot(s *streamConn, r *http.Request) error {
 }
 
 // readInstant calls from.ReadInstant, and waits for up to Config.MaxTimeout while others use all views of the ring.
-// Exports can be many, so they queue here, and only the first one keeps asking the members.
+// Each try asks all members, so exports that could not get a view anyway queue here.
 func (h *Handler) readInstant(ctx context.Context, from backend.Instant, whole bool, do func(backend.Instance) error) error {
 	waiting, cancel := context.WithTimeout(ctx, h.cfg.MaxTimeout)
 	defer cancel()
-	endTurn := func() {}
 	if !whole {
 		select {
-		case h.exportTurn <- struct{}{}:
+		case h.exporting <- struct{}{}:
+			defer func() { <-h.exporting }()
 		case <-waiting.Done():
 			return backend.Errorf(backend.NotReady, "", "this export timed out waiting for earlier ones; try again")
 		}
-		ctx, endTurn = admission.WithoutReserve(ctx), sync.OnceFunc(func() { <-h.exportTurn })
-		defer endTurn()
+		ctx = admission.WithoutReserve(ctx)
 	}
 	for {
-		err := from.ReadInstant(ctx, func(at backend.Instance) error {
-			endTurn()
-			return do(at)
-		})
+		err := from.ReadInstant(ctx, do)
 		if backend.CodeOf(err) != backend.NotReady || !strings.Contains(err.Error(), viewsInUse) {
 			return err
 		}
