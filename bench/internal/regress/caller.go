@@ -48,6 +48,15 @@ func (r *result) perCall(amount int64) float64 {
 	return float64(amount) / float64(len(latencies))
 }
 
+// countTraffic returns a function that reports the traffic between the members from now on.
+func (r *ring) countTraffic() func() (messages, bytes int64) {
+	messagesBefore, bytesBefore := r.cluster.Network.Traffic()
+	return func() (messages, bytes int64) {
+		messages, bytes = r.cluster.Network.Traffic()
+		return messages - messagesBefore, bytes - bytesBefore
+	}
+}
+
 // run starts all clients of a workload at once. Each runs its script a number of times.
 func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int) (*result, error) {
 	res := &result{calls: map[string]*outcomes{}}
@@ -68,7 +77,6 @@ func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int)
 	if err != nil {
 		return nil, err
 	}
-	messagesBefore, bytesBefore := r.cluster.Network.Traffic()
 	start := time.Now()
 	var clients sync.WaitGroup
 	for _, g := range w.groups {
@@ -87,8 +95,6 @@ func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int)
 	}
 	clients.Wait()
 	res.elapsed = time.Since(start)
-	messages, bytes := r.cluster.Network.Traffic()
-	res.messages, res.bytes = messages-messagesBefore, bytes-bytesBefore
 	cpu, err := process.TotalCPUTime(r.pids...)
 	res.cpu = cpu - cpuBefore
 	return res, cmp.Or(ctx.Err(), err)

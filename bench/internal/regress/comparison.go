@@ -69,16 +69,23 @@ func (c *comparison) judge(ctx context.Context, t trial) error {
 	return err
 }
 
-// runBoth runs a trial on both rings at once, so that other work on the machine affects them alike.
+// runBoth runs a trial on both rings at once, so that other work on the machine affects them alike. It counts
+// their traffic over the same period, so that they have the same background traffic even if one finishes sooner.
 func (c *comparison) runBoth(ctx context.Context, t trial) (base, next *result, err error) {
 	c.base.setRoundTrip(t.roundTrip)
 	c.next.setRoundTrip(t.roundTrip)
+	countBase, countNext := c.base.countTraffic(), c.next.countTraffic()
 	var baseErr, nextErr error
 	var both sync.WaitGroup
 	both.Go(func() { base, baseErr = c.base.run(ctx, t.workload, t.protocol, t.rounds) })
 	both.Go(func() { next, nextErr = c.next.run(ctx, t.workload, t.protocol, t.rounds) })
 	both.Wait()
-	return base, next, errors.Join(baseErr, nextErr)
+	if err := errors.Join(baseErr, nextErr); err != nil {
+		return nil, nil, err
+	}
+	base.messages, base.bytes = countBase()
+	next.messages, next.bytes = countNext()
+	return base, next, nil
 }
 
 func (c *comparison) addRow(t trial, base, next *result) {
