@@ -50,6 +50,9 @@ func (t trial) compare(base, next *result) (found []finding) {
 	if _, refused := base.totals(); refused > 0 {
 		return found // A refusal is cheaper than an answer.
 	}
+	if t.baseQueued(base, next) {
+		return found
+	}
 	if messageTolerance.exceeded(float64(base.messages), float64(next.messages)) {
 		detail := change(base.perCall(base.messages), next.perCall(next.messages))
 		found = append(found, finding{subject: "messages per call", detail: detail})
@@ -59,6 +62,17 @@ func (t trial) compare(base, next *result) (found []finding) {
 		found = append(found, finding{subject: "bytes between members per call", detail: detail})
 	}
 	return found
+}
+
+// baseQueued reports whether the base made a crowd take turns that the new version serves at once. The same calls
+// then cost the base less, because a member that is idle sends fewer hedged and repeated requests.
+func (t trial) baseQueued(base, next *result) bool {
+	if t.workload.kind != crowded || t.roundTrip == 0 {
+		return false
+	}
+	was, _ := base.totals()
+	is, _ := next.totals()
+	return latencyTolerances[crowded].exceeded(t.roundTrips(is), t.roundTrips(was))
 }
 
 // compareCalls compares the calls of one name.

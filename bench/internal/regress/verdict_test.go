@@ -56,6 +56,8 @@ func TestCompare(t *testing.T) {
 		"far more refusals":        {trial{}, run{refused: 10}, run{refused: 60}, refusals},
 		"a broken script":          {trial{}, run{refused: 100}, run{refused: 100}, refusals},
 		"waiting replaces refusal": {distant(alone), run{1, 50, 200, 9000}, run{9, 0, 400, 1e6}, nil},
+		"a crowd stops queuing":    {distant(crowded), run{30, 0, 200, 9000}, run{8, 0, 400, 1e6}, nil},
+		"a faster, costlier crowd": {distant(crowded), run{9, 0, 0, 9000}, run{6, 0, 0, 1e6}, larger},
 		"more messages":            {trial{}, run{messages: 400}, run{messages: 600}, []string{"messages per call"}},
 		"slightly more messages":   {trial{}, run{messages: 400}, run{messages: 480}, nil},
 		"background traffic":       {trial{}, run{messages: 2, bytes: 90}, run{messages: 30, bytes: 30000}, nil},
