@@ -75,7 +75,7 @@ type Config struct {
 	// 0 means the listening port. It is required if BindAddr is all interfaces, such as 0.0.0.0.
 	AdvertiseAddr string
 	// TLS, if not nil, protects all connections with mutual TLS. It needs a certificate, RootCAs to verify
-	// dialed peers, and ClientCAs to verify dialing peers. An empty ServerName defaults to the dialed host.
+	// dialed peers, and ClientCAs to verify dialing peers. An empty ServerName defaults to the advertised host.
 	// If TLS is nil, the mesh uses plain TCP, which anyone on the path can read and forge.
 	TLS *tls.Config
 	// RenewTLS, if not nil, returns the current TLS configuration. It is called for each connection, so

@@ -21,12 +21,16 @@ type candidate struct {
 	next     time.Duration // earliest time for the next dial
 	lastErr  error
 	attempt  *attempt // the dial in progress, or nil
+	// misled is the address at which the last attempt's handshake failed, or empty. Another node may have it.
+	misled string
 }
 
 // attempt is a dial in progress.
 type attempt struct {
 	stop      context.CancelFunc
 	helloSent bool
+	// reached is the address that accepted the connection. Only the attempt's goroutine uses it.
+	reached string
 	// extra means that the peer is a better neighbor than a connected one, so the attempt does not count
 	// against MaxOutgoing.
 	extra bool
@@ -253,12 +257,12 @@ func (m *Mesh) dial(cand *candidate, extra bool) {
 	ctx, stop := context.WithCancel(m.ctx)
 	a := &attempt{stop: stop, extra: extra}
 	cand.attempt = a
-	p := cand.peer
+	p, misled := cand.peer, cand.misled
 	m.wg.Add(1)
 	go func() {
 		defer m.wg.Done()
 		defer stop()
-		err := m.connect(ctx, a, p)
+		err := m.connect(ctx, a, p, m.addresses(p, misled))
 		if err != nil && ctx.Err() != nil {
 			err = ctx.Err()
 		}
@@ -275,7 +279,7 @@ func (m *Mesh) finishDial(p Peer, a *attempt, err error) {
 	if cand == nil || cand.attempt != a {
 		return // forgotten in the meantime
 	}
-	cand.attempt = nil
+	cand.attempt, cand.misled = nil, ""
 	if err == nil {
 		return
 	}
@@ -286,6 +290,7 @@ func (m *Mesh) finishDial(p Peer, a *attempt, err error) {
 	case errors.Is(err, context.Canceled), errors.As(err, &r) && r.Reason == RefusedDuplicate:
 		m.log.Debug("dial abandoned", "peer", p, "reason", err)
 	default:
+		cand.misled = a.reached
 		m.warn(warnKey(p.ID.Short(), err), "dial failed", "peer", p, "error", err)
 	}
 	if cand.hearsay && cand.failures >= maxHearsayFailures && m.conns[p.ID.Node()] == nil {

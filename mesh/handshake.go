@@ -19,14 +19,13 @@ func (m *Mesh) nextHello() *hello {
 		Start: m.cfg.Start, Returning: m.returning}
 }
 
-// connect dials p and adds the connection to the routing table.
-func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer) error {
-	dialCtx, stop := context.WithTimeout(ctx, m.cfg.DialTimeout)
-	nc, err := m.cfg.Dialer(dialCtx, p.Addr)
-	stop()
+// connect dials p at addrs and adds the connection to the routing table.
+func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer, addrs []string) error {
+	nc, reached, err := m.dialFirst(ctx, addrs)
 	if err != nil {
 		return fmt.Errorf("dial %s: %w", p, err)
 	}
+	a.reached = reached
 	raw := nc
 	up := false
 	defer func() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -29,7 +30,8 @@ type Mesh struct {
 	sends     [256]sendHandler // fixed at Start
 	calls     [256]callHandler // fixed at Start
 
-	repeatable [256]bool // fixed at Start
+	repeatable [256]bool                  // fixed at Start
+	locate     func(ring.ID) []netip.Addr // fixed at Start; may be nil
 
 	stats    counters
 	emitted  Stats // the counters as last sent to the metrics sink

@@ -103,7 +103,7 @@ func (m *Mesh) connUp(c *Conn) *RefusedError {
 	m.conns[c.node] = c
 	m.stats.connections.Add(1)
 	if cand := m.candidates[c.id]; cand != nil {
-		cand.lastErr = nil
+		cand.lastErr, cand.misled = nil, ""
 		if cand.hearsay {
 			cand.peer = c.Peer()
 		}

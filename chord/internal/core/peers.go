@@ -1,6 +1,7 @@
 package core
 
 import (
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -123,6 +124,20 @@ func (p *Peers) OnGossip(g gossip.Node) {
 		}
 	}
 	p.Wake()
+}
+
+// gossipIPs returns the IP addresses at which gossip knows a node. A node that has just restarted elsewhere has two.
+func (p *Peers) gossipIPs(id ring.ID) (ips []netip.Addr) {
+	for _, g := range slices.Concat(p.core.Gossip.Returning(), p.core.Gossip.Members()) {
+		if g.ID != id {
+			continue
+		}
+		addr, err := netip.ParseAddrPort(g.GossipAddr)
+		if err == nil && !slices.Contains(ips, addr.Addr()) {
+			ips = append(ips, addr.Addr())
+		}
+	}
+	return ips
 }
 
 // SetRejoining records whether a member is waiting to be admitted. The shards treat it as unreachable until

@@ -51,8 +51,9 @@ func (s *peerState) routeless() bool {
 // linkDown reports whether gossip or the mesh fails to reach a node directly. The caller must hold p.mu.
 func (p *Peers) linkDown(s *peerState) bool { return !s.connected && s.dialing || !p.responsive(s) }
 
-// RegisterHandlers registers the handler for probes with the mesh.
+// RegisterHandlers registers the handler for probes with the mesh, and gives it gossip's addresses.
 func (p *Peers) RegisterHandlers() {
+	p.core.Mesh.LocateWith(p.gossipIPs)
 	p.core.Mesh.HandleCall(CallProbe, func(context.Context, ring.Node, mesh.Decoder) (any, error) {
 		reply := make([]byte, probeSize)
 		if p.core.Damaged() {
