@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"net"
 	"net/netip"
@@ -48,47 +49,52 @@ func (c *Config) newHostNames() *hostNames {
 	if c.node.DataDir != "" {
 		h.path = filepath.Join(c.node.DataDir, addressesName)
 	}
-	add := func(own bool, addrs ...string) {
-		for _, addr := range addrs {
-			host, _, _ := net.SplitHostPort(addr)
-			if _, err := netip.ParseAddr(host); err != nil && host != "" {
-				h.own[host] = own
-			}
-		}
-	}
-	add(false, c.node.Seeds...)
-	add(false, c.node.MeshAdvertise)
-	add(true, c.node.GossipAddr, c.node.GossipAdvertise, c.node.MeshAddr, c.httpAddr)
+	h.add(false, c.node.Seeds...)
+	h.add(false, c.node.MeshAdvertise)
+	h.add(true, c.node.GossipAddr, c.node.GossipAdvertise, c.node.MeshAddr, c.httpAddr)
 	return h
 }
 
-// recall reads the file, and takes from it the names that do not resolve now.
+// add adds the host names in addrs. It must not be called once watch runs.
+func (h *hostNames) add(own bool, addrs ...string) {
+	for _, addr := range addrs {
+		host, _, _ := net.SplitHostPort(addr)
+		if _, err := netip.ParseAddr(host); err != nil && host != "" {
+			h.own[host] = h.own[host] || own
+		}
+	}
+}
+
+// recall reads the file, and takes from it the names that do not resolve now. They include the seeds of a
+// StatefulSet, which are added later.
 func (h *hostNames) recall() {
 	text, err := os.ReadFile(h.path)
 	if err != nil || json.Unmarshal(text, &h.known) != nil {
 		h.known = nil // the next lookups replace it
 		return
 	}
-	_, failed := h.lookUpAll(context.Background(), startLookupTimeout)
+	_, failed := h.lookUpAll(context.Background(), maps.Keys(h.known), startLookupTimeout)
 	h.standIns = map[string][]string{}
 	for host := range failed {
 		h.standIns[host] = h.known[host]
 	}
 }
 
-// lookUpAll looks up all names at once. A seed that DNS says does not exist is in neither result: it has been
+// lookUpAll looks up the hosts at once. A seed that DNS says does not exist is in neither result: it has been
 // removed, and its address may belong to another ring by now.
-func (h *hostNames) lookUpAll(ctx context.Context, timeout time.Duration) (map[string][]string, map[string]error) {
+func (h *hostNames) lookUpAll(
+	ctx context.Context, hosts iter.Seq[string], timeout time.Duration,
+) (map[string][]string, map[string]error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	found, failed := map[string][]string{}, map[string]error{}
 	var mu sync.Mutex
 	var lookups sync.WaitGroup
-	for host, own := range h.own {
+	for host := range hosts {
 		lookups.Go(func() {
 			addrs, err := h.lookup(ctx, host)
 			dns, ok := errors.AsType[*net.DNSError](err)
-			removed := ok && dns.IsNotFound && !own
+			removed := ok && dns.IsNotFound && !h.own[host]
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -130,7 +136,7 @@ func (h *hostNames) seeds(given []string) []string {
 // watch keeps the file current until ctx is canceled. It passes a warning, or "", to report after each round.
 func (h *hostNames) watch(ctx context.Context, report func(warning string)) {
 	for len(h.own) > 0 {
-		found, failed := h.lookUpAll(ctx, resolveTimeout)
+		found, failed := h.lookUpAll(ctx, maps.Keys(h.own), resolveTimeout)
 		if ctx.Err() != nil {
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord"
@@ -56,4 +57,29 @@ func TestLastAddressesStandInForDNS(t *testing.T) {
 			require.Equal(t, append(seeds, "127.0.0.2:1"), h.seeds(seeds))
 		}
 	})
+}
+
+func TestSeedsOfStatefulSetOutlastDNS(t *testing.T) {
+	dir := t.TempDir()
+	// start returns the seeds that a pod starts with. Nothing listens at the address of its API server.
+	start := func(lookup func(context.Context, string) ([]string, error)) []string {
+		c := &Config{statefulSet: "chord", kubernetesAddr: "127.0.0.1:0"}
+		c.node = chord.Config{Name: "chord-0", DataDir: dir, GossipAddr: "127.0.0.1:7946"}
+		c.names = c.newHostNames()
+		c.names.lookup = lookup
+		c.names.recall()
+		c.discoverPod(hclog.NewNullLogger())
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		c.names.watch(ctx, func(string) { stop() })
+		return c.names.seeds(c.node.Seeds)
+	}
+	start(func(_ context.Context, host string) ([]string, error) {
+		if host != "chord-1.chord" {
+			return nil, &net.DNSError{IsNotFound: true}
+		}
+		return []string{"127.0.0.2"}, nil
+	})
+	down := func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsTimeout: true} }
+	require.Contains(t, start(down), "127.0.0.2:7946")
 }

@@ -48,6 +48,7 @@ func (c *Config) discoverPod(log hclog.Logger) *kube.Pod {
 	if !c.given("seeds") {
 		_, port, _ := net.SplitHostPort(c.node.GossipAddr) // validated when it was set
 		c.node.Seeds, c.node.Expect = pod.Discover(context.Background(), port, maxSeeds)
+		c.names.add(false, c.node.Seeds...)
 	}
 	return pod
 }
