@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
@@ -15,7 +14,7 @@ import (
 const canEmbed = true
 
 // openEmbedded starts a node in this process. No other code in this package may import the node.
-func openEmbedded(settings map[string]string, logger hclog.Logger) (backend.Backend, error) {
+func openEmbedded(settings map[string]string, logger hclog.Logger) (supervised, error) {
 	node, err := agent.OpenForHost(context.Background(), settings, nil, agent.Embedded, logger, "embedded")
 	if err != nil {
 		return nil, err

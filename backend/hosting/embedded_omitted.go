@@ -10,7 +10,7 @@ import (
 
 const canEmbed = false
 
-func openEmbedded(map[string]string, hclog.Logger) (backend.Backend, error) {
+func openEmbedded(map[string]string, hclog.Logger) (supervised, error) {
 	return nil, backend.Errorf(backend.Invalid, "", "the storage stanza: mode: this host was built with the tag "+
 		"chordpluginonly, which leaves out embedded mode; replace mode with plugin_path, or rebuild without the tag")
 }

@@ -114,7 +114,7 @@ func (s *Store) lossReason(held backend.Lock) string {
 	case !ok || !errors.As(r.Err(), &e):
 		return "the storage does not report the reason"
 	case e.Code == backend.Closed && s.restarts:
-		return "the storage plugin has exited"
+		return s.stanza.subject() + " has exited"
 	}
 	return e.Message
 }

@@ -36,7 +36,7 @@ func TestLostLockIsLogged(t *testing.T) {
 		},
 			"its key was deleted"},
 		"the plugin dies": {func(s *Store, k *locking.Keeper, _ *Lock) error {
-			s.restarts = true
+			s.restarts, s.stanza.mode = true, ModePlugin
 			k.Close()
 			return nil
 		}, "the storage plugin has exited"},

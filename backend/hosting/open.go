@@ -32,15 +32,15 @@ const (
 // openStores counts the stores in this process that Open has opened and that are not closed yet.
 var openStores atomic.Int64
 
-// A Store wraps a backend for use by a host. It gives every operation a timeout and restarts the plugin if
-// it dies. If the new plugin is in a different ring, the Store refuses to use it, because the host's data
-// is not there. A Store is safe for concurrent use.
+// A Store wraps a backend for use by a host. It gives every operation a timeout and restarts the plugin or
+// the embedded node if it dies. If the new one is in a different ring, the Store refuses to use it, because the
+// host's data is not there. A Store is safe for concurrent use.
 type Store struct {
 	stanza       *stanza
 	log          hclog.Logger
 	capabilities backend.Capability
 	limits       backend.Limits
-	// restarts is set if the backend is a plugin that is restarted when it dies.
+	// restarts is set if the backend is a plugin or an embedded node, which is restarted when it dies.
 	restarts bool
 	// counted is set if openStores includes this store. warnOnce lets the first lock check for other
 	// stores.
@@ -109,23 +109,17 @@ func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 	if st.inMemory() {
 		logger.Warn("memory is true: the node stores nothing on disk, so data that no other member holds is lost when its process exits")
 	}
-	if st.mode == ModeEmbedded {
-		node, err := openEmbedded(st.plugin.Configuration, logger)
-		if err != nil {
-			return nil, err
-		}
-		return newStore(st, node, logger).markOpen(), nil
-	}
 	st.plugin.Logger = logger
 	st.plugin.Env = pluginEnviron(st.plugin.Configuration, os.Environ())
-	client, err := st.start(context.Background())
+	b, err := st.start(context.Background())
 	if err != nil {
 		return nil, err
 	}
-	s := newStore(st, client, logger).markOpen()
+	s := newStore(st, b, logger).markOpen()
 	s.restarts = true
-	s.ringKnown.Store(!slices.Contains(client.Info().Capabilities, "admin"))
-	s.running.Go(func() { s.supervise(client) })
+	client, isPlugin := b.(*plugin.Client)
+	s.ringKnown.Store(isPlugin && !slices.Contains(client.Info().Capabilities, "admin"))
+	s.running.Go(func() { s.supervise(b) })
 	return s, nil
 }
 
@@ -167,20 +161,50 @@ func (s *Store) markOpen() *Store {
 	return s
 }
 
-// start starts the plugin.
-func (st *stanza) start(ctx context.Context) (*plugin.Client, error) {
+// supervised is a backend that a Store restarts: a plugin, or an embedded node, which is treated like one.
+type supervised interface {
+	backend.Backend
+	Status(context.Context) (*backend.Status, error)
+	// Done is closed when the backend has stopped.
+	Done() <-chan struct{}
+}
+
+// subject names the supervised backend in messages.
+func (st *stanza) subject() string {
+	if st.mode == ModeEmbedded {
+		return "the embedded node"
+	}
+	return "the storage plugin"
+}
+
+// logFields identifies b in the log.
+func logFields(b supervised) []any {
+	if c, ok := b.(*plugin.Client); ok {
+		return []any{"pid", c.PID()}
+	}
+	return nil
+}
+
+// start starts the plugin or the embedded node.
+func (st *stanza) start(ctx context.Context) (supervised, error) {
+	if st.mode == ModeEmbedded {
+		return openEmbedded(st.plugin.Configuration, st.plugin.Logger)
+	}
 	ctx, cancel := context.WithTimeout(ctx, st.plugin.StartTimeout+openTimeout)
 	defer cancel()
 	client, err := plugin.Open(ctx, st.plugin)
 	if backend.CodeOf(err) == backend.Invalid {
 		return nil, conftext.RedactError(err) // The plugin may quote a misplaced secret.
 	}
-	return client, err
+	if err != nil {
+		return nil, err
+	}
+	return client, nil
 }
 
 // supervise restarts the plugin whenever it dies. It backs off if the plugin keeps dying soon after it
 // starts.
-func (s *Store) supervise(c *plugin.Client) {
+func (s *Store) supervise(c supervised) {
 	pause := time.Duration(0)
 	for {
 		began := time.Now()
@@ -189,10 +213,16 @@ func (s *Store) supervise(c *plugin.Client) {
 		case <-s.closeCtx.Done():
 			return
 		}
+		if node, ok := c.(interface{ Left() bool }); ok && node.Left() {
+			return // A restart would undo the leave. A plugin keeps running after one.
+		}
 		if !s.setBackend(nil) {
 			return // Close ended the plugin.
 		}
-		s.log.Error("the storage plugin has died and is being restarted; its locks are lost", "pid", c.PID())
+		s.log.Error(s.stanza.subject()+" has died and is being restarted; its locks are lost", logFields(c)...)
+		if s.stanza.mode == ModeEmbedded {
+			_ = c.Close() // This ends its locks and frees its directory and ports. It has logged why it failed.
+		}
 		if time.Since(began) > maxRestartDelay {
 			pause = 0
 		}
@@ -203,13 +233,13 @@ func (s *Store) supervise(c *plugin.Client) {
 			_ = c.Close() // The store was closed in the meantime.
 			return
 		}
-		s.log.Info("the storage plugin was restarted", "pid", c.PID())
+		s.log.Info(s.stanza.subject()+" was restarted", logFields(c)...)
 	}
 }
 
 // restart starts the plugin after a delay, retrying until it succeeds, and returns the delay for the next
 // restart. It returns a nil client if the store is closed or the plugin is in a different ring.
-func (s *Store) restart(pause time.Duration) (*plugin.Client, time.Duration) {
+func (s *Store) restart(pause time.Duration) (supervised, time.Duration) {
 	for {
 		again := time.NewTimer(pause)
 		select {
@@ -231,21 +261,18 @@ func (s *Store) restart(pause time.Duration) (*plugin.Client, time.Duration) {
 		if ended {
 			return nil, 0
 		}
-		s.log.Error("the storage plugin failed to start", "error", err, "next_attempt_in", pause)
+		s.log.Error(s.stanza.subject()+" failed to start", "error", err, "next_attempt_in", pause)
 	}
 }
 
 // setBackend makes operations use b, or wait if b is nil. It returns false if the store is closed.
-func (s *Store) setBackend(b *plugin.Client) bool {
+func (s *Store) setBackend(b backend.Backend) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeCtx.Err() != nil {
 		return false
 	}
-	s.current = nil
-	if b != nil {
-		s.current = b
-	}
+	s.current = b
 	close(s.changed)
 	s.changed = make(chan struct{})
 	return true
@@ -303,7 +330,9 @@ func (s *Store) awaitBackend(ctx context.Context, key string, dead backend.Backe
 		case <-changed:
 		case <-s.closeCtx.Done():
 		case <-ctx.Done():
-			return nil, backend.Errorf(backend.NotReady, key, "the storage plugin has died, and its replacement has not started or has not found its ring yet: %w", ctx.Err())
+			return nil, backend.Errorf(backend.NotReady, key,
+				"%s has died, and its replacement has not started or has not found its ring yet: %w",
+				s.stanza.subject(), ctx.Err())
 		}
 	}
 }

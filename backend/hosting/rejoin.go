@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
 // awaitRejoin waits until a restarted plugin knows its ring. If that is not the ring that holds the host's
 // data, awaitRejoin records the mismatch and returns an error.
-func (s *Store) awaitRejoin(c *plugin.Client) error {
+func (s *Store) awaitRejoin(c supervised) error {
 	s.mu.Lock()
 	ring := s.ring
 	s.mu.Unlock()
@@ -33,13 +32,13 @@ func (s *Store) awaitRejoin(c *plugin.Client) error {
 			s.log.Error("the storage is no longer used", "error", err)
 			return err
 		}
-		again := time.NewTimer(ringPollInterval)
 		select {
-		case <-again.C:
+		case <-time.After(ringPollInterval):
 		case <-c.Done():
+			return backend.Errorf(backend.Closed, "", "it stopped before it had found its ring")
 		case <-s.closeCtx.Done():
+			return s.closeCtx.Err()
 		}
-		again.Stop()
 	}
 	return nil
 }
@@ -47,7 +46,10 @@ func (s *Store) awaitRejoin(c *plugin.Client) error {
 // wrongRingError returns the error with which every call fails once the plugin has been found in a
 // different ring. The caller holds mu.
 func (s *Store) wrongRingError(key string) error {
-	return backend.Errorf(backend.Closed, key, "the storage plugin has died, and its replacement is in ring %s rather than ring %s, which holds this host's data; an in-memory ring is lost; otherwise correct data_dir and seeds and restart the host", s.wrongRing, s.ring)
+	return backend.Errorf(backend.Closed, key,
+		"%s has died, and its replacement is in ring %s rather than ring %s, which holds this host's data; "+
+			"an in-memory ring is lost; otherwise correct data_dir and seeds and restart the host",
+		s.stanza.subject(), s.wrongRing, s.ring)
 }
 
 // recordRing records which ring b is in, before the host relies on the result of an operation there. Only
@@ -62,14 +64,17 @@ func (s *Store) recordRing(ctx context.Context, key string, b backend.Backend) e
 	case s.ringQuery <- struct{}{}:
 		defer func() { <-s.ringQuery }()
 	case <-ctx.Done():
-		return backend.Errorf(backend.UnknownOutcome, key, "the operation ran in a ring that is not identified yet, and a restarted plugin may be in another: %w", ctx.Err())
+		return backend.Errorf(backend.UnknownOutcome, key,
+			"the operation ran in a ring that is not identified yet, and a restarted node may be in another: %w",
+			ctx.Err())
 	}
 	if s.ringKnown.Load() {
 		return nil
 	}
 	status, err := b.(backend.Admin).Status(ctx)
 	if err != nil {
-		return backend.Errorf(backend.UnknownOutcome, key, "the storage plugin did not report which ring it is in, and a restarted plugin may be in another: %w", err)
+		return backend.Errorf(backend.UnknownOutcome, key,
+			"%s did not report which ring it is in, and may be in another after a restart: %w", s.stanza.subject(), err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +84,8 @@ func (s *Store) recordRing(ctx context.Context, key string, b backend.Backend) e
 		s.ring = status.RingID
 		s.ringKnown.Store(true)
 	default:
-		return backend.Errorf(backend.UnknownOutcome, key, "the storage plugin died before its ring %s was recorded", status.RingID)
+		return backend.Errorf(backend.UnknownOutcome, key,
+			"%s died before its ring %s was recorded", s.stanza.subject(), status.RingID)
 	}
 	return nil
 }

@@ -78,7 +78,8 @@ func (t *storageTx) translateError(ctx context.Context, key string, err error) e
 	err = backend.WithContextError(ctx, err)
 	switch code := backend.CodeOf(err); {
 	case code == backend.Closed && t.s.restarts && t.s.closeCtx.Err() == nil:
-		return backend.Errorf(backend.TxnConflict, key, "the storage plugin has died, and the transaction had no effect; begin a new one: %w", err)
+		return backend.Errorf(backend.TxnConflict, key,
+			"%s has died, and the transaction had no effect; begin a new one: %w", t.s.stanza.subject(), err)
 	case code == backend.TxnDone:
 		return backend.Errorf(backend.TxnConflict, key, "the storage rolled the transaction back, and it had no effect; begin a new one: %v", err) // Not wrapped, so that it does not match TxnDone.
 	}
