@@ -117,6 +117,22 @@ func TestForcedRemovalNamesWhatDamageCosts(t *testing.T) {
 	})
 }
 
+// Below level 4 there are no heads to name the lost keys.
+func TestForcedRemovalRefusesUnknownDamage(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTablesAt(t, 3, 3)
+		loseNewestCopies(t, nodes, values)
+		nodes[1].core.Store.Scrub()
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		_, err := nodes[0].Remove(within(t, testTimeout), req)
+		require.ErrorContains(t, err, "Nothing was changed")
+		require.ErrorContains(t, err, "cannot tell which keys")
+		values.requireKey(t, nodes[0], 8, false)
+	})
+}
+
 // Nobody knows of the damage until the survivors copy from each other.
 func TestForcedRemovalFindsDamage(t *testing.T) {
 	t.Parallel()

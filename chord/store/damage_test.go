@@ -161,6 +161,35 @@ func TestRepairDropsOnlyWhatTheCallerGivesUp(t *testing.T) {
 	require.ErrorIs(t, err, register.ErrUnreadable)
 }
 
+func TestHeadsOutliveTheRepairOfCells(t *testing.T) {
+	mem, tables := layered(t)
+	flipInTable(t, mem, tableOf(tables, cellRows), 10)
+	s := openUncompacted(t, mem)
+	d := scrubbed(t, s)[0]
+	lost, _, err := s.Load(layeredKey(0))
+	require.ErrorIs(t, err, register.ErrUnreadable)
+	require.Equal(t, register.Cell{Accepted: layeredCell(2).Accepted}, lost)
+	require.Len(t, skimHeads(t, s, SkimOptions{Heads: true}), layeredKeys)
+
+	require.NoError(t, s.Repair(d, refill(t, s, d)))
+	require.Zero(t, s.heads.discards.Load())
+}
+
+func TestDamagedHeadsWaitForTheCells(t *testing.T) {
+	mem, tables := layered(t)
+	flipInTable(t, mem, tableOf(tables, headRows), 10)
+	flipInTable(t, mem, tableOf(tables, cellRows), 10)
+	s := openUncompacted(t, mem)
+	damage := scrubbed(t, s)
+	require.Len(t, damage, 2)
+	heads, cells := damage[0], damage[1]
+	require.ErrorContains(t, s.Repair(heads, nil), "until the cells are repaired")
+	require.NoError(t, s.Repair(cells, refill(t, s, cells)))
+	require.NoError(t, s.Repair(heads, nil))
+	require.Empty(t, scrubbed(t, s))
+	requireExactHeads(t, s)
+}
+
 func TestRepairStopsAtFurtherDamage(t *testing.T) {
 	mem, tables := layered(t)
 	in := tableOf(tables, cellRows)

@@ -228,6 +228,7 @@ func TestHealthSummary(t *testing.T) {
 	said := func(s backend.Status, may int) string { s.MayFail = &may; return healthSummary(&s)[0] }
 	require.Equal(t, "all keys are available; 1 more failure can be tolerated", said(backend.Status{Members: 3}, 1))
 	require.Equal(t, "all keys are available; no further failure can be tolerated", said(backend.Status{Members: 3}, 0))
+	require.Contains(t, said(backend.Status{Members: 3, NeedsDamaged: true}, 0), "some keys may be unavailable")
 	require.Equal(t, "some keys are unavailable: too many members are down", said(backend.Status{Members: 3}, -1))
 	require.Equal(t, "no keys are available at the moment", said(backend.Status{Members: 3, Halted: true}, 1))
 }
@@ -243,4 +244,10 @@ func TestRepairText(t *testing.T) {
 	require.Equal(t, "no full pass yet; copies repaired: 0 here, 0 on other members", repairText(&backend.RepairStatus{LastSeconds: -1}))
 	require.Equal(t, "running with b, 25.0% done; pending with b, c; last full pass 1m30s ago; copies repaired: 3 here, 4 on other members",
 		repairText(&backend.RepairStatus{Running: true, With: "b", Done: 0.25, Behind: []string{"b", "c"}, Received: 3, Given: 4, LastSeconds: 90}))
+}
+
+func TestForcedRemovalPromisesNothingBesideDamage(t *testing.T) {
+	text := riskText([]string{"c"}, &backend.RemoveReport{Survivors: []string{"a", "b"}, Unreadable: []string{`"b" cannot read "k"`}})
+	require.Contains(t, text, `"b" cannot read "k"`)
+	require.NotContains(t, text, "No acknowledged writes will be lost")
 }
