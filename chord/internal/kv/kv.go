@@ -6,6 +6,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 )
 
 // Get returns the entry for a key, or nil if it does not exist.
@@ -25,11 +26,31 @@ func (s *Service) GetWithIndex(ctx context.Context, key string, opts backend.Get
 		return nil, 0, err
 	}
 	defer pass.Leave()
+	if err := s.chargeOwnCopy(ctx, key); err != nil {
+		return nil, 0, err
+	}
 	v, err := s.replica.ReadCommitted(ctx, key, opts.Stale)
 	if err != nil {
 		return nil, 0, err
 	}
 	return core.ToEntryCopy(key, &v), max(v.Stamp(), 1), nil
+}
+
+// chargeOwnCopy charges a metered read for this member's copy of the value, which the read holds while it waits for
+// the other owners.
+func (s *Service) chargeOwnCopy(ctx context.Context, key string) error {
+	if !admission.Metered(ctx) {
+		return nil
+	}
+	r := s.replica.Registers(ctx)
+	if !r.Owns(key) {
+		return nil
+	}
+	v, err := r.Peek(key)
+	if err != nil {
+		return nil // The read reports the error, unless other owners can answer it.
+	}
+	return admission.ChargeResult(ctx, len(v.Data))
 }
 
 // Put writes a key and returns its new modify index.

@@ -45,11 +45,16 @@ func (h *Handler) getByState(ctx context.Context, q wire.Query, key string) (*ba
 		case over:
 			return e, q.Index, nil
 		}
+		callerOf(ctx).response.release() // It holds no value while it waits.
 	}
 }
 
 // readKey returns a key and its state.
 func (h *Handler) readKey(ctx context.Context, key string, opts backend.GetOptions) (e *backend.Entry, state blocking.Key, err error) {
+	if h.cfg.MaxValueSize > DefaultMaxValueSize {
+		// Metering costs a local lookup. For smaller values, the node's limit on running calls is low enough.
+		ctx = metered(ctx)
+	}
 	if err = callerOf(ctx).may(ctx, acl.Read, acl.Key, key); err == nil {
 		e, state.Changed, err = h.getWithIndex(ctx, key, opts)
 	}

@@ -244,7 +244,7 @@ func (c *caller) repeatable() bool {
 	return c.endpoint.method == http.MethodGet || c.endpoint.lane == txReadLane || c.audit.onlyReads
 }
 
-// meter is like holdResponse for the result of a change that has not been made yet; see admission.WithMeter.
+// meter is like holdResponse for a call of the backend that is still in progress; see admission.WithMeter.
 func (c *caller) meter(bytes int) error {
 	c.lacks = 0
 	encoded := int64(base64.StdEncoding.EncodedLen(bytes))
@@ -255,7 +255,7 @@ func (c *caller) meter(bytes int) error {
 	return errNoRoom
 }
 
-// metered returns the context for a change that returns values.
+// metered returns the context for a call that returns values.
 func metered(ctx context.Context) context.Context {
 	return admission.WithMeter(ctx, callerOf(ctx).meter)
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 )
 
@@ -281,4 +283,35 @@ func TestChangeWaitsForRoomForItsResult(t *testing.T) {
 		require.Equal(t, http.StatusNotFound, n.Send("GET", "/v1/kv/k", "").Status)
 		require.Len(t, audit.Take(), 1)
 	}
+}
+
+// readCounter counts the gets that have returned a value.
+type readCounter struct {
+	*chord.Instance
+	reads atomic.Int64
+}
+
+func (c *readCounter) GetWithIndex(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, uint64, error) {
+	e, index, err := c.Instance.GetWithIndex(ctx, key, opts)
+	if e != nil {
+		c.reads.Add(1)
+	}
+	return e, index, err
+}
+
+func TestLargeValueIsChargedBeforeTheOwnersAreAsked(t *testing.T) {
+	m := &readCounter{Instance: ringOfOne(t)}
+	n := serve(t, func(c *Config) { c.Backend, c.MaxValueSize = m, 2*DefaultMaxValueSize })
+	value := strings.Repeat("v", 2*freeBytes)
+	n.Send("PUT", "/v1/kv/large", value)
+	n.Send("PUT", "/v1/kv/small", "v")
+	b := n.handler.responses
+	require.NoError(t, b.free.Acquire(t.Context(), maxResponseBytes))
+	got := make(chan apitest.Response, 1)
+	go func() { got <- n.Send("GET", "/v1/kv/large?raw", "") }()
+	require.Eventually(t, func() bool { return b.waiting.Load() == 1 }, 20*time.Second, time.Millisecond)
+	require.Zero(t, m.reads.Load())
+	require.Equal(t, "v", n.Send("GET", "/v1/kv/small?raw", "").Body)
+	b.free.Release(maxResponseBytes)
+	require.Equal(t, value, (<-got).Body)
 }

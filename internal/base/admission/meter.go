@@ -8,11 +8,14 @@ type Meter func(bytes int) error
 
 type meterKey struct{}
 
-// WithMeter returns a context for a call that both reads and changes keys. The caller could not drop a result that
-// is too large and repeat the call, so the call asks m before it changes anything. If m fails, so does the call.
+// WithMeter returns a context for a call that asks m as soon as it knows the size of its result, and before it changes
+// anything. If m fails, so does the call, and the caller may repeat it.
 func WithMeter(ctx context.Context, m Meter) context.Context {
 	return context.WithValue(ctx, meterKey{}, m)
 }
+
+// Metered reports whether ctx has a Meter.
+func Metered(ctx context.Context) bool { return ctx.Value(meterKey{}) != nil }
 
 // ChargeResult calls the Meter of ctx, if it has one.
 func ChargeResult(ctx context.Context, bytes int) error {
