@@ -332,3 +332,33 @@ func TestOlderCellsAreReplaced(t *testing.T) {
 	require.Equal(t, newer, f.has["k003"])
 	require.Equal(t, len(f.keys)-2, f.chosen, "only missing and older cells are fetched")
 }
+
+// dropping is a ring in which the first member that is asked for a cell drops all of its copies, because they are damaged.
+type dropping struct {
+	*fake
+	damaged ring.Node
+}
+
+func (d *dropping) Page(m ring.Node, after string, timeout time.Duration) (Page, error) {
+	if m == d.damaged {
+		return Page{}, nil
+	}
+	return d.fake.Page(m, after, timeout)
+}
+
+func (d *dropping) Cells(m ring.Node, keys []string) ([]*register.Cell, error) {
+	if d.damaged == 0 || d.damaged == m {
+		d.damaged = m
+		return []*register.Cell{nil}, nil
+	}
+	return d.fake.Cells(m, keys)
+}
+
+func TestForcedCopyTurnsToAnotherHolder(t *testing.T) {
+	d := &dropping{fake: newFake(0)}
+	conf := *d.p.Configuration()
+	conf.Forced = true
+	d.p = ring.NewPlacement(&conf)
+	require.NoError(t, Copy(d, d.p, d.self(), Progress{}))
+	require.Len(t, d.has, len(d.keys))
+}

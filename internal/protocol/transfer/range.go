@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -181,8 +182,12 @@ func (c *copier) copyPiece(p *piece) error {
 		}
 		offers := make([]Offer, 0, len(cells))
 		for i, cell := range cells {
-			if cell != nil { // otherwise the source has dropped it in the meantime
+			switch {
+			case cell != nil:
 				offers = append(offers, c.offer(found[i], cell))
+			case c.p.Configuration().Forced: // the copy was damaged, and another source may have the key
+				return errors.New("it has dropped a cell that it had listed")
+			default: // the source has collected or purged it in the meantime
 			}
 		}
 		if err := c.r.Store(offers); err != nil {
