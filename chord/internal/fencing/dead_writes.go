@@ -2,10 +2,12 @@ package fencing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
@@ -32,13 +34,37 @@ func (f *Fencer) RevertDead(ctx context.Context, known Table) error {
 		if err != nil {
 			return err
 		}
-		// NoQuorum means that the cell is unreadable, and the forced removal drops those.
-		if err := f.resolveEach(ctx, tagged, (*register.Shard).Revert, register.Done, register.NoQuorum); err != nil {
+		if err := f.revertReadable(ctx, tagged); err != nil {
 			return err
 		}
 		after, more = page.Next, page.More
 	}
 	return nil
+}
+
+// revertReadable skips the cells that are lost to damage, because the forced removal drops those. After a failed read, it
+// waits until the store knows whether the cell is lost.
+func (f *Fencer) revertReadable(ctx context.Context, keys []string) error {
+	for {
+		damage := f.core.Store.Damage()
+		keys = slices.DeleteFunc(keys, func(key string) bool { return f.isLost(key, damage) })
+		err := f.resolveEach(ctx, keys, (*register.Shard).Revert)
+		if err == nil || !f.core.Damaged() || core.Sleep(ctx, core.IdleInterval) != nil {
+			return err
+		}
+	}
+}
+
+// isLost reports whether a key is in a hole, and unreadable.
+func (f *Fencer) isLost(key string, damage []store.Damage) bool {
+	includesKey := func(h store.Hole) bool { return h.After < key && (key <= h.UpTo || h.UpTo == "") }
+	for _, d := range damage {
+		if slices.ContainsFunc(d.Holes, includesKey) {
+			_, _, err := f.core.Store.Load(key)
+			return errors.Is(err, register.ErrUnreadable)
+		}
+	}
+	return false
 }
 
 // SettleDead makes a quorum decide each write that this member considers dead.
@@ -62,7 +88,7 @@ func (f *Fencer) SettleDead(ctx context.Context) error {
 		for i := range page.Cells {
 			dead[i] = page.Cells[i].Key
 		}
-		if err := f.resolveEach(ctx, dead, rewrite, register.Done); err != nil {
+		if err := f.resolveEach(ctx, dead, rewrite); err != nil {
 			return err
 		}
 		after, more = page.Next, page.More
@@ -76,8 +102,8 @@ const taggedBatchSize = 256
 // keyOperation begins an operation on a key at its shard.
 type keyOperation func(shard *register.Shard, now register.Now, token uint64, key string)
 
-// resolveEach runs an operation for each key, and fails unless all of them end with one of the wanted outcomes.
-func (f *Fencer) resolveEach(ctx context.Context, keys []string, do keyOperation, wanted ...register.Outcome) error {
+// resolveEach runs an operation for each key, and fails unless all of them are done.
+func (f *Fencer) resolveEach(ctx context.Context, keys []string, do keyOperation) error {
 	for batch := range slices.Chunk(keys, taggedBatchSize) {
 		results := make([]<-chan register.Result, len(batch))
 		for i, key := range batch {
@@ -87,7 +113,7 @@ func (f *Fencer) resolveEach(ctx context.Context, keys []string, do keyOperation
 		for i, result := range results {
 			select {
 			case res := <-result:
-				if !slices.Contains(wanted, res.Outcome) {
+				if res.Outcome != register.Done {
 					return fmt.Errorf("resolve a former lock holder's write to %q: %v", batch[i], res.Outcome)
 				}
 			case <-ctx.Done():
