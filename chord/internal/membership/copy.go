@@ -49,7 +49,10 @@ type keyCopier struct {
 // checkpointInterval is how often the copy's progress is saved in the store.
 const checkpointInterval = 2 * time.Second
 
-var errDiskFull = errors.New("its disk is nearly full")
+var (
+	errDiskFull       = errors.New("its disk is nearly full")
+	errCheckingTables = errors.New("it is checking its tables for damage")
+)
 
 // startKeyCopier starts copying for the joint configuration of st.
 func startKeyCopier(r *Reconfigurer, st *core.RingState) *keyCopier {
@@ -63,6 +66,13 @@ func startKeyCopier(r *Reconfigurer, st *core.RingState) *keyCopier {
 func (s *keyCopier) run() {
 	conf := s.st.Placement.Configuration()
 	if conf.New.Has(s.reconfigurer.core.ID) {
+		if conf.Forced {
+			s.Blocked(errCheckingTables)
+			if s.reconfigurer.repair.DropDamage(s.ctx, conf) != nil {
+				return
+			}
+			s.Blocked(nil)
+		}
 		// The copy counts this member among its sources.
 		if barrier.Holds(barrier.CopierVotes) && s.reconfigurer.replica.AwaitVotes(s.ctx, conf.Epoch, "") != nil ||
 			transfer.Copy(s, s.st.Placement, s.reconfigurer.core.ID.Node(), s.loadCheckpoint()) != nil {

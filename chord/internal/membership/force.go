@@ -61,6 +61,9 @@ func (f *forceEnv) reportDamage(report *backend.RemoveReport, drop []ring.ID) er
 	for _, m := range f.Current().Force(drop).New.Members {
 		switch reply := f.replies[m.ID]; {
 		case reply == nil:
+		case !reply.ChecksDamage && f.reconfigurer.core.Peers.Condition(m.ID.Node()) == core.Damaged:
+			return backend.Errorf(backend.NotReady, "", "%q has damaged data, and runs a version that cannot finish a forced removal "+
+				"with it. Upgrade that member first. Nothing was changed", m.Name)
 		case reply.UnknownDamage:
 			return backend.Errorf(backend.NotReady, "", "%q has damaged data, and cannot tell which keys are affected. Stop it, "+
 				"keep its data directory, and remove it too; or use chord-plugin salvage. Nothing was changed", m.Name)

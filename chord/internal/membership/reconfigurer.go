@@ -45,6 +45,7 @@ type Repairer interface {
 	AdoptCells(ctx context.Context, st *core.RingState, cells []transfer.Offer) ([]register.Outcome, error)
 	RaiseFloors(ctx context.Context, bound uint64) error
 	FetchCells(ctx context.Context, epoch uint64, from ring.Node, keys []string, much bool) (*repair.CellsReply, error)
+	DropDamage(ctx context.Context, conf *ring.Configuration) error
 	Unreadable(ctx context.Context) (string, error)
 }
 

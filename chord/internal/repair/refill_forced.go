@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
@@ -24,8 +25,30 @@ type droppedCells struct {
 	keys  []string // quoted keys, or descriptions of ranges
 }
 
+// DropDamage checks all tables, and drops the unreadable cells. A survivor calls it before it copies, because the
+// remaining copies of a key may be too few for a refill afterward. Damage that it cannot drop is left to the refiller.
+func (r *Repairer) DropDamage(ctx context.Context, conf *ring.Configuration) error {
+	r.core.Store.Scrub()
+	for r.core.Store.ScrubReport().Running {
+		if err := core.Sleep(ctx, scrubPoll); err != nil {
+			return err
+		}
+	}
+	for _, d := range r.core.Store.Damage() {
+		if len(d.Holes) == 0 {
+			continue
+		}
+		if err := r.dropHoles(ctx, conf, d); err != nil {
+			r.core.Log.Debug("could not drop damaged cells; will retry", "error", err)
+		}
+	}
+	return ctx.Err()
+}
+
 // dropHoles repairs damage during a forced removal.
-func (r *refiller) dropHoles(ctx context.Context, conf *ring.Configuration, d store.Damage) error {
+func (r *Repairer) dropHoles(ctx context.Context, conf *ring.Configuration, d store.Damage) error {
+	r.dropping.Lock()
+	defer r.dropping.Unlock()
 	var lost []string
 	for _, hole := range d.Holes {
 		keys, err := r.unreadableKeys(ctx, hole)

@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 )
 
 // Replica is the part of replica.Replica that this package uses.
@@ -44,6 +45,7 @@ type Repairer struct {
 	received, given atomic.Uint64
 	unrepaired      atomic.Pointer[string] // see DamageProblem
 	dropped         atomic.Pointer[droppedCells]
+	dropping        chanlock.Mutex // held by dropHoles
 
 	mu sync.Mutex
 	// seen holds the incarnation number of each node that gossip reports alive.
