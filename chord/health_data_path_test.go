@@ -119,7 +119,7 @@ func TestCopyingMemberIsNotReadyAndMissesNoKey(t *testing.T) {
 	})
 }
 
-func TestDamagedMemberIsNamedAndNotReady(t *testing.T) {
+func TestDamagedMembersAreNamedAndKeepTheirCallers(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes, values := openWithTables(t, 3)
@@ -127,7 +127,7 @@ func TestDamagedMemberIsNamedAndNotReady(t *testing.T) {
 		values.requireKey(t, nodes[0], 7, false)
 		verifyDisks(t, nodes[2])
 		eventually(t, func() bool { return conditions(nodes[2])["m0"] == "damaged" }, "a peer names the member")
-		require.False(t, nodes[0].Health().Ready())
+		eventually(t, func() bool { return nodes[0].Health().Ready() }, "the ring needs the member")
 		require.Zero(t, *nodes[2].Health().MayFail)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -72,11 +73,28 @@ func (r *removeCommand) run(ctx context.Context, agent *httpapi.Client, names []
 	if err != nil {
 		return err
 	}
+	if r.force {
+		r.warnOfDroppedKeys(ctx, agent)
+	}
 	if r.json {
 		return printJSON(r.stdout, report)
 	}
 	_, err = fmt.Fprintf(r.stdout, "removed %s; the ring is now at epoch %d with %s\n", quoted(names), after.Epoch, count(len(after.Members), "member"))
 	return err
+}
+
+// warnOfDroppedKeys names the keys whose damaged copies the survivors of a forced removal have dropped.
+func (r *removeCommand) warnOfDroppedKeys(ctx context.Context, agent *httpapi.Client) {
+	statuses, err := withTimeout(ctx, r.clientFlags, agent.Statuses)
+	if err != nil {
+		fmt.Fprintf(r.stderr, "warning: could not ask whether damaged copies were dropped; run chord-plugin status at each survivor: %v\n", err)
+	}
+	for _, id := range slices.Sorted(maps.Keys(statuses)) {
+		if s := statuses[id]; s != nil && s.DroppedKeys != "" {
+			fmt.Fprintf(r.stderr, "warning: %q has dropped its damaged copies of %s. Each has the value of another survivor, or is gone\n",
+				s.Name, s.DroppedKeys)
+		}
+	}
 }
 
 // confirm prints the risk of a forced removal and asks the user to confirm it.
@@ -112,7 +130,8 @@ func riskText(names []string, report *backend.RemoveReport) string {
 			"owners is guaranteed to have the latest value. Such a key may revert to an older value\n"+
 			"or disappear. There is no way to tell afterward which keys were affected.\n", share)
 	} else if len(report.Unreadable) == 0 {
-		b.WriteString("No acknowledged writes will be lost: enough owners of every key remain.\n")
+		b.WriteString("No acknowledged writes will be lost: enough owners of every key remain.\n" +
+			"The exception is damage that the survivors find when they check their disks; this command then names the keys.\n")
 	}
 	if len(report.Unreadable) > 0 {
 		b.WriteString("Damaged copies will be dropped, so these keys may revert to an older value or disappear:\n")

@@ -169,6 +169,8 @@ func statusPairs(s *backend.Status) [][2]string {
 			quorum = "not serving at the moment"
 		case !s.Quorum:
 			quorum = "lost for some keys"
+		case s.NeedsDamaged:
+			quorum = "may be lost for damaged keys"
 		}
 	}
 	return [][2]string{

@@ -59,6 +59,17 @@ func (l liveness) hasQuorum(conf *ring.Configuration) bool {
 	return conf.Covers(l.working)
 }
 
+// needsDamaged reports whether some quorums exist only if members with damaged data count.
+func (l liveness) needsDamaged(conf *ring.Configuration) bool {
+	return l.hasQuorum(conf) && !beingForced(conf) && !conf.Covers(l.intact)
+}
+
+// shouldGetCallers reports whether a member holds its copies, or is damaged while the ring needs it. All members
+// that serve may be damaged, and one bad key must not take all of them out of a load balancer.
+func (l liveness) shouldGetCallers(m ring.Member, conf *ring.Configuration) bool {
+	return l.reliable(m) || (l.conditions[m.ID] == core.Damaged && l.needsDamaged(conf))
+}
+
 // namesWithout returns the sorted names of the members that lack a property.
 func namesWithout(members []ring.Member, property func(ring.Member) bool) (names []string) {
 	for _, m := range members {
@@ -73,7 +84,7 @@ func namesWithout(members []ring.Member, property func(ring.Member) bool) (names
 // report sets the fields of s that say whether all keys are available and what else may fail.
 func (l liveness) report(conf *ring.Configuration, s *backend.Status) {
 	s.Quorum = l.hasQuorum(conf)
-	s.NeedsDamaged = s.Quorum && !beingForced(conf) && !conf.Covers(l.intact)
+	s.NeedsDamaged = l.needsDamaged(conf)
 	mayFail := ring.MaxMembers
 	for _, side := range conf.Sides() {
 		mayFail = min(mayFail, l.margin(side))

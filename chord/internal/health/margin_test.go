@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
@@ -121,4 +122,12 @@ func TestNegativeMargin(t *testing.T) {
 			require.Equal(t, -fewest, without(mask).margin(side), "zones %s, down %b", zones, mask)
 		}
 	}
+}
+
+func TestDamagedMemberGetsCallersOnlyIfTheRingNeedsIt(t *testing.T) {
+	conf, damaged := layout("---"), ring.Member{ID: memberID(0)}
+	live := liveness{dependent: memberSet(0), conditions: map[ring.ID]core.Condition{damaged.ID: core.Damaged}}
+	require.False(t, live.shouldGetCallers(damaged, conf))
+	live.down = memberSet(1)
+	require.True(t, live.shouldGetCallers(damaged, conf))
 }

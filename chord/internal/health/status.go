@@ -67,6 +67,7 @@ func (mon *Monitor) Health() *backend.Status {
 			}
 		}
 		s.Halted, s.Copies = halted(conf), zonedCopies(conf)
+		s.DroppedKeys = mon.repair.Dropped(conf)
 		if failed == nil {
 			live.report(conf, s)
 			if all := mon.unhealthy(conf, live); len(all) > 0 {
@@ -97,7 +98,7 @@ func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
 	switch {
 	case halted(conf):
 		return "the ring serves no keys at the moment"
-	case mon.core.Role == mesh.RoleMember && !conf.Sides()[0].Has(mon.core.ID) && !mon.membership.Leaving(), !live.reliable(ring.Member{ID: mon.core.ID}):
+	case mon.core.Role == mesh.RoleMember && !conf.Sides()[0].Has(mon.core.ID) && !mon.membership.Leaving(), !live.shouldGetCallers(ring.Member{ID: mon.core.ID}, conf):
 		return "this member does not hold all of its copies yet"
 	case !live.hasQuorum(conf):
 		return "too few members answer this node"

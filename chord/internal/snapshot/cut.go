@@ -113,7 +113,8 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		case try == plan.tries && errors.Is(err, errViewsInUse):
 			return backend.Errorf(backend.NotReady, "", "%w; try again when one of them has finished", errViewsInUse)
 		case try == plan.tries:
-			return backend.Errorf(backend.NotReady, "", "no consistent view of the ring after %d tries; see chord-plugin status, and check the load: %w", try, err)
+			return backend.Errorf(backend.NotReady, "", "no consistent view of the ring after %d tries%s; see chord-plugin status, and check the load: %w",
+				try, s.core.DamageNote(""), err)
 		}
 		backoff := time.Duration(try) * retryDelay
 		backoff = backoff/2 + rand.N(backoff)

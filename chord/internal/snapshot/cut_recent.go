@@ -70,7 +70,8 @@ func (r *ringViews) ReadCurrent(keys []string) ([]register.Value, error) {
 	return values, core.ForEach(len(keys), func(i int) error {
 		res, err := r.snapshotter.replica.Read(r.ctx, keys[i], false)
 		if err != nil { // omit the key, which the caller may not be allowed to read
-			return backend.Errorf(backend.CodeOf(err), "", "a key cannot be read; see chord-plugin status, and check the load")
+			return backend.Errorf(backend.CodeOf(err), "", "a key cannot be read%s; see chord-plugin status, and check the load",
+				r.snapshotter.core.DamageNote(""))
 		}
 		values[i].Lineage = res.Value.Lineage
 		return nil
