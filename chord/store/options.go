@@ -9,6 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/openfiles"
 )
 
 // The defaults and limits of Options.
@@ -137,7 +139,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		MemTableSize:                s.opts.memTable,
 		MemTableStopWritesThreshold: memTables,
 		L0StopWritesThreshold:       math.MaxInt32, // see awaitCompactions
-		MaxOpenFiles:                512,
+		MaxOpenFiles:                openfiles.Tables(openfiles.Limit()),
 		CompactionConcurrencyRange:  s.compactionConcurrency,
 		LBaseMaxBytes:               int64(s.volume.atOpen.scale(baseLevelBytes)),
 		Logger:                      pebbleLogger{log: s.log, disk: s.disk},

@@ -7,12 +7,10 @@ const (
 	// maxNodeFiles also covers the 1,088 connections that the mesh can have in the largest rings.
 	maxNodeFiles = 2048
 	// httpFiles is how many HTTP gets even if the node is then left with less than nodeFiles. Such a limit suits
-	// only a small store in a small ring.
+	// only a small ring, and the store then keeps fewer tables open.
 	httpFiles = 768
 	// minFiles is the limit on open files below which the node warns.
 	minFiles = 4096
-	// maxFiles stands in for a higher limit, or for none.
-	maxFiles = 1 << 20
 	// minConns is the least that a listener needs to keep a reserve.
 	minConns = 16
 )

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/internal/base/connlimit"
+	"github.com/chord-plugin/chord-plugin/internal/base/openfiles"
 )
 
 func TestShareFiles(t *testing.T) {
@@ -18,5 +19,6 @@ func TestShareFiles(t *testing.T) {
 		s := shareFiles(c.limit, Standalone)
 		require.GreaterOrEqual(t, s.api*int(connlimit.Low)/32, c.blockingQueries, c.limit)
 		require.Equal(t, c.kept, c.limit-s.api-s.socket-s.metrics, c.limit)
+		require.LessOrEqual(t, openfiles.Tables(c.limit), c.kept/2, "the store's tables fit beside all connections")
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/agent/kube"
+	"github.com/chord-plugin/chord-plugin/internal/base/openfiles"
 )
 
 // Node is a running node and its optional HTTP API. It is the plugin.Stopper and backend.Admin that a host
@@ -98,7 +99,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	if warning := c.memoryWarning(); warning != "" {
 		logger.Warn(warning)
 	}
-	files := fileLimit()
+	files := openfiles.Limit()
 	if n.conns = shareFiles(files, c.place); files < minFiles {
 		logger.Warn("the limit on open files is low; raise it with ulimit -n or LimitNOFILE", "limit", files, "recommended", minFiles, "http_connections", n.conns.api)
 	}

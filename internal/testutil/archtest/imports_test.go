@@ -26,7 +26,7 @@ var allowedImports = map[string][]string{
 	"chord/fence":         {"chord/register", "chord/ring"},
 	"chord/txn":           {"chord/register"},
 	"chord/session":       {"chord/register", "chord/txn"},
-	"chord/store":         {"chord/ring", "chord/register", "internal/base/diskspace", "internal/base/tick", barriers},
+	"chord/store":         {"chord/ring", "chord/register", "internal/base/diskspace", "internal/base/openfiles", "internal/base/tick", barriers},
 	"gossip":              {"chord/ring", "internal/base/chanlock", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
 	"mesh":                {"chord/ring", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck"},
 	"chord": {
