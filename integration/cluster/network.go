@@ -1,13 +1,18 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
+
+// proxyTries is how many pairs of ports a proxy tries.
+const proxyTries = 5
 
 // Network injects partitions and delays between the members of a ring. Each member is reachable only
 // through a proxy, which identifies the sending process of every connection and packet, and holds or drops
@@ -44,6 +49,10 @@ func newNetwork(members []*Member) (*Network, error) {
 	n := &Network{members: members, closed: make(chan struct{}), changed: make(chan struct{}), linkDelays: map[[2]*Member]time.Duration{}}
 	for _, m := range members {
 		p, err := newProxy(n, m)
+		// A child process that is just starting may have inherited the listener with which a port was probed.
+		for try := 1; try < proxyTries && errors.Is(err, syscall.EADDRINUSE); try++ {
+			p, err = newProxy(n, m)
+		}
 		if err != nil {
 			n.close()
 			return nil, fmt.Errorf("proxy of member %q: %w", m.Name, err)
