@@ -66,6 +66,26 @@ func pinExtended[T any](f *wiretest.File, name string, older func(*T)) {
 	}
 }
 
+// pinProgress pins a member's progress with the fields of each release.
+func pinProgress() goldenCall {
+	call := pinCall[[]byte, membership.ProgressReply](core.CallProgress, "progress")
+	call.check = func(f *wiretest.File) {
+		pinExtended[[]byte](f, "request", nil)
+		withoutDamage := func(r *membership.ProgressReply) { r.ChecksDamage, r.Unreadable, r.UnknownDamage = false, "", false }
+		reply := wiretest.Reflective[membership.ProgressReply](mesh.Marshal, mesh.Unmarshal)
+		reply.Adjust = func(r *membership.ProgressReply) {
+			withoutDamage(r)
+			r.Zone, r.Unconfirmed = "", nil
+		}
+		reply.Struct(f, "reply")
+		extended := wiretest.Fill[membership.ProgressReply]()
+		withoutDamage(&extended)
+		reply.Value(f, "reply extended", extended)
+		reply.Value(f, "reply with damage", wiretest.Fill[membership.ProgressReply]())
+	}
+	return call
+}
+
 // pinStatus pins the status with and without the fields for zones. Without them, it must encode as it does
 // on members that predate zones.
 func pinStatus() goldenCall {
@@ -77,15 +97,19 @@ func pinStatus() goldenCall {
 		zoneless.Adjust = func(s *backend.Status) {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
 			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy, s.Snapshots = false, false, "", nil, nil
+			s.NeedsDamaged, s.DroppedKeys = false, ""
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
 		status.Snapshots = nil      // the agent adds it, so it never crosses the mesh
+		damaged := status
+		status.NeedsDamaged, status.DroppedKeys = false, ""
 		extended := status
 		status.NotReady, status.Unhealthy = "", nil
 		reply.Value(f, "reply with zones", status)
 		reply.Value(f, "reply with conditions", extended)
+		reply.Value(f, "reply with damage", damaged)
 	}
 	return call
 }
@@ -100,7 +124,7 @@ var goldenCalls = []goldenCall{
 	pinCall[string, health.InspectReply](core.CallInspect, "inspect"),
 	pinCall[membership.ChainRequest, membership.ChainReply](core.CallChain, "chain"),
 	pinExtendedCall[membership.ChangeRequest, []byte](core.CallChangeRing, "change-ring", func(r *membership.ChangeRequest) { r.Confirm = "" }, nil),
-	pinExtendedCall[[]byte](core.CallProgress, "progress", nil, func(r *membership.ProgressReply) { r.Zone, r.Unconfirmed = "", nil }),
+	pinProgress(),
 	pinCall[membership.ImposeRequest, []byte](core.CallImpose, "impose"),
 	pinCall[repair.PageRequest, repair.PageReply](core.CallPage, "page"),
 	pinCall[repair.CellsRequest, repair.CellsReply](core.CallCells, "cells"),
