@@ -114,11 +114,11 @@ func (m *machine) damage(where func(table []byte) int) {
 
 // moveCellsToTables makes a member flush its memtables.
 func (m *machine) moveCellsToTables() {
-	s := m.core().Store
-	if s == nil {
+	if !m.up() || m.core().Store == nil {
 		return
 	}
-	for s.Scrub(); s.ScrubReport().Running && s.Failed() == nil; {
+	c := m.core()
+	for c.Store.Scrub(); c.Store.ScrubReport().Running && c.Context().Err() == nil; {
 		time.Sleep(10 * ms)
 	}
 }

@@ -71,8 +71,8 @@ func failReads(m *machine) (heal func()) {
 
 // scrub has a member read its tables, if it has a store.
 func (m *machine) scrub() {
-	if s := m.core().Store; s != nil {
-		s.Scrub()
+	if m.up() && m.core().Store != nil {
+		m.core().Store.Scrub()
 	}
 }
 
