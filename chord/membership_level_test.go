@@ -90,6 +90,9 @@ func testLevelIsCappedByClient(t *testing.T) {
 	eventually(t, func() bool { return nodes[1].core.AtLevel(2) }, "the level rises")
 	require.Equal(t, 2, status(t, nodes[1]).Level)
 	put(t, client, "k", "v")
+	// A member that has just been cut off takes the client for dead, so the others must object for it.
+	progress := nodes[1].membership.RequestProgress(within(t, testTimeout), nodes[1].core.State().Placement.Configuration(), nil)
+	require.Equal(t, 2, progress[nodes[2].ID()].Level)
 	require.NoError(t, client.Close())
 	eventually(t, func() bool { return nodes[1].core.AtLevel(ring.Level) }, "the level rises again without the client")
 }

@@ -48,6 +48,23 @@ func (r *Reconfigurer) UpgradeBlockers(conf *ring.Configuration) string {
 	return ""
 }
 
+// acceptableLevel returns the highest level that this member allows, and that shuts out no running client that it knows
+// of. The member that raises the level may just have been cut off, and so take those clients for dead.
+func (r *Reconfigurer) acceptableLevel(conf *ring.Configuration) int {
+	level := r.core.AllowedLevel()
+	if level <= conf.Level {
+		return level
+	}
+	for _, g := range r.core.Gossip.Members() {
+		_, member := conf.Member(g.ID)
+		up := g.State == gossip.Alive || g.State == gossip.Suspect
+		if up && !member {
+			level = min(level, ring.SupportedLevel(g.Level))
+		}
+	}
+	return level
+}
+
 // clientWindow returns how long a running client may need to find a member that has restarted. It allows as
 // long for noticing that the previous process is gone as for contacting its address again.
 func (r *Reconfigurer) clientWindow() time.Duration { return 2 * r.core.Gossip.RejoinWindow() }

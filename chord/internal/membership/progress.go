@@ -30,7 +30,8 @@ type ProgressReply struct {
 	Held string
 	// Clean is set once the member has purged all keys that it does not own.
 	Clean bool
-	// Level is the highest ring level that the member supports. The first release leaves it 0.
+	// Level is the highest ring level that the member and the running clients that it knows of support. The first
+	// release leaves it 0.
 	Level int
 	// Fences is the member's fence table, if the request was withFences.
 	Fences fencing.Table `codec:",omitempty"`
@@ -68,7 +69,8 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply := &ProgressReply{Epoch: st.Placement.Configuration().Epoch, Clean: st.Purged(), Level: r.core.AllowedLevel()}
+	conf := st.Placement.Configuration()
+	reply := &ProgressReply{Epoch: conf.Epoch, Clean: st.Purged(), Level: r.acceptableLevel(conf)}
 	if s := r.copierFor(st); s != nil {
 		reply.Synced = s.done.Load() && r.core.InQuorum()
 		reply.Sync, reply.Held = s.progress()
