@@ -51,6 +51,8 @@ type process struct {
 	node *chord.Instance // nil while it starts
 	api  *api            // nil until it is first used
 	dead bool
+	// ending is set from its death until its machine has the disk that it left behind.
+	ending bool
 	// mayExit is set after a fault that the node answers by stopping.
 	mayExit bool
 	// lastStalled is when it last waited for a stalled disk.
@@ -138,6 +140,9 @@ func together(machines []*machine, f func(*machine)) {
 func (m *machine) start() {
 	if m.proc != nil {
 		m.proc.kill() // in case its supervisor has started it meanwhile
+		for m.proc.ending {
+			time.Sleep(ms)
+		}
 	}
 	w, p := m.w, &process{machine: m, host: m.w.net.Host(m.name)}
 	m.proc, w.lastStart, m.lastFault = p, w.now(), w.now()
@@ -253,10 +258,11 @@ func (p *process) end(how string, disconnect func(), unsynced int) {
 	if p.dead {
 		return
 	}
-	p.dead = true
+	p.dead, p.ending = true, true
 	p.w.logf("%s %s", how, p)
 	disconnect()
 	p.disk.files = p.disk.image(unsynced)
+	p.ending = false
 	if p.node != nil {
 		go p.node.Close()
 	}
