@@ -305,7 +305,7 @@ func (r *refiller) refillKey(ctx context.Context, key string) error {
 	select {
 	case res := <-result:
 		if res.Outcome != register.Done {
-			return fmt.Errorf("the key %q cannot be rewritten (%v)", key, res.Outcome)
+			return fmt.Errorf("rewriting a key: %v", res.Outcome) // status shows this to callers who may not read the key
 		}
 		r.countReceived(1)
 		return errors.Join(r.core.Flush(ctx), core.Throttle(ctx, r.limit, core.KeyCost+res.Value.Size()))
