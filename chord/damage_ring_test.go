@@ -37,7 +37,7 @@ func awaitRepair(t *testing.T, nodes ...*Node) {
 	}
 }
 
-// One block holds the first and the last key, so its hole includes that of the other member.
+// One block holds the first and the last key, so its hole includes the other member's hole.
 func TestOverlappingHolesAreRepaired(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {

@@ -22,7 +22,7 @@ const (
 var errDiskUnreadable = errors.New("the disk fails all reads")
 
 // reread repeats a read of a file that has failed with EIO, until it ends otherwise or for as long as wanted returns
-// true. A final EIO is that of a bad sector, unless the error also wraps errDiskUnreadable.
+// true. A final EIO means a bad sector, unless the error also wraps errDiskUnreadable.
 func (d *disk) reread(name string, read func() error, wanted func() bool) error {
 	for {
 		err := read()

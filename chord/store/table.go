@@ -173,7 +173,7 @@ func (c *tableChecker) ReadAt(_ context.Context, p []byte, off int64) error {
 	return err
 }
 
-// confirm runs a read, and makes sure that an EIO is that of a bad sector. An error that says nothing about the table
+// confirm runs a read, and makes sure that an EIO comes from a bad sector. An error that says nothing about the table
 // aborts the examination.
 func (c *tableChecker) confirm(read func() error) error {
 	err := read()
