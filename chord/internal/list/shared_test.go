@@ -25,21 +25,23 @@ func TestSharedListing(t *testing.T) {
 		}
 		return &backend.ListResult{Index: uint64(lists)}, nil, nil
 	}
-	results := make(chan uint64, 20)
-	ask := func(ctx context.Context, list func(*listing.Cache) (*backend.ListResult, *listing.Cache, error)) {
+	// The first caller has its own channel, because the next batch may be answered before it returns.
+	first, results := make(chan uint64, 1), make(chan uint64, 20)
+	type listFunc = func(*listing.Cache) (*backend.ListResult, *listing.Cache, error)
+	ask := func(ctx context.Context, list listFunc, results chan<- uint64) {
 		if res, err := s.share(ctx, q, list); err == nil {
 			results <- res.Index
 		} else {
 			results <- 0
 		}
 	}
-	go ask(t.Context(), list)
+	go ask(t.Context(), list, first)
 	<-began
 	gone, leave := context.WithCancel(t.Context())
 	over := func(*listing.Cache) (*backend.ListResult, *listing.Cache, error) { return nil, nil, context.Canceled }
-	go ask(gone, over)
+	go ask(gone, over, results)
 	for range 10 {
-		go ask(t.Context(), list)
+		go ask(t.Context(), list, results)
 	}
 	require.Eventually(t, func() bool {
 		s.mu.Lock()
@@ -49,7 +51,7 @@ func TestSharedListing(t *testing.T) {
 	leave()
 	require.Zero(t, <-results)
 	close(proceed)
-	require.EqualValues(t, 1, <-results)
+	require.EqualValues(t, 1, <-first)
 	for range 10 {
 		require.EqualValues(t, 2, <-results)
 	}
