@@ -105,6 +105,9 @@ type Configuration struct {
 // Joint reports whether a ring change is in progress.
 func (c *Configuration) Joint() bool { return c.Old != nil }
 
+// BeingForced reports whether the survivors of a forced removal are still copying from each other.
+func (c *Configuration) BeingForced() bool { return c.Forced && c.Joint() }
+
 // Sides returns New, preceded by Old if the configuration is joint.
 func (c *Configuration) Sides() []*Side {
 	if c.Old != nil {

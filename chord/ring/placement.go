@@ -131,7 +131,7 @@ func (p *Placement) Group(key string) Group {
 	}
 	var points [MaxReplicas]ID
 	hashes(key, copies, &points)
-	g := Group{suspended: p.config.Forced && p.config.Joint()}
+	g := Group{suspended: p.config.BeingForced()}
 	var idx [MaxReplicas]int
 	// Start with New, so that the first owner is the primary in New.
 	for s := len(p.sides) - 1; s >= 0; s-- {

@@ -140,7 +140,7 @@ func (s *salvager) judgeRing() error {
 	if s.conf.Restoring != "" {
 		s.doubt("all keys", "a restore had not finished, so the ring held only a part of the old or the new keys; prefer the snapshot that was being restored")
 	}
-	if s.conf.Forced && s.conf.Joint() {
+	if s.conf.BeingForced() {
 		s.doubt("all keys", "a forced removal had not finished; "+effect)
 	}
 	d, _, err := s.lookUp(ringKey)

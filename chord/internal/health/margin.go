@@ -61,7 +61,7 @@ func (l liveness) hasQuorum(conf *ring.Configuration) bool {
 
 // needsDamaged reports whether some quorums exist only if members with damaged data count.
 func (l liveness) needsDamaged(conf *ring.Configuration) bool {
-	return l.hasQuorum(conf) && !beingForced(conf) && !conf.Covers(l.intact)
+	return l.hasQuorum(conf) && !conf.BeingForced() && !conf.Covers(l.intact)
 }
 
 // shouldGetCallers reports whether a member holds its copies, or is damaged while the ring needs it. All members

@@ -105,7 +105,7 @@ func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 			texts = append(texts, fmt.Sprintf("the forced removal has dropped this member's damaged copies of %s. Check those keys: "+
 				"each has the value of another survivor, or is gone", keys))
 		}
-		if beingForced(conf) {
+		if conf.BeingForced() {
 			texts = append(texts, "members were removed by force: the ring is unavailable until the survivors have copied all keys from each other. If a survivor cannot finish, stop it and remove it by force too")
 		}
 	}
@@ -188,8 +188,5 @@ func describeSkew(d time.Duration) string {
 
 // halted reports whether the whole ring is out of service, for a restore or a forced removal.
 func halted(conf *ring.Configuration) bool {
-	return core.CheckNotRestoring(conf) != nil || beingForced(conf)
+	return core.CheckNotRestoring(conf) != nil || conf.BeingForced()
 }
-
-// beingForced reports whether the survivors of a forced removal are still copying from each other.
-func beingForced(conf *ring.Configuration) bool { return conf.Forced && conf.Joint() }

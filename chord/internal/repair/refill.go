@@ -154,7 +154,7 @@ func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damag
 	if len(d.Holes) == 0 {
 		return r.core.Store.Repair(d, nil)
 	}
-	if conf := st.Placement.Configuration(); conf.Forced && conf.Joint() {
+	if conf := st.Placement.Configuration(); conf.BeingForced() {
 		return r.dropHoles(ctx, conf, d)
 	}
 	if d.Serial > r.serial {

@@ -70,7 +70,7 @@ func interruption(conf *ring.Configuration) string {
 	switch {
 	case conf.Restoring != "":
 		return "the restore of a snapshot"
-	case conf.Forced && conf.Joint():
+	case conf.BeingForced():
 		return "a forced removal of members"
 	}
 	return ""

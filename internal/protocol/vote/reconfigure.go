@@ -36,7 +36,7 @@ func (m *Member) keepsVotes(layout uint64, members []ring.Node) bool {
 }
 
 // forced reports whether a forced removal is in progress, during which no register has a quorum.
-func (m *Member) forced() bool { return m.conf.Forced && m.conf.Joint() }
+func (m *Member) forced() bool { return m.conf.BeingForced() }
 
 // leftToSurvivors reports whether only the survivors' positions may close v. Each survivor applies its own part,
 // so an outcome that arrives late must not make one of them differ.
