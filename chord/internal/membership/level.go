@@ -22,20 +22,15 @@ func (r *Reconfigurer) UpgradeBlockers(conf *ring.Configuration) string {
 	if next > r.core.AllowedLevel() {
 		return fmt.Sprintf("level %d is held back by max_ring_level on %s; remove that setting from all members once you no longer need to roll back", next, r.core.Name)
 	}
-	supports := map[ring.ID]bool{}
+	memberLevels, clients := r.runningNodes(conf)
 	var blockers []string
-	for _, g := range r.core.Gossip.Members() {
-		_, member := conf.Member(g.ID)
-		up := g.State == gossip.Alive || g.State == gossip.Suspect
-		switch {
-		case up && ring.SupportedLevel(g.Level) >= next:
-			supports[g.ID] = true
-		case up && !member:
+	for _, g := range clients {
+		if ring.SupportedLevel(g.Level) < next {
 			blockers = append(blockers, fmt.Sprintf("%s (%s, %s)", g.Name, g.Role, g.Version))
 		}
 	}
 	for _, m := range conf.All() {
-		if !supports[m.ID] {
+		if memberLevels[m.ID] < next {
 			blockers = append(blockers, m.Name)
 		}
 	}
@@ -55,14 +50,27 @@ func (r *Reconfigurer) acceptableLevel(conf *ring.Configuration) int {
 	if level <= conf.Level {
 		return level
 	}
-	for _, g := range r.core.Gossip.Members() {
-		_, member := conf.Member(g.ID)
-		up := g.State == gossip.Alive || g.State == gossip.Suspect
-		if up && !member {
-			level = min(level, ring.SupportedLevel(g.Level))
-		}
+	_, clients := r.runningNodes(conf)
+	for _, g := range clients {
+		level = min(level, ring.SupportedLevel(g.Level))
 	}
 	return level
+}
+
+// runningNodes returns the level that each running member of conf supports, and all other running nodes.
+func (r *Reconfigurer) runningNodes(conf *ring.Configuration) (memberLevels map[ring.ID]int, clients []gossip.Node) {
+	memberLevels = map[ring.ID]int{}
+	for _, g := range r.core.Gossip.Members() {
+		if g.State != gossip.Alive && g.State != gossip.Suspect {
+			continue
+		}
+		if _, member := conf.Member(g.ID); member {
+			memberLevels[g.ID] = ring.SupportedLevel(g.Level)
+		} else {
+			clients = append(clients, g)
+		}
+	}
+	return memberLevels, clients
 }
 
 // clientWindow returns how long a running client may need to find a member that has restarted. It allows as
