@@ -25,10 +25,8 @@ const (
 	// backupTries is how many times a backup asks the members to pause together. A busy member may not
 	// pause in time.
 	backupTries = 20
-	// listTries is the same for a listing, which has a fallback. backupViews is how many of a member's
-	// views listings and exports leave free for backups.
-	listTries   = 4
-	backupViews = 2
+	// listTries is the same for a listing, which has a fallback.
+	listTries = 4
 	// aheadPages is cutPlan.ahead for a backup: about 100,000 keys, which take a fraction of a second. A
 	// listing over HTTP needs none, as it reads all keys before it sends any.
 	aheadPages = 25
@@ -39,8 +37,6 @@ const (
 	// minTombstoneAge is the minimum time for which all members remember a deletion.
 	minTombstoneAge = time.Minute
 )
-
-var errViewsInUse = errors.New("other snapshots, exports or long listings are using the members' views")
 
 // A cutPlan holds the parameters for taking a consistent cut.
 type cutPlan struct {
@@ -61,14 +57,14 @@ type cutPlan struct {
 // The plans of a backup and of a listing.
 var (
 	backupPlan  = cutPlan{tries: backupTries, ahead: aheadPages, renew: viewIdleTimeout / 4}
-	listingPlan = cutPlan{tries: listTries, leave: backupViews, renew: viewIdleTimeout / 4}
+	listingPlan = cutPlan{tries: listTries, leave: admission.BackupViews, renew: viewIdleTimeout / 4}
 )
 
 // ReadInstant calls do with a consistent cut of the ring. It implements backend.Instant.
 func (s *Snapshotter) ReadInstant(ctx context.Context, do func(at backend.Instance) error) error {
 	plan := backupPlan
 	if !admission.MayUseReserve(ctx) {
-		plan.leave = backupViews
+		plan.leave = admission.BackupViews
 	}
 	return s.withCut(ctx, plan, func(at *ringCut) error { return do(at) })
 }
@@ -110,8 +106,8 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		switch {
 		case !undecided && !errors.Is(err, cut.ErrNotPaused) && !errors.Is(err, cut.ErrViewsLost):
 			return cutError(ctx, err)
-		case try == plan.tries && errors.Is(err, errViewsInUse):
-			return backend.Errorf(backend.NotReady, "", "%w; try again when one of them has finished", errViewsInUse)
+		case try == plan.tries && errors.Is(err, admission.ErrViewsInUse):
+			return backend.Errorf(backend.NotReady, "", "%w; try again when one of them has finished", admission.ErrViewsInUse)
 		case try == plan.tries:
 			return backend.Errorf(backend.NotReady, "", "no consistent view of the ring after %d tries%s; see chord-plugin status, and check the load: %w",
 				try, s.core.DamageNote(""), err)
@@ -119,7 +115,8 @@ func (s *Snapshotter) withCut(ctx context.Context, plan cutPlan, do func(at *rin
 		backoff := time.Duration(try) * retryDelay
 		backoff = backoff/2 + rand.N(backoff)
 		// In a large ring, the members that pause first can block the status that the others' votes wait for.
-		blocked := errors.Is(err, cut.ErrNotPaused) && !errors.Is(err, errViewsInUse) && !s.core.State().Placement.Configuration().New.FullyReplicated()
+		notPaused := errors.Is(err, cut.ErrNotPaused) && !errors.Is(err, admission.ErrViewsInUse)
+		blocked := notPaused && !s.core.State().Placement.Configuration().New.FullyReplicated()
 		if plan.holdWriters = plan.holdWriters || undecided || blocked; plan.holdWriters {
 			backoff += s.list.PauseCooldown(ctx, plan.prefix)
 		}
@@ -289,7 +286,7 @@ func (r *ringViews) open() (*ringCut, error) {
 	}
 	members, err := cut.PauseAll(r)
 	if errors.Is(err, cut.ErrNotPaused) && r.full.Load() {
-		return nil, fmt.Errorf("%w: %w", errViewsInUse, err)
+		return nil, fmt.Errorf("%w: %w", admission.ErrViewsInUse, err)
 	}
 	if errors.Is(err, cut.ErrRestoring) {
 		return nil, core.CheckNotRestoring(r.Placement().Configuration())

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/proximity"
@@ -33,7 +34,7 @@ const (
 	pauseTrips = 4
 	// maxViews is how many views a member keeps at once. viewIdleTimeout is how long it keeps a view that
 	// is not being read.
-	maxViews        = 4
+	maxViews        = admission.ExportViews + admission.BackupViews
 	viewIdleTimeout = 2 * time.Minute
 )
 

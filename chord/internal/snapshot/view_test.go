@@ -122,7 +122,7 @@ func TestListingsLeaveViewsForBackups(t *testing.T) {
 	n, ctx := openRing(t, 1)[0], ringtest.Within(t, ringtest.Timeout)
 	var nest func(open int) error
 	nest = func(open int) error {
-		if open < maxViews-backupViews {
+		if open < admission.ExportViews {
 			return n.snapshot.ReadInstant(ctx, func(backend.Instance) error { return nest(open + 1) })
 		}
 		require.ErrorIs(t, n.snapshot.ListStream(ctx, "", false, func(backend.ListWalk) error { return nil }), backend.ErrNotReady)
@@ -148,12 +148,16 @@ func TestExportsLeaveViewsForBackups(t *testing.T) {
 	s := openRing(t, 1)[0].snapshot
 	ctx := ringtest.Within(t, ringtest.Timeout)
 	export := admission.WithoutReserve(ctx)
-	require.NoError(t, s.ReadInstant(export, func(backend.Instance) error {
-		return s.ReadInstant(export, func(at backend.Instance) error {
-			third := at.(*ringCut).cutPlan
-			third.tries = 1
-			require.ErrorContains(t, s.withCut(ctx, third, func(*ringCut) error { return nil }), errViewsInUse.Error())
+	var nest func(open int) error
+	nest = func(open int) error {
+		if open < 4 {
+			return s.ReadInstant(export, func(backend.Instance) error { return nest(open + 1) })
+		}
+		fifth := cutPlan{tries: 1, leave: admission.BackupViews}
+		require.ErrorIs(t, s.withCut(ctx, fifth, func(*ringCut) error { return nil }), admission.ErrViewsInUse)
+		return s.ReadInstant(ctx, func(backend.Instance) error {
 			return s.ReadInstant(ctx, func(backend.Instance) error { return nil })
 		})
-	}))
+	}
+	require.NoError(t, nest(0))
 }

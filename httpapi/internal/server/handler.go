@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/catalog"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 )
 
 // The defaults of Config.
@@ -165,7 +166,7 @@ func New(cfg Config) *Handler {
 		responses:    newBudget("responses", maxResponseBytes),
 		monitoring:   make(chan struct{}, maxOperator),
 		owner:        make(chan struct{}, maxOwner),
-		exporting:    make(chan struct{}, exportViews),
+		exporting:    make(chan struct{}, admission.ExportViews),
 		listings:     make(chan struct{}, maxListings),
 		snapshots:    make(chan struct{}, maxSnapshots),
 		capabilities: backend.CapabilitiesOf(cfg.Backend),

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -19,8 +18,6 @@ import (
 const (
 	// maxSnapshots is how many snapshots may be taken or restored at once.
 	maxSnapshots = 4
-	// exportViews is how many of the ring's views exports can use.
-	exportViews = 2
 	// An export pins the members' files, so it may take Config.MaxTimeout, plus a second for every exportRate
 	// bytes that it has sent.
 	exportRate = 256 << 10
@@ -28,10 +25,8 @@ const (
 	snapshotStall = 3 * time.Minute
 	// snapshotBuffer is the size of the write buffer for a snapshot, in bytes.
 	snapshotBuffer = 64 << 10
-	// viewsInUse is in the error of a backend whose members have no view to spare, and viewRetry is the delay
-	// before the next try.
-	viewsInUse = "are using the members' views"
-	viewRetry  = 100 * time.Millisecond
+	// viewRetry is the delay before the next try if the members have no view to spare.
+	viewRetry = 100 * time.Millisecond
 )
 
 // streamConn is a connection without an overall deadline. Each read and write has its own timeout, so only
@@ -146,7 +141,7 @@ func (h *Handler) readInstant(ctx context.Context, from backend.Instant, whole b
 	}
 	for {
 		err := from.ReadInstant(ctx, do)
-		if backend.CodeOf(err) != backend.NotReady || !strings.Contains(err.Error(), viewsInUse) {
+		if !errors.Is(err, admission.ErrViewsInUse) {
 			return err
 		}
 		select {

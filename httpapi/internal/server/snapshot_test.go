@@ -34,16 +34,19 @@ func TestExportsWaitForAView(t *testing.T) {
 	n := serve(t, func(c *Config) { c.Backend = m })
 	got := make(chan apitest.Response, exports)
 	elsewhere := admission.WithoutReserve(t.Context()) // Exports at other agents use the same views.
-	require.NoError(t, m.ReadInstant(elsewhere, func(backend.Instance) error {
-		return m.ReadInstant(elsewhere, func(backend.Instance) error {
-			for range exports {
-				go func() { got <- n.Send("GET", "/v1/snapshot?prefix=", "") }()
-			}
-			require.ErrorContains(t, <-m.refusals, viewsInUse)
-			require.Equal(t, http.StatusOK, n.Send("GET", "/v1/snapshot", "").Status, "a backup does not queue")
-			return nil
-		})
-	}))
+	var nest func(open int) error
+	nest = func(open int) error {
+		if open < admission.ExportViews {
+			return m.ReadInstant(elsewhere, func(backend.Instance) error { return nest(open + 1) })
+		}
+		for range exports {
+			go func() { got <- n.Send("GET", "/v1/snapshot?prefix=", "") }()
+		}
+		require.ErrorIs(t, <-m.refusals, admission.ErrViewsInUse)
+		require.Equal(t, http.StatusOK, n.Send("GET", "/v1/snapshot", "").Status, "a backup does not queue")
+		return nil
+	}
+	require.NoError(t, nest(0))
 	for range exports {
 		require.Equal(t, http.StatusOK, (<-got).Status)
 	}
