@@ -231,3 +231,36 @@ func TestPagesAreShortWhileTheBudgetIsUsedUp(t *testing.T) {
 	require.Len(t, first.Keys, shortPage)
 	require.Len(t, f.drain(t), shortPage)
 }
+
+func TestCallsWithLittleToReadShortenNoPages(t *testing.T) {
+	t.Parallel()
+	n := openRing(t, 1)[0]
+	f, keys := follow(t, n, ""), ringtest.Keys("k", 3*shortPage)
+	n.Fill(t, keys)
+	for range maxRounds { // each is waiting for its first page
+		n.feed.newRing(t.Context(), protocol.Scope{Prefix: "idle/"}).tryReserveSpare(1)
+	}
+	res, err := f.next(ringtest.Within(t, ringtest.Timeout), 0)
+	require.NoError(t, err)
+	require.Equal(t, keys, res.Keys)
+}
+
+// Only a ring in which the members own different keys compares cells, instead of their checksums.
+func TestFirstCursorOfASmallScopeNeedsNoBudget(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		n := openRing(t, ring.MaxReplicas+1)[0]
+		n.Put(t, "small/k", "")
+		n.Fill(t, ringtest.Keys("large/", 3*shortPage))
+		require.True(t, n.feed.pages.TryAcquire(maxPageBytes))
+		_, err := n.feed.Changes(ringtest.Within(t, ringtest.Timeout), backend.ChangesQuery{Prefix: "small/"})
+		require.NoError(t, err)
+
+		large := backend.ChangesQuery{Prefix: "large/"}
+		_, err = n.feed.Changes(ringtest.Within(t, time.Second), large)
+		require.ErrorIs(t, err, backend.ErrNoQuorum, "the second page waits for its turn")
+		n.feed.pages.Release(maxPageBytes / 4)
+		_, err = n.feed.Changes(ringtest.Within(t, ringtest.Timeout), large)
+		require.NoError(t, err)
+	})
+}

@@ -63,22 +63,35 @@ func (r *callRing) Rewrite(key string) error {
 
 func (r *callRing) Logs(members []ring.Node, request func(ring.Node) *protocol.LogRequest, receive func(ring.Node, *protocol.LogReply) protocol.Wait) error {
 	requests := make(map[ring.Node]*protocol.LogRequest, len(members))
-	full := r.tryReserve(len(members))
 	for _, m := range members {
-		if requests[m] = request(m); !full {
-			requests[m].Limit = min(requests[m].Limit, shortPage)
-		}
+		requests[m] = request(m)
 	}
+	full := r.tryReserveSpare(len(members))
+	tryReserve := sync.OnceValue(func() bool { return r.tryReserve(len(members)) })
 	return round(r, members, receive, func(ctx context.Context, m ring.Node) (*protocol.LogReply, error) {
+		if !full && requests[m].Limit > shortPage {
+			short := *requests[m]
+			short.Limit = shortPage
+			page, err := core.Call(ctx, r.feed.core, m, core.CallLog, &short, r.feed.onLog)
+			if err != nil || !page.More || len(page.Entries) < shortPage || !tryReserve() {
+				return page, err
+			}
+		}
 		return core.Call(ctx, r.feed.core, m, core.CallLog, requests[m], r.feed.onLog)
 	})
 }
 
 func (r *callRing) Cells(members []ring.Node, request *protocol.CellsRequest, receive func(ring.Node, *protocol.CellsReply) protocol.Wait) error {
-	if !request.Sum {
+	switch {
+	case request.Sum: // a checksum needs no room
+	case request.After != "": // the scope has more cells than the first page had
 		if err := r.reserve(len(members)); err != nil {
 			return err
 		}
+	case !r.tryReserveSpare(len(members)):
+		short := *request
+		short.Limit = min(short.Limit, shortPage)
+		request = &short
 	}
 	return round(r, members, receive, func(ctx context.Context, m ring.Node) (*protocol.CellsReply, error) {
 		return core.Call(ctx, r.feed.core, m, core.CallLogCells, request, r.feed.onCells)
