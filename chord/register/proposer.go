@@ -196,7 +196,7 @@ func (s *Shard) onPrepared(r *round) {
 		s.retryRound(r, false)
 		return
 	}
-	if r.needsLost && best.cell.Accepted.Less(r.lost) {
+	if r.needsLost && best.cell.Accepted.Less(r.lost) && holds(ruleLostDead) {
 		s.retryRound(r, false) // a fence has made that cell dead while the round was waiting
 		return
 	}

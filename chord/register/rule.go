@@ -181,4 +181,7 @@ const (
 	// floor is below the change. Otherwise it may have agreed to the collection, and the change could take effect
 	// twice.
 	ruleForgetOwn
+	// A blind round whose own promise counts because of another owner's cell is retried if a fence makes that cell
+	// dead. Otherwise an older value could replace the lost one, which may have been chosen.
+	ruleLostDead
 )

@@ -14,7 +14,7 @@ var Rules = mutation.New(
 	"dropforgotten", "dropdead", "dropuntold", "dropfloor",
 	"offerfirst", "offerstale", "offernear", "offerunchosen", "offerunsynced", "offerunbound", "offerunmarked", "offerbelow",
 	"offerminority", "offeroneside", "offerballot", "offercertain", "offerforgot",
-	"rivalunchosen", "rivalolder", "forgetown",
+	"rivalunchosen", "rivalolder", "forgetown", "lostdead",
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }

@@ -126,6 +126,7 @@ var mutations = []mutant{
 	{rule: "settleuntagged", script: "testdata/fencehalfsettled.txt"},
 	{rule: "lateinstall", fences: true, limit: 4000},
 	{rule: "unprepared", limit: 500, want: lin},
+	{rule: "lostdead", check: checkBlindRoundAfterSeal},
 	{rule: "fencemajority", check: checkFenceNeedsQuorum},
 	{rule: "nosettle", fences: true, skip: 3000, limit: 12000},
 	{rule: "dropforgotten", fences: true, drops: true, maintenance: true, limit: 2000},
