@@ -1,7 +1,6 @@
 package store
 
 import (
-	"fmt"
 	"sync"
 
 	"github.com/VictoriaMetrics/fastcache"
@@ -63,7 +62,7 @@ func (s *Store) cachedCell(key string) (cell register.Cell, exists, known bool, 
 		return cell, false, known, nil
 	}
 	if cell, err = register.DecodeCell(b); err != nil {
-		s.disk.fail(fmt.Errorf("read %q: %w", key, err))
+		s.disk.fail(s.cellError("read", key, err))
 		return register.Cell{}, false, true, s.disk.err()
 	}
 	return cell, true, true, nil

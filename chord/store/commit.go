@@ -346,7 +346,7 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 				scratch, err = s.heads.write(b, scratch, w)
 			}
 			if err != nil {
-				s.disk.fail(fmt.Errorf("write %q: %w", w.Key, err))
+				s.disk.fail(s.cellError("write", w.Key, err))
 			}
 		}
 	}

@@ -247,3 +247,32 @@ func TestFrozenDisk(t *testing.T) {
 	require.Zero(t, info.Size())
 	require.NoError(t, f.Close())
 }
+
+// The store's errors end up in status, which callers see who may read no key.
+func TestErrorsNameNoKey(t *testing.T) {
+	const key = "secret/name"
+	for name, read := range map[string]func(s *Store) error{
+		"load": func(s *Store) error {
+			_, _, err := s.Load(key)
+			return err
+		},
+		"scan": func(s *Store) error {
+			_, err := s.Scan(t.Context(), ScanOptions{Prefix: key})
+			return err
+		},
+		"skim": func(s *Store) error {
+			_, err := s.Skim(t.Context(), SkimOptions{Prefix: key}, func(*Row) error { return nil })
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := mustOpen(t, small(vfs.NewMem()))
+			require.NoError(t, s.db.Set(appendCellKey(nil, key), []byte("not a cell"), nil))
+			err := read(s)
+			require.ErrorIs(t, err, ErrFailed)
+			require.NotContains(t, err.Error(), key)
+			require.NotContains(t, s.Failed().Error(), key)
+			require.ErrorIs(t, s.Close(), ErrFailed)
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -24,7 +25,7 @@ func (s *Store) loadFences() error {
 	return s.forEachRow(tableFence, nil, func(key, value []byte) error {
 		e, err := register.DecodeFenceEntry(value)
 		if err == nil && e.Key != string(key) {
-			err = fmt.Errorf("fence of lock %q is stored in the row of %q", e.Key, key)
+			err = errors.New("a fence is stored in the row of another lock")
 		}
 		if err == nil {
 			s.fences.known.Learn(&e)

@@ -21,7 +21,7 @@ var keyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func (s *Store) Load(key string) (register.Cell, bool, error) {
 	cell, ok, err := s.loadCell(key)
 	if err != nil {
-		return register.Cell{Accepted: cell.Accepted}, false, fmt.Errorf("store: load %q: %w", key, err)
+		return register.Cell{Accepted: cell.Accepted}, false, fmt.Errorf("store: load: %w", err)
 	}
 	return cell, ok, nil
 }
@@ -64,9 +64,18 @@ func (s *Store) lookup(key []byte, read func(value []byte) error) (bool, error) 
 		found, err = s.lookupPastDamage(key, read)
 	}
 	if err != nil {
-		err = fmt.Errorf("read %q: %w", key[1:], err)
+		err = s.cellError("read", string(key[1:]), err)
 	}
 	return found && err == nil, s.readError(err) // a frozen disk may have discarded the row
+}
+
+// cellError returns the error for an operation on a key's row. Only the log names the key, because the store's errors
+// end up in status, which callers see who may read no key. The repair logs damaged blocks.
+func (s *Store) cellError(op, key string, err error) error {
+	if !pebble.IsCorruptionError(err) && !errors.Is(err, register.ErrUnreadable) {
+		s.log.Error("could not "+op+" a key", "key", key, "error", err)
+	}
+	return fmt.Errorf("%s a key: %w", op, err)
 }
 
 func (s *Store) seek(opts *pebble.IterOptions, seek func(*pebble.Iterator, []byte) bool, key []byte, read func(value []byte) error) (found bool, err error) {

@@ -72,7 +72,7 @@ type ScanResult struct {
 func (s *Store) Scan(ctx context.Context, opts ScanOptions) (ScanResult, error) {
 	res, err := s.scan(ctx, opts)
 	if err != nil {
-		return ScanResult{}, fmt.Errorf("store: scan %q: %w", opts.Prefix, err)
+		return ScanResult{}, fmt.Errorf("store: scan: %w", err)
 	}
 	return res, nil
 }
@@ -170,7 +170,7 @@ func (s *Store) scanCells(ctx context.Context, opts ScanOptions, res *ScanResult
 			}
 			c, wanted, err := readCell(it, opts)
 			if err != nil {
-				return s.readError(err)
+				return s.readError(s.cellError("read", c.Key, err))
 			}
 			size += len(c.Key) + c.Cell.Value.Size() + cellOverhead
 			if size > opts.Bytes && len(res.Cells) > 0 {
@@ -203,10 +203,10 @@ func readCell(it *pebble.Iterator, opts ScanOptions) (c KeyCell, wanted bool, er
 	c.Key = string(it.Key()[1:])
 	v, err := it.ValueAndErr()
 	if err != nil {
-		return c, false, fmt.Errorf("read %q: %w", c.Key, err)
+		return c, false, err
 	}
 	if c.Cell, err = register.DecodeCell(v); err != nil {
-		return c, false, fmt.Errorf("read %q: %w", c.Key, err)
+		return c, false, err
 	}
 	wanted = opts.Where == nil || opts.Where(&c.Cell.Value)
 	if opts.Values {

@@ -111,7 +111,7 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 		err = s.awaitDurable(ctx)
 	}
 	if err != nil {
-		return Skimmed{}, fmt.Errorf("store: skim %q: %w", opts.Prefix, err)
+		return Skimmed{}, fmt.Errorf("store: skim: %w", err)
 	}
 	res.Next = string(last)
 	return res, nil
@@ -190,7 +190,7 @@ func (r *Row) read(it *pebble.Iterator, f func(row *Row) error) (err error) {
 		err = f(r)
 	}
 	if err != nil && err != ErrFull {
-		return fmt.Errorf("read %q: %w", r.Key, err)
+		return fmt.Errorf("read a key: %w", err)
 	}
 	return err
 }

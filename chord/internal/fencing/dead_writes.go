@@ -110,11 +110,11 @@ func (f *Fencer) resolveEach(ctx context.Context, keys []string, do keyOperation
 			d := f.replica.Driver(key)
 			_, results[i] = d.Begin(func(shard *register.Shard, now register.Now, token uint64) { do(shard, now, token, key) })
 		}
-		for i, result := range results {
+		for _, result := range results {
 			select {
 			case res := <-result:
 				if res.Outcome != register.Done {
-					return fmt.Errorf("resolve a former lock holder's write to %q: %v", batch[i], res.Outcome)
+					return fmt.Errorf("resolve a former lock holder's write: %v", res.Outcome)
 				}
 			case <-ctx.Done():
 				return ctx.Err()

@@ -186,7 +186,7 @@ func (s *keyCopier) Cells(member ring.Node, keys []string) ([]*register.Cell, er
 		}
 		cell, err := register.DecodeCell(b)
 		if err != nil {
-			return nil, fmt.Errorf("key %q: %w", keys[i], err)
+			return nil, fmt.Errorf("decoding a cell: %w", err)
 		}
 		cells[i] = &cell
 		size += len(b)
@@ -223,9 +223,9 @@ func (s *keyCopier) Store(cells []transfer.Offer) error {
 	if err != nil {
 		return err
 	}
-	for i, o := range outcomes {
+	for _, o := range outcomes {
 		if o != register.Done {
-			return fmt.Errorf("adopting key %q: %v", cells[i].Key, o)
+			return fmt.Errorf("adopting a key: %v", o) // status shows this to callers who may not read the key
 		}
 	}
 	s.keys.Add(uint64(len(cells)))

@@ -1,7 +1,7 @@
 package transfer
 
 import (
-	"fmt"
+	"errors"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -95,7 +95,7 @@ func (g *source) nextPage(c *copier) error {
 // check returns an error unless the page can follow a key.
 func (p *Page) check(after string) error {
 	if p.More && p.Next <= after || !ascending(after, p.Notes) {
-		return fmt.Errorf("the page after %q, which ends at %q, is out of order", after, p.Next)
+		return errors.New("the page is out of order")
 	}
 	return nil
 }
