@@ -48,9 +48,11 @@ type Status struct {
 	// NeedsDamaged reports that Quorum holds only because it counts members with damaged data. The keys that those
 	// cannot read may be unavailable.
 	NeedsDamaged bool `json:"needs_damaged,omitempty"`
-	// DroppedKeys names the keys whose damaged copies this member has dropped in a forced removal, until the next ring
-	// change or its restart.
-	DroppedKeys string `json:"dropped_keys,omitempty"`
+	// DroppedCount counts the keys whose damaged copies this member has dropped in a forced removal, until the next ring
+	// change or its restart. A range of keys whose names are lost counts as one. DroppedKeys names the first of them;
+	// the HTTP API omits it unless the caller may read all keys.
+	DroppedCount int    `json:"dropped_count,omitempty"`
+	DroppedKeys  string `json:"dropped_keys,omitempty"`
 	// MayFail is the number of further member failures that the ring tolerates before some keys become
 	// unavailable. A negative value is the number of members by which the ring is already short. It is nil
 	// if there is no ring or the node runs an older version.

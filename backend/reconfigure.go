@@ -23,9 +23,17 @@ type RemoveReport struct {
 	// Missing lists the survivors that do not answer. A forced removal requires each of them to answer or
 	// to be removed as well.
 	Missing []string `json:"missing,omitempty"`
-	// Unreadable has a line for each survivor with damaged data, which names the keys that it cannot read. A forced
-	// removal drops those copies, so these keys may lose acknowledged writes too, whatever AtRisk says.
-	Unreadable []string `json:"unreadable,omitempty"`
+	// Unreadable lists the survivors that cannot read some of their keys. A forced removal drops those copies, so
+	// these keys may lose acknowledged writes too, whatever AtRisk says.
+	Unreadable []UnreadableKeys `json:"unreadable,omitempty"`
+}
+
+// UnreadableKeys describes the keys that a member cannot read.
+type UnreadableKeys struct {
+	Member string `json:"member"`
+	Count  int    `json:"count"`
+	// Keys names the first of them. The HTTP API omits it unless the caller may read all keys.
+	Keys string `json:"keys,omitempty"`
 }
 
 // VerifyQuery selects a page of keys whose copies Verify compares.

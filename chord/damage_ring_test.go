@@ -108,11 +108,14 @@ func TestForcedRemovalNamesWhatDamageCosts(t *testing.T) {
 		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
 		report, err := nodes[0].Remove(within(t, testTimeout), req)
 		require.NoError(t, err)
-		require.Equal(t, []string{fmt.Sprintf(`%q cannot read "5"`, nodes[1].cfg.Name)}, report.Unreadable)
+		require.Equal(t, []backend.UnreadableKeys{{Member: nodes[1].cfg.Name, Count: 1, Keys: `"5"`}}, report.Unreadable)
 		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
 		values[5] = previous
 		values.requireAll(t, nodes[1])
-		require.Contains(t, problems(t, nodes[1]), `damaged copies of "5"`)
+		require.Contains(t, problems(t, nodes[1]), "keys or ranges of keys: 1")
+		require.NotContains(t, problems(t, nodes[1]), `"5"`, "callers who may read no key see the problems")
+		require.Equal(t, 1, status(t, nodes[1]).DroppedCount)
+		require.Equal(t, `"5"`, status(t, nodes[1]).DroppedKeys)
 		eventually(t, func() bool { return !status(t, nodes[0]).NeedsDamaged }, "status calls all keys available")
 	})
 }

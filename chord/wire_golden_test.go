@@ -71,7 +71,9 @@ func pinProgress() goldenCall {
 	call := pinCall[[]byte, membership.ProgressReply](core.CallProgress, "progress")
 	call.check = func(f *wiretest.File) {
 		pinExtended[[]byte](f, "request", nil)
-		withoutDamage := func(r *membership.ProgressReply) { r.ChecksDamage, r.Unreadable, r.UnknownDamage = false, "", false }
+		withoutDamage := func(r *membership.ProgressReply) {
+			r.ChecksDamage, r.UnreadableCount, r.Unreadable, r.UnknownDamage = false, 0, "", false
+		}
 		reply := wiretest.Reflective[membership.ProgressReply](mesh.Marshal, mesh.Unmarshal)
 		reply.Adjust = func(r *membership.ProgressReply) {
 			withoutDamage(r)
@@ -97,14 +99,14 @@ func pinStatus() goldenCall {
 		zoneless.Adjust = func(s *backend.Status) {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
 			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy, s.Snapshots = false, false, "", nil, nil
-			s.NeedsDamaged, s.DroppedKeys = false, ""
+			s.NeedsDamaged, s.DroppedCount, s.DroppedKeys = false, 0, ""
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
 		status.Snapshots = nil      // the agent adds it, so it never crosses the mesh
 		damaged := status
-		status.NeedsDamaged, status.DroppedKeys = false, ""
+		status.NeedsDamaged, status.DroppedCount, status.DroppedKeys = false, 0, ""
 		extended := status
 		status.NotReady, status.Unhealthy = "", nil
 		reply.Value(f, "reply with zones", status)

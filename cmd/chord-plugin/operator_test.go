@@ -247,7 +247,7 @@ func TestRepairText(t *testing.T) {
 }
 
 func TestForcedRemovalPromisesNothingBesideDamage(t *testing.T) {
-	text := riskText([]string{"c"}, &backend.RemoveReport{Survivors: []string{"a", "b"}, Unreadable: []string{`"b" cannot read "k"`}})
+	text := riskText([]string{"c"}, &backend.RemoveReport{Survivors: []string{"a", "b"}, Unreadable: []backend.UnreadableKeys{{Member: "b", Count: 1, Keys: `"k"`}}})
 	require.Contains(t, text, `"b" cannot read "k"`)
 	require.NotContains(t, text, "No acknowledged writes will be lost")
 }

@@ -136,10 +136,18 @@ func riskText(names []string, report *backend.RemoveReport) string {
 	if len(report.Unreadable) > 0 {
 		b.WriteString("Damaged copies will be dropped, so these keys may revert to an older value or disappear:\n")
 	}
-	for _, line := range report.Unreadable {
-		fmt.Fprintf(&b, "  %s\n", line)
+	for _, u := range report.Unreadable {
+		fmt.Fprintf(&b, "  %q cannot read %s\n", u.Member, describeKeys(u.Count, u.Keys))
 	}
 	return b.String()
+}
+
+// describeKeys returns the names of n keys or, if the agent has withheld them, their number.
+func describeKeys(n int, names string) string {
+	if names != "" {
+		return names
+	}
+	return count(n, "key") + ` (to see the names, use a token with key_prefix "" read)`
 }
 
 // wait displays the progress of a removal until it completes, and returns the resulting ring.

@@ -21,7 +21,7 @@ type Replica interface {
 // Repairer is the part of repair.Repairer that this package uses.
 type Repairer interface {
 	DamageProblem() string
-	Dropped(conf *ring.Configuration) string
+	Dropped(conf *ring.Configuration) (count int, names string)
 	Status() *backend.RepairStatus
 }
 

@@ -72,7 +72,7 @@ func (mon *Monitor) logNewProblems(problems []problem, logged map[string]bool) m
 type problem struct{ kind, text string }
 
 // Problems describes every current problem of the node and the ring, each with advice for the operator. st
-// is nil if the node has no ring yet.
+// is nil if the node has no ring yet. No text may name a key, because callers who may read none see them.
 func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 	if st != nil {
 		conf := st.Placement.Configuration()
@@ -101,9 +101,10 @@ func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 		if err := core.CheckNotRestoring(conf); err != nil {
 			texts = append(texts, err.Error())
 		}
-		if keys := mon.repair.Dropped(conf); keys != "" {
-			texts = append(texts, fmt.Sprintf("the forced removal has dropped this member's damaged copies of %s. Check those keys: "+
-				"each has the value of another survivor, or is gone", keys))
+		if count, _ := mon.repair.Dropped(conf); count > 0 {
+			texts = append(texts, fmt.Sprintf("the forced removal has dropped damaged copies at this member (keys or ranges of keys: %d). "+
+				"Check those keys: each has the value of another survivor, or is gone. The member's log names them, "+
+				"and so does chord-plugin status with a token that may read all keys", count))
 		}
 		if conf.BeingForced() {
 			texts = append(texts, "members were removed by force: the ring is unavailable until the survivors have copied all keys from each other. If a survivor cannot finish, stop it and remove it by force too")

@@ -67,7 +67,7 @@ func (mon *Monitor) Health() *backend.Status {
 			}
 		}
 		s.Halted, s.Copies = halted(conf), zonedCopies(conf)
-		s.DroppedKeys = mon.repair.Dropped(conf)
+		s.DroppedCount, s.DroppedKeys = mon.repair.Dropped(conf)
 		if failed == nil {
 			live.report(conf, s)
 			if all := mon.unhealthy(conf, live); len(all) > 0 {

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -61,15 +60,32 @@ func (f *forceEnv) reportDamage(report *backend.RemoveReport, drop []ring.ID) er
 	for _, m := range f.Current().Force(drop).New.Members {
 		switch reply := f.replies[m.ID]; {
 		case reply == nil:
-		case !reply.ChecksDamage && f.reconfigurer.core.Peers.Condition(m.ID.Node()) == core.Damaged:
-			return backend.Errorf(backend.NotReady, "", "%q has damaged data, and runs a version that cannot finish a forced removal "+
-				"with it. Upgrade that member first. Nothing was changed", m.Name)
+		case !reply.ChecksDamage:
+			if err := f.requireIntact(m); err != nil {
+				return err
+			}
 		case reply.UnknownDamage:
 			return backend.Errorf(backend.NotReady, "", "%q has damaged data, and cannot tell which keys are affected. Stop it, "+
 				"keep its data directory, and remove it too; or use chord-plugin salvage. Nothing was changed", m.Name)
-		case reply.Unreadable != "":
-			report.Unreadable = append(report.Unreadable, fmt.Sprintf("%q cannot read %s", m.Name, reply.Unreadable))
+		case reply.UnreadableCount > 0:
+			keys := backend.UnreadableKeys{Member: m.Name, Count: reply.UnreadableCount, Keys: reply.Unreadable}
+			report.Unreadable = append(report.Unreadable, keys)
 		}
+	}
+	return nil
+}
+
+// requireIntact checks a survivor whose version cannot drop damaged copies. It asks now, because the last periodic probe
+// may be older than the damage.
+func (f *forceEnv) requireIntact(m ring.Member) error {
+	ctx, cancel := context.WithTimeout(f.ctx, progressTimeout)
+	defer cancel()
+	switch damaged, err := f.reconfigurer.core.Peers.AskDamaged(ctx, m.ID); {
+	case err != nil:
+		return backend.Errorf(backend.NotReady, "", "could not ask %q whether its data is intact: %w. Try again. Nothing was changed", m.Name, err)
+	case damaged:
+		return backend.Errorf(backend.NotReady, "", "%q has damaged data, and runs a version that cannot finish a forced removal "+
+			"with it. Upgrade that member first. Nothing was changed", m.Name)
 	}
 	return nil
 }

@@ -35,11 +35,13 @@ type ProgressReply struct {
 	Level int
 	// Fences is the member's fence table, if the request was withFences.
 	Fences fencing.Table `codec:",omitempty"`
-	// Unreadable names the keys that the member cannot read, and UnknownDamage is set if it cannot tell which those are.
-	// They are valid only with ChecksDamage, which 0.4.0 never sets, and others only if the request was withFences.
-	ChecksDamage  bool   `codec:",omitempty"`
-	Unreadable    string `codec:",omitempty"`
-	UnknownDamage bool   `codec:",omitempty"`
+	// UnreadableCount and Unreadable count and name the keys that the member cannot read, and UnknownDamage is set if it
+	// cannot tell which those are. They are valid only with ChecksDamage, which 0.4.0 never sets, and others only if
+	// the request was withFences.
+	ChecksDamage    bool   `codec:",omitempty"`
+	UnreadableCount int    `codec:",omitempty"`
+	Unreadable      string `codec:",omitempty"`
+	UnknownDamage   bool   `codec:",omitempty"`
 	// Zone is the zone in the member's settings, once the member counts toward quorums.
 	Zone string `codec:",omitempty"`
 	// Unconfirmed is the change that waits for the operator at the member: a backend.ZoneChange, as JSON.
@@ -86,7 +88,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 	}
 	if len(with) > 0 {
 		reply.Fences = r.fencing.EncodeTable()
-		reply.Unreadable, err = r.repair.Unreadable(r.core.Context())
+		reply.UnreadableCount, reply.Unreadable, err = r.repair.Unreadable(r.core.Context())
 		reply.ChecksDamage, reply.UnknownDamage = true, err != nil
 	}
 	return reply, nil

@@ -46,7 +46,7 @@ type Repairer interface {
 	RaiseFloors(ctx context.Context, bound uint64) error
 	FetchCells(ctx context.Context, epoch uint64, from ring.Node, keys []string, much bool) (*repair.CellsReply, error)
 	DropDamage(ctx context.Context, conf *ring.Configuration) error
-	Unreadable(ctx context.Context) (string, error)
+	Unreadable(ctx context.Context) (count int, names string, err error)
 }
 
 // Watcher is the part of watch.Watcher that this package uses.

@@ -81,32 +81,32 @@ func (r *Repairer) unreadableKeys(ctx context.Context, hole store.Hole) (quoted 
 	return quoted, err
 }
 
-// Unreadable names the keys that a forced removal would drop at this member, or returns "" if there are none. It fails
-// if the member has holes and cannot tell which keys are in them.
-func (r *Repairer) Unreadable(ctx context.Context) (string, error) {
+// Unreadable counts and names the keys that a forced removal would drop at this member. It fails if the member has
+// holes and cannot tell which keys are in them.
+func (r *Repairer) Unreadable(ctx context.Context) (count int, names string, err error) {
 	if !r.core.Damaged() {
-		return "", nil
+		return 0, "", nil
 	}
 	var all []string
 	for _, d := range r.core.Store.Damage() {
 		for _, hole := range d.Holes {
 			keys, err := r.unreadableKeys(ctx, hole)
 			if err != nil {
-				return "", err
+				return 0, "", err
 			}
 			all = append(all, keys...)
 		}
 	}
-	return nameKeys(all), nil
+	return len(all), nameKeys(all), nil
 }
 
-// Dropped names the keys that this member has dropped in the forced removal that led to conf, or returns "".
-func (r *Repairer) Dropped(conf *ring.Configuration) string {
+// Dropped counts and names the keys that this member has dropped in the forced removal that led to conf.
+func (r *Repairer) Dropped(conf *ring.Configuration) (count int, names string) {
 	d := r.dropped.Load()
 	if d == nil || conf.Epoch > d.epoch+1 {
-		return ""
+		return 0, ""
 	}
-	return nameKeys(d.keys)
+	return len(d.keys), nameKeys(d.keys)
 }
 
 func nameKeys(keys []string) string {
