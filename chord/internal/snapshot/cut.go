@@ -170,10 +170,14 @@ func (s *Snapshotter) membersToPause(st *core.RingState) []ring.Node {
 	return responsive
 }
 
+// cutError returns the error for a cut that has failed. It names no key, because status shows why a scheduled snapshot
+// has failed to callers who may read none.
 func cutError(ctx context.Context, err error) error {
 	var e *backend.Error
 	switch {
-	case err == nil, errors.As(err, &e):
+	case errors.As(err, &e) && e.Key != "":
+		return core.WithoutKey(e)
+	case err == nil, e != nil:
 		return err
 	case (errors.Is(err, cut.ErrViewsLost) || errors.Is(err, cut.ErrUndecided)) && ctx.Err() == nil:
 		return backend.Errorf(backend.NotReady, "", "%w", err)
@@ -365,5 +369,5 @@ func (i *ringCut) Records() (*backend.ListResult, error) {
 		page.Items = append(page.Items, backend.ListItem{Name: name, Entry: core.ToEntryCopy(name, &it.Value)})
 		return nil
 	})
-	return page, core.WithoutKey(cutError(i.ctx, err))
+	return page, cutError(i.ctx, err)
 }

@@ -161,3 +161,12 @@ func TestExportsLeaveViewsForBackups(t *testing.T) {
 	}
 	require.NoError(t, nest(0))
 }
+
+func TestFailedCutNamesNoKey(t *testing.T) {
+	t.Parallel()
+	failed := backend.Errorf(backend.NoQuorum, "secret/name", "too few owners answered")
+	err := cutError(t.Context(), fmt.Errorf("read %q: %w", failed.Key, failed))
+	require.ErrorIs(t, err, backend.ErrNoQuorum)
+	require.ErrorContains(t, err, failed.Message)
+	require.NotContains(t, err.Error(), failed.Key)
+}

@@ -168,7 +168,7 @@ func (m *merge) next() (key string, ok bool, err error) {
 		if decoded == nil || !bytes.Equal(s.rows[0].payload, payload) {
 			payload, decoded = s.rows[0].payload, &s.own
 			if err := decoded.decode(payload); err != nil {
-				return "", false, fmt.Errorf("key %q: %w", lowest, err)
+				return "", false, fmt.Errorf("decode a cell: %w", err)
 			}
 		}
 		s.held = decoded
@@ -246,5 +246,5 @@ func (m *merge) fetch(key string, c *cell) (*cell, error) {
 			return got, nil
 		}
 	}
-	return nil, fmt.Errorf("no remaining view has the value of key %q: %w", key, ErrViewsLost)
+	return nil, fmt.Errorf("no remaining view has the value of a key: %w", ErrViewsLost)
 }
