@@ -35,10 +35,22 @@ const (
 var publicForms = []string{"login", "logout", "theme"}
 
 // forms holds the memory budgets for submitted forms.
-type forms struct{ small, values *semaphore.Weighted }
+type forms struct{ small, values *formBudget }
 
 func newForms() forms {
-	return forms{semaphore.NewWeighted(smallForms), semaphore.NewWeighted(valueForms)}
+	return forms{newFormBudget(smallForms), newFormBudget(valueForms)}
+}
+
+// A formBudget bounds the bytes that forms hold together. If unfinished forms could take all of it, they would wait for
+// each other until they time out. They get half, and no form is charged more than the other half.
+type formBudget struct {
+	*semaphore.Weighted
+	unfinished *semaphore.Weighted
+	half       int64
+}
+
+func newFormBudget(bytes int64) *formBudget {
+	return &formBudget{semaphore.NewWeighted(bytes), semaphore.NewWeighted(bytes / 2), bytes / 2}
 }
 
 // shortBack returns address if it fits into a tiny form, and the start page otherwise.
@@ -65,9 +77,9 @@ func (v *request) receive(name string) (done func(), err error) {
 	if _, err := v.agent.Status(ctx); err != nil {
 		return nil, err
 	}
-	limit, body := int64(smallForm), &meteredBody{ReadCloser: v.r.Body, ctx: v.r.Context(), budget: v.h.forms.small, limit: smallForms}
+	limit, budget := int64(smallForm), v.h.forms.small
 	if name == "keys" { // URL encoding can triple the size
-		limit, body.budget, body.limit = limit+3*int64(v.agent.Limits().MaxValueSize), v.h.forms.values, valueForms
+		limit, budget = limit+3*int64(v.agent.Limits().MaxValueSize), v.h.forms.values
 	}
 	if name == "policies" {
 		limit = policyForm
@@ -79,6 +91,11 @@ func (v *request) receive(name string) (done func(), err error) {
 		}
 		return nil, backend.Errorf(backend.TooLarge, "", "The upload is too large: the limit for a value is %s.", size(v.agent.Limits().MaxValueSize))
 	}
+	if v.r.ContentLength > 0 {
+		limit = v.r.ContentLength
+	}
+	body := &meteredBody{ReadCloser: v.r.Body, ctx: v.r.Context(), budget: budget, total: min(limit, budget.half)}
+	defer body.finish()
 	v.r.Body = body
 	if err := v.parseForm(limit); err != nil {
 		body.release()
@@ -107,33 +124,49 @@ func (v *request) parseForm(limit int64) error {
 type meteredBody struct {
 	io.ReadCloser
 	ctx    context.Context
-	budget *semaphore.Weighted
-	// limit is the size of the budget. A larger form takes all of it.
-	limit, taken int64
-	// exhausted is set if a read failed because the budget was used up.
+	budget *formBudget
+	// total is the most that the form can be charged, and read how much of that has arrived.
+	total, read int64
+	// taken is how much the form holds of the budget, and unfinished how much of budget.unfinished.
+	taken, unfinished int64
+	// exhausted is set if a read failed because it timed out waiting for the budget.
 	exhausted bool
 }
 
 func (b *meteredBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	need := min(int64(n), b.limit-b.taken)
-	if need > 0 && !b.acquire(need) {
+	b.read = min(b.read+int64(n), b.total)
+	if b.read > b.taken && !b.acquire(b.read-b.taken) {
 		b.exhausted = true
 		return 0, errBusy
 	}
-	b.taken += need
 	return n, err
 }
 
-// acquire blocks only if the form holds none of the budget yet. Otherwise forms could wait for each other
-// until they all time out.
+// acquire charges n more bytes. If they do not fit, it waits for room for the whole form, which then needs nothing more
+// to finish.
 func (b *meteredBody) acquire(n int64) bool {
-	if b.taken > 0 {
-		return b.budget.TryAcquire(n)
+	if b.budget.unfinished.TryAcquire(n) {
+		b.unfinished += n
+		if b.budget.TryAcquire(n) {
+			b.taken += n
+			return true
+		}
 	}
 	ctx, cancel := context.WithTimeout(b.ctx, apiTimeout)
 	defer cancel()
-	return b.budget.Acquire(ctx, n) == nil
+	if b.budget.Acquire(ctx, b.total-b.taken) != nil {
+		return false
+	}
+	b.taken = b.total
+	b.finish()
+	return true
+}
+
+// finish is called once the form needs no more of the budget.
+func (b *meteredBody) finish() {
+	b.budget.unfinished.Release(b.unfinished)
+	b.unfinished = 0
 }
 
 func (b *meteredBody) release() { b.budget.Release(b.taken) }

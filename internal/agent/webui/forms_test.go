@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -119,4 +120,35 @@ func TestStalledFormsUseNoBudget(t *testing.T) {
 		require.Equal(t, http.StatusBadRequest, <-statuses)
 	}
 	require.True(t, page.forms.small.TryAcquire(smallForms-free), "the budget was released")
+}
+
+// Together, the first halves of these forms are twice as large as the budget.
+func TestHalfReadFormsWaitTheirTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count, size, budgetSize = 16, 100, 400
+		budget := newFormBudget(budgetSize)
+		rest, results := make(chan struct{}), make(chan error)
+		for range count {
+			go func() {
+				form := io.NopCloser(strings.NewReader(strings.Repeat("x", size)))
+				body := &meteredBody{ReadCloser: form, ctx: t.Context(), budget: budget, total: size}
+				_, err := io.CopyN(io.Discard, body, size/2)
+				<-rest
+				if err == nil {
+					_, err = io.CopyN(io.Discard, body, size/2)
+				}
+				body.finish()
+				body.release()
+				results <- err
+			}()
+		}
+		synctest.Wait()
+		require.False(t, budget.TryAcquire(1), "the budget is used up")
+		close(rest)
+		for range count {
+			require.NoError(t, <-results)
+		}
+		require.True(t, budget.TryAcquire(budgetSize), "the budget was released")
+		require.True(t, budget.unfinished.TryAcquire(budgetSize/2))
+	})
 }
