@@ -50,7 +50,7 @@ type Status struct {
 	NeedsDamaged bool `json:"needs_damaged,omitempty"`
 	// DroppedCount counts the keys whose damaged copies this member has dropped in a forced removal, until the next ring
 	// change or its restart. A range of keys whose names are lost counts as one. DroppedKeys names the first of them;
-	// the HTTP API omits it unless the caller may read all keys.
+	// the HTTP API replaces the names with a hint unless the caller may read all keys, sessions and ACLs.
 	DroppedCount int    `json:"dropped_count,omitempty"`
 	DroppedKeys  string `json:"dropped_keys,omitempty"`
 	// MayFail is the number of further member failures that the ring tolerates before some keys become

@@ -32,7 +32,7 @@ type RemoveReport struct {
 type UnreadableKeys struct {
 	Member string `json:"member"`
 	Count  int    `json:"count"`
-	// Keys names the first of them. The HTTP API omits it unless the caller may read all keys.
+	// Keys names the first of them. The HTTP API withholds them like Status.DroppedKeys.
 	Keys string `json:"keys,omitempty"`
 }
 

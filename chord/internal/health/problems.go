@@ -104,7 +104,7 @@ func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 		if count, _ := mon.repair.Dropped(conf); count > 0 {
 			texts = append(texts, fmt.Sprintf("the forced removal has dropped damaged copies at this member (keys or ranges of keys: %d). "+
 				"Check those keys: each has the value of another survivor, or is gone. The member's log names them, "+
-				"and so does chord-plugin status with a token that may read all keys", count))
+				"and so does chord-plugin status with a token that may read all keys, sessions and ACLs", count))
 		}
 		if conf.BeingForced() {
 			texts = append(texts, "members were removed by force: the ring is unavailable until the survivors have copied all keys from each other. If a survivor cannot finish, stop it and remove it by force too")

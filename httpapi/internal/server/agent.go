@@ -66,6 +66,7 @@ func (h *Handler) self(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	hideDroppedKeys(r.Context(), status)
 	name := cmp.Or(h.cfg.NodeName, status.Name)
 	state := "alive"
 	if status.State == "stopping" {

@@ -54,6 +54,7 @@ func (h *Handler) remove(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	hideUnreadableKeys(r.Context(), report)
 	return writeJSON(w, r, http.StatusOK, report)
 }
 
@@ -101,6 +102,9 @@ func (h *Handler) statuses(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	maps.DeleteFunc(all, func(_ string, s *backend.Status) bool { return !v.Sees(acl.Agent, s.Name) })
+	for _, s := range all {
+		hideDroppedKeys(r.Context(), s)
+	}
 	return writeJSON(w, r, http.StatusOK, all)
 }
 
