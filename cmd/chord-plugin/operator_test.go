@@ -47,6 +47,8 @@ type scripted struct {
 	Confirmed backend.RemoveReport
 	Pages     []backend.VerifyPage
 	State     backend.Status
+	// Answers holds the status of each member that answers, by ID.
+	Answers map[string]*backend.Status
 	// Leaves is the number of Ring calls after which Leave returns. With 0, it returns immediately.
 	Leaves int
 	// Fails, if set, is the error that every change returns.
@@ -124,6 +126,10 @@ func (s *scripted) Status(context.Context) (*backend.Status, error) {
 	status := s.State
 	status.Name, status.State, status.RingID = "a", "serving", "ring-1"
 	return &status, nil
+}
+
+func (s *scripted) Statuses(context.Context) (map[string]*backend.Status, error) {
+	return s.Answers, nil
 }
 
 func (s *scripted) Members(context.Context) ([]backend.Member, error) { return nil, nil }

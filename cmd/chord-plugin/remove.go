@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,7 +47,11 @@ A removed member that returns discards its data and joins as a new member.`
 
 func (r *removeCommand) run(ctx context.Context, agent *httpapi.Client, names []string) error {
 	before, err := withTimeout(ctx, r.clientFlags, agent.Ring)
-	if err != nil {
+	switch denied := backend.CodeOf(err) == backend.Unauthorized; {
+	case denied && r.noWait: // the removal itself needs only operator:write
+	case denied:
+		return fmt.Errorf("%w. Waiting for the removal needs agent:read; with operator:write alone, add -no-wait. Nothing was changed", err)
+	case err != nil:
 		return err
 	}
 	req := backend.RemoveRequest{Names: names, Force: r.force}
@@ -63,6 +66,9 @@ func (r *removeCommand) run(ctx context.Context, agent *httpapi.Client, names []
 		return err
 	}
 	if r.noWait {
+		if r.force {
+			fmt.Fprintln(r.stderr, "note: once the removal has finished, chord-plugin status at each survivor shows whether it has dropped damaged copies")
+		}
 		if r.json {
 			return printJSON(r.stdout, report)
 		}
@@ -74,7 +80,7 @@ func (r *removeCommand) run(ctx context.Context, agent *httpapi.Client, names []
 		return err
 	}
 	if r.force {
-		r.warnOfDroppedKeys(ctx, agent)
+		r.warnOfDroppedKeys(ctx, agent, after)
 	}
 	if r.json {
 		return printJSON(r.stdout, report)
@@ -84,17 +90,26 @@ func (r *removeCommand) run(ctx context.Context, agent *httpapi.Client, names []
 }
 
 // warnOfDroppedKeys names the keys whose damaged copies the survivors of a forced removal have dropped.
-func (r *removeCommand) warnOfDroppedKeys(ctx context.Context, agent *httpapi.Client) {
+func (r *removeCommand) warnOfDroppedKeys(ctx context.Context, agent *httpapi.Client, after *backend.Ring) {
 	statuses, err := withTimeout(ctx, r.clientFlags, agent.Statuses)
-	if err != nil {
-		fmt.Fprintf(r.stderr, "warning: could not ask whether damaged copies were dropped; run chord-plugin status at each survivor: %v\n", err)
-	}
-	for _, id := range slices.Sorted(maps.Keys(statuses)) {
-		if s := statuses[id]; s != nil && s.DroppedKeys != "" {
+	var unknown []string
+	for _, m := range after.Members {
+		switch s := statuses[m.ID]; {
+		case s == nil:
+			unknown = append(unknown, m.Name)
+		case s.DroppedKeys != "":
 			fmt.Fprintf(r.stderr, "warning: %q has dropped its damaged copies of %s. Each has the value of another survivor, or is gone\n",
-				s.Name, s.DroppedKeys)
+				m.Name, s.DroppedKeys)
 		}
 	}
+	if len(unknown) == 0 {
+		return
+	}
+	why := "no answer, or the token lacks agent:read there"
+	if err != nil {
+		why = err.Error()
+	}
+	fmt.Fprintf(r.stderr, "warning: could not ask %s about dropped copies (%s); run chord-plugin status there\n", quoted(unknown), why)
 }
 
 // confirm prints the risk of a forced removal and asks the user to confirm it.
@@ -137,17 +152,9 @@ func riskText(names []string, report *backend.RemoveReport) string {
 		b.WriteString("Damaged copies will be dropped, so these keys may revert to an older value or disappear:\n")
 	}
 	for _, u := range report.Unreadable {
-		fmt.Fprintf(&b, "  %q cannot read %s\n", u.Member, describeKeys(u.Count, u.Keys))
+		fmt.Fprintf(&b, "  %q cannot read %s\n", u.Member, u.Keys)
 	}
 	return b.String()
-}
-
-// describeKeys returns the names of n keys or, if the agent has withheld them, their number.
-func describeKeys(n int, names string) string {
-	if names != "" {
-		return names
-	}
-	return count(n, "key") + ` (to see the names, use a token with key_prefix "" read)`
 }
 
 // wait displays the progress of a removal until it completes, and returns the resulting ring.

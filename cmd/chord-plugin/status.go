@@ -189,6 +189,7 @@ func statusPairs(s *backend.Status) [][2]string {
 		{"copies", copies},
 		{"quorum", quorum},
 		{"change", change},
+		{"dropped", s.DroppedKeys},
 		{"repair", repairText(s.Repair)},
 		{"snapshots", snapshotsText(s)},
 		{"local keys", keysText(s)},
