@@ -25,6 +25,8 @@ type Tx struct {
 	state txState
 	// source is nil until the transaction is reading.
 	source txSource
+	// checked is set by BeginSnapshot.
+	checked bool
 }
 
 // A txState is the stage of a Tx. It only advances.
@@ -42,8 +44,8 @@ const (
 	txEnded
 )
 
-// A txSource is what a transaction reads: a viewTx or a storageTx. Tx answers the reads of its own writes, except
-// in listings.
+// A txSource is what a transaction reads: a viewTx, a storageTx or a checkedTx. Tx answers the reads of its own
+// writes, except in listings.
 type txSource interface {
 	get(ctx context.Context, key string) (*backend.Entry, error)
 	list(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error)
@@ -67,6 +69,15 @@ func (s *Store) Begin(readOnly bool) *Tx {
 	return &Tx{txBase: txBase{s: s, readOnly: readOnly, writes: writes, served: s.BeginReads()}}
 }
 
+// BeginSnapshot is Begin for a host that acts on what it has read without a commit. All reads of the transaction show
+// one instant, except for listings that follow its own writes. The holder of the lock has that from its mirror. Any
+// other server reads the storage, and a read fails with TxnConflict if an earlier one is no longer true.
+func (s *Store) BeginSnapshot(readOnly bool) *Tx {
+	t := s.Begin(readOnly)
+	t.checked = true
+	return t
+}
+
 // checkActive returns an error if the transaction has ended.
 func (t *Tx) checkActive(key string) error {
 	if t.state == txEnded {
@@ -81,9 +92,13 @@ func (t *Tx) sourceFor(ctx context.Context, key string) txSource {
 		return t.source
 	}
 	t.state = txReading
-	if view := t.s.viewForTx(ctx, key, t.readOnly); view != nil {
+	// Without the lock, the view of a read-only transaction can hold half of another server's commit.
+	switch view := t.s.viewForTx(ctx, key, t.readOnly && !t.checked); {
+	case view != nil:
 		t.source = newViewTx(t.txBase, view)
-	} else {
+	case t.checked:
+		t.source = newCheckedTx(t.txBase)
+	default:
 		t.source = newStorageTx(t.txBase)
 	}
 	return t.source
