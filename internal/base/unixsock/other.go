@@ -12,4 +12,6 @@ func listen(string, fs.FileMode) (*net.UnixListener, error) { return nil, errors
 
 func socketUID(int) (int, error) { return 0, errors.ErrUnsupported }
 
+func socketPID(int) int { return 0 }
+
 func fileOwner(string) (uid int, ok bool) { return 0, false }

@@ -9,3 +9,11 @@ func socketUID(fd int) (int, error) {
 	}
 	return int(cred.Uid), nil
 }
+
+func socketPID(fd int) int {
+	pid, err := unix.GetsockoptInt(fd, unix.SOL_LOCAL, unix.LOCAL_PEERPID)
+	if err != nil {
+		return 0
+	}
+	return pid
+}

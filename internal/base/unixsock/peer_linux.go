@@ -9,3 +9,11 @@ func socketUID(fd int) (int, error) {
 	}
 	return int(cred.Uid), nil
 }
+
+func socketPID(fd int) int {
+	cred, err := syscall.GetsockoptUcred(fd, syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	if err != nil {
+		return 0
+	}
+	return int(cred.Pid)
+}

@@ -177,6 +177,19 @@ func peerUID(c *net.UnixConn) (uid int, err error) {
 	return uid, errors.Join(failed, err)
 }
 
+// PeerPID returns the process at the other end of a connection from Listen, or 0 if that is unknown, as for a process
+// in another PID namespace.
+func PeerPID(c net.Conn) (pid int) {
+	accepted, ok := c.(*conn)
+	if !ok {
+		return 0
+	}
+	if raw, err := accepted.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { pid = socketPID(int(fd)) }) // It fails only if c is closed.
+	}
+	return pid
+}
+
 type conn struct {
 	*net.UnixConn
 	local, remote addr
