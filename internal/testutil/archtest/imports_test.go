@@ -56,7 +56,7 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/server":       {"backend", "backend/opentx", "httpapi/internal/acl", "httpapi/internal/blocking", "httpapi/internal/catalog", "httpapi/internal/wire", "internal/base/admission", "internal/base/connlimit", "internal/base/preflight", "internal/format/jsonl", "internal/format/snapfile", "internal/format/strictjson"},
 	"httpapi/internal/apitest":      {"backend", "backend/memory", "httpapi/internal/wire"},
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson"},
-	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
+	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup"},
 	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys"},
@@ -76,6 +76,9 @@ var libraryUsers = map[string][]string{
 	// Hosts must not link an S3 client. Only the program itself can import this package.
 	"github.com/minio/minio-go/v7": {"cmd/chord-plugin/internal/s3"},
 	"github.com/go-ini/ini":        {"cmd/chord-plugin/internal/s3"},
+
+	// Nor do they link the PostgreSQL socket.
+	"github.com/jackc/pgx/v5": {"internal/pgsocket", "internal/testutil/pghost"},
 
 	"github.com/hashicorp/memberlist":     {"gossip", "internal/base/env", "internal/sim/simnet"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh", "internal/migrate"},

@@ -1,0 +1,223 @@
+package pgsocket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/hosting"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
+)
+
+const (
+	// startupTimeout is how long a new connection may take to send its first message.
+	startupTimeout = 10 * time.Second
+	// watchDelay is how long a statement runs before the connection is watched for its end. Most are done by then, and
+	// need no second goroutine.
+	watchDelay = 50 * time.Millisecond
+	// drainTimeout is how long a stopping agent goes on writing a response. Hosts take half a listing for the whole.
+	drainTimeout = 2 * time.Second
+)
+
+// The values of SQLSTATE that errors carry.
+const (
+	codeProtocol = "08P01"
+	codeConflict = "40001"
+	codeTooMany  = "53300"
+	codeOther    = "58000"
+)
+
+// A conn is a connection from the host's pool. Only its own goroutine uses it, except where noted.
+type conn struct {
+	*wire
+	s   *Server
+	pid int
+	// host is nil until the connection has sent a statement of a host. It is set under Server.mu.
+	host *host
+	// ctx ends with the connection.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// watcher runs watchForEnd, which then signals watched.
+	watcher *time.Timer
+	watched chan struct{}
+	// occupied is set while the host's pool cannot expect the connection back soon. Other connections read it.
+	occupied atomic.Bool
+
+	prepared map[string]*statement
+	portal   portal
+	// failed is set from an error until the end of its request, whose other messages are skipped.
+	failed bool
+
+	// statement is the host's count of statements at the last one of this connection.
+	statement uint64
+	// term is the host's term when that statement, or its transaction, began.
+	term *claim
+	// tx is nil outside a transaction.
+	tx      *hosting.Tx
+	txWrote bool
+}
+
+func newConn(s *Server, socket net.Conn) *conn {
+	c := &conn{
+		wire: newWire(socket, s.cfg.Node.Limits().MaxValueSize), s: s, pid: unixsock.PeerPID(socket),
+		watched: make(chan struct{}, 1), prepared: map[string]*statement{},
+	}
+	c.ctx, c.cancel = context.WithCancel(s.ctx)
+	return c
+}
+
+func (c *conn) serve() {
+	admitted := c.s.countConn(1)
+	defer c.s.countConn(-1)
+	defer c.socket.Close()
+	defer c.cancel()
+	_ = c.socket.SetReadDeadline(time.Now().Add(startupTimeout)) // A deadline fails only on a closed socket.
+	defer context.AfterFunc(c.s.ctx, c.interrupt)()
+
+	msg, err := c.receiveStartup()
+	switch {
+	case err != nil || msg == nil:
+	case !admitted:
+		c.sendError("FATAL", codeTooMany, fmt.Errorf("the agent accepts %d connections; lower max_parallel in the "+
+			"storage stanza, or raise the agent's limit on open files", c.s.cfg.MaxConns))
+		c.flush()
+	default:
+		_ = c.socket.SetReadDeadline(time.Time{})
+		c.greet(msg)
+		err = c.serveRequests()
+	}
+	if malformed, ok := errors.AsType[malformedError](err); ok {
+		c.sendError("FATAL", codeProtocol, fmt.Errorf("%w; %w", malformed, errNotADatabase))
+		c.flush()
+	}
+	c.s.leave(c, errors.Is(err, errHungUp) && c.s.ctx.Err() == nil)
+	c.endTx()
+}
+
+// interrupt ends the connection once it has written its response.
+func (c *conn) interrupt() {
+	_ = c.socket.SetReadDeadline(time.Now())
+	_ = c.socket.SetWriteDeadline(time.Now().Add(drainTimeout))
+}
+
+// greet accepts a connection. The socket's permissions are the only authentication.
+func (c *conn) greet(startup *pgproto3.StartupMessage) {
+	if startup.ProtocolVersion != pgproto3.ProtocolVersion30 {
+		c.send(&pgproto3.NegotiateProtocolVersion{})
+	}
+	c.send(&pgproto3.AuthenticationOk{})
+	c.send(&pgproto3.ParameterStatus{Name: "client_encoding", Value: "UTF8"})
+	c.send(&pgproto3.ParameterStatus{Name: "standard_conforming_strings", Value: "on"})
+	c.send(&pgproto3.BackendKeyData{ProcessID: 1, SecretKey: make([]byte, 4)})
+	c.endRequest()
+}
+
+// serveRequests returns nil after a goodbye, or when the agent stops.
+func (c *conn) serveRequests() error {
+	for c.ctx.Err() == nil {
+		msg, err := c.receive()
+		if oversized, ok := errors.AsType[oversizedError](err); ok {
+			c.fail(oversized)
+			c.flush()
+			if err := c.skip(oversized.size); err != nil {
+				return err
+			}
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if _, goodbye := msg.(*pgproto3.Terminate); goodbye {
+			return nil
+		}
+		if !c.failed {
+			c.fail(c.handle(msg))
+		}
+		switch msg.(type) {
+		case *pgproto3.Sync, *pgproto3.Query:
+			c.endRequest()
+		default:
+			if len(c.out) > maxMessage { // Only a request that never ends has that much to say so far.
+				c.flush()
+			}
+		}
+	}
+	return nil
+}
+
+// fail reports the first error of a request. It does nothing with nil.
+func (c *conn) fail(err error) {
+	if err == nil || c.failed {
+		return
+	}
+	c.failed = true
+	code := codeOther
+	if backend.CodeOf(err) == backend.TxnConflict {
+		code = codeConflict
+	}
+	c.sendError("ERROR", code, err)
+}
+
+func (c *conn) sendError(severity, code string, err error) {
+	// A message ends at a zero byte, which an invalid key may contain.
+	c.send(&pgproto3.ErrorResponse{Severity: severity, Code: code, Message: printable.Line(err.Error())})
+}
+
+// endRequest sends the whole response in one write.
+func (c *conn) endRequest() {
+	status := byte('I')
+	if c.tx != nil {
+		status = 'T'
+	}
+	c.portal, c.failed = portal{}, false
+	c.send(&pgproto3.ReadyForQuery{TxStatus: status})
+	c.flush()
+}
+
+// run executes a statement, and cancels it if the connection ends meanwhile. The whole request must have been read.
+func (c *conn) run(st *statement, a args) (result, error) {
+	if h := c.host; h != nil {
+		c.s.mu.Lock()
+		h.statements++
+		c.statement = h.statements
+		if c.tx == nil {
+			c.term = h.term
+		}
+		c.s.mu.Unlock()
+	}
+	if c.watcher == nil {
+		c.watcher = time.AfterFunc(watchDelay, c.watchForEnd)
+	} else {
+		c.watcher.Reset(watchDelay)
+	}
+	defer c.stopWatching()
+	return st.run(c, c.ctx, a)
+}
+
+// watchForEnd waits for input. While the driver waits for a response, it sends nothing but a goodbye.
+func (c *conn) watchForEnd() {
+	defer func() { c.watched <- struct{}{} }()
+	next, err := c.in.Peek(1)
+	if errors.Is(err, os.ErrDeadlineExceeded) || (err == nil && next[0] != 'X') {
+		return
+	}
+	c.s.leave(c, err != nil)
+	c.cancel()
+}
+
+func (c *conn) stopWatching() {
+	if c.watcher.Stop() {
+		return
+	}
+	_ = c.socket.SetReadDeadline(time.Now())
+	<-c.watched
+	_ = c.socket.SetReadDeadline(time.Time{})
+}

@@ -1,0 +1,117 @@
+package pgsocket
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/hosting"
+	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/agent/activehost"
+)
+
+// A host is one process of Vault or OpenBao.
+type host struct {
+	s      *Server
+	store  *hosting.Store
+	keeper *locking.Keeper
+	// pid is 0 if the process is in another PID namespace.
+	pid int
+	// ctx ends when the process is gone. running tracks its claims.
+	ctx     context.Context
+	end     context.CancelFunc
+	running sync.WaitGroup
+
+	// s.mu guards the rest.
+
+	// product is empty until a statement has named a table.
+	product string
+	conns   map[*conn]bool
+	// hungUp is set if a connection has ended without a goodbye since the last one was added.
+	hungUp bool
+	// statements counts the statements that the host has sent.
+	statements uint64
+	// claims are indexed by the host's identities. term is the last one that has made it active, or nil.
+	claims map[string]*claim
+	term   *claim
+	// neverActive is set if the host cannot have been active before its first statement here.
+	neverActive bool
+	// impaired is set once the host has sent an unknown statement.
+	impaired bool
+	purpose  purpose
+}
+
+// newHost returns the state of a process. started is set if the process has just started.
+func newHost(s *Server, pid int, started bool) (*host, error) {
+	h := &host{s: s, pid: pid, neverActive: started, conns: map[*conn]bool{}, claims: map[string]*claim{}}
+	var err error
+	h.store, h.keeper, err = openStore(s.cfg, h.sessionLabel)
+	if err != nil {
+		return nil, err
+	}
+	h.ctx, h.end = context.WithCancel(s.ctx)
+	s.cfg.Log.Info("a server has connected", "pid", pid, "just_started", started)
+	return h, nil
+}
+
+func (h *host) closeStore() {
+	_ = h.store.Close() // Closing a storage cannot fail.
+}
+
+func (h *host) sessionLabel() []byte {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	return activehost.Label(h.s.cfg.Agent, h.product)
+}
+
+// describe names the process in messages. The caller holds s.mu.
+func (h *host) describe() string {
+	name := cmp.Or(h.product, "another server")
+	if h.pid == 0 {
+		return name
+	}
+	return fmt.Sprintf("%s (process %d)", name, h.pid)
+}
+
+// state returns the value for backend.HostStatus.State. The caller holds s.mu.
+func (h *host) state() string {
+	if h.term != nil && h.term.held.Err() == nil {
+		return backend.HostActive
+	}
+	for _, c := range h.claims {
+		if c.key == activeLockKey && c.state != granted {
+			return backend.HostStandby
+		}
+	}
+	return backend.HostConnected
+}
+
+// dismiss tells an active host to step down, and withdraws the requests of a standby. The caller holds s.mu.
+func (h *host) dismiss() {
+	for _, c := range h.claims {
+		if c.state == granted {
+			c.dismiss()
+		} else {
+			c.release()
+		}
+	}
+}
+
+// isStarved reports whether the host may be waiting for a free connection of its pool: all of them are in a transaction
+// or wait for a lock, and it has sent nothing since the previous call. It updates seen for the next one.
+func (h *host) isStarved(seen *uint64) bool {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	if h.statements != *seen {
+		*seen = h.statements
+		return false
+	}
+	for c := range h.conns {
+		if !c.occupied.Load() {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,143 @@
+package pgsocket
+
+import (
+	"context"
+	"time"
+)
+
+// Hosts ask for a lock every pollInterval, and renew it every renewInterval, both on tickers. An answer that takes that
+// long is followed by the next request at once. So one request is always waiting here, and the host learns without
+// delay that it has won or lost the lock, or that the agent has died.
+const (
+	pollInterval  = time.Second
+	renewInterval = 5 * time.Second
+	// pollSilence and hostTTL are the times without a request after which a standby and a holder count as gone. The
+	// latter is what hosts expect of their lock.
+	pollSilence = 3 * pollInterval
+	hostTTL     = 15 * time.Second
+	// starvationCheck is how often a waiting request checks whether the host needs its connection.
+	starvationCheck = 100 * time.Millisecond
+	// maxClaims bounds the claims of a host, which needs two at most.
+	maxClaims = 16
+)
+
+// acquire handles a request for a lock, and reports whether the identity now holds it. It never fails, because hosts
+// pause for ten seconds after an error.
+//
+// With mayRenew, the statement is also the host's renewal. An unknown identity may then be a holder from before the
+// agent's restart, so its first request is refused. A holder steps down, and a standby asks again.
+func (c *conn) acquire(ctx context.Context, identity, key, value string, mayRenew bool) bool {
+	claim, state := c.host.request(identity, key, value, mayRenew)
+	switch state {
+	case announced:
+		return false
+	case granted:
+		return mayRenew && c.renew(ctx, identity)
+	}
+	c.linger(ctx, claim.acquired, pollInterval)
+	return ctx.Err() == nil && c.host.grant(claim)
+}
+
+// request returns the claim of an identity and its state. The state is announced if the request must be refused.
+func (h *host) request(identity, key, value string, mayRenew bool) (*claim, claimState) {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	h.markClustered()
+	c := h.claims[identity]
+	switch {
+	case c != nil && c.state == granted:
+		return c, granted
+	case h.s.closing, h.ctx.Err() != nil:
+		return nil, announced
+	case c == nil && len(h.claims) == maxClaims:
+		return nil, announced
+	case c == nil:
+		c = h.newClaim(identity, key, value)
+		if mayRenew {
+			return c, announced
+		}
+	}
+	if c.state == announced {
+		c.state = requested
+		close(c.confirmed)
+	}
+	c.silence.Reset(pollSilence)
+	return c, requested
+}
+
+// grant hands the ring's lock to the host, if the claim has it.
+func (h *host) grant(c *claim) bool {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	if c.state != acquired {
+		return false
+	}
+	if c.held.Err() != nil {
+		c.release() // The next request starts over.
+		return false
+	}
+	c.state = granted
+	c.silence.Reset(hostTTL)
+	if c.key == activeLockKey {
+		h.term = c
+		h.s.cfg.Log.Info("the server is active", "pid", h.pid)
+	}
+	return true
+}
+
+// renew answers when the next renewal is due, or as soon as the host must step down.
+func (c *conn) renew(ctx context.Context, identity string) bool {
+	claim := c.host.holder(identity)
+	if claim == nil {
+		return false
+	}
+	claim.silence.Reset(hostTTL)
+	c.linger(ctx, claim.renewable.Done(), renewInterval)
+	return claim.renewable.Err() == nil
+}
+
+// linger delays the answer to a request until done is closed, for at most timeout. It returns early if the host seems
+// to need the connection, as with a small max_parallel.
+func (c *conn) linger(ctx context.Context, done <-chan struct{}, timeout time.Duration) {
+	wasOccupied := c.occupied.Swap(true)
+	defer c.occupied.Store(wasOccupied)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	check := time.NewTicker(starvationCheck)
+	defer check.Stop()
+	seen := c.statement
+	for {
+		select {
+		case <-done:
+			return
+		case <-ctx.Done():
+			return
+		case <-check.C:
+		}
+		if c.host.isStarved(&seen) {
+			return
+		}
+	}
+}
+
+// holder returns the claim of an identity that holds its lock, or nil.
+func (h *host) holder(identity string) *claim {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	c := h.claims[identity]
+	if c == nil || c.state != granted || c.held.Err() != nil {
+		return nil
+	}
+	return c
+}
+
+// unlock ends the claim of an identity. The release goes on in the background if it takes long.
+func (h *host) unlock(ctx context.Context, identity string) {
+	h.s.mu.Lock()
+	c := h.claims[identity]
+	h.s.mu.Unlock()
+	if c != nil {
+		c.release()
+		await(ctx, c.released, releaseTimeout)
+	}
+}

@@ -1,0 +1,140 @@
+package pgsocket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// A finding is something that the host's configuration or version gets wrong.
+type finding struct {
+	// urgent makes it a problem in status. Otherwise it is a warning.
+	urgent bool
+	text   string
+}
+
+var (
+	unknownStatement = &finding{true, "the server on postgres_socket has sent an unknown statement, which the agent's log " +
+		"shows. It becomes active only if no other server does. Remove table and ha_table from its storage stanza and " +
+		"restart it, or upgrade the agent if the server is newer"}
+	withoutHA = &finding{true, `the server on postgres_socket runs without the lock. Set ha_enabled = "true" in its ` +
+		"storage stanza, even if it is the only server, and restart it"}
+	standbyReads = &finding{false, "the server on postgres_socket serves reads as a standby. Each of them asks the ring, " +
+		"and fails if the secret changes meanwhile. Set disable_standby_reads = true, and restart the server"}
+
+	allFindings = []*finding{unknownStatement, withoutHA, standbyReads}
+)
+
+var (
+	errUnknownStatement = errors.New("chord-plugin does not know this statement; remove table and ha_table from the " +
+		"storage stanza, or upgrade the agent if this server is newer")
+	errNotADatabase = errors.New("this is chord-plugin, not a database: the socket serves only the storage of Vault " +
+		"and OpenBao; use chord-plugin status and chord-plugin kv instead")
+	// errWithoutHA also reaches a holder whose agent restarts during its takeover, which must not seal itself.
+	errWithoutHA = fmt.Errorf(`a server needs the lock to unseal; set ha_enabled = "true" in the storage stanza, `+
+		"even for a single server, and restart it: %w", context.Canceled)
+)
+
+// maxLoggedStatement is the number of characters of an unknown statement that are logged.
+const maxLoggedStatement = 600
+
+// report adds a finding to status, and logs it the first time. The caller holds s.mu.
+func (s *Server) report(f *finding) {
+	if !s.findings[f] {
+		s.cfg.Log.Warn(f.text)
+	}
+	s.findings[f] = true
+}
+
+// refuseStatement handles a statement that is not in the table. The host may be unable to work, so it steps down once,
+// and from then on lets the others go first; see standBack.
+func (h *host) refuseStatement(sql string) error {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	if !h.impaired {
+		h.s.cfg.Log.Error("unknown statement", "statement", fmt.Sprintf("%.*s", maxLoggedStatement, sql))
+		h.s.report(unknownStatement)
+		h.impaired = true
+		h.dismiss()
+	}
+	return errUnknownStatement
+}
+
+// Without ha_enabled, a server takes no lock. It would report itself active beside the real one, and honor revoked
+// tokens from its cache. No statement reveals that setting, but these keys show what a host without the lock is doing.
+const (
+	// wrappingKey is read by a server that begins to serve requests. An initialization finds it missing.
+	wrappingKey = "core/wrapping/jwtkey"
+	// migrationKey is written by operator migrate before it reads all keys.
+	migrationKey = "core/migration"
+	// recoveryConfigKey is written by an initialization with auto-unseal.
+	recoveryConfigKey = "core/recovery-config"
+)
+
+// A purpose is what is known about why a host uses the storage.
+type purpose int
+
+const (
+	unknownPurpose purpose = iota
+	// clustered: the host has sent a statement that only a server with ha_enabled sends.
+	clustered
+	// migrating: the host is operator migrate.
+	migrating
+	// autoUnsealing: the host has initialized the storage, and unseals before it returns the root token and the recovery
+	// keys. They would be lost if that failed.
+	autoUnsealing
+)
+
+// markClustered records a statement that shows ha_enabled. The caller holds s.mu.
+func (h *host) markClustered() {
+	h.purpose = clustered
+	delete(h.s.findings, withoutHA)
+}
+
+// noteWrite records what a write reveals about the host's purpose.
+func (h *host) noteWrite(key string) {
+	if key != migrationKey && key != recoveryConfigKey {
+		return
+	}
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	switch {
+	case key == migrationKey:
+		h.purpose = migrating
+	case h.purpose == unknownPurpose:
+		h.purpose = autoUnsealing
+	}
+}
+
+// checkUnseal refuses the read of an existing key with which a server without ha_enabled begins to serve requests.
+func (h *host) checkUnseal(key string) error {
+	if key != wrappingKey {
+		return nil
+	}
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	if h.purpose == clustered || h.purpose == migrating {
+		return nil
+	}
+	h.s.report(withoutHA)
+	if h.purpose == autoUnsealing {
+		return nil
+	}
+	return errWithoutHA
+}
+
+// noteLogPosition records a request for the log position. Without the lock, only a standby that serves reads asks.
+func (h *host) noteLogPosition() {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	h.markClustered()
+	mayBeActive := !h.neverActive && h.state() != backend.HostStandby // as before the agent's restart
+	if h.term != nil {
+		mayBeActive = h.term.wanted.Err() == nil
+	}
+	if !mayBeActive {
+		h.s.report(standbyReads)
+	}
+}

@@ -1,0 +1,71 @@
+package pgsocket
+
+import (
+	"context"
+	"fmt"
+)
+
+// keyringKey exists once the storage is initialized.
+const keyringKey = "core/keyring"
+
+// errDeposed ends in the text by which hosts tell a lost lock from a broken storage, after which they seal themselves.
+var errDeposed = fmt.Errorf("this server does not hold the lock: %w", context.Canceled)
+
+// errUnknownPast is errDeposed for a host that may have been active before the agent started.
+var errUnknownPast = fmt.Errorf("the agent has restarted, and this server has not acquired the lock since; "+
+	"restart a command or a server in recovery mode: %w", context.Canceled)
+
+// write calls send if a write that began in term may still be made. The term is nil if the host had never been active
+// here. The Store then protects the active server and the keyring.
+func (h *host) write(ctx context.Context, term *claim, send func() error) error {
+	if term == nil {
+		if err := h.checkNeverActive(ctx); err != nil {
+			return err
+		}
+	}
+	if !h.beginWrite(term) {
+		return errDeposed
+	}
+	if term != nil {
+		defer term.writes.Done()
+	}
+	return send()
+}
+
+// beginWrite reports whether term is current and, unless it is nil, adds a write to it.
+func (h *host) beginWrite(term *claim) bool {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	switch {
+	case term != h.term:
+		return false
+	case term == nil:
+		return true
+	case term.held.Err() != nil:
+		return false
+	}
+	term.writes.Add(1)
+	return true
+}
+
+// checkNeverActive returns an error if the host may hold a lock from before the agent's restart. It cannot if the
+// storage is not initialized. The read also makes the Store protect a keyring that another server writes from now on.
+func (h *host) checkNeverActive(ctx context.Context) error {
+	h.s.mu.Lock()
+	known := h.neverActive
+	h.s.mu.Unlock()
+	if known {
+		return nil
+	}
+	keyring, err := h.store.Get(ctx, keyringKey)
+	if err != nil {
+		return fmt.Errorf("%w; %w", errUnknownPast, err)
+	}
+	if keyring != nil {
+		return errUnknownPast
+	}
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	h.neverActive = true
+	return nil
+}
