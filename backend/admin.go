@@ -109,6 +109,11 @@ type Status struct {
 	// Snapshots lists who saves the ring's snapshots on a schedule, with the newest snapshot first. It is nil if
 	// nobody does.
 	Snapshots *[]SnapshotSchedule `json:"snapshots,omitempty"`
+	// Host is nil unless the node has a PostgreSQL socket.
+	Host *HostStatus `json:"host,omitempty"`
+	// HostClusters lists the clusters that use such sockets of any node, as of a few seconds ago, sorted by prefix. It is
+	// nil if there are none, or if the ring does not answer.
+	HostClusters *[]HostCluster `json:"host_clusters,omitempty"`
 }
 
 // Ready reports whether the node holds its copies and can serve.

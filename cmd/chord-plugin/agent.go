@@ -113,6 +113,15 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 	}
 	defer m.Dump(s.stderr)()
 
+	// A server exits if it finds no socket. From here on, it waits for the node instead.
+	postgres, err := c.ListenPostgres()
+	if err != nil {
+		return err
+	}
+	if postgres != nil {
+		defer postgres.Close()
+	}
+
 	c.OpenBucket, c.LogWriter = s3.Open, s.log
 	n, err := agent.Open(c, logger, m, version)
 	if errors.Is(err, agent.ErrLeft) {
@@ -124,6 +133,11 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 	defer func() { err = errors.Join(err, n.Close()) }()
 	dog.watch(n.Ping)
 	defer dog.watch(func() {}) // Closing the store may take any time.
+	stopPostgres, err := servePostgres(postgres, c, n, logger)
+	if err != nil {
+		return err
+	}
+	defer stopPostgres()
 	s.hangup.onReload(func() { n.Reload(load, logger) })
 	if err := s.printBanner(c, n, logger); err != nil {
 		return fmt.Errorf("print the startup banner: %w", err)
@@ -134,6 +148,7 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 	select {
 	case <-ctx.Done():
 		logger.Info("received signal, shutting down")
+		stopPostgres()
 		if n.StopTimeout() == 0 {
 			return nil
 		}
@@ -168,10 +183,17 @@ func (s *streams) printBanner(c *agent.Config, n *agent.Node, logger hclog.Logge
 	if n.HTTPAddr() != "" {
 		http = n.Scheme() + "://" + n.HTTPAddr()
 	}
+	postgres := ""
+	if status.Host != nil {
+		postgres = status.Host.Socket
+	}
 	if c.JSON() { // all output must be JSON
 		fields := []any{"version", versionText(), "name", status.Name, "id", status.ID, "role", status.Role, "gossip", status.GossipAddr, "mesh", status.MeshAddr, "http", http, "data", c.Data(), "ring", ring}
 		if status.Zone != "" {
 			fields = append(fields, "zone", status.Zone)
+		}
+		if postgres != "" {
+			fields = append(fields, "postgres", postgres)
 		}
 		logger.Info("started", fields...)
 		return nil
@@ -181,6 +203,7 @@ func (s *streams) printBanner(c *agent.Config, n *agent.Node, logger hclog.Logge
 	}
 	return printPairs(s.stdout, [][2]string{
 		{"  name", status.Name}, {"  id", shortID(status.ID)}, {"  role", status.Role}, {"  zone", status.Zone},
-		{"  gossip", status.GossipAddr}, {"  mesh", status.MeshAddr}, {"  http", http}, {"  data", c.Data()}, {"  ring", ring},
+		{"  gossip", status.GossipAddr}, {"  mesh", status.MeshAddr}, {"  http", http}, {"  postgres", postgres},
+		{"  data", c.Data()}, {"  ring", ring},
 	})
 }

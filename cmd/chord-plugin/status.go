@@ -192,6 +192,8 @@ func statusPairs(s *backend.Status) [][2]string {
 		{"dropped", s.DroppedKeys},
 		{"repair", repairText(s.Repair)},
 		{"snapshots", snapshotsText(s)},
+		{"server", verdict.Host(s)},
+		{"active server", strings.Join(verdict.ActiveHosts(s), "; ")},
 		{"local keys", keysText(s)},
 		{"disk", diskText(s)},
 		{"data", s.DataDir},

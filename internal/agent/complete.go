@@ -81,6 +81,9 @@ func (c *Config) complete() error {
 	if err := c.checkStatefulSet(); err != nil {
 		return err
 	}
+	if err := c.checkPostgres(); err != nil {
+		return err
+	}
 	if err := c.checkPorts(); err != nil {
 		return err
 	}

@@ -13,10 +13,19 @@ const (
 	minFiles = 4096
 	// minConns is the least that a listener needs to keep a reserve.
 	minConns = 16
+	// maxPostgresConns is eight times the default size of a host's pool.
+	maxPostgresConns = 1024
 )
 
-// connShares holds how many connections each HTTP listener may have open.
-type connShares struct{ api, socket, metrics int }
+// connShares holds how many connections each listener may have open.
+type connShares struct{ api, socket, metrics, postgres int }
+
+// withPostgres gives the PostgreSQL socket up to half of the HTTP API's connections.
+func (s connShares) withPostgres() connShares {
+	s.postgres = min(s.api/2, maxPostgresConns)
+	s.api -= s.postgres
+	return s
+}
 
 // shareFiles divides the file descriptors of the process. An embedded node leaves its host half of what HTTP
 // would get.

@@ -74,6 +74,9 @@ type Node struct {
 	// schedule is nil without snapshot_dir.
 	schedule atomic.Pointer[backup.Schedule]
 	backups  backup.Registry
+	// hostReporter is nil without postgres_socket. hostClusters is the result of the last lookup, or nil if it found none.
+	hostReporter atomic.Pointer[HostReporter]
+	hostClusters atomic.Pointer[[]backend.HostCluster]
 }
 
 // openNode starts the node and its HTTP API; see Open.
@@ -102,6 +105,9 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	files := openfiles.Limit()
 	if n.conns = shareFiles(files, c.place); files < minFiles {
 		logger.Warn("the limit on open files is low; raise it with ulimit -n or LimitNOFILE", "limit", files, "recommended", minFiles, "http_connections", n.conns.api)
+	}
+	if c.postgres.socket != "" {
+		n.conns = n.conns.withPostgres()
 	}
 	// Listen first: a node that operators cannot reach must not join a ring.
 	listener, err := c.listenHTTP()
@@ -164,6 +170,9 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	n.api.config = api
 	n.followStatefulSet(c)
+	if c.place == Standalone {
+		n.serving.Go(func() { n.followHosts(c.postgres) })
+	}
 	n.serving.Go(func() { c.names.watch(n.ctx, func(warning string) { n.warnings.set("DNS", warning) }) })
 	if listener != nil {
 		n.serveHTTP(c, listener)

@@ -85,6 +85,18 @@ var AllSeries = []Series{
 	{"snapshot_overdue", gauge, "1 if a schedule of the ring has saved no snapshot for two intervals", "1: `status` gives the cause", func(s *nodeState) (float64, bool) { return s.snapshotOverdue, true }},
 	{"snapshot_interval_seconds", gauge, "The setting `snapshot_interval`, in seconds; 0 without `snapshot_dir`", "", func(s *nodeState) (float64, bool) { return s.snapshotInterval.Seconds(), true }},
 	{"snapshot_failures", counter, "Scheduled snapshots that this node failed to save", "any: the log gives the cause", func(s *nodeState) (float64, bool) { return float64(s.snapshotFailures), true }},
+	{"host_active", gauge, "1 while the server on `postgres_socket` is active; absent without that setting", "no agent of a cluster has 1 for a minute", func(s *nodeState) (float64, bool) {
+		return boolValue(s.Host != nil && s.Host.State == backend.HostActive), s.Host != nil
+	}},
+	{"host_standby", gauge, "1 while that server waits for the lock; absent without `postgres_socket`", "no agent of a cluster has 1: no server could take over", func(s *nodeState) (float64, bool) {
+		return boolValue(s.Host != nil && s.Host.State == backend.HostStandby), s.Host != nil
+	}},
+	{"host_connections", gauge, "Number of that server's connections; absent without `postgres_socket`", "", func(s *nodeState) (float64, bool) {
+		if s.Host == nil {
+			return 0, false
+		}
+		return float64(s.Host.Connections), true
+	}},
 	{"audit_lost", counter, "Entries that could not be written to the audit log", "any: `status` gives the cause", func(s *nodeState) (float64, bool) { return float64(s.auditLost), true }},
 	{"http_in_flight", gauge, "Number of data requests in progress", "near the limit of 1,024", func(s *nodeState) (float64, bool) { return float64(s.api.InFlight), true }},
 	{"http_waiting", gauge, "Number of waiting blocking queries and watches", "", func(s *nodeState) (float64, bool) { return float64(s.api.Waiting), true }},

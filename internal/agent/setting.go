@@ -113,6 +113,16 @@ var Settings = []*Setting{
 		doc: "Host names that the HTTP API accepts in addition to localhost, IP addresses and the host of http_addr. Other names are rejected to prevent DNS rebinding attacks"},
 	{Key: "metrics_addr", kind: optionalAddress("9500", func(c *Config) *string { return &c.metricsAddr }), fallback: "none",
 		doc: "Listen address of a port that serves only /metrics and /health. It needs no token and gives no access to keys. It uses TLS if http_tls_cert is set"},
+	{Key: "postgres_socket", kind: postgresSocket(), fallback: "none",
+		doc: "Unix socket on which one Vault or OpenBao server finds its storage \"postgresql\", such as /run/chord-plugin/.s.PGSQL.5432. Whoever can connect can read and write the server's keys, regardless of ACLs"},
+	{Key: "postgres_socket_group", kind: name(func(c *Config) *string { return &c.postgres.group }), fallback: "the node's own group",
+		doc: "Name or ID of the group that may connect to postgres_socket. The node's user must be in that group"},
+	{Key: "postgres_prefix", kind: postgresPrefix(), fallback: "none",
+		doc: "Prefix of the server's keys, the same for all servers of a cluster. Use vault/ for data from Vault's storage \"consul\", and a prefix for each cluster if the ring holds anything else"},
+	{Key: "postgres_mirror_memory", def: "256MiB", kind: postgresMirrorMemory(),
+		doc: "Memory for the mirror of the server's keys, which answers its reads while it is active. The rest goes to scratch files"},
+	{Key: "postgres_mirror_dir", kind: path(func(c *Config) *string { return &c.postgres.mirrorDir }), fallback: "data_dir, or else the system's temporary directory",
+		doc: "Directory for those scratch files, which have no names and end with the process"},
 	{Key: "seeds", kind: withTemplates(list(maxSeeds, "host:port addresses", checkSeed, func(c *Config) *[]string { return &c.node.Seeds })),
 		doc: "Gossip addresses of the nodes to contact, ideally of all members"},
 	{Key: "ring_name", kind: name(func(c *Config) *string { return &c.node.RingName }), fallback: "none",
@@ -248,6 +258,7 @@ type Config struct {
 	leaveOnStop        bool
 	httpSocket         string // the path in http_addr, if that names a unix socket; httpAddr is then empty
 	httpSocketGroup    string
+	postgres           postgresSettings
 	defaultToken       string
 	datacenter         string
 	recoveryToken      string

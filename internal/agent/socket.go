@@ -53,12 +53,10 @@ func (c *Config) listenHTTP() (net.Listener, error) {
 		return nil, nil
 	}
 	var l net.Listener
-	dir, err := filepath.Abs(c.node.DataDir)
-	switch {
-	case err != nil:
-	case c.node.DataDir != "" && (strings.HasPrefix(c.httpSocket, dir+"/") || sameFile(filepath.Dir(c.httpSocket), dir)):
+	var err error
+	if c.inDataDir(c.httpSocket) {
 		err = fmt.Errorf("the path is in the data directory, where the member already serves %s to its owner; choose a path outside it", socketName)
-	default:
+	} else {
 		l, err = unixsock.Listen(c.httpSocket)
 	}
 	if err != nil {
@@ -70,6 +68,15 @@ func (c *Config) listenHTTP() (net.Listener, error) {
 		}
 	}
 	return l, nil
+}
+
+// inDataDir reports whether an absolute path leads into the data directory.
+func (c *Config) inDataDir(path string) bool {
+	dir, err := filepath.Abs(c.node.DataDir)
+	if c.node.DataDir == "" || err != nil {
+		return false
+	}
+	return strings.HasPrefix(path, dir+"/") || sameFile(filepath.Dir(path), dir)
 }
 
 // setGroup gives a file to the group with the given name or ID.

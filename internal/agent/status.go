@@ -57,6 +57,7 @@ func (n *Node) addProblems(status *backend.Status) {
 	}
 	status.Problems = appendTexts(status.Problems, problems)
 	status.Warnings = appendTexts(status.Warnings, warnings)
+	n.addHosts(status)
 }
 
 // appendTexts returns list with the texts that are not empty, or nil if the result has none.

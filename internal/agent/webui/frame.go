@@ -178,6 +178,17 @@ func (f *frame) Sentence(text string) string {
 	return strings.TrimSuffix(spellDurations(text), ".") + "."
 }
 
+// Servers says which Vault or OpenBao servers are active, and what this node's own does.
+func (f *frame) Servers() (sentences []string) {
+	for _, active := range verdict.ActiveHosts(f.status) {
+		sentences = append(sentences, "Active server: "+active+".")
+	}
+	if own := verdict.Host(f.status); own != "" {
+		sentences = append(sentences, "This node's server: "+own+".")
+	}
+	return sentences
+}
+
 // Detail returns the explanation below the headline.
 func (f *frame) Detail() string {
 	copies := f.copies()

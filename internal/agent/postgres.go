@@ -1,0 +1,214 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/agent/activehost"
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
+	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
+)
+
+const (
+	// defaultPostgresName is the file that a host's driver looks for in the directory that connection_url names.
+	defaultPostgresName = ".s.PGSQL.5432"
+	// maxPostgresPath is the longest path to which that driver can connect.
+	maxPostgresPath = 103
+	// clusterPoll is how often a node looks up the active servers, and idleClusterPoll how often if it knows of none.
+	clusterPoll     = 2 * time.Second
+	idleClusterPoll = 10 * time.Second
+)
+
+// postgresName matches the socket of a port.
+var postgresName = regexp.MustCompile(`^\.s\.PGSQL\.[1-9][0-9]{0,4}$`)
+
+// postgresSettings are the settings that begin with postgres_.
+type postgresSettings struct {
+	socket, group, prefix string
+	mirrorMemory          int
+	mirrorDir             string
+}
+
+func postgresSocket() kind {
+	k := path(func(c *Config) *string { return &c.postgres.socket })
+	k.allowed = "an absolute path that ends in " + defaultPostgresName
+	set := k.set
+	k.set = func(c *Config, v string) error {
+		if err := set(c, v); err != nil {
+			return err
+		}
+		switch {
+		case !filepath.IsAbs(v):
+			return errInvalidValue
+		case !postgresName.MatchString(filepath.Base(v)) || strings.HasSuffix(v, "/"):
+			return fmt.Errorf("the server looks for no other name, so use %s", filepath.Join(v, defaultPostgresName))
+		case len(v) > maxPostgresPath:
+			return fmt.Errorf("the server cannot connect to a path of more than %d bytes", maxPostgresPath)
+		}
+		return nil
+	}
+	return k
+}
+
+func postgresPrefix() kind {
+	k := name(func(c *Config) *string { return &c.postgres.prefix })
+	k.allowed = "a folder, such as vault/"
+	set := k.set
+	k.set = func(c *Config, v string) error {
+		if err := set(c, v); err != nil {
+			return err
+		}
+		if strings.HasPrefix(v, "/") || !strings.HasSuffix(v, "/") {
+			return errors.New("a folder ends with a slash, and does not begin with one")
+		}
+		return nil
+	}
+	return k
+}
+
+func postgresMirrorMemory() kind {
+	return kind{allowed: "16MiB to 1024GiB", set: func(c *Config, v string) error {
+		var ok bool
+		if c.postgres.mirrorMemory, ok = conftext.ParseBytes(v, 16<<20, 1<<40); !ok {
+			return errInvalidValue
+		}
+		return nil
+	}}
+}
+
+// checkPostgres rejects settings of the PostgreSQL socket that would have no effect.
+func (c *Config) checkPostgres() error {
+	for _, s := range Settings {
+		switch {
+		case !strings.HasPrefix(s.Key, "postgres_") || !c.given(s.Key):
+		case c.place != Standalone:
+			return fmt.Errorf("%s: only for an agent, since this node already has a host; remove it", c.label(s.Key))
+		case c.postgres.socket == "":
+			return fmt.Errorf("%s: requires postgres_socket; set that too, or remove it", c.label(s.Key))
+		}
+	}
+	if c.postgres.mirrorDir == "" {
+		return nil
+	}
+	if err := mirror.CheckDir(c.postgres.mirrorDir); err != nil {
+		return fmt.Errorf("%s: expected a directory in which the agent can create files: %w", c.label("postgres_mirror_dir"), err)
+	}
+	return nil
+}
+
+// ListenPostgres returns the listener of postgres_socket, or nil if that is not set.
+func (c *Config) ListenPostgres() (net.Listener, error) {
+	p := c.postgres
+	if p.socket == "" {
+		return nil, nil
+	}
+	l, err := c.listenInDir(p.socket)
+	if err != nil {
+		return nil, fmt.Errorf("%s is %s: %w", c.source("postgres_socket"), p.socket, err)
+	}
+	if p.group == "" {
+		return l, nil
+	}
+	if err := setGroup(p.socket, p.group); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", c.label("postgres_socket_group"), err), l.Close())
+	}
+	return l, nil
+}
+
+// listenInDir creates a socket, and its directory if that is missing. The socket's own permissions decide who gets in.
+func (c *Config) listenInDir(socket string) (net.Listener, error) {
+	dir := filepath.Dir(socket)
+	if c.inDataDir(socket) {
+		return nil, errors.New("the path is in the data directory, which only the agent may enter; choose a path outside it")
+	}
+	err := os.Mkdir(dir, 0o755)
+	if err == nil {
+		err = os.Chmod(dir, 0o755) // The umask may have removed too much.
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, fmt.Errorf("%w; create the directory, and let the agent write to it", err)
+	}
+	return unixsock.Listen(socket)
+}
+
+// PostgresPrefix returns the setting postgres_prefix.
+func (c *Config) PostgresPrefix() string { return c.postgres.prefix }
+
+// PostgresStanza returns the settings of the socket's mirror, as keys of a storage stanza.
+func (c *Config) PostgresStanza() map[string]string {
+	stanza := map[string]string{"mirror_memory": strconv.Itoa(c.postgres.mirrorMemory)}
+	if dir := cmp.Or(c.postgres.mirrorDir, c.node.DataDir); dir != "" {
+		stanza["mirror_dir"] = dir
+	}
+	return stanza
+}
+
+// PostgresConns returns how many connections the PostgreSQL socket may have open.
+func (n *Node) PostgresConns() int { return n.conns.postgres }
+
+// A HostReporter describes the server on the PostgreSQL socket.
+type HostReporter func() (status backend.HostStatus, problems, warnings []string)
+
+// ReportHost adds the server on the PostgreSQL socket to the node's status.
+func (n *Node) ReportHost(r HostReporter) { n.hostReporter.Store(&r) }
+
+// addHosts adds the node's own server, and the active ones, to its status.
+func (n *Node) addHosts(status *backend.Status) {
+	status.HostClusters = n.hostClusters.Load()
+	report := n.hostReporter.Load()
+	if report == nil {
+		return
+	}
+	host, problems, warnings := (*report)()
+	status.Host = &host
+	status.Problems = appendTexts(status.Problems, problems)
+	status.Warnings = appendTexts(status.Warnings, warnings)
+}
+
+// followHosts keeps n.hostClusters current until the node is closed. Status itself must not wait for the ring.
+func (n *Node) followHosts(p postgresSettings) {
+	select {
+	case <-n.Ready():
+	case <-n.ctx.Done():
+	}
+	for n.ctx.Err() == nil {
+		clusters := n.lookUpHosts(p)
+		pause := clusterPoll
+		if len(clusters) > 0 {
+			n.hostClusters.Store(&clusters)
+		} else {
+			n.hostClusters.Store(nil)
+		}
+		if len(clusters) == 0 && p.socket == "" {
+			pause = idleClusterPoll
+		}
+		select {
+		case <-time.After(pause):
+		case <-n.ctx.Done():
+		}
+	}
+}
+
+// lookUpHosts returns the clusters, or none if the ring does not answer.
+func (n *Node) lookUpHosts(p postgresSettings) []backend.HostCluster {
+	ctx, cancel := context.WithTimeout(n.ctx, clusterPoll)
+	defer cancel()
+	var own []string
+	if p.socket != "" {
+		own = append(own, p.prefix)
+	}
+	clusters, _ := activehost.Clusters(ctx, n.Instance, own...) // Status reports an unavailable ring anyway.
+	return clusters
+}

@@ -1,0 +1,50 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// Host describes the server on the node's PostgreSQL socket, or returns "" if the node has no socket.
+func Host(s *backend.Status) string {
+	h := s.Host
+	if h == nil {
+		return ""
+	}
+	name := cmp.Or(h.Product, "a server")
+	if h.PID != 0 {
+		name += fmt.Sprintf(" (process %d)", h.PID)
+	}
+	switch h.State {
+	case backend.HostAbsent:
+		return "none is connected to " + h.Socket
+	case backend.HostActive:
+		return name + " is active"
+	case backend.HostStandby:
+		return name + " is a standby"
+	}
+	return name + " is connected, but does not ask for the lock; it may be sealed"
+}
+
+// ActiveHosts says which server of each cluster is active.
+func ActiveHosts(s *backend.Status) (texts []string) {
+	if s.HostClusters == nil {
+		return nil
+	}
+	for _, c := range *s.HostClusters {
+		text := cmp.Or(c.Product, "the one") + " at " + c.Agent
+		switch {
+		case !c.Active:
+			text = "none"
+		case c.Agent == "":
+			text = "one that uses the plugin or Consul's API"
+		}
+		if c.Prefix != "" {
+			text += " for " + c.Prefix
+		}
+		texts = append(texts, text)
+	}
+	return texts
+}
