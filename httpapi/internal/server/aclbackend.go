@@ -45,7 +45,7 @@ func mayUseFence(r *acl.Rights, fence backend.Fence) error {
 }
 
 // redactError returns err without its key and message if it concerns a key that the caller may not read. A
-// listing or a transaction can encounter such a key in a denied range.
+// listing or a transaction can encounter such a key in a denied range, and a session can hold one.
 func redactError(ctx context.Context, err error) error {
 	var e *backend.Error
 	if !errors.As(err, &e) || e.Key == "" || len(e.Ops) > 0 {
@@ -58,7 +58,7 @@ func redactError(ctx context.Context, err error) error {
 	if r := callerOf(ctx).admitted.Load(); r.May(acl.Read, acl.Key, e.Key) {
 		return err
 	}
-	return &backend.Error{Code: e.Code, Message: "the request failed because of a key in the range that it read; try again", Answered: e.Answered, Owners: e.Owners}
+	return &backend.Error{Code: e.Code, Message: "the request failed because of another key that it involves; try again", Answered: e.Answered, Owners: e.Owners}
 }
 
 func (g aclBackend) Limits() backend.Limits { return g.inner.Limits() }

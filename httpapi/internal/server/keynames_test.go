@@ -55,3 +55,19 @@ func TestDamagedKeysAreNamedOnlyToReadersOfAllKeys(t *testing.T) {
 	}
 	require.NotContains(t, fmt.Sprint(changes()), "secret/", "the audit log")
 }
+
+// unreleasable is a backend in which every session holds a key that has no quorum.
+type unreleasable struct{ *apitest.Recorder }
+
+func (unreleasable) DestroySession(context.Context, string) error {
+	return backend.Errorf(backend.NoQuorum, "secret/lock", "too few owners answered")
+}
+
+func TestFailedDestroyNamesOnlyReadableLocks(t *testing.T) {
+	n, root, _ := serveWithACLs(t, func(c *Config) { c.Backend = unreleasable{c.Backend.(*apitest.Recorder)} })
+	const target = "/v1/session/destroy/00000000-0000-0000-0000-000000000001"
+	got := n.Send("PUT", target, "", wire.HeaderToken, n.TokenFor(root, "sessions", `session_prefix "" { policy = "write" }`))
+	require.Equal(t, http.StatusServiceUnavailable, got.Status, got.Body)
+	require.NotContains(t, fmt.Sprint(got), "secret")
+	require.Contains(t, n.Send("PUT", target, "", wire.HeaderToken, root).Body, "secret/lock")
+}

@@ -130,7 +130,8 @@ func (h *Handler) destroySession(id string) handlerFunc {
 		if err := h.authorizeSession(r.Context(), acl.Write, id); err != nil {
 			return err
 		}
-		return writeDone(w, r, "", h.sessions().DestroySession(r.Context(), id))
+		err := h.sessions().DestroySession(r.Context(), id)
+		return writeDone(w, r, "", redactError(r.Context(), err))
 	})
 }
 
