@@ -142,6 +142,10 @@ func (c *conn) bind(msg *pgproto3.Bind) error {
 	if st == nil || len(msg.Parameters) != len(st.params) {
 		return errDriverOptions
 	}
+	// A driver that has not asked for the result's type would get past the first statement, and fail at the first read.
+	if st.column != noRows && len(msg.ResultFormatCodes) == 0 {
+		return errDriverOptions
+	}
 	if st.column == typeBytes && format != pgproto3.BinaryFormat {
 		return errDriverOptions
 	}

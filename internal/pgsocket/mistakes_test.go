@@ -1,0 +1,134 @@
+package pgsocket
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
+)
+
+var customTable = strings.Replace(hostsql.Delete, "openbao_kv_store", "custom", 1)
+
+func TestUnsealNeedsTheLock(t *testing.T) {
+	for _, tc := range []struct {
+		name             string
+		before           func(*testing.T, *pghost.Host)
+		refused, problem bool
+	}{
+		{"without ha_enabled", func(*testing.T, *pghost.Host) {}, true, true},
+		{"with the lock", func(t *testing.T, h *pghost.Host) { tryUntilGranted(t, h.NewLock(activeLockKey, "")) }, false, false},
+		{"a migration", func(t *testing.T, h *pghost.Host) { require.NoError(t, h.Put(t.Context(), migrationKey, nil)) }, false, false},
+		{"auto-unseal", func(t *testing.T, h *pghost.Host) { require.NoError(t, h.Put(t.Context(), recoveryConfigKey, nil)) }, false, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ring := newRing(t)
+				a := startAgent(t, ring)
+				h := a.startHost(hostsql.Vault)
+				_, _, err := h.Get(t.Context(), wrappingKey)
+				require.NoError(t, err, "an initialization looks for the key")
+
+				initialize(t, ring)
+				tc.before(t, h)
+				_, found, err := h.Get(t.Context(), wrappingKey)
+				require.Equal(t, tc.refused, !found)
+				if tc.refused {
+					require.ErrorContains(t, err, `set ha_enabled = "true"`)
+				}
+				require.Equal(t, tc.problem, len(a.problems()) == 1)
+			})
+		})
+	}
+}
+
+func TestUnknownStatementMakesTheHostYield(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		ring := newRing(t)
+		old := startActive(t, ring, product)
+		next := startStandby(t, ring, product)
+		_, err := old.DB.ExecContext(t.Context(), customTable, "/", "key")
+		require.ErrorContains(t, err, "remove table and ha_table")
+		require.Equal(t, []string{unknownStatement.text}, old.agent.problems())
+		<-old.lost
+		require.NoError(t, old.lock.Unlock(t.Context()))
+		<-next.active
+
+		// Any other server goes first, even one that asks later.
+		again := campaign(old.agent, old.Host)
+		sleep(t.Context(), hostTTL)
+		last := startStandby(t, ring, product)
+		require.NoError(t, next.lock.Unlock(t.Context()))
+		<-last.active
+
+		began := time.Now()
+		require.NoError(t, last.lock.Unlock(t.Context()))
+		<-again.active
+		require.GreaterOrEqual(t, time.Since(began), standBackPause)
+		require.LessOrEqual(t, time.Since(began), 2*standBackPause+pollInterval)
+	})
+}
+
+// OpenBao exits if it cannot create its tables, and the operator then looks at status.
+func TestProblemOutlivesTheHostUntilItsRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := startAgent(t, newRing(t))
+		_, err := a.startHost(hostsql.OpenBao).DB.ExecContext(t.Context(), `CREATE TABLE IF NOT EXISTS "custom" ()`)
+		require.ErrorContains(t, err, "remove table and ha_table")
+		a.hangUp()
+		require.Equal(t, backend.HostAbsent, a.state())
+		require.Len(t, a.problems(), 1)
+		a.startHost(hostsql.OpenBao)
+		require.Empty(t, a.problems())
+	})
+}
+
+// The test's connections have no process ID, like those from another container.
+func TestOthersDoNotDisturbTheHost(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		s := startActive(t, newRing(t), product)
+		_, err := s.agent.tryHost(product, 0)
+		require.ErrorContains(t, err, product+" is using this socket")
+
+		psql := connect(t, s.agent)
+		require.Contains(t, psql.request(&pgproto3.Query{String: "select 1;"}).Message, "not a database")
+		require.NoError(t, psql.Close())
+
+		sleep(t.Context(), hostTTL)
+		require.Equal(t, backend.HostActive, s.agent.state())
+		require.Empty(t, s.agent.problems())
+	})
+}
+
+func TestOnlyAStandbysLogPositionWarns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := newRing(t)
+		active := startActive(t, ring, hostsql.OpenBao)
+		standby := startStandby(t, ring, hostsql.OpenBao)
+		for s, want := range map[*server][]string{active: nil, standby: {standbyReads.text}} {
+			var position string
+			require.NoError(t, s.DB.QueryRowContext(t.Context(), hostsql.LogPosition).Scan(&position))
+			require.Regexp(t, `^[0-9A-F]+/[0-9A-F]+$`, position)
+			_, _, warnings := s.agent.Status()
+			require.Equal(t, want, warnings)
+		}
+	})
+}
+
+func TestOtherModesOfTheDriverAreRefusedAtStartup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := startAgent(t, newRing(t))
+		for _, mode := range []string{"simple_protocol", "exec"} {
+			cfg := pghost.Config{Product: hostsql.Vault, URL: "host=/none default_query_exec_mode=" + mode, Dial: a.dial}
+			_, err := pghost.Open(t.Context(), cfg)
+			require.ErrorContains(t, err, "remove default_query_exec_mode", mode)
+			synctest.Wait()
+		}
+	})
+}
