@@ -4,8 +4,8 @@
 // A client sends the index of its last response to whichever agent a load balancer picks. That agent must
 // tell from the index alone whether the client has the current state, and must respond to a change with a
 // higher index, because clients treat a lower one as a reset. key.go defines such an index for a key,
-// prefixes.go for a listing, and indexes.go for any other response.
+// prefixes.go and client.go for a listing, and indexes.go for any other response.
 //
-// All queries for the same listing share one follower (followers.go), which reads the backend's change feed
-// (follower.go) and keeps a copy of the listing up to date (mirror.go, listing.go).
+// All queries for the same listing share one follower (followers.go, follower.go), which lists the keys again
+// (listing.go) when the backend's change feed reports one of them (feed.go).
 package blocking

@@ -3,36 +3,40 @@ package blocking
 import (
 	"cmp"
 	"context"
-	"math"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 const (
-	// linger is how long a follower outlives its last query, because most clients return at once. It does not
-	// call the backend during that time.
-	linger = 30 * time.Second
-	// pollWait is how long one call of the feed waits for a change.
-	pollWait = time.Minute
+	// linger is how long a follower outlives its last query, because most clients return at once. It keeps waiting
+	// for the feed during the first watchLinger of that time, and then makes no call of the backend.
+	linger      = 30 * time.Second
+	watchLinger = time.Second
 	// retryDelay is the delay after a failed call of the backend.
 	retryDelay = 200 * time.Millisecond
-	// maxRecent is how many of its latest states a follower remembers, and maxStamped how many with their stamps.
-	maxRecent, maxStamped = 16, 2
+	// maxRecent is how many of its latest states a follower remembers.
+	maxRecent = 16
 )
 
-// A follower updates the mirror of one view, whenever the feed reports a change or a query asks for it.
+// A follower lists one view again whenever the feed reports a change and a query waits for one.
 type follower struct {
-	all  *Followers
-	view View
-	// mirror belongs to the goroutine that executes run.
-	mirror mirror
-	// wake signals that a query has joined.
+	all    *Followers
+	view   View
+	source Source
+	// wake signals that a query has joined, has left, or has begun to wait.
 	wake chan struct{}
+
+	// The goroutine that executes run owns the next three fields.
+	reader feedReader
+	// kept is the latest listing, unless it exceeds the memory limit. It serves queries until the view changes.
+	kept *Listing
+	// failed is set if the last update has failed, so that the change that caused it has not been listed.
+	failed bool
 
 	// all.mu guards the remaining fields.
 	queries int
-	// charged is how many bytes of the mirror count toward the limit.
+	// charged is how many bytes of kept count toward the limit.
 	charged int
 	// started counts the updates that have begun.
 	started uint64
@@ -40,11 +44,10 @@ type follower struct {
 	recent []State
 	// change is completed by the next update that finds a different state.
 	change *outcome
-	// requested, if not nil, is completed by the next update that begins. verify is that update's argument.
+	// requested, if not nil, is completed by the next update that begins. If verify is set, that update lists the
+	// view even if the feed reports nothing.
 	requested *outcome
 	verify    bool
-	// interrupt, if not nil, cancels the call that waits for the feed.
-	interrupt context.CancelFunc
 	// err is why the follower has ended.
 	err error
 }
@@ -53,6 +56,8 @@ type follower struct {
 // exceeds the memory limit lives only as long as its queries.
 type outcome struct {
 	done chan struct{}
+	// waiters counts the queries in awaitResult. all.mu guards it.
+	waiters int
 	result
 }
 
@@ -85,17 +90,10 @@ func transient(err error) bool {
 
 // run serves the view until nobody has queried it for a while, it fails permanently, or ctx ends.
 func (f *follower) run(ctx context.Context) {
-	due := true // The mirror may lack a change that the feed has reported.
+	defer f.reader.stop()
 	for f.awaitQuery(ctx) {
-		var err error
-		if !due {
-			due, err = f.awaitChange(ctx)
-		}
-		if due {
-			err = f.update(ctx)
-			due = err != nil
-		}
-		if err == nil {
+		err := f.step(ctx)
+		if err == nil || ctx.Err() != nil {
 			continue
 		}
 		if !transient(err) {
@@ -122,36 +120,50 @@ func (f *follower) awaitQuery(ctx context.Context) bool {
 		if wanted || ends {
 			return wanted
 		}
-		select {
-		case <-f.wake:
-		case <-time.After(linger):
-			expired = true
-		case <-ctx.Done():
+		if !f.sleep(ctx, watchLinger) {
+			continue
 		}
+		f.reader.stop()
+		expired = f.sleep(ctx, linger-watchLinger)
 	}
 }
 
-// awaitChange waits for the feed, and reports whether an update is due.
-func (f *follower) awaitChange(ctx context.Context) (due bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, pollWait+f.all.timeout)
-	defer cancel()
+// sleep reports whether d has passed before the follower was woken.
+func (f *follower) sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-f.wake:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// step runs an update if one is due, and otherwise waits until that may have changed.
+//
+// A query needs an update that begins after it has arrived. The follower therefore starts none while the clients of a
+// busy prefix are between two queries: they would have to wait for that one, and then for their own.
+func (f *follower) step(ctx context.Context) error {
 	f.all.mu.Lock()
-	requested, unwanted := f.requested != nil, f.queries == 0
-	f.interrupt = cancel
+	requested, awaited := f.requested != nil, f.change.waiters > 0
 	f.all.mu.Unlock()
-	if !requested && !unwanted {
-		due, err = f.mirror.poll(ctx, pollWait)
+	if requested || (awaited && (f.failed || f.reader.hasChanged())) {
+		return f.update(ctx)
 	}
-	f.all.mu.Lock()
-	defer f.all.mu.Unlock()
-	f.interrupt = nil
-	if ctx.Err() != nil {
-		err = nil // A failed call of the feed loses nothing.
+	if awaited {
+		f.reader.watch(ctx)
 	}
-	return due || f.requested != nil, err
+	select {
+	case err := <-f.reader.done:
+		f.reader.watchEnded()
+		return err
+	case <-f.wake:
+	case <-ctx.Done():
+	}
+	return nil
 }
 
-// update updates the mirror and passes the result to the queries that wait for it.
+// update finds the current listing, and passes it to the queries that wait for it.
 func (f *follower) update(ctx context.Context) error {
 	f.all.updates <- struct{}{} // All updates end with ctx, so this does not delay Close.
 	defer func() { <-f.all.updates }()
@@ -163,20 +175,21 @@ func (f *follower) update(ctx context.Context) error {
 	f.requested, f.verify = nil, false
 	f.all.mu.Unlock()
 
-	r.listing, r.listed, r.err = f.mirror.update(ctx, verify)
+	r.listing, r.listed, r.err = f.read(ctx, verify, r.number == 1)
 	if r.err != nil && ctx.Err() != nil && !transient(r.err) {
 		r.err = timedOut(ctx)
 	}
+	f.failed = r.err != nil
 
 	f.all.mu.Lock()
 	defer f.all.mu.Unlock()
-	f.charge()
+	f.keep(r.listing)
 	var changed *outcome
 	if n := len(f.recent); r.err == nil && (n == 0 || f.recent[n-1].Hash != r.listing.State.Hash) {
-		f.recent = append(f.recent[max(0, n+1-maxRecent):], r.listing.State)
-		if old := len(f.recent) - 1 - maxStamped; old >= 0 {
-			f.recent[old].stamps, f.recent[old].forgotten = nil, math.MaxUint64
+		if n > 0 {
+			f.recent[n-1].dropStamps()
 		}
+		f.recent = append(f.recent[max(0, n+1-maxRecent):], r.listing.State)
 		changed, f.change = f.change, newOutcome()
 	}
 	r.change = f.change
@@ -185,15 +198,37 @@ func (f *follower) update(ctx context.Context) error {
 	return r.err
 }
 
-// charge counts the mirror toward the memory limit, or drops its copy if that does not fit. The caller must
-// hold all.mu.
-func (f *follower) charge() {
-	others := f.all.bytes - f.charged
-	if others+f.mirror.size > f.all.maxBytes {
-		f.mirror.drop()
+// read returns a listing that includes every change made before the call. listed reports whether it comes from the
+// backend, and not from kept.
+func (f *follower) read(ctx context.Context, verify, first bool) (l *Listing, listed bool, err error) {
+	if f.kept != nil && !verify {
+		began := time.Now()
+		changed, err := f.reader.check(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		if !changed {
+			return f.kept.confirmedAt(began), false, nil
+		}
 	}
-	f.charged = f.mirror.size
-	f.all.bytes = others + f.charged
+	if err := f.reader.reset(ctx); err != nil {
+		return nil, false, err
+	}
+	if !first { // A first query often has its answer at once, and its client may never return.
+		f.reader.watch(f.all.ctx)
+	}
+	l, err = Read(ctx, f.source.List, f.view.Query)
+	return l, true, err
+}
+
+// keep replaces kept with l, or with nil if l does not fit into the memory limit. The caller must hold all.mu.
+func (f *follower) keep(l *Listing) {
+	f.all.bytes -= f.charged
+	f.kept, f.charged = nil, 0
+	if l != nil && f.all.bytes+l.memory() <= f.all.maxBytes {
+		f.kept, f.charged = l, l.memory()
+	}
+	f.all.bytes += f.charged
 }
 
 func (f *follower) end(err error) {
@@ -226,7 +261,7 @@ func (f *follower) refresh(ctx context.Context, verify bool) result {
 		}
 		o := f.requested
 		f.verify = f.verify || verify
-		f.stopWaiting()
+		f.signal()
 		f.all.mu.Unlock()
 		select {
 		case <-o.done:
@@ -240,9 +275,36 @@ func (f *follower) refresh(ctx context.Context, verify bool) result {
 	}
 }
 
-// stopWaiting cancels the call that waits for the feed, if there is one. The caller must hold all.mu.
-func (f *follower) stopWaiting() {
-	if f.interrupt != nil {
-		f.interrupt()
+// awaitResult returns the result of change. If expired is closed first, it returns that of an update that begins
+// afterward.
+func (f *follower) awaitResult(ctx context.Context, change *outcome, expired <-chan struct{}) (r result, over bool) {
+	f.countWaiters(change, 1)
+	select {
+	case <-change.done:
+		r = change.result
+	case <-expired:
+		over = true
+	case <-ctx.Done():
+		r.err = timedOut(ctx)
+	}
+	f.countWaiters(change, -1)
+	if over {
+		r = f.refresh(ctx, false)
+	}
+	return r, over
+}
+
+func (f *follower) countWaiters(o *outcome, delta int) {
+	f.all.mu.Lock()
+	defer f.all.mu.Unlock()
+	o.waiters += delta
+	f.signal()
+}
+
+// signal wakes the goroutine that executes run.
+func (f *follower) signal() {
+	select {
+	case f.wake <- struct{}{}:
+	default:
 	}
 }

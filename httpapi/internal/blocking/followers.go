@@ -13,11 +13,11 @@ const (
 	// maxFollowers limits the followers of an agent. It is twice the number of queries that the server lets wait.
 	// Above half of it no follower lingers, so idle followers do not crowd out new ones.
 	maxFollowers = 32_768
-	// maxUpdates is how many followers update their mirrors at once.
+	// maxUpdates is how many followers run an update at once.
 	maxUpdates = 128
-	// maxMirrorBytes limits the memory of all mirrors. A follower whose mirror does not fit keeps only its
-	// cursor and its state, and lists the keys for each update.
-	maxMirrorBytes = 256 << 20
+	// maxKeptBytes limits the memory of the listings that followers keep. A follower whose listing does not fit
+	// lists the keys for each update, even if the feed has reported nothing.
+	maxKeptBytes = 256 << 20
 )
 
 var errClosed = backend.Errorf(backend.NotReady, "", "the agent is stopping; send the query to another agent")
@@ -40,12 +40,8 @@ type Source struct {
 	FeedPrefix string
 	// Visible reports whether a key under FeedPrefix belongs to the view.
 	Visible func(key string) bool
-	// List lists the visible keys, and Get reads one of them. Both are linearizable. For a missing key, Get
-	// returns the index of its deletion, or at most 1 if that is unknown.
+	// List lists the visible keys. It is linearizable.
 	List ListFunc
-	Get  func(ctx context.Context, key string) (e *backend.Entry, deleted uint64, err error)
-	// Fits reports whether List could have returned that many items.
-	Fits func(*backend.ListResult) bool
 }
 
 // Followers holds the followers of one agent.
@@ -67,7 +63,8 @@ type Followers struct {
 
 // NewFollowers returns an empty set of followers. timeout bounds each of their updates.
 func NewFollowers(feed backend.ChangeFeed, timeout time.Duration) *Followers {
-	fs := &Followers{feed: feed, timeout: timeout, maxBytes: maxMirrorBytes, updates: make(chan struct{}, maxUpdates), byView: map[View]*follower{}}
+	fs := &Followers{feed: feed, timeout: timeout, maxBytes: maxKeptBytes, byView: map[View]*follower{}}
+	fs.updates = make(chan struct{}, maxUpdates)
 	fs.ctx, fs.cancel = context.WithCancel(context.Background())
 	return fs
 }
@@ -125,17 +122,9 @@ func (fs *Followers) Wait(ctx context.Context, q Query) (l *Listing, changed boo
 		seen, change = r.listing.State, r.change
 	}
 	for {
-		var r result
-		expired := false
-		select {
-		case <-change.done:
-			if r = change.result; r.err == nil && r.number <= arrived {
-				r = f.refresh(ctx, false)
-			}
-		case <-q.Expired:
-			r, expired = f.refresh(ctx, false), true
-		case <-ctx.Done():
-			r.err = timedOut(ctx)
+		r, expired := f.awaitResult(ctx, change, q.Expired)
+		if r.err == nil && r.number <= arrived {
+			r = f.refresh(ctx, false)
 		}
 		if r.err != nil {
 			return nil, false, r.err
@@ -147,21 +136,8 @@ func (fs *Followers) Wait(ctx context.Context, q Query) (l *Listing, changed boo
 	}
 }
 
-// Latest returns a listing of the query's view that includes every change made before the call.
-func (fs *Followers) Latest(ctx context.Context, q Query) (*Listing, error) {
-	fs.mu.Lock()
-	f, err := fs.join(q.View, q.Source)
-	fs.mu.Unlock()
-	if err != nil {
-		return nil, err
-	}
-	defer fs.leave(f)
-	r := f.refresh(ctx, false)
-	return r.listing, r.err
-}
-
-// Current returns the current listing of a view, confirmed by a listing of the backend. It returns nil if the
-// view has no follower, and does not start one.
+// Current returns the current listing of a view of folded names, confirmed by a listing of the backend. It returns
+// nil if the view has no follower, and does not start one.
 func (fs *Followers) Current(ctx context.Context, view View) (*Listing, error) {
 	fs.mu.Lock()
 	f := fs.byView[view]
@@ -172,7 +148,18 @@ func (fs *Followers) Current(ctx context.Context, view View) (*Listing, error) {
 	f.addQuery()
 	fs.mu.Unlock()
 	defer fs.leave(f)
-	r := f.refresh(ctx, true)
+	r := f.refresh(ctx, false)
+	if r.err != nil || r.listed {
+		return r.listing, r.err
+	}
+	// The feed may not have reported the keys of an ended session yet. The folded listing shows that, and is short.
+	folded, err := f.source.List(ctx, view.Query)
+	if err != nil {
+		return nil, err
+	}
+	if !sameNames(folded.Items, r.listing.Body.Items) {
+		r = f.refresh(ctx, true)
+	}
 	return r.listing, r.err
 }
 
@@ -186,8 +173,9 @@ func (fs *Followers) join(view View, source Source) (*follower, error) {
 		return nil, backend.Errorf(backend.NotReady, "", "this agent has reached its limit of %d prefixes with blocking queries; try again, or wait for a common prefix", maxFollowers)
 	case f == nil:
 		f = &follower{
-			all: fs, view: view, mirror: mirror{feed: fs.feed, query: view.Query, source: source},
-			wake: make(chan struct{}, 1), change: newOutcome(),
+			all: fs, view: view, source: source,
+			reader: feedReader{feed: fs.feed, source: source, timeout: fs.timeout},
+			wake:   make(chan struct{}, 1), change: newOutcome(),
 		}
 		fs.byView[view] = f
 		fs.running.Go(func() { f.run(fs.ctx) })
@@ -199,16 +187,12 @@ func (fs *Followers) join(view View, source Source) (*follower, error) {
 // addQuery counts a query until leave is called. The caller must hold all.mu.
 func (f *follower) addQuery() {
 	f.queries++
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	f.signal()
 }
 
 func (fs *Followers) leave(f *follower) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if f.queries--; f.queries == 0 {
-		f.stopWaiting()
-	}
+	f.queries--
+	f.signal()
 }

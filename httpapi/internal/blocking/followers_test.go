@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -28,12 +27,16 @@ type fixture struct {
 	*Followers
 	t     *testing.T
 	store *memory.Store
-	// polls counts the calls of the feed, gets the reads of a key, and listed the items of all listings.
-	polls, gets, listed atomic.Int64
+	// polls counts the calls of the feed, and lists the listings.
+	polls, lists atomic.Int64
 	// edit, if set, may replace each result of the feed.
 	edit atomic.Pointer[func(*backend.ChangesResult) error]
-	// afterGet, if set, runs after each read of a key.
-	afterGet atomic.Pointer[func()]
+	// afterList, if set, runs after each listing.
+	afterList atomic.Pointer[func()]
+	// unlistable makes listings fail.
+	unlistable atomic.Bool
+	// trip is how long a listing takes, and a call of the feed after it has its result. It is set before any query.
+	trip time.Duration
 }
 
 func withFixture(t *testing.T, test func(t *testing.T, f *fixture)) {
@@ -59,6 +62,9 @@ func forEachView(t *testing.T, test func(t *testing.T, f *fixture, q backend.Lis
 func (f *fixture) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 	f.polls.Add(1)
 	res, err := f.store.Changes(ctx, q)
+	if f.trip > 0 {
+		<-time.After(f.trip)
+	}
 	if edit := f.edit.Load(); edit != nil && err == nil {
 		err = (*edit)(res)
 	}
@@ -70,6 +76,9 @@ func (f *fixture) editFeed(edit func(*backend.ChangesResult) error) { f.edit.Sto
 func visible(key string) bool { return !strings.HasSuffix(key, "hidden") }
 
 func (f *fixture) list(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	if f.unlistable.Load() {
+		return nil, backend.ErrNoQuorum
+	}
 	page, err := f.store.List(ctx, q)
 	if err != nil {
 		return nil, err
@@ -81,17 +90,14 @@ func (f *fixture) list(ctx context.Context, q backend.ListQuery) (*backend.ListR
 			page.Items = append(page.Items, it)
 		}
 	}
-	f.listed.Add(int64(len(page.Items)))
-	return page, nil
-}
-
-func (f *fixture) get(ctx context.Context, key string) (*backend.Entry, uint64, error) {
-	f.gets.Add(1)
-	if after := f.afterGet.Load(); after != nil {
-		defer (*after)()
+	f.lists.Add(1)
+	if after := f.afterList.Load(); after != nil {
+		(*after)()
 	}
-	e, err := f.store.Get(ctx, key, backend.GetOptions{})
-	return e, 1, err
+	if f.trip > 0 {
+		<-time.After(f.trip)
+	}
+	return page, nil
 }
 
 func (f *fixture) put(keys ...string) {
@@ -103,8 +109,7 @@ func (f *fixture) put(keys ...string) {
 
 func (f *fixture) resetCounts() {
 	f.polls.Store(0)
-	f.gets.Store(0)
-	f.listed.Store(0)
+	f.lists.Store(0)
 }
 
 // current lists q without a follower.
@@ -131,7 +136,7 @@ func (f *fixture) wait(n int, q backend.ListQuery, seen *Listing) chan answer {
 			var a answer
 			a.Listing, a.changed, a.err = f.Wait(f.t.Context(), Query{
 				View:    View{Query: q},
-				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list, Get: f.get, Fits: func(*backend.ListResult) bool { return true }},
+				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list},
 				Seen:    func(s State) bool { return s.Hash == seen.State.Hash },
 				Expired: waiting.Done(),
 			})
@@ -165,25 +170,17 @@ func TestCostFollowsTheChanges(t *testing.T) {
 		}
 		seen := f.current(q)
 		<-f.wait(1, q, seen)
-		for _, step := range []struct {
-			key    string
-			listed map[backend.ListQuery]int
-		}{
-			{"p/0/0", map[backend.ListQuery]int{}},
-			{"p/0/new", map[backend.ListQuery]int{names: keys + 1}},
-			{"p/new/k", map[backend.ListQuery]int{names: keys + 2, folders: dirs + 1}},
-		} {
+		for _, key := range []string{"p/0/0", "p/0/new", "p/new/k"} {
 			f.resetCounts()
 			answers := f.wait(queries, q, seen)
 			require.Empty(t, answers)
-			f.put(step.key)
+			f.put(key)
 			seen = f.requireCurrent(q, <-answers)
 			for range queries - 1 {
 				require.Same(t, seen.Body, (<-answers).Body)
 			}
-			require.EqualValues(t, step.listed[q], f.listed.Load(), step.key)
-			require.EqualValues(t, 1, f.gets.Load(), step.key)
-			require.LessOrEqual(t, f.polls.Load(), int64(5), step.key)
+			require.EqualValues(t, 1, f.lists.Load(), key)
+			require.LessOrEqual(t, f.polls.Load(), int64(2), key)
 		}
 
 		f.resetCounts()
@@ -193,7 +190,7 @@ func TestCostFollowsTheChanges(t *testing.T) {
 			require.NoError(t, a.err)
 			require.False(t, a.changed)
 		}
-		require.Zero(t, f.listed.Load()+f.gets.Load(), "waits that expire read keys")
+		require.Zero(t, f.lists.Load(), "waits that expire list keys")
 	})
 }
 
@@ -204,7 +201,7 @@ func TestOnlyAChangeEndsTheWait(t *testing.T) {
 		f.resetCounts()
 		f.put("other", "p/hidden")
 		synctest.Wait()
-		require.Zero(t, f.gets.Load())
+		require.Zero(t, f.lists.Load())
 		f.editFeed(func(res *backend.ChangesResult) error {
 			if len(res.Keys) > 0 {
 				res.Keys = []string{"p/dir/k", "p/never"} // The feed may report keys that have not changed.
@@ -213,8 +210,7 @@ func TestOnlyAChangeEndsTheWait(t *testing.T) {
 		})
 		f.put("p/hidden")
 		synctest.Wait()
-		require.EqualValues(t, 2, f.gets.Load())
-		require.Zero(t, f.listed.Load())
+		require.EqualValues(t, 1, f.lists.Load())
 		require.Empty(t, answers)
 
 		f.edit.Store(nil)
@@ -236,7 +232,7 @@ func TestChangesBetweenQueries(t *testing.T) {
 				f.store.SetChangeLogSize(tc.logSize)
 				seen := f.current(names)
 				<-f.wait(1, names, seen)
-				synctest.Wait()
+				<-time.After(2 * watchLinger)
 				f.resetCounts()
 				for i := range tc.changes {
 					f.put(fmt.Sprint("p/", i))
@@ -245,7 +241,7 @@ func TestChangesBetweenQueries(t *testing.T) {
 				seen = f.requireCurrent(names, <-f.wait(1, names, seen))
 				answers := f.wait(1, names, seen)
 				require.Empty(t, answers)
-				require.EqualValues(t, tc.changes, f.listed.Load())
+				require.EqualValues(t, 1, f.lists.Load())
 				f.put("p/0")
 				f.requireCurrent(names, <-answers)
 			})
@@ -267,26 +263,43 @@ func TestClientAheadOfTheFeed(t *testing.T) {
 	})
 }
 
-// Entries that were read one by one never show a part of a transaction, however many commit meanwhile.
-func TestResponseShowsOneInstant(t *testing.T) {
-	for _, commits := range []int64{0, 1, 3, 100} {
-		withFixture(t, func(t *testing.T, f *fixture) {
-			var n atomic.Int64
-			commit := func() {
-				if i := n.Add(1); i <= commits+1 {
-					value := []byte(fmt.Sprint(i))
-					_, err := f.store.Txn(context.Background(), []backend.TxnOp{{Verb: backend.VerbSet, Key: "p/a", Value: value}, {Verb: backend.VerbSet, Key: "p/b", Value: value}})
-					assert.NoError(t, err)
-				}
-			}
-			answers := f.wait(1, entries, f.current(entries))
-			f.afterGet.Store(&commit)
-			commit()
-			a := <-answers
-			require.Len(t, a.Body.Items, 2)
-			require.Equal(t, a.Body.Items[0].Entry.Value, a.Body.Items[1].Entry.Value)
-		})
-	}
+// On a busy prefix, each response takes one listing and no other call, so a client gets it as soon as a poller would.
+func TestBusyPrefixTakesOneTripPerResponse(t *testing.T) {
+	forEachView(t, func(t *testing.T, f *fixture, q backend.ListQuery) {
+		f.trip = 50 * time.Millisecond
+		answers := f.wait(1, q, f.current(q))
+		<-time.After(time.Second)
+		write := func() { f.put("p/k") }
+		f.afterList.Store(&write)
+		write()
+		a := <-answers
+		f.resetCounts()
+		const responses = 20
+		for range responses {
+			<-time.After(time.Millisecond) // The client reads the response.
+			asked := time.Now()
+			a = <-f.wait(1, q, a.Listing)
+			require.True(t, a.changed)
+			require.Equal(t, f.trip, time.Since(asked))
+		}
+		require.EqualValues(t, responses, f.lists.Load())
+	})
+}
+
+// A listing that was under way when a query arrived may lack a write that the query's client has made.
+func TestResponseIncludesWritesBeforeTheQuery(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.trip = 50 * time.Millisecond
+		seen := f.current(entries)
+		early := f.wait(1, entries, seen)
+		<-time.After(time.Second)
+		f.put("p/a")
+		<-time.After(f.trip * 3 / 2)
+		f.put("p/b")
+		late := f.wait(1, entries, seen)
+		require.Len(t, (<-early).Body.Items, 1)
+		f.requireCurrent(entries, <-late)
+	})
 }
 
 // The keys of an ended session disappear together, although the feed reports them one by one.
@@ -303,30 +316,44 @@ func TestSessionEndsAtOnce(t *testing.T) {
 	})
 }
 
-func TestLargeChangesAreListed(t *testing.T) {
-	withFixture(t, func(t *testing.T, f *fixture) {
-		seen := f.current(entries)
-		<-f.wait(1, entries, seen)
-		synctest.Wait()
-		const keys = 20
-		for i := range keys {
-			_, err := f.store.Put(t.Context(), fmt.Sprint("p/", i), make([]byte, 2*maxRereadBytes/keys), backend.PutOptions{})
-			require.NoError(t, err)
-		}
-		f.requireCurrent(entries, <-f.wait(1, entries, seen))
-		require.EqualValues(t, keys, f.listed.Load())
+func TestCursorExpiresDuringAListing(t *testing.T) {
+	forEachView(t, func(t *testing.T, f *fixture, q backend.ListQuery) {
+		f.store.SetChangeLogSize(2)
+		seen := f.current(q)
+		overflow := sync.OnceFunc(func() { f.put("p/1", "p/2", "p/3", "p/4", "p/5") })
+		f.afterList.Store(&overflow)
+		seen = f.requireCurrent(q, <-f.wait(1, q, seen))
+		answers := f.wait(1, q, seen)
+		f.put("p/a/k")
+		f.requireCurrent(q, <-answers)
 	})
 }
 
-func TestCursorExpiresDuringAnUpdate(t *testing.T) {
-	forEachView(t, func(t *testing.T, f *fixture, q backend.ListQuery) {
-		f.put("p/a/k")
-		answers := f.wait(1, q, f.current(q))
-		f.store.SetChangeLogSize(2)
-		overflow := sync.OnceFunc(func() { f.put("p/1", "p/2", "p/3", "p/4", "p/5") })
-		f.afterGet.Store(&overflow)
-		f.put("p/a/k")
-		f.requireCurrent(q, <-answers)
+// The feed reports a change only once, so the follower must not forget it when the listing fails.
+func TestFailedListingIsRepeated(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		answers := f.wait(1, names, f.current(names))
+		f.unlistable.Store(true)
+		f.put("p/k")
+		<-time.After(10 * retryDelay)
+		require.Empty(t, answers)
+		f.unlistable.Store(false)
+		repaired := time.Now()
+		f.requireCurrent(names, <-answers)
+		require.LessOrEqual(t, time.Since(repaired), retryDelay)
+	})
+}
+
+// Current shows a folder's end although the feed has not reported it.
+func TestCurrentConfirmsTheFolders(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.put("p/a/k", "p/b/k")
+		answers := f.wait(1, folders, f.current(folders))
+		f.editFeed(func(res *backend.ChangesResult) error { res.Keys = nil; return nil })
+		require.NoError(t, f.store.Delete(t.Context(), "p/a/k", backend.DeleteOptions{}))
+		l, err := f.Current(t.Context(), View{Query: folders})
+		require.NoError(t, err)
+		require.Same(t, l.Body, f.requireCurrent(folders, <-answers).Body)
 	})
 }
 
@@ -362,7 +389,7 @@ func TestMemoryLimit(t *testing.T) {
 		}
 		ofSmall, ofLarge := f.wait(1, small, f.current(small)), f.wait(1, names, f.current(names))
 		require.NotZero(t, f.byView[View{Query: small}].charged)
-		require.Nil(t, f.byView[View{Query: names}].mirror.keys)
+		require.Nil(t, f.byView[View{Query: names}].kept)
 		require.LessOrEqual(t, f.bytes, f.maxBytes)
 		f.put("small/k", "p/0")
 		f.requireCurrent(small, <-ofSmall)

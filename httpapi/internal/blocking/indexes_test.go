@@ -106,14 +106,17 @@ func TestHugeIndexIsNotShared(t *testing.T) {
 	}
 }
 
-// Version 0.3.0 gave listings the indexes of Indexes. A client that has one of those waits at both versions.
+// Version 0.3.0 gave listings the indexes of Indexes, and 0.4.0 held none back. A client that has one of those waits
+// at both versions.
 func TestReleasedIndexOfAPrefixFits(t *testing.T) {
 	var released Indexes
 	var now Prefixes
 	name, s := Name{Of: "p"}, stateWith("a", 1<<47)
-	index, _ := now.Issue(name, s, 0)
-	old := released.Above("p", s, index)
-	require.True(t, now.Identifies(name, s, old))
-	again, _ := now.Issue(name, s, 0)
-	require.Equal(t, index, again)
+	index := now.Issue(name, s, 0)
+	for _, old := range []uint64{released.Above("p", s, index), s.roundUp(s.Newest, prefixBits)} {
+		client := now.Client(name, old)
+		require.True(t, client.HasSeen(s))
+		require.Equal(t, old, client.SameIndex())
+		require.Equal(t, index, now.Issue(name, s, 0))
+	}
 }

@@ -19,10 +19,30 @@ type Listing struct {
 	Shallow State
 }
 
+// confirmedAt returns a copy of l for a read that began at the given time, and found no change.
+func (l *Listing) confirmedAt(began time.Time) *Listing {
+	same := *l
+	same.State.Read, same.Shallow.Read = began, began
+	return &same
+}
+
+// itemOverhead and entryOverhead estimate the memory of a listed key and of its entry, in bytes, apart from the name
+// and the value.
+const itemOverhead, entryOverhead = 64, 128
+
+// memory estimates the size of the listing and of its encoded body, in bytes.
+func (l *Listing) memory() int {
+	items, overhead := l.Body.Items, itemOverhead
+	if len(items) > 0 && items[0].Entry != nil {
+		overhead += entryOverhead
+	}
+	return 2 * (l.Body.Size + len(items)*overhead)
+}
+
 // A ListFunc returns a complete listing, or fails.
 type ListFunc func(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error)
 
-// Read lists q once, for a caller that does not use a follower.
+// Read lists q once.
 func Read(ctx context.Context, list ListFunc, q backend.ListQuery) (*Listing, error) {
 	began := time.Now()
 	all, err := listAll(ctx, list, q)

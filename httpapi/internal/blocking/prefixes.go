@@ -1,141 +1,138 @@
 package blocking
 
 import (
-	"slices"
 	"strings"
 	"sync"
-	"time"
-
-	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// The index of a listing is that of its newest change, because clients skip the entries whose ModifyIndex does not
-// exceed their last index. A client's index never enters it.
+// Clients may skip the entries whose ModifyIndex does not exceed their last index, so the index of a listing must stay
+// below the stamp of every write that the listing lacks. In a ring, a write can take effect after one with a higher
+// stamp, and no member knows which writes the others have in flight. The index is therefore the stamp of the newest
+// change minus holdBack. That needs no waiting, and every agent computes it alike. client.go handles the writes
+// that are later still.
 //
-// In a ring, the newest change does not identify a state: a write can take effect after one with a higher stamp,
-// and tombstones are collected. So the index is rounded up, by less than a millisecond, until its low bits are
-// those of the state's hash. Version 0.3.0 used more bits of the same hash. Its indexes therefore fit here, and a
-// client that alternates between the versions does not spin.
+// For the same reason, and because tombstones are collected, the newest change does not identify a state. So the index
+// is rounded up, by less than a millisecond, until its low bits are those of the state's hash. Versions 0.3.0 and 0.4.0
+// issue higher indexes that end in the same hash. Those fit here, so a client that alternates between the versions
+// does not spin.
 
 const (
 	// prefixBits span one millisecond of the ring's timestamps.
 	prefixBits = 12
-	// maxResponses is how many responses an agent remembers at least. It remembers twice as many at most.
-	maxResponses = 4096
+	second     = 1000 << prefixBits
+	// holdBack covers the round trips and syncs of a write at any distance, and the difference between two clocks.
+	holdBack = 5 * second
+	// maxRaise is the part of holdBack that an index may use up to exceed the one before it. Each state takes half a
+	// millisecond on average.
+	maxRaise = 1 * second
+
+	// An agent remembers two generations of responses. One is full at maxResponses, or once its states have
+	// maxResponseStamps stamps.
+	maxResponses      = 4096
+	maxResponseStamps = 1 << 20
 )
+
+// heldBack returns the lowest index for a listing whose newest change has the given stamp.
+func heldBack(stamp uint64) uint64 {
+	if stamp < 2*holdBack {
+		return stamp // It is no timestamp.
+	}
+	return stamp - holdBack
+}
 
 // A Name identifies the listings that share an index.
 type Name struct {
 	Of string
-	// Exact is set if every change raises State.Newest, so that the index needs no hash.
+	// Exact is set if every change raises State.Newest, so that the index is that number.
 	Exact bool
-}
-
-func (n Name) bits() int {
-	if n.Exact {
-		return 0
-	}
-	return prefixBits
+	// Skips is set if clients may skip entries by their modify indexes, and those can be out of order.
+	Skips bool
 }
 
 // Prefixes issues the indexes of listings. The zero value is ready to use.
 type Prefixes struct {
 	latest Indexes
 
-	mu sync.Mutex
-	// recent and older hold the state behind each of the last responses.
-	recent, older map[response]State
+	mu            sync.Mutex
+	recent, older generation
+}
+
+// A generation holds what an agent remembers of some responses.
+type generation struct {
+	sent     map[response]State
+	arrivals map[Name]arrivals
+	// stamps counts the stamps of the states in sent.
+	stamps int
 }
 
 type response struct {
-	name  string
+	name  Name
 	index uint64
 }
 
 // Latest returns the latest state under a name and its index, which is 0 if there is none.
 func (p *Prefixes) Latest(n Name) (State, uint64) { return p.latest.Latest(n.Of) }
 
-// Sent returns the state that this agent has recently sent with an index.
-func (p *Prefixes) Sent(n Name, index uint64) (State, bool) {
+// sent returns the state that a client with that index is known to have.
+func (p *Prefixes) sent(n Name, index uint64) (State, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, ok := p.recent[response{n.Of, index}]
+	s, ok := p.recent.sent[response{n, index}]
 	if !ok {
-		s, ok = p.older[response{n.Of, index}]
+		s, ok = p.older.sent[response{n, index}]
 	}
 	return s, ok
 }
 
-func (p *Prefixes) record(n Name, s State, index uint64) {
+// record remembers that an index belongs to a state. It returns the arrivals up to that state.
+func (p *Prefixes) record(n Name, s State, index uint64) arrivals {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.recent == nil || len(p.recent) >= maxResponses {
-		p.recent, p.older = map[response]State{}, p.recent
+	a, ok := p.recent.arrivals[n]
+	if !ok {
+		a = p.older.arrivals[n]
 	}
-	if len(s.stamps) == 0 && p.recent[response{n.Of, index}].Hash == s.Hash {
-		return // A listing of names must not replace what is known of the entries.
+	if p.recent.sent == nil || len(p.recent.sent) >= maxResponses || p.recent.stamps >= maxResponseStamps {
+		p.older = p.recent
+		p.recent = generation{sent: map[response]State{}, arrivals: map[Name]arrivals{}}
 	}
-	p.recent[response{strings.Clone(n.Of), index}] = s
-}
-
-// Identifies reports whether a client with that index has seen the state.
-func (p *Prefixes) Identifies(n Name, s State, index uint64) bool {
-	if sent, ok := p.Sent(n, index); ok {
-		return sent.Hash == s.Hash && index >= sent.Newest
+	n.Of = strings.Clone(n.Of) // The name may be a small part of a large request.
+	p.recent.stamps += len(s.stamps) - len(p.recent.sent[response{n, index}].stamps)
+	p.recent.sent[response{n, index}] = s
+	if n.Skips {
+		a.observe(s)
+		p.recent.arrivals[n] = a
 	}
-	if n.Exact {
-		return index == s.Newest
-	}
-	return index >= s.floor && s.roundUp(index, prefixBits) == index
+	return a
 }
 
 // Issue returns the index of a state. It exceeds above, and the indexes of the states that this agent has read
-// earlier. If the index is new, ahead is by how much it exceeds the newest change, as a time of the ring.
-func (p *Prefixes) Issue(n Name, s State, above uint64) (index uint64, ahead time.Duration) {
+// earlier.
+func (p *Prefixes) Issue(n Name, s State, above uint64) uint64 {
+	index := p.choose(n, s, above)
+	p.record(n, s, index)
+	return index
+}
+
+// choose is like Issue, but does not record a response.
+func (p *Prefixes) choose(n Name, s State, above uint64) uint64 {
 	x := &p.latest
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	last, floor := x.byName[n.Of], s.Newest
+	last, index := x.byName[n.Of], s.Newest
 	if !n.Exact {
-		floor = max(floor, above+1)
+		index = max(heldBack(s.Newest), above+1)
 	}
 	switch {
 	case last.state.Hash == s.Hash:
-		floor = max(floor, last.index)
+		index = max(index, last.index)
 	case !s.Read.Before(last.state.Read) && (!n.Exact || s.Newest == last.state.Newest):
-		floor = max(floor, last.index+1)
+		index = max(index, last.index+1)
 	}
-	if index = s.roundUp(floor, n.bits()); index != last.index {
-		ahead = time.Duration(min(index-s.Newest, 1<<32)) * time.Millisecond >> prefixBits
+	if !n.Exact {
+		index = s.roundUp(index, prefixBits)
 	}
-	p.record(n, s, index)
-	s.stamps = nil
+	s.dropStamps()
 	x.store(n.Of, issued{s, index})
-	return index, ahead
-}
-
-// IssueUpTo returns an index for a state whose changes after settled may still be joined by earlier ones. It
-// identifies no state, so the client gets another response, and looks at those entries again. ok is false if
-// there are no such changes.
-func (p *Prefixes) IssueUpTo(n Name, s State, settled uint64) (index uint64, ok bool) {
-	if index = s.roundUp(settled, n.bits()); index >= s.Newest {
-		return 0, false
-	}
-	p.record(n, s, index)
-	return index, true
-}
-
-// Skipped returns the lowest modify index of the entries that a client would skip although it has not seen them, or
-// 0. The client got s with the given index, and is about to get items.
-func (s State) Skipped(index uint64, items []backend.ListItem) (lowest uint64) {
-	for i := range items {
-		stamp := ModifyIndex(&items[i])
-		if stamp > index || stamp <= s.forgotten || lowest != 0 && stamp > lowest {
-			continue
-		}
-		if _, seen := slices.BinarySearch(s.stamps, stamp); !seen {
-			lowest = stamp
-		}
-	}
-	return lowest
+	return index
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
+	"math"
 	"slices"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 	// have no timestamps.
 	stateBits = 24
 	// maxStamps is how many of its newest modify indexes the state of a listing keeps.
-	maxStamps = 256
+	maxStamps = 1024
 )
 
 // A State summarizes the contents of a listing or of another response.
@@ -32,11 +33,33 @@ type State struct {
 	// Read is when the read that found this state began.
 	Read time.Time
 
-	// floor is the lowest index that any agent issues for this state of a listing.
+	// floor is the lowest value of Newest that any agent finds for this state of a listing.
 	floor uint64
 	// stamps are the modify indexes of its entries that exceed forgotten, sorted.
 	stamps    []uint64
 	forgotten uint64
+}
+
+// dropStamps frees the stamps. The state then no longer tells which entries it has.
+func (s *State) dropStamps() { s.stamps, s.forgotten = nil, math.MaxUint64 }
+
+func (s State) hasStamps() bool { return s.forgotten != math.MaxUint64 }
+
+// oldestNewIn returns the lowest stamp of the entries that next has and s lacks, or 0 if there are none.
+func (s State) oldestNewIn(next State) uint64 {
+	had := s.stamps
+	for _, stamp := range next.stamps {
+		for len(had) > 0 && had[0] < stamp {
+			had = had[1:]
+		}
+		switch {
+		case len(had) > 0 && had[0] == stamp:
+			had = had[1:] // Two keys can have the same stamp.
+		case stamp > s.forgotten:
+			return stamp
+		}
+	}
+	return 0
 }
 
 // StateOf returns the state of a listing that started at began.

@@ -11,24 +11,20 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-// settleTime is how long a response with new entries waits for writes with lower stamps. Those began before the
-// newest one, which has been through the change feed since, so only a slow sync can still hold them up.
-const settleTime = 20 * time.Millisecond
-
 // A listView is a listing as one caller sees it. Package blocking defines its index.
 type listView struct {
 	blocking.View
 	rights *acl.Rights
 	// name is the name of the listing's state in Handler.listIndexes.
 	name blocking.Name
-	// skips is set if the client may skip entries by their modify indexes, and those can be out of order.
-	skips bool
 }
 
 func (h *Handler) newListView(r *acl.Rights, q backend.ListQuery) listView {
-	v := listView{View: blocking.View{Query: q}, rights: acl.Unrestricted, name: blocking.Name{Of: q.Prefix, Exact: h.ordered}, skips: q.Values && !h.ordered}
+	v := listView{View: blocking.View{Query: q}, rights: acl.Unrestricted}
+	v.name = blocking.Name{Of: q.Prefix, Exact: h.ordered, Skips: q.Values && !h.ordered}
 	if !r.MayAll(acl.Read, acl.Key, q.Prefix) {
-		v.Scope, v.rights, v.name = r.KeyScope(q.Prefix), r, blocking.Name{Of: r.Accessor + "\x00" + q.Prefix}
+		v.Scope, v.rights = r.KeyScope(q.Prefix), r
+		v.name.Of, v.name.Exact = r.Accessor+"\x00"+q.Prefix, false
 	}
 	return v
 }
@@ -97,7 +93,7 @@ func (h *Handler) listNow(ctx context.Context, v listView) (listAnswer, error) {
 	if err != nil {
 		return listAnswer{}, err
 	}
-	return listAnswer{page: page, index: h.shallowIndex(ctx, v, blocking.StateOf(page, began))}, nil
+	return listAnswer{page: page, index: h.shallowIndex(v, blocking.StateOf(page, began))}, nil
 }
 
 // listFollowed returns folded names with the index that blocking queries have got for them, if their follower
@@ -111,7 +107,7 @@ func (h *Handler) listFollowed(ctx context.Context, v listView) (a listAnswer, o
 		return a, false, redactError(ctx, err)
 	}
 	a, ok = h.shareBody(ctx, l)
-	a.index = h.issueIndex(ctx, v, v.name, l.State, 0)
+	a.index = h.listIndexes.Issue(v.name, l.State, 0)
 	return a, ok, nil
 }
 
@@ -129,99 +125,41 @@ func (h *Handler) deepIndexAhead(v listView) uint64 {
 }
 
 // shallowIndex returns the index for a query that does not block and has found the state s.
-func (h *Handler) shallowIndex(ctx context.Context, v listView, s blocking.State) uint64 {
-	return h.issueIndex(ctx, v, v.shallowName(), s, h.deepIndexAhead(v))
+func (h *Handler) shallowIndex(v listView, s blocking.State) uint64 {
+	return h.listIndexes.Issue(v.shallowName(), s, h.deepIndexAhead(v))
 }
 
-// issueIndex returns the index of a state. If the client may skip entries, it waits until new writes get stamps
-// above that index, which takes less than a millisecond.
-func (h *Handler) issueIndex(ctx context.Context, v listView, name blocking.Name, s blocking.State, above uint64) uint64 {
-	index, ahead := h.listIndexes.Issue(name, s, above)
-	if v.skips && ahead > 0 {
-		pause(ctx, min(ahead, settleTime))
-	}
-	return index
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
-// A listWatcher is the client of a blocking query on a prefix.
-type listWatcher struct {
-	listView
-	h *Handler
-	// index is the client's last index. has is the state that it got with that index, if known is set.
-	index uint64
-	has   blocking.State
-	known bool
-	// settled, if not 0, is the newest change that has had settleTime.
-	settled uint64
-}
-
-// hasSeen reports whether the client's index belongs to a state.
-func (w *listWatcher) hasSeen(s blocking.State) bool {
-	seen := w.h.listIndexes.Identifies(w.name, s, w.index)
-	if seen && (!w.known || w.has.Hash != s.Hash) {
-		w.has, w.known = s, true
-	}
-	return seen
-}
-
-// nextIndex returns the index for a response with l.
-func (w *listWatcher) nextIndex(ctx context.Context, l *blocking.Listing, changed bool) uint64 {
+// nextIndex returns the index for the response to a blocking query.
+func (h *Handler) nextIndex(v listView, client *blocking.Client, l *blocking.Listing, changed bool) uint64 {
 	if !changed {
-		return w.index
-	}
-	if w.skips && w.known {
-		if skipped := w.has.Skipped(w.index, l.Body.Items); skipped > 1 {
-			return skipped - 1 // Clients start over when their index falls.
-		}
-	}
-	if w.settled > w.index {
-		if index, ok := w.h.listIndexes.IssueUpTo(w.name, l.State, w.settled); ok {
-			return index
-		}
+		return client.SameIndex()
 	}
 	var shallow uint64
-	if w.Query.Separator != "" {
-		_, shallow = w.h.listIndexes.Latest(w.shallowName())
+	if v.Query.Separator != "" {
+		_, shallow = h.listIndexes.Latest(v.shallowName())
 	}
-	index, newest := w.h.issueIndex(ctx, w.listView, w.name, l.State, shallow), l.State.Newest
-	if w.skips && !w.known && w.Scope == "" && 1 < newest && newest <= w.index && w.index <= index {
-		return newest - 1 // Whatever the client has missed, it would skip it.
-	}
-	return index
+	return client.NextIndex(l.State, shallow)
 }
 
 // awaitListing serves a blocking query.
 func (h *Handler) awaitListing(ctx context.Context, q wire.Query, v listView) (listAnswer, error) {
 	waiting, cancel := h.waitContext(ctx, q)
 	defer cancel()
-	w := &listWatcher{listView: v, h: h, index: q.Index}
-	w.has, w.known = h.listIndexes.Sent(v.name, q.Index)
 	if h.followers == nil {
-		return h.awaitListingWithoutFeed(ctx, waiting, w)
+		return h.awaitListingWithoutFeed(ctx, waiting, v, q.Index)
 	}
-	query := blocking.Query{View: v.View, Source: h.sourceOf(v), Seen: w.hasSeen, Expired: waiting.Done()}
+	client := h.listIndexes.Client(v.name, q.Index)
+	query := blocking.Query{View: v.View, Source: h.sourceOf(v), Seen: client.HasSeen, Expired: waiting.Done()}
 	for {
 		l, changed, err := h.followers.Wait(ctx, query)
-		if err == nil && changed && v.skips && w.settled == 0 {
-			w.settled = l.State.Newest
-			pause(ctx, settleTime)
-			l, err = h.followers.Latest(ctx, query)
-		}
 		switch {
 		case backend.CodeOf(err) == backend.Unsupported:
-			return h.awaitListingWithoutFeed(ctx, waiting, w)
+			return h.awaitListingWithoutFeed(ctx, waiting, v, q.Index)
 		case err != nil:
 			return listAnswer{}, err
 		}
 		if a, ok := h.shareBody(ctx, l); ok {
-			a.index = w.nextIndex(ctx, l, changed)
+			a.index = h.nextIndex(v, client, l, changed)
 			return a, nil
 		}
 		// Keeping l until a slot is free would let slow clients hold any number of listings in memory. Keeping
@@ -264,9 +202,5 @@ func (h *Handler) sourceOf(v listView) blocking.Source {
 			defer cancel()
 			return h.listPage(ctx, h.checked, q)
 		},
-		Get: func(ctx context.Context, key string) (*backend.Entry, uint64, error) {
-			return h.getWithIndex(ctx, key, backend.GetOptions{})
-		},
-		Fits: func(all *backend.ListResult) bool { return len(all.Items) <= h.maxItems && all.Size() <= h.maxBytes },
 	}
 }

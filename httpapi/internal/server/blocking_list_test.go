@@ -19,8 +19,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
-// unorderedStore is a store whose indexes are not totally ordered: keys that end in "late" get theirs from
-// a clock that is behind. Its prefix watches wake spuriously all the time.
+// unorderedStore is a store whose indexes are not totally ordered: keys that end in "distant" take effect a quarter
+// of a second after their stamps, and keys that end in "late" get theirs from a clock that is minutes behind. Its
+// prefix watches wake spuriously all the time.
 type unorderedStore struct {
 	*memory.Store
 	mu  sync.Mutex
@@ -32,10 +33,14 @@ type unorderedStore struct {
 func (*unorderedStore) Ordered() bool { return false }
 
 func shifted(key string, index uint64) uint64 {
-	if strings.HasSuffix(key, "late") {
-		return 1<<40 + index<<16
+	stamp := 1<<40 + index<<16
+	switch {
+	case strings.HasSuffix(key, "late"):
+		return stamp - 1<<30
+	case strings.HasSuffix(key, "distant"):
+		return stamp - 1<<20 - 1
 	}
-	return 1<<40 + 1<<30 + index<<16
+	return stamp
 }
 
 func (c *unorderedStore) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
@@ -91,8 +96,8 @@ func (c *unorderedStore) Watch(ctx context.Context, q backend.WatchQuery) (uint6
 	return q.After, nil // The index does not show whether something changed.
 }
 
-// A blocking query on a prefix returns for each change, at whichever agent it arrives. Its index is that of the
-// newest change.
+// A blocking query on a prefix returns for each change with a higher index, at whichever agent it arrives. The index
+// follows the newest change at a distance of four to five seconds.
 func TestPrefixIndex(t *testing.T) {
 	t.Run("with a feed", func(t *testing.T) { testPrefixIndex(t, nil) })
 	t.Run("before the ring has a feed", func(t *testing.T) { testPrefixIndex(t, backend.Errorf(backend.Unsupported, "", "no feed yet")) })
@@ -107,7 +112,7 @@ func testPrefixIndex(t *testing.T, feedErr error) {
 			agents := []*node{agent(), agent(), agent()}
 			change := []func(i int){
 				func(i int) { agents[0].Send("PUT", "/v1/kv/p/a", fmt.Sprint(i)) },
-				func(i int) { agents[0].Send("PUT", "/v1/kv/p/b/late", fmt.Sprint(i)) },
+				func(i int) { agents[0].Send("PUT", "/v1/kv/p/b/distant", fmt.Sprint(i)) },
 				func(i int) { agents[0].Send("PUT", fmt.Sprint("/v1/kv/p/new/", i), "") },
 				func(i int) { agents[0].Send("DELETE", fmt.Sprint("/v1/kv/p/new/", i-1), "") }, // the newest key
 			}
@@ -143,15 +148,10 @@ func testPrefixIndex(t *testing.T, feedErr error) {
 					do(i)
 					index = indexIn(t, <-got)
 				}
-				require.NotEqual(t, last, index, "change %d", i)
-				if i%2 == 0 { // The change has the highest stamp.
-					all, err := c.List(t.Context(), backend.ListQuery{Prefix: "p/"})
-					require.NoError(t, err)
-					require.Greater(t, index, last, "change %d", i)
-					require.Less(t, index-all.Index, uint64(1<<12), "change %d", i)
-				} else if index < last { // Like a client, start over.
-					_, index = get(n, 1, "60s")
-				}
+				require.Greater(t, index, last, "change %d", i)
+				all, err := c.List(t.Context(), backend.ListQuery{Prefix: "p/"})
+				require.NoError(t, err)
+				require.InDelta(t, 4500, (all.Index-index)>>12, 500, "milliseconds behind change %d", i)
 			}
 			// When the wait expires, every agent returns the same index.
 			body, index := get(agents[0], 0, "")
@@ -207,6 +207,69 @@ func TestLateWriteIsNotSkipped(t *testing.T) {
 			require.Equal(t, map[string]string{"p/a": value, "p/late": value}, s.values)
 		}
 	}
+}
+
+// A write that takes effect after one with a higher stamp reaches a client that changes agents, even together with a
+// newer one. Only a wrong clock makes the client start over.
+func TestLateWriteIsNotSkippedAtAnotherAgent(t *testing.T) {
+	for key, startsOver := range map[string]bool{"p/distant": false, "p/late": true} {
+		t.Run(key, func(t *testing.T) {
+			c := &unorderedStore{Store: memory.New(backend.DefaultLimits()), raw: map[string]uint64{}}
+			t.Cleanup(func() { require.NoError(t, c.Close()) })
+			agent := func() *node { return serve(t, func(cfg *Config) { cfg.Backend = c }) }
+			here, there := agent(), agent()
+			s := &skipper{values: map[string]string{}}
+			for _, value := range []string{"1", "2", "3"} {
+				here.Send("PUT", "/v1/kv/p/a", value)
+				s.poll(t, here, "60s")
+				here.Send("PUT", "/v1/kv/"+key, value)
+				here.Send("PUT", "/v1/kv/p/b", value)
+				s.poll(t, there, "60s")
+				require.Equal(t, startsOver, s.index == 0)
+				if startsOver {
+					s.poll(t, here, "60s")
+				}
+				require.Equal(t, map[string]string{"p/a": value, "p/b": value, key: value}, s.values)
+			}
+		})
+	}
+}
+
+// countedReads counts the reads that a server makes. checks are the calls of the feed that do not wait.
+type countedReads struct {
+	*unorderedStore
+	lists, gets, checks atomic.Int64
+}
+
+func (c *countedReads) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	c.lists.Add(1)
+	return c.unorderedStore.List(ctx, q)
+}
+
+func (c *countedReads) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	c.gets.Add(1)
+	return c.unorderedStore.Get(ctx, key, opts)
+}
+
+func (c *countedReads) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	if q.Wait == 0 {
+		c.checks.Add(1)
+	}
+	return c.unorderedStore.Changes(ctx, q)
+}
+
+// Each of these calls is at least one round trip in a ring.
+func TestFirstBlockingQueryCostsACursorAndAListing(t *testing.T) {
+	store := &unorderedStore{Store: memory.New(backend.DefaultLimits()), raw: map[string]uint64{}}
+	c := &countedReads{unorderedStore: store}
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	_, err := c.Put(t.Context(), "p/a", nil, backend.PutOptions{})
+	require.NoError(t, err)
+	n := serve(t, func(cfg *Config) { cfg.Backend = c })
+	require.Equal(t, 200, n.Send("GET", "/v1/kv/p/?recurse&index=1", "").Status)
+	require.EqualValues(t, 1, c.checks.Load())
+	require.EqualValues(t, 1, c.lists.Load())
+	require.Zero(t, c.gets.Load())
 }
 
 func TestWritersAtAllMembersAreNotSkipped(t *testing.T) {

@@ -17,8 +17,11 @@ import (
 const stateAge = 10 * time.Second
 
 // awaitListingWithoutFeed waits until a view differs from what the client has seen, or waiting ends.
-func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, w *listWatcher) (listAnswer, error) {
-	v := w.listView
+func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, v listView, index uint64) (listAnswer, error) {
+	client := h.listIndexes.Client(v.name, index)
+	answer := func(l *blocking.Listing, changed bool) listAnswer {
+		return listAnswer{page: pageOf(l), index: h.nextIndex(v, client, l, changed)}
+	}
 	// A large listing holds a slot until its context ends. A listing that is not sent must release it.
 	discard := func() {}
 	relist := func() (*blocking.Listing, error) {
@@ -27,13 +30,13 @@ func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, w *listW
 		return blocking.Read(listing, h.listWithDataSlot, v.Query)
 	}
 	seen, latest := h.listIndexes.Latest(v.name)
-	if latest != w.index || time.Since(seen.Read) > stateAge {
+	if latest != index || time.Since(seen.Read) > stateAge {
 		l, err := relist()
 		if err != nil {
 			return listAnswer{}, err
 		}
-		if !w.hasSeen(l.State) && !w.hasSeen(l.Shallow) {
-			return w.answerOf(ctx, l, true), nil
+		if !client.HasSeen(l.State) && !client.HasSeen(l.Shallow) {
+			return answer(l, true), nil
 		}
 		seen = l.State
 	}
@@ -54,15 +57,10 @@ func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, w *listW
 			return listAnswer{}, err
 		}
 		if changed := l.State.Hash != seen.Hash; changed || over {
-			return w.answerOf(ctx, l, changed), nil
+			return answer(l, changed), nil
 		}
 		what.After = at
 	}
-}
-
-// answerOf returns the response to a blocking query that has its own listing.
-func (w *listWatcher) answerOf(ctx context.Context, l *blocking.Listing, changed bool) listAnswer {
-	return listAnswer{page: pageOf(l), index: w.nextIndex(ctx, l, changed)}
 }
 
 // listWithDataSlot lists q while it holds a data slot.

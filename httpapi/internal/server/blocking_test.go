@@ -160,7 +160,7 @@ func TestLargeResponseIsShared(t *testing.T) {
 			require.Greater(t, indexIn(t, got), indexIn(t, first))
 		}
 		synctest.Wait()
-		require.Zero(t, a.ring.lists.Load())
+		require.EqualValues(t, 2, a.ring.lists.Load(), "one attempt without a slot, and one listing")
 		require.Len(t, a.listings, maxListings-1)
 	})
 }

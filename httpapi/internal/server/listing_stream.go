@@ -43,7 +43,7 @@ func (h *Handler) kvList(w http.ResponseWriter, r *http.Request, params wire.Que
 			return wire.ClassifyError(err, q.Prefix, false)
 		}
 		if !page.More {
-			return h.writePage(w, r, q, listAnswer{page: page, index: h.indexOfAll(r.Context(), q, blocking.StateOf(page, began))})
+			return h.writePage(w, r, q, listAnswer{page: page, index: h.indexOfAll(q, blocking.StateOf(page, began))})
 		}
 		if streamErr = h.stream(w, r, from, q); streamErr == nil || r.Context().Err() != nil {
 			return streamErr
@@ -73,8 +73,8 @@ func (h *Handler) streamer(ctx context.Context, prefix string) backend.StreamLis
 }
 
 // indexOfAll returns the index of a state for a caller that may read all of it and has sent no index.
-func (h *Handler) indexOfAll(ctx context.Context, q backend.ListQuery, s blocking.State) uint64 {
-	return h.shallowIndex(ctx, h.newListView(acl.Unrestricted, q), s)
+func (h *Handler) indexOfAll(q backend.ListQuery, s blocking.State) uint64 {
+	return h.shallowIndex(h.newListView(acl.Unrestricted, q), s)
 }
 
 // errInMemory aborts a streamed listing in favor of one in memory.
@@ -99,7 +99,7 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, from backend.St
 			return errInMemory // A listing in memory is linearizable.
 		}
 		s := made.sum.State(made.Index, began)
-		h.setPageMeta(w, made.Index, h.indexOfAll(r.Context(), q, s))
+		h.setPageMeta(w, made.Index, h.indexOfAll(q, s))
 		w.Header().Set("Content-Type", "application/json")
 		if kept.full {
 			_, sendErr = render(w, r, q, walk, &s)
