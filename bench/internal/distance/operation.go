@@ -74,7 +74,9 @@ func putNew(ctx context.Context, c *caller, _ int) error {
 }
 
 func putAgain(ctx context.Context, c *caller, _ int) error {
-	return c.store.Put(ctx, c.key("again", 0), c.value)
+	value := make([]byte, valueSize)
+	rand.Read(value) // Consul's API would not write the same value again.
+	return c.store.Put(ctx, c.key("again", 0), value)
 }
 
 func prepareList(ctx context.Context, c *caller, n int) error {
