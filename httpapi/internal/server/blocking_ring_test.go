@@ -97,7 +97,7 @@ func TestBlockingQueriesOfARing(t *testing.T) {
 	t.Run("plain reads", func(t *testing.T) {
 		last := indexIn(t, agents[0].Send("GET", "/v1/kv/plain", ""))
 		for i, method := range []string{"PUT", "PUT", "DELETE"} {
-			require.Equal(t, 200, agents[i].Send(method, "/v1/kv/plain", "v").Status)
+			require.Equal(t, 200, agents[i].Send(method, "/v1/kv/plain", fmt.Sprint(i)).Status)
 			index := indexIn(t, agents[0].Send("GET", "/v1/kv/plain", ""))
 			require.Greater(t, index, last, method)
 			for _, n := range agents {

@@ -136,8 +136,8 @@ func TestRawTellsBrowsersNotToRunIt(t *testing.T) {
 func TestIndexIsNeverZeroAndNeverFalls(t *testing.T) {
 	n := serve(t, nil)
 	require.Equal(t, "1", n.Send("GET", "/v1/kv/none", "").Header.Get("X-Consul-Index"), "before any change")
-	for range 3 {
-		require.Equal(t, 200, n.Send("PUT", "/v1/kv/k", "v").Status)
+	for _, value := range []string{"a", "b", "c"} {
+		require.Equal(t, 200, n.Send("PUT", "/v1/kv/k", value).Status)
 	}
 	require.Equal(t, "4", n.Send("GET", "/v1/kv/k", "").Header.Get("X-Consul-Index"), "a key's index is its CAS index")
 	n.Send("DELETE", "/v1/kv/k", "")

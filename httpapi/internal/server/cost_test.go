@@ -92,9 +92,9 @@ func TestWaitingQueryHoldsNoListingSlot(t *testing.T) {
 	index := n.Send("GET", "/v1/kv/?recurse", "", wire.HeaderToken, token).Header.Get("X-Consul-Index")
 	answer := make(chan apitest.Response, 1)
 	go func() { answer <- n.Send("GET", "/v1/kv/?recurse&index="+index, "", wire.HeaderToken, token) }()
-	for range 2 * maxListings {
+	for i := range 2 * maxListings {
 		before := lists.Load()
-		require.Equal(t, 200, n.Send("PUT", "/v1/kv/hidden", "v", wire.HeaderToken, root).Status)
+		require.Equal(t, 200, n.Send("PUT", "/v1/kv/hidden", fmt.Sprint(i), wire.HeaderToken, root).Status)
 		require.Eventually(t, func() bool { return lists.Load() > before && len(n.handler.listings) == 0 }, 20*time.Second, time.Millisecond)
 	}
 	require.Equal(t, 200, n.Send("PUT", "/v1/kv/new", "v", wire.HeaderToken, root).Status)

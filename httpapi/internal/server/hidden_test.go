@@ -174,9 +174,9 @@ func TestHiddenKeysChangeNoAnswer(t *testing.T) {
 			a, b := newTwin(t, rules, seed%2 == 0, nil), newTwin(t, rules, seed%2 == 0, nil)
 			var onlyHidden string // the one hidden key of b
 			index := "1"
-			for range 200 {
+			for step := range 200 {
 				key := d.name(1, 4)
-				put := probe{"PUT", "/v1/kv/" + url.PathEscape(key), "v"}
+				put := probe{"PUT", "/v1/kv/" + url.PathEscape(key), fmt.Sprint(step)}
 				switch {
 				case d.IntN(3) > 0:
 					p, anonymous := d.probe(index, "TX"), d.IntN(8) == 0

@@ -54,7 +54,10 @@ func (h *Handler) kvPut(key string) handlerFunc {
 		if err != nil {
 			return err
 		}
-		index, err := h.checked.Put(r.Context(), key, value, opts)
+		index := h.unchangedIndex(r, putAsOp(key, value, opts))
+		if index == 0 {
+			index, err = h.checked.Put(r.Context(), key, value, opts)
+		}
 		if err == nil {
 			setChanged(w, r, index)
 		}
@@ -63,11 +66,25 @@ func (h *Handler) kvPut(key string) handlerFunc {
 	}
 }
 
+// putAsOp returns the operation that has the effect of a put.
+func putAsOp(key string, value []byte, opts backend.PutOptions) backend.TxnOp {
+	op := backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value}
+	op.Flags, op.ExpiresAfter, op.Fence = opts.Flags, opts.ExpiresAfter, opts.Fence
+	if index, conditional := opts.If.Index(); conditional {
+		op.Verb, op.Index = backend.VerbCAS, index
+	}
+	return op
+}
+
 // lockHandler returns the handler of a PUT that acquires or releases a lock.
 func (h *Handler) lockHandler(op backend.TxnOp) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) (err error) {
 		if op.Value, err = h.readValue(w, r, op.Key); err != nil {
 			return err
+		}
+		if index := h.unchangedIndex(r, op); index != 0 {
+			setChanged(w, r, index)
+			return writeJSON(w, r, http.StatusOK, true)
 		}
 		res, err := h.txns().Txn(r.Context(), []backend.TxnOp{op})
 		if err == nil {

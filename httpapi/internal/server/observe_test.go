@@ -39,7 +39,7 @@ func TestDisconnectIsNotAFailureOfTheNode(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store, got := memory.New(backend.DefaultLimits()), 0
 				defer store.Close()
-				_, err := store.Put(t.Context(), "k", nil, backend.PutOptions{})
+				_, err := store.Put(t.Context(), "k", []byte("old"), backend.PutOptions{})
 				require.NoError(t, err)
 				h := New(Config{Backend: stuckWrites{store}, Admin: apitest.NewAdmin(), Observe: func(_ string, status int, _ time.Duration) { got = status }})
 				defer h.Close()

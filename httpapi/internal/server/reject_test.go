@@ -303,6 +303,7 @@ func TestValueSizes(t *testing.T) {
 func TestBackendTooLargeIsWordedForAllClients(t *testing.T) {
 	small := backend.Limits{MaxKeySize: 10, MaxValueSize: 3}
 	s := &apitest.Scripted{OnPut: func(_ context.Context, key string) (uint64, error) { return 0, small.CheckValue(key, []byte("four")) }}
+	s.OnGet = func(context.Context, string) (*backend.Entry, error) { return nil, nil }
 	n := serve(t, func(cfg *Config) { cfg.Backend = s })
 	got := n.Send("PUT", "/v1/kv/k", "four")
 	require.Equal(t, 413, got.Status)

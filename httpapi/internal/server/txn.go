@@ -82,6 +82,7 @@ func (h *Handler) txn(w http.ResponseWriter, r *http.Request) error {
 	callerOf(r.Context()).audit.onlyReads = onlyReads(ops)
 	plan := planTxn(ops)
 	callerOf(r.Context()).endsWithFailingOp = len(plan.invalid) > 0
+	callerOf(r.Context()).keepsIndexes = true
 	if len(plan.ops) == 0 && len(ops) > 0 {
 		return plan.writeFailure(w, r, &backend.Error{Code: backend.Invalid})
 	}

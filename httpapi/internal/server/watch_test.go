@@ -29,6 +29,7 @@ func (n *node) sendBlocking(target string) <-chan apitest.Response {
 func TestBlockingQueries(t *testing.T) {
 	n := serve(t, nil)
 	change := map[string]func(){
+		"create": func() { n.Send("PUT", "/v1/kv/b/k", "old") },
 		"put":    func() { n.Send("PUT", "/v1/kv/b/k", "new") },
 		"delete": func() { n.Send("DELETE", "/v1/kv/b/k", "") },
 	}
@@ -49,7 +50,7 @@ func TestBlockingQueries(t *testing.T) {
 				continue
 			}
 			name := fmt.Sprint(step, present)
-			change[map[bool]string{true: "put", false: "delete"}[present]]()
+			change[map[bool]string{true: "create", false: "delete"}[present]]()
 			index := n.Send("GET", step.target, "").Header.Get("X-Consul-Index")
 			// The first index of a missing key is the server's newest index.
 			index = n.Send("GET", step.target+"&wait=1ms&index="+index, "").Header.Get("X-Consul-Index")
