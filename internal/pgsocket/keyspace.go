@@ -25,6 +25,34 @@ type Node interface {
 type keyspace struct {
 	node   Node
 	prefix string
+	// open ends with Close.
+	open  context.Context
+	close context.CancelFunc
+}
+
+func newKeyspace(node Node, prefix string) keyspace {
+	k := keyspace{node: node, prefix: prefix}
+	k.open, k.close = context.WithCancel(context.Background())
+	return k
+}
+
+// call runs f with a context that also ends with Close. The Store makes writes and releases, and the reads that belong
+// to them, with a context of their own. Without a quorum, they would hold up the agent's shutdown for a minute.
+func call[T any](ctx context.Context, k keyspace, f func(context.Context) (T, error)) (T, error) {
+	if k.open.Err() != nil {
+		var none T
+		return none, backend.Errorf(backend.Closed, "", "the agent no longer serves this process")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(k.open, cancel)()
+	return f(ctx)
+}
+
+// do is call for a function without a result.
+func (k keyspace) do(ctx context.Context, f func(context.Context) error) error {
+	_, err := call(ctx, k, func(ctx context.Context) (struct{}, error) { return struct{}{}, f(ctx) })
+	return err
 }
 
 func (k keyspace) fence(f backend.Fence) backend.Fence {
@@ -58,7 +86,7 @@ func (k keyspace) list(
 	if q.After != "" {
 		q.After = k.prefix + q.After
 	}
-	r, err := run(ctx, q)
+	r, err := call(ctx, k, func(ctx context.Context) (*backend.ListResult, error) { return run(ctx, q) })
 	if err != nil {
 		return nil, err
 	}
@@ -70,18 +98,18 @@ func (k keyspace) list(
 }
 
 func (k keyspace) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
-	e, err := k.node.Get(ctx, k.prefix+key, opts)
+	e, err := call(ctx, k, func(ctx context.Context) (*backend.Entry, error) { return k.node.Get(ctx, k.prefix+key, opts) })
 	return k.makeRelative(e), err
 }
 
 func (k keyspace) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
 	opts.Fence, opts.Flags = k.fence(opts.Fence), flags(key, opts.Flags)
-	return k.node.Put(ctx, k.prefix+key, value, opts)
+	return call(ctx, k, func(ctx context.Context) (uint64, error) { return k.node.Put(ctx, k.prefix+key, value, opts) })
 }
 
 func (k keyspace) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
 	opts.Fence = k.fence(opts.Fence)
-	return k.node.Delete(ctx, k.prefix+key, opts)
+	return k.do(ctx, func(ctx context.Context) error { return k.node.Delete(ctx, k.prefix+key, opts) })
 }
 
 func (k keyspace) Pop(ctx context.Context, key string) (*backend.Entry, error) {
@@ -104,8 +132,11 @@ func (k keyspace) Limits() backend.Limits {
 	return limits
 }
 
-// Close leaves the node open for the next host process.
-func (k keyspace) Close() error { return nil }
+// Close ends the calls in progress, and leaves the node open for the next host process.
+func (k keyspace) Close() error {
+	k.close()
+	return nil
+}
 
 func (k keyspace) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	ops = slices.Clone(ops)
@@ -115,7 +146,7 @@ func (k keyspace) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 			ops[i].Flags = flags(op.Key, op.Flags)
 		}
 	}
-	r, err := k.node.Txn(ctx, ops)
+	r, err := call(ctx, k, func(ctx context.Context) (*backend.TxnResult, error) { return k.node.Txn(ctx, ops) })
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +182,7 @@ func (k keyspace) Changes(ctx context.Context, q backend.ChangesQuery) (*backend
 }
 
 func (k keyspace) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
-	tx, err := k.node.Begin(ctx, opts)
+	tx, err := call(ctx, k, func(ctx context.Context) (backend.Tx, error) { return k.node.Begin(ctx, opts) })
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +196,7 @@ type keyspaceTx struct {
 }
 
 func (t keyspaceTx) Get(ctx context.Context, key string) (*backend.Entry, error) {
-	e, err := t.Tx.Get(ctx, t.k.prefix+key)
+	e, err := call(ctx, t.k, func(ctx context.Context) (*backend.Entry, error) { return t.Tx.Get(ctx, t.k.prefix+key) })
 	return t.k.makeRelative(e), err
 }
 
@@ -182,3 +213,5 @@ func (t keyspaceTx) Delete(ctx context.Context, key string, opts backend.DeleteO
 	opts.Fence = t.k.fence(opts.Fence)
 	return t.Tx.Delete(ctx, t.k.prefix+key, opts)
 }
+
+func (t keyspaceTx) Commit(ctx context.Context) error { return t.k.do(ctx, t.Tx.Commit) }

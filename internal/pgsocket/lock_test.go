@@ -2,6 +2,7 @@ package pgsocket
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 )
 
@@ -117,6 +119,47 @@ func TestStoppingAgentDoesNotWaitForAFrozenHost(t *testing.T) {
 		_, held, err := backend.LockValue(t.Context(), ring, testPrefix+activeLockKey)
 		require.NoError(t, err)
 		require.False(t, held)
+	})
+}
+
+// A stalledRing answers no read or transaction once it is stalled, like a ring without a quorum.
+type stalledRing struct {
+	*memory.Store
+	stalled atomic.Bool
+}
+
+func (r *stalledRing) wait(ctx context.Context) error {
+	if !r.stalled.Load() {
+		return nil
+	}
+	<-ctx.Done()
+	return backend.Errorf(backend.NoQuorum, "", "stalled: %w", ctx.Err())
+}
+
+func (r *stalledRing) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	if err := r.wait(ctx); err != nil {
+		return nil, err
+	}
+	return r.Store.Get(ctx, key, opts)
+}
+
+func (r *stalledRing) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if err := r.wait(ctx); err != nil {
+		return nil, err
+	}
+	return r.Store.Txn(ctx, ops)
+}
+
+func TestStoppingAgentDoesNotWaitForAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := &stalledRing{Store: newRing(t)}
+		s := startActive(t, ring, hostsql.Vault)
+		ring.stalled.Store(true)
+		s.agent.hangUp()
+		synctest.Wait()
+		began := time.Now()
+		s.agent.stop()
+		require.LessOrEqual(t, time.Since(began), releaseTimeout)
 	})
 }
 

@@ -29,15 +29,15 @@ func (s labeledSessions) CreateSession(ctx context.Context, opts backend.Session
 	return s.sessions.CreateSession(ctx, opts)
 }
 
-// Close ends the locks, and leaves the node open.
+// Close ends the locks and the calls, and leaves the node open.
 func (s storage) Close() error {
 	s.Keeper.Close()
-	return nil
+	return s.keyspace.Close()
 }
 
 // openStore returns a Store for a host process, and the Keeper of its locks. label returns the data of a session.
 func openStore(cfg Config, label func() []byte) (*hosting.Store, *locking.Keeper, error) {
-	keys := keyspace{cfg.Node, cfg.Prefix}
+	keys := newKeyspace(cfg.Node, cfg.Prefix)
 	keeper := locking.New(struct {
 		keyspace
 		sessions
