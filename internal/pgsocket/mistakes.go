@@ -1,6 +1,7 @@
 package pgsocket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,6 +68,8 @@ func (h *host) refuseStatement(sql string) error {
 const (
 	// wrappingKey is read by a server that begins to serve requests. An initialization finds it missing.
 	wrappingKey = "core/wrapping/jwtkey"
+	// featureFlagsKey is written by Vault just before that.
+	featureFlagsKey = "core/cluster/feature-flags"
 	// migrationKey is written by operator migrate before it reads all keys.
 	migrationKey = "core/migration"
 	// recoveryConfigKey is written by an initialization with auto-unseal.
@@ -123,6 +126,15 @@ func (h *host) checkUnseal(key string) error {
 		return nil
 	}
 	return errWithoutHA
+}
+
+// explainWrite returns the error of a write. Beside an active server, the unseal of a Vault without ha_enabled fails
+// before it gets to checkUnseal.
+func (h *host) explainWrite(key string, err error) error {
+	if key == featureFlagsKey && backend.CodeOf(err) == backend.Fenced {
+		return cmp.Or(h.checkUnseal(wrappingKey), err)
+	}
+	return err
 }
 
 // noteLogPosition records a request for the log position. Without the lock, only a standby that serves reads asks.

@@ -48,6 +48,17 @@ func TestUnsealNeedsTheLock(t *testing.T) {
 	}
 }
 
+func TestUnsealBesideAnActiveServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := newRing(t)
+		startActive(t, ring, hostsql.Vault)
+		a := startAgent(t, ring)
+		err := a.startHost(hostsql.Vault).Put(t.Context(), featureFlagsKey, nil)
+		require.ErrorContains(t, err, `set ha_enabled = "true"`)
+		require.Equal(t, []string{withoutHA.text}, a.problems())
+	})
+}
+
 func TestUnknownStatementMakesTheHostYield(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		ring := newRing(t)

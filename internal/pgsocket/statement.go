@@ -160,7 +160,8 @@ func (c *conn) put(ctx context.Context, a args) (result, error) {
 		c.txWrote = true
 		return r, c.tx.Put(key, value, false)
 	}
-	return r, c.host.write(ctx, c.term, func() error { return c.host.store.Put(ctx, key, value, false) })
+	err := c.host.write(ctx, c.term, func() error { return c.host.store.Put(ctx, key, value, false) })
+	return r, c.host.explainWrite(key, err)
 }
 
 func (c *conn) delete(ctx context.Context, a args) (result, error) {
