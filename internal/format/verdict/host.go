@@ -43,6 +43,8 @@ func ActiveHosts(s *backend.Status) (texts []string) {
 		}
 		if c.Prefix != "" {
 			text += " for " + c.Prefix
+		} else if len(*s.HostClusters) > 1 {
+			text += " for the cluster without a prefix"
 		}
 		texts = append(texts, text)
 	}
