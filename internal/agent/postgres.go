@@ -53,6 +53,9 @@ func postgresSocket() kind {
 		case !filepath.IsAbs(v):
 			return errInvalidValue
 		case !postgresName.MatchString(filepath.Base(v)) || strings.HasSuffix(v, "/"):
+			if strings.ContainsAny(filepath.Base(v), ".") { // It is meant as a file, not as the directory.
+				v = filepath.Dir(filepath.Clean(v))
+			}
 			return fmt.Errorf("the server looks for no other name, so use %s", filepath.Join(v, defaultPostgresName))
 		case len(v) > maxPostgresPath:
 			return fmt.Errorf("the server cannot connect to a path of more than %d bytes", maxPostgresPath)

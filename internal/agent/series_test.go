@@ -10,10 +10,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// TestSeries checks that a node with a zone exposes exactly the series in AllSeries from startup, and that
-// the alert rules and the dashboard use no others.
+// TestSeries checks that a node with a zone and a PostgreSQL socket exposes exactly the series in AllSeries from
+// startup, and that the alert rules and the dashboard use no others.
 func TestSeries(t *testing.T) {
 	c, err := Load(fromHost(map[string]string{"http_addr": "127.0.0.1:0", "data_dir": t.TempDir(), "zone": "a"}), nil, InPlugin)
 	require.NoError(t, err)
@@ -21,6 +23,7 @@ func TestSeries(t *testing.T) {
 	require.NoError(t, err)
 	n, err := Open(c, hclog.NewNullLogger(), m, "test")
 	require.NoError(t, err)
+	n.ReportHost(func() (status backend.HostStatus, problems, warnings []string) { return status, nil, nil })
 	table := map[string]bool{}
 	for _, s := range AllSeries {
 		table[seriesPrefix+s.Name] = true

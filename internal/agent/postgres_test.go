@@ -1,0 +1,58 @@
+package agent
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestInvalidPostgresSettings(t *testing.T) {
+	const socket = "/run/c/.s.PGSQL.5432"
+	for _, test := range []struct {
+		values map[string]string
+		want   string
+	}{
+		{map[string]string{"postgres_socket": "/run/c"}, "use /run/c/.s.PGSQL.5432"},
+		{map[string]string{"postgres_socket": "/run/c/"}, "use /run/c/.s.PGSQL.5432"},
+		{map[string]string{"postgres_socket": "/run/c/pg.sock"}, "use /run/c/.s.PGSQL.5432"},
+		{map[string]string{"postgres_socket": "c/.s.PGSQL.5432"}, "expected an absolute path"},
+		{map[string]string{"postgres_socket": "/" + strings.Repeat("d", 100) + socket}, "more than 103 bytes"},
+		{map[string]string{"postgres_socket": socket, "postgres_prefix": "vault"}, "ends with a slash"},
+		{map[string]string{"postgres_socket": socket, "postgres_prefix": "/vault/"}, "does not begin with one"},
+		{map[string]string{"postgres_socket": socket, "postgres_mirror_memory": "0"}, "expected 16MiB to 1024GiB"},
+		{map[string]string{"postgres_socket": socket, "postgres_mirror_dir": os.DevNull}, "can create files"},
+		{map[string]string{"postgres_prefix": "vault/"}, "requires postgres_socket"},
+	} {
+		_, err := Load(fromFlags(test.values), nil, Standalone)
+		require.ErrorContains(t, err, test.want, "%v", test.values)
+	}
+	_, err := Load(fromHost(map[string]string{"postgres_socket": socket}), nil, InPlugin)
+	require.ErrorContains(t, err, "only for an agent")
+}
+
+func TestPostgresSocketPermissions(t *testing.T) {
+	top, err := os.MkdirTemp("/tmp", "") // t.TempDir can be too long for a socket.
+	require.NoError(t, err)
+	defer os.RemoveAll(top)
+	socket := filepath.Join(top, "new", defaultPostgresName)
+	c, err := Load(fromFlags(map[string]string{"postgres_socket": socket}), nil, Standalone)
+	require.NoError(t, err)
+	l, err := c.ListenPostgres()
+	require.NoError(t, err)
+	defer l.Close()
+	for path, want := range map[string]fs.FileMode{socket: 0o660, filepath.Dir(socket): 0o755} {
+		info, err := os.Stat(path)
+		require.NoError(t, err)
+		require.Equal(t, want, info.Mode().Perm(), path)
+	}
+
+	_, err = c.ListenPostgres()
+	require.ErrorContains(t, err, "another process listens")
+	c.node.DataDir = top
+	_, err = c.ListenPostgres()
+	require.ErrorContains(t, err, "in the data directory")
+}
