@@ -120,6 +120,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A host that had lost its lock tried to write; the log of {{ $labels.instance }} names the lock
+      - alert: ChordNoActiveServer
+        # Only agents with postgres_socket have these series. If a job has several clusters, add a label that tells them apart.
+        expr: max by (job) (chord_host_active) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No Vault or OpenBao server is active
+          description: Start and unseal the servers. "chord-plugin status" shows the state of each agent's server.
+      - alert: ChordNoStandbyServer
+        expr: max by (job) (chord_host_standby) == 0 and count by (job) (chord_host_standby) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: No Vault or OpenBao server could take over; start and unseal the standbys
       - alert: ChordClock
         expr: abs(chord_clock_ahead_seconds) > 300
         for: 5m

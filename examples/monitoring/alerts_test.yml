@@ -179,3 +179,27 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: chord}
             exp_annotations: {summary: A schedule has saved no snapshot for two intervals; status gives the cause}
+  - name: the standby is sealed, and then the active server
+    interval: 1m
+    input_series:
+      - {series: 'chord_host_active{job="chord",instance="a"}', values: "1x30 0x10"}
+      - {series: 'chord_host_active{job="chord",instance="b"}', values: "0x41"}
+      - {series: 'chord_host_standby{job="chord",instance="a"}', values: "0x41"}
+      - {series: 'chord_host_standby{job="chord",instance="b"}', values: "1x10 0x30"}
+      - {series: 'chord_host_active{job="single",instance="c"}', values: "1x41"}
+      - {series: 'chord_host_standby{job="single",instance="c"}', values: "0x41"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: ChordNoStandbyServer}
+      - eval_time: 30m
+        alertname: ChordNoStandbyServer
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chord}
+            exp_annotations: {summary: No Vault or OpenBao server could take over; start and unseal the standbys}
+      - {eval_time: 30m, alertname: ChordNoActiveServer}
+      - eval_time: 35m
+        alertname: ChordNoActiveServer
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chord}
+            exp_annotations:
+              summary: No Vault or OpenBao server is active
+              description: Start and unseal the servers. "chord-plugin status" shows the state of each agent's server.
