@@ -32,8 +32,9 @@ const (
 // A claim is the attempt of one identity to acquire a lock, and then its tenure.
 type claim struct {
 	key, value string
-	// state is guarded by Server.mu.
+	// Server.mu guards state and used, which is set once the host has renewed the lock, checked it or written under it.
 	state claimState
+	used  bool
 	// confirmed and acquired are closed when the state becomes requested and acquired. released is closed when the
 	// ring's lock is free and no write of the claim is left.
 	confirmed, acquired, released chan struct{}

@@ -60,9 +60,20 @@ func (h *host) request(identity, key, value string, mayRenew bool) (*claim, clai
 	if c.state == announced {
 		c.state = requested
 		close(c.confirmed)
+		h.releaseAbandoned(c)
 	}
 	c.silence.Reset(pollSilence)
 	return c, requested
+}
+
+// releaseAbandoned ends the unused claims for the active server's lock that a new one replaces. A host that stops waiting
+// for the lock neither cancels its request nor unlocks, so the lock may have been granted to nobody. The caller holds s.mu.
+func (h *host) releaseAbandoned(next *claim) {
+	for _, c := range h.claims {
+		if c != next && c.key == activeLockKey && next.key == activeLockKey && !c.used {
+			c.release()
+		}
+	}
 }
 
 // grant hands the ring's lock to the host, if the claim has it.
@@ -120,7 +131,7 @@ func (c *conn) linger(ctx context.Context, done <-chan struct{}, timeout time.Du
 	}
 }
 
-// holder returns the claim of an identity that holds its lock, or nil.
+// holder returns the claim of an identity that holds its lock, or nil. The host knows of the lock if it asks.
 func (h *host) holder(identity string) *claim {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
@@ -128,6 +139,7 @@ func (h *host) holder(identity string) *claim {
 	if c == nil || c.state != granted || c.held.Err() != nil {
 		return nil
 	}
+	c.used = true
 	return c
 }
 

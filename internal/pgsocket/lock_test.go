@@ -90,6 +90,30 @@ func TestSilentHolderLosesTheLockForGood(t *testing.T) {
 	})
 }
 
+// OpenBao 2.7 restarts a standby that serves reads when the active server dies. The request that it had in flight is
+// then granted to nobody.
+func TestAbandonedGrantIsTakenBack(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		a := startAgent(t, newRing(t))
+		h := a.startHost(product)
+		tryUntilGranted(t, h.NewLock(activeLockKey, "abandoned"))
+		began := time.Now()
+		s := campaign(a, h)
+		<-s.active
+		require.LessOrEqual(t, time.Since(began), 2*pollInterval)
+
+		// The abandoned attempt may send more requests, which must not end a term that is in use.
+		require.NoError(t, s.Put(t.Context(), "key", nil))
+		straggler := h.NewLock(activeLockKey, "abandoned")
+		for range 2 {
+			won, err := straggler.Try(t.Context())
+			require.NoError(t, err)
+			require.False(t, won)
+		}
+		require.NoError(t, s.Put(t.Context(), "key", nil))
+	})
+}
+
 func TestStoppingAgentLetsTheHostStepDown(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		ring := newRing(t)

@@ -44,6 +44,7 @@ func (h *host) beginWrite(term *claim) bool {
 	case term.held.Err() != nil:
 		return false
 	}
+	term.used = true
 	term.writes.Add(1)
 	return true
 }
