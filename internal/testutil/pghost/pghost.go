@@ -43,6 +43,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
+	driver.Tracer = changeTracer{}
 	if cfg.Dial != nil {
 		driver.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 		driver.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return cfg.Dial(ctx) }
@@ -95,12 +96,24 @@ type Storage struct {
 
 // exec runs a statement, and reports whether it has changed a row.
 func (s Storage) exec(ctx context.Context, statement string, args ...any) (bool, error) {
-	r, err := s.db.ExecContext(ctx, hostsql.For(s.product, statement), args...)
-	if err != nil {
-		return false, err
+	var changed bool
+	ctx = context.WithValue(ctx, changeTracer{}, &changed)
+	_, err := s.db.ExecContext(ctx, hostsql.For(s.product, statement), args...)
+	return changed, err
+}
+
+// A changeTracer sets the Boolean that a context has under it. It replaces sql.Result.RowsAffected, which locks a
+// connection that is already back in the pool. In virtual time, the next statement on that connection might never end.
+type changeTracer struct{}
+
+func (changeTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+
+func (changeTracer) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, end pgx.TraceQueryEndData) {
+	if changed, ok := ctx.Value(changeTracer{}).(*bool); ok {
+		*changed = end.CommandTag.RowsAffected() > 0
 	}
-	n, err := r.RowsAffected()
-	return n > 0, err
 }
 
 // column returns the rows of a statement. Unlike a host, it notices an error after the first of them.
