@@ -98,7 +98,8 @@ func (c *conn) serve() {
 		c.sendError("FATAL", codeProtocol, fmt.Errorf("%w; %w", malformed, errNotADatabase))
 		c.flush()
 	}
-	c.s.leave(c, errors.Is(err, errHungUp) && c.s.ctx.Err() == nil)
+	// When a transaction is canceled between two statements, the driver's goodbye races with the close.
+	c.s.leave(c, errors.Is(err, errHungUp) && c.tx == nil && c.s.ctx.Err() == nil)
 	c.endTx()
 }
 

@@ -53,6 +53,21 @@ func TestClosedConnectionsDoNotEndATerm(t *testing.T) {
 	})
 }
 
+// The driver may drop the connection of a canceled transaction without a goodbye, and it may be the only one.
+func TestDroppedTransactionDoesNotEndATerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startActive(t, newRing(t), hostsql.OpenBao)
+		tx, err := s.Begin(t.Context(), false)
+		require.NoError(t, err)
+		s.agent.hangUp()
+		require.Error(t, tx.Rollback())
+
+		sleep(t.Context(), 3*hostTTL)
+		require.Equal(t, backend.HostActive, s.agent.state())
+		require.NoError(t, s.Put(t.Context(), "key", nil))
+	})
+}
+
 func TestHolderLearnsOfALossAtOnce(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		ring := newRing(t)

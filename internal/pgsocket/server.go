@@ -164,8 +164,8 @@ func (s *Server) join(c *conn, starts bool) error {
 	return nil
 }
 
-// leave removes a connection from its host. The driver says goodbye on every connection that it closes, even to
-// cancel a request. If one has ended without that and none is left, the process is gone.
+// leave removes a connection from its host. The driver says goodbye on every connection that it closes outside a
+// transaction, even to cancel a request. If one has ended without that and none is left, the process is gone.
 func (s *Server) leave(c *conn, hungUp bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
