@@ -32,8 +32,8 @@ type Config struct {
 	Dir string
 	// Servers is the number of servers, from 1 to 9.
 	Servers int
-	// Storage returns the storage stanza of each server, counting from 0. If it is set, the servers have no
-	// plugins. Default: the chord backend, with the servers' plugins forming one ring.
+	// Storage returns the storage stanza of each server, counting from 0. It is called again for each start.
+	// If it is set, the servers have no plugins. Default: the chord backend, with the servers' plugins forming one ring.
 	Storage func(server int) string
 	// Stanza holds extra lines for the default storage stanza, each of the form `key = value`. They must not
 	// repeat a key that the fleet sets. With `mode = "embedded"`, the servers have no plugins. Default: none.
@@ -45,6 +45,8 @@ type Config struct {
 	Delay time.Duration
 	// Patience is the timeout for a server to reach an awaited state. Default: DefaultPatience.
 	Patience time.Duration
+	// RequestTimeout bounds each request of a Load, and each for a server's health. Default: 1 s and 2 s.
+	RequestTimeout time.Duration
 	// Client sends the requests. Default: a client without keep-alives or redirects.
 	Client *http.Client
 }

@@ -1,6 +1,7 @@
 package vaultfleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -252,7 +253,7 @@ func (w *writer) request(ctx context.Context, method, path string, body any) *An
 	s := l.fleet.Servers[(l.asked+w.index)%len(l.fleet.Servers)]
 	l.asked++
 	l.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.fleet.cfg.RequestTimeout, loadTimeout))
 	defer cancel()
 	a, err := s.Ask(ctx, l.fleet.Root, method, KV+"/data/"+path, body)
 	if err != nil || method == http.MethodGet && s == l.ignored.Load() {

@@ -56,6 +56,9 @@ func (s *Server) Start() error {
 			return err
 		}
 	}
+	if err := s.writeConfig(slices.Index(s.fleet.Servers, s)); err != nil {
+		return fmt.Errorf("start server %q: %w", s.Name, err)
+	}
 	p, err := process.Start(process.Config{
 		Path: s.fleet.cfg.Vault, Args: []string{"server", "-config", s.config},
 		Env: process.MinimalEnv(s.fleet.cfg.Dir), LogFile: s.LogFile, Children: true,
@@ -183,7 +186,7 @@ func (s *Server) Thaw() error { return s.process.SignalGroup(syscall.SIGCONT) }
 // Health returns the HTTP status of sys/health: 200 if the server is active, 429 if it is a standby, 503 if
 // it is sealed, and 501 if it is not initialized.
 func (s *Server) Health(ctx context.Context) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.fleet.cfg.RequestTimeout, healthTimeout))
 	defer cancel()
 	a, err := s.Ask(ctx, "", http.MethodGet, "sys/health", nil)
 	if err != nil {
