@@ -56,8 +56,11 @@ run: build ## Demo: start five members and a host, then kill two members (KEEP=1
 	@$(GO) build -o bin/demo ./integration/demo
 	@KEEP=$(KEEP) bin/demo -bin $(BIN)
 
-vault-demo: ## Demo: run three Vault servers on their plugins, then kill the active one
-	@cd integration/hosts/vault && $(GO) run ./demo
+# SERVER is the name or path of a Vault or OpenBao binary. Recipes may change the directory.
+server = $(if $(findstring /,$(SERVER)),$(abspath $(SERVER)),$(SERVER))
+
+vault-demo: ## Demo: run three servers and kill the active one (uses SERVER, vault or bao if on PATH; ADAPTER=1 builds Vault)
+	@cd integration/hosts/vault && $(GO) run ./demo -server="$(server)" $(if $(filter-out 0,$(ADAPTER)),-adapter)
 
 package: build ## Build a .deb, an archive, an image and a binary for Linux on amd64 and arm64 in bin/package (VERSION is optional)
 	@for arch in amd64 arm64; do GO="$(GO)" PGO="$(PGO)" cmd/chord-plugin/package/build bin/package linux/$$arch "$(or $(VERSION),$$($(BIN) version -short))" || exit 1; done
@@ -119,7 +122,7 @@ test-sims:
 
 # $(call check,DIR,ARGS) runs vet and staticcheck, tests included, in the module at DIR.
 check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
-TAGGED = -tags kubernetes,mutation,node,nodesim,s3 $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (kubernetes|mutation|node|nodesim|s3)$$' -- '*.go'))))
+TAGGED = -tags kubernetes,mutation,node,nodesim,s3,stock $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (kubernetes|mutation|node|nodesim|s3|stock)$$' -- '*.go'))))
 
 # Some files get only gofmt here, because checking them would compile every
 # dependency again: those for other systems, for -race or for builds with cgo,
@@ -189,7 +192,7 @@ fuzz: ## Run each fuzz target for FUZZTIME
 
 ##@ Test with real processes
 
-.PHONY: integration soak upgrade-test regress hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test s3-test
+.PHONY: integration soak upgrade-test regress hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test s3-test stock-test
 
 # $(call apt,PACKAGES) installs Debian packages, or says how to.
 apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1); } || \
@@ -282,6 +285,12 @@ s3-test: ## Test snapshots with SeaweedFS and age (installs them from conda-forg
 		micromamba create -qy -p $(abspath bin/s3) -c conda-forge seaweedfs=4.18 age || \
 		{ echo "$$program is missing; put it, or micromamba, on PATH" >&2; exit 1; }; done
 	$(GOTEST) -count 1 -timeout 10m -tags s3 -run TestS3 ./cmd/chord-plugin
+
+stock-test: export PATH := $(PATH):$(abspath bin/stock/bin)
+stock-test: ## Test official servers on the PostgreSQL socket (installs Vault from conda-forge if missing; SERVER=bao tests OpenBao)
+	@[ -n "$(SERVER)" ] || command -v vault >/dev/null || micromamba create -qy -p $(abspath bin/stock) -c conda-forge vault=2.0.1 || \
+		{ echo "vault is missing; put it, or micromamba, on PATH" >&2; exit 1; }
+	$(GOTEST) -count 1 -timeout 20m -parallel 6 -tags stock ./integration/stock $(ARGS) -args -server="$(or $(server),vault)"
 
 ##@ Benchmark
 

@@ -1,6 +1,7 @@
-// Command demo implements `make vault-demo`. It builds Vault and the plugin in an empty directory and
-// starts three Vault servers whose only storage is their plugins. It then writes secrets, kills the active
-// server during the writes, and reads every secret back.
+// Command demo implements `make vault-demo`. It starts three servers of a vault or bao on the PATH, each on
+// the PostgreSQL socket of an agent. Without such a binary, it builds Vault with the adapter, and the servers'
+// only storage is their plugins. It then writes secrets, kills the active server during the writes, and reads
+// every secret back.
 package main
 
 import (
@@ -15,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
 )
 
@@ -30,13 +32,20 @@ const (
 
 func main() {
 	module := flag.String("module", ".", "`DIRECTORY` of the module integration/hosts/vault")
+	server := flag.String("server", "", "name or path of an official `BINARY` (default: vault or bao, if on the PATH)")
+	adapter := flag.Bool("adapter", false, "build Vault with the adapter, even if a server is on the PATH")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "vault-demo: unexpected argument %q\n", flag.Arg(0))
 		os.Exit(2)
 	}
+	binary, err := findServer(*server, *adapter)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "vault-demo:", err)
+		os.Exit(2)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *module, os.Stdout)
+	err = run(ctx, *module, binary, os.Stdout)
 	stopped := ctx.Err() != nil
 	stop()
 	switch {
@@ -49,19 +58,23 @@ func main() {
 	}
 }
 
-// run runs the demo in a temporary directory.
-func run(ctx context.Context, module string, out io.Writer) (err error) {
+// run runs the demo in a temporary directory. If binary is empty, it builds Vault.
+func run(ctx context.Context, module, binary string, out io.Writer) (err error) {
 	dir, err := os.MkdirTemp("", "vault-demo-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	fmt.Fprint(out, "Three Vault servers on loopback. Each stores its data only in its plugin, and the plugins form one ring.\n\n")
 	d := &demo{out: out}
-	if err := d.build(ctx, module, dir); err != nil {
+	defer func() { err = errors.Join(err, d.close()) }()
+	if binary == "" {
+		err = d.build(ctx, module, dir)
+	} else {
+		err = d.startAgents(ctx, binary, dir)
+	}
+	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, d.Close()) }()
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
 	return d.runScenario(ctx)
@@ -70,7 +83,19 @@ func run(ctx context.Context, module string, out io.Writer) (err error) {
 // demo holds the state of one run.
 type demo struct {
 	*vaultfleet.Fleet
-	out io.Writer
+	// agents is nil if the servers have plugins.
+	agents *cluster.Cluster
+	out    io.Writer
+}
+
+func (d *demo) close() (err error) {
+	if d.Fleet != nil {
+		err = d.Close()
+	}
+	if d.agents != nil {
+		err = errors.Join(err, d.agents.Close())
+	}
+	return err
 }
 
 func (d *demo) printStep(step, format string, args ...any) {
@@ -82,6 +107,7 @@ func seconds(since time.Time) string { return fmt.Sprintf("%.1f s", time.Since(s
 func (d *demo) build(ctx context.Context, module, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
 	defer cancel()
+	fmt.Fprint(d.out, "Three Vault servers on loopback. Each stores its data only in its plugin, and the plugins form one ring.\n\n")
 	d.printStep("build", "Vault 1.14.2 with the chord storage backend, and chord-plugin (takes minutes the first time)")
 	start := time.Now()
 	vault, plugin, err := vaultfleet.Build(ctx, module, dir)
@@ -99,14 +125,14 @@ func (d *demo) runScenario(ctx context.Context) error {
 	if err := d.Start(ctx); err != nil {
 		return err
 	}
-	for _, s := range d.Servers {
-		plugin, err := s.PluginPID()
+	for i, s := range d.Servers {
+		storage, err := d.describeStorage(i)
 		if err != nil {
 			return err
 		}
-		d.printStep("start", "%s as process %d, http://%s, with its plugin as process %d", s.Name, s.PID(), s.Addr, plugin)
+		d.printStep("start", "%s as process %d, http://%s, with %s", s.Name, s.PID(), s.Addr, storage)
 	}
-	d.printStep("", "all servers respond after %s; the plugins have bootstrapped the ring", seconds(start))
+	d.printStep("", "all servers respond after %s", seconds(start))
 	start = time.Now()
 	if err := d.Init(ctx); err != nil {
 		return err
@@ -135,6 +161,16 @@ func (d *demo) runScenario(ctx context.Context) error {
 	return d.verify(ctx, l.Stop())
 }
 
+// describeStorage names the process that stores the data of the ith server.
+func (d *demo) describeStorage(i int) (string, error) {
+	if d.agents != nil {
+		m := d.agents.Members[i]
+		return fmt.Sprintf("agent %s as process %d", m.Name, m.PID()), nil
+	}
+	plugin, err := d.Servers[i].PluginPID()
+	return fmt.Sprintf("its plugin as process %d", plugin), err
+}
+
 // kill kills the active server, waits for the failover, and restarts the old server.
 func (d *demo) kill(ctx context.Context, l *vaultfleet.Load, old *vaultfleet.Server) error {
 	start := time.Now()
@@ -143,10 +179,12 @@ func (d *demo) kill(ctx context.Context, l *vaultfleet.Load, old *vaultfleet.Ser
 		return err
 	}
 	d.printStep("kill", "%s, the active server, with SIGKILL", old.Name)
-	if err := old.WaitGone(ctx, plugin); err != nil {
-		return err
+	if d.agents == nil {
+		if err := old.WaitGone(ctx, plugin); err != nil {
+			return err
+		}
+		d.printStep("", "its plugin noticed and exited after %s", seconds(start))
 	}
-	d.printStep("", "its plugin noticed and exited after %s", seconds(start))
 	next, err := d.Active(ctx, old)
 	if err != nil {
 		return err
