@@ -245,7 +245,7 @@ hosts-fast:
 	cd backend/vault && $(GOTEST) $(PLUGINONLY) -run '^Test(Backend|FactoryErrors)$$' .
 	cd backend/openbao && $(GOTEST) $(PLUGINONLY) -run '^Test(Backend|FactoryErrors)$$' .
 
-# Compiles and vets Vault, which takes about ten minutes with an empty cache.
+# Compiles and vets Vault, which takes several minutes with an empty cache.
 vault-server:
 	cd integration/hosts/vault && $(GO) vet -tags vaultsdk09 ./server
 
