@@ -109,6 +109,8 @@ func TestOthersDoNotDisturbTheHost(t *testing.T) {
 
 		psql := connect(t, s.agent)
 		require.Contains(t, psql.request(&pgproto3.Query{String: "select 1;"}).Message, "not a database")
+		roles := &pgproto3.Parse{Query: "SELECT rolname FROM pg_roles WHERE rolname = $1"}
+		require.Contains(t, psql.request(roles, &pgproto3.Sync{}).Message, "not a database")
 		require.NoError(t, psql.Close())
 
 		sleep(t.Context(), hostTTL)

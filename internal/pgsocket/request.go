@@ -63,12 +63,9 @@ func (c *conn) handle(msg pgproto3.FrontendMessage) error {
 }
 
 // query runs a statement without preparing it. Hosts do so only with those that have neither parameters nor rows.
-// Tools such as psql send everything that way, and must not be taken for a host.
 func (c *conn) query(sql string) error {
 	normalized, _ := hostsql.Normalize(sql)
 	switch st := statements[normalized]; {
-	case st == nil && c.host == nil:
-		return errNotADatabase
 	case st == ping:
 		return c.execute(st, nil)
 	case st != nil && (len(st.params) > 0 || st.column != noRows):
@@ -81,11 +78,15 @@ func (c *conn) query(sql string) error {
 	return c.execute(st, nil)
 }
 
-// recognize looks up a host's statement, and makes the connection one of that host's.
+// recognize looks up a host's statement, and makes the connection one of that host's. Others may connect too, even from
+// the host's process, as its database secrets engine does. Their statements must not be held against the host.
 func (c *conn) recognize(sql string) (*statement, error) {
 	normalized, product := hostsql.Normalize(sql)
 	st := statements[normalized]
 	if c.host == nil {
+		if st == nil && !hostsql.NamesColumns(normalized) {
+			return nil, errNotADatabase
+		}
 		if err := c.s.join(c, st == checkVersion); err != nil {
 			return nil, err
 		}

@@ -122,6 +122,11 @@ func Normalize(sql string) (normalized, product string) {
 	return strings.Join(strings.Fields(sql), " "), product
 }
 
+// NamesColumns reports whether a normalized statement uses the columns of a host's storage, in whatever table.
+func NamesColumns(sql string) bool {
+	return strings.Contains(sql, "parent_path") || strings.Contains(sql, "path = $1") || strings.Contains(sql, "ha_key")
+}
+
 // For returns one of the constants with the default tables of a product.
 func For(product, sql string) string {
 	if product == Vault {
