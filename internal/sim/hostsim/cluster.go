@@ -157,7 +157,7 @@ func (c *Cluster) writeForeign() {
 func (c *Cluster) changeSetting() {
 	key := settingKey(int(c.settings.Add(1)))
 	if r := c.active(); r != nil {
-		_ = r.store.Put(r.ctx, key, encode(1, 0), false)
+		_ = r.access.Put(r.ctx, key, encode(1, 0), false)
 	}
 	time.Sleep(c.upTo(100 * ms))
 	_ = c.cfg.Direct(func(ctx context.Context, b backend.Backend) error {

@@ -2,5 +2,6 @@
 // It needs the virtual time of testing/synctest.
 //
 // A Cluster works on any storage. This package's tests use backend/memory, behind links that misbehave within
-// the contract of package backend. The whole-node simulation uses real nodes.
+// the contract of package backend. The whole-node simulation uses real nodes. Servers on the PostgreSQL socket exist
+// only in the tests, so that it does not link them.
 package hostsim

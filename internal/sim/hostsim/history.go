@@ -35,6 +35,7 @@ func (f *floor) raise(other *floor) {
 type write struct {
 	id            int
 	origin        string
+	term          int64
 	began         time.Time
 	sets, deletes []int
 	reads         []finding
@@ -182,6 +183,9 @@ func (h *history) check() error {
 	}
 	for _, s := range h.snapshots {
 		for _, f := range s.found {
+			if f.id == present {
+				continue
+			}
 			if err := h.require(s.found, &needs[f.id], s.last); err != nil {
 				return fmt.Errorf("the snapshot of %s at %s is torn: it shows %v, but %w", s.origin, stamp(s.at), h.writes[f.id], err)
 			}

@@ -41,7 +41,7 @@ func (r *role) current() bool {
 	if r.term == 0 {
 		return r.standby != nil && r.admit() == nil
 	}
-	_, ok := r.store.Cached(root)
+	_, ok := r.access.Cached(root)
 	return ok
 }
 
@@ -55,7 +55,7 @@ func (c *Cluster) ready() error {
 		switch r := s.role.Load(); {
 		case r == nil || r.term != 0 && r != active:
 			return fmt.Errorf("%s is not a standby", s.name)
-		case (r == active || c.cfg.StandbyReads) && !r.current():
+		case r.needsView() && !r.current():
 			return fmt.Errorf("%s has no current view", s.name)
 		}
 	}

@@ -35,7 +35,7 @@ func (r *role) keepReading() {
 // promised returns what a read must find if it begins now. The caller holds c.mu.
 func (r *role) promised() floor {
 	switch {
-	case r.term == 0:
+	case r.term == 0 && r.needsView():
 		return r.c.history.ackedAt(time.Now().Add(-staleBound))
 	case r.evicted.Load():
 		return floor{}
@@ -47,7 +47,7 @@ func (r *role) promised() floor {
 func (r *role) read(f func() ([]finding, error)) []finding {
 	c, h := r.c, &r.c.history
 	c.mu.Lock()
-	began, steady, promised, seen := time.Now(), c.steady.Load(), r.promised(), r.viewed
+	began, steady, promised, seen := time.Now(), c.steady.Load() && r.needsView(), r.promised(), r.viewed
 	seen.raise(&r.fetched)
 	c.mu.Unlock()
 	found, err := f()
@@ -106,7 +106,7 @@ func (r *role) readCached(k int) {
 }
 
 func (r *role) readKey(k int) ([]finding, error) {
-	get := r.store.Get
+	get := r.access.Get
 	if r.standby != nil {
 		get = r.standby.Get
 	}
@@ -128,7 +128,7 @@ func (r *role) readNames() ([]finding, error) {
 	}
 	first := r.c.IntN(hostKeys/keysPerFolder) * keysPerFolder
 	folder, ids := folderOf(first), map[string]int{}
-	names, err := r.store.List(r.ctx, folder, "", 0)
+	names, err := r.access.List(r.ctx, folder, "", 0)
 	for _, name := range names {
 		ids[folder+name] = present
 	}
@@ -145,7 +145,10 @@ func (r *role) readTree(prefix string) (map[string]int, error) {
 	if err := r.admit(); err != nil {
 		return nil, err
 	}
-	tx := r.store.Begin(r.c.oneIn(2))
+	tx, err := r.access.begin(r.ctx, r.c.oneIn(2))
+	if err != nil {
+		return nil, err
+	}
 	defer tx.Rollback(r.ctx)
 	ids, err := contents(tx.List(r.ctx, backend.ListQuery{Prefix: prefix, Values: true}))
 	if err != nil {

@@ -53,7 +53,7 @@ func (w *world) disturb() {
 
 // evict destroys the session of the lock, whose holder is slow to notice.
 func (w *world) evict() {
-	e, _ := w.storage.Get(w.ctx, lockKey, backend.GetOptions{}) // Both calls fail only if the run has failed.
+	e, _ := w.storage.Get(w.ctx, w.prefix+lockKey, backend.GetOptions{}) // Both calls fail only if the run has failed.
 	for _, s := range w.running() {
 		if e != nil && e.Session != "" && s.name == string(e.Value) {
 			s.evicted.Store(true)

@@ -26,8 +26,10 @@ type Server struct {
 	c       *Cluster
 	name    string
 	link    *link
-	store   *hosting.Store
+	access  access
 	crashed func() bool
+	// store is nil unless the server has an adapter.
+	store *hosting.Store
 	// standby is nil without standby reads.
 	standby *hosting.Standby
 	// role is nil until the server has started.
@@ -69,21 +71,27 @@ func (c *Cluster) Start(name string, storage Storage, log hclog.Logger, crashed 
 	if s.store, err = hosting.New(b, map[string]string{"timeout": "8s"}, log); err != nil {
 		panic(err)
 	}
+	s.access = adapter{s.store}
+	c.launch(s, s.run)
+	return s
+}
+
+// launch runs a server, and adds it to the cluster.
+func (c *Cluster) launch(s *Server, run func()) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.main.Go(s.run)
+	s.main.Go(run)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.servers = append(c.servers, s)
-	return s
 }
 
 // Stop shuts the server down.
 func (s *Server) Stop() {
 	s.cancel()
-	impatient := time.AfterFunc(20*time.Second, func() { _ = s.store.Close() }) // It may wait for its first scan.
+	impatient := time.AfterFunc(20*time.Second, func() { _ = s.access.Close() }) // It may wait for its first scan.
 	s.main.Wait()
 	impatient.Stop()
-	_ = s.store.Close() // Closing a link cannot fail.
+	_ = s.access.Close() // Closing a link cannot fail.
 	s.background.Wait()
 	s.link.late.Wait()
 }
@@ -146,6 +154,9 @@ func (s *Server) assume(r *role) *role {
 
 // serving reports whether answers still reach the role's clients.
 func (r *role) serving() bool { return r.ctx.Err() == nil && !r.crashed() }
+
+// needsView reports whether the role reads locally. If it does not, it reads from the storage, or not at all.
+func (r *role) needsView() bool { return r.term != 0 || r.standby != nil }
 
 // holds reports whether the server believes that it has the lock.
 func (r *role) holds() bool {

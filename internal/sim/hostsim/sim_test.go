@@ -23,6 +23,8 @@ var (
 	trace     = flag.Bool("log", false, "print the faults, the writes and the servers' logs")
 )
 
+var delays = []time.Duration{20 * ms, 8 * ms}
+
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800) // The heap is so small that the collector would take much of the time.
 	m.Run()
@@ -31,7 +33,9 @@ func TestMain(m *testing.M) {
 // A world is a cluster on a storage in memory.
 type world struct {
 	*Cluster
-	storage *memory.Store
+	storage Storage
+	// prefix precedes the cluster's keys in the storage.
+	prefix string
 	// ctx ends with the first violation.
 	ctx      context.Context
 	started  int
@@ -46,13 +50,21 @@ func (w *world) logf(format string, args ...any) {
 	}
 }
 
-func (w *world) start() {
+func (w *world) nextName() string {
 	w.started++
-	name, log := fmt.Sprint("s", w.started), hclog.NewNullLogger()
-	if *trace {
-		log = hclog.New(&hclog.LoggerOptions{Name: name, Output: os.Stdout, TimeFormat: "04:05.0000"})
+	return fmt.Sprint("s", w.started)
+}
+
+func logger(name string) hclog.Logger {
+	if !*trace {
+		return hclog.NewNullLogger()
 	}
-	w.Start(name, w.storage, log, func() bool { return false })
+	return hclog.New(&hclog.LoggerOptions{Name: name, Output: os.Stdout, TimeFormat: "04:05.0000"})
+}
+
+func (w *world) start() {
+	name := w.nextName()
+	w.Start(name, w.storage, logger(name), func() bool { return false })
 }
 
 // heal waits for the end of all faults.
@@ -67,39 +79,57 @@ func (w *world) heal() {
 	w.SetFaults(Faults{})
 }
 
-// simulate returns the first violation of a run. Every third seed has no standby reads.
-func simulate(t *testing.T, s scenario, seed uint64) (violation error) {
+// inWorld calls f with a cluster that has no servers yet, and returns the first violation.
+func inWorld(t *testing.T, cfg Config, prefix string, f func(*world)) (violation error) {
 	synctest.Test(t, func(*testing.T) {
 		limits := backend.DefaultLimits()
 		limits.MaxValueSize = 2 * largeValue // The journal leaves out a segment with a large transaction.
 		ctx, fail := context.WithCancelCause(context.Background())
 		defer fail(nil)
-		w := &world{storage: memory.New(limits), ctx: ctx}
-		defer w.storage.Close()
-		w.Cluster = New(Config{
-			Seed: seed, StandbyReads: seed%3 != 2, Pause: 100 * ms, Delay: []time.Duration{20 * ms, 8 * ms}[seed%2], RemoteLocks: true, Logf: w.logf,
-			Direct: func(f func(context.Context, backend.Backend) error) error { return f(context.Background(), w.storage) },
-			Fail:   func(judgment string, err error) { fail(fmt.Errorf("%s at %s: %w", judgment, stamp(time.Now()), err)) },
-		})
-		w.SetFaults(s.faults)
-		for range 3 {
-			w.start()
+		storage := memory.New(limits)
+		defer storage.Close()
+		w := &world{storage: storage, prefix: prefix, ctx: ctx}
+		cfg.RemoteLocks, cfg.Logf = true, w.logf
+		cfg.Direct = func(f func(context.Context, backend.Backend) error) error {
+			return f(context.Background(), prefixed{storage, prefix})
 		}
-		rest := func() {
-			if !w.JudgeRest() {
-				w.failf("progress", "the storage does not come to rest")
-			}
+		cfg.Fail = func(judgment string, err error) {
+			fail(fmt.Errorf("%s at %s: %w", judgment, stamp(time.Now()), err))
 		}
-		for _, phase := range []func(){w.awaitCommits, func() { s.run(w) }, w.heal, w.JudgeHistory, w.JudgeService, rest, w.JudgeHistory} {
-			if ctx.Err() == nil {
-				phase()
-			}
-		}
+		w.Cluster = New(cfg)
+		f(w)
 		w.Close()
 		w.stopping.Wait()
 		violation = context.Cause(ctx)
 	})
 	return violation
+}
+
+// play injects faults into a cluster that works, and judges it. It stops at the first violation.
+func (w *world) play(inject func()) {
+	rest := func() {
+		if !w.JudgeRest() {
+			w.failf("progress", "the storage does not come to rest")
+		}
+	}
+	phases := []func(){w.awaitCommits, inject, w.heal, w.JudgeHistory, w.JudgeService, rest, w.JudgeHistory}
+	for _, phase := range phases {
+		if w.ctx.Err() == nil {
+			phase()
+		}
+	}
+}
+
+// simulate returns the first violation of a run. Every third seed has no standby reads.
+func simulate(t *testing.T, s scenario, seed uint64) error {
+	cfg := Config{Seed: seed, StandbyReads: seed%3 != 2, Pause: 100 * ms, Delay: delays[seed%2]}
+	return inWorld(t, cfg, "", func(w *world) {
+		w.SetFaults(s.faults)
+		for range 3 {
+			w.start()
+		}
+		w.play(func() { s.run(w) })
+	})
 }
 
 func TestSeeds(t *testing.T) {

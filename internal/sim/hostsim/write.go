@@ -23,7 +23,7 @@ func (r *role) keepWriting() {
 
 // write makes a put, a delete or a transaction, and records its outcome. The client may hang up.
 func (r *role) write() {
-	c, w := r.c, &write{origin: r.name, markSent: func() {}}
+	c, w := r.c, &write{origin: r.name, term: r.term, markSent: func() {}}
 	m := &meter{write: w}
 	ctx, hangUp := context.WithCancel(context.WithValue(r.ctx, meterKey{}, m))
 	defer hangUp()
@@ -33,7 +33,7 @@ func (r *role) write() {
 	} else if c.oneIn(6) {
 		defer time.AfterFunc(c.upTo(40*ms), hangUp).Stop()
 	}
-	if c.oneIn(3) {
+	if c.oneIn(3) || !r.access.transacts() {
 		do = r.writeKey
 	}
 	err := do(ctx, w)
@@ -61,7 +61,7 @@ func (r *role) write() {
 // recordRefusal records that a write must have had no effect, unless the lock is gone. The error and the loss of the
 // lock reach the host in either order.
 func (r *role) recordRefusal(w *write, err error) {
-	if wait(r.ctx, slack) && r.holds() && !r.evicted.Load() {
+	if wait(r.ctx, slack) && r.holds() && !r.evicted.Load() && r.access.refused(err) {
 		r.c.mu.Lock()
 		defer r.c.mu.Unlock()
 		w.refusal = err
@@ -75,10 +75,10 @@ func (r *role) writeKey(ctx context.Context, w *write) (err error) {
 	if r.c.oneIn(4) {
 		w.deletes = []int{k}
 		r.c.begin(w)
-		err = r.store.Delete(ctx, keyNames[k], false)
+		err = r.access.Delete(ctx, keyNames[k], false)
 	} else {
 		w.sets = []int{k}
-		err = r.store.Put(ctx, keyNames[k], r.c.begin(w), false)
+		err = r.access.Put(ctx, keyNames[k], r.c.begin(w), false)
 		id = w.id
 	}
 	if err == nil {
@@ -89,7 +89,11 @@ func (r *role) writeKey(ctx context.Context, w *write) (err error) {
 
 // transact writes two or three keys. It may first list a folder, and read some of those keys or others.
 func (r *role) transact(ctx context.Context, w *write) (err error) {
-	c, tx := r.c, r.store.Begin(false)
+	c := r.c
+	tx, err := r.access.begin(ctx, false)
+	if err != nil {
+		return err
+	}
 	defer tx.Rollback(ctx)
 	if c.oneIn(3) {
 		first := c.IntN(hostKeys/keysPerFolder) * keysPerFolder
