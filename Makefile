@@ -135,7 +135,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	$(call check,.,$(PLUGINONLY) ./backend/hosting)
 	$(call check,backend/vault,./...)
 	cd backend/vault && $(GO) vet $(SDK09) ./...
-	$(call check,backend/openbao,./...)
+	$(call check,backend/openbao,-tags postgres ./...)
 	$(call check,bench,./...)
 	$(call check,cmd/chord-plugin/package/image,./...)
 	$(call check,integration/clients,./...)
@@ -192,7 +192,7 @@ fuzz: ## Run each fuzz target for FUZZTIME
 
 ##@ Test with real processes
 
-.PHONY: integration soak upgrade-test regress hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test ui-test s3-test stock-test
+.PHONY: integration soak upgrade-test regress hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test postgres-test ui-test s3-test stock-test
 
 # $(call apt,PACKAGES) installs Debian packages, or says how to.
 apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1); } || \
@@ -274,6 +274,10 @@ clients-test: ## Test Consul's Go client, dskit, consul-template and Patroni (in
 	@command -v patroni >/dev/null && /usr/bin/python3 -c 'import consul' 2>/dev/null && ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || \
 		$(call apt,patroni python3-consul postgresql)
 	cd integration/clients && $(GOTEST) -count 1 -timeout 10m -v ./...
+
+postgres-test: ## Run OpenBao's SDK suites on the PostgreSQL socket and on PostgreSQL (FULL=1 adds the slowest; installs Debian's postgresql if missing)
+	@ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || $(call apt,postgresql)
+	cd backend/openbao && $(GOTEST) -count 1 -timeout 20m -parallel 6 -tags postgres -run '^Test$(if $(SHORT),,(Long)?)Postgres' .
 
 ui-test: ## Test the web UI in Chromium, with screenshots in bin/ui (installs Debian packages if missing)
 	@command -v chromium >/dev/null && fc-list | grep -q 'URW Gothic' || $(call apt,chromium fontconfig fonts-dejavu-core fonts-urw-base35)
