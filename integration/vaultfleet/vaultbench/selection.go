@@ -16,7 +16,7 @@ func (c Config) Validate() error {
 
 // selection returns the storages and workloads to measure.
 func (c Config) selection() ([]storageKind, []workload, error) {
-	kinds, err := choose("storage", cmp.Or(c.Storages, "all"), allKinds, func(k storageKind) string { return strings.ToLower(k.name) })
+	kinds, err := choose("storage", cmp.Or(c.Storages, "raft,adapter,stock"), allKinds, func(k storageKind) string { return strings.ToLower(k.name) })
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
 	"github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
 )
@@ -38,23 +39,33 @@ var allKinds = []storageKind{
 		}, nil
 	}},
 	{name: "adapter", prepare: func(context.Context, *system, *Config) (func(int) string, error) { return nil, nil }},
-	{name: "stock", prepare: func(ctx context.Context, s *system, cfg *Config) (func(int) string, error) {
-		agents, err := cluster.New(cluster.Config{Binary: cfg.Plugin, Dir: s.dir, Members: servers, Proxied: cfg.Delay > 0})
-		if err != nil {
-			return nil, err
-		}
-		s.agents = agents
-		if cfg.Delay > 0 {
-			for i, a := range agents.Members {
-				for _, b := range agents.Members[:i] {
-					agents.Network.DelayBetween(a, b, cfg.Delay)
-				}
+	{name: "stock", prepare: func(ctx context.Context, s *system, _ *Config) (func(int) string, error) {
+		return func(server int) string {
+			return fmt.Sprintf("storage \"consul\" {\n  address = %q\n  path = \"vault/\"\n}", s.agents.Members[server].HTTPAddr)
+		}, s.startAgents(ctx, cluster.New)
+	}},
+	{name: "socket", prepare: func(ctx context.Context, s *system, _ *Config) (func(int) string, error) {
+		return func(server int) string {
+			return socketring.Settings + "\n" + socketring.Stanza(socketring.Dir(s.agents.Members[server]))
+		}, s.startAgents(ctx, socketring.New)
+	}},
+}
+
+// startAgents starts an agent for each server, at the same distance from the others.
+func (s *system) startAgents(ctx context.Context, newRing func(cluster.Config) (*cluster.Cluster, error)) error {
+	agents, err := newRing(cluster.Config{Binary: s.cfg.Plugin, Dir: s.dir, Members: servers, Proxied: s.cfg.Delay > 0})
+	if err != nil {
+		return err
+	}
+	s.agents = agents
+	if s.cfg.Delay > 0 {
+		for i, a := range agents.Members {
+			for _, b := range agents.Members[:i] {
+				agents.Network.DelayBetween(a, b, s.cfg.Delay)
 			}
 		}
-		return func(server int) string {
-			return fmt.Sprintf("storage \"consul\" {\n  address = %q\n  path = \"vault/\"\n}", agents.Members[server].HTTPAddr)
-		}, agents.Start(ctx)
-	}},
+	}
+	return agents.Start(ctx)
 }
 
 // system is three Vault servers and their storage.

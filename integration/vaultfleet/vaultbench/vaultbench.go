@@ -1,6 +1,6 @@
-// Package vaultbench measures the throughput of three real Vault or OpenBao servers on up to three kinds of
-// storage: their own Raft storage, the adapter, and Vault's stock "consul" storage pointed at a ring of
-// agents.
+// Package vaultbench measures the throughput of three real Vault or OpenBao servers on up to four kinds of
+// storage: their own Raft storage, the adapter, Vault's stock "consul" storage pointed at a ring of agents, and the
+// agents' PostgreSQL socket.
 //
 // `bench vault` runs it at full size. Its smoke test is in integration/hosts/vault, where Vault is built.
 package vaultbench
@@ -23,7 +23,7 @@ type Config struct {
 	// Secrets secrets are written beforehand. All must be positive.
 	Clients, Rounds, Secrets int
 	Time                     time.Duration
-	// Storages is a comma-separated list of raft, adapter and stock, or "all". Default: all.
+	// Storages is a comma-separated list of raft, adapter, stock and socket, or "all". Default: the first three.
 	Storages string
 	// Workloads is a comma-separated list of serial-writes, writes, busy-writes, reads, v1-writes,
 	// certificates, serial-logins, logins and lists, or "all". Default: writes and reads.
