@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
@@ -23,6 +25,8 @@ type host struct {
 	ctx     context.Context
 	end     context.CancelFunc
 	running sync.WaitGroup
+	// aborted is set when a stopping agent no longer waits for the host to step down.
+	aborted atomic.Bool
 
 	// s.mu guards the rest.
 
@@ -97,6 +101,14 @@ func (h *host) dismiss() {
 			c.release()
 		}
 	}
+}
+
+// checkRead fails the reads of an aborted host, except those under core/, without which it could not become a standby.
+func (h *host) checkRead(key string) error {
+	if h.aborted.Load() && !strings.HasPrefix(key, "core/") {
+		return errDeposed
+	}
+	return nil
 }
 
 // isStarved reports whether the host may be waiting for a free connection of its pool: all of them are in a transaction

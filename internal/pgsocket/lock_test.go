@@ -147,6 +147,20 @@ func TestStoppingAgentLetsTheHostStepDown(t *testing.T) {
 	})
 }
 
+// A host that restores leases ignores a failed renewal, and seals itself after any error but a cancellation.
+func TestStoppingAgentAbortsALongTakeover(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		s := startActive(t, newRing(t), product)
+		go s.agent.stop()
+		var err error
+		for ; err == nil; sleep(t.Context(), 100*time.Millisecond) {
+			_, _, err = s.Get(t.Context(), "sys/expire/id/lease")
+		}
+		require.ErrorContains(t, err, context.Canceled.Error())
+		require.NoError(t, s.lock.Unlock(t.Context()))
+	})
+}
+
 func TestStoppingAgentDoesNotWaitForAFrozenHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := newRing(t)
@@ -154,7 +168,7 @@ func TestStoppingAgentDoesNotWaitForAFrozenHost(t *testing.T) {
 		tryUntilGranted(t, a.startHost(hostsql.Vault).NewLock(activeLockKey, "value"))
 		began := time.Now()
 		a.stop()
-		require.LessOrEqual(t, time.Since(began), stepDownTimeout+releaseTimeout)
+		require.LessOrEqual(t, time.Since(began), stepDownTimeout+abortTimeout+releaseTimeout)
 		_, held, err := backend.LockValue(t.Context(), ring, testPrefix+activeLockKey)
 		require.NoError(t, err)
 		require.False(t, held)

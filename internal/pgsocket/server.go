@@ -20,6 +20,8 @@ const (
 	// stepDownTimeout is how long Close waits for an active host to step down. Early in a term, the host does not ask
 	// until its first renewal is due.
 	stepDownTimeout = renewInterval + 2*time.Second
+	// abortTimeout is how long it then waits for the host to abort a takeover.
+	abortTimeout = 3 * time.Second
 	// releaseTimeout bounds the wait for the release of a lock. Without a quorum, that would take a minute.
 	releaseTimeout = 2 * time.Second
 )
@@ -116,19 +118,23 @@ func (s *Server) Close() {
 }
 
 // awaitStepDown keeps the host from being active. One that merely lost its connections while it restores leases would
-// seal itself.
+// seal itself. A host does not step down during its takeover, however long that takes, but aborts it after errDeposed.
 func (s *Server) awaitStepDown() {
 	s.mu.Lock()
 	s.closing = true
+	h := s.host
 	var term *claim
-	if s.host != nil {
-		s.host.dismiss()
-		term = s.host.term
+	if h != nil {
+		h.dismiss()
+		term = h.term
 	}
 	s.mu.Unlock()
-	if term != nil {
-		await(s.ctx, term.released, stepDownTimeout)
+	if term == nil {
+		return
 	}
+	await(s.ctx, term.released, stepDownTimeout)
+	h.aborted.Store(true)
+	await(s.ctx, term.released, abortTimeout)
 }
 
 // join adds a connection to the host, unless another process is using the socket. starts is set if the connection's

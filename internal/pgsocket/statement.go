@@ -119,6 +119,9 @@ const insert = "INSERT 0"
 
 func (c *conn) get(ctx context.Context, a args) (result, error) {
 	key, store := a.key(0), c.host.store
+	if err := c.host.checkRead(key); err != nil {
+		return result{}, err
+	}
 	var e *backend.Entry
 	var err error
 	if c.tx != nil {
@@ -143,6 +146,9 @@ func (c *conn) list(ctx context.Context, a args) (result, error) {
 }
 
 func (c *conn) names(ctx context.Context, prefix, after string, limit int) ([]string, error) {
+	if err := c.host.checkRead(prefix); err != nil {
+		return nil, err
+	}
 	if c.tx == nil {
 		return c.host.store.List(ctx, prefix, after, limit)
 	}
