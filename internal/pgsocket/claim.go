@@ -35,6 +35,8 @@ type claim struct {
 	// Server.mu guards state and used, which is set once the host has renewed the lock, checked it or written under it.
 	state claimState
 	used  bool
+	// due is when the next renewal should arrive, and is guarded likewise.
+	due time.Time
 	// confirmed and acquired are closed when the state becomes requested and acquired. released is closed when the
 	// ring's lock is free and no write of the claim is left.
 	confirmed, acquired, released chan struct{}

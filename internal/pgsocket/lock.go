@@ -87,7 +87,7 @@ func (h *host) grant(c *claim) bool {
 		c.release() // The next request starts over.
 		return false
 	}
-	c.state = granted
+	c.state, c.due = granted, time.Now().Add(renewInterval)
 	c.silence.Reset(hostTTL)
 	if c.key == activeLockKey {
 		h.term = c
@@ -103,8 +103,19 @@ func (c *conn) renew(ctx context.Context, identity string) bool {
 		return false
 	}
 	claim.silence.Reset(hostTTL)
-	c.linger(ctx, claim.renewable.Done(), renewInterval)
+	c.linger(ctx, claim.renewable.Done(), c.host.untilNextRenewal(claim))
 	return claim.renewable.Err() == nil
+}
+
+// untilNextRenewal returns how long a renewal that has just arrived may wait. One that is late, as under overload, has
+// used up part of OpenBao's timeout.
+func (h *host) untilNextRenewal(c *claim) time.Duration {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	late := max(time.Since(c.due), 0)
+	wait := max(renewInterval-late, 0)
+	c.due = time.Now().Add(wait)
+	return wait
 }
 
 // linger delays the answer to a request until done is closed, for at most timeout. It returns early if the host seems

@@ -83,6 +83,25 @@ func TestHolderLearnsOfALossAtOnce(t *testing.T) {
 	})
 }
 
+// OpenBao gives a renewal ten seconds, including its wait for a connection.
+func TestLateRenewalIsHeldLess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startAgent(t, newRing(t)).startHost(hostsql.OpenBao)
+		spare(t, h)
+		lock := h.NewLock(activeLockKey, "value")
+		tryUntilGranted(t, lock)
+		sleep(t.Context(), renewInterval)
+		for _, late := range []time.Duration{0, 2 * time.Second, 0, 9 * time.Second, 0} {
+			began := time.Now()
+			sleep(t.Context(), late)
+			renewed, err := lock.Renew(t.Context())
+			require.NoError(t, err)
+			require.True(t, renewed)
+			require.Equal(t, max(late, renewInterval), time.Since(began))
+		}
+	})
+}
+
 func TestSilentHolderLosesTheLockForGood(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		ring := newRing(t)
