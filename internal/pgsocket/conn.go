@@ -80,7 +80,7 @@ func (c *conn) serve() {
 	defer c.socket.Close()
 	defer c.cancel()
 	_ = c.socket.SetReadDeadline(time.Now().Add(startupTimeout)) // A deadline fails only on a closed socket.
-	defer context.AfterFunc(c.s.ctx, c.interrupt)()
+	defer context.AfterFunc(c.ctx, c.interrupt)()
 
 	msg, err := c.receiveStartup()
 	switch {
