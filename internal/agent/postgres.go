@@ -57,6 +57,8 @@ func postgresSocket() kind {
 				v = filepath.Dir(filepath.Clean(v))
 			}
 			return fmt.Errorf("the server looks for no other name, so use %s", filepath.Join(v, defaultPostgresName))
+		case !isPort(filepath.Ext(v)[1:]):
+			return errors.New("the name must end in a port, from 1 to 65535")
 		case len(v) > maxPostgresPath:
 			return fmt.Errorf("the server cannot connect to a path of more than %d bytes", maxPostgresPath)
 		}
@@ -65,9 +67,14 @@ func postgresSocket() kind {
 	return k
 }
 
+func isPort(text string) bool {
+	_, err := strconv.ParseUint(text, 10, 16)
+	return err == nil
+}
+
 func postgresPrefix() kind {
 	k := name(func(c *Config) *string { return &c.postgres.prefix })
-	k.allowed = "a folder, such as vault/"
+	k.allowed = "a folder, such as vault/, of " + k.allowed
 	set := k.set
 	k.set = func(c *Config, v string) error {
 		if err := set(c, v); err != nil {

@@ -25,6 +25,9 @@ func TestInvalidPostgresSettings(t *testing.T) {
 		{map[string]string{"postgres_socket": socket, "postgres_prefix": "/vault/"}, "does not begin with one"},
 		{map[string]string{"postgres_socket": socket, "postgres_mirror_memory": "0"}, "expected 16MiB to 1024GiB"},
 		{map[string]string{"postgres_socket": socket, "postgres_mirror_dir": os.DevNull}, "can create files"},
+		{map[string]string{"postgres_socket": socket + "99"}, "use /run/c/.s.PGSQL.5432"},
+		{map[string]string{"postgres_socket": "/run/c/.s.PGSQL.99999"}, "from 1 to 65535"},
+		{map[string]string{"postgres_socket": socket, "postgres_prefix": strings.Repeat("a/", 40)}, "1 to 64 bytes"},
 		{map[string]string{"postgres_prefix": "vault/"}, "requires postgres_socket"},
 	} {
 		_, err := Load(fromFlags(test.values), nil, Standalone)

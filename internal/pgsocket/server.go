@@ -145,6 +145,9 @@ func (s *Server) join(c *conn, starts bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h := s.host; h != nil && (starts || h.pid != c.pid) {
+		if len(h.conns) > 0 && h.pid == c.pid && c.pid != 0 {
+			return errors.New("this process has already opened a storage on this socket; remove ha_storage")
+		}
 		if len(h.conns) > 0 {
 			return fmt.Errorf("%s is using this socket; give each server an agent of its own, "+
 				"and stop the server before operator migrate or diagnose", h.describe())

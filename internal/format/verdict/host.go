@@ -25,7 +25,7 @@ func Host(s *backend.Status) string {
 	case backend.HostStandby:
 		return name + " is a standby"
 	}
-	return name + " is connected, but does not ask for the lock; it may be sealed"
+	return name + " is connected, but does not ask for the lock: it is sealed, or pauses for 10 s after an error"
 }
 
 // ActiveHosts says which server of each cluster is active.
