@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 )
 
 const (
@@ -14,7 +15,13 @@ const (
 	gcPercent = 200
 	// typicalHeap is the approximate live heap of a busy member, not counting Pebble's memory.
 	typicalHeap = 32 << 20
+	// mirrorPercent is the least by which a heap with a mirror may grow. Unlike Pebble's memory, a mirror is
+	// full of pointers, so each collection has to scan it.
+	mirrorPercent = 50
 )
+
+// mirrorInHeap is postgres_mirror_memory in bytes, or 0 without a PostgreSQL socket.
+var mirrorInHeap atomic.Int64
 
 // tuneGC sets the garbage collection target, unless GOGC is set.
 func tuneGC() {
@@ -22,9 +29,7 @@ func tuneGC() {
 		return
 	}
 	debug.SetGCPercent(gcPercent)
-	if storeInHeap > 0 {
-		followHeap(gcPercent)
-	}
+	followHeap(gcPercent)
 }
 
 // followHeap adjusts the GC percentage to the live heap, now and after every collection. set is the current
@@ -32,11 +37,18 @@ func tuneGC() {
 func followHeap(set int) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	want := percentFor(int64(live[0].Value.Uint64()), storeInHeap)
+	want := percentWithMirror(int64(live[0].Value.Uint64()), storeInHeap, mirrorInHeap.Load())
 	if want != set {
 		debug.SetGCPercent(want)
 	}
 	runtime.AddCleanup(new(*byte), followHeap, want)
+}
+
+// percentWithMirror is percentFor for a heap of which up to mirror further bytes belong to a host's mirror. At
+// gcPercent, the agent would take several times the memory that the operator has allowed for it.
+func percentWithMirror(live, store, mirror int64) int {
+	lowered := max(percentFor(live, store+mirror), mirrorPercent)
+	return min(lowered, percentFor(live, store))
 }
 
 // percentFor returns the GC percentage for a live heap of which up to store bytes belong to Pebble. It

@@ -13,3 +13,10 @@ func TestPercentFor(t *testing.T) {
 		require.Equal(t, gcPercent, percentFor(live<<20, 0))
 	}
 }
+
+func TestPercentWithMirror(t *testing.T) {
+	for live, want := range map[int64]int{16: 200, 64: 100, 256: 50, 4096: 50, 8192: 90} {
+		require.Equal(t, want, percentWithMirror(live<<20, 96<<20, 4096<<20), "%d MiB", live)
+		require.Equal(t, percentFor(live<<20, 96<<20), percentWithMirror(live<<20, 96<<20, 0))
+	}
+}

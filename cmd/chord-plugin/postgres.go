@@ -17,6 +17,7 @@ func servePostgres(l net.Listener, c *agent.Config, n *agent.Node, logger hclog.
 	if l == nil {
 		return func() {}, nil
 	}
+	mirrorInHeap.Store(int64(c.PostgresMirrorMemory()))
 	server, err := pgsocket.Serve(l, pgsocket.Config{
 		Node: n.ForHost(), Agent: c.Name(), Prefix: c.PostgresPrefix(), Stanza: c.PostgresStanza(),
 		MaxConns: n.PostgresConns(), Log: logger.Named("postgres"),

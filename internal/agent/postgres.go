@@ -156,6 +156,9 @@ func (c *Config) listenInDir(socket string) (net.Listener, error) {
 // PostgresPrefix returns the setting postgres_prefix.
 func (c *Config) PostgresPrefix() string { return c.postgres.prefix }
 
+// PostgresMirrorMemory returns the setting postgres_mirror_memory, in bytes.
+func (c *Config) PostgresMirrorMemory() int { return c.postgres.mirrorMemory }
+
 // PostgresStanza returns the settings of the socket's mirror, as keys of a storage stanza.
 func (c *Config) PostgresStanza() map[string]string {
 	stanza := map[string]string{"mirror_memory": strconv.Itoa(c.postgres.mirrorMemory)}
