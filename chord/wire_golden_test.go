@@ -100,11 +100,13 @@ func pinStatus() goldenCall {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
 			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy, s.Snapshots = false, false, "", nil, nil
 			s.NeedsDamaged, s.DroppedCount, s.DroppedKeys = false, 0, ""
+			s.Host, s.HostClusters = nil, nil
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
-		status.Snapshots = nil      // the agent adds it, so it never crosses the mesh
+		// The agent adds these, so they never cross the mesh.
+		status.Snapshots, status.Host, status.HostClusters = nil, nil, nil
 		damaged := status
 		status.NeedsDamaged, status.DroppedCount, status.DroppedKeys = false, 0, ""
 		extended := status
