@@ -64,14 +64,14 @@ func (c *conn) handle(msg pgproto3.FrontendMessage) error {
 
 // query runs a statement without preparing it. Hosts do so only with those that have neither parameters nor rows.
 func (c *conn) query(sql string) error {
-	normalized, _ := hostsql.Normalize(sql)
+	normalized, product := hostsql.Normalize(sql)
 	switch st := statements[normalized]; {
 	case st == ping:
 		return c.execute(st, nil)
 	case st != nil && (len(st.params) > 0 || st.column != noRows):
 		return errDriverOptions
 	}
-	st, err := c.recognize(sql)
+	st, err := c.recognize(sql, normalized, product)
 	if err != nil {
 		return err
 	}
@@ -80,8 +80,8 @@ func (c *conn) query(sql string) error {
 
 // recognize looks up a host's statement, and makes the connection one of that host's. Others may connect too, even from
 // the host's process, as its database secrets engine does. Their statements must not be held against the host.
-func (c *conn) recognize(sql string) (*statement, error) {
-	normalized, product := hostsql.Normalize(sql)
+// normalized and product are the results of hostsql.Normalize.
+func (c *conn) recognize(sql, normalized, product string) (*statement, error) {
 	st := statements[normalized]
 	if c.host == nil {
 		if st == nil && !hostsql.NamesColumns(normalized) {
@@ -106,7 +106,8 @@ func (c *conn) parse(msg *pgproto3.Parse) error {
 	if len(c.prepared) == maxPrepared || len(msg.Name) > maxName {
 		return errDriverOptions
 	}
-	st, err := c.recognize(msg.Query)
+	normalized, product := hostsql.Normalize(msg.Query)
+	st, err := c.recognize(msg.Query, normalized, product)
 	if err != nil {
 		return err
 	}
