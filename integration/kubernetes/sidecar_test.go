@@ -108,7 +108,7 @@ func secretsOf(t *testing.T, rendered string) map[string]map[string]string {
 	return secrets
 }
 
-// sidecarEnv returns the agent's environment in the namespace prod, beginning with that of the image.
+// sidecarEnv returns the agent's environment in the namespace prod, beginning with the image's variables.
 func (v hostValues) sidecarEnv(t *testing.T, secrets map[string]map[string]string) map[string]string {
 	env := map[string]string{"CHORD_DATA_DIR": "/var/lib/chord-plugin"}
 	fields := strings.NewReplacer("$(POD_IP)", "10.0.0.1", "$(POD_NAMESPACE)", "prod")

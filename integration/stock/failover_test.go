@@ -164,7 +164,7 @@ func latePath(i int) string {
 	return fmt.Sprint("plain/late-", i)
 }
 
-// The end of the active server's agent costs one failover and no unseal. That of a standby's agent costs nothing.
+// Stopping the active server's agent costs one failover and no unseal. Stopping a standby's agent costs nothing.
 func TestAgentRestart(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*cluster.Member) error{

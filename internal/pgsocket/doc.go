@@ -9,5 +9,5 @@
 //     restarted, the host has to step down and ask again (lock.go).
 //   - A write belongs to the term in which it or its transaction began, and the next term waits for it (write.go).
 //   - A host that was running before the agent may believe that it is active. It cannot write until it has the lock.
-//   - A host whose connections end without a goodbye has died, and its lock is released at once (host.go).
+//   - A host whose connections end without a goodbye has died, and its lock is released at once (server.go).
 package pgsocket

@@ -8,7 +8,7 @@ import (
 // keyringKey exists once the storage is initialized.
 const keyringKey = "core/keyring"
 
-// errDeposed ends in the text by which hosts tell a lost lock from a broken storage, after which they seal themselves.
+// errDeposed ends in the text by which hosts recognize a lost lock. After other errors they may seal themselves.
 var errDeposed = fmt.Errorf("this server does not hold the lock: %w", context.Canceled)
 
 // errUnknownPast is errDeposed for a host that may have been active before the agent started.

@@ -275,8 +275,8 @@ func (f *follower) refresh(ctx context.Context, verify bool) result {
 	}
 }
 
-// awaitResult returns the result of change. If expired is closed first, it returns that of an update that begins
-// afterward.
+// awaitResult returns the result of change. If expired is closed first, it returns the result of an update that
+// begins afterward.
 func (f *follower) awaitResult(ctx context.Context, change *outcome, expired <-chan struct{}) (r result, over bool) {
 	f.countWaiters(change, 1)
 	select {
