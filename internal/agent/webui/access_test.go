@@ -184,7 +184,7 @@ func TestTokenPaging(t *testing.T) {
 	}
 	page := b.get("/ui/tokens", 200)
 	require.Equal(t, pageTokens, strings.Count(page, "<bdi>client "))
-	page = b.get(capture(t, `rel="next" href="(.*?)"`, page), 200)
+	page = b.get(root+capture(t, `rel="next" href="(.*?)"`, page), 200)
 	require.Contains(t, page, "your token")
 	require.NotContains(t, page, "<bdi>client ")
 	require.NotContains(t, page, `rel="next"`)

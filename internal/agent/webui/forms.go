@@ -56,7 +56,7 @@ func newFormBudget(bytes int64) *formBudget {
 // shortBack returns address if it fits into a tiny form, and the start page otherwise.
 func shortBack(address string) string {
 	if len(address) > maxBack {
-		return root
+		return startPage
 	}
 	return address
 }

@@ -218,15 +218,20 @@ func (v *request) currentTheme() string {
 
 func (v *request) setTheme() error {
 	if t := v.r.PostFormValue("theme"); t == "dark" || t == "light" {
-		http.SetCookie(v.w, v.cookie(themeCookie, t, 365*24*3600))
+		v.setCookie(themeCookie, t, 365*24*3600)
 	}
 	return v.redirect(v.back())
 }
 
-// cookie returns a cookie that scripts and other sites cannot access. A lifetime of zero seconds makes it a
-// session cookie, and a negative one deletes it.
-func (v *request) cookie(name, value string, seconds int) *http.Cookie {
-	return &http.Cookie{Name: name, Value: value, Path: root, MaxAge: seconds, HttpOnly: true, Secure: v.r.TLS != nil, SameSite: http.SameSiteStrictMode}
+// setCookie sets a cookie that scripts and other sites cannot access. A lifetime of zero seconds makes it a
+// session cookie, and a negative one deletes it. Without a path, it applies to the directory of the views.
+func (v *request) setCookie(name, value string, seconds int) {
+	// Version 0.4.0 set its cookies for root. Such a one would take precedence, and outlast a logout.
+	http.SetCookie(v.w, &http.Cookie{Name: name, Path: root, MaxAge: -1})
+	http.SetCookie(v.w, &http.Cookie{
+		Name: name, Value: value, MaxAge: seconds,
+		HttpOnly: true, Secure: v.r.TLS != nil, SameSite: http.SameSiteStrictMode,
+	})
 }
 
 func (v *request) login() error {
@@ -242,11 +247,11 @@ func (v *request) login() error {
 	if _, err := holder.Status(v.ctx); err != nil {
 		return err
 	}
-	http.SetCookie(v.w, v.cookie(tokenCookie, token, 0))
+	v.setCookie(tokenCookie, token, 0)
 	return v.redirect(v.back())
 }
 
 func (v *request) logout() error {
-	http.SetCookie(v.w, v.cookie(tokenCookie, "", -1))
-	return v.redirect(root)
+	v.setCookie(tokenCookie, "", -1)
+	return v.redirect(startPage)
 }

@@ -220,7 +220,7 @@ func (v *request) readSubmission() (t submission, problem string) {
 	return t, ""
 }
 
-func openKey(key string) string { return root + "keys?" + url.Values{"key": {key}}.Encode() }
+func openKey(key string) string { return "keys?" + url.Values{"key": {key}}.Encode() }
 
 // submitKeys handles the forms of the keys view.
 func (v *request) submitKeys() error {
@@ -301,7 +301,7 @@ func (v *request) delete(key string) error {
 	if err != nil {
 		return err
 	}
-	return v.redirect(root + "keys?" + url.Values{"under": {folderOf(key)}}.Encode())
+	return v.redirect("keys?" + url.Values{"under": {folderOf(key)}}.Encode())
 }
 
 func (v *request) deleteFolder(folder string) error {
@@ -321,5 +321,5 @@ func (v *request) deleteFolder(folder string) error {
 	if err != nil {
 		return err
 	}
-	return v.redirect(root + "keys?" + url.Values{"under": {folderOf(strings.TrimSuffix(folder, "/"))}}.Encode())
+	return v.redirect("keys?" + url.Values{"under": {folderOf(strings.TrimSuffix(folder, "/"))}}.Encode())
 }

@@ -108,5 +108,5 @@ func (v *request) remove() error {
 	if _, err := v.agent.Remove(v.ctx, backend.RemoveRequest{Names: []string{v.r.PostFormValue("remove")}}); err != nil {
 		return err
 	}
-	return v.redirect(root + "members")
+	return v.redirect("members")
 }

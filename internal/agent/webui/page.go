@@ -2,12 +2,14 @@ package webui
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"errors"
 	"html/template"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +24,10 @@ import (
 var assets embed.FS
 
 const (
-	root = "/ui/"
+	// root is the path of all views. Links, redirects and cookies never name it, so that the UI also works
+	// below a proxy's path prefix.
+	root      = "/ui/"
+	startPage = "./"
 	// apiTimeout bounds the API calls for one page, and connTimeout bounds the browser's I/O.
 	apiTimeout  = 10 * time.Second
 	connTimeout = time.Minute
@@ -77,7 +82,7 @@ type request struct {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.Path
 	if path == "/" || path == strings.TrimSuffix(root, "/") {
-		http.Redirect(w, r, root, http.StatusTemporaryRedirect)
+		redirect(w, strings.TrimPrefix(root, "/"), http.StatusTemporaryRedirect)
 		return
 	}
 	name, ok := strings.CutPrefix(path, root)
@@ -312,30 +317,42 @@ func explain(err error) errorView {
 	return errorView{What: "The request failed.", Why: e.Error(), Again: true}
 }
 
-// back returns the URL of the current view, for forms and links that return to it.
+// back returns the relative URL of the current view, for forms and links that return to it.
 func (v *request) back() string {
 	switch {
 	case v.returnTo != "":
 		return v.returnTo
-	case v.r.Method != http.MethodPost:
-		return v.r.URL.RequestURI()
-	case slices.Contains(publicForms, strings.TrimPrefix(v.r.URL.Path, root)):
+	case v.r.Method == http.MethodPost && slices.Contains(publicForms, strings.TrimPrefix(v.r.URL.Path, root)):
 		return localURL(v.r.PostForm.Get("back")) // PostForm is nil until the form has been parsed
 	}
-	return v.r.URL.RequestURI()
+	return localURL(v.r.URL.RequestURI())
 }
 
-// localURL returns address if it points into the web UI, and the start page otherwise.
+// viewPath matches the path of a view, whether it is relative or begins with root.
+var viewPath = regexp.MustCompile(`^(?:\./|` + root + `)?([a-z]*)$`)
+
+// localURL returns address as a relative URL if it names a view, and the start page otherwise.
 func localURL(address string) string {
 	u, err := url.Parse(address)
-	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(u.Path, root) || strings.ContainsRune(address, '\\') {
-		return root
+	if err != nil || u.IsAbs() || u.Host != "" {
+		return startPage
 	}
-	return u.RequestURI()
+	match := viewPath.FindStringSubmatch(u.Path)
+	if match == nil {
+		return startPage
+	}
+	local := url.URL{Path: cmp.Or(match[1], startPage), RawQuery: u.RawQuery}
+	return local.String()
 }
 
-// redirect sends the browser to address after a change.
+// redirect sends the browser to a relative address after a change.
 func (v *request) redirect(address string) error {
-	http.Redirect(v.w, v.r, address, http.StatusSeeOther)
+	redirect(v.w, address, http.StatusSeeOther)
 	return nil
+}
+
+// redirect is like http.Redirect, but leaves a relative address for the browser to resolve.
+func redirect(w http.ResponseWriter, address string, status int) {
+	w.Header().Set("Location", address)
+	w.WriteHeader(status)
 }

@@ -257,11 +257,11 @@ func TestFolderPaging(t *testing.T) {
 		_, err := b.store.Put(t.Context(), key, nil, backend.PutOptions{})
 		require.NoError(t, err)
 	}
-	link := regexp.MustCompile(`<li><a href="/ui/keys\?([^"]*)"`)
+	link := regexp.MustCompile(`<li><a href="keys\?([^"]*)"`)
 	var got []string
 	last, folders := "", 0
-	for next := "/ui/keys?under=d/"; next != ""; {
-		page := b.get(next, 200)
+	for next := "keys?under=d/"; next != ""; {
+		page := b.get(root+next, 200)
 		folders += strings.Count(page, `aria-label="Folder"`)
 		for _, m := range link.FindAllStringSubmatch(page, -1) {
 			last = html.UnescapeString(m[1])
@@ -309,7 +309,12 @@ func TestCrossSiteRequests(t *testing.T) {
 	e, err := b.store.Get(t.Context(), "k", backend.GetOptions{})
 	require.NoError(t, err)
 	require.Nil(t, e)
-	for from, to := range map[string]string{"https://other.example/": root, "//other.example/ui/": root, "/ui/keys?key=a": "/ui/keys?key=a", "/v1/kv/a": root, `/\other.example/ui/`: root, "/ui/\\x": root} {
+	for from, to := range map[string]string{
+		"/ui/keys?key=a": "keys?key=a", "keys?key=a": "keys?key=a", "/ui/?key=a": "./?key=a", "./?key=a": "./?key=a",
+		"https://other.example/": startPage, "//other.example/ui/": startPage, `/\other.example/ui/`: startPage,
+		"/v1/kv/a": startPage, "../v1/kv/a": startPage, "/ui//other.example": startPage, "/ui/\\x": startPage,
+		"javascript:x": startPage,
+	} {
 		require.Equal(t, to, localURL(from), from)
 	}
 	require.Contains(t, b.post("/ui/theme", 200, "theme", "dark", "back", "/ui/keys"), `data-theme="dark"`)
@@ -330,9 +335,9 @@ func TestSessions(t *testing.T) {
 	page := b.get("/ui/sessions", 200)
 	require.Contains(t, page, "51 active sessions.")
 	require.Contains(t, page, "&lt;b&gt;")
-	require.Contains(t, page, `href="/ui/keys?key=leader"`)
+	require.Contains(t, page, `href="keys?key=leader"`)
 	_, next, _ := strings.Cut(page, `rel="next" href="`)
-	next = b.get(html.UnescapeString(next[:strings.IndexByte(next, '"')]), 200)
+	next = b.get(root+html.UnescapeString(next[:strings.IndexByte(next, '"')]), 200)
 	require.Contains(t, next, "idle 49")
 	require.NotContains(t, next, "idle 48")
 	ask := b.get("/ui/sessions?end="+s.ID, 200)

@@ -75,7 +75,7 @@ func (v *request) submitPolicies() error {
 	if err != nil {
 		return err
 	}
-	return v.redirect(root + "policies?" + url.Values{"name": {form.Name}}.Encode())
+	return v.redirect("policies?" + url.Values{"name": {form.Name}}.Encode())
 }
 
 // deletePolicy takes an ID, so that it spares a policy that has taken the name since the user confirmed.
@@ -90,5 +90,5 @@ func (v *request) deletePolicy(id string) error {
 	if err := v.agent.DeletePolicy(v.ctx, id); err != nil {
 		return err
 	}
-	return v.redirect(root + "policies?deleted")
+	return v.redirect("policies?deleted")
 }

@@ -115,7 +115,7 @@ func (v *request) destroySession() error {
 	if err := v.agent.DestroySession(v.ctx, v.r.PostFormValue("end")); err != nil {
 		return err
 	}
-	return v.redirect(root + "sessions")
+	return v.redirect("sessions")
 }
 
 // since formats the time elapsed since the timestamp in a modify index.

@@ -185,7 +185,7 @@ func (v *request) revokeToken(accessor string) error {
 	}
 	own := v.ownAccessor()
 	if findToken(all, accessor) == nil {
-		return v.redirect(root + "tokens?revoke=gone") // not the accessor, which may be a secret given by mistake
+		return v.redirect("tokens?revoke=gone") // not the accessor, which may be a secret given by mistake
 	}
 	if err := v.agent.DeleteToken(v.ctx, accessor); err != nil {
 		return err
@@ -193,7 +193,7 @@ func (v *request) revokeToken(accessor string) error {
 	if accessor == own {
 		return v.logout()
 	}
-	return v.redirect(root + "tokens?revoked")
+	return v.redirect("tokens?revoked")
 }
 
 // formatExpiry says when a token expires.
