@@ -39,12 +39,16 @@ type Status struct {
 	// NotReady says why a node should get no callers, and should not count as a copy of the data, although its
 	// state is "serving". It names no member. See [Status.Ready].
 	NotReady string `json:"not_ready,omitempty"`
+	// RingName is the ring's name in the node's settings, if any.
+	RingName string `json:"ring_name,omitempty"`
 	RingID   string `json:"ring_id,omitempty"`
 	Epoch    uint64 `json:"epoch"`
 	// Level is the same as Ring.Level, or 0 if the node is not in a ring.
 	Level int `json:"level,omitempty"`
 	// Quorum reports that enough members answer this node for every key to be served.
 	Quorum bool `json:"quorum"`
+	// AllUnavailable reports that so few members answer this node that no key has a quorum.
+	AllUnavailable bool `json:"all_unavailable,omitempty"`
 	// NeedsDamaged reports that Quorum holds only because it counts members with damaged data. The keys that those
 	// cannot read may be unavailable.
 	NeedsDamaged bool `json:"needs_damaged,omitempty"`

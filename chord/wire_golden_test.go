@@ -101,12 +101,15 @@ func pinStatus() goldenCall {
 			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy, s.Snapshots = false, false, "", nil, nil
 			s.NeedsDamaged, s.DroppedCount, s.DroppedKeys = false, 0, ""
 			s.Host, s.HostClusters = nil, nil
+			s.RingName, s.AllUnavailable = "", false
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
 		// The agent adds these, so they never cross the mesh.
 		status.Snapshots, status.Host, status.HostClusters = nil, nil, nil
+		named := status
+		status.RingName, status.AllUnavailable = "", false
 		damaged := status
 		status.NeedsDamaged, status.DroppedCount, status.DroppedKeys = false, 0, ""
 		extended := status
@@ -114,6 +117,7 @@ func pinStatus() goldenCall {
 		reply.Value(f, "reply with zones", status)
 		reply.Value(f, "reply with conditions", extended)
 		reply.Value(f, "reply with damage", damaged)
+		reply.Value(f, "reply with a ring name", named)
 	}
 	return call
 }

@@ -236,6 +236,7 @@ func TestHealthSummary(t *testing.T) {
 	require.Equal(t, "all keys are available; no further failure can be tolerated", said(backend.Status{Members: 3}, 0))
 	require.Contains(t, said(backend.Status{Members: 3, NeedsDamaged: true}, 0), "some keys may be unavailable")
 	require.Equal(t, "some keys are unavailable: too many members are down", said(backend.Status{Members: 3}, -1))
+	require.Equal(t, "all keys are unavailable: too many members are down", said(backend.Status{Members: 3, AllUnavailable: true}, -1))
 	require.Equal(t, "no keys are available at the moment", said(backend.Status{Members: 3, Halted: true}, 1))
 }
 

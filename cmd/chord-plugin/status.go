@@ -112,11 +112,11 @@ func healthSummary(s *backend.Status) (lines []string) {
 		lines = append(lines, "no keys are available at the moment")
 	case s.MayFail == nil:
 	case *s.MayFail < 0 && s.Unhealthy != nil && slices.ContainsFunc(*s.Unhealthy, func(m backend.MemberCondition) bool { return m.Condition != "down" }):
-		lines = append(lines, "some keys are unavailable: too few members serve this node")
+		lines = append(lines, verdict.LostKeys(s)+" are unavailable: too few members serve this node")
 	case *s.MayFail < 0 && verdict.ZonesDown(s) != "":
-		lines = append(lines, "some keys are unavailable: too many members are down; "+verdict.ZonesDown(s))
+		lines = append(lines, verdict.LostKeys(s)+" are unavailable: too many members are down; "+verdict.ZonesDown(s))
 	case *s.MayFail < 0:
-		lines = append(lines, "some keys are unavailable: too many members are down")
+		lines = append(lines, verdict.LostKeys(s)+" are unavailable: too many members are down")
 	case s.NeedsDamaged:
 		lines = append(lines, "some keys may be unavailable: their quorum needs a member with damaged data")
 	case *s.MayFail == 0 && s.Members == 1:
@@ -168,7 +168,7 @@ func statusPairs(s *backend.Status) [][2]string {
 		case s.Halted:
 			quorum = "not serving at the moment"
 		case !s.Quorum:
-			quorum = "lost for some keys"
+			quorum = "lost for " + verdict.LostKeys(s)
 		case s.NeedsDamaged:
 			quorum = "may be lost for damaged keys"
 		}
@@ -181,6 +181,7 @@ func statusPairs(s *backend.Status) [][2]string {
 		{"zone", s.Zone},
 		{"state", s.State},
 		{"reason", s.Reason},
+		{"ring name", s.RingName},
 		{"ring", s.RingID},
 		{"epoch", strconv.FormatUint(s.Epoch, 10)},
 		{"level", level},

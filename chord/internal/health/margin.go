@@ -59,6 +59,35 @@ func (l liveness) hasQuorum(conf *ring.Configuration) bool {
 	return conf.Covers(l.working)
 }
 
+// allUnavailable reports whether no key can have a quorum, whichever members own it.
+func (l liveness) allUnavailable(conf *ring.Configuration) bool {
+	if conf.Forced { // the old side is lost
+		return l.tooFew(&conf.New)
+	}
+	return slices.ContainsFunc(conf.Sides(), l.tooFew)
+}
+
+// tooFew reports whether the working members of a side cannot be a majority of any key's owners.
+func (l liveness) tooFew(side *ring.Side) bool {
+	owners, byZone := 0, map[string]int{}
+	for _, m := range side.Members {
+		zoneIsFull := side.ZoneAware() && byZone[m.Zone] == side.Faults()
+		if l.working(m) && !zoneIsFull {
+			owners++
+			byZone[m.Zone]++
+		}
+	}
+	return owners < ring.Majority(side.Copies())
+}
+
+// affectedKeys says which keys have lost their quorum.
+func (l liveness) affectedKeys(conf *ring.Configuration) string {
+	if l.allUnavailable(conf) {
+		return "all keys"
+	}
+	return "some keys"
+}
+
 // needsDamaged reports whether some quorums exist only if members with damaged data count.
 func (l liveness) needsDamaged(conf *ring.Configuration) bool {
 	return l.hasQuorum(conf) && !conf.BeingForced() && !conf.Covers(l.intact)
@@ -84,6 +113,7 @@ func namesWithout(members []ring.Member, property func(ring.Member) bool) (names
 // report sets the fields of s that say whether all keys are available and what else may fail.
 func (l liveness) report(conf *ring.Configuration, s *backend.Status) {
 	s.Quorum = l.hasQuorum(conf)
+	s.AllUnavailable = l.allUnavailable(conf)
 	s.NeedsDamaged = l.needsDamaged(conf)
 	mayFail := ring.MaxMembers
 	for _, side := range conf.Sides() {

@@ -90,7 +90,7 @@ func TestReportWithoutZones(t *testing.T) {
 		var s backend.Status
 		liveness{down: memberSet(members[:down]...)}.report(layout("-------"), &s)
 		mayFail := 2 - down
-		require.Equal(t, backend.Status{Quorum: mayFail >= 0, MayFail: &mayFail}, s)
+		require.Equal(t, backend.Status{Quorum: mayFail >= 0, AllUnavailable: down == 5, MayFail: &mayFail}, s)
 	}
 }
 
@@ -130,4 +130,27 @@ func TestDamagedMemberGetsCallersOnlyIfTheRingNeedsIt(t *testing.T) {
 	require.False(t, live.shouldGetCallers(damaged, conf))
 	live.down = memberSet(1)
 	require.True(t, live.shouldGetCallers(damaged, conf))
+}
+
+// TestAllUnavailable compares the verdict with the owners of many keys, for every set of members that are down.
+func TestAllUnavailable(t *testing.T) {
+	for _, zones := range []string{"-", "--", "---", "-----", "------", "abc", "aabbc", "aaabbc"} {
+		conf := layout(zones)
+		for i := range conf.New.Members {
+			conf.New.Members[i].Tokens = 32
+		}
+		placement := ring.NewPlacement(conf)
+		for set := range 1 << len(zones) {
+			l := liveness{down: map[ring.ID]bool{}}
+			for i := range zones {
+				l.down[memberID(i)] = set>>i&1 == 1
+			}
+			served := false
+			for key := 0; key < 300 && !served; key++ {
+				owners := placement.Owners(fmt.Sprint(key))
+				served = len(owners)-len(namesWithout(owners, l.working)) >= ring.Majority(len(owners))
+			}
+			require.Equal(t, !served, l.allUnavailable(conf), "layout %s, down %b", zones, set)
+		}
+	}
 }

@@ -45,6 +45,7 @@ type Bootstrapper interface {
 // Options are the settings of a monitor. chord.Config documents them.
 type Options struct {
 	Version         string
+	RingName        string
 	HTTPAddr        string
 	ReapAfter       time.Duration
 	IntendedMembers int

@@ -80,9 +80,9 @@ func (mon *Monitor) Problems(st *core.RingState) (texts []string) {
 		down := namesWithout(conf.New.Members, live.alive)
 		switch {
 		case !conf.New.Covers(live.alive):
-			texts = append(texts, fmt.Sprintf("quorum lost for some keys; members down: %s. Restart them or, if they are running, check the network. Only if they are permanently lost, see remove -force", strings.Join(down, ", ")))
+			texts = append(texts, fmt.Sprintf("quorum lost for %s; members down: %s. Restart them or, if they are running, check the network. Only if they are permanently lost, see remove -force", live.affectedKeys(conf), strings.Join(down, ", ")))
 		case !live.hasQuorum(conf):
-			texts = append(texts, fmt.Sprintf("quorum lost for some keys; members that do not serve this node: %s", strings.Join(namesWithout(conf.All(), live.working), ", ")))
+			texts = append(texts, fmt.Sprintf("quorum lost for %s; members that do not serve this node: %s", live.affectedKeys(conf), strings.Join(namesWithout(conf.All(), live.working), ", ")))
 			if down := namesWithout(conf.All(), live.alive); len(down) > 0 {
 				texts = append(texts, fmt.Sprintf("members down: %s. Restart them", strings.Join(down, ", ")))
 			}

@@ -34,7 +34,7 @@ func (mon *Monitor) Health() *backend.Status {
 	reason, failed := mon.core.Readiness()
 	s := &backend.Status{
 		Name: mon.core.Name, ID: mon.core.ID.String(), Version: mon.opts.Version, Role: string(mon.core.Role), Zone: mon.core.Zone, State: "serving", Reason: reason,
-		UptimeSeconds: mon.core.Uptime().Seconds(), HTTPAddr: mon.currentHTTPAddr(), DataDir: mon.core.DataDir,
+		UptimeSeconds: mon.core.Uptime().Seconds(), HTTPAddr: mon.currentHTTPAddr(), DataDir: mon.core.DataDir, RingName: mon.opts.RingName,
 		GossipAddr: mon.core.Gossip.Self().GossipAddr, MeshAddr: mon.core.Mesh.Advertised(), PeersConnected: len(mon.core.Mesh.RoutingTable()),
 	}
 	st := mon.core.State()

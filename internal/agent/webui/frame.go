@@ -19,6 +19,7 @@ type frame struct {
 	Theme       string // dark, light, or empty to follow the system
 	Back        string
 	Node        string
+	RingName    string
 	Members     []*member
 	Risk        string
 	ZoneMayFail bool // Risk also applies to any one zone
@@ -39,6 +40,7 @@ func (v *request) frame(title, view string) (*frame, error) {
 		return nil, err
 	}
 	f := &frame{Title: title, View: view, Theme: v.currentTheme(), Back: v.back(), Node: status.Name, Token: v.token != "", status: status}
+	f.RingName = status.RingName
 	if status.Problems != nil {
 		f.Problems = *status.Problems
 	}
@@ -91,9 +93,9 @@ func (f *frame) Headline() string {
 	case f.status.Halted:
 		return "All keys are unavailable."
 	case may < 0 && len(down) == 0:
-		return "Some keys are unavailable."
+		return capital(verdict.LostKeys(f.status)) + " are unavailable."
 	case may < 0:
-		return fmt.Sprintf("%s %s down. Some keys are unavailable.", capital(number(len(down))), is(len(down)))
+		return fmt.Sprintf("%s %s down. %s are unavailable.", capital(number(len(down))), is(len(down)), capital(verdict.LostKeys(f.status)))
 	case f.status.NeedsDamaged:
 		return "Data is damaged. Some keys may be unavailable."
 	case len(down) > 0 || len(f.Problems) > 0 || f.Alarm:

@@ -33,7 +33,7 @@ type three struct {
 
 func (a three) Status(context.Context) (*backend.Status, error) {
 	may := 0
-	s := &backend.Status{Name: "a", State: "serving", RingID: "r", Quorum: true, MayFail: &may, Version: "1", Problems: &[]string{"b is not responding; start it"}}
+	s := &backend.Status{Name: "a", State: "serving", RingID: "r", RingName: "staging", Quorum: true, MayFail: &may, Version: "1", Problems: &[]string{"b is not responding; start it"}}
 	if a.down {
 		return &backend.Status{Name: "a", State: "starting", Reason: "waiting for other members"}, nil
 	}
@@ -372,4 +372,12 @@ func TestDeleteFolderInSteps(t *testing.T) {
 	left, err := store.List(t.Context(), backend.ListQuery{})
 	require.NoError(t, err)
 	require.Empty(t, left.Items)
+}
+
+func TestPagesNameTheRing(t *testing.T) {
+	b := open(t, three{})
+	page := b.get("/ui/keys?under=app/&ask=delete", 200)
+	require.Contains(t, page, "<title>Keys · staging · a</title>")
+	require.Contains(t, page, "</svg><strong><bdi>staging</bdi></strong>")
+	require.Contains(t, page, "every key of the ring <strong><bdi>staging</bdi></strong> that begins")
 }

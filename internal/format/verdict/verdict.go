@@ -9,6 +9,14 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
+// LostKeys says which keys are without a quorum, in a ring that has lost one: "all keys" or "some keys".
+func LostKeys(s *backend.Status) string {
+	if s.AllUnavailable {
+		return "all keys"
+	}
+	return "some keys"
+}
+
 // ZonesDown names the zones that have no live member, as in "zone b is down". It returns "" if there are
 // none.
 func ZonesDown(s *backend.Status) string {
