@@ -292,6 +292,13 @@ func logIn(t *testing.T, r *ring, b *browser) {
 	b.fill("input[name=token]", first.SecretID)
 	b.press(200, "Log in")
 	b.waitText(key, "modified")
+	require.True(t, eval[bool](b, `(() => {
+		const header = document.querySelector("header");
+		header.style.fontFamily = header.querySelector(".brand").style.fontFamily = "DejaVu Sans";
+		header.querySelector(".brand span").textContent = "production-eu-west-1 chord-plugin-0";
+		header.querySelector(".pulse").append(" or a zone");
+		return header.querySelector(".logout").offsetTop < header.querySelector(".brand").getBoundingClientRect().bottom;
+	})()`), "with a wide font and long names, the logout button stays in the first row")
 	require.Empty(t, eval[string](b, "document.cookie"), "scripts cannot read the token")
 	b.press(403, "Log out")
 }
