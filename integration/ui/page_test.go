@@ -56,7 +56,7 @@ func TestPage(t *testing.T) {
 		name string
 		do   func(t *testing.T, r *ring, b *browser)
 	}{
-		{"write and find a key", writeAndFind}, {"conflict", conflict}, {"hostile text", hostileText}, {"delete", deleteFolder}, {"sessions", sessions},
+		{"write and find a key", writeAndFind}, {"conflict", conflict}, {"invalid JSON", invalidJSON}, {"hostile text", hostileText}, {"delete", deleteFolder}, {"sessions", sessions},
 		{"now", now}, {"members", members}, {"without scripts", withoutScripts}, {"themes", themes}, {"phone", phone}, {"a member fails", memberFails}, {"a member joins", memberJoins}, {"log in", logIn}, {"tokens and policies", access},
 	} {
 		require.True(t, t.Run(one.name, func(t *testing.T) {
@@ -103,6 +103,26 @@ func conflict(t *testing.T, r *ring, b *browser) {
 	e, err := r.api.Get(t.Context(), key, backend.GetOptions{})
 	require.NoError(t, err)
 	require.Equal(t, `{"currency": "EUR", "retries": 5}`, string(e.Value))
+}
+
+// invalidJSON checks that the editor marks broken JSON while it is typed, and no other text.
+func invalidJSON(t *testing.T, r *ring, b *browser) {
+	const mark = "This is not valid JSON"
+	b.open("/ui/keys?key=" + key)
+	b.waitNoText(mark)
+	b.fill("textarea", `"retries": 5}`)
+	b.waitText(mark)
+	b.screenshot("invalid-json")
+
+	b.open("/ui/keys?key=settings")
+	for text, marked := range map[string]bool{`{"a": 1,}`: true, `[1, 2`: true, `{"a": 1}`: false, "[main]": false, "{{ .Name }}": false, "text": false} {
+		b.fill("textarea", text)
+		require.Equal(t, marked, strings.Contains(eval[string](b, "document.body.innerText"), mark), text)
+	}
+	b.fill("textarea", "{")
+	b.press(200, "Create")
+	b.waitText("Saved to a quorum of owners.", mark)
+	require.NoError(t, r.api.Delete(t.Context(), "settings", backend.DeleteOptions{}))
 }
 
 // hostileText checks that markup in names and values is shown as text, and that its links work.
