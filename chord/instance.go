@@ -125,6 +125,7 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 	if err := old.Close(); err != nil {
 		old.core.Log.Warn("the removed node did not stop cleanly", "error", err)
 	}
+	cfg.Name = old.bootstrap.SuccessorName()
 	var err error
 	switch cfg.damage = nil; {
 	case errors.Is(old.Err(), store.ErrDamaged):

@@ -127,6 +127,21 @@ func TestDamagedMembersAwaitCover(t *testing.T) {
 	})
 }
 
+// A recreated container has a new host name, and the member's own is in the damaged store.
+func TestDamagedMemberKeepsItsStoredName(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, configs := startFixedRing(t)
+		old := nodes[2].Node()
+		stopInstances(t, nodes[2])
+		loseTables(t, configs[2])
+		configs[2].Name, configs[2].PreferStoredName = "new-host", true
+		nodes[2] = startInstance(t, configs[2])
+		requireStartsOver(t, nodes[2], old)
+		require.ElementsMatch(t, []string{"a", "b", "c"}, nodes[2].Node().core.State().Placement.Configuration().Names())
+		require.Equal(t, "c", status(t, nodes[2].Node()).Name)
+	})
+}
+
 func TestDamagedWhileRunningStartsOver(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes, _ := startFixedRing(t)

@@ -111,6 +111,14 @@ func (s *Store) readReceipt() uint64 {
 	return 0
 }
 
+// NodeOf returns Identity.Node of the store in dir without opening it, or nil if its receipt file is damaged too.
+func NodeOf(fsys vfs.FS, dir string) []byte {
+	d := newDirectory(fsys, dir)
+	b, _ := readFile(d.fs, d.join(receiptName), receiptBytes) // parseReceipt rejects what an error leaves
+	node, _ := parseReceipt(b)
+	return node
+}
+
 // parseReceipt returns zero values if the receipt is damaged.
 func parseReceipt(b []byte) (node []byte, batch uint64) {
 	if len(b) != receiptBytes || binary.BigEndian.Uint32(b[nodeBytes+8:]) != crc32.Checksum(b[:nodeBytes+8], castagnoli) {

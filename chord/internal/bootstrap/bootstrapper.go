@@ -45,6 +45,8 @@ type Bootstrapper struct {
 	self     *Identity
 	acceptor *acceptor
 	start    *restart.Restart
+	// recalledName is the name of the member that a stand-in has found in the ring; see recallName.
+	recalledName string
 }
 
 // New returns a bootstrapper for the identity that Identify returned.

@@ -40,8 +40,9 @@ func (b *Bootstrapper) awaitCover() {
 	c := b.core
 	nextTry := storeRetry
 	for logged := ""; ; {
-		err := b.checkCover()
+		conf, err := b.checkCover()
 		if err == nil {
+			b.recallName(conf)
 			c.Gossip.Leave(time.Second) // the new member needs the name
 			c.FailRemoved("its store is damaged and will be set aside, since the other members have a quorum of every key")
 			return
@@ -71,6 +72,26 @@ func (b *Bootstrapper) awaitCover() {
 	}
 }
 
+// recallName looks up the name of a member that relies on its store for it. Under another name, the new member
+// would join beside its dead predecessor instead of replacing it.
+func (b *Bootstrapper) recallName(conf *ring.Configuration) {
+	if !b.opts.PreferStoredName {
+		return
+	}
+	node := store.NodeOf(b.core.FS, b.core.DataDir)
+	m, found := conf.Member(ring.NodeID(node))
+	if !found {
+		return
+	}
+	// The directory may be a copy of a running member's. Gossip alone can take a stopped one for alive.
+	if answers := core.CallEach(b.core.Context(), []ring.ID{m.ID}, core.MemberTimeout, b.core.Peers.AskDamaged); len(answers) == 0 {
+		b.recalledName = m.Name
+	}
+}
+
+// SuccessorName returns the name for the node that replaces this one, which must have stopped.
+func (b *Bootstrapper) SuccessorName() string { return cmp.Or(b.recalledName, b.core.Name) }
+
 // storeOpens reports whether the member's store opens and closes without an error.
 func (b *Bootstrapper) storeOpens() bool {
 	s, err := store.Open(store.Options{Dir: b.core.DataDir, FS: b.core.FS, Restored: b.opts.RestoredDisks})
@@ -79,10 +100,14 @@ func (b *Bootstrapper) storeOpens() bool {
 
 // dispensable reports whether the ring can do without this member's store. Until then, one that cannot be repaired
 // keeps serving.
-func (b *Bootstrapper) dispensable() bool { return b.checkCover() == nil }
+func (b *Bootstrapper) dispensable() bool {
+	_, err := b.checkCover()
+	return err == nil
+}
 
-// checkCover returns nil if other members that are admitted and intact answer now, and include a quorum of every key.
-func (b *Bootstrapper) checkCover() error {
+// checkCover returns the ring's configuration if other members that are admitted and intact answer now, and include
+// a quorum of every key.
+func (b *Bootstrapper) checkCover() (*ring.Configuration, error) {
 	c := b.core
 	nodes := slices.DeleteFunc(c.Gossip.Members(), func(g gossip.Node) bool {
 		return g.ID == c.ID || g.Role != gossip.RoleMember || g.Epoch == 0
@@ -95,22 +120,22 @@ func (b *Bootstrapper) checkCover() error {
 	}
 	damaged := core.CallEach(c.Context(), ids, core.MemberTimeout, c.Peers.AskDamaged)
 	if nodes = slices.DeleteFunc(nodes, func(g gossip.Node) bool { _, answered := damaged[g.ID]; return !answered }); len(nodes) == 0 {
-		return errNoMembers
+		return nil, errNoMembers
 	}
 	intact := map[ring.ID]bool{}
 	for _, g := range nodes {
 		if g.Name == c.Name {
-			return fmt.Errorf("a member of its name is running at %s", g.GossipAddr)
+			return nil, fmt.Errorf("a member of its name is running at %s", g.GossipAddr)
 		}
 		intact[g.ID] = !g.Returning && !damaged[g.ID]
 	}
 	newest := slices.MaxFunc(nodes, func(x, y gossip.Node) int { return cmp.Compare(x.Epoch, y.Epoch) })
 	conf, err := b.membership.FetchConfiguration(newest.ID.Node())
 	if err != nil {
-		return fmt.Errorf("%q has not sent the ring's configuration: %w", newest.Name, err)
+		return nil, fmt.Errorf("%q has not sent the ring's configuration: %w", newest.Name, err)
 	}
 	if conf.Covers(func(m ring.Member) bool { return intact[m.ID] }) {
-		return nil
+		return conf, nil
 	}
 	var missing []string
 	for _, m := range conf.All() {
@@ -119,5 +144,5 @@ func (b *Bootstrapper) checkCover() error {
 		}
 	}
 	slices.Sort(missing)
-	return fmt.Errorf("some keys have no quorum without %s", strings.Join(missing, ", "))
+	return nil, fmt.Errorf("some keys have no quorum without %s", strings.Join(missing, ", "))
 }
