@@ -4,16 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
 	"path"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
+	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
 )
 
 // configDir is the conventional configuration directory of a node.
@@ -23,6 +26,9 @@ const configDir = "/etc/chord-plugin"
 const (
 	caFile    = "chord-ca.pem"
 	caKeyFile = "chord-ca-key.pem"
+	// callersFile is caFile without revocation lists, which some languages cannot load. It is derived, and thus
+	// the only file that the commands overwrite.
+	callersFile = "chord-ca-callers.pem"
 )
 
 // The names of a node's certificate and key in the manual and the packaged configuration.
@@ -72,13 +78,17 @@ func (m *certCommand) path(name string) string {
 	return filepath.Join(m.dir, name)
 }
 
-// write creates both files, or neither.
-func (m *certCommand) write(certFile string, cert []byte, keyFile string, key []byte) error {
+// write creates both files, or neither. If callers is not nil, it also writes that to callersFile.
+func (m *certCommand) write(certFile string, cert []byte, keyFile string, key, callers []byte) error {
 	if m.dir == standardStream {
 		if m.archived[certFile] != nil || m.archived[keyFile] != nil { // Unpacking the output would overwrite it.
 			return fmt.Errorf("the archive already has %s or its key; choose another NAME", certFile)
 		}
-		return m.writeArchive(map[string][]byte{certFile: cert, keyFile: key})
+		files := map[string][]byte{certFile: cert, keyFile: key}
+		if callers != nil {
+			files[callersFile] = callers
+		}
+		return m.writeArchive(files)
 	}
 	for _, name := range []string{certFile, keyFile} {
 		if _, err := os.Lstat(m.path(name)); err == nil {
@@ -94,7 +104,32 @@ func (m *certCommand) write(certFile string, cert []byte, keyFile string, key []
 	if err := writeNew(m.path(certFile), cert, 0o644); err != nil {
 		return errors.Join(err, os.Remove(m.path(keyFile)))
 	}
+	if callers == nil {
+		return nil
+	}
+	if err := replacePublic(m.path(callersFile), callers); err != nil {
+		return errors.Join(err, os.Remove(m.path(keyFile)), os.Remove(m.path(certFile)))
+	}
 	return nil
+}
+
+// replacePublic atomically writes a file without secrets. An existing one keeps its mode and, if the user may
+// set that, its owner.
+func replacePublic(path string, text []byte) error {
+	write := func(w io.Writer) error {
+		_, err := w.Write(text)
+		return err
+	}
+	return atomicfile.Save(path, true, write, func(temporary string) error {
+		old, err := os.Stat(path)
+		if err != nil {
+			return os.Chmod(temporary, 0o644)
+		}
+		if owner, ok := old.Sys().(*syscall.Stat_t); ok {
+			_ = os.Chown(temporary, int(owner.Uid), int(owner.Gid))
+		}
+		return os.Chmod(temporary, old.Mode().Perm())
+	})
 }
 
 // writeNew creates a file, and fails if it already exists.
@@ -112,9 +147,10 @@ func writeNew(path string, text []byte, mode fs.FileMode) error {
 
 func newTLSCA(s *streams) *command {
 	c := newCommand(s, "tls ca", "", "Create a certificate authority (CA) for a ring")
-	c.text = fmt.Sprintf(`Writes %s, which every node and API client needs, and %s,
-which signs certificates. Anyone who has that key can join the ring, so keep it off
-the ring's machines. Existing files are never overwritten.`, caFile, caKeyFile)
+	c.text = fmt.Sprintf(`Writes %s for the nodes, %s for callers of the
+HTTP API, and %s, which signs certificates. Anyone who has that key
+can join the ring, so keep it off the ring's machines. An existing CA is never
+overwritten.`, caFile, callersFile, caKeyFile)
 	m := c.certFlags(caDays)
 	c.run = func(context.Context, []string) error {
 		until, err := m.until()
@@ -129,7 +165,7 @@ the ring's machines. Existing files are never overwritten.`, caFile, caKeyFile)
 		if err != nil {
 			return err
 		}
-		if err := m.write(caFile, cert, caKeyFile, key); err != nil {
+		if err := m.write(caFile, cert, caKeyFile, key, cert); err != nil {
 			return err
 		}
 		_, err = fmt.Fprintf(m.messages(), "created %s and its private key %s\nnext, run for each member: chord-plugin tls cert NAME ADDRESS\n", m.path(caFile), m.path(caKeyFile))
@@ -176,7 +212,16 @@ and write every key over the mesh, regardless of ACLs.`, caFile, caKeyFile)
 			return err
 		}
 		certFile, keyFile := name+".pem", name+"-key.pem"
-		if err := m.write(certFile, cert, keyFile, key); err != nil {
+		if certFile == callersFile {
+			return usagef("invalid NAME %q: %s is the CA's file for callers", name, callersFile)
+		}
+		var callers []byte
+		if *caller {
+			if callers, err = agent.CertificatesOnly(m.caFile()); err != nil {
+				return err
+			}
+		}
+		if err := m.write(certFile, cert, keyFile, key, callers); err != nil {
 			return err
 		}
 		if *caller {
@@ -208,12 +253,17 @@ func checkCertificate(name string, hosts []string, client bool) error {
 	return nil
 }
 
+// caFile returns the file with the CA's certificate. An archive must have been read before.
+func (m *certCommand) caFile() agent.PEMFile {
+	return agent.PEMFile{Label: "the CA", Path: m.path(caFile), Text: m.archived[caFile]}
+}
+
 // readCA reads the CA from the directory.
 func (m *certCommand) readCA() (*pki.Authority, error) {
 	if m.dir == standardStream {
 		return m.readArchivedCA()
 	}
-	cert := agent.PEMFile{Label: "the CA", Path: m.path(caFile)}
+	cert := m.caFile()
 	if _, err := os.Stat(cert.Path); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s not found; create it with chord-plugin tls ca, or specify its directory with -dir", cert.Path)
 	}
@@ -238,65 +288,6 @@ func (m *certCommand) printSettings(cert, key string, until time.Time, client bo
 // printVariables prints the variables with which the commands use a caller's certificate.
 func (m *certCommand) printVariables(cert, key string, until time.Time) error {
 	_, err := fmt.Fprintf(m.messages(), "created %s and its private key %s, valid until %s\n\nGive both files and %s to the caller. For chord-plugin, set:\n\n    CHORD_CACERT=%s\n    %s=%s\n    %s=%s\n",
-		m.path(cert), m.path(key), until.Format(time.DateOnly), caFile, caFile, agent.ClientCertVariable, cert, agent.ClientKeyVariable, key)
+		m.path(cert), m.path(key), until.Format(time.DateOnly), callersFile, callersFile, agent.ClientCertVariable, cert, agent.ClientKeyVariable, key)
 	return err
-}
-
-func newTLSRevoke(s *streams) *command {
-	c := newCommand(s, "tls revoke", "FILE|-", "Revoke the certificate of a stolen or retired machine")
-	c.text = fmt.Sprintf(`Appends a revocation list for the certificate in FILE to %s. Copy that
-file to every node. Within a minute, each node closes the holder's connections and
-rejects new ones.`, caFile)
-	c.minArgs, c.maxArgs = 1, 1
-	m := &certCommand{command: c}
-	c.flags.StringVar(&m.dir, "dir", ".", "The `DIRECTORY` with the CA's files. With -, it is a tar archive on standard input and output. Default: the current directory")
-	c.run = func(_ context.Context, args []string) error {
-		a, err := m.readCA()
-		if err != nil {
-			return err
-		}
-		file := agent.PEMFile{Label: "the certificate", Path: args[0]}
-		if m.dir == standardStream {
-			file, err = m.archivedFile(file.Label, file.Path)
-		} else if file.Path == standardStream {
-			file.Text, err = c.readStdin(file.Label)
-		}
-		if err != nil {
-			return err
-		}
-		cert, err := agent.ReadCertificate(file)
-		if err != nil {
-			return err
-		}
-		target := m.path(caFile)
-		if cert.Equal(a.Cert) {
-			return fmt.Errorf("%s is the CA itself; specify the certificate of a node or a caller, or rotate the CA", args[0])
-		}
-		if cert.CheckSignatureFrom(a.Cert) != nil {
-			return fmt.Errorf("%s was not issued by the CA in %s; specify the directory of its CA with -dir", args[0], target)
-		}
-		list, err := a.Revoke(cert)
-		if err != nil {
-			return err
-		}
-		if err := m.appendToCA(fmt.Appendf(nil, "\n# revoked: %+q, serial %X\n%s", cert.Subject.CommonName, cert.SerialNumber, list)); err != nil {
-			return err
-		}
-		_, err = fmt.Fprintf(m.messages(), "revoked the certificate of %q in %s\nnext, copy that file to tls_ca and http_tls_ca on every node\n", cert.Subject.CommonName, target)
-		return err
-	}
-	return c
-}
-
-// appendToCA appends text to the file with the CA's certificate.
-func (m *certCommand) appendToCA(text []byte) error {
-	if m.dir == standardStream {
-		return m.writeArchive(map[string][]byte{caFile: append(m.archived[caFile], text...)})
-	}
-	f, err := os.OpenFile(m.path(caFile), os.O_WRONLY|os.O_APPEND, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	return errors.Join(err, f.Sync(), f.Close())
 }

@@ -71,6 +71,9 @@ func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 		if next.trust, err = ca.trust(); err != nil {
 			return false, err
 		}
+		if was := c.current.Load(); was != nil {
+			next.trust.keepRevocations(was.trust)
+		}
 		next.caPEM = ca.text
 	}
 	cert, err := c.cert.read()

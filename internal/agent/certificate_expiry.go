@@ -54,7 +54,7 @@ func (s *loadedCertificate) expires() time.Time {
 	return chainEnd(used)
 }
 
-// diagnose describes the certificates that have expired or will soon.
+// diagnose describes the certificates that have expired or will soon, and revocations that the CA file has lost.
 func (s *loadedCertificate) diagnose(now time.Time) (problems, warnings []string) {
 	for _, e := range s.expiries {
 		left, notice := e.NotAfter.Sub(now), min(certExpiryWarning, e.NotAfter.Sub(e.NotBefore)/4)
@@ -67,6 +67,9 @@ func (s *loadedCertificate) diagnose(now time.Time) (problems, warnings []string
 		default:
 			warnings = append(warnings, e.describe("expires at %s"))
 		}
+	}
+	if text := s.trust.warning(); text != "" {
+		warnings = append(warnings, text)
 	}
 	return problems, warnings
 }

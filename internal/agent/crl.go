@@ -24,7 +24,7 @@ type crlVersion1 struct {
 	Signature asn1.BitString
 }
 
-// parseCRL is like x509.ParseRevocationList, but also returns the issuer and the serial numbers of a version 1 list.
+// parseCRL is like x509.ParseRevocationList, but also returns the issuer and the entries of a version 1 list.
 func parseCRL(der []byte) (*x509.RevocationList, error) {
 	list, err := x509.ParseRevocationList(der)
 	if err == nil {
@@ -36,7 +36,7 @@ func parseCRL(der []byte) (*x509.RevocationList, error) {
 	}
 	list = &x509.RevocationList{RawIssuer: old.List.Issuer.FullBytes}
 	for _, revoked := range old.List.Revoked {
-		entry := x509.RevocationListEntry{SerialNumber: revoked.Serial}
+		entry := x509.RevocationListEntry{SerialNumber: revoked.Serial, RevocationTime: revoked.Time}
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
 	}
 	return list, nil

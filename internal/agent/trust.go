@@ -16,8 +16,10 @@ import (
 type trust struct {
 	path        string
 	authorities []*x509.Certificate
-	// revoked maps a serial number to the lists that contain it.
+	// revoked maps a serial number, in hexadecimal, to the lists that contain it.
 	revoked map[string][]*x509.RevocationList
+	// omitted lists the serial numbers in revoked that the file itself lacks; see keepRevocations.
+	omitted []string
 }
 
 // trust parses a CA file. It skips a damaged certificate, as crypto/x509 does, because that grants nothing.
@@ -45,7 +47,7 @@ func (t pemText) trust() (*trust, error) {
 			return nil, t.errorf(s.line, "cannot read the revocation list: %w; replace it with an intact CRL", err)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
-			serial := entry.SerialNumber.String()
+			serial := fmt.Sprintf("%X", entry.SerialNumber)
 			all.revoked[serial] = append(all.revoked[serial], list)
 		}
 	}
@@ -76,8 +78,41 @@ func (t *trust) hasAuthority(cert *x509.Certificate) bool {
 }
 
 func (t *trust) revokes(cert *x509.Certificate) bool {
-	return len(t.revoked) > 0 && slices.ContainsFunc(t.revoked[cert.SerialNumber.String()], func(list *x509.RevocationList) bool {
-		sameKey := len(list.AuthorityKeyId) == 0 || len(cert.AuthorityKeyId) == 0 || bytes.Equal(list.AuthorityKeyId, cert.AuthorityKeyId)
-		return sameKey && bytes.Equal(list.RawIssuer, cert.RawIssuer)
+	return len(t.revoked) > 0 && slices.ContainsFunc(t.revoked[fmt.Sprintf("%X", cert.SerialNumber)], func(list *x509.RevocationList) bool {
+		return issuedBy(list, cert.RawIssuer, cert.AuthorityKeyId)
 	})
+}
+
+// issuedBy reports whether a list applies to the CA with the given name and key ID. Either side may lack that ID.
+func issuedBy(list *x509.RevocationList, name, keyID []byte) bool {
+	sameKey := len(list.AuthorityKeyId) == 0 || len(keyID) == 0 || bytes.Equal(list.AuthorityKeyId, keyID)
+	return sameKey && bytes.Equal(list.RawIssuer, name)
+}
+
+// keepRevocations adds what an earlier file has revoked with chord-plugin tls revoke, and this one omits. That
+// command never takes an entry back, so this file must derive from an outdated copy. The lists of other tools, which
+// end before their CA does, drop expired certificates.
+func (t *trust) keepRevocations(earlier *trust) {
+	for serial, lists := range earlier.revoked {
+		for _, list := range lists {
+			ours := slices.ContainsFunc(t.authorities, func(ca *x509.Certificate) bool {
+				return issuedBy(list, ca.RawSubject, ca.SubjectKeyId) && list.NextUpdate.Equal(ca.NotAfter)
+			})
+			if ours && len(t.revoked[serial]) == 0 {
+				t.revoked[serial] = append(t.revoked[serial], list)
+				t.omitted = append(t.omitted, serial)
+			}
+		}
+	}
+	slices.Sort(t.omitted)
+}
+
+// warning describes the revocations that only this process remembers, or returns "".
+func (t *trust) warning() string {
+	if t == nil || len(t.omitted) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s lacks revocations that it had before (%d, including serial %s), so it may derive from an outdated copy. "+
+		"They apply until this node restarts. Run chord-plugin tls revoke for those certificates again, and distribute the result",
+		t.path, len(t.omitted), t.omitted[0])
 }

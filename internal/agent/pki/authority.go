@@ -157,13 +157,26 @@ func HTTPOnly(cert *x509.Certificate) bool {
 	return slices.Contains(cert.DNSNames, HTTPName) && !MayBe(cert, false)
 }
 
-// Revoke returns a certificate revocation list (CRL) for one of the CA's certificates, in PEM format.
-func (a *Authority) Revoke(cert *x509.Certificate) ([]byte, error) {
+// Revoke returns a certificate revocation list (CRL) in PEM format, with one of the CA's certificates and all entries
+// of its earlier lists. A CRL counts as complete, so OpenSSL reads only one for each CA.
+func (a *Authority) Revoke(cert *x509.Certificate, earlier ...*x509.RevocationList) ([]byte, error) {
 	now := time.Now()
-	der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{
-		Number: big.NewInt(now.UnixNano()), ThisUpdate: now.Add(-backdated), NextUpdate: a.Cert.NotAfter,
-		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: cert.SerialNumber, RevocationTime: now}},
-	}, a.Cert, a.key)
+	next := &x509.RevocationList{Number: big.NewInt(now.UnixNano()), ThisUpdate: now.Add(-backdated), NextUpdate: a.Cert.NotAfter}
+	var entries []x509.RevocationListEntry
+	for _, list := range earlier {
+		entries = append(entries, list.RevokedCertificateEntries...)
+		if list.Number != nil && list.Number.Cmp(next.Number) >= 0 {
+			next.Number.Add(list.Number, big.NewInt(1))
+		}
+	}
+	listed := map[string]bool{}
+	for _, entry := range append(entries, x509.RevocationListEntry{SerialNumber: cert.SerialNumber, RevocationTime: now}) {
+		if serial := entry.SerialNumber.String(); !listed[serial] {
+			listed[serial] = true
+			next.RevokedCertificateEntries = append(next.RevokedCertificateEntries, entry)
+		}
+	}
+	der, err := x509.CreateRevocationList(rand.Reader, next, a.Cert, a.key)
 	if err != nil {
 		return nil, err
 	}
