@@ -148,6 +148,10 @@ func parseAddr(addr, from string) (*url.URL, error) {
 	if path, ok := strings.CutPrefix(addr, unixsock.Scheme); ok && path != "" {
 		return &url.URL{Scheme: unixScheme, Host: path}, nil
 	}
+	if strings.Contains(addr, "@") { // Do not quote it: url.Parse misreads a password with a slash, and prints it.
+		return nil, backend.Errorf(backend.Invalid, "", "%s has a user name or password; remove that from "+addrSettings+
+			", and use an ACL token instead", addressFrom("the agent's address", from))
+	}
 	full := addr
 	if !strings.Contains(addr, "://") {
 		full = "http://" + addr
@@ -156,7 +160,7 @@ func parseAddr(addr, from string) (*url.URL, error) {
 	if err != nil {
 		return nil, backend.Errorf(backend.Invalid, "", "the agent's address %s is invalid; set another with "+addrSettings+": %w", addressFrom(strconv.Quote(addr), from), err)
 	}
-	if (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
+	if (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
 		return nil, backend.Errorf(backend.Invalid, "", "the agent's address is %s; give host:port, http://host:port, https://host:port or unix:///path with "+addrSettings, addressFrom(strconv.Quote(addr), from))
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil

@@ -60,11 +60,17 @@ func TestClientAddresses(t *testing.T) {
 		require.Equal(t, want, c.Addr())
 		require.NoError(t, c.Close())
 	}
-	for _, addr := range []string{"http://", "ftp://host:1", "host:port", "http://host/v1", "http://host?x", "http://user@host", ":8500", "a b"} {
+	for _, addr := range []string{"http://", "ftp://host:1", "host:port", "http://host/v1", "http://host?x", ":8500", "a b"} {
 		_, err := NewClient(ClientConfig{Addr: addr})
 		require.ErrorIs(t, err, backend.ErrInvalid, addr)
 		require.ErrorContains(t, err, "CHORD_ADDR")
 		require.ErrorContains(t, err, addr)
+	}
+	for _, addr := range []string{"http://user:hunter@host", "http://user:hunter/2@host", "user:hunter@host:1"} {
+		_, err := NewClient(ClientConfig{Addr: addr})
+		require.ErrorIs(t, err, backend.ErrInvalid, addr)
+		require.ErrorContains(t, err, "has a user name or password")
+		require.NotContains(t, err.Error(), "hunter")
 	}
 }
 
