@@ -112,7 +112,7 @@ func (s *streams) commands() map[string]cli.CommandFactory {
 	for _, newOne := range []func(*streams) *command{
 		newAgent, newKV, newGet, newPut, newDelete, newList, newWatch, newTxn,
 		newSession, newSessionCreate, newSessionRenew, newSessionDestroy, newSessionInfo, newSessionList, newLock, newFence, newFenceList, newFenceDrop,
-		newMembers, newRing, newLocate, newStatus, newLeave, newRemove, newZones, newZonesConfirm, newVerify, newCompact, newImport, newExport, newSnapshot, newSnapshotSave, newSnapshotList, newSnapshotForget, newSnapshotInspect, newSnapshotRestore, newSnapshotRevert, newSalvage, newKeygen,
+		newMembers, newRing, newLocate, newStatus, newLeave, newRemove, newZones, newZonesConfirm, newVerify, newCompact, newImport, newExport, newSnapshot, newSnapshotSave, newSnapshotList, newSnapshotForget, newSnapshotInspect, newSnapshotRestore, newSnapshotRevert, newSalvage, newDiscard, newKeygen,
 		newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newToken, newTokenBootstrap, newTokenCreate, newTokenClone, newTokenList, newTokenInfo, newTokenUpdate, newTokenDelete,
 		newPolicy, newPolicyPut, newPolicyGet, newPolicyList, newPolicyDelete, newRole, newRolePut, newRoleInfo, newRoleList, newRoleDelete,
 		newDebug, newVersion, newPlugin,
