@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/health"
 )
 
 // Status implements backend.Admin.
@@ -64,6 +65,16 @@ func (i *Instance) SetRates(sync, repair int) {
 func (i *Instance) SetIntendedMembers(members int) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	if members < 0 || members >= health.MinTolerantMembers {
+		members = 0 // It has the same effect, and a replacement node would reject the number.
+	}
 	i.cfg.IntendedMembers = members
 	i.node.SetIntendedMembers(members)
 }
+
+// SetSiblings names the members, including this one, that an orchestrator runs behind one address and restarts
+// whenever all are ready, such as the pods of a StatefulSet. The first must take part in every bootstrap.
+//
+// A sibling is not ready if the ring could spare a member only thanks to a relay, or if other siblings are in an
+// earlier ring. The names apply only to the current node, so set them periodically.
+func (i *Instance) SetSiblings(names []string) { i.Node().health.SetSiblings(names) }

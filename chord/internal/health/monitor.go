@@ -63,6 +63,7 @@ type Monitor struct {
 	httpAddr  atomic.Pointer[string] // the current value of opts.HTTPAddr
 	clocks    clockSkews
 	shrinkage shrinkage
+	siblings  siblings
 	slow      streaks[ring.ID]
 }
 

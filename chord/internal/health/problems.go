@@ -32,6 +32,7 @@ func (mon *Monitor) healthLoop() {
 			mon.replica.UpdateLags(st)
 			conf := st.Placement.Configuration()
 			live := mon.liveness(conf)
+			mon.updateRival(conf, live)
 			mon.slow.update(mon.laggingMembers(conf))
 			seen.update(memberProblems(mon.unhealthy(conf, live)))
 			lasting = seen.atLeast(logChecks)
@@ -149,7 +150,8 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 	}
 	if s := mon.core.Store; s != nil {
 		for _, path := range s.StoresSetAside() {
-			add(path, "this member set a damaged store aside in %s, and started over. Check the disk, and delete that directory once chord-plugin verify succeeds", path)
+			add(path, "this member set a damaged store aside in %s, and started over. Check the disk. "+
+				"Once chord-plugin verify succeeds, delete it with: chord-plugin discard %[1]s", path)
 		}
 	}
 	all = append(all, mon.zoneProblems()...)
@@ -160,6 +162,7 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 		}
 		add("ring "+string(s.RingID), "node %q at %s %s but belongs to another ring (%s), and rings never merge. Check the seeds of both nodes", s.Name, s.GossipAddr, where, s.RingID)
 	}
+	all = append(all, mon.rivalProblems()...)
 	all = append(all, mon.clockProblems()...)
 	if why := mon.repair.DamageProblem(); why != "" {
 		add("damage", "the damage in %s. Start or upgrade the members that it needs. If they are lost, see remove -force and salvage in docs/recovery.md", why)

@@ -103,7 +103,7 @@ func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
 	case !live.hasQuorum(conf):
 		return "too few members answer this node"
 	}
-	return ""
+	return mon.notReadyAsSibling(conf, live)
 }
 
 // HasQuorum returns the Quorum field of Status.
