@@ -43,8 +43,8 @@ func (c *Config) discoverPod(log hclog.Logger) *kube.Pod {
 	if c.statefulSet == "" {
 		return nil
 	}
-	api := kube.API{Addr: c.kubernetesAddr, Dir: kube.AccountDir, Set: c.statefulSet}
-	pod := &kube.Pod{Set: c.statefulSet, Name: c.node.Name, Replicas: api.Replicas, Log: log.Named("kubernetes")}
+	api := kube.API{Addr: c.kubernetesAddr, Dir: kube.AccountDir, Set: c.statefulSet, DataDir: c.node.DataDir}
+	pod := &kube.Pod{Set: c.statefulSet, Name: c.node.Name, Replicas: api.Replicas, Volumes: api.Volumes, Log: log.Named("kubernetes")}
 	if !c.given("seeds") {
 		_, port, _ := net.SplitHostPort(c.node.GossipAddr) // validated when it was set
 		c.node.Seeds, c.node.Expect = pod.Discover(context.Background(), port, maxSeeds)

@@ -28,8 +28,13 @@ const (
 // them in any order.
 var errRefused = errors.New("check that it exists, and that the pod's service account may get it")
 
-// API reads one StatefulSet from the API server at Addr, with the service account in Dir.
-type API struct{ Addr, Dir, Set string }
+// API reads one StatefulSet from the API server at Addr, with the service account in Dir. DataDir is where its pods
+// keep their data.
+type API struct{ Addr, Dir, Set, DataDir string }
+
+func (a API) getSet(ctx context.Context, out any) error {
+	return a.get(ctx, "apis/apps/v1", "statefulsets/"+a.Set, out)
+}
 
 // Replicas returns the desired number of pods, which is 0 while the StatefulSet is being deleted.
 func (a API) Replicas(ctx context.Context) (int, error) {
@@ -40,7 +45,7 @@ func (a API) Replicas(ctx context.Context) (int, error) {
 			Ordinals struct{ Start int }
 		}
 	}
-	switch err := a.get(ctx, &set); {
+	switch err := a.getSet(ctx, &set); {
 	case err != nil:
 		return 0, fmt.Errorf("cannot read the StatefulSet %q: %w", a.Set, err)
 	case set.Spec.Ordinals.Start != 0:
@@ -51,8 +56,9 @@ func (a API) Replicas(ctx context.Context) (int, error) {
 	return set.Spec.Replicas, nil
 }
 
-// get decodes the StatefulSet into out. It reads the credentials each time, because Kubernetes rotates them.
-func (a API) get(ctx context.Context, out any) error {
+// get decodes a resource of the pod's namespace into out. It reads the credentials each time, because Kubernetes
+// rotates them.
+func (a API) get(ctx context.Context, group, resource string, out any) error {
 	account := map[string]string{}
 	for _, name := range []string{"namespace", "token", "ca.crt"} {
 		text, err := os.ReadFile(filepath.Join(a.Dir, name))
@@ -65,7 +71,7 @@ func (a API) get(ctx context.Context, out any) error {
 	if !roots.AppendCertsFromPEM([]byte(account["ca.crt"])) {
 		return fmt.Errorf("%s has no certificate", filepath.Join(a.Dir, "ca.crt"))
 	}
-	url := fmt.Sprintf("https://%s/apis/apps/v1/namespaces/%s/statefulsets/%s", a.Addr, account["namespace"], a.Set)
+	url := fmt.Sprintf("https://%s/%s/namespaces/%s/%s", a.Addr, group, account["namespace"], resource)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err

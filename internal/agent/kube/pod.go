@@ -27,6 +27,11 @@ const (
 	removeTimeout = 30 * time.Second
 	// fallbackSeeds is the number of pods to contact if the number of replicas is unknown.
 	fallbackSeeds = 5
+	// maxSiblings is the largest number of members in a ring.
+	maxSiblings = 1024
+	// drainTime is how long a stopping pod keeps serving, because a Service takes a moment to stop sending it callers.
+	// A preStop hook could not wait for that before Kubernetes 1.30, since the image has no sleep command.
+	drainTime = 5 * time.Second
 )
 
 // Member is the node that runs in the pod.
@@ -35,13 +40,15 @@ type Member interface {
 	Ring(context.Context) (*backend.Ring, error)
 	Remove(context.Context, backend.RemoveRequest) (*backend.RemoveReport, error)
 	Leave(context.Context) error
+	SetSiblings(names []string)
 }
 
 // Pod is one pod of a StatefulSet.
 type Pod struct {
 	Set, Name string
-	// Replicas is API.Replicas.
+	// Replicas is API.Replicas, and Volumes is API.Volumes.
 	Replicas func(context.Context) (int, error)
+	Volumes  func(context.Context) ([]Volume, error)
 	Log      hclog.Logger
 
 	expect  *int // what Discover has returned, if it was called
@@ -63,12 +70,42 @@ func (p *Pod) scaledAway(name string, replicas int) bool {
 }
 
 // founders returns the pod's expect setting. Bootstrapping takes all pods, so new or emptied volumes cannot
-// form a second ring while any pod has the first one, even if that pod is down.
-func (p *Pod) founders(replicas int) int {
-	if p.scaledAway(p.Name, replicas) {
-		return 0
+// form a second ring while any pod has the first one, even if that pod is down. If a pod that no longer
+// exists may have it, the error says so.
+func (p *Pod) founders(ctx context.Context, replicas int) (int, error) {
+	if replicas == 0 || p.scaledAway(p.Name, replicas) {
+		return 0, nil
 	}
-	return replicas
+	volumes, err := p.Volumes(ctx)
+	if errors.Is(err, errRefused) { // The Role of 0.4.0 lacks this permission.
+		return replicas, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	var leftover []string
+	for _, v := range volumes {
+		if p.scaledAway(v.Pod, replicas) {
+			leftover = append(leftover, v.Claim)
+		}
+	}
+	if len(leftover) > 0 {
+		return 0, fmt.Errorf("this pod will not bootstrap a ring, because volumes beyond the replicas may hold an earlier one: %s. "+
+			"If no other pod has a ring, return to the earlier number of replicas, or delete those volumes", strings.Join(leftover, ", "))
+	}
+	return replicas, nil
+}
+
+// siblings returns the names of the pods, or only that of this one if their number is unknown.
+func (p *Pod) siblings(replicas int) []string {
+	if replicas == 0 {
+		return []string{p.Name}
+	}
+	var names []string
+	for i := range min(replicas, maxSiblings) {
+		names = append(names, fmt.Sprintf("%s-%d", p.Set, i))
+	}
+	return names
 }
 
 // Discover returns up to limit seeds with the given port, and the expect setting. Without the API server, the
@@ -78,7 +115,7 @@ func (p *Pod) Discover(ctx context.Context, port string, limit int) (seeds []str
 	if err != nil {
 		p.Log.Warn("starting without the number of replicas", "error", err)
 	}
-	expect = p.founders(replicas)
+	expect, _ = p.founders(ctx, replicas) // Follow reports the error if the pod finds no ring.
 	p.expect = &expect
 	if replicas == 0 {
 		replicas = fallbackSeeds
@@ -102,9 +139,13 @@ func (p *Pod) Problem() string {
 func (p *Pod) Follow(ctx context.Context, m Member, observe func(replicas int)) error {
 	var asked time.Time
 	var epoch uint64
+	siblings := p.siblings(0)
+	m.SetSiblings(siblings)
 	for answered := time.Now(); pause(ctx); {
+		m.SetSiblings(siblings) // The node may have been replaced.
 		status := m.Health()
-		if status.RingID != "" && status.Alive == status.Members && status.Epoch == epoch && time.Since(asked) < idleInterval {
+		calm := status.RingID != "" && status.Alive == status.Members && status.Problems == nil
+		if calm && status.Epoch == epoch && time.Since(asked) < idleInterval {
 			continue
 		}
 		asked, epoch = time.Now(), status.Epoch
@@ -116,11 +157,20 @@ func (p *Pod) Follow(ctx context.Context, m Member, observe func(replicas int)) 
 			continue
 		}
 		answered = asked
-		p.problem.Store(nil)
 		observe(replicas)
-		if want := p.founders(replicas); status.RingID == "" && p.expect != nil && want != 0 && want != *p.expect {
-			return fmt.Errorf("there is no ring yet, and the StatefulSet %q now has %d replicas; exiting to restart with that number", p.Set, replicas)
+		siblings = p.siblings(replicas)
+		m.SetSiblings(siblings)
+		if status.RingID == "" && p.expect != nil {
+			want, err := p.founders(ctx, replicas)
+			if err != nil {
+				p.problem.Store(new(err.Error()))
+				continue
+			}
+			if want != 0 && want != *p.expect {
+				return fmt.Errorf("there is no ring yet, and the StatefulSet %q now has %d replicas; exiting to restart with that number", p.Set, replicas)
+			}
 		}
+		p.problem.Store(nil)
 		if status.Alive < status.Members {
 			if err := p.removeScaledAway(ctx, m, replicas); err != nil && ctx.Err() == nil {
 				p.problem.Store(new(err.Error()))
@@ -153,13 +203,17 @@ func (p *Pod) removeScaledAway(ctx context.Context, m Member, replicas int) erro
 	return nil
 }
 
-// Stop leaves the ring if the pod is stopping because it was scaled away. In doubt the member keeps its place,
-// since the others can still remove it. Only the pod's grace period limits the leave.
+// Stop waits for callers to move to other pods, and then leaves the ring if the pod is stopping because it was scaled
+// away. In doubt the member keeps its place, since the others can still remove it. Only the pod's grace period limits
+// the leave.
 func (p *Pod) Stop(ctx context.Context, m Member) {
 	began := time.Now()
 	replicas, err := p.Replicas(ctx)
 	for err != nil && !errors.Is(err, errRefused) && time.Since(began) < stopPatience && pause(ctx) {
 		replicas, err = p.Replicas(ctx)
+	}
+	if allStop := err == nil && replicas == 0; !allStop && m.Health().RingID != "" {
+		sleep(ctx, drainTime-time.Since(began))
 	}
 	if err != nil {
 		p.Log.Warn("keeping this member's place in the ring", "because", err)
@@ -193,9 +247,13 @@ func (p *Pod) Stop(ctx context.Context, m Member) {
 
 // pause waits for pollInterval, and reports whether ctx is still live.
 func pause(ctx context.Context) bool {
+	sleep(ctx, pollInterval)
+	return ctx.Err() == nil
+}
+
+func sleep(ctx context.Context, d time.Duration) {
 	select {
-	case <-time.After(pollInterval):
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
-	return ctx.Err() == nil
 }

@@ -19,10 +19,14 @@ type member struct {
 	ring    backend.Ring
 	removed []string
 	left    bool
+	// siblings is the last argument of SetSiblings.
+	siblings []string
 }
 
 func (m *member) Health() *backend.Status                     { return &m.status }
 func (m *member) Ring(context.Context) (*backend.Ring, error) { return &m.ring, nil }
+
+func (m *member) SetSiblings(names []string) { m.siblings = names }
 
 func (m *member) Remove(_ context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
 	m.removed = req.Names
@@ -42,7 +46,7 @@ var errUnreachable = errors.New("unreachable")
 
 // newPod returns the pod chord-3, whose API server gives each answer in turn, and repeats the last.
 func newPod(answers ...any) *Pod {
-	return &Pod{Set: "chord", Name: "chord-3", Log: hclog.NewNullLogger(), Replicas: func(context.Context) (int, error) {
+	return &Pod{Set: "chord", Name: "chord-3", Log: hclog.NewNullLogger(), Volumes: volumes(nil), Replicas: func(context.Context) (int, error) {
 		replicas, _ := answers[0].(int)
 		err, _ := answers[0].(error)
 		if len(answers) > 1 {
@@ -50,6 +54,26 @@ func newPod(answers ...any) *Pod {
 		}
 		return replicas, err
 	}}
+}
+
+// volumes returns a Pod.Volumes that lists a claim for each pod, or fails.
+func volumes(err error, pods ...string) func(context.Context) ([]Volume, error) {
+	return func(context.Context) (all []Volume, _ error) {
+		for _, pod := range pods {
+			all = append(all, Volume{Claim: "data-" + pod, Pod: pod})
+		}
+		return all, err
+	}
+}
+
+func TestStopWaitsForTheService(t *testing.T) {
+	for answer, want := range map[any]time.Duration{4: drainTime, errRefused: drainTime, 0: 0, 3: drainTime + time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			newPod(answer).Stop(t.Context(), &member{status: backend.Status{RingID: "ring"}})
+			require.Equal(t, want, time.Since(began), answer)
+		})
+	}
 }
 
 func TestStop(t *testing.T) {
@@ -106,4 +130,25 @@ func TestBootstrapWaitsForTheAPIServer(t *testing.T) {
 	_, expect = p.Discover(t.Context(), "7946", 2)
 	require.Equal(t, 4, expect)
 	require.NoError(t, follow(t, p, &member{}))
+}
+
+func TestLeftoverVolumesBlockOnlyABootstrap(t *testing.T) {
+	p := newPod(4)
+	p.Volumes = volumes(nil, "chord-0", "chord-5", "chord-b-7")
+	_, expect := p.Discover(t.Context(), "7946", 2)
+	require.Zero(t, expect)
+	require.NoError(t, follow(t, p, &member{}))
+	require.Contains(t, p.Problem(), "earlier one: data-chord-5.")
+
+	joined := &member{status: backend.Status{RingID: "ring"}}
+	require.NoError(t, follow(t, p, joined))
+	require.Empty(t, p.Problem())
+	require.Equal(t, []string{"chord-0", "chord-1", "chord-2", "chord-3"}, joined.siblings)
+
+	p.Volumes = volumes(errUnreachable)
+	require.NoError(t, follow(t, p, &member{}))
+	for _, err := range []error{nil, errRefused} {
+		p.Volumes = volumes(err, "chord-0")
+		require.ErrorContains(t, follow(t, p, &member{}), "restart", err)
+	}
 }
