@@ -1,6 +1,10 @@
 # The number of members. 0 stops the ring and keeps its data.
 replicas: 3
 
+# The name of the StatefulSet, from which all other names derive. The default is the release's name, or RELEASE-chord
+# if a parent chart of Vault or OpenBao uses that itself. Changing it starts a new, empty ring.
+fullnameOverride: ""
+
 image:
   repository: chord-plugin
   # The default is the chart's appVersion.
@@ -9,7 +13,7 @@ image:
   # Names of Secrets.
   pullSecrets: []
 
-# Each member's volume. Kubernetes does not allow changing these values after the installation.
+# Each member's volume. To change the size later, see docs/kubernetes.md.
 storage:
   size: 10Gi
   className: ""
@@ -20,7 +24,7 @@ resources:
 # Spread the pods, and the copies of each key, over zones. This needs Kubernetes 1.35.
 zones: false
 
-# The chart generates each of the next three secrets, unless you name your own.
+# The chart generates each of the next three secrets, unless you name your own. With helm template or Argo CD, you must.
 tls:
   # A Secret with chord-ca.pem, node.pem and node-key.pem.
   existingSecret: ""
@@ -54,12 +58,12 @@ backup:
   recipients: []
 
 # Further settings of the agent, such as log_level. An empty string unsets one.
-# ring_name defaults to RELEASE.NAMESPACE.
+# ring_name defaults to NAME.NAMESPACE.
 settings:
   # A member must not be removed just because its volume is slow to reattach.
   dead_member_reap_after: 1h
 
-# The Service RELEASE-client, which leads to the ready pods.
+# The Service NAME-client, which leads to the ready pods.
 service:
   type: ClusterIP
   annotations: {}
@@ -81,6 +85,9 @@ networkPolicy:
 # How long a pod that is scaled away may take to hand over its keys. Other pods stop within seconds.
 terminationGracePeriodSeconds: 3600
 
+# On OpenShift, the chart leaves out the IDs 65532 below. "auto" looks for its API, and at global.openshift.
+openshift: auto
+# Helm merges your entries into these. Set one to null to remove it.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -96,7 +103,7 @@ podLabels: {}
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
-# The default prefers a different node for each pod.
+# Unless you set podAntiAffinity, each pod prefers a different node.
 affinity: {}
 extraEnv: []
 extraVolumes: []

@@ -9,6 +9,8 @@ spec:
   # A budget counts pods, not zones, so this is 1 in a larger ring too. While a zone is down, it blocks
   # all evictions of the remaining members.
   maxUnavailable: 1
+  # Pods without a quorum are not ready, and would otherwise block the drains of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app: chord}
 ---
@@ -26,6 +28,8 @@ metadata:
 rules:
   # A pod reads the number of replicas to tell a scale-down from a restart.
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [chord], verbs: [get]}
+  # A pod bootstraps no ring while the volumes of an earlier one remain.
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

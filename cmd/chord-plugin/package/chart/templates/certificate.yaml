@@ -1,13 +1,15 @@
+{{- $name := include "chord.name" . -}}
 {{- with .Values.tls.issuerRef }}
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: {{ $.Release.Name }}
-  labels: {app: {{ $.Release.Name }}}
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app: {{ $name }}}
 spec:
-  secretName: {{ $.Release.Name }}-tls
+  secretName: {{ $name }}-tls
   issuerRef: {{- toYaml . | nindent 4 }}
-  commonName: {{ $.Release.Name }}
+  commonName: {{ $name }}
   dnsNames: {{- include "chord.dnsNames" $ | splitList "," | toYaml | nindent 4 }}
   ipAddresses: [127.0.0.1]
   usages: [digital signature, server auth, client auth]

@@ -1,7 +1,10 @@
+{{- $name := include "chord.name" . -}}
 {{- /* These are the mistakes that the schema cannot see, or cannot explain. */}}
 {{- $v := .Values }}
-{{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" .Release.Name) }}
-{{- fail "the release name becomes the name of a Service; use up to 52 lowercase letters, digits and hyphens, starting with a letter" }}
+{{- if eq (toString $v.enabled) "false" }}
+{{- fail "enabled: only a parent chart can leave this one out; name the value in the condition of its dependency" }}
+{{- else if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" $name) }}
+{{- fail (printf "%q cannot be the name of a Service and a StatefulSet; use up to 52 lowercase letters, digits and hyphens, starting with a letter, in the release name or fullnameOverride" $name) }}
 {{- else if and $v.tls.existingSecret (or $v.tls.issuerRef $v.tls.extraNames) }}
 {{- fail "tls.existingSecret: conflicts with tls.issuerRef and tls.extraNames; remove it or them" }}
 {{- else if and $v.tls.issuerRef (not $v.tls.issuerRef.name) }}
@@ -21,9 +24,14 @@
 {{- else if ($v.podLabels).app }}
 {{- fail "podLabels.app: the chart selects its pods by this label; choose another" }}
 {{- end }}
+{{- range $v.extraEnv }}
+{{- if eq (toString .name) "CHORD_HTTP_TLS_CA" }}
+{{- fail "extraEnv: with CHORD_HTTP_TLS_CA no pod becomes ready, because a kubelet has no client certificate; use ACL tokens and networkPolicy.apiFrom instead" }}
+{{- end }}
+{{- end }}
 
 {{- /* Pods that all get new volumes would bootstrap a second ring beside the one on the remaining volumes. */}}
-{{- $claim := printf "data-%s-%%d" .Release.Name }}
+{{- $claim := printf "data-%s-%%d" $name }}
 {{- $next := printf $claim (int $v.replicas) }}
 {{- if and $v.replicas (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $next) }}
 {{- $kept := false }}

@@ -1,18 +1,20 @@
+{{- $name := include "chord.name" . -}}
 {{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
-  labels: {app: {{ .Release.Name }}}
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app: {{ $name }}}
 spec:
   podSelector:
-    matchLabels: {app: {{ .Release.Name }}}
+    matchLabels: {app: {{ $name }}}
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: 7946}, {port: 7946, protocol: UDP}, {port: 7947}]
       from:
         - podSelector:
-            matchLabels: {app: {{ .Release.Name }}}
+            matchLabels: {app: {{ $name }}}
         {{- with .Values.networkPolicy.meshFrom }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

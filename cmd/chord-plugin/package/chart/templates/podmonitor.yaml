@@ -1,20 +1,22 @@
+{{- $name := include "chord.name" . -}}
 {{- if .Values.metrics.podMonitor }}
 {{- $tls := include "chord.tls" . | fromYaml }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{- merge (dict) (.Values.metrics.podMonitorLabels | default dict) (dict "app" .Release.Name) | toYaml | nindent 4 }}
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {{- merge (dict) (.Values.metrics.podMonitorLabels | default dict) (dict "app" $name) | toYaml | nindent 4 }}
 spec:
-  # The job is named after the release. The supplied alerts expect "chord".
+  # The job is named after the StatefulSet. The supplied alerts expect "chord".
   jobLabel: app
   selector:
-    matchLabels: {app: {{ .Release.Name }}}
+    matchLabels: {app: {{ $name }}}
   podMetricsEndpoints:
     - port: metrics
       scheme: https
       tlsConfig:
-        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ $name }}.{{ .Release.Namespace }}.svc
         ca:
           secret: {name: {{ quote $tls.secret }}, key: {{ $tls.ca }}}
 {{- end }}

@@ -1,8 +1,10 @@
+{{- $name := include "chord.name" . -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Release.Name }}
-  labels: {app: {{ .Release.Name }}}
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app: {{ $name }}}
   {{- with .Values.serviceAccountAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -10,17 +12,21 @@ metadata:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ .Release.Name }}
-  labels: {app: {{ .Release.Name }}}
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app: {{ $name }}}
 rules:
   # A pod reads the number of replicas to tell a scale-down from a restart.
-  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ .Release.Name }}], verbs: [get]}
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get]}
+  # A pod bootstraps no ring while the volumes of an earlier one remain.
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ .Release.Name }}
-  labels: {app: {{ .Release.Name }}}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .Release.Name }}}
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app: {{ $name }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ .Release.Name }}}
+  - {kind: ServiceAccount, name: {{ $name }}}

@@ -5,6 +5,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ .name }}-{{ .suffix }}
+  namespace: {{ quote .namespace }}
   labels: {app: {{ .name }}}
   annotations:
     helm.sh/resource-policy: keep
@@ -12,7 +13,7 @@ data:
   {{- toYaml .data | nindent 2 }}
 {{- end }}
 
-{{- $name := .Release.Name }}
+{{- $name := include "chord.name" . }}
 {{- $old := dict }}
 {{- range list "gossip" "token" "ca" "tls" }}
 {{- $_ := set $old . ((lookup "v1" "Secret" $.Release.Namespace (print $name "-" .)).data | default dict) }}
@@ -47,6 +48,12 @@ data:
 {{- $_ := set (set $new "ca" $ca) "tls" $tls }}
 {{- end }}
 
+{{- /* Every cluster answers with a list, also for a namespace that does not exist yet. */}}
+{{- if and $new (not (lookup "v1" "ServiceAccount" .Release.Namespace "default")) (not (lookup "v1" "Secret" .Release.Namespace "")) }}
+{{- $values := keys (omit $new "ca") | sortAlpha | join ".existingSecret, " }}
+{{- fail (printf "without access to the cluster, each rendering would replace the ring's secrets and lock out its clients; create Secrets and set %s.existingSecret (see docs/kubernetes.md), or preview an installation with --dry-run=server" $values) }}
+{{- end }}
+
 {{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- range $suffix, $kept := dict "gossip" $old.gossip "token" $old.token "tls" (or $old.tls $old.ca) }}
 {{- if and (get $new $suffix) (not $kept) }}
@@ -57,6 +64,6 @@ data:
 
 {{- range $suffix, $data := $new }}
 {{- if $data }}
-{{- include "chord.secret" (dict "name" $name "suffix" $suffix "data" $data) }}
+{{- include "chord.secret" (dict "name" $name "namespace" $.Release.Namespace "suffix" $suffix "data" $data) }}
 {{- end }}
 {{- end }}

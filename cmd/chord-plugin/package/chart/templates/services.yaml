@@ -1,13 +1,15 @@
+{{- $name := include "chord.name" . -}}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
-  labels: {app: {{ .Release.Name }}}
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app: {{ $name }}}
 spec:
   clusterIP: None
   # Members must find each other before they are ready, and while they leave.
   publishNotReadyAddresses: true
-  selector: {app: {{ .Release.Name }}}
+  selector: {app: {{ $name }}}
   ports:
     - {name: http, port: 8500}
     - {name: gossip, port: 7946}
@@ -17,8 +19,9 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-client
-  labels: {app: {{ .Release.Name }}}
+  name: {{ $name }}-client
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app: {{ $name }}}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -26,6 +29,6 @@ spec:
   type: {{ .Values.service.type }}
   # An interactive transaction lives at one agent.
   sessionAffinity: ClientIP
-  selector: {app: {{ .Release.Name }}}
+  selector: {app: {{ $name }}}
   ports:
     - {name: https, port: 8500}

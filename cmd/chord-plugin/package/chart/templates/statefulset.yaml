@@ -1,4 +1,4 @@
-{{- $name := .Release.Name }}
+{{- $name := include "chord.name" . }}
 {{- $v := .Values }}
 {{- $tls := include "chord.tls" . | fromYaml }}
 {{- $backupVolume := or $v.backup.volume $v.backup.size }}
@@ -24,12 +24,25 @@
   "snapshot_recipients" $v.backup.recipients) }}
 {{- end }}
 {{- range $key, $value := $v.settings }}
-{{- $_ := set $settings $key $value }}
+{{- /* YAML reads an unquoted off as false. */}}
+{{- $off := and (has $key (list "dead_member_reap_after" "log_level")) (eq (toString $value) "false") }}
+{{- $_ := set $settings $key (ternary "off" $value $off) }}
+{{- end }}
+{{- /* OpenShift assigns the IDs, and rejects a pod that asks for others. */}}
+{{- $security := deepCopy ($v.podSecurityContext | default dict) }}
+{{- $detected := or (.Capabilities.APIVersions.Has "security.openshift.io/v1") (eq (toString ($v.global).openshift) "true") }}
+{{- if kindIs "bool" $v.openshift | ternary $v.openshift $detected }}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- if eq (int (get $security .)) 65532 }}
+{{- $_ := unset $security . }}
+{{- end }}
+{{- end }}
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
   labels: {app: {{ $name }}}
 spec:
   serviceName: {{ $name }}
@@ -51,8 +64,8 @@ spec:
       enableServiceLinks: false
       # Only a pod that is scaled away needs this time, to hand over its keys.
       terminationGracePeriodSeconds: {{ $v.terminationGracePeriodSeconds }}
-      securityContext: {{- toYaml $v.podSecurityContext | nindent 8 }}
-      {{- range $key, $value := pick $v "priorityClassName" "nodeSelector" "tolerations" "affinity" }}
+      securityContext: {{- toYaml $security | nindent 8 }}
+      {{- range $key, $value := pick $v "priorityClassName" "nodeSelector" "tolerations" }}
       {{- if $value }}
       {{- dict $key $value | toYaml | nindent 6 }}
       {{- end }}
@@ -75,8 +88,11 @@ spec:
           labelSelector:
             matchLabels: {app: {{ $name }}}
       {{- end }}
-      {{- if not $v.affinity }}
       affinity:
+        {{- with $v.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if not (hasKey ($v.affinity | default dict) "podAntiAffinity") }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -84,7 +100,7 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels: {app: {{ $name }}}
-      {{- end }}
+        {{- end }}
       containers:
         - name: agent
           image: {{ print $v.image.repository ":" ($v.image.tag | default .Chart.AppVersion) | quote }}
