@@ -23,13 +23,14 @@ const manifestHeader = `# A ring of three members. "Without Helm" in docs/kubern
 
 // plainValues keep secrets out of the manifests. A ring name or a NetworkPolicy would lock out the mesh clients
 // of a ring that was deployed without them.
-const plainValues = "tls.existingSecret=chord-tls,gossip.existingSecret=chord-gossip,token.existingSecret=chord-token," +
-	"token.optional=true,settings.ring_name=,networkPolicy.enabled=false"
+const plainValues = ownSecrets + ",token.optional=true,settings.ring_name=,networkPolicy.enabled=false"
+
+const ownSecrets = "tls.existingSecret=chord-tls,gossip.existingSecret=chord-gossip,token.existingSecret=chord-token"
 
 func TestManifests(t *testing.T) {
 	for file, values := range map[string]string{"chord-plugin.yaml": "zones=true", "chord-plugin-no-zones.yaml": "zones=false"} {
 		want := run(t, "helm", "template", "chord", chart, "-n", "elsewhere", "--set", plainValues, "--set", values)
-		want = manifestHeader + strings.TrimPrefix(regexp.MustCompile(`(?m)^(# Source: .*)?\n`).ReplaceAllString(want, ""), "---\n")
+		want = manifestHeader + strings.TrimPrefix(regexp.MustCompile(`(?m)^(# Source: .*|  namespace: "elsewhere")?\n`).ReplaceAllString(want, ""), "---\n")
 		require.NotContains(t, want, "kind: Secret")
 		require.NotContains(t, want, "elsewhere")
 		if *rewrite {
@@ -54,10 +55,66 @@ func TestInvalidValues(t *testing.T) {
 		"backup.url=s3://b,backup.recipients={x}":   "recipients",
 		"backup.credentialsSecret=s3":               "requires backup.url",
 		"tls.existingSecret=a,tls.issuerRef.name=b": "tls.existingSecret",
+		"enabled=false":                             "parent chart",
+		"fullnameOverride=Ring":                     "fullnameOverride",
+		"settings.zone=false":                       "zone",
+		"extraEnv[0].name=CHORD_HTTP_TLS_CA":        "client certificate",
 		"podLabels.app=other":                       "podLabels.app",
 	} {
-		_, err := try("", "helm", "template", "chord", chart, "--set", values)
+		_, err := try("", "helm", "template", "chord", chart, "--set", strings.TrimPrefix(ownSecrets, "tls.existingSecret=chord-tls,"),
+			"--set", "tls.issuerRef.name=ca", "--set", values)
 		require.ErrorContains(t, err, named, values)
+	}
+}
+
+// TestRenderingGeneratesNoSecret covers tools that render the chart without a cluster, and apply each result.
+func TestRenderingGeneratesNoSecret(t *testing.T) {
+	_, err := try("", "helm", "template", "chord", chart)
+	require.ErrorContains(t, err, "set gossip.existingSecret, tls.existingSecret, token.existingSecret")
+	_, err = try("", "helm", "template", "chord", chart, "--set", "tls.issuerRef.name=ca,gossip.existingSecret=gossip")
+	require.ErrorContains(t, err, "set token.existingSecret")
+}
+
+func render(t *testing.T, flags ...string) string {
+	return run(t, append([]string{"helm", "template", "chord", chart, "-n", "prod", "--set", ownSecrets}, flags...)...)
+}
+
+func TestOpenShiftAssignsTheUser(t *testing.T) {
+	const api = "--api-versions=security.openshift.io/v1"
+	require.Contains(t, render(t), "runAsUser: 65532")
+	require.Contains(t, render(t, api, "--set=openshift=false"), "runAsUser: 65532")
+	require.Contains(t, render(t, api, "--set=podSecurityContext.runAsUser=1000"), "runAsUser: 1000")
+	for _, flag := range []string{api, "--set=openshift=true", "--set=global.openshift=true"} {
+		out := render(t, flag)
+		require.NotContains(t, out, "65532", flag)
+		require.Contains(t, out, "runAsNonRoot: true", flag)
+	}
+}
+
+func TestOnlyAnAntiAffinityReplacesTheDefault(t *testing.T) {
+	const terms = `{"preferredDuringSchedulingIgnoredDuringExecution": []}`
+	pinned := render(t, `--set-json=affinity.nodeAffinity=`+terms)
+	require.Contains(t, pinned, "nodeAffinity:")
+	require.Contains(t, pinned, "kubernetes.io/hostname")
+	require.NotContains(t, render(t, `--set-json=affinity.podAntiAffinity=`+terms), "kubernetes.io/hostname")
+}
+
+func TestAsDependency(t *testing.T) {
+	for _, c := range []struct{ parent, release, values, name string }{
+		{"vault", "vault", "enabled=true", "vault-chord"},
+		{"openbao", "my-openbao", "enabled=true", "my-openbao-chord"},
+		{"vault", "vault", "fullnameOverride=store", "store"},
+		{"wrapper", "wrapper", "enabled=true", "wrapper"}, // as in 0.4.0
+	} {
+		dir := t.TempDir()
+		require.NoError(t, os.CopyFS(dir+"/charts/chord-plugin", os.DirFS(chart)))
+		require.NoError(t, writeFiles(dir, map[string][]byte{"Chart.yaml": []byte("{apiVersion: v2, version: 1.0.0, name: " + c.parent +
+			", dependencies: [{name: chord-plugin, version: '*', alias: ring, condition: ring.enabled}]}")}))
+		values := "ring." + strings.ReplaceAll(ownSecrets+",metrics.podMonitor=true,"+c.values, ",", ",ring.")
+		out := run(t, "helm", "template", c.release, dir, "-n", "prod", "--set", values)
+		require.Contains(t, out, `CHORD_STATEFULSET, value: "`+c.name+`"`)
+		named := regexp.MustCompile(`(?m)^metadata:\n  name: ` + c.name + `(-client)?\n  namespace: "prod"$`)
+		require.Len(t, named.FindAllString(out, -1), strings.Count(out, "\nkind: "), "every object has the name and the namespace")
 	}
 }
 
@@ -66,6 +123,7 @@ func TestOptionalValues(t *testing.T) {
 	out := run(t, "helm", "template", "kv", chart, "-n", "prod", "-f", "testdata/values.yaml")
 	for _, want := range []string{
 		`CHORD_MAX_VALUE_SIZE, value: "8388608"`, `CHORD_MAX_RING_LEVEL, value: "3"`, `CHORD_UI, value: "false"`,
+		`CHORD_DEAD_MEMBER_REAP_AFTER, value: "off"`,
 		`CHORD_HTTP_HOSTS, value: "a,b"`, `CHORD_RING_NAME, value: "kv.prod"`,
 		`CHORD_SNAPSHOT_DIR, value: "s3://backups/kv"`, `CHORD_SNAPSHOT_RECIPIENTS, value: "age1`, `secretRef: {name: "s3"}`,
 		"kind: Certificate", "*.kv.prod.svc.example.org", `CHORD_TLS_CA, value: "/tls/ca.crt"`,

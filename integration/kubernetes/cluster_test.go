@@ -16,6 +16,11 @@ import (
 
 func TestCluster(t *testing.T) {
 	startControlPlane(t)
+	t.Run("sidecar", testSidecarValues)
+	t.Run("rollout", testRollout)
+	t.Run("upgrade", testChartUpgrade)
+	t.Run("repair", testRepair)
+	t.Run("disaster", testDisaster)
 	t.Run("scale", testScale)
 	t.Run("single", testSingleMember)
 	t.Run("interrupted", testInterruptedLeave)
@@ -32,11 +37,13 @@ func testScale(t *testing.T) {
 	_, metrics := r.request("GET", 9500, "/metrics", "", "")
 	require.Contains(t, metrics, "chord_problems")
 
-	r.upgrade("replicas=5")
-	r.settle(5)
-	require.False(t, r.logged("received signal"), "scaling restarted a pod")
-	r.upgrade("replicas=3")
-	require.Equal(t, founders, r.settle(3))
+	r.whileWriting(func() {
+		r.upgrade("replicas=5")
+		r.settle(5)
+		require.False(t, r.logged("received signal"), "scaling restarted a pod")
+		r.upgrade("replicas=3")
+		require.Equal(t, founders, r.settle(3))
+	})
 	r.awaitLog("member has left the ring")
 
 	// On the leftover volumes, one member is killed before it can leave, and an operator makes the other leave.
@@ -101,13 +108,12 @@ func testReplaceVolumes(t *testing.T) {
 	})
 }
 
-// No kind of restart changes the members or the secrets, or brings a deleted token back.
+// Installing again changes neither the members nor the secrets, and does not bring a deleted token back.
 func testRestarts(t *testing.T) {
 	r := newRelease(t, "restarts")
 	r.install("")
 	members := r.settle(3)
-	secrets := func() []any { return []any{r.secret("ca"), r.secret("gossip"), r.secret("token")} }
-	before, deleted, certificate := secrets(), r.token, r.secret("tls")
+	secrets, deleted := r.secrets(), r.token
 
 	var first, second struct{ AccessorID, SecretID string }
 	r.api("GET", "/v1/acl/token/self", "", &first)
@@ -125,28 +131,12 @@ func testRestarts(t *testing.T) {
 	require.NoError(t, call("POST", "/api/v1/namespaces/restarts/persistentvolumeclaims", leftover, nil))
 	_, refusal := try("", "helm", "install", "other", chart, "-n", r.namespace, "--set", "replicas=1")
 	require.ErrorContains(t, refusal, "would bootstrap a new ring")
-	r.upgrade("image.tag=next,tls.extraNames={kv.example.com}")
-	require.Equal(t, members, r.settle(3))
-	require.NotEqual(t, certificate["node.pem"], r.secret("tls")["node.pem"])
-	certificate = r.secret("tls")
-
-	await(t, "an eviction", func(context.Context) error {
-		eviction := object{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": object{"name": "chord-2"}}
-		return call("POST", "/api/v1/namespaces/restarts/pods/chord-2/eviction", eviction, nil)
-	})
-	require.Equal(t, members, r.settle(3))
-
-	r.upgrade("replicas=0")
-	r.awaitPods(0)
-	r.upgrade("replicas=3")
-	require.Equal(t, members, r.settle(3))
 
 	r.run("helm uninstall chord")
 	r.awaitPods(0)
-	r.install("--set tls.extraNames={kv.example.com}")
+	r.install("")
 	require.Equal(t, members, r.settle(3))
-	require.Equal(t, before, secrets())
-	require.Equal(t, certificate, r.secret("tls"))
+	require.Equal(t, secrets, r.secrets())
 	r.requireDenied(deleted)
 
 	// The manual issues the certificates of mesh clients from the chart's CA.

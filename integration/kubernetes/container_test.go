@@ -31,8 +31,10 @@ type pod struct {
 		SecurityContext              struct{ RunAsUser int }
 		Volumes                      []volume
 		Containers                   [1]struct {
-			Args []string
-			Env  []struct {
+			Image   string
+			Args    []string
+			EnvFrom []struct{ SecretRef struct{ Name string } }
+			Env     []struct {
 				Name, Value string
 				ValueFrom   struct {
 					FieldRef     *struct{ FieldPath string }
@@ -70,6 +72,10 @@ func (p *pod) path(resource, name string) string {
 	return "/api/v1/namespaces/" + p.Metadata.Namespace + "/" + resource + "/" + name
 }
 
+func (p *pod) released() bool {
+	return strings.HasPrefix(p.Spec.Containers[0].Image, releasedImage+":")
+}
+
 // prepareVolume returns the directory of a volume. That of a claim is in use for as long as the claim exists.
 func (p *pod) prepareVolume(base string, v volume) (dir string, err error) {
 	dir = filepath.Join(base, p.Metadata.UID, v.Name)
@@ -77,7 +83,8 @@ func (p *pod) prepareVolume(base string, v volume) (dir string, err error) {
 	switch {
 	case v.PersistentVolumeClaim != nil:
 		var claim struct{ Metadata metadata }
-		err = call("GET", p.path("persistentvolumeclaims", v.PersistentVolumeClaim.ClaimName), nil, &claim)
+		bound := object{"status": object{"phase": "Bound"}}
+		err = call("PATCH", p.path("persistentvolumeclaims", v.PersistentVolumeClaim.ClaimName)+"/status", bound, &claim)
 		if dir = filepath.Join(base, claim.Metadata.UID); !claim.Metadata.DeletionTimestamp.IsZero() {
 			err = errors.New("the claim is being deleted")
 		}
@@ -103,6 +110,15 @@ func (p *pod) command(ip string) (env, args []string, err error) {
 		fields["metadata.labels['"+key+"']"] = value
 	}
 	env = []string{"PATH=" + os.Getenv("PATH"), "KUBERNETES_SERVICE_HOST=" + controlIP, "KUBERNETES_SERVICE_PORT=6443"}
+	for _, from := range p.Spec.Containers[0].EnvFrom {
+		data, err := readSecret(m.Namespace, from.SecretRef.Name)
+		if err != nil {
+			return nil, nil, err
+		}
+		for name, value := range data {
+			env = append(env, name+"="+string(value))
+		}
+	}
 	var defined []string
 	for _, v := range p.Spec.Containers[0].Env {
 		value := strings.NewReplacer(defined...).Replace(v.Value)
@@ -161,8 +177,12 @@ func (c *container) start(p *pod, root string, volumes map[string]string, log io
 	if err := errors.Join(err, writeFiles(root, map[string][]byte{"etc/resolv.conf": resolver, "etc/hosts": []byte("127.0.0.1 localhost\n"), "usr/bin/chord-plugin": nil})); err != nil {
 		return err
 	}
+	binary := agentBinary
+	if p.released() {
+		binary = releasedBinary
+	}
 	sandbox := []string{"--net", "--mount", "sh", "-ec", sandboxScript, c.name,
-		root, agentBinary, fmt.Sprint(p.Spec.SecurityContext.RunAsUser), c.ip, c.mac, fmt.Sprint("pod", lastLink.Add(1))}
+		root, binary, fmt.Sprint(p.Spec.SecurityContext.RunAsUser), c.ip, c.mac, fmt.Sprint("pod", lastLink.Add(1))}
 	for _, m := range p.Spec.Containers[0].VolumeMounts {
 		sandbox = append(sandbox, volumes[m.Name], m.MountPath, map[bool]string{true: "ro", false: "rw"}[m.ReadOnly])
 	}

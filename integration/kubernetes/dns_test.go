@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
@@ -35,6 +36,32 @@ func endpoints(namespace, service, pod string) (all []netip.Addr, err error) {
 		}
 	}
 	return all, err
+}
+
+// dnsCacheTime is how long a cluster's DNS may keep an answer, according to the documentation of StatefulSets.
+const dnsCacheTime = 30 * time.Second
+
+// cachedNamespaces holds the namespaces whose answers are cached, and dnsCache a cachedAnswer by name. The cache
+// would only slow the other tests down.
+var cachedNamespaces, dnsCache sync.Map
+
+type cachedAnswer struct {
+	addrs   []netip.Addr
+	expires time.Time
+}
+
+// cachedEndpoints is endpoints behind the cache, which also keeps the lack of an address.
+func cachedEndpoints(namespace, service, pod string) ([]netip.Addr, error) {
+	name := [3]string{namespace, service, pod}
+	_, caches := cachedNamespaces.Load(namespace)
+	if old, ok := dnsCache.Load(name); caches && ok && time.Now().Before(old.(cachedAnswer).expires) {
+		return old.(cachedAnswer).addrs, nil
+	}
+	addrs, err := endpoints(namespace, service, pod)
+	if err == nil {
+		dnsCache.Store(name, cachedAnswer{addrs, time.Now().Add(dnsCacheTime)})
+	}
+	return addrs, err
 }
 
 // serveDNS resolves the names of Services and their pods until the test ends.
@@ -68,7 +95,7 @@ func answer(m dnsmessage.Message) *dnsmessage.Message {
 	if name == nil || q.Type != dnsmessage.TypeA {
 		return &m
 	}
-	addrs, err := endpoints(name[3], name[2], name[1])
+	addrs, err := cachedEndpoints(name[3], name[2], name[1])
 	if err != nil {
 		m.RCode = dnsmessage.RCodeServerFailure
 	}

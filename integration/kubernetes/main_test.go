@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,10 +26,14 @@ const (
 	pollInterval = 400 * time.Millisecond
 	stepTimeout  = 3 * time.Minute
 
-	agentVariable = "ISOLATED_AGENT"
+	agentVariable    = "ISOLATED_AGENT"
+	releasedVariable = "ISOLATED_RELEASED_AGENT"
+
+	// A pod with the image releasedImage runs releasedBinary.
+	releasedImage = "released"
 )
 
-var agentBinary = os.Getenv(agentVariable)
+var agentBinary, releasedBinary = os.Getenv(agentVariable), os.Getenv(releasedVariable)
 
 func TestMain(m *testing.M) {
 	if agentBinary != "" {
@@ -50,20 +55,39 @@ func runIsolated() error {
 	if err != nil {
 		return err
 	}
+	released, err := buildReleased(agent)
+	if err != nil {
+		return err
+	}
 	cmd := exec.Command("unshare", append([]string{"--map-root-user", "--net"}, os.Args...)...)
-	cmd.Env = append(process.MinimalEnv(home), agentVariable+"="+agent)
+	cmd.Env = append(process.MinimalEnv(home), agentVariable+"="+agent, releasedVariable+"="+released)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd.Run()
 }
 
+// buildReleased returns the agent of 0.4.0, or fallback if the Git history lacks that release.
+func buildReleased(fallback string) (string, error) {
+	const root, target = "../..", "bin/released/0.4.0"
+	if out, err := exec.Command("make", "-C", root, target).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("make %s: %w\n%s", target, err, out)
+	}
+	if _, err := os.Stat(filepath.Join(root, target)); err != nil {
+		fmt.Println("the Git history lacks 0.4.0, so its chart runs the current agent")
+		return fallback, nil
+	}
+	return filepath.Abs(filepath.Join(root, target))
+}
+
 // try runs a program, and returns its standard output. The error includes its standard error.
-func try(dir string, args ...string) (string, error) {
+func try(dir string, args ...string) (string, error) { return tryWithInput("", dir, args...) }
+
+func tryWithInput(input, dir string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir, cmd.Stdin, cmd.Stderr = dir, strings.NewReader(input), &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		err = fmt.Errorf("%w: %s", err, &stderr)

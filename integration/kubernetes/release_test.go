@@ -71,21 +71,38 @@ func (r *release) secret(suffix string) map[string][]byte {
 	return data
 }
 
+// secrets returns the generated Secrets by their suffixes.
+func (r *release) secrets() map[string]map[string][]byte {
+	all := map[string]map[string][]byte{}
+	for _, suffix := range []string{"ca", "tls", "gossip", "token"} {
+		all[suffix] = r.secret(suffix)
+	}
+	return all
+}
+
 func (r *release) mustExec(pod string, args ...string) string {
 	r.t.Helper()
-	out, err := r.exec(pod, args...)
+	return r.mustPipe("", pod, args...)
+}
+
+func (r *release) mustPipe(input, pod string, args ...string) string {
+	r.t.Helper()
+	out, err := r.pipe(input, pod, args...)
 	require.NoError(r.t, err)
 	return out
+}
+
+// tlsConfig verifies a pod as a client of the Service does.
+func (r *release) tlsConfig() *tls.Config {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(r.secret("tls")["chord-ca.pem"])
+	return &tls.Config{RootCAs: roots, ServerName: r.service + "." + r.namespace + ".svc"}
 }
 
 // request calls a pod behind the Service, and verifies its certificate. It retries while the ring is unavailable.
 func (r *release) request(method string, port uint16, path, token, body string) (status int, response string) {
 	r.t.Helper()
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(r.secret("tls")["chord-ca.pem"])
-	client := http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{
-		DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: r.service + "." + r.namespace + ".svc"},
-	}}
+	client := http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: r.tlsConfig()}}
 	await(r.t, path, func(ctx context.Context) error {
 		addrs, err := endpoints(r.namespace, r.service, "")
 		if len(addrs) == 0 {

@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -22,6 +23,7 @@ const restartDelay = 2 * time.Second
 type runner struct {
 	namespace, dir string
 	log            *process.Log
+	proxy          proxy
 
 	mu         sync.Mutex
 	containers map[string]*container // by the UID of the pod
@@ -31,6 +33,7 @@ type runner struct {
 func startRunner(t *testing.T, namespace string) *runner {
 	dir := t.TempDir()
 	r := &runner{namespace: namespace, dir: dir, log: openLog(t, dir, 60), containers: map[string]*container{}}
+	r.proxy.routes = map[string]route{}
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	wg.Go(func() {
@@ -67,7 +70,10 @@ func (r *runner) keepDown(name string) {
 }
 
 // exec runs chord-plugin in a pod's container, like kubectl exec.
-func (r *runner) exec(name string, args ...string) (string, error) {
+func (r *runner) exec(name string, args ...string) (string, error) { return r.pipe("", name, args...) }
+
+// pipe is exec with standard input.
+func (r *runner) pipe(input, name string, args ...string) (string, error) {
 	var enter []string
 	r.mu.Lock()
 	for _, c := range r.containers {
@@ -80,7 +86,7 @@ func (r *runner) exec(name string, args ...string) (string, error) {
 	if enter == nil {
 		return "", fmt.Errorf("%s is not running", name)
 	}
-	return try("", append(enter, args...)...)
+	return tryWithInput(input, "", append(enter, args...)...)
 }
 
 func (r *runner) sync(pods []*pod) (err error) {
@@ -88,6 +94,7 @@ func (r *runner) sync(pods []*pod) (err error) {
 	defer r.mu.Unlock()
 	for uid, c := range r.containers {
 		if !slices.ContainsFunc(pods, func(p *pod) bool { return p.Metadata.UID == uid }) {
+			r.proxy.withdraw(c.ip)
 			if delete(r.containers, uid); c.running() {
 				c.process.Close()
 			}
@@ -112,6 +119,7 @@ func (r *runner) syncPod(p *pod, c *container) error {
 		return nil
 	default:
 		c.stopping = true
+		r.proxy.withdraw(c.ip)
 		return c.process.Signal(syscall.SIGTERM)
 	}
 	ready := "False"
@@ -128,6 +136,11 @@ func (r *runner) syncPod(p *pod, c *container) error {
 	}
 	if c.process == nil || ready == c.reported {
 		return nil
+	}
+	if ready == "True" {
+		r.proxy.add(c.ip, p.released())
+	} else {
+		r.proxy.withdraw(c.ip)
 	}
 	condition := object{"type": "Ready", "status": ready, "lastTransitionTime": time.Now().Format(time.RFC3339)}
 	status := object{"phase": "Running", "podIP": c.ip, "conditions": []object{condition}}
@@ -149,7 +162,7 @@ func (r *runner) launch(p *pod, c *container) (err error) {
 	if p.Spec.NodeName != "" {
 		return c.start(p, filepath.Join(r.dir, p.Metadata.UID, "root"), volumes, r.log)
 	}
-	index, err := strconv.Atoi(p.Metadata.Labels["apps.kubernetes.io/pod-index"])
+	index, err := strconv.Atoi(cmp.Or(p.Metadata.Labels["apps.kubernetes.io/pod-index"], "0"))
 	if err != nil {
 		return err
 	}

@@ -44,9 +44,10 @@ type volumeMount struct {
 	Path string `yaml:"mountPath"`
 }
 
-// TestSidecarValues checks the values for the hosts' charts against our chart and the agent's settings.
-func TestSidecarValues(t *testing.T) {
-	ring := run(t, "helm", "template", "chord", chart, "-n", "prod", "-f", examples+"ring.yaml")
+// testSidecarValues checks the values for the hosts' charts against our chart and the agent's settings. The chart
+// generates its Secrets only with a cluster, in which the namespace need not exist yet.
+func testSidecarValues(t *testing.T) {
+	ring := run(t, "helm", "template", "chord", chart, "-n", "prod", "--dry-run=server", "-f", examples+"ring.yaml")
 	secrets := secretsOf(t, ring)
 	for _, file := range []string{"vault.yaml", "openbao.yaml"} {
 		t.Run(file, func(t *testing.T) {

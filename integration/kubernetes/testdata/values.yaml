@@ -4,6 +4,10 @@ image:
 nodeSelector: {disk: ssd}
 tls:
   issuerRef: {name: ca, kind: ClusterIssuer}
+gossip:
+  existingSecret: gossip
+token:
+  existingSecret: token
 metrics:
   podMonitor: true
 networkPolicy:
@@ -17,4 +21,5 @@ settings:
   max_ring_level: 3
   max_value_size: 8388608
   ui: false
+  dead_member_reap_after: off
   http_hosts: [a, b]
