@@ -171,7 +171,7 @@ func (h *Handler) sendSnapshot(s *streamConn, r *http.Request, src *snapfile.Sou
 	if err != nil {
 		return err
 	}
-	src.RingID, src.Agent = status.RingID, status.Version
+	src.RingID, src.RingName, src.Agent = status.RingID, status.RingName, status.Version
 	if whole {
 		page, err := h.recordsAt(r.Context(), src.Instance)
 		if err != nil {

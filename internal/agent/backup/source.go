@@ -53,7 +53,8 @@ func write(w io.Writer, at backend.Instance, status *backend.Status) error {
 	if err != nil {
 		return err
 	}
-	src := &snapfile.Source{Instance: at, Info: snapfile.Info{RingID: status.RingID, Agent: status.Version}}
+	src := &snapfile.Source{Instance: at}
+	src.RingID, src.RingName, src.Agent = status.RingID, status.RingName, status.Version
 	for _, it := range records.Items {
 		src.Records = append(src.Records, &jsonl.Entry{Key: it.Name, Value: it.Entry.Value, Record: true})
 	}

@@ -41,7 +41,9 @@ type Info struct {
 	// RingID identifies the ring that the snapshot was taken from. Agent is the version of the program that
 	// wrote it.
 	RingID, Agent string
-	Time          time.Time
+	// RingName is that ring's ring_name, which tells it from a copy. Older snapshots do not have it.
+	RingName string `json:",omitempty"`
+	Time     time.Time
 	// Prefix, if not empty, is the prefix that the keys were restricted to.
 	Prefix string `json:",omitempty"`
 	// Keys counts the keys, Bytes the size of their values, and Records the ring's internal records.
