@@ -19,6 +19,10 @@ type SnapshotSchedule struct {
 	Error string `json:"error,omitempty"`
 	// Overdue reports that no snapshot has been saved for two intervals.
 	Overdue bool `json:"overdue,omitempty"`
+	// FoundEmpty is when the schedule last saved nothing because the ring had no keys, or zero if it has saved since.
+	FoundEmpty time.Time `json:"found_empty,omitzero"`
+	// Standby reports that another node has saved the newest snapshot. This one takes over if that one fails.
+	Standby bool `json:"standby,omitempty"`
 }
 
 // Interval returns the time between two snapshots.

@@ -313,8 +313,12 @@ func (c *Client) responseError(spec call, got *reply) *backend.Error {
 			code = backend.UnknownOutcome
 		}
 	}
-	return backend.Errorf(code, spec.key, "%s answered %d to %s %s, which a chord-plugin agent of this version would not do; check "+addrSettings+": %s",
+	failed := backend.Errorf(code, spec.key, "%s answered %d to %s %s, which a chord-plugin agent of this version would not do; check "+addrSettings+": %s",
 		c.describeAddr(), got.status, spec.method, spec.redact(spec.path), spec.redact(text))
+	if got.status == http.StatusNotFound {
+		failed.Cause = errors.ErrUnsupported
+	}
+	return failed
 }
 
 // decode reads a JSON body into v.

@@ -103,6 +103,26 @@ func (c *Client) ForgetSnapshotSchedule(ctx context.Context, name, target string
 	return err
 }
 
+// SnapshotScheduleState returns a state that the ring keeps for chord-plugin snapshot save -every, or nil if it has
+// none. The error wraps errors.ErrUnsupported if the agent predates 0.5.0.
+func (c *Client) SnapshotScheduleState(ctx context.Context, name string) (*backend.Entry, error) {
+	var got wire.ScheduleState
+	spec := call{method: http.MethodGet, path: "/v1/snapshot/schedule/state", query: url.Values{"name": {name}}}
+	err := c.fetchJSON(ctx, spec, &got)
+	if err != nil || got.Index == 0 {
+		return nil, err
+	}
+	return &backend.Entry{Value: got.State, ModifyIndex: got.Index}, nil
+}
+
+// SwapSnapshotScheduleState replaces such a state if its modify index is index, where 0 means that it has none.
+func (c *Client) SwapSnapshotScheduleState(ctx context.Context, name string, state []byte, index uint64) error {
+	spec := &call{method: http.MethodPut, path: "/v1/snapshot/schedule/state", query: url.Values{"name": {name}}}
+	spec.advice = "read it again"
+	_, err := c.sendJSON(ctx, spec, wire.ScheduleState{Index: index, State: state})
+	return err
+}
+
 // responseStream is the body of a response that may be long.
 type responseStream struct {
 	io.ReadCloser

@@ -42,6 +42,9 @@ renamed to FILE. With - as FILE it goes to standard output and is not verified.`
 		if err := checkFormat(args[0], migrate.Writable()); err != nil {
 			return err
 		}
+		if err := checkPlainName(args[1]); err != nil {
+			return err
+		}
 		if args[1] == "-" && a.json {
 			return usagef("-json cannot be used with - as FILE, because both write to standard output")
 		}

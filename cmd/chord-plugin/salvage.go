@@ -34,6 +34,9 @@ Restore FILE into a new ring with snapshot restore -tokens. See docs/recovery.md
 		if err := checkSalvagePaths(file, dirs); err != nil {
 			return err
 		}
+		if err := checkPlainName(file); err != nil {
+			return err
+		}
 		out := c.stdout
 		if file == standardStream {
 			if err := c.checkBinaryOutput(); err != nil {
@@ -65,7 +68,7 @@ Restore FILE into a new ring with snapshot restore -tokens. See docs/recovery.md
 		if err = errors.Join(err, p.end()); err != nil {
 			return err
 		}
-		if err := (&clientFlags{streams: s}).printSnapshot(out, file, info, nil); err != nil || doubts == 0 {
+		if err := (&clientFlags{streams: s}).printSaved(out, file, info, false); err != nil || doubts == 0 {
 			return err
 		}
 		fmt.Fprintf(c.stderr, "chord-plugin salvage: wrote %s with %s; read the lines that begin with ! before you restore it\n", file, count(doubts, "doubt"))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
@@ -26,6 +27,8 @@ const (
 	maxPartName = 4096
 	// standardStream is the file name that selects standard input or output.
 	standardStream = "-"
+	// recipientsVariable is the environment variable of the setting snapshot_recipients.
+	recipientsVariable = "CHORD_SNAPSHOT_RECIPIENTS"
 )
 
 func newSnapshot(s *streams) *command {
@@ -53,24 +56,25 @@ With - as FILE, the snapshot goes to standard output and the summary to standard
 error. The output is complete only if the exit code is 0.
 
 With -every, the command runs until it is stopped, and adds a timestamp to each file
-name: ring.snap becomes ring-20261224T180000Z.snap. With -recipient, the name also gets
-the ring's ID and .age. The ring reports a problem if these snapshots become overdue.`
+name, and a random tag: ring.snap becomes ring-20261224T180000Z-k3x6qa2m.snap. With
+encryption, the name also gets the ring's ID, its name and .age. Nothing is saved while
+the ring has no keys. The ring reports a problem if these snapshots become overdue.`
 	c.minArgs, c.maxArgs = 1, 1
 	a := c.snapshotFlags()
 	overwrite := c.flags.Bool("overwrite", false, "Overwrite the file if it exists")
 	every := c.flags.Duration("every", 0, "Save repeatedly at this `INTERVAL`, such as 1h")
 	keep := c.flags.Int("keep", 0, "With -every, keep only this `NUMBER` of the ring's files. Default: keep all")
 	var keys []string
-	c.flags.Func("recipient", "Encrypt to this public age `KEY`\nMay be repeated", func(key string) error {
+	usage := "Encrypt to this public age `KEY`\nMay be repeated. Default: " + recipientsVariable
+	c.flags.Func("recipient", usage, func(key string) error {
 		keys = append(keys, key)
 		return nil
 	})
+	plain := c.flags.Bool("plain", false, "Do not encrypt, even if "+recipientsVariable+" is set")
 	c.run = func(ctx context.Context, args []string) error {
-		var recipients backup.Recipients
-		for _, key := range keys {
-			if err := recipients.Add(key); err != nil {
-				return usagef("-recipient: %v", err)
-			}
+		recipients, err := s.chooseRecipients(keys, *plain)
+		if err != nil {
+			return err
 		}
 		switch {
 		case *every < 0 || *every > 0 && *every < time.Second:
@@ -90,6 +94,9 @@ the ring's ID and .age. The ring reports a problem if these snapshots become ove
 		if err != nil {
 			return err
 		}
+		if err := backup.CheckName(name, recipients); err != nil {
+			return usagef("%v; give a public key with -recipient, or choose another name", err)
+		}
 		if *every > 0 {
 			return a.saveEvery(ctx, &backup.Series{Source: a.takeSnapshot, Store: store, Name: name, Recipients: recipients, Keep: *keep}, *every)
 		}
@@ -100,9 +107,34 @@ the ring's ID and .age. The ring reports a problem if these snapshots become ove
 		}); err != nil {
 			return err
 		}
-		return a.printSnapshot(a.stdout, args[0], info, nil)
+		return a.printSaved(a.stdout, args[0], info, len(recipients) > 0)
 	}
 	return c
+}
+
+// chooseRecipients returns the keys of -recipient, or else those to which an agent in this environment encrypts.
+func (s *streams) chooseRecipients(keys []string, plain bool) (recipients backup.Recipients, _ error) {
+	origin := "-recipient"
+	if plain && len(keys) > 0 {
+		return nil, usagef("-plain and -recipient are mutually exclusive")
+	}
+	if inherited := agent.Lookup(s.environ, recipientsVariable); inherited != "" && len(keys) == 0 && !plain {
+		origin, keys = recipientsVariable, []string{inherited}
+	}
+	for _, key := range keys {
+		if err := recipients.Add(key); err != nil {
+			return nil, usagef("%s: %v", origin, err)
+		}
+	}
+	return recipients, nil
+}
+
+// checkPlainName rejects a name that looks encrypted, for a command that does not encrypt.
+func checkPlainName(file string) error {
+	if err := backup.CheckName(file, nil); err != nil {
+		return usagef("%v; choose another name, or write to - and pipe the output through age", err)
+	}
+	return nil
 }
 
 // takeSnapshot is the backup.Source of the command's agent.
@@ -149,7 +181,7 @@ func (a *clientFlags) pipeSnapshot(ctx context.Context, recipients backup.Recipi
 	}); err != nil {
 		return err
 	}
-	return a.printSnapshot(a.stderr, standardStream, info, nil)
+	return a.printSaved(a.stderr, standardStream, info, len(recipients) > 0)
 }
 
 func skipEntry(*jsonl.Entry) error { return nil }
@@ -217,7 +249,7 @@ slash. FILE may be s3://BUCKET/PATH, or - for standard input.`
 		slices.SortFunc(all, func(x, y *snapshotPart) int {
 			return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.Name, y.Name))
 		})
-		return a.printSnapshot(a.stdout, args[0], info, all)
+		return a.printSnapshot(a.stdout, snapshotSummary{Path: args[0], Info: info, Parts: all})
 	}
 	return c
 }
@@ -229,13 +261,28 @@ type snapshotPart struct {
 	Bytes int64  `json:"bytes"`
 }
 
-func (a *clientFlags) printSnapshot(w io.Writer, path string, info *snapfile.Info, parts []*snapshotPart) error {
+// snapshotSummary is the output of the commands that write or inspect a snapshot.
+type snapshotSummary struct {
+	Path string `json:"path"`
+	*snapfile.Info
+	// Encrypted is nil unless the command has written the snapshot.
+	Encrypted *bool           `json:"encrypted,omitempty"`
+	Parts     []*snapshotPart `json:"parts,omitempty"`
+}
+
+// printSaved prints the summary of a snapshot that the command has written.
+func (a *clientFlags) printSaved(w io.Writer, path string, info *snapfile.Info, encrypted bool) error {
+	return a.printSnapshot(w, snapshotSummary{Path: path, Info: info, Encrypted: &encrypted})
+}
+
+func (a *clientFlags) printSnapshot(w io.Writer, summary snapshotSummary) error {
 	if a.json {
-		return printJSON(w, struct {
-			Path string `json:"path"`
-			*snapfile.Info
-			Parts []*snapshotPart `json:"parts,omitempty"`
-		}{path, info, parts})
+		return printJSON(w, summary)
+	}
+	info, parts := summary.Info, summary.Parts
+	encrypted := ""
+	if summary.Encrypted != nil {
+		encrypted = map[bool]string{true: "yes", false: "no"}[*summary.Encrypted]
 	}
 	left := ""
 	if info.Fleeting > 0 {
@@ -250,7 +297,8 @@ func (a *clientFlags) printSnapshot(w io.Writer, path string, info *snapfile.Inf
 		prefix = fmt.Sprintf("%q (a partial snapshot cannot be restored)", info.Prefix)
 	}
 	if err := printPairs(w, [][2]string{
-		{"checksum", "OK (SHA-256)"}, {"taken", info.Time.Local().Format(time.DateTime)}, {"ring", info.RingID}, {"version", info.Agent},
+		{"checksum", "OK (SHA-256)"}, {"taken", info.Time.Local().Format(time.DateTime)}, {"encrypted", encrypted},
+		{"ring", info.RingID}, {"ring name", info.RingName}, {"version", info.Agent},
 		{"prefix", prefix}, {"keys", fmt.Sprint(info.Keys)}, {"values", size(float64(info.Bytes))},
 		{"records", count(info.ACLs.Tokens, "token") + ", " + policies + ", " + count(info.ACLs.Roles, "role")}, {"left out", left},
 	}); err != nil || len(parts) == 0 {

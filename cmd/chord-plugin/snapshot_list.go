@@ -3,24 +3,33 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
+
+// maxFolders is the number of folders that snapshot list names.
+const maxFolders = 20
 
 // listedFile is an element of the JSON output of snapshot list.
 type listedFile struct {
 	Path  string    `json:"path"`
 	Bytes int64     `json:"bytes"`
 	Saved time.Time `json:"saved"`
+	// Ring is the start of the ring's ID, and its name, if the file's name has them.
+	Ring string `json:"ring,omitempty"`
 }
 
 func newSnapshotList(s *streams) *command {
 	c := newCommand(s, "snapshot list", "DIR", "List the snapshots in a directory or bucket")
 	c.text = `DIR is a directory or s3://BUCKET/PATH. The command lists every complete file there,
-oldest first. It needs no agent, and verifies nothing; see snapshot inspect.`
+oldest first. It needs no agent, and verifies nothing; see snapshot inspect. If
+several rings have saved there, it names the newest file of each on standard error.`
 	c.minArgs, c.maxArgs = 1, 1
 	json := c.flags.Bool("json", false, "Print the output as JSON")
 	c.run = func(ctx context.Context, args []string) error {
@@ -35,17 +44,60 @@ oldest first. It needs no agent, and verifies nothing; see snapshot inspect.`
 		slices.SortFunc(files, func(a, b backup.File) int { return cmp.Or(a.Modified.Compare(b.Modified), cmp.Compare(a.Name, b.Name)) })
 		listed, rows := []listedFile{}, [][]string{{"FILE", "SAVED", "SIZE"}}
 		for _, f := range files {
-			listed = append(listed, listedFile{store.Path(f.Name), f.Size, f.Modified.UTC()})
+			listed = append(listed, listedFile{store.Path(f.Name), f.Size, f.Modified.UTC(), backup.RingOf(f.Name)})
 			rows = append(rows, []string{store.Path(f.Name), f.Modified.Local().Format(time.DateTime), size(float64(f.Size))})
 		}
 		switch {
 		case *json:
-			return printJSON(s.stdout, listed)
+			err = printJSON(s.stdout, listed)
 		case len(files) == 0:
 			_, err = fmt.Fprintln(s.stderr, "no snapshots in", store.Path(""))
-			return err
+		default:
+			err = printTable(s.stdout, rows)
 		}
-		return printTable(s.stdout, rows)
+		if len(files) == 0 {
+			return errors.Join(err, printFolders(ctx, s.stderr, store))
+		}
+		return errors.Join(err, printRings(s.stderr, listed))
 	}
 	return c
+}
+
+// printFolders names the folders in which the snapshots may be.
+func printFolders(ctx context.Context, w io.Writer, store backup.Store) error {
+	lister, ok := store.(backup.FolderLister)
+	if !ok {
+		return nil
+	}
+	folders, err := lister.Folders(ctx)
+	if err != nil || len(folders) == 0 {
+		return err
+	}
+	text := "they may be in one of its folders, which are not searched:\n"
+	for _, name := range folders[:min(len(folders), maxFolders)] {
+		text += "  " + printable.Line(store.Path(name)) + "\n"
+	}
+	if len(folders) > maxFolders {
+		text += "  and others\n"
+	}
+	_, err = io.WriteString(w, text)
+	return err
+}
+
+// printRings warns if the files are of several rings. After a disaster, the newest file may hold nothing but a
+// freshly initialized host.
+func printRings(w io.Writer, files []listedFile) error {
+	seen, text := map[string]bool{}, ""
+	for _, f := range slices.Backward(files) {
+		if f.Ring != "" && !seen[f.Ring] {
+			seen[f.Ring] = true
+			text += "  " + printable.Line(f.Path) + "\n"
+		}
+	}
+	if len(seen) < 2 {
+		return nil
+	}
+	_, err := fmt.Fprintf(w, "warning: %d rings have saved here, so the last file may not be the one that you need. "+
+		"The newest of each:\n%s", len(seen), text)
+	return err
 }

@@ -24,6 +24,23 @@ type periodicSave struct {
 	entry backend.SnapshotSchedule
 }
 
+// agentJobs is the state that the ring keeps for the command.
+type agentJobs struct{ *clientFlags }
+
+func (j agentJobs) JobState(ctx context.Context, job string) (e *backend.Entry, err error) {
+	err = j.do(ctx, func(ctx context.Context, agent *httpapi.Client) (err error) {
+		e, err = agent.SnapshotScheduleState(ctx, job)
+		return err
+	})
+	return e, err
+}
+
+func (j agentJobs) SwapJobState(ctx context.Context, job string, state []byte, index uint64) error {
+	return j.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+		return agent.SwapSnapshotScheduleState(ctx, job, state, index)
+	})
+}
+
 // saveEvery saves snapshots periodically until ctx is canceled. Only a failure of the first snapshot is
 // fatal, so that the user notices a setup that cannot work.
 func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, every time.Duration) (fatal error) {
@@ -33,14 +50,19 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 	host, _ := os.Hostname() // only for display
 	p := &periodicSave{clientFlags: a, series: series}
 	p.entry = backend.SnapshotSchedule{Name: cmp.Or(host, "localhost"), Target: absolute(series.Store.Path(series.Name)), IntervalSeconds: every.Seconds()}
+	series.Ledger = &backup.Ledger{Jobs: agentJobs{a}, Job: backup.CommandLedger, Writer: p.entry.Name}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	schedule := &backup.Schedule{Jobs: &backup.LocalJobs{}, Node: p.entry.Name, Interval: every, Log: hclog.NewNullLogger()}
+	schedule := &backup.Schedule{
+		Jobs: &backup.LocalJobs{}, Ring: agentJobs{a}, Node: p.entry.Name, Interval: every, Log: hclog.NewNullLogger(),
+	}
 	schedule.Save = func(ctx context.Context) error {
 		err := p.save(ctx)
 		switch {
 		case err == nil || ctx.Err() != nil:
-		case p.entry.Last.Time.IsZero():
+		case errors.Is(err, backup.ErrEmpty):
+			p.reportEmpty(ctx)
+		case p.entry.Last.Time.IsZero() && p.entry.FoundEmpty.IsZero():
 			fatal = err
 			stop()
 		default:
@@ -68,19 +90,34 @@ func (p *periodicSave) save(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.entry.Last = saved.SavedSnapshot
+	p.entry.Last, p.entry.FoundEmpty = saved.SavedSnapshot, time.Time{}
 	p.entry.Last.File = absolute(saved.File)
-	if errors.Is(saved.PruneError, context.Canceled) {
-		saved.PruneError = nil // asked to stop
-	} else if saved.PruneError != nil {
-		fmt.Fprintln(p.stderr, "warning:", saved.PruneError)
+	if errors.Is(saved.Warning, context.Canceled) {
+		saved.Warning = nil // asked to stop
+	} else if saved.Warning != nil {
+		fmt.Fprintln(p.stderr, "warning:", saved.Warning)
 	}
-	p.report(ctx, saved.PruneError)
+	p.report(ctx, saved.Warning)
 	if p.json {
-		return p.printSnapshot(p.stdout, saved.File, saved.Info, nil)
+		return p.printSaved(p.stdout, saved.File, saved.Info, saved.Encrypted)
 	}
-	_, err = fmt.Fprintf(p.stdout, "%s: %s, %s\n", saved.File, count(saved.Keys, "key"), size(float64(saved.Info.Bytes)))
+	encryption := "not encrypted"
+	if saved.Encrypted {
+		encryption = "encrypted"
+	}
+	_, err = fmt.Fprintf(p.stdout, "%s: %s, %s, %s\n",
+		saved.File, count(saved.Keys, "key"), size(float64(saved.Info.Bytes)), encryption)
 	return err
+}
+
+// reportEmpty says that there was nothing to save. The schedule looks for keys more often than is worth reporting.
+func (p *periodicSave) reportEmpty(ctx context.Context) {
+	if p.entry.Error == "" && time.Since(p.entry.FoundEmpty) < p.entry.Interval() {
+		return
+	}
+	p.entry.FoundEmpty = time.Now()
+	fmt.Fprintln(p.stderr, "nothing is saved while the ring has no keys")
+	p.report(ctx, nil)
 }
 
 // report tells the ring the result of an attempt, even if the command is stopping.

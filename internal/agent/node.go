@@ -140,7 +140,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	c.node.Name = n.Health().Name // It may come from the data directory.
 	conf.Name = c.node.Name
-	n.backups.Jobs, n.backups.Node = n, conf.Name
+	n.backups.Jobs, n.backups.Node = backup.Scoped(n, conf.RingName, conf.RestoredDisks), conf.Name
 	for _, one := range []*certificate{c.certificate, c.httpCertificate} {
 		if one != nil {
 			n.certificates = append(n.certificates, one)

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -57,6 +58,23 @@ func (s *snapshotSaver) probeUntilUsable(ctx context.Context) {
 	}
 }
 
+// lostLast reports whether the target lacks this node's last snapshot, as after snapshot_dir has changed.
+func (s *snapshotSaver) lostLast(ctx context.Context) (bool, error) {
+	if !s.usable {
+		return false, errors.New("snapshot_dir is unusable")
+	}
+	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
+	defer cancel()
+	var lost bool
+	if err := s.target.use(ctx, func(store backup.Store) (err error) {
+		lost, err = s.node.backups.LostLast(ctx, store)
+		return err
+	}); err != nil {
+		return false, err
+	}
+	return lost, nil
+}
+
 func (s *snapshotSaver) save(ctx context.Context) error {
 	var saved backup.Saved
 	err := s.target.use(ctx, func(store backup.Store) (err error) {
@@ -65,19 +83,22 @@ func (s *snapshotSaver) save(ctx context.Context) error {
 		saved, err = series.Save(ctx)
 		return err
 	})
-	if err != nil {
+	if errors.Is(err, backup.ErrEmpty) {
+		s.usable = s.entry.Error == "" // A probe decides whether an earlier error still applies.
+		return err
+	} else if err != nil {
 		s.report(ctx, err, nil)
 		return err
 	}
 	s.usable = true
 	s.log.Info("saved a scheduled snapshot", "file", saved.File, "keys", saved.Keys, "took", time.Since(saved.Time).Round(time.Millisecond))
-	if saved.PruneError != nil {
-		s.log.Warn("failed to delete old snapshots", "error", saved.PruneError)
+	if saved.Warning != nil {
+		s.log.Warn("the earlier snapshots need attention", "error", saved.Warning)
 	}
 	s.entry.Last = saved.SavedSnapshot
 	// This node now answers for the schedule, so the ring can forget those that are gone.
 	members, err := s.node.Members(ctx)
-	s.report(ctx, saved.PruneError, func(other backend.SnapshotSchedule) bool {
+	s.report(ctx, saved.Warning, func(other backend.SnapshotSchedule) bool {
 		return err == nil && !other.Command && !slices.ContainsFunc(members, func(m backend.Member) bool { return m.Name == other.Name && m.State == "alive" })
 	})
 	return nil
@@ -101,10 +122,11 @@ func (n *Node) scheduleSnapshots(s *snapshotSaver) {
 	loops := []func(context.Context){n.backups.Run}
 	if s != nil {
 		s.node, s.entry.Name, s.series.Source = n, n.backups.Node, backup.SourceOf(n)
+		s.series.Ledger = &backup.Ledger{Jobs: n.backups.Jobs, Job: backup.NodeLedger, Writer: s.entry.Name}
 		n.backups.SetOwn(s.entry)
 		schedule := &backup.Schedule{
 			Jobs: n, Node: s.entry.Name, Interval: s.entry.Interval(), Save: s.save, Log: s.log,
-			Standby: s.probe, Poll: s.probeUntilUsable,
+			Standby: s.probe, Poll: s.probeUntilUsable, Lost: s.lostLast,
 		}
 		n.schedule.Store(schedule)
 		loops = append(loops, schedule.Run)
@@ -128,4 +150,38 @@ func (n *Node) ReportSnapshotSchedule(ctx context.Context, s backend.SnapshotSch
 // ForgetSnapshotSchedule serves httpapi.Client.ForgetSnapshotSchedule.
 func (n *Node) ForgetSnapshotSchedule(ctx context.Context, name, target string) error {
 	return n.backups.Forget(ctx, name, target)
+}
+
+// SnapshotScheduleState serves httpapi.Client.SnapshotScheduleState.
+func (n *Node) SnapshotScheduleState(ctx context.Context, name string) (*backend.Entry, error) {
+	if name != backup.CommandLedger && name != backup.RestoreJob {
+		return nil, backend.Errorf(backend.Invalid, "", "name must be %s or %s", backup.CommandLedger, backup.RestoreJob)
+	}
+	return n.backups.Jobs.JobState(ctx, name)
+}
+
+// SwapSnapshotScheduleState serves httpapi.Client.SwapSnapshotScheduleState.
+func (n *Node) SwapSnapshotScheduleState(ctx context.Context, name string, state []byte, index uint64) error {
+	if name != backup.CommandLedger {
+		return backend.Errorf(backend.Invalid, "", "name must be %s", backup.CommandLedger)
+	}
+	if err := backup.CheckLedger(state); err != nil {
+		return backend.Errorf(backend.Invalid, "", "state is not a list of snapshot files: %w", err)
+	}
+	return n.backups.Jobs.SwapJobState(ctx, name, state, index)
+}
+
+// RestoreWithRecords also makes a snapshot due, before the ring serves again.
+func (n *Node) RestoreWithRecords(ctx context.Context, opts backend.RestoreOptions,
+	entries func(take func(*backend.Entry) error) error, records func(ctx context.Context) error,
+) (keys int, missed []string, err error) {
+	return n.Instance.RestoreWithRecords(ctx, opts, entries, func(ctx context.Context) error {
+		if err := backup.MarkRestore(ctx, n); err != nil { // no reason to leave the ring halted
+			n.log.Warn("the restore could not make a scheduled snapshot due; save one yourself", "error", err)
+		}
+		if records == nil {
+			return nil
+		}
+		return records(ctx)
+	})
 }

@@ -20,48 +20,90 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
 
+// awaitSnapshot waits until the status names a file other than previous, and returns it.
+func awaitSnapshot(t *testing.T, n *Node, previous string) (file string) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		if all := n.Health().Snapshots; all != nil {
+			file = (*all)[0].Last.File
+		}
+		return file != "" && file != previous
+	}, time.Minute, 10*time.Millisecond)
+	return file
+}
+
 func TestScheduledSnapshot(t *testing.T) {
 	dir, ctx := filepath.Join(t.TempDir(), "snapshots"), t.Context()
-	n := openEmbedded(t, map[string]string{"snapshot_dir": dir, "metrics_addr": "127.0.0.1:0"})
-	var state *backend.Entry
+	n := openEmbedded(t, map[string]string{
+		"snapshot_dir": dir, "snapshot_interval": "1s", "ring_name": "prod", "metrics_addr": "127.0.0.1:0",
+	})
 	require.Eventually(t, func() bool {
-		state, _ = n.JobState(ctx, "snapshot")
-		return state != nil && strings.Contains(string(state.Value), "saved_by")
+		all := n.Health().Snapshots
+		return all != nil && !(*all)[0].FoundEmpty.IsZero()
 	}, time.Minute, 10*time.Millisecond)
-	require.ErrorIs(t, n.SwapJobState(ctx, "snapshot", nil, state.ModifyIndex-1), backend.ErrConflict)
+	files, err := filepath.Glob(filepath.Join(dir, "chord-*"))
+	require.NoError(t, err)
+	require.Empty(t, files, "an empty ring saves nothing")
+
+	require.NoError(t, n.ChangeRecords(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: "record", Value: []byte("{}")}}))
+	_, err = n.Put(ctx, "k", []byte("v"), backend.PutOptions{})
+	require.NoError(t, err)
+	file := awaitSnapshot(t, n, "")
+	require.Equal(t, n.Health().RingID[:8]+"-prod", backup.RingOf(file))
+	require.ErrorIs(t, n.SwapJobState(ctx, "snapshot", nil, 1), backend.ErrConflict)
 	_, metrics := askMetricsPort(t, n, "GET", "/metrics")
-	require.Contains(t, metrics, "\nchord_snapshot_interval_seconds 3600\n")
+	require.Contains(t, metrics, "\nchord_snapshot_interval_seconds 1\n")
 	require.Contains(t, metrics, "\nchord_snapshot_failures 0\n")
 	require.NotContains(t, metrics, "\nchord_snapshot_seconds 0\n")
 
-	// A save deletes older files of this ring, even one from a wrong clock, and nothing else.
-	status, err := n.Status(ctx)
-	require.NoError(t, err)
-	require.FileExists(t, (*status.Snapshots)[0].Last.File)
-	own, foreign := "chord-"+status.RingID[:8], "chord-another-20000101T000000Z.snap"
-	for _, name := range []string{foreign, own + "-20000101T000000Z.snap", own + "-29990101T000000Z.snap", "." + own + "-20000101T000000Z.snap.1.tmp"} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
-	}
-	_, err = n.Put(ctx, "k", []byte("v"), backend.PutOptions{})
-	require.NoError(t, err)
-	require.NoError(t, n.ChangeRecords(ctx, []backend.TxnOp{{Verb: backend.VerbSet, Key: "record", Value: []byte("{}")}}))
-	_, err = (&backup.Series{Source: backup.SourceOf(n), Store: backup.NewDirectory(dir), Name: "chord.snap", NameRing: true, Keep: 1}).Save(ctx)
-	require.NoError(t, err)
-	require.NoError(t, os.Remove(filepath.Join(dir, foreign)))
-	files, err := os.ReadDir(dir)
-	require.NoError(t, err)
-	require.Len(t, files, 1)
-
-	f, err := os.Open(filepath.Join(dir, files[0].Name()))
+	f, err := os.Open(file)
 	require.NoError(t, err)
 	defer f.Close()
 	stat, err := f.Stat()
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), stat.Mode())
 	var keys []string
-	_, err = snapfile.Read(f, nil, func(e *jsonl.Entry) error { keys = append(keys, e.Key); return nil })
+	info, err := snapfile.Read(f, nil, func(e *jsonl.Entry) error { keys = append(keys, e.Key); return nil })
 	require.NoError(t, err)
 	require.Equal(t, []string{"record", "k"}, keys, "the schedule's state is not in the snapshot")
+	require.Equal(t, "prod", info.RingName)
+}
+
+func TestSnapshotIsDueInANewTarget(t *testing.T) {
+	settings := map[string]string{"data_dir": t.TempDir(), "memory": "false"}
+	n := openEmbedded(t, settings)
+	_, err := n.Put(t.Context(), "k", nil, backend.PutOptions{})
+	require.NoError(t, err)
+	file := ""
+	for range 2 {
+		require.NoError(t, n.Close())
+		settings["snapshot_dir"] = t.TempDir()
+		n = openEmbedded(t, settings)
+		file = awaitSnapshot(t, n, file)
+		require.Equal(t, settings["snapshot_dir"], filepath.Dir(file))
+		require.Eventually(t, func() bool {
+			state, _ := n.JobState(t.Context(), "snapshot")
+			return state != nil && !strings.Contains(string(state.Value), "saving")
+		}, time.Minute, 10*time.Millisecond)
+	}
+}
+
+func TestStateOfPeriodicCommands(t *testing.T) {
+	n, ctx := openEmbedded(t, map[string]string{}), t.Context()
+	nothing := func(func(*backend.Entry) error) error { return nil }
+	var index uint64
+	for range 2 {
+		_, _, err := n.RestoreWithRecords(ctx, backend.RestoreOptions{}, nothing, nil)
+		require.NoError(t, err)
+		mark, err := n.SnapshotScheduleState(ctx, backup.RestoreJob)
+		require.NoError(t, err)
+		require.Greater(t, mark.ModifyIndex, index)
+		index = mark.ModifyIndex
+	}
+	_, err := n.SnapshotScheduleState(ctx, backup.NodeLedger)
+	require.ErrorContains(t, err, "name must be")
+	require.ErrorContains(t, n.SwapSnapshotScheduleState(ctx, backup.RestoreJob, []byte("[]"), index), "name must be")
+	require.ErrorContains(t, n.SwapSnapshotScheduleState(ctx, backup.CommandLedger, []byte("{}"), 0), "not a list")
 }
 
 func TestSnapshotSettings(t *testing.T) {

@@ -163,6 +163,8 @@ func routeTable() []route {
 		{"PUT /v1/snapshot", allOf(writeACL, operate), logPath.with("abandon", "keys-only", "replace", "tokens"), streamLane, withStream((*Handler).restoreSnapshot)},
 		{"PUT /v1/snapshot/schedule", writeACL, logPath, operatorLane, plain((*Handler).reportSchedule)},
 		{"DELETE /v1/snapshot/schedule", writeACL, logPath, operatorLane, plain((*Handler).forgetSchedule)},
+		{"GET /v1/snapshot/schedule/state", writeACL, unlogged, operatorLane, plain((*Handler).scheduleState)},
+		{"PUT /v1/snapshot/schedule/state", writeACL, logPath, operatorLane, plain((*Handler).swapScheduleState)},
 
 		// The web UI asks the gate before it reads a form. It then does its work through the
 		// routes above, which check the particular key, session or member and log the change.

@@ -55,3 +55,55 @@ func (h *Handler) changeSchedule(w http.ResponseWriter, r *http.Request, name st
 	}
 	return writeJSON(w, r, http.StatusOK, true)
 }
+
+// scheduleStates is an Admin that keeps state in the ring for commands that save snapshots periodically.
+type scheduleStates interface {
+	SnapshotScheduleState(ctx context.Context, name string) (*backend.Entry, error)
+	SwapSnapshotScheduleState(ctx context.Context, name string, state []byte, index uint64) error
+}
+
+// scheduleStatesOf returns the states, and the name of the one that a request selects.
+func (h *Handler) scheduleStatesOf(r *http.Request) (_ scheduleStates, name string, _ error) {
+	states, ok := h.cfg.Admin.(scheduleStates)
+	if !ok {
+		return nil, "", backend.Errorf(backend.Invalid, "", "this agent does not track snapshot schedules")
+	}
+	q, err := wire.ParseQuery(r)
+	if err != nil {
+		return nil, "", err
+	}
+	return states, q.Get("name"), nil
+}
+
+// scheduleState handles GET /v1/snapshot/schedule/state.
+func (h *Handler) scheduleState(w http.ResponseWriter, r *http.Request) error {
+	states, name, err := h.scheduleStatesOf(r)
+	if err != nil {
+		return err
+	}
+	e, err := states.SnapshotScheduleState(r.Context(), name)
+	if err != nil {
+		return wire.ClassifyError(err, "", false)
+	}
+	var state wire.ScheduleState
+	if e != nil {
+		state = wire.ScheduleState{Index: e.ModifyIndex, State: e.Value}
+	}
+	return writeJSON(w, r, http.StatusOK, state)
+}
+
+// swapScheduleState handles PUT /v1/snapshot/schedule/state.
+func (h *Handler) swapScheduleState(w http.ResponseWriter, r *http.Request) error {
+	states, name, err := h.scheduleStatesOf(r)
+	if err != nil {
+		return err
+	}
+	var next wire.ScheduleState
+	if err := strictJSON.read(w, r, &next); err != nil {
+		return err
+	}
+	if err := states.SwapSnapshotScheduleState(r.Context(), name, next.State, next.Index); err != nil {
+		return wire.ClassifyError(err, "", true)
+	}
+	return writeJSON(w, r, http.StatusOK, true)
+}

@@ -40,6 +40,9 @@ func Copy(to io.Writer, from io.Reader, recipients Recipients) (*snapfile.Info, 
 
 // Put copies a snapshot to a store. It reads the file back and compares hashes, which needs no private key.
 func Put(ctx context.Context, to Store, name string, overwrite bool, from io.Reader, recipients Recipients) (info *snapfile.Info, err error) {
+	if err := CheckName(name, recipients); err != nil {
+		return nil, err
+	}
 	written, stored := sha256.New(), sha256.New()
 	err = to.Put(ctx, name, overwrite, func(w io.Writer) (err error) {
 		info, err = Copy(io.MultiWriter(w, written), from, recipients)

@@ -17,13 +17,9 @@ import (
 // unfinishedName matches the temporary files of atomicfile.Save, and captures the final name.
 var unfinishedName = regexp.MustCompile(`^\.(.+)\.[0-9]+\.tmp$`)
 
-// Directory is a Store in the file system. It never creates its directory, and notices if the volume is
-// unmounted. Snapshots would otherwise go to the disk below the mount point.
-type Directory struct {
-	path string
-	// mount is the mount point of the directory's file system at startup, or empty if unknown.
-	mount string
-}
+// Directory is a Store in the file system. It never creates its directory, which may be on a volume that has been
+// unmounted.
+type Directory struct{ path string }
 
 // NewDirectory returns the store at path.
 func NewDirectory(path string) *Directory {
@@ -31,31 +27,18 @@ func NewDirectory(path string) *Directory {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil && strings.Contains(path, "..") {
 		path = resolved
 	}
-	path = filepath.Clean(path)
-	return &Directory{path: path, mount: mountPoint(path)}
+	return &Directory{path: filepath.Clean(path)}
 }
 
 // Path implements Store.
 func (d *Directory) Path(name string) string { return filepath.Join(d.path, name) }
 
-func (d *Directory) checkPresent() error {
-	if d.mount == "" {
-		return nil
-	}
-	if _, err := os.Stat(d.path); err != nil {
-		return fmt.Errorf("the directory has disappeared; mount its volume or create it again: %w", err)
-	}
-	if now := mountPoint(d.path); now != d.mount && strings.HasPrefix(d.mount, now) {
-		return fmt.Errorf("the volume of %s is no longer mounted at %s; mount it again", d.path, d.mount)
-	}
-	return nil
+func (d *Directory) errMissing() error {
+	return fmt.Errorf("the directory %s does not exist; create it, or mount its volume", d.path)
 }
 
 // Probe implements Store.
 func (d *Directory) Probe(context.Context) error {
-	if err := d.checkPresent(); err != nil {
-		return err
-	}
 	f, err := os.CreateTemp(d.path, ".probe")
 	if err == nil {
 		_, err = f.WriteString("probe") // an empty file fits on a full disk
@@ -65,15 +48,15 @@ func (d *Directory) Probe(context.Context) error {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%s is not writable for user %d; change its owner, or choose another directory", d.path, os.Getuid())
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the directory %s does not exist; create it", d.path)
+		return d.errMissing()
 	}
 	return err
 }
 
 // Put implements Store.
 func (d *Directory) Put(_ context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error {
-	if err := d.checkPresent(); err != nil {
-		return err
+	if _, err := os.Stat(d.path); errors.Is(err, fs.ErrNotExist) {
+		return d.errMissing()
 	}
 	return atomicfile.Save(d.Path(name), overwrite, write, func(path string) error {
 		f, err := os.Open(path)
@@ -102,6 +85,17 @@ func (d *Directory) List(_ context.Context, prefix string) (files []File, _ erro
 		}
 	}
 	return files, err
+}
+
+// Folders implements FolderLister.
+func (d *Directory) Folders(context.Context) (names []string, _ error) {
+	all, err := os.ReadDir(d.path)
+	for _, f := range all {
+		if f.IsDir() {
+			names = append(names, f.Name())
+		}
+	}
+	return names, err
 }
 
 // Remove implements Store.

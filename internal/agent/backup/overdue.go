@@ -32,17 +32,28 @@ func groupsOf(all schedules) (groups []group) {
 	return groups
 }
 
-// markOverdue marks the groups that have existed for two intervals, and have not saved in that time.
+// markOverdue marks the groups that have existed for two intervals, and have neither saved nor found the ring empty
+// in that time.
 func markOverdue(all schedules, now time.Time) {
 	for _, g := range groupsOf(all) {
 		saved, established := false, false
 		for _, s := range g {
 			// A time far in the future comes from a wrong clock, and must not hide a failure.
 			recent := func(t time.Time) bool { return now.Sub(t).Abs() <= 2*s.Interval()+overdueGrace }
-			saved, established = saved || recent(s.Last.Time), established || !recent(s.Since)
+			saved = saved || recent(s.Last.Time) || recent(s.FoundEmpty)
+			established = established || !recent(s.Since)
 		}
 		for _, s := range g {
 			s.Overdue = established && !saved
+		}
+	}
+}
+
+// markStandby marks the nodes that leave the saving to another. The newest snapshot must come first.
+func markStandby(all schedules) {
+	for _, g := range groupsOf(all) {
+		for _, s := range g[1:] {
+			s.Standby = !g[0].Last.Time.IsZero()
 		}
 	}
 }
@@ -78,9 +89,17 @@ func Summarize(all []backend.SnapshotSchedule) (lines []string) {
 		if file := g[0].Last.File; file != "" {
 			line += ": " + file
 		}
+		if g.waitsForKeys() {
+			line += "; nothing is saved while the ring has no keys"
+		}
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+func (g group) waitsForKeys() bool {
+	failed := slices.ContainsFunc(g, func(s *backend.SnapshotSchedule) bool { return s.Error != "" })
+	return !g[0].FoundEmpty.IsZero() && !g[0].Overdue && !failed
 }
 
 func (g group) summary() string {

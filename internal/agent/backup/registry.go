@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -87,6 +86,9 @@ func (r *Registry) Report(ctx context.Context, s backend.SnapshotSchedule) error
 	if now := time.Now(); s.Last.Time.After(now) { // the command's clock is ahead
 		s.Last.Time = now
 	}
+	if !s.FoundEmpty.IsZero() {
+		s.FoundEmpty = time.Now()
+	}
 	return r.change(ctx, func(all schedules) (schedules, error) {
 		all, ok := merge(all, s)
 		if !ok {
@@ -115,7 +117,8 @@ func clip(text string) string { return fmt.Sprintf("%.*s", maxText, printable.Li
 // the list is full.
 func merge(all schedules, s backend.SnapshotSchedule) (schedules, bool) {
 	s.Name, s.Target, s.Error, s.Last.File = clip(s.Name), clip(s.Target), clip(s.Error), clip(s.Last.File)
-	s.Since, s.Last.Time, s.Overdue = time.Now().UTC(), s.Last.Time.UTC(), false
+	s.Since, s.Last.Time, s.FoundEmpty = time.Now().UTC(), s.Last.Time.UTC(), s.FoundEmpty.UTC()
+	s.Overdue, s.Standby = false, false
 	peers := 0
 	for i, old := range all {
 		if old.Command != s.Command {
@@ -124,7 +127,10 @@ func merge(all schedules, s backend.SnapshotSchedule) (schedules, bool) {
 		peers++
 		// A bucket is the same from every machine, and a container gets a new name with each start.
 		if !s.Command && old.Name == s.Name || s.Command && old.Target == s.Target && (old.Name == s.Name || IsURL(s.Target)) {
-			s.Since, s.Last = old.Since, cmp.Or(s.Last, old.Last)
+			s.Since = old.Since
+			if old.Target == s.Target { // The files in a former target may be gone.
+				s.Last = cmp.Or(s.Last, old.Last)
+			}
 			all[i] = s
 			return all, true
 		}
@@ -160,24 +166,30 @@ func (r *Registry) tryChange(ctx context.Context, edit func(schedules) (schedule
 		return err
 	}
 	if !slices.Equal(all, before) {
-		var value []byte
-		if value, err = json.Marshal(all); err == nil {
-			err = r.Jobs.SwapJobState(ctx, registryJob, value, index)
-		}
+		err = writeJob(ctx, r.Jobs, registryJob, all, index)
 	}
 	all = r.withUnlisted(ctx, all)
 	r.seen.Store(&all) // even if the ring cannot be written, this node knows its own state
 	return err
 }
 
-// withUnlisted adds the nodes' latest snapshot if no entry has it, as when an older version has saved it.
+// withUnlisted adds what only the state of the nodes' schedule has: when the ring was found empty, and the latest
+// snapshot if no entry has it, as when an older version has saved it.
 func (r *Registry) withUnlisted(ctx context.Context, all schedules) schedules {
 	node := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return !s.Command })
 	if node < 0 {
 		return all
 	}
 	var shared state
-	if _, err := readJob(ctx, r.Jobs, job, &shared); err != nil || shared.Saved.IsZero() {
+	if _, err := readJob(ctx, r.Jobs, job, &shared); err != nil {
+		return all
+	}
+	for i := range all {
+		if !all[i].Command {
+			all[i].FoundEmpty = shared.FoundEmpty.UTC()
+		}
+	}
+	if shared.Saved.IsZero() {
 		return all
 	}
 	i := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return !s.Command && s.Name == shared.SavedBy })
@@ -199,5 +211,22 @@ func (r *Registry) Schedules() []backend.SnapshotSchedule {
 	all := slices.Clone(*seen)
 	slices.SortStableFunc(all, func(a, b backend.SnapshotSchedule) int { return b.Last.Time.Compare(a.Last.Time) })
 	markOverdue(all, time.Now())
+	markStandby(all)
 	return all
+}
+
+// LostLast reports whether store lacks the last snapshot that this node has saved.
+func (r *Registry) LostLast(ctx context.Context, store Store) (bool, error) {
+	if err := r.Update(ctx, nil); err != nil {
+		return false, err
+	}
+	for _, s := range r.Schedules() {
+		if s.Command || s.Name != r.Node {
+			continue
+		}
+		files, err := store.List(ctx, "")
+		isLast := func(f File) bool { return clip(store.Path(f.Name)) == s.Last.File }
+		return err == nil && !slices.ContainsFunc(files, isLast), err
+	}
+	return false, nil
 }

@@ -75,6 +75,31 @@ func TestRegistry(t *testing.T) {
 			o.expect(time.Minute, "", "")
 			require.Equal(t, []string{"every 1h, last saved 2000-01-01 03:00:00 UTC by old"}, Summarize(o.Schedules()))
 		},
+		"an empty ring is not overdue while its schedule looks for keys": func(t *testing.T, o observer) {
+			o.publish(hourly("a", never, ""))
+			<-time.After(3 * time.Hour)
+			require.NoError(t, writeJob(t.Context(), o.Jobs, job, state{FoundEmpty: time.Now()}, 0))
+			o.expect(time.Minute, "", "")
+			require.Contains(t, Summarize(o.Schedules())[0], "the ring has no keys")
+			o.expect(3*time.Hour, overdue, "")
+		},
+		"the nodes that have not saved last stand by": func(t *testing.T, o observer) {
+			o.publish(hourly("a", never, ""))
+			o.publish(hourly("b", time.Now(), ""))
+			require.NoError(t, o.Report(t.Context(), hourly("host", never, "")))
+			for _, s := range o.Schedules() {
+				require.Equal(t, s.Name == "a", s.Standby, s.Name)
+			}
+		},
+		"a file in a former target is not named": func(t *testing.T, o observer) {
+			s := hourly("a", time.Now(), "")
+			s.Last.File = "/backups/file"
+			o.publish(s)
+			s.Target, s.Last = "/new", backend.SavedSnapshot{}
+			o.publish(s)
+			o.expect(time.Minute, "", "")
+			require.Empty(t, o.Schedules()[0].Last.File)
+		},
 		"a time in the future hides nothing": func(t *testing.T, o observer) {
 			o.publish(hourly("a", time.Now().AddDate(1, 0, 0), ""))
 			o.expect(3*time.Hour, overdue, "")

@@ -1,8 +1,9 @@
 package backup
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,8 @@ import (
 const (
 	// job is the name of the schedule's state in the ring.
 	job = "snapshot"
+	// RestoreJob is written by each restore. Only its index matters.
+	RestoreJob = "snapshot-restore"
 	// retryDivisor sets the delay before a failed snapshot is retried: the interval divided by this number.
 	retryDivisor = 10
 	// maxPoll is the longest pause between two reads of the state.
@@ -42,7 +45,28 @@ type state struct {
 	// Saving is the node that has claimed the next snapshot. It renews the claim by writing the state again.
 	Saving string `json:"saving,omitempty"`
 
+	// Versions before 0.5.0 drop the following fields whenever they write the state.
+
+	// Tagged is set if the latest save is in the ledger.
+	Tagged bool `json:"tagged,omitempty"`
+	// FoundEmpty is when a node last found no keys to save, or zero if there has been a save since.
+	FoundEmpty time.Time `json:"found_empty,omitzero"`
+	// Early is set if the latest save found the ring's first keys. It may have caught a host in the middle of its
+	// initialization, so the next one follows sooner.
+	Early bool `json:"early,omitempty"`
+	// Restore is the value of lastRestore when the latest save began.
+	Restore uint64 `json:"restore,omitempty"`
+
 	index uint64
+	// lastRestore changes with each restore; see MarkRestore.
+	lastRestore uint64
+}
+
+// outcome is the result of an attempt that has not failed.
+type outcome struct {
+	began       time.Time
+	lastRestore uint64
+	empty       bool
 }
 
 // Schedule saves one snapshot per interval, together with the schedules of the ring's other nodes.
@@ -55,12 +79,17 @@ type Schedule struct {
 	// Node is the name of this node.
 	Node     string
 	Interval time.Duration
-	// Save saves a snapshot.
+	// Ring, if not nil, is asked for RestoreJob instead of Jobs.
+	Ring Jobs
+	// Save saves a snapshot, or returns ErrEmpty.
 	Save func(ctx context.Context) error
 	// Standby, if not nil, is called whenever another node has saved, to check that this one could take over.
 	Standby func(ctx context.Context)
 	// Poll, if not nil, is called before each read of the state.
 	Poll func(ctx context.Context)
+	// Lost, if not nil, reports whether this node's last snapshot is missing, which makes another one due. It is
+	// called if this node has saved last before it started, until it returns no error.
+	Lost func(ctx context.Context) (bool, error)
 	Log  hclog.Logger
 
 	latest   atomic.Int64 // state.Saved as last seen, in Unix seconds
@@ -70,8 +99,11 @@ type Schedule struct {
 	// its last change.
 	seen   state
 	seenAt time.Time
-	// unrecorded is the start time of a successful save that the ring may not know of yet.
-	unrecorded time.Time
+	// unrecorded is an outcome that the ring may not know of yet, or nil.
+	unrecorded *outcome
+	// checked is set once Lost has answered, and lost is the time of the snapshot that it has found missing.
+	checked bool
+	lost    time.Time
 }
 
 // Latest returns the Unix time of the ring's latest scheduled snapshot, or 0 if none is known.
@@ -109,23 +141,26 @@ func (s *Schedule) poll() time.Duration { return min(s.Interval/retryDivisor, ma
 
 // step saves a snapshot if it is this node's turn, and returns the pause before the next step.
 func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
-	if !s.unrecorded.IsZero() && s.release(ctx) != nil && time.Since(s.unrecorded) < s.Interval {
+	if s.unrecorded != nil && s.release(ctx) != nil && time.Since(s.unrecorded.began) < s.Interval {
 		return s.poll(), nil
 	}
 	if s.Poll != nil {
 		s.Poll(ctx)
 	}
 	current, err := s.read(ctx)
-	if err == nil && (current.index != s.seen.index || s.seenAt.IsZero()) {
+	if err == nil && (current.index != s.seen.index || current.lastRestore != s.seen.lastRestore || s.seenAt.IsZero()) {
 		if s.Standby != nil && current.SavedBy != s.Node && !current.Saved.Equal(s.seen.Saved) {
 			s.Standby(ctx)
 		}
 		s.seen, s.seenAt = current, time.Now()
 	}
+	s.checkLast(ctx)
 	if wait := s.untilTurn(); wait > 0 {
 		return min(wait, s.poll()), nil // an unreachable ring is no failure until a snapshot is due
 	}
-	if err != nil {
+	if err != nil && !s.seen.FoundEmpty.IsZero() {
+		return s.poll(), nil // as during the restore that a new ring has been waiting for
+	} else if err != nil {
 		return 0, fmt.Errorf("read the schedule from the ring: %w", err)
 	}
 	current.Saving = s.Node
@@ -136,14 +171,33 @@ func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
 		return 0, fmt.Errorf("claim the snapshot in the ring: %w", err)
 	}
 	began := time.Now()
-	if err = s.saveWithClaim(ctx); err == nil {
-		s.unrecorded = began
+	switch err = s.saveWithClaim(ctx); {
+	case err == nil:
+		s.unrecorded = &outcome{began: began, lastRestore: current.lastRestore}
 		s.latest.Store(began.Unix())
+	case errors.Is(err, ErrEmpty):
+		s.unrecorded, err = &outcome{began: began, empty: true}, nil
 	}
 	if err := s.release(ctx); err != nil { // the next step tries again, or the claim times out
 		s.Log.Debug("failed to release the claim on the snapshot", "error", err)
 	}
 	return s.poll(), err
+}
+
+// checkLast asks Lost about a snapshot from before this node's start.
+func (s *Schedule) checkLast(ctx context.Context) {
+	if s.checked || s.Lost == nil || s.seenAt.IsZero() {
+		return
+	}
+	if s.seen.SavedBy != s.Node {
+		s.checked = true
+		return
+	}
+	lost, err := s.Lost(ctx)
+	s.checked = err == nil
+	if lost {
+		s.lost = s.seen.Saved
+	}
 }
 
 // untilTurn returns how long this node must still wait, according to the state that it saw last.
@@ -153,11 +207,25 @@ func (s *Schedule) untilTurn() time.Duration {
 			return left
 		}
 	}
-	if s.seen.Saved.IsZero() {
-		return 0
-	}
 	// A time in the future comes from a wrong clock, and must not suspend the schedule.
-	wait := min(time.Until(s.seen.Saved.Add(s.Interval)), s.Interval-time.Since(s.seenAt))
+	after := func(since time.Time, pause time.Duration) time.Duration {
+		return min(time.Until(since.Add(pause)), pause-time.Since(s.seenAt))
+	}
+	var wait time.Duration
+	switch {
+	case !s.seen.FoundEmpty.IsZero() && s.seen.Saved.IsZero():
+		return after(s.seen.FoundEmpty, s.poll())
+	case !s.seen.FoundEmpty.IsZero():
+		wait = after(s.seen.FoundEmpty, s.poll())
+	case s.seen.Saved.IsZero():
+		return 0
+	case s.seen.Restore != s.seen.lastRestore, s.seen.Saved.Equal(s.lost):
+		wait = -time.Since(s.seenAt)
+	case s.seen.Early:
+		wait = after(s.seen.Saved, s.RetryDelay())
+	default:
+		wait = after(s.seen.Saved, s.Interval)
+	}
 	if s.seen.SavedBy != s.Node {
 		wait += headStartPolls * s.poll()
 	}
@@ -194,14 +262,19 @@ func (s *Schedule) release(ctx context.Context) error {
 	if current.Saving == s.Node {
 		current.Saving = ""
 	}
-	newer := s.unrecorded.After(current.Saved) || current.Saved.After(time.Now())
-	if !s.unrecorded.IsZero() && newer {
-		current.Saved, current.SavedBy = s.unrecorded, s.Node
+	switch last := s.unrecorded; {
+	case last == nil:
+	case !last.began.After(current.Saved) && !current.Saved.After(time.Now()): // another node has saved since
+	case last.empty:
+		current.FoundEmpty = last.began
+	default:
+		current.Saved, current.SavedBy, current.Restore, current.Tagged = last.began, s.Node, last.lastRestore, true
+		current.Early, current.FoundEmpty = !current.FoundEmpty.IsZero(), time.Time{}
 	}
 	if err := s.write(ctx, current); err != nil {
 		return err
 	}
-	s.seen, s.seenAt, s.unrecorded = current, time.Now(), time.Time{}
+	s.seen, s.seenAt, s.unrecorded = current, time.Now(), nil
 	return nil
 }
 
@@ -210,6 +283,10 @@ func (s *Schedule) read(ctx context.Context) (current state, err error) {
 	defer cancel()
 	if current.index, err = readJob(ctx, s.Jobs, job, &current); err != nil {
 		return state{}, err
+	}
+	current.lastRestore = s.seen.lastRestore // A command's agent may be down, or too old to know.
+	if restore, err := cmp.Or(s.Ring, s.Jobs).JobState(ctx, RestoreJob); err == nil && restore != nil {
+		current.lastRestore = restore.ModifyIndex
 	}
 	if !current.Saved.IsZero() {
 		s.latest.Store(current.Saved.Unix())
@@ -221,15 +298,23 @@ func (s *Schedule) read(ctx context.Context) (current state, err error) {
 func (s *Schedule) write(ctx context.Context, next state) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	value, err := json.Marshal(next)
-	if err != nil {
-		return err
-	}
-	if err := s.Jobs.SwapJobState(ctx, job, value, next.index); err != nil {
+	if err := writeJob(ctx, s.Jobs, job, next, next.index); err != nil {
 		return err
 	}
 	if !next.Saved.IsZero() {
 		s.latest.Store(next.Saved.Unix())
 	}
 	return nil
+}
+
+// MarkRestore makes a snapshot due in all schedules of a ring, whose last ones hold the data from before the restore.
+func MarkRestore(ctx context.Context, jobs Jobs) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var restores uint64
+	index, err := readJob(ctx, jobs, RestoreJob, &restores)
+	if err != nil {
+		return err
+	}
+	return writeJob(ctx, jobs, RestoreJob, restores+1, index)
 }

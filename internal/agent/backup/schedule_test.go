@@ -25,11 +25,14 @@ type fakeRing struct {
 	saves []string
 }
 
-func (r *fakeRing) JobState(ctx context.Context, _ string) (*backend.Entry, error) {
+func (r *fakeRing) JobState(ctx context.Context, name string) (*backend.Entry, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.down || ctx.Err() != nil {
 		return nil, backend.ErrNoQuorum
+	}
+	if name != job {
+		return nil, nil
 	}
 	return r.state, nil
 }
@@ -160,6 +163,23 @@ func TestSchedule(t *testing.T) {
 			r.setDown(false)
 			r.expect(58 * time.Minute)
 			r.expect(2*time.Minute, "a")
+		},
+		"the first keys are saved at once, and again when their writer has finished": func(t *testing.T, r *fakeRing) {
+			filled := time.Now().Add(3*time.Hour + time.Second)
+			a, _ := r.start("a", func(context.Context) error {
+				if time.Now().Before(filled) {
+					return ErrEmpty
+				}
+				return nil
+			})
+			r.setDown(true) // as for a restore
+			r.expect(time.Hour)
+			r.setDown(false)
+			r.expect(2 * time.Hour)
+			require.Zero(t, a.Failures())
+			r.expect(maxPoll, "a")
+			r.expect(a.RetryDelay(), "a")
+			r.expect(59 * time.Minute)
 		},
 		"a time in the future does not suspend the schedule": func(t *testing.T, r *fakeRing) {
 			r.state = &backend.Entry{ModifyIndex: 1, Value: fmt.Appendf(nil, `{"saved":%q,"saved_by":"a"}`, time.Now().AddDate(1, 0, 0).Format(time.RFC3339))}

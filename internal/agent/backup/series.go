@@ -6,39 +6,33 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
-	"regexp"
+	"io/fs"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
 
-const (
-	// StampLayout is the layout of timestamps in file names. Its lexical order is chronological.
-	StampLayout = "20060102T150405Z"
-	// ringDigits is how much of the ring's ID is in a file's name.
-	ringDigits = 8
-	// encryptedSuffix ends the names of encrypted files.
-	encryptedSuffix = ".age"
-)
+// ErrEmpty means that nothing was saved, because the ring has no keys. After a disaster, the new ring's file would
+// otherwise pass for the newest backup.
+var ErrEmpty = errors.New("the ring has no keys")
 
 // Series saves snapshots under names that differ in their timestamp, and deletes the oldest ones.
 //
-// It deletes only the files of the ring whose snapshot it has just saved. A new, empty ring that is started
-// after a disaster therefore never deletes the snapshots that it is about to be restored from.
+// It deletes only the files in the ring's ledger, and counts only those that were verified. It therefore spares
+// the files of a lost ring, and those of a copy of its own, and failed uploads displace nothing.
 type Series struct {
 	Source Source
 	Store  Store
+	Ledger *Ledger
 	// Name is the name of the files without a timestamp, such as ring.snap.
 	Name string
-	// NameRing puts the ring's ID into the names. Encrypted files always have it, because nothing else could
-	// tell their ring.
+	// NameRing puts the ring's ID and name into the names. Encrypted files always have them, because nothing else
+	// could tell their ring.
 	NameRing   bool
 	Recipients Recipients
-	// Keep is the number of files that remain after a save, or 0 for all.
+	// Keep is the number of verified files that remain after a save, or 0 for all.
 	Keep int
 }
 
@@ -46,13 +40,14 @@ type Series struct {
 type Saved struct {
 	backend.SavedSnapshot
 	Info *snapfile.Info
-	// PruneError is set if old files could not be deleted.
-	PruneError error
+	// Warning is set if old files could not be deleted, or are missing.
+	Warning error
 }
 
 // Save saves and verifies one snapshot, and then deletes the oldest ones.
-func (s *Series) Save(ctx context.Context) (saved Saved, err error) {
-	began := time.Now().UTC()
+func (s *Series) Save(ctx context.Context) (Saved, error) { return s.saveAt(ctx, time.Now().UTC()) }
+
+func (s *Series) saveAt(ctx context.Context, began time.Time) (saved Saved, err error) {
 	err = s.Source(ctx, func(ctx context.Context, from io.Reader) error {
 		var head bytes.Buffer
 		in := &stickyReader{r: from}
@@ -60,49 +55,62 @@ func (s *Series) Save(ctx context.Context) (saved Saved, err error) {
 		if err != nil {
 			return in.causeOr(err)
 		}
-		names := s.namesOf(info.RingID)
-		name := names.at(began)
-		earlier := func(other string) bool { return names.pattern.MatchString(other) && names.compare(other, name) < 0 }
-		// On a disk, leftovers may take the space that this file needs. In a bucket, they may be the upload of a
-		// slower node, which must not be aborted until there is a newer snapshot.
-		if _, local := s.Store.(*Directory); local {
-			_ = s.Store.RemoveUnfinished(ctx, earlier) // repeated below
+		if info.Keys == 0 {
+			return ErrEmpty
 		}
-		// Overwriting needs no hard links, which some network file systems lack. It is safe if the name is this ring's.
-		if info, err = Put(ctx, s.Store, name, names.ring != "", io.MultiReader(&head, in), s.Recipients); err != nil {
-			return err
-		}
-		saved = Saved{Info: info, SavedSnapshot: backend.SavedSnapshot{Time: began, File: s.Store.Path(name), Keys: info.Keys, Encrypted: len(s.Recipients) > 0}}
-		if err := errors.Join(s.prune(ctx, names, name, info.RingID), s.Store.RemoveUnfinished(ctx, earlier)); err != nil {
-			saved.PruneError = fmt.Errorf("delete old snapshots: %w", err)
-		}
-		return nil
+		saved, err = s.store(ctx, began, info, io.MultiReader(&head, in))
+		return err
 	})
 	return saved, err
 }
 
-// prune deletes all but Keep of a ring's files. It keeps latest, even if a wrong clock has given other files
-// later names, and otherwise the newest.
-func (s *Series) prune(ctx context.Context, names fileNames, latest, ringID string) error {
-	if s.Keep == 0 {
-		return nil
+// store saves a snapshot whose metadata is known.
+func (s *Series) store(ctx context.Context, began time.Time, info *snapfile.Info, from io.Reader) (Saved, error) {
+	names := s.namesOf(info)
+	files, listErr := s.list(ctx, names, info.RingID)
+	a, err := s.Ledger.begin(ctx, info.RingID, s.Store.Path(s.Name), began.Format(StampLayout), files, listErr == nil)
+	if err != nil {
+		return Saved{}, err
 	}
+	file := names.of(a.stamp, a.run.Tag)
+	// On a disk, leftovers may take the space that this file needs. In a bucket, they may be the upload of a
+	// slower node, which must not be aborted until there is a newer snapshot.
+	if _, local := s.Store.(*Directory); local {
+		_ = s.removeUnfinished(ctx, names, a) // repeated below
+	}
+	// Overwriting needs no hard links, which some network file systems lack. The tag makes the name unique.
+	if info, err = Put(ctx, s.Store, file.name, true, from, s.Recipients); err != nil {
+		return Saved{}, err
+	}
+	saved := Saved{Info: info}
+	saved.Time, saved.File, saved.Keys, saved.Encrypted = began, s.Store.Path(file.name), info.Keys, len(s.Recipients) > 0
+	recordErr := s.Ledger.finish(ctx, a)
+	cleanErr := errors.Join(listErr, s.removeUnfinished(ctx, names, a))
+	kept, err := s.prune(ctx, a.all.own(append(files, file)), file)
+	if err = errors.Join(cleanErr, err); err != nil {
+		err = fmt.Errorf("delete old snapshots: %w", err)
+	}
+	saved.Warning = errors.Join(s.describeLoss(kept), recordErr, err)
+	return saved, nil
+}
+
+// list returns the files that may belong to the series.
+func (s *Series) list(ctx context.Context, names fileNames, ringID string) (found []fileName, _ error) {
 	files, err := s.Store.List(ctx, names.head)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var own []string
-	for _, f := range files {
-		m := names.pattern.FindStringSubmatch(f.Name)
-		if m != nil && f.Name != latest && (m[1] != "" || s.isOfRing(ctx, f.Name, ringID)) {
-			own = append(own, f.Name)
+	for _, stored := range files {
+		f, ok := names.parse(stored.Name)
+		if !ok {
+			continue
+		}
+		// Without a tag, only the ring's ID sets a file apart.
+		if f.tag != "" || f.ring == names.id || (f.ring == "" && !s.NameRing && s.isOfRing(ctx, f.name, ringID)) {
+			found = append(found, f)
 		}
 	}
-	slices.SortFunc(own, names.compare)
-	for _, name := range own[:max(0, len(own)-(s.Keep-1))] {
-		err = errors.Join(err, s.Store.Remove(ctx, name))
-	}
-	return err
+	return found, nil
 }
 
 // isOfRing reports whether a file's metadata can be read and names the ring.
@@ -116,35 +124,53 @@ func (s *Series) isOfRing(ctx context.Context, name, ringID string) bool {
 	return err == nil && info.RingID == ringID
 }
 
-// fileNames describes the names that a series gives to one ring's files.
-type fileNames struct {
-	head, ring, tail string
-	// pattern matches these names, also from before encryption was turned on or off. It captures the ring's
-	// ID, if the name has one, and the timestamp.
-	pattern *regexp.Regexp
+// removeUnfinished deletes what the ring's attempts before a have left.
+func (s *Series) removeUnfinished(ctx context.Context, names fileNames, a *attempt) error {
+	current := ownFile{names.of(a.stamp, a.run.Tag), a.run}
+	return s.Store.RemoveUnfinished(ctx, func(name string) bool {
+		f, ok := names.parse(name)
+		if !ok || (f.tag == "" && f.ring != names.id) {
+			return false
+		}
+		own, ok := a.all.owner(f)
+		return ok && compareFiles(own, current) < 0
+	})
 }
 
-func (s *Series) namesOf(ringID string) fileNames {
-	name, suffix := s.Name, ""
-	if len(s.Recipients) > 0 {
-		name, suffix = strings.TrimSuffix(name, encryptedSuffix), encryptedSuffix
+// prune deletes the files that have failed, and those that are older than Keep verified ones. It returns the others.
+// It keeps latest even if a faster node has saved newer files.
+func (s *Series) prune(ctx context.Context, files []ownFile, latest fileName) (kept []ownFile, err error) {
+	var emptied []string
+	verified := 0
+	for _, f := range slices.Backward(files) {
+		expired := s.Keep > 0 && verified >= s.Keep
+		if f.verified() {
+			verified++
+		}
+		if f.fileName == latest || (!expired && !f.failed()) {
+			kept = append(kept, f)
+		} else if failure := s.Store.Remove(ctx, f.name); failure != nil && !errors.Is(failure, fs.ErrNotExist) {
+			kept, err = append(kept, f), errors.Join(err, failure)
+		} else if f.tag != "" { // Files without a tag may remain on the disks of other nodes.
+			emptied = append(emptied, f.tag)
+		}
 	}
-	ext, ring := path.Ext(name), fmt.Sprintf("%.*s-", ringDigits, ringID)
-	names := fileNames{head: strings.TrimSuffix(name, ext) + "-", tail: ext + suffix}
-	if s.NameRing || suffix != "" {
-		names.ring = ring
+	emptied = slices.DeleteFunc(slices.Compact(emptied), func(tag string) bool {
+		return slices.ContainsFunc(kept, func(f ownFile) bool { return f.tag == tag })
+	})
+	if len(emptied) > 0 {
+		err = errors.Join(err, s.Ledger.forget(ctx, emptied))
 	}
-	quote := func(text string) string { return regexp.QuoteMeta(string([]rune(text))) } // a pattern must be UTF-8
-	if ring = quote(ring); !s.NameRing {
-		ring += "|"
-	}
-	names.pattern = regexp.MustCompile(fmt.Sprintf(`^%s(%s)(\d{8}T\d{6}Z)%s(?:%s)?$`, quote(names.head), ring, quote(ext), quote(encryptedSuffix)))
-	return names
+	return kept, err
 }
 
-func (n fileNames) at(t time.Time) string { return n.head + n.ring + t.Format(StampLayout) + n.tail }
-
-// compare orders two names that match the pattern by their timestamps.
-func (n fileNames) compare(a, b string) int {
-	return strings.Compare(n.pattern.FindStringSubmatch(a)[2], n.pattern.FindStringSubmatch(b)[2])
+// describeLoss returns an error for as long as the series is short because files have vanished.
+func (s *Series) describeLoss(files []ownFile) error {
+	for _, f := range files {
+		if f.run.AfterLoss && f.stamp == f.run.First {
+			return fmt.Errorf("the snapshots before %s are missing; check that their volume is mounted. "+
+				"If they are gone for good, this warning ends when that file is pruned", s.Store.Path(f.name))
+		}
+	}
+	return nil
 }

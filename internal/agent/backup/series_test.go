@@ -3,9 +3,13 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,19 +18,35 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
 
-type emptyCut struct{}
+// cutOf is a ring's data, with a number of keys.
+type cutOf int
 
-func (emptyCut) At() time.Time { return time.Now() }
+func (cutOf) At() time.Time { return time.Now() }
 
-func (emptyCut) Each(string, bool, func(*backend.InstantEntry) error) error { return nil }
+func (c cutOf) Each(_ string, _ bool, take func(*backend.InstantEntry) error) error {
+	for i := range int(c) {
+		e := &backend.InstantEntry{}
+		e.Key = fmt.Sprintf("%04d", i)
+		if err := take(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func snapshotWith(t *testing.T, info snapfile.Info, keys int) *bytes.Buffer {
+	var b bytes.Buffer
+	info.Agent = "test"
+	require.NoError(t, (&snapfile.Source{Instance: cutOf(keys), Info: info}).Write(&b))
+	return &b
+}
 
 func snapshotOf(t *testing.T, ring string) *bytes.Buffer {
-	var b bytes.Buffer
-	require.NoError(t, (&snapfile.Source{Instance: emptyCut{}, Info: snapfile.Info{RingID: ring, Agent: "test"}}).Write(&b))
-	return &b
+	return snapshotWith(t, snapfile.Info{RingID: ring}, 1)
 }
 
 func newKeys(t *testing.T) (recipients Recipients, ids Identities) {
@@ -47,29 +67,145 @@ func namesIn(t *testing.T, d *Directory) (names []string) {
 	return names
 }
 
-func TestSeriesPrunesOnlyItsRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		dir := NewDirectory(t.TempDir())
-		recipients, _ := newKeys(t)
-		saveTwice := func(ring string, recipients Recipients) {
-			s := Series{Store: dir, Name: "ring.snap", Keep: 1, Recipients: recipients, Source: func(ctx context.Context, use func(context.Context, io.Reader) error) error {
-				return use(ctx, snapshotOf(t, ring))
-			}}
-			for range 2 {
-				<-time.After(time.Hour)
-				saved, err := s.Save(t.Context())
-				require.NoError(t, err)
-				require.NoError(t, saved.PruneError)
+// seriesOf returns the series of a command in a new ring.
+func seriesOf(t *testing.T, ring string, store Store, keep int) *Series {
+	file := snapshotOf(t, ring).Bytes()
+	return &Series{
+		Source: func(ctx context.Context, use func(context.Context, io.Reader) error) error {
+			return use(ctx, bytes.NewReader(file))
+		},
+		Store: store, Ledger: &Ledger{Jobs: &LocalJobs{}, Job: CommandLedger}, Name: "ring.snap", Keep: keep,
+	}
+}
+
+// saveLater saves after an hour, expects a warning that matches, and returns the file's name.
+func saveLater(t *testing.T, s *Series, warning string) string {
+	t.Helper()
+	<-time.After(time.Hour)
+	saved, err := s.Save(t.Context())
+	require.NoError(t, err)
+	if warning == "" {
+		require.NoError(t, saved.Warning)
+	} else {
+		require.ErrorContains(t, saved.Warning, warning)
+	}
+	return filepath.Base(saved.File)
+}
+
+// refusing is a ring that fails its reads or its writes.
+type refusing struct {
+	Jobs
+	read, write error
+}
+
+func (r *refusing) JobState(ctx context.Context, job string) (*backend.Entry, error) {
+	if r.read != nil {
+		return nil, r.read
+	}
+	return r.Jobs.JobState(ctx, job)
+}
+
+func (r *refusing) SwapJobState(ctx context.Context, job string, state []byte, index uint64) error {
+	if r.write != nil {
+		return r.write
+	}
+	return r.Jobs.SwapJobState(ctx, job, state, index)
+}
+
+func TestSeries(t *testing.T) {
+	for name, test := range map[string]func(*testing.T, *Series, *Directory){
+		"the untagged files of this ring age out, and no others": func(t *testing.T, s *Series, dir *Directory) {
+			others := []string{"ring-19990101T000000Z.snap", "ring-other-19990101T000000Z.snap.age", "ring-mine.snap"}
+			for _, name := range others {
+				require.NoError(t, os.WriteFile(dir.Path(name), snapshotOf(t, "other").Bytes(), 0o600))
 			}
-		}
-		saveTwice("lost", nil)
-		saveTwice("secret", recipients)
-		saveTwice("new", nil)
-		others := []string{"ring-20000101T020000Z.snap", "ring-secret-20000101T040000Z.snap.age"}
-		require.ElementsMatch(t, append(others, "ring-20000101T060000Z.snap"), namesIn(t, dir))
-		saveTwice("new", recipients)
-		require.ElementsMatch(t, append(others, "ring-new-20000101T080000Z.snap.age"), namesIn(t, dir))
-	})
+			newer, unfinished := "ring-r-19990103T000000Z.snap.age", ".ring-r-19990101T000000Z.snap.age.1.tmp"
+			for _, name := range []string{"ring-19990102T000000Z.snap", newer, unfinished} {
+				require.NoError(t, os.WriteFile(dir.Path(name), snapshotOf(t, "r").Bytes(), 0o600))
+			}
+			plain := saveLater(t, s, "")
+			require.ElementsMatch(t, append(others, newer, plain), namesIn(t, dir))
+			s.Recipients, _ = newKeys(t)
+			last := []string{saveLater(t, s, ""), saveLater(t, s, "")}
+			require.Regexp(t, `^ring-r-20000101T030000Z-\w{8}\.snap\.age$`, last[1])
+			require.ElementsMatch(t, append(others, last...), namesIn(t, dir))
+		},
+		"a lost volume is reported until it is back": func(t *testing.T, s *Series, dir *Directory) {
+			s.Keep = 3
+			saveLater(t, s, "")
+			require.NoError(t, os.Rename(dir.path, dir.path+"-volume"))
+			_, err := s.Save(t.Context())
+			require.ErrorContains(t, err, "mount its volume")
+			require.NoError(t, os.Mkdir(dir.path, 0o700))
+			for range 2 {
+				s.Ledger = &Ledger{Jobs: s.Ledger.Jobs, Job: CommandLedger} // a restart
+				saveLater(t, s, "are missing")
+			}
+			require.NoError(t, os.RemoveAll(dir.path))
+			require.NoError(t, os.Rename(dir.path+"-volume", dir.path))
+			saveLater(t, s, "")
+		},
+		"lost files are reported for one retention period": func(t *testing.T, s *Series, dir *Directory) {
+			require.NoError(t, os.Remove(dir.Path(saveLater(t, s, ""))))
+			saveLater(t, s, "are missing")
+			saveLater(t, s, "are missing")
+			saveLater(t, s, "")
+		},
+		"a ring that accepts no writes gets its snapshots": func(t *testing.T, s *Series, dir *Directory) {
+			ring := &refusing{Jobs: s.Ledger.Jobs, write: syscall.ENOSPC}
+			s.Ledger.Jobs = ring
+			for range 3 {
+				saveLater(t, s, "no space")
+			}
+			require.Len(t, namesIn(t, dir), 2)
+			ring.write = nil
+			last := saveLater(t, s, "")
+			s.Ledger = &Ledger{Jobs: ring, Job: CommandLedger}
+			require.ElementsMatch(t, []string{last, saveLater(t, s, "")}, namesIn(t, dir))
+		},
+		"with an older agent, the command keeps one ring's ledger": func(t *testing.T, s *Series, dir *Directory) {
+			s.Ledger.Jobs = &refusing{read: errors.ErrUnsupported}
+			saveLater(t, s, "")
+			kept := []string{saveLater(t, s, ""), saveLater(t, s, "")}
+			require.ElementsMatch(t, kept, namesIn(t, dir))
+			s.Source = seriesOf(t, "new", dir, 0).Source
+			require.ElementsMatch(t, append(kept, saveLater(t, s, "")), namesIn(t, dir))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dir := NewDirectory(t.TempDir())
+				test(t, seriesOf(t, "r", dir, 2), dir)
+			})
+		})
+	}
+}
+
+func TestCrashLoopEvictsNoVerifiedRun(t *testing.T) {
+	all := runs{{Tag: "verified", Order: 1, Last: "1", Tried: "1"}}
+	for range 2 * maxRuns {
+		all = all.with(all.next("", place{}, "2", nil, false)).trimmed()
+	}
+	require.Len(t, all, maxRuns)
+	require.Equal(t, "verified", all[0].Tag)
+}
+
+func TestNewFileRanksAfterASlowUpload(t *testing.T) {
+	here := place{Writer: "a", Target: "shared"}
+	own := run{Tag: "own", Order: 1, place: here, First: "1", Last: "1", Tried: "1"}
+	present := []ownFile{{fileName{stamp: "1", tag: own.Tag}, own}}
+	slow := run{Tag: "slow", Order: 2, place: place{Writer: "b", Target: here.Target}, Tried: "2"}
+	require.Greater(t, runs{own, slow}.next(own.Tag, here, "3", present, true).Order, slow.Order)
+	slow.Target = "elsewhere"
+	require.Equal(t, own.Tag, runs{own, slow}.next(own.Tag, here, "3", present, true).Tag)
+}
+
+func TestRingOf(t *testing.T) {
+	series := &Series{Name: "chord.snap", NameRing: true}
+	names := series.namesOf(&snapfile.Info{RingID: "0123abcd45", RingName: "a/b.c-d"})
+	require.Equal(t, "0123abcd-a_b.c-d", RingOf(names.of("20000101T000000Z", newTag()).name))
+	require.Equal(t, "0123abcd", RingOf("chord-0123abcd-20000101T000000Z.snap.age"))
+	require.Empty(t, RingOf("ring-20000101T000000Z.snap"))
 }
 
 // corrupting is a store that appends a byte to each file.
@@ -87,18 +223,9 @@ func TestPutLeavesNoBadFile(t *testing.T) {
 	require.ErrorIs(t, err, snapfile.ErrDamaged)
 	_, err = Put(t.Context(), corrupting{dir}, "f", false, whole, recipients)
 	require.ErrorIs(t, err, ErrMismatch)
+	_, err = Put(t.Context(), dir, "f.AGE", false, snapshotOf(t, "r"), nil)
+	require.ErrorContains(t, err, "would not be encrypted")
 	require.Empty(t, namesIn(t, dir))
-}
-
-func TestDirectoryNoticesALostVolume(t *testing.T) {
-	dir := NewDirectory(t.TempDir())
-	require.NoError(t, dir.Probe(t.Context()))
-	dir.mount += "/volume" // as if it had been on a file system below its present one
-	_, err := Put(t.Context(), dir, "f", false, snapshotOf(t, "r"), nil)
-	require.ErrorContains(t, err, "no longer mounted")
-	require.NoError(t, os.Remove(dir.path))
-	_, err = Put(t.Context(), dir, "f", false, snapshotOf(t, "r"), nil)
-	require.ErrorContains(t, err, "has disappeared")
 }
 
 func TestDecrypt(t *testing.T) {
@@ -108,7 +235,7 @@ func TestDecrypt(t *testing.T) {
 	_, err := Copy(&file, snapshotOf(t, "r"), recipients)
 	require.NoError(t, err)
 	read := func(ids Identities, file []byte) error {
-		_, err := snapfile.Read(ids.Decrypt(bytes.NewReader(file)), nil, nil)
+		_, err := snapfile.Read(ids.Decrypt(bytes.NewReader(file)), nil, func(*jsonl.Entry) error { return nil })
 		return err
 	}
 	require.NoError(t, read(right, file.Bytes()))

@@ -34,6 +34,11 @@ type Store interface {
 	RemoveUnfinished(ctx context.Context, match func(name string) bool) error
 }
 
+// FolderLister is a Store that can name the folders directly below it.
+type FolderLister interface {
+	Folders(ctx context.Context) ([]string, error)
+}
+
 // File is a file in a Store.
 type File struct {
 	Name     string

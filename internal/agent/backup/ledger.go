@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// NodeLedger and CommandLedger name the ledgers that a ring's nodes, and its commands, share. See Scoped.
+	NodeLedger    = "snapshot-files"
+	CommandLedger = "snapshot-command-files"
+	// maxRuns bounds a ledger. A run ends with a restart, a failure or a takeover, and leaves the ledger with its
+	// last file. The files of a run that is evicted are never deleted.
+	maxRuns = 256
+)
+
+// Ledger is a writer's access to the ring's record of the files that its schedules have written and verified.
+// Neither a name nor the contents could tell that: a copy of the ring has the same ID, and an upload is visible
+// before it is verified.
+type Ledger struct {
+	Jobs Jobs
+	// Job is NodeLedger or CommandLedger.
+	Job string
+	// Writer is the name of the node, or of the command's machine.
+	Writer string
+
+	// mu is not held while the store is in use, where a save may hang.
+	mu sync.Mutex
+	// ringID is the ring that the remaining fields belong to. A command's address may come to lead to another.
+	ringID string
+	// tag identifies the writer's current run.
+	tag string
+	// unsent holds the changes that the ring lacks, because a write has failed or the agent predates ledgers.
+	unsent runs
+}
+
+// attempt is the saving of one file.
+type attempt struct {
+	stamp string
+	run   run
+	// all is the ledger as last seen.
+	all runs
+}
+
+// begin records an attempt, so that its file is deleted one day even if the writer crashes. files lists the
+// target if listed is set.
+func (l *Ledger) begin(ctx context.Context, ringID, target, stamp string,
+	files []fileName, listed bool,
+) (*attempt, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ringID != ringID {
+		l.ringID, l.tag, l.unsent = ringID, "", nil
+	}
+	inherited, err := l.inherited(ctx, files)
+	if err != nil {
+		return nil, err
+	}
+	a, here := &attempt{stamp: stamp}, place{Writer: shortHash(l.Writer), Target: shortHash(target)}
+	a.all, err = l.change(ctx, func(all runs) (changed runs, _ []string) {
+		if _, known := all.owner(fileName{stamp: inherited}); inherited != "" && !known {
+			changed = runs{{Order: all.nextOrder(), Last: inherited, Tried: inherited}}
+			all = all.with(changed[0])
+		}
+		a.run = all.next(l.tag, here, stamp, all.own(files), listed)
+		return append(changed, a.run), nil
+	})
+	if a.all == nil {
+		return nil, err
+	}
+	l.tag = a.run.Tag
+	return a, nil // A ring that accepts no writes needs its snapshot all the more, and finish reports the error.
+}
+
+// inherited returns the timestamp up to which files without a tag are this ring's, or "" if there is nothing to add.
+func (l *Ledger) inherited(ctx context.Context, files []fileName) (stamp string, _ error) {
+	if l.Job == CommandLedger {
+		// The ring does not know when the older version last ran, but it ended before this command started.
+		for _, f := range files {
+			if f.tag == "" && l.tag == "" {
+				stamp = max(stamp, f.stamp)
+			}
+		}
+		return stamp, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var shared state
+	if _, err := readJob(ctx, l.Jobs, job, &shared); err != nil {
+		return "", fmt.Errorf("read the schedule from the ring: %w", err)
+	}
+	if shared.Saved.IsZero() || shared.Tagged {
+		return "", nil
+	}
+	return shared.Saved.Add(time.Second).UTC().Format(StampLayout), nil // the name was chosen just after Saved
+}
+
+// finish records that an attempt's file is verified.
+func (l *Ledger) finish(ctx context.Context, a *attempt) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err // The caller has abandoned this attempt, and may have continued its run.
+	}
+	if !a.run.hasSaved() {
+		a.run.First = a.stamp
+	}
+	a.run.Last = a.stamp
+	l.unsent = l.unsent.with(a.run)
+	all, err := l.change(ctx, func(runs) (runs, []string) { return nil, nil })
+	if all == nil {
+		all = a.all.with(a.run)
+	}
+	a.all = all
+	return err
+}
+
+// forget removes runs whose files have been deleted.
+func (l *Ledger) forget(ctx context.Context, ids []string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, err := l.change(ctx, func(runs) (runs, []string) { return nil, ids })
+	return err
+}
+
+// change applies the result of edit to the ring's ledger, and returns the ledger. If only the write fails, it returns
+// the ledger with the error, and the next call sends the changed runs again.
+func (l *Ledger) change(ctx context.Context, edit func(runs) (changed runs, removed []string)) (all runs, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	unsent := l.unsent
+	for range maxSwaps {
+		all = nil
+		var index uint64
+		index, err = readJob(ctx, l.Jobs, l.Job, &all)
+		if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			return nil, fmt.Errorf("read the list of snapshot files from the ring: %w", err)
+		}
+		for _, r := range l.unsent {
+			all = all.with(r)
+		}
+		changed, removed := edit(all)
+		unsent = l.unsent
+		for _, r := range changed {
+			all, unsent = all.with(r), unsent.with(r)
+		}
+		all, unsent = all.without(removed...).trimmed(), unsent.without(removed...).trimmed()
+		if err == nil {
+			err = writeJob(ctx, l.Jobs, l.Job, all, index)
+		}
+		if !isConflict(err) {
+			break
+		}
+	}
+	if err == nil {
+		unsent = nil
+	}
+	l.unsent = unsent
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return all, fmt.Errorf("record the snapshot's file in the ring: %w", err)
+	}
+	return all, nil
+}
+
+// trimmed returns at most maxRuns. It evicts runs without a verified file first, because a crash loop adds many.
+func (all runs) trimmed() runs {
+	for len(all) > maxRuns {
+		i := max(0, slices.IndexFunc(all[:len(all)-1], func(r run) bool { return !r.hasSaved() }))
+		all = slices.Delete(all, i, i+1)
+	}
+	return all
+}
+
+// CheckLedger returns an error unless a command could use the state of CommandLedger.
+func CheckLedger(state []byte) error {
+	var all runs
+	if err := json.Unmarshal(state, &all); err != nil {
+		return err
+	}
+	if len(all) > maxRuns || !slices.IsSortedFunc(all, compareRuns) {
+		return fmt.Errorf("expected at most %d runs, in order", maxRuns)
+	}
+	return nil
+}
