@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -74,6 +75,9 @@ func (s *Setting) apply(c *Config, v string) error {
 	err := s.set(c, v)
 	if err == nil {
 		return nil
+	}
+	if backup.IsURL(strings.TrimSpace(v)) {
+		v = backup.RedactURL(v)
 	}
 	shown := fmt.Sprintf("%q", Redact(v)) // truncated PEM text would otherwise hide the rest of the message
 	if s.secret {

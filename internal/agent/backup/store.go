@@ -51,8 +51,9 @@ type File struct {
 type BucketOpener func(url string) (Store, error)
 
 var (
-	// urlSecrets matches credentials, which may contain slashes, and options.
-	urlSecrets = regexp.MustCompile(`(://)[^/]*:.*(@)|(\?).*`)
+	urlScheme = regexp.MustCompile(`^\s*[A-Za-z][A-Za-z0-9+.-]*:/+`)
+	// urlSecrets matches credentials, which may contain slashes, and options. It is applied after the scheme.
+	urlSecrets = regexp.MustCompile(`(?s)^(?:[^/]*:.*|[^/]*)(@)|(\?).*`)
 	bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,61}[A-Za-z0-9]$`)
 )
 
@@ -77,4 +78,7 @@ func ParseURL(url string) (bucket, key string, err error) {
 }
 
 // RedactURL hides the parts of an invalid URL that may be secret.
-func RedactURL(url string) string { return urlSecrets.ReplaceAllString(url, "$1$3[hidden]$2") }
+func RedactURL(url string) string {
+	scheme := urlScheme.FindString(url)
+	return scheme + urlSecrets.ReplaceAllString(url[len(scheme):], "$2[hidden]$1")
+}

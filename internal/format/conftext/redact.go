@@ -13,8 +13,8 @@ var (
 	pemBlock = regexp.MustCompile(`(?s)-----BEGIN .*?(?:-----END [A-Z0-9 ]*-----|$)|LS0tLS1CRUdJTi[A-Za-z0-9+/=]*`)
 	// ageIdentity matches a private age key.
 	ageIdentity = regexp.MustCompile(`(?i)AGE-SECRET-KEY-[A-Z0-9-]+`)
-	// userInfo matches the credentials in a URL. An AWS secret may contain slashes.
-	userInfo = regexp.MustCompile(`://([^/\s"]+|[A-Z0-9]{16,}:[A-Za-z0-9+/]+)@`)
+	// userInfo matches the credentials in a URL. A password may contain slashes.
+	userInfo = regexp.MustCompile(`://([^/\s"]*:\S*|[^/\s"]+)@`)
 	// word matches anything that could be a token, a key or a path.
 	word = regexp.MustCompile(`\\[nrt]|[A-Za-z0-9+/._-]+=*`)
 	// tokenShape matches a UUID, and keyShape matches 16, 24 or 32 bytes in base64.
