@@ -89,7 +89,7 @@ func listSnapshot(ctx context.Context, agent *httpapi.Client, q backend.ListQuer
 	}
 	defer from.Close() // read-only
 	all, folded := []itemJSON{}, ""
-	_, err = snapfile.Read(from, nil, func(e *jsonl.Entry) error {
+	_, err = snapfile.Read(snapfile.Input(from), nil, func(e *jsonl.Entry) error {
 		rest := strings.TrimPrefix(e.Key, q.Prefix)
 		if head, _, deep := strings.Cut(rest, q.Separator); deep && q.Separator != "" {
 			if name := q.Prefix + head + q.Separator; name != folded {

@@ -109,7 +109,8 @@ func (in *snapshotInput) read(ctx context.Context, location string, p *progress,
 		return nil, err
 	}
 	defer done()
-	info, err := snapfile.Read(&progressReader{Reader: in.identities.Decrypt(stored), ctx: ctx, show: p, what: "checked"}, nil, take)
+	plain := in.identities.Decrypt(snapfile.Input(stored))
+	info, err := snapfile.Read(&progressReader{Reader: plain, ctx: ctx, show: p, what: "checked"}, nil, take)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, cmp.Or(ctx.Err(), err))
 	}
@@ -129,7 +130,7 @@ func (in *snapshotInput) spool(ctx context.Context, a *clientFlags, location str
 		return nil, "", fmt.Errorf("nothing was changed: %w", err)
 	}
 	reopen, discard := s.open, s.close
-	s.open = func() io.Reader { return in.identities.Decrypt(reopen()) }
+	s.open = func() io.Reader { return in.identities.Decrypt(snapfile.Input(reopen())) }
 	s.close = func() { discard(); done() }
 	return s, name, nil
 }

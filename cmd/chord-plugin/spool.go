@@ -22,7 +22,8 @@ type spool struct {
 	// open returns a reader of the input from its beginning. Earlier readers must no longer be used.
 	open  func() io.Reader
 	close func()
-	// err is set if the temporary file could not be written. A parser would report that as damaged input.
+	// err is set if the input could not be read, or the temporary file could not be written. A parser would
+	// report that as damaged input.
 	err error
 }
 
@@ -111,6 +112,9 @@ func (r *spoolFiller) Read(b []byte) (n int, _ error) {
 		return 0, r.end
 	}
 	n, r.end = r.in.Read(b)
+	if r.end != nil && r.end != io.EOF {
+		r.spool.err = r.end
+	}
 	if _, err := r.keep.Write(b[:n]); err != nil {
 		r.spool.err = fmt.Errorf("buffer the input in a temporary file (set TMPDIR to change the location): %w", err)
 		r.end = r.spool.err

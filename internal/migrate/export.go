@@ -100,7 +100,7 @@ func (x *Export) each(ctx context.Context, take func(*Entry) error) (int, error)
 		}
 		if from != nil {
 			defer from.Close() // it was only read
-			_, err = snapfile.Read(from, nil, func(e *jsonl.Entry) error {
+			_, err = snapfile.Read(snapfile.Input(from), nil, func(e *jsonl.Entry) error {
 				if hostkeys.InJournal(e.Key) {
 					return nil
 				}

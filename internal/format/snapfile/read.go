@@ -59,7 +59,8 @@ func ReadInfo(r io.Reader) (*Info, error) {
 // checksums come last, so the entries can be trusted only if Read returns no error.
 func Read(r io.Reader, begin func(*Info) error, take func(e *jsonl.Entry) error) (*Info, error) {
 	var refused error // error from begin or take, returned as is
-	info, err := read(r, func(i *Info) error {
+	in := &inputWatcher{r: r}
+	info, err := read(in, func(i *Info) error {
 		if begin != nil {
 			refused = begin(i)
 		}
@@ -72,6 +73,8 @@ func Read(r io.Reader, begin func(*Info) error, take func(e *jsonl.Entry) error)
 	switch {
 	case refused != nil:
 		return info, refused
+	case err != nil && in.failed != nil:
+		return info, in.failed
 	case errors.Is(err, ErrWrongKey):
 		return info, err
 	case errors.As(err, &foreign):
