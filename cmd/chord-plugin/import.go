@@ -35,7 +35,7 @@ different value. A Vault import also stops if the ring has other keys under
 
 The second pass writes the missing keys. All keys are then read back, counted and
 hashed. To resume an interrupted import, run the same command again: it skips keys
-that are already identical.
+that are already identical. An import that fails says what it has changed.
 
 With - as PATH, any format but vault-file is read from standard input and buffered
 as by snapshot restore.
@@ -83,6 +83,7 @@ a warning, and asks for confirmation at a terminal.`
 			m := migrate.Import{
 				Backend: agent, Format: args[0], Path: path, Content: piped.open, Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
+				Filtered: filteredAt(agent),
 			}
 			m.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
 				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
@@ -101,6 +102,11 @@ a warning, and asks for confirmation at a terminal.`
 		})
 	}
 	return c
+}
+
+// filteredAt returns a function that reports whether an agent may have left keys out of a listing.
+func filteredAt(agent *httpapi.Client) func() bool {
+	return func() bool { return agent.Hidden() == httpapi.HiddenByRules || agent.Hidden() == httpapi.HiddenUntold }
 }
 
 // spoolImport returns a spool of standard input, which holds a source in the given format.
@@ -128,8 +134,11 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 	if a.json {
 		return printJSON(a.stdout, m)
 	}
-	if err := printProblems(a.stdout, m.Refused); err != nil || !all {
+	if err := printProblems(a.stdout, m.Refused); err != nil {
 		return err
+	}
+	if !all {
+		return a.printPartlyImported(m)
 	}
 	head := fmt.Sprintf("%s, %s, in %s", count(m.Keys, "key"), size(float64(m.Bytes)), m.Path)
 	if n := m.LeftOut.Count; n > 0 {
@@ -166,6 +175,16 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 	}
 	_, err := fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))
 	return err
+}
+
+// printPartlyImported prints what a failed import has changed, if anything.
+func (a *clientFlags) printPartlyImported(m *migrate.ImportReport) error {
+	if m.Changed.Count+m.Uncertain.Count == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(a.stdout, "before the failure, written: %d, overwritten: %d, deleted: %d; uncertain: %d\n",
+		m.Written, m.Overwritten, m.Deleted, m.Uncertain.Count)
+	return errors.Join(err, printProblems(a.stdout, m.Uncertain), printProblems(a.stdout, m.Changed))
 }
 
 // printProblems prints one line for each key that has a problem.

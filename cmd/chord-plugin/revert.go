@@ -19,7 +19,8 @@ func newSnapshotRevert(s *streams) *command {
 and changes nothing. FILE is read as by snapshot restore, and verified first.
 
 Keys are written one by one. The command stops if another client changes one of them
-in the meantime; run it again to resume. It skips keys that a session holds.
+in the meantime; run it again to resume. It skips keys that a session holds. If it
+fails or is interrupted, it lists the keys that it has changed.
 
 Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 -apply prints a warning, and asks for confirmation at a terminal.`
@@ -45,6 +46,7 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 			r := migrate.Revert{
 				Backend: agent, Path: name, Content: again.open, Selection: migrate.Selection{Only: *key + *prefix, Exact: *key != ""},
 				Delete: *remove, DryRun: !*apply, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
+				Filtered: filteredAt(agent),
 			}
 			// Only the revert's own listings count as filtered, not that of the sessions.
 			hidden := sync.OnceValue(agent.Hidden)
@@ -53,13 +55,15 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
 			}
 			report, err := r.Run(ctx)
-			if err = cmp.Or(again.err, err, p.end()); err != nil {
-				return errors.Join(err, printProblems(a.stderr, report.Refused))
+			cleared := p.end()
+			if err != nil {
+				return errors.Join(cmp.Or(again.err, err),
+					printProblems(a.stderr, report.Refused), a.printPartlyReverted(report))
 			}
 			if err := a.explainHiddenAs(ctx, agent, hidden(), "current keys", report.Unchanged); err != nil {
 				return err
 			}
-			return a.printReverted(report)
+			return errors.Join(a.printReverted(report), cleared)
 		})
 	}
 	return c
@@ -71,7 +75,11 @@ func (a *clientFlags) printReverted(r *migrate.RevertReport) error {
 	}
 	w := bufio.NewWriter(a.stdout)
 	fmt.Fprintf(w, "snapshot of ring %s, taken %s\n", r.Snapshot.RingID, r.Snapshot.Time.Local().Format(time.DateTime))
-	reasons := map[migrate.Action]string{migrate.Keep: " (not in the snapshot; see -delete)", migrate.Skip: " (held by a session)"}
+	reasons := map[migrate.Action]string{
+		migrate.Keep:   " (not in the snapshot; see -delete)",
+		migrate.Skip:   " (held by a session)",
+		migrate.Denied: " (the token may not read it, so -apply would change nothing)",
+	}
 	n := map[migrate.Action]int{}
 	for _, c := range r.Changes {
 		n[c.Action]++
@@ -82,5 +90,25 @@ func (a *clientFlags) printReverted(r *migrate.RevertReport) error {
 		format = "would be " + format + "This was a dry run. Add -apply to make the changes.\n"
 	}
 	fmt.Fprintf(w, format, n[migrate.Create], n[migrate.Overwrite], n[migrate.Delete], r.Unchanged)
+	return w.Flush()
+}
+
+// printPartlyReverted prints what a failed revert has changed, if anything.
+func (a *clientFlags) printPartlyReverted(r *migrate.RevertReport) error {
+	if len(r.Changes) == 0 {
+		return nil
+	}
+	if a.json {
+		return printJSON(a.stdout, r)
+	}
+	w := bufio.NewWriter(a.stdout)
+	fmt.Fprintln(w, "The revert is incomplete. It has made only these changes:")
+	for _, c := range r.Changes {
+		doubt := ""
+		if c.Outcome == migrate.Unknown {
+			doubt = " (perhaps: the answer was lost)"
+		}
+		fmt.Fprintf(w, "%-9s  %q%s\n", c.Action, c.Key, doubt)
+	}
 	return w.Flush()
 }

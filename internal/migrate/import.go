@@ -50,10 +50,14 @@ type Import struct {
 	// Confirm, if not nil, is called once before the first change, and cancels the import by returning an error.
 	// changes reports whether a key under a prefix is about to be written or deleted.
 	Confirm func(ctx context.Context, changes func(prefix string) bool) error
+	// Filtered, if not nil, reports whether the backend's listings may have left out keys that may not be read.
+	Filtered func() bool
 
 	from   *source
 	items  []item
 	report *ImportReport
+	// outcomes has an element for each item once the writes have begun.
+	outcomes []Outcome
 	// extras are the keys to delete.
 	extras []extraKey
 	// limit is MaxKeys, except in tests.
@@ -72,6 +76,16 @@ type item struct {
 	equal bool
 	// held means that a session holds the key in the backend.
 	held bool
+	// existed means that the backend had the key before the import, and denied that it may not be read there.
+	existed, denied bool
+}
+
+// action returns what a write of the item does.
+func (it *item) action() Action {
+	if it.existed {
+		return Overwrite
+	}
+	return Create
 }
 
 // Run performs the import. The report is never nil. If there are problems with keys, the report lists them
@@ -86,7 +100,7 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 
 // run prepares the source, and takes the steps in order.
 func (m *Import) run(ctx context.Context, f format, steps ...func(context.Context) error) (*ImportReport, error) {
-	m.items, m.extras = nil, nil
+	m.items, m.outcomes, m.extras = nil, nil, nil
 	m.report = &ImportReport{Format: m.Format, Path: m.Path, DryRun: m.DryRun}
 	if m.Show == nil {
 		m.Show = func(Progress) {}
@@ -112,6 +126,9 @@ func (m *Import) run(ctx context.Context, f format, steps ...func(context.Contex
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
+			if !m.DryRun {
+				m.account()
+			}
 			return m.report, interrupted(ctx, err)
 		}
 	}
@@ -196,8 +213,11 @@ func (m *Import) refuse(entry *Entry, err error) {
 
 // plan compares the source with the backend.
 func (m *Import) plan(ctx context.Context) error {
-	stored, err := m.compare(ctx, "compared")
+	stored, err := m.survey(ctx)
 	if err != nil {
+		return err
+	}
+	if err := m.refuseDenied(); err != nil {
 		return err
 	}
 	differ := 0
@@ -233,11 +253,7 @@ func (m *Import) confirm(ctx context.Context) error {
 	if m.Confirm == nil || m.DryRun || !m.changes("") {
 		return nil
 	}
-	err := m.Confirm(ctx, m.changes)
-	if err != nil {
-		m.report.Written, m.report.Overwritten, m.report.Deleted = 0, 0, 0
-	}
-	return err
+	return m.Confirm(ctx, m.changes)
 }
 
 // changes reports whether the plan writes or deletes a key under prefix.
@@ -258,6 +274,55 @@ func refusedError(all, differ, others int) error {
 		why = append(why, fmt.Sprintf("the destination has %s not in the source (see -others)", countKeys(others)))
 	}
 	return fmt.Errorf("%s; nothing was written", strings.Join(why, ", and "))
+}
+
+// survey makes the first comparison. A filtered listing does not tell a missing key from one that may not be read,
+// so it then asks for each of those keys.
+func (m *Import) survey(ctx context.Context) (*digest, error) {
+	stored, err := m.compare(ctx, "compared")
+	for i := range m.items {
+		m.items[i].existed = m.items[i].index != 0
+	}
+	if err != nil || m.Filtered == nil || !m.Filtered() {
+		return stored, err
+	}
+	ask := func(ctx context.Context, it *item) error {
+		_, err := m.get(ctx, it.key)
+		it.denied = backend.CodeOf(err) == backend.Unauthorized
+		if it.denied {
+			return nil
+		}
+		return err
+	}
+	_, err = runWorkers(ctx, len(m.items), ask, func(ctx context.Context, jobs chan<- *item, _ func() int) error {
+		for i := range m.items {
+			if m.items[i].existed {
+				continue
+			}
+			select {
+			case jobs <- &m.items[i]:
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+			m.Show(Progress{Doing: "compared", Keys: i, Of: len(m.items)})
+		}
+		return nil
+	})
+	return stored, err
+}
+
+// refuseDenied returns an error if some keys may not be read, and therefore not be written either.
+func (m *Import) refuseDenied() error {
+	for i := range m.items {
+		if m.items[i].denied {
+			m.report.Refused.add(m.items[i].key, "the token may not read it")
+		}
+	}
+	if n := m.report.Refused.Count; n > 0 {
+		return backend.Errorf(backend.Unauthorized, "",
+			"Permission denied: the token may not read %d of %s; nothing was written", n, countKeys(len(m.items)))
+	}
+	return nil
 }
 
 // compare reads the backend's entries for the items, and returns their digest.

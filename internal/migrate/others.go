@@ -27,8 +27,9 @@ func AllOthers() []Others { return []Others{RefuseOthers, KeepOthers, DeleteOthe
 
 // extraKey is a key that is not in the source, with its modify index.
 type extraKey struct {
-	key   string
-	index uint64
+	key     string
+	index   uint64
+	outcome Outcome
 }
 
 // forEachExtra calls found for every key under the prefix that is not in the source. It skips a Vault's
@@ -94,10 +95,10 @@ func (m *Import) deleteOthers(ctx context.Context) error {
 	if m.DryRun || todo == 0 {
 		return nil
 	}
-	done, err := runWorkers(ctx, todo, m.delete, func(ctx context.Context, jobs chan<- extraKey, done func() int) error {
-		for _, s := range m.extras {
+	done, err := runWorkers(ctx, todo, m.delete, func(ctx context.Context, jobs chan<- *extraKey, done func() int) error {
+		for i := range m.extras {
 			select {
-			case jobs <- s:
+			case jobs <- &m.extras[i]:
 			case <-ctx.Done():
 				return context.Cause(ctx)
 			}
@@ -105,18 +106,25 @@ func (m *Import) deleteOthers(ctx context.Context) error {
 		}
 		return nil
 	})
-	if m.report.Deleted = done; err != nil {
-		return fmt.Errorf("all keys were written, but only %d of %s were deleted: %w; run it again to resume", done, countKeys(todo), err)
+	if err != nil {
+		return fmt.Errorf("all keys were written, but only %d%s of %s were deleted: %w; run it again to resume",
+			done, m.perhaps(), countKeys(todo), err)
 	}
 	return nil
 }
 
 // delete deletes a key, provided that it is unchanged since it was read. After an indeterminate attempt,
 // the key may already be gone.
-func (m *Import) delete(ctx context.Context, s extraKey) error {
-	for try := 0; s.index > 0; try++ { // index 0: it was already gone when it was read
+func (m *Import) delete(ctx context.Context, s *extraKey) error {
+	if s.index == 0 { // it was already gone when it was read
+		s.outcome = Done
+		return nil
+	}
+	for try := 0; ; try++ {
 		_, err := withRetry(ctx, m.Timeout, func(ctx context.Context) (struct{}, error) {
-			return struct{}{}, m.Backend.Delete(ctx, s.key, backend.DeleteOptions{If: backend.IfIndex(s.index)})
+			err := m.Backend.Delete(ctx, s.key, backend.DeleteOptions{If: backend.IfIndex(s.index)})
+			s.outcome.note(err)
+			return struct{}{}, err
 		})
 		if backend.CodeOf(err) != backend.Conflict {
 			return err
@@ -125,6 +133,7 @@ func (m *Import) delete(ctx context.Context, s extraKey) error {
 		case getErr != nil:
 			return getErr
 		case current == nil:
+			s.outcome = Done
 			return nil
 		case current.ModifyIndex != s.index:
 			return fmt.Errorf("modified concurrently by another client: %w", err)
@@ -132,7 +141,6 @@ func (m *Import) delete(ctx context.Context, s extraKey) error {
 			return err
 		}
 	}
-	return nil
 }
 
 // verifyOthers checks that no extra keys have appeared, unless the policy allows them.

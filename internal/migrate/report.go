@@ -102,6 +102,10 @@ type ImportReport struct {
 	Doubtful Problems `json:"doubtful"`
 	// Refused lists the keys that cannot be stored, exist with different content, or are not in the source.
 	Refused Problems `json:"refused"`
+	// Changed lists the keys that a failed import has changed, and Uncertain those that it may have changed.
+	// Written, Overwritten and Deleted then count the former.
+	Changed   Problems `json:"changed,omitzero"`
+	Uncertain Problems `json:"uncertain,omitzero"`
 	// Verified reports that all keys were read back and match the source. SHA256 is then the hash of the
 	// data read back.
 	Verified bool   `json:"verified"`

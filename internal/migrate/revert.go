@@ -19,33 +19,38 @@ const ownSnapshot = "snapshot"
 // An Action is what a Revert does to a key that differs from the snapshot.
 type Action string
 
-// The actions. Keep is for a key that the snapshot lacks, and Skip for one that a session holds.
+// The actions. Keep is for a key that the snapshot lacks, Skip for one that a session holds, and Denied
+// for one that may not be read, which only a dry run gets past.
 const (
 	Create    Action = "create"
 	Overwrite Action = "overwrite"
 	Delete    Action = "delete"
 	Keep      Action = "keep"
 	Skip      Action = "skip"
+	Denied    Action = "denied"
 )
 
 // A Change is an action on a key.
 type Change struct {
 	Action Action `json:"action"`
 	Key    string `json:"key"`
+	// Outcome is set only if the revert has failed.
+	Outcome Outcome `json:"outcome,omitzero"`
 }
 
 // Revert returns some keys of a serving backend to their values in a snapshot of a ring. Each write is conditional
 // on the version that was compared.
 type Revert struct {
-	// Backend, Path, Content, Selection, DryRun, Timeout, Show and Confirm are as in Import.
+	// Backend, Path, Content, Selection, DryRun, Timeout, Show, Confirm and Filtered are as in Import.
 	Backend backend.Backend
 	Path    string
 	Content func() io.Reader
 	Selection
-	DryRun  bool
-	Timeout time.Duration
-	Show    func(Progress)
-	Confirm func(ctx context.Context, changes func(prefix string) bool) error
+	DryRun   bool
+	Timeout  time.Duration
+	Show     func(Progress)
+	Confirm  func(ctx context.Context, changes func(prefix string) bool) error
+	Filtered func() bool
 	// Delete deletes the selected keys that the snapshot lacks.
 	Delete bool
 }
@@ -53,7 +58,8 @@ type Revert struct {
 // RevertReport reports what a Revert has planned.
 type RevertReport struct {
 	Snapshot *snapfile.Info `json:"snapshot"`
-	// Changes are in key order. Applied is set once all of them have been made.
+	// Changes are in key order. Applied is set once all of them have been made. If the revert has failed, they are
+	// only those that it has made or may have made.
 	Changes   []Change `json:"changes"`
 	Applied   bool     `json:"applied"`
 	Unchanged int      `json:"unchanged"`
@@ -65,11 +71,16 @@ type RevertReport struct {
 func (r *Revert) Run(ctx context.Context) (*RevertReport, error) {
 	report := &RevertReport{Changes: []Change{}}
 	m := &Import{Backend: r.Backend, Path: r.Path, Content: r.Content, Selection: r.Selection, DryRun: r.DryRun, Timeout: r.Timeout, Show: r.Show}
-	m.Confirm = r.Confirm
+	m.Confirm, m.Filtered = r.Confirm, r.Filtered
 	read := func(in input, take entryFunc) error { return r.read(in, report, take) }
 	plan := func(ctx context.Context) error { return r.plan(ctx, m, report) }
 	imported, err := m.run(ctx, format{name: ownSnapshot, read: read}, m.read, plan, m.confirm, m.write, m.deleteOthers)
 	report.Refused, report.Applied = imported.Refused, err == nil && !r.DryRun
+	if err != nil {
+		report.Changes = []Change{}
+		m.forEachOutcome(func(c Change) { report.Changes = append(report.Changes, c) })
+	}
+	slices.SortFunc(report.Changes, func(a, b Change) int { return strings.Compare(a.Key, b.Key) })
 	return report, err
 }
 
@@ -103,10 +114,15 @@ func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) erro
 	if len(m.items) == 0 { // with the wrong snapshot, Delete would remove every selected key
 		return fmt.Errorf("%s has no key that matches %q; check the name, or use another snapshot", r.Path, r.Only)
 	}
-	if _, err := m.compare(ctx, "compared"); err != nil {
+	if _, err := m.survey(ctx); err != nil {
 		return err
 	}
-	add := func(a Action, key string) { report.Changes = append(report.Changes, Change{a, key}) }
+	if !r.DryRun {
+		if err := m.refuseDenied(); err != nil {
+			return err
+		}
+	}
+	add := func(a Action, key string) { report.Changes = append(report.Changes, Change{Action: a, Key: key}) }
 	for i := range m.items {
 		it := &m.items[i]
 		switch {
@@ -115,11 +131,10 @@ func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) erro
 		case it.held:
 			add(Skip, it.key)
 			it.equal = true
-		case it.index == 0:
-			add(Create, it.key)
-			m.report.Written++
+		case it.denied:
+			add(Denied, it.key)
 		default:
-			add(Overwrite, it.key)
+			add(it.action(), it.key)
 			m.report.Written++
 		}
 	}
@@ -138,11 +153,10 @@ func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) erro
 			add(Skip, key)
 		default:
 			add(Delete, key)
-			m.extras = append(m.extras, extraKey{key, e.ModifyIndex})
+			m.extras = append(m.extras, extraKey{key: key, index: e.ModifyIndex})
 		}
 		return nil
 	})
 	m.report.Deleted = len(m.extras)
-	slices.SortFunc(report.Changes, func(a, b Change) int { return strings.Compare(a.Key, b.Key) })
 	return err
 }

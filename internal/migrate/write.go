@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -15,10 +16,14 @@ import (
 // the source's reader holds one more.
 const concurrency = 16
 
+// interruptGrace is how long the writes in flight may take after an interruption, so that their outcome is known.
+const interruptGrace = 2 * time.Second
+
 // job is a key to write.
 type job struct {
 	*Entry
-	index uint64
+	index   uint64
+	outcome *Outcome
 }
 
 // errChanged returns the error for a source that differs between the two passes.
@@ -34,21 +39,24 @@ func (m *Import) write(ctx context.Context) error {
 		return nil
 	}
 	m.report.LeftOut = Problems{} // this pass reports them again
+	m.outcomes = make([]Outcome, len(m.items))
 	done, err := runWorkers(ctx, todo, m.put, func(ctx context.Context, jobs chan<- job, done func() int) error {
 		return m.feed(ctx, jobs, todo, done)
 	})
-	if m.report.Written = done; err != nil {
-		m.report.Deleted = 0
-		return fmt.Errorf("after %s of %d: %w; run it again to resume", countKeys(done), todo, err)
+	if err != nil {
+		return fmt.Errorf("after %s%s of %d: %w; run it again to resume", countKeys(done), m.perhaps(), todo, err)
 	}
 	return nil
 }
 
 // runWorkers runs the jobs that feed produces, at most todo in total, on a pool of workers. It returns the
-// number of jobs that succeeded. It stops at the first error, after the running jobs have finished.
+// number of jobs that succeeded. It stops at the first error, after the running jobs have finished. They are not
+// canceled, because a write that has been sent takes effect whether or not anyone waits for the answer.
 func runWorkers[J any](ctx context.Context, todo int, do func(context.Context, J) error, feed func(ctx context.Context, jobs chan<- J, done func() int) error) (int, error) {
 	var done atomic.Int64
 	count := func() int { return int(done.Load()) }
+	running, abandon := withGrace(ctx, interruptGrace)
+	defer abandon()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	jobs := make(chan J)
@@ -56,7 +64,10 @@ func runWorkers[J any](ctx context.Context, todo int, do func(context.Context, J
 	for range min(concurrency, todo) {
 		wg.Go(func() {
 			for j := range jobs {
-				if err := do(ctx, j); err != nil {
+				if ctx.Err() != nil {
+					continue
+				}
+				if err := do(running, j); err != nil {
 					stop(err)
 					continue
 				}
@@ -73,9 +84,20 @@ func runWorkers[J any](ctx context.Context, todo int, do func(context.Context, J
 	return count(), err
 }
 
+// withGrace returns a context that ends some time after ctx.
+func withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
+	return later, func() {
+		stop()
+		cancel()
+	}
+}
+
 // feed sends the keys that need to be written to jobs.
 func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written func() int) error {
 	seen, bytes := 0, int64(0)
+	sent := make([]bool, len(m.items))
 	err := m.from.each(ctx, func(e *Entry) error {
 		i, ok := slices.BinarySearchFunc(m.items, e.Key, func(it item, key string) int { return strings.Compare(it.key, key) })
 		if !ok || m.items[i].sum != e.sum() {
@@ -84,8 +106,12 @@ func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written fu
 		if seen++; m.items[i].equal {
 			return nil
 		}
+		if sent[i] { // two workers would share its outcome
+			return m.errChanged()
+		}
+		sent[i] = true
 		select {
-		case jobs <- job{e, m.items[i].index}:
+		case jobs <- job{e, m.items[i].index, &m.outcomes[i]}:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -104,7 +130,10 @@ func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written fu
 func (m *Import) put(ctx context.Context, j job) error {
 	for try := 0; ; try++ {
 		_, err := withRetry(ctx, m.Timeout, func(ctx context.Context) (uint64, error) {
-			return m.Backend.Put(ctx, j.Key, j.Value, backend.PutOptions{If: backend.IfIndex(j.index), Flags: j.Flags, ExpiresAfter: j.Expires})
+			options := backend.PutOptions{If: backend.IfIndex(j.index), Flags: j.Flags, ExpiresAfter: j.Expires}
+			index, err := m.Backend.Put(ctx, j.Key, j.Value, options)
+			j.outcome.note(err)
+			return index, err
 		})
 		if backend.CodeOf(err) != backend.Conflict {
 			return err
@@ -118,6 +147,7 @@ func (m *Import) put(ctx context.Context, j job) error {
 		case getErr != nil:
 			return getErr
 		case current != nil && fromBackend(current).sum() == j.sum():
+			*j.outcome = Done
 			return nil
 		case index != j.index:
 			return fmt.Errorf("modified concurrently by another client: %w", err)

@@ -1,0 +1,108 @@
+package migrate
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// distantBackend applies a write at once, and answers after a delay.
+type distantBackend struct {
+	*faultyBackend
+	delay time.Duration
+}
+
+func (b distantBackend) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
+	index, err := b.faultyBackend.Put(ctx, key, value, opts)
+	if err != nil {
+		return 0, err
+	}
+	select {
+	case <-time.After(b.delay):
+		return index, nil
+	case <-ctx.Done():
+		return 0, backend.Errorf(backend.UnknownOutcome, key, "no answer")
+	}
+}
+
+func keysOf(p Problems) (keys []string) {
+	for _, problem := range p.First {
+		keys = append(keys, problem.Key)
+	}
+	return keys
+}
+
+func namesIn(t *testing.T, b backend.Backend) (keys []string) {
+	page, err := b.List(t.Context(), backend.ListQuery{})
+	require.NoError(t, err)
+	for _, item := range page.Items {
+		keys = append(keys, item.Name)
+	}
+	return keys
+}
+
+func TestFailureCountsWritesInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFaultyBackend(t, backend.DefaultLimits())
+		b.beforePut = func(n int, key string) error {
+			if n == concurrency+5 {
+				return backend.Errorf(backend.Unauthorized, key, "denied")
+			}
+			return nil
+		}
+		report, err := run(t, importing(distantBackend{b, time.Second}, writeJSONL(t, many(80)...)))
+		stored := namesIn(t, b)
+		require.ErrorContains(t, err, "after "+countKeys(len(stored))+" of 80")
+		require.Equal(t, stored, keysOf(report.Changed))
+		require.Equal(t, len(stored), report.Written)
+		require.Zero(t, report.Uncertain)
+	})
+}
+
+func TestInterruptionWaitsForAnswers(t *testing.T) {
+	for _, delay := range []time.Duration{interruptGrace / 2, 10 * interruptGrace} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newFaultyBackend(t, backend.DefaultLimits())
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			report, err := importing(distantBackend{b, delay}, writeJSONL(t, many(80)...)).Run(ctx)
+			if delay < interruptGrace {
+				require.ErrorContains(t, err, "interrupted: after 16 keys of 80")
+				require.Equal(t, namesIn(t, b), keysOf(report.Changed))
+			} else {
+				require.ErrorContains(t, err, "interrupted: after 0 keys (and perhaps 16 more) of 80")
+				require.Equal(t, namesIn(t, b), keysOf(report.Uncertain))
+			}
+		})
+	}
+}
+
+func TestFailedDeletionReportsEarlierChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFaultyBackend(t, backend.DefaultLimits())
+		for _, key := range []string{"differs", "extra", "lost"} {
+			_, err := b.Store.Put(t.Context(), key, []byte("old"), backend.PutOptions{})
+			require.NoError(t, err)
+		}
+		b.beforeDelete = func(key string) error {
+			if key == "lost" {
+				return backend.Errorf(backend.UnknownOutcome, key, "no answer")
+			}
+			return nil
+		}
+		m := importing(b, writeJSONL(t, Entry{Key: "differs"}, Entry{Key: "new"}))
+		m.Overwrite, m.Others = true, DeleteOthers
+		report, err := run(t, m)
+		require.ErrorContains(t, err, "only 1 (and perhaps 1 more) of 2 keys were deleted")
+		require.Equal(t, []Problem{
+			{Key: "differs", What: "overwritten"}, {Key: "new", What: "created"}, {Key: "extra", What: "deleted"},
+		}, report.Changed.First)
+		require.Equal(t, []Problem{{Key: "lost", What: "may have been deleted"}}, report.Uncertain.First)
+		require.Equal(t, []int{2, 1, 1}, []int{report.Written, report.Overwritten, report.Deleted})
+	})
+}
