@@ -120,6 +120,9 @@ func testUploads(t *testing.T, client *minio.Core) {
 	expect(0, 0)
 	require.ErrorIs(t, store.Put(t.Context(), "f", false, write, func(io.Reader) error { return backup.ErrMismatch }), backup.ErrMismatch)
 	expect(0, 0)
+	unreadable := func(io.Reader) error { return io.ErrUnexpectedEOF }
+	require.ErrorContains(t, store.Put(t.Context(), "f", false, write, unreadable), "deleted again")
+	expect(0, 0)
 	require.ErrorContains(t, store.Put(t.Context(), "f", false, func(w io.Writer) error {
 		require.NoError(t, store.Put(t.Context(), "f", false, write, check)) // another writer is faster
 		return write(w)

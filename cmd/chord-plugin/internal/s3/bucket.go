@@ -1,15 +1,17 @@
 // Package s3 stores snapshots in S3-compatible object storage. It is internal to the chord-plugin program, so
 // that hosts do not link its client library.
+//
+// It does not use AWS's SDK. Requiring that module would raise its version in every host that is built with an
+// adapter, beyond what Vault's own S3 client works with. The SDK also runs credential_process in a shell, which the
+// image lacks, and does not expose addressing_style.
 package s3
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 
@@ -26,19 +28,24 @@ const (
 
 // folder is a backup.Store in a bucket.
 type folder struct {
-	client *minio.Core
-	// origin names the source of the credentials.
-	origin string
+	client     *minio.Core
+	keys       *keyring
+	encryption encryption
+	// answered is set once the server has shown that the endpoint is right.
+	answered atomic.Bool
 	// prefix is empty, or ends in a slash.
 	bucket, prefix string
 }
 
 // Open returns the folder at an s3:// URL. It sends no request.
-func Open(url string) (backup.Store, error) {
+func Open(url string) (backup.Store, error) { return open(url, systemNetwork()) }
+
+func open(url string, network network) (backup.Store, error) {
 	f := &folder{}
 	var err error
-	if f.bucket, f.prefix, err = backup.ParseURL(url); err == nil {
-		f.client, f.origin, err = newClient()
+	f.bucket, f.prefix, err = backup.ParseURL(url)
+	if err == nil {
+		err = f.configure(network)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", backup.RedactURL(url), err)
@@ -67,76 +74,83 @@ func (f *folder) Probe(ctx context.Context) error {
 }
 
 func (f *folder) exists(ctx context.Context, name string) (bool, error) {
-	body, _, _, err := f.client.GetObject(ctx, f.bucket, f.prefix+name, minio.GetObjectOptions{}) // HEAD gives no reasons
-	if err == nil {
-		return true, body.Close()
-	}
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+	d := &download{folder: f, ctx: ctx, name: name}
+	err := f.retry(ctx, d.connect) // HEAD gives no reasons
+	switch {
+	case err == nil:
+		return true, d.Close()
+	case classify(err) == noObject:
 		return false, nil
 	}
 	return false, f.explain("read", name, err)
 }
 
-func (f *folder) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	body, _, _, err := f.client.GetObject(ctx, f.bucket, f.prefix+name, minio.GetObjectOptions{})
-	return body, f.explain("read", name, err)
+func (f *folder) List(ctx context.Context, prefix string) (files []backup.File, _ error) {
+	err := f.walk(ctx, prefix, func(o minio.ObjectInfo) bool {
+		if !strings.HasSuffix(o.Key, "/") {
+			name := strings.TrimPrefix(o.Key, f.prefix)
+			files = append(files, backup.File{Name: name, Size: o.Size, Modified: o.LastModified})
+		}
+		return len(files) <= maxFiles
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(files) > maxFiles:
+		return nil, fmt.Errorf("%s has more than %d objects; give snapshots a folder of their own", f.Path(""), maxFiles)
+	}
+	return files, nil
 }
 
-func (f *folder) List(ctx context.Context, prefix string) (files []backup.File, _ error) {
-	for o := range f.client.ListObjectsIter(ctx, f.bucket, minio.ListObjectsOptions{Prefix: f.prefix + prefix}) {
-		switch {
-		case o.Err != nil:
-			return nil, f.explain("list", "", o.Err)
-		case len(files) == maxFiles:
-			return nil, fmt.Errorf("%s has more than %d objects; give snapshots a folder of their own", f.Path(""), maxFiles)
-		case !strings.HasSuffix(o.Key, "/"):
-			files = append(files, backup.File{Name: strings.TrimPrefix(o.Key, f.prefix), Size: o.Size, Modified: o.LastModified})
+// walk calls take once for each object whose name begins with prefix, until take returns false.
+func (f *folder) walk(ctx context.Context, prefix string, take func(minio.ObjectInfo) bool) error {
+	// A retry starts over, because not every server lists in order or can start after a key.
+	seen := map[string]bool{}
+	err := f.retry(ctx, func() error {
+		for o := range f.client.ListObjectsIter(ctx, f.bucket, minio.ListObjectsOptions{Prefix: f.prefix + prefix}) {
+			if o.Err != nil {
+				return o.Err
+			}
+			if !seen[o.Key] && !take(o) {
+				return nil
+			}
+			seen[o.Key] = true
 		}
-	}
-	return files, f.explain("list", "", ctx.Err()) // a canceled listing just ends
+		return ctx.Err() // a canceled listing just ends
+	})
+	return f.explain("list", "", err)
 }
 
 func (f *folder) Remove(ctx context.Context, name string) error {
-	return f.explain("delete", name, f.client.RemoveObject(ctx, f.bucket, f.prefix+name, minio.RemoveObjectOptions{}))
+	return f.remove(ctx, name, minio.RemoveObjectOptions{})
+}
+
+func (f *folder) remove(ctx context.Context, name string, options minio.RemoveObjectOptions) error {
+	err := f.retry(ctx, func() error { return f.client.RemoveObject(ctx, f.bucket, f.prefix+name, options) })
+	if classify(err) == noObject { // Google Cloud Storage answers so if an earlier attempt has deleted it
+		return nil
+	}
+	return f.explain("delete", name, err)
 }
 
 func (f *folder) RemoveUnfinished(ctx context.Context, match func(string) bool) error {
-	page, err := f.client.ListMultipartUploads(ctx, f.bucket, f.prefix, "", "", "", maxUnfinished)
+	var page minio.ListMultipartUploadsResult
+	err := f.retry(ctx, func() (err error) {
+		page, err = f.client.ListMultipartUploads(ctx, f.bucket, f.prefix, "", "", "", maxUnfinished)
+		return err
+	})
 	if err != nil {
 		return f.explain("list the uploads in", "", err)
 	}
 	for _, u := range page.Uploads {
-		if name, ok := strings.CutPrefix(u.Key, f.prefix); ok && match(name) {
-			err = errors.Join(err, (&upload{folder: f, ctx: ctx, name: name, id: u.UploadID}).abort())
+		name, ok := strings.CutPrefix(u.Key, f.prefix)
+		if !ok || !match(name) {
+			continue
 		}
+		if ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		err = errors.Join(err, (&upload{folder: f, ctx: ctx, name: name, id: u.UploadID}).abort())
 	}
 	return err
-}
-
-// explain adds the object, the server and a remedy to the library's error, which may be nil.
-func (f *folder) explain(verb, name string, err error) error {
-	if err == nil {
-		return nil
-	}
-	what := fmt.Sprintf("%s %s at %s", verb, f.Path(name), f.client.EndpointURL().Host)
-	response := minio.ToErrorResponse(err)
-	status, reason := response.StatusCode, fmt.Sprintf("%.200s (%s)", strings.TrimSuffix(response.Message, "."), response.Code)
-	switch {
-	case errors.Is(err, context.Canceled):
-		return fmt.Errorf("%s: %w", what, context.Canceled)
-	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.HostnameError)), errors.Is(err, http.ErrSchemeMismatch):
-		return fmt.Errorf("%s: %w; check AWS_ENDPOINT_URL and AWS_CA_BUNDLE", what, err)
-	case status == 0:
-		return fmt.Errorf("%s: the storage is unavailable: %w (credentials: %s)", what, err, f.origin)
-	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout,
-		strings.HasPrefix(response.Code, "RequestTime"), strings.Contains(response.Code, "Quota"):
-		return fmt.Errorf("%s: the storage is unavailable: %s", what, reason)
-	case response.Code == minio.NoSuchBucket:
-		return fmt.Errorf("%s: the bucket %q does not exist; create it, or check the URL and AWS_ENDPOINT_URL", what, f.bucket)
-	case response.Code == minio.NoSuchKey:
-		return fmt.Errorf("%s: no such object; see chord-plugin snapshot list %s", what, f.Path(""))
-	case status == http.StatusForbidden, status == http.StatusUnauthorized:
-		return fmt.Errorf("%s: %s; check the credentials (%s) and their permissions", what, reason, f.origin)
-	}
-	return fmt.Errorf("%s: %s; check AWS_ENDPOINT_URL and AWS_REGION", what, reason)
 }

@@ -2,179 +2,194 @@ package s3
 
 import (
 	"cmp"
-	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
-	"time"
 
-	"github.com/go-ini/ini"
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
-const (
-	defaultEndpoint = "https://s3.amazonaws.com"
-	// maxAttempts is how often a request is sent before it fails.
-	maxAttempts = 5
-	// stallTimeout ends a transfer that makes no progress.
-	stallTimeout = 2 * time.Minute
-	// roleTimeout bounds a request for a role's credentials.
-	roleTimeout = 5 * time.Second
-)
+const defaultEndpoint = "https://s3.amazonaws.com"
 
-// env returns a variable without the line break that a secret often ends in.
-func env(name string) string { return strings.TrimSpace(os.Getenv(name)) }
-
-// profile is the selected profile in one of the two shared files. It is empty if the file lacks it.
-type profile struct {
-	file, section string
-	values        map[string]string
+// settings are the AWS_* variables and the selected profile.
+type settings struct {
+	files       *sharedFiles
+	profileName string
+	// config is the profile's section of the config file.
+	config section
 }
 
-// readProfile reads a section of the file that a variable names, or else of ~/.aws/base.
-func readProfile(variable, base, section string) (profile, error) {
-	p := profile{file: env(variable), section: section}
-	if p.file == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return p, nil
-		}
-		p.file = filepath.Join(home, ".aws", base)
-	}
-	text, err := os.ReadFile(p.file)
-	if errors.Is(err, fs.ErrNotExist) || err != nil && env(variable) == "" { // a service may be locked out of its home
-		return p, nil
-	} else if err != nil {
-		return p, fmt.Errorf("%s: %w", variable, err)
-	}
-	f, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true}, text)
-	if err != nil { // it quotes the line, which may hold a secret
-		return p, fmt.Errorf("%s is malformed; expected lines of [PROFILE] and NAME = VALUE, in UTF-8", p.file)
-	}
-	p.values = f.Section(section).KeysHash()
-	return p, nil
-}
-
-// newClient configures a client from the AWS_* variables and the shared files. origin names its credentials.
-func newClient() (client *minio.Core, origin string, err error) {
-	name := cmp.Or(env("AWS_PROFILE"), "default")
-	keys, keysErr := readProfile("AWS_SHARED_CREDENTIALS_FILE", "credentials", name)
-	if name != "default" {
-		name = "profile " + name
-	}
-	config, err := readProfile("AWS_CONFIG_FILE", "config", name)
-	if err = cmp.Or(keysErr, err); err != nil {
-		return nil, "", err
-	}
-	given := cmp.Or(env("AWS_ENDPOINT_URL_S3"), env("AWS_ENDPOINT_URL"), config.values["endpoint_url"])
-	if given == "" && config.values["services"] != "" {
-		return nil, "", fmt.Errorf("%s: a services section is not supported; set AWS_ENDPOINT_URL", config.file)
-	}
-	endpoint, err := url.Parse(cmp.Or(given, defaultEndpoint))
-	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" || endpoint.User != nil || endpoint.RequestURI() != "/" {
-		return nil, "", fmt.Errorf("invalid endpoint %q; set AWS_ENDPOINT_URL to https://HOST[:PORT], without a bucket or credentials", given)
-	}
-	transport, err := newTransport(cmp.Or(env("AWS_CA_BUNDLE"), config.values["ca_bundle"]))
-	if err != nil {
-		return nil, "", err
-	}
-	region := cmp.Or(env("AWS_REGION"), env("AWS_DEFAULT_REGION"), config.values["region"])
-	provider, origin, err := findCredentials(transport, region, keys, config)
-	if err != nil {
-		return nil, "", err
-	}
-	client, err = minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: credentials.New(provider), Secure: endpoint.Scheme == "https", Region: region, Transport: transport, MaxRetries: maxAttempts,
-	})
-	return client, origin, err
-}
-
-// findCredentials returns the first source of credentials that is configured. The library's own chain would
-// hide a source's error, fall back to anonymous requests, and ignore AWS_EC2_METADATA_DISABLED.
-func findCredentials(transport *http.Transport, region string, keys, config profile) (_ credentials.Provider, origin string, _ error) {
-	if id, secret := env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY"); id != "" && secret != "" {
-		value := credentials.Value{AccessKeyID: id, SecretAccessKey: secret, SessionToken: env("AWS_SESSION_TOKEN"), SignerType: credentials.SignatureV4}
-		return &credentials.Static{Value: value}, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", nil
-	} else if id != "" || secret != "" {
-		return nil, "", errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set; set both")
-	}
-	for _, p := range []profile{keys, config} {
-		origin = fmt.Sprintf("[%s] in %s", p.section, p.file)
-		switch {
-		case p.values["role_arn"] != "" || p.values["sso_account_id"] != "":
-			return nil, "", fmt.Errorf("%s uses role_arn or SSO, which is not supported; use credential_process, or aws configure export-credentials", origin)
-		case p.values["aws_access_key_id"] != "" && p.values["aws_secret_access_key"] != "" || p.values["credential_process"] != "":
-			return &credentials.FileAWSCredentials{Filename: p.file, Profile: p.section}, origin, nil
-		}
-		for name := range p.values {
-			if strings.Contains(strings.ToLower(name), "access_key") {
-				return nil, "", fmt.Errorf("%s is incomplete; set aws_access_key_id and aws_secret_access_key, in lowercase", origin)
-			}
-		}
-	}
-	transport = transport.Clone()
-	role := &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: roleTimeout}, Region: region}
-	switch {
-	case env("AWS_PROFILE") != "" && len(config.values) == 0:
-		return nil, "", fmt.Errorf("AWS_PROFILE: %q has no credentials for the profile %q", keys.file, keys.section)
-	case env("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
-		role.Endpoint = cmp.Or(env("AWS_ENDPOINT_URL_STS"), env("AWS_ENDPOINT_URL"))
-		return role, "AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN", nil
-	case env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "" || env("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
-		origin = "the container's role"
-	case strings.EqualFold(env("AWS_EC2_METADATA_DISABLED"), "true"):
-		return nil, "", fmt.Errorf("no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in %s", cmp.Or(keys.file, "~/.aws/credentials"))
-	default:
-		role.Endpoint, origin = env("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "the EC2 instance's role, because AWS_ACCESS_KEY_ID is not set"
-	}
-	transport.Proxy = nil // these services are local to the machine
-	return role, origin, nil
-}
-
-// newTransport returns a transport that trusts the CAs in a file, or the system's if caFile is empty.
-func newTransport(caFile string) (*http.Transport, error) {
-	transport, err := minio.DefaultTransport(true)
+func readSettings() (*settings, error) {
+	files, err := readSharedFiles()
 	if err != nil {
 		return nil, err
 	}
-	if caFile != "" {
-		text, err := os.ReadFile(caFile)
-		if err != nil {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
-		}
-		transport.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s has no PEM certificate", caFile)
-		}
-	}
-	dial := transport.DialContext
-	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		return stallConn{conn}, nil
-	}
-	return transport, nil
+	s := &settings{files: files, profileName: cmp.Or(env("AWS_PROFILE"), "default")}
+	_, s.config = files.profile(s.profileName)
+	return s, nil
 }
 
-// stallConn fails after stallTimeout without traffic in either direction.
-type stallConn struct{ net.Conn }
-
-func (c stallConn) Read(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // if the connection is closed, Read says so
-	return c.Conn.Read(b)
+// configure creates the folder's client from the AWS_* variables and the shared files.
+func (f *folder) configure(network network) error {
+	s, err := readSettings()
+	if err != nil {
+		return err
+	}
+	given, err := s.endpoint("s3")
+	if err != nil {
+		return err
+	}
+	endpoint, err := parseEndpoint(cmp.Or(given, defaultEndpoint))
+	if err != nil {
+		return err
+	}
+	lookup, err := s.addressing(endpoint)
+	if err != nil {
+		return err
+	}
+	dualStack, err := s.dualStack(given, network)
+	if err != nil {
+		return err
+	}
+	f.encryption, err = readEncryption()
+	if err != nil {
+		return err
+	}
+	transport, err := newTransport(network, cmp.Or(env("AWS_CA_BUNDLE"), s.config.get("ca_bundle")))
+	if err != nil {
+		return err
+	}
+	source, err := s.findCredentials(transport)
+	if err != nil {
+		return err
+	}
+	f.keys = &keyring{source: source}
+	f.client, err = minio.NewCore(endpoint.Host, &minio.Options{
+		Creds: credentials.New(f.keys), Secure: endpoint.Scheme == "https", Region: s.region(), BucketLookup: lookup,
+		Transport: transport, MaxRetries: 1, // see folder.retry
+	})
+	if err != nil {
+		return fmt.Errorf("%w; check AWS_ENDPOINT_URL", err)
+	}
+	f.client.SetS3EnableDualstack(dualStack)
+	return nil
 }
 
-func (c stallConn) Write(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout))
-	return c.Conn.Write(b)
+func parseEndpoint(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || !isHTTP(u) || u.User != nil || hasStrayCredentials(u) || u.RequestURI() != "/" {
+		return nil, fmt.Errorf("invalid endpoint %q; "+
+			"set AWS_ENDPOINT_URL to https://HOST[:PORT], without a bucket or credentials", backup.RedactURL(text))
+	}
+	return u, nil
+}
+
+func isHTTP(u *url.URL) bool { return (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" }
+
+func (s *settings) region() string {
+	return cmp.Or(env("AWS_REGION"), env("AWS_DEFAULT_REGION"), s.config.get("region"))
+}
+
+// s3Setting returns a setting that is nested under s3 in the profile, or is in the profile itself.
+func (s *settings) s3Setting(name string) string {
+	return cmp.Or(s.config.get("s3."+name), s.config.get(name))
+}
+
+// endpoint returns the URL of a service, or "" for Amazon's own.
+func (s *settings) endpoint(service string) (string, error) {
+	if given := cmp.Or(env("AWS_ENDPOINT_URL_"+strings.ToUpper(service)), env("AWS_ENDPOINT_URL")); given != "" {
+		return given, nil
+	}
+	name := s.config.get("services")
+	services := s.files.config.section("services " + name)
+	given := cmp.Or(services.get(service+".endpoint_url"), s.config.get("endpoint_url"))
+	if given == "" && name != "" && services.values == nil {
+		return "", fmt.Errorf("%s refers to [%s], which the file lacks", s.config, services.name)
+	}
+	return given, nil
+}
+
+// addressing says whether the bucket's name goes into the host name or the path.
+func (s *settings) addressing(endpoint *url.URL) (minio.BucketLookupType, error) {
+	style := cmp.Or(env("AWS_S3_ADDRESSING_STYLE"), s.s3Setting("addressing_style"))
+	switch strings.ToLower(style) {
+	case "", "auto":
+		return minio.BucketLookupAuto, nil
+	case "path":
+		return minio.BucketLookupPath, nil
+	case "virtual":
+		// An IP address has no subdomains. At Amazon, auto is virtual for every name that its certificate covers.
+		if net.ParseIP(endpoint.Hostname()) != nil || s3utils.IsAmazonEndpoint(*endpoint) {
+			return minio.BucketLookupAuto, nil
+		}
+		return minio.BucketLookupDNS, nil
+	}
+	return 0, fmt.Errorf(
+		"invalid addressing style %q; set AWS_S3_ADDRESSING_STYLE or addressing_style to auto, path or virtual", style)
+}
+
+// dualStack reports whether to use Amazon's names that also have IPv6 addresses, which private networks often
+// cannot reach. It makes no difference to other servers.
+func (s *settings) dualStack(endpoint string, network network) (bool, error) {
+	if strings.Contains(endpoint, ".dualstack.") {
+		return true, nil
+	}
+	value := cmp.Or(env("AWS_USE_DUALSTACK_ENDPOINT"), s.s3Setting("use_dualstack_endpoint"))
+	switch strings.ToLower(value) {
+	case "":
+		return network.onlyIPv6(), nil
+	case "true":
+		return true, nil
+	case "false":
+		return false, nil
+	}
+	return false, fmt.Errorf(
+		"invalid value %q; set AWS_USE_DUALSTACK_ENDPOINT or use_dualstack_endpoint to true or false", value)
+}
+
+// encryption asks the server to encrypt an upload. The zero value leaves that to the bucket's default.
+type encryption struct{ algorithm, key string }
+
+func readEncryption() (encryption, error) {
+	e := encryption{algorithm: env("AWS_SERVER_SIDE_ENCRYPTION"), key: env("AWS_SSE_KMS_KEY_ID")}
+	if e.algorithm == "" && e.key != "" {
+		e.algorithm = "aws:kms"
+	}
+	switch e.algorithm {
+	case "", "aws:kms", "aws:kms:dsse":
+		return e, nil
+	case "AES256":
+		if e.key != "" {
+			return e, errors.New("AWS_SSE_KMS_KEY_ID has no effect with AES256; set AWS_SERVER_SIDE_ENCRYPTION=aws:kms")
+		}
+		return e, nil
+	}
+	return e, fmt.Errorf(
+		"AWS_SERVER_SIDE_ENCRYPTION: invalid value %q; expected AES256, aws:kms or aws:kms:dsse", e.algorithm)
+}
+
+// Type implements encrypt.ServerSide.
+func (e encryption) Type() encrypt.Type {
+	if strings.HasPrefix(e.algorithm, "aws:kms") {
+		return encrypt.KMS
+	}
+	return encrypt.S3
+}
+
+// Marshal implements encrypt.ServerSide.
+func (e encryption) Marshal(h http.Header) {
+	if e.algorithm != "" {
+		h.Set(encrypt.SseGenericHeader, e.algorithm)
+	}
+	if e.key != "" {
+		h.Set(encrypt.SseKmsKeyID, e.key)
+	}
 }

@@ -2,7 +2,6 @@ package s3
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -24,42 +23,44 @@ const (
 	// to be of one size, so an object can have 156 GiB.
 	partSize = 16 << 20
 	maxParts = 10000
-	// abortTimeout bounds the cleanup after a failed upload.
-	abortTimeout = 5 * time.Second
+	// cleanupTimeout bounds the cleanup after a failed upload.
+	cleanupTimeout = 5 * time.Second
 )
 
 // Put uses a multipart upload, which becomes an object only when it is completed.
 func (f *folder) Put(ctx context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error {
 	if !overwrite {
-		if exists, err := f.exists(ctx, name); err != nil || exists {
-			return cmp.Or(err, f.errExists(name))
+		if err := f.checkAbsent(ctx, name); err != nil {
+			return err
 		}
 	}
 	u, err := f.startUpload(ctx, name)
 	if err != nil {
 		return err
 	}
-	if err = write(u); err != nil {
-		err = fmt.Errorf("%s was not written: %w", f.Path(name), err)
-	} else {
-		err = u.complete(overwrite)
+	err = write(u)
+	if err == nil {
+		err = u.sendPart()
 	}
 	if err != nil {
 		_ = u.abort() // the first error takes precedence, and parts are not an object
-		return err
+		return fmt.Errorf("%s was not written: %w", f.Path(name), err)
 	}
-	stored, err := f.Open(ctx, name)
-	if err == nil {
-		defer stored.Close() // read-only
-		err = check(stored)
+	if err := u.complete(overwrite); err != nil {
+		return u.resolve(err, check)
 	}
-	switch {
-	case errors.Is(err, backup.ErrMismatch):
-		return errors.Join(fmt.Errorf("%s: %w", f.Path(name), err), f.Remove(ctx, name))
-	case err != nil:
-		return fmt.Errorf("%s was uploaded, but could not be read back: %w", f.Path(name), err)
+	if err := u.readBack(check); err != nil {
+		return u.discard(err)
 	}
 	return nil
+}
+
+func (f *folder) checkAbsent(ctx context.Context, name string) error {
+	exists, err := f.exists(ctx, name)
+	if exists {
+		return f.errExists(name)
+	}
+	return err
 }
 
 func (f *folder) errExists(name string) error {
@@ -74,11 +75,21 @@ type upload struct {
 	name, id string
 	buffer   []byte
 	parts    []minio.CompletePart
+	size     int64
+	// inDoubt is set if a failed request to complete the upload may have taken effect.
+	inDoubt bool
+	// object is the server's answer to the request that has completed it.
+	object minio.UploadInfo
 }
 
 func (f *folder) startUpload(ctx context.Context, name string) (*upload, error) {
-	id, err := f.client.NewMultipartUpload(ctx, f.bucket, f.prefix+name, minio.PutObjectOptions{})
-	return &upload{folder: f, ctx: ctx, name: name, id: id}, f.explain("write", name, err)
+	u := &upload{folder: f, ctx: ctx, name: name}
+	options := minio.PutObjectOptions{ServerSideEncryption: f.encryption} // no later request may repeat this
+	err := f.retry(ctx, func() (err error) {
+		u.id, err = f.client.NewMultipartUpload(ctx, f.bucket, f.prefix+name, options)
+		return err
+	})
+	return u, f.explain("write", name, err)
 }
 
 func (u *upload) Write(b []byte) (written int, _ error) {
@@ -105,37 +116,143 @@ func (u *upload) sendPart() error {
 		return fmt.Errorf("the snapshot exceeds %d GiB; save it to a directory", maxParts*partSize>>30)
 	}
 	weak, strong := md5.Sum(u.buffer), sha256.Sum256(u.buffer) // locked buckets require MD5
-	part, err := u.client.PutObjectPart(u.ctx, u.bucket, u.prefix+u.name, u.id, number, bytes.NewReader(u.buffer), int64(len(u.buffer)), minio.PutObjectPartOptions{
+	options := minio.PutObjectPartOptions{
 		Md5Base64: base64.StdEncoding.EncodeToString(weak[:]), Sha256Hex: hex.EncodeToString(strong[:]),
 		DisableContentSha256: true, // no chunked signature, which not every server has
+	}
+	size := int64(len(u.buffer))
+	var part minio.ObjectPart
+	err := u.retry(u.ctx, func() (err error) { // a part that is sent again replaces the first
+		part, err = u.client.PutObjectPart(u.ctx, u.bucket, u.prefix+u.name, u.id, number,
+			bytes.NewReader(u.buffer), size, options)
+		return err
 	})
 	if err != nil {
 		return u.explain("write", u.name, err)
 	}
-	u.buffer, u.parts = u.buffer[:0], append(u.parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
+	u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
+	u.size += size
+	u.buffer = u.buffer[:0]
 	return nil
 }
 
+// complete turns the parts into an object.
 func (u *upload) complete(overwrite bool) error {
-	if err := u.sendPart(); err != nil {
-		return err
+	var options minio.PutObjectOptions
+	if overwrite {
+		return u.explain("write", u.name, u.sendCompletion(options))
 	}
-	var opts minio.PutObjectOptions
-	if !overwrite {
-		opts.SetMatchETagExcept("*")
-	}
-	_, err := u.client.CompleteMultipartUpload(u.ctx, u.bucket, u.prefix+u.name, u.id, u.parts, opts)
-	switch minio.ToErrorResponse(err).StatusCode {
-	case http.StatusPreconditionFailed:
+	options.SetMatchETagExcept("*")
+	err := u.sendCompletion(options)
+	response := responseOf(err)
+	switch {
+	case response.StatusCode == http.StatusPreconditionFailed, response.Code == minio.PreconditionFailed:
 		return u.errExists(u.name)
-	case http.StatusNotImplemented: // Without conditional writes, the check in Put has to do.
-		_, err = u.client.CompleteMultipartUpload(u.ctx, u.bucket, u.prefix+u.name, u.id, u.parts, minio.PutObjectOptions{})
+	case response.Code == "ConditionalRequestConflict":
+		return fmt.Errorf("%s was not written, because another client was changing it; try again", u.Path(u.name))
+	case refusesCondition(err):
+		if err := u.checkAbsent(u.ctx, u.name); err != nil { // the upload may have taken hours
+			return err
+		}
+		err = u.sendCompletion(minio.PutObjectOptions{})
 	}
 	return u.explain("write", u.name, err)
 }
 
-func (u *upload) abort() error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(u.ctx), abortTimeout)
+// refusesCondition reports whether an error may mean that the server has no conditional uploads. Google Cloud
+// Storage says so with the status 400.
+func refusesCondition(err error) bool {
+	status := responseOf(err).StatusCode
+	return classify(err) == refused && (status == http.StatusNotImplemented || status == http.StatusBadRequest)
+}
+
+func (u *upload) sendCompletion(options minio.PutObjectOptions) error {
+	return u.retry(u.ctx, func() (err error) {
+		u.object, err = u.client.CompleteMultipartUpload(u.ctx, u.bucket, u.prefix+u.name, u.id, u.parts, options)
+		if err != nil && classify(err).transient() {
+			u.inDoubt = true
+		}
+		return err
+	})
+}
+
+func (u *upload) readBack(check func(io.Reader) error) error {
+	stored, err := u.Open(u.ctx, u.name)
+	if err != nil {
+		return err
+	}
+	defer stored.Close() // read-only
+	return check(stored)
+}
+
+// resolve returns the result of an upload whose completion has failed. If only an answer was lost, the retry
+// finds the upload gone or the name taken, so the object's content has to decide. Nothing is deleted, because an
+// object with another content may be another client's.
+func (u *upload) resolve(failure error, check func(io.Reader) error) error {
+	if u.inDoubt {
+		err := u.readBack(check)
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, backup.ErrMismatch) && !errors.Is(err, errNoObject) {
+			failure = fmt.Errorf("%s may have been written, but could not be verified: %w", u.Path(u.name), failure)
+		}
+	}
+	_ = u.abort() // the first error takes precedence
+	return failure
+}
+
+// discard deletes the object after its read-back has failed, and returns an error that says what is left.
+func (u *upload) discard(failure error) error {
+	if !errors.Is(failure, backup.ErrMismatch) {
+		failure = fmt.Errorf("it could not be read back: %w", failure)
+	}
+	own, err := u.removeOwn()
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s was uploaded, but %w; it remains unverified: %w", u.Path(u.name), failure, err)
+	case !own:
+		return fmt.Errorf("%s was uploaded, but another client has replaced or deleted it: %w", u.Path(u.name), failure)
+	}
+	return fmt.Errorf("%s was uploaded and deleted again, because %w", u.Path(u.name), failure)
+}
+
+// removeOwn deletes the object, if it is still the one that this upload has created.
+func (u *upload) removeOwn() (own bool, _ error) {
+	ctx, cancel := u.cleanupContext()
 	defer cancel()
-	return u.explain("abort the upload of", u.name, u.client.AbortMultipartUpload(ctx, u.bucket, u.prefix+u.name, u.id))
+	// Deleting a version cannot hit another client's, and brings back the version that was overwritten. It needs
+	// a permission of its own.
+	if version := u.object.VersionID; version != "" && version != "null" {
+		err := u.remove(ctx, u.name, minio.RemoveObjectOptions{VersionID: version})
+		if err == nil {
+			return true, nil
+		}
+	}
+	// A listing works even if the credentials may not read the object.
+	err := u.walk(ctx, u.name, func(o minio.ObjectInfo) bool {
+		if o.Key != u.prefix+u.name {
+			return true
+		}
+		own = o.ETag == u.object.ETag && o.Size == u.size
+		return false
+	})
+	if err != nil || !own {
+		return false, err
+	}
+	return true, u.Remove(ctx, u.name)
+}
+
+func (u *upload) abort() error {
+	ctx, cancel := u.cleanupContext()
+	defer cancel()
+	err := u.retry(ctx, func() error { return u.client.AbortMultipartUpload(ctx, u.bucket, u.prefix+u.name, u.id) })
+	if fault := classify(err); fault == noUpload || fault == noObject { // an earlier attempt has aborted it
+		return nil
+	}
+	return u.explain("abort the upload of", u.name, err)
+}
+
+func (u *upload) cleanupContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(u.ctx), cleanupTimeout)
 }
