@@ -102,7 +102,21 @@ func (f *folder) List(ctx context.Context, prefix string) (files []backup.File, 
 	return files, nil
 }
 
-// walk calls take once for each object whose name begins with prefix, until take returns false.
+// Folders implements backup.FolderLister.
+func (f *folder) Folders(ctx context.Context) (names []string, _ error) {
+	examined := 0
+	err := f.walk(ctx, "", func(o minio.ObjectInfo) bool {
+		name, isFolder := strings.CutSuffix(strings.TrimPrefix(o.Key, f.prefix), "/")
+		if isFolder && name != "" {
+			names = append(names, name)
+		}
+		examined++
+		return examined < maxFiles
+	})
+	return names, err
+}
+
+// walk calls take once for each object or folder whose name begins with prefix, until take returns false.
 func (f *folder) walk(ctx context.Context, prefix string, take func(minio.ObjectInfo) bool) error {
 	// A retry starts over, because not every server lists in order or can start after a key.
 	seen := map[string]bool{}

@@ -243,6 +243,19 @@ func TestListingIsRetriedWithoutDuplicates(t *testing.T) {
 	})
 }
 
+func TestFolders(t *testing.T) {
+	withServer(t, func(t *testing.T, s *server) {
+		s.on("list", 1, func(x *exchange) {
+			fmt.Fprint(x.ResponseWriter, "<ListBucketResult>",
+				"<Contents><Key>ring/</Key></Contents><Contents><Key>ring/f</Key></Contents>",
+				"<CommonPrefixes><Prefix>ring/prod/</Prefix></CommonPrefixes></ListBucketResult>")
+		})
+		names, err := s.open().(backup.FolderLister).Folders(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{"prod"}, names)
+	})
+}
+
 func TestBlame(t *testing.T) {
 	page := func(x *exchange) { http.Error(x.ResponseWriter, "<html>\n<p>Sign in", 400) }
 	moved := func(x *exchange) {
