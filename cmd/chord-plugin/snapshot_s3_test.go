@@ -146,13 +146,15 @@ func testPluginSavesToBucket(t *testing.T) {
 	require.NoError(t, os.WriteFile(wrapper, []byte(script), 0o700))
 	host, err := hosting.Open(map[string]string{
 		"plugin_path": wrapper, "memory": "true", "gossip_addr": "127.0.0.1:0", "mesh_addr": "127.0.0.1:0", "snapshot_dir": "s3://backups/plugin",
+		"snapshot_interval": "1s",
 	}, nil)
 	require.NoError(t, err)
 	defer host.Close()
+	require.NoError(t, host.Put(t.Context(), "k", []byte("v"), true)) // a ring without keys saves nothing
 	store, err := s3.Open("s3://backups/plugin/")
 	require.NoError(t, err)
 	require.Eventually(t, func() bool {
 		files, _ := store.List(t.Context(), "chord-")
-		return len(files) == 1
+		return len(files) > 0
 	}, time.Minute, 100*time.Millisecond)
 }
