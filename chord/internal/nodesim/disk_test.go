@@ -25,9 +25,11 @@ type disk struct {
 	// syncLag is added to each sync. While stalled is set, no sync returns.
 	syncLag time.Duration
 	stalled bool
-	// While readsHang is set, no read returns. While readsFail is, those of tables fail, as do those of badSector.
-	readsHang, readsFail bool
-	badSector            sector
+	// While readsHang is set, no read returns.
+	readsHang bool
+	// readFaults counts the faults that fail all reads of tables, which may overlap. Reads of badSector always fail.
+	readFaults int
+	badSector  sector
 	// While the disk is full, only free bytes can be written.
 	full bool
 	free int64

@@ -64,9 +64,9 @@ func (m *machine) mayBeHarmed() bool {
 
 // failReads fails all reads of tables until heal is called.
 func failReads(m *machine) (heal func()) {
-	heal = with(&m.disk.readsFail, true)
+	m.disk.readFaults++
 	m.scrub()
-	return heal
+	return func() { m.disk.readFaults = max(m.disk.readFaults-1, 0) } // The machine may have a new disk.
 }
 
 // scrub has a member read its tables, if it has a store.

@@ -66,7 +66,7 @@ func (f openedFile) ReadAt(b []byte, offset int64) (int, error) {
 	}
 	d := &f.p.disk
 	hitsSector := f.name == d.badSector.path && offset <= d.badSector.offset && d.badSector.offset < offset+int64(len(b))
-	if hitsSector || (d.readsFail && strings.HasSuffix(f.name, ".sst")) {
+	if hitsSector || (d.readFaults > 0 && strings.HasSuffix(f.name, ".sst")) {
 		return 0, &fs.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
 	}
 	return f.File.ReadAt(b, offset)

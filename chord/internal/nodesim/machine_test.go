@@ -166,7 +166,7 @@ func (m *machine) start() {
 func (p *process) exited(err error) {
 	switch {
 	case p.dead, p.mayExit:
-	case p.disk.readsFail:
+	case p.disk.readFaults > 0:
 		go p.restartLater()
 	default:
 		p.w.failf("progress", "%s has stopped: %v", p, err)
