@@ -82,6 +82,16 @@ func (m mount) Remove(name string) error {
 	return m.FS.Remove(name)
 }
 
+func (m mount) RemoveAll(dir string) error {
+	names, _ := m.List(dir)
+	for _, name := range names {
+		if info, err := m.Stat(m.PathJoin(dir, name)); err == nil && !m.p.dead {
+			m.p.disk.free += info.Size()
+		}
+	}
+	return m.FS.RemoveAll(dir)
+}
+
 func (m mount) Stat(name string) (vfs.FileInfo, error) {
 	info, err := m.FS.Stat(name)
 	if size := m.p.disk.ballast[name]; err == nil && size > 0 {
