@@ -58,7 +58,7 @@ func (w *world) keyWithoutQuorum() (string, bool) {
 	return "", false
 }
 
-// knownKeys returns the keys that the members can still name.
+// knownKeys returns the keys that the members can still name, and one in each hole, whose names may be lost.
 func knownKeys(members []*machine) (keys []string) {
 	for _, m := range members {
 		// A scan that fails has still named the keys before the damage.
@@ -66,6 +66,11 @@ func knownKeys(members []*machine) (keys []string) {
 			keys = append(keys, string(row.Key))
 			return nil
 		})
+		for _, d := range m.core().Store.Damage() {
+			for _, hole := range d.Holes {
+				keys = append(keys, hole.After+"\x00")
+			}
+		}
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
