@@ -69,8 +69,20 @@ func (s *Shard) dropIfEmpty(q *queue) {
 	}
 }
 
+// preferSettling moves the operations that settle the key for a fence to the front. The others may be waiting for
+// that fence to be sealed, and would keep those out of every round.
+func (q *queue) preferSettling() {
+	for i, o := range q.ops {
+		if o.settle.Key != "" {
+			copy(q.ops[1:], q.ops[:i])
+			q.ops[0] = o
+		}
+	}
+}
+
 // batch takes the changes for the next round off the queue.
 func (q *queue) batch() []*op {
+	q.preferSettling()
 	n, size := 0, 0
 	var fences *[]Fence
 	for _, o := range q.ops {
