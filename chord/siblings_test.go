@@ -91,7 +91,9 @@ func TestSiblingsStayReadyWhenTheOldestIsLost(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes := openSiblings(t)
-		ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) { return ringtest.LinkDelay, p.From != "m0" && p.To != "m0" })
+		ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+			return ringtest.LinkDelay, p.From != "m0" && p.To != "m0"
+		})
 		requireReady(t, "m1 m2", nodes[1:]...)
 	})
 }

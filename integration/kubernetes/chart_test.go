@@ -61,8 +61,8 @@ func TestInvalidValues(t *testing.T) {
 		"extraEnv[0].name=CHORD_HTTP_TLS_CA":        "client certificate",
 		"podLabels.app=other":                       "podLabels.app",
 	} {
-		_, err := try("", "helm", "template", "chord", chart, "--set", strings.TrimPrefix(ownSecrets, "tls.existingSecret=chord-tls,"),
-			"--set", "tls.issuerRef.name=ca", "--set", values)
+		const secrets = "tls.issuerRef.name=ca,gossip.existingSecret=gossip,token.existingSecret=token"
+		_, err := try("", "helm", "template", "chord", chart, "--set", secrets, "--set", values)
 		require.ErrorContains(t, err, named, values)
 	}
 }

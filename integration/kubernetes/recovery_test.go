@@ -66,8 +66,10 @@ func testRepair(t *testing.T) {
 	// Two volumes are lost. Their pods return empty, and join once the old members are removed. The survivor must not
 	// be one that has missed a write.
 	r.awaitOutput("fully replicated", "chord-0", "verify", "-repair")
+	r.keepDown("chord-1")
 	r.run("kubectl delete pvc/data-chord-1 pvc/data-chord-2 pod/chord-1 pod/chord-2 --wait=false")
-	r.awaitLog("quorum lost for some keys")
+	r.awaitOutput("keys are unavailable", "chord-0", "status")
+	r.keepDown("")
 	r.awaitOutput("epoch", "chord-0", "remove", "-force", "-yes", "chord-1", "chord-2")
 	r.settle(3)
 }
@@ -79,7 +81,9 @@ func testDisaster(t *testing.T) {
 	members := r.settle(3)
 	key, err := age.GenerateX25519Identity()
 	require.NoError(t, err)
-	endpoint := serveObject(t, "/bucket/chord/ring.snap.age", r.mustExec("chord-0", "snapshot", "save", "-recipient", key.Recipient().String(), "-"))
+	recipient := key.Recipient().String()
+	encrypted := r.mustExec("chord-0", "snapshot", "save", "-recipient", recipient, "-")
+	endpoint := serveObject(t, "/bucket/chord/ring.snap.age", encrypted)
 	saved := r.keys
 
 	// The ring starts from disks of different moments. Without the label, it would reject the older one.
@@ -109,9 +113,10 @@ func testDisaster(t *testing.T) {
 	// Everything is lost, including the Secrets. The old token works again after the restore.
 	r.run("helm uninstall chord")
 	r.run("kubectl delete pvc,secret -l app=chord")
-	r.run("kubectl create secret generic s3 --from-literal=AWS_ACCESS_KEY_ID=id --from-literal=AWS_SECRET_ACCESS_KEY=secret " +
-		"--from-literal=AWS_REGION=us-east-1 --from-literal=AWS_EC2_METADATA_DISABLED=true --from-literal=AWS_ENDPOINT_URL=" + endpoint)
-	r.install("--set backup.url=s3://bucket/chord,backup.credentialsSecret=s3,backup.recipients={" + key.Recipient().String() + "}")
+	r.run("kubectl create secret generic s3 --from-literal=AWS_ACCESS_KEY_ID=id " +
+		"--from-literal=AWS_SECRET_ACCESS_KEY=secret --from-literal=AWS_REGION=us-east-1 " +
+		"--from-literal=AWS_EC2_METADATA_DISABLED=true --from-literal=AWS_ENDPOINT_URL=" + endpoint)
+	r.install("--set backup.url=s3://bucket/chord,backup.credentialsSecret=s3,backup.recipients={" + recipient + "}")
 	r.awaitPods(3)
 	r.requireDenied(r.token)
 	r.mustPipe(key.String(), "chord-0", "snapshot", "restore", "-tokens", "-identity", "-", "s3://bucket/chord/ring.snap.age")
@@ -151,11 +156,12 @@ func (r *release) awaitOutput(text, pod string, args ...string) {
 // awaitAccepted waits until every pod accepts the token, which it may have refused a moment ago.
 func (r *release) awaitAccepted() {
 	r.t.Helper()
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: r.tlsConfig(), DisableKeepAlives: true}, Timeout: time.Minute}
+	transport := &http.Transport{TLSClientConfig: r.tlsConfig(), DisableKeepAlives: true}
+	client := &http.Client{Transport: transport, Timeout: time.Minute}
 	await(r.t, "the restored token", func(context.Context) error {
 		addrs, err := endpoints(r.namespace, "chord", "")
 		for _, addr := range addrs {
-			client.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 				return new(net.Dialer).DialContext(ctx, network, addr.String()+":8500")
 			}
 			err = errors.Join(err, put(client, r.token, "accepted"))

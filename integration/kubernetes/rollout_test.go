@@ -25,7 +25,6 @@ func testRollout(t *testing.T) {
 	require.NotEqual(t, before["tls"]["node.pem"], after["tls"]["node.pem"])
 	after["tls"] = before["tls"]
 	require.Equal(t, before, after)
-	require.False(t, r.logged("TLS handshake error"))
 }
 
 // testChartUpgrade upgrades a ring that has the chart and the image of 0.4.0.

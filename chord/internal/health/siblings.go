@@ -81,7 +81,9 @@ func (mon *Monitor) indirectMembers(conf *ring.Configuration, live liveness, nod
 // givesWayForRelay reports whether self must be unready because the ring seems to have a member to spare only thanks
 // to a relay. Of the two ends of a broken link, the one that started later gives way. That is the one for which a
 // rollout waits, and the member that has run longest always stays ready.
-func givesWayForRelay(conf *ring.Configuration, live liveness, self gossip.Node, nodes []gossip.Node, indirect map[ring.ID]bool) bool {
+func givesWayForRelay(
+	conf *ring.Configuration, live liveness, self gossip.Node, nodes []gossip.Node, indirect map[ring.ID]bool,
+) bool {
 	direct := func(m ring.Member) bool { return live.working(m) && !indirect[m.ID] }
 	reached := func(m ring.Member) bool { return live.working(m) || indirect[m.ID] }
 	needsRelay := slices.ContainsFunc(conf.Sides(), func(side *ring.Side) bool {
@@ -106,14 +108,17 @@ func (mon *Monitor) updateRival(conf *ring.Configuration, live liveness) {
 //
 // Every bootstrap includes the first sibling, so the ring in which that one runs is the later of two. It gives way
 // unless it has most of the siblings, or the other ring has not admitted its members and so cannot serve either.
-func findRival(conf *ring.Configuration, live liveness, names []string, foreign []gossip.ForeignNode, known *gossip.ForeignNode) *gossip.ForeignNode {
+func findRival(
+	conf *ring.Configuration, live liveness, names []string, foreign []gossip.ForeignNode, known *gossip.ForeignNode,
+) *gossip.ForeignNode {
 	members := conf.All()
 	if 2*len(members) > len(names) {
 		return nil
 	}
 	// A node with the name of one of our members is not the sibling, or has only taken the place of a lost one.
 	missing := func(name string) bool {
-		return slices.Contains(names, name) && !slices.ContainsFunc(members, func(m ring.Member) bool { return m.Name == name })
+		ours := slices.ContainsFunc(members, func(m ring.Member) bool { return m.Name == name })
+		return slices.Contains(names, name) && !ours
 	}
 	later := slices.ContainsFunc(members, func(m ring.Member) bool { return m.Name == names[0] && live.alive(m) })
 	for _, node := range foreign {
@@ -136,7 +141,8 @@ func (mon *Monitor) rivalProblems() []problem {
 	if s.rival == nil || st == nil {
 		return nil
 	}
-	text := fmt.Sprintf("this pod is not ready, because %q is in an earlier ring (%s). To join that ring, save a snapshot here if you need its keys, "+
-		"and then delete the volumes and pods of %s together", s.rival.Name, s.rival.RingID, strings.Join(st.Placement.Configuration().Names(), ", "))
+	text := fmt.Sprintf("this pod is not ready, because %q is in an earlier ring (%s). To join that ring, "+
+		"save a snapshot here if you need this ring's keys, and then delete the volumes and pods of %s together",
+		s.rival.Name, s.rival.RingID, strings.Join(st.Placement.Configuration().Names(), ", "))
 	return []problem{{"rival", text}}
 }

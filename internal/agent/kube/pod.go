@@ -90,8 +90,9 @@ func (p *Pod) founders(ctx context.Context, replicas int) (int, error) {
 		}
 	}
 	if len(leftover) > 0 {
-		return 0, fmt.Errorf("this pod will not bootstrap a ring, because volumes beyond the replicas may hold an earlier one: %s. "+
-			"If no other pod has a ring, return to the earlier number of replicas, or delete those volumes", strings.Join(leftover, ", "))
+		return 0, fmt.Errorf("this pod will not bootstrap a ring, because volumes beyond the replicas "+
+			"may hold an earlier one: %s. If no other pod has a ring, return to the earlier number of replicas, "+
+			"or delete those volumes", strings.Join(leftover, ", "))
 	}
 	return replicas, nil
 }
