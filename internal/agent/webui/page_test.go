@@ -381,3 +381,23 @@ func TestPagesNameTheRing(t *testing.T) {
 	require.Contains(t, page, "</svg><strong><bdi>staging</bdi></strong>")
 	require.Contains(t, page, "every key of the ring <strong><bdi>staging</bdi></strong> that begins")
 }
+
+// scheduled is a ring with the given snapshot schedules.
+type scheduled struct {
+	three
+	schedules []backend.SnapshotSchedule
+}
+
+func (a scheduled) Status(ctx context.Context) (*backend.Status, error) {
+	s, err := a.three.Status(ctx)
+	s.Snapshots = &a.schedules
+	return s, err
+}
+
+func TestBackupsSayWhyANodeSavesNothing(t *testing.T) {
+	page := open(t, scheduled{schedules: []backend.SnapshotSchedule{
+		{Name: "a", Last: backend.SavedSnapshot{Time: time.Now()}}, {Name: "b", Standby: true}, {Name: "c", FoundEmpty: time.Now()},
+	}}).get("/ui/backups", 200)
+	require.Regexp(t, `(?s)>on schedule<.*>standing by<.*>waiting for the first key<`, page)
+	require.Equal(t, 1, strings.Count(page, "on schedule"))
+}
