@@ -162,7 +162,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to save a scheduled snapshot; its log gives the cause"
       - alert: ChordSnapshotOverdue
-        expr: max by (job) (chord_snapshot_overdue) > 0 or time() - max by (job) (chord_snapshot_seconds) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)
+        expr: max by (job) (chord_snapshot_overdue) > 0 or time() - max by (job) (chord_snapshot_seconds > 0) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)
         for: 15m
         labels: {severity: critical}
         annotations:

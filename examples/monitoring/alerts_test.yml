@@ -158,6 +158,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: chord}
             exp_annotations: {summary: A schedule has saved no snapshot for two intervals; status gives the cause}
+  - name: a new ring has no keys to save
+    interval: 1m
+    input_series:
+      - {series: 'chord_snapshot_seconds{job="chord",instance="a"}', values: "0x200"}
+      - {series: 'chord_snapshot_interval_seconds{job="chord",instance="a"}', values: "3600x200"}
+      - {series: 'chord_snapshot_overdue{job="chord",instance="a"}', values: "0x200"}
+    alert_rule_test:
+      - {eval_time: 200m, alertname: ChordSnapshotOverdue}
   - name: hourly snapshots begin to fail
     interval: 1m
     input_series:
