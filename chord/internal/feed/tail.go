@@ -19,6 +19,8 @@ const (
 	// tailBackoff is the pause after a reply whose keys woke nobody, unless a waiter arrives. Callers that follow a
 	// busy prefix rarely wait, and would otherwise cause a request for nearly every write.
 	tailBackoff = 25 * time.Millisecond
+	// idleTailBackoff replaces tailBackoff while nobody waits at all.
+	idleTailBackoff = time.Second
 	// tailLinger is how long the node keeps polling for a scope that nobody waits on, because most callers return
 	// at once.
 	tailLinger = 30 * time.Second
@@ -123,13 +125,15 @@ func (t *tails) adjust(pollers map[*tail]context.CancelFunc) {
 
 // follow polls one member until ctx ends.
 func (t *tails) follow(ctx context.Context, tl *tail) {
+	var backoff time.Duration
 	for retry := minTailRetry; ctx.Err() == nil; {
 		t.mu.Lock()
 		polling, req := t.polling, &TailRequest{After: tl.at, Prefixes: t.waiters.prefixes, Wait: tl.up}
 		t.mu.Unlock()
 		reply, err := t.poll(ctx, polling, tl.member, req)
 		var pause time.Duration
-		backOff := false
+		wasIdle := backoff == idleTailBackoff
+		backoff = 0
 		t.update(func() {
 			switch {
 			case polling.Err() != nil || t.waiters.tails[tl.member] != tl: // the reply may lack keys, or is not needed
@@ -139,18 +143,32 @@ func (t *tails) follow(ctx context.Context, tl *tail) {
 			default:
 				t.waiters.extend(tl, reply)
 				pause, retry = tailPace, minTailRetry
-				backOff = len(t.waiters.woken) == 0 && len(reply.Entries) > 0 && len(reply.Entries) < tailPage/2
+				backoff = t.backoffAfter(reply, wasIdle)
 			}
 		})
-		if backOff {
+		if backoff > 0 {
 			select {
-			case <-time.After(tailBackoff):
+			case <-time.After(backoff):
 			case <-tl.joined:
 			case <-ctx.Done():
 			}
 		}
 		_ = core.Sleep(ctx, pause) // the loop checks ctx
 	}
+}
+
+// backoffAfter returns how long to wait for a new waiter before the next request. wasIdle is set if the reply covers
+// a time without waiters. The caller must hold t.mu.
+func (t *tails) backoffAfter(reply *TailReply, wasIdle bool) time.Duration {
+	switch {
+	case len(t.waiters.woken) > 0, len(reply.Entries) == 0, len(reply.Entries) >= tailPage/2:
+		return 0
+	case len(t.waiters.byScope) == 0:
+		return idleTailBackoff
+	case wasIdle: // The entries are older than the waiters, which need the next ones.
+		return 0
+	}
+	return tailBackoff
 }
 
 // poll sends one request, and cancels it when polling ends.
