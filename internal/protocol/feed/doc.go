@@ -45,5 +45,6 @@
 //
 // Changes in feed.go repeats a step (step.go) until it has something to report. ledger.go decides what is
 // settled, coverage.go whose answers suffice, pending.go follows transactions, and admit.go admits members.
-// member.go is the members' side, and idle.go says when a waiting call must look again.
+// member.go is the members' side, and idle.go says when a waiting call must look again. values.go says when the logs
+// save the caller from reading a reported key.
 package feed

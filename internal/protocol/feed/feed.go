@@ -44,6 +44,9 @@ type Result struct {
 	More   bool
 	// Idle tells a caller that does its own waiting when to call again.
 	Idle *Idle
+
+	// step is the one that found Keys, or nil if there are none.
+	step *step
 }
 
 // Changes returns the keys that have changed since a cursor; see backend.ChangeFeed. It retries while too few
@@ -74,7 +77,7 @@ func Changes(r Ring, q Query) (*Result, error) {
 		var err error
 		switch {
 		case len(s.keys) > 0, !c.waiting && (s.complete || s.advanced && r.Now()-end > maxSilence):
-			return &Result{Keys: sortedKeys(s.keys), Cursor: c.cursor, More: !s.complete, Idle: s.idle()}, nil
+			return &Result{Keys: sortedKeys(s.keys), Cursor: c.cursor, More: !s.complete, Idle: s.idle(), step: s}, nil
 		case s.busy:
 			pause = minPause
 		case !c.waiting:

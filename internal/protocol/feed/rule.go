@@ -40,4 +40,10 @@ const (
 	rulePastEpochs
 	// A restore or a forced removal ends a cursor, because keys can vanish without an entry in any log.
 	ruleInterrupted
+	// A reported key has a value only if a quorum has its ballot. Otherwise it may never be chosen.
+	ruleValueQuorum
+	// Only logs that were read to their ends count for that quorum. The others may have newer entries.
+	ruleValueEnded
+	// A cell with an intent has no value, because its transaction may have committed.
+	ruleValueIntent
 )

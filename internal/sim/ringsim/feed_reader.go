@@ -23,6 +23,8 @@ type feedReader struct {
 	cache map[string]*cacheEntry
 	// fills holds the reads in flight whose results may still be cached.
 	fills map[string]*cacheEntry
+	// values is a second cache, of the values that came with the reported keys.
+	values map[string]*cacheEntry
 	// pause is the longest pause between calls, and forgets the probability of starting over before one.
 	pause   time.Duration
 	forgets float64
@@ -37,6 +39,7 @@ func (f *feedState) newReader(scope feed.Scope) *feedReader {
 
 func (r *feedReader) startOver() {
 	r.cursor, r.cache, r.fills = "", map[string]*cacheEntry{}, map[string]*cacheEntry{}
+	r.values = map[string]*cacheEntry{}
 }
 
 // run calls the feed, and refills the cache, until the workload ends.
@@ -84,6 +87,7 @@ func (r *feedReader) call(env txnEnv, wait time.Duration) (*feed.Result, error) 
 		}
 		delete(r.cache, key)
 		delete(r.fills, key)
+		r.takeValue(env.node, res, key, began)
 	}
 	if s.stats.FeedKeys += len(res.Keys); res.More {
 		s.stats.PartialCalls++
@@ -94,7 +98,24 @@ func (r *feedReader) call(env txnEnv, wait time.Duration) (*feed.Result, error) 
 	for _, e := range r.cache {
 		e.confirmed = began
 	}
+	for _, e := range r.values {
+		e.confirmed = began
+	}
 	return res, nil
+}
+
+// takeValue replaces a reported key's value with the copy at n, if the result vouches for that. Such a value is
+// a read, so it must be current even if the result is not complete.
+func (r *feedReader) takeValue(n *node, res *feed.Result, key string, began time.Duration) {
+	delete(r.values, key)
+	cell := n.disk.cells[key]
+	v, ok := res.Value(key, &cell)
+	if !ok {
+		return
+	}
+	e := &cacheEntry{observation: observationOf(v, began, r.sim.kernel.Now), reader: r.id, key: key, confirmed: began}
+	r.observe(key, e.observation)
+	r.values[key], r.entries = e, append(r.entries, e)
 }
 
 // failed checks the error of a call at n, and starts over after TooOld.

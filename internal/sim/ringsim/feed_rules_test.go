@@ -25,6 +25,7 @@ func TestFeedSchedules(t *testing.T) {
 		"late quorum": lateQuorum, "open vote": openVote, "rolled-back log": rolledBackLog, "admission during a backlog": admissionDuringBacklog,
 		"outdated caller": outdatedCaller, "tombstone of former members": tombstoneOfFormerMembers, "abandoned epoch": abandonedEpoch,
 		"many pending transactions": manyPendingTxns, "transaction with many parts": txnWithManyParts,
+		"value of one owner": valueOfOneOwner, "value in a backlog": valueInABacklog, "value under an intent": valueUnderAnIntent,
 	} {
 		if err := schedule.check(); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -219,6 +220,39 @@ func lateQuorum(r *feedRing) {
 	r.cache(r.a, cachedKey)
 	r.connect(r.a, r.c)
 	r.catchUp(r.c)
+}
+
+// valueOfOneOwner reports a write that only the caller has accepted, and that the others never see.
+func valueOfOneOwner(r *feedRing) {
+	r.beginWrite()(r.a)
+	r.connect(r.a, r.b)
+	r.catchUp(r.a)
+	r.connect(r.b, r.c)
+	r.cache(r.c, cachedKey)
+	r.catchUp(r.c)
+}
+
+// valueInABacklog calls at a, which has missed the second of two writes. The page of b has only the first.
+func valueInABacklog(r *feedRing) {
+	r.put(r.b, cachedKey)
+	r.connect(r.b, r.c)
+	r.put(r.b, slices.Repeat([]string{otherKey}, 10)...)
+	r.put(r.b, cachedKey)
+	r.connect(r.a, r.b)
+	r.feed.pageEntries = 2
+	r.catchUp(r.a)
+}
+
+// valueUnderAnIntent calls after a transaction has committed, whose intents nobody applies.
+func valueUnderAnIntent(r *feedRing) {
+	var err error
+	r.a.txns, err = txn.New(txn.Config{Timeout: time.Hour, Named: 1})
+	r.must(err)
+	r.a.spawn(checkPatience, func(p *process) {
+		r.must(r.feed.commit(r.a, dyingEnv{txnEnv{fenceEnv{p}}, 0}, []txn.Op{{Verb: txn.Set, Key: cachedKey}, {Verb: txn.Set, Key: otherKey}}))
+	})
+	r.run(time.Second)
+	r.catchUp(r.b)
 }
 
 // openVote calls while an acknowledged vote is still open at every member that answers.

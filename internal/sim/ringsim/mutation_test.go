@@ -208,6 +208,9 @@ var mutations = []mutant{
 	{rule: "feedepoch", check: feedSchedule(outdatedCaller).check},
 	{rule: "feedpast", check: feedSchedule(tombstoneOfFormerMembers).check},
 	{rule: "feedinterrupted", check: feedSchedule(abandonedEpoch).check},
+	{rule: "feedvaluequorum", check: feedSchedule(valueOfOneOwner).check},
+	{rule: "feedvalueended", check: feedSchedule(valueInABacklog).check},
+	{rule: "feedvalueintent", check: feedSchedule(valueUnderAnIntent).check},
 }
 
 // breakRule disables the named rule on every node in this process; "" enables all rules again. This
