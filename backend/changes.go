@@ -8,6 +8,8 @@ import (
 const (
 	// MaxChangedKeys is the maximum number of keys in one ChangesResult.
 	MaxChangedKeys = 4096
+	// MaxChangedBytes is the maximum size of the values in one ChangesResult.
+	MaxChangedBytes = 4 << 20
 	// MaxCursorSize is the maximum length of a Cursor, in bytes.
 	MaxCursorSize = 8192
 	// MaxChangesWait is the longest ChangesQuery.Wait.
@@ -25,7 +27,7 @@ type ChangeFeed interface {
 	// A result without More is complete. Take any change that was made after the first cursor was returned,
 	// and that was acknowledged or visible to any reader before this call began. This call or an earlier one
 	// has then reported its key, at a time when a read would find the change. A key may be reported more than
-	// once, or although it has not changed. The feed has no values, and no order between changes.
+	// once, or although it has not changed. The feed has no order between changes.
 	//
 	// A cursor can be used any number of times and at any node, and it survives restarts and ring changes.
 	// A failed call loses nothing: call again with the same cursor.
@@ -51,6 +53,8 @@ type ChangesQuery struct {
 	// Wait is how long to wait for a change if there is none to report, up to MaxChangesWait. When it has
 	// passed, the call succeeds with no keys. The deadline of the context must leave time for that.
 	Wait time.Duration
+	// Entries asks for the entries of the reported keys, as far as the backend knows them without reading.
+	Entries bool
 }
 
 // ChangesResult is the result of Changes.
@@ -62,6 +66,10 @@ type ChangesResult struct {
 	// More means that the result is not complete, and that the caller should call again immediately. Keys
 	// may be empty nevertheless.
 	More bool
+	// Entries saves the caller from reading some of the Keys, if the query asked for it. For each, it holds what Get
+	// would have returned at one instant during the call, which is nil if the key did not exist. Any later change is
+	// reported again. A backend may leave out any key, or all of them.
+	Entries map[string]*Entry
 }
 
 // CheckChanges validates the query of Changes. Only the backend can validate the contents of the cursor.

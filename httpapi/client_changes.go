@@ -41,7 +41,7 @@ func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.
 	case len(got.Keys) == 0:
 		got.Keys = nil
 	}
-	return (*backend.ChangesResult)(&got), nil
+	return &backend.ChangesResult{Keys: got.Keys, Cursor: got.Cursor, More: got.More}, nil
 }
 
 // lacksChangeFeed reports whether the server is an agent without the change feed. Such an agent answers 404,

@@ -14,6 +14,7 @@ import (
 // Changes sends the keys that changed since a cursor, in chunks.
 func (s *service) Changes(req *proto.ChangesRequest, stream grpc.ServerStreamingServer[proto.ChangesChunk]) error {
 	q := backend.ChangesQuery{Prefix: string(req.GetPrefix()), Cursor: backend.Cursor(req.GetCursor()), Wait: time.Duration(req.GetWaitNs())}
+	q.Entries = req.GetEntries()
 	r, err := withBackend(stream.Context(), s, reads, func(ctx context.Context, b backend.Backend) (*backend.ChangesResult, error) {
 		feed, err := asCapable[backend.ChangeFeed](b, backend.CanReportChanges, q.Prefix)
 		if err != nil {
@@ -24,11 +25,14 @@ func (s *service) Changes(req *proto.ChangesRequest, stream grpc.ServerStreaming
 	if err != nil {
 		return err
 	}
-	size := func(key *string) int { return len(*key) + itemOverhead }
+	size := func(key *string) int { return len(*key) + itemOverhead + entrySize(r.Entries[*key]) }
 	return sendChunks(r.Keys, size, func(keys []string, last bool) error {
 		chunk := &proto.ChangesChunk{Keys: make([][]byte, len(keys))}
 		for i, key := range keys {
 			chunk.Keys[i] = []byte(key)
+			if e, known := r.Entries[key]; known {
+				chunk.Entries = append(chunk.Entries, &proto.ListItem{Name: chunk.Keys[i], Entry: entryToProto(e)})
+			}
 		}
 		if last {
 			chunk.Last, chunk.Cursor, chunk.More = true, []byte(r.Cursor), r.More
@@ -53,7 +57,8 @@ func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.
 		defer c.endWaiting()
 	}
 	return invoke(ctx, c, reads, q.Prefix, func(ctx context.Context) (*backend.ChangesResult, error) {
-		return receiveChanges(c.feed.Changes(ctx, &proto.ChangesRequest{Prefix: []byte(q.Prefix), Cursor: []byte(q.Cursor), WaitNs: int64(q.Wait)}))
+		req := &proto.ChangesRequest{Prefix: []byte(q.Prefix), Cursor: []byte(q.Cursor), WaitNs: int64(q.Wait), Entries: q.Entries}
+		return receiveChanges(c.feed.Changes(ctx, req))
 	})
 }
 
@@ -70,6 +75,12 @@ func receiveChanges(stream grpc.ServerStreamingClient[proto.ChangesChunk], err e
 	err = receiveChunks(stream.Recv, func(chunk *proto.ChangesChunk) {
 		for _, key := range chunk.GetKeys() {
 			r.Keys = append(r.Keys, string(key))
+		}
+		for _, item := range chunk.GetEntries() {
+			if r.Entries == nil {
+				r.Entries = map[string]*backend.Entry{}
+			}
+			r.Entries[string(item.GetName())] = entryFromProto(item.GetEntry())
 		}
 		r.Cursor, r.More = backend.Cursor(chunk.GetCursor()), chunk.GetMore()
 	})

@@ -62,6 +62,25 @@ var changesCases = []testCase{
 		c.put("old", "v")
 		f.reports("changes that cancel out", "new", "old")
 	}},
+	{"the entries that come with changed keys are current", func(c *check) {
+		c.put("deleted", "v")
+		q := backend.ChangesQuery{Prefix: c.prefix, Cursor: c.feed(c.prefix).cursor}
+		c.put("twice", "v")
+		c.put("twice", "w")
+		c.put("empty", "")
+		c.delete("deleted")
+		for _, q.Entries = range []bool{false, true} {
+			res := receive(c, "Changes returns", c.changesAsync(q))
+			require.NoError(c, res.err)
+			for key, e := range res.Entries {
+				require.True(c, q.Entries, "the query did not ask for entries")
+				require.Contains(c, res.Keys, key)
+				want, err := c.b.Get(c.ctx, key, backend.GetOptions{})
+				require.NoError(c, err)
+				require.Equal(c, want, e)
+			}
+		}
+	}},
 	{"Changes reports only the keys under its prefix, in order", func(c *check) {
 		feeds := map[*feed][]string{
 			c.feed(c.key("dir/")): {"dir/", "dir/a", "dir/sub/b", "dir/ü"},

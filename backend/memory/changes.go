@@ -92,25 +92,46 @@ func (s *Store) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.C
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.changesSince(q.Prefix, from)
+	res, err := s.changesSince(q, from)
 	if err != nil || len(res.Keys) > 0 || q.Wait == 0 {
 		return res, err
 	}
 	if from, err = s.awaitChange(ctx, q); err != nil {
 		return nil, err
 	}
-	return s.changesSince(q.Prefix, from)
+	return s.changesSince(q, from)
 }
 
-// changesSince returns the changes under prefix at or after a position. The caller holds mu.
-func (s *Store) changesSince(prefix string, from uint64) (*backend.ChangesResult, error) {
+// changesSince returns the changes under q.Prefix at or after a position. The caller holds mu.
+func (s *Store) changesSince(q backend.ChangesQuery, from uint64) (*backend.ChangesResult, error) {
+	prefix := q.Prefix
 	if from < s.log.first {
 		// The message must not say how far behind the cursor is, because that counts changes to keys that the
 		// caller may not be allowed to read.
 		return nil, backend.Errorf(backend.TooOld, prefix, "the store remembers only the last %d changes, and the cursor is further behind; get a new cursor and read the keys again", s.log.size)
 	}
 	keys, next := s.log.read(prefix, from)
-	return &backend.ChangesResult{Keys: keys, Cursor: s.cursor(prefix, next), More: next < s.log.end()}, nil
+	res := &backend.ChangesResult{Keys: keys, Cursor: s.cursor(prefix, next), More: next < s.log.end()}
+	if q.Entries {
+		res.Entries = s.firstEntries(keys)
+	}
+	return res, nil
+}
+
+// firstEntries returns the entries of as many keys as a result has room for. The caller holds mu.
+func (s *Store) firstEntries(keys []string) map[string]*backend.Entry {
+	entries, room := map[string]*backend.Entry{}, backend.MaxChangedBytes
+	for _, key := range keys {
+		e := s.entries[key]
+		if e != nil {
+			room -= len(e.Value)
+		}
+		if room < 0 {
+			break
+		}
+		entries[key] = e.Clone()
+	}
+	return entries
 }
 
 // awaitChange waits for the next change under q.Prefix and returns its position, or the end of the log once

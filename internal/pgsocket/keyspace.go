@@ -175,9 +175,14 @@ func (k keyspace) Changes(ctx context.Context, q backend.ChangesQuery) (*backend
 	if err != nil {
 		return nil, err
 	}
+	entries := make(map[string]*backend.Entry, len(r.Entries))
 	for i, key := range r.Keys {
 		r.Keys[i] = strings.TrimPrefix(key, k.prefix)
+		if e, known := r.Entries[key]; known {
+			entries[r.Keys[i]] = k.makeRelative(e)
+		}
 	}
+	r.Entries = entries
 	return r, nil
 }
 

@@ -3453,7 +3453,9 @@ type ChangesRequest struct {
 	Cursor []byte `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// How long to wait for a change if there is none to report, from 0 to 10 minutes. After that the
 	// call succeeds with no keys. The call's deadline must leave time for the wait.
-	WaitNs        int64 `protobuf:"varint,3,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	WaitNs int64 `protobuf:"varint,3,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	// Asks for ChangesChunk.entries.
+	Entries       bool `protobuf:"varint,4,opt,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3509,6 +3511,13 @@ func (x *ChangesRequest) GetWaitNs() int64 {
 	return 0
 }
 
+func (x *ChangesRequest) GetEntries() bool {
+	if x != nil {
+		return x.Entries
+	}
+	return false
+}
+
 type ChangesChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In byte order and without duplicates, across all chunks. There are at most 4,096 in all.
@@ -3519,7 +3528,11 @@ type ChangesChunk struct {
 	// 8,192 ASCII letters, digits, '-' and '_'.
 	Cursor []byte `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Set in the last chunk if the result is not complete. The host should call again immediately.
-	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	// What Get would have returned for some of this chunk's keys, each at one instant during the call.
+	// An item without an entry means that the key did not exist. The plugin may leave out any key. The
+	// values of all chunks have at most 4 MiB.
+	Entries       []*ListItem `protobuf:"bytes,5,rep,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3580,6 +3593,13 @@ func (x *ChangesChunk) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *ChangesChunk) GetEntries() []*ListItem {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
 }
 
 type Document struct {
@@ -3952,16 +3972,18 @@ const file_backend_proto_rawDesc = "" +
 	"\fFenceRequest\x12+\n" +
 	"\x05fence\x18\x01 \x01(\v2\x15.chordplugin.v1.FenceR\x05fence\"\f\n" +
 	"\n" +
-	"FenceReply\"Y\n" +
+	"FenceReply\"s\n" +
 	"\x0eChangesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\fR\x06cursor\x12\x17\n" +
-	"\await_ns\x18\x03 \x01(\x03R\x06waitNs\"b\n" +
+	"\await_ns\x18\x03 \x01(\x03R\x06waitNs\x12\x18\n" +
+	"\aentries\x18\x04 \x01(\bR\aentries\"\x96\x01\n" +
 	"\fChangesChunk\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\fR\x04keys\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\"\x1e\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x122\n" +
+	"\aentries\x18\x05 \x03(\v2\x18.chordplugin.v1.ListItemR\aentries\"\x1e\n" +
 	"\bDocument\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"\x91\x01\n" +
 	"\x05Error\x12\x12\n" +
@@ -4116,77 +4138,78 @@ var file_backend_proto_depIdxs = []int32{
 	56, // 23: chordplugin.v1.SessionReply.session:type_name -> chordplugin.v1.SessionInfo
 	56, // 24: chordplugin.v1.SessionsChunk.sessions:type_name -> chordplugin.v1.SessionInfo
 	12, // 25: chordplugin.v1.FenceRequest.fence:type_name -> chordplugin.v1.Fence
-	4,  // 26: chordplugin.v1.Backend.Configure:input_type -> chordplugin.v1.ConfigureRequest
-	6,  // 27: chordplugin.v1.Backend.Info:input_type -> chordplugin.v1.InfoRequest
-	9,  // 28: chordplugin.v1.Backend.Close:input_type -> chordplugin.v1.CloseRequest
-	13, // 29: chordplugin.v1.Backend.Get:input_type -> chordplugin.v1.GetRequest
-	15, // 30: chordplugin.v1.Backend.Put:input_type -> chordplugin.v1.PutRequest
-	17, // 31: chordplugin.v1.Backend.Delete:input_type -> chordplugin.v1.DeleteRequest
-	19, // 32: chordplugin.v1.Backend.Pop:input_type -> chordplugin.v1.PopRequest
-	20, // 33: chordplugin.v1.Backend.PopItem:input_type -> chordplugin.v1.PopItemRequest
-	22, // 34: chordplugin.v1.Backend.List:input_type -> chordplugin.v1.ListRequest
-	25, // 35: chordplugin.v1.Backend.Status:input_type -> chordplugin.v1.StatusRequest
-	26, // 36: chordplugin.v1.Backend.Members:input_type -> chordplugin.v1.MembersRequest
-	27, // 37: chordplugin.v1.Backend.Ring:input_type -> chordplugin.v1.RingRequest
-	28, // 38: chordplugin.v1.Backend.Locate:input_type -> chordplugin.v1.LocateRequest
-	29, // 39: chordplugin.v1.Backend.Leave:input_type -> chordplugin.v1.LeaveRequest
-	31, // 40: chordplugin.v1.Backend.Remove:input_type -> chordplugin.v1.RemoveRequest
-	32, // 41: chordplugin.v1.Backend.Verify:input_type -> chordplugin.v1.VerifyRequest
-	33, // 42: chordplugin.v1.Backend.Watch:input_type -> chordplugin.v1.WatchRequest
-	35, // 43: chordplugin.v1.Backend.Txn:input_type -> chordplugin.v1.TxnOp
-	39, // 44: chordplugin.v1.Backend.Begin:input_type -> chordplugin.v1.BeginRequest
-	41, // 45: chordplugin.v1.Backend.TxGet:input_type -> chordplugin.v1.TxGetRequest
-	42, // 46: chordplugin.v1.Backend.TxList:input_type -> chordplugin.v1.TxListRequest
-	43, // 47: chordplugin.v1.Backend.TxPut:input_type -> chordplugin.v1.TxPutRequest
-	45, // 48: chordplugin.v1.Backend.TxDelete:input_type -> chordplugin.v1.TxDeleteRequest
-	46, // 49: chordplugin.v1.Backend.Commit:input_type -> chordplugin.v1.CommitRequest
-	48, // 50: chordplugin.v1.Backend.Rollback:input_type -> chordplugin.v1.RollbackRequest
-	50, // 51: chordplugin.v1.Backend.CreateSession:input_type -> chordplugin.v1.CreateSessionRequest
-	51, // 52: chordplugin.v1.Backend.RenewSession:input_type -> chordplugin.v1.RenewSessionRequest
-	52, // 53: chordplugin.v1.Backend.DestroySession:input_type -> chordplugin.v1.DestroySessionRequest
-	54, // 54: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
-	57, // 55: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
-	59, // 56: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
-	61, // 57: chordplugin.v1.Feed.Changes:input_type -> chordplugin.v1.ChangesRequest
-	0,  // 58: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
-	5,  // 59: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
-	7,  // 60: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
-	10, // 61: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
-	14, // 62: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
-	16, // 63: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
-	18, // 64: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
-	21, // 65: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
-	21, // 66: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
-	23, // 67: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
-	63, // 68: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
-	63, // 69: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
-	63, // 70: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
-	63, // 71: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
-	30, // 72: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
-	63, // 73: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
-	63, // 74: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
-	34, // 75: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
-	36, // 76: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
-	40, // 77: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
-	14, // 78: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
-	23, // 79: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
-	44, // 80: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
-	18, // 81: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
-	47, // 82: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
-	49, // 83: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
-	55, // 84: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
-	55, // 85: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
-	53, // 86: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
-	55, // 87: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
-	58, // 88: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
-	60, // 89: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
-	62, // 90: chordplugin.v1.Feed.Changes:output_type -> chordplugin.v1.ChangesChunk
-	2,  // 91: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
-	59, // [59:92] is the sub-list for method output_type
-	26, // [26:59] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	24, // 26: chordplugin.v1.ChangesChunk.entries:type_name -> chordplugin.v1.ListItem
+	4,  // 27: chordplugin.v1.Backend.Configure:input_type -> chordplugin.v1.ConfigureRequest
+	6,  // 28: chordplugin.v1.Backend.Info:input_type -> chordplugin.v1.InfoRequest
+	9,  // 29: chordplugin.v1.Backend.Close:input_type -> chordplugin.v1.CloseRequest
+	13, // 30: chordplugin.v1.Backend.Get:input_type -> chordplugin.v1.GetRequest
+	15, // 31: chordplugin.v1.Backend.Put:input_type -> chordplugin.v1.PutRequest
+	17, // 32: chordplugin.v1.Backend.Delete:input_type -> chordplugin.v1.DeleteRequest
+	19, // 33: chordplugin.v1.Backend.Pop:input_type -> chordplugin.v1.PopRequest
+	20, // 34: chordplugin.v1.Backend.PopItem:input_type -> chordplugin.v1.PopItemRequest
+	22, // 35: chordplugin.v1.Backend.List:input_type -> chordplugin.v1.ListRequest
+	25, // 36: chordplugin.v1.Backend.Status:input_type -> chordplugin.v1.StatusRequest
+	26, // 37: chordplugin.v1.Backend.Members:input_type -> chordplugin.v1.MembersRequest
+	27, // 38: chordplugin.v1.Backend.Ring:input_type -> chordplugin.v1.RingRequest
+	28, // 39: chordplugin.v1.Backend.Locate:input_type -> chordplugin.v1.LocateRequest
+	29, // 40: chordplugin.v1.Backend.Leave:input_type -> chordplugin.v1.LeaveRequest
+	31, // 41: chordplugin.v1.Backend.Remove:input_type -> chordplugin.v1.RemoveRequest
+	32, // 42: chordplugin.v1.Backend.Verify:input_type -> chordplugin.v1.VerifyRequest
+	33, // 43: chordplugin.v1.Backend.Watch:input_type -> chordplugin.v1.WatchRequest
+	35, // 44: chordplugin.v1.Backend.Txn:input_type -> chordplugin.v1.TxnOp
+	39, // 45: chordplugin.v1.Backend.Begin:input_type -> chordplugin.v1.BeginRequest
+	41, // 46: chordplugin.v1.Backend.TxGet:input_type -> chordplugin.v1.TxGetRequest
+	42, // 47: chordplugin.v1.Backend.TxList:input_type -> chordplugin.v1.TxListRequest
+	43, // 48: chordplugin.v1.Backend.TxPut:input_type -> chordplugin.v1.TxPutRequest
+	45, // 49: chordplugin.v1.Backend.TxDelete:input_type -> chordplugin.v1.TxDeleteRequest
+	46, // 50: chordplugin.v1.Backend.Commit:input_type -> chordplugin.v1.CommitRequest
+	48, // 51: chordplugin.v1.Backend.Rollback:input_type -> chordplugin.v1.RollbackRequest
+	50, // 52: chordplugin.v1.Backend.CreateSession:input_type -> chordplugin.v1.CreateSessionRequest
+	51, // 53: chordplugin.v1.Backend.RenewSession:input_type -> chordplugin.v1.RenewSessionRequest
+	52, // 54: chordplugin.v1.Backend.DestroySession:input_type -> chordplugin.v1.DestroySessionRequest
+	54, // 55: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
+	57, // 56: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
+	59, // 57: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
+	61, // 58: chordplugin.v1.Feed.Changes:input_type -> chordplugin.v1.ChangesRequest
+	0,  // 59: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
+	5,  // 60: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
+	7,  // 61: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
+	10, // 62: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
+	14, // 63: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
+	16, // 64: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
+	18, // 65: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
+	21, // 66: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
+	21, // 67: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
+	23, // 68: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
+	63, // 69: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
+	63, // 70: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
+	63, // 71: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
+	63, // 72: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
+	30, // 73: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
+	63, // 74: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
+	63, // 75: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
+	34, // 76: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
+	36, // 77: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
+	40, // 78: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
+	14, // 79: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
+	23, // 80: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
+	44, // 81: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
+	18, // 82: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
+	47, // 83: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
+	49, // 84: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
+	55, // 85: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
+	55, // 86: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
+	53, // 87: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
+	55, // 88: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
+	58, // 89: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
+	60, // 90: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
+	62, // 91: chordplugin.v1.Feed.Changes:output_type -> chordplugin.v1.ChangesChunk
+	2,  // 92: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
+	60, // [60:93] is the sub-list for method output_type
+	27, // [27:60] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_backend_proto_init() }

@@ -77,7 +77,29 @@ func (f *Feed) Changes(ctx context.Context, q backend.ChangesQuery) (_ *backend.
 	if err != nil {
 		return nil, err
 	}
-	return &backend.ChangesResult{Keys: slices.DeleteFunc(res.Keys, hostkeys.InJournal), Cursor: res.Cursor.Encode(), More: res.More}, nil
+	out := &backend.ChangesResult{Keys: slices.DeleteFunc(res.Keys, hostkeys.InJournal), Cursor: res.Cursor.Encode(), More: res.More}
+	if q.Entries && f.core.Store != nil {
+		out.Entries = f.ownEntries(res, out.Keys)
+	}
+	return out, nil
+}
+
+// ownEntries returns this member's copies of those keys for which a result vouches.
+func (f *Feed) ownEntries(res *protocol.Result, keys []string) map[string]*backend.Entry {
+	entries, room := make(map[string]*backend.Entry, len(keys)), backend.MaxChangedBytes
+	for _, key := range keys {
+		cell, found, err := f.core.Store.Load(key)
+		if err != nil || !found { // The caller reads the key from the other owners.
+			continue
+		}
+		if room -= len(cell.Value.Data); room < 0 {
+			break
+		}
+		if v, ok := res.Value(key, &cell); ok {
+			entries[key] = core.ToEntry(key, v)
+		}
+	}
+	return entries
 }
 
 // countCalls adds to the number of calls in progress, and returns the sum.

@@ -40,7 +40,7 @@ func (h *Handler) changes(w http.ResponseWriter, r *http.Request) error {
 	if got.Keys == nil {
 		got.Keys = []string{}
 	}
-	return writeJSON(w, r, http.StatusOK, wire.Changes(*got))
+	return writeJSON(w, r, http.StatusOK, wire.Changes{Keys: got.Keys, Cursor: got.Cursor, More: got.More})
 }
 
 // sealedChanges calls Changes, and seals the cursor unless the caller may read every key. It accepts sealed
