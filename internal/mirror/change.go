@@ -65,6 +65,13 @@ func (c Change) sameVersion(other Change) bool {
 	return aExists == bExists && bytes.Equal(a.Value, b.Value) && (a.ModifyIndex == b.ModifyIndex || a.ModifyIndex == 0 || b.ModifyIndex == 0)
 }
 
+// sameIndex is like sameVersion, but requires proof: it is false for a record without a modify index.
+func (c Change) sameIndex(other Change) bool {
+	a, aExists := c.decode()
+	b, bExists := other.decode()
+	return aExists == bExists && a.ModifyIndex == b.ModifyIndex
+}
+
 func appendBytes[T string | []byte](to []byte, b T) []byte {
 	return append(binary.AppendUvarint(to, uint64(len(b))), b...)
 }

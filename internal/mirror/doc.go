@@ -2,7 +2,7 @@
 // trip. It uses only the contract of package backend.
 //
 // The copy is the draft. It is filled by a first cursor of the change feed and a scan. Each round then reads
-// the keys that the feed names. Those reads happen at different instants, so the draft can hold half of
+// the keys that the feed names, unless their entries come with them. Those reads happen at different instants, so the draft can hold half of
 // another server's transaction. What a host reads is a View, which never does.
 //
 // # At the holder of the lock

@@ -83,7 +83,7 @@ func (c *copier) loadPage(ctx context.Context, r *round) error {
 			read = append(read, Change{key: it.Name})
 		}
 	}
-	if err := c.merge(ctx, r, draft, read); err != nil {
+	if err := c.merge(ctx, r, read); err != nil {
 		return err
 	}
 	c.scan.After, c.scan.Limit = last, backend.NextPage(page, *c.scan)

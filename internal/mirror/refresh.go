@@ -44,6 +44,9 @@ func (c *copier) refresh(ctx context.Context, r *round) error {
 			if more, err = c.readFeed(ctx, r); err != nil {
 				return err
 			}
+			if err := c.spill(ctx); err != nil {
+				return err
+			}
 		}
 		if err := c.readPending(ctx, r); err != nil || !more || !Holds(Complete) {
 			return err
@@ -51,11 +54,44 @@ func (c *copier) refresh(ctx context.Context, r *round) error {
 	}
 }
 
-// readFeed adds the keys of one call of the feed to c.pending.
+// readFeed makes one call of the feed. It merges the entries that come with the keys, and leaves the others pending.
 func (c *copier) readFeed(ctx context.Context, r *round) (more bool, err error) {
+	_, stop := c.track()
+	defer stop()
+	result, err := c.callFeed(ctx, r)
+	if err != nil {
+		return false, err
+	}
+	c.cursor = result.Cursor
+	var keys []string
+	var read []Change
+	for _, key := range result.Keys {
+		if hostkeys.InJournal(key) {
+			continue
+		}
+		c.pending[key] = true
+		if e, known := result.Entries[key]; known {
+			keys = append(keys, key)
+			read = append(read, Set(key, e))
+		}
+	}
+	if len(read) == 0 {
+		return result.More, nil
+	}
+	if err := c.merge(ctx, r, read); err != nil {
+		return false, err
+	}
+	if r.live && r.listener != nil {
+		r.listener.Changed(ctx, keys)
+	}
+	return result.More, nil
+}
+
+// callFeed asks for the changes since the cursor, and waits for one if the round may.
+func (c *copier) callFeed(ctx context.Context, r *round) (*backend.ChangesResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, changesTimeout)
 	defer cancel()
-	q := backend.ChangesQuery{Cursor: c.cursor}
+	q := backend.ChangesQuery{Cursor: c.cursor, Entries: true}
 	c.mu.Lock()
 	if c.epoch != r.epoch {
 		cancel()
@@ -66,21 +102,13 @@ func (c *copier) readFeed(ctx context.Context, r *round) (more bool, err error) 
 	result, err := c.cfg.Storage.Changes(ctx, q)
 	switch code := backend.CodeOf(err); {
 	case errors.Is(ctx.Err(), context.Canceled):
-		return false, errInterrupted
+		return nil, errInterrupted
 	case code == backend.TooOld, code == backend.Invalid: // The cursor will never work again.
 		c.cfg.Log.Warn("the mirror has missed changes, and reads all keys again", "reason", err)
 		c.cursor = ""
-		return false, errInterrupted
-	case err != nil:
-		return false, err
+		return nil, errInterrupted
 	}
-	c.cursor = result.Cursor
-	for _, key := range result.Keys {
-		if !hostkeys.InJournal(key) {
-			c.pending[key] = true
-		}
-	}
-	return result.More, nil
+	return result, err
 }
 
 // readPending reads the pending keys into the draft. A live draft can leave those that are being written to a
@@ -111,7 +139,7 @@ func (c *copier) readKeys(ctx context.Context, r *round, keys []string) (n int, 
 		}
 		defer turn.End()
 	}
-	draft, stop := c.track()
+	_, stop := c.track()
 	defer stop()
 	entries, err := c.getAll(ctx, keys, backend.PageBytes)
 	if err != nil {
@@ -123,7 +151,7 @@ func (c *copier) readKeys(ctx context.Context, r *round, keys []string) (n int, 
 		read[i] = Set(keys[i], e)
 		c.largest = max(c.largest, len(read[i].record))
 	}
-	return len(read), c.merge(ctx, r, draft, read)
+	return len(read), c.merge(ctx, r, read)
 }
 
 // getAll reads keys concurrently. Once their values exceed maxBytes, it starts no more reads, and returns the
@@ -148,17 +176,23 @@ func (c *copier) getAll(ctx context.Context, keys []string, maxBytes int) ([]*ba
 	return entries, reads.Wait()
 }
 
-// merge puts what a round has read into the draft, except for the keys that the server was writing, which stay
-// pending. draft is what track returned before the reads.
-func (c *copier) merge(ctx context.Context, r *round, draft *View, read []Change) error {
+// merge puts what a round has read since it called track into the draft. A key that the server was writing in the
+// meantime stays pending, unless the draft shows that the read has returned that very write.
+func (c *copier) merge(ctx context.Context, r *round, read []Change) error {
 	r.changed = true
-	differs, foreign := make([]bool, len(read)), false
+	c.mu.Lock()
+	draft, written := c.draft, c.overlapping()
+	c.touched = map[string]bool{} // The writes that have ended are in draft.
+	c.mu.Unlock()
+	differs, outdated, foreign := make([]bool, len(read)), make([]bool, len(read)), false
 	for i, change := range read {
 		old, err := draft.find(change.key)
 		if err != nil {
 			return err
 		}
-		differs[i], foreign = !bytes.Equal(old.record, change.record), foreign || !old.sameVersion(change)
+		differs[i] = !bytes.Equal(old.record, change.record)
+		outdated[i] = written[change.key] && !old.sameIndex(change) && Holds(Overlap)
+		foreign = foreign || (!outdated[i] && !old.sameVersion(change))
 	}
 	if foreign && r.term != nil && Holds(SameHolder) {
 		lock, err := c.cfg.Storage.Get(ctx, r.term.lock.Key())
@@ -174,7 +208,7 @@ func (c *copier) merge(ctx context.Context, r *round, draft *View, read []Change
 	var changes []Change
 	overlapping := c.overlapping()
 	for i, change := range read {
-		if overlapping[change.key] && Holds(Overlap) {
+		if outdated[i] || (overlapping[change.key] && Holds(Overlap)) {
 			c.pending[change.key] = true
 			continue
 		}

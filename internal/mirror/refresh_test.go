@@ -15,10 +15,15 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
 
-// unreliableGets is a storage whose feed always works, and whose next gets fail.
+// unreliableGets is a storage whose feed always works but has no entries, and whose next gets fail.
 type unreliableGets struct {
 	*memory.Store
 	failures atomic.Int64
+}
+
+func (u *unreliableGets) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	q.Entries = false
+	return u.Store.Changes(ctx, q)
 }
 
 func (u *unreliableGets) Get(ctx context.Context, key string) (*backend.Entry, error) {

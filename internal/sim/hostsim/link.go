@@ -160,16 +160,24 @@ func (l *link) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.Ch
 			return nil, backend.Errorf(backend.TooOld, "", "the simulated feed has forgotten the changes")
 		}
 		r, err := l.Storage.Changes(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range r.Keys {
+			if c.oneIn(2) { // The mirror must read the key by itself.
+				delete(r.Entries, key)
+			}
+		}
 		switch {
-		case err != nil || len(r.Keys) == 0:
+		case len(r.Keys) == 0:
 		case c.oneIn(faults.Partial):
-			r = &backend.ChangesResult{Keys: r.Keys[:c.IntN(len(r.Keys))], Cursor: q.Cursor, More: true}
+			r.Keys, r.Cursor, r.More = r.Keys[:c.IntN(len(r.Keys))], q.Cursor, true
 		case c.oneIn(faults.Extra) && len(r.Keys)+hostKeys <= backend.MaxChangedKeys:
 			r.Keys = append(r.Keys, keyNames[c.IntN(hostKeys/2):][:hostKeys/2]...)
 			slices.Sort(r.Keys)
 			r.Keys = slices.Compact(r.Keys)
 		}
-		return r, err
+		return r, nil
 	})
 }
 
