@@ -217,6 +217,11 @@ func (s *Shard) Unsent(now Now, env *Envelope) {
 	s.drain()
 }
 
+// AwaitsSync reports whether a reply or a result is waiting for a write to become durable.
+func (s *Shard) AwaitsSync() bool {
+	return len(s.heldMessages) > 0 || len(s.heldResults) > 0 || s.markSeq != 0
+}
+
 // Synced reports that every write up to seq is durable.
 func (s *Shard) Synced(now Now, seq uint64) {
 	if seq > s.seq {

@@ -42,6 +42,8 @@ type request struct {
 	withNext bool
 	// measure forces a sync, which Pebble skips for an empty batch.
 	measure bool
+	// lazy is set if the request may wait for a batch that another one needs; see CommitVoteLazily.
+	lazy bool
 }
 
 // complete calls done with the sequence number of the last write.
@@ -61,16 +63,21 @@ type commitQueue struct {
 	barriers     []func(error)
 	bytes        int           // size of requests plus the in-flight batch
 	inFlight     chan struct{} // closed when the in-flight batch is durable or has failed; nil if there is none
-	lastRequests int           // number of calls whose requests were in the last batch
+	lastRequests int           // number of calls whose requests were in the last batch, except lazy ones
 	lastSync     time.Duration // sync latency of the last batch
 	recentSync   atomic.Int64  // see RecentSyncLatency
 	quickest     time.Duration // see MinSyncLatency
 	since        time.Time     // when the committer took its current batch; zero if it has none
 	closed       bool
 	late         sync.WaitGroup // callbacks for calls made after close
+	linger       linger
 }
 
-func (q *commitQueue) init() { q.wake.L = &q.mu }
+func (q *commitQueue) init() {
+	q.wake.L = &q.mu
+	q.linger.timer = time.AfterFunc(time.Hour, q.hurry)
+	q.linger.timer.Stop()
+}
 
 func (q *commitQueue) close() {
 	q.mu.Lock()
@@ -132,12 +139,16 @@ func (q *commitQueue) add(requests ...request) {
 	q.mu.Lock()
 	for _, r := range requests {
 		if !q.rejectIfClosed(r.complete) {
+			q.linger.add(r.lazy, len(q.requests) == 0)
 			q.requests = append(q.requests, r)
 			q.bytes += r.bytes
 		}
 	}
+	due := !q.linger.active.Load()
 	q.mu.Unlock()
-	q.wake.Signal()
+	if due {
+		q.wake.Signal()
+	}
 }
 
 // Overloaded reports whether more than MaxQueueBytes are waiting for a sync. If so, the caller should
@@ -219,12 +230,13 @@ func (q *commitQueue) take(batch []request, barriers []func(error), limit int) (
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.since = time.Time{}
-	for len(q.requests) == 0 && len(q.barriers) == 0 {
-		if q.closed {
-			return nil, nil, false
-		}
+	for (len(q.requests) == 0 || q.linger.active.Load()) && len(q.barriers) == 0 && !q.closed {
 		q.wake.Wait()
 	}
+	if len(q.requests) == 0 && len(q.barriers) == 0 {
+		return nil, nil, false
+	}
+	q.linger.end()
 	if q.lastRequests >= groupCommitMinRequests && len(q.requests) > 0 && q.bytes < limit && !q.closed {
 		wait := min(q.lastSync, groupCommitMaxDelay)
 		q.mu.Unlock()
@@ -233,7 +245,8 @@ func (q *commitQueue) take(batch []request, barriers []func(error), limit int) (
 	}
 	n, calls, bytes := 0, 0, 0
 	for n < len(q.requests) && (n == 0 || q.requests[n-1].withNext || bytes+q.requests[n].bytes <= limit) {
-		if bytes += q.requests[n].bytes; !q.requests[n].withNext {
+		bytes += q.requests[n].bytes
+		if !q.requests[n].withNext && !q.requests[n].lazy {
 			calls++
 		}
 		n++

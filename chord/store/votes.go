@@ -28,13 +28,23 @@ type voteWrite struct {
 // stores vote under ballot, or removes that vote if vote is nil. A zero ballot leaves the votes as they are.
 // done is called after the callbacks of the shards, under the same rules.
 func (s *Store) CommitVote(shards []ShardWrites, ballot register.Ballot, vote []byte, done func(err error)) {
+	s.commitVote(shards, voteWrite{ballot, vote}, false, done)
+}
+
+// CommitVoteLazily is like CommitVote for writes that nobody waits for. They share the next batch, unless Hurry is
+// called or none follows soon.
+func (s *Store) CommitVoteLazily(shards []ShardWrites, ballot register.Ballot, vote []byte, done func(err error)) {
+	s.commitVote(shards, voteWrite{ballot, vote}, true, done)
+}
+
+func (s *Store) commitVote(shards []ShardWrites, w voteWrite, lazy bool, done func(err error)) {
 	group := make([]request, 0, len(shards)+1)
 	for _, w := range shards {
 		r := s.newRequest(w.Shard, w.Writes, w.Done)
-		r.withNext = true
+		r.withNext, r.lazy = true, lazy
 		group = append(group, r)
 	}
-	last := request{vote: voteWrite{ballot, vote}, bytes: len(vote), done: func(_ uint64, err error) { done(err) }}
+	last := request{vote: w, bytes: len(w.vote), lazy: lazy, done: func(_ uint64, err error) { done(err) }}
 	s.commits.add(append(group, last)...)
 }
 

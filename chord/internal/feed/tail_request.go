@@ -74,7 +74,7 @@ func (t *tails) onTail(ctx context.Context, req *TailRequest) (*TailReply, error
 	}
 	opts := store.LogOptions{After: toStore(req.After), Limit: tailPage, Bytes: maxKeyBytes, Match: func(key string) bool { return selects(req.Prefixes, key) }}
 	end := time.After(tailWait)
-	for {
+	for first := true; ; first = false {
 		changed := s.Changed() // before the log is read, so that no entry is missed in between
 		page, err := s.ReadLog(ctx, opts)
 		if errors.Is(err, store.ErrLogPositionLost) {
@@ -88,6 +88,9 @@ func (t *tails) onTail(ctx context.Context, req *TailRequest) (*TailReply, error
 		}
 		if !req.Wait || len(page.Entries) > 0 || page.More || page.Next.Number-req.After.Number >= tailPage {
 			return reply, nil
+		}
+		if first {
+			defer s.HurryUntil()()
 		}
 		if page.Next != opts.After {
 			if err := core.Sleep(ctx, tailPace); err != nil {

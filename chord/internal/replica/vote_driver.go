@@ -118,6 +118,9 @@ func (d *voteDriver) run() {
 			input()
 		}
 		d.member.Tick()
+		if d.member.Awaited() {
+			d.replica.core.Store.Hurry()
+		}
 		d.reportStats()
 		if at, ok := d.member.Deadline(); ok && at != due {
 			due = at
@@ -209,12 +212,17 @@ func (d *voteDriver) Unlock(w vote.Write, synced func()) {
 	closed := false
 	for i, driver := range d.locked {
 		closed = closed || driver.closed
+		w.Lazy = w.Lazy && !driver.shard.AwaitsSync()
 		if ws := driver.endInput(d.outboxes[i]); len(ws) > 0 {
 			writes = append(writes, store.ShardWrites{Shard: driver.index, Writes: ws, Done: driver.synced})
 		}
 	}
 	if !closed && (len(writes) > 0 || !w.Ballot.IsZero() || synced != nil) {
-		d.replica.core.Store.CommitVote(writes, w.Ballot, w.Vote, func(err error) {
+		commit := d.replica.core.Store.CommitVote
+		if w.Lazy {
+			commit = d.replica.core.Store.CommitVoteLazily
+		}
+		commit(writes, w.Ballot, w.Vote, func(err error) {
 			if err == nil && synced != nil { // after a failure the store has notified the node
 				d.post(synced)
 			}

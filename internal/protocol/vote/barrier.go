@@ -35,6 +35,9 @@ func (m *Member) Barrier(epoch uint64, prefix string, done func(ok bool)) (cance
 	return func() { m.barriers = slices.DeleteFunc(m.barriers, func(other *barrier) bool { return other == b }) }
 }
 
+// Awaited reports whether a Barrier or a Suspend is waiting for a vote.
+func (m *Member) Awaited() bool { return len(m.barriers) > 0 || len(m.draining) > 0 }
+
 // Quiet reports whether a Barrier would pass at once, and with ok set.
 func (m *Member) Quiet(epoch uint64, prefix string) (quiet bool) {
 	cancel := m.Barrier(epoch, prefix, func(ok bool) { quiet = ok })

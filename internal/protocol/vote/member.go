@@ -51,6 +51,8 @@ type Write struct {
 	Ballot register.Ballot
 	// Vote is the vote or receipt to store under Ballot, or nil to remove it.
 	Vote []byte
+	// Lazy means that the Member can wait for the write until the next vote, unless it is Awaited.
+	Lazy bool
 }
 
 // Stats counts what a Member has done.
@@ -78,6 +80,8 @@ type Member struct {
 	votes map[register.Ballot]*vote
 	bytes int    // of votes
 	count uint64 // votes opened so far
+	// lastOpened is when the last of them was opened.
+	lastOpened time.Duration
 
 	receipts map[register.Ballot]*receipt
 	nextPoll time.Duration
@@ -110,7 +114,9 @@ type vote struct {
 	number uint64 // see Member.count
 	opened time.Duration
 	closed bool
-	due    time.Duration // when to act on the vote; see onDue
+	// inStream is set if the vote followed another within streamGap.
+	inStream bool
+	due      time.Duration // when to act on the vote; see onDue
 
 	tally *tally // nil unless this member is collecting the votes
 	// answers holds the replies to the current MsgAsk. tries counts the attempts to settle the vote.

@@ -117,7 +117,7 @@ func (m *Member) discard(ballots ...register.Ballot) {
 		if m.receipts[ballot] != nil {
 			delete(m.receipts, ballot)
 			m.env.Lock(nil)
-			m.env.Unlock(Write{Ballot: ballot}, nil)
+			m.env.Unlock(Write{Ballot: ballot, Lazy: true}, nil)
 		}
 	}
 }

@@ -2,12 +2,17 @@ package vote
 
 import (
 	"slices"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // This file holds what every member does with a bundle: it votes or refuses, and later closes its vote.
+
+// streamGap is the longest time between the votes of a stream. There, a close can share its sync with the next vote.
+// A lone vote is closed at once, because its caller may list or read the keys next.
+const streamGap = 50 * time.Millisecond
 
 func (m *Member) onVote(from ring.Node, msg *Message, body []byte) {
 	if m.votes[msg.Ballot] != nil || msg.Ballot.Node != from {
@@ -89,6 +94,8 @@ func (m *Member) open(msg *Message, keys []string, shards []*register.Shard, siz
 	}
 	m.count++
 	v := &vote{Bundle: msg.Bundle, ballot: msg.Ballot, epoch: msg.Epoch, keys: keys, size: size, number: m.count, opened: m.now()}
+	v.inStream = m.count > 1 && v.opened-m.lastOpened < streamGap
+	m.lastOpened = v.opened
 	m.votes[v.ballot] = v
 	m.bytes += size
 	v.due = m.wakeAt(v.opened + m.settleDelay(v))
@@ -140,6 +147,7 @@ func (m *Member) close(v *vote, committed bool, synced func()) {
 	if committed && v.Scope != nil && holds(ruleReceipt) {
 		w = m.keepReceipt(v)
 	}
+	w.Lazy = v.inStream && synced == nil && !m.Awaited()
 	m.env.Unlock(w, func() {
 		delete(m.votes, v.ballot)
 		m.bytes -= v.size

@@ -1,0 +1,66 @@
+package store
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// A write that nobody waits for need not have a sync of its own. It stays in the queue until the next batch, which
+// changes neither the order of writes nor what their callbacks mean. To its caller, the disk is merely slow.
+
+// maxLinger is how long a lazy write waits for a batch at most.
+const maxLinger = 50 * time.Millisecond
+
+// linger says whether the committer may leave its queue alone. commitQueue.mu guards all changes.
+type linger struct {
+	// active is set while the queue holds only lazy requests, and nobody waits for them.
+	active atomic.Bool
+	// watchers counts those who wait for any next write.
+	watchers int
+	timer    *time.Timer
+}
+
+// add records a request. first is set if the queue was empty.
+func (l *linger) add(lazy, first bool) {
+	switch {
+	case !lazy:
+		l.end()
+	case first && l.watchers == 0:
+		l.active.Store(true)
+		l.timer.Reset(maxLinger)
+	}
+}
+
+func (l *linger) end() {
+	if l.active.Swap(false) {
+		l.timer.Stop()
+	}
+}
+
+// hurry has the committer write the lazy requests in the queue.
+func (q *commitQueue) hurry() {
+	if !q.linger.active.Load() {
+		return
+	}
+	q.mu.Lock()
+	q.linger.end()
+	q.mu.Unlock()
+	q.wake.Signal()
+}
+
+// Hurry says that somebody waits for the writes that are queued. It does not block, and costs little if none is lazy.
+func (s *Store) Hurry() { s.commits.hurry() }
+
+// HurryUntil is like Hurry, but also applies to later writes until stop is called, once.
+func (s *Store) HurryUntil() (stop func()) {
+	q := &s.commits
+	q.mu.Lock()
+	q.linger.watchers++
+	q.mu.Unlock()
+	q.hurry()
+	return func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.linger.watchers--
+	}
+}
