@@ -15,82 +15,166 @@ type decision struct {
 	doubts []string
 }
 
+// keyCopies holds the copies of one key, which correspond to salvager.dirs. A witness is a directory that owns the
+// key, and whose copy is intact.
+type keyCopies struct {
+	*salvager
+	copies []replica
+	group  ring.Group
+	// bits holds each witness's bit in the group, and 0 for the other directories.
+	bits []uint16
+	// quorum is set if the witnesses are one. Only their copies count then.
+	quorum bool
+}
+
+// choice is the newest cell that counts.
+type choice struct {
+	cell *register.Cell
+	// holder is the directory that has it, a witness if possible.
+	holder int
+	// fenced is the highest ballot that a fence may have rejected, and unfenced the highest other one.
+	fenced, unfenced register.Ballot
+}
+
 // decide chooses among the copies of a key.
-func (s *salvager) decide(key string, copies []replica) (d decision) {
-	var group ring.Group
+func (s *salvager) decide(key string, copies []replica) decision {
+	k := s.findWitnesses(key, copies)
+	if k.isChosen(register.Ballot{}) {
+		// Any other cell was never chosen, or its tombstone has been collected.
+		return decision{quorum: true, doubts: k.doubtAbsence()}
+	}
+	c := k.chooseNewest()
+	doubts := slices.Concat(k.doubtFence(c), k.doubtDeletion(c), k.doubtQuorum())
+	return decision{value: c.cell.Value, quorum: k.quorum, doubts: doubts}
+}
+
+func (s *salvager) findWitnesses(key string, copies []replica) *keyCopies {
+	k := &keyCopies{salvager: s, copies: copies, bits: make([]uint16, len(copies))}
 	if s.placement != nil {
-		group = s.placement.Group(key)
+		k.group = s.placement.Group(key)
 	}
-	owner := make([]uint16, len(copies)) // each witness's bit in the group
+	var all uint16
 	for i, dir := range s.dirs {
-		if n := group.Index(dir.ID.Node()); n >= 0 && dir.intactAt(key) && !copies[i].invalid {
-			owner[i] = 1 << n
+		owner := k.group.Index(dir.ID.Node())
+		if owner >= 0 && dir.intactAt(key) && !copies[i].invalid {
+			k.bits[i] = 1 << owner
+			all |= k.bits[i]
 		}
 	}
-	witnesses := func(match func(i int) bool) (set uint16) {
-		for i, bit := range owner {
-			if bit != 0 && match(i) {
-				set |= bit
-			}
-		}
-		return set
+	if all != 0 {
+		k.quorum = k.group.Quorum(all) || (s.conf.Joint() && k.group.OldMajority(all))
 	}
-	chosen := func(b register.Ballot) bool {
-		return d.quorum && group.Quorum(witnesses(func(i int) bool { return copies[i].Accepted == b }))
-	}
-	if all := witnesses(func(int) bool { return true }); all != 0 {
-		d.quorum = group.Quorum(all) || s.conf.Joint() && group.OldMajority(all)
-	}
-	if chosen(register.Ballot{}) {
-		// Any other cell was never chosen, or its tombstone has been collected. But a member without
-		// records of its peers cannot rule out that they are old copies.
-		if witnesses(func(i int) bool { return copies[i].Value.Live && len(s.dirs[i].Peers) == 0 }) != 0 {
-			d.doubts = append(d.doubts, "it is left out because only a minority holds it, which is wrong if the other directories are old copies")
-		}
-		return d
-	}
+	return k
+}
 
-	// fenced is the highest ballot that a fence may have killed, and safe the highest other one.
-	var fenced, safe register.Ballot
-	best, holder := &register.Cell{}, 0
-	for i, dir := range s.dirs {
-		c := &copies[i].Cell
-		switch {
-		case d.quorum && owner[i] == 0:
+func (k *keyCopies) isWitness(i int) bool { return k.bits[i] != 0 }
+
+// witnesses returns the set of the witnesses that match.
+func (k *keyCopies) witnesses(match func(i int) bool) (set uint16) {
+	for i, bit := range k.bits {
+		if bit != 0 && match(i) {
+			set |= bit
+		}
+	}
+	return set
+}
+
+func (k *keyCopies) anyWitness(match func(i int) bool) bool { return k.witnesses(match) != 0 }
+
+// isChosen reports whether a quorum of witnesses has accepted b.
+func (k *keyCopies) isChosen(b register.Ballot) bool {
+	holders := k.witnesses(func(i int) bool { return k.copies[i].Accepted == b })
+	return k.quorum && k.group.Quorum(holders)
+}
+
+// chooseNewest returns the cell with the highest ballot. A write that a fence has rejected counts as the cell that
+// it replaced.
+func (k *keyCopies) chooseNewest() choice {
+	best := choice{cell: &register.Cell{}}
+	for i := range k.copies {
+		if k.quorum && !k.isWitness(i) {
 			continue
-		case s.fences.Dead(dir.ID.Node(), &c.Value) && !chosen(c.Accepted):
-			if fenced.Less(c.Accepted) {
-				fenced = c.Accepted
-			}
-			// To a member that missed the fence, all writes of the previous holder look dead. Only one
-			// that took part can tell them apart.
-			if d.quorum || witnesses(func(w int) bool { return !s.fences.Dead(s.dirs[w].ID.Node(), &c.Value) }) != 0 {
-				c = c.Value.Undo
-			}
-		case safe.Less(c.Accepted):
-			safe = c.Accepted
 		}
-		if best.Accepted.Less(c.Accepted) || best.Accepted == c.Accepted && owner[i] != 0 {
-			best, holder = c, i
+		cell := &k.copies[i].Cell
+		mayBeRejected := k.looksRejected(i, cell) && !k.isChosen(cell.Accepted)
+		if mayBeRejected {
+			best.fenced = higher(best.fenced, cell.Accepted)
+		} else {
+			best.unfenced = higher(best.unfenced, cell.Accepted)
+		}
+		if mayBeRejected && k.provesRejection(cell) {
+			cell = cell.Value.Undo
+		}
+		isNewer := best.cell.Accepted.Less(cell.Accepted)
+		isSameAtWitness := best.cell.Accepted == cell.Accepted && k.isWitness(i)
+		if isNewer || isSameAtWitness {
+			best.cell, best.holder = cell, i
 		}
 	}
-	d.value = best.Value
+	return best
+}
 
-	if !d.quorum && safe.Less(fenced) {
-		d.doubts = append(d.doubts, "its last write came from a previous lock holder, and a fence may have rejected it; the write is "+included(best.Accepted == fenced))
+// looksRejected reports whether the fences count cell as a dead write if directory i has it.
+func (k *keyCopies) looksRejected(i int, cell *register.Cell) bool {
+	return k.fences.Dead(k.dirs[i].ID.Node(), &cell.Value)
+}
+
+// provesRejection reports whether the witnesses would have had cell if it had taken effect. To a member that missed
+// a fence, all writes of the previous holder look dead. Only one that took part can tell them apart.
+func (k *keyCopies) provesRejection(cell *register.Cell) bool {
+	return k.quorum || k.anyWitness(func(i int) bool { return !k.looksRejected(i, cell) })
+}
+
+// doubtAbsence applies to a key that a quorum lacks. A witness that has it, but has no records of its peers, cannot
+// rule out that they are old copies.
+func (k *keyCopies) doubtAbsence() []string {
+	if !k.anyWitness(func(i int) bool { return k.copies[i].Value.Live && len(k.dirs[i].Peers) == 0 }) {
+		return nil
 	}
-	// A witness without a cell has missed the write, unless the holder is an old copy. Members of versions
-	// before 0.4.0 have no record that would rule that out.
-	if d.value.Live && !chosen(best.Accepted) && witnesses(func(i int) bool {
-		_, known := s.dirs[i].Peers[s.dirs[holder].ID]
-		return copies[i].IsZero() && (owner[holder] == 0 || !known)
-	}) != 0 {
-		d.doubts = append(d.doubts, "it is included from "+s.dirs[holder].path+", but an intact owner lacks it, so it may have been deleted")
+	return []string{"it is left out because only a minority holds it, which is wrong if the other directories are old copies"}
+}
+
+// doubtFence applies if the newest write may have been rejected, and no quorum says so.
+func (k *keyCopies) doubtFence(c choice) []string {
+	if k.quorum || !c.unfenced.Less(c.fenced) {
+		return nil
 	}
-	if !d.quorum && (s.conf != nil && !s.conf.Sides()[0].FullyReplicated() || slices.ContainsFunc(copies, func(c replica) bool { return c.invalid })) {
-		d.doubts = append(d.doubts, "it has no quorum of intact copies")
+	return []string{"its last write came from a previous lock holder, and a fence may have rejected it; the write is " +
+		included(c.cell.Accepted == c.fenced)}
+}
+
+// doubtDeletion applies if a witness has no cell. It has missed the write, unless the holder is an old copy. Members
+// of versions before 0.4.0 have no record that would rule that out.
+func (k *keyCopies) doubtDeletion(c choice) []string {
+	if !c.cell.Value.Live || k.isChosen(c.cell.Accepted) {
+		return nil
 	}
-	return d
+	holder := k.dirs[c.holder]
+	mayBeNewer := func(i int) bool {
+		_, knowsHolder := k.dirs[i].Peers[holder.ID]
+		return k.copies[i].IsZero() && (!k.isWitness(c.holder) || !knowsHolder)
+	}
+	if !k.anyWitness(mayBeNewer) {
+		return nil
+	}
+	return []string{"it is included from " + holder.path + ", but an intact owner lacks it, so it may have been deleted"}
+}
+
+// doubtQuorum applies to a key without a quorum, unless the findings on ranges say so already.
+func (k *keyCopies) doubtQuorum() []string {
+	ownersVary := k.conf != nil && !k.conf.Sides()[0].FullyReplicated()
+	hasInvalidCopy := slices.ContainsFunc(k.copies, func(c replica) bool { return c.invalid })
+	if k.quorum || (!ownersVary && !hasInvalidCopy) {
+		return nil
+	}
+	return []string{"it has no quorum of intact copies"}
+}
+
+func higher(a, b register.Ballot) register.Ballot {
+	if a.Less(b) {
+		return b
+	}
+	return a
 }
 
 func included(yes bool) string {
