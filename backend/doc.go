@@ -6,4 +6,19 @@
 // backendtest is the conformance suite that each of them passes.
 //
 // This package imports only the standard library.
+//
+// # Packages for users
+//
+//	backend              the contract
+//	plugin               loads the binary as a plugin; plugin/proto is its protocol
+//	httpapi              calls an agent, or serves any backend over HTTP
+//	chord                runs a node in the caller's own process
+//	backend/memory       a backend for a program's tests
+//	backend/backendtest  the conformance suite for another backend
+//	backend/hosting      the core of an adapter for a host like Vault
+//	backend/vault        the adapter for Vault, a module of its own
+//	backend/openbao      the adapter for OpenBao, likewise
+//
+// All other packages are the implementation or its tests. Their released names keep working, but their behavior
+// follows the protocol, and may change with it.
 package backend

@@ -2,6 +2,8 @@
 // its Lifeguard extensions (Dadgar et al. 2018). It wraps hashicorp/memberlist, and also spreads each
 // node's ring ID and epoch.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // Gossip is only advisory. Key ownership is defined by the ring's configuration, which the members agree on
 // by consensus.
 //

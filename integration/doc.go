@@ -3,6 +3,8 @@
 // against all members in the meantime. At the end, each workload reads its keys back and checks its
 // history: load tests single keys, bank and lists test transactions, and locks tests locks.
 //
+// This package serves the project's own tests, and is not for users.
+//
 // Clock skew is left to internal/sim/ringsim, because giving a process a different clock requires
 // privileges or a preloaded library.
 package integration

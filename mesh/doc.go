@@ -1,6 +1,8 @@
 // Package mesh is the RPC transport between the nodes of a ring. It keeps one multiplexed TCP connection
 // per peer, in a routing table indexed by node ID.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // Send is one-way, and Call is a request with one response. Delivery is at most once: frames that are
 // queued or in flight when a connection breaks are dropped, and only calls marked Repeatable are ever
 // retransmitted. The register protocol depends on this.

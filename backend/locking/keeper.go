@@ -2,6 +2,8 @@
 // implementation of backend.Locker for stores that have those three, which includes ring members and all
 // their clients.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // No two clocks are ever compared. The holder measures its session's TTL from when it sent the last
 // acknowledged renewal, which is before the backend started to measure it. The holder therefore knows that
 // the lock is lost before anyone else can acquire it.

@@ -1,6 +1,8 @@
 // Package opentx is a table of open interactive transactions for remote callers, which refer to them by ID:
 // the host of a plugin, or the clients of an agent.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // An open transaction holds memory but no locks, so it never blocks anyone. A host may do something slow in
 // the middle of a transaction, so an idle one is kept for minutes. When the table is full, it evicts the
 // transaction that has been idle longest. MaxBytes bounds the total size of all writes.

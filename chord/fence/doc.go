@@ -2,6 +2,8 @@
 // lock holder runs before it writes and which any node may complete. Package register describes how
 // acceptors and proposers enforce fences, and why that is safe.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // Like chord/txn, the package is pure. It runs on an interface that both the simulation and the real node
 // implement.
 //

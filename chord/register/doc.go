@@ -1,6 +1,8 @@
 // Package register implements CASPaxos: each key is a separate consensus register, replicated across the
 // key's owners. There is no log, no leader and no consensus group.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // The package is pure. A Shard takes one input at a time: a message, an operation, a tick, or the notice
 // that a write is durable. Its Ready then lists the writes to persist, the messages to send and the results
 // to deliver. The simulations and the real node run the same code.

@@ -2,6 +2,8 @@
 // five hashes of a key, virtual nodes (called tokens here), owner sets, zones, configurations, quorums and
 // Chord's finger tables.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // The package is pure: it uses no goroutines, clocks, sockets, files or logs, and imports only the standard
 // library.
 //

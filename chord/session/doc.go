@@ -1,6 +1,8 @@
 // Package session implements leases on top of registers. It provides sessions, and expires everything that
 // has a lifetime: sessions that are not renewed, lock delays, and expiring keys.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // Expiry never compares two clocks, or a clock with a timestamp. An owner expires a register once it has
 // observed the same modify index for the whole lifetime on its own clock, and it makes the change
 // conditional on that index. A renewal, or any other write, produces a new index, so the change is refused

@@ -3,6 +3,8 @@
 // transactions, a log of the cells that it has written, the ring's configurations, and the member's identity
 // and boot count. No other package depends on Pebble.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // # Durability
 //
 // A single goroutine, the committer, collects the pending writes of all shards, writes them as one Pebble

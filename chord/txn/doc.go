@@ -1,6 +1,8 @@
 // Package txn implements serializable transactions and atomic listings over independent registers, with a
 // two-phase commit that any node can finish.
 //
+// This package is part of the implementation, and not for users. Package backend lists those that are.
+//
 // The protocol follows ScalarDB's Consensus Commit (Yamada et al., VLDB 2023), which is based on Cherry
 // Garcia (Dey et al., ICDE 2015). Writes are buffered until the commit. Each written key then gets an
 // intent next to its old value, and a single register, the transaction's status, decides the outcome for

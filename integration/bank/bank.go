@@ -2,6 +2,8 @@
 // transfer money between accounts, with every kind of transaction and at all members of a ring, while
 // readers take snapshots of all accounts.
 //
+// This package serves the project's own tests, and is not for users.
+//
 // Each teller has a key of its own, its mark, to which it writes the number of each transfer in the same
 // transaction. The marks in a snapshot therefore determine which transfers it contains, and the balances
 // must match. A teller also uses its mark to resolve an indeterminate transfer, and to make sure that one

@@ -1,5 +1,7 @@
 // Package crew is the worker pool that the integration workloads share. It tracks which members the workers
 // may use, stops the workers, and collects the violations that they report.
+//
+// This package serves the project's own tests, and is not for users.
 package crew
 
 import (

@@ -1,5 +1,7 @@
 // Package hostring runs rings of real processes in which hosts' plugins are members. The tests of the
 // adapters use it.
+//
+// This package serves the project's own tests, and is not for users.
 package hostring
 
 import (

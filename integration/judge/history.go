@@ -1,5 +1,7 @@
 // Package judge checks histories of single-key operations for linearizability, using Porcupine. Its model
 // is a register with compare-and-swap and fencing.
+//
+// This package serves the project's own tests, and is not for users.
 package judge
 
 import (

@@ -1,6 +1,8 @@
 // Package lists is a list-append workload that checks transactions for strict serializability. Clients
 // append to lists at many keys, with every kind of transaction and at all members of a ring, sometimes with
 // the fences of several locks. Package internal/testutil/history checks the result.
+//
+// This package serves the project's own tests, and is not for users.
 package lists
 
 import (

@@ -1,5 +1,7 @@
 // Package load is a single-key workload that checks a ring for linearizability and lost writes. Concurrent
 // clients get, put, compare-and-swap, pop and delete keys, and record every operation.
+//
+// This package serves the project's own tests, and is not for users.
 package load
 
 import (

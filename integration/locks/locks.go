@@ -3,6 +3,8 @@
 // release their lock, and some keep writing long after they have lost it. The workload checks that no lock
 // ever has two holders, and that no write succeeds after the next holder has raised its fence. Some
 // writes check the lock's session in a transaction instead of relying on the fence, as Vault's do.
+//
+// This package serves the project's own tests, and is not for users.
 package locks
 
 import (

@@ -2,6 +2,8 @@
 // stops programs, captures their logs, allocates loopback ports, polls for conditions, and reads CPU,
 // memory and disk usage.
 //
+// This package serves the project's own tests, and is not for users.
+//
 // Every process gets a watchdog that kills it when the parent program exits, even if the parent crashes.
 package process
 

@@ -2,6 +2,8 @@
 // are removed, killed, frozen, partitioned, wiped and restarted, while clients work at all of them. A seed
 // reproduces the schedule. With an even seed, the ring has three zones, and whole zones fail too.
 //
+// This package serves the project's own tests, and is not for users.
+//
 // The test never causes more simultaneous failures than the ring tolerates. The ring must therefore stay
 // available, and every acknowledged write must be present at the end.
 package soak

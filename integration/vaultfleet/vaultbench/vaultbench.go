@@ -2,6 +2,8 @@
 // storage: their own Raft storage, the adapter, Vault's stock "consul" storage pointed at a ring of agents, and the
 // agents' PostgreSQL socket.
 //
+// This package serves the project's own tests, and is not for users.
+//
 // `bench vault` runs it at full size. Its smoke test is in integration/hosts/vault, where Vault is built.
 package vaultbench
 
