@@ -1,0 +1,112 @@
+package backend_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
+)
+
+// These examples use the in-memory backend. The result of plugin.Open or httpapi.NewClient has the same methods.
+
+// This transaction renames a key, unless somebody has changed it or taken the new name.
+func Example_transaction() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	index, err := store.Put(ctx, "draft", []byte("hello"), backend.PutOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	rename := []backend.TxnOp{
+		{Verb: backend.VerbDeleteCAS, Key: "draft", Index: index},
+		{Verb: backend.VerbCAS, Key: "final", Value: []byte("hello")}, // The index 0 requires a new key.
+	}
+	if _, err := store.Txn(ctx, rename); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("renamed")
+
+	// If a condition fails, the transaction changes nothing.
+	_, err = store.Txn(ctx, rename)
+	fmt.Println("conflict:", backend.CodeOf(err) == backend.Conflict)
+	// Output:
+	// renamed
+	// conflict: true
+}
+
+// A fence stops the writes of a process that has lost its lock and does not know it yet.
+func Example_fencedLock() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	lead := func(name string) (backend.Lock, backend.PutOptions) {
+		lock, err := store.Lock(ctx, backend.LockOptions{Key: "leader", Value: []byte(name)})
+		if err != nil {
+			log.Fatal(err)
+		}
+		// Raise the fence before the first read, and pass it with every write.
+		fence := backend.FenceOf(lock)
+		if err := store.Fence(ctx, fence); err != nil {
+			log.Fatal(err)
+		}
+		return lock, backend.PutOptions{Fence: fence}
+	}
+
+	first, asFirst := lead("first")
+	if err := first.Unlock(ctx); err != nil { // A long pause would end the lock as well.
+		log.Fatal(err)
+	}
+	_, asSecond := lead("second")
+
+	_, err := store.Put(ctx, "state", []byte("late"), asFirst)
+	fmt.Println("the first is fenced:", backend.CodeOf(err) == backend.Fenced)
+	_, err = store.Put(ctx, "state", []byte("current"), asSecond)
+	fmt.Println("the second succeeds:", err == nil)
+	// Output:
+	// the first is fenced: true
+	// the second succeeds: true
+}
+
+// To follow a prefix, take a cursor before you read its keys, and then read each key that the feed reports.
+func Example_changeFeed() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	query := backend.ChangesQuery{Prefix: "config/", Entries: true}
+	result, err := store.Changes(ctx, query)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	err = backend.Update(ctx, store, map[string][]byte{"config/color": []byte("blue"), "other": []byte("ignored")})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	// A real follower keeps calling, with a Wait, and starts over after the error TooOld.
+	for more := true; more; more = result.More {
+		query.Cursor = result.Cursor
+		if result, err = store.Changes(ctx, query); err != nil {
+			log.Fatal(err)
+		}
+		for _, key := range result.Keys {
+			entry, known := result.Entries[key]
+			if !known {
+				if entry, err = store.Get(ctx, key, backend.GetOptions{}); err != nil {
+					log.Fatal(err)
+				}
+			}
+			if entry == nil {
+				fmt.Println(key, "is deleted")
+			} else {
+				fmt.Println(key, "is", string(entry.Value))
+			}
+		}
+	}
+	// Output:
+	// config/color is blue
+}
