@@ -17,6 +17,7 @@ PROFILE := cmd/chord-plugin/cpu.pprof
 PGO     ?= $(PROFILE)
 
 BENCHSTAT   := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 SIMS  := ./internal/sim/ringsim ./internal/sim/txnsim
@@ -77,7 +78,7 @@ clean: ## Remove build output
 
 ##@ Test
 
-.PHONY: test quick test-packages test-beside test-sims lint verify test-race race-fast sim sim-node sim-rules mutations model fuzz
+.PHONY: test quick test-packages test-beside test-sims lint vulncheck verify test-race race-fast sim sim-node sim-rules mutations model fuzz
 
 # -w omits debug information, so the binaries that tests build link faster.
 TEST = GOFLAGS="$$($(GO) env GOFLAGS) -ldflags=-w" $(GOTEST) -timeout 30m -parallel 6
@@ -143,6 +144,12 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	$(call check,integration/hosts/vault,-tags vaultsdk09 . ./demo ./fleet ./pace)
 	$(GOTEST) -count 1 -run 'TestReleasedAPI|TestPluginOnlyBuild' ./internal/testutil/archtest -args -all-modules
 	$(GOTEST) -count 1 -run TestGoPrograms ./docs/hosts -args -vet-programs
+
+vulncheck: ## Look for known vulnerabilities in the binary and the adapters (needs access to vuln.go.dev)
+	GOBIN=$(abspath bin) $(GO) install $(GOVULNCHECK)
+	bin/govulncheck ./cmd/chord-plugin
+	bin/govulncheck -C backend/vault .
+	bin/govulncheck -C backend/openbao .
 
 # Lint, and check that go.mod is tidy and that everything builds.
 verify: lint
