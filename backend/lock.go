@@ -104,7 +104,8 @@ func (l Limits) CheckLock(opts LockOptions) error {
 		return err
 	}
 	own := opts.Own
-	if opts.Session != "" && (own.Name != "" || own.TTL != 0 || own.Behavior != "" || own.LockDelay != 0 || own.Data != nil) {
+	hasOwn := own.Name != "" || own.TTL != 0 || own.Behavior != "" || own.LockDelay != 0 || own.Data != nil || own.Fenced
+	if opts.Session != "" && hasOwn {
 		return Errorf(Invalid, opts.Key, "a lock uses either an existing session or one of its own, not both")
 	}
 	return CheckSession(own)

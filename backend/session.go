@@ -12,6 +12,8 @@ const (
 	// MinTTL and MaxTTL bound the TTL of a session and the lifetime of a key.
 	MinTTL = 10 * time.Second
 	MaxTTL = 24 * time.Hour
+	// MinFencedTTL replaces MinTTL for a session with SessionOptions.Fenced.
+	MinFencedTTL = 3 * time.Second
 	// MaxLockDelay bounds a session's lock delay.
 	MaxLockDelay = time.Minute
 	// DefaultLockDelay is the lock delay of a session that does not specify one.
@@ -75,6 +77,10 @@ type SessionOptions struct {
 	LockDelay time.Duration
 	// Data is stored with the session for its creator's use.
 	Data []byte
+	// Fenced declares that every write under the session's locks carries a Fence, so that losing a lock to a brief
+	// stall does no harm. It allows a TTL from MinFencedTTL, and is not stored. The HTTP API, and plugins before
+	// 0.5.0, still reject a TTL below MinTTL.
+	Fenced bool
 }
 
 // Session is a live session.
@@ -119,9 +125,13 @@ func NewSession(opts SessionOptions) *Session {
 
 // CheckSession returns an Invalid or TooLarge error unless opts describe a valid session.
 func CheckSession(opts SessionOptions) error {
+	minTTL := MinTTL
+	if opts.Fenced {
+		minTTL = MinFencedTTL
+	}
 	switch {
-	case opts.TTL != 0 && (opts.TTL < MinTTL || opts.TTL > MaxTTL):
-		return Errorf(Invalid, "", "the session's TTL is %v and must be %v to %v, or 0 for none", opts.TTL, MinTTL, MaxTTL)
+	case opts.TTL != 0 && (opts.TTL < minTTL || opts.TTL > MaxTTL):
+		return Errorf(Invalid, "", "the session's TTL is %v and must be %v to %v, or 0 for none", opts.TTL, minTTL, MaxTTL)
 	case opts.Behavior != "" && opts.Behavior != BehaviorRelease && opts.Behavior != BehaviorDelete:
 		return Errorf(Invalid, "", "the session's behavior is %q and must be %q or %q", opts.Behavior, BehaviorRelease, BehaviorDelete)
 	case opts.LockDelay != NoLockDelay && (opts.LockDelay < 0 || opts.LockDelay > MaxLockDelay):
