@@ -74,18 +74,18 @@ func TestLostCountsFromWhenARenewalWasSent(t *testing.T) {
 				opts = backend.LockOptions{Key: "k", Session: f.session(quick)}
 			}
 			slow := func(context.Context) (func() error, error) {
-				return func() error { <-time.After(2 * time.Second); return nil }, nil
+				return func() error { <-time.After(time.Second); return nil }, nil
 			}
 			f.store.on("CreateSession", slow)
 			f.store.on("RenewSession", slow)
 			start := time.Now()
 			l := f.lock(opts)
-			require.Equal(t, 2*time.Second, time.Since(start))
+			require.Equal(t, time.Second, time.Since(start))
 			_, err := f.keeper.RenewSession(f.ctx, l.Session())
 			require.NoError(t, err)
-			require.Equal(t, 4*time.Second, time.Since(start))
+			require.Equal(t, 2*time.Second, time.Since(start), "the keeper's own renewal is not due yet")
 			f.store.on("RenewSession", fails(backend.NoQuorum))
-			f.elapse(effectiveTTL - 2*time.Second - 1)
+			f.elapse(effectiveTTL - time.Second - 1)
 			require.False(t, isLost(l))
 			f.elapse(1)
 			require.True(t, isLost(l))

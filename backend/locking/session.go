@@ -25,6 +25,8 @@ type session struct {
 	// expiry and renewal stop the timers for the deadline and the next renewal. Each is nil if its timer is
 	// not set.
 	expiry, renewal func()
+	// attempts counts the renewals that keepAlive has sent.
+	attempts uint64
 	// gone is set for a session that Lock created. It is closed once the session has been destroyed or no
 	// longer needs to be.
 	gone chan struct{}
@@ -62,7 +64,7 @@ func (k *Keeper) openSession(ctx context.Context, opts backend.LockOptions) (*se
 	k.extend(s, sent)
 	if own {
 		s.gone = make(chan struct{})
-		s.renewal = k.after(s.ttl/3, func() { k.keepAlive(s) })
+		k.renewAt(s, sent+s.renewInterval())
 	}
 	return s, nil
 }
@@ -155,21 +157,6 @@ func (k *Keeper) ended(s *session) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return s.ctx.Err() != nil && !k.closed
-}
-
-// keepAlive renews a session that Lock created, and schedules the next renewal.
-func (k *Keeper) keepAlive(s *session) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.ttl/3)
-	defer cancel()
-	next := s.ttl / 3
-	if _, err := k.RenewSession(ctx, s.id); err != nil {
-		next = jittered(maxBackoff)
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if s.renewal != nil && !k.closed {
-		s.renewal = k.after(next, func() { k.keepAlive(s) })
-	}
 }
 
 // stop stops the timers of s. The caller holds mu.
