@@ -20,12 +20,21 @@ type Lifetimes struct {
 // maxBackoff is the maximum number of times that the retry delay is doubled.
 const maxBackoff = 5
 
+// The holder of a live session with a TTL below shortTTL wants a quick failover. Such a session can run out before
+// gossip has noticed that its first owner died with the holder, so its step is at most 1/shortSteps of the TTL.
+const (
+	shortTTL   = 10 * time.Second
+	shortSteps = 32
+)
+
 // lifetime tracks one expiring register.
 type lifetime struct {
 	key   string
 	index uint64
 	// since is when index was first observed, and ttl is the register's lifetime.
 	since, ttl time.Duration
+	// step is the time between the turns of two owners.
+	step time.Duration
 	// at is the time of the next check, and heapIndex is the position in the queue.
 	at        time.Duration
 	heapIndex int
@@ -41,8 +50,9 @@ type Due struct {
 }
 
 // NewLifetimes returns an empty Lifetimes. Each owner of a key waits one step longer than the previous
-// owner before it expires the key, and step is also the time between two attempts. At most capacity
-// registers are tracked. Any others are tracked once there is space and they are observed again.
+// owner before it expires the key, and step is also the time between two attempts. Sessions with a TTL below ten
+// seconds get a shorter step. At most capacity registers are tracked. Any others are tracked once there is
+// space and they are observed again.
 func NewLifetimes(step time.Duration, capacity int) *Lifetimes {
 	return &Lifetimes{step: step, capacity: capacity, known: map[string]*lifetime{}}
 }
@@ -76,9 +86,20 @@ func (l *Lifetimes) Observe(now time.Duration, key string, v *register.Value) {
 	if !holds(ruleOwnClock) {
 		k.since = time.Duration(v.Index()) * time.Microsecond
 	}
-	k.index, k.ttl = v.Index(), v.Expires
+	k.index, k.ttl, k.step = v.Index(), v.Expires, l.stepOf(key, v)
 	k.at = k.deadline()
 	heap.Fix(&l.queue, k.heapIndex)
+}
+
+// stepOf returns the step of a register.
+func (l *Lifetimes) stepOf(key string, v *register.Value) time.Duration {
+	if _, isSession := register.ParseSessionKey(key); !isSession || v.Expires >= shortTTL {
+		return l.step
+	}
+	if s, err := register.SessionOf(v); err != nil || s.State != register.SessionLive {
+		return l.step // The end of a lock delay is no reason for all owners to sweep.
+	}
+	return min(l.step, v.Expires/shortSteps)
 }
 
 // queueOf returns the queue that k is in.
@@ -100,18 +121,18 @@ func (l *Lifetimes) setFailures(k *lifetime, failed int) {
 // with exponential backoff.
 func (l *Lifetimes) Failed(now time.Duration, key string) {
 	if k := l.known[key]; k != nil {
-		k.at = now + l.retryDelay(k.failed+1)
+		k.at = now + l.retryDelay(k, k.failed+1)
 		l.setFailures(k, k.failed+1)
 	}
 }
 
 // retryDelay returns the time until the next attempt. It is only half a step after the first failure, whose
 // most likely cause is a busy node.
-func (l *Lifetimes) retryDelay(failed int) time.Duration {
+func (l *Lifetimes) retryDelay(k *lifetime, failed int) time.Duration {
 	if failed == 0 {
 		return l.step
 	}
-	return l.step / 2 << min(failed-1, maxBackoff)
+	return k.step / 2 << min(failed-1, maxBackoff)
 }
 
 // deadline returns the end of the lifetime, with a margin for clocks that run at different rates.
@@ -165,11 +186,11 @@ func (l *Lifetimes) due(q *queue, now time.Duration, limit int, rank func(key st
 		}
 		// In a backlog, a later owner first takes the registers whose turn came earlier. Otherwise all owners would
 		// work on the same ones.
-		turn := k.deadline() + time.Duration(n)*l.step
+		turn := k.deadline() + time.Duration(n)*k.step
 		k.at = max(k.at, turn)
 		if heap.Fix(q, 0); turn <= now && k.heapIndex == 0 {
 			due = append(due, Due{k.key, k.index})
-			k.at = now + l.retryDelay(k.failed)
+			k.at = now + l.retryDelay(k, k.failed)
 		}
 		heap.Fix(q, k.heapIndex)
 	}

@@ -158,3 +158,30 @@ func TestWriteReplacesLifetime(t *testing.T) {
 	due(t, l, 131*time.Second-1, first)
 	due(t, l, 131*time.Second, first, Due{"longer", 2})
 }
+
+// TestShortSessions checks that the second owner does not wait a whole step for a live session with a short TTL.
+func TestShortSessions(t *testing.T) {
+	const short, usual = 3200 * time.Millisecond, 12800 * time.Millisecond
+	key := register.SessionKey("s")
+	second := func(string) int { return 1 }
+	for _, test := range []struct {
+		session register.Session
+		step    time.Duration
+	}{
+		{register.Session{State: register.SessionLive, TTL: short}, 100 * time.Millisecond},
+		{register.Session{State: register.SessionLive, TTL: usual}, step},
+		{register.Session{State: register.SessionEnded, TTL: short, Delay: short}, step},
+	} {
+		l := NewLifetimes(step, 10)
+		v := at(1, test.session.Lifetime())
+		v.Data = register.AppendSession(nil, &test.session)
+		l.Observe(0, key, v)
+		turn := v.Expires + v.Expires/64 + test.step
+		due(t, l, turn-1, second)
+		due(t, l, turn, second, Due{key, 1})
+		l.Failed(turn, key)
+		if next, _ := l.Next(); next != turn+test.step/2 {
+			t.Errorf("%+v is retried after %v", test.session, next-turn)
+		}
+	}
+}

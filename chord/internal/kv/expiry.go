@@ -16,6 +16,10 @@ import (
 const (
 	// expireStagger is how much longer each owner of a key waits than the owner before it.
 	expireStagger = 3 * time.Second
+	// minLockWait is the shortest wait for a session to become due, so that many of them are handled in batches.
+	minLockWait = 20 * time.Millisecond
+	// changeDelay is how long changes are batched. A lifetime begins when its change is read, so this delays expiry.
+	changeDelay = 50 * time.Millisecond
 	// expireTimeout bounds one attempt to expire a key or session.
 	expireTimeout = releaseTimeout + 5*time.Second
 	// MaxExpiring limits the attempts of a lane. At most maxRetries of them are retries. At most
@@ -129,6 +133,8 @@ func (e *expirer) run() {
 		select {
 		case <-tick.Next(every):
 			continue
+		case <-e.nextLockDue(every):
+			continue
 		case <-ended:
 			continue
 		case <-changed:
@@ -136,12 +142,23 @@ func (e *expirer) run() {
 			return
 		}
 		select { // batch the changes that follow
-		case <-tick.Next(core.BusyInterval):
+		case <-tick.Next(changeDelay):
 		case <-ended:
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// nextLockDue returns a channel that fires when the next session or lock delay is due, so that a failover does not
+// wait for a tick. It returns nil if that is not within the given time.
+func (e *expirer) nextLockDue(within time.Duration) <-chan time.Time {
+	next, ok := e.locks.lifetimes.Next()
+	left := next - e.now()
+	if !ok || left <= 0 || left > within { // A backlog goes on when an attempt ends.
+		return nil
+	}
+	return time.After(max(left, minLockWait))
 }
 
 // idle reports whether no attempt is in progress and nothing is due soon.
