@@ -33,6 +33,7 @@ type Client struct {
 	limits       backend.Limits
 	info         Info
 	capabilities backend.Capability
+	minFencedTTL time.Duration
 	socketDir    string
 	// batch carries small calls, at most maxBundled at a time. It is nil if the plugin does not support
 	// batching.
@@ -112,6 +113,7 @@ func (c *Client) configure(ctx context.Context, config map[string]string) error 
 	}
 	c.limits = limitsFromProto(r.GetLimits())
 	c.closeTimeout = hostCloseTimeout(r.GetCloseTimeoutMs())
+	c.minFencedTTL = time.Duration(r.GetInfo().GetMinFencedTtlNs())
 	c.info = Info{
 		Version:      r.GetInfo().GetVersion(),
 		Protocol:     int(r.GetInfo().GetProtocol()),

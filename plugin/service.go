@@ -168,6 +168,9 @@ func (s *service) info() *proto.InfoReply {
 		if can.Has(backend.CanWatch) {
 			info.Capabilities = append(info.Capabilities, capabilityWatch)
 		}
+		if can.Has(backend.CanKeepSessions | backend.CanFence) {
+			info.MinFencedTtlNs = int64(backend.MinFencedTTL)
+		}
 	}
 	return info
 }

@@ -1,6 +1,7 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -50,7 +51,7 @@ func (s *service) CreateSession(ctx context.Context, req *proto.CreateSessionReq
 	return withSessions(ctx, s, writes, func(ctx context.Context, sessions backend.Sessions) (*proto.SessionReply, error) {
 		made, err := sessions.CreateSession(ctx, backend.SessionOptions{
 			Name: string(req.GetName()), TTL: time.Duration(req.GetTtlNs()), Behavior: backend.Behavior(req.GetBehavior()),
-			LockDelay: time.Duration(req.GetLockDelayNs()), Data: req.GetData(),
+			LockDelay: time.Duration(req.GetLockDelayNs()), Data: req.GetData(), Fenced: req.GetFenced(),
 		})
 		if err == nil && made != nil && req.GetForLocks() {
 			s.hostSessions.add(made.ID)
@@ -129,16 +130,24 @@ func (r remote) CreateSession(ctx context.Context, opts backend.SessionOptions) 
 	return r.createSession(ctx, opts, false)
 }
 
+// MinFencedTTL returns the shortest TTL of a session with backend.SessionOptions.Fenced. Before 0.5.0, a plugin
+// allows none below backend.MinTTL.
+func (c *Client) MinFencedTTL() time.Duration { return cmp.Or(c.minFencedTTL, backend.MinTTL) }
+
 // CreateLockSession creates a session that the plugin destroys when the host goes away.
 func (r remote) CreateLockSession(ctx context.Context, opts backend.SessionOptions) (*backend.Session, error) {
 	return r.createSession(ctx, opts, true)
 }
 
 func (r remote) createSession(ctx context.Context, opts backend.SessionOptions, forLocks bool) (*backend.Session, error) {
+	if opts.Fenced && opts.TTL > 0 && opts.TTL < r.MinFencedTTL() {
+		return nil, backend.Errorf(backend.Invalid, "",
+			"this plugin does not support a TTL below %v; upgrade it, or use a longer TTL", r.MinFencedTTL())
+	}
 	return r.invokeForSession(ctx, func(ctx context.Context) (*proto.SessionReply, error) {
 		return r.rpc.CreateSession(ctx, &proto.CreateSessionRequest{
 			Name: []byte(opts.Name), TtlNs: int64(opts.TTL), Behavior: []byte(opts.Behavior), LockDelayNs: int64(opts.LockDelay), Data: opts.Data,
-			ForLocks: forLocks,
+			ForLocks: forLocks, Fenced: opts.Fenced,
 		})
 	})
 }

@@ -537,9 +537,12 @@ type InfoReply struct {
 	MaxBundled uint32 `protobuf:"varint,6,opt,name=max_bundled,json=maxBundled,proto3" json:"max_bundled,omitempty"`
 	// True if the backend runs 256 small calls at a time and queues the rest. Its throughput is
 	// higher if the host keeps at most twice that many in flight, but the host is not required to.
-	LinesUp       bool `protobuf:"varint,7,opt,name=lines_up,json=linesUp,proto3" json:"lines_up,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LinesUp bool `protobuf:"varint,7,opt,name=lines_up,json=linesUp,proto3" json:"lines_up,omitempty"`
+	// The shortest TTL of a session that is created with fenced, or 0 if the plugin allows none below
+	// 10 seconds.
+	MinFencedTtlNs int64 `protobuf:"varint,8,opt,name=min_fenced_ttl_ns,json=minFencedTtlNs,proto3" json:"min_fenced_ttl_ns,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InfoReply) Reset() {
@@ -619,6 +622,13 @@ func (x *InfoReply) GetLinesUp() bool {
 		return x.LinesUp
 	}
 	return false
+}
+
+func (x *InfoReply) GetMinFencedTtlNs() int64 {
+	if x != nil {
+		return x.MinFencedTtlNs
+	}
+	return 0
 }
 
 // Limits are the maximum sizes that the backend accepts, in bytes.
@@ -2880,7 +2890,7 @@ type CreateSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A human-readable label of at most 256 bytes of UTF-8.
 	Name []byte `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// From 10 seconds to 24 hours, or 0 for a session that ends only when it is destroyed.
+	// From 10 seconds to 24 hours, or 0 for a session that ends only when it is destroyed. See fenced.
 	TtlNs int64 `protobuf:"varint,2,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	// What happens to the session's keys when it ends: "release" (the default) or "delete".
 	Behavior []byte `protobuf:"bytes,3,opt,name=behavior,proto3" json:"behavior,omitempty"`
@@ -2891,7 +2901,10 @@ type CreateSessionRequest struct {
 	// True if the session serves only this host's locks and nobody else uses it. The plugin destroys
 	// such a session, and frees its keys, when the host closes the plugin or exits. An older plugin
 	// lets it expire with its TTL.
-	ForLocks      bool `protobuf:"varint,6,opt,name=for_locks,json=forLocks,proto3" json:"for_locks,omitempty"`
+	ForLocks bool `protobuf:"varint,6,opt,name=for_locks,json=forLocks,proto3" json:"for_locks,omitempty"`
+	// True if every write under the session's locks carries a fence. The TTL may then be as short as
+	// InfoReply.min_fenced_ttl_ns.
+	Fenced        bool `protobuf:"varint,7,opt,name=fenced,proto3" json:"fenced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2964,6 +2977,13 @@ func (x *CreateSessionRequest) GetData() []byte {
 func (x *CreateSessionRequest) GetForLocks() bool {
 	if x != nil {
 		return x.ForLocks
+	}
+	return false
+}
+
+func (x *CreateSessionRequest) GetFenced() bool {
+	if x != nil {
+		return x.Fenced
 	}
 	return false
 }
@@ -3789,7 +3809,7 @@ const file_backend_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x19.chordplugin.v1.InfoReplyR\x04info\x12.\n" +
 	"\x06limits\x18\x02 \x01(\v2\x16.chordplugin.v1.LimitsR\x06limits\x12(\n" +
 	"\x10close_timeout_ms\x18\x03 \x01(\x04R\x0ecloseTimeoutMs\"\r\n" +
-	"\vInfoRequest\"\xd3\x01\n" +
+	"\vInfoRequest\"\xfe\x01\n" +
 	"\tInfoReply\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\"\n" +
@@ -3798,7 +3818,8 @@ const file_backend_proto_rawDesc = "" +
 	"\bcontract\x18\x05 \x01(\rR\bcontract\x12\x1f\n" +
 	"\vmax_bundled\x18\x06 \x01(\rR\n" +
 	"maxBundled\x12\x19\n" +
-	"\blines_up\x18\a \x01(\bR\alinesUp\"P\n" +
+	"\blines_up\x18\a \x01(\bR\alinesUp\x12)\n" +
+	"\x11min_fenced_ttl_ns\x18\b \x01(\x03R\x0eminFencedTtlNs\"P\n" +
 	"\x06Limits\x12 \n" +
 	"\fmax_key_size\x18\x01 \x01(\x04R\n" +
 	"maxKeySize\x12$\n" +
@@ -3940,14 +3961,15 @@ const file_backend_proto_rawDesc = "" +
 	"\vCommitReply\"3\n" +
 	"\x0fRollbackRequest\x12 \n" +
 	"\vtransaction\x18\x01 \x01(\x04R\vtransaction\"\x0f\n" +
-	"\rRollbackReply\"\xb2\x01\n" +
+	"\rRollbackReply\"\xca\x01\n" +
 	"\x14CreateSessionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12\x1a\n" +
 	"\bbehavior\x18\x03 \x01(\fR\bbehavior\x12\"\n" +
 	"\rlock_delay_ns\x18\x04 \x01(\x03R\vlockDelayNs\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\fR\x04data\x12\x1b\n" +
-	"\tfor_locks\x18\x06 \x01(\bR\bforLocks\"%\n" +
+	"\tfor_locks\x18\x06 \x01(\bR\bforLocks\x12\x16\n" +
+	"\x06fenced\x18\a \x01(\bR\x06fenced\"%\n" +
 	"\x13RenewSessionRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\"'\n" +
 	"\x15DestroySessionRequest\x12\x0e\n" +
