@@ -220,17 +220,24 @@ func (l *Lock) acquireOrStop(stop <-chan struct{}) (backend.Lock, error) {
 	}
 }
 
+// sessionOptions describes the session of the lock. Only a lock that begins a term gets a TTL below backend.MinTTL: an
+// initialization raises no fence, and goes on if its lock is lost.
+func (l *Lock) sessionOptions() backend.SessionOptions {
+	opts := backend.SessionOptions{Name: sessionName, TTL: l.s.stanza.sessionTTL, LockDelay: l.s.stanza.lockDelay}
+	if opts.LockDelay == 0 {
+		opts.LockDelay = backend.NoLockDelay
+	}
+	opts.Fenced = l.s.makesActive(l.key)
+	if !opts.Fenced {
+		opts.TTL = max(opts.TTL, backend.MinTTL)
+	}
+	return opts
+}
+
 // awaitLock waits for the lock. If the session ends or cannot be created, as without a quorum, it goes on with a new
 // one. Hosts would pause for ten seconds after an error.
 func (l *Lock) awaitLock(ctx context.Context, locker backend.Locker) (backend.Lock, error) {
-	delay := l.s.stanza.lockDelay
-	if delay == 0 {
-		delay = backend.NoLockDelay
-	}
-	opts := backend.LockOptions{
-		Key: l.key, Value: []byte(l.value),
-		Own: backend.SessionOptions{Name: sessionName, TTL: l.s.stanza.sessionTTL, LockDelay: delay},
-	}
+	opts := backend.LockOptions{Key: l.key, Value: []byte(l.value), Own: l.sessionOptions()}
 	var logged time.Time
 	for pause := minRetryPause; ; pause = min(2*pause, maxRetryPause) {
 		held, err := locker.Lock(ctx, opts)
@@ -313,7 +320,7 @@ func (l *Lock) release(held backend.Lock) error {
 		return nil
 	}
 	l.s.abandonLock(held)
-	return fmt.Errorf("could not release the lock, so it was abandoned; it is free once its session ends, in about %v at most: %w", l.s.stanza.sessionTTL, err)
+	return fmt.Errorf("could not release the lock, so it was abandoned; it is free once its session ends, in about %v at most: %w", l.sessionOptions().TTL, err)
 }
 
 // Value reports whether anyone holds the lock, and returns the holder's value. It times out after ten

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -229,3 +230,29 @@ func TestSeveralStores(t *testing.T) {
 type closeless struct{ backend.Backend }
 
 func (closeless) Close() error { return nil }
+
+// Only the lock that begins a term is fenced, so only that one gets a short TTL.
+func TestShortSessionTTL(t *testing.T) {
+	stanza := map[string]string{"session_ttl": "3s"}
+	synctest.Test(t, func(t *testing.T) {
+		b := newMemory()
+		s, err := New(b, stanza, nil)
+		require.NoError(t, err)
+		defer s.Close()
+		for key, want := range map[string]time.Duration{activeLockKey: 3 * time.Second, initLockKey: backend.MinTTL} {
+			l := s.NewLock(key, "me")
+			_, err := l.Lock(nil)
+			require.NoError(t, err)
+			made, err := b.Session(t.Context(), l.held.Session())
+			require.NoError(t, err)
+			require.Equal(t, want, made.TTL, key)
+		}
+	})
+
+	_, err := New(struct{ backend.Backend }{newMemory()}, stanza, nil)
+	require.ErrorIs(t, err, backend.ErrInvalid)
+	require.ErrorContains(t, err, "session_ttl: 3s needs a storage with fences")
+	blind := map[string]string{"session_ttl": "3s", "plugin_path": memoryPlugin, "memory": "true", "blind": "true"}
+	_, err = Open(blind, nil)
+	require.ErrorContains(t, err, "session_ttl: 3s needs a storage with fences")
+}

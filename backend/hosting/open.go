@@ -115,6 +115,10 @@ func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := st.checkSessionTTL(b); err != nil {
+		_ = b.Close() // The earlier error takes precedence.
+		return nil, err
+	}
 	s := newStore(st, b, logger).markOpen()
 	s.restarts = true
 	client, isPlugin := b.(*plugin.Client)
@@ -136,6 +140,9 @@ func New(b backend.Backend, config map[string]string, logger hclog.Logger) (*Sto
 	}
 	for name := range st.plugin.Configuration {
 		return nil, backend.Errorf(backend.Invalid, "", "%s: the backend is already open; omit the settings of the node", name)
+	}
+	if err := st.checkSessionTTL(b); err != nil {
+		return nil, err
 	}
 	if logger == nil {
 		logger = hclog.NewNullLogger()

@@ -69,7 +69,7 @@ var keys = []Key{
 	{"plugin_start_timeout", plugin.DefaultStartTimeout.String(), "how long the plugin has to complete the handshake, 1s to 10m", duration(time.Second, 10*time.Minute, func(s *stanza) *time.Duration { return &s.plugin.StartTimeout })},
 	{"timeout", "60s", "the timeout of an operation for which the host sets no deadline, 1s to 1h; acquiring a lock has no timeout, and looking up its holder gets 10s at most", duration(time.Second, time.Hour, func(s *stanza) *time.Duration { return &s.timeout })},
 	{"ha_enabled", "true", "whether the host may use the storage for high availability: true or false", boolean(func(s *stanza) *bool { return &s.haEnabled })},
-	{"session_ttl", "10s", "how long a lock outlives a host whose machine fails, 10s to 24h; if only the host's process dies, the plugin releases the lock immediately", duration(backend.MinTTL, backend.MaxTTL, func(s *stanza) *time.Duration { return &s.sessionTTL })},
+	{"session_ttl", "10s", "how long a lock outlives a host whose machine fails, 3s to 24h; below 10s, shorter stalls cause a failover; if only the host's process dies, the plugin releases the lock immediately", duration(backend.MinFencedTTL, backend.MaxTTL, func(s *stanza) *time.Duration { return &s.sessionTTL })},
 	{"lock_delay", "0s", "how long the lock stays unavailable after that, 0s to 1m; the default is 15s if the storage lacks fences, which reject late writes from a former holder", duration(0, backend.MaxLockDelay, func(s *stanza) *time.Duration { return &s.lockDelay })},
 	{"mirror_memory", "256MiB", "how much of the host's memory the mirror of the storage may use, 16MiB to 1024GiB; the rest goes to scratch files; 0 turns local reads and standby reads off", func(s *stanza, v string) error {
 		var ok bool
@@ -174,6 +174,26 @@ func (s *stanza) contradictions() []error {
 		errs = append(errs, errors.New("mirror_memory: mirror_dir and standby_reads = true need a mirror; omit them, or set a size"))
 	}
 	return errs
+}
+
+// checkSessionTTL returns an error if b cannot honor a short session_ttl. The host would otherwise start, and never
+// become active.
+func (s *stanza) checkSessionTTL(b backend.Backend) error {
+	client, isPlugin := b.(*plugin.Client)
+	var lack string
+	switch {
+	case s.sessionTTL >= backend.MinTTL:
+		return nil
+	case !backend.CapabilitiesOf(b).Has(backend.CanFence):
+		lack = "a storage with fences"
+	case isPlugin && s.sessionTTL < client.MinFencedTTL():
+		lack = fmt.Sprintf("version 0.5.0 of the plugin, but %s is %s", s.plugin.Path, client.Info().Version)
+	default:
+		return nil
+	}
+	return backend.Errorf(backend.Invalid, "",
+		"the storage stanza: session_ttl: %v needs %s; upgrade it, or set at least %v",
+		s.sessionTTL, lack, backend.MinTTL)
 }
 
 // storageSettings are the settings of the node that say where the data is stored.

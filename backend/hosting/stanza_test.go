@@ -73,7 +73,7 @@ func TestStanzaErrors(t *testing.T) {
 		{"plugin_start_timeout", "1", `plugin_start_timeout: invalid value "1"; expected 1s to 10m0s`},
 		{"timeout", "2h", `timeout: invalid value "2h"; expected 1s to 1h0m0s`},
 		{"ha_enabled", "yes", `ha_enabled: invalid value "yes"; expected true or false`},
-		{"session_ttl", "9s", `session_ttl: invalid value "9s"; expected 10s to 24h0m0s`},
+		{"session_ttl", "2s", `session_ttl: invalid value "2s"; expected 3s to 24h0m0s`},
 		{"lock_delay", "61s", `lock_delay: invalid value "61s"; expected 0s to 1m0s`},
 		{"lock_delay", "-1s", `lock_delay: invalid value "-1s"`},
 		{"plugin_sha256", "abc", `plugin_sha256: invalid value "abc"; expected 64 hexadecimal digits`},

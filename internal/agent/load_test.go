@@ -104,7 +104,7 @@ func TestEverySetting(t *testing.T) {
 		"rejoin": "monday", "initial_management_token": "5c1f0a52-7d0e-4b6f-9a53-0e6f4d1c2b3a",
 		"recovery_token": "0123456789abcdefghij", "ui": "false", "audit_log": filepath.Join(tls, "audit"),
 		"postgres_socket": "/run/c/.s.PGSQL.5432", "postgres_socket_group": "vault", "postgres_prefix": "vault/",
-		"postgres_mirror_memory": "32MiB", "postgres_mirror_dir": tls,
+		"postgres_mirror_memory": "32MiB", "postgres_mirror_dir": tls, "postgres_session_ttl": "3s",
 	}
 	require.Len(t, values, len(Settings)-3, "all but config, http_socket_group, which needs another http_addr, and statefulset, which needs a pod")
 	environ, file := []string{}, ""
@@ -145,7 +145,7 @@ func TestEverySetting(t *testing.T) {
 			require.Equal(t, "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13", c.defaultToken)
 			require.Equal(t, filepath.Join(tls, "audit"), c.auditLog)
 			require.True(t, c.leaveOnStop)
-			require.Equal(t, postgresSettings{"/run/c/.s.PGSQL.5432", "vault", "vault/", 32 << 20, tls}, c.postgres)
+			require.Equal(t, postgresSettings{"/run/c/.s.PGSQL.5432", "vault", "vault/", 32 << 20, tls, 3 * time.Second}, c.postgres)
 		})
 	}
 }

@@ -39,6 +39,7 @@ type postgresSettings struct {
 	socket, group, prefix string
 	mirrorMemory          int
 	mirrorDir             string
+	sessionTTL            time.Duration
 }
 
 func postgresSocket() kind {
@@ -94,6 +95,17 @@ func postgresMirrorMemory() kind {
 		if c.postgres.mirrorMemory, ok = conftext.ParseBytes(v, 16<<20, 1<<40); !ok {
 			return errInvalidValue
 		}
+		return nil
+	}}
+}
+
+func postgresSessionTTL() kind {
+	return kind{allowed: "3s to 24h", set: func(c *Config, v string) error {
+		d, err := time.ParseDuration(v)
+		if err != nil || d < backend.MinFencedTTL || d > backend.MaxTTL {
+			return errInvalidValue
+		}
+		c.postgres.sessionTTL = d
 		return nil
 	}}
 }
@@ -159,9 +171,12 @@ func (c *Config) PostgresPrefix() string { return c.postgres.prefix }
 // PostgresMirrorMemory returns the setting postgres_mirror_memory, in bytes.
 func (c *Config) PostgresMirrorMemory() int { return c.postgres.mirrorMemory }
 
-// PostgresStanza returns the settings of the socket's mirror, as keys of a storage stanza.
+// PostgresStanza returns the settings of the socket's mirror and lock, as keys of a storage stanza.
 func (c *Config) PostgresStanza() map[string]string {
-	stanza := map[string]string{"mirror_memory": strconv.Itoa(c.postgres.mirrorMemory)}
+	stanza := map[string]string{
+		"mirror_memory": strconv.Itoa(c.postgres.mirrorMemory),
+		"session_ttl":   c.postgres.sessionTTL.String(),
+	}
 	if dir := cmp.Or(c.postgres.mirrorDir, c.node.DataDir); dir != "" {
 		stanza["mirror_dir"] = dir
 	}

@@ -28,6 +28,9 @@ func TestInvalidPostgresSettings(t *testing.T) {
 		{map[string]string{"postgres_socket": socket + "99"}, "use /run/c/.s.PGSQL.5432"},
 		{map[string]string{"postgres_socket": "/run/c/.s.PGSQL.99999"}, "from 1 to 65535"},
 		{map[string]string{"postgres_socket": socket, "postgres_prefix": strings.Repeat("a/", 40)}, "1 to 64 bytes"},
+		{map[string]string{"postgres_socket": socket, "postgres_session_ttl": "2s"}, "expected 3s to 24h"},
+		{map[string]string{"postgres_socket": socket, "postgres_session_ttl": "3"}, "expected 3s to 24h"},
+		{map[string]string{"postgres_session_ttl": "3s"}, "requires postgres_socket"},
 		{map[string]string{"postgres_prefix": "vault/"}, "requires postgres_socket"},
 	} {
 		_, err := Load(fromFlags(test.values), nil, Standalone)
@@ -35,6 +38,18 @@ func TestInvalidPostgresSettings(t *testing.T) {
 	}
 	_, err := Load(fromHost(map[string]string{"postgres_socket": socket}), nil, InPlugin)
 	require.ErrorContains(t, err, "only for an agent")
+}
+
+func TestPostgresSessionTTL(t *testing.T) {
+	values := map[string]string{"postgres_socket": "/run/c/" + defaultPostgresName}
+	c, err := Load(fromFlags(values), nil, Standalone)
+	require.NoError(t, err)
+	require.Equal(t, "10s", c.PostgresStanza()["session_ttl"])
+
+	values["postgres_session_ttl"] = "3s"
+	c, err = Load(fromFlags(values), nil, Standalone)
+	require.NoError(t, err)
+	require.Equal(t, "3s", c.PostgresStanza()["session_ttl"])
 }
 
 func TestPostgresSocketPermissions(t *testing.T) {

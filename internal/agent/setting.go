@@ -119,6 +119,8 @@ var Settings = []*Setting{
 		doc: "Name or ID of the group that may connect to postgres_socket. The node's user must be in that group"},
 	{Key: "postgres_prefix", kind: postgresPrefix(), fallback: "none",
 		doc: "Prefix of the server's keys, the same for all servers of a cluster. Use vault/ for data from Vault's storage \"consul\", and a prefix for each cluster if the ring holds anything else"},
+	{Key: "postgres_session_ttl", def: "10s", kind: postgresSessionTTL(),
+		doc: "How long the active server's lock outlives its machine or its agent. Below 10s, shorter stalls cause a failover, and the server needs disable_cache = true"},
 	{Key: "postgres_mirror_memory", def: "256MiB", kind: postgresMirrorMemory(),
 		doc: "Memory for the mirror of the server's keys, which answers its reads while it is active. The rest goes to scratch files"},
 	{Key: "postgres_mirror_dir", kind: path(func(c *Config) *string { return &c.postgres.mirrorDir }), fallback: "data_dir, or else the system's temporary directory",

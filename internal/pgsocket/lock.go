@@ -8,11 +8,15 @@ import (
 // Hosts ask for a lock every pollInterval, and renew it every renewInterval, both on tickers. An answer that takes that
 // long is followed by the next request at once. So one request is always waiting here, and the host learns without
 // delay that it has won or lost the lock, or that the agent has died.
+//
+// The exception is the first renewInterval of a term, within which the ring's lock can expire if its TTL is short.
+// Safety does not depend on what the host believes: its writes are fenced, and the Store checks the lock's deadline
+// for each local read.
 const (
 	pollInterval  = time.Second
 	renewInterval = 5 * time.Second
 	// pollSilence and hostTTL are the times without a request after which a standby and a holder count as gone. The
-	// latter is what hosts expect of their lock.
+	// latter is what hosts expect of their lock. It does not follow the TTL in the ring, which the agent renews.
 	pollSilence = 3 * pollInterval
 	hostTTL     = 15 * time.Second
 	// starvationCheck is how often a waiting request checks whether the host needs its connection.

@@ -33,7 +33,7 @@ type Config struct {
 	Agent string
 	// Prefix precedes all of the host's keys in the ring.
 	Prefix string
-	// Stanza holds keys of hosting.New, such as mirror_memory.
+	// Stanza holds keys of hosting.New, such as mirror_memory and session_ttl.
 	Stanza map[string]string
 	// MaxConns limits the open connections.
 	MaxConns int
