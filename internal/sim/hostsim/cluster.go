@@ -23,6 +23,8 @@ type Config struct {
 	Pause, Delay time.Duration
 	// RemoteLocks runs the protocol of locks over the links, instead of using the storage's own locks.
 	RemoteLocks bool
+	// SessionTTL is the servers' session_ttl, or 0 for the default.
+	SessionTTL time.Duration
 	// Direct runs an operator's call on the storage, with a timeout.
 	Direct func(func(context.Context, backend.Backend) error) error
 	Logf   func(format string, args ...any)
@@ -65,6 +67,15 @@ func New(cfg Config) *Cluster {
 		})
 	}
 	return c
+}
+
+// stanza returns the settings of a server's store.
+func (c *Cluster) stanza() map[string]string {
+	stanza := map[string]string{"timeout": "8s"}
+	if c.cfg.SessionTTL != 0 {
+		stanza["session_ttl"] = c.cfg.SessionTTL.String()
+	}
+	return stanza
 }
 
 // SetFaults replaces the faults.

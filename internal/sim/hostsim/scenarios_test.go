@@ -84,7 +84,7 @@ func (w *world) pauseStandbys() {
 // pauseActive pauses the active server until a successor has written.
 func (w *world) pauseActive() {
 	if r := w.active(); r != nil {
-		w.afflict(r.Server, paused, backend.MinTTL+4*time.Second)
+		w.afflict(r.Server, paused, w.cfg.SessionTTL+4*time.Second)
 	}
 }
 

@@ -68,7 +68,7 @@ func (c *Cluster) Start(name string, storage Storage, log hclog.Logger, crashed 
 		b = lockingLink{s.link, locking.New(s.link, pausingClock{s.link})}
 	}
 	var err error
-	if s.store, err = hosting.New(b, map[string]string{"timeout": "8s"}, log); err != nil {
+	if s.store, err = hosting.New(b, c.stanza(), log); err != nil {
 		panic(err)
 	}
 	s.access = adapter{s.store}

@@ -25,6 +25,15 @@ var (
 
 var delays = []time.Duration{20 * ms, 8 * ms}
 
+// sessionTTL gives every other seed the shortest TTL. The order changes after four seeds, so that each TTL meets each
+// host and each delay.
+func sessionTTL(seed uint64) time.Duration {
+	if (seed+seed/4)%2 == 0 {
+		return backend.MinFencedTTL
+	}
+	return backend.MinTTL
+}
+
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800) // The heap is so small that the collector would take much of the time.
 	m.Run()
@@ -122,7 +131,9 @@ func (w *world) play(inject func()) {
 
 // simulate returns the first violation of a run. Every third seed has no standby reads.
 func simulate(t *testing.T, s scenario, seed uint64) error {
-	cfg := Config{Seed: seed, StandbyReads: seed%3 != 2, Pause: 100 * ms, Delay: delays[seed%2]}
+	cfg := Config{
+		Seed: seed, StandbyReads: seed%3 != 2, Pause: 100 * ms, Delay: delays[seed%2], SessionTTL: sessionTTL(seed),
+	}
 	return inWorld(t, cfg, "", func(w *world) {
 		w.SetFaults(s.faults)
 		for range 3 {

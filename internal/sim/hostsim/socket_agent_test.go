@@ -19,7 +19,7 @@ func (w *socketWorld) startAgent(name string) *agent {
 	a := &agent{link: &link{Storage: w.storage, c: w.Cluster}, socket: newListener()}
 	var err error
 	a.server, err = pgsocket.Serve(a.socket, pgsocket.Config{
-		Node: sessionLink{a.link}, Agent: name, Prefix: w.prefix, Stanza: map[string]string{"timeout": "8s"},
+		Node: sessionLink{a.link}, Agent: name, Prefix: w.prefix, Stanza: w.stanza(),
 		MaxConns: 1000, Log: logger(name), Clock: pausingClock{a.link},
 	})
 	if err != nil {

@@ -34,7 +34,7 @@ func (w *socketWorld) addAgent() *agent {
 // simulateSocket returns the first violation of a run. Odd seeds play Vault, and even ones OpenBao. An adapter
 // beside them has no standby reads, which would need a journal that the socket does not write.
 func simulateSocket(t *testing.T, s socketScenario, seed uint64) error {
-	cfg := Config{Seed: seed, Pause: 200 * ms, Delay: delays[seed/2%2]}
+	cfg := Config{Seed: seed, Pause: 200 * ms, Delay: delays[seed/2%2], SessionTTL: sessionTTL(seed)}
 	prefix := "vault/"
 	if s.withAdapter {
 		prefix = "" // An adapter has none.
