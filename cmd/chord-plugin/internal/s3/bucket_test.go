@@ -163,6 +163,12 @@ func TestFailedReadBack(t *testing.T) {
 		require.ErrorContains(t, put(t.Context(), store, true), "it remains unverified: delete ")
 		s.holds(snapshot)
 
+		// The object that an upload replaces is gone, so deleting the new one would leave no snapshot.
+		ctx, cancel = context.WithCancel(t.Context())
+		s.on("get", 1, func(x *exchange) { cancel(); stall(x) })
+		require.ErrorContains(t, put(ctx, store, true), "it remains unverified: it may have replaced")
+		s.holds(snapshot)
+
 		theirs := make([]byte, len(snapshot))
 		s.on("get", 1, func(x *exchange) {
 			s.objects[x.key] = theirs

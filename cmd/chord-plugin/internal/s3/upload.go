@@ -34,6 +34,7 @@ func (f *folder) Put(ctx context.Context, name string, overwrite bool, write fun
 			return err
 		}
 	}
+	replaces := overwrite && f.mayExist(ctx, name)
 	u, err := f.startUpload(ctx, name)
 	if err != nil {
 		return err
@@ -50,7 +51,7 @@ func (f *folder) Put(ctx context.Context, name string, overwrite bool, write fun
 		return u.resolve(err, check)
 	}
 	if err := u.readBack(check); err != nil {
-		return u.discard(err)
+		return u.discard(err, replaces)
 	}
 	return nil
 }
@@ -61,6 +62,16 @@ func (f *folder) checkAbsent(ctx context.Context, name string) error {
 		return f.errExists(name)
 	}
 	return err
+}
+
+// mayExist reports whether an object is listed, or the listing fails.
+func (f *folder) mayExist(ctx context.Context, name string) bool {
+	found := false
+	err := f.walk(ctx, name, func(o minio.ObjectInfo) bool {
+		found = o.Key == f.prefix+name
+		return !found
+	})
+	return found || err != nil
 }
 
 func (f *folder) errExists(name string) error {
@@ -202,12 +213,16 @@ func (u *upload) resolve(failure error, check func(io.Reader) error) error {
 	return failure
 }
 
+// errOnlyCopy says why an unverified object stays. The server has checked each part, so it is probably intact.
+var errOnlyCopy = errors.New("it may have replaced an earlier snapshot, so check it with chord-plugin snapshot inspect")
+
 // discard deletes the object after its read-back has failed, and returns an error that says what is left.
-func (u *upload) discard(failure error) error {
-	if !errors.Is(failure, backup.ErrMismatch) {
+func (u *upload) discard(failure error, replaces bool) error {
+	damaged := errors.Is(failure, backup.ErrMismatch)
+	if !damaged {
 		failure = fmt.Errorf("it could not be read back: %w", failure)
 	}
-	own, err := u.removeOwn()
+	own, err := u.removeOwn(replaces && !damaged)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s was uploaded, but %w; it remains unverified: %w", u.Path(u.name), failure, err)
@@ -217,8 +232,9 @@ func (u *upload) discard(failure error) error {
 	return fmt.Errorf("%s was uploaded and deleted again, because %w", u.Path(u.name), failure)
 }
 
-// removeOwn deletes the object, if it is still the one that this upload has created.
-func (u *upload) removeOwn() (own bool, _ error) {
+// removeOwn deletes the object, if it is still the one that this upload has created. If keepLast is set, it does
+// so only if that brings the earlier version back.
+func (u *upload) removeOwn(keepLast bool) (own bool, _ error) {
 	ctx, cancel := u.cleanupContext()
 	defer cancel()
 	// Deleting a version cannot hit another client's, and brings back the version that was overwritten. It needs
@@ -228,6 +244,9 @@ func (u *upload) removeOwn() (own bool, _ error) {
 		if err == nil {
 			return true, nil
 		}
+	}
+	if keepLast {
+		return false, errOnlyCopy
 	}
 	// A listing works even if the credentials may not read the object.
 	err := u.walk(ctx, u.name, func(o minio.ObjectInfo) bool {
