@@ -6,7 +6,9 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
@@ -27,6 +29,8 @@ const (
 // tokens, so it starts with the first server: a plugin whose socket nobody uses does no work for it.
 type apiServers struct {
 	config httpapi.Config
+	// stopping is set while a node that is about to stop still serves.
+	stopping atomic.Bool
 
 	mu      sync.Mutex
 	handler *httpapi.Handler
@@ -50,8 +54,28 @@ func (a *apiServers) newServer(l net.Listener, conns int, ui bool) (*http.Server
 	if ui {
 		s.Handler = webui.New(a.handler)
 	}
+	s.Handler = a.dismissing(s.Handler)
 	a.servers = append(a.servers, s)
 	return s, connlimit.Apply(s, l, connlimit.Limits{Open: conns, Conns: maxWaitingConns, Bytes: maxUnadmittedBytes})
+}
+
+// dismissing makes each HTTP/1 connection end with its next response while the node is stopping. A client whose request
+// crosses the server's close cannot know whether it took effect; HTTP/2 has GOAWAY for that.
+//
+// SetKeepAlivesEnabled would cause this very race, because it closes a busy client's connection between two requests.
+func (a *apiServers) dismissing(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if a.stopping.Load() && r.ProtoMajor == 1 && !leavesTransactionOpen(r) {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// leavesTransactionOpen reports whether the caller's next request must reach this node too.
+func leavesTransactionOpen(r *http.Request) bool {
+	step, interactive := strings.CutPrefix(r.URL.Path, "/v1/chord/tx/")
+	return interactive && step != "commit" && step != "rollback"
 }
 
 // Stats returns the handler's counters, which are zero until it has started.

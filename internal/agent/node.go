@@ -287,6 +287,7 @@ func (n *Node) StopTimeout() time.Duration {
 // is not 0.
 func (n *Node) Stop(ctx context.Context) error {
 	if n.pod != nil {
+		n.api.stopping.Store(true)
 		n.pod.Stop(ctx, n.Instance)
 		return nil
 	}
