@@ -49,7 +49,7 @@ type fileNames struct {
 	head, ring, tail string
 	// id is the part of ring that files from before 0.5.0 have, if their name has a ring.
 	id string
-	// pattern matches these names, also for other rings, and from before encryption was turned on or off.
+	// pattern matches these names, also from before encryption was turned on or off. Its ring is anything.
 	pattern *regexp.Regexp
 }
 
@@ -83,6 +83,10 @@ func (n fileNames) of(stamp, tag string) fileName {
 func (n fileNames) parse(name string) (_ fileName, ok bool) {
 	m := n.pattern.FindStringSubmatch(name)
 	if m == nil {
+		return fileName{}, false
+	}
+	// The ring's commands share a ledger, so only the name tells ring-daily.snap's files from those of ring.snap.
+	if m[1] != "" && !strings.HasPrefix(m[1], n.id) {
 		return fileName{}, false
 	}
 	return fileName{name: name, ring: m[1], stamp: m[2], tag: m[3]}, true

@@ -115,7 +115,8 @@ func (all runs) next(tag string, at place, stamp string, present []ownFile, list
 		return next
 	}
 	current := all[i]
-	overtaken := slices.ContainsFunc(all[i+1:], func(r run) bool { return r.Target == at.Target })
+	// A later run's file may be about to appear here. Its verified ones are either present, or on another disk.
+	overtaken := slices.ContainsFunc(all[i+1:], func(r run) bool { return r.Target == at.Target && r.Tried != r.Last })
 	inPlace := len(present) > 0 && present[len(present)-1].run == current
 	switch {
 	case !current.hasSaved():

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,6 +131,18 @@ func TestSeries(t *testing.T) {
 			require.Regexp(t, `^ring-r-20000101T030000Z-\w{8}\.snap\.age$`, last[1])
 			require.ElementsMatch(t, append(others, last...), namesIn(t, dir))
 		},
+		"a series whose name begins the same keeps its files": func(t *testing.T, s *Series, dir *Directory) {
+			daily := seriesOf(t, "r", dir, 3)
+			daily.Name, daily.Ledger.Jobs = "ring-daily.snap", s.Ledger.Jobs
+			kept := []string{saveLater(t, daily, "")}
+			daily.Recipients, _ = newKeys(t)
+			kept = append(kept, saveLater(t, daily, ""))
+			unfinished := "." + kept[1] + ".1.tmp"
+			require.NoError(t, os.WriteFile(dir.Path(unfinished), nil, 0o600))
+			saveLater(t, s, "")
+			kept = append(kept, unfinished, saveLater(t, s, ""), saveLater(t, s, ""))
+			require.ElementsMatch(t, kept, namesIn(t, dir))
+		},
 		"a lost volume is reported until it is back": func(t *testing.T, s *Series, dir *Directory) {
 			s.Keep = 3
 			saveLater(t, s, "")
@@ -198,6 +211,24 @@ func TestNewFileRanksAfterASlowUpload(t *testing.T) {
 	require.Greater(t, runs{own, slow}.next(own.Tag, here, "3", present, true).Order, slow.Order)
 	slow.Target = "elsewhere"
 	require.Equal(t, own.Tag, runs{own, slow}.next(own.Tag, here, "3", present, true).Tag)
+}
+
+// TestTwoMachinesFitInTheLedger covers commands that take turns, with the same path on different disks. If each save
+// began a run, the ledger would evict files before they expire, and the disks would fill up.
+func TestTwoMachinesFitInTheLedger(t *testing.T) {
+	var all runs
+	tags, files := map[string]string{}, map[string][]fileName{}
+	for i := range maxRuns {
+		for _, writer := range []string{"a", "b"} {
+			stamp := fmt.Sprintf("%04d", i)
+			r := all.next(tags[writer], place{Writer: writer, Target: "same"}, stamp, all.own(files[writer]), true)
+			r.First, r.Last = cmp.Or(r.First, stamp), stamp
+			all = all.with(r).trimmed()
+			tags[writer], files[writer] = r.Tag, append(files[writer], fileName{stamp: stamp, tag: r.Tag})
+		}
+	}
+	require.Equal(t, maxRuns, len(all.own(files["a"])))
+	require.Len(t, all, 2)
 }
 
 func TestRingOf(t *testing.T) {
