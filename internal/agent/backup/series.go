@@ -164,12 +164,20 @@ func (s *Series) prune(ctx context.Context, files []ownFile, latest fileName) (k
 	return kept, err
 }
 
-// describeLoss returns an error for as long as the series is short because files have vanished.
+// lossReports is the number of saves for which a series that is never pruned reports missing files.
+const lossReports = 24
+
+// describeLoss returns an error for as long as the series is short because files have vanished. The newest file must
+// come first.
 func (s *Series) describeLoss(files []ownFile) error {
+	end := "when that file is pruned"
+	if s.Keep == 0 {
+		files, end = files[:min(len(files), lossReports)], fmt.Sprintf("%d saves after that file", lossReports)
+	}
 	for _, f := range files {
 		if f.run.AfterLoss && f.stamp == f.run.First {
 			return fmt.Errorf("the snapshots before %s are missing; check that their volume is mounted. "+
-				"If they are gone for good, this warning ends when that file is pruned", s.Store.Path(f.name))
+				"If they are gone for good, this warning ends %s", s.Store.Path(f.name), end)
 		}
 	}
 	return nil

@@ -164,6 +164,14 @@ func TestSeries(t *testing.T) {
 			saveLater(t, s, "are missing")
 			saveLater(t, s, "")
 		},
+		"the report of lost files ends without pruning too": func(t *testing.T, s *Series, dir *Directory) {
+			s.Keep = 0
+			require.NoError(t, os.Remove(dir.Path(saveLater(t, s, ""))))
+			for range lossReports {
+				saveLater(t, s, "ends 24 saves after")
+			}
+			saveLater(t, s, "")
+		},
 		"a ring that accepts no writes gets its snapshots": func(t *testing.T, s *Series, dir *Directory) {
 			ring := &refusing{Jobs: s.Ledger.Jobs, write: syscall.ENOSPC}
 			s.Ledger.Jobs = ring
