@@ -99,6 +99,9 @@ func checkSalvagePaths(file string, dirs []string) error {
 	if info, err := os.Stat(file); file == "" || file != standardStream && err == nil && info.IsDir() {
 		return usagef("%q is not a file; name the snapshot to write first, and then the data directories", file)
 	}
+	if dir, _ := filepath.Split(file); backup.IsURL(dir) {
+		return usagef("cannot write to the URL %s; name a file, and upload it afterward", backup.RedactURL(file))
+	}
 	target, err := filepath.Abs(file)
 	if err != nil {
 		return err

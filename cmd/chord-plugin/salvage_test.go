@@ -41,3 +41,10 @@ func TestSalvageToStandardOutput(t *testing.T) {
 	require.Contains(t, report.String(), "! ACL records and all keys: no quorum")
 	require.Equal(t, exitDone, run(t.Context(), []string{"snapshot", "inspect", "-"}, strings.NewReader(snapshot.String()), &report, &report), &report)
 }
+
+func TestSalvageRejectsAURL(t *testing.T) {
+	var out strings.Builder
+	args := []string{"salvage", "s3://bucket/f?key=secret", t.TempDir()}
+	require.Equal(t, exitUsage, run(t.Context(), args, strings.NewReader(""), &out, &out))
+	require.Contains(t, out.String(), "the URL s3://bucket/f?[hidden]; name a file")
+}
