@@ -118,6 +118,27 @@ func TestAsDependency(t *testing.T) {
 	}
 }
 
+// testParentKeepsItsRing covers a ring that 0.4.0 has installed under a user's own chart with the name vault.
+func testParentKeepsItsRing(t *testing.T) {
+	require.NoError(t, call("POST", "/api/v1/namespaces", object{"metadata": object{"name": "parent"}}, nil))
+	claim := object{
+		"metadata": object{"name": "data-vault-0", "labels": object{"app": "vault"}},
+		"spec": object{
+			"accessModes": []string{"ReadWriteOnce"}, "resources": object{"requests": object{"storage": "1Gi"}},
+		},
+	}
+	require.NoError(t, call("POST", "/api/v1/namespaces/parent/persistentvolumeclaims", claim, nil))
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir+"/charts/chord-plugin", os.DirFS(chart)))
+	parent := []byte("{apiVersion: v2, version: 1.0.0, name: vault}")
+	require.NoError(t, writeFiles(dir, map[string][]byte{"Chart.yaml": parent}))
+	preview := []string{"helm", "install", "vault", dir, "-n", "parent", "--dry-run=server"}
+	_, err := try("", preview...)
+	require.ErrorContains(t, err, "set this value to vault to keep that ring")
+	out := run(t, append(preview, "--set", "chord-plugin.fullnameOverride=vault")...)
+	require.Contains(t, out, `CHORD_STATEFULSET, value: "vault"`)
+}
+
 func TestOptionalValues(t *testing.T) {
 	run(t, "helm", "lint", "--strict", chart, "-f", "testdata/values.yaml")
 	out := run(t, "helm", "template", "kv", chart, "-n", "prod", "-f", "testdata/values.yaml")

@@ -19,6 +19,7 @@ func TestCluster(t *testing.T) {
 	t.Run("sidecar", testSidecarValues)
 	t.Run("rollout", testRollout)
 	t.Run("upgrade", testChartUpgrade)
+	t.Run("parent", testParentKeepsItsRing)
 	t.Run("repair", testRepair)
 	t.Run("disaster", testDisaster)
 	t.Run("scale", testScale)

@@ -30,6 +30,14 @@
 {{- end }}
 {{- end }}
 
+{{- /* 0.4.0 used the release's name under every parent, such as a user's own chart with the name vault. */}}
+{{- if and (ne $name .Release.Name) (not $v.fullnameOverride) }}
+{{- $earlier := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) }}
+{{- if eq (dig "metadata" "labels" "app" "" $earlier) .Release.Name }}
+{{- fail (printf "fullnameOverride: the volume data-%[1]s-0 belongs to a ring named %[1]s; set this value to %[1]s to keep that ring, or to %[2]s to start an empty one" .Release.Name $name) }}
+{{- end }}
+{{- end }}
+
 {{- /* Pods that all get new volumes would bootstrap a second ring beside the one on the remaining volumes. */}}
 {{- $claim := printf "data-%s-%%d" $name }}
 {{- $next := printf $claim (int $v.replicas) }}
