@@ -105,7 +105,10 @@ func TestRelease(t *testing.T) {
 			require.Regexp(t, "^"+platform+` .*-pgo=cmd/chord-plugin/cpu.pprof .*main.version=1.2.3-rc.1 -X 'main.releaseCommit=\w{12}'`, binary)
 
 			doc := filepath.Join(w.dir, name, "usr/share/doc/chord-plugin")
-			for _, file := range []string{"docs/hosts/vault.md", "docs/web-ui.png", "examples/host/main.go", "operations.md", "alerts.yml"} {
+			for _, file := range []string{
+				"docs/hosts/vault.md", "docs/web-ui.png", "docs/overview.svg",
+				"examples/host/main.go", "operations.md", "alerts.yml",
+			} {
 				_, err := os.Stat(filepath.Join(doc, file))
 				require.NoError(t, err)
 			}
