@@ -3,6 +3,7 @@ package chord
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -80,6 +81,45 @@ func BenchmarkTxn3(b *testing.B) {
 		_, err := nodes[0].Txn(ctx, setOps(value, fmt.Sprintf("a/%05d", i%1000), fmt.Sprintf("b/%05d", i%1000), fmt.Sprintf("c/%05d", i%1000)))
 		return err
 	})
+}
+
+// BenchmarkWriteNewKeys runs writers on all members, like the comparison with etcd. Each call creates keys of
+// 64 bytes with values of 256 bytes: one by a put, or several by a transaction.
+func BenchmarkWriteNewKeys(b *testing.B) {
+	for _, bc := range []struct{ writers, keys int }{{64, 1}, {16, 16}} {
+		b.Run(fmt.Sprintf("keys=%d", bc.keys), func(b *testing.B) {
+			nodes := openDiskRing(b)
+			value := make([]byte, 256)
+			text := string(value)
+			write := func(n *Node) error {
+				keys := make([]string, bc.keys)
+				for i := range keys {
+					keys[i] = fmt.Sprintf("new/%016x%044d", rand.Uint64(), 0)
+				}
+				if len(keys) == 1 {
+					_, err := n.Put(context.Background(), keys[0], value, backend.PutOptions{})
+					return err
+				}
+				_, err := n.Txn(context.Background(), setOps(text, keys...))
+				return err
+			}
+			var next atomic.Int64
+			var wg sync.WaitGroup
+			b.ReportAllocs()
+			cpu := cpuTime(b)
+			b.ResetTimer()
+			for w := range bc.writers {
+				wg.Go(func() {
+					for next.Add(1) <= int64(b.N) {
+						assert.NoError(b, write(nodes[w%len(nodes)]))
+					}
+				})
+			}
+			wg.Wait()
+			b.StopTimer()
+			b.ReportMetric(float64((cpuTime(b)-cpu).Microseconds())/float64(b.N), "cpu-µs/op")
+		})
+	}
 }
 
 // BenchmarkTxn25 runs 32 writers on one of five members, with anti-entropy running continuously and with it
