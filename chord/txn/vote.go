@@ -111,7 +111,8 @@ func (c *Coordinator) runOnPeeks(r Registers, v *fetchingVoter, ops []Op) ([]Res
 			continue
 		}
 		refused = nil
-		if votes++; !c.worthAnotherVote(r, b, outcome, votes) {
+		votes++
+		if !worthAnotherVote(outcome, votes) {
 			return nil, needsIntents, yield(r, outcome)
 		}
 		if holders, err = o.tx.refresh(r, b); err != nil && KindOf(err) != Conflict {
@@ -130,7 +131,7 @@ func (tx *Tx) commitByVote(r Registers, v Voter) (map[string]register.Value, end
 		if err == nil && outcome == register.Done {
 			return after, committed, nil
 		}
-		if err != nil || !tx.c.worthAnotherVote(r, b, outcome, votes) {
+		if err != nil || !worthAnotherVote(outcome, votes) {
 			return nil, needsIntents, err
 		}
 		if holders, err = tx.refresh(r, b); err != nil {
@@ -139,13 +140,9 @@ func (tx *Tx) commitByVote(r Registers, v Voter) (map[string]register.Value, end
 	}
 }
 
-// worthAnotherVote reports whether to refresh the keys of b and vote again, after the given number of votes.
-// On a hot key that is held, rivals are already queuing with intents.
-func (c *Coordinator) worthAnotherVote(r Registers, b *register.Batch, outcome register.Outcome, votes int) bool {
-	if outcome == register.Held {
-		return votes < maxVotes && !slices.ContainsFunc(b.Accesses, func(a register.Access) bool { return c.isHot(r, a.Key) })
-	}
-	return votes < maxVotes && outcome == register.Refused
+// worthAnotherVote reports whether to refresh a batch's keys and vote again, after the given number of votes.
+func worthAnotherVote(outcome register.Outcome, votes int) bool {
+	return votes < maxVotes && (outcome == register.Held || outcome == register.Refused)
 }
 
 // vote has the members vote on b, and returns the resulting value of each written key. If b is nil, the
