@@ -41,17 +41,6 @@ func (o *oneShot) checkHolder(op *Op, v *register.Value) (Fault, error) {
 	return 0, nil
 }
 
-// assumedHolder returns the session that ops expect to hold a key, if the read of the key may assume that it
-// is live, and otherwise "". That saves a round trip, and is safe if the commit validates the key and so its
-// holder. If the session has ended, the next attempt makes no assumption.
-func (o *oneShot) assumedHolder(ops []Op, key string) string {
-	i := slices.IndexFunc(ops, func(op Op) bool { return op.Verb == CheckSession && op.Key == key })
-	if i < 0 || o.tx.id.Attempt > 0 || !fitsVote(ops) || slices.ContainsFunc(ops, func(op Op) bool { return op.Key == key && op.Verb.writes() }) {
-		return ""
-	}
-	return ops[i].Session
-}
-
 // inLockDelay reports whether the lock delay of a key's last holder is running. Deleting the key does not
 // end the delay.
 func (o *oneShot) inLockDelay(key string) (bool, error) {

@@ -203,16 +203,10 @@ func (o *oneShot) prefetch(ops []Op) error {
 			keys = append(keys, ops[i].Key)
 		}
 	}
-	assumed := make([]string, len(keys))
-	for i, key := range keys {
-		if assumed[i] = o.assumedHolder(ops, key); assumed[i] != "" {
-			o.tx.readSessions = true
-		}
-	}
 	values := make([]register.Value, len(keys))
 	err := o.r.Each(len(keys), func(i int) error {
 		var err error
-		values[i], err = o.tx.c.readAssuming(o.r, keys[i], assumed[i])
+		values[i], err = o.tx.c.read(o.r, keys[i], true)
 		return err
 	})
 	for i, key := range keys {

@@ -20,19 +20,6 @@ func (c *Coordinator) read(r Registers, key string, wait bool) (register.Value, 
 	return c.visibleValue(r, key, cell, wait)
 }
 
-// readAssuming reads a key for a one-shot transaction. If the given session holds the key, the caller must
-// still check that it is live.
-func (c *Coordinator) readAssuming(r Registers, key, session string) (register.Value, error) {
-	cell, err := r.Read(key)
-	if err != nil {
-		return register.Value{}, unavailable(key, err)
-	}
-	if cell.Intent == nil && cell.Holder() == session {
-		return hostView(&cell), nil
-	}
-	return c.visibleValue(r, key, cell, true)
-}
-
 // Resolve is like Read, for a caller that has just read the key's register.
 func (c *Coordinator) Resolve(r Registers, key string, cell register.Value) (register.Value, error) {
 	return c.visibleValue(r, key, cell, false)

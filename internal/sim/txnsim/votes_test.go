@@ -116,7 +116,7 @@ func TestCallsOfVotes(t *testing.T) {
 			bad := oneShot(txn.Op{Verb: txn.Get, Key: "b"}, set("a", 2))(r, p)
 			return errors.Join(err, bad)
 		}},
-		{"the lock's session is not live at this member", "vrv", func(r *run, p *votePort) error {
+		{"the lock's session is not live at this member", "vrrv", func(r *run, p *votePort) error {
 			p.outcomes = []register.Outcome{register.Refused}
 			return oneShot(checkLock, set("a", 2))(r, p)
 		}},
@@ -124,7 +124,7 @@ func TestCallsOfVotes(t *testing.T) {
 		{"one vote is lost", "vrrv", losing(register.Held)},
 		{"two votes are lost", "vrrvicccc", losing(register.Held, register.Held)},
 		{"no vote is possible", "vicccc", losing(register.NoQuorum)},
-		{"a lock is checked through intents", "vriccrrc", func(r *run, p *votePort) error {
+		{"a lock is checked through intents", "vrriccrrc", func(r *run, p *votePort) error {
 			p.outcomes = []register.Outcome{register.NoQuorum}
 			return oneShot(checkLock, set("a", 2))(r, p)
 		}},
