@@ -36,8 +36,8 @@ type DigestReply struct {
 	Hash []byte
 	// Fences is the member's fence table, sent with the first range.
 	Fences fencing.Table
-	// Changes is the result of Repairer.changeCounter, sent with the first range. Version 0.1.0 leaves it
-	// 0.
+	// Changes is always 0, and keeps its place in the encoding. Versions 0.2.0 and 0.3.0 may skip a comparison
+	// if it has another value.
 	Changes uint64
 }
 
@@ -53,14 +53,12 @@ func (r *Repairer) onDigest(ctx context.Context, req *DigestRequest) (*DigestRep
 	if err != nil {
 		return nil, err
 	}
-	var changes uint64
 	if req.After == "" {
 		id, err := ring.IDFromBytes(req.For)
 		if err != nil {
 			return nil, err
 		}
 		r.noteBegun(st, id)
-		changes = r.changeCounter(id)
 		if barrier.Holds(barrier.RepairFences) {
 			if err := r.fencing.MergeTable(req.Fences); err != nil {
 				return nil, err
@@ -69,16 +67,5 @@ func (r *Repairer) onDigest(ctx context.Context, req *DigestRequest) (*DigestRep
 	}
 	d := antientropy.NewDigest()
 	d.Add(page.Copies)
-	return &DigestReply{Next: page.Next, More: page.More, Hash: d.Sum(), Fences: page.Fences, Changes: changes}, nil
-}
-
-// changeCounter returns a number that changes whenever this member writes a cell, or 0 if a comparison with the
-// given member is needed regardless of writes. Versions 0.2.0 and 0.3.0 use it to skip comparisons.
-func (r *Repairer) changeCounter(id ring.ID) uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if p := r.pairs[id]; p == nil || p.behind || r.sawDead || r.fencing.SawDead() {
-		return 0
-	}
-	return r.core.Store.Counter()
+	return &DigestReply{Next: page.Next, More: page.More, Hash: d.Sum(), Fences: page.Fences}, nil
 }
