@@ -85,8 +85,6 @@ type Store struct {
 	// fence is the fence that every write carries. registered is set if the host chose it.
 	fence      backend.Fence
 	registered bool
-	// queuedLists are the shared listings that have yet to start, and runningLists those in progress.
-	queuedLists, runningLists map[backend.ListQuery]*sharedList
 }
 
 // Open opens the backend that a storage stanza describes. The stanza may contain the keys that Keys returns
@@ -151,8 +149,7 @@ func New(b backend.Backend, config map[string]string, logger hclog.Logger) (*Sto
 }
 
 func newStore(st *stanza, b backend.Backend, logger hclog.Logger) *Store {
-	s := &Store{stanza: st, log: logger, capabilities: backend.CapabilitiesOf(b), limits: b.Limits(), current: b, changed: make(chan struct{}), ringQuery: make(chan struct{}, 1),
-		queuedLists: map[backend.ListQuery]*sharedList{}, runningLists: map[backend.ListQuery]*sharedList{}}
+	s := &Store{stanza: st, log: logger, capabilities: backend.CapabilitiesOf(b), limits: b.Limits(), current: b, changed: make(chan struct{}), ringQuery: make(chan struct{}, 1)}
 	if !st.given["lock_delay"] && !s.capabilities.Has(backend.CanFence) {
 		st.lockDelay = backend.DefaultLockDelay
 	}
