@@ -42,11 +42,15 @@ const (
 // Follow returns once it cannot miss a change, or when the store is closed, and continues in the
 // background. It uses the storage's change feed. While the storage has none, Follow keeps the names of all
 // keys in memory, and names them all after each change, at most once a second.
+//
+// Deprecated: Use [Store.FollowAsStandby], or [Store.ReadLocally] in place of a cache.
 func (s *Store) Follow(changed func(keys ...string)) { s.FollowOutages(changed, changed) }
 
 // FollowOutages is Follow for a host that treats an outage differently from a change. Keys that are named
 // only because Follow cannot tell what changed go to unverified. If one of them turns out to have changed,
 // it also goes to changed. The two are never called concurrently.
+//
+// Deprecated: Use [Store.FollowAsStandby], or [Store.ReadLocally] in place of a cache.
 func (s *Store) FollowOutages(changed, unverified func(keys ...string)) {
 	v := newInvalidator(s, StandbyOptions{Changed: changed, Unverified: unverified}, false)
 	s.addInvalidator(v)

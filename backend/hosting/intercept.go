@@ -20,6 +20,8 @@ const maxInterceptors = 256
 //
 // The caller must still detect the writes that bypass the active server, a write that takes effect after it
 // has failed with UnknownOutcome, and those of a successor that this host has not noticed yet.
+//
+// Deprecated: Read in a [Tx], whose view needs no protection from writes.
 func (s *Store) InterceptWrites(prefix string, before func(context.Context)) (stop func(), ok bool) {
 	return s.writes.intercept(prefix, before)
 }

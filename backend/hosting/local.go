@@ -148,6 +148,8 @@ func (s *Store) catchUp(ctx context.Context) bool {
 //
 // The entry reflects all of this store's writes. Any other write can go unnoticed until the change feed
 // reports it, for at most five seconds.
+//
+// Deprecated: Use [Store.Get], which reads from the mirror when it can.
 func (s *Store) Cached(key string) (e *backend.Entry, ok bool) {
 	view := s.view(s.closeCtx)
 	if view == nil || !s.isActive() {

@@ -125,6 +125,8 @@ func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 // Expect makes Commit validate a read that the caller made before the transaction began: e is the entry of
 // key, or nil if the key was missing. Call it before any other method, do not modify e afterwards, and do not
 // Get the key.
+//
+// Deprecated: Read the key with [Tx.Get], which Commit validates too.
 func (t *Tx) Expect(key string, e *backend.Entry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

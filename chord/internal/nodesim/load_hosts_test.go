@@ -136,6 +136,7 @@ func (t *listTxn) hosted(ctx context.Context, s *hosting.Store) error {
 // cache keeps the lengths of lists until the store names their keys, and checks that none stays stale.
 func (h *hosts) cache(p *process, s *hosting.Store, server *crew) {
 	lengths, named, staleSince := map[string]int{}, map[string]int{}, map[string]time.Duration{}
+	//lint:ignore SA1019 Follow is released, so it must keep working.
 	s.Follow(func(keys ...string) {
 		for _, key := range keys {
 			named[key]++
