@@ -18,6 +18,12 @@ const (
 	cellCacheStripes = 16
 )
 
+// keyBytes holds a key for one call to the cache. It stays on the stack, whereas converting a string of more
+// than 32 bytes allocates.
+type keyBytes [256]byte
+
+func (b *keyBytes) of(key string) []byte { return append(b[:0], key...) }
+
 // cellCache caches recently written and recently read cells. A key's owner loads its cell at every step of
 // a change, and each load would otherwise search all of Pebble's levels. Cells are stored encoded, and an
 // empty entry records that the key has no cell.
@@ -57,7 +63,8 @@ func (r *cellCache) stripe(key string) *cacheStripe {
 // cachedCell looks up a key in the cache. known reports a cache hit, and exists reports whether the key has
 // a cell, of which cell is a copy. An undecodable cell fails the store.
 func (s *Store) cachedCell(key string) (cell register.Cell, exists, known bool, err error) {
-	b, known := s.cache.cells.HasGet(nil, []byte(key))
+	var k keyBytes
+	b, known := s.cache.cells.HasGet(nil, k.of(key))
 	if len(b) == 0 {
 		return cell, false, known, nil
 	}
@@ -82,7 +89,8 @@ func (r *cellCache) fill(key string, cell []byte, writes uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.writes == writes && len(cell) <= maxCachedCell {
-		r.cells.Set([]byte(key), cell)
+		var k keyBytes
+		r.cells.Set(k.of(key), cell)
 	}
 }
 
@@ -99,6 +107,7 @@ func (r *cellCache) versions() (writes [cellCacheStripes]uint64) {
 
 // update caches the cells of a written batch. It encodes them in scratch, which it returns.
 func (r *cellCache) update(batch []request, scratch []byte) []byte {
+	var k keyBytes
 	for i := range batch {
 		for j := range batch[i].writes {
 			w := &batch[i].writes[j]
@@ -113,9 +122,9 @@ func (r *cellCache) update(batch []request, scratch []byte) []byte {
 				scratch = register.AppendCell(scratch, &w.Cell)
 			}
 			if kept && len(scratch) <= maxCachedCell {
-				r.cells.Set([]byte(w.Key), scratch)
+				r.cells.Set(k.of(w.Key), scratch)
 			} else {
-				r.cells.Del([]byte(w.Key))
+				r.cells.Del(k.of(w.Key))
 			}
 			p.mu.Unlock()
 		}
