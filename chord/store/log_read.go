@@ -114,6 +114,16 @@ type logReader struct {
 	examined, bytes int
 }
 
+// reserve makes room for the changes up to end, if all are wanted. Growing a long page step by step would
+// allocate five times its size, while the committer waits for the tail's lock.
+func (r *logReader) reserve(end uint64) {
+	if r.opts.Match != nil {
+		return
+	}
+	room := min(r.opts.Limit, maxLogExamined) - len(r.page.Entries)
+	r.page.Entries = slices.Grow(r.page.Entries, int(min(end-r.page.Next.Number, uint64(room))))
+}
+
 // add moves the page past the next change. If the page is full, it sets More instead and returns false.
 func (r *logReader) add(c change) bool {
 	wanted := !c.drop && (r.opts.Match == nil || r.opts.Match(c.key))
@@ -148,6 +158,7 @@ func (l *changeLog) readTail(r *logReader) (end uint64, done bool, err error) {
 		// The position is at the end of a boot. It is not at the end of the log, which the tail covers.
 		*at = LogPosition{Log: l.segments[i+1].log, Number: l.segments[i+1].start}
 	}
+	r.reserve(l.counter)
 	for at.Number < l.counter {
 		if !r.add(*l.at(at.Number + 1)) {
 			break
@@ -183,6 +194,7 @@ func (l *changeLog) isOnDisk(p LogPosition) bool {
 
 // readLogRows reads from disk until the page is full or has reached end, which must be in the same segment.
 func (s *Store) readLogRows(ctx context.Context, r *logReader, end uint64) error {
+	r.reserve(end)
 	at := &r.page.Next
 	err := s.walkRows(ctx, nil, logKey(at.Number+1), logKey(end+1), func(it *pebble.Iterator) (bool, error) {
 		row, err := readLogRow(it)
