@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
@@ -53,7 +54,7 @@ type WrittenRequest struct {
 	Since Checkpoint
 }
 
-// WrittenReply lists the keys that the member has written between Since and Now, if Known is set.
+// WrittenReply lists the keys that the member has written between Since and Now, in order, if Known is set.
 type WrittenReply struct {
 	Since Checkpoint
 	Now   Version
@@ -104,6 +105,7 @@ func (r *Repairer) written(ctx context.Context, st *core.RingState, with ring.ID
 	if err != nil || page.More {
 		return nil, false
 	}
+	keys = slices.Grow(keys, len(page.Entries))
 	for _, e := range page.Entries {
 		keys = append(keys, e.Key)
 	}
@@ -131,9 +133,7 @@ func (r *Repairer) planComparison(env compareEnv, p *pair, returns int) (plan, e
 	next := plan{start: Checkpoint{Initiator: r.version(), Partner: theirs.Now}}
 	if theirs.Known && (was.behind || time.Now().Before(was.fullDue)) {
 		if mine, known := r.written(env.ctx, env.st, env.partner.ID, theirs.Since.Initiator, next.start.Initiator); known {
-			keys := append(mine, theirs.Keys...)
-			slices.Sort(keys)
-			next.partial, next.keys = true, slices.Compact(keys)
+			next.partial, next.keys = true, union(mine, theirs.Keys)
 		}
 	}
 	r.mu.Lock()
@@ -143,6 +143,23 @@ func (r *Repairer) planComparison(env compareEnv, p *pair, returns int) (plan, e
 	}
 	p.plan, p.fullDue = next, was.fullDue
 	return next, nil
+}
+
+// union merges two sorted sets of keys. Both members have usually written the same keys, so it takes one
+// comparison for each.
+func union(a, b []string) []string {
+	keys := slices.Grow([]string(nil), max(len(a), len(b)))
+	for len(a) > 0 && len(b) > 0 {
+		switch order := strings.Compare(a[0], b[0]); {
+		case order < 0:
+			keys, a = append(keys, a[0]), a[1:]
+		case order > 0:
+			keys, b = append(keys, b[0]), b[1:]
+		default:
+			keys, a, b = append(keys, a[0]), a[1:], b[1:]
+		}
+	}
+	return append(append(keys, a...), b...)
 }
 
 // estimateCells returns about how many cells this member has, or 0 if it cannot tell.

@@ -84,3 +84,15 @@ func testComparisonsFollowTheChanges(t *testing.T) {
 	b.fencing.Vouched(&register.Cell{Value: register.Value{Tags: []register.Tag{{Fence: register.Fence{Key: "lock", Token: 1}}}}})
 	require.False(t, turn().partial, "b saw a dead write")
 }
+
+func TestUnion(t *testing.T) {
+	for _, tc := range []struct{ a, b, want []string }{
+		{nil, nil, nil},
+		{[]string{"a"}, nil, []string{"a"}},
+		{[]string{"a", "b"}, []string{"a", "b"}, []string{"a", "b"}},
+		{[]string{"a", "c", "d"}, []string{"b", "c", "e", "f"}, []string{"a", "b", "c", "d", "e", "f"}},
+	} {
+		require.Equal(t, tc.want, union(tc.a, tc.b))
+		require.Equal(t, tc.want, union(tc.b, tc.a))
+	}
+}
