@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
@@ -76,9 +77,9 @@ func readCore[T any](ctx context.Context, s *Store, key string, patience time.Du
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watching.Go(func() {
-		sleep(ctx, patience)
+		_ = sleep.For(ctx, patience)
 		for ctx.Err() == nil && s.lastResort() == nil {
-			sleep(ctx, outageReadTimeout)
+			_ = sleep.For(ctx, outageReadTimeout)
 		}
 		cancel()
 	})

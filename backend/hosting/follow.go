@@ -8,6 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -101,7 +102,7 @@ func (f *follower) run(ctx context.Context) {
 			continue
 		}
 		f.host.Failed(err)
-		sleep(ctx, retry)
+		_ = sleep.For(ctx, retry)
 		retry = min(2*retry, maxRetryPause)
 	}
 }
@@ -197,7 +198,7 @@ func (f *follower) next(ctx context.Context) error {
 	}
 	f.confirmed = began
 	f.host.Confirm(began)
-	sleep(ctx, batchPause)
+	_ = sleep.For(ctx, batchPause)
 	return nil
 }
 
@@ -209,14 +210,4 @@ func (s *Store) changes(ctx context.Context, q backend.ChangesQuery) (*backend.C
 		}
 		return b.(backend.ChangeFeed).Changes(ctx, q)
 	})
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 // A record collects the keys that a follower reported, and its store's log.
@@ -117,7 +118,7 @@ func (f *faulty) Get(ctx context.Context, key string, opts backend.GetOptions) (
 	f.gets.Add(1)
 	e, err := f.Store.Get(ctx, key, opts)
 	if delay := time.Duration(f.getDelay.Load()); delay > 0 {
-		sleep(ctx, delay)
+		_ = sleep.For(ctx, delay)
 	}
 	if ctx.Err() != nil {
 		return nil, backend.Errorf(backend.NoQuorum, key, "too few members: %w", ctx.Err())

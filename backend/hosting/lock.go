@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
@@ -249,7 +250,7 @@ func (l *Lock) awaitLock(ctx context.Context, locker backend.Locker) (backend.Lo
 			logged = time.Now()
 			l.s.log.Warn("could not acquire the lock; retrying with a new session", "key", l.key, "error", err)
 		}
-		sleep(ctx, pause)
+		_ = sleep.For(ctx, pause)
 	}
 }
 

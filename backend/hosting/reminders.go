@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -102,8 +104,8 @@ func (v *invalidator) awaitDropped(ctx context.Context) {
 		v.mu.Unlock()
 		if waiting = waiting && time.Since(began) < maxLag; waiting {
 			v.flushSoon()
-			sleep(ctx, firstNudge)
+			_ = sleep.For(ctx, firstNudge)
 		}
 	}
-	sleep(ctx, dropTime)
+	_ = sleep.For(ctx, dropTime)
 }

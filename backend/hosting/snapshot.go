@@ -6,6 +6,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 // minListBackoff and maxListBackoff bound the exponential backoff between attempts at a listing.
@@ -32,8 +33,7 @@ func (s *Store) Snapshot(ctx context.Context, q backend.ListQuery) (*backend.Lis
 		default:
 			return hostkeys.Hide(result), err // Older nodes and other plugins list the journal.
 		}
-		sleep(ctx, pause)
-		if ctx.Err() != nil {
+		if sleep.For(ctx, pause) != nil {
 			return nil, backend.WithContextError(ctx, err)
 		}
 	}

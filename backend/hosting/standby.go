@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -92,7 +93,7 @@ func (b *Standby) CanForward() bool { return b.canForward.Load() }
 // probeReads keeps canForward up to date until ctx ends. It reads only during an outage and just before one, so
 // that the first refused requests are forwarded too.
 func (b *Standby) probeReads(ctx context.Context) {
-	for ; ctx.Err() == nil; sleep(ctx, readProbeInterval) {
+	for ; ctx.Err() == nil; _ = sleep.For(ctx, readProbeInterval) {
 		if b.v.currentFor(2*readProbeInterval) || b.v.ignored() {
 			b.canForward.Store(false)
 			continue

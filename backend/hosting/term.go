@@ -8,6 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
@@ -176,8 +177,7 @@ func retry[T any](ctx context.Context, call func(context.Context) (T, error)) (T
 		if !isTransient(err) {
 			return v, err
 		}
-		sleep(ctx, pause)
-		if ctx.Err() != nil {
+		if sleep.For(ctx, pause) != nil {
 			return v, backend.WithContextError(ctx, err)
 		}
 	}

@@ -3,6 +3,8 @@ package core
 import (
 	"context"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 // Polling intervals of a node's background loops. The loops align their timers with package tick.
@@ -23,16 +25,7 @@ const InspectTimeout = 2 * time.Second
 const PageTimeout = 10 * time.Second
 
 // Sleep waits for d. If ctx ends first, it returns the context's error.
-func Sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) error { return sleep.For(ctx, d) }
 
 // WithDeadline ensures that ctx has a deadline, which calls over the mesh require.
 func WithDeadline(ctx context.Context) (context.Context, context.CancelFunc) {

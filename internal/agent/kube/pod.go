@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -214,7 +215,7 @@ func (p *Pod) Stop(ctx context.Context, m Member) {
 		replicas, err = p.Replicas(ctx)
 	}
 	if allStop := err == nil && replicas == 0; !allStop && m.Health().RingID != "" {
-		sleep(ctx, drainTime-time.Since(began))
+		_ = sleep.For(ctx, drainTime-time.Since(began))
 	}
 	if err != nil {
 		p.Log.Warn("keeping this member's place in the ring", "because", err)
@@ -248,13 +249,5 @@ func (p *Pod) Stop(ctx context.Context, m Member) {
 
 // pause waits for pollInterval, and reports whether ctx is still live.
 func pause(ctx context.Context) bool {
-	sleep(ctx, pollInterval)
-	return ctx.Err() == nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
+	return sleep.For(ctx, pollInterval) == nil
 }

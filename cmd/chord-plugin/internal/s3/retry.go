@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -50,7 +52,7 @@ func (f *folder) retry(ctx context.Context, send func() error) error {
 			firstFailure = time.Now()
 		}
 		wait := pause/2 + rand.N(pause/2)
-		if !f.worthRetrying(fault, time.Since(firstFailure)) || !sleep(ctx, wait) {
+		if !f.worthRetrying(fault, time.Since(firstFailure)) || !backOff(ctx, wait) {
 			return cmp.Or(ctx.Err(), err)
 		}
 		pause = min(2*pause, maxPause)
@@ -79,17 +81,12 @@ func (f *folder) worthRetrying(fault fault, failingFor time.Duration) bool {
 	return fault != noCredentials && failingFor < firstContactTime
 }
 
-// sleep reports whether it has slept. It does not sleep past a deadline, whose error would hide the server's.
-func sleep(ctx context.Context, d time.Duration) bool {
+// backOff reports whether it has slept. It does not sleep past a deadline, whose error would hide the server's.
+func backOff(ctx context.Context, d time.Duration) bool {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*d {
 		return false
 	}
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, d) == nil
 }
 
 // responseOf returns the server's error, or the zero value if err is of another kind.
