@@ -13,8 +13,8 @@ BENCH     ?= .
 BENCHTIME ?= 200ms
 
 BIN     := bin/chord-plugin
-PROFILE := cmd/chord-plugin/cpu.pprof
-PGO     ?= $(PROFILE)
+PROFILE := bin/cpu.pprof
+PGO     ?= off
 
 BENCHSTAT   := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
@@ -39,10 +39,6 @@ help:
 ##@ Build and run
 
 .PHONY: build run vault-demo package release generate clean
-
-# A build with the profile compiles everything again, because it cannot share the
-# cache with the tests and the other programs.
-run test profile: PGO = off
 
 # Like a release, these builds have neither cgo nor debug information. The tests thus
 # cover the code that is released, and the first run compiles faster. .ci/run uses
@@ -231,8 +227,6 @@ upgrade-test: build $(addprefix bin/released/,$(VERSIONS)) ## Test rolling upgra
 	fi; \
 	INTEGRATION_BINARY=$(abspath $(BIN)) $(GOTEST) -count 1 -timeout 5m -v -run TestUpgrade ./integration
 
-# The release is built without the profile, so this checkout is too.
-regress: PGO = off
 regress: build bench-program bin/released/$(RELEASE) ## Fail if this checkout serves less or costs more than the last release, or than RELEASE (ARGS=-short)
 	@if [ -f bin/released/$(RELEASE) ]; then bin/bench regress -bin $(BIN) -base bin/released/$(RELEASE) $(ARGS); \
 	else echo "nothing was compared; run git fetch --unshallow"; fi
@@ -346,6 +340,6 @@ bench-test:
 # The earlier name of bench-test.
 peers-test: bench-test
 
-profile: build bench-program ## Regenerate the CPU profile for profile-guided optimization, after a change to a hot path
+profile: build bench-program ## Write a CPU profile of members under load to bin/cpu.pprof
 	@bin/bench peers -bin $(BIN) -profile $(PROFILE) -systems ring-http,ring-plugin -rounds 1 -slice 5s \
 		-workloads put-1,put-64,get-1,get-64,names-64,counter,locked-64,txn-2,txn-16,put-64-of-5,get-64-of-5,new,names-many

@@ -12,7 +12,7 @@ import (
 	"github.com/google/pprof/profile"
 )
 
-// profiler collects CPU profiles of members for profile-guided optimization. See `make profile`.
+// profiler collects CPU profiles of members. See `make profile`.
 type profiler struct{ parts []*profile.Profile }
 
 // begin starts profiling one member of s for about d, if s supports it. The returned function waits for the

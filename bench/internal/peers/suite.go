@@ -44,7 +44,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	workloads := flags.String("workloads", "", "comma-separated `workloads` to run (default "+strings.Join(workloadNames(), ",")+")")
 	pagePath := flags.String("page", "", "Markdown `file` to write the results into")
 	summary := flags.String("summary", "", "Markdown `file` to write only the headline table into")
-	profile := flags.String("profile", "", "write a CPU profile of the ring's members to this `file`, for profile-guided optimization")
+	profile := flags.String("profile", "", "write a CPU profile of the ring's members to this `file`")
 	commit := flags.String("commit", "", "`commit` to name in the results")
 	return func(ctx context.Context, out io.Writer) error {
 		if err := b.configure(*systems, *workloads); err != nil {

@@ -61,21 +61,19 @@ func TestSuite(t *testing.T) {
 	}
 }
 
-// The profile is checked in, so it must not reveal paths from the machine that recorded it.
+// A profile may be shared, so it must not reveal paths from the machine that recorded it.
 func TestProfile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cpu.pprof")
 	args := []string{"-bin", binary, "-rounds", "1", "-slice", "1s", "-scale", "0.01", "-workloads", "get-64", "-profile", path}
 	require.NoError(t, Suite.Run(t.Context(), append(args, "-systems", "ring-http,ring-plugin"), &bytes.Buffer{}))
-	for _, path := range []string{path, "../../../cmd/chord-plugin/cpu.pprof"} {
-		b, err := os.ReadFile(path)
-		require.NoError(t, err)
-		p, err := profile.ParseData(b)
-		require.NoError(t, err)
-		text := p.String()
-		require.Regexp(t, `/httpapi[./]`, text)
-		require.Contains(t, text, "/plugin.")
-		require.NotRegexp(t, `\s/\w|\.go:`, text)
-	}
+	b, err := os.ReadFile(path)
+	require.NoError(t, err)
+	p, err := profile.ParseData(b)
+	require.NoError(t, err)
+	text := p.String()
+	require.Regexp(t, `/httpapi[./]`, text)
+	require.Contains(t, text, "/plugin.")
+	require.NotRegexp(t, `\s/\w|\.go:`, text)
 }
 
 func TestInvalidFlags(t *testing.T) {

@@ -39,7 +39,7 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 	flags.IntVar(&cfg.Secrets, "secrets", 5000, "number of secrets")
 	flags.DurationVar(&cfg.Time, "time", 5*time.Second, "duration of each measurement in a round")
 	flags.DurationVar(&cfg.Delay, "delay", 0, "one-way delay between the servers (Linux only)")
-	flags.StringVar(&cfg.Plugin, "bin", "", "`path` of the chord-plugin binary (default: build one, without profile-guided optimization)")
+	flags.StringVar(&cfg.Plugin, "bin", "", "`path` of the chord-plugin binary (default: build one)")
 	flags.StringVar(&cfg.Vault, "server", "", "`path` of a Vault or OpenBao binary to measure (default: build Vault 1.14.2 with the adapter)")
 	flags.StringVar(&cfg.Storages, "storages", "", "comma-separated `list` of raft, adapter, stock (Consul's API) and socket (default: the first three, or raft,stock with -server)")
 	flags.StringVar(&cfg.Workloads, "workloads", "writes,reads", "comma-separated `list` of serial-writes, writes, busy-writes, reads, v1-writes, certificates, serial-logins, logins and lists, or all")

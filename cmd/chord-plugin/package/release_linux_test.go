@@ -102,7 +102,7 @@ func TestRelease(t *testing.T) {
 		for _, platform := range []string{"linux/amd64", "darwin/arm64"} {
 			name := "chord-plugin-1.2.3-rc.1-" + strings.ReplaceAll(platform, "/", "-")
 			binary := w.run(t, `tar -xzf "$1/$2.tar.gz"; cat "$2/usr/bin/chord-plugin"`, release, name)
-			require.Regexp(t, "^"+platform+` .*-pgo=cmd/chord-plugin/cpu.pprof .*main.version=1.2.3-rc.1 -X 'main.releaseCommit=\w{12}'`, binary)
+			require.Regexp(t, "^"+platform+` .*-pgo=off .*main.version=1.2.3-rc.1 -X 'main.releaseCommit=\w{12}'`, binary)
 
 			doc := filepath.Join(w.dir, name, "usr/share/doc/chord-plugin")
 			for _, file := range []string{
