@@ -219,8 +219,8 @@ func (s *Store) commitLoop() {
 		}
 		clear(batch)
 		clear(barriers)
-		s.throttle(uint64(written))
-		s.awaitCompactions(uint64(written))
+		s.compactor.throttle(uint64(written))
+		s.compactor.awaitCompactions(uint64(written))
 	}
 }
 
@@ -346,13 +346,13 @@ func (s *Store) writeBatch(batch []request, scratch []byte) ([]byte, error) {
 				}
 			} else if scratch = appendCellKey(scratch[:0], w.Key); w.Drop {
 				if err = b.Delete(scratch, nil); err == nil {
-					err = errors.Join(s.updateFenced(b, w.Key, nil), s.recordGarbage(w.Key, 0))
+					err = errors.Join(s.updateFenced(b, w.Key, nil), s.compactor.recordGarbage(w.Key, 0))
 				}
 			} else {
 				cells++
 				before := b.Len()
 				if scratch, err = setCell(b, scratch, w.Cell); err == nil {
-					err = errors.Join(s.recordGarbage(w.Key, b.Len()-before), addIndexRows(b, w.Key, &w.Cell.Value), s.updateFenced(b, w.Key, &w.Cell))
+					err = errors.Join(s.compactor.recordGarbage(w.Key, b.Len()-before), addIndexRows(b, w.Key, &w.Cell.Value), s.updateFenced(b, w.Key, &w.Cell))
 				}
 			}
 			if err == nil {

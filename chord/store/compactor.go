@@ -33,7 +33,9 @@ const (
 	exhaustedBelow   = 2 * memTableBytes // of usable space, on a large disk
 )
 
+// compactor frees the disk space of a store, keeps its reserve, and slows its writes when either falls behind.
 type compactor struct {
+	store   *Store
 	garbage garbage
 	turn    chan struct{} // holds a token while a step runs
 	wake    chan struct{}
@@ -44,44 +46,45 @@ type compactor struct {
 	unchecked                            uint64 // bytes written since it last looked at L0
 }
 
-func (c *compactor) init() {
+func (c *compactor) init(s *Store) {
+	c.store = s
 	c.turn, c.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 }
 
 // compactInBackground runs until the store is closed or has failed.
-func (s *Store) compactInBackground() {
-	defer s.wg.Done()
+func (c *compactor) compactInBackground() {
+	defer c.store.wg.Done()
 	nextLazy := time.Now().Add(lazyInterval)
 	var nextFullPass time.Time
 	for {
 		select {
 		case <-tick.Next(eagerInterval):
-		case <-s.compactor.wake:
-		case <-s.running.Done():
+		case <-c.wake:
+		case <-c.store.running.Done():
 			return
 		}
 		var space Space
-		if s.volume.known() {
-			space = s.volume.measure()
+		if c.store.volume.known() {
+			space = c.store.volume.measure()
 		}
 		var err error
 		switch now := time.Now(); {
-		case space.Full() && now.After(nextFullPass) && !s.HasCuts():
+		case space.Full() && now.After(nextFullPass) && !c.store.HasCuts():
 			// A full pass also finds garbage that has no sample, for example after a restart.
-			err = s.compactAll(s.running)
+			err = c.compactAll(c.store.running)
 			nextFullPass = time.Now().Add(fullPassInterval)
 		case space.low():
-			err = s.collect(s.running, eagerRatio, nil)
+			err = c.collect(c.store.running, eagerRatio, nil)
 		case now.After(nextLazy):
-			err = s.collect(s.running, lazyRatio, nil)
+			err = c.collect(c.store.running, lazyRatio, nil)
 			nextLazy = time.Now().Add(lazyInterval)
 		}
 		if errors.Is(err, ErrNoSpace) { // damage and failures are reported elsewhere
-			s.log.Warn("not enough disk space for a compaction; delete more keys, remove other files or enlarge the disk", "dir", s.dir.path)
+			c.store.log.Warn("not enough disk space for a compaction; delete more keys, remove other files or enlarge the disk", "dir", c.store.dir.path)
 			nextFullPass = time.Now().Add(fullPassRetry)
 		}
-		s.resizeReserve()
-		s.checkExhaustion()
+		c.resizeReserve()
+		c.checkExhaustion()
 	}
 }
 
@@ -89,18 +92,17 @@ func (s *Store) compactInBackground() {
 //
 // Pebble can do that too, but would also wait for the compaction of a damaged table, and so stop the member and the
 // repair. Here, the reads of a damaged member only become slower.
-func (s *Store) awaitCompactions(written uint64) {
-	c := &s.compactor
+func (c *compactor) awaitCompactions(written uint64) {
 	c.unchecked += written
-	if c.unchecked < s.opts.memTable/2 {
+	if c.unchecked < c.store.opts.memTable/2 {
 		return
 	}
 	c.unchecked = 0
 	lagging := func() bool {
-		return s.running.Err() == nil && !s.Damaged() && s.db.Metrics().Levels[0].Sublevels >= stopWritesL0
+		return c.store.running.Err() == nil && !c.store.Damaged() && c.store.db.Metrics().Levels[0].Sublevels >= stopWritesL0
 	}
 	if lagging() {
-		s.reportStall("too many tables await a compaction")
+		c.store.reportStall("too many tables await a compaction")
 	}
 	for lagging() {
 		<-time.After(stallPoll)
@@ -114,38 +116,37 @@ func (s *Store) reportStall(reason string) {
 
 // throttle blocks if writes are consuming the last free space faster than the compactor frees it. The
 // committer calls it after each batch.
-func (s *Store) throttle(written uint64) {
-	c := &s.compactor
-	if c.unmeasured += written; c.unmeasured < measureEvery || !s.volume.known() {
+func (c *compactor) throttle(written uint64) {
+	if c.unmeasured += written; c.unmeasured < measureEvery || !c.store.volume.known() {
 		return
 	}
 	written, c.unmeasured = c.unmeasured, 0
-	space := s.volume.measure()
+	space := c.store.volume.measure()
 	if !space.low() {
 		c.unannounced, c.uncollected = 0, 0
 		return
 	}
-	if c.unannounced += written; c.unannounced >= s.opts.memTable {
+	if c.unannounced += written; c.unannounced >= c.store.opts.memTable {
 		c.unannounced = 0
 		notify(c.wake)
 	}
-	if c.uncollected += written; space.critical() && c.uncollected >= s.volume.usable(space)/4 {
-		s.metrics.count("stalls")
-		if s.freeSpace(maxThrottle) {
+	if c.uncollected += written; space.critical() && c.uncollected >= c.store.volume.usable(space)/4 {
+		c.store.metrics.count("stalls")
+		if c.freeSpace(maxThrottle) {
 			c.uncollected = 0
 		}
 	}
-	s.checkExhaustion()
+	c.checkExhaustion()
 }
 
 // freeSpace runs steps until space is no longer critical or no garbage is known, and then returns true. It
 // starts no new step after limit, because small deletes and reads also wait for the committer, and a member
 // whose committer is blocked reports a stalled disk.
-func (s *Store) freeSpace(limit time.Duration) (done bool) {
+func (c *compactor) freeSpace(limit time.Duration) (done bool) {
 	start, first, done := time.Now(), true, true
 	// After ErrNoSpace, Exhausted stops the large writes. The next batch reports any other error.
-	_ = s.collect(s.running, anyGarbage, func() bool {
-		if !s.volume.measure().critical() {
+	_ = c.collect(c.store.running, anyGarbage, func() bool {
+		if !c.store.volume.measure().critical() {
 			return true
 		}
 		done, first = first || time.Since(start) < limit, false
@@ -155,27 +156,27 @@ func (s *Store) freeSpace(limit time.Duration) (done bool) {
 }
 
 // checkExhaustion updates what Exhausted reports.
-func (s *Store) checkExhaustion() {
-	if s.acquire() == nil {
-		defer s.release()
-		s.updateExhaustion()
+func (c *compactor) checkExhaustion() {
+	if c.store.acquire() == nil {
+		defer c.store.release()
+		c.updateExhaustion()
 	}
 }
 
 // updateExhaustion is checkExhaustion for a caller that already holds dbMu.
-func (s *Store) updateExhaustion() {
-	if !s.volume.known() {
+func (c *compactor) updateExhaustion() {
+	if !c.store.volume.known() {
 		return
 	}
-	space := s.volume.measure()
+	space := c.store.volume.measure()
 	if !space.Full() {
-		s.volume.exhausted.Store(false)
+		c.store.volume.exhausted.Store(false)
 		return
 	}
-	m := s.db.Metrics()
+	m := c.store.db.Metrics()
 	// A compaction that is running or has just ended will release space.
-	usable := s.volume.usable(space) + uint64(max(m.Compact.InProgressBytes, 0)) + m.Table.ObsoleteSize
+	usable := c.store.volume.usable(space) + uint64(max(m.Compact.InProgressBytes, 0)) + m.Table.ObsoleteSize
 	// Data in the WAL has yet to be flushed. Queued data has to be both logged and flushed.
-	owed := m.WAL.Size + 2*s.commits.queuedBytes()
-	s.volume.exhausted.Store(usable < s.volume.atOpen.scale(exhaustedBelow)+owed)
+	owed := m.WAL.Size + 2*c.store.commits.queuedBytes()
+	c.store.volume.exhausted.Store(usable < c.store.volume.atOpen.scale(exhaustedBelow)+owed)
 }

@@ -92,19 +92,19 @@ func (g *garbage) clear(r keyRange) {
 // recordGarbage records the garbage that a new row of newSize bytes leaves and that Pebble would not
 // collect in time. With space to spare, that is the amount by which the row shrinks. With little
 // space, it is the whole old row. Only the committer calls it, before it applies the batch.
-func (s *Store) recordGarbage(key string, newSize int) error {
-	if s.Space().low() {
+func (c *compactor) recordGarbage(key string, newSize int) error {
+	if c.store.Space().low() {
 		newSize = 0
 	} else if newSize >= largeCell {
 		return nil // this saves a lookup for each large put
 	}
-	g := &s.compactor.garbage
+	g := &c.garbage
 	g.row = appendCellKey(g.row[:0], key)
 	var cached bool
-	g.cell, cached = s.cache.cells.HasGet(g.cell[:0], g.row[1:])
+	g.cell, cached = c.store.cache.cells.HasGet(g.cell[:0], g.row[1:])
 	oldSize := len(g.cell)
 	if !cached {
-		if _, err := s.lookup(g.row, func(cell []byte) error { oldSize = len(cell); return nil }); err != nil {
+		if _, err := c.store.lookup(g.row, func(cell []byte) error { oldSize = len(cell); return nil }); err != nil {
 			return unlessUnreadable(err)
 		}
 	}

@@ -33,12 +33,12 @@ type keyRange struct {
 }
 
 // ranges divides all keys into steps.
-func (s *Store) ranges() ([]keyRange, error) {
-	if err := s.acquire(); err != nil {
+func (c *compactor) ranges() ([]keyRange, error) {
+	if err := c.store.acquire(); err != nil {
 		return nil, err
 	}
-	defer s.release()
-	levels, err := s.db.SSTables()
+	defer c.store.release()
+	levels, err := c.store.db.SSTables()
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s *Store) ranges() ([]keyRange, error) {
 	var ranges []keyRange
 	r := keyRange{start: "\x00", end: "\xff"} // every key begins with a letter
 	for _, t := range tables {
-		if r.bytes >= s.volume.atOpen.scale(stepBytes) && t.start > r.start {
+		if r.bytes >= c.store.volume.atOpen.scale(stepBytes) && t.start > r.start {
 			ranges = append(ranges, keyRange{r.start, t.start, r.bytes})
 			r.start, r.bytes = t.start, 0
 		}
@@ -66,9 +66,9 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.running, cancel)()
-	err := s.compactAll(ctx)
-	s.resizeReserve()
-	s.checkExhaustion()
+	err := s.compactor.compactAll(ctx)
+	s.compactor.resizeReserve()
+	s.compactor.checkExhaustion()
 	if err == nil {
 		return nil
 	}
@@ -82,15 +82,15 @@ func (s *Store) Reclaim(ctx context.Context) error {
 
 // compactAll compacts every range. Ranges with known garbage go first, even if the garbage appears along
 // the way, because they free space for the others.
-func (s *Store) compactAll(ctx context.Context) error {
-	todo, err := s.ranges()
+func (c *compactor) compactAll(ctx context.Context) error {
+	todo, err := c.ranges()
 	for err == nil && len(todo) > 0 {
 		var skipped []keyRange
 		for _, r := range todo {
-			if err := s.collect(ctx, eagerRatio, nil); err != nil && !errors.Is(err, ErrNoSpace) {
+			if err := c.collect(ctx, eagerRatio, nil); err != nil && !errors.Is(err, ErrNoSpace) {
 				return err
 			}
-			err := s.runExclusive(ctx, func() error { return s.compactRange(ctx, r) })
+			err := c.runExclusive(ctx, func() error { return c.compactRange(ctx, r) })
 			if mayTryNextStep(err) {
 				skipped = append(skipped, r)
 			} else if err != nil {
@@ -107,18 +107,18 @@ func (s *Store) compactAll(ctx context.Context) error {
 
 // collect compacts the ranges that are at least 1/ratio garbage, starting with the highest share. It stops
 // early once enough, which may be nil, returns true.
-func (s *Store) collect(ctx context.Context, ratio uint64, enough func() bool) (err error) {
+func (c *compactor) collect(ctx context.Context, ratio uint64, enough func() bool) (err error) {
 	// Each step clears a sample, so this bound only ends a race with new deletes.
-	for steps, more := len(s.compactor.garbage.list())+1, true; more && steps > 0; steps-- {
-		stepErr := s.runExclusive(ctx, func() error {
-			if more = !s.HasCuts() && (enough == nil || !enough()); !more {
+	for steps, more := len(c.garbage.list())+1, true; more && steps > 0; steps-- {
+		stepErr := c.runExclusive(ctx, func() error {
+			if more = !c.store.HasCuts() && (enough == nil || !enough()); !more {
 				return nil
 			}
-			r, found, err := s.mostGarbage(ratio)
+			r, found, err := c.mostGarbage(ratio)
 			if more = found; !more {
 				return err
 			}
-			return s.compactRange(ctx, r)
+			return c.compactRange(ctx, r)
 		})
 		if mayTryNextStep(stepErr) {
 			err = stepErr
@@ -135,12 +135,12 @@ func mayTryNextStep(err error) bool {
 }
 
 // mostGarbage returns the range with the largest share of garbage, if that share is at least 1/ratio.
-func (s *Store) mostGarbage(ratio uint64) (best keyRange, found bool, err error) {
-	samples := s.compactor.garbage.list()
+func (c *compactor) mostGarbage(ratio uint64) (best keyRange, found bool, err error) {
+	samples := c.garbage.list()
 	if len(samples) == 0 {
 		return best, false, nil
 	}
-	ranges, err := s.ranges()
+	ranges, err := c.ranges()
 	if err != nil {
 		return best, false, err
 	}
@@ -151,7 +151,7 @@ func (s *Store) mostGarbage(ratio uint64) (best keyRange, found bool, err error)
 	most := 1 / float64(ratio)
 	for i, r := range ranges {
 		// A step has a fixed cost, a flush, so even a tiny range counts as a whole one.
-		if share := float64(garbage[i]) / float64(max(r.bytes, s.volume.atOpen.scale(stepBytes))); share >= most {
+		if share := float64(garbage[i]) / float64(max(r.bytes, c.store.volume.atOpen.scale(stepBytes))); share >= most {
 			best, found, most = r, true, share
 		}
 	}
@@ -159,46 +159,46 @@ func (s *Store) mostGarbage(ratio uint64) (best keyRange, found bool, err error)
 }
 
 // runExclusive runs step once no other step is running.
-func (s *Store) runExclusive(ctx context.Context, step func() error) error {
+func (c *compactor) runExclusive(ctx context.Context, step func() error) error {
 	select {
-	case s.compactor.turn <- struct{}{}:
+	case c.turn <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer func() { <-s.compactor.turn }()
+	defer func() { <-c.turn }()
 	return step()
 }
 
 // compactRange runs one step. It holds dbMu only for that step, so that Close never waits longer.
-func (s *Store) compactRange(ctx context.Context, r keyRange) error {
-	if err := s.acquire(); err != nil {
+func (c *compactor) compactRange(ctx context.Context, r keyRange) error {
+	if err := c.store.acquire(); err != nil {
 		return err
 	}
-	defer s.release()
-	if s.Damaged() {
+	defer c.store.release()
+	if c.store.Damaged() {
 		return register.ErrUnreadable
 	}
-	if !s.awaitScans(ctx) {
+	if !c.awaitScans(ctx) {
 		return cmp.Or(ctx.Err(), errTablesInUse)
 	}
-	if !s.HasCuts() { // otherwise the garbage may outlive this step
-		s.compactor.garbage.clear(r)
+	if !c.store.HasCuts() { // otherwise the garbage may outlive this step
+		c.garbage.clear(r)
 	}
-	s.updateExhaustion()
-	if s.l0Backlogged() {
+	c.updateExhaustion()
+	if c.l0Backlogged() {
 		return ErrNoSpace
 	}
-	if err := s.touchPinned(r); err != nil {
+	if err := c.touchPinned(r); err != nil {
 		return err
 	}
-	err := s.disk.runStep(ctx, func(ctx context.Context) error {
-		return s.db.Compact(ctx, []byte(r.start), []byte(r.end), false)
+	err := c.store.disk.runStep(ctx, func(ctx context.Context) error {
+		return c.store.db.Compact(ctx, []byte(r.start), []byte(r.end), false)
 	})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoSpace) {
-		err = s.readError(fmt.Errorf("compact: %w", err))
+		err = c.store.readError(fmt.Errorf("compact: %w", err))
 	}
-	s.awaitRemovals(ctx)
-	if failed := s.disk.err(); failed != nil {
+	c.awaitRemovals(ctx)
+	if failed := c.store.disk.err(); failed != nil {
 		return failed
 	}
 	return err
@@ -207,45 +207,45 @@ func (s *Store) compactRange(ctx context.Context, r keyRange) error {
 // touchPinned makes the next compaction of a range rewrite its tables if they hold values that were kept
 // for a cut. Pebble rewrites a table in the last level only when something newer overlaps it. So
 // touchPinned writes a range-key deletion, which has no other effect because the store uses no range keys.
-func (s *Store) touchPinned(r keyRange) error {
+func (c *compactor) touchPinned(r keyRange) error {
 	start, end := []byte(r.start), []byte(r.end)
-	levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(start, end))
+	levels, err := c.store.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(start, end))
 	if err != nil {
-		return s.readError(fmt.Errorf("read the properties of the tables: %w", err))
+		return c.store.readError(fmt.Errorf("read the properties of the tables: %w", err))
 	}
 	if !slices.ContainsFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool { return t.Properties.SnapshotPinnedKeys > 0 }) {
 		return nil
 	}
-	b := s.db.NewBatch()
+	b := c.store.db.NewBatch()
 	if err := b.RangeKeyDelete(start, end, nil); err != nil {
 		return errors.Join(err, b.Close())
 	}
-	return s.apply(b)
+	return c.store.apply(b)
 }
 
 // l0Backlogged reports whether steps must pause. Each step starts with a flush, and while no compaction
 // fits, the flushed tables pile up until Pebble stops all writes, including deletes. Pebble keeps retrying
 // its own compaction, which clears the backlog once there is space.
-func (s *Store) l0Backlogged() bool {
+func (c *compactor) l0Backlogged() bool {
 	const margin = 4 // for the flushes of full memtables
-	return s.disk.abandonedWithin(2*noSpaceBackoff) && s.volume.measure().Full() &&
-		s.db.Metrics().Levels[0].Sublevels >= stopWritesL0-margin
+	return c.store.disk.abandonedWithin(2*noSpaceBackoff) && c.store.volume.measure().Full() &&
+		c.store.db.Metrics().Levels[0].Sublevels >= stopWritesL0-margin
 }
 
 // awaitScans reports whether a step may start, after waiting for that if necessary. The tables that a step
 // replaces stay on the disk until every scan that began before it has ended. Steps that continued in the
 // meantime would free nothing and use up the reserve, so those tables may take only a quarter as much space
 // as is left.
-func (s *Store) awaitScans(ctx context.Context) bool {
-	return !s.volume.known() || pollBriefly(ctx, func() bool {
-		return s.db.Metrics().Table.ZombieSize <= s.volume.usable(s.volume.measure())/4
+func (c *compactor) awaitScans(ctx context.Context) bool {
+	return !c.store.volume.known() || pollBriefly(ctx, func() bool {
+		return c.store.db.Metrics().Table.ZombieSize <= c.store.volume.usable(c.store.volume.measure())/4
 	})
 }
 
 // awaitRemovals waits until Pebble has removed the tables that it no longer needs. It does that in the
 // background, and the next step needs their space.
-func (s *Store) awaitRemovals(ctx context.Context) {
-	pollBriefly(ctx, func() bool { return s.db.Metrics().Table.ObsoleteCount == 0 })
+func (c *compactor) awaitRemovals(ctx context.Context) {
+	pollBriefly(ctx, func() bool { return c.store.db.Metrics().Table.ObsoleteCount == 0 })
 }
 
 // pollBriefly reports whether done returns true within a second. The wait is short because the committer

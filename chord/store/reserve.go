@@ -119,20 +119,20 @@ func outOfSpace(err error) bool {
 }
 
 // resizeReserve grows or shrinks the reserve toward its target, as far as free space allows.
-func (s *Store) resizeReserve() {
-	if !s.volume.known() || s.acquire() != nil {
+func (c *compactor) resizeReserve() {
+	if !c.store.volume.known() || c.store.acquire() != nil {
 		return
 	}
-	defer s.release()
-	r := s.volume.reserve
+	defer c.store.release()
+	r := c.store.volume.reserve
 	r.resizing.Lock()
 	defer r.resizing.Unlock()
-	target := reserveTarget(s.volume.measure(), uint64(s.db.Metrics().Total().TablesSize))
+	target := reserveTarget(c.store.volume.measure(), uint64(c.store.db.Metrics().Total().TablesSize))
 	for r.bytes() > target && r.shrink() {
 	}
-	for r.bytes()+reservePiece <= target && !s.volume.measure().critical() {
+	for r.bytes()+reservePiece <= target && !c.store.volume.measure().critical() {
 		if err := r.grow(); err != nil {
-			s.log.Debug("cannot extend the disk reserve", "error", err)
+			c.store.log.Debug("cannot extend the disk reserve", "error", err)
 			return
 		}
 	}

@@ -95,7 +95,7 @@ func TestConcurrentResizesKeepTheReserveAtItsTarget(t *testing.T) {
 	require.True(t, s.volume.reserve.shrink())
 	var wg sync.WaitGroup
 	for range 8 {
-		wg.Go(s.resizeReserve)
+		wg.Go(s.compactor.resizeReserve)
 	}
 	wg.Wait()
 	require.EqualValues(t, quota/8, s.volume.reserve.bytes())
@@ -161,10 +161,10 @@ func TestFewLargeDeletesAreCollected(t *testing.T) {
 	cut, err := s.Cut()
 	require.NoError(t, err)
 	writeTombstones(t, s, 100, 200)
-	require.NoError(t, s.collect(t.Context(), lazyRatio, nil))
+	require.NoError(t, s.compactor.collect(t.Context(), lazyRatio, nil))
 	require.NotEmpty(t, s.compactor.garbage.list())
 	cut.Close()
-	require.NoError(t, s.collect(t.Context(), lazyRatio, nil))
+	require.NoError(t, s.compactor.collect(t.Context(), lazyRatio, nil))
 	require.InDelta(t, 200*bulkBytes, tableSpace(s), 10*bulkBytes)
 	requireBulk(t, s, 0, 100)
 	requireBulk(t, s, 200, bulkKeys)
@@ -212,7 +212,7 @@ func TestDeletesContinueWhileNoCompactionFits(t *testing.T) {
 		disk.SetFree(100 << 10)
 		writeTombstones(t, s, 0, 1)
 		all := keyRange{start: "\x00", end: "\xff"}
-		require.ErrorIs(t, s.runExclusive(ctx, func() error { return s.compactRange(ctx, all) }), ErrNoSpace)
+		require.ErrorIs(t, s.compactor.runExclusive(ctx, func() error { return s.compactor.compactRange(ctx, all) }), ErrNoSpace)
 	}
 	require.Less(t, int(s.db.Metrics().Levels[0].Sublevels), stopWritesL0)
 
@@ -232,7 +232,7 @@ func TestValuesKeptForACutAreFreed(t *testing.T) {
 	require.Greater(t, tableSpace(s), int64(bulkKeys*bulkBytes))
 	cut.Close()
 
-	require.NoError(t, s.collect(t.Context(), lazyRatio, nil))
+	require.NoError(t, s.compactor.collect(t.Context(), lazyRatio, nil))
 	require.Less(t, tableSpace(s), int64(bulkKeys*bulkBytes/4), "freed without Reclaim")
 	require.NoError(t, s.Reclaim(t.Context()))
 	require.Less(t, tableSpace(s), int64(11*bulkBytes))
@@ -250,8 +250,8 @@ func TestCommitterDoesNotWaitForAllGarbage(t *testing.T) {
 		writeTombstones(t, s, i, i+1)
 	}
 	disk.SetFree(2 << 20)
-	require.False(t, s.freeSpace(0), "it returns after one step")
-	require.True(t, s.freeSpace(deadline))
+	require.False(t, s.compactor.freeSpace(0), "it returns after one step")
+	require.True(t, s.compactor.freeSpace(deadline))
 	require.Empty(t, s.compactor.garbage.list())
 }
 

@@ -131,7 +131,7 @@ func open(opts Options) (*Store, error) {
 	}
 	opts.scaleToDisk(v.atOpen)
 	s := &Store{opts: opts, log: opts.Logger, disk: newDisk(v), dir: dir, volume: v, closed: make(chan struct{})}
-	s.compactor.init()
+	s.compactor.init(s)
 	s.metrics.sink = opts.Metrics
 	s.commits.init()
 	s.cache.init()
@@ -145,8 +145,8 @@ func open(opts Options) (*Store, error) {
 		return nil, errors.Join(err, s.closeDatabase(), dir.close())
 	}
 	s.expiring.init(s.identity.Boot)
-	s.resizeReserve()
-	s.checkExhaustion()
+	s.compactor.resizeReserve()
+	s.compactor.checkExhaustion()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.startSavingPeers()
 	s.wg.Add(7)
@@ -154,7 +154,7 @@ func open(opts Options) (*Store, error) {
 	go s.watchDamage()
 	go s.scrubInBackground(s.identity.Boot == firstBoot)
 	go s.countFenced(s.running)
-	go s.compactInBackground()
+	go s.compactor.compactInBackground()
 	go s.commitLoop()
 	go s.reportFailure()
 	return s, nil
