@@ -8,7 +8,7 @@ import "fmt"
 // Abandon gives the store up, because its damage cannot be repaired in place, and returns an error that wraps
 // ErrDamaged. The store fails with that error: at once, or as DeferAbandon has arranged.
 func (s *Store) Abandon(reason string) error {
-	return s.abandon(fmt.Errorf("%w: %s", ErrDamaged, reason))
+	return s.damage.abandon(fmt.Errorf("%w: %s", ErrDamaged, reason))
 }
 
 // DeferAbandon keeps an abandoned store that is Damaged serving until dispensable returns true, and for good if the
@@ -19,13 +19,12 @@ func (s *Store) DeferAbandon(dispensable func() bool) {
 	s.damage.dispensable = dispensable
 }
 
-func (s *Store) abandon(why error) error {
-	l := &s.damage
+func (l *damageList) abandon(why error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dispensable == nil || !s.Damaged() {
-		s.disk.fail(why)
-		return s.disk.err()
+	if l.dispensable == nil || !l.store.Damaged() {
+		l.store.disk.fail(why)
+		return l.store.disk.err()
 	}
 	l.abandoned = why
 	notify(l.wake)
@@ -33,13 +32,12 @@ func (s *Store) abandon(why error) error {
 }
 
 // failIfDispensable fails the store if it is abandoned and nobody needs it.
-func (s *Store) failIfDispensable() {
-	l := &s.damage
+func (l *damageList) failIfDispensable() {
 	l.mu.Lock()
 	why, dispensable := l.abandoned, l.dispensable
 	l.mu.Unlock()
 	if why != nil && (dispensable == nil || dispensable()) {
-		s.disk.fail(why)
+		l.store.disk.fail(why)
 	}
 }
 

@@ -43,8 +43,9 @@ type Damage struct {
 	lost   []span // the tables' holes, with their unreadable borders
 }
 
-// damageList holds the tables that are known or suspected to be damaged.
+// damageList locates the damage in a store, and holds the tables that are known or suspected to be damaged.
 type damageList struct {
+	store   *Store
 	present atomic.Bool // set if there are any
 	wake    chan struct{}
 	changed chan struct{}
@@ -58,7 +59,8 @@ type damageList struct {
 	dispensable func() bool // see DeferAbandon
 }
 
-func (l *damageList) init() {
+func (l *damageList) init(s *Store) {
+	l.store = s
 	l.wake, l.changed = make(chan struct{}, 1), make(chan struct{}, 1)
 	l.suspects, l.tables = map[string]error{}, map[uint64]table{}
 }
@@ -89,7 +91,7 @@ func (s *Store) Damage() (all []Damage) {
 		d.end, d.Serial = max(d.end, t.end), max(d.Serial, t.serial)
 		d.Files, d.tables = append(d.Files, t.file), append(d.tables, t)
 		for _, h := range t.holes {
-			h = s.withBorder(h)
+			h = s.damage.withBorder(h)
 			if d.lost = append(d.lost, h); h.overlaps(cellRows) {
 				d.Holes = append(d.Holes, h.clip(cellRows).hole())
 			}
@@ -100,13 +102,13 @@ func (s *Store) Damage() (all []Damage) {
 
 // withBorder extends a hole by the row at which the previous block ends, if that is unreadable too: a read of a
 // deleted row steps on into the hole. A readable row stays outside, because another owner may have lost it.
-func (s *Store) withBorder(h span) span {
+func (l *damageList) withBorder(h span) span {
 	border, ok := strings.CutSuffix(h.start, "\x00")
-	if !ok || border == "" || s.acquire() != nil {
+	if !ok || border == "" || l.store.acquire() != nil {
 		return h
 	}
-	defer s.release()
-	if _, _, err := s.currentRow([]byte(border)); err != nil {
+	defer l.store.release()
+	if _, _, err := l.store.currentRow([]byte(border)); err != nil {
 		h.start = border
 	}
 	return h
@@ -125,7 +127,7 @@ func (s *Store) readError(err error) error {
 	case errors.Is(err, register.ErrUnreadable):
 		return err
 	case pebble.IsCorruptionError(err):
-		s.suspect(pebble.ExtractDataCorruptionInfo(err))
+		s.damage.suspect(pebble.ExtractDataCorruptionInfo(err))
 		return register.ErrUnreadable
 	default:
 		s.disk.fail(err)
@@ -142,17 +144,16 @@ func unlessUnreadable(err error) error {
 }
 
 // suspect has the damage located that Pebble has met. info is nil if Pebble did not name the table.
-func (s *Store) suspect(info *pebble.DataCorruptionInfo) {
+func (l *damageList) suspect(info *pebble.DataCorruptionInfo) {
 	if info == nil {
-		if !s.Damaged() {
-			s.Scrub()
+		if !l.store.Damaged() {
+			l.store.Scrub()
 		}
 		return
 	}
-	l := &s.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	file := s.dir.fs.PathBase(info.Path)
+	file := l.store.dir.fs.PathBase(info.Path)
 	for _, t := range l.tables {
 		if t.file == file && t.fault != nil {
 			return // it is examined again anyway
@@ -166,43 +167,42 @@ func (s *Store) suspect(info *pebble.DataCorruptionInfo) {
 }
 
 // watchDamage runs until the store is closed or has failed.
-func (s *Store) watchDamage() {
-	defer s.wg.Done()
+func (l *damageList) watchDamage() {
+	defer l.store.wg.Done()
 	var poll <-chan time.Time
 	var failing bool
 	for {
 		select {
-		case <-s.damage.wake:
+		case <-l.wake:
 		case <-poll:
-		case <-s.running.Done():
+		case <-l.store.running.Done():
 			return
 		}
-		if s.acquire() != nil {
+		if l.store.acquire() != nil {
 			return
 		}
-		err := s.locateDamage()
-		if err != nil && !failing && s.running.Err() == nil {
-			s.log.Warn("could not examine a table after a failed read; will retry. Check the disk", "error", err)
+		err := l.locateDamage()
+		if err != nil && !failing && l.store.running.Err() == nil {
+			l.store.log.Warn("could not examine a table after a failed read; will retry. Check the disk", "error", err)
 		}
 		failing = err != nil
-		if poll = nil; s.endPauseIfDue() || s.Damaged() {
+		if poll = nil; l.store.endPauseIfDue() || l.store.Damaged() {
 			poll = time.After(damagePoll)
 		}
-		s.release()
-		s.failIfDispensable()
+		l.store.release()
+		l.failIfDispensable()
 	}
 }
 
 // locateDamage examines the suspects, and the damaged tables that are due. The caller must hold dbMu.
-func (s *Store) locateDamage() error {
-	l := &s.damage
-	if err := s.forgetReplaced(); err != nil {
+func (l *damageList) locateDamage() error {
+	if err := l.forgetReplaced(); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	suspects, known := maps.Clone(l.suspects), maps.Clone(l.tables)
 	l.mu.Unlock()
-	tables, err := s.tables()
+	tables, err := l.store.tables()
 	if err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (s *Store) locateDamage() error {
 		if !suspected && (!damaged || time.Since(was.examined) < recheckInterval) {
 			continue
 		}
-		err := s.examine(&t, examination{patience: badSectorTime})
+		err := l.store.examine(&t, examination{patience: badSectorTime})
 		if err == errTableGone {
 			continue
 		}
@@ -221,7 +221,7 @@ func (s *Store) locateDamage() error {
 		}
 		// A table that has returned wrong data is rewritten even if it is intact now. A passing EIO leaves no trace.
 		if t.fault != nil || damaged || !errors.Is(cause, syscall.EIO) {
-			s.recordDamage(t)
+			l.recordDamage(t)
 		}
 	}
 	l.mu.Lock()
@@ -229,17 +229,16 @@ func (s *Store) locateDamage() error {
 	for file := range suspects {
 		delete(l.suspects, file)
 	}
-	s.publishDamage()
+	l.publishDamage()
 	return nil
 }
 
 // forgetReplaced forgets the damaged tables that are no longer in use. The caller must hold dbMu.
-func (s *Store) forgetReplaced() error {
-	l := &s.damage
+func (l *damageList) forgetReplaced() error {
 	l.mu.Lock()
 	gone := maps.Clone(l.tables)
 	l.mu.Unlock()
-	tables, err := s.tables()
+	tables, err := l.store.tables()
 	if err != nil {
 		return err
 	}
@@ -252,13 +251,12 @@ func (s *Store) forgetReplaced() error {
 		delete(l.tables, number)
 		delete(l.suspects, t.file)
 	}
-	s.publishDamage()
+	l.publishDamage()
 	return nil
 }
 
 // recordDamage records the result of examining a damaged table.
-func (s *Store) recordDamage(t table) {
-	l := &s.damage
+func (l *damageList) recordDamage(t table) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t.examined = time.Now()
@@ -268,9 +266,9 @@ func (s *Store) recordDamage(t table) {
 		return
 	}
 	if t.fault != nil {
-		s.log.Warn("a table is damaged; this member abstains for the keys that it cannot read, and will copy them from the others. Check the disk", "file", t.file, "error", t.fault)
+		l.store.log.Warn("a table is damaged; this member abstains for the keys that it cannot read, and will copy them from the others. Check the disk", "file", t.file, "error", t.fault)
 	} else {
-		s.log.Warn("a table was damaged and is intact now; this member will rewrite it. Check the disk", "file", t.file)
+		l.store.log.Warn("a table was damaged and is intact now; this member will rewrite it. Check the disk", "file", t.file)
 	}
 	l.serial++
 	t.serial = l.serial
@@ -281,22 +279,22 @@ func (s *Store) recordDamage(t table) {
 	if err := t.checkVital(); err != nil {
 		l.abandoned = err
 	}
-	s.publishDamage()
+	l.publishDamage()
 	notify(l.wake)
 	notify(l.changed)
 }
 
-// publishDamage updates what is read without a lock. The caller must hold s.damage.mu.
-func (s *Store) publishDamage() {
+// publishDamage updates what is read without a lock. The caller must hold l.mu.
+func (l *damageList) publishDamage() {
 	bad := map[blockEnd]bool{}
-	for _, t := range s.damage.tables {
+	for _, t := range l.tables {
 		for _, end := range t.badEnds {
-			bad[blockEnd{s.tablePath(t.file), end}] = true
+			bad[blockEnd{l.store.tablePath(t.file), end}] = true
 		}
 	}
-	s.disk.badBlocks.Store(&bad)
+	l.store.disk.badBlocks.Store(&bad)
 	if len(bad) == 0 {
-		s.damage.abandoned = nil
+		l.abandoned = nil
 	}
-	s.damage.present.Store(len(s.damage.suspects)+len(s.damage.tables) > 0)
+	l.present.Store(len(l.suspects)+len(l.tables) > 0)
 }

@@ -146,7 +146,7 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 		EventListener: &pebble.EventListener{
 			BackgroundError: s.onBackgroundError,
 			CompactionEnd:   s.onCompactionEnd,
-			DataCorruption:  func(info pebble.DataCorruptionInfo) { s.suspect(&info) },
+			DataCorruption:  func(info pebble.DataCorruptionInfo) { s.damage.suspect(&info) },
 			WriteStallBegin: func(info pebble.WriteStallBeginInfo) { s.reportStall(info.Reason) },
 			FlushBegin:      func(pebble.FlushInfo) { s.unflushed.Store(0) },
 		},

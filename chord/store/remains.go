@@ -41,6 +41,7 @@ type Remains struct {
 // It returns ErrInUse if a member in another process has the directory open.
 func OpenRemains(ctx context.Context, dir string) (*Remains, error) {
 	s := &Store{dir: newDirectory(vfs.Default, dir), log: hclog.NewNullLogger(), running: ctx}
+	s.damage.init(s)
 	s.volume = newVolume(s.dir)
 	s.disk = newDisk(s.volume)
 	r := &Remains{store: s, files: remainingFiles{store: s}}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
@@ -22,6 +23,13 @@ const (
 	repairName = "repair"
 )
 
+// repairer replaces the damaged tables of a store.
+type repairer struct {
+	store *Store
+	// mu is held throughout a repair.
+	mu sync.Mutex
+}
+
 // Repair atomically replaces damaged tables with all the rows in their range that can still be read. A cell
 // that cannot be read is dropped, together with its older versions. The caller must therefore first write
 // again each cell in d.Holes that it cannot load and that matters, and must list all keys that matter in keep.
@@ -29,65 +37,65 @@ const (
 //
 // Writes wait while Repair copies the rows, and open cuts become invalid.
 func (s *Store) Repair(d Damage, keep []string) error {
-	if err := s.repair(&d, keep); err != nil {
+	if err := s.repairer.repair(&d, keep); err != nil {
 		return fmt.Errorf("store: replace the damaged tables: %w", err)
 	}
 	return nil
 }
 
-func (s *Store) repair(d *Damage, keep []string) error {
-	if err := s.acquire(); err != nil {
+func (r *repairer) repair(d *Damage, keep []string) error {
+	if err := r.store.acquire(); err != nil {
 		return err
 	}
-	defer s.release()
-	s.repairing.Lock()
-	defer s.repairing.Unlock()
+	defer r.store.release()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, t := range d.tables {
 		if err := t.checkVital(); err != nil {
-			return s.abandon(err)
+			return r.store.damage.abandon(err)
 		}
 	}
-	if d.loses(headRows) && !d.loses(cellRows) && s.hasLost(cellRows) {
+	if d.loses(headRows) && !d.loses(cellRows) && r.store.hasLost(cellRows) {
 		return errors.New("the remaining heads are kept until the cells are repaired") // they name the lost cells
 	}
 	// The tables are examined before writes wait, which leaves only those that are written in the meantime.
 	around := &surroundings{damage: d, rows: map[string]bool{}, examined: map[uint64]bool{}}
-	err := s.examineAround(around, true)
+	err := r.examineAround(around, true)
 	if err == nil {
-		err = s.replace(around, keep)
+		err = r.replace(around, keep)
 	}
 	if err == errRepairTooLarge {
-		return s.giveUp(d)
+		return r.giveUp(d)
 	}
 	if err != nil {
 		return err
 	}
-	s.endPause()
-	return s.forgetReplaced()
+	r.store.endPause()
+	return r.store.damage.forgetReplaced()
 }
 
 // replace is the part of a repair for which writes wait.
-func (s *Store) replace(around *surroundings, keep []string) error {
+func (r *repairer) replace(around *surroundings, keep []string) error {
 	d, rows := around.damage, around.rows
-	s.changes.writing.Lock()
-	defer s.changes.writing.Unlock()
-	serial := s.damageSerial()
-	if held, ok := s.intactHeads(d); ok {
+	r.store.changes.writing.Lock()
+	defer r.store.changes.writing.Unlock()
+	serial := r.store.damage.currentSerial()
+	if held, ok := r.store.intactHeads(d); ok {
 		keep = slices.Concat(keep, held)
-	} else if s.damageSerial() != serial {
+	} else if r.store.damage.currentSerial() != serial {
 		return errOtherDamage
-	} else if err := s.discardHeads(); err != nil {
+	} else if err := r.store.discardHeads(); err != nil {
 		return err
 	}
-	if err := s.rewriteDerived(d); err != nil {
+	if err := r.rewriteDerived(d); err != nil {
 		return err
 	}
-	s.applying.Lock()
-	defer s.applying.Unlock()
-	if err := s.flush(); err != nil {
+	r.store.applying.Lock()
+	defer r.store.applying.Unlock()
+	if err := r.store.flush(); err != nil {
 		return err
 	}
-	if err := s.examineAround(around, false); err != nil {
+	if err := r.examineAround(around, false); err != nil {
 		return err
 	}
 	for _, key := range keep {
@@ -95,21 +103,21 @@ func (s *Store) replace(around *surroundings, keep []string) error {
 			rows[row] = true
 		}
 	}
-	defer s.removeRepairFiles()
-	paths, err := s.copyRows(rows)
+	defer r.removeRepairFiles()
+	paths, err := r.copyRows(rows)
 	if err != nil {
 		return err
 	}
-	if s.damageSerial() != serial {
+	if r.store.damage.currentSerial() != serial {
 		return errOtherDamage // a row that was skipped may be intact
 	}
-	return s.swapTables(around, paths)
+	return r.swapTables(around, paths)
 }
 
-func (s *Store) damageSerial() uint64 {
-	s.damage.mu.Lock()
-	defer s.damage.mu.Unlock()
-	return s.damage.serial
+func (l *damageList) currentSerial() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.serial
 }
 
 var (
@@ -118,18 +126,18 @@ var (
 )
 
 // giveUp abandons the store, unless the tables have failed only once and were intact when they were examined.
-func (s *Store) giveUp(d *Damage) error {
+func (r *repairer) giveUp(d *Damage) error {
 	if slices.ContainsFunc(d.tables, func(t table) bool { return t.fault != nil }) {
-		return s.Abandon(fmt.Sprintf("the damage in %v %v", d.Files, errRepairTooLarge))
+		return r.store.Abandon(fmt.Sprintf("the damage in %v %v", d.Files, errRepairTooLarge))
 	}
-	s.damage.mu.Lock()
-	defer s.damage.mu.Unlock()
+	r.store.damage.mu.Lock()
+	defer r.store.damage.mu.Unlock()
 	for _, t := range d.tables {
-		if s.damage.tables[t.number].fault == nil {
-			delete(s.damage.tables, t.number)
+		if r.store.damage.tables[t.number].fault == nil {
+			delete(r.store.damage.tables, t.number)
 		}
 	}
-	s.publishDamage()
+	r.store.damage.publishDamage()
 	return nil
 }
 
@@ -147,24 +155,24 @@ func (s *Store) flush() error {
 }
 
 // rewriteDerived rebuilds the indexes and restarts the change log if they have lost rows.
-func (s *Store) rewriteDerived(d *Damage) error {
+func (r *repairer) rewriteDerived(d *Damage) error {
 	if d.loses(derivedRows...) {
 		if d.loses(cellRows) {
-			return s.Abandon("a table has lost both cells and their indexes")
+			return r.store.Abandon("a table has lost both cells and their indexes")
 		}
 		// With a first key, the rebuild only adds rows, so the indexes stay usable.
-		if err := s.rebuild([]byte{0}); err != nil {
-			return s.readError(err)
+		if err := r.store.rebuild([]byte{0}); err != nil {
+			return r.store.readError(err)
 		}
 	}
-	if !d.loses(logRows) || len(s.changes.segments) == 0 {
+	if !d.loses(logRows) || len(r.store.changes.segments) == 0 {
 		return nil
 	}
-	b := s.db.NewBatch()
-	if err := errors.Join(s.trimLog(b, s.changes.counter), s.openSegment(b, nil)); err != nil {
+	b := r.store.db.NewBatch()
+	if err := errors.Join(r.store.trimLog(b, r.store.changes.counter), r.store.openSegment(b, nil)); err != nil {
 		return errors.Join(err, b.Close())
 	}
-	return s.apply(b)
+	return r.store.apply(b)
 }
 
 // surroundings describes the tables that overlap some damage.
@@ -178,13 +186,13 @@ type surroundings struct {
 
 // examineAround adds the tables that have not been examined yet, and fails if their damage is not as described.
 // Unless diagnose is set, it leaves it to watchDamage to find out what has changed.
-func (s *Store) examineAround(a *surroundings, diagnose bool) error {
-	pin, err := s.db.NewIter(nil) // keeps compactions from removing the files
+func (r *repairer) examineAround(a *surroundings, diagnose bool) error {
+	pin, err := r.store.db.NewIter(nil) // keeps compactions from removing the files
 	if err != nil {
 		return err
 	}
 	defer pin.Close()
-	tables, err := s.tables()
+	tables, err := r.store.tables()
 	if err != nil {
 		return err
 	}
@@ -204,16 +212,16 @@ func (s *Store) examineAround(a *surroundings, diagnose bool) error {
 	a.cut = map[string]bool{}
 	for _, t := range tables {
 		if t.clip(d.span) != t.span {
-			a.cut[s.tablePath(t.file)] = true
+			a.cut[r.store.tablePath(t.file)] = true
 		}
 		described := d.describe(t.number)
-		if recorded := s.recorded(t.number); !recorded.sameDamage(described) {
+		if recorded := r.store.damage.recorded(t.number); !recorded.sameDamage(described) {
 			return fmt.Errorf("%s has further damage", t.file)
 		}
 		if a.examined[t.number] {
 			continue
 		}
-		if err := s.examine(&t, e); err != nil {
+		if err := r.store.examine(&t, e); err != nil {
 			return fmt.Errorf("read %s: %w", t.file, err)
 		}
 		if t.sameDamage(described) {
@@ -221,9 +229,9 @@ func (s *Store) examineAround(a *surroundings, diagnose bool) error {
 			continue
 		}
 		if diagnose {
-			s.recordDamage(t)
+			r.store.damage.recordDamage(t)
 		} else {
-			s.suspect(&pebble.DataCorruptionInfo{Path: t.file, Details: t.fault})
+			r.store.damage.suspect(&pebble.DataCorruptionInfo{Path: t.file, Details: t.fault})
 		}
 		return fmt.Errorf("%s has further damage, or less", t.file)
 	}
@@ -247,18 +255,18 @@ func (d *Damage) describe(number uint64) table {
 }
 
 // recorded returns a damaged table, or an intact one if none of that number is known.
-func (s *Store) recorded(number uint64) table {
-	s.damage.mu.Lock()
-	defer s.damage.mu.Unlock()
-	return s.damage.tables[number]
+func (l *damageList) recorded(number uint64) table {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.tables[number]
 }
 
 // copyRows writes the current values of rows to new tables. It skips a row that is unreadable, unless the map
 // says that it is required.
-func (s *Store) copyRows(rows map[string]bool) (paths []string, err error) {
-	s.removeRepairFiles()
-	dir := s.tablePath(repairName)
-	if err := s.dir.fs.MkdirAll(dir, databaseMode); err != nil {
+func (r *repairer) copyRows(rows map[string]bool) (paths []string, err error) {
+	r.removeRepairFiles()
+	dir := r.store.tablePath(repairName)
+	if err := r.store.dir.fs.MkdirAll(dir, databaseMode); err != nil {
 		return nil, err
 	}
 	var w *sstable.Writer
@@ -270,27 +278,27 @@ func (s *Store) copyRows(rows map[string]bool) (paths []string, err error) {
 	}
 	add := func(row, value []byte) error {
 		if w == nil {
-			path := s.dir.fs.PathJoin(dir, strconv.Itoa(len(paths)))
-			f, err := s.disk.Create(path, compactionCategory) // a lack of space must not fail the store
+			path := r.store.dir.fs.PathJoin(dir, strconv.Itoa(len(paths)))
+			f, err := r.store.disk.Create(path, compactionCategory) // a lack of space must not fail the store
 			if err != nil {
 				return err
 			}
 			paths = append(paths, path)
-			w = sstable.NewWriter(objstorageprovider.NewFileWritable(f), s.tableOptions().MakeWriterOptions(0, s.db.TableFormat()))
+			w = sstable.NewWriter(objstorageprovider.NewFileWritable(f), r.store.tableOptions().MakeWriterOptions(0, r.store.db.TableFormat()))
 		}
-		if err := w.Set(row, value); err != nil || w.Raw().EstimatedSize() < s.volume.atOpen.scale(tableBytes) {
+		if err := w.Set(row, value); err != nil || w.Raw().EstimatedSize() < r.store.volume.atOpen.scale(tableBytes) {
 			return err
 		}
 		return finish()
 	}
 	for _, row := range slices.Sorted(maps.Keys(rows)) {
-		value, found, err := s.currentRow([]byte(row))
+		value, found, err := r.store.currentRow([]byte(row))
 		if found {
 			err = add([]byte(row), value)
 		} else if !rows[row] {
 			err = unlessUnreadable(err)
 		}
-		if err = cmp.Or(err, s.running.Err()); err != nil {
+		if err = cmp.Or(err, r.store.running.Err()); err != nil {
 			return nil, errors.Join(err, finish())
 		}
 	}
@@ -310,30 +318,30 @@ func (s *Store) currentRow(row []byte) (value []byte, found bool, err error) {
 
 // swapTables replaces all rows in the range of the damage with those of the tables at paths. Pebble cuts the tables
 // that reach beyond that range, and must not meet a bad block while it does; see disk.badBlock.
-func (s *Store) swapTables(around *surroundings, paths []string) (err error) {
+func (r *repairer) swapTables(around *surroundings, paths []string) (err error) {
 	rows := around.damage.span
-	defer s.disk.bePatient()()
-	s.disk.cutting.Store(&around.cut)
-	defer s.disk.cutting.Store(nil)
-	s.swapping.Lock()
-	defer s.swapping.Unlock()
-	if err := s.disk.err(); err != nil {
+	defer r.store.disk.bePatient()()
+	r.store.disk.cutting.Store(&around.cut)
+	defer r.store.disk.cutting.Store(nil)
+	r.store.swapping.Lock()
+	defer r.store.swapping.Unlock()
+	if err := r.store.disk.err(); err != nil {
 		return err
 	}
-	s.swaps++
-	if r := (pebble.KeyRange{Start: []byte(rows.start), End: []byte(rows.end)}); len(paths) == 0 {
-		err = s.db.Excise(s.running, r)
+	r.store.swaps++
+	if excised := (pebble.KeyRange{Start: []byte(rows.start), End: []byte(rows.end)}); len(paths) == 0 {
+		err = r.store.db.Excise(r.store.running, excised)
 	} else {
-		_, err = s.db.IngestAndExcise(s.running, paths, nil, nil, r)
+		_, err = r.store.db.IngestAndExcise(r.store.running, paths, nil, nil, excised)
 	}
 	if err == nil {
-		s.cache.clear() // it may hold a cell that was dropped
+		r.store.cache.clear() // it may hold a cell that was dropped
 	}
-	return cmp.Or(s.disk.err(), err)
+	return cmp.Or(r.store.disk.err(), err)
 }
 
-// removeRepairFiles removes what Repair has left behind. The caller must hold s.repairing.
-func (s *Store) removeRepairFiles() { _ = s.disk.RemoveAll(s.tablePath(repairName)) }
+// removeRepairFiles removes what Repair has left behind. The caller must hold r.mu.
+func (r *repairer) removeRepairFiles() { _ = r.store.disk.RemoveAll(r.store.tablePath(repairName)) }
 
 // newIter opens an iterator on the database, or on cut if that is not nil. Pebble removes the old rows of a
 // swap just before it shows the new ones, and never shows the new ones to an earlier snapshot.

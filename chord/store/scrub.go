@@ -92,9 +92,9 @@ func (s *Store) scrub(requested, flush bool) (found []string, err error) {
 		return nil, err
 	}
 	defer s.release()
-	if s.repairing.TryLock() {
-		s.removeRepairFiles()
-		s.repairing.Unlock()
+	if s.repairer.mu.TryLock() {
+		s.repairer.removeRepairFiles()
+		s.repairer.mu.Unlock()
 	}
 	if flush && !s.Damaged() && !s.Space().Full() {
 		if err := s.flush(); err != nil {
@@ -114,7 +114,7 @@ func (s *Store) scrub(requested, flush bool) (found []string, err error) {
 			err = failed
 		case t.fault != nil:
 			found = append(found, t.file)
-			s.recordDamage(t)
+			s.damage.recordDamage(t)
 		}
 	}
 	slices.Sort(found)

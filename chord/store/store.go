@@ -61,11 +61,9 @@ type Store struct {
 	db   *pebble.DB // nil once closed
 	// applying serializes writes to the WAL, which checkWAL relies on.
 	applying sync.Mutex
-	// repairing is held throughout Repair. swapping is held for writing while it swaps tables, and guards swaps,
-	// which counts that; see newIter.
-	repairing sync.Mutex
-	swapping  sync.RWMutex
-	swaps     uint64
+	// swapping is held for writing while Repair swaps tables, and guards swaps, which counts that; see newIter.
+	swapping sync.RWMutex
+	swaps    uint64
 
 	commits   commitQueue
 	receipt   receipt
@@ -81,6 +79,7 @@ type Store struct {
 	compactor compactor
 	counted   keyCounter
 	damage    damageList
+	repairer  repairer
 	scheduler *scheduler
 	pausedBy  atomic.Pointer[failedCompaction]
 	scrubber  scrubber
@@ -135,7 +134,8 @@ func open(opts Options) (*Store, error) {
 	s.metrics.sink = opts.Metrics
 	s.commits.init()
 	s.cache.init()
-	s.damage.init()
+	s.damage.init(s)
+	s.repairer.store = s
 	s.scheduler = newScheduler()
 	s.scrubber.requested = make(chan struct{}, 1)
 	if err := s.openDatabase(); err != nil {
@@ -151,7 +151,7 @@ func open(opts Options) (*Store, error) {
 	s.startSavingPeers()
 	s.wg.Add(7)
 	go s.buildHeadsInBackground()
-	go s.watchDamage()
+	go s.damage.watchDamage()
 	go s.scrubInBackground(s.identity.Boot == firstBoot)
 	go s.countFenced(s.running)
 	go s.compactor.compactInBackground()
