@@ -26,9 +26,13 @@ func newPolicyPut(s *streams) *command {
     key_prefix "app/"  { policy = "write" }    read, write or deny; the longest prefix wins
     key "app/secret"   { policy = "deny" }     an exact key overrides all prefixes
     session_prefix ""  { policy = "write" }    sessions and locks, by node name
-    agent_prefix ""    { policy = "read" }     status, members and metrics
+    agent_prefix ""    { policy = "read" }     status, ring and metrics
+    node_prefix ""     { policy = "read" }     the nodes that members lists
     operator = "write"                         remove members and compact disks
-    acl = "write"                              tokens, policies, roles and snapshots
+    acl = "write"                              tokens, policies and roles
+
+To save a snapshot, a token needs acl = "write" and read access to all keys. To restore
+one, it needs acl = "write" and operator = "write".
 
 The change applies to all tokens with this policy within seconds.`
 	c.minArgs, c.maxArgs = 2, 2

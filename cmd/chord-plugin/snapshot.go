@@ -45,9 +45,10 @@ func newSnapshotSave(s *streams) *command {
 second if members are busy, plus four round trips to the farthest member and eight slow
 syncs. If keys change too quickly, a retry also delays new writes for up to a second.
 
-The snapshot includes tokens, policies and roles, so the command needs a token that
-may manage them. It omits sessions, lock holders, and keys that are deleted when their
-session ends. It is verified, and an interrupted save leaves no FILE.
+The snapshot includes tokens, policies and roles, so the command needs a token with
+acl = "write" as well as read access to all keys. The snapshot omits sessions, lock
+holders, and keys that are deleted when their session ends. It is verified, and an
+interrupted save leaves no FILE.
 
 FILE may be s3://BUCKET/PATH. The server and the credentials come from the usual AWS_*
 variables and files.

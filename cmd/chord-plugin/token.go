@@ -21,7 +21,9 @@ Running clients are rejected until you give them tokens.
 
 The first token has every permission. Its secret is printed once and is not stored.
 Save it with -secret-file, and point CHORD_TOKEN_FILE at that file.
-If you lose it, use an agent's recovery_token to create another.`
+If you lose it, create another on a member's machine, which needs no token:
+
+    chord-plugin token create -policy global-management -data-dir DIR`
 	a := addClientFlags(s, c.flags).mutating()
 	secretFile := c.secretFileFlag()
 	c.run = func(ctx context.Context, _ []string) error {
