@@ -53,13 +53,17 @@
 //
 //  1. kv.Service.Txn or Begin (kv/txn.go) validates the request and translates its operations for
 //     txn.Coordinator (txn/oneshot.go, txn/tx.go). A lone set or delete is then an ordinary write.
-//  2. A member first tries to commit by a vote (txn/vote.go). It fetches the cells that it lacks, and hands the
+//  2. A node that holds no votes, such as a client, forwards a small transaction to the nearest owner
+//     (kv/forward.go). At a member, transactions whose only conditions are locks take turns on the keys that they
+//     write (kv/rivals.go). If members compete for those keys, they forward such transactions to one of them, the
+//     arbiter. The node that runs the transaction in the end is its coordinator.
+//  3. A member first tries to commit by a vote (txn/vote.go). It fetches the cells that it lacks, and hands the
 //     transaction to its vote.Member (replica/votes.go), which sends each owner one message. If the
 //     coordinator dies, the other members settle the vote.
-//  3. Otherwise the coordinator writes a status record, places an intent on each key, validates its reads,
+//  4. Otherwise the coordinator writes a status record, places an intent on each key, validates its reads,
 //     and marks the status as committed (txn/commit.go). It then applies the intents and deletes the status.
 //     If the coordinator dies, a reader or gc (gc/txn_recovery.go) finishes the transaction.
-//  4. The coordinator reads and changes registers through replica.Registers (replica/registers.go). Each
+//  5. The coordinator reads and changes registers through replica.Registers (replica/registers.go). Each
 //     change continues at step 4 of a put. A range of keys is read by a listing (list/list.go).
 //
 // # The path of a ring change
