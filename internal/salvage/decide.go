@@ -15,15 +15,15 @@ type decision struct {
 	doubts []string
 }
 
-// keyCopies holds the copies of one key, which correspond to salvager.dirs. A witness is a directory that owns the
-// key, and whose copy is intact.
+// keyCopies holds the copies of one key, which correspond to salvager.dirs. The package comment says which
+// directories are witnesses.
 type keyCopies struct {
 	*salvager
 	copies []replica
 	group  ring.Group
 	// bits holds each witness's bit in the group, and 0 for the other directories.
 	bits []uint16
-	// quorum is set if the witnesses are one. Only their copies count then.
+	// quorum is set if the witnesses form a quorum. Only their copies count then.
 	quorum bool
 }
 
