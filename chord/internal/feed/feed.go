@@ -10,7 +10,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
@@ -27,7 +26,7 @@ const (
 type Replica interface {
 	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Registers(ctx context.Context) replica.Registers
-	RunOnShard(ctx context.Context, key string, start func(shard *register.Shard, now register.Now, token uint64)) (register.Result, error)
+	Rewrite(ctx context.Context, key string) error
 }
 
 // Feed reports changes to local callers, and answers the requests of other nodes.

@@ -9,7 +9,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
@@ -54,12 +53,7 @@ func (r *callRing) Placement() (*ring.Placement, error) {
 
 func (r *callRing) RoundTrip() time.Duration { return r.feed.core.Peers.RoundTrips().Farthest }
 
-func (r *callRing) Rewrite(key string) error {
-	_, err := r.feed.replica.RunOnShard(r.Ctx, key, func(shard *register.Shard, now register.Now, token uint64) {
-		shard.Rewrite(now, token, key, core.TimeLeft(r.Ctx))
-	})
-	return err
-}
+func (r *callRing) Rewrite(key string) error { return r.feed.replica.Rewrite(r.Ctx, key) }
 
 func (r *callRing) Logs(members []ring.Node, request func(ring.Node) *protocol.LogRequest, receive func(ring.Node, *protocol.LogReply) protocol.Wait) error {
 	requests := make(map[ring.Node]*protocol.LogRequest, len(members))

@@ -32,6 +32,14 @@ func (r *Replica) Write(ctx context.Context, key string, c register.Change) (reg
 	return res, r.resultError(key, &res, nil)
 }
 
+// Rewrite runs an identity round on a key; see register.Shard.Rewrite. The node must have a configuration.
+func (r *Replica) Rewrite(ctx context.Context, key string) error {
+	_, err := r.RunOnShard(ctx, key, func(shard *register.Shard, now register.Now, token uint64) {
+		shard.Rewrite(now, token, key, core.TimeLeft(ctx))
+	})
+	return err
+}
+
 // Propose submits a change to a key's register. Unlike Write, it does not resolve a transaction that holds
 // the key.
 func (r *Replica) Propose(ctx context.Context, key string, c register.Change) (register.Result, error) {

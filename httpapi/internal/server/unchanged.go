@@ -16,7 +16,8 @@ import (
 )
 
 // In Consul, a write of what a key already holds keeps its modify index and wakes nobody. A backend gives every write a
-// new index, so the server replaces such a write with a linearizable read, which is when it takes effect.
+// new index, so the server replaces such a write with a linearizable read, which is when it takes effect. The caller may
+// be undoing a write that has timed out and is still at one owner, so the ring first accepts the value again.
 //
 // Most writes do change something, and must not pay a round trip for that read. A stale read, which is local at an
 // owner, therefore comes first. If that is out of date or fails, the write merely gets a new index.
@@ -25,6 +26,20 @@ import (
 const compareWorkers = 16
 
 var errChanges = errors.New("the write may change the key")
+
+// A reaffirmer is a backend in which a write with an unknown outcome can take effect much later; see
+// chord.Instance.Reaffirm.
+type reaffirmer interface {
+	Reaffirm(ctx context.Context, key string) error
+}
+
+// reaffirm overrides the earlier writes of a key that have not taken effect, as a write would.
+func (h *Handler) reaffirm(ctx context.Context, key string) error {
+	if r, ok := h.unchecked.(reaffirmer); ok {
+		return r.Reaffirm(ctx, key)
+	}
+	return nil
+}
 
 // isStored reports whether op would leave the entry e as it is, apart from its index.
 func isStored(op backend.TxnOp, e *backend.Entry) bool {
@@ -71,6 +86,9 @@ func (h *Handler) unchangedIndex(r *http.Request, op backend.TxnOp) uint64 {
 	if mayWrite(ctx, op.Key, op.Fence) != nil || h.findStored(ctx, op, backend.GetOptions{Stale: true}) == 0 {
 		return 0
 	}
+	if h.reaffirm(ctx, op.Key) != nil {
+		return 0
+	}
 	return h.findStored(ctx, op, backend.GetOptions{})
 }
 
@@ -101,10 +119,19 @@ func (h *Handler) asChecks(ctx context.Context, ops []backend.TxnOp) (checks []b
 	if compare(ctx, writes[0]) != nil { // For most transactions, this one read is the whole cost.
 		return nil, false
 	}
-	reads, ctx := errgroup.WithContext(ctx)
-	reads.SetLimit(compareWorkers)
-	for _, i := range writes[1:] {
-		reads.Go(func() error { return compare(ctx, i) })
+	if forEachOp(ctx, writes[1:], compare) != nil {
+		return nil, false
 	}
-	return checks, reads.Wait() == nil
+	reaffirm := func(ctx context.Context, i int) error { return h.reaffirm(ctx, ops[i].Key) }
+	return checks, forEachOp(ctx, writes, reaffirm) == nil
+}
+
+// forEachOp calls do concurrently for some positions in a transaction, and returns the first error.
+func forEachOp(ctx context.Context, positions []int, do func(ctx context.Context, i int) error) error {
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(compareWorkers)
+	for _, i := range positions {
+		calls.Go(func() error { return do(ctx, i) })
+	}
+	return calls.Wait()
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
 
@@ -135,4 +136,26 @@ func TestChangingWriteCostsOneStaleRead(t *testing.T) {
 	require.Equal(t, 200, n.Send("PUT", "/v1/txn", strings.ReplaceAll(setOps("a", "b", "c"), "dg==", "dw==")).Status)
 	require.EqualValues(t, 2, store.stale.Load())
 	require.Zero(t, store.linearizable.Load())
+}
+
+// reaffirmCounter counts the calls of Reaffirm.
+type reaffirmCounter struct {
+	*chord.Instance
+	calls atomic.Int64
+}
+
+func (r *reaffirmCounter) Reaffirm(ctx context.Context, key string) error {
+	r.calls.Add(1)
+	return r.Instance.Reaffirm(ctx, key)
+}
+
+func TestUnchangedValueIsAcceptedAgain(t *testing.T) {
+	ring := &reaffirmCounter{Instance: ringOfOne(t)}
+	n := serve(t, func(c *Config) { c.Backend = ring })
+	n.Send("PUT", "/v1/txn", setOps("a", "b"))
+	require.Zero(t, ring.calls.Load())
+	n.Send("PUT", "/v1/kv/a", "v")
+	require.EqualValues(t, 1, ring.calls.Load())
+	n.Send("PUT", "/v1/txn", setOps("a", "b"))
+	require.EqualValues(t, 3, ring.calls.Load())
 }
