@@ -79,6 +79,7 @@ func testDisaster(t *testing.T) {
 	r := newRelease(t, "disaster")
 	r.install("")
 	members := r.settle(3)
+	//lint:ignore SA1019 Most existing age keys are X25519.
 	key, err := age.GenerateX25519Identity()
 	require.NoError(t, err)
 	recipient := key.Recipient().String()

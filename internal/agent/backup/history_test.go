@@ -264,7 +264,7 @@ func (h *history) event() {
 //   - A file is encrypted if, and only if, its name says so.
 //   - Once the faults have ended, exactly Keep files of each series remain.
 func TestHistories(t *testing.T) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	seeds := *historySeeds
 	if testing.Short() {

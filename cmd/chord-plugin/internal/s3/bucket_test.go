@@ -25,7 +25,7 @@ func TestPassingFaults(t *testing.T) {
 	for name, m := range map[string]mishap{
 		"SlowDown":     {12, refusal(503, "SlowDown")},
 		"rate limit":   {12, refusal(429, "TooManyRequests")},
-		"bad gateway":  {3, func(x *exchange) { http.Error(x.ResponseWriter, "<html>", 502) }},
+		"bad gateway":  {3, func(x *exchange) { http.Error(x.ResponseWriter, "<html>", http.StatusBadGateway) }},
 		"lost request": {2, func(*exchange) { panic(http.ErrAbortHandler) }},
 		"lost answer":  {2, loseAnswer},
 		"cut answer":   {1, func(x *exchange) { x.sendOnly(10) }},
