@@ -37,6 +37,13 @@ var changesFaults = []fault{
 	{name: "Changes does not sort", caught: []string{"Changes reports only the keys under its prefix, in order"}, breaks: func(h *hooks) {
 		h.changed(func(_ context.Context, _ backend.ChangesQuery, res *backend.ChangesResult) { slices.Reverse(res.Keys) })
 	}},
+	{name: "Changes calls every key deleted", caught: []string{"the entries that come with changed keys are current"}, breaks: func(h *hooks) {
+		h.changed(func(_ context.Context, _ backend.ChangesQuery, res *backend.ChangesResult) {
+			for key := range res.Entries {
+				res.Entries[key] = nil
+			}
+		})
+	}},
 	{name: "a cursor works only once", caught: []string{"a cursor can be used again"}, breaks: func(h *hooks) {
 		var used sync.Map
 		h.changed(func(_ context.Context, q backend.ChangesQuery, res *backend.ChangesResult) {
