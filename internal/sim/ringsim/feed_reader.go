@@ -108,6 +108,9 @@ func (r *feedReader) call(env txnEnv, wait time.Duration) (*feed.Result, error) 
 // a read, so it must be current even if the result is not complete.
 func (r *feedReader) takeValue(n *node, res *feed.Result, key string, began time.Duration) {
 	delete(r.values, key)
+	if n.disk == nil { // A client has no copies.
+		return
+	}
 	cell := n.disk.cells[key]
 	v, ok := res.Value(key, &cell)
 	if !ok {
