@@ -197,13 +197,20 @@ func TestDeadlineWhileTheAgentIsFrozen(t *testing.T) {
 		<-release
 	})
 	defer close(release)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	_, err := c.Put(ctx, "k", nil, backend.PutOptions{})
+	// On a busy machine, a short deadline can pass before the request is sent. The put then has had no effect.
+	var err error
+	for timeout := 20 * time.Millisecond; timeout < 10*time.Second; timeout *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		_, err = c.Put(ctx, "k", nil, backend.PutOptions{})
+		cancel()
+		if backend.CodeOf(err) != backend.NoQuorum {
+			break
+		}
+	}
 	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 
-	ctx, cancel = context.WithTimeout(t.Context(), 20*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	_, err = c.Get(ctx, "k", backend.GetOptions{})
 	require.ErrorIs(t, err, backend.ErrNoQuorum)
