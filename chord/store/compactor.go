@@ -117,7 +117,8 @@ func (s *Store) reportStall(reason string) {
 // throttle blocks if writes are consuming the last free space faster than the compactor frees it. The
 // committer calls it after each batch.
 func (c *compactor) throttle(written uint64) {
-	if c.unmeasured += written; c.unmeasured < measureEvery || !c.store.volume.known() {
+	c.unmeasured += written
+	if c.unmeasured < measureEvery || !c.store.volume.known() {
 		return
 	}
 	written, c.unmeasured = c.unmeasured, 0
@@ -126,11 +127,13 @@ func (c *compactor) throttle(written uint64) {
 		c.unannounced, c.uncollected = 0, 0
 		return
 	}
-	if c.unannounced += written; c.unannounced >= c.store.opts.memTable {
+	c.unannounced += written
+	if c.unannounced >= c.store.opts.memTable {
 		c.unannounced = 0
 		notify(c.wake)
 	}
-	if c.uncollected += written; space.critical() && c.uncollected >= c.store.volume.usable(space)/4 {
+	c.uncollected += written
+	if space.critical() && c.uncollected >= c.store.volume.usable(space)/4 {
 		c.store.metrics.count("stalls")
 		if c.freeSpace(maxThrottle) {
 			c.uncollected = 0
