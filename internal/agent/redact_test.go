@@ -52,6 +52,9 @@ func TestRedactKeepsOrdinaryText(t *testing.T) {
 	for _, text := range []string{
 		"open /var/lib/pods/" + testToken + "/key.pem: no such file",
 		`it is "/var/lib/chord/data/member1/keys"`,
+		// These have the length of a key, and as many capital letters.
+		"plugin /opt/HashiCorp/VaultPlugins/ChordPlugin0500 is a directory",
+		"open /Users/Shared/ChordRing/DataDir1: permission denied",
 		"CHORD_DEAD_MEMBER_REAP_AFTER=1 http://127.0.0.1:8500",
 	} {
 		require.Equal(t, text, Redact(text))

@@ -20,6 +20,8 @@ var (
 	// tokenShape matches a UUID, and keyShape matches 16, 24 or 32 bytes in base64.
 	tokenShape = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}=?$`)
 	keyShape   = regexp.MustCompile(`^([A-Za-z0-9+/]{22}(==)?|[A-Za-z0-9+/]{32}|[A-Za-z0-9+/]{43}=?)$`)
+	// pathShape matches the start of an absolute path. About one key in 18,000 starts like that.
+	pathShape = regexp.MustCompile(`^/[A-Za-z][a-z]{2,}/`)
 )
 
 // Redact hides anything that looks like a secret in a message about user input: tokens, gossip keys, PEM
@@ -30,13 +32,25 @@ func Redact(message string) string {
 	message = ageIdentity.ReplaceAllString(message, Hidden)
 	message = userInfo.ReplaceAllString(message, "://"+Hidden+"@")
 	return word.ReplaceAllStringFunc(message, func(w string) string {
-		// Only the number of capital letters distinguishes an unpadded key from a path or a name.
-		random := strings.HasSuffix(w, "=") || len(w)-len(strings.Map(withoutCapitals, w)) > 3
-		if tokenShape.MatchString(w) || keyShape.MatchString(w) && random {
+		if tokenShape.MatchString(w) || looksLikeKey(w) {
 			return Hidden
 		}
 		return w
 	})
+}
+
+// looksLikeKey tells a key in base64 from a path or a name of the same length.
+func looksLikeKey(w string) bool {
+	switch {
+	case !keyShape.MatchString(w):
+		return false
+	case strings.HasSuffix(w, "="):
+		return true
+	case pathShape.MatchString(w):
+		return false
+	}
+	capitals := len(w) - len(strings.Map(withoutCapitals, w))
+	return capitals > 3
 }
 
 // HasPEM reports whether v contains PEM text.
