@@ -87,16 +87,22 @@ func (f *Feed) Changes(ctx context.Context, q backend.ChangesQuery) (_ *backend.
 func (f *Feed) ownEntries(res *protocol.Result, keys []string) map[string]*backend.Entry {
 	entries, room := make(map[string]*backend.Entry, len(keys)), backend.MaxChangedBytes
 	for _, key := range keys {
+		if !res.Agreed(key) {
+			continue
+		}
 		cell, found, err := f.core.Store.Load(key)
 		if err != nil || !found { // The caller reads the key from the other owners.
 			continue
 		}
-		if room -= len(cell.Value.Data); room < 0 {
+		v, ok := res.Value(key, &cell)
+		if !ok {
+			continue
+		}
+		room -= len(v.Data)
+		if room < 0 {
 			break
 		}
-		if v, ok := res.Value(key, &cell); ok {
-			entries[key] = core.ToEntry(key, v)
-		}
+		entries[key] = core.ToEntry(key, v)
 	}
 	return entries
 }

@@ -21,6 +21,15 @@ func (r *Result) Value(key string, cell *register.Cell) (v *register.Value, ok b
 	return &cell.Value, true
 }
 
+// Agreed reports whether Value can vouch for any cell of a key. If not, the caller need not load its own.
+func (r *Result) Agreed(key string) bool {
+	if r.step == nil {
+		return false
+	}
+	record := r.step.ledger.records[key]
+	return record != nil && r.step.agreesOn(key, record.newest.Ballot)
+}
+
 // agreesOn reports whether ballot is the key's last one in the logs of a quorum, and the newest that the step knows.
 func (s *step) agreesOn(key string, ballot register.Ballot) bool {
 	r := s.ledger.records[key]
