@@ -6,6 +6,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
 )
 
 // liveness records which members had failed at one moment, so that the parts of a report agree.
@@ -82,10 +83,7 @@ func (l liveness) tooFew(side *ring.Side) bool {
 
 // affectedKeys says which keys have lost their quorum.
 func (l liveness) affectedKeys(conf *ring.Configuration) string {
-	if l.allUnavailable(conf) {
-		return "all keys"
-	}
-	return "some keys"
+	return verdict.LostKeys(&backend.Status{AllUnavailable: l.allUnavailable(conf)})
 }
 
 // needsDamaged reports whether some quorums exist only if members with damaged data count.

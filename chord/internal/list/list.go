@@ -10,7 +10,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
@@ -201,12 +200,7 @@ func (r listingRing) Changes(members []ring.Node, q func(member ring.Node) *list
 	})
 }
 
-func (r listingRing) Settle(key string) error {
-	_, err := r.lister.replica.RunOnShard(r.Ctx, key, func(shard *register.Shard, now register.Now, token uint64) {
-		shard.Rewrite(now, token, key, core.TimeLeft(r.Ctx))
-	})
-	return err
-}
+func (r listingRing) Settle(key string) error { return r.lister.replica.Rewrite(r.Ctx, key) }
 
 // ReadStamps reads the stamps of the next keys under a prefix.
 func (l *Lister) ReadStamps(ctx context.Context, prefix, after string) (*listing.Page, error) {

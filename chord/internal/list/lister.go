@@ -6,7 +6,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
@@ -18,7 +17,7 @@ type Replica interface {
 	PauseCooldown(prefix string) time.Duration
 	PauseWrites(id uint64, prefix string, d time.Duration)
 	Registers(ctx context.Context) replica.Registers
-	RunOnShard(ctx context.Context, key string, start func(shard *register.Shard, now register.Now, token uint64)) (register.Result, error)
+	Rewrite(ctx context.Context, key string) error
 	VotesQuiet(ctx context.Context, epoch uint64, prefix string) bool
 }
 

@@ -1,5 +1,5 @@
-// Package verdict describes what a ring with zones has lost and what it can still lose. The command line
-// and the web UI share its wording.
+// Package verdict describes what a ring with zones has lost and what it can still lose. The command line,
+// the web UI and a node's list of problems share its wording.
 package verdict
 
 import (

@@ -37,7 +37,7 @@ var components = []component{
 // slash stands for all packages below it. Package chord is absent, so no component can hold a *chord.Node.
 var belowComponents = []string{
 	"backend", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store",
-	"gossip", "mesh", "internal/base/", "internal/protocol/", barriers,
+	"gossip", "mesh", "internal/base/", "internal/format/verdict", "internal/protocol/", barriers,
 }
 
 func layerOf(path string) int {
