@@ -84,7 +84,8 @@ func (b *Bootstrapper) recallName(conf *ring.Configuration) {
 		return
 	}
 	// The directory may be a copy of a running member's. Gossip alone can take a stopped one for alive.
-	if answers := core.CallEach(b.core.Context(), []ring.ID{m.ID}, core.MemberTimeout, b.core.Peers.AskDamaged); len(answers) == 0 {
+	answers := core.CallEach(b.core.Context(), []ring.ID{m.ID}, core.MemberTimeout, b.core.Peers.AskDamaged)
+	if len(answers) == 0 {
 		b.recalledName = m.Name
 	}
 }
