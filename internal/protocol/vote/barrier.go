@@ -23,6 +23,9 @@ func (b *barrier) covers(v *vote) bool {
 func (m *Member) Barrier(epoch uint64, prefix string, done func(ok bool)) (cancel func()) {
 	b := &barrier{prefix: prefix, upTo: m.count, done: m.inEpoch(epoch, done)}
 	for _, v := range m.votes {
+		if v.closed && !holds(ruleBarrierDurable) {
+			continue
+		}
 		if b.covers(v) && holds(ruleBarrier) {
 			b.left++
 		}

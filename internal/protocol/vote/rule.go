@@ -50,4 +50,6 @@ const (
 	// A poll reports a vote as closed only once that is durable. Otherwise a restart could reopen the vote after
 	// the receipts are gone.
 	rulePollDurable
+	// A barrier also waits for a vote that is closed, until that is durable. The store shows nothing of a lazy close.
+	ruleBarrierDurable
 )

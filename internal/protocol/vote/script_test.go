@@ -163,6 +163,18 @@ var scripts = []script{
 		w.getFrom(k, w.B, w.C)
 		w.run(w.A, w.B, w.C) // C votes
 	}},
+	{"votelazyclose", "a listing meets closes that wait for the next batch", 3, func(w *world) {
+		k, j := w.key(w.A), w.key(w.A)
+		w.A.commit(write(j, "1")) // The next vote is part of a stream.
+		w.exchange(w.A, w.B, w.C)
+		w.A.commitUnclosed(write(k, "1"))
+		w.B.stalled, w.C.stalled, w.delayed = true, true, nothing
+		w.deliver(w.A, w.B, w.C)
+		w.list(k, w.B, w.C)
+		w.B.stalled, w.C.stalled = false, false
+		w.B.work()
+		w.C.work()
+	}},
 	{"votebarrierepoch", "a ring change drops the vote that a listing waits for", 3, func(w *world) {
 		k := w.key(w.A)
 		w.C.full, w.delayed = true, closes
