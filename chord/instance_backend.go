@@ -214,6 +214,8 @@ func (i *Instance) RestoreWithRecords(ctx context.Context, opts backend.RestoreO
 
 // Reaffirm has the effect of writing a key's current value again, but keeps its index and wakes no watcher. An earlier
 // write whose outcome is unknown can no longer take effect, unless it is still on its way.
+//
+// It fails with Conflict if a transaction holds the key, because only a write ends that transaction.
 func (i *Instance) Reaffirm(ctx context.Context, key string) error {
 	_, err := withReadyNode(ctx, i, func(n *Node) (struct{}, error) { return struct{}{}, n.kv.Reaffirm(ctx, key) })
 	return err

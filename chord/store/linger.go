@@ -3,6 +3,8 @@ package store
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 )
 
 // A write that nobody waits for need not have a sync of its own. It stays in the queue until the next batch, which
@@ -27,7 +29,9 @@ func (l *linger) add(lazy, first bool) {
 		l.end()
 	case first && l.watchers == 0:
 		l.active.Store(true)
-		l.timer.Reset(maxLinger)
+		if barrier.Holds(barrier.LazyTimer) {
+			l.timer.Reset(maxLinger)
+		}
 	}
 }
 

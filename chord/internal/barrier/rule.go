@@ -6,7 +6,8 @@ package barrier
 // Rule identifies a barrier.
 type Rule uint8
 
-// The rules concern open votes, the disk, fences, epochs, repairs, forwarding and starts, in that order.
+// The rules concern open votes, the disk, fences, epochs, repairs, forwarding, starts, unchanged values and lazy
+// writes, in that order.
 const (
 	// ListVotes: a member waits for its open votes before it answers a listing. Otherwise the listing could miss a
 	// committed transaction.
@@ -140,6 +141,21 @@ const (
 	// SeenDurable: what a member has seen of its peers is durable with its next write. Otherwise it could drop a
 	// tombstone, restart, and admit an old directory that still has the key.
 	SeenDurable
+
+	// ReaffirmRound: a quorum accepts a reaffirmed value at a new ballot. Otherwise an earlier write that is left at one
+	// owner could replace it.
+	ReaffirmRound
+	// ReaffirmIntent: a value with an intent is not reaffirmed. Otherwise an earlier transaction could still commit.
+	ReaffirmIntent
+
+	// HurryReply, HurryVotes and HurryWatch: the lazy close of a vote is written at once if a shard's reply, a wait for
+	// open votes or a watcher needs it. Otherwise each of them would stall until the store's timer fires.
+	HurryReply
+	HurryVotes
+	HurryWatch
+	// LazyTimer: a lazy write that nobody needs is written all the same. Otherwise an idle member would keep its last
+	// vote, and stale cells on its disk.
+	LazyTimer
 
 	// Count is the number of rules.
 	Count

@@ -39,7 +39,7 @@ var checksOf = [barrier.Count]checks{
 	barrier.RecordVotes:  {"stale record reports an open vote": recordReportsVote},
 	barrier.IdleVotes:    {"replica awaits votes": replicaAwaitsVotes},
 	barrier.EnterVotes:   {"ring change stops votes": ringChangeStopsVotes},
-	barrier.StoreVotes:   {"vote is durable": voteIsDurable},
+	barrier.StoreVotes:   {"vote is durable": voteIsDurable, "vote outlasts a lazy close": inVirtualTime(voteOutlastsLazyClose)},
 
 	barrier.Sync:        {"put is durable": putIsDurable},
 	barrier.Log:         {"put is logged": putIsLogged, "copy is logged": copyIsLogged},
@@ -86,6 +86,20 @@ var checksOf = [barrier.Count]checks{
 	barrier.Receipt:         {"lost log is noticed": lostLogIsNoticed},
 	barrier.LastBatch:       {"lost batch is noticed": lostBatchIsNoticed},
 	barrier.SeenDurable:     {"restart keeps what was seen": restartKeepsSeen},
+
+	barrier.ReaffirmRound:  {"reaffirm overrides a write at one owner": inVirtualTime(reaffirmOverridesWrite)},
+	barrier.ReaffirmIntent: {"reaffirm refuses a pending transaction": inVirtualTime(reaffirmRefusesIntent)},
+
+	barrier.HurryReply: {
+		"read hurries a close":         inVirtualTime(readHurriesClose),
+		"waiting read hurries a close": inVirtualTime(waitingReadHurriesClose),
+	},
+	barrier.HurryVotes: {
+		"listing hurries a close": inVirtualTime(listingHurriesClose),
+		"cut hurries a close":     inVirtualTime(cutHurriesClose),
+	},
+	barrier.HurryWatch: {"watcher hurries a close": inVirtualTime(watcherHurriesClose)},
+	barrier.LazyTimer:  {"idle member writes a close": inVirtualTime(idleMemberWritesClose)},
 }
 
 func TestBarriers(t *testing.T) {

@@ -17,6 +17,8 @@ var Rules = mutation.New(
 	"commitfence", "resend",
 	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes", "noreceipt", "lastbatch",
 	"volatileseen",
+	"reaffirmnothing", "reaffirmintent",
+	"lazyreply", "lazyvotes", "lazywatch", "lazyforever",
 )
 
 // Holds reports whether a rule is enabled.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
@@ -89,7 +90,7 @@ func (t *tails) onTail(ctx context.Context, req *TailRequest) (*TailReply, error
 		if !req.Wait || len(page.Entries) > 0 || page.More || page.Next.Number-req.After.Number >= tailPage {
 			return reply, nil
 		}
-		if first {
+		if first && barrier.Holds(barrier.HurryWatch) {
 			defer s.HurryUntil()()
 		}
 		if page.Next != opts.After {

@@ -74,7 +74,7 @@ func (s *Service) Reaffirm(ctx context.Context, key string) error {
 		return err
 	}
 	defer pass.Leave()
-	return s.replica.Rewrite(ctx, key)
+	return s.replica.Reaffirm(ctx, key)
 }
 
 // Delete deletes a key.

@@ -106,7 +106,7 @@ func (d *Driver) applyLocked(f func(shard *register.Shard, now register.Now)) {
 	f(d.shard, d.replica.core.Now())
 	if writes := d.endInput(out); len(writes) > 0 {
 		d.replica.core.Store.Commit(d.index, writes, d.synced) // under the lock, to keep writes in order
-	} else if d.shard.AwaitsSync() {
+	} else if d.shard.AwaitsSync() && barrier.Holds(barrier.HurryReply) {
 		d.replica.core.Store.Hurry()
 	}
 	d.mu.Unlock()

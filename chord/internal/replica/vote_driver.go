@@ -118,7 +118,7 @@ func (d *voteDriver) run() {
 			input()
 		}
 		d.member.Tick()
-		if d.member.Awaited() {
+		if d.member.Awaited() && barrier.Holds(barrier.HurryVotes) {
 			d.replica.core.Store.Hurry()
 		}
 		d.reportStats()
@@ -212,7 +212,9 @@ func (d *voteDriver) Unlock(w vote.Write, synced func()) {
 	closed := false
 	for i, driver := range d.locked {
 		closed = closed || driver.closed
-		w.Lazy = w.Lazy && !driver.shard.AwaitsSync()
+		if driver.shard.AwaitsSync() && barrier.Holds(barrier.HurryReply) {
+			w.Lazy = false
+		}
 		if ws := driver.endInput(d.outboxes[i]); len(ws) > 0 {
 			writes = append(writes, store.ShardWrites{Shard: driver.index, Writes: ws, Done: driver.synced})
 		}
