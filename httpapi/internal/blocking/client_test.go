@@ -149,10 +149,44 @@ func TestIndexRisesAfterAnIdleQuery(t *testing.T) {
 
 func TestRememberedStampsAreBounded(t *testing.T) {
 	var p Prefixes
-	s := State{Newest: 1 << 47, stamps: make([]uint64, maxStamps)}
+	const entries = 1024
+	s := State{Newest: 1 << 47, stamps: make([]uint64, entries)}
 	for i := range maxResponses {
 		p.Issue(Name{Of: fmt.Sprint(i), Skips: true}, s, 0)
 	}
-	require.Len(t, p.older.sent, maxResponseStamps/maxStamps)
-	require.LessOrEqual(t, len(p.recent.arrivals), maxResponseStamps/maxStamps)
+	require.Len(t, p.older.sent, maxResponseStamps/entries)
+	require.LessOrEqual(t, len(p.recent.arrivals), maxResponseStamps/entries)
+}
+
+// A late write is found however many entries are newer, and a write of an old key is not taken for one.
+func TestLateWriteBehindManyEntriesIsNotSkipped(t *testing.T) {
+	const start, keys = 1 << 47, 3000
+	for name, other := range map[string]int{"same agent": 0, "other agent": 1} {
+		t.Run(name, func(t *testing.T) {
+			w, c := newWorld(2), &skipper{stamps: map[string]uint64{}}
+			for i := range uint64(keys) {
+				w.put(fmt.Sprint("p/", i), start+i*second/10)
+			}
+			c.poll(w, w.agents[0])
+			w.put("p/0", w.newest+second)
+			c.poll(w, w.agents[0])
+			require.Zero(t, c.falls)
+
+			w.put("p/1", start+10*second+1)
+			c.poll(w, w.agents[other])
+			require.Equal(t, w.stamps["p/1"], c.stamps["p/1"])
+		})
+	}
+}
+
+// The clients of one large response do not make an agent forget the others.
+func TestRepeatedResponseIsRememberedOnce(t *testing.T) {
+	var p Prefixes
+	other := Name{Of: "other/", Skips: true}
+	index := p.Issue(other, State{Newest: 1 << 47}, 0)
+	large := State{Newest: 1 << 47, stamps: make([]uint64, maxStamps)}
+	for range 3 {
+		p.Issue(skipped, large, 0)
+	}
+	require.True(t, p.Client(other, index).known)
 }

@@ -92,7 +92,12 @@ func (p *Prefixes) record(n Name, s State, index uint64) arrivals {
 	if !ok {
 		a = p.older.arrivals[n]
 	}
-	if p.recent.sent == nil || len(p.recent.sent) >= maxResponses || p.recent.stamps >= maxResponseStamps {
+	same, repeated := p.recent.sent[response{n, index}]
+	full := len(p.recent.sent) >= maxResponses || p.recent.stamps >= maxResponseStamps
+	switch {
+	case repeated && same.Hash == s.Hash && same.hasStamps():
+		s.stamps, s.dropped = same.stamps, false // All clients of a response share one copy.
+	case full || p.recent.sent == nil:
 		p.older = p.recent
 		p.recent = generation{sent: map[response]State{}, arrivals: map[Name]arrivals{}}
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
-	"math"
 	"slices"
 	"time"
 
@@ -21,8 +20,8 @@ const (
 	// stateBits is the number of those bits in the indexes of sessions, the catalog and health, whose changes
 	// have no timestamps.
 	stateBits = 24
-	// maxStamps is how many of its newest modify indexes the state of a listing keeps.
-	maxStamps = 1024
+	// maxStamps is how many modify indexes the state of a listing keeps. No blocking query can list more keys.
+	maxStamps = 1 << 20
 )
 
 // A State summarizes the contents of a listing or of another response.
@@ -35,15 +34,15 @@ type State struct {
 
 	// floor is the lowest value of Newest that any agent finds for this state of a listing.
 	floor uint64
-	// stamps are the modify indexes of its entries that exceed forgotten, sorted.
-	stamps    []uint64
-	forgotten uint64
+	// stamps are the modify indexes of its entries, sorted, unless they have been dropped.
+	stamps  []uint64
+	dropped bool
 }
 
 // dropStamps frees the stamps. The state then no longer tells which entries it has.
-func (s *State) dropStamps() { s.stamps, s.forgotten = nil, math.MaxUint64 }
+func (s *State) dropStamps() { s.stamps, s.dropped = nil, true }
 
-func (s State) hasStamps() bool { return s.forgotten != math.MaxUint64 }
+func (s State) hasStamps() bool { return !s.dropped }
 
 // oldestNewIn returns the lowest stamp of the entries that next has and s lacks, or 0 if there are none.
 func (s State) oldestNewIn(next State) uint64 {
@@ -52,12 +51,10 @@ func (s State) oldestNewIn(next State) uint64 {
 		for len(had) > 0 && had[0] < stamp {
 			had = had[1:]
 		}
-		switch {
-		case len(had) > 0 && had[0] == stamp:
-			had = had[1:] // Two keys can have the same stamp.
-		case stamp > s.forgotten:
+		if len(had) == 0 || had[0] != stamp {
 			return stamp
 		}
+		had = had[1:] // Two keys can have the same stamp.
 	}
 	return 0
 }
@@ -75,9 +72,9 @@ func StateOf(page *backend.ListResult, began time.Time) State {
 type Hasher struct {
 	hash hash.Hash
 	buf  []byte
-	// stamps and forgotten are as in State, but stamps is not sorted.
-	stamps    []uint64
-	forgotten uint64
+	// stamps and dropped are as in State, but stamps is not sorted.
+	stamps  []uint64
+	dropped bool
 	// folded is set if there is a folder, and highest is the highest modify index outside them.
 	folded  bool
 	highest uint64
@@ -92,27 +89,19 @@ func (h *Hasher) Add(it *backend.ListItem) {
 	h.buf = binary.BigEndian.AppendUint64(h.buf, ModifyIndex(it))
 	h.hash.Write(h.buf)
 	h.folded, h.highest = h.folded || it.Folded, max(h.highest, ModifyIndex(it))
-	if stamp := ModifyIndex(it); it.Entry == nil {
-		h.forgotten = h.highest
-	} else if stamp > h.forgotten {
-		if h.stamps = append(h.stamps, stamp); len(h.stamps) == 4*maxStamps {
-			h.trimStamps()
-		}
-	}
-}
-
-func (h *Hasher) trimStamps() {
-	slices.Sort(h.stamps)
-	if excess := len(h.stamps) - maxStamps; excess > 0 {
-		h.forgotten = h.stamps[excess-1]
-		h.stamps = slices.Delete(h.stamps, 0, excess)
+	switch {
+	case it.Entry == nil || h.dropped:
+	case len(h.stamps) == maxStamps:
+		h.stamps, h.dropped = nil, true
+	default:
+		h.stamps = append(h.stamps, it.Entry.ModifyIndex)
 	}
 }
 
 // State returns the state of the hashed listing, whose index from the backend is newest.
 func (h *Hasher) State(newest uint64, began time.Time) State {
-	h.trimStamps()
-	s := State{Newest: max(newest, 1), Read: began, floor: newest, stamps: slices.Clone(h.stamps), forgotten: h.forgotten}
+	slices.Sort(h.stamps)
+	s := State{Newest: max(newest, 1), Read: began, floor: newest, stamps: slices.Clone(h.stamps), dropped: h.dropped}
 	if h.folded { // newest depends on how far the listing has looked into the folders.
 		s.floor = h.highest
 	}
