@@ -27,18 +27,10 @@ const compareWorkers = 16
 
 var errChanges = errors.New("the write may change the key")
 
-// A reaffirmer is a backend in which a write with an unknown outcome can take effect much later; see
-// chord.Instance.Reaffirm.
+// A reaffirmer is a backend that can override the earlier writes of a key without giving it a new index; see
+// chord.Instance.Reaffirm. Any other backend gets every write.
 type reaffirmer interface {
 	Reaffirm(ctx context.Context, key string) error
-}
-
-// reaffirm overrides the earlier writes of a key that have not taken effect, as a write would.
-func (h *Handler) reaffirm(ctx context.Context, key string) error {
-	if r, ok := h.unchecked.(reaffirmer); ok {
-		return r.Reaffirm(ctx, key)
-	}
-	return nil
 }
 
 // isStored reports whether op would leave the entry e as it is, apart from its index.
@@ -82,11 +74,15 @@ func (h *Handler) unchangedIndex(r *http.Request, op backend.TxnOp) uint64 {
 	if r.Header.Get(wire.HeaderKey) != "" {
 		return 0 // httpapi.Client sends that header. As a backend, it promises a new index for each write.
 	}
+	ring, ok := h.unchecked.(reaffirmer)
+	if !ok {
+		return 0
+	}
 	ctx := r.Context()
 	if mayWrite(ctx, op.Key, op.Fence) != nil || h.findStored(ctx, op, backend.GetOptions{Stale: true}) == 0 {
 		return 0
 	}
-	if h.reaffirm(ctx, op.Key) != nil {
+	if ring.Reaffirm(ctx, op.Key) != nil {
 		return 0
 	}
 	return h.findStored(ctx, op, backend.GetOptions{})
@@ -95,6 +91,10 @@ func (h *Handler) unchangedIndex(r *http.Request, op backend.TxnOp) uint64 {
 // asChecks returns a transaction that checks the indexes of the keys that ops would write, if none of those seems to
 // change. It has the same results as ops, or fails with Conflict.
 func (h *Handler) asChecks(ctx context.Context, ops []backend.TxnOp) (checks []backend.TxnOp, ok bool) {
+	ring, ok := h.unchecked.(reaffirmer)
+	if !ok {
+		return nil, false
+	}
 	var writes []int
 	for i, op := range ops {
 		switch {
@@ -122,7 +122,7 @@ func (h *Handler) asChecks(ctx context.Context, ops []backend.TxnOp) (checks []b
 	if forEachOp(ctx, writes[1:], compare) != nil {
 		return nil, false
 	}
-	reaffirm := func(ctx context.Context, i int) error { return h.reaffirm(ctx, ops[i].Key) }
+	reaffirm := func(ctx context.Context, i int) error { return ring.Reaffirm(ctx, ops[i].Key) }
 	return checks, forEachOp(ctx, writes, reaffirm) == nil
 }
 

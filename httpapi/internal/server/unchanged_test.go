@@ -112,6 +112,9 @@ func (s *laggingStore) Get(ctx context.Context, key string, opts backend.GetOpti
 	return s.Store.Get(ctx, key, opts)
 }
 
+// Reaffirm has nothing to override, because the store finishes each write at once.
+func (*laggingStore) Reaffirm(context.Context, string) error { return nil }
+
 func serveLagging(t *testing.T) (*node, *laggingStore) {
 	store := &laggingStore{}
 	return serve(t, func(c *Config) {
@@ -142,10 +145,15 @@ func TestChangingWriteCostsOneStaleRead(t *testing.T) {
 type reaffirmCounter struct {
 	*chord.Instance
 	calls atomic.Int64
+	// err, if set, is the result of Reaffirm.
+	err error
 }
 
 func (r *reaffirmCounter) Reaffirm(ctx context.Context, key string) error {
 	r.calls.Add(1)
+	if r.err != nil {
+		return r.err
+	}
 	return r.Instance.Reaffirm(ctx, key)
 }
 
@@ -158,4 +166,20 @@ func TestUnchangedValueIsAcceptedAgain(t *testing.T) {
 	require.EqualValues(t, 1, ring.calls.Load())
 	n.Send("PUT", "/v1/txn", setOps("a", "b"))
 	require.EqualValues(t, 3, ring.calls.Load())
+}
+
+// Only a write can then override an earlier one that has timed out.
+func TestUnchangedValueIsWrittenUnlessReaffirmed(t *testing.T) {
+	for name, change := range map[string]func(*Config){
+		"no Reaffirm": nil,
+		"held key":    func(c *Config) { c.Backend = &reaffirmCounter{Instance: ringOfOne(t), err: backend.ErrConflict} },
+	} {
+		n := serve(t, change)
+		n.Send("PUT", "/v1/kv/k", "v")
+		for target, body := range map[string]string{"/v1/kv/k": "v", "/v1/txn": setOps("k")} {
+			before := indexIn(t, n.Send("GET", "/v1/kv/k", ""))
+			require.Equal(t, 200, n.Send("PUT", target, body).Status)
+			require.Greater(t, indexIn(t, n.Send("GET", "/v1/kv/k", "")), before, "%s: %s", name, target)
+		}
+	}
 }
