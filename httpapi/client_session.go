@@ -121,6 +121,10 @@ func (d sessionClient) fetchSessions(ctx context.Context, spec call) ([]*backend
 	return all, nil
 }
 
+// MinFencedTTL returns the shortest TTL of a session with backend.SessionOptions.Fenced. The HTTP API does not carry
+// that option, so it is the minimum of any session.
+func (*Client) MinFencedTTL() time.Duration { return backend.MinTTL }
+
 // Locks returns the keys that a session holds, from /v1/chord/locks/SESSION.
 func (c *Client) Locks(ctx context.Context, session string) (*backend.ListResult, error) {
 	if err := backend.CheckSessionID(session); err != nil {

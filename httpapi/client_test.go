@@ -427,3 +427,12 @@ func TestWatchesLeaveConnections(t *testing.T) {
 		require.Equal(t, backend.Closed, backend.CodeOf(<-ended))
 	}
 }
+
+// Package hosting relies on MinFencedTTL to refuse a session_ttl that the agent would reject.
+func TestClientKnowsTheShortestFencedTTL(t *testing.T) {
+	c := serve(t, nil).client()
+	_, err := c.CreateSession(t.Context(), backend.SessionOptions{TTL: c.MinFencedTTL(), Fenced: true})
+	require.NoError(t, err)
+	_, err = c.CreateSession(t.Context(), backend.SessionOptions{TTL: c.MinFencedTTL() - time.Second, Fenced: true})
+	require.ErrorIs(t, err, backend.ErrInvalid)
+}

@@ -180,6 +180,7 @@ func (s *stanza) contradictions() []error {
 // become active.
 func (s *stanza) checkSessionTTL(b backend.Backend) error {
 	client, isPlugin := b.(*plugin.Client)
+	limiter, hasLimit := b.(interface{ MinFencedTTL() time.Duration })
 	var lack string
 	switch {
 	case s.sessionTTL >= backend.MinTTL:
@@ -188,6 +189,10 @@ func (s *stanza) checkSessionTTL(b backend.Backend) error {
 		lack = "a storage with fences"
 	case isPlugin && s.sessionTTL < client.MinFencedTTL():
 		lack = fmt.Sprintf("version 0.5.0 of the plugin, but %s is %s", s.plugin.Path, client.Info().Version)
+	case hasLimit && s.sessionTTL < limiter.MinFencedTTL():
+		return backend.Errorf(backend.Invalid, "",
+			"the storage stanza: session_ttl: %v is too short for a %T; use the plugin, or set at least %v",
+			s.sessionTTL, b, limiter.MinFencedTTL())
 	default:
 		return nil
 	}

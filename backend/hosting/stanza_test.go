@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
@@ -225,4 +226,21 @@ func TestDocuments(t *testing.T) {
 	for _, k := range Keys() {
 		require.Contains(t, string(text), "| `"+k.Name+"` | "+cmp.Or(k.Default, "none")+" |")
 	}
+}
+
+// longSessions is a backend that has fences but no short sessions, like httpapi.Client.
+type longSessions struct{ *memory.Store }
+
+func (longSessions) MinFencedTTL() time.Duration { return backend.MinTTL }
+
+func TestSessionTTLBelowTheMinimumOfTheBackend(t *testing.T) {
+	b := longSessions{memory.New(backend.DefaultLimits())}
+	_, err := New(b, map[string]string{"session_ttl": "3s"}, nil)
+	require.ErrorIs(t, err, backend.ErrInvalid)
+	require.ErrorContains(t, err, "session_ttl: 3s is too short")
+	require.ErrorContains(t, err, "set at least 10s")
+
+	s, err := New(b, map[string]string{"session_ttl": "10s"}, nil)
+	require.NoError(t, err)
+	require.NoError(t, s.Close())
 }
