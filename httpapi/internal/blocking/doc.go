@@ -7,5 +7,6 @@
 // prefixes.go and client.go for a listing, and indexes.go for any other response.
 //
 // All queries for the same listing share one follower (followers.go, follower.go), which lists the keys again
-// (listing.go) when the backend's change feed reports one of them (feed.go).
+// (listing.go) when the backend's change feed reports one of them (feed.go). Of a large listing of names, it
+// reads only the reported keys (patch.go).
 package blocking

@@ -2,7 +2,9 @@ package blocking
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -29,8 +31,13 @@ type feedReader struct {
 	cursor backend.Cursor
 	// changed is set when the feed reports a key of the view, or rejects the cursor.
 	changed bool
+	// reported holds those keys, unless partial is set. It has room for maxReported of them.
+	reported    map[string]struct{}
+	partial     bool
+	maxReported atomic.Int64
 
-	// done is not nil while a watch owns cursor and changed. It receives the result of the watch.
+	// done is not nil while a watch owns cursor, changed, reported and partial.
+	// It receives the result of the watch.
 	done   chan error
 	cancel context.CancelFunc
 }
@@ -41,20 +48,54 @@ func (r *feedReader) read(ctx context.Context, wait time.Duration) error {
 		res, err := r.feed.Changes(ctx, backend.ChangesQuery{Prefix: r.source.FeedPrefix, Cursor: r.cursor, Wait: wait})
 		code := backend.CodeOf(err)
 		if r.cursor != "" && (code == backend.TooOld || code == backend.Invalid) {
-			r.cursor, r.changed = "", true
+			r.cursor, r.changed, r.partial = "", true, true
 			return nil
 		}
 		if err != nil {
 			return err
 		}
 		r.cursor = res.Cursor
-		r.changed = r.changed || slices.ContainsFunc(res.Keys, r.source.Visible)
+		r.record(res.Keys)
 		if !res.More {
-			break
+			return nil
 		}
 		wait = 0
 	}
+	r.partial = true
 	return nil
+}
+
+// record notes the keys of a result that belong to the view.
+func (r *feedReader) record(keys []string) {
+	for _, key := range keys {
+		if !r.source.Visible(key) {
+			continue
+		}
+		r.changed = true
+		if r.partial || int64(len(r.reported)) >= r.maxReported.Load() {
+			r.reported, r.partial = nil, true
+			return
+		}
+		if r.reported == nil {
+			r.reported = map[string]struct{}{}
+		}
+		r.reported[key] = struct{}{}
+	}
+}
+
+// takeKeys returns the keys that may have changed before the call, in order, and forgets them. It reports false if
+// they are too many or unknown. The caller must then list the view.
+func (r *feedReader) takeKeys(ctx context.Context) (keys []string, ok bool, err error) {
+	r.stop()
+	if !r.partial {
+		err = r.read(ctx, 0)
+	}
+	if err != nil || r.partial {
+		return nil, false, err
+	}
+	keys = slices.Sorted(maps.Keys(r.reported))
+	r.changed, r.reported = false, nil
+	return keys, true, nil
 }
 
 // watch starts to wait for a change in the background, unless it already does.
@@ -109,6 +150,6 @@ func (r *feedReader) reset(ctx context.Context) error {
 			return err
 		}
 	}
-	r.changed = false
+	r.changed, r.reported, r.partial = false, nil, false
 	return nil
 }

@@ -19,7 +19,7 @@ const (
 	maxRecent = 16
 )
 
-// A follower lists one view again whenever the feed reports a change and a query waits for one.
+// A follower reads one view again whenever the feed reports a change and a query waits for one.
 type follower struct {
 	all    *Followers
 	view   View
@@ -199,9 +199,16 @@ func (f *follower) update(ctx context.Context) error {
 }
 
 // read returns a listing that includes every change made before the call. listed reports whether it comes from the
-// backend, and not from kept.
+// backend or has been confirmed by it, and does not rest on kept and the feed alone.
 func (f *follower) read(ctx context.Context, verify, first bool) (l *Listing, listed bool, err error) {
-	if f.kept != nil && !verify {
+	switch {
+	case f.kept == nil:
+	case f.kept.all != nil:
+		l, listed, err = f.patch(ctx, verify)
+		if l != nil || err != nil {
+			return l, listed, err
+		}
+	case !verify:
 		began := time.Now()
 		changed, err := f.reader.check(ctx)
 		if err != nil {
@@ -229,6 +236,7 @@ func (f *follower) keep(l *Listing) {
 		f.kept, f.charged = l, l.memory()
 	}
 	f.all.bytes += f.charged
+	f.reader.maxReported.Store(int64(f.kept.maxRereads()))
 }
 
 func (f *follower) end(err error) {

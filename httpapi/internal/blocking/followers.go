@@ -42,6 +42,8 @@ type Source struct {
 	Visible func(key string) bool
 	// List lists the visible keys. It is linearizable.
 	List ListFunc
+	// Get reads a visible key, linearizably. For a missing one it returns the index of the deletion.
+	Get func(ctx context.Context, key string) (e *backend.Entry, deleted uint64, err error)
 }
 
 // Followers holds the followers of one agent.

@@ -27,8 +27,8 @@ type fixture struct {
 	*Followers
 	t     *testing.T
 	store *memory.Store
-	// polls counts the calls of the feed, and lists the listings.
-	polls, lists atomic.Int64
+	// polls counts the calls of the feed, lists the listings, items their items, and gets the reads of single keys.
+	polls, lists, items, gets atomic.Int64
 	// edit, if set, may replace each result of the feed.
 	edit atomic.Pointer[func(*backend.ChangesResult) error]
 	// afterList, if set, runs after each listing.
@@ -91,6 +91,7 @@ func (f *fixture) list(ctx context.Context, q backend.ListQuery) (*backend.ListR
 		}
 	}
 	f.lists.Add(1)
+	f.items.Add(int64(len(page.Items)))
 	if after := f.afterList.Load(); after != nil {
 		(*after)()
 	}
@@ -98,6 +99,16 @@ func (f *fixture) list(ctx context.Context, q backend.ListQuery) (*backend.ListR
 		<-time.After(f.trip)
 	}
 	return page, nil
+}
+
+func (f *fixture) get(ctx context.Context, key string) (*backend.Entry, uint64, error) {
+	f.gets.Add(1)
+	e, err := f.store.Get(ctx, key, backend.GetOptions{})
+	if e != nil || err != nil {
+		return e, 0, err
+	}
+	deleted, err := f.store.Watch(ctx, backend.WatchQuery{Key: key})
+	return nil, deleted, err
 }
 
 func (f *fixture) put(keys ...string) {
@@ -110,6 +121,8 @@ func (f *fixture) put(keys ...string) {
 func (f *fixture) resetCounts() {
 	f.polls.Store(0)
 	f.lists.Store(0)
+	f.items.Store(0)
+	f.gets.Store(0)
 }
 
 // current lists q without a follower.
@@ -136,7 +149,7 @@ func (f *fixture) wait(n int, q backend.ListQuery, seen *Listing) chan answer {
 			var a answer
 			a.Listing, a.changed, a.err = f.Wait(f.t.Context(), Query{
 				View:    View{Query: q},
-				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list},
+				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list, Get: f.get},
 				Seen:    func(s State) bool { return s.Hash == seen.State.Hash },
 				Expired: waiting.Done(),
 			})

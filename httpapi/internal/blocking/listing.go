@@ -17,6 +17,10 @@ type Listing struct {
 	// Shallow covers only the items of Body. It is the state that a query finds if it does not block, because
 	// such a query does not read the keys inside folders.
 	Shallow State
+
+	// all holds the unfolded keys if the listing can be patched, and is nil otherwise. allSize is their size in bytes.
+	all     *backend.ListResult
+	allSize int
 }
 
 // confirmedAt returns a copy of l for a read that began at the given time, and found no change.
@@ -36,7 +40,11 @@ func (l *Listing) memory() int {
 	if len(items) > 0 && items[0].Entry != nil {
 		overhead += entryOverhead
 	}
-	return 2 * (l.Body.Size + len(items)*overhead)
+	size := 2 * (l.Body.Size + len(items)*overhead)
+	if l.all != nil {
+		size += l.allSize + len(l.all.Items)*itemOverhead
+	}
+	return size
 }
 
 // A ListFunc returns a complete listing, or fails.
@@ -71,6 +79,9 @@ func hasUnwantedValues(all *backend.ListResult, q backend.ListQuery) bool {
 // newListing returns the listing of q, given the result of listAll.
 func newListing(all *backend.ListResult, q backend.ListQuery, began time.Time) *Listing {
 	l := &Listing{State: StateOf(all, began)}
+	if !q.Values && !hasUnwantedValues(all, q) && len(all.Items) >= minPatched {
+		l.all, l.allSize = all, all.Size()
+	}
 	page := all
 	l.Shallow = l.State
 	if q.Separator != "" || hasUnwantedValues(all, q) {

@@ -202,5 +202,8 @@ func (h *Handler) sourceOf(v listView) blocking.Source {
 			defer cancel()
 			return h.listPage(ctx, h.checked, q)
 		},
+		Get: func(ctx context.Context, key string) (*backend.Entry, uint64, error) {
+			return h.getWithIndex(ctx, key, backend.GetOptions{})
+		},
 	}
 }
