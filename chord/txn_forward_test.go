@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
@@ -144,4 +145,46 @@ func TestRivalsTakeTurns(t *testing.T) {
 			require.Less(t, sent/count, 14.0)
 		})
 	}
+}
+
+// TestPopularKeysKeepTheirRate sets pairs of keys with a Zipf distribution, like the comparison with etcd. The
+// transactions on the most popular key need a round trip each. Queues and lost votes must add little to that.
+func TestPopularKeysKeepTheirRate(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		const count, callers, roundTrip = 1000, 50, 2 * time.Millisecond
+		zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 0)), 1.1, 1, 999)
+		txns := make(chan []backend.TxnOp, count)
+		var least time.Duration
+		for len(txns) < count {
+			a, b := zipf.Uint64(), zipf.Uint64()
+			if a == b {
+				continue
+			}
+			if a == 0 || b == 0 {
+				least += roundTrip
+			}
+			txns <- setOps("v", fmt.Sprint(a), fmt.Sprint(b))
+		}
+		close(txns)
+
+		members := openRingWithLatency(t, 3, roundTrip/2, func(cfg *Config) { cfg.GossipProfile = "lan" })
+		require.NoError(t, core.Sleep(t.Context(), 5*time.Second))
+		began := time.Now()
+		sent := messagesDuring(members, func() {
+			var wg sync.WaitGroup
+			for c := range callers {
+				wg.Go(func() {
+					for ops := range txns {
+						_, err := members[c%3].Txn(within(t, testTimeout), ops)
+						assert.NoError(t, err)
+					}
+				})
+			}
+			wg.Wait()
+		})
+		ratio := float64(time.Since(began)) / float64(least)
+		t.Logf("%.2f times the round trips of the most popular key, and %.1f messages each", ratio, sent/count)
+		require.Less(t, ratio, 1.5)
+		require.Less(t, sent/count, 10.0)
+	})
 }
