@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 // maxFaultDelay is the longest time from the start of a ring change to the fault that accompanies it.
@@ -36,7 +37,7 @@ func (s *soak) withFaultIn(ctx context.Context, r *rand.Rand, victims []*cluster
 			faultErr <- nil
 			return
 		}
-		if err := sleep(ctx, upTo(own, maxFaultDelay)); err != nil {
+		if err := sleep.For(ctx, upTo(own, maxFaultDelay)); err != nil {
 			faultErr <- err
 			return
 		}
@@ -56,7 +57,7 @@ func (s *soak) injectFault(ctx context.Context, r *rand.Rand, victims []*cluster
 	}
 	s.logf("   partition %s", names(victims))
 	s.ring.Network.Cut(victims)
-	err := sleep(ctx, upTo(r, maxFaultTime))
+	err := sleep.For(ctx, upTo(r, maxFaultTime))
 	s.logf("   heal")
 	s.ring.Network.Heal()
 	return err
@@ -70,7 +71,7 @@ func (s *soak) crash(ctx context.Context, r *rand.Rand, victims []*cluster.Membe
 			return err
 		}
 	}
-	if err := sleep(ctx, upTo(r, maxFaultTime)); err != nil {
+	if err := sleep.For(ctx, upTo(r, maxFaultTime)); err != nil {
 		return err
 	}
 	s.logf("   start %s", names(victims))
@@ -95,7 +96,7 @@ func (s *soak) freeze(ctx context.Context, r *rand.Rand, victims []*cluster.Memb
 			return err
 		}
 	}
-	err := sleep(ctx, upTo(r, maxFaultTime))
+	err := sleep.For(ctx, upTo(r, maxFaultTime))
 	s.logf("   thaw %s", names(victims))
 	for _, m := range victims {
 		err = errors.Join(err, m.Thaw())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 // operatorPause is the interval at which the operator checks each member's status.
@@ -31,7 +32,7 @@ func (s *soak) startOperator(ctx context.Context) (stop func(), err error) {
 	var wg sync.WaitGroup
 	for m, c := range clients {
 		wg.Go(func() {
-			for sleep(ctx, operatorPause) == nil {
+			for sleep.For(ctx, operatorPause) == nil {
 				s.confirm(ctx, m, c)
 			}
 		})

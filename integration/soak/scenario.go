@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 // scenario is one event in the life of the ring. After it has run, every member is in its recorded state,
@@ -58,18 +59,6 @@ func except(members []*cluster.Member, without ...*cluster.Member) []*cluster.Me
 
 // upTo returns a random duration below d.
 func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
-
-// sleep waits for d. It returns ctx's error if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // start starts members, marks them as up, and waits until they serve.
 func (s *soak) start(ctx context.Context, members ...*cluster.Member) error {
@@ -185,7 +174,7 @@ func (s *soak) removePartitioned(ctx context.Context, r *rand.Rand) error {
 	s.ring.Network.Cut([]*cluster.Member{isolated})
 	err := s.requestRemoval(ctx, via, isolated)
 	if err == nil {
-		err = sleep(ctx, upTo(r, 3*time.Second))
+		err = sleep.For(ctx, upTo(r, 3*time.Second))
 	}
 	s.logf("   heal")
 	s.ring.Network.Heal()
@@ -201,7 +190,7 @@ func (s *soak) wipe(ctx context.Context, r *rand.Rand) error {
 		return err
 	}
 	return s.withFaults(ctx, r, except(s.in(up), m), spare-1, func() error {
-		if err := sleep(ctx, upTo(r, 8*time.Second)); err != nil {
+		if err := sleep.For(ctx, upTo(r, 8*time.Second)); err != nil {
 			return err
 		}
 		return s.start(ctx, m)
@@ -216,14 +205,14 @@ func (s *soak) joinerDies(ctx context.Context, r *rand.Rand) error {
 		return err
 	}
 	s.set(m, up)
-	if err := sleep(ctx, upTo(r, 3*time.Second)); err != nil {
+	if err := sleep.For(ctx, upTo(r, 3*time.Second)); err != nil {
 		return err
 	}
 	s.logf("   kill %s", m.Name)
 	if err := m.Kill(); err != nil {
 		return err
 	}
-	if err := sleep(ctx, upTo(r, 8*time.Second)); err != nil {
+	if err := sleep.For(ctx, upTo(r, 8*time.Second)); err != nil {
 		return err
 	}
 	return s.start(ctx, m)
@@ -242,7 +231,7 @@ func (s *soak) stayDown(ctx context.Context, r *rand.Rand) error {
 		return err
 	}
 	s.set(m, down)
-	return sleep(ctx, upTo(r, 5*time.Second))
+	return sleep.For(ctx, upTo(r, 5*time.Second))
 }
 
 // revive starts the members that are down.
@@ -263,7 +252,7 @@ func (s *soak) restartOften(ctx context.Context, r *rand.Rand) error {
 	own := rand.New(rand.NewPCG(r.Uint64(), 0))
 	go func() { done <- s.restart(ctx, own, m) }()
 	for range 2 {
-		if err := errors.Join(sleep(ctx, upTo(r, 5*time.Second)), s.joinOrLeave(ctx, r, others)); err != nil {
+		if err := errors.Join(sleep.For(ctx, upTo(r, 5*time.Second)), s.joinOrLeave(ctx, r, others)); err != nil {
 			return errors.Join(err, <-done)
 		}
 	}
@@ -298,7 +287,7 @@ func (s *soak) restart(ctx context.Context, r *rand.Rand, m *cluster.Member) err
 				return fmt.Errorf("restart %d: %w", n+1, err)
 			}
 		}
-		if err := sleep(ctx, upTo(r, restartPause)); err != nil {
+		if err := sleep.For(ctx, upTo(r, restartPause)); err != nil {
 			return err
 		}
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/integration/lists"
 	"github.com/chord-plugin/chord-plugin/integration/load"
 	"github.com/chord-plugin/chord-plugin/integration/locks"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -288,7 +289,7 @@ func (s *soak) check(ctx context.Context, checks []checkFunc) error {
 		if keys, err = checkInSync(verifying, members[0]); err == nil {
 			break
 		}
-		if late := sleep(verifying, verifyPause); late != nil {
+		if late := sleep.For(verifying, verifyPause); late != nil {
 			return fmt.Errorf("the replicas were not in sync after %v: %w", verifyTimeout, err)
 		}
 	}
