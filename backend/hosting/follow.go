@@ -91,19 +91,19 @@ func (s *Store) spawn(f func(context.Context)) {
 }
 
 func (f *follower) run(ctx context.Context) {
-	for retry := minRetryPause; ctx.Err() == nil; {
+	backoff := sleep.Backoff{Min: minRetryPause, Max: maxRetryPause}
+	for ctx.Err() == nil {
 		step := f.next
 		if f.cursor == "" {
 			step = f.start
 		}
 		err := step(ctx)
 		if err == nil {
-			retry = minRetryPause
+			backoff.Reset()
 			continue
 		}
 		f.host.Failed(err)
-		_ = sleep.For(ctx, retry)
-		retry = min(2*retry, maxRetryPause)
+		_ = backoff.Wait(ctx)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	"github.com/chord-plugin/chord-plugin/plugin"
@@ -245,12 +246,7 @@ func (s *Store) supervise(c supervised) {
 // restart. It returns a nil client if the store is closed or the plugin is in a different ring.
 func (s *Store) restart(pause time.Duration) (supervised, time.Duration) {
 	for {
-		again := time.NewTimer(pause)
-		select {
-		case <-again.C:
-		case <-s.closeCtx.Done():
-		}
-		again.Stop()
+		_ = sleep.For(s.closeCtx, pause)
 		pause = min(max(2*pause, minRestartDelay), maxRestartDelay)
 		c, err := s.stanza.start(s.closeCtx)
 		if err == nil {

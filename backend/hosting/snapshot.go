@@ -26,14 +26,15 @@ func (s *Store) Snapshot(ctx context.Context, q backend.ListQuery) (*backend.Lis
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	list := func(ctx context.Context, b backend.Backend) (*backend.ListResult, error) { return b.List(ctx, q) }
-	for pause := minListBackoff; ; pause = min(2*pause, maxListBackoff) {
+	backoff := sleep.Backoff{Min: minListBackoff, Max: maxListBackoff}
+	for {
 		result, err := withBackend(ctx, s, q.Prefix, list)
 		switch backend.CodeOf(err) {
 		case backend.Conflict, backend.NoQuorum, backend.UnknownOutcome: // The listing may have tried to repair copies.
 		default:
 			return hostkeys.Hide(result), err // Older nodes and other plugins list the journal.
 		}
-		if sleep.For(ctx, pause) != nil {
+		if backoff.Wait(ctx) != nil {
 			return nil, backend.WithContextError(ctx, err)
 		}
 	}

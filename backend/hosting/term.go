@@ -172,12 +172,13 @@ func (t *term) raisedSince(token uint64) bool {
 
 // retry repeats a call that is safe to repeat while the storage is overloaded or unreachable, until ctx ends.
 func retry[T any](ctx context.Context, call func(context.Context) (T, error)) (T, error) {
-	for pause := minRetryPause; ; pause = min(2*pause, maxRetryPause) {
+	backoff := sleep.Backoff{Min: minRetryPause, Max: maxRetryPause}
+	for {
 		v, err := call(ctx)
 		if !isTransient(err) {
 			return v, err
 		}
-		if sleep.For(ctx, pause) != nil {
+		if backoff.Wait(ctx) != nil {
 			return v, backend.WithContextError(ctx, err)
 		}
 	}

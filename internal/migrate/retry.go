@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -23,17 +24,14 @@ var retryable = []backend.Code{backend.NotReady, backend.NoQuorum, backend.Unkno
 // withRetry calls op, with the timeout applied to each attempt, and retries on the codes in retryable and
 // also.
 func withRetry[T any](ctx context.Context, timeout time.Duration, op func(context.Context) (T, error), also ...backend.Code) (T, error) {
+	backoff := sleep.Backoff{Min: initialBackoff, Max: initialBackoff << maxRetries}
 	for try := 0; ; try++ {
 		v, err := withTimeout(ctx, timeout, op)
 		code := backend.CodeOf(err)
 		if err == nil || try == maxRetries || !slices.Contains(retryable, code) && !slices.Contains(also, code) {
 			return v, err
 		}
-		pause := time.NewTimer(initialBackoff << try)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if backoff.Wait(ctx) != nil {
 			return v, err
 		}
 	}

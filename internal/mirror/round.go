@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -56,7 +57,8 @@ type round struct {
 
 func (c *copier) run(ctx context.Context) {
 	defer c.drop()
-	retry, scratchPause := minRetryPause, minScratchPause
+	retry := sleep.Backoff{Min: minRetryPause, Max: maxRetryPause}
+	scratchRetry := sleep.Backoff{Min: minScratchPause, Max: maxScratchPause}
 	for ctx.Err() == nil {
 		r := c.begin()
 		err := c.refresh(ctx, r)
@@ -80,14 +82,13 @@ func (c *copier) run(ctx context.Context) {
 		c.end(r, err)
 		switch {
 		case broken:
-			pause(ctx, scratchPause, nil)
-			scratchPause = min(2*scratchPause, maxScratchPause)
+			pause(ctx, scratchRetry.Next(), nil)
 		case err != nil:
-			pause(ctx, retry, c.wake)
-			retry = min(2*retry, maxRetryPause)
+			pause(ctx, retry.Next(), c.wake)
 		default:
 			pause(ctx, c.pauseAfter(r), c.wake)
-			retry, scratchPause = minRetryPause, minScratchPause
+			retry.Reset()
+			scratchRetry.Reset()
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -110,8 +111,11 @@ func (r *refiller) run() {
 			return
 		}
 		r.followed = time.Now()
-		for wait := refillRetry; !r.refillAll(ctx) && core.Sleep(ctx, wait) == nil; {
-			wait = min(2*wait, maxRefillRetry)
+		backoff := sleep.Backoff{Min: refillRetry, Max: maxRefillRetry}
+		for !r.refillAll(ctx) {
+			if backoff.Wait(ctx) != nil {
+				return
+			}
 		}
 	}
 }

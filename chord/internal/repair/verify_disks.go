@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -78,7 +79,8 @@ func (r *Repairer) verifyDisks(ctx context.Context, start bool) (reports []backe
 }
 
 func (r *Repairer) awaitScrub(ctx context.Context, member ring.Node, start bool, until time.Time) *ScrubReply {
-	for wait := scrubPoll; ; wait, start = min(2*wait, maxScrubPoll), false {
+	backoff := sleep.Backoff{Min: scrubPoll, Max: maxScrubPoll}
+	for ; ; start = false {
 		callCtx, cancel := context.WithTimeout(ctx, scrubCallTimeout)
 		reply, err := core.Call(callCtx, r.core, member, core.CallScrub, &ScrubRequest{Start: start}, r.onScrub)
 		cancel()
@@ -88,7 +90,7 @@ func (r *Repairer) awaitScrub(ctx context.Context, member ring.Node, start bool,
 		if err != nil {
 			return &ScrubReply{Error: err.Error()}
 		}
-		if !reply.Running && len(reply.Damaged) == 0 || time.Now().After(until) || core.Sleep(ctx, wait) != nil {
+		if (!reply.Running && len(reply.Damaged) == 0) || time.Now().After(until) || backoff.Wait(ctx) != nil {
 			return reply
 		}
 	}

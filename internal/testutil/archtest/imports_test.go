@@ -59,7 +59,7 @@ var allowedImports = map[string][]string{
 	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile"},
 	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
-	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys"},
+	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
 }
 
 // pure lists the packages that may import neither third-party libraries nor the standard packages in

@@ -28,7 +28,7 @@ const (
 func (f *folder) retry(ctx context.Context, send func() error) error {
 	var firstFailure time.Time
 	corrected := false
-	pause := minPause
+	pauses := sleep.Backoff{Min: minPause, Max: maxPause}
 	for {
 		err := f.keys.update(ctx)
 		if err == nil {
@@ -51,11 +51,11 @@ func (f *folder) retry(ctx context.Context, send func() error) error {
 		if firstFailure.IsZero() {
 			firstFailure = time.Now()
 		}
+		pause := pauses.Next()
 		wait := pause/2 + rand.N(pause/2)
 		if !f.worthRetrying(fault, time.Since(firstFailure)) || !backOff(ctx, wait) {
 			return cmp.Or(ctx.Err(), err)
 		}
-		pause = min(2*pause, maxPause)
 	}
 }
 
