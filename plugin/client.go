@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	goplugin "github.com/hashicorp/go-plugin"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -26,6 +27,7 @@ type Client struct {
 	*keeper
 
 	path         string
+	logger       hclog.Logger
 	pid          int
 	process      *goplugin.Client
 	rpc          proto.BackendClient
@@ -35,6 +37,7 @@ type Client struct {
 	capabilities backend.Capability
 	minFencedTTL time.Duration
 	socketDir    string
+	renewals     renewalSocket
 	// batch carries small calls, at most maxBundled at a time. It is nil if the plugin does not support
 	// batching.
 	batch      *batchStream

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -33,6 +34,7 @@ func serviceOf(b backend.Backend) *service {
 func connectTo(t *testing.T, rpc proto.BackendClient, clock locking.Clock) *Client {
 	t.Helper()
 	c := &Client{path: t.Name(), rpc: rpc, done: make(chan struct{}), kill: func() {}}
+	c.logger, c.socketDir = hclog.NewNullLogger(), "/nonexistent" // A fake clock must get no reports in real time.
 	c.feed, _ = rpc.(proto.FeedClient)
 	c.closing = sync.OnceFunc(func() { close(c.done) })
 	require.NoError(t, c.configure(t.Context(), nil))

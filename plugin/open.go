@@ -85,6 +85,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	stderrLine := &firstLine{}
 	c := &Client{
 		path:      path,
+		logger:    logger,
 		kill:      kill,
 		socketDir: socketDir,
 		done:      make(chan struct{}),

@@ -79,6 +79,7 @@ func (c *Client) terminate(timeout time.Duration) {
 	c.process.Kill()
 	late.Stop()
 	c.kill() // The context must be released in any case.
+	c.renewals.close()
 	_ = os.RemoveAll(c.socketDir)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"sync"
 	"syscall"
 
@@ -90,9 +91,10 @@ func Serve(cfg ServeConfig) error {
 	err := s.close()
 	close(served)
 	watching.Wait()
-	// The host created this directory for the sockets, which have been removed by now. A host that died
-	// cannot remove the directory. Remove deletes it only if it is empty.
+	// The host created this directory for the sockets, and the plugin's own has been removed by now. A host
+	// that died cannot remove the directory. Remove deletes it only if it is empty.
 	if dir := os.Getenv(goplugin.EnvUnixSocketDir); dir != "" {
+		_ = os.Remove(filepath.Join(dir, renewalSocketName))
 		_ = os.Remove(dir)
 	}
 	if server == nil {

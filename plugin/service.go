@@ -49,6 +49,7 @@ type service struct {
 
 	transactions *transactions
 	hostSessions hostSessions
+	standIns     standIns
 }
 
 func newService(open openFunc, version string) *service {

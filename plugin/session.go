@@ -49,12 +49,16 @@ func withSessions[T any](ctx context.Context, s *service, what effect, f func(co
 // CreateSession creates a session.
 func (s *service) CreateSession(ctx context.Context, req *proto.CreateSessionRequest) (*proto.SessionReply, error) {
 	return withSessions(ctx, s, writes, func(ctx context.Context, sessions backend.Sessions) (*proto.SessionReply, error) {
+		began, clockErr := sharedClock()
 		made, err := sessions.CreateSession(ctx, backend.SessionOptions{
 			Name: string(req.GetName()), TTL: time.Duration(req.GetTtlNs()), Behavior: backend.Behavior(req.GetBehavior()),
 			LockDelay: time.Duration(req.GetLockDelayNs()), Data: req.GetData(), Fenced: req.GetFenced(),
 		})
 		if err == nil && made != nil && req.GetForLocks() {
 			s.hostSessions.add(made.ID)
+			if socket := string(req.GetRenewalSocket()); socket != "" && isShort(made.TTL) && clockErr == nil {
+				s.standIns.start(s.closing, newStandIn(sessions, made, socket), began)
+			}
 		}
 		return &proto.SessionReply{Session: sessionToProto(made)}, err
 	})
@@ -63,7 +67,13 @@ func (s *service) CreateSession(ctx context.Context, req *proto.CreateSessionReq
 // RenewSession restarts a session's TTL.
 func (s *service) RenewSession(ctx context.Context, req *proto.RenewSessionRequest) (*proto.SessionReply, error) {
 	return withSessions(ctx, s, writes, func(ctx context.Context, sessions backend.Sessions) (*proto.SessionReply, error) {
-		renewed, err := sessions.RenewSession(ctx, string(req.GetId()))
+		var renewed *backend.Session
+		var err error
+		if standIn := s.standIns.of(string(req.GetId())); standIn != nil {
+			renewed, err = standIn.renewForHost(ctx)
+		} else {
+			renewed, err = sessions.RenewSession(ctx, string(req.GetId()))
+		}
 		s.hostSessions.forgetIfEnded(string(req.GetId()), err, false)
 		return &proto.SessionReply{Session: sessionToProto(renewed)}, err
 	})
@@ -72,6 +82,9 @@ func (s *service) RenewSession(ctx context.Context, req *proto.RenewSessionReque
 // DestroySession ends a session.
 func (s *service) DestroySession(ctx context.Context, req *proto.DestroySessionRequest) (*proto.DestroySessionReply, error) {
 	return withSessions(ctx, s, writes, func(ctx context.Context, sessions backend.Sessions) (*proto.DestroySessionReply, error) {
+		if standIn := s.standIns.of(string(req.GetId())); standIn != nil {
+			standIn.stop() // The host has given up the session, even if this call fails.
+		}
 		err := sessions.DestroySession(ctx, string(req.GetId()))
 		s.hostSessions.forgetIfEnded(string(req.GetId()), err, true)
 		return &proto.DestroySessionReply{}, err
@@ -144,10 +157,19 @@ func (r remote) createSession(ctx context.Context, opts backend.SessionOptions, 
 		return nil, backend.Errorf(backend.Invalid, "",
 			"this plugin does not support a TTL below %v; upgrade it, or use a longer TTL", r.MinFencedTTL())
 	}
+	var socket string
+	if forLocks && isShort(opts.TTL) {
+		// Without the socket, as when a cleaner has deleted its directory, the host's own renewals still keep the lock.
+		var err error
+		socket, err = r.renewals.listen(r.socketDir)
+		if err != nil {
+			r.logger.Warn("the plugin cannot renew this lock when the host is overloaded; restart the host to fix that", "error", err)
+		}
+	}
 	return r.invokeForSession(ctx, func(ctx context.Context) (*proto.SessionReply, error) {
 		return r.rpc.CreateSession(ctx, &proto.CreateSessionRequest{
 			Name: []byte(opts.Name), TtlNs: int64(opts.TTL), Behavior: []byte(opts.Behavior), LockDelayNs: int64(opts.LockDelay), Data: opts.Data,
-			ForLocks: forLocks, Fenced: opts.Fenced,
+			ForLocks: forLocks, Fenced: opts.Fenced, RenewalSocket: []byte(socket),
 		})
 	})
 }

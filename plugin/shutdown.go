@@ -74,6 +74,7 @@ func (s *service) shutdown() error {
 		if b == nil {
 			return nil
 		}
+		s.standIns.wait()
 		s.transactions.table.Close()
 		return b.Close()
 	}))

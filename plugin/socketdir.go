@@ -17,6 +17,9 @@ import (
 // system. On Windows, plugins use TCP.
 const maxSocketParent = 103 - len("/chord-4294967295/plugin4294967295")
 
+// renewalSocketName is the name of the host's renewalSocket, beside the plugin's socket.
+const renewalSocketName = "renewals"
+
 // makeSocketDir creates a directory for a plugin's sockets in the first of parents that can hold them. They
 // get their own directory so that the host can clean up after a plugin that crashed.
 func makeSocketDir(logger hclog.Logger, parents ...string) (string, error) {

@@ -42,6 +42,8 @@ type Store interface {
 type Keeper struct {
 	store Store
 	clock Clock
+	// reporter is the store, if it reports renewals.
+	reporter renewalReporter
 	// ctx is the context of background work. Close cancels it.
 	ctx context.Context
 	end context.CancelFunc
@@ -71,6 +73,7 @@ func New(store Store, clock Clock) *Keeper {
 		clock = newMachineClock()
 	}
 	k := &Keeper{store: store, clock: clock, sessions: map[string]*session{}, destroying: map[string]int{}, turns: map[string]*turn{}}
+	k.reporter, _ = store.(renewalReporter)
 	k.ctx, k.end = context.WithCancel(context.Background())
 	return k
 }

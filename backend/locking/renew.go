@@ -2,6 +2,7 @@ package locking
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -56,5 +57,26 @@ func (k *Keeper) keepAlive(s *session) {
 		k.renewAt(s, sent+s.renewInterval())
 	default:
 		k.renewAt(s, k.clock.Now()+s.retryPause())
+	}
+}
+
+// A renewalReporter is a Store that reports renewals apart from their responses, including those that it has
+// made by itself. In an overloaded process, a response can wait for seconds until its goroutines get to run.
+type renewalReporter interface {
+	// Renewals yields the session and the age of each successful renewal that it has not yielded before. The age
+	// counts from when the renewal began. It must neither block nor depend on another goroutine.
+	Renewals() iter.Seq2[string, time.Duration]
+}
+
+// collectRenewals extends the sessions whose renewals the store has reported. The caller holds mu.
+func (k *Keeper) collectRenewals() {
+	if k.reporter == nil {
+		return
+	}
+	now := k.clock.Now() // Read before the ages, so that a delay makes a renewal seem older.
+	for id, age := range k.reporter.Renewals() {
+		if s := k.sessions[id]; s != nil {
+			k.extend(s, now-age)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package locking
 
 import (
 	"context"
+	"iter"
 	"testing"
 	"time"
 
@@ -76,5 +77,55 @@ func TestLossQuotesAnUnansweredRenewal(t *testing.T) {
 		<-l.Lost()
 		require.ErrorContains(t, l.Err(), "the last attempt failed with: no quorum")
 		require.Equal(t, 4, f.store.count("RenewSession"))
+	})
+}
+
+// reports is a renewalReporter. It holds the time at which each unread renewal of a session began.
+type reports struct {
+	session string
+	began   chan time.Time
+}
+
+func (r reports) Renewals() iter.Seq2[string, time.Duration] {
+	return func(yield func(string, time.Duration) bool) {
+		for len(r.began) > 0 && yield(r.session, time.Since(<-r.began)) {
+		}
+	}
+}
+
+// A reported renewal counts although no response arrives, and it counts from when it began.
+func TestReportedRenewalsKeepALock(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		f.store.on("RenewSession", takes(time.Hour))
+		l := f.lock(backend.LockOptions{Key: "k", Own: shortest})
+		r := reports{l.Session(), make(chan time.Time, 10)}
+		f.keeper.mu.Lock()
+		f.keeper.reporter = r
+		f.keeper.mu.Unlock()
+
+		var began time.Time
+		for range 60 {
+			began = time.Now()
+			_, err := f.mem.RenewSession(f.ctx, l.Session())
+			require.NoError(f, err)
+			f.elapse(1400 * time.Millisecond)
+			r.began <- began
+			require.True(f, l.held())
+		}
+		<-l.lost
+		require.Equal(f, shortest.TTL-shortest.TTL/drift, time.Since(began))
+	})
+}
+
+// A process that resumes from a pause can check its lock before any timer has fired.
+func TestReportedRenewalsCountBeforeTheTimerFires(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		l := f.lock(backend.LockOptions{Key: "k", Own: shortest})
+		r := reports{l.Session(), make(chan time.Time, 1)}
+		r.began <- time.Now()
+		f.keeper.mu.Lock()
+		f.keeper.reporter, l.s.deadline = r, f.keeper.clock.Now()
+		f.keeper.mu.Unlock()
+		require.True(f, l.held())
 	})
 }

@@ -135,6 +135,7 @@ func (k *Keeper) expire(s *session) {
 	if s.expiry == nil {
 		return // The timer was stopped.
 	}
+	k.collectRenewals()
 	s.expiry = nil
 	if left := s.deadline - k.clock.Now(); left > 0 && !k.closed {
 		s.expiry = k.after(left, func() { k.expire(s) })
@@ -149,8 +150,15 @@ func (k *Keeper) overdue(s *session) bool {
 	return s.ctx.Err() != nil || k.destroying[s.id] > 0 || k.expired(s)
 }
 
-// expired reports whether s has reached its deadline. The caller holds mu.
-func (k *Keeper) expired(s *session) bool { return s.ttl > 0 && k.clock.Now() >= s.deadline }
+// expired reports whether s has reached its deadline, counting the renewals that the store has reported. The
+// caller holds mu.
+func (k *Keeper) expired(s *session) bool {
+	if s.ttl == 0 || k.clock.Now() < s.deadline {
+		return false
+	}
+	k.collectRenewals()
+	return k.clock.Now() >= s.deadline
+}
 
 // ended reports whether s has ended for a reason other than Close.
 func (k *Keeper) ended(s *session) bool {

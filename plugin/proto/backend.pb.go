@@ -2904,7 +2904,14 @@ type CreateSessionRequest struct {
 	ForLocks bool `protobuf:"varint,6,opt,name=for_locks,json=forLocks,proto3" json:"for_locks,omitempty"`
 	// True if every write under the session's locks carries a fence. The TTL may then be as short as
 	// InfoReply.min_fenced_ttl_ns.
-	Fenced        bool `protobuf:"varint,7,opt,name=fenced,proto3" json:"fenced,omitempty"`
+	Fenced bool `protobuf:"varint,7,opt,name=fenced,proto3" json:"fenced,omitempty"`
+	// The path of a Unix datagram socket on which the host listens. It needs for_locks and a TTL
+	// below 10 seconds. The plugin then renews the session when the host's renewal is late, but no
+	// longer than would let it live for 10 seconds after the host's last one. For each successful
+	// renewal, it sends a datagram: the time on CLOCK_BOOTTIME at which the renewal began, in
+	// nanoseconds as 8 big-endian bytes, followed by the session's ID. Datagrams may be dropped. A
+	// plugin that does not run on Linux, or predates this field, leaves all renewals to the host.
+	RenewalSocket []byte `protobuf:"bytes,8,opt,name=renewal_socket,json=renewalSocket,proto3" json:"renewal_socket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2986,6 +2993,13 @@ func (x *CreateSessionRequest) GetFenced() bool {
 		return x.Fenced
 	}
 	return false
+}
+
+func (x *CreateSessionRequest) GetRenewalSocket() []byte {
+	if x != nil {
+		return x.RenewalSocket
+	}
+	return nil
 }
 
 type RenewSessionRequest struct {
@@ -3961,7 +3975,7 @@ const file_backend_proto_rawDesc = "" +
 	"\vCommitReply\"3\n" +
 	"\x0fRollbackRequest\x12 \n" +
 	"\vtransaction\x18\x01 \x01(\x04R\vtransaction\"\x0f\n" +
-	"\rRollbackReply\"\xca\x01\n" +
+	"\rRollbackReply\"\xf1\x01\n" +
 	"\x14CreateSessionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12\x1a\n" +
@@ -3969,7 +3983,8 @@ const file_backend_proto_rawDesc = "" +
 	"\rlock_delay_ns\x18\x04 \x01(\x03R\vlockDelayNs\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\fR\x04data\x12\x1b\n" +
 	"\tfor_locks\x18\x06 \x01(\bR\bforLocks\x12\x16\n" +
-	"\x06fenced\x18\a \x01(\bR\x06fenced\"%\n" +
+	"\x06fenced\x18\a \x01(\bR\x06fenced\x12%\n" +
+	"\x0erenewal_socket\x18\b \x01(\fR\rrenewalSocket\"%\n" +
 	"\x13RenewSessionRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\"'\n" +
 	"\x15DestroySessionRequest\x12\x0e\n" +
