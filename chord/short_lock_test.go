@@ -69,9 +69,11 @@ func TestShortLockPassesOnSoonAfterItsTTL(t *testing.T) {
 			next := <-acquired
 			require.NotNil(t, next)
 			require.Error(t, old.(backend.LossReporter).Err(), "the former holder knows first")
-			took := time.Since(began)
+			require.Less(t, time.Since(began), backend.MinFencedTTL+maxLate)
+
+			began = time.Now()
 			require.NoError(t, lockers[1].Fence(within(t, testTimeout), backend.FenceOf(next)))
-			require.Less(t, took, backend.MinFencedTTL+maxLate)
+			require.Less(t, time.Since(began), maxLate)
 			require.NoError(t, next.(backend.LossReporter).Err())
 		})
 	}

@@ -24,6 +24,11 @@ const (
 	installTimeout     = 2 * time.Second
 	installDownTimeout = 300 * time.Millisecond
 	settleTimeout      = 5 * time.Second
+	// installSilentTimeout applies to a member that has sent nothing for longSilence. A short lock can expire before
+	// gossip suspects its holder's machine. A member that was only idle and answers too late counts as missing. If
+	// it is needed, the mesh's next ping ends its silence.
+	installSilentTimeout = 50 * time.Millisecond
+	longSilence          = 2 * time.Second
 )
 
 // Fence raises a fence. Once it returns nil, the owners reject every write that carries an older token of
@@ -144,12 +149,23 @@ func (r Ring) Confirm(member ring.Node, e register.FenceEntry) (epoch uint64, kn
 	return reply.Epoch, known, reply.Bound, err
 }
 
-func (r Ring) install(member ring.Node, e register.FenceEntry) (_ InstallReply, known register.FenceEntry, err error) {
-	limit := r.fencer.core.ExtendForSyncs(installTimeout, 1)
-	if member != r.fencer.core.ID.Node() && !r.fencer.core.Peers.Usable(member) {
+// installTimeoutOf returns how long a member may take to install a fence, not counting the round trip.
+func (f *Fencer) installTimeoutOf(member ring.Node) time.Duration {
+	limit := f.core.ExtendForSyncs(installTimeout, 1)
+	if member == f.core.ID.Node() {
+		return limit
+	}
+	if !f.core.Peers.Usable(member) {
 		limit = installDownTimeout
 	}
-	ctx, cancel := context.WithTimeout(r.Ctx, limit+r.fencer.core.Peers.RoundTrip(member))
+	if silence, _ := f.core.Mesh.Silence(member); silence > longSilence {
+		limit = min(limit, f.core.ExtendForSyncs(installSilentTimeout, 1))
+	}
+	return limit
+}
+
+func (r Ring) install(member ring.Node, e register.FenceEntry) (_ InstallReply, known register.FenceEntry, err error) {
+	ctx, cancel := context.WithTimeout(r.Ctx, r.fencer.installTimeoutOf(member)+r.fencer.core.Peers.RoundTrip(member))
 	defer cancel()
 	req := InstallRequest{Entry: register.AppendFenceEntry(nil, &e)}
 	reply, err := core.Call(ctx, r.fencer.core, member, core.CallInstallFence, &req, r.fencer.onInstallFence)
