@@ -240,7 +240,8 @@ func (l *Lock) sessionOptions() backend.SessionOptions {
 func (l *Lock) awaitLock(ctx context.Context, locker backend.Locker) (backend.Lock, error) {
 	opts := backend.LockOptions{Key: l.key, Value: []byte(l.value), Own: l.sessionOptions()}
 	var logged time.Time
-	for pause := minRetryPause; ; pause = min(2*pause, maxRetryPause) {
+	backoff := sleep.Backoff{Min: minRetryPause, Max: maxRetryPause}
+	for {
 		held, err := locker.Lock(ctx, opts)
 		mayPass := isTransient(err) || backend.CodeOf(err) == backend.SessionInvalid
 		if !mayPass || ctx.Err() != nil {
@@ -250,7 +251,7 @@ func (l *Lock) awaitLock(ctx context.Context, locker backend.Locker) (backend.Lo
 			logged = time.Now()
 			l.s.log.Warn("could not acquire the lock; retrying with a new session", "key", l.key, "error", err)
 		}
-		_ = sleep.For(ctx, pause)
+		_ = backoff.Wait(ctx)
 	}
 }
 
