@@ -277,7 +277,7 @@ func TestBlame(t *testing.T) {
 		"AWS_S3_ADDRESSING_STYLE=virtual":          refusal(403, "SecondLevelDomainForbidden"),
 		`the bucket "backups" does not exist`:      refusal(404, "NoSuchBucket"),
 		"the server refused the request: No (Odd)": refusal(400, "Odd"),
-		"not that of an S3 server: <html> <p>":     page,
+		"not come from an S3 server: <html> <p>":   page,
 		"set AWS_REGION=eu-west-1":                 moved,
 	} {
 		t.Run(want, func(t *testing.T) {

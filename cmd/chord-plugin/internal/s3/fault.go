@@ -166,7 +166,7 @@ func (f *folder) blame(verb string, err error) error {
 	case untrusted:
 		return fmt.Errorf("%w; check AWS_ENDPOINT_URL and AWS_CA_BUNDLE", err)
 	case notS3:
-		return fmt.Errorf("the answer is incomplete, or not that of an S3 server: %w; check AWS_ENDPOINT_URL", err)
+		return fmt.Errorf("the response is incomplete, or does not come from an S3 server: %w; check AWS_ENDPOINT_URL", err)
 	case noCredentials, replaced:
 		return err
 	case denied:
@@ -198,7 +198,7 @@ func (f *folder) blame(verb string, err error) error {
 		return fmt.Errorf("%w; restore the object from its archive storage class first", err)
 	}
 	if response.XMLName.Local == "" && response.StatusCode != 0 {
-		return fmt.Errorf("the answer is not that of an S3 server: %w; check AWS_ENDPOINT_URL", err)
+		return fmt.Errorf("the response does not come from an S3 server: %w; check AWS_ENDPOINT_URL", err)
 	}
 	return fmt.Errorf("the server refused the request: %w", err)
 }
