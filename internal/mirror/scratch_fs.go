@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -51,13 +52,22 @@ func (fs *scratchFS) checkRoom() error {
 	return nil
 }
 
-// CheckDir returns an error unless scratch files can be created in dir.
+// CheckDir returns an error unless scratch files can be created in dir, at least once its disk has room.
 func CheckDir(dir string) error {
 	f, err := createUnlinked(dir)
 	if err != nil {
-		return err
+		return unlessFull(err)
 	}
 	return f.Close()
+}
+
+// unlessFull returns err unless it reports a full disk. That is no mistake in the settings, and must not stop a
+// server whose mirror may never need the disk.
+func unlessFull(err error) error {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return nil
+	}
+	return err
 }
 
 // createUnlinked creates a file that no other user can have opened.

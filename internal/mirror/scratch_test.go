@@ -3,7 +3,9 @@ package mirror
 import (
 	"crypto/rand"
 	"fmt"
+	"os"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -64,4 +66,12 @@ func TestScratchFilesMakeRoomForTheMember(t *testing.T) {
 	require.ErrorContains(t, c.spill(t.Context()), "scratch files must leave")
 	c.drop()
 	require.Zero(t, used())
+}
+
+func TestCheckDirAcceptsAFullDisk(t *testing.T) {
+	require.NoError(t, CheckDir(t.TempDir()))
+	require.ErrorIs(t, CheckDir(t.TempDir()+"/missing"), os.ErrNotExist)
+	for _, full := range []error{syscall.ENOSPC, syscall.EDQUOT} {
+		require.NoError(t, unlessFull(&os.PathError{Op: "mkdir", Err: full}))
+	}
 }
