@@ -13,8 +13,11 @@ import (
 // longer than a short lock lasts. The plugin, which sheds excess load, then stands in: it renews the lock's session,
 // and reports that in a way that the host can read at the very moment at which it would give up the lock.
 
-// A standIn renews one session of a host whose own renewals are late. It gives up on a host that stays silent, so that
-// a host that hangs keeps a short lock no longer than one with a TTL of backend.MinTTL.
+// hostPatience is the longest time for which a session outlives its host's last request to renew it. A host that hangs
+// is replaced after that. It is the TTL that Vault and OpenBao choose for their own locks in Consul and PostgreSQL.
+const hostPatience = 15 * time.Second
+
+// A standIn renews one session of a host whose own renewals are late.
 type standIn struct {
 	sessions backend.Sessions
 	id       string
@@ -79,10 +82,10 @@ func (s *standIn) run(ctx context.Context) {
 		}
 		s.due.Reset(s.interval())
 		silence := s.now() - time.Duration(s.heard.Load())
-		if silence > backend.MinTTL {
+		if silence > hostPatience {
 			return
 		}
-		if silence+s.ttl > backend.MinTTL {
+		if silence+s.ttl > hostPatience {
 			continue
 		}
 		renewing.Go(func() {

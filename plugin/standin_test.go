@@ -90,16 +90,15 @@ func TestStandInAddsNoRenewalsToAHealthyHost(t *testing.T) {
 func TestStandInKeepsTheSessionOfASlowHost(t *testing.T) {
 	withStandIn(t, 0, func(f *standInFixture) {
 		for range 10 {
-			require.True(f, f.livesFor(8*time.Second))
+			require.True(f, f.livesFor(13*time.Second))
 			f.renew()
 		}
 	})
 }
 
-// A shorter TTL never makes the failover from a hung host take longer.
 func TestStandInGivesUpOnASilentHost(t *testing.T) {
 	withStandIn(t, 0, func(f *standInFixture) {
-		require.False(f, f.livesFor(backend.MinTTL))
+		require.False(f, f.livesFor(15*time.Second+time.Millisecond))
 		require.False(f, f.livesFor(shortSession.TTL))
 		require.Nil(f, f.service.standIns.of(f.id))
 	})

@@ -2907,7 +2907,7 @@ type CreateSessionRequest struct {
 	Fenced bool `protobuf:"varint,7,opt,name=fenced,proto3" json:"fenced,omitempty"`
 	// The path of a Unix datagram socket on which the host listens. It needs for_locks and a TTL
 	// below 10 seconds. The plugin then renews the session when the host's renewal is late, but no
-	// longer than would let it live for 10 seconds after the host's last one. For each successful
+	// longer than would let it live for 15 seconds after the host's last one. For each successful
 	// renewal, it sends a datagram: the time on CLOCK_BOOTTIME at which the renewal began, in
 	// nanoseconds as 8 big-endian bytes, followed by the session's ID. Datagrams may be dropped. A
 	// plugin that does not run on Linux, or predates this field, leaves all renewals to the host.
