@@ -43,8 +43,8 @@ help:
 # Like a release, these builds have neither cgo nor debug information. The tests thus
 # cover the code that is released, and the first run compiles faster. .ci/run uses
 # the same flags for all targets.
-run test quick lint: export CGO_ENABLED = 0
-run test quick lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w
+build run test quick lint: export CGO_ENABLED = 0
+build run test quick lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w
 
 build: ## Build bin/chord-plugin
 	$(GO) build -pgo=$(PGO) -o $(BIN) ./cmd/chord-plugin
