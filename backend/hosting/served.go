@@ -33,14 +33,18 @@ func (s *Store) followed() bool {
 // Reads tells Follow what the host gets from reads that began after a call to BeginReads. Follow names a key
 // again if it has named it since then, because the host may be getting the older version.
 //
-// The methods of Store and Tx do that themselves, except for Snapshot. An adapter uses Reads when it answers
+// The methods of Store and Tx do that themselves, except for Snapshot. A caller needs Reads only when it answers
 // from a Snapshot or from an entry that it read earlier.
+//
+// Deprecated: Answer every read through [Store] or a [Tx], which record what the host gets.
 type Reads struct {
 	s     *Store
 	since uint64
 }
 
 // BeginReads marks the start of one or more reads.
+//
+// Deprecated: Answer every read through [Store] or a [Tx], which record what the host gets.
 func (s *Store) BeginReads() Reads { return Reads{s, s.clock.Load()} }
 
 func (r Reads) served(ctx context.Context, key string, got answer) {
@@ -50,6 +54,8 @@ func (r Reads) served(ctx context.Context, key string, got answer) {
 }
 
 // ServedEntry records that the host gets e for key; e is nil if the key is missing.
+//
+// Deprecated: Use [Store.Get] or [Tx.Get], which record the entry.
 func (r Reads) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
 	got := gotEntry
 	if e == nil {
@@ -60,6 +66,8 @@ func (r Reads) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
 
 // ServedNames is ServedEntry for a listing, whose names are relative to prefix. Folders are skipped: they
 // are not keys, and a host learns what is in one by listing it.
+//
+// Deprecated: Use [Store.List] or [Tx.List], which record the names.
 func (r Reads) ServedNames(ctx context.Context, prefix string, names []string) {
 	if !r.s.followed() {
 		return

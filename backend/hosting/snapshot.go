@@ -18,10 +18,14 @@ const (
 // FirstPage is the number of entries with values to request while their size is unknown. It is larger than
 // backend.FirstPage because an incomplete listing has to be repeated from the start to remain a single
 // snapshot.
+//
+// Deprecated: Read pages of any size in a transaction from [Store.BeginSnapshot].
 const FirstPage = 64
 
 // Snapshot returns a listing as of one instant after the call began. If concurrent writes prevent a
 // consistent listing, it retries until ctx ends. Callers must not modify the result.
+//
+// Deprecated: Use [Store.List] or [Tx.List], which read from the mirror when they can.
 func (s *Store) Snapshot(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
