@@ -95,6 +95,18 @@ func TestManifestWithoutZoneLabel(t *testing.T) {
 	require.Contains(t, readFile(t, "kubernetes.md"), message)
 }
 
+// TestDefaultImageHasThisVersion guards against an older image, which may lack what the chart needs.
+func TestDefaultImageHasThisVersion(t *testing.T) {
+	const remedy = "run cmd/chord-plugin/package/set-version"
+	out, err := exec.CommandContext(t.Context(), agentBinary, "version", "-short").Output()
+	require.NoError(t, err)
+	version := strings.TrimSpace(string(out))
+	dir := filepath.Join(root, "cmd/chord-plugin/package")
+	require.Contains(t, readFile(t, filepath.Join(dir, "chart/Chart.yaml")), `appVersion: "`+version+`"`, remedy)
+	manifest := readFile(t, filepath.Join(dir, "kubernetes/chord-plugin.yaml"))
+	require.Contains(t, manifest, `image: "chord-plugin:`+version+`"`, remedy)
+}
+
 func TestManifestsDifferOnlyInZones(t *testing.T) {
 	read := func(name string) string {
 		return regexp.MustCompile(`(?m)^ *#.*\n`).ReplaceAllString(readFile(t, filepath.Join(root, "cmd/chord-plugin/package/kubernetes", name)), "")

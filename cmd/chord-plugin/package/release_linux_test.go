@@ -123,6 +123,15 @@ func TestRelease(t *testing.T) {
 		require.Contains(t, chart, `appVersion: "1.2.3-rc.1"`)
 	})
 
+	t.Run("checkout", func(t *testing.T) {
+		read := func(file string) string { return w.run(t, `cat "checkout/cmd/chord-plugin/$1"`, file) }
+		require.Equal(t, 2, strings.Count(read("version.go"), `"1.2.3-rc.1"`), "the default, and the comparison with it")
+		require.Contains(t, read("package/chart/Chart.yaml"), "\nversion: 1.2.3\nappVersion: \"1.2.3-rc.1\"\n")
+		for _, manifest := range []string{"chord-plugin.yaml", "chord-plugin-no-zones.yaml"} {
+			require.Contains(t, read("package/kubernetes/"+manifest), `image: "chord-plugin:1.2.3-rc.1"`)
+		}
+	})
+
 	t.Run("reproducible", func(t *testing.T) {
 		require.Equal(t, sums, w.run(t, `umask 077; git clone -q checkout other; mkdir -m 2700 tmp
 			TMPDIR=$PWD/tmp TZ=Asia/Tokyo make -C other release VERSION=1.2.3-rc.1 >log 2>&1 || cat log
@@ -131,6 +140,7 @@ func TestRelease(t *testing.T) {
 
 	t.Run("failures change nothing", func(t *testing.T) {
 		for _, tc := range []struct{ script, want string }{
+			{"cmd/chord-plugin/package/require-version v1.2.3", `VERSION "v1.2.3" is malformed`},
 			{"make release", "VERSION is not set"},
 			{"make release VERSION=v1.2.3", `VERSION "v1.2.3" is malformed`},
 			{"make release VERSION=1.2", "is malformed"},
