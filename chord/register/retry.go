@@ -1,6 +1,7 @@
 package register
 
 import (
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -76,7 +77,7 @@ func (s *Shard) voteNo(r *round, from ring.Node) {
 func (s *Shard) retryRound(r *round, refused bool) {
 	q := r.queue
 	fastPath := r.phase == phaseConfirm || r.skippedPrepare || r.offer.takers != 0
-	if refused && r.no&^(r.unsent|r.drift|r.noRoom) != 0 {
+	if refused && r.outbid() != 0 {
 		q.contended = true
 		if r.phase != phaseNear {
 			s.observeRejection(s.now.Mono - r.asked)
@@ -196,6 +197,16 @@ func (s *Shard) reachable(g *ring.Group) (up uint16) {
 	return up
 }
 
+// slowOwners returns the set of owners that are much slower than the majority.
+func (s *Shard) slowOwners(g *ring.Group) (set uint16) {
+	for i, o := range g.Owners() {
+		if slices.Contains(s.slow, o) {
+			set |= 1 << i
+		}
+	}
+	return set
+}
+
 // quorumUsable reports whether a quorum of owners is believed to be reachable. If not, a round begins with
 // a Prepare, which leaves nothing indeterminate if it fails.
 func (s *Shard) quorumUsable(g *ring.Group) bool { return g.Quorum(s.reachable(g)) }
@@ -231,13 +242,17 @@ func (r *round) shouldRestartFor(node ring.Node, now time.Duration) bool {
 }
 
 // limitWaitForSuspects shortens the timeout of a round that an owner has rejected and that now depends on
-// owners that seem unreachable. A new round may succeed without them. It does nothing if the round has
-// ended.
+// owners that seem unreachable. A new round may succeed without them. If it depends on owners that are known to
+// be slow, and the others are enough, the new round begins without a wait. It does nothing if the round has ended.
 func (s *Shard) limitWaitForSuspects(r *round) {
 	if s.rounds[r.number] != r || r.no&^r.unsent == 0 || r.group.Tally(r.yes, r.no) != ring.VotePending {
 		return
 	}
-	if expected := s.reachable(&r.group) &^ s.silentOwners(&r.group); expected&^(r.yes|r.no) != 0 {
+	expected := s.reachable(&r.group) &^ s.silentOwners(&r.group) &^ (r.yes | r.no)
+	if expected != 0 {
+		if expected&^s.slowOwners(&r.group) == 0 && r.group.Quorum(r.yes|r.outbid()) {
+			s.retryRound(r, true)
+		}
 		return
 	}
 	// Earlier timeouts may have inflated the estimate, and another one here would keep it inflated.

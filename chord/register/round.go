@@ -100,6 +100,9 @@ func (r *round) replyCount() (answered, owners int) {
 // allAnswered reports whether every owner has voted.
 func (r *round) allAnswered() bool { return r.yes|r.no == r.group.All() }
 
+// outbid returns the owners that rejected the round for a reason that a new ballot can remove.
+func (r *round) outbid() uint16 { return r.no &^ (r.unsent | r.drift | r.noRoom) }
+
 // agreeing returns the owners that answered and accepted exactly b.
 func (r *round) agreeing(b Ballot) (set uint16) {
 	for i := range r.group.Len() {

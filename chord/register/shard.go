@@ -301,7 +301,7 @@ func (s *Shard) Reachable(now Now, node ring.Node, up bool) {
 }
 
 // SetSlow replaces the list of slow nodes, which may include this node. It affects only which nodes are
-// asked first. The shard retains the slice.
+// asked first, and which a rejected round waits for. The shard retains the slice.
 func (s *Shard) SetSlow(slow []ring.Node) { s.slow = slow }
 
 // begin records the time of an input. It returns false if the shard has stopped.
