@@ -16,9 +16,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/sim/shrink"
 )
 
-// seedTimeout ends a run in which a goroutine spins, so that virtual time stops.
-const seedTimeout = 5 * time.Minute
-
 // The simulation marks these lines of its log.
 var (
 	endLine     = regexp.MustCompile(`(?m)^ *([0-9.]+) END .*$`)
@@ -48,7 +45,7 @@ func (r runner) run(ctx context.Context, seed uint64) result {
 		return res
 	}
 	defer log.Close()
-	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
+	ctx, cancel := context.WithTimeout(ctx, maxWallTime)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, r.binary, append([]string{fmt.Sprint("-seed=", seed)}, r.args...)...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // prints the goroutines
@@ -62,7 +59,8 @@ func (r runner) run(ctx context.Context, seed uint64) result {
 		cmd.Args = append(cmd.Args, "-test.coverprofile="+profile)
 		defer os.Remove(profile)
 	}
-	if res.err = cmd.Run(); cmd.ProcessState == nil {
+	res.err = runWithinCPUTime(cmd, maxCPUTime)
+	if cmd.ProcessState == nil {
 		return res
 	}
 	res.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
