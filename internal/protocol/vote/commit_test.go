@@ -97,6 +97,36 @@ func TestMajorityCommitsThroughStatus(t *testing.T) {
 	}
 }
 
+// Each of two rivals refuses the other's bundle. Their keys must not stay held until the slow member decides.
+func TestSlowMemberDoesNotBreakTie(t *testing.T) {
+	w := newWorld(t, 3)
+	k := w.key(w.A)
+	for _, n := range []*node{w.A, w.B} { // so that the marks are durable
+		n.commit(write(k, "0"))
+		w.exchange(w.A, w.B, w.C)
+	}
+	w.C.slow, w.C.stalled = true, true
+	first, second := w.A.commit(write(k, "1")), w.B.commit(write(k, "2"))
+	w.exchange(w.A, w.B)
+	require.Equal(t, register.Held, first.outcome)
+	require.Equal(t, register.Held, second.outcome)
+
+	again := w.A.commit(write(k, "1"))
+	w.exchange(w.A, w.B)
+	require.Equal(t, register.Done, again.outcome)
+	require.NoError(t, w.verdict())
+}
+
+func TestVoteWaitsForSlowMemberThatItNeeds(t *testing.T) {
+	w := newWorld(t, 3)
+	k := w.key(w.A)
+	w.B.down, w.C.slow = true, true
+	o := w.A.commit(write(k, "1"))
+	w.exchange(w.A, w.C)
+	require.Equal(t, register.Done, o.outcome)
+	require.NoError(t, w.verdict())
+}
+
 func TestMemberThatRefusedIsRepaired(t *testing.T) {
 	w := newWorld(t, 3)
 	k := w.key(w.A)

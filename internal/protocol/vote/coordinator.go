@@ -107,9 +107,21 @@ func (m *Member) decide(v *vote) {
 		if !m.worthWaiting(v) {
 			m.propose(v, true)
 		}
-	case !slices.ContainsFunc(v.Members, func(member ring.Node) bool { return v.awaits(member) && (member == m.self || m.usable(member)) }):
+	case !m.expectsTieBreaker(v):
 		m.propose(v, false)
 	}
+}
+
+// expectsTieBreaker reports whether to wait for another reply to a vote on which a majority is split. A slow member
+// is not worth that, unless the status would need it too: an abort and a second vote release the keys sooner.
+func (m *Member) expectsTieBreaker(v *vote) bool {
+	isDown := func(member ring.Node) bool { return member != m.self && !m.usable(member) }
+	replied := slices.DeleteFunc(slices.Concat(v.tally.voted, v.tally.refused), isDown)
+	canAbort := v.isQuorum(v.setOf(replied...))
+	return slices.ContainsFunc(v.Members, func(member ring.Node) bool {
+		isLate := member != m.self && m.env.Slow(member) && canAbort
+		return v.awaits(member) && !isDown(member) && !isLate
+	})
 }
 
 // worthWaiting reports whether the remaining members are expected to vote before a status could be chosen,

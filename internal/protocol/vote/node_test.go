@@ -34,6 +34,7 @@ type node struct {
 	skew    time.Duration // of its wall clock
 	stalled bool          // its disk does not sync
 	full    bool          // its disk has no capacity
+	slow    bool          // the others believe that it answers late
 	down    bool          // the others believe that it does not respond
 	lost    bool          // it never runs again
 
@@ -168,7 +169,7 @@ func (n *node) Read(key string, done func(register.Result)) {
 	n.call(key, func(s *register.Shard, token uint64) { s.Read(n.Now(), token, key, false, statusTimeout) }, done)
 }
 
-func (n *node) Slow(ring.Node) bool { return false }
+func (n *node) Slow(member ring.Node) bool { return n.w.node(member).slow }
 
 func (n *node) Peer(member ring.Node) (time.Duration, bool) { return 0, !n.w.node(member).down }
 
