@@ -68,19 +68,10 @@ func slowScenario(c *callers) {
 // Every call must succeed.
 func (w *world) measure(at []*machine, calls int, pause, timeout time.Duration) map[string][]time.Duration {
 	latencies := map[string][]time.Duration{}
-	// Two measured transactions on one key would measure their conflict. Those of other nodes may still be in the way.
-	inTxn := map[string]bool{}
 	var load crew
 	for _, m := range w.running() {
 		load.loop(2, pause, func() {
 			kind, key, began := pick("get", "put", "txn", "names"), fmt.Sprint("slow/", rand.N(50)), w.now()
-			if kind == "txn" && slices.Contains(at, m) {
-				if inTxn[key] {
-					return
-				}
-				inTxn[key] = true
-				defer delete(inTxn, key)
-			}
 			if err := m.use(kind, key, "", timeout); err != nil {
 				w.failf("progress", "%s at %s failed after %v: %v", kind, m, w.now()-began, err)
 			}
