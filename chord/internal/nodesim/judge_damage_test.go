@@ -4,8 +4,10 @@ package nodesim
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
@@ -20,12 +22,52 @@ func (w *world) endIfBeyondRepair() {
 	if !ok || w.keepsCopies {
 		return
 	}
-	for _, m := range w.running() {
-		if s := m.proc.node.Node().Health(); s.Quorum && !s.NeedsDamaged && !s.Halted {
-			w.failf("health", "%s calls all keys available, but most copies of %q are damaged or gone", m, key)
+	w.endBeyondRepair(fmt.Sprintf("most copies of %q are damaged or gone", key))
+}
+
+// judgeStuckRemoval ends a run whose forced removal keeps failing with err. Damage does not excuse that, because the
+// removal drops the unreadable keys and names them. Only if a survivor has lost their names too may it refuse, and it
+// must not have changed the ring.
+func (w *world) judgeStuckRemoval(err error) {
+	survivors := w.running()
+	refused := strings.Contains(err.Error(), "cannot tell which keys are affected")
+	if !refused || w.keepsCopies || !slices.ContainsFunc(survivors, (*machine).hasLostNames) {
+		w.failf("progress", "the forced removal does not finish: %v", err)
+	}
+	for _, m := range survivors {
+		if st := m.core().State(); st != nil && st.Placement.Configuration().Forced {
+			w.failf("progress", "the forced removal has begun at %s, and is refused now: %v", m, err)
 		}
 	}
-	w.logf("BEYOND REPAIR: most copies of %q are damaged or gone", key)
+	w.endBeyondRepair("a survivor has lost both cells and their keys")
+}
+
+// hasLostNames reports whether a member has a hole whose keys it cannot list.
+func (m *machine) hasLostNames() bool {
+	s := m.core().Store
+	if s == nil {
+		return false
+	}
+	for _, d := range s.Damage() {
+		for _, hole := range d.Holes {
+			inHole := store.SkimOptions{After: hole.After, UpTo: hole.UpTo, Internal: true, Heads: true}
+			_, err := s.Skim(within(callBound), inHole, func(*store.Row) error { return nil })
+			if errors.Is(err, register.ErrUnreadable) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// endBeyondRepair ends the run, once it has checked that no member hides the loss.
+func (w *world) endBeyondRepair(loss string) {
+	for _, m := range w.running() {
+		if s := m.proc.node.Node().Health(); s.Quorum && !s.NeedsDamaged && !s.Halted {
+			w.failf("health", "%s calls all keys available, but %s", m, loss)
+		}
+	}
+	w.logf("BEYOND REPAIR: %s", loss)
 	w.logEnd()
 	os.Exit(0)
 }
@@ -58,7 +100,7 @@ func (w *world) keyWithoutQuorum() (string, bool) {
 	return "", false
 }
 
-// knownKeys returns the keys that the members can still name, and one in each hole, whose names may be lost.
+// knownKeys returns the keys that the members can still name.
 func knownKeys(members []*machine) (keys []string) {
 	for _, m := range members {
 		// A scan that fails has still named the keys before the damage.
@@ -66,11 +108,6 @@ func knownKeys(members []*machine) (keys []string) {
 			keys = append(keys, string(row.Key))
 			return nil
 		})
-		for _, d := range m.core().Store.Damage() {
-			for _, hole := range d.Holes {
-				keys = append(keys, hole.After+"\x00")
-			}
-		}
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)

@@ -42,11 +42,16 @@ func (w *world) operate(what string, command func(*chord.Instance) error) {
 
 // remove removes machines that are gone.
 func (w *world) remove(force bool, names ...string) {
+	deadline := w.now() + recoveryBound
 	w.operate(fmt.Sprint("remove ", names), func(n *chord.Instance) error {
 		if conf := w.configuration(); conf != nil && !conf.Joint() && !slices.Contains(conf.Names(), names[0]) {
 			return nil // an earlier attempt has taken effect
 		}
-		return errOf(n.Remove(within(10*time.Second), backend.RemoveRequest{Names: names, Force: force, Confirm: force}))
+		_, err := n.Remove(within(10*time.Second), backend.RemoveRequest{Names: names, Force: force, Confirm: force})
+		if force && err != nil && w.now() > deadline {
+			w.judgeStuckRemoval(err)
+		}
+		return err
 	})
 }
 
