@@ -141,6 +141,30 @@ func TestSoleSurvivorDropsItsDamage(t *testing.T) {
 	})
 }
 
+// Of two damaged keys, the survivor still reads one from its cache. It does not name that one, so it must keep it.
+func TestForcedRemovalKeepsCachedCopy(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		for _, n := range nodes {
+			require.NoError(t, n.Close())
+		}
+		values.flip(t, nodes[0], 2)
+		survivor := startAgain(t, nodes[0])
+		_, _, err := survivor.core.Store.Load("5")
+		require.NoError(t, err)
+		values.flip(t, survivor, 5)
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		_, err = survivor.Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
+		require.Equal(t, `"2"`, status(t, survivor).DroppedKeys)
+		values.rewrite(t, survivor, 2, 100)
+		values.requireAll(t, survivor)
+	})
+}
+
 // Below level 4 there are no heads to name the lost keys.
 func TestForcedRemovalRefusesUnknownDamage(t *testing.T) {
 	t.Parallel()

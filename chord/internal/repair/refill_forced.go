@@ -49,17 +49,19 @@ func (r *Repairer) DropDamage(ctx context.Context, conf *ring.Configuration) err
 func (r *Repairer) dropHoles(ctx context.Context, conf *ring.Configuration, d store.Damage) error {
 	r.dropping.Lock()
 	defer r.dropping.Unlock()
-	var lost []string
+	var held, unnamed []string
 	for _, hole := range d.Holes {
-		keys, err := r.unreadableKeys(ctx, hole)
+		keys, err := r.heldKeys(ctx, hole)
 		if err != nil {
-			keys = []string{fmt.Sprintf("some keys between %q and %q", hole.After, hole.UpTo)}
+			unnamed = append(unnamed, fmt.Sprintf("some keys between %q and %q", hole.After, hole.UpTo))
 		}
-		lost = append(lost, keys...)
+		held = append(held, keys...)
 	}
-	if err := r.core.Store.Repair(d, nil); err != nil {
+	lost, err := r.keepReadable(d, held)
+	if err != nil {
 		return err
 	}
+	lost = append(lost, unnamed...)
 	for _, key := range lost {
 		r.core.Log.Warn("dropped an unreadable copy during a forced removal", "key", key)
 	}
@@ -70,15 +72,35 @@ func (r *Repairer) dropHoles(ctx context.Context, conf *ring.Configuration, d st
 	return nil
 }
 
-// unreadableKeys returns the keys in a hole whose cells this member cannot read, quoted.
-func (r *Repairer) unreadableKeys(ctx context.Context, hole store.Hole) (quoted []string, err error) {
-	keys, err := r.heldKeys(ctx, hole)
+// keepReadable has the store repair d so that each of keys is either kept or returned, quoted. A cell in a hole may be
+// readable only from a cache. If it is evicted before the store has copied it, the repair is repeated without it.
+func (r *Repairer) keepReadable(d store.Damage, keys []string) (lost []string, err error) {
+	keys, lost = r.splitByReadability(keys)
+	for {
+		err = r.core.Store.Repair(d, keys)
+		if !errors.Is(err, register.ErrUnreadable) {
+			return lost, err
+		}
+		var evicted []string
+		keys, evicted = r.splitByReadability(keys)
+		if len(evicted) == 0 {
+			return nil, err
+		}
+		lost = append(lost, evicted...)
+	}
+}
+
+// splitByReadability returns the keys whose cells this member can read, and the others, quoted.
+func (r *Repairer) splitByReadability(keys []string) (readable, quoted []string) {
 	for _, key := range keys {
-		if _, _, err := r.core.Store.Load(key); errors.Is(err, register.ErrUnreadable) {
+		_, _, err := r.core.Store.Load(key)
+		if errors.Is(err, register.ErrUnreadable) {
 			quoted = append(quoted, strconv.Quote(key))
+		} else {
+			readable = append(readable, key)
 		}
 	}
-	return quoted, err
+	return readable, quoted
 }
 
 // Unreadable counts and names the keys that a forced removal would drop at this member. It fails if the member has
@@ -90,11 +112,12 @@ func (r *Repairer) Unreadable(ctx context.Context) (count int, names string, err
 	var all []string
 	for _, d := range r.core.Store.Damage() {
 		for _, hole := range d.Holes {
-			keys, err := r.unreadableKeys(ctx, hole)
+			keys, err := r.heldKeys(ctx, hole)
 			if err != nil {
 				return 0, "", err
 			}
-			all = append(all, keys...)
+			_, unreadable := r.splitByReadability(keys)
+			all = append(all, unreadable...)
 		}
 	}
 	return len(all), nameKeys(all), nil
