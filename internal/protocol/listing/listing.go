@@ -399,6 +399,9 @@ func (l *listing) settle() error {
 			stuck = append(stuck, key)
 		}
 	}
+	if len(stuck) > 0 && !l.Usable(l.Self()) {
+		l.resumeWriters() // Settling waits for this node's slow disk. The next round pauses them again.
+	}
 	return l.Each(len(stuck), func(i int) error { return l.Settle(stuck[i]) })
 }
 

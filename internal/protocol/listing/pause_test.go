@@ -1,0 +1,58 @@
+package listing
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+)
+
+// settlingRing records whether writers were paused each time that a key was settled.
+type settlingRing struct {
+	Ring
+	slow, paused bool
+	pausedAt     []bool
+}
+
+func (r *settlingRing) Self() ring.Node { return 1 }
+
+func (r *settlingRing) Usable(ring.Node) bool { return !r.slow }
+
+func (r *settlingRing) Now() time.Duration { return 0 }
+
+func (r *settlingRing) PauseCooldown(string) time.Duration { return 0 }
+
+func (r *settlingRing) PauseWriters(string) (resume func()) {
+	r.paused = true
+	return func() { r.paused = false }
+}
+
+func (r *settlingRing) Settle(string) error {
+	r.pausedAt = append(r.pausedAt, r.paused)
+	return nil
+}
+
+func (r *settlingRing) Each(n int, do func(i int) error) error {
+	for i := range n {
+		if err := do(i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Settling a key waits for the listing node's own disk. If that is slow, the writers of all nodes must not wait too.
+func TestSlowNodeSettlesWithoutPausingWriters(t *testing.T) {
+	for _, slow := range []bool{false, true} {
+		r := &settlingRing{slow: slow}
+		l := &listing{Ring: r, disputed: map[string]bool{"k": true}, unsettled: map[string]int{}}
+		for range unsettledRounds + 1 {
+			require.NoError(t, l.pauseWriters(true))
+			require.NoError(t, l.settle())
+		}
+		require.Equal(t, []bool{!slow}, r.pausedAt)
+		require.True(t, r.paused, "the next round pauses them again")
+	}
+}
