@@ -63,11 +63,18 @@ func (s *standIn) renew(ctx context.Context) (*backend.Session, error) {
 	switch {
 	case err == nil:
 		s.report(began)
-		s.due.Reset(began + s.interval() - s.now())
+		s.noteRenewal(began)
 	case backend.CodeOf(err) == backend.SessionInvalid:
 		s.stop()
 	}
 	return renewed, err
+}
+
+// noteRenewal postpones the next renewal. It never brings one forward: after a slow renewal, the next is under way.
+func (s *standIn) noteRenewal(began time.Duration) {
+	if left := began + s.interval() - s.now(); left > 0 {
+		s.due.Reset(left)
+	}
 }
 
 // run renews the session whenever that is due, until ctx ends or the session must have expired.

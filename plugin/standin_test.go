@@ -120,3 +120,15 @@ func TestStandInReportsWhenARenewalBegan(t *testing.T) {
 		require.Equal(f, time.Second, time.Duration(f.began.Load()))
 	})
 }
+
+func TestSlowRenewalsDoNotMultiply(t *testing.T) {
+	withStandIn(t, 1300*time.Millisecond, func(f *standInFixture) {
+		const hostRenewals = 100
+		began := time.Now()
+		for range hostRenewals {
+			f.renew()
+		}
+		intervals := int64(time.Since(began) / f.service.standIns.of(f.id).interval())
+		require.LessOrEqual(f, f.reports.Load(), hostRenewals+intervals)
+	})
+}
