@@ -3,6 +3,7 @@ package blocking
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -27,12 +28,13 @@ type follower struct {
 	// wake signals that a query has joined, has left, or has begun to wait.
 	wake chan struct{}
 
-	// The goroutine that executes run owns the next three fields.
+	// The goroutine that executes run owns the next four fields.
 	reader feedReader
 	// kept is the latest listing, unless it exceeds the memory limit. It serves queries until the view changes.
 	kept *Listing
 	// failed is set if the last update has failed, so that the change that caused it has not been listed.
 	failed bool
+	pace   pace
 
 	// all.mu guards the remaining fields.
 	queries int
@@ -203,9 +205,9 @@ func (f *follower) update(ctx context.Context) error {
 func (f *follower) read(ctx context.Context, verify, first bool) (l *Listing, listed bool, err error) {
 	switch {
 	case f.kept == nil:
-	case f.kept.all != nil:
+	case f.kept.all != nil && f.pace.allowsPatch():
 		l, listed, err = f.patch(ctx, verify)
-		if l != nil || err != nil {
+		if !errors.Is(err, errNotPatched) {
 			return l, listed, err
 		}
 	case !verify:
@@ -224,7 +226,9 @@ func (f *follower) read(ctx context.Context, verify, first bool) (l *Listing, li
 	if !first { // A first query often has its answer at once, and its client may never return.
 		f.reader.watch(f.all.ctx)
 	}
+	began := time.Now()
 	l, err = Read(ctx, f.source.List, f.view.Query)
+	f.pace.listing, f.pace.listed = time.Since(began), time.Now()
 	return l, true, err
 }
 

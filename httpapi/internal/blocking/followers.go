@@ -44,6 +44,8 @@ type Source struct {
 	List ListFunc
 	// Get reads a visible key, linearizably. For a missing one it returns the index of the deletion.
 	Get func(ctx context.Context, key string) (e *backend.Entry, deleted uint64, err error)
+	// Fits reports whether List would return a listing of this size.
+	Fits func(all *backend.ListResult) bool
 }
 
 // Followers holds the followers of one agent.

@@ -75,6 +75,8 @@ func (f *fixture) editFeed(edit func(*backend.ChangesResult) error) { f.edit.Sto
 
 func visible(key string) bool { return !strings.HasSuffix(key, "hidden") }
 
+func fits(all *backend.ListResult) bool { return all.Size() < 2*maxRereadBytes }
+
 func (f *fixture) list(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	if f.unlistable.Load() {
 		return nil, backend.ErrNoQuorum
@@ -149,7 +151,7 @@ func (f *fixture) wait(n int, q backend.ListQuery, seen *Listing) chan answer {
 			var a answer
 			a.Listing, a.changed, a.err = f.Wait(f.t.Context(), Query{
 				View:    View{Query: q},
-				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list, Get: f.get},
+				Source:  Source{FeedPrefix: q.Prefix, Visible: visible, List: f.list, Get: f.get, Fits: fits},
 				Seen:    func(s State) bool { return s.Hash == seen.State.Hash },
 				Expired: waiting.Done(),
 			})

@@ -41,7 +41,7 @@ func (l *Listing) memory() int {
 		overhead += entryOverhead
 	}
 	size := 2 * (l.Body.Size + len(items)*overhead)
-	if l.all != nil {
+	if l.all != nil && l.all.Items[0].Entry == nil { // With values, the body has the same items.
 		size += l.allSize + len(l.all.Items)*itemOverhead
 	}
 	return size
@@ -79,7 +79,7 @@ func hasUnwantedValues(all *backend.ListResult, q backend.ListQuery) bool {
 // newListing returns the listing of q, given the result of listAll.
 func newListing(all *backend.ListResult, q backend.ListQuery, began time.Time) *Listing {
 	l := &Listing{State: StateOf(all, began)}
-	if !q.Values && !hasUnwantedValues(all, q) && len(all.Items) >= minPatched {
+	if !hasUnwantedValues(all, q) && len(all.Items) >= minPatched {
 		l.all, l.allSize = all, all.Size()
 	}
 	page := all

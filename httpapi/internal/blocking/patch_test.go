@@ -1,14 +1,18 @@
 package blocking
 
 import (
+	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const largeKeys, largeDirs = minPatched + 100, 10
@@ -60,22 +64,103 @@ func TestLargeFoldedViewCostsOnlyItsChanges(t *testing.T) {
 	})
 }
 
-func TestLargeViewOfNamesIsListedOnlyForNewNames(t *testing.T) {
-	withLargeView(t, names, func(t *testing.T, f *fixture, seen *Listing) {
-		for _, step := range []struct {
-			change func()
-			lists  int64
-		}{
-			{func() { f.put("p/0/0") }, 0},
-			{func() { f.put("p/new") }, 1},
-			{func() { f.delete("p/new") }, 1},
-			{func() { f.delete("p/0/0"); f.put("p/0/0") }, 1},
-		} {
+func TestLargeViewIsNotListedForAFewChanges(t *testing.T) {
+	for _, q := range []backend.ListQuery{names, entries} {
+		withLargeView(t, q, func(t *testing.T, f *fixture, seen *Listing) {
 			f.resetCounts()
-			step.change()
-			seen = f.requireCurrent(names, <-f.wait(1, names, seen))
-			require.Equal(t, step.lists, f.lists.Load())
+			for _, change := range []func(){
+				func() { f.put("p/0/0") },
+				func() { f.put("p/new") },
+				func() { f.delete("p/new") },
+				func() { f.delete("p/0/0"); f.put("p/0/0") },
+			} {
+				change()
+				seen = f.requireCurrent(q, <-f.wait(1, q, seen))
+			}
+			require.Zero(t, f.lists.Load())
+			require.EqualValues(t, 4, f.gets.Load())
+		})
+	}
+}
+
+// A response never shows half of a transaction that commits between the call of the feed and the reads.
+func TestPatchedValuesShowOneInstant(t *testing.T) {
+	withLargeView(t, entries, func(t *testing.T, f *fixture, seen *Listing) {
+		var once sync.Once
+		f.editFeed(func(res *backend.ChangesResult) (err error) {
+			if len(res.Keys) > 0 {
+				once.Do(func() {
+					err = backend.Update(t.Context(), f.store, map[string][]byte{"p/0/0": {1}, "p/1/1": {1}})
+				})
+			}
+			return err
+		})
+		f.resetCounts()
+		f.put("p/0/0")
+		f.requireCurrent(entries, <-f.wait(1, entries, seen))
+		require.Zero(t, f.lists.Load())
+	})
+}
+
+// Several members can report the same change.
+func TestRepeatedReportsDoNotVoidAPatch(t *testing.T) {
+	withLargeView(t, entries, func(t *testing.T, f *fixture, seen *Listing) {
+		f.put("p/0/0")
+		f.delete("p/1/1")
+		var reports atomic.Int64
+		f.editFeed(func(res *backend.ChangesResult) error {
+			if reports.Add(1) <= 2*maxPasses {
+				res.Keys = []string{"p/0/0", "p/1/1"}
+			}
+			return nil
+		})
+		f.resetCounts()
+		f.requireCurrent(entries, <-f.wait(1, entries, seen))
+		require.Zero(t, f.lists.Load())
+	})
+}
+
+func TestLargeValuesAreListedInsteadOfRead(t *testing.T) {
+	withLargeView(t, entries, func(t *testing.T, f *fixture, seen *Listing) {
+		f.resetCounts()
+		for _, key := range []string{"p/a", "p/b"} {
+			_, err := f.store.Put(t.Context(), key, make([]byte, maxRereadBytes/2), backend.PutOptions{})
+			require.NoError(t, err)
 		}
+		f.requireCurrent(entries, <-f.wait(1, entries, seen))
+		require.EqualValues(t, 1, f.lists.Load())
+	})
+}
+
+// Where a listing takes no more round trips than a pass, a prefix that keeps changing is answered as fast as a poll.
+func TestBusyDistantViewIsListedWithoutPatches(t *testing.T) {
+	forEachView(t, func(t *testing.T, f *fixture, q backend.ListQuery) {
+		f.trip = 50 * time.Millisecond
+		for i := range largeKeys {
+			f.put(fmt.Sprint("p/", i))
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		var writing sync.WaitGroup
+		defer writing.Wait()
+		defer stop()
+		writing.Go(func() {
+			for i := 0; sleep.For(ctx, 7*time.Millisecond) == nil; i++ {
+				_, _ = f.store.Put(ctx, fmt.Sprint("p/new", i), nil, backend.PutOptions{})
+			}
+		})
+		seen := f.current(q)
+		for range 3 {
+			seen = (<-f.wait(1, q, seen)).Listing
+		}
+
+		const responses = 10
+		f.resetCounts()
+		began := time.Now()
+		for range responses {
+			seen = (<-f.wait(1, q, seen)).Listing
+		}
+		require.Zero(t, f.gets.Load())
+		require.LessOrEqual(t, time.Since(began), 2*f.trip*responses)
 	})
 }
 

@@ -205,5 +205,6 @@ func (h *Handler) sourceOf(v listView) blocking.Source {
 		Get: func(ctx context.Context, key string) (*backend.Entry, uint64, error) {
 			return h.getWithIndex(ctx, key, backend.GetOptions{})
 		},
+		Fits: func(all *backend.ListResult) bool { return len(all.Items) <= h.maxItems && all.Size() <= h.maxBytes },
 	}
 }
