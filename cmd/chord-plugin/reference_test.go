@@ -78,7 +78,8 @@ func settingRows() []string {
 		if !ok {
 			def = "none"
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s. Allowed: %s |", s.Key, strings.TrimSuffix(def, "."), strings.TrimSuffix(what, "."), strings.TrimSuffix(allowed, ".")))
+		def, what, allowed = strings.TrimSuffix(def, "."), strings.TrimSuffix(what, "."), strings.TrimSuffix(allowed, ".")
+		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s. | %s |", s.Key, def, what, allowed))
 	}
 	return rows
 }
