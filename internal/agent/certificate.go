@@ -88,11 +88,15 @@ func (c *certificate) reload(now time.Time) (renewed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if was := c.current.Load(); was != nil && slices.EqualFunc(was.pair.Certificate, pair.Certificate, bytes.Equal) && bytes.Equal(was.caPEM, next.caPEM) {
+	was := c.current.Load()
+	inUse := was != nil && slices.EqualFunc(was.pair.Certificate, pair.Certificate, bytes.Equal)
+	if inUse && bytes.Equal(was.caPEM, next.caPEM) {
 		return false, nil
 	}
 	next.pair = &pair
-	if c.mayStartExpired && c.current.Load() == nil && now.After(pair.Leaf.NotAfter) {
+	// The expiry of the certificate in use must not hold up a revocation in the CA file.
+	mayBeExpired := inUse || (was == nil && c.mayStartExpired)
+	if mayBeExpired && now.After(pair.Leaf.NotAfter) {
 		now = pair.Leaf.NotAfter
 	}
 	chain, err := c.check(next, now)

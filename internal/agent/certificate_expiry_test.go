@@ -79,3 +79,24 @@ func TestNodeStartsWithAnExpiredHTTPCertificate(t *testing.T) {
 		return n.Health().Problems == nil
 	}, time.Minute, 10*time.Millisecond)
 }
+
+func TestRevocationTakesEffectBesideAnExpiredCertificate(t *testing.T) {
+	i := newIssuer(t)
+	i.issue(t, 7, day, nil)
+	c := mustLoad(t, Standalone, i.settings(
+		"http_tls_ca", i.dir+"/ca.pem", "http_tls_cert", i.dir+"/cert.pem", "http_tls_key", i.dir+"/key.pem",
+	))
+	list, err := i.Revoke(i.signPair(t, pki.Request{}).Leaf)
+	require.NoError(t, err)
+	i.writeFile(t, "ca.pem", i.readFile(t, "ca.pem"), list)
+	later := time.Now().Add(2 * day)
+	for _, own := range []*certificate{c.certificate, c.httpCertificate} {
+		_, err = own.reload(later)
+		require.NoError(t, err)
+		require.Equal(t, i.readFile(t, "ca.pem"), own.current.Load().caPEM)
+	}
+
+	i.issue(t, 8, day, nil)
+	_, err = c.httpCertificate.reload(later)
+	require.ErrorContains(t, err, "expired at", "another expired certificate is no renewal")
+}
