@@ -142,6 +142,13 @@ func TestUploadsWaitTheirTurnOnOneHTTP2Connection(t *testing.T) {
 	}
 }
 
+// An upload over HTTP/2 moves one window per round trip.
+func TestLargestValueArrivesInTimeOverASatelliteLink(t *testing.T) {
+	const largest, satelliteTrip = 15 << 20, 600 * time.Millisecond
+	window := NewServer(handlerOf(t, memory.New(backend.DefaultLimits()))).HTTP2.MaxReceiveBufferPerStream
+	require.Less(t, time.Duration(largest/window)*satelliteTrip, DefaultRequestTimeout/2)
+}
+
 // handlerOf returns a handler without a server, for tests in virtual time.
 func handlerOf(t *testing.T, b backend.Backend) *Handler {
 	h := New(Config{Backend: b, Admin: apitest.NewAdmin(), MaxValueSize: 15 << 20})

@@ -38,9 +38,10 @@ const (
 	MaxHeaderBytes = 64 << 10
 	// maxStreams is how many requests an HTTP/2 connection carries at once, and streamWindow is how much of each
 	// body may be unread. The connection's window covers them all. Otherwise the bodies that wait for the budget
-	// would stop the others on their connection, including those that they wait for.
+	// would stop the others on their connection, including those that they wait for. An upload moves one window
+	// per round trip, so a smaller one makes a large value time out over a distance.
 	maxStreams   = 250
-	streamWindow = 256 << 10
+	streamWindow = 1 << 20
 )
 
 // Config mirrors httpapi.Config, which documents the fields.
