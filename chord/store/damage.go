@@ -37,6 +37,9 @@ type Damage struct {
 	Holes []Hole
 	// Serial is higher for damage that was found later.
 	Serial uint64
+	// AnySize lifts Repair's limit on the size of the overlapping tables. The caller sets it if the member could not
+	// start over instead.
+	AnySize bool
 
 	span
 	tables []table

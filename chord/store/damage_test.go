@@ -299,3 +299,20 @@ func TestRepairDropsAPurgedCellAtTheBorder(t *testing.T) {
 	require.NoError(t, s.Repair(d, nil))
 	require.Empty(t, scrubbed(t, s))
 }
+
+func TestRepairOfAnySize(t *testing.T) {
+	mem, tables := layered(t)
+	flipInTable(t, mem, tableOf(tables, cellRows), 100)
+	s := openUncompacted(t, mem)
+	s.DeferAbandon(func() bool { return false })
+	s.repairer.maxBytes = 1
+	d := scrubbed(t, s)[0]
+	keep := refill(t, s, d)
+	require.ErrorIs(t, s.Repair(d, keep), ErrDamaged)
+
+	d.AnySize = true
+	require.NoError(t, s.Repair(d, keep))
+	require.False(t, s.Damaged())
+	require.NoError(t, s.damage.abandoned)
+	require.Empty(t, unreadableKeys(t, s))
+}

@@ -26,6 +26,8 @@ const (
 // repairer replaces the damaged tables of a store.
 type repairer struct {
 	store *Store
+	// maxBytes replaces maxRepairBytes in tests.
+	maxBytes uint64
 	// mu is held throughout a repair.
 	mu sync.Mutex
 }
@@ -202,7 +204,7 @@ func (r *repairer) examineAround(a *surroundings, diagnose bool) error {
 	for _, t := range tables {
 		size += t.size
 	}
-	if size > maxRepairBytes {
+	if size > cmp.Or(r.maxBytes, maxRepairBytes) && !d.AnySize {
 		return errRepairTooLarge
 	}
 	e := examination{visit: a.addRow}
@@ -238,7 +240,7 @@ func (r *repairer) examineAround(a *surroundings, diagnose bool) error {
 	return nil
 }
 
-func (a *surroundings) addRow(key []byte) {
+func (a *surroundings) addRow(key, _ []byte) {
 	if d, row := a.damage, string(key); d.start <= row && row < d.end {
 		a.rows[row] = !slices.ContainsFunc(d.lost, span{row, row + "\x00"}.overlaps)
 	}

@@ -79,9 +79,10 @@ func (s *Store) tableOptions() *pebble.Options {
 type examination struct {
 	// patience is how long a block must stay unreadable to count as bad.
 	patience time.Duration
-	// pace is called between reads, and visit with the key of each row in an intact block. Both may be nil.
+	// pace is called between reads, and visit for each row in an intact block. Both may be nil. The value is
+	// nil if the table has a newer one for the row.
 	pace  func(bytes int) error
-	visit func(row []byte)
+	visit func(row, value []byte)
 }
 
 // examine reads a table, from the disk and not the page cache where possible. It checks all blocks and records the
@@ -280,7 +281,11 @@ func (c *tableChecker) visitRows() error {
 			return err
 		}
 		for kv := it.SeekGE([]byte(max(c.start, hole.end)), 0); kv != nil; kv = it.Next() {
-			c.visit(kv.K.UserKey)
+			var value []byte
+			if kv.V.IsInPlaceValue() {
+				value = kv.InPlaceValue()
+			}
+			c.visit(kv.K.UserKey, value)
 		}
 		if err := it.Close(); err != nil && len(c.holes) == 0 {
 			return err
