@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"bytes"
 	"crypto/rand"
 	"fmt"
 	"testing"
@@ -139,6 +140,44 @@ func TestSoleSurvivorDropsItsDamage(t *testing.T) {
 		values.rewrite(t, survivor, 5, 100)
 		values.requireAll(t, survivor)
 	})
+}
+
+// Without the record "state", the HTTP API would need no token.
+func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
+	t.Parallel()
+	for _, survivors := range []int{1, 2} {
+		ringtest.RunVirtual(t, fmt.Sprint(survivors, " survivors"), func(t *testing.T) {
+			nodes, _ := openWithTables(t, 3)
+			var state blockValues
+			state[0] = make([]byte, 5000)
+			rand.Read(state[0])
+			set := []backend.TxnOp{{Verb: backend.VerbSet, Key: "state", Value: state[0]}}
+			require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), set))
+			require.NoError(t, core.Sleep(t.Context(), time.Second))
+			req := backend.RemoveRequest{Force: true, Confirm: true}
+			for _, n := range nodes[survivors:] {
+				req.Names = append(req.Names, n.cfg.Name)
+			}
+			for _, n := range nodes {
+				require.NoError(t, n.Close())
+			}
+			state.flip(t, nodes[0], 0)
+			for i, n := range nodes[:survivors] {
+				nodes[i] = startAgain(t, n, nodes[:survivors]...)
+			}
+			require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+			_, err := nodes[0].Remove(within(t, testTimeout), req)
+			require.NoError(t, err)
+			eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
+
+			e, err := nodes[0].Record(within(t, testTimeout), "state", false)
+			require.NoError(t, err)
+			require.NotNil(t, e)
+			require.Equal(t, survivors > 1, bytes.Equal(state[0], e.Value), "an intact copy is preferred")
+			change := []backend.TxnOp{{Verb: backend.VerbCAS, Key: "state", Value: []byte("next"), Index: e.ModifyIndex}}
+			require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), change))
+		})
+	}
 }
 
 // Of two damaged keys, the survivor still reads one from its cache. It does not name that one, so it must keep it.

@@ -155,6 +155,8 @@ func describeUnrepaired(d store.Damage, why error) string {
 }
 
 func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damage) error {
+	// A member cannot start over during a ring change, which may be waiting for this repair.
+	d.AnySize = st.Placement.Configuration().Joint()
 	if len(d.Holes) == 0 {
 		return r.core.Store.Repair(d, nil)
 	}

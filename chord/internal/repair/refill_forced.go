@@ -16,8 +16,13 @@ import (
 // A forced removal continues with the copies that survive, and an unreadable cell is not among them. The member drops
 // such cells, copies those keys from the other survivors like any that it lacks, and tells the operator which they are.
 
-// maxNamedKeys is how many keys a report names. The log has all of them.
-const maxNamedKeys = 20
+const (
+	// maxNamedKeys is how many keys a report names. The log has all of them.
+	maxNamedKeys = 20
+	// maxTriedKeys is how many keys of a hole the preview of a removal tries to read. A failed read takes most of a
+	// millisecond, and the member must answer within seconds. The other keys count as unreadable.
+	maxTriedKeys = 500
+)
 
 // droppedCells describes what a member has dropped during the forced removal of an epoch.
 type droppedCells struct {
@@ -49,6 +54,13 @@ func (r *Repairer) DropDamage(ctx context.Context, conf *ring.Configuration) err
 func (r *Repairer) dropHoles(ctx context.Context, conf *ring.Configuration, d store.Damage) error {
 	r.dropping.Lock()
 	defer r.dropping.Unlock()
+	d.AnySize = true // The ring serves nothing meanwhile, and needs this member.
+	if err := r.core.Store.RewriteHidden(d); err != nil {
+		return err
+	}
+	if err := r.keepACLsEnabled(ctx); err != nil {
+		return err
+	}
 	var held, unnamed []string
 	for _, hole := range d.Holes {
 		keys, err := r.heldKeys(ctx, hole)
@@ -103,7 +115,7 @@ func (r *Repairer) splitByReadability(keys []string) (readable, quoted []string)
 	return readable, quoted
 }
 
-// Unreadable counts and names the keys that a forced removal would drop at this member. It fails if the member has
+// Unreadable counts and names the keys that a forced removal may drop at this member. It fails if the member has
 // holes and cannot tell which keys are in them.
 func (r *Repairer) Unreadable(ctx context.Context) (count int, names string, err error) {
 	if !r.core.Damaged() {
@@ -116,8 +128,12 @@ func (r *Repairer) Unreadable(ctx context.Context) (count int, names string, err
 			if err != nil {
 				return 0, "", err
 			}
-			_, unreadable := r.splitByReadability(keys)
+			tried := min(len(keys), maxTriedKeys)
+			_, unreadable := r.splitByReadability(keys[:tried])
 			all = append(all, unreadable...)
+			for _, key := range keys[tried:] {
+				all = append(all, strconv.Quote(key))
+			}
 		}
 	}
 	return len(all), nameKeys(all), nil

@@ -1,0 +1,47 @@
+package repair
+
+import (
+	"context"
+	"errors"
+
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+)
+
+// aclStateKey is the record whose existence enables ACLs. Nothing depends on its value.
+const aclStateKey = core.AccessPrefix + "state"
+
+// keepACLsEnabled replaces an unreadable aclStateKey, because dropping it would give every caller all rights. The
+// replacement has the lowest ballots, so any other survivor's copy overrides it.
+func (r *Repairer) keepACLsEnabled(ctx context.Context) error {
+	s := r.core.Store
+	_, _, err := s.Load(aclStateKey)
+	if !errors.Is(err, register.ErrUnreadable) {
+		return err
+	}
+	existed := false
+	err = s.PickHeads(ctx, []string{aclStateKey}, func(_ int, row *store.Row) error {
+		head, err := row.Cell()
+		existed = !head.Value.IsTombstone()
+		return err
+	})
+	switch {
+	case errors.Is(err, register.ErrUnreadable): // It may have existed.
+	case err != nil, !existed:
+		return err
+	}
+
+	self := r.core.ID.Node()
+	op, write := register.OpID{Time: 1, Node: self}, register.Ballot{Time: 2, Node: self}
+	value := register.Value{Live: true, Data: []byte("{}"), Create: write.Time, Lineage: []register.Past{{Write: write, Op: op}}}
+	writes := []register.Write{{Key: aclStateKey, Cell: register.Cell{Accepted: write, Value: value}}}
+	written := make(chan error, 1)
+	s.Commit(store.ShardOf(aclStateKey, s.Shards()), writes, func(_ uint64, err error) { written <- err })
+	if err := <-written; err != nil {
+		return err
+	}
+	r.core.Log.Warn("the record that enables ACLs is damaged, and they stay enabled. If your tokens are lost too, " +
+		"run chord-plugin token create with -data-dir")
+	return nil
+}
