@@ -36,6 +36,8 @@ type object struct {
 	// serial rises with each upload, and keys identifies the data.
 	serial, keys       int
 	verified, untagged bool
+	// extra is set if the save began within an interval of the last regular one.
+	extra bool
 }
 
 // series returns the part of the name that tells the nodes' files from the command's.
@@ -66,6 +68,7 @@ func (b bucket) Put(_ context.Context, name string, _ bool,
 	encrypted := bytes.HasPrefix(data.Bytes(), []byte("age-encryption.org/"))
 	require.Equal(h, strings.HasSuffix(name, ".age"), encrypted, "%s is not what it looks like", name)
 	o := h.add(name, b.ring)
+	o.extra = b.extra
 	switch fault {
 	case unreadable:
 		return errInjected
@@ -102,12 +105,29 @@ func (b bucket) Remove(ctx context.Context, name string) error {
 		return nil
 	}
 	require.True(h, b.ring.mayDelete(o), "%s is deleted by another ring", name)
-	newer := h.count(func(other *object) bool {
-		return other.verified && other.serial > o.serial && other.series() == o.series() && b.ring.mayDelete(other)
-	})
-	require.False(h, o.verified && newer < h.keep, "%s is deleted with only %d newer verified files", name, newer)
+	if o.verified {
+		b.checkHistoryRemains(o)
+	}
 	delete(h.objects, name)
 	return nil
+}
+
+// checkHistoryRemains fails unless regular saves have displaced a file, or it is one of too many extra ones.
+func (b bucket) checkHistoryRemains(o *object) {
+	h := b.history
+	count := func(match func(*object) bool) int {
+		return h.count(func(other *object) bool {
+			return other.verified && other.series() == o.series() && b.ring.mayDelete(other) && match(other)
+		})
+	}
+	older := count(func(other *object) bool { return other.extra && other.serial < o.serial })
+	newer := count(func(other *object) bool { return other.extra && other.serial > o.serial })
+	if o.extra && older >= 3 && newer > 0 {
+		return
+	}
+	require.False(h, b.extra, "a save outside the interval deletes %s", o.name)
+	newer = count(func(other *object) bool { return !other.extra && other.serial > o.serial })
+	require.GreaterOrEqual(h, newer, h.keep, "%s is deleted with too few newer regular files", o.name)
 }
 
 func (b bucket) RemoveUnfinished(context.Context, func(string) bool) error { return nil }

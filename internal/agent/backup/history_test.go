@@ -53,6 +53,13 @@ type simRing struct {
 	// inherited holds the files from before this copy of a ring was made, if it cannot tell them from its own.
 	inherited map[*object]bool
 	processes [3]*process
+	// lastRegular maps each save to the start of the last regular one up to it.
+	lastRegular map[saveID]time.Time
+}
+
+type saveID struct {
+	node  string
+	began int64
 }
 
 func (r *simRing) mayDelete(o *object) bool { return o.ring == r || r.inherited[o] }
@@ -70,6 +77,22 @@ type process struct {
 	fault  fault
 	skew   time.Duration
 	cutOff atomic.Bool
+	// extra is set if the current save is outside the interval.
+	extra bool
+}
+
+// noteSave sets extra for a save that begins now.
+func (p *process) noteSave() {
+	previous := p.schedule.seen
+	regular, ok := p.ring.lastRegular[saveID{previous.SavedBy, previous.Saved.UnixNano()}]
+	if !ok {
+		regular = previous.Saved
+	}
+	p.extra = time.Since(regular) < simInterval
+	if !p.extra {
+		regular = time.Now()
+	}
+	p.ring.lastRegular[saveID{p.schedule.Node, time.Now().UnixNano()}] = regular
 }
 
 func (p *process) JobState(ctx context.Context, job string) (*backend.Entry, error) {
@@ -103,6 +126,7 @@ func (h *history) start(r *simRing, i int) {
 	}
 	p.schedule = &Schedule{Jobs: jobs, Node: name, Interval: simInterval, Log: hclog.NewNullLogger()}
 	p.schedule.Save = func(ctx context.Context) error {
+		p.noteSave()
 		_, err := series.saveAt(ctx, time.Now().UTC().Add(p.skew))
 		return err
 	}
@@ -168,7 +192,7 @@ func (h *history) pass(d time.Duration) {
 // copyRing starts a ring from the disks of another, with the same settings or with one that differs.
 func (h *history) copyRing(from *simRing) {
 	r := &simRing{id: from.id, name: from.name, restoredDisks: from.restoredDisks, inherited: map[*object]bool{}}
-	r.jobs.states = maps.Clone(from.jobs.states)
+	r.jobs.states, r.lastRegular = maps.Clone(from.jobs.states), maps.Clone(from.lastRegular)
 	switch h.rng.IntN(3) {
 	case 0:
 		r.name = fmt.Sprint("copy", h.rng.Uint32())
@@ -224,7 +248,7 @@ func (h *history) restore(r *simRing) {
 
 func (h *history) newRing() {
 	id := fmt.Sprintf("%08x", h.rng.Uint32())
-	h.addRing(&simRing{id: id, name: "prod"}, 0)
+	h.addRing(&simRing{id: id, name: "prod", lastRegular: map[saveID]time.Time{}}, 0)
 }
 
 func (h *history) event() {
@@ -260,6 +284,7 @@ func (h *history) event() {
 //
 //   - A ring deletes only files that it has written, or that predate it if it is a copy and cannot know that.
 //   - It deletes a verified file only if it has Keep newer verified ones, and it overwrites none.
+//   - A save outside the interval is not among those Keep, and deletes only the surplus of its own kind.
 //   - An empty ring saves nothing, and a restore makes a snapshot due.
 //   - A file is encrypted if, and only if, its name says so.
 //   - Once the faults have ended, exactly Keep files of each series remain.
@@ -284,7 +309,7 @@ func TestHistories(t *testing.T) {
 				for _, r := range h.rings {
 					h.setKeys(r, 1)
 				}
-				h.pass(time.Duration(h.keep+2) * simInterval)
+				h.pass(time.Duration(h.keep+3) * simInterval)
 				for _, r := range h.rings {
 					require.Equal(t, 2*h.keep, h.count(func(o *object) bool { return o.ring == r }), "files pile up")
 				}

@@ -67,7 +67,7 @@ func (l *Ledger) begin(ctx context.Context, ringID, target, stamp string,
 			changed = runs{{Order: all.nextOrder(), Last: inherited, Tried: inherited}}
 			all = all.with(changed[0])
 		}
-		a.run = all.next(l.tag, here, stamp, all.own(files), listed)
+		a.run = all.next(l.tag, here, stamp, all.own(files), listed, isExtra(ctx))
 		return append(changed, a.run), nil
 	})
 	if a.all == nil {

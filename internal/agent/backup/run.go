@@ -28,6 +28,8 @@ type run struct {
 	Tried string `json:"tried"`
 	// AfterLoss is set if the writer's earlier files were missing when the run began.
 	AfterLoss bool `json:"after_loss,omitempty"`
+	// Extra is set if the files were saved outside the interval; see extraKey.
+	Extra bool `json:"extra,omitempty"`
 }
 
 // place holds hashes of a writer's name and of its target. Nodes may have different disks at the same path.
@@ -106,9 +108,9 @@ func compareFiles(a, b ownFile) int {
 
 // next returns the run for a file with a timestamp: the one with a tag if it can go on, or else a new one. present
 // holds the own files at the place, if listed is set.
-func (all runs) next(tag string, at place, stamp string, present []ownFile, listed bool) run {
+func (all runs) next(tag string, at place, stamp string, present []ownFile, listed, extra bool) run {
 	present = slices.DeleteFunc(slices.Clone(present), func(f ownFile) bool { return !f.verified() })
-	next := run{Tag: newTag(), Order: all.nextOrder(), place: at, Tried: stamp}
+	next := run{Tag: newTag(), Order: all.nextOrder(), place: at, Tried: stamp, Extra: extra}
 	next.AfterLoss = listed && all.areMissing(at, present)
 	i := slices.IndexFunc(all, func(r run) bool { return r.id() == tag })
 	if i < 0 || stamp <= all[i].Tried {
@@ -121,7 +123,7 @@ func (all runs) next(tag string, at place, stamp string, present []ownFile, list
 	switch {
 	case !current.hasSaved():
 		next.Tag = current.Tag
-	case current.Tried == current.Last && inPlace && !overtaken:
+	case current.Tried == current.Last && inPlace && !overtaken && current.Extra == extra:
 		next = current
 		next.Tried = stamp
 	}

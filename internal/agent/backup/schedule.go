@@ -56,17 +56,28 @@ type state struct {
 	Early bool `json:"early,omitempty"`
 	// Restore is the value of lastRestore when the latest save began.
 	Restore uint64 `json:"restore,omitempty"`
+	// Regular is the start time of the latest regular save if extra ones have followed it, and otherwise zero.
+	Regular time.Time `json:"regular,omitzero"`
 
 	index uint64
 	// lastRestore changes with each restore; see MarkRestore.
 	lastRestore uint64
 }
 
+func (s state) lastRegular() time.Time { return cmp.Or(s.Regular, s.Saved) }
+
+// extraKey marks the context of an extra save: one that begins within an interval of the last regular one, as after
+// a restore. The mark passes through Schedule.Save to the Series.
+type extraKey struct{}
+
+func isExtra(ctx context.Context) bool { return ctx.Value(extraKey{}) == true }
+
 // outcome is the result of an attempt that has not failed.
 type outcome struct {
 	began       time.Time
 	lastRestore uint64
 	empty       bool
+	extra       bool
 }
 
 // Schedule saves one snapshot per interval, together with the schedules of the ring's other nodes.
@@ -81,7 +92,7 @@ type Schedule struct {
 	Interval time.Duration
 	// Ring, if not nil, is asked for RestoreJob instead of Jobs.
 	Ring Jobs
-	// Save saves a snapshot, or returns ErrEmpty.
+	// Save saves a snapshot, or returns ErrEmpty. It must pass ctx on to Series.Save.
 	Save func(ctx context.Context) error
 	// Standby, if not nil, is called whenever another node has saved, to check that this one could take over.
 	Standby func(ctx context.Context)
@@ -171,9 +182,11 @@ func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
 		return 0, fmt.Errorf("claim the snapshot in the ring: %w", err)
 	}
 	began := time.Now()
-	switch err = s.saveWithClaim(ctx); {
+	// The reason for the save does not matter, or else frequent restores would keep all files from expiring.
+	extra := began.Sub(current.lastRegular()).Abs() < s.Interval
+	switch err = s.saveWithClaim(context.WithValue(ctx, extraKey{}, extra)); {
 	case err == nil:
-		s.unrecorded = &outcome{began: began, lastRestore: current.lastRestore}
+		s.unrecorded = &outcome{began: began, lastRestore: current.lastRestore, extra: extra}
 		s.latest.Store(began.Unix())
 	case errors.Is(err, ErrEmpty):
 		s.unrecorded, err = &outcome{began: began, empty: true}, nil
@@ -268,6 +281,11 @@ func (s *Schedule) release(ctx context.Context) error {
 	case last.empty:
 		current.FoundEmpty = last.began
 	default:
+		if last.extra {
+			current.Regular = current.lastRegular()
+		} else {
+			current.Regular = time.Time{}
+		}
 		current.Saved, current.SavedBy, current.Restore, current.Tagged = last.began, s.Node, last.lastRestore, true
 		current.Early, current.FoundEmpty = !current.FoundEmpty.IsZero(), time.Time{}
 	}

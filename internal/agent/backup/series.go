@@ -32,7 +32,8 @@ type Series struct {
 	// could tell their ring.
 	NameRing   bool
 	Recipients Recipients
-	// Keep is the number of verified files that remain after a save, or 0 for all.
+	// Keep is the number of verified files that remain after a save, or 0 for all. The files of extra saves do not
+	// count, so that they never shorten the history.
 	Keep int
 }
 
@@ -137,15 +138,40 @@ func (s *Series) removeUnfinished(ctx context.Context, names fileNames, a *attem
 	})
 }
 
-// prune deletes the files that have failed, and those that are older than Keep verified ones. It returns the others.
-// It keeps latest even if a faster node has saved newer files.
+// maxExtra bounds the extra files between two regular ones.
+const maxExtra = 4
+
+// surplusOf returns the names of the extra files beyond maxExtra. It spares the newest, and the oldest ones, which
+// may be all that predates an accident. The oldest file must come first.
+func surplusOf(files []ownFile) map[string]bool {
+	surplus := map[string]bool{}
+	inARow, previous := 0, ""
+	for _, f := range files {
+		switch {
+		case !f.verified():
+		case !f.run.Extra:
+			inARow = 0
+		default:
+			inARow++
+			if inARow > maxExtra {
+				surplus[previous] = true
+			}
+			previous = f.name
+		}
+	}
+	return surplus
+}
+
+// prune deletes the files that have failed, the surplus, and after a regular save the files that are older than Keep
+// regular ones. It returns the others. It keeps latest even if a faster node has saved newer files.
 func (s *Series) prune(ctx context.Context, files []ownFile, latest fileName) (kept []ownFile, err error) {
 	var emptied []string
-	verified := 0
+	regular, surplus := 0, surplusOf(files)
 	for _, f := range slices.Backward(files) {
-		expired := s.Keep > 0 && verified >= s.Keep
-		if f.verified() {
-			verified++
+		displaced := regular >= s.Keep && !isExtra(ctx)
+		expired := s.Keep > 0 && (displaced || surplus[f.name])
+		if f.verified() && !f.run.Extra {
+			regular++
 		}
 		if f.fileName == latest || (!expired && !f.failed()) {
 			kept = append(kept, f)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -143,6 +144,34 @@ func TestSeries(t *testing.T) {
 			kept = append(kept, unfinished, saveLater(t, s, ""), saveLater(t, s, ""))
 			require.ElementsMatch(t, kept, namesIn(t, dir))
 		},
+		"restores neither shorten the history nor fill the target": func(t *testing.T, s *Series, dir *Directory) {
+			var saved []string
+			schedule := &Schedule{Jobs: &LocalJobs{}, Node: "a", Interval: 24 * time.Hour}
+			schedule.Save = func(ctx context.Context) error {
+				file, err := s.Save(ctx)
+				saved = append(saved, filepath.Base(file.File))
+				return errors.Join(err, file.Warning)
+			}
+			step := func(after time.Duration) {
+				<-time.After(after)
+				_, err := schedule.step(t.Context())
+				require.NoError(t, err)
+			}
+			restoreHourly := func(times int) {
+				for range times {
+					require.NoError(t, MarkRestore(t.Context(), schedule.Jobs))
+					step(time.Hour)
+				}
+			}
+			step(0)
+			step(schedule.Interval)
+			restoreHourly(23)
+			require.Equal(t, slices.Concat(saved[:5], saved[24:]), namesIn(t, dir))
+			restoreHourly(1) // in place of the regular save
+			require.Equal(t, slices.Concat(saved[1:5], saved[24:]), namesIn(t, dir))
+			step(schedule.Interval)
+			require.Equal(t, saved[25:], namesIn(t, dir))
+		},
 		"a lost volume is reported until it is back": func(t *testing.T, s *Series, dir *Directory) {
 			s.Keep = 3
 			saveLater(t, s, "")
@@ -205,7 +234,7 @@ func TestSeries(t *testing.T) {
 func TestCrashLoopEvictsNoVerifiedRun(t *testing.T) {
 	all := runs{{Tag: "verified", Order: 1, Last: "1", Tried: "1"}}
 	for range 2 * maxRuns {
-		all = all.with(all.next("", place{}, "2", nil, false)).trimmed()
+		all = all.with(all.next("", place{}, "2", nil, false, false)).trimmed()
 	}
 	require.Len(t, all, maxRuns)
 	require.Equal(t, "verified", all[0].Tag)
@@ -216,9 +245,9 @@ func TestNewFileRanksAfterASlowUpload(t *testing.T) {
 	own := run{Tag: "own", Order: 1, place: here, First: "1", Last: "1", Tried: "1"}
 	present := []ownFile{{fileName{stamp: "1", tag: own.Tag}, own}}
 	slow := run{Tag: "slow", Order: 2, place: place{Writer: "b", Target: here.Target}, Tried: "2"}
-	require.Greater(t, runs{own, slow}.next(own.Tag, here, "3", present, true).Order, slow.Order)
+	require.Greater(t, runs{own, slow}.next(own.Tag, here, "3", present, true, false).Order, slow.Order)
 	slow.Target = "elsewhere"
-	require.Equal(t, own.Tag, runs{own, slow}.next(own.Tag, here, "3", present, true).Tag)
+	require.Equal(t, own.Tag, runs{own, slow}.next(own.Tag, here, "3", present, true, false).Tag)
 }
 
 // TestTwoMachinesFitInTheLedger covers commands that take turns, with the same path on different disks. If each save
@@ -229,7 +258,7 @@ func TestTwoMachinesFitInTheLedger(t *testing.T) {
 	for i := range maxRuns {
 		for _, writer := range []string{"a", "b"} {
 			stamp := fmt.Sprintf("%04d", i)
-			r := all.next(tags[writer], place{Writer: writer, Target: "same"}, stamp, all.own(files[writer]), true)
+			r := all.next(tags[writer], place{Writer: writer, Target: "same"}, stamp, all.own(files[writer]), true, false)
 			r.First, r.Last = cmp.Or(r.First, stamp), stamp
 			all = all.with(r).trimmed()
 			tags[writer], files[writer] = r.Tag, append(files[writer], fileName{stamp: stamp, tag: r.Tag})
