@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -36,6 +37,7 @@ type history struct {
 	*testing.T
 	rng        *rand.Rand
 	keep       int
+	limit      int // of the ledgers
 	recipients Recipients
 	rings      []*simRing
 	objects    map[string]*object
@@ -55,6 +57,8 @@ type simRing struct {
 	processes [3]*process
 	// lastRegular maps each save to the start of the last regular one up to it.
 	lastRegular map[saveID]time.Time
+	// warnings holds the last warning of each series.
+	warnings map[string]string
 }
 
 type saveID struct {
@@ -118,7 +122,7 @@ func (h *history) start(r *simRing, i int) {
 		Source: func(ctx context.Context, use func(context.Context, io.Reader) error) error {
 			return use(ctx, bytes.NewReader(r.snapshot))
 		},
-		Store: bucket{process: p}, Ledger: &Ledger{Jobs: jobs, Job: NodeLedger, Writer: name},
+		Store: bucket{process: p}, Ledger: &Ledger{Jobs: jobs, Job: NodeLedger, Writer: name, limit: h.limit},
 		Name: "chord.snap", NameRing: true, Keep: h.keep,
 	}
 	if h.rng.IntN(4) == 0 {
@@ -127,7 +131,8 @@ func (h *history) start(r *simRing, i int) {
 	p.schedule = &Schedule{Jobs: jobs, Node: name, Interval: simInterval, Log: hclog.NewNullLogger()}
 	p.schedule.Save = func(ctx context.Context) error {
 		p.noteSave()
-		_, err := series.saveAt(ctx, time.Now().UTC().Add(p.skew))
+		saved, err := series.saveAt(ctx, time.Now().UTC().Add(p.skew))
+		r.warnings[series.Name] = fmt.Sprint(saved.Warning)
 		return err
 	}
 	if i == len(r.processes)-1 {
@@ -138,6 +143,7 @@ func (h *history) start(r *simRing, i int) {
 }
 
 func (h *history) addRing(r *simRing, keys int) {
+	r.warnings = map[string]string{}
 	h.setKeys(r, keys)
 	for i := range r.processes {
 		h.start(r, i)
@@ -279,6 +285,16 @@ func (h *history) event() {
 	}
 }
 
+// checkPruned fails if a series has too few files, or too many without a warning.
+func (h *history) checkPruned(r *simRing, series string) {
+	files := h.count(func(o *object) bool { return o.ring == r && o.series() == series })
+	if h.limit > 0 && strings.Contains(r.warnings[series+".snap"], "no longer pruned") {
+		require.GreaterOrEqual(h, files, h.keep)
+	} else {
+		require.Equal(h, h.keep, files, "files of %s pile up", series)
+	}
+}
+
 // TestHistories runs seeded histories of saves, failures, takeovers, restarts, wrong clocks, older versions, copies,
 // disasters and restores. These properties hold:
 //
@@ -287,7 +303,8 @@ func (h *history) event() {
 //   - A save outside the interval is not among those Keep, and deletes only the surplus of its own kind.
 //   - An empty ring saves nothing, and a restore makes a snapshot due.
 //   - A file is encrypted if, and only if, its name says so.
-//   - Once the faults have ended, exactly Keep files of each series remain.
+//   - Once the faults have ended, exactly Keep files of each series remain, unless a warning says that a full
+//     ledger has left some behind.
 func TestHistories(t *testing.T) {
 	key, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
@@ -300,6 +317,9 @@ func TestHistories(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := &history{T: t, rng: rand.New(rand.NewPCG(seed, 0)), objects: map[string]*object{}}
 				h.keep, h.recipients = 1+h.rng.IntN(4), Recipients{key.Recipient()}
+				if seed%3 == 2 {
+					h.limit = fewRuns / 2
+				}
 				h.newRing()
 				for range simEvents {
 					h.event()
@@ -311,7 +331,8 @@ func TestHistories(t *testing.T) {
 				}
 				h.pass(time.Duration(h.keep+3) * simInterval)
 				for _, r := range h.rings {
-					require.Equal(t, 2*h.keep, h.count(func(o *object) bool { return o.ring == r }), "files pile up")
+					h.checkPruned(r, "chord")
+					h.checkPruned(r, "command")
 				}
 			})
 		})

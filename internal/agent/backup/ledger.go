@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,8 +16,12 @@ const (
 	NodeLedger    = "snapshot-files"
 	CommandLedger = "snapshot-command-files"
 	// maxRuns bounds a ledger. A run ends with a restart, a failure or a takeover, and leaves the ledger with its
-	// last file. The files of a run that is evicted are never deleted.
-	maxRuns = 256
+	// last file. The files of a run that is evicted are never deleted, but reported. A full ledger must fit in a
+	// request to the HTTP API.
+	maxRuns = 2048
+	// evictedTag is the tag of an entry that is no run. Its Tried is the latest of all evicted runs. It is too short
+	// to be in a file's name, and its Order of 0 puts it first.
+	evictedTag = "evicted"
 )
 
 // Ledger is a writer's access to the ring's record of the files that its schedules have written and verified.
@@ -28,6 +33,9 @@ type Ledger struct {
 	Job string
 	// Writer is the name of the node, or of the command's machine.
 	Writer string
+
+	// limit replaces maxRuns in tests.
+	limit int
 
 	// mu is not held while the store is in use, where a save may hang.
 	mu sync.Mutex
@@ -133,7 +141,7 @@ func (l *Ledger) forget(ctx context.Context, ids []string) error {
 func (l *Ledger) change(ctx context.Context, edit func(runs) (changed runs, removed []string)) (all runs, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	unsent := l.unsent
+	unsent, limit := l.unsent, cmp.Or(l.limit, maxRuns)
 	for range maxSwaps {
 		all = nil
 		var index uint64
@@ -149,7 +157,7 @@ func (l *Ledger) change(ctx context.Context, edit func(runs) (changed runs, remo
 		for _, r := range changed {
 			all, unsent = all.with(r), unsent.with(r)
 		}
-		all, unsent = all.without(removed...).trimmed(), unsent.without(removed...).trimmed()
+		all, unsent = all.without(removed...).trimmed(limit), unsent.without(removed...).trimmed(limit)
 		if err == nil {
 			err = writeJob(ctx, l.Jobs, l.Job, all, index)
 		}
@@ -167,13 +175,35 @@ func (l *Ledger) change(ctx context.Context, edit func(runs) (changed runs, remo
 	return all, nil
 }
 
-// trimmed returns at most maxRuns. It evicts runs without a verified file first, because a crash loop adds many.
-func (all runs) trimmed() runs {
-	for len(all) > maxRuns {
-		i := max(0, slices.IndexFunc(all[:len(all)-1], func(r run) bool { return !r.hasSaved() }))
-		all = slices.Delete(all, i, i+1)
+// trimmed returns at most limit entries, and notes up to when it has evicted runs.
+func (all runs) trimmed(limit int) runs {
+	for len(all) > limit {
+		victim := all.without(evictedTag).leastNeeded()
+		note := run{Tag: evictedTag, Tried: max(all.evictedUntil(), victim.Tried)}
+		all = all.without(victim.id()).with(note)
 	}
 	return all
+}
+
+// leastNeeded returns the run to evict. Those without a verified file go first, because a crash loop adds many.
+// Then the target with the most runs loses its oldest, so that one command does not evict the runs of another.
+func (all runs) leastNeeded() run {
+	perTarget := map[string]int{}
+	for _, r := range all[:len(all)-1] {
+		if !r.hasSaved() {
+			return r
+		}
+		perTarget[r.Target]++
+	}
+	return slices.MaxFunc(all, func(a, b run) int { return cmp.Compare(perTarget[a.Target], perTarget[b.Target]) })
+}
+
+// evictedUntil returns the latest timestamp of the files whose runs were evicted, or "".
+func (all runs) evictedUntil() string {
+	if len(all) > 0 && all[0].Tag == evictedTag {
+		return all[0].Tried
+	}
+	return ""
 }
 
 // CheckLedger returns an error unless a command could use the state of CommandLedger.

@@ -3,7 +3,9 @@ package backup
 import (
 	"cmp"
 	"crypto/rand"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -18,24 +20,47 @@ const tagLength = 8
 type run struct {
 	// Tag is random, and is in the name of each file. It is empty in a run that stands for the files of a version
 	// before 0.5.0.
-	Tag string `json:"tag,omitempty"`
+	Tag string
 	// Order ranks the runs, so that a wrong clock does not decide which files are the oldest.
-	Order uint64 `json:"order"`
+	Order uint64
 	place
 	// First and Last are the timestamps of the first and the last verified file, and Tried that of the last attempt.
-	First string `json:"first,omitempty"`
-	Last  string `json:"last,omitempty"`
-	Tried string `json:"tried"`
+	First string
+	Last  string
+	Tried string
 	// AfterLoss is set if the writer's earlier files were missing when the run began.
-	AfterLoss bool `json:"after_loss,omitempty"`
+	AfterLoss bool
 	// Extra is set if the files were saved outside the interval; see extraKey.
-	Extra bool `json:"extra,omitempty"`
+	Extra bool
 }
 
 // place holds hashes of a writer's name and of its target. Nodes may have different disks at the same path.
 type place struct {
-	Writer string `json:"writer,omitempty"`
-	Target string `json:"target,omitempty"`
+	Writer string
+	Target string
+}
+
+// runFields is the number of fields in the text of a run.
+const runFields = 9
+
+// MarshalText encodes a run as one JSON value, because the HTTP API limits their number in a request.
+func (r run) MarshalText() ([]byte, error) {
+	return fmt.Appendf(nil, "%s,%d,%s,%s,%s,%s,%s,%t,%t",
+		r.Tag, r.Order, r.Writer, r.Target, r.First, r.Last, r.Tried, r.AfterLoss, r.Extra), nil
+}
+
+// UnmarshalText ignores any further fields, which a later version may add.
+func (r *run) UnmarshalText(text []byte) (err error) {
+	f := strings.Split(string(text), ",")
+	if len(f) < runFields {
+		return fmt.Errorf("a run has %d fields instead of %d", len(f), runFields)
+	}
+	*r = run{
+		Tag: f[0], place: place{Writer: f[2], Target: f[3]}, First: f[4], Last: f[5], Tried: f[6],
+		AfterLoss: f[7] == "true", Extra: f[8] == "true",
+	}
+	r.Order, err = strconv.ParseUint(f[1], 10, 64)
+	return err
 }
 
 func newTag() string { return strings.ToLower(rand.Text()[:tagLength]) }

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ type Series struct {
 type Saved struct {
 	backend.SavedSnapshot
 	Info *snapfile.Info
-	// Warning is set if old files could not be deleted, or are missing.
+	// Warning is set if old files could not be deleted, never will be, or are missing.
 	Warning error
 }
 
@@ -91,7 +92,7 @@ func (s *Series) store(ctx context.Context, began time.Time, info *snapfile.Info
 	if err = errors.Join(cleanErr, err); err != nil {
 		err = fmt.Errorf("delete old snapshots: %w", err)
 	}
-	saved.Warning = errors.Join(s.describeLoss(kept), recordErr, err)
+	saved.Warning = errors.Join(s.describeLoss(kept), s.describeEvicted(a.all, files), recordErr, err)
 	return saved, nil
 }
 
@@ -188,6 +189,26 @@ func (s *Series) prune(ctx context.Context, files []ownFile, latest fileName) (k
 		err = errors.Join(err, s.Ledger.forget(ctx, emptied))
 	}
 	return kept, err
+}
+
+// describeEvicted returns an error for as long as the target has files that the ledger may have evicted. They cannot
+// be told from those of a copy of the ring, so only the user may delete them.
+func (s *Series) describeEvicted(all runs, files []fileName) error {
+	until := all.evictedUntil()
+	evicted := slices.DeleteFunc(slices.Clone(files), func(f fileName) bool {
+		if f.stamp > until {
+			return true
+		}
+		_, known := all.owner(f)
+		return known
+	})
+	if s.Keep == 0 || len(evicted) == 0 {
+		return nil
+	}
+	newest := slices.MaxFunc(evicted, func(a, b fileName) int { return cmp.Compare(a.stamp, b.stamp) })
+	return fmt.Errorf("the ring's list of snapshots has overflowed, so old files are no longer pruned (%d, up to %s); "+
+		"delete or move them. If this recurs, keep fewer files, or give each writer its own target",
+		len(evicted), s.Store.Path(newest.name))
 }
 
 // lossReports is the number of saves for which a series that is never pruned reports missing files.

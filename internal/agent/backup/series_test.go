@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
+
+// fewRuns is a limit for ledgers that a test reaches quickly.
+const fewRuns = 8
 
 // cutOf is a ring's data, with a number of keys.
 type cutOf int
@@ -172,6 +176,28 @@ func TestSeries(t *testing.T) {
 			step(schedule.Interval)
 			require.Equal(t, saved[25:], namesIn(t, dir))
 		},
+		"evicted files are reported, and other targets lose none": func(t *testing.T, s *Series, dir *Directory) {
+			busyDir := NewDirectory(t.TempDir())
+			busy := seriesOf(t, "r", busyDir, 0)
+			restart := func(series *Series, warning string) string {
+				series.Ledger = &Ledger{Jobs: s.Ledger.Jobs, Job: CommandLedger, limit: fewRuns}
+				return saveLater(t, series, warning)
+			}
+			restart(s, "")
+			restart(s, "")
+			for range 2 * fewRuns {
+				restart(busy, "")
+			}
+			require.Equal(t, []string{restart(s, ""), restart(s, "")}, namesIn(t, dir))
+			busy.Keep = 1
+			last := restart(busy, "no longer pruned")
+			evicted := slices.DeleteFunc(namesIn(t, busyDir), func(name string) bool { return name == last })
+			restart(busy, fmt.Sprintf("(%d, up to %s)", len(evicted), busyDir.Path(slices.Max(evicted))))
+			for _, name := range evicted {
+				require.NoError(t, os.Remove(busyDir.Path(name)))
+			}
+			restart(busy, "")
+		},
 		"a lost volume is reported until it is back": func(t *testing.T, s *Series, dir *Directory) {
 			s.Keep = 3
 			saveLater(t, s, "")
@@ -233,11 +259,31 @@ func TestSeries(t *testing.T) {
 
 func TestCrashLoopEvictsNoVerifiedRun(t *testing.T) {
 	all := runs{{Tag: "verified", Order: 1, Last: "1", Tried: "1"}}
-	for range 2 * maxRuns {
-		all = all.with(all.next("", place{}, "2", nil, false, false)).trimmed()
+	for range 2 * fewRuns {
+		all = all.with(all.next("", place{}, "2", nil, false, false)).trimmed(fewRuns)
 	}
-	require.Len(t, all, maxRuns)
-	require.Equal(t, "verified", all[0].Tag)
+	require.Len(t, all, fewRuns)
+	require.Equal(t, "verified", all.without(evictedTag)[0].Tag)
+}
+
+func TestFullLedgerFitsInARequest(t *testing.T) {
+	all := make(runs, maxRuns)
+	for i := range all {
+		all[i] = run{
+			Tag: newTag(), Order: 1<<32 + uint64(i), place: place{Writer: shortHash("a"), Target: shortHash("b")},
+			First: "20000101T000000Z", Last: "20000102T000000Z", Tried: "20000103T000000Z",
+			AfterLoss: i%2 == 0, Extra: i%3 == 0,
+		}
+	}
+	state, err := json.Marshal(all)
+	require.NoError(t, err)
+	require.NoError(t, CheckLedger(state))
+	require.Less(t, len(state), 256<<10)
+	require.NoError(t, json.Unmarshal(state, new([]string)), "each run is one value")
+	var decoded runs
+	require.NoError(t, json.Unmarshal(state, &decoded))
+	require.Equal(t, all, decoded)
+	require.Error(t, CheckLedger([]byte(`["tag,1"]`)))
 }
 
 func TestNewFileRanksAfterASlowUpload(t *testing.T) {
@@ -255,16 +301,16 @@ func TestNewFileRanksAfterASlowUpload(t *testing.T) {
 func TestTwoMachinesFitInTheLedger(t *testing.T) {
 	var all runs
 	tags, files := map[string]string{}, map[string][]fileName{}
-	for i := range maxRuns {
+	for i := range fewRuns {
 		for _, writer := range []string{"a", "b"} {
 			stamp := fmt.Sprintf("%04d", i)
 			r := all.next(tags[writer], place{Writer: writer, Target: "same"}, stamp, all.own(files[writer]), true, false)
 			r.First, r.Last = cmp.Or(r.First, stamp), stamp
-			all = all.with(r).trimmed()
+			all = all.with(r).trimmed(fewRuns)
 			tags[writer], files[writer] = r.Tag, append(files[writer], fileName{stamp: stamp, tag: r.Tag})
 		}
 	}
-	require.Equal(t, maxRuns, len(all.own(files["a"])))
+	require.Equal(t, fewRuns, len(all.own(files["a"])))
 	require.Len(t, all, 2)
 }
 
