@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -224,7 +225,11 @@ func (r *Registry) LostLast(ctx context.Context, store Store) (bool, error) {
 		if s.Command || s.Name != r.Node {
 			continue
 		}
-		files, err := store.List(ctx, "")
+		prefix := filepath.Base(s.Last.File)
+		if store.Path(prefix) != s.Last.File {
+			prefix = "" // The entry may have lost the file's name to clip.
+		}
+		files, err := store.List(ctx, prefix)
 		isLast := func(f File) bool { return clip(store.Path(f.Name)) == s.Last.File }
 		return err == nil && !slices.ContainsFunc(files, isLast), err
 	}

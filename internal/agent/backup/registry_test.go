@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -36,6 +37,43 @@ func (o observer) expect(d time.Duration, problem, warning string) {
 	problems, warnings := Diagnose(o.Schedules())
 	require.Regexp(o.t, "^"+problem+"$", strings.Join(problems, "\n"))
 	require.Regexp(o.t, "^"+warning+"$", strings.Join(warnings, "\n"))
+}
+
+// listing is a bucket with one file. It records the prefix of the last listing.
+type listing struct {
+	Store
+	folder, file, prefix string
+}
+
+func (l *listing) Path(name string) string { return l.folder + name }
+
+func (l *listing) List(_ context.Context, prefix string) ([]File, error) {
+	l.prefix = prefix
+	if !strings.HasPrefix(l.file, prefix) {
+		return nil, nil
+	}
+	return []File{{Name: l.file}}, nil
+}
+
+func TestLostLast(t *testing.T) {
+	long := "s3://b/" + strings.Repeat("x", maxText) + "/"
+	for _, test := range []struct {
+		folder, last, prefix string
+		lost                 bool
+	}{
+		{"s3://b/", "s3://b/file", "file", false},
+		{"s3://b/", "s3://b/gone", "gone", true},
+		{"s3://b/", "s3://former/file", "", true},
+		{long, long + "file", "", false},
+	} {
+		r := &Registry{Jobs: &LocalJobs{}, Node: "a"}
+		r.SetOwn(backend.SnapshotSchedule{Name: r.Node, Last: backend.SavedSnapshot{File: test.last}})
+		store := &listing{folder: test.folder, file: "file"}
+		lost, err := r.LostLast(t.Context(), store)
+		require.NoError(t, err)
+		require.Equal(t, test.lost, lost, test.last)
+		require.Equal(t, test.prefix, store.prefix, test.last)
+	}
 }
 
 func TestRegistry(t *testing.T) {
