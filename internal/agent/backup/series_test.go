@@ -304,7 +304,8 @@ func TestTwoMachinesFitInTheLedger(t *testing.T) {
 	for i := range fewRuns {
 		for _, writer := range []string{"a", "b"} {
 			stamp := fmt.Sprintf("%04d", i)
-			r := all.next(tags[writer], place{Writer: writer, Target: "same"}, stamp, all.own(files[writer]), true, false)
+			at := place{Writer: writer, Target: "same"}
+			r := all.next(tags[writer], at, stamp, all.own(files[writer]), true, false)
 			r.First, r.Last = cmp.Or(r.First, stamp), stamp
 			all = all.with(r).trimmed(fewRuns)
 			tags[writer], files[writer] = r.Tag, append(files[writer], fileName{stamp: stamp, tag: r.Tag})
