@@ -44,8 +44,8 @@ const (
 	txEnded
 )
 
-// A txSource is what a transaction reads: a viewTx, a storageTx or a checkedTx. Tx answers the reads of its own
-// writes, except in listings.
+// A txSource is what a transaction reads: a viewTx, a storageTx, a checkedTx or a holderTx. Tx answers the reads
+// of its own writes, except in listings.
 type txSource interface {
 	get(ctx context.Context, key string) (*backend.Entry, error)
 	list(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error)
@@ -72,6 +72,9 @@ func (s *Store) Begin(readOnly bool) *Tx {
 // BeginSnapshot is Begin for a host that acts on what it has read without a commit. All reads of the transaction show
 // one instant, except for listings that follow its own writes. The holder of the lock has that from its mirror. Any
 // other server reads the storage, and a read fails with TxnConflict if an earlier one is no longer true.
+//
+// A holder without a mirror does the same, except in a read-only transaction. That never conflicts: each of its reads
+// shows the store's writes so far, and fails once the lock is lost.
 func (s *Store) BeginSnapshot(readOnly bool) *Tx {
 	t := s.Begin(readOnly)
 	t.checked = true
@@ -92,10 +95,13 @@ func (t *Tx) sourceFor(ctx context.Context, key string) txSource {
 		return t.source
 	}
 	t.state = txReading
+	term := t.s.term.Load()
 	// Without the lock, the view of a read-only transaction can hold half of another server's commit.
 	switch view := t.s.viewForTx(ctx, key, t.readOnly && !t.checked); {
 	case view != nil:
 		t.source = newViewTx(t.txBase, view)
+	case t.checked && t.readOnly && term != nil && !term.over():
+		t.source = holderTx{t.s, term}
 	case t.checked:
 		t.source = newCheckedTx(t.txBase)
 	default:
