@@ -30,7 +30,8 @@ const catchUpTimeout = time.Second
 //
 //   - It reports a key under core/ as missing only if the storage has just said so.
 //   - Until it first acquires a lock, its writes fail with backend.Fenced if another server holds core/lock, or has
-//     acquired it since the first of them.
+//     acquired it since the first of them. A holder that raises no fence counts only while it has the lock, and can
+//     go unnoticed for its first second.
 //   - Until then, a Put or Delete under core/ fails with backend.Conflict if core/keyring is not what the host has read.
 func (s *Store) ReadLocally() {
 	s.mirror.CompareAndSwap(nil, mirror.New(mirror.Config{

@@ -68,6 +68,9 @@ func (l *Lock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	if l.s.counted {
 		lockRequested.Store(true)
 	}
+	if l.key == activeLockKey {
+		l.s.lockValue.Store(&l.value)
+	}
 	l.s.warnOnce.Do(l.s.warnIfMultipleStores)
 	held, err := l.acquireOrStop(stop)
 	l.mu.Lock()

@@ -74,6 +74,10 @@ type Store struct {
 	idleToken atomic.Uint64
 	// refusedInTerm is the lock index of the holder that has kept the store from writing, or 0. raisingFence guards it.
 	refusedInTerm uint64
+	// lockFoundFree is when a write last found no other holder of the active server's lock. lockValue is the value
+	// with which this server has last asked for that lock. Both are nil at first.
+	lockFoundFree atomic.Pointer[time.Time]
+	lockValue     atomic.Pointer[string]
 	keyring       keyringGuard
 
 	mu sync.Mutex

@@ -12,14 +12,17 @@ import (
 
 // Hosts write without their lock when they initialize the storage, in recovery mode, in operator migrate, and
 // always with ha_enabled = false. Until a server first acquires a lock, its writes carry an idle fence: a token of the
-// active server's lock from a time when that lock was free. Every later holder fences it off. keyring.go protects
-// a cluster that has no active server.
+// active server's lock from a time when that lock was free. Every later holder fences it off, except one on
+// Consul's API, so the server also looks at the lock. keyring.go protects a cluster that has no active server.
 
 const (
 	// activeLockKey is the lock of the active server.
 	activeLockKey = "core/lock"
 	// firstIdleToken is below every real token, so it is valid until the lock first has a holder.
 	firstIdleToken = 1
+	// lockCheckInterval is how long writes rely on having found the lock free. A migration would otherwise read it
+	// once for each key.
+	lockCheckInterval = time.Second
 	// initializationPause is the time without a write after which an initialization counts as finished, and
 	// maxInitializationWait bounds the wait for that. Other programs may write too, and OpenBao can leak its lock.
 	initializationPause   = 5 * time.Second
@@ -49,6 +52,11 @@ func (s *Store) hasIdleFence(op backend.TxnOp) bool {
 // sendWithIdleFence calls send, which reads the fences in ops. If an idle fence is rejected although no other server
 // has become active since this one began to write, it replaces the fence and calls send again.
 func (s *Store) sendWithIdleFence(ctx context.Context, ops []backend.TxnOp, send func(context.Context) error) error {
+	if i := slices.IndexFunc(ops, s.hasIdleFence); i >= 0 {
+		if err := s.checkNoOtherHolder(ctx, ops[i].Key); err != nil {
+			return err
+		}
+	}
 	for {
 		i := slices.IndexFunc(ops, s.hasIdleFence)
 		err := send(ctx)
@@ -73,6 +81,54 @@ func (s *Store) sendWithIdleFence(ctx context.Context, ops []backend.TxnOp, send
 	}
 }
 
+// checkNoOtherHolder returns the error of a write to key if another server holds the lock, even without a fence.
+func (s *Store) checkNoOtherHolder(ctx context.Context, key string) error {
+	began := time.Now()
+	if last := s.lockFoundFree.Load(); last != nil && began.Sub(*last) < lockCheckInterval {
+		return nil
+	}
+	lock, err := s.get(ctx, activeLockKey)
+	if err != nil {
+		return err
+	}
+	if lock != nil && !s.isOwnLock(lock) {
+		s.raisingFence.Lock()
+		defer s.raisingFence.Unlock()
+		if err := s.checkLockEntry(lock, key); err != nil {
+			return err
+		}
+	}
+	s.lockFoundFree.Store(&began)
+	return nil
+}
+
+// isOwnLock reports whether the lock has the value with which this server has asked for it. The server learns its
+// session only after the storage shows it. If another Store uses the same value, its fence protects it.
+func (s *Store) isOwnLock(lock *backend.Entry) bool {
+	own := s.lockValue.Load()
+	return own != nil && *own == string(lock.Value)
+}
+
+// checkLockEntry returns the error of a write to key if the lock is held, or has had a further holder since such a
+// refusal. The caller holds raisingFence.
+func (s *Store) checkLockEntry(lock *backend.Entry, key string) error {
+	switch {
+	case s.refusedInTerm != 0 && lock.LockIndex > s.refusedInTerm:
+		return errSuperseded(key)
+	case lock.Session != "":
+		s.refusedInTerm = lock.LockIndex // The holder may have just died, so its end lifts the refusal.
+		return backend.Errorf(backend.Fenced, key,
+			"another server is active, and this one does not hold the lock; "+
+				"seal or stop all servers before a recovery or a migration, and set ha_enabled = true if they share the storage")
+	}
+	return nil
+}
+
+func errSuperseded(key string) error {
+	return backend.Errorf(backend.Fenced, key,
+		"another server has become active since this one began to write without the lock; restart this one")
+}
+
 // isFenced reports whether a write or a one-shot transaction has failed because of a fence.
 func isFenced(err error) bool {
 	var e *backend.Error
@@ -89,22 +145,15 @@ func (s *Store) replaceIdleFence(ctx context.Context, rejected backend.TxnOp) (b
 	if current := s.writeFence(false); current != rejected.Fence {
 		return current, nil // This server has taken the lock itself, or another write has found the token.
 	}
-	superseded := backend.Errorf(backend.Fenced, rejected.Key,
-		"another server has become active since this one began to write without the lock; restart this one")
 	if s.idleToken.Load() != 0 {
-		return backend.Fence{}, superseded
+		return backend.Fence{}, errSuperseded(rejected.Key)
 	}
 	lock, err := s.lockEntry(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return backend.Fence{}, err
-	case s.refusedInTerm != 0 && lock.LockIndex > s.refusedInTerm:
-		return backend.Fence{}, superseded
-	case lock.Session != "":
-		s.refusedInTerm = lock.LockIndex // The holder may have just died, so its end lifts the refusal.
-		return backend.Fence{}, backend.Errorf(backend.Fenced, rejected.Key,
-			"another server is active, and this one does not hold the lock; "+
-				"seal or stop all servers before a recovery or a migration, and set ha_enabled = true if they share the storage")
+	}
+	if err := s.checkLockEntry(lock, rejected.Key); err != nil {
+		return backend.Fence{}, err
 	}
 	s.idleToken.Store(lock.ModifyIndex) // It is above the tokens of all former holders, and below those of all later ones.
 	return s.writeFence(false), nil

@@ -100,6 +100,7 @@ func TestKeyringWrittenAfterTheCheckSurvives(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, slow *Store, _ *record) {
 		slow.ReadLocally()
 		require.Nil(t, valueAt(t, slow, keyringKey))
+		require.NoError(t, put(t, slow, "k", "v")) // The next write has no need to read the lock.
 		f.getDelay.Store(int64(10 * time.Second))
 		result := make(chan error)
 		go func() { result <- put(t, slow, keyringKey, "second") }()
@@ -196,6 +197,88 @@ func TestWritesWithoutTheLockNeedItToBeFree(t *testing.T) {
 			})
 		}
 	}
+}
+
+// holdWithoutFence takes the lock as a server on Consul's API does.
+func holdWithoutFence(t *testing.T, f *faulty) backend.Lock {
+	opts := backend.LockOptions{Key: activeLockKey, Value: []byte("other")}
+	opts.Own = backend.SessionOptions{TTL: backend.MinTTL, LockDelay: backend.NoLockDelay}
+	held, err := f.Lock(t.Context(), opts)
+	require.NoError(t, err)
+	return held
+}
+
+func TestHolderWithoutAFenceIsProtected(t *testing.T) {
+	histories := map[string]func(*testing.T, *faulty, *Store){
+		"first holder": func(*testing.T, *faulty, *Store) {},
+		"after a fence": func(t *testing.T, f *faulty, _ *Store) {
+			lock, _ := lead(t, host(t, f))
+			require.NoError(t, lock.Unlock())
+		},
+		"after a write": func(t *testing.T, _ *faulty, tool *Store) {
+			require.NoError(t, put(t, tool, "k", "v"))
+			elapse(lockCheckInterval)
+		},
+	}
+	for name, writeLate := range waysToWrite {
+		for history, prepare := range histories {
+			t.Run(name+" "+history, func(t *testing.T) {
+				following(t, nil, func(t *testing.T, f *faulty, tool *Store, _ *record) {
+					tool.ReadLocally()
+					prepare(t, f, tool)
+					held := holdWithoutFence(t, f)
+					require.NoError(t, put(t, storeOver(t, f), keyringKey, "live"))
+					for range 2 {
+						require.ErrorContains(t, writeLate(t.Context(), tool, keyringKey), "another server is active")
+					}
+					require.Equal(t, "live", valueAt(t, storeOver(t, f), keyringKey))
+
+					require.NoError(t, held.Unlock(t.Context()))
+					require.NoError(t, writeLate(t.Context(), tool, keyringKey))
+				})
+			})
+		}
+	}
+}
+
+func TestMigrationRarelyReadsTheLock(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, tool *Store, _ *record) {
+		tool.ReadLocally()
+		for i := range 300 {
+			require.NoError(t, put(t, tool, fmt.Sprint(i), "v"))
+			elapse(lockCheckInterval / 100)
+		}
+		require.EqualValues(t, 3, f.gets.Load())
+	})
+}
+
+// slowLocker holds back an acquired lock until proceed is closed.
+type slowLocker struct {
+	*faulty
+	proceed chan struct{}
+}
+
+func (b slowLocker) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	held, err := b.faulty.Lock(ctx, opts)
+	<-b.proceed
+	return held, err
+}
+
+// The storage shows a server's own session before the server knows that it has the lock.
+func TestOwnSessionStopsNoWrite(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, _ *Store, _ *record) {
+		b := slowLocker{f, make(chan struct{})}
+		s := host(t, b)
+		var leading sync.WaitGroup
+		defer leading.Wait()
+		defer close(b.proceed)
+		leading.Go(func() { lead(t, s) })
+		elapse(time.Second)
+		held, _, err := s.NewLock(activeLockKey, "").Value()
+		require.NoError(t, err)
+		require.True(t, held)
+		require.NoError(t, put(t, s, "k", "v"))
+	})
 }
 
 // OpenBao's self-initialization writes while its own server takes the lock.
