@@ -39,6 +39,16 @@ func (s *Store) ReadLocally() {
 	}))
 }
 
+// MirrorError returns why the store has dropped its mirror, or nil. The code is backend.Unsupported if the storage has
+// no change feed. Otherwise the scratch files have failed. The store tries again by itself.
+func (s *Store) MirrorError() error {
+	m := s.mirror.Load()
+	if m == nil {
+		return nil
+	}
+	return m.Dropped()
+}
+
 // mirrored is the storage as the mirror uses it.
 type mirrored struct{ s *Store }
 

@@ -277,6 +277,16 @@ func (m *Mirror) Loaded() bool {
 	return m.copyState == loaded
 }
 
+// Dropped returns the error for which the copy was discarded, or nil if there is a copy or one is being made.
+func (m *Mirror) Dropped() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.copyState != dropped {
+		return nil
+	}
+	return m.err
+}
+
 // Unled reports whether the server is a standby whose view shows no holder that keeps a journal.
 func (m *Mirror) Unled() bool {
 	m.mu.Lock()

@@ -92,6 +92,25 @@ func (h *host) state() string {
 	return backend.HostConnected
 }
 
+const (
+	mirrorDropped = "the agent has dropped its mirror, so each read of the server on postgres_socket asks the ring. " +
+		"The scratch files have failed, and the agent's log says why. Free some space in postgres_mirror_dir, " +
+		"or raise postgres_mirror_memory and restart the agent"
+	mirrorUnsupported = "the agent has no mirror, so each read of the server on postgres_socket asks the ring. " +
+		"Finish the upgrade of the ring, which gives it a change feed"
+)
+
+// mirrorWarnings returns what status says about the mirror.
+func (h *host) mirrorWarnings() []string {
+	switch err := h.store.MirrorError(); {
+	case err == nil:
+		return nil
+	case backend.CodeOf(err) == backend.Unsupported:
+		return []string{mirrorUnsupported}
+	}
+	return []string{mirrorDropped}
+}
+
 // dismiss tells an active host to step down, and withdraws the requests of a standby. The caller holds s.mu.
 func (h *host) dismiss() {
 	for _, c := range h.claims {

@@ -1,0 +1,92 @@
+package pgsocket
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
+)
+
+// A feedlessRing leaves its agents without a mirror.
+type feedlessRing struct{ *memory.Store }
+
+func (feedlessRing) Changes(context.Context, backend.ChangesQuery) (*backend.ChangesResult, error) {
+	return nil, backend.Errorf(backend.Unsupported, "", "the ring has no change feed")
+}
+
+// OpenBao clears a folder by deleting what its open transaction lists, and collects leases while it creates others.
+func TestActiveServerScansWhileItWrites(t *testing.T) {
+	for name, hasMirror := range map[string]bool{"with a mirror": true, "without one": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var ring Node = newRing(t)
+				if !hasMirror {
+					ring = feedlessRing{newRing(t)}
+				}
+				s := startActive(t, ring, hostsql.OpenBao)
+				want := []string{"a", "b", "c"}
+				for _, name := range want {
+					require.NoError(t, s.Put(t.Context(), "folder/"+name, nil))
+				}
+
+				tx, err := s.Begin(t.Context(), true)
+				require.NoError(t, err)
+				after := ""
+				for _, name := range want {
+					names, err := tx.ListPage(t.Context(), "folder/", after, 1)
+					require.NoError(t, err)
+					require.Equal(t, []string{name}, names)
+					require.NoError(t, s.Delete(t.Context(), "folder/"+name))
+					after = name
+				}
+				require.NoError(t, tx.Commit(t.Context()))
+			})
+		})
+	}
+}
+
+func (a *agent) warnings() []string {
+	synctest.Wait()
+	_, _, warnings := a.Status()
+	return warnings
+}
+
+func TestRingWithoutAFeedWarns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startActive(t, feedlessRing{newRing(t)}, hostsql.Vault)
+		require.Equal(t, []string{mirrorUnsupported}, s.agent.warnings())
+	})
+}
+
+func TestDroppedMirrorWarnsUntilItIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring, dir := newRing(t), t.TempDir()
+		a := startAgent(t, ring)
+		a.cfg.Stanza = map[string]string{"mirror_memory": "16MiB", "mirror_dir": dir}
+		a.stop()
+		a.start()
+		h := a.startHost(hostsql.Vault)
+		require.NoError(t, os.Remove(dir))
+		const keys = 40
+		for i := range keys {
+			_, err := ring.Put(t.Context(), fmt.Sprint(testPrefix, i), make([]byte, 500<<10), backend.PutOptions{})
+			require.NoError(t, err)
+		}
+		<-campaign(a, h).active
+		require.Equal(t, []string{mirrorDropped}, a.warnings())
+
+		for i := range keys {
+			require.NoError(t, h.Delete(t.Context(), fmt.Sprint(i)))
+		}
+		sleep(t.Context(), 2*time.Minute)
+		require.Empty(t, a.warnings())
+	})
+}
