@@ -90,3 +90,44 @@ func TestDroppedMirrorWarnsUntilItIsBack(t *testing.T) {
 		require.Empty(t, a.warnings())
 	})
 }
+
+// A slowRing holds back listings until proceed is closed.
+type slowRing struct {
+	*memory.Store
+	proceed chan struct{}
+}
+
+func (r slowRing) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	select {
+	case <-r.proceed:
+	case <-ctx.Done():
+	}
+	return r.Store.List(ctx, q)
+}
+
+// Operators restart the next agent once status reports a standby.
+func TestStandbyIsReportedOnceItCanTakeOver(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		ring := slowRing{newRing(t), make(chan struct{})}
+		startActive(t, ring.Store, product)
+		a := startAgent(t, ring)
+		h := a.startHost(product)
+		spare(t, h)
+		campaign(a, h)
+		for range 5 {
+			require.Equal(t, backend.HostConnected, a.state())
+			sleep(t.Context(), pollInterval)
+		}
+		close(ring.proceed)
+		require.Equal(t, backend.HostStandby, a.state())
+	})
+}
+
+// A failed copy does not keep a server from taking over.
+func TestStandbyWithoutAMirrorIsReported(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		ring := feedlessRing{newRing(t)}
+		startActive(t, ring, product)
+		require.Equal(t, backend.HostStandby, startStandby(t, ring, product).agent.state())
+	})
+}

@@ -142,7 +142,7 @@ func (h *host) noteLogPosition() {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	h.markClustered()
-	mayBeActive := !h.neverActive && h.state() != backend.HostStandby // as before the agent's restart
+	mayBeActive := !h.neverActive && !h.wantsLock() // as before the agent's restart
 	if h.term != nil {
 		mayBeActive = h.term.wanted.Err() == nil
 	}

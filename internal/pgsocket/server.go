@@ -64,7 +64,7 @@ type Server struct {
 
 // Serve accepts connections in the background until Close. It fails if the stanza is invalid.
 func Serve(l net.Listener, cfg Config) (*Server, error) {
-	store, _, err := openStore(cfg, nil)
+	store, _, err := openStore(cfg, nil, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,13 @@ import (
 type storage struct {
 	keyspace
 	*locking.Keeper
+	queued func()
+}
+
+// Lock reports each request for a lock.
+func (s storage) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	s.queued()
+	return s.Keeper.Lock(ctx, opts)
 }
 
 // labeledSessions stores who a session belongs to, for the status of other nodes.
@@ -36,19 +43,20 @@ func (s storage) Close() error {
 }
 
 // openStore returns a Store for a host process, and the Keeper of its locks. label returns the data of a session.
-func openStore(cfg Config, label func() []byte) (*hosting.Store, *locking.Keeper, error) {
+// queued is called whenever the Store asks the ring for a lock.
+func openStore(cfg Config, label func() []byte, queued func()) (*hosting.Store, *locking.Keeper, error) {
 	keys := newKeyspace(cfg.Node, cfg.Prefix)
 	keeper := locking.New(struct {
 		keyspace
 		sessions
 	}{keys, labeledSessions{cfg.Node, label}}, cfg.Clock)
 
-	var b backend.Backend = storage{keys, keeper}
+	var b backend.Backend = storage{keys, keeper, queued}
 	if admin, ok := cfg.Node.(backend.Admin); ok { // The Store asks it whether another server could do better.
 		b = struct {
 			storage
 			backend.Admin
-		}{storage{keys, keeper}, admin}
+		}{storage{keys, keeper, queued}, admin}
 	}
 	store, err := hosting.New(b, cfg.Stanza, cfg.Log)
 	if err != nil {
