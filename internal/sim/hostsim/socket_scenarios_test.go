@@ -32,6 +32,7 @@ var socketScenarios = []socketScenario{
 	{name: "reelections", faults: Faults{LateWrites: 5, Unknown: 40}, run: (*socketWorld).reelect},
 	{name: "cancels", faults: Faults{LateWrites: 5}, run: (*socketWorld).cancelRequests},
 	{name: "pool", run: (*socketWorld).shrinkPools},
+	{name: "feedless", withAdapter: true, run: func(w *socketWorld) { w.loseFeed() }},
 	{name: "quorum", faults: Faults{Unknown: 40}, run: (*socketWorld).loseQuorum},
 	{
 		name: "mixed", withAdapter: true, run: (*socketWorld).mix,
