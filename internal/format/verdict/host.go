@@ -25,7 +25,8 @@ func Host(s *backend.Status) string {
 	case backend.HostStandby:
 		return name + " is a standby"
 	}
-	return name + " is connected, but does not ask for the lock: it is sealed, or pauses for 10 s after an error"
+	return name + " is connected, but does not ask for the lock: " +
+		"it is sealed, pauses for 10 s after an error, or waits for its agent to copy the keys"
 }
 
 // ActiveHosts says which server of each cluster is active.
