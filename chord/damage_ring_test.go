@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -139,6 +140,33 @@ func TestSoleSurvivorDropsItsDamage(t *testing.T) {
 		require.Equal(t, `"5"`, status(t, survivor).DroppedKeys)
 		values.rewrite(t, survivor, 5, 100)
 		values.requireAll(t, survivor)
+	})
+}
+
+// The repair of the first table must not take away what the second needs to keep its hidden cells, and to name the rest.
+func TestForcedRemovalBesideTwoDamagedTables(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		values.rewrite(t, nodes[0], 0, 5000)
+		verifyDisks(t, nodes[0])
+		values.rewrite(t, nodes[0], 3, 600)
+		values.rewrite(t, nodes[0], 9, 600)
+		for _, n := range nodes {
+			require.NoError(t, n.Close())
+		}
+		values.flip(t, nodes[0], 0)
+		values.flip(t, nodes[0], 9)
+		survivor := startAgain(t, nodes[0])
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		_, err := survivor.Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
+		require.Subset(t, strings.Split(status(t, survivor).DroppedKeys, ", "), []string{`"0"`, `"3"`, `"9"`})
+		for _, key := range []int{1, 2, 4, 5, 6, 7, 8} {
+			values.requireKey(t, survivor, key, false)
+		}
 	})
 }
 

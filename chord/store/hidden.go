@@ -78,7 +78,7 @@ func (h *hiddenCells) add(row, value []byte) {
 	if err != nil || front.Accepted.IsZero() {
 		return // The row is deleted or overwritten.
 	}
-	_, _, err = h.store.currentRow(row)
+	_, err = h.store.lookup(row, func([]byte) error { return nil }) // The cell cache may evict the row at any time.
 	if !errors.Is(err, register.ErrUnreadable) {
 		return
 	}

@@ -161,7 +161,7 @@ func (r *refiller) refill(ctx context.Context, st *core.RingState, d store.Damag
 		return r.core.Store.Repair(d, nil)
 	}
 	if conf := st.Placement.Configuration(); conf.BeingForced() {
-		return r.dropHoles(ctx, conf, d)
+		return r.dropAllHoles(ctx, conf)
 	}
 	if d.Serial > r.serial {
 		r.serial = d.Serial

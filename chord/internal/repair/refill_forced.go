@@ -1,9 +1,11 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,41 +32,85 @@ type droppedCells struct {
 	keys  []string // quoted keys, or descriptions of ranges
 }
 
+// holeKeys holds the keys that a member had in each hole during the forced removal of an epoch. The first repair that
+// drops a cell also discards the heads, which name the keys in the other holes.
+type holeKeys struct {
+	epoch uint64
+	keys  map[store.Hole][]string
+}
+
 // DropDamage checks all tables, and drops the unreadable cells. A survivor calls it before it copies, because the
 // remaining copies of a key may be too few for a refill afterward. Damage that it cannot drop is left to the refiller.
 func (r *Repairer) DropDamage(ctx context.Context, conf *ring.Configuration) error {
+	if err := r.dropAllHoles(ctx, conf); err != nil {
+		r.core.Log.Debug("could not drop damaged cells; will retry", "error", err)
+	}
+	return ctx.Err()
+}
+
+// findAllDamage checks all tables, once in each epoch.
+func (r *Repairer) findAllDamage(ctx context.Context, epoch uint64) error {
+	if r.scrubbed.Load() == epoch {
+		return nil
+	}
 	r.core.Store.Scrub()
 	for r.core.Store.ScrubReport().Running {
 		if err := core.Sleep(ctx, scrubPoll); err != nil {
 			return err
 		}
 	}
-	for _, d := range r.core.Store.Damage() {
-		if len(d.Holes) == 0 {
-			continue
-		}
-		if err := r.dropHoles(ctx, conf, d); err != nil {
-			r.core.Log.Debug("could not drop damaged cells; will retry", "error", err)
-		}
-	}
-	return ctx.Err()
+	r.scrubbed.Store(epoch)
+	return nil
 }
 
-// dropHoles repairs damage during a forced removal.
-func (r *Repairer) dropHoles(ctx context.Context, conf *ring.Configuration, d store.Damage) error {
+// dropAllHoles repairs all damaged cells during a forced removal. It takes what it needs from the heads for every hole
+// before it repairs the first.
+func (r *Repairer) dropAllHoles(ctx context.Context, conf *ring.Configuration) error {
+	if err := r.findAllDamage(ctx, conf.Epoch); err != nil {
+		return err
+	}
 	r.dropping.Lock()
 	defer r.dropping.Unlock()
-	d.AnySize = true // The ring serves nothing meanwhile, and needs this member.
-	if err := r.core.Store.RewriteHidden(d); err != nil {
-		return err
+	damage := slices.DeleteFunc(r.core.Store.Damage(), func(d store.Damage) bool { return len(d.Holes) == 0 })
+	if len(damage) == 0 {
+		return nil
+	}
+	for _, d := range damage {
+		if err := r.core.Store.RewriteHidden(d); err != nil {
+			return err
+		}
+		r.recordHeldKeys(ctx, conf.Epoch, d)
 	}
 	if err := r.keepACLsEnabled(ctx); err != nil {
 		return err
 	}
-	var held, unnamed []string
+	var failed error
+	for _, d := range damage {
+		failed = cmp.Or(failed, r.dropHoles(conf, d))
+	}
+	return failed
+}
+
+// recordHeldKeys records the keys in the holes of d, as far as the heads name them. The caller holds r.dropping.
+func (r *Repairer) recordHeldKeys(ctx context.Context, epoch uint64, d store.Damage) {
+	if r.held.epoch != epoch {
+		r.held = holeKeys{epoch, map[store.Hole][]string{}}
+	}
 	for _, hole := range d.Holes {
 		keys, err := r.heldKeys(ctx, hole)
-		if err != nil {
+		if err == nil {
+			r.held.keys[hole] = keys
+		}
+	}
+}
+
+// dropHoles repairs one group of damaged tables. The caller holds r.dropping.
+func (r *Repairer) dropHoles(conf *ring.Configuration, d store.Damage) error {
+	d.AnySize = true // The ring serves nothing meanwhile, and needs this member.
+	var held, unnamed []string
+	for _, hole := range d.Holes {
+		keys, named := r.held.keys[hole]
+		if !named {
 			unnamed = append(unnamed, fmt.Sprintf("some keys between %q and %q", hole.After, hole.UpTo))
 		}
 		held = append(held, keys...)
@@ -72,6 +118,9 @@ func (r *Repairer) dropHoles(ctx context.Context, conf *ring.Configuration, d st
 	lost, err := r.keepReadable(d, held)
 	if err != nil {
 		return err
+	}
+	for _, hole := range d.Holes {
+		delete(r.held.keys, hole)
 	}
 	lost = append(lost, unnamed...)
 	for _, key := range lost {
@@ -121,7 +170,7 @@ func (r *Repairer) Unreadable(ctx context.Context) (count int, names string, err
 	if !r.core.Damaged() {
 		return 0, "", nil
 	}
-	var all []string
+	var all, untried []string
 	for _, d := range r.core.Store.Damage() {
 		for _, hole := range d.Holes {
 			keys, err := r.heldKeys(ctx, hole)
@@ -132,10 +181,11 @@ func (r *Repairer) Unreadable(ctx context.Context) (count int, names string, err
 			_, unreadable := r.splitByReadability(keys[:tried])
 			all = append(all, unreadable...)
 			for _, key := range keys[tried:] {
-				all = append(all, strconv.Quote(key))
+				untried = append(untried, strconv.Quote(key))
 			}
 		}
 	}
+	all = append(all, untried...)
 	return len(all), nameKeys(all), nil
 }
 

@@ -45,7 +45,9 @@ type Repairer struct {
 	received, given atomic.Uint64
 	unrepaired      atomic.Pointer[string] // see DamageProblem
 	dropped         atomic.Pointer[droppedCells]
-	dropping        chanlock.Mutex // held by dropHoles
+	scrubbed        atomic.Uint64  // the epoch in which findAllDamage has last finished
+	dropping        chanlock.Mutex // held by dropAllHoles, and guards held
+	held            holeKeys
 
 	mu sync.Mutex
 	// seen holds the incarnation number of each node that gossip reports alive.
