@@ -53,11 +53,7 @@ func environmentKeys() (source, error) {
 // source_profile has led here.
 func (s *settings) profileSource(transport *http.Transport, name string, via []string) (source, error) {
 	keys, config := s.files.profile(name)
-	sections := []section{keys, config}
-	if len(via) == 0 && keys.get("role_arn") == "" && config.get("role_arn") != "" {
-		sections = []section{config} // The profile's own keys may be those with which its role is assumed.
-	}
-	for _, p := range sections {
+	for _, p := range []section{keys, config} {
 		// As in AWS's tools, the keys of a source profile take precedence over its role.
 		keysFirst := len(via) > 0 && hasKeys(p)
 		switch {

@@ -87,10 +87,6 @@ func TestProfiles(t *testing.T) {
 			writeHome(t, ".aws/config", text)
 			require.Equal(t, want, s.signer(s.open()))
 		}
-
-		writeHome(t, ".aws/credentials", "[p]\n"+keysNamed("apart"))
-		writeHome(t, ".aws/config", "[profile p]\nrole_arn = r\nsource_profile = p")
-		require.Equal(t, "r-for-apart", s.signer(s.open()))
 	})
 }
 
