@@ -59,7 +59,9 @@ var checksOf = [barrier.Count]checks{
 	barrier.EpochAfterRead: each("ends in its epoch", endsInEpoch, listScan, listChanges, sessionKeys, copyPage, installFence, fencedCells, fencedSums),
 	barrier.Rejoin: {
 		"rejoining member refuses calls": rejoiningRefusesCalls, "rejoining member promises nothing": rejoiningPromisesNothing,
-		"rejoining member proposes nothing": rejoiningProposesNothing, "rejoining member casts no vote": rejoiningCastsNoVote,
+		"rejoining member proposes nothing": rejoiningProposesNothing,
+		// In real time, the coordinator can learn that the member is rejoining, and then opens no vote at all.
+		"rejoining member casts no vote": inVirtualTime(rejoiningCastsNoVote),
 	},
 	barrier.Purge:        {"epoch awaits the purge": epochAwaitsPurge, "digest needs the purge": digestNeedsPurge},
 	barrier.EnterDurable: {"epoch is durable": epochIsDurable, "first epoch is durable": firstEpochIsDurable},
