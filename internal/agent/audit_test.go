@@ -75,6 +75,7 @@ func TestAuditLogReportsLostEntries(t *testing.T) {
 		a.open(path)
 		a.record(httpapi.Change{What: "put", Key: "\u009b\u202e"})
 		require.Contains(t, a.problem(time.Now()), "works again")
+		synctest.Wait() // The last write leaves the backlog only after record has returned.
 		require.Empty(t, a.problem(time.Now().Add(lossReportTime)))
 		require.EqualValues(t, 2, a.losses.get().total)
 		text, err := os.ReadFile(path)
