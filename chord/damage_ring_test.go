@@ -208,6 +208,40 @@ func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
 	}
 }
 
+// The record "state" is in the damaged block, but the heads show that it is a tombstone.
+func TestForcedRemovalLeavesACLsDisabled(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, _ := openWithTables(t, 3)
+		var neighbor blockValues
+		neighbor[0] = make([]byte, 200)
+		rand.Read(neighbor[0])
+		set := []backend.TxnOp{{Verb: backend.VerbSet, Key: "state"}, {Verb: backend.VerbSet, Key: "stated", Value: neighbor[0]}}
+		require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), set))
+		require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), []backend.TxnOp{{Verb: backend.VerbDelete, Key: "state"}}))
+		require.NoError(t, core.Sleep(t.Context(), time.Second))
+		for _, n := range nodes {
+			require.NoError(t, n.Close())
+		}
+		neighbor.flip(t, nodes[0], 0)
+		survivor := startAgain(t, nodes[0])
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		_, err := survivor.Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
+
+		_, stored, err := survivor.core.Store.Load(core.AccessPrefix + "state")
+		require.NoError(t, err)
+		require.True(t, stored, "a repeated attempt would not need the heads")
+		e, err := survivor.Record(within(t, testTimeout), "state", false)
+		require.NoError(t, err)
+		require.Nil(t, e)
+		create := []backend.TxnOp{{Verb: backend.VerbCAS, Key: "state", Value: []byte("{}")}}
+		require.NoError(t, survivor.ChangeRecords(within(t, testTimeout), create))
+	})
+}
+
 // Of two damaged keys, the survivor still reads one from its cache. It does not name that one, so it must keep it.
 func TestForcedRemovalKeepsCachedCopy(t *testing.T) {
 	t.Parallel()

@@ -27,18 +27,23 @@ func (r *Repairer) keepACLsEnabled(ctx context.Context) error {
 		return err
 	})
 	switch {
-	case errors.Is(err, register.ErrUnreadable): // It may have existed.
-	case err != nil, !existed:
+	case errors.Is(err, register.ErrUnreadable):
+		existed = true // It may have.
+	case err != nil:
 		return err
 	}
 
+	// A repair may discard the heads, so a tombstone tells a later attempt what they said.
 	self := r.core.ID.Node()
 	op, write := register.OpID{Time: 1, Node: self}, register.Ballot{Time: 2, Node: self}
-	value := register.Value{Live: true, Data: []byte("{}"), Create: write.Time, Lineage: []register.Past{{Write: write, Op: op}}}
+	value := register.Value{Lineage: []register.Past{{Write: write, Op: op}}}
+	if existed {
+		value.Live, value.Data, value.Create = true, []byte("{}"), write.Time
+	}
 	writes := []register.Write{{Key: aclStateKey, Cell: register.Cell{Accepted: write, Value: value}}}
 	written := make(chan error, 1)
 	s.Commit(store.ShardOf(aclStateKey, s.Shards()), writes, func(_ uint64, err error) { written <- err })
-	if err := <-written; err != nil {
+	if err := <-written; err != nil || !existed {
 		return err
 	}
 	r.core.Log.Warn("the record that enables ACLs is damaged, and they stay enabled. If your tokens are lost too, " +
