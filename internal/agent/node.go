@@ -140,7 +140,9 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	c.node.Name = n.Health().Name // It may come from the data directory.
 	conf.Name = c.node.Name
-	n.backups.Jobs, n.backups.Node = backup.Scoped(n, conf.RingName, conf.RestoredDisks), conf.Name
+	scope := backup.Scope{Jobs: n, RingName: conf.RingName, RestoredDisks: conf.RestoredDisks}
+	n.backups.Jobs, n.backups.Node = scope, conf.Name
+	n.serving.Go(func() { scope.RecordLabel(n.ctx) })
 	for _, one := range []*certificate{c.certificate, c.httpCertificate} {
 		if one != nil {
 			n.certificates = append(n.certificates, one)

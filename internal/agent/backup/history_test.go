@@ -117,7 +117,11 @@ func (p *process) SwapJobState(ctx context.Context, job string, state []byte, in
 func (h *history) start(r *simRing, i int) {
 	p, name := &process{history: h, ring: r}, fmt.Sprint(i)
 	p.ctx, p.crash = context.WithCancel(h.Context())
-	jobs := Scoped(p, r.name, r.restoredDisks)
+	jobs := Scope{Jobs: p, RingName: r.name, RestoredDisks: r.restoredDisks}
+	jobs.RecordLabel(p.ctx)
+	if h.rng.IntN(2) == 0 {
+		jobs.RestoredDisks = "" // The operator has removed the setting, and restarted the node.
+	}
 	series := &Series{
 		Source: func(ctx context.Context, use func(context.Context, io.Reader) error) error {
 			return use(ctx, bytes.NewReader(r.snapshot))

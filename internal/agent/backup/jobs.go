@@ -37,35 +37,9 @@ func writeJob(ctx context.Context, jobs Jobs, job string, v any, index uint64) e
 	return jobs.SwapJobState(ctx, job, value, index)
 }
 
-// Scoped returns jobs in which each combination of the settings ring_name and restored_disks has its own ledgers.
-// A copy of the ring that differs in either leaves all files of the original alone, even those from before the copy.
-func Scoped(jobs Jobs, ringName, restoredDisks string) Jobs {
-	return scopedJobs{jobs, "/" + shortHash(ringName+" "+restoredDisks)}
-}
-
 func shortHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return fmt.Sprintf("%x", sum[:6])
-}
-
-type scopedJobs struct {
-	Jobs
-	suffix string
-}
-
-func (s scopedJobs) name(job string) string {
-	if job == NodeLedger || job == CommandLedger {
-		return job + s.suffix
-	}
-	return job
-}
-
-func (s scopedJobs) JobState(ctx context.Context, job string) (*backend.Entry, error) {
-	return s.Jobs.JobState(ctx, s.name(job))
-}
-
-func (s scopedJobs) SwapJobState(ctx context.Context, job string, state []byte, index uint64) error {
-	return s.Jobs.SwapJobState(ctx, s.name(job), state, index)
 }
 
 func isConflict(err error) bool {

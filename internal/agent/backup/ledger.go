@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// NodeLedger and CommandLedger name the ledgers that a ring's nodes, and its commands, share. See Scoped.
+	// NodeLedger and CommandLedger name the ledgers that a ring's nodes, and its commands, share. See Scope.
 	NodeLedger    = "snapshot-files"
 	CommandLedger = "snapshot-command-files"
 	// maxRuns bounds a ledger. A run ends with a restart, a failure or a takeover, and leaves the ledger with its
