@@ -118,7 +118,7 @@ func readHello(in *frameReader) (*hello, *refusal, error) {
 		}
 		return nil, nil, fmt.Errorf("%w hello: the peer is not a mesh node (it sent %q)", ErrMalformed, b)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
-		return nil, nil, fmt.Errorf("the peer closed the connection without a hello: it may require TLS, or may not be a mesh node: %w", err)
+		return nil, nil, fmt.Errorf("the peer closed the connection without a hello: it may be starting or stopping; otherwise it may require TLS, or may not be a mesh node: %w", err)
 	case err != nil:
 		return nil, nil, fmt.Errorf("wait for the peer's hello: %w", err)
 	}
