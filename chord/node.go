@@ -109,11 +109,11 @@ func (n *Node) wire(self *bootstrap.Identity) {
 		Tokens: cfg.Tokens, ReapAfter: cfg.ReapAfter, SyncRate: cfg.SyncRate,
 	})
 	n.bootstrap = bootstrap.New(c, n.membership, self)
-	n.snapshot = snapshot.New(c, n.replica, n.list, n.fencing, n.membership)
 	n.health = health.New(c, n.replica, n.repair, n.membership, n.bootstrap, health.Options{
 		Version: cfg.Version, HTTPAddr: cfg.HTTPAddr, ReapAfter: cfg.ReapAfter, IntendedMembers: cfg.IntendedMembers,
 		RingName: cfg.RingName,
 	})
+	n.snapshot = snapshot.New(c, n.replica, n.list, n.fencing, n.membership, n.health)
 	n.replica.SetHooks(replica.Hooks{OnReady: n.fencing.OnReady, OnBehind: n.membership.OnBehind, Scan: n.list.ScanRange})
 }
 

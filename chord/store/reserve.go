@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
 // reservePiece is the size of one file of the reserve.
@@ -31,12 +33,6 @@ type reserve struct {
 	mu     sync.Mutex
 	pieces []string // paths
 	count  atomic.Uint64
-}
-
-// reserveTarget returns the size of the reserve for a store whose tables have the given size. It covers a
-// WAL replay and the largest compaction, both of which grow with the store.
-func reserveTarget(disk Space, tables uint64) uint64 {
-	return min(48<<20+tables, 128<<20+tables/16, 1<<30, disk.Total/8)
 }
 
 // load finds the pieces left by an earlier run. It removes those that occupy no space, which happens after
@@ -127,7 +123,7 @@ func (c *compactor) resizeReserve() {
 	r := c.store.volume.reserve
 	r.resizing.Lock()
 	defer r.resizing.Unlock()
-	target := reserveTarget(c.store.volume.measure(), uint64(c.store.db.Metrics().Total().TablesSize))
+	target := diskspace.Reserve(c.store.volume.measure().Total, uint64(c.store.db.Metrics().Total().TablesSize))
 	for r.bytes() > target && r.shrink() {
 	}
 	for r.bytes()+reservePiece <= target && !c.store.volume.measure().critical() {

@@ -19,7 +19,7 @@ func attach(base *ringtest.Node) *node {
 	n := &node{Node: base}
 	lister := list.New(n.Core, n.Replica)
 	lister.RegisterHandlers()
-	n.snapshot = New(n.Core, n.Replica, lister, nil, nil) // only a restore needs the last two
+	n.snapshot = New(n.Core, n.Replica, lister, nil, nil, nil) // only a restore needs the last three
 	n.snapshot.RegisterHandlers()
 	return n
 }

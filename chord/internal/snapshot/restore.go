@@ -34,6 +34,9 @@ func (s *Snapshotter) RestoreWithRecords(ctx context.Context, opts backend.Resto
 	}
 	r := restoreRing{s, ctx}
 	req := restore.Request{Name: restoreName(s.core.Name), Replace: opts.Replace}
+	if opts.Keys > 0 {
+		req.CheckRoom = func() error { return s.checkRoom(ctx, opts) }
+	}
 	req.Entries = func(take func(*backend.Entry) error) error {
 		return entries(func(e *backend.Entry) error {
 			if err := s.core.Limits.CheckPut(e.Key, e.Value, backend.PutOptions{ExpiresAfter: e.ExpiresAfter}); err != nil {

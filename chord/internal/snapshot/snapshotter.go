@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
@@ -43,6 +44,11 @@ type Reconfigurer interface {
 	ProposeRestore(cur *ring.Configuration, name string) error
 }
 
+// Monitor is the part of health.Monitor that this package uses.
+type Monitor interface {
+	Statuses(ctx context.Context) (map[string]*backend.Status, error)
+}
+
 // Snapshotter reads the ring at a consistent cut, and restores snapshots.
 type Snapshotter struct {
 	core       *core.Core
@@ -50,13 +56,14 @@ type Snapshotter struct {
 	list       Lister
 	fencing    Fencer
 	membership Reconfigurer
+	health     Monitor
 
 	views views
 }
 
 // New returns a snapshotter. Its goroutines last only as long as a caller's operation.
-func New(c *core.Core, replica Replica, list Lister, fencing Fencer, membership Reconfigurer) *Snapshotter {
-	return &Snapshotter{core: c, replica: replica, list: list, fencing: fencing, membership: membership}
+func New(c *core.Core, replica Replica, list Lister, fencing Fencer, membership Reconfigurer, health Monitor) *Snapshotter {
+	return &Snapshotter{core: c, replica: replica, list: list, fencing: fencing, membership: membership, health: health}
 }
 
 // RegisterHandlers registers the snapshotter's RPC handlers with the mesh.

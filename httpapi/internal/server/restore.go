@@ -110,7 +110,8 @@ func (h *Handler) restoreSnapshot(s *streamConn, r *http.Request) error {
 		return err
 	}
 	var missed []string
-	done.Keys, missed, err = restoreInto(ctx, into, backend.RestoreOptions{Replace: q.replace}, keys, records)
+	opts := backend.RestoreOptions{Replace: q.replace, Keys: in.info.Keys, Bytes: in.compressedBytes}
+	done.Keys, missed, err = restoreInto(ctx, into, opts, keys, records)
 	for _, warning := range done.Warnings { // A failed restore may have changed permissions too.
 		h.log.Warn("check the ACLs after the restore", "change", warning)
 	}
@@ -162,6 +163,9 @@ type upload struct {
 	body io.Reader
 	// arrived is set if the whole snapshot is in memory and has been verified.
 	arrived bool
+	// info is the snapshot's metadata, and compressedBytes estimates backend.RestoreOptions.Bytes.
+	info            snapfile.Info
+	compressedBytes int64
 	// records holds the records that read has kept, by name. leftOut counts the others.
 	records map[string][]byte
 	leftOut int
@@ -172,7 +176,9 @@ func (u *upload) check(body io.Reader) error {
 	var head bytes.Buffer
 	limited := &io.LimitedReader{R: body, N: precheckBytes}
 	u.body = io.TeeReader(limited, &head)
-	err := u.read(func(*backend.Entry) error { return nil })
+	var sample sizeSample
+	err := u.read(sample.add)
+	u.compressedBytes = sample.extrapolate(&u.info)
 	u.arrived = limited.N > 0
 	if cutHere := !u.arrived && errors.Is(err, snapfile.ErrDamaged); err != nil && !cutHere {
 		return backend.Errorf(backend.CodeOf(err), "", "%s; nothing was changed", wire.BackendError(err).Message)
@@ -218,8 +224,9 @@ func (u *upload) read(take func(*backend.Entry) error) error {
 	return err
 }
 
-// checkInfo returns an error if the snapshot's metadata rules out a restore.
+// checkInfo keeps the snapshot's metadata, and returns an error if it rules out a restore.
 func (u *upload) checkInfo(i *snapfile.Info) error {
+	u.info = *i
 	switch {
 	case i.Prefix != "":
 		return backend.Errorf(backend.Invalid, "", "the snapshot has only keys that begin with %.200q", i.Prefix)

@@ -35,6 +35,9 @@ type Request struct {
 	Name string
 	// Replace allows the restore to delete keys.
 	Replace bool
+	// CheckRoom, if not nil, returns an error if the snapshot would not fit. It is called only before keys are
+	// deleted, so that a wrong estimate cannot keep a ring empty or stopped.
+	CheckRoom func() error
 	// Entries calls take once for each of the snapshot's keys.
 	Entries func(take func(*backend.Entry) error) error
 	// Finish, if not nil, writes the rest of the snapshot in the restore's term. It is the last step before
@@ -116,6 +119,8 @@ func (x *run) check() (empty bool, err error) {
 		return false, err
 	case len(page.Items) > 0 && !x.Replace:
 		return false, backend.Errorf(backend.Invalid, page.Items[0].Name, "the ring holds keys; nothing was changed. Restore into an empty ring, or add -replace (?replace over HTTP) to delete them")
+	case len(page.Items) > 0 && x.CheckRoom != nil:
+		return false, x.CheckRoom()
 	}
 	return len(page.Items) == 0, nil
 }

@@ -30,7 +30,7 @@ type component struct{ name, typ string }
 var components = []component{
 	{"core", "Core"}, {"replica", "Replica"}, {"list", "Lister"}, {"fencing", "Fencer"},
 	{"repair", "Repairer"}, {"kv", "Service"}, {"feed", "Feed"}, {"watch", "Watcher"}, {"gc", "Collector"},
-	{"membership", "Reconfigurer"}, {"bootstrap", "Bootstrapper"}, {"snapshot", "Snapshotter"}, {"health", "Monitor"},
+	{"membership", "Reconfigurer"}, {"bootstrap", "Bootstrapper"}, {"health", "Monitor"}, {"snapshot", "Snapshotter"},
 }
 
 // belowComponents are the packages of this module that any component may import. An entry that ends with a

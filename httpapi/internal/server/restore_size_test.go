@@ -1,0 +1,28 @@
+package server
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+)
+
+func TestSizeOfASnapshotIsEstimatedAfterCompression(t *testing.T) {
+	const keys, sampled, valueBytes = 10_000, 1000, 1000
+	estimate := func(fill func([]byte)) int64 {
+		var sample sizeSample
+		for i := range sampled {
+			e := &backend.Entry{Key: fmt.Sprint("key/", i), Value: make([]byte, valueBytes)}
+			fill(e.Value)
+			require.NoError(t, sample.add(e))
+		}
+		return sample.extrapolate(&snapfile.Info{Keys: keys, Bytes: keys * valueBytes})
+	}
+	random := rand.NewChaCha8([32]byte{})
+	require.InEpsilon(t, keys*valueBytes, estimate(func(value []byte) { _, _ = random.Read(value) }), 0.02)
+	require.Less(t, estimate(func([]byte) {}), int64(keys*valueBytes/10))
+}
