@@ -2,8 +2,10 @@ package chord
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -206,6 +208,44 @@ func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
 			require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), change))
 		})
 	}
+}
+
+// One survivor has lost the record "state". The other never had it, and has damage where it would be.
+func TestForcedRemovalLeavesACLsEnabledIfSurvivorsDisagree(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, _ := openWithTables(t, 3)
+		// The higher node wins between ballots of the same time.
+		slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Compare(a.core.ID.Node(), b.core.ID.Node()) })
+		var records blockValues
+		set := func(i int, name string) {
+			records[i] = make([]byte, 200) // so that they share a block
+			rand.Read(records[i])
+			ops := []backend.TxnOp{{Verb: backend.VerbSet, Key: name, Value: records[i]}}
+			require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), ops))
+			require.NoError(t, core.Sleep(t.Context(), time.Second))
+		}
+		set(0, "stat")
+		set(1, "stated")
+		require.NoError(t, nodes[1].Close())
+		set(2, "state")
+		require.NoError(t, nodes[2].Close())
+		require.NoError(t, nodes[0].Close())
+		records.flip(t, nodes[0], 2)
+		records.wipeTable(t, nodes[1], 0) // with its filter, which would show that the record is absent
+		for i, n := range nodes[:2] {
+			nodes[i] = startAgain(t, n, nodes[:2]...)
+		}
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}
+		_, err := nodes[0].Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
+
+		e, err := nodes[0].Record(within(t, testTimeout), "state", false)
+		require.NoError(t, err)
+		require.NotNil(t, e)
+	})
 }
 
 // The record "state" is in the damaged block, but the heads show that it is a tombstone.

@@ -51,13 +51,22 @@ func verifyDisks(t *testing.T, n *Node) []backend.DiskReport {
 
 // flip changes one bit of a key's value in the tables of n.
 func (v *blockValues) flip(t *testing.T, n *Node, key int) {
+	v.damage(t, n, key, func(table []byte, at int) { table[at] ^= 1 })
+}
+
+// wipeTable overwrites the tables of n that hold a key's value.
+func (v *blockValues) wipeTable(t *testing.T, n *Node, key int) {
+	v.damage(t, n, key, func(table []byte, _ int) { clear(table) })
+}
+
+func (v *blockValues) damage(t *testing.T, n *Node, key int, change func(table []byte, at int)) {
 	paths, err := filepath.Glob(filepath.Join(n.cfg.DataDir, "db", "*.sst"))
 	require.NoError(t, err)
 	for _, path := range paths {
 		table, err := os.ReadFile(path)
 		require.NoError(t, err)
 		if at := bytes.Index(table, v[key][100:116]); at >= 0 {
-			table[at] ^= 1
+			change(table, at)
 			require.NoError(t, os.WriteFile(path, table, 0o600))
 		}
 	}

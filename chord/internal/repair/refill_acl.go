@@ -13,7 +13,7 @@ import (
 const aclStateKey = core.AccessPrefix + "state"
 
 // keepACLsEnabled replaces an unreadable aclStateKey, because dropping it would give every caller all rights. The
-// replacement has the lowest ballots, so any other survivor's copy overrides it.
+// replacement has the lowest ballots, so any other survivor's intact copy overrides it.
 func (r *Repairer) keepACLsEnabled(ctx context.Context) error {
 	s := r.core.Store
 	_, _, err := s.Load(aclStateKey)
@@ -36,6 +36,9 @@ func (r *Repairer) keepACLsEnabled(ctx context.Context) error {
 	// A repair may discard the heads, so a tombstone tells a later attempt what they said.
 	self := r.core.ID.Node()
 	op, write := register.OpID{Time: 1, Node: self}, register.Ballot{Time: 2, Node: self}
+	if existed {
+		write.Time++ // above the tombstone of a survivor that never had the record
+	}
 	value := register.Value{Lineage: []register.Past{{Write: write, Op: op}}}
 	if existed {
 		value.Live, value.Data, value.Create = true, []byte("{}"), write.Time
