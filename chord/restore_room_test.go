@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -60,6 +61,37 @@ func TestRestoreDeletesNothingWithoutRoom(t *testing.T) {
 			}
 			require.ErrorIs(t, err, backend.ErrTooLarge)
 			require.ErrorContains(t, err, c.refusal)
+			require.Equal(t, map[string]int{"old": 1}, countByValue(t, hostAt(t, nodes[0])))
+		})
+	}
+}
+
+// The values alone would fit, but not together with the store's logs.
+func TestRestoreLeavesRoomForTheLogs(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, _ := openOnSmallDisks(t, 1)
+		put(t, nodes[0], "old", "old")
+		require.ErrorIs(t, restoreBulk(t, nodes[0], smallDiskBytes*60/100), backend.ErrTooLarge)
+	})
+}
+
+// A restore frees neither a store that was set aside, nor any other file in the data directory.
+func TestRestoreCountsOnlyTheStoreAsRoom(t *testing.T) {
+	t.Parallel()
+	for member, name := range []string{"m0", "m1"} {
+		ringtest.RunVirtual(t, name, func(t *testing.T) {
+			nodes, disks := openOnSmallDisks(t, 2)
+			put(t, nodes[0], "old", "old")
+			require.NoError(t, disks[member].MkdirAll("data/damaged-1/db", 0o700))
+			f, err := disks[member].Create("data/damaged-1/db/000001.sst", vfs.WriteCategoryUnspecified)
+			require.NoError(t, err)
+			_, err = f.Write(make([]byte, smallDiskBytes*4/10))
+			require.NoError(t, err)
+			require.NoError(t, f.Close())
+
+			err = restoreBulk(t, nodes[0], smallDiskBytes*4/10)
+			require.ErrorContains(t, err, fmt.Sprintf("%q lacks about", name))
 			require.Equal(t, map[string]int{"old": 1}, countByValue(t, hostAt(t, nodes[0])))
 		})
 	}

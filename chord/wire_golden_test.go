@@ -91,9 +91,13 @@ func pinProgress() goldenCall {
 // pinStatus pins the status with and without the fields for zones. Without them, it must encode as it does
 // on members that predate zones.
 func pinStatus() goldenCall {
-	call := pinCall[struct{}, backend.Status](core.CallStatus, "status")
+	call := pinCall[health.StatusRequest, backend.Status](core.CallStatus, "status")
 	call.check = func(f *wiretest.File) {
-		wiretest.Reflective[struct{}](mesh.Marshal, mesh.Unmarshal).Struct(f, "request")
+		request := wiretest.Reflective[health.StatusRequest](mesh.Marshal, mesh.Unmarshal)
+		plain := request
+		plain.Adjust = func(r *health.StatusRequest) { r.Disk = false }
+		plain.Struct(f, "request")
+		request.Value(f, "request for the disk", health.StatusRequest{Disk: true})
 		reply := wiretest.Reflective[backend.Status](mesh.Marshal, mesh.Unmarshal)
 		zoneless := reply
 		zoneless.Adjust = func(s *backend.Status) {

@@ -45,6 +45,9 @@ func (s Space) scale(bytes uint64) uint64 {
 	return bytes * max(s.Total, smallDisk/16) / smallDisk
 }
 
+// LogBytes returns about how much of this disk the write-ahead log and the change log take once they have grown.
+func (s Space) LogBytes() uint64 { return s.scale((memTables+1)*memTableBytes + logBytes) }
+
 // volume measures the file system of a data directory.
 type volume struct {
 	fs      vfs.FS
@@ -88,6 +91,13 @@ func (s *Store) MeasureSpace() Space { return s.volume.measure() }
 // Exhausted reports whether the disk has almost no space left, even counting the reserve. The caller must
 // then reject every write that carries a value, even one that would not grow the data.
 func (s *Store) Exhausted() bool { return s.volume.exhausted.Load() }
+
+// OwnBytes returns the disk space of the database and the reserve. Unlike Stats.DiskBytes, it leaves out the rest of
+// the data directory, such as stores that were set aside, and it reads no table.
+func (s *Store) OwnBytes() (uint64, error) {
+	database, err := allocatedUnder(s.dir.fs, s.dir.join(databaseName))
+	return database + s.volume.reserve.bytes(), err
+}
 
 // allocatedUnder returns the disk space of a directory and everything in it, as du counts it.
 func allocatedUnder(fsys vfs.FS, path string) (uint64, error) {

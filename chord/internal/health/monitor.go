@@ -10,7 +10,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
 // Replica is the part of replica.Replica that this package uses.
@@ -78,7 +77,7 @@ func New(c *core.Core, replica Replica, repair Repairer, membership Reconfigurer
 // RegisterHandlers registers the monitor's RPC handlers with the mesh.
 func (mon *Monitor) RegisterHandlers() {
 	core.HandleCall(mon.core, core.CallInspect, func(ctx context.Context, key *string) (*InspectReply, error) { return mon.onInspect(ctx, *key) })
-	mon.core.Mesh.HandleCall(core.CallStatus, func(ctx context.Context, _ ring.Node, _ mesh.Decoder) (any, error) { return mon.Status(ctx) })
+	core.HandleCall(mon.core, core.CallStatus, mon.onStatus)
 }
 
 // Start starts the periodic health checks, which run until the node stops.

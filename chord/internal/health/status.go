@@ -154,6 +154,33 @@ func (s memberStates) of(id ring.ID) string {
 // Statuses requests the status of every member and returns the replies by member ID. It omits members that
 // do not answer in time or whose version does not support the request.
 func (mon *Monitor) Statuses(ctx context.Context) (map[string]*backend.Status, error) {
+	return mon.askMembers(ctx, &StatusRequest{})
+}
+
+// Disks is like Statuses, but asks as StatusRequest.Disk describes.
+func (mon *Monitor) Disks(ctx context.Context) (map[string]*backend.Status, error) {
+	return mon.askMembers(ctx, &StatusRequest{Disk: true})
+}
+
+// StatusRequest asks a member for its status.
+type StatusRequest struct {
+	// Disk asks for a new measurement of the disk instead of a count of the keys, and for a DiskBytes that counts only
+	// the store. 0.4.0 ignores it.
+	Disk bool `codec:",omitempty"`
+}
+
+func (mon *Monitor) onStatus(ctx context.Context, req *StatusRequest) (*backend.Status, error) {
+	if !req.Disk || mon.core.Store == nil || mon.core.Store.Reading() >= checkInterval { // measuring would hang as well
+		return mon.Status(ctx)
+	}
+	mon.core.UpdateDiskSpace()
+	s := mon.Health()
+	own, err := mon.core.Store.OwnBytes()
+	s.DiskBytes = own
+	return s, err
+}
+
+func (mon *Monitor) askMembers(ctx context.Context, req *StatusRequest) (map[string]*backend.Status, error) {
 	st, err := mon.core.WaitReady(ctx, "")
 	if err != nil {
 		return nil, err
@@ -166,7 +193,7 @@ func (mon *Monitor) Statuses(ctx context.Context) (map[string]*backend.Status, e
 	}
 	all := map[string]*backend.Status{}
 	for id, s := range core.CallEach(ctx, ids, core.InspectTimeout, func(ctx context.Context, id ring.ID) (*backend.Status, error) {
-		return core.Call(ctx, mon.core, id.Node(), core.CallStatus, &struct{}{}, func(ctx context.Context, _ *struct{}) (*backend.Status, error) { return mon.Status(ctx) })
+		return core.Call(ctx, mon.core, id.Node(), core.CallStatus, req, mon.onStatus)
 	}) {
 		all[id.String()] = s
 	}

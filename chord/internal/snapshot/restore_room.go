@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
@@ -16,7 +17,7 @@ const keyOverhead = 100
 // checkRoom returns an error if some of a snapshot's keys would find no quorum of owners with room, even after the
 // ring's keys have been deleted.
 func (s *Snapshotter) checkRoom(ctx context.Context, opts backend.RestoreOptions) error {
-	statuses, err := s.health.Statuses(ctx)
+	statuses, err := s.health.Disks(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,6 +51,7 @@ func missingSpace(s *backend.Status, tables uint64) uint64 {
 	if s.DiskTotal == 0 { // It keeps its data in memory, or cannot measure its disk.
 		return 0
 	}
-	need := tables + diskspace.Reserve(s.DiskTotal, tables) + diskspace.MinFree(s.DiskTotal)
+	logs := min(store.Space{Total: s.DiskTotal}.LogBytes(), tables) // They grow with what is written.
+	need := tables + logs + diskspace.Reserve(s.DiskTotal, tables) + diskspace.MinFree(s.DiskTotal)
 	return need - min(need, s.DiskFree+s.DiskBytes)
 }

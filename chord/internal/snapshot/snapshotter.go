@@ -46,7 +46,7 @@ type Reconfigurer interface {
 
 // Monitor is the part of health.Monitor that this package uses.
 type Monitor interface {
-	Statuses(ctx context.Context) (map[string]*backend.Status, error)
+	Disks(ctx context.Context) (map[string]*backend.Status, error)
 }
 
 // Snapshotter reads the ring at a consistent cut, and restores snapshots.
