@@ -41,8 +41,8 @@ type Node struct {
 	gc         *gc.Collector
 	membership *membership.Reconfigurer
 	bootstrap  *bootstrap.Bootstrapper
-	snapshot   *snapshot.Snapshotter
 	health     *health.Monitor
+	snapshot   *snapshot.Snapshotter
 }
 
 // Open starts a node. It returns once the node listens and gossips. The node serves once it has a
