@@ -124,6 +124,7 @@ func (a *audit) record(c httpapi.Change) {
 		return
 	}
 	c.Time = c.Time.UTC()
+	a.backlog.awaitRoom()
 	if err := a.backlog.submit(func() { a.append(*path, c) }); err != nil {
 		a.losses.add(c.Time, err)
 	}

@@ -84,7 +84,23 @@ func TestAuditLogReportsLostEntries(t *testing.T) {
 	})
 }
 
-func TestBlockedAuditLogDelaysOneEntry(t *testing.T) {
+// A goroutine that gets no CPU time looks like a write that takes long.
+func TestAuditLogLosesNothingInABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &audit{log: hclog.NewNullLogger()}
+		a.open(os.DevNull)
+		defer a.close()
+		for range 2 {
+			require.NoError(t, a.backlog.submit(func() { <-time.After(maxPause / 2) }))
+			for range maxBacklog {
+				a.record(httpapi.Change{What: "put"})
+			}
+			require.Zero(t, a.losses.get().total)
+		}
+	})
+}
+
+func TestBlockedAuditLogCausesOnePause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "audit")
 		a := &audit{log: hclog.NewNullLogger()}
@@ -97,7 +113,7 @@ func TestBlockedAuditLogDelaysOneEntry(t *testing.T) {
 		}
 		require.Contains(t, a.problem(time.Now()), "losing entries, 1 so far")
 		a.close()
-		require.Equal(t, writePatience+flushTimeout, time.Since(began))
+		require.Equal(t, maxPause+flushTimeout, time.Since(began))
 
 		close(resume)
 		synctest.Wait()

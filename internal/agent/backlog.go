@@ -11,6 +11,8 @@ const (
 	maxBacklog = 4096
 	// writePatience is how long a caller waits for its write.
 	writePatience = 100 * time.Millisecond
+	// maxPause is how long awaitRoom holds callers back, at most once until the log has caught up.
+	maxPause = 2 * time.Second
 	// blockedAfter is how long a write may take before status reports it.
 	blockedAfter = 5 * time.Second
 	// flushTimeout is how long a stopping node waits for a log.
@@ -32,6 +34,22 @@ type backlog struct {
 	drained chan struct{}
 	// behind is set from the first write that outlasts writePatience until no write is left.
 	behind bool
+	// pauseEnd is set from the moment at which awaitRoom finds the backlog half full until no write is left.
+	pauseEnd time.Time
+}
+
+// awaitRoom waits for a backlog that is half full to drain. On a busy machine, many callers outrun the one goroutine
+// that writes, and would overflow a healthy log. A log that is too slow to use the pause gets no second one.
+func (b *backlog) awaitRoom() {
+	b.mu.Lock()
+	if b.pauseEnd.IsZero() && len(b.writes) >= maxBacklog/2 {
+		b.pauseEnd = b.began.Add(maxPause) // A write that has hung for that long is not worth a pause.
+	}
+	left, drained := time.Until(b.pauseEnd), b.drained
+	b.mu.Unlock()
+	if left > 0 {
+		closesWithin(drained, left)
+	}
 }
 
 // submit queues a write, or returns errBacklogFull. While the log keeps up, submit waits for the write, so that a
@@ -73,7 +91,7 @@ func (b *backlog) drain() {
 		b.writes[0] = nil
 		b.writes, b.began = b.writes[1:], time.Now()
 	}
-	b.behind = false
+	b.behind, b.pauseEnd = false, time.Time{}
 	close(b.drained)
 }
 
