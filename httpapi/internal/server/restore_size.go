@@ -13,13 +13,16 @@ const sampleBlock = 8 << 10
 // sizeSample estimates from the first entries of a snapshot how well all of them compress.
 type sizeSample struct {
 	block, scratch []byte
-	// weight counts the bytes of the values, and one for each key, since values may be empty.
-	weight     int64
-	compressed int64
+	keys           int
+	keyBytes       int64
+	valueBytes     int64
+	compressed     int64
 }
 
 func (s *sizeSample) add(e *backend.Entry) error {
-	s.weight += int64(len(e.Value)) + 1
+	s.keys++
+	s.keyBytes += int64(len(e.Key))
+	s.valueBytes += int64(len(e.Value))
 	s.block = append(s.block, e.Key...)
 	s.block = append(s.block, e.Value...)
 	if len(s.block) >= sampleBlock {
@@ -36,9 +39,12 @@ func (s *sizeSample) flush() {
 
 // extrapolate returns the compressed size of the keys and values of the whole snapshot.
 func (s *sizeSample) extrapolate(whole *snapfile.Info) int64 {
-	if s.weight == 0 {
+	if s.keyBytes == 0 {
 		return 0
 	}
 	s.flush()
-	return int64(float64(s.compressed) * float64(whole.Bytes+int64(whole.Keys)) / float64(s.weight))
+	// Keys count on both sides of the ratio. Otherwise a start with small values would multiply the later ones.
+	ratio := float64(s.compressed) / float64(s.keyBytes+s.valueBytes)
+	allKeyBytes := float64(s.keyBytes) / float64(s.keys) * float64(whole.Keys)
+	return int64(ratio * (allKeyBytes + float64(whole.Bytes)))
 }

@@ -26,3 +26,16 @@ func TestSizeOfASnapshotIsEstimatedAfterCompression(t *testing.T) {
 	require.InEpsilon(t, keys*valueBytes, estimate(func(value []byte) { _, _ = random.Read(value) }), 0.02)
 	require.Less(t, estimate(func([]byte) {}), int64(keys*valueBytes/10))
 }
+
+func TestSmallValuesAtTheStartDoNotInflateTheEstimate(t *testing.T) {
+	const indexKeys, keyBytes, documents, documentBytes = 1000, 100, 10, 100_000
+	var sample sizeSample
+	random := rand.NewChaCha8([32]byte{})
+	for range indexKeys {
+		key := make([]byte, keyBytes)
+		_, _ = random.Read(key)
+		require.NoError(t, sample.add(&backend.Entry{Key: string(key)}))
+	}
+	whole := &snapfile.Info{Keys: indexKeys + documents, Bytes: documents * documentBytes}
+	require.InEpsilon(t, indexKeys*keyBytes+whole.Bytes, sample.extrapolate(whole), 0.02)
+}
