@@ -49,8 +49,8 @@ type RestoreOptions struct {
 	// Replace deletes the existing keys. Without it, restoring into a backend that holds keys fails with
 	// Invalid and changes nothing.
 	Replace bool
-	// Keys and Bytes, if known, are the number of entries, and the size of their keys and values after a fast
-	// compression. A backend may use them to fail with TooLarge before Replace deletes anything.
+	// Keys and Bytes, if known, are the number of entries, and the size after a fast compression of the entries and
+	// of an index of their keys. A backend may use them to fail with TooLarge before Replace deletes anything.
 	Keys  int
 	Bytes int64
 }

@@ -12,39 +12,50 @@ const sampleBlock = 8 << 10
 
 // sizeSample estimates from the first entries of a snapshot how well all of them compress.
 type sizeSample struct {
-	block, scratch []byte
-	keys           int
-	keyBytes       int64
-	valueBytes     int64
-	compressed     int64
+	count int
+	// A store holds each key twice: with its value, and in an index.
+	entries, keys compressor
 }
 
 func (s *sizeSample) add(e *backend.Entry) error {
-	s.keys++
-	s.keyBytes += int64(len(e.Key))
-	s.valueBytes += int64(len(e.Value))
-	s.block = append(s.block, e.Key...)
-	s.block = append(s.block, e.Value...)
-	if len(s.block) >= sampleBlock {
-		s.flush()
-	}
+	s.count++
+	s.entries.add(e.Key, e.Value)
+	s.keys.add(e.Key, nil)
 	return nil
-}
-
-func (s *sizeSample) flush() {
-	s.scratch = snappy.Encode(s.scratch, s.block)
-	s.compressed += int64(len(s.scratch))
-	s.block = s.block[:0]
 }
 
 // extrapolate returns the compressed size of the keys and values of the whole snapshot.
 func (s *sizeSample) extrapolate(whole *snapfile.Info) int64 {
-	if s.keyBytes == 0 {
+	if s.keys.in == 0 {
 		return 0
 	}
-	s.flush()
-	// Keys count on both sides of the ratio. Otherwise a start with small values would multiply the later ones.
-	ratio := float64(s.compressed) / float64(s.keyBytes+s.valueBytes)
-	allKeyBytes := float64(s.keyBytes) / float64(s.keys) * float64(whole.Keys)
-	return int64(ratio * (allKeyBytes + float64(whole.Bytes)))
+	keyBytes := float64(s.keys.in) / float64(s.count) * float64(whole.Keys)
+	return int64(s.entries.ratio()*(keyBytes+float64(whole.Bytes)) + s.keys.ratio()*keyBytes)
+}
+
+// compressor compresses a stream in blocks, and counts the bytes before and after.
+type compressor struct {
+	block, scratch []byte
+	in, out        int64
+}
+
+func (c *compressor) add(key string, value []byte) {
+	c.in += int64(len(key) + len(value))
+	c.block = append(c.block, key...)
+	c.block = append(c.block, value...)
+	if len(c.block) >= sampleBlock {
+		c.flush()
+	}
+}
+
+func (c *compressor) flush() {
+	c.scratch = snappy.Encode(c.scratch, c.block)
+	c.out += int64(len(c.scratch))
+	c.block = c.block[:0]
+}
+
+// ratio returns the compressed size of the stream as a fraction of the original.
+func (c *compressor) ratio() float64 {
+	c.flush()
+	return float64(c.out) / float64(c.in)
 }

@@ -37,5 +37,6 @@ func TestSmallValuesAtTheStartDoNotInflateTheEstimate(t *testing.T) {
 		require.NoError(t, sample.add(&backend.Entry{Key: string(key)}))
 	}
 	whole := &snapfile.Info{Keys: indexKeys + documents, Bytes: documents * documentBytes}
-	require.InEpsilon(t, indexKeys*keyBytes+whole.Bytes, sample.extrapolate(whole), 0.02)
+	// Each key is stored twice.
+	require.InEpsilon(t, 2*indexKeys*keyBytes+whole.Bytes, sample.extrapolate(whole), 0.02)
 }
