@@ -20,6 +20,9 @@ import (
 const (
 	// startupTimeout is how long a new connection may take to send its first message.
 	startupTimeout = 10 * time.Second
+	// slotTimeout is how long a connection beyond the limit waits for another to end. After a canceled request, the driver
+	// opens a new connection before it has closed the old one.
+	slotTimeout = 2 * time.Second
 	// watchDelay is how long a statement runs before the connection is watched for its end. Most are done by then, and
 	// need no second goroutine.
 	watchDelay = 50 * time.Millisecond
@@ -50,6 +53,9 @@ type conn struct {
 	watched chan struct{}
 	// occupied is set while the host's pool cannot expect the connection back soon. Other connections read it.
 	occupied atomic.Bool
+	// hasSlot is set while the connection counts toward Config.MaxConns, and abandoned while it counts in Server.abandoned.
+	// watchForEnd changes them too, before it signals watched.
+	hasSlot, abandoned bool
 
 	prepared map[string]*statement
 	portal   portal
@@ -75,9 +81,12 @@ func newConn(s *Server, socket net.Conn) *conn {
 }
 
 func (c *conn) serve() {
-	admitted := c.s.countConn(1)
-	defer c.s.countConn(-1)
-	defer c.socket.Close()
+	select {
+	case c.s.slots <- struct{}{}:
+		c.hasSlot = true
+	default: // A request to cancel needs no slot, and the driver frees one only after it.
+	}
+	defer c.closeSocket()
 	defer c.cancel()
 	_ = c.socket.SetReadDeadline(time.Now().Add(startupTimeout)) // A deadline fails only on a closed socket.
 	defer context.AfterFunc(c.ctx, c.interrupt)()
@@ -85,7 +94,7 @@ func (c *conn) serve() {
 	msg, err := c.receiveStartup()
 	switch {
 	case err != nil || msg == nil:
-	case !admitted:
+	case !c.awaitSlot():
 		c.sendError("FATAL", codeTooMany, fmt.Errorf("the agent accepts %d connections; lower max_parallel in the "+
 			"storage stanza, or raise the agent's limit on open files", c.s.cfg.MaxConns))
 		c.flush()
@@ -101,6 +110,29 @@ func (c *conn) serve() {
 	// When a transaction is canceled between two statements, the driver's goodbye races with the close.
 	c.s.leave(c, errors.Is(err, errHungUp) && c.tx == nil && c.s.ctx.Err() == nil)
 	c.endTx()
+}
+
+// awaitSlot reports whether the connection is within the limit, or comes within it soon.
+func (c *conn) awaitSlot() bool {
+	if c.hasSlot {
+		return true
+	}
+	select {
+	case c.s.slots <- struct{}{}:
+		c.hasSlot = true
+	case <-time.After(slotTimeout):
+	case <-c.ctx.Done():
+	}
+	return c.hasSlot
+}
+
+// closeSocket makes room for another connection. It may be called again.
+func (c *conn) closeSocket() {
+	_ = c.socket.Close() // Nothing is buffered.
+	if c.hasSlot {
+		c.hasSlot = false
+		<-c.s.slots
+	}
 }
 
 // interrupt ends the connection once it has written its response.
@@ -212,6 +244,10 @@ func (c *conn) watchForEnd() {
 	}
 	c.s.leave(c, err != nil)
 	c.cancel()
+	// A write that has been sent goes on. The host needs the connection's slot meanwhile, not least to renew its lock.
+	c.abandoned = true
+	c.s.abandoned.Add(1)
+	c.closeSocket()
 }
 
 func (c *conn) stopWatching() {
@@ -220,5 +256,9 @@ func (c *conn) stopWatching() {
 	}
 	_ = c.socket.SetReadDeadline(time.Now())
 	<-c.watched
+	if c.abandoned {
+		c.abandoned = false
+		c.s.abandoned.Add(-1)
+	}
 	_ = c.socket.SetReadDeadline(time.Time{})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -35,7 +36,7 @@ type Config struct {
 	Prefix string
 	// Stanza holds keys of hosting.New, such as mirror_memory and session_ttl.
 	Stanza map[string]string
-	// MaxConns limits the open connections.
+	// MaxConns limits the open connections, and likewise the writes that the host no longer waits for.
 	MaxConns int
 	Log      hclog.Logger
 	// Clock times the locks. Nil means the machine's clock.
@@ -50,10 +51,13 @@ type Server struct {
 	ctx              context.Context
 	stop             context.CancelFunc
 	running, leaving sync.WaitGroup
+	// slots has an element for each connection that counts toward the limit.
+	slots chan struct{}
+	// abandoned counts the statements that are still running although their connections have ended.
+	abandoned atomic.Int64
 
 	// mu also guards the state of the host and of its claims.
-	mu    sync.Mutex
-	conns int
+	mu sync.Mutex
 	// host is nil until a process has sent a statement, and after it has ended.
 	host *host
 	// closing is set by Close, after which no host becomes active.
@@ -69,7 +73,7 @@ func Serve(l net.Listener, cfg Config) (*Server, error) {
 		return nil, err
 	}
 	_ = store.Close() // It has done nothing.
-	s := &Server{cfg: cfg, listener: l, findings: map[*finding]bool{}}
+	s := &Server{cfg: cfg, listener: l, slots: make(chan struct{}, cfg.MaxConns), findings: map[*finding]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.running.Go(s.accept)
 	return s, nil
@@ -88,14 +92,6 @@ func (s *Server) accept() {
 			s.running.Go(newConn(s, socket).serve)
 		}
 	}
-}
-
-// countConn adds delta to the number of open connections, and reports whether it is within the limit.
-func (s *Server) countConn(delta int) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.conns += delta
-	return s.conns <= s.cfg.MaxConns
 }
 
 // Close lets an active host step down, releases its locks and closes all connections. The node stays open.

@@ -2,6 +2,7 @@ package pgsocket
 
 import (
 	"context"
+	"errors"
 	"fmt"
 )
 
@@ -15,9 +16,16 @@ var errDeposed = fmt.Errorf("this server does not hold the lock: %w", context.Ca
 var errUnknownPast = fmt.Errorf("the agent has restarted, and this server has not acquired the lock since; "+
 	"restart a command or a server in recovery mode: %w", context.Canceled)
 
+// errBacklog bounds the memory of abandoned writes, which the host's pool does not.
+var errBacklog = errors.New("nothing was written, because too many writes whose clients gave up are still waiting for " +
+	"the ring; try again later, and check chord-plugin status")
+
 // write calls send if a write that began in term may still be made. The term is nil if the host had never been active
 // here. The Store then protects the active server and the keyring.
 func (h *host) write(ctx context.Context, term *claim, send func() error) error {
+	if h.s.abandoned.Load() >= int64(h.s.cfg.MaxConns) {
+		return errBacklog
+	}
 	if term == nil {
 		if err := h.checkNeverActive(ctx); err != nil {
 			return err
