@@ -28,11 +28,19 @@ If you lose it, create another on a member's machine, which needs no token:
 	secretFile := c.secretFileFlag()
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.issueToken(ctx, *secretFile, func(ctx context.Context, agent *httpapi.Client) (*httpapi.Token, error) {
-			return agent.Bootstrap(ctx)
+			t, err := agent.Bootstrap(ctx)
+			if err != nil && strings.Contains(err.Error(), "ACL bootstrap no longer allowed") {
+				// The agent's own advice, recovery_token, takes a restart.
+				return nil, fmt.Errorf("%w\n%s", err, lostTokenAdvice)
+			}
+			return t, err
 		})
 	}
 	return c
 }
+
+const lostTokenAdvice = `Nothing was changed. To replace a lost token without a restart, run this on a member's machine:
+    chord-plugin token create -policy global-management -data-dir DIR`
 
 // tokenFlags holds the flags that describe a token.
 type tokenFlags struct {

@@ -43,7 +43,8 @@ func (a *clientFlags) issueToken(ctx context.Context, secretFile string, create 
 		}
 		f, err := os.OpenFile(secretFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("%s already exists, so no token was created; remove the file, or specify another with -secret-file", secretFile)
+			// When a command is repeated, the file holds the secret from its first run.
+			return fmt.Errorf("%s already exists, so no token was created; it may hold the only copy of an earlier token's secret, so specify another file with -secret-file", secretFile)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot create the file for the secret, so no token was created: %w", err)
