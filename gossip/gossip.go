@@ -48,6 +48,7 @@ type Gossip struct {
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
 	seedsTried chan struct{}  // closed when the first rejoin round has ended
+	keysDiffer atomic.Bool    // see KeysDiffer
 	closeMu    chanlock.Mutex // held by Leave, Close and move
 
 	mu        sync.Mutex // acquired under memberlist's lock, never the reverse
@@ -318,6 +319,11 @@ func (g *Gossip) Join(seeds []string) (int, error) {
 	return n, nil
 }
 
+var errKeysDiffer = errors.New("the gossip keys differ")
+
+// KeysDiffer reports whether this node was alone in its last attempt to reach others, and one of them had another key.
+func (g *Gossip) KeysDiffer() bool { return g.keysDiffer.Load() }
+
 // refusedError wraps a memberlist error that contains ErrRefused only as text.
 type refusedError struct{ error }
 
@@ -336,7 +342,7 @@ func explain(err error) error {
 		"remote state is encrypted and encryption is not configured",
 	} {
 		if strings.Contains(s, text) {
-			return fmt.Errorf("the gossip keys differ; configure the same key on all nodes: %w", err)
+			return fmt.Errorf("%w; configure the same key on all nodes: %w", errKeysDiffer, err)
 		}
 	}
 	return err

@@ -45,8 +45,9 @@ func (g *Gossip) rejoinLoop() {
 		for _, n := range missing {
 			g.invite(n)
 		}
+		var err error
 		if len(addrs) > 0 {
-			_, err := g.joinAll(addrs, g.seeds)
+			_, err = g.joinAll(addrs, g.seeds)
 			switch {
 			case g.ctx.Err() != nil:
 				return
@@ -56,6 +57,7 @@ func (g *Gossip) rejoinLoop() {
 				g.log.Trace("could not reach a missing node", "called", addrs, "error", err)
 			}
 		}
+		g.keysDiffer.Store(alone && err != nil && errors.Is(explain(err), errKeysDiffer))
 		first.Do(func() { close(g.seedsTried) })
 		interval := g.interval
 		if g.Self().Returning || len(g.Refusals()) > 0 {

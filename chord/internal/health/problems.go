@@ -162,6 +162,9 @@ func (mon *Monitor) persistentProblems() (all []problem) {
 		}
 		add("ring "+string(s.RingID), "node %q at %s %s but belongs to another ring (%s), and rings never merge. Check the seeds of both nodes", s.Name, s.GossipAddr, where, s.RingID)
 	}
+	if mon.core.Gossip.KeysDiffer() {
+		add("gossip key", "this node cannot gossip with the others, because the gossip keys differ. Configure the same gossip_key on all nodes")
+	}
 	all = append(all, mon.rivalProblems()...)
 	all = append(all, mon.clockProblems()...)
 	if why := mon.repair.DamageProblem(); why != "" {
