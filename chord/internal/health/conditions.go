@@ -22,7 +22,7 @@ const (
 // remedies has the problem text for a member's name, by condition. Members that are down and wrong clocks are
 // described in more detail elsewhere.
 var remedies = map[core.Condition]string{
-	core.Unreachable: "%q answers gossip, but not this node's requests. Check the firewall for the mesh port, the link's MTU and bandwidth, and the load on both machines",
+	core.Unreachable: "%q answers gossip, but not this node's requests. Check the firewall for the mesh port, the link's MTU and bandwidth, and the load on both machines. The log names any certificate that was refused",
 	core.Stalled:     "the disk of %q is stalled, so the member cannot store writes. Check the disk; if it has failed, kill the member and start it on a new disk",
 	core.Rejoining:   "%q has restarted, and counts in no quorum until its peers have admitted it. If this lasts, its log says what it is waiting for",
 	core.Damaged:     "%q has damaged data, or its disk fails reads. It refills what is lost from the other owners, so keep them running, and check its disk",
