@@ -37,6 +37,8 @@ type claim struct {
 	used  bool
 	// due is when the next renewal should arrive, and is guarded likewise.
 	due time.Time
+	// queued is set once the Store has asked the ring, and is guarded likewise. The Store first tries to copy all keys.
+	queued bool
 	// confirmed and acquired are closed when the state becomes requested and acquired. released is closed when the
 	// ring's lock is free and no write of the claim is left.
 	confirmed, acquired, released chan struct{}
@@ -75,6 +77,9 @@ func (h *host) newClaim(identity, key, value string) *claim {
 	})
 	return c
 }
+
+// awaitsActiveLock reports whether the host is waiting for the active server's lock. The caller holds Server.mu.
+func (c *claim) awaitsActiveLock() bool { return c.key == activeLockKey && c.state != granted }
 
 // pursue acquires the ring's lock, and keeps it for as long as the host wants it.
 func (h *host) pursue(c *claim) error {

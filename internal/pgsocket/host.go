@@ -27,8 +27,6 @@ type host struct {
 	running sync.WaitGroup
 	// aborted is set when a stopping agent no longer waits for the host to step down.
 	aborted atomic.Bool
-	// hasQueued is set once the Store has asked the ring for the lock. It first tries to copy all keys.
-	hasQueued atomic.Bool
 
 	// s.mu guards the rest.
 
@@ -53,7 +51,7 @@ type host struct {
 func newHost(s *Server, pid int, started bool) (*host, error) {
 	h := &host{s: s, pid: pid, neverActive: started, conns: map[*conn]bool{}, claims: map[string]*claim{}}
 	var err error
-	h.store, h.keeper, err = openStore(s.cfg, h.sessionLabel, func() { h.hasQueued.Store(true) })
+	h.store, h.keeper, err = openStore(s.cfg, h.sessionLabel, h.markQueued)
 	if err != nil {
 		return nil, err
 	}
@@ -86,17 +84,30 @@ func (h *host) state() string {
 	if h.term != nil && h.term.held.Err() == nil {
 		return backend.HostActive
 	}
-	// An impaired host does not ask the ring while another server is active.
-	if h.wantsLock() && (h.hasQueued.Load() || h.impaired) {
-		return backend.HostStandby
+	for _, c := range h.claims {
+		// An impaired host does not ask the ring while another server is active.
+		if c.awaitsActiveLock() && (c.queued || h.impaired) {
+			return backend.HostStandby
+		}
 	}
 	return backend.HostConnected
+}
+
+// markQueued records that the Store has asked the ring for the active server's lock.
+func (h *host) markQueued() {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	for _, c := range h.claims {
+		if c.state == requested {
+			c.queued = true
+		}
+	}
 }
 
 // wantsLock reports whether the host is waiting for the active server's lock. The caller holds s.mu.
 func (h *host) wantsLock() bool {
 	for _, c := range h.claims {
-		if c.key == activeLockKey && c.state != granted {
+		if c.awaitsActiveLock() {
 			return true
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -130,4 +131,38 @@ func TestStandbyWithoutAMirrorIsReported(t *testing.T) {
 		startActive(t, ring, product)
 		require.Equal(t, backend.HostStandby, startStandby(t, ring, product).agent.state())
 	})
+}
+
+// A copy that replaces a dropped mirror delays the next request for the lock, as the first one does.
+func TestFormerActiveServerIsNoStandbyDuringACopy(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		ring := &upgradedRing{slowRing: slowRing{newRing(t), make(chan struct{})}}
+		s := startActive(t, ring, product)
+		spare(t, s.Host)
+		ring.hasFeed.Store(true)
+		sleep(t.Context(), 3*pollInterval)
+		require.NoError(t, s.lock.Unlock(t.Context()))
+		startActive(t, ring.Store, product)
+
+		campaign(s.agent, s.Host)
+		for range 5 {
+			require.Equal(t, backend.HostConnected, s.agent.state())
+			sleep(t.Context(), pollInterval)
+		}
+		close(ring.proceed)
+		require.Equal(t, backend.HostStandby, s.agent.state())
+	})
+}
+
+// An upgradedRing is a slowRing that has no change feed until hasFeed is set.
+type upgradedRing struct {
+	slowRing
+	hasFeed atomic.Bool
+}
+
+func (r *upgradedRing) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	if !r.hasFeed.Load() {
+		return feedlessRing{}.Changes(ctx, q)
+	}
+	return r.Store.Changes(ctx, q)
 }

@@ -69,7 +69,7 @@ func TestNextTermWaitsForWrites(t *testing.T) {
 		require.NoError(t, s.lock.Unlock(t.Context()))
 		next := campaign(s.agent, s.Host)
 		sleep(t.Context(), hostTTL)
-		require.Equal(t, backend.HostStandby, s.agent.state())
+		require.Equal(t, backend.HostConnected, s.agent.state())
 
 		close(proceed)
 		require.NoError(t, <-done)
