@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -10,6 +11,22 @@ import (
 
 // labelJob holds the ring's latest restored_disks label.
 const labelJob = "restored-disks"
+
+// label is the state of labelJob.
+type label struct {
+	Text string `json:"text"`
+	// Changes makes a label that returns start a new series too. A copy of a ring may be given the settings of the
+	// original again, and would otherwise prune its files.
+	Changes uint64 `json:"changes"`
+}
+
+// after returns the label that applies at a node with the given setting.
+func (l label) after(setting string) label {
+	if setting == "" || setting == l.Text {
+		return l
+	}
+	return label{Text: setting, Changes: l.Changes + 1}
+}
 
 // Scope is a Jobs in which each combination of the settings ring_name and restored_disks has its own ledgers.
 // A copy of the ring that differs in either leaves all files of the original alone, even those from before the copy.
@@ -30,12 +47,12 @@ func (s Scope) RecordLabel(ctx context.Context) {
 func (s Scope) writeLabel(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	var recorded string
+	var recorded label
 	index, err := readJob(ctx, s.Jobs, labelJob, &recorded)
-	if err != nil || recorded == s.RestoredDisks {
+	if err != nil || recorded.Text == s.RestoredDisks {
 		return err
 	}
-	return writeJob(ctx, s.Jobs, labelJob, s.RestoredDisks, index)
+	return writeJob(ctx, s.Jobs, labelJob, recorded.after(s.RestoredDisks), index)
 }
 
 // name returns the name under which the ring stores a job.
@@ -43,13 +60,12 @@ func (s Scope) name(ctx context.Context, job string) (string, error) {
 	if job != NodeLedger && job != CommandLedger {
 		return job, nil
 	}
-	label := s.RestoredDisks
-	if label == "" {
-		if _, err := readJob(ctx, s.Jobs, labelJob, &label); err != nil {
-			return "", err
-		}
+	var recorded label
+	if _, err := readJob(ctx, s.Jobs, labelJob, &recorded); err != nil {
+		return "", err
 	}
-	return job + "/" + shortHash(s.RingName+" "+label), nil
+	current := recorded.after(s.RestoredDisks)
+	return job + "/" + shortHash(fmt.Sprintf("%s %s %d", s.RingName, current.Text, current.Changes)), nil
 }
 
 // JobState implements Jobs.
