@@ -11,8 +11,9 @@ const (
 	maxBacklog = 4096
 	// writePatience is how long a caller waits for its write.
 	writePatience = 100 * time.Millisecond
-	// maxPause is how long awaitRoom holds callers back, at most once until the log has caught up.
-	maxPause = 2 * time.Second
+	// A log that takes more than maxPause for a step of stepWrites writes is too slow to hold callers back.
+	stepWrites = 200
+	maxPause   = 2 * time.Second
 	// blockedAfter is how long a write may take before status reports it.
 	blockedAfter = 5 * time.Second
 	// flushTimeout is how long a stopping node waits for a log.
@@ -34,23 +35,27 @@ type backlog struct {
 	drained chan struct{}
 	// behind is set from the first write that outlasts writePatience until no write is left.
 	behind bool
-	// pauseEnd is set from the moment at which awaitRoom finds the backlog half full until no write is left.
-	pauseEnd time.Time
+	// The current step began at stepBegan. stepped is closed after its last write, or when no write is left.
+	stepBegan time.Time
+	stepped   chan struct{}
 }
 
-// awaitRoom waits for a backlog that is half full to drain. On a busy machine, many callers outrun the one goroutine
-// that writes, and would overflow a healthy log. A log that is too slow to use the pause gets no second one.
+// awaitRoom waits while the backlog is half full, so that callers do not overflow a log that works. It waits for no
+// step longer than maxPause, so a log that hangs or trickles loses entries instead of stopping the callers.
 func (b *backlog) awaitRoom() {
-	b.mu.Lock()
-	if b.pauseEnd.IsZero() && len(b.writes) >= maxBacklog/2 {
-		b.pauseEnd = b.began.Add(maxPause) // A write that has hung for that long is not worth a pause.
-	}
-	left, drained := time.Until(b.pauseEnd), b.drained
-	b.mu.Unlock()
-	if left > 0 {
-		closesWithin(drained, left)
+	for {
+		b.mu.Lock()
+		hasRoom := len(b.writes) < maxBacklog/2
+		left, stepped := time.Until(b.stepBegan.Add(maxPause)), b.stepped
+		b.mu.Unlock()
+		if hasRoom || left <= 0 || !closesWithin(stepped, left) {
+			return
+		}
 	}
 }
+
+// beginStep starts the next step. The caller holds b.mu.
+func (b *backlog) beginStep() { b.stepBegan, b.stepped = time.Now(), make(chan struct{}) }
 
 // submit queues a write, or returns errBacklogFull. While the log keeps up, submit waits for the write, so that a
 // crash loses nothing. A log that has fallen behind delays nobody.
@@ -67,6 +72,7 @@ func (b *backlog) submit(write func()) error {
 	})
 	if len(b.writes) == 1 {
 		b.began, b.drained = time.Now(), make(chan struct{})
+		b.beginStep()
 		go b.drain()
 	}
 	behind := b.behind
@@ -83,15 +89,20 @@ func (b *backlog) submit(write func()) error {
 func (b *backlog) drain() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for len(b.writes) > 0 {
+	for written := 1; len(b.writes) > 0; written++ {
 		write := b.writes[0]
 		b.mu.Unlock()
 		write()
 		b.mu.Lock()
 		b.writes[0] = nil
 		b.writes, b.began = b.writes[1:], time.Now()
+		if written%stepWrites == 0 {
+			close(b.stepped)
+			b.beginStep()
+		}
 	}
-	b.behind, b.pauseEnd = false, time.Time{}
+	b.behind = false
+	close(b.stepped)
 	close(b.drained)
 }
 
