@@ -15,7 +15,12 @@ import (
 
 // restoreBulk replaces the ring's keys with about size bytes that do not compress.
 func restoreBulk(t *testing.T, n *Node, size int) error {
-	opts := backend.RestoreOptions{Replace: true, Keys: size / bulkValueBytes, Bytes: int64(size)}
+	return restoreEstimated(t, n, size, int64(size))
+}
+
+// restoreEstimated is restoreBulk with an estimate of the size that may be wrong.
+func restoreEstimated(t *testing.T, n *Node, size int, estimate int64) error {
+	opts := backend.RestoreOptions{Replace: true, Keys: size / bulkValueBytes, Bytes: estimate}
 	_, err := n.Restore(t.Context(), opts, func(take func(*backend.Entry) error) error {
 		random := rand.NewChaCha8([32]byte{})
 		for i := range opts.Keys {
@@ -95,6 +100,18 @@ func TestRestoreCountsOnlyTheStoreAsRoom(t *testing.T) {
 			require.Equal(t, map[string]int{"old": 1}, countByValue(t, hostAt(t, nodes[0])))
 		})
 	}
+}
+
+// If the estimate was too low, only the last write has changed nothing.
+func TestRestoreThatRunsOutOfRoomAdmitsTheDeletion(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, _ := openOnSmallDisks(t, 1)
+		put(t, nodes[0], "old", "old")
+		err := restoreEstimated(t, nodes[0], 2*smallDiskBytes, 0)
+		require.ErrorContains(t, err, "the earlier keys may already be deleted")
+		require.NotContains(t, err.Error(), "nothing was changed")
+	})
 }
 
 // The space of the keys that a restore deletes counts as room.

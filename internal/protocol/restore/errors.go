@@ -3,6 +3,7 @@ package restore
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -15,6 +16,18 @@ func overtaken() error { return backend.Errorf(backend.Conflict, "", "%w", ErrSu
 // halted adds a note to the error of a restore that the ring remains stopped.
 func halted(err error) error {
 	return annotate(err, "", "; the ring serves nothing until a restore succeeds, so run it again")
+}
+
+// admitDeletion corrects the error of a single step, which may claim that nothing was changed, for a restore that has
+// begun to delete keys.
+func admitDeletion(err error) error {
+	var e *backend.Error
+	if !errors.As(err, &e) {
+		return err
+	}
+	corrected := *e
+	corrected.Message = strings.ReplaceAll(e.Message, "nothing was changed", "the earlier keys may already be deleted")
+	return &corrected
 }
 
 // annotate wraps an error in a prefix and a suffix. Callers see only the message of a backend.Error, so for

@@ -79,7 +79,7 @@ func Run(r Ring, req Request) (Result, error) {
 	case wasEmpty:
 		return Result{}, x.cleanUp(err, (*run).undo)
 	}
-	return Result{}, halted(err)
+	return Result{}, halted(admitDeletion(err))
 }
 
 // acquire puts the restore's name into the configuration, provided that the restore may delete the ring's
