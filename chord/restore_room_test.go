@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
@@ -121,4 +122,17 @@ func TestRestoreReplacesTheKeysOfAFullDisk(t *testing.T) {
 	keys := fillDisk(t, nodes[0])
 	require.NoError(t, restoreBulk(t, nodes[0], len(keys)*bulkValueBytes*3/4))
 	requireNoBulk(t, nodes[0])
+}
+
+// The tombstones of the deleted keys can fill a disk for a few minutes.
+func TestRestoreWaitsForRoom(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		r := openFillableRing(t, 1)
+		put(t, r.nodes[0], "old", "old")
+		r.setFull(0, true)
+		time.AfterFunc(3*time.Minute, func() { r.setFull(0, false) })
+		_, err := r.nodes[0].Restore(t.Context(), replaceAll, backup("saved", nil))
+		require.NoError(t, err)
+	})
 }

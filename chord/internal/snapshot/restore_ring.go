@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -18,6 +19,9 @@ const (
 	// restoreRetryDelay is the time between two tries of a step.
 	restoreStepTimeout = time.Minute
 	restoreRetryDelay  = 100 * time.Millisecond
+	// restoreRoomTimeout is how long a step may wait while a disk is full. The tombstones of the keys that the restore
+	// has deleted take up to three minutes to go.
+	restoreRoomTimeout = 5 * time.Minute
 	// restoreCleanupTimeout bounds the cleanup after a failed restore.
 	restoreCleanupTimeout = 10 * time.Minute
 	// restorePageTimeout bounds a request for one page of a member's cells.
@@ -52,33 +56,41 @@ func (r restoreRing) Announce() {
 }
 
 func (r restoreRing) InTerm(term uint64, do func(restore.Registers) error) error {
-	step, cancel := r.snapshotter.fencing.RingWithIdleTimeout(r.ctx, restoreStepTimeout)
-	defer cancel()
-	return r.retry(step.Ctx, term, func(ctx context.Context) error {
-		step.Ctx = ctx
+	return r.retry(r.ctx, term, func(ctx context.Context) error {
+		step, cancel := r.snapshotter.fencing.RingWithIdleTimeout(ctx, restoreStepTimeout)
+		defer cancel()
 		return do(restoreRegisters{step, r.snapshotter})
 	})
 }
 
 // retry calls do within a term until it succeeds, fails permanently, or has been tried for
-// restoreStepTimeout.
+// restoreStepTimeout, or for restoreRoomTimeout beside a full disk.
 func (r restoreRing) retry(ctx context.Context, term uint64, do func(ctx context.Context) error) error {
 	t := r.snapshotter.core.State().Term
 	if t.Number() != term {
 		return t.Interrupted("")
 	}
 	ctx = t.Bind(ctx)
-	for end := r.Now() + restoreStepTimeout; ; {
+	began, timeout := r.Now(), restoreStepTimeout
+	for {
 		err := core.ToBackendError(do(ctx), backend.Conflict)
+		if backend.CodeOf(err) == backend.NotReady && r.hasFullMember() {
+			timeout = restoreRoomTimeout
+		}
 		switch backend.CodeOf(err) {
 		case backend.NoQuorum, backend.UnknownOutcome, backend.NotReady, backend.Conflict, backend.TxnConflict:
 			// The delay also lets the node finish entering a configuration that has ended the term.
-			if core.Sleep(ctx, restoreRetryDelay) == nil && r.snapshotter.core.State().Term == t && r.Now() < end {
+			if core.Sleep(ctx, restoreRetryDelay) == nil && r.snapshotter.core.State().Term == t && r.Now() < began+timeout {
 				continue
 			}
 		}
 		return err
 	}
+}
+
+func (r restoreRing) hasFullMember() bool {
+	conf, _ := r.Current()
+	return slices.ContainsFunc(conf.Nodes(), r.snapshotter.core.Peers.Full)
 }
 
 func (r restoreRing) Concurrently(feed func(add func(size int, job func() error) error) error) error {
