@@ -465,3 +465,22 @@ func testWritesBeforeGossip(t *testing.T, w diskWrite) {
 		r.setFull(1, true)
 	}
 }
+
+// A server that cannot announce itself serves neither reads nor the deletes that would free space.
+func TestServerTakesOverOnFullDisks(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		r := openFillableRing(t, 3)
+		for i := range r.nodes {
+			r.setFull(i, true)
+		}
+		for _, w := range diskWrites {
+			for _, folder := range []string{"core/leader/", "vault/core/leader/"} {
+				require.NoError(t, w.do(within(t, testTimeout), r.nodes[0], folder+w.name, []byte("v")), w.name)
+				require.Equal(t, "v", get(t, r.nodes[1], folder+w.name))
+			}
+			for _, key := range []string{"core/mounts", "hardcore/leader/a", "core/locks"} {
+				require.ErrorIs(t, w.do(within(t, testTimeout), r.nodes[0], key, []byte("v")), backend.ErrNotReady, w.name)
+			}
+		}
+	})
+}

@@ -28,6 +28,8 @@ type Config struct {
 	Fences []FenceEntry
 	// Rand supplies the jitter for retries.
 	Rand *rand.Rand
+	// Essential, if not nil, selects a few keys that a full disk keeps accepting until it is exhausted.
+	Essential func(key string) bool
 
 	// MaxDrift is how far ahead of the local clock a timestamp may be. Default 10 min.
 	MaxDrift time.Duration

@@ -66,11 +66,14 @@ func (v *Value) largestData() int {
 
 // fullOwners returns the set of owners whose disks are known to be full for key.
 func (s *Shard) fullOwners(key string, g *ring.Group) uint16 {
-	if needsNoRoom(key) {
+	if !s.disks.Full && len(s.disks.FullPeers) == 0 {
 		return 0
 	}
-	full := setOf(g, s.disks.FullPeers...)
-	if s.disks.Full {
+	var full uint16
+	if !needsNoRoom(key) && !s.isEssential(key) { // Peers do not announce that they are exhausted.
+		full = setOf(g, s.disks.FullPeers...)
+	}
+	if s.mayBeBehind(key) {
 		full |= setOf(g, s.cfg.Self)
 	}
 	return full
@@ -92,7 +95,11 @@ func (s *Shard) quorumHasRoom(key string, g *ring.Group) bool {
 }
 
 // mayBeBehind reports whether this owner may have rejected the latest value of key for lack of room.
-func (s *Shard) mayBeBehind(key string) bool { return s.disks.Full && !needsNoRoom(key) }
+func (s *Shard) mayBeBehind(key string) bool {
+	return s.disks.Full && !needsNoRoom(key) && (s.disks.Exhausted || !s.isEssential(key))
+}
+
+func (s *Shard) isEssential(key string) bool { return s.cfg.Essential != nil && s.cfg.Essential(key) }
 
 // needsOwnersWithRoom reports whether a round that has a quorum of promises should wait for more. The cell of a full
 // owner is often outdated, and a quorum that includes it cannot show that the base is chosen. A fenced change would get
