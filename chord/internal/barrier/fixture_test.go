@@ -146,7 +146,7 @@ func openNodes(t *testing.T, opts ringtest.Options, setDisk func(*member)) []*me
 		m.repair = repair.New(c, r, m.fencing, 4<<20)
 		m.kv = kv.New(c, r, lister, m.fencing, kv.Options{})
 		m.membership = membership.New(c, r, hookedFencer{m.fencing, &m.hooks}, hookedRepairer{m.repair, &m.hooks}, watch.New(c, r, lister, nil), membership.Options{SyncRate: 4 << 20})
-		snapshotter := snapshot.New(c, r, lister, nil, nil)
+		snapshotter := snapshot.New(c, r, lister, nil, nil, nil)
 		t.Cleanup(snapshotter.Close)
 		for _, component := range []interface{ RegisterHandlers() }{
 			lister, m.fencing, m.repair, m.kv, m.membership, snapshotter, feed.New(c, r), health.New(c, r, m.repair, m.membership, nil, health.Options{}),
