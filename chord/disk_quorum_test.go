@@ -474,7 +474,7 @@ func TestServerTakesOverOnFullDisks(t *testing.T) {
 			r.setFull(i, true)
 		}
 		for _, w := range diskWrites {
-			for _, folder := range []string{"core/leader/", "vault/core/leader/"} {
+			for _, folder := range []string{"core/leader/", "core/vault/core/leader/"} {
 				require.NoError(t, w.do(within(t, testTimeout), r.nodes[0], folder+w.name, []byte("v")), w.name)
 				require.Equal(t, "v", get(t, r.nodes[1], folder+w.name))
 			}
@@ -482,5 +482,25 @@ func TestServerTakesOverOnFullDisks(t *testing.T) {
 				require.ErrorIs(t, w.do(within(t, testTimeout), r.nodes[0], key, []byte("v")), backend.ErrNotReady, w.name)
 			}
 		}
+	})
+}
+
+// A value that only the member with room had accepted would make its key, its folder and snapshots unreadable.
+func TestTakeoverLeavesNothingBesideExhaustedDisks(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
+			disk := quotafs.New(smallDiskBytes)
+			if i > 0 {
+				disk.SetFree(2 << 20)
+			}
+			useSmallDisk(cfg, disk)
+		})
+		for _, n := range nodes[1:] {
+			waitReady(t, n)
+			eventually(t, func() bool { return n.core.Disks().Exhausted && nodes[0].core.Peers.Full(n.core.ID.Node()) }, "the disk is exhausted")
+		}
+		_, err := nodes[0].Put(within(t, testTimeout), "core/leader/a", []byte("v"), backend.PutOptions{})
+		require.ErrorIs(t, err, backend.ErrNotReady)
+		require.False(t, ringtest.Held(t, nodes[0].core, "core/leader/a").Live)
 	})
 }

@@ -66,13 +66,10 @@ func (v *Value) largestData() int {
 
 // fullOwners returns the set of owners whose disks are known to be full for key.
 func (s *Shard) fullOwners(key string, g *ring.Group) uint16 {
-	if !s.disks.Full && len(s.disks.FullPeers) == 0 {
+	if needsNoRoom(key) {
 		return 0
 	}
-	var full uint16
-	if !needsNoRoom(key) && !s.isEssential(key) { // Peers do not announce that they are exhausted.
-		full = setOf(g, s.disks.FullPeers...)
-	}
+	full := setOf(g, s.disks.FullPeers...)
 	if s.mayBeBehind(key) {
 		full |= setOf(g, s.cfg.Self)
 	}
@@ -113,6 +110,9 @@ func (s *Shard) needsOwnersWithRoom(r *round) bool {
 func (s *Shard) hasRoom(r *round, o *op, v *Value) bool {
 	g := &r.group
 	full, refused := s.fullOwners(o.key, g), setOf(g, o.noRoom...)
+	if full != 0 && !s.disks.Exhausted && s.isEssential(o.key) {
+		full = 0 // A peer that is exhausted, or runs 0.4.0, refuses before this owner accepts; see sendAccepts.
+	}
 	size := v.largestOwnData()
 	if len(o.change.Fences) > 0 {
 		size = max(size, r.base.Value.largestOwnData()) // for the Undo cell
