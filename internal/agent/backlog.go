@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 )
 
 const (
@@ -38,11 +40,16 @@ type backlog struct {
 	// The current step began at stepBegan. stepped is closed after its last write, or when no write is left.
 	stepBegan time.Time
 	stepped   chan struct{}
+
+	// turn is held by the first caller in awaitRoom. Otherwise newcomers would take all room from those that wait.
+	turn chanlock.Mutex
 }
 
 // awaitRoom waits while the backlog is half full, so that callers do not overflow a log that works. It waits for no
 // step longer than maxPause, so a log that hangs or trickles loses entries instead of stopping the callers.
 func (b *backlog) awaitRoom() {
+	b.turn.Lock()
+	defer b.turn.Unlock()
 	for {
 		b.mu.Lock()
 		hasRoom := len(b.writes) < maxBacklog/2

@@ -47,3 +47,23 @@ func TestTricklingLogDoesNotSetThePace(t *testing.T) {
 		require.Equal(t, maxPause, took)
 	})
 }
+
+func TestNewcomersDoNotOvertakeAWaitingCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b backlog
+		b.behind = true // No caller waits for its own write.
+		for range maxBacklog / 2 {
+			require.NoError(t, b.submit(func() { <-time.After(time.Millisecond) }))
+		}
+		var admitted atomic.Bool
+		go func() {
+			b.awaitRoom()
+			admitted.Store(true)
+		}()
+		<-time.After(10 * time.Millisecond) // There is room again, but the step has not ended.
+		b.awaitRoom()
+		synctest.Wait()
+		require.True(t, admitted.Load())
+		<-b.drained
+	})
+}
