@@ -300,6 +300,40 @@ func TestRepairDropsAPurgedCellAtTheBorder(t *testing.T) {
 	require.Empty(t, scrubbed(t, s))
 }
 
+// Between keys that differ early, the index has a short separator instead of the last row of a block.
+func TestRepairDropsAPurgedCellBeforeAShortSeparator(t *testing.T) {
+	spacedKey := func(i int) string { return fmt.Sprintf("%c-key", '0'+2*i) }
+	const keys = 36
+	mem := vfs.NewCrashableMem()
+	s := openUncompacted(t, mem)
+	for i := range keys {
+		put(t, s, spacedKey(i), cellOf(1, 2000))
+	}
+	require.NoError(t, s.db.Flush())
+	tables, err := s.tables()
+	require.NoError(t, err)
+	require.NoError(t, s.Close())
+	in := tableOf(tables, cellRows)
+	flipInTable(t, mem, in, in.size/3)
+
+	s = openUncompacted(t, mem)
+	d := scrubbed(t, s)[0]
+	var border string
+	for i := range keys {
+		if _, _, err := s.Load(spacedKey(i)); err != nil {
+			break
+		}
+		border = spacedKey(i)
+	}
+	require.GreaterOrEqual(t, d.Holes[0].After, border, "a readable cell is not in the hole")
+	require.NoError(t, s.db.Delete(append([]byte{tableCell}, border...), nil))
+	s.cache.clear()
+	_, _, err = s.Load(border)
+	require.ErrorIs(t, err, register.ErrUnreadable)
+	require.NoError(t, s.Repair(s.Damage()[0], nil))
+	require.Empty(t, scrubbed(t, s))
+}
+
 func TestRepairOfAnySize(t *testing.T) {
 	mem, tables := layered(t)
 	flipInTable(t, mem, tableOf(tables, cellRows), 100)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -249,6 +250,7 @@ func (c *tableChecker) checkBlocks() error {
 		c.passes(c.checkBlock(h, nil))
 	}
 	var rows span
+	var damaged []span
 	checkData := func(index []byte) error {
 		var it colblk.IndexIter
 		if err := it.Init(c.reader.Comparer, index, sstable.NoTransforms); err != nil {
@@ -260,7 +262,7 @@ func (c *tableChecker) checkBlocks() error {
 				return err
 			}
 			if rows = (span{rows.end, string(it.Separator()) + "\x00"}); !c.passes(c.checkBlock(h.Handle, nil)) {
-				c.holes = append(c.holes, rows.clip(c.span))
+				damaged = append(damaged, rows)
 			}
 		}
 		return nil
@@ -270,7 +272,34 @@ func (c *tableChecker) checkBlocks() error {
 			return err
 		}
 	}
+	c.visiting = true
+	for _, rows := range damaged {
+		rows.start = c.afterLastRow(rows.start)
+		c.holes = append(c.holes, rows.clip(c.span))
+	}
 	return nil
+}
+
+// afterLastRow moves the start of a hole back to just after the last row of the previous block. The index may put the
+// border further on, but a read of anything between the two steps into the damaged block.
+func (c *tableChecker) afterLastRow(start string) string {
+	separator, ok := strings.CutSuffix(start, "\x00")
+	if !ok { // It is the first block.
+		return start
+	}
+	it, err := c.reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return start
+	}
+	defer it.Close()                            // It has only the errors of damaged blocks. ReadAt records any other.
+	if it.SeekGE([]byte(separator), 0) != nil { // The separator is a row.
+		return start
+	}
+	last := it.SeekLT([]byte(separator), 0)
+	if last == nil { // The previous block is damaged too.
+		return start
+	}
+	return string(last.K.UserKey) + "\x00"
 }
 
 // visitRows reads from the start of the table and from the end of each hole, up to the next hole.
