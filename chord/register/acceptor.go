@@ -190,6 +190,7 @@ func (s *Shard) onPrepare(from ring.Node, m *Message) {
 	}
 	promised, ok := s.acceptor.prepare(m.Key, m.Ballot, cell.Accepted)
 	if !ok {
+		s.observeOutbid(from, m.Key, promised)
 		s.send(from, Message{Kind: MsgRefuse, Key: m.Key, Round: m.Round, Ballot: promised})
 		return
 	}
@@ -245,6 +246,7 @@ func (s *Shard) acceptCell(from ring.Node, m *Message, accepted Ballot) {
 	}
 	promised, ok := s.acceptor.accept(m.Key, b, accepted, next)
 	if !ok {
+		s.observeOutbid(from, m.Key, promised)
 		s.send(from, Message{Kind: MsgRefuse, Key: m.Key, Round: m.Round, Ballot: promised})
 		return
 	}

@@ -59,6 +59,9 @@ func (s *Shard) yieldKey(key string, ballot Ballot) {
 
 // isYielded reports whether votes must not write key, whose cell has the ballot accepted.
 func (s *Shard) isYielded(key string, accepted Ballot) bool {
+	if s.preempted[key] != nil {
+		return true
+	}
 	y, ok := s.held.yielded[key]
 	return ok && y.cell == accepted && s.now.Mono < y.until
 }

@@ -119,13 +119,35 @@ func (s *Shard) showsContention(v *Value, origin ring.Node) bool {
 	return false
 }
 
+// primaryRetryTrips is how many round trips a primary needs to learn of a rejection, back off and try again.
+const primaryRetryTrips = 4
+
+// observeOutbid notes that this owner has rejected a request because it has promised a higher ballot. If a recent
+// writer has thus preempted the key's primary, the owner hands changes over and refuses votes until the primary has
+// had time to retry. A distant primary would otherwise lose every round to a busy writer that is near a quorum. That
+// writer would never see the contention, because lost rounds leave nothing in the lineage.
+func (s *Shard) observeOutbid(from ring.Node, key string, promised Ballot) {
+	if from == s.cfg.Self || !s.isRecent(promised.Time) {
+		return
+	}
+	if g := s.placement.Group(key); from != s.primary(&g) {
+		return
+	}
+	if s.preempted[key] == nil {
+		s.preempted[key] = &timer{}
+	}
+	until := s.now.Mono + primaryRetryTrips*s.pings.farthest
+	s.timers.set(s.preempted[key], until, func() { delete(s.preempted, key) })
+}
+
 // handOver passes the waiting changes of a contended key to its primary. cell is this node's cell, which
 // serves only as a hint. Indeterminate changes stay until this node has resolved them.
 func (s *Shard) handOver(q *queue, cell *Cell) {
 	if !s.offersEnabled() || len(q.ops) == 0 {
 		return
 	}
-	if q.contended = q.contended || s.showsContention(&cell.Value, q.ops[0].id.Node); !q.contended {
+	q.contended = q.contended || s.preempted[q.key] != nil || s.showsContention(&cell.Value, q.ops[0].id.Node)
+	if !q.contended {
 		return
 	}
 	g := s.placement.Group(q.key)

@@ -55,6 +55,7 @@ type Shard struct {
 	callers        map[uint64]func()  // by token; each function cancels its operation
 	queues         map[string]*queue  // by queue name, for keys with changes in progress
 	reservations   reservations       // ballots that owners have promised to this node in advance
+	preempted      map[string]*timer  // by key; see observeOutbid
 	rounds         map[uint64]*round  // by number
 	reads          map[uint64]*read   // by number
 	forwards       map[uint64]*op     // by number
@@ -118,7 +119,7 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 		ops:     map[uint64]*op{}, callers: map[uint64]func(){}, queues: map[string]*queue{}, rounds: map[uint64]*round{},
 		reservations: newReservations(cfg.MaxPromises),
 		reads:        map[uint64]*read{}, forwards: map[uint64]*op{}, lateForwards: map[uint64]*op{}, peers: map[ring.Node]peer{},
-		forwarded: map[string][]*op{},
+		forwarded: map[string][]*op{}, preempted: map[string]*timer{},
 	}
 	for i := range cfg.Fences {
 		s.learnFence(&cfg.Fences[i])

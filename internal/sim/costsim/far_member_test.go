@@ -56,3 +56,61 @@ func TestFarWriterMeetsHotKey(t *testing.T) {
 		}
 	}
 }
+
+// TestFarPrimaryMeetsHotKey reads and puts a key at its primary, while a caller in a distant zone that has a quorum
+// keeps changing the key, by puts or by transactions. Each ballot of the primary is outdated when it arrives there.
+func TestFarPrimaryMeetsHotKey(t *testing.T) {
+	const trip, maxTrips, lasting = 60 * time.Millisecond, 10, 2 * time.Second
+	writers := map[string]func(c Caller, key string) error{
+		"puts": func(c Caller, key string) error {
+			_, err := c.Change(key, put)
+			return err
+		},
+		"transactions": func(c Caller, key string) error { return setAll(c, []string{key, "other"}) },
+	}
+	for name, write := range writers {
+		for seed := range uint64(4) {
+			r, near, far := newRingWithFarZone(t, trip, seed)
+			key := "k"
+			for primaryOf(r, key) != far {
+				key += "k"
+			}
+			r.Go(near, func(c Caller) {
+				for r.Now < lasting {
+					require.NoError(t, write(c, key))
+					require.NoError(t, c.Sleep(r.Between(0, trip/3)))
+				}
+			})
+			var ops []*Op
+			for at := trip; at < lasting; at += (maxTrips + 1) * trip {
+				ops = append(ops, r.Read(at, far, key), r.Change(at+maxTrips*trip/2, far, key, put))
+			}
+			r.Run()
+			for i, op := range ops {
+				require.Equal(t, register.Done, op.Result.Outcome, "%s, seed %d, call %d", name, seed, i)
+				require.Less(t, op.Latency, maxTrips*trip, "%s, seed %d, call %d", name, seed, i)
+			}
+		}
+	}
+}
+
+// newRingWithFarZone returns a ring of three, one of the two members that share a zone, and the third.
+func newRingWithFarZone(t *testing.T, trip time.Duration, seed uint64) (r *Ring, near, far int) {
+	const nearTrip = 500 * time.Microsecond
+	r = newRing(t, Config{Members: 3, Zones: []string{"a", "a", "b"}, Sync: farSync, Seed: seed, Delay: func(from, to ring.Member) time.Duration {
+		if from.Zone != to.Zone {
+			return trip / 2
+		}
+		return nearTrip / 2
+	}})
+	for i, m := range r.members {
+		majority := nearTrip
+		if m.info.Zone == "a" {
+			near = i
+		} else {
+			far, majority = i, trip
+		}
+		m.applyToAll(func(s *register.Shard, _ register.Now) { s.SetRoundTrips(majority, trip) })
+	}
+	return r, near, far
+}
