@@ -179,6 +179,10 @@ func TestRingAtAHeldLevelFollowsAMemberThatIsAhead(t *testing.T) {
 		require.NoError(t, nodes[0].Close())
 		spoil(t, nodes[0], year)
 		nodes[0] = startAgain(t, nodes[0], nodes...)
+		for range 100 { // the client may notice before the other members do
+			client.health.CompareClocks()
+			require.NoError(t, core.Sleep(t.Context(), 20*time.Millisecond))
+		}
 		require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
 		requireRingTime(t, append(nodes, client), year)
 	})

@@ -83,7 +83,8 @@ func (b *Bootstrapper) witnesses(conf *ring.Configuration, readings []core.Readi
 	// that could not work otherwise, and no such version is running.
 	limit := b.core.Clock.Now().Add(b.core.MaxClockDrift)
 	stranded := slices.ContainsFunc(readings, func(r core.Reading) bool { return r.Ring.After(limit) })
-	if stranded && b.allKeepRingTime(conf) {
+	// A client waits for the other members, or its next comparison could find it ahead of them.
+	if stranded && b.core.Role == mesh.RoleMember && b.allKeepRingTime(conf) {
 		return 1
 	}
 	return (len(conf.All()) + 1) / 2
