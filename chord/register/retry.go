@@ -143,7 +143,7 @@ func (s *Shard) observePrepare(from ring.Node, key string) {
 
 // awaitsRival delays a queue's retry while another node's round is in progress, and reports whether it did. Owners
 // that began at the same time must each finish a round to resolve their indeterminate changes. They take
-// turns in this way, instead of preempted each other.
+// turns in this way, instead of preempting each other.
 func (s *Shard) awaitsRival(q *queue) bool {
 	if !q.mustPrepare || q.yieldUntil <= s.now.Mono || q.yields >= maxYields {
 		return false
