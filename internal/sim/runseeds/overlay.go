@@ -21,7 +21,9 @@ var edits = []edit{
 	{"runtime/rand.go", "globalRand.state.Init(*seed)", "globalRand.state.Init([32]byte{1})"},
 	{"runtime/rand.go", "func rand() uint64 {", "func rand() uint64 { if Simulated() { return simRand() }"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "randn(uint32(norder + 1))"},
-	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(simRand())"},
+	// A timer draws its rank when it is set, because a select starts its timers in the order of their addresses.
+	{"runtime/time.go", "t.rand = cheaprand()", ""},
+	{"runtime/time.go", "pending := t.when > 0\n\tt.when = when", "pending := t.when > 0; t.when = when; if t.isFake { t.rand = uint32(simRand()) }"},
 	// Real time decides nothing: there are no time slices, the runtime's own goroutines do not reorder those
 	// of the bubble, and mutexes starve by the virtual clock.
 	{"runtime/proc.go", "if pp.schedtick%61 == 0", "if !simOn && pp.schedtick%61 == 0"},
