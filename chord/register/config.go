@@ -49,8 +49,8 @@ type Config struct {
 	// Backoff is the mean delay before the first retry. It doubles with each retry, up to 32 times this
 	// value. Default 8 ms.
 	Backoff time.Duration
-	// Hedge is how long a read waits for the first owners that it asked before it asks all of them. Default
-	// 40 ms.
+	// Hedge is how long a read waits for the first owners that it asked before it asks all of them. A read waits
+	// longer while all replies are late. Default 40 ms.
 	Hedge time.Duration
 	// ForwardMin and ForwardMax bound the timeout for a forwarded operation. Within these bounds, the
 	// timeout is four times the usual response time. Default 100 ms and 2 s.

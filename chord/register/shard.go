@@ -71,6 +71,7 @@ type Shard struct {
 	distances      Distances          // see SetDistances
 	roundLatency   time.Duration      // usual duration of a round
 	forwardLatency time.Duration      // usual response time of a forwarded operation
+	backlog        backlog            // see backlogTime
 	phaseLatency   time.Duration      // usual duration of a round's last phase; see roundTime
 	pings          pings              // see SetRoundTrips
 	takersForgot   Ballot             // see guessForgot
