@@ -19,15 +19,13 @@ type comparison struct {
 	base, next  *ring
 	table       measure.Table
 	regressions []string
-	// queued holds the workloads and protocols whose crowd the base has made take turns.
-	queued map[[2]string]bool
 }
 
 func (c *comparison) run(ctx context.Context, baseBinary, nextBinary string) error {
 	c.table.Add("workload", "protocol", "round trip", "calls/s", "CPU ms", "messages", "KiB", "round trips", "refused")
 	return withRing(ctx, baseBinary, c.configuration, func(base *ring) error {
 		return withRing(ctx, nextBinary, c.configuration, func(next *ring) error {
-			c.base, c.next, c.queued = base, next, map[[2]string]bool{}
+			c.base, c.next = base, next
 			for _, t := range c.trials {
 				if err := c.judge(ctx, t); err != nil {
 					return fmt.Errorf("%s: %w", c.describe(t), err)
@@ -49,12 +47,6 @@ func (c *comparison) judge(ctx context.Context, t trial) error {
 		return err
 	}
 	c.addRow(t, base, next)
-	traffic := [2]string{t.workload.name, t.protocol}
-	t.queuesAtDistance = c.queued[traffic] // The plan has the trials with a delay first.
-	if t.baseQueued(base, next) {
-		c.queued[traffic] = true
-		c.progress.Printf("%s: the base makes this crowd queue, so the traffic is not compared", c.describe(t))
-	}
 	for name, o := range base.calls {
 		if o.refused > 0 { // Little is compared then, so say why.
 			c.progress.Printf("%s: the base refused %d of %q: %v", c.describe(t), o.refused, name, o.firstErr)

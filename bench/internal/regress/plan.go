@@ -15,8 +15,6 @@ type trial struct {
 	roundTrip time.Duration
 	// rounds is how often each client runs its script.
 	rounds int
-	// queuesAtDistance is set if baseQueued held for the same workload and protocol with the delay.
-	queuesAtDistance bool
 }
 
 func (t trial) distance() string {
@@ -38,7 +36,7 @@ func plan(workloads []workload, configuration string, short bool) (trials []tria
 				usable = w.shortProtocols(usable, roundTrip, turn)
 			}
 			for _, protocol := range usable {
-				trials = append(trials, trial{workload: w, protocol: protocol, roundTrip: roundTrip, rounds: w.rounds(roundTrip, short)})
+				trials = append(trials, trial{w, protocol, roundTrip, w.rounds(roundTrip, short)})
 			}
 		}
 	}

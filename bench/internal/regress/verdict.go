@@ -67,11 +67,8 @@ func (t trial) compare(base, next *result) (found []finding) {
 // baseQueued reports whether the base made a crowd take turns that the new version serves at once. The same calls
 // then cost the base less, because a member that is idle sends fewer hedged and repeated requests.
 func (t trial) baseQueued(base, next *result) bool {
-	if t.workload.kind != crowded {
+	if t.workload.kind != crowded || t.roundTrip == 0 {
 		return false
-	}
-	if t.roundTrip == 0 {
-		return t.queuesAtDistance // The CPU limits both versions here, so their latencies hide the turns.
 	}
 	was, _ := base.totals()
 	is, _ := next.totals()

@@ -58,8 +58,6 @@ func TestCompare(t *testing.T) {
 		"waiting replaces refusal": {distant(alone), run{1, 50, 200, 9000}, run{9, 0, 400, 1e6}, nil},
 		"a crowd stops queuing":    {distant(crowded), run{30, 0, 200, 9000}, run{8, 0, 400, 1e6}, nil},
 		"a faster, costlier crowd": {distant(crowded), run{9, 0, 0, 9000}, run{6, 0, 0, 1e6}, larger},
-		"a crowd on loopback":      {trial{workload: workload{kind: crowded}}, run{bytes: 9000}, run{bytes: 1e6}, larger},
-		"the same, if it queued":   {trial{workload: workload{kind: crowded}, queuesAtDistance: true}, run{bytes: 9000}, run{bytes: 1e6}, nil},
 		"more messages":            {trial{}, run{messages: 400}, run{messages: 600}, []string{"messages per call"}},
 		"slightly more messages":   {trial{}, run{messages: 400}, run{messages: 480}, nil},
 		"background traffic":       {trial{}, run{messages: 2, bytes: 90}, run{messages: 30, bytes: 30000}, nil},
