@@ -50,7 +50,7 @@ type Config struct {
 	// value. Default 8 ms.
 	Backoff time.Duration
 	// Hedge is how long a read waits for the first owners that it asked before it asks all of them. A read waits
-	// longer while all replies are late. Default 40 ms.
+	// longer while that has recently been no quicker. Default 40 ms.
 	Hedge time.Duration
 	// ForwardMin and ForwardMax bound the timeout for a forwarded operation. Within these bounds, the
 	// timeout is four times the usual response time. Default 100 ms and 2 s.

@@ -20,7 +20,8 @@ type read struct {
 	stale    bool
 	fetch    bool // see Fetch
 	askedAll bool // all owners have been asked
-	began    time.Duration
+	// began is when the first owners were asked, and repeated when all were.
+	began, repeated time.Duration
 	// awaited is the set of owners that were asked first, and have yet to reply.
 	awaited uint16
 	// replied is the set of owners that have replied. accepted holds the ballot of each, and cells its cell
@@ -90,58 +91,21 @@ func (s *Shard) sendReads(r *read) {
 			ask(int(i))
 		}
 	}
+	r.began, r.awaited = s.now.Mono, asked
 	if !enough() {
 		s.readAll(r)
 		return
 	}
-	r.began, r.awaited = s.now.Mono, asked
 	s.hedgeRead(r)
 }
 
 // hedgeRead asks all owners once the first ones are late. The backlog may grow while it waits.
 func (s *Shard) hedgeRead(r *read) {
-	if due := r.began + s.hedge() + s.backlogTime(); s.now.Mono < due {
+	if due := r.began + s.hedge() + s.backlogTime(r); s.now.Mono < due {
 		s.timers.set(&r.hedge, due, func() { s.hedgeRead(r) })
 		return
 	}
 	s.readAll(r)
-}
-
-// backlogTime returns how much longer a read waits because replies have recently been queuing. When the members are
-// short of CPU time, all replies are late, and asking again would only add to the load.
-func (s *Shard) backlogTime() time.Duration {
-	return min(4*s.backlog.delayAt(s.now.Mono), s.cfg.Attempt)
-}
-
-// backlog estimates how much longer than a round trip reads take.
-type backlog struct {
-	delay    time.Duration
-	measured time.Duration
-}
-
-// backlogMemory is how long the estimate lasts without a new measurement.
-const backlogMemory = time.Second
-
-func (b *backlog) delayAt(now time.Duration) time.Duration {
-	if now-b.measured > backlogMemory {
-		return 0
-	}
-	return b.delay
-}
-
-func (b *backlog) observe(now, delay time.Duration) {
-	usual := b.delayAt(now)
-	b.delay, b.measured = usual+(delay-usual)/8, now
-}
-
-// observeReadDelay notes that owner i has replied to a read. Only reads that all of their first owners answer count
-// for the estimate, so a silent owner does not make later reads wait longer.
-func (s *Shard) observeReadDelay(r *read, i int) {
-	if r.awaited == 1<<i {
-		delay := min(max(s.now.Mono-r.began-s.pings.majority, 0), s.cfg.Attempt)
-		s.backlog.observe(s.now.Mono, delay)
-	}
-	r.awaited &^= 1 << i
 }
 
 // readAll asks all owners for their complete cells.
@@ -149,12 +113,12 @@ func (s *Shard) readAll(r *read) {
 	if r.askedAll {
 		return
 	}
-	r.askedAll = true
+	r.askedAll, r.repeated = true, s.now.Mono
 	r.replied = 0
 	for _, o := range r.group.Owners() {
 		s.send(o, Message{Kind: MsgRead, Key: r.key, Round: r.number})
 	}
-	wait := 2*s.cfg.Hedge + s.pings.farthest + 2*s.syncTime + s.backlogTime()
+	wait := 2*s.cfg.Hedge + s.pings.farthest + 2*s.syncTime + s.backlogTime(r)
 	s.timers.set(&r.hedge, s.now.Mono+wait, func() { s.onReadTimeout(r) })
 }
 
@@ -202,7 +166,7 @@ func (s *Shard) onCell(from ring.Node, m *Message) {
 	if i < 0 {
 		return
 	}
-	s.observeReadDelay(r, i)
+	r.awaited &^= 1 << i
 	r.replied |= 1 << i
 	r.accepted[i] = m.Cell.Accepted
 	if !m.Digest {
@@ -260,6 +224,7 @@ func (r *read) newest() *Cell {
 }
 
 func (s *Shard) answerRead(r *read, c *Cell) {
+	s.observeBacklog(r)
 	s.removeRead(r)
 	if i := r.group.Index(s.cfg.Self); i >= 0 && s.cfg.Cells != nil && !r.stale && r.replied>>i&1 == 1 && r.accepted[i].Less(c.Accepted) {
 		s.readRepair(r.key, c)

@@ -1,0 +1,48 @@
+package register
+
+import "time"
+
+// A read asks all owners if the first ones are late. When the members are short of CPU time, all replies are late,
+// and asking again only adds to the load. This file tells the two cases apart by how such reads end.
+
+// backlog estimates how much longer than a round trip even the quickest quorum takes to answer a read.
+type backlog struct {
+	delay    time.Duration
+	measured time.Duration
+}
+
+// backlogMemory is how long the estimate lasts without a new measurement.
+const backlogMemory = 2 * time.Second
+
+// delayAt returns the estimate, or 0 if it is too old.
+func (b backlog) delayAt(now time.Duration) time.Duration {
+	if now-b.measured > backlogMemory {
+		return 0
+	}
+	return b.delay
+}
+
+// observeBacklog updates the estimate from a read that has its answer. Only a read that has asked all owners for
+// lack of replies counts. The others cannot tell a backlog from one slow owner.
+func (s *Shard) observeBacklog(r *read) {
+	if !r.askedAll || r.repeated-r.began < s.hedge() {
+		return
+	}
+	asked := r.began
+	if r.awaited != 0 { // another owner was quicker
+		asked = r.repeated
+	}
+	delay := min(max(s.now.Mono-asked-s.pings.majority, 0), s.cfg.Attempt)
+	usual := s.backlog.delayAt(s.now.Mono)
+	s.backlog = backlog{delay: usual + (delay-usual)/8, measured: s.now.Mono}
+}
+
+// backlogTime returns how much longer a read waits because of the backlog. It leaves most of the caller's time for
+// the next step.
+func (s *Shard) backlogTime(r *read) time.Duration {
+	wait := min(4*s.backlog.delayAt(s.now.Mono), s.cfg.Attempt)
+	if r.expiry.index != 0 {
+		wait = min(wait, (r.expiry.at-r.began)/4)
+	}
+	return wait
+}
