@@ -15,7 +15,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/sim/shrink"
 )
 
 const (
@@ -35,7 +34,7 @@ func (m *machine) serves() error {
 	if !m.up() {
 		return fmt.Errorf("%s is not running", m)
 	}
-	n, ctx := m.proc.node, within(callBound+m.pagingTime())
+	n, ctx := m.proc.node, within(callBound)
 	err := setBoth(ctx, n, "serves/"+m.name, nil)
 	if err == nil {
 		_, err = n.List(ctx, backend.ListQuery{})
@@ -44,16 +43,6 @@ func (m *machine) serves() error {
 		return fmt.Errorf("%s does not serve: %w", m, err)
 	}
 	return nil
-}
-
-// pagingTime returns how much a slow link adds to a listing of all keys if the seed has shrunk the pages to 16 keys.
-// With the pages that ship, the listing needs only one.
-func (m *machine) pagingTime() time.Duration {
-	const roundTrips = 30
-	if !slices.Contains(shrink.Shrunk, "listing.maxPage=16") {
-		return 0
-	}
-	return roundTrips * 2 * m.lag
 }
 
 // judgeRecovery requires that the ring becomes whole again by itself.
