@@ -24,8 +24,10 @@ func (t trial) distance() string {
 	return t.roundTrip.String()
 }
 
-// plan returns the trials for one configuration.
-func plan(workloads []workload, configuration string, short bool) (trials []trial) {
+// plan returns the trials for one configuration. The bulk trials of both distances come last, because members can
+// go on copying their values for a while, which would count as the traffic of other calls.
+func plan(workloads []workload, configuration string, short bool) []trial {
+	var trials, transfers []trial
 	for d, roundTrip := range []time.Duration{distantRoundTrip, 0} {
 		for i, w := range workloads {
 			usable := slices.DeleteFunc(slices.Clone(protocols), func(protocol string) bool {
@@ -36,11 +38,16 @@ func plan(workloads []workload, configuration string, short bool) (trials []tria
 				usable = w.shortProtocols(usable, roundTrip, turn)
 			}
 			for _, protocol := range usable {
-				trials = append(trials, trial{w, protocol, roundTrip, w.rounds(roundTrip, short)})
+				t := trial{w, protocol, roundTrip, w.rounds(roundTrip, short)}
+				if w.kind == bulk {
+					transfers = append(transfers, t)
+				} else {
+					trials = append(trials, t)
+				}
 			}
 		}
 	}
-	return trials
+	return append(trials, transfers...)
 }
 
 // shortProtocols returns the protocols over which the short form runs a workload. Crowds keep only the distance

@@ -25,3 +25,11 @@ func TestShortFormRunsEveryScriptOverEveryProtocol(t *testing.T) {
 		}
 	}
 }
+
+func TestNoSmallCallsFollowABulkTrial(t *testing.T) {
+	trials := plan(allWorkloads(), recommended, false)
+	first := slices.IndexFunc(trials, func(trial trial) bool { return trial.workload.kind == bulk })
+	for _, trial := range trials[first:] {
+		require.Equal(t, bulk, trial.workload.kind, trial.workload.name)
+	}
+}
