@@ -47,6 +47,9 @@ func (c *comparison) judge(ctx context.Context, t trial) error {
 		return err
 	}
 	c.addRow(t, base, next)
+	if t.baseQueued(base, next) {
+		c.progress.Printf("%s: the base makes this crowd queue, so the traffic is not compared", c.describe(t))
+	}
 	for name, o := range base.calls {
 		if o.refused > 0 { // Little is compared then, so say why.
 			c.progress.Printf("%s: the base refused %d of %q: %v", c.describe(t), o.refused, name, o.firstErr)
