@@ -28,11 +28,11 @@ func (s *Shard) observeBacklog(r *read) {
 	if !r.askedAll || r.repeated-r.began < s.hedge() {
 		return
 	}
-	asked := r.began
-	if r.awaited != 0 { // another owner was quicker
-		asked = r.repeated
+	asked, trip := r.began, s.pings.majority
+	if r.awaited != 0 { // another owner was quicker, and may be any distance away
+		asked, trip = r.repeated, s.pings.farthest
 	}
-	delay := min(max(s.now.Mono-asked-s.pings.majority, 0), s.cfg.Attempt)
+	delay := min(max(s.now.Mono-asked-trip, 0), s.cfg.Attempt)
 	usual := s.backlog.delayAt(s.now.Mono)
 	s.backlog = backlog{delay: usual + (delay-usual)/8, measured: s.now.Mono}
 }

@@ -61,3 +61,21 @@ func TestReadWaitsLongerOnlyIfAllOwnersAreLate(t *testing.T) {
 		require.LessOrEqual(t, waited, tc.most, name)
 	}
 }
+
+// While the near owner is silent, each read takes a round trip to the far one. That is distance, not a backlog.
+func TestFarOwnerIsNoBacklog(t *testing.T) {
+	const far = 150 * time.Millisecond
+	conf := ringOf(3, 3)
+	self, nearest, other := conf.Nodes()[0], conf.Nodes()[1], conf.Nodes()[2]
+	a := newHarnessIn(conf, self)
+	a.SetDistances(Distances{nearest: 0})
+	a.SetRoundTrips(time.Millisecond, far)
+	first := a.asksAgainAfter(0)
+	for range 20 {
+		a.sent = slices.DeleteFunc(a.sent, func(env Envelope) bool { return env.To != other })
+		a.after(far)
+		a.answer()
+		require.Empty(t, a.reads)
+		require.Equal(t, first, a.asksAgainAfter(0))
+	}
+}
