@@ -73,6 +73,7 @@ func pinProgress() goldenCall {
 		pinExtended[[]byte](f, "request", nil)
 		withoutDamage := func(r *membership.ProgressReply) {
 			r.ChecksDamage, r.UnreadableCount, r.Unreadable, r.UnknownDamage = false, 0, "", false
+			r.NoRoom = false
 		}
 		reply := wiretest.Reflective[membership.ProgressReply](mesh.Marshal, mesh.Unmarshal)
 		reply.Adjust = func(r *membership.ProgressReply) {
@@ -83,7 +84,10 @@ func pinProgress() goldenCall {
 		extended := wiretest.Fill[membership.ProgressReply]()
 		withoutDamage(&extended)
 		reply.Value(f, "reply extended", extended)
-		reply.Value(f, "reply with damage", wiretest.Fill[membership.ProgressReply]())
+		damaged := wiretest.Fill[membership.ProgressReply]()
+		damaged.NoRoom = false
+		reply.Value(f, "reply with damage", damaged)
+		reply.Value(f, "reply without room", membership.ProgressReply{Epoch: 1, NoRoom: true})
 	}
 	return call
 }

@@ -18,7 +18,7 @@ import (
 const hiddenBatchBytes = 512 << 10
 
 // RewriteHidden writes the cells in the holes of d again that are intact and current, but unreadable. Repair would
-// drop them.
+// drop them. It also writes to a full disk, unless the space is critical.
 func (s *Store) RewriteHidden(d Damage) error {
 	if err := s.rewriteHidden(&d); err != nil {
 		return fmt.Errorf("store: rewrite the cells that damage hides: %w", err)
@@ -102,7 +102,7 @@ func (h *hiddenCells) write() error {
 	if len(found) == 0 {
 		return nil
 	}
-	if s.Space().Full() {
+	if s.MeasureSpace().critical() {
 		return ErrNoSpace
 	}
 	b := s.db.NewBatch()

@@ -31,7 +31,7 @@ func (s Space) Full() bool { return s.Free < s.minFree() }
 func (s Space) low() bool { return s.Free < s.minFree()*3/2 }
 
 // critical reports whether writes must wait for compactions.
-func (s Space) critical() bool { return s.Free < s.minFree()/2 }
+func (s Space) critical() bool { return diskspace.Critical(s.Free, s.Total) }
 
 // smallDisk is the size below which memtables, tables and levels shrink with the disk, so
 // that a flush or a compaction fits into the reserve. They shrink to a 16th at most.

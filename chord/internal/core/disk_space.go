@@ -5,6 +5,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
 // A member protects its disk in two stages, so that its store does not fail and deletes keep working:
@@ -84,6 +85,15 @@ func (c *Core) NoticeFullDisk() {
 func (c *Core) DiskFull() bool {
 	c.NoticeFullDisk()
 	return c.measuredFull()
+}
+
+// DiskCritical reports whether the disk is too full even for a forced removal.
+func (c *Core) DiskCritical() bool {
+	if !c.DiskFull() {
+		return false
+	}
+	r, err := c.measureDisk()
+	return err == nil && diskspace.Critical(r.Free, r.Total)
 }
 
 // measuredFull reports whether the last measurement found the disk full.

@@ -290,7 +290,7 @@ func (s *keyCopier) Each(n int, do func(i int)) {
 // throttle pauses after a unit of work so that requests get their share of the machine. It also blocks
 // while the disk is full.
 func (s *keyCopier) throttle() error {
-	for s.reconfigurer.core.DiskFull() {
+	for s.lacksRoom() {
 		s.Blocked(errDiskFull)
 		if err := core.Sleep(s.ctx, core.DiskInterval); err != nil {
 			return err
@@ -299,6 +299,15 @@ func (s *keyCopier) throttle() error {
 	s.pacerMu.Lock()
 	defer s.pacerMu.Unlock()
 	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), s.idle.Load() && s.reconfigurer.core.Activity.Idle(), s.roundTrip())
+}
+
+// lacksRoom reports whether the copy must wait for disk space. A forced removal goes on at a full member, because
+// nobody can delete keys until it has finished.
+func (s *keyCopier) lacksRoom() bool {
+	if s.st.Placement.Configuration().Forced {
+		return s.reconfigurer.core.DiskCritical()
+	}
+	return s.reconfigurer.core.DiskFull()
 }
 
 func (s *keyCopier) Sleep(d time.Duration) error { return core.Sleep(s.ctx, d) }

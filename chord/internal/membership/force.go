@@ -27,7 +27,7 @@ func (r *Reconfigurer) forceRemove(ctx context.Context, st *core.RingState, drop
 		names := strings.Join(survey.Lost, ", ")
 		return nil, backend.Errorf(backend.NotReady, "", "%s missed ring changes that this member does not have either. Send the request to a survivor that has been in the ring longer (on its machine, with -data-dir); if there is none, stop %s, keep the data directory, and remove it too. Nothing was changed", names, names)
 	}
-	if err := f.reportDamage(report, drop); err != nil {
+	if err := f.checkSurvivors(report, drop); err != nil {
 		return nil, err
 	}
 	report.Missing = survey.Silent
@@ -54,16 +54,22 @@ type forceEnv struct {
 	replies      map[ring.ID]*ProgressReply
 }
 
-// reportDamage adds the survivors' unreadable keys to report. It fails if a survivor cannot name them, because that
-// member may be unable to enter the forced configuration.
-func (f *forceEnv) reportDamage(report *backend.RemoveReport, drop []ring.ID) error {
+// checkSurvivors adds the survivors' unreadable keys to report. It fails if a survivor cannot name them or has no room
+// for a copy, because that member may be unable to finish the removal.
+func (f *forceEnv) checkSurvivors(report *backend.RemoveReport, drop []ring.ID) error {
 	for _, m := range f.Current().Force(drop).New.Members {
 		switch reply := f.replies[m.ID]; {
 		case reply == nil:
+		case !reply.ChecksDamage && f.reconfigurer.core.Peers.Full(m.ID.Node()):
+			return backend.Errorf(backend.NotReady, "", "%q has a full disk, and runs a version that cannot finish a forced removal "+
+				"with it. Upgrade that member or enlarge its disk first. Nothing was changed", m.Name)
 		case !reply.ChecksDamage:
 			if err := f.requireIntact(m); err != nil {
 				return err
 			}
+		case reply.NoRoom:
+			return backend.Errorf(backend.NotReady, "", "%q has too little free disk space to copy keys. Enlarge its disk, "+
+				"or remove other programs' files from it, and try again. Nothing was changed", m.Name)
 		case reply.UnknownDamage:
 			return backend.Errorf(backend.NotReady, "", "%q has damaged data, and cannot tell which keys are affected. Stop it, "+
 				"keep its data directory, and remove it too; or use chord-plugin salvage. Nothing was changed", m.Name)

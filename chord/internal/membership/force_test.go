@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,7 +29,7 @@ func attachOlder(base *ringtest.Node, damaged *atomic.Bool) *node {
 	return &node{Node: base}
 }
 
-func TestForcedRemovalRefusesAnOlderSurvivorWithDamage(t *testing.T) {
+func TestForcedRemovalRefusesAnOlderSurvivorThatCannotFinish(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		var damaged atomic.Bool
@@ -53,6 +54,12 @@ func TestForcedRemovalRefusesAnOlderSurvivorWithDamage(t *testing.T) {
 			require.ErrorContains(t, err, `"m1" has damaged data`)
 			require.ErrorContains(t, err, "Upgrade that member first. Nothing was changed")
 		}
+
+		damaged.Store(false)
+		require.NoError(t, nodes[1].Core.Gossip.SetFull(true))
+		require.NoError(t, core.Sleep(t.Context(), 5*time.Second))
+		_, err = remove(true)
+		require.ErrorContains(t, err, `"m1" has a full disk`)
 		require.EqualValues(t, 1, n.Core.State().Placement.Configuration().Epoch)
 	})
 }

@@ -42,6 +42,8 @@ type ProgressReply struct {
 	UnreadableCount int    `codec:",omitempty"`
 	Unreadable      string `codec:",omitempty"`
 	UnknownDamage   bool   `codec:",omitempty"`
+	// NoRoom is set if the request was withFences, and the member's disk is too full for a forced removal.
+	NoRoom bool `codec:",omitempty"`
 	// Zone is the zone in the member's settings, once the member counts toward quorums.
 	Zone string `codec:",omitempty"`
 	// Unconfirmed is the change that waits for the operator at the member: a backend.ZoneChange, as JSON.
@@ -90,6 +92,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 		reply.Fences = r.fencing.EncodeTable()
 		reply.UnreadableCount, reply.Unreadable, err = r.repair.Unreadable(r.core.Context())
 		reply.ChecksDamage, reply.UnknownDamage = true, err != nil
+		reply.NoRoom = r.core.DiskCritical()
 	}
 	return reply, nil
 }

@@ -1,0 +1,115 @@
+package chord
+
+import (
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
+)
+
+// loseThreeOfFive returns the survivors. The second of them lacks the key "late".
+func loseThreeOfFive(t *testing.T) (survivors []*Node, disks []*quotafs.FS, removal backend.RemoveRequest) {
+	nodes, disks := openOnSmallDisks(t, 5)
+	leaveFree(nodes[1], disks[1], 3)
+	require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
+	_, err := nodes[0].Put(within(t, testTimeout), "late", []byte("value"), backend.PutOptions{})
+	require.NoError(t, err)
+	require.NoError(t, core.Sleep(t.Context(), time.Second))
+
+	removal = backend.RemoveRequest{Force: true, Confirm: true}
+	for _, n := range nodes[2:] {
+		require.NoError(t, n.Close())
+		removal.Names = append(removal.Names, n.cfg.Name)
+	}
+	require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+	return nodes[:2], disks[:2], removal
+}
+
+// leaveFree fills a disk up to some quarters of the free space below which it counts as full.
+func leaveFree(n *Node, disk *quotafs.FS, quarters int64) {
+	disk.SetFree(int64(diskspace.MinFree(smallDiskBytes)) * quarters / 4)
+	n.core.UpdateDiskSpace()
+}
+
+// Nobody can delete keys to make room before the removal has ended.
+func TestForcedRemovalFinishesOnFullDisks(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		survivors, disks, removal := loseThreeOfFive(t)
+		leaveFree(survivors[0], disks[0], 3)
+		_, err := survivors[0].Remove(within(t, testTimeout), removal)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, survivors[0]).Halted }, "the removal ends")
+
+		require.True(t, survivors[1].core.DiskFull())
+		_, copied, err := survivors[1].core.Store.Load("late")
+		require.NoError(t, err)
+		require.True(t, copied)
+		require.NoError(t, survivors[1].Delete(within(t, testTimeout), "late", backend.DeleteOptions{}))
+	})
+}
+
+func TestForcedRemovalRefusesASurvivorWithoutRoom(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		survivors, disks, removal := loseThreeOfFive(t)
+		epoch := status(t, survivors[0]).Epoch
+		leaveFree(survivors[1], disks[1], 1)
+		for _, removal.Confirm = range []bool{false, true} {
+			_, err := survivors[0].Remove(within(t, testTimeout), removal)
+			require.ErrorContains(t, err, `"m1" has too little free disk space`)
+			require.ErrorContains(t, err, "Nothing was changed")
+		}
+		require.Equal(t, epoch, status(t, survivors[0]).Epoch)
+
+		leaveFree(survivors[1], disks[1], 3)
+		_, err := survivors[0].Remove(within(t, testTimeout), removal)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, survivors[0]).Halted }, "the removal ends")
+	})
+}
+
+// fullFS reports a disk that is full, but has more than half of the limit free.
+type fullFS struct{ vfs.FS }
+
+func (fullFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	const total = 100 << 30
+	free := diskspace.MinFree(total) * 3 / 4
+	return vfs.DiskUsage{AvailBytes: free, TotalBytes: total, UsedBytes: total - free}, nil
+}
+
+// The damaged table has only keys 3 and 9, and hides the intact keys between them.
+func TestForcedRemovalKeepsHiddenKeysOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		values.rewrite(t, nodes[0], 0, 5000)
+		verifyDisks(t, nodes[0])
+		values.rewrite(t, nodes[0], 3, 600)
+		values.rewrite(t, nodes[0], 9, 600)
+		for _, n := range nodes {
+			require.NoError(t, n.Close())
+		}
+		values.wipeTable(t, nodes[0], 9)
+		nodes[0].cfg.env.FS = fullFS{vfs.Default}
+		survivor := startAgain(t, nodes[0])
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		require.True(t, survivor.core.DiskFull())
+
+		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		_, err := survivor.Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
+		require.Equal(t, `"3", "9"`, status(t, survivor).DroppedKeys)
+		for key := 4; key < 9; key++ {
+			values.requireKey(t, survivor, key, false)
+		}
+	})
+}
