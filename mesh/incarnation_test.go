@@ -23,10 +23,15 @@ func TestSupersededProcess(t *testing.T) {
 	}
 	mb := newMesh(t, b)
 	start := func(number uint64, returning bool) (*Mesh, chan *RefusedError) {
-		refusals := make(chan *RefusedError, 8)
+		refusals := make(chan *RefusedError, 1)
 		cfg := testConfig("c")
 		cfg.Start, cfg.Returning = number, returning
-		cfg.OnOutlived = func(r *RefusedError) { refusals <- r }
+		cfg.OnOutlived = func(r *RefusedError) {
+			select {
+			case refusals <- r:
+			default: // Each dial in either direction repeats the refusal, and must not block.
+			}
+		}
 		m := newMesh(t, cfg)
 		m.HandlePeers([]Peer{mb.self()})
 		return m, refusals
