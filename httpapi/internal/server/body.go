@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -47,6 +48,8 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64, key string) (
 	case backend.CodeOf(err) == backend.NotReady:
 		skipBody(w, r)
 		return nil, 0, err
+	case errors.Is(err, os.ErrDeadlineExceeded): // The request may be valid, and the caller may repeat it.
+		return nil, 0, backend.Errorf(backend.NotReady, key, "the request's body did not arrive in time, and nothing was changed; try again")
 	case err != nil && key != "":
 		return nil, 0, backend.Errorf(backend.Invalid, key, "could not read the whole value: %w", err)
 	case err != nil:

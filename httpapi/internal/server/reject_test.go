@@ -328,7 +328,7 @@ func (failingReader) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 // A stalled body holds its slot for no longer than RequestTimeout, whatever timeout the request specifies.
 func TestBodyThatStalls(t *testing.T) {
 	n := serve(t, func(cfg *Config) { cfg.RequestTimeout = 20 * time.Millisecond })
-	for line, status := range map[string]int{"PUT /v1/kv/k": 400, "GET /v1/health": 200, "PATCH /v1/kv/k": 405} {
+	for line, status := range map[string]int{"PUT /v1/kv/k": 503, "GET /v1/health": 200, "PATCH /v1/kv/k": 405} {
 		conn, err := net.Dial("tcp", n.Listener.Addr().String())
 		require.NoError(t, err)
 		require.NoError(t, conn.SetDeadline(time.Now().Add(10*time.Second)))
