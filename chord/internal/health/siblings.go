@@ -67,10 +67,11 @@ func (mon *Monitor) indirectMembers(conf *ring.Configuration, live liveness, nod
 		}
 		condition, unlinked := live.conditions[g.ID], dialing[g.ID.Node()]
 		silent := condition == core.Down || condition == core.Unreachable
+		running := g.State == gossip.Alive || g.State == gossip.Suspect // A broken link makes a peer suspect.
 		switch {
 		case condition == core.Relayed, condition == core.Healthy && unlinked:
 			indirect[g.ID] = true
-		case starting && silent && g.State == gossip.Alive:
+		case starting && silent && running:
 			indirect[g.ID], waiting = true, true
 		}
 	}
