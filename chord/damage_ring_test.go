@@ -145,18 +145,24 @@ func TestSoleSurvivorDropsItsDamage(t *testing.T) {
 	})
 }
 
+// closedRingWithLayeredTables returns three stopped members. Their newest table has only keys 3 and 9.
+func closedRingWithLayeredTables(t *testing.T) ([]*Node, *blockValues) {
+	nodes, values := openWithTables(t, 3)
+	values.rewrite(t, nodes[0], 0, 5000)
+	verifyDisks(t, nodes[0])
+	values.rewrite(t, nodes[0], 3, 600)
+	values.rewrite(t, nodes[0], 9, 600)
+	for _, n := range nodes {
+		require.NoError(t, n.Close())
+	}
+	return nodes, values
+}
+
 // The repair of the first table must not take away what the second needs to keep its hidden cells, and to name the rest.
 func TestForcedRemovalBesideTwoDamagedTables(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, values := openWithTables(t, 3)
-		values.rewrite(t, nodes[0], 0, 5000)
-		verifyDisks(t, nodes[0])
-		values.rewrite(t, nodes[0], 3, 600)
-		values.rewrite(t, nodes[0], 9, 600)
-		for _, n := range nodes {
-			require.NoError(t, n.Close())
-		}
+		nodes, values := closedRingWithLayeredTables(t)
 		values.flip(t, nodes[0], 0)
 		values.flip(t, nodes[0], 9)
 		survivor := startAgain(t, nodes[0])

@@ -89,14 +89,7 @@ func (fullFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 func TestForcedRemovalKeepsHiddenKeysOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, values := openWithTables(t, 3)
-		values.rewrite(t, nodes[0], 0, 5000)
-		verifyDisks(t, nodes[0])
-		values.rewrite(t, nodes[0], 3, 600)
-		values.rewrite(t, nodes[0], 9, 600)
-		for _, n := range nodes {
-			require.NoError(t, n.Close())
-		}
+		nodes, values := closedRingWithLayeredTables(t)
 		values.wipeTable(t, nodes[0], 9)
 		nodes[0].cfg.env.FS = fullFS{vfs.Default}
 		survivor := startAgain(t, nodes[0])
