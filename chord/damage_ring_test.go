@@ -254,6 +254,41 @@ func TestForcedRemovalLeavesACLsEnabledIfSurvivorsDisagree(t *testing.T) {
 	})
 }
 
+// The survivor reads the record "state" only from its cache, which the repair of another table empties.
+func TestForcedRemovalLeavesACLsEnabledIfOnlyCached(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTables(t, 3)
+		values.rewrite(t, nodes[0], 0, 5000)
+		verifyDisks(t, nodes[0]) // causes a compaction now, so that the next two tables stay apart
+		var records blockValues
+		for i, name := range []string{"earlier", "state"} {
+			records[i] = make([]byte, 200) // small enough for the cache
+			rand.Read(records[i])
+			set := []backend.TxnOp{{Verb: backend.VerbSet, Key: name, Value: records[i]}}
+			require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), set))
+			require.NoError(t, core.Sleep(t.Context(), time.Second))
+			nodes[0].core.Store.Scrub() // writes a table, and leaves it out of the block cache
+			require.NoError(t, core.Sleep(t.Context(), time.Second))
+		}
+		for _, n := range nodes[1:] {
+			require.NoError(t, n.Close())
+		}
+		survivor := nodes[0]
+		records.flip(t, survivor, 0)
+		records.flip(t, survivor, 1)
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		req := backend.RemoveRequest{Names: []string{nodes[1].cfg.Name, nodes[2].cfg.Name}, Force: true, Confirm: true}
+		_, err := survivor.Remove(within(t, testTimeout), req)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, survivor).Halted }, "the removal ends")
+
+		e, err := survivor.Record(within(t, testTimeout), "state", false)
+		require.NoError(t, err)
+		require.NotNil(t, e)
+	})
+}
+
 // The record "state" is in the damaged block, but the heads show that it is a tombstone.
 func TestForcedRemovalLeavesACLsDisabled(t *testing.T) {
 	t.Parallel()

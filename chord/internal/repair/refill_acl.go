@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -13,12 +14,13 @@ import (
 const aclStateKey = core.AccessPrefix + "state"
 
 // keepACLsEnabled replaces an unreadable aclStateKey, because dropping it would give every caller all rights. The
-// replacement has the lowest ballots, so any other survivor's intact copy overrides it.
-func (r *Repairer) keepACLsEnabled(ctx context.Context) error {
+// replacement has the lowest ballots, so any other survivor's intact copy overrides it. It reports whether
+// this member has the record.
+func (r *Repairer) keepACLsEnabled(ctx context.Context) (enabled bool, err error) {
 	s := r.core.Store
-	_, _, err := s.Load(aclStateKey)
+	cell, stored, err := s.Load(aclStateKey)
 	if !errors.Is(err, register.ErrUnreadable) {
-		return err
+		return stored && !cell.Value.IsTombstone(), err
 	}
 	existed := false
 	err = s.PickHeads(ctx, []string{aclStateKey}, func(_ int, row *store.Row) error {
@@ -30,7 +32,7 @@ func (r *Repairer) keepACLsEnabled(ctx context.Context) error {
 	case errors.Is(err, register.ErrUnreadable):
 		existed = true // It may have.
 	case err != nil:
-		return err
+		return false, err
 	}
 
 	// A repair may discard the heads, so a tombstone tells a later attempt what they said.
@@ -47,9 +49,23 @@ func (r *Repairer) keepACLsEnabled(ctx context.Context) error {
 	written := make(chan error, 1)
 	s.Commit(store.ShardOf(aclStateKey, s.Shards()), writes, func(_ uint64, err error) { written <- err })
 	if err := <-written; err != nil || !existed {
-		return err
+		return false, err
 	}
 	r.core.Log.Warn("the record that enables ACLs is damaged, and they stay enabled. If your tokens are lost too, " +
 		"run chord-plugin token create with -data-dir")
-	return nil
+	return true, nil
+}
+
+// repairKeepingACLs is Store.Repair for a member that has aclStateKey. The record may have been readable only from
+// the cache, which each repair empties. If it is gone, the store refuses, and the record is replaced first.
+func (r *Repairer) repairKeepingACLs(ctx context.Context, d store.Damage, keep []string) error {
+	keep = append(slices.Clip(keep), aclStateKey)
+	err := r.core.Store.Repair(d, keep)
+	if !errors.Is(err, register.ErrUnreadable) {
+		return err
+	}
+	if _, err := r.keepACLsEnabled(ctx); err != nil {
+		return err
+	}
+	return r.core.Store.Repair(d, keep)
 }

@@ -81,12 +81,17 @@ func (r *Repairer) dropAllHoles(ctx context.Context, conf *ring.Configuration) e
 		}
 		r.recordHeldKeys(ctx, conf.Epoch, d)
 	}
-	if err := r.keepACLsEnabled(ctx); err != nil {
+	hasACLs, err := r.keepACLsEnabled(ctx)
+	if err != nil {
 		return err
+	}
+	repair := r.core.Store.Repair
+	if hasACLs {
+		repair = func(d store.Damage, keep []string) error { return r.repairKeepingACLs(ctx, d, keep) }
 	}
 	var failed error
 	for _, d := range damage {
-		failed = cmp.Or(failed, r.dropHoles(conf, d))
+		failed = cmp.Or(failed, r.dropHoles(conf, d, repair))
 	}
 	return failed
 }
@@ -104,8 +109,11 @@ func (r *Repairer) recordHeldKeys(ctx context.Context, epoch uint64, d store.Dam
 	}
 }
 
+// repairFunc replaces damaged tables, as Store.Repair does.
+type repairFunc func(d store.Damage, keep []string) error
+
 // dropHoles repairs one group of damaged tables. The caller holds r.dropping.
-func (r *Repairer) dropHoles(conf *ring.Configuration, d store.Damage) error {
+func (r *Repairer) dropHoles(conf *ring.Configuration, d store.Damage, repair repairFunc) error {
 	d.AnySize = true // The ring serves nothing meanwhile, and needs this member.
 	var held, unnamed []string
 	for _, hole := range d.Holes {
@@ -115,7 +123,7 @@ func (r *Repairer) dropHoles(conf *ring.Configuration, d store.Damage) error {
 		}
 		held = append(held, keys...)
 	}
-	lost, err := r.keepReadable(d, held)
+	lost, err := r.keepReadable(d, held, repair)
 	if err != nil {
 		return err
 	}
@@ -135,10 +143,10 @@ func (r *Repairer) dropHoles(conf *ring.Configuration, d store.Damage) error {
 
 // keepReadable has the store repair d so that each of keys is either kept or returned, quoted. A cell in a hole may be
 // readable only from a cache. If it is evicted before the store has copied it, the repair is repeated without it.
-func (r *Repairer) keepReadable(d store.Damage, keys []string) (lost []string, err error) {
+func (r *Repairer) keepReadable(d store.Damage, keys []string, repair repairFunc) (lost []string, err error) {
 	keys, lost = r.splitByReadability(keys)
 	for {
-		err = r.core.Store.Repair(d, keys)
+		err = repair(d, keys)
 		if !errors.Is(err, register.ErrUnreadable) {
 			return lost, err
 		}
