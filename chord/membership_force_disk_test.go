@@ -1,6 +1,7 @@
 package chord
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -22,14 +23,18 @@ func loseThreeOfFive(t *testing.T) (survivors []*Node, disks []*quotafs.FS, remo
 	_, err := nodes[0].Put(within(t, testTimeout), "late", []byte("value"), backend.PutOptions{})
 	require.NoError(t, err)
 	require.NoError(t, core.Sleep(t.Context(), time.Second))
+	return nodes[:2], disks[:2], loseMembers(t, nodes[2:])
+}
 
-	removal = backend.RemoveRequest{Force: true, Confirm: true}
-	for _, n := range nodes[2:] {
+// loseMembers stops members, and returns the request that removes them by force.
+func loseMembers(t *testing.T, lost []*Node) backend.RemoveRequest {
+	removal := backend.RemoveRequest{Force: true, Confirm: true}
+	for _, n := range lost {
 		require.NoError(t, n.Close())
 		removal.Names = append(removal.Names, n.cfg.Name)
 	}
 	require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
-	return nodes[:2], disks[:2], removal
+	return removal
 }
 
 // leaveFree fills a disk up to some quarters of the free space below which it counts as full.
@@ -104,5 +109,27 @@ func TestForcedRemovalKeepsHiddenKeysOnAFullDisk(t *testing.T) {
 		for key := 4; key < 9; key++ {
 			values.requireKey(t, survivor, key, false)
 		}
+	})
+}
+
+// The first removal has not finished, so the last survivor still lacks what only the other one has.
+func TestSecondForcedRemovalCountsTheLossesOfTheFirst(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		survivors, disks, removal := loseThreeOfFive(t)
+		_, err := survivors[0].Remove(within(t, testTimeout), removal)
+		require.NoError(t, err)
+		leaveFree(survivors[1], disks[1], 1)
+		eventually(t, func() bool {
+			waiting := status(t, survivors[0]).Change + status(t, survivors[1]).Change
+			return strings.Contains(waiting, "m1 (its disk is nearly full)")
+		}, "the status names the cause")
+
+		require.NoError(t, survivors[0].Close())
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		leaveFree(survivors[1], disks[1], 3)
+		report, err := survivors[1].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0"}, Force: true})
+		require.NoError(t, err)
+		require.Equal(t, 1.0, report.AtRisk)
 	})
 }

@@ -17,7 +17,11 @@ func (r *Reconfigurer) forceRemove(ctx context.Context, st *core.RingState, drop
 	if !st.Member {
 		return nil, backend.Errorf(backend.Invalid, "", "this node is not a member of the ring; run the command on the machine of one of %v, with -data-dir and that member's data directory, or at its http_addr", report.Survivors)
 	}
-	report.AtRisk = st.Placement.AtRisk(drop)
+	risk, err := r.atRisk(st.Placement.Configuration(), drop)
+	if err != nil {
+		return nil, err
+	}
+	report.AtRisk = risk
 	f := &forceEnv{reconfigurer: r, ctx: ctx}
 	survey, err := reconfig.Survey(f, r.core.ID, drop)
 	if err != nil {
@@ -44,6 +48,26 @@ func (r *Reconfigurer) forceRemove(ctx context.Context, st *core.RingState, drop
 	}
 	report.Epoch = forced.Epoch
 	return report, nil
+}
+
+// atRisk returns the fraction of keys that may lose writes if drop is removed from conf. Until an earlier forced
+// removal has finished, the writes are only where they were before it, so the members that it removes count too.
+func (r *Reconfigurer) atRisk(conf *ring.Configuration, drop []ring.ID) (float64, error) {
+	survivors := conf.Force(drop).New
+	for conf.BeingForced() {
+		earlier, err := r.configAt(conf.Epoch - 1)
+		if err != nil || earlier == nil {
+			return 1, err
+		}
+		conf = earlier
+	}
+	var gone []ring.ID
+	for _, m := range conf.All() {
+		if !survivors.Has(m.ID) {
+			gone = append(gone, m.ID)
+		}
+	}
+	return ring.NewPlacement(conf).AtRisk(gone), nil
 }
 
 // forceEnv is the environment in which reconfig.Force runs.

@@ -168,7 +168,7 @@ func (d *Driver) endForced(r Ring, conf *ring.Configuration, answers map[ring.ID
 	for _, m := range conf.New.Members {
 		a, ok := answers[m.ID]
 		if !ok || a.Epoch < conf.Epoch || a.Epoch == conf.Epoch && !a.Copied {
-			waiting = append(waiting, m.Name)
+			waiting = append(waiting, d.describeWaiting(m))
 		}
 	}
 	if len(waiting) > 0 && holds(ruleAllCopied) {
