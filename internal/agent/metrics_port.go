@@ -44,9 +44,13 @@ func (n *Node) serveMetrics(c *Config) {
 		what:   "the metrics port",
 		remedy: "Free the address, or correct " + c.source("metrics_addr"),
 		listen: func() (net.Listener, error) {
+			addr, err := expandAddress(c.metricsAddr)
+			if err != nil {
+				return nil, err
+			}
 			ctx, cancel := context.WithTimeout(n.ctx, resolveTimeout)
 			defer cancel()
-			l, err := new(net.ListenConfig).Listen(ctx, "tcp", c.metricsAddr)
+			l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 			if err == nil {
 				n.metricsAddr.Store(new(l.Addr().String()))
 			}

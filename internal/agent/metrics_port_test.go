@@ -59,6 +59,11 @@ func TestMetricsPortOpensOnceItIsFree(t *testing.T) {
 	require.Equal(t, http.StatusOK, status)
 }
 
+func TestNodeStartsWithoutTheInterfaceOfItsMetricsPort(t *testing.T) {
+	n := openEmbedded(t, map[string]string{"metrics_addr": "{{ GetInterfaceIP `absent0` }}:9500"})
+	awaitNotice(t, n, "the metrics port is not open: the template gives no address", true)
+}
+
 func TestOnlyLivenessNeedsNoClientCertificate(t *testing.T) {
 	i := newIssuer(t)
 	i.issue(t, 7, year, nil)

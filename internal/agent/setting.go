@@ -111,7 +111,7 @@ var Settings = []*Setting{
 		doc: "Name or ID of the group that may connect to the unix socket in http_addr. The node's user must be in that group"},
 	{Key: "http_hosts", kind: list(maxHosts, "host names without ports", checkHost, func(c *Config) *[]string { return &c.httpHosts }), fallback: "none if http_addr is loopback, otherwise any name",
 		doc: "Host names that the HTTP API accepts besides localhost, IP addresses and the host of http_addr. It rejects others to prevent DNS rebinding"},
-	{Key: "metrics_addr", kind: optionalAddress("9500", func(c *Config) *string { return &c.metricsAddr }), fallback: "none",
+	{Key: "metrics_addr", kind: lateAddress("9500", func(c *Config) *string { return &c.metricsAddr }), fallback: "none",
 		doc: "Listen address that serves only /metrics and /health, without a token. It uses TLS if http_tls_cert is set"},
 	{Key: "postgres_socket", kind: postgresSocket(), fallback: "none",
 		doc: "Unix socket for the storage \"postgresql\" of one Vault or OpenBao server, such as /run/chord-plugin/.s.PGSQL.5432. Whoever can connect can read and write the server's keys, regardless of ACLs"},

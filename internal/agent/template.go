@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-sockaddr/template"
 )
 
+var errNoAddress = errors.New("the template gives no address on this machine; check the interface's name and addresses (GetInterfaceIP and GetPrivateIP skip loopback and link-local ones)")
+
 // expandAddress evaluates the go-sockaddr template in the host of host:port, such as {{ GetPrivateIP }}:7946.
 // It returns an address without a template unchanged.
 func expandAddress(v string) (string, error) {
@@ -36,11 +38,28 @@ func expandAddress(v string) (string, error) {
 	}
 	switch len(ips) {
 	case 0:
-		return "", errors.New("the template gives no address on this machine; check the interface's name and addresses (GetInterfaceIP and GetPrivateIP skip loopback and link-local ones)")
+		return "", errNoAddress
 	case 1:
 		return net.JoinHostPort(ips[0], port), nil
 	}
 	return "", fmt.Errorf(`the template gives %d addresses (%s); select one with include, exclude or limit 1`, len(ips), strings.Join(ips, ", "))
+}
+
+// lateAddress is like optionalAddress, for a listener that the node can start without. It keeps a template that gives
+// no address yet, which the listener must then expand.
+func lateAddress(examplePort string, to func(*Config) *string) kind {
+	k := optionalAddress(examplePort, to)
+	set := k.set
+	k.set = func(c *Config, v string) error {
+		err := set(c, v)
+		if !errors.Is(err, errNoAddress) {
+			return err
+		}
+		*to(c) = v
+		_, port, _ := cutLast(v, ":")
+		return checkAddress("localhost:" + port)
+	}
+	return k
 }
 
 // withTemplates makes a kind that takes a list of addresses accept a template in each of them.
