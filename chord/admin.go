@@ -17,6 +17,15 @@ func (n *Node) Health() *backend.Status { return n.health.Health() }
 // HasQuorum returns the Quorum field of the node's status. Unlike Status, it does not access the disk.
 func (n *Node) HasQuorum() bool { return n.health.HasQuorum() }
 
+// Epoch returns the Epoch field of the node's status, which is 0 until the node serves.
+func (n *Node) Epoch() uint64 {
+	st := n.core.State()
+	if st == nil {
+		return 0
+	}
+	return st.Placement.Configuration().Epoch
+}
+
 // Members implements backend.Admin.
 func (n *Node) Members(ctx context.Context) ([]backend.Member, error) {
 	return n.health.Members(ctx)

@@ -18,6 +18,9 @@ func (i *Instance) Health() *backend.Status { return i.Node().Health() }
 // HasQuorum calls [Node.HasQuorum].
 func (i *Instance) HasQuorum() bool { return i.Node().HasQuorum() }
 
+// Epoch calls [Node.Epoch].
+func (i *Instance) Epoch() uint64 { return i.Node().Epoch() }
+
 // Statuses returns the status of each member that answers; see [Node.Statuses].
 func (i *Instance) Statuses(ctx context.Context) (map[string]*backend.Status, error) {
 	return withNode(ctx, i, func(n *Node) (map[string]*backend.Status, error) { return n.Statuses(ctx) })

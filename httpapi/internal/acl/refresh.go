@@ -87,14 +87,15 @@ func (res *Resolver) run() {
 func (res *Resolver) refresh(before *refreshResult) *refreshResult {
 	a := &refreshResult{number: res.attempts.Add(1), superseded: make(chan struct{})}
 	began, known := time.Now(), res.known.Load()
+	epoch := res.epoch()
 	state, err := res.read(stateRecord, false, readTimeout<<min(before.misses, 1))
 	quorum := err == nil
 	var b *aclSnapshot
 	if quorum {
-		b, err = res.load(state, known, listTimeout<<min(before.misses, 4))
+		b, err = res.load(state, epoch, known, listTimeout<<min(before.misses, 4))
 	}
 	if err == nil {
-		res.known.Store(&timedSnapshot{aclSnapshot: b, at: began})
+		res.known.Store(&timedSnapshot{aclSnapshot: b, at: began, epoch: epoch})
 		return a
 	}
 	a.err, a.quick = err, time.Since(began) < readTimeout/2
@@ -122,8 +123,17 @@ func (res *Resolver) read(name string, stale bool, timeout time.Duration) (*back
 	return res.store.Record(ctx, name, stale)
 }
 
-// load returns the snapshot that corresponds to a state record, or a newer one.
-func (res *Resolver) load(state *backend.Entry, known *timedSnapshot, timeout time.Duration) (*aclSnapshot, error) {
+// epoch returns the ring's epoch, or 0 if the store has none.
+func (res *Resolver) epoch() uint64 {
+	if s, ok := res.store.(interface{ Epoch() uint64 }); ok {
+		return s.Epoch()
+	}
+	return 0
+}
+
+// load returns the snapshot that corresponds to a state record, or a newer one. The state record stands for the others
+// only within an epoch, because a forced removal can revert or drop any of them alone.
+func (res *Resolver) load(state *backend.Entry, epoch uint64, known *timedSnapshot, timeout time.Duration) (*aclSnapshot, error) {
 	before := noTokens
 	if known != nil {
 		before = known.aclSnapshot
@@ -131,7 +141,7 @@ func (res *Resolver) load(state *backend.Entry, known *timedSnapshot, timeout ti
 	switch {
 	case state == nil:
 		return noTokens, nil
-	case before.enabled && before.version == state.ModifyIndex:
+	case before.enabled && before.version == state.ModifyIndex && known.epoch == epoch:
 		return before, nil
 	}
 	ctx, cancel := context.WithTimeout(res.ctx, timeout)

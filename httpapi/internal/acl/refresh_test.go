@@ -2,6 +2,7 @@ package acl
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,5 +85,41 @@ func TestNewTokenAtDistantAgent(t *testing.T) {
 			_, err := far.Resolve(t.Context(), secret)
 			require.NoError(t, err)
 		}
+	})
+}
+
+// changingRing is a ring that reports its epoch.
+type changingRing struct {
+	*ring
+	epoch atomic.Uint64
+}
+
+func (r *changingRing) Epoch() uint64 { return r.epoch.Load() }
+
+// A forced removal loses the deletion of a token, but not the state record that was written with it. An operator who
+// then checks the token must find that it works, and must be able to delete it again.
+func TestRecordsAreReloadedInANewEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, r := t.Context(), &changingRing{ring: newRing(t)}
+		res := newResolver(t, r, "")
+		_, _, err := res.Bootstrap(ctx)
+		require.NoError(t, err)
+		accessor, secret := admin(t, res)
+		name := tokenRecord + hashOf(secret)
+		stored, err := r.Record(ctx, name, false)
+		require.NoError(t, err)
+		require.NoError(t, res.DeleteToken(ctx, accessor))
+		<-time.After(maxAge)
+
+		_, err = r.Put(ctx, name, stored.Value, backend.PutOptions{})
+		require.NoError(t, err)
+		r.epoch.Add(1)
+		<-time.After(maxAge)
+		_, err = res.Resolve(ctx, secret)
+		require.NoError(t, err)
+
+		require.NoError(t, res.DeleteToken(ctx, accessor))
+		_, err = res.Resolve(ctx, secret)
+		require.Equal(t, ErrUnknownToken, err)
 	})
 }

@@ -56,7 +56,8 @@ type Resolver struct {
 // timedSnapshot is a snapshot with a time at which it was known to be current.
 type timedSnapshot struct {
 	*aclSnapshot
-	at time.Time
+	at    time.Time
+	epoch uint64 // of the ring at that time
 }
 
 // New returns a resolver, which the caller must close. recovery, if not empty, is a secret that has all
