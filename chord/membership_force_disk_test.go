@@ -133,3 +133,26 @@ func TestSecondForcedRemovalCountsTheLossesOfTheFirst(t *testing.T) {
 		require.Equal(t, 1.0, report.AtRisk)
 	})
 }
+
+// The full survivor has 2 MiB for copies, and has missed 8 MB.
+func TestForcedRemovalRefusesCopiesThatDoNotFit(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, disks := openOnSmallDisks(t, 5)
+		disks[1].SetFree(int64(diskspace.MinFree(smallDiskBytes))/2 + 2<<20)
+		require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
+		for i := range 40 {
+			_, err := putBulk(t, nodes[0], i)
+			require.NoError(t, err)
+		}
+		removal := loseMembers(t, nodes[2:])
+		_, err := nodes[0].Remove(within(t, testTimeout), removal)
+		require.ErrorContains(t, err, `"m1" would have to copy about`)
+		require.False(t, status(t, nodes[0]).Halted)
+
+		leaveFree(nodes[1], disks[1], 6)
+		_, err = nodes[0].Remove(within(t, testTimeout), removal)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
+	})
+}

@@ -47,3 +47,22 @@ func (s *Store) Stats() (Stats, error) {
 	st.Cells -= min(st.Cells, s.fencedRows())
 	return st, nil
 }
+
+// DataBytes returns the size of all tables but those of the change log, or 0 if the store has failed. It reads no
+// table, so it also works if some are damaged.
+func (s *Store) DataBytes() (size uint64) {
+	if s.acquire() != nil {
+		return 0
+	}
+	defer s.release()
+	tables, err := s.tables()
+	if err != nil {
+		return 0
+	}
+	for _, t := range tables {
+		if !t.overlaps(logRows) {
+			size += t.size
+		}
+	}
+	return size
+}

@@ -96,6 +96,15 @@ func (c *Core) DiskCritical() bool {
 	return err == nil && diskspace.Critical(r.Free, r.Total)
 }
 
+// RoomUntilCritical returns how many bytes can be written until DiskCritical holds, or 0 if that is unknown.
+func (c *Core) RoomUntilCritical() uint64 {
+	r, err := c.measureDisk()
+	if err != nil || diskspace.Critical(r.Free, r.Total) {
+		return 0
+	}
+	return r.Free - diskspace.CriticalFree(r.Total)
+}
+
 // measuredFull reports whether the last measurement found the disk full.
 func (c *Core) measuredFull() bool {
 	r := c.DiskSpace()

@@ -81,7 +81,9 @@ type forceEnv struct {
 // checkSurvivors adds the survivors' unreadable keys to report. It fails if a survivor cannot name them or has no room
 // for a copy, because that member may be unable to finish the removal.
 func (f *forceEnv) checkSurvivors(report *backend.RemoveReport, drop []ring.ID) error {
-	for _, m := range f.Current().Force(drop).New.Members {
+	current := f.Current()
+	forced := current.Force(drop)
+	for _, m := range forced.New.Members {
 		switch reply := f.replies[m.ID]; {
 		case reply == nil:
 		case !reply.ChecksDamage && f.reconfigurer.core.Peers.Full(m.ID.Node()):
@@ -102,7 +104,10 @@ func (f *forceEnv) checkSurvivors(report *backend.RemoveReport, drop []ring.ID) 
 			report.Unreadable = append(report.Unreadable, keys)
 		}
 	}
-	return nil
+	if current.BeingForced() {
+		return nil // The ring already serves nothing, so a refusal would save nothing.
+	}
+	return checkRoom(current, forced, f.replies)
 }
 
 // requireIntact checks a survivor whose version cannot drop damaged copies. It asks now, because the last periodic probe

@@ -5,7 +5,10 @@ package diskspace
 func MinFree(total uint64) uint64 { return min(max(total/20, 256<<20), 2<<30, total/4) }
 
 // Critical reports whether a full disk has also used half of the space that MinFree keeps free.
-func Critical(free, total uint64) bool { return free < MinFree(total)/2 }
+func Critical(free, total uint64) bool { return free < CriticalFree(total) }
+
+// CriticalFree returns the free space below which a disk of the given size is Critical.
+func CriticalFree(total uint64) uint64 { return MinFree(total) / 2 }
 
 // Reserve returns the space that a member sets aside on a disk of the given size, if its tables have the given size.
 // It covers a WAL replay and the largest compaction, both of which grow with the store.
