@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"math"
+
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -11,11 +13,13 @@ const liveFraction = 0.9
 
 // checkRoom fails if the copies of a forced removal would not fit on a survivor's disk. The ring would then serve
 // nothing until that disk is enlarged. The estimate is meant to be low, because a refusal prolongs an outage too.
+//
+// If the survivors' sizes disagree, either the smaller one has missed writes, or the larger one has missed deletes.
+// Only a full member is assumed to have missed writes, because it rejects them.
 func checkRoom(current, forced *ring.Configuration, replies map[ring.ID]*ProgressReply) error {
 	before, after := ownedFractions(current), ownedFractions(forced)
-	ringBytes := map[ring.ID]float64{} // the size of all keys, extrapolated from each survivor's part
-	var largest ring.Member
-	lost := 1.0 // the fraction of the keys that no survivor has
+	smallest, largest := math.Inf(1), 0.0 // the size of all keys, extrapolated from one survivor's part
+	lost := 1.0                           // the fraction of the keys that no survivor has
 	for _, m := range forced.New.Members {
 		reply := replies[m.ID]
 		if reply == nil {
@@ -26,22 +30,23 @@ func checkRoom(current, forced *ring.Configuration, replies map[ring.ID]*Progres
 			held = 1 // It may have keys that it does not own.
 		}
 		lost *= 1 - held
-		ringBytes[m.ID] = float64(reply.DataBytes) / held
-		if ringBytes[m.ID] >= ringBytes[largest.ID] {
-			largest = m
-		}
+		size := float64(reply.DataBytes) / held
+		smallest, largest = min(smallest, size), max(largest, size)
 	}
 	for _, m := range forced.New.Members {
 		reply := replies[m.ID]
 		if reply == nil || reply.Room == 0 {
 			continue
 		}
-		remaining := max(ringBytes[m.ID], ringBytes[largest.ID]*liveFraction) * (1 - lost)
-		needed := remaining*after[m.ID] - float64(reply.DataBytes)
+		size := smallest
+		if reply.Full {
+			size = max(size, largest*liveFraction)
+		}
+		needed := size*(1-lost)*after[m.ID] - float64(reply.DataBytes)
 		if needed > float64(reply.Room) {
 			return backend.Errorf(backend.NotReady, "", "%q would have to copy about %.0f MiB, and has room for %d MiB. Enlarge its disk, "+
 				"or remove other programs' files from it, and try again. If many keys were deleted or overwritten, chord-plugin compact "+
-				"at %q lowers the estimate. Nothing was changed", m.Name, needed/(1<<20), reply.Room>>20, largest.Name)
+				"at each survivor may be enough. Nothing was changed", m.Name, needed/(1<<20), reply.Room>>20)
 		}
 	}
 	return nil

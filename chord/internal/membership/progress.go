@@ -45,9 +45,10 @@ type ProgressReply struct {
 	// NoRoom is set if the request was withFences, and the member's disk is too full for a forced removal.
 	NoRoom bool `codec:",omitempty"`
 	// Room is how many bytes the member can copy in a forced removal, or 0 if that is unknown, and DataBytes is the size
-	// of the keys that it has. They are set if the request was withFences.
+	// of the keys that it has. They and Full, which describes its disk, are set if the request was withFences.
 	Room      uint64 `codec:",omitempty"`
 	DataBytes uint64 `codec:",omitempty"`
+	Full      bool   `codec:",omitempty"`
 	// Zone is the zone in the member's settings, once the member counts toward quorums.
 	Zone string `codec:",omitempty"`
 	// Unconfirmed is the change that waits for the operator at the member: a backend.ZoneChange, as JSON.
@@ -99,6 +100,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 		reply.NoRoom = r.core.DiskCritical()
 		if r.core.Store != nil && !r.core.Memory {
 			reply.Room, reply.DataBytes = r.core.RoomUntilCritical(), r.core.Store.DataBytes()
+			reply.Full = r.core.DiskFull()
 		}
 	}
 	return reply, nil
