@@ -39,6 +39,10 @@ var All = []Release{
 		Version: "0.4.0", Level: 4, Session: "f0532d27-ee56-46d4-8339-9625b76f6994", Zones: []string{"zone-a", "zone-b", "zone-c"},
 		Cursor: "rAREWidAq-6MDR_YRIMH1h9EBlxuSzAADQSup7VotabCnQBPIXInV-oKAgICAIAMBAJWk4ip2V2LrVEi8LtQgKAOCgICAgCADAQDKRugpY6BJx4yCOOS9My-HgoCAgIAgAwEAAAAAAEEvSQA",
 	},
+	{
+		Version: "0.5.0", Level: 4, Session: "984be3bc-b9ab-441b-94fc-86271fb4eb62", Zones: []string{"zone-a", "zone-b", "zone-c"},
+		Cursor: "rATRO99-wbxGUR_YRIMH1h9EBUu5DHwADLK94-2F-OmQat4Dha_-dY4KAgICAIAMBAPUIgJaqi0X4CQ0hhjKB4oSCgICAgCADAQD3CkjJ4GDyvlRrP54ir_6pgoCAgIAgAwEAAAAAAOEhm0o",
+	},
 }
 
 //go:embed *.tar.gz
