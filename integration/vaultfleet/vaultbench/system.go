@@ -77,6 +77,8 @@ type system struct {
 	active *vaultfleet.Server
 	cfg    *Config
 	client *http.Client
+	// token belongs to the application that sends the measured requests.
+	token string
 	// filled reports whether fill has written the secrets.
 	filled bool
 	// credentials is the body of an AppRole login.
@@ -123,6 +125,9 @@ func startSystem(ctx context.Context, cfg *Config, k storageKind, workloads []wo
 		}
 	}
 	if err := s.Mount(ctx, s.active); err != nil {
+		return s, err
+	}
+	if err := s.createToken(ctx); err != nil {
 		return s, err
 	}
 	for _, w := range workloads {

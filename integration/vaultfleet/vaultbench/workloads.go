@@ -2,6 +2,7 @@ package vaultbench
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -35,6 +36,7 @@ var allWorkloads = []workload{
 	{name: "writes", prepare: (*system).fill, do: (*system).write},
 	{name: "busy-writes", prepare: (*system).prepareBusy, do: (*system).writeBusy},
 	{name: "reads", prepare: (*system).fill, do: (*system).read},
+	{name: "encryptions", prepare: (*system).prepareTransit, do: (*system).encrypt},
 	{name: "v1-writes", prepare: (*system).prepareV1, do: (*system).writeV1},
 	{name: "certificates", prepare: (*system).preparePKI, do: (*system).issue},
 	{name: "serial-logins", oneClient: true, prepare: (*system).prepareAppRole, do: (*system).login},
@@ -47,9 +49,14 @@ func randomSecret() string {
 	return `{"password":"` + strings.Repeat(string(rune('a'+rand.IntN(26))), valueSize) + `"}`
 }
 
-// post sends a JSON body with the root token.
-func (s *system) post(ctx context.Context, path, body string) error {
+// configure sends a JSON body with the root token.
+func (s *system) configure(ctx context.Context, path, body string) error {
 	return s.request(ctx, s.Root, http.MethodPost, path, []byte(body))
+}
+
+// post sends a JSON body with the application's token.
+func (s *system) post(ctx context.Context, path, body string) error {
+	return s.request(ctx, s.token, http.MethodPost, path, []byte(body))
 }
 
 // put writes the nth secret of a folder in kv version 2.
@@ -78,7 +85,7 @@ func (s *system) write(ctx context.Context) error {
 }
 
 func (s *system) read(ctx context.Context) error {
-	return s.request(ctx, s.Root, http.MethodGet, fmt.Sprintf("%s/data/bench/%d", vaultfleet.KV, rand.IntN(s.cfg.Secrets)), nil)
+	return s.request(ctx, s.token, http.MethodGet, fmt.Sprintf("%s/data/bench/%d", vaultfleet.KV, rand.IntN(s.cfg.Secrets)), nil)
 }
 
 // prepareBusy fills the busy secret's history, so that every measured write also deletes a version.
@@ -93,8 +100,20 @@ func (s *system) prepareBusy(ctx context.Context) error {
 
 func (s *system) writeBusy(ctx context.Context) error { return s.put(ctx, "busy", 0) }
 
+func (s *system) prepareTransit(ctx context.Context) error {
+	if err := s.configure(ctx, "sys/mounts/transit", `{"type":"transit"}`); err != nil {
+		return err
+	}
+	return s.configure(ctx, "transit/keys/bench", `{}`)
+}
+
+func (s *system) encrypt(ctx context.Context) error {
+	plaintext := base64.StdEncoding.EncodeToString([]byte(randomSecret()))
+	return s.post(ctx, "transit/encrypt/bench", `{"plaintext":"`+plaintext+`"}`)
+}
+
 func (s *system) prepareV1(ctx context.Context) error {
-	return s.post(ctx, "sys/mounts/kv1", `{"type":"kv","options":{"version":"1"}}`)
+	return s.configure(ctx, "sys/mounts/kv1", `{"type":"kv","options":{"version":"1"}}`)
 }
 
 func (s *system) writeV1(ctx context.Context) error {
@@ -103,13 +122,13 @@ func (s *system) writeV1(ctx context.Context) error {
 
 // preparePKI creates a CA and a role with EC keys. With RSA keys, key generation would hide the storage.
 func (s *system) preparePKI(ctx context.Context) error {
-	if err := s.post(ctx, "sys/mounts/pki", `{"type":"pki"}`); err != nil {
+	if err := s.configure(ctx, "sys/mounts/pki", `{"type":"pki"}`); err != nil {
 		return err
 	}
-	if err := s.post(ctx, "pki/root/generate/internal", `{"common_name":"bench","key_type":"ec","key_bits":256,"ttl":"720h"}`); err != nil {
+	if err := s.configure(ctx, "pki/root/generate/internal", `{"common_name":"bench","key_type":"ec","key_bits":256,"ttl":"720h"}`); err != nil {
 		return err
 	}
-	return s.post(ctx, "pki/roles/bench", `{"allow_any_name":true,"key_type":"ec","key_bits":256,"ttl":"24h"}`)
+	return s.configure(ctx, "pki/roles/bench", `{"allow_any_name":true,"key_type":"ec","key_bits":256,"ttl":"24h"}`)
 }
 
 func (s *system) issue(ctx context.Context) error {
@@ -122,10 +141,10 @@ func (s *system) prepareAppRole(ctx context.Context) error {
 	if s.credentials != nil { // another workload has created it
 		return nil
 	}
-	if err := s.post(ctx, "sys/auth/approle", `{"type":"approle"}`); err != nil {
+	if err := s.configure(ctx, "sys/auth/approle", `{"type":"approle"}`); err != nil {
 		return err
 	}
-	if err := s.post(ctx, role, `{"token_ttl":"24h"}`); err != nil {
+	if err := s.configure(ctx, role, `{"token_ttl":"24h"}`); err != nil {
 		return err
 	}
 	id, err := s.active.Must(ctx, s.Root, http.MethodGet, role+"/role-id", nil)
@@ -150,5 +169,5 @@ func (s *system) login(ctx context.Context) error {
 func (s *system) prepareList(ctx context.Context) error { return s.putAll(ctx, "listed", listSize) }
 
 func (s *system) list(ctx context.Context) error {
-	return s.request(ctx, s.Root, "LIST", vaultfleet.KV+"/metadata/listed", nil)
+	return s.request(ctx, s.token, "LIST", vaultfleet.KV+"/metadata/listed", nil)
 }
