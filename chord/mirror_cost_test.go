@@ -146,6 +146,34 @@ func TestCostOfAHostsWrite(t *testing.T) {
 	}
 }
 
+// TestCostWithWaitingStandbys has standbys watch the lock, as they do in a real cluster. The load is light, so that
+// writes cannot share messages, and lasts until the watches have been renewed.
+func TestCostWithWaitingStandbys(t *testing.T) {
+	const writes, hostTime = 400, 25 * time.Millisecond
+	ringtest.Virtual(t, func(t *testing.T) {
+		r, ctx := openHostedRing(t, false), t.Context()
+		lock, err := r.nodes[0].Get(ctx, "core/lock")
+		require.NoError(t, err)
+		for _, n := range r.nodes[1:] {
+			go n.Watch(ctx, backend.WatchQuery{Key: lock.Key, After: lock.ModifyIndex})
+		}
+		for _, idle := range []time.Duration{5 * time.Second, time.Minute} {
+			require.NoError(t, core.Sleep(ctx, idle))
+			frames, syncs := r.frames(), r.syncs.batches.Load()
+			for i := range writes {
+				require.NoError(t, r.writeSecret(ctx, fmt.Sprint(idle, i)))
+				require.NoError(t, core.Sleep(ctx, hostTime))
+			}
+			framesEach := float64(r.frames()-frames) / writes
+			require.NoError(t, core.Sleep(ctx, 2*time.Second)) // The stores report their batches.
+			syncsEach := float64(r.syncs.batches.Load()-syncs) / writes / 3
+			t.Logf("%.2f frames, and %.2f syncs at each member", framesEach, syncsEach)
+			require.LessOrEqual(t, framesEach, 8.0)
+			require.LessOrEqual(t, syncsEach, 1.15)
+		}
+	})
+}
+
 // TestNothingWaitsForALazyClose ends a stream of votes, whose last close would wait for another batch.
 func TestNothingWaitsForALazyClose(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {

@@ -6,10 +6,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // TestLazyRequestWaitsForAReason checks how long the committer leaves a lazy request in its queue.
 func TestLazyRequestWaitsForAReason(t *testing.T) {
+	only := func(watched string) func(string) bool {
+		return func(key string) bool { return key == watched }
+	}
 	for name, c := range map[string]struct {
 		before, after func(s *Store)
 		wait          time.Duration
@@ -18,6 +23,8 @@ func TestLazyRequestWaitsForAReason(t *testing.T) {
 		"a watcher has left": {before: func(s *Store) { s.HurryUntil()() }, wait: maxLinger},
 		"a watcher waits":    {before: func(s *Store) { s.HurryUntil() }},
 		"a watcher arrives":  {after: func(s *Store) { s.HurryUntil() }},
+		"the key is watched": {before: func(s *Store) { s.HurryKeys(only("written")) }},
+		"another is watched": {before: func(s *Store) { s.HurryKeys(only("other")) }, wait: maxLinger},
 		"hurry":              {after: (*Store).Hurry},
 		"another request":    {after: (*Store).MeasureSync},
 		"a barrier":          {after: func(s *Store) { s.Barrier(func(error) {}) }},
@@ -35,7 +42,7 @@ func TestLazyRequestWaitsForAReason(t *testing.T) {
 					batch, _, _ := s.commits.take(nil, nil, 1<<20)
 					taken <- batch
 				}()
-				s.commits.add(request{lazy: true})
+				s.commits.add(request{lazy: true, writes: []register.Write{{Key: "written"}}})
 				synctest.Wait()
 				if c.after != nil {
 					c.after(s)
