@@ -21,6 +21,8 @@ type access interface {
 	transacts() bool
 	// refused reports whether an error means that a write had no effect, at a server that seems to keep its lock.
 	refused(err error) bool
+	// abandoned reports whether an error means that the server has stopped waiting for a write, which may go on.
+	abandoned(err error) bool
 }
 
 // A transaction has the methods of hosting.Tx.
@@ -43,3 +45,5 @@ func (a adapter) begin(_ context.Context, readOnly bool) (transaction, error) {
 func (adapter) transacts() bool { return true }
 
 func (adapter) refused(error) bool { return true }
+
+func (adapter) abandoned(error) bool { return false }

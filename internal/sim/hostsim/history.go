@@ -43,12 +43,19 @@ type write struct {
 	needs floor
 	// effective is set once the write has been acknowledged or read.
 	effective bool
+	// abandoned is set if the server has stopped waiting for the write. The storage may show it, and then revert it.
+	abandoned bool
+	// adoptedIn is the first term whose view has shown the write, or whose commits have read it, or 0.
+	adoptedIn int64
 	// refusal is the error of a write that must have had no effect.
 	refusal error
 	// markSent ends unsent.
 	unsent   context.Context
 	markSent func()
 }
+
+// mayBeReverted reports whether no active server has relied on an abandoned write.
+func (w *write) mayBeReverted() bool { return w.abandoned && w.adoptedIn == 0 }
 
 func (w *write) keys() []int { return slices.Concat(w.sets, w.deletes) }
 
@@ -148,6 +155,26 @@ func (h *history) observe(found []finding) {
 	}
 }
 
+// adopt records that the active server of a term relies on what it has found.
+func (h *history) adopt(found []finding, term int64) {
+	for _, f := range found {
+		if f.id > 0 && h.writes[f.id].adoptedIn == 0 {
+			h.writes[f.id].adoptedIn = term
+		}
+	}
+}
+
+// lasting returns a floor without the writes that the servers of other terms may have reverted. A deposed server
+// reads those from the storage, as a standby does.
+func (h *history) lasting(f floor, term int64) floor {
+	for k, id := range f {
+		if w := h.writes[id]; w.term > term && w.mayBeReverted() {
+			f[k] = 0
+		}
+	}
+	return f
+}
+
 // check judges what depends on the outcomes of writes. With any write, a snapshot must show all of it, the earlier
 // writes that conflict with it, those that were acknowledged before it began, and whatever these need in turn.
 func (h *history) check() error {
@@ -161,6 +188,9 @@ func (h *history) check() error {
 		if w.refusal != nil {
 			return fmt.Errorf("%v took effect, but it failed at a server that kept its lock: %w", w, w.refusal)
 		}
+		if w.abandoned && w.adoptedIn == w.term {
+			return fmt.Errorf("%v took effect, but its server went on believing that it had failed", w)
+		}
 		if err := h.require(w.reads, &state, w.id-1); err != nil {
 			return fmt.Errorf("%v committed after a stale read: %w", w, err)
 		}
@@ -171,15 +201,18 @@ func (h *history) check() error {
 		for _, k := range w.keys() {
 			n.raise(&writers[k])
 			n.raise(&readers[k])
-			n[k], state[k] = w.id, w.id
+			n[k] = w.id
+		}
+		needs[w.id] = n
+		if w.mayBeReverted() {
+			continue // A snapshot must show all of it or nothing, but no later write depends on it.
 		}
 		for _, f := range w.reads {
 			readers[f.key].raise(&n)
 		}
 		for _, k := range w.keys() {
-			writers[k] = n
+			writers[k], state[k] = n, w.id
 		}
-		needs[w.id] = n
 	}
 	for _, s := range h.snapshots {
 		for _, f := range s.found {

@@ -48,7 +48,7 @@ func (r *role) read(f func() ([]finding, error)) []finding {
 	c, h := r.c, &r.c.history
 	c.mu.Lock()
 	began, steady, promised, seen := time.Now(), c.steady.Load() && r.needsView(), r.promised(), r.viewed
-	seen.raise(&r.fetched)
+	fetched := r.fetched
 	c.mu.Unlock()
 	found, err := f()
 	local := time.Since(began) == 0 // Any call of a link takes time.
@@ -66,6 +66,11 @@ func (r *role) read(f func() ([]finding, error)) []finding {
 
 	c.mu.Lock()
 	h.observe(found)
+	if local {
+		h.adopt(found, r.term)
+	}
+	fetched = h.lasting(fetched, r.term)
+	seen.raise(&fetched)
 	stale, regressed := h.require(found, &promised, h.last()), h.require(found, &seen, h.last())
 	if len(found) == numKeys {
 		h.snapshots = append(h.snapshots, snapshot{r.name, began, found, h.last()})

@@ -81,6 +81,11 @@ func (a sqlAccess) refused(err error) bool {
 	return ok && !strings.Contains(answer.Message, context.Canceled.Error())
 }
 
+func (a sqlAccess) abandoned(err error) bool {
+	_, answered := errors.AsType[*pgconn.PgError](err)
+	return !answered
+}
+
 func (a sqlAccess) begin(ctx context.Context, readOnly bool) (transaction, error) {
 	select {
 	case a.permits <- struct{}{}:

@@ -17,9 +17,11 @@ const (
 	lockRetryPause = 10 * time.Second
 	// longPreamble is the number of reads after which the agent checks a standby's transaction through the change feed.
 	longPreamble = 32
+	// maxCancelLag lets the answer to a write, or the client's next attempt, overtake the request to cancel it.
+	maxCancelLag = 40 * ms
 )
 
-// A stockHost is a server on the socket. It has no cache, as with disable_cache.
+// A stockHost is a server on the socket. While it is active, it has a cache and keeps tables in memory.
 type stockHost struct {
 	*Server
 	w       *socketWorld
@@ -29,11 +31,15 @@ type stockHost struct {
 	agent atomic.Pointer[agent]
 	// sealed keeps the host from asking for the lock.
 	sealed atomic.Bool
+	// groups is that table of its last term.
+	groups atomic.Pointer[table]
 }
 
 // startHost starts a server beside an agent. It returns nil if the agent does not let it in.
 func (w *socketWorld) startHost(a *agent) *stockHost {
 	h := &stockHost{w: w, process: newProcess()}
+	h.process.drains = w.oneIn(2)
+	h.process.cancelLag = func() time.Duration { return w.upTo(maxCancelLag) }
 	h.agent.Store(a)
 	host, err := pghost.Open(context.Background(), pghost.Config{
 		Product: w.product, URL: "host=/simulated", MaxConns: w.pool, Dial: h.dial,
@@ -91,6 +97,10 @@ func (h *stockHost) serve() {
 		h.background.Go(func() { h.straggle(r) })
 	}
 	clients.Go(r.keepQuerying)
+	groups, mounts := h.newTable(r, groupFolder), h.newTable(r, mountFolder)
+	h.groups.Store(groups)
+	clients.Go(func() { groups.keepChanging(func() bool { return true }) })
+	clients.Go(func() { mounts.keepChanging(h.w.mounting.Load) })
 	for range writers {
 		clients.Go(r.keepWriting)
 	}
@@ -133,6 +143,9 @@ func (r *role) keepQuerying() {
 	for wait(r.ctx, c.upTo(2*c.cfg.Pause)) {
 		r.read(func() ([]finding, error) { return r.readKey(c.IntN(numKeys)) })
 		r.read(r.readNames)
+		if r.term != 0 {
+			r.readCached(c.IntN(hostKeys))
+		}
 		if r.access.transacts() {
 			r.read(func() ([]finding, error) { return r.readPiecemeal(r.term == 0 && c.oneIn(3), 6) })
 		}

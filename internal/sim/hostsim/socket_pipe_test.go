@@ -2,6 +2,7 @@ package hostsim
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"os"
@@ -18,7 +19,17 @@ type process struct {
 	dead, paused bool
 	// trap, if not nil, pauses the process just before it sends these bytes.
 	trap []byte
+	// drains is set if the process reads on after a goodbye, as pgx does from version 5.11 on.
+	drains bool
+	// cancelLag returns how long a host takes to send a request to cancel.
+	cancelLag func() time.Duration
 }
+
+// These begin two messages of the driver.
+var (
+	goodbye       = []byte{'X', 0, 0, 0, 4}
+	cancelRequest = []byte{0, 0, 0, 16, 4, 210, 22, 46}
+)
 
 func newProcess() *process { return &process{ends: map[*end]bool{}} }
 
@@ -69,10 +80,14 @@ func (p *process) runs(message []byte) bool {
 type end struct {
 	owner *process
 	peer  *end
+	// peerActed wakes Await.
+	peerActed chan struct{}
 	// changed is shared with the peer. Its lock guards the rest.
-	changed       *sync.Cond
-	unread        bytes.Buffer
-	closed        bool
+	changed *sync.Cond
+	unread  bytes.Buffer
+	closed  bool
+	// deaf is set once the owner will read no more.
+	deaf          bool
 	reads, writes deadline
 }
 
@@ -89,6 +104,7 @@ func connect(client, server *process) (*end, *end) {
 	a, b := &end{owner: client, changed: changed}, &end{owner: server, changed: changed}
 	a.peer, b.peer = b, a
 	for _, e := range []*end{a, b} {
+		e.peerActed = make(chan struct{}, 1)
 		e.owner.change(func() { e.owner.ends[e] = true })
 		if e.owner.isDead() {
 			e.Close()
@@ -122,6 +138,9 @@ func (e *end) await(d *deadline, ready func() bool) error {
 func (e *end) Read(b []byte) (int, error) {
 	e.changed.L.Lock()
 	defer e.changed.L.Unlock()
+	if e.deaf {
+		return 0, io.EOF
+	}
 	err := e.await(&e.reads, func() bool { return (e.unread.Len() > 0 || e.peer.closed) && e.owner.runs(nil) })
 	if err != nil {
 		return 0, err
@@ -129,10 +148,14 @@ func (e *end) Read(b []byte) (int, error) {
 	if e.unread.Len() == 0 {
 		return 0, io.EOF
 	}
+	e.notifyTracker()
 	return e.unread.Read(b)
 }
 
 func (e *end) Write(b []byte) (int, error) {
+	if bytes.HasPrefix(b, cancelRequest) {
+		wait(context.Background(), e.owner.cancelLag())
+	}
 	runtime.Gosched() // The driver's goodbye can lose a race with the deadline that a canceled context sets.
 	e.changed.L.Lock()
 	defer e.changed.L.Unlock()
@@ -142,7 +165,9 @@ func (e *end) Write(b []byte) (int, error) {
 	if e.peer.closed {
 		return 0, syscall.EPIPE
 	}
+	e.deaf = bytes.Equal(b, goodbye) && !e.owner.drains
 	e.changed.Broadcast()
+	e.notifyTracker()
 	return e.peer.unread.Write(b)
 }
 
@@ -151,8 +176,46 @@ func (e *end) Close() error {
 	e.changed.L.Lock()
 	defer e.changed.L.Unlock()
 	e.closed = true
+	e.notifyTracker()
 	e.changed.Broadcast()
 	return nil
+}
+
+func (e *end) notifyTracker() {
+	select {
+	case e.peer.peerActed <- struct{}{}:
+	default:
+	}
+}
+
+// Await and the next three methods tell what Linux tells about a Unix socket.
+func (e *end) Await(ctx context.Context, done func() bool) error {
+	for !done() {
+		select {
+		case <-e.peerActed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (e *end) HasInput() bool {
+	e.changed.L.Lock()
+	defer e.changed.L.Unlock()
+	return e.unread.Len() > 0
+}
+
+func (e *end) Unread() bool {
+	e.changed.L.Lock()
+	defer e.changed.L.Unlock()
+	return e.peer.unread.Len() > 0 && !e.peer.closed
+}
+
+func (e *end) Discarded() bool {
+	e.changed.L.Lock()
+	defer e.changed.L.Unlock()
+	return e.peer.unread.Len() > 0 && e.peer.closed
 }
 
 func (e *end) set(d *deadline, at time.Time) error {

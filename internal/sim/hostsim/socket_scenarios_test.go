@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
 )
 
 const (
@@ -31,6 +32,7 @@ var socketScenarios = []socketScenario{
 	{name: "pauses", faults: Faults{LateWrites: 20}, run: (*socketWorld).pauseHosts},
 	{name: "reelections", faults: Faults{LateWrites: 5, Unknown: 40}, run: (*socketWorld).reelect},
 	{name: "cancels", faults: Faults{LateWrites: 5}, run: (*socketWorld).cancelRequests},
+	{name: "mounts", faults: Faults{LateWrites: 10}, run: (*socketWorld).changeMounts},
 	{name: "pool", run: (*socketWorld).shrinkPools},
 	{name: "feedless", withAdapter: true, run: func(w *socketWorld) { w.loseFeed() }},
 	{name: "quorum", faults: Faults{Unknown: 40}, run: (*socketWorld).loseQuorum},
@@ -192,6 +194,14 @@ func (w *socketWorld) cancelRequests() {
 			w.wait(w.upTo(100 * ms))
 		}
 	})
+}
+
+// changeMounts has clients hang up on writes that cannot be reverted.
+func (w *socketWorld) changeMounts() {
+	w.mounting.Store(true)
+	w.wait(20 * time.Second)
+	w.mounting.Store(false)
+	w.wait(pghost.RenewInterval) // The last term may be ending.
 }
 
 // shrinkPools gives the hosts hardly more connections than their requests for the lock occupy.

@@ -3,6 +3,7 @@ package hostsim
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,9 @@ type socketWorld struct {
 	product string
 	pool    int
 	hosts   []*stockHost
+	// mounting is set while clients change the table under core/. rows counts the rows of all tables.
+	mounting atomic.Bool
+	rows     atomic.Int64
 	// agents includes those that have ended.
 	agents []*agent
 }
@@ -43,7 +47,7 @@ func simulateSocket(t *testing.T, s socketScenario, seed uint64) error {
 		w := &socketWorld{world: base, product: []string{hostsql.OpenBao, hostsql.Vault}[seed%2], pool: defaultPool}
 		w.initialize()
 		defer w.startNeighbor()()
-		w.witness = &witness{Storage: w.storage, w: base, terms: map[string]int64{}}
+		w.witness = &witness{Storage: w.storage, w: base, terms: map[string]int64{}, last: map[string]landing{}}
 		w.storage = w.witness
 		defer w.shutDown()
 		for range 3 {
@@ -55,6 +59,7 @@ func simulateSocket(t *testing.T, s socketScenario, seed uint64) error {
 		w.SetFaults(s.faults)
 		w.play(func() { s.run(w) })
 		w.judgeStandbys()
+		w.judgeMemory()
 	})
 }
 

@@ -19,6 +19,14 @@ type witness struct {
 	// it cannot number its terms itself. newest is the highest term that a host has begun.
 	terms  map[string]int64
 	newest int64
+	// last holds the last change of each key of the history.
+	last map[string]landing
+}
+
+// A landing has replaced the ID in a key during a term.
+type landing struct {
+	from, to int
+	term     int64
 }
 
 // beginTerm returns the term of a host that has just been granted the lock.
@@ -38,14 +46,27 @@ func (s *witness) landed(ops ...backend.TxnOp) {
 		switch {
 		case op.Verb == backend.VerbLock:
 			s.terms[string(op.Value)] = c.terms.Add(1)
-		case len(op.Value) > 0 && strings.HasPrefix(op.Key, s.w.prefix+dataPrefix):
-			c.mu.Lock()
-			w := c.history.writes[idOf(&backend.Entry{Value: op.Value})]
-			c.mu.Unlock()
-			if w.term < s.newest {
-				c.failf("safety", "%v is from term %d, and has landed in term %d", w, w.term, s.newest)
-			}
+		case !strings.HasPrefix(op.Key, s.w.prefix+dataPrefix):
+		case len(op.Value) > 0, op.Verb == backend.VerbDelete, op.Verb == backend.VerbDeleteCAS:
+			s.changed(op.Key, idOf(&backend.Entry{Value: op.Value}))
 		}
+	}
+}
+
+// changed judges the new ID of a key. One from an earlier term may return only to undo the last change, and only in the
+// term that made it. The history judges whether that change had been acknowledged. The caller holds s.mu.
+func (s *witness) changed(key string, id int) {
+	c, last := s.w.Cluster, s.last[key]
+	s.last[key] = landing{from: last.to, to: id, term: s.newest}
+	reverts := id == last.from && last.term == s.newest
+	if id == absent || reverts {
+		return
+	}
+	c.mu.Lock()
+	w := c.history.writes[id]
+	c.mu.Unlock()
+	if w.term < s.newest {
+		c.failf("safety", "%v is from term %d, and has landed in term %d", w, w.term, s.newest)
 	}
 }
 
@@ -55,6 +76,14 @@ func (s *witness) Put(ctx context.Context, key string, value []byte, opts backen
 		s.landed(backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value})
 	}
 	return index, err
+}
+
+func (s *witness) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
+	err := s.Storage.Delete(ctx, key, opts)
+	if err == nil {
+		s.landed(backend.TxnOp{Verb: backend.VerbDelete, Key: key})
+	}
+	return err
 }
 
 func (s *witness) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
@@ -75,19 +104,24 @@ func (s *witness) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx
 
 type witnessTx struct {
 	backend.Tx
-	s    *witness
-	puts []backend.TxnOp
+	s      *witness
+	writes []backend.TxnOp
 }
 
 func (t *witnessTx) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) error {
-	t.puts = append(t.puts, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value})
+	t.writes = append(t.writes, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value})
 	return t.Tx.Put(ctx, key, value, opts)
+}
+
+func (t *witnessTx) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
+	t.writes = append(t.writes, backend.TxnOp{Verb: backend.VerbDelete, Key: key})
+	return t.Tx.Delete(ctx, key, opts)
 }
 
 func (t *witnessTx) Commit(ctx context.Context) error {
 	err := t.Tx.Commit(ctx)
 	if err == nil {
-		t.s.landed(t.puts...)
+		t.s.landed(t.writes...)
 	}
 	return err
 }

@@ -48,12 +48,16 @@ func (r *role) write() {
 		}
 	}
 	if err != nil {
+		c.mu.Lock()
+		w.abandoned = r.access.abandoned(err)
+		c.mu.Unlock()
 		r.background.Go(func() { r.recordRefusal(w, err) })
 	} else if !r.crashed() {
 		c.commits.Add(1)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.history.observe(w.reads)
+		c.history.adopt(w.reads, r.term)
 		c.history.acknowledge(w)
 	}
 }
