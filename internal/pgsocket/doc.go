@@ -8,6 +8,7 @@
 //   - The identity with which a host asks for a lock is granted once. After it has lost the lock, or after the agent has
 //     restarted, the host has to step down and ask again (lock.go).
 //   - A write belongs to the term in which it or its transaction began, and the next term waits for it (write.go).
+//   - A host can stop waiting for a write. The Store learns whether it has got the answer (answer.go).
 //   - A host that was running before the agent may believe that it is active. It cannot write until it has the lock.
 //   - A host whose connections end without a goodbye has died, and its lock is released at once (server.go).
 package pgsocket

@@ -29,25 +29,44 @@ var caughtBy = map[string][]string{
 	"feedless":  {"floor", "hold", "tell-direct"},
 }
 
+// caughtOnSocket is caughtBy for socketScenarios.
+var caughtOnSocket = map[string][]string{
+	"cancels": {"revert", "receipt"},
+	"mounts":  {"depose", "order-tables"},
+}
+
+// scenarioFor returns the name of the scenario that catches a rule, and a function that runs it.
+func scenarioFor(t *testing.T, rule string) (string, func(seed uint64) error) {
+	for _, s := range scenarios {
+		if slices.Contains(caughtBy[s.name], rule) {
+			return s.name, func(seed uint64) error { return simulate(t, s, seed) }
+		}
+	}
+	for _, s := range socketScenarios {
+		if slices.Contains(caughtOnSocket[s.name], rule) {
+			return s.name, func(seed uint64) error { return simulateSocket(t, s, seed) }
+		}
+	}
+	t.Fatal("the rule has no scenario; add it to caughtBy")
+	return "", nil
+}
+
 func TestMutations(t *testing.T) {
 	defer mutation.Break("", mirror.Rules)
 	for _, rule := range mirror.Rules.Names() {
 		t.Run(rule, func(t *testing.T) {
-			i := slices.IndexFunc(scenarios, func(s scenario) bool { return slices.Contains(caughtBy[s.name], rule) })
-			if i < 0 {
-				t.Fatal("the rule has no scenario; add it to caughtBy")
-			}
+			name, run := scenarioFor(t, rule)
 			mutation.Break(rule, mirror.Rules)
 			caught := 0
 			for n := range uint64(maxSeeds) {
-				if err := simulate(t, scenarios[i], *firstSeed+n); err != nil {
+				if err := run(*firstSeed+n); err != nil {
 					if caught++; caught == *catches {
 						t.Logf("caught in %d of %d runs: %v", caught, n+1, err)
 						return
 					}
 				}
 			}
-			t.Errorf("only %d of %d runs of scenario %q fail without the rule", caught, maxSeeds, scenarios[i].name)
+			t.Errorf("only %d of %d runs of scenario %q fail without the rule", caught, maxSeeds, name)
 		})
 	}
 }

@@ -58,7 +58,7 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson"},
 	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile"},
-	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
+	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
 }
 

@@ -1,0 +1,63 @@
+package pgsocket
+
+import (
+	"crypto/rand"
+	"sync"
+)
+
+// A cancelKey names a connection in a request to cancel its statement. It is random, because such a request can be
+// meant for an earlier process of the agent.
+type cancelKey [8]byte
+
+// register gives a connection a key, which is valid until unregister is called.
+func (s *Server) register(c *conn) (key cancelKey, unregister func()) {
+	rand.Read(key[:])
+	s.byKey.Store(key, c)
+	return key, func() { s.byKey.Delete(key) }
+}
+
+// A delivery orders the requests to cancel, which arrive on other connections, with the answer to a write.
+type delivery struct {
+	sync.Mutex
+	// term is the write's term from when its answer is sent until the next request, and otherwise nil.
+	term *claim
+	// early and late are set by a request to cancel that finds the answer unread, and read.
+	early, late bool
+}
+
+func (d *delivery) cancellations() (early, late bool) {
+	d.Lock()
+	defer d.Unlock()
+	return d.early, d.late
+}
+
+// confirm records a further request, which a driver makes only once it has the previous answer.
+func (d *delivery) confirm() {
+	d.Lock()
+	defer d.Unlock()
+	d.term = nil
+}
+
+// cancel handles a request to cancel. That can overtake its statement, so no later write of the connection succeeds.
+func (s *Server) cancel(key cancelKey) {
+	found, ok := s.byKey.Load(key)
+	if !ok {
+		return
+	}
+	c := found.(*conn)
+	d := &c.delivery
+	d.Lock()
+	defer d.Unlock()
+	c.giveUp()
+	switch {
+	case d.term == nil:
+	case !c.isPredictable():
+		s.cfg.Log.Warn("the server must step down, because it has canceled a write that has been stored",
+			"reason", "the agent cannot tell whether this driver, on this operating system, has read the answer")
+		d.term.lose()
+	case c.tracker.Unread():
+		d.early = true
+	default:
+		d.late = true
+	}
+}
