@@ -231,7 +231,7 @@ func TestHolderWithoutAFenceIsProtected(t *testing.T) {
 					for range 2 {
 						require.ErrorContains(t, writeLate(t.Context(), tool, keyringKey), "another server is active")
 					}
-					require.Equal(t, "live", valueAt(t, storeOver(t, f), keyringKey))
+					require.Equal(t, "live", valueAt(t, tool, keyringKey))
 
 					require.NoError(t, held.Unlock(t.Context()))
 					require.NoError(t, writeLate(t.Context(), tool, keyringKey))
