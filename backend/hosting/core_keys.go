@@ -14,7 +14,7 @@ import (
 
 // A host that finds no keyring initializes the storage, and a standby that finds no address of the active server
 // cannot forward. A view of a server without the lock can be of any age. So such a server reports a key under core/
-// as missing only if the storage has just said so.
+// as missing only if the storage has just said so. The one exception is readForReload.
 
 const (
 	// corePrefix holds the keys that hosts need to unseal, to change their role, and to report their health.
@@ -68,6 +68,27 @@ func (s *Store) patienceForMissing() time.Duration {
 		return math.MaxInt64
 	}
 	return maxLag
+}
+
+// reloadMayUseLastView reports whether a key belongs to the reload of the keyring at a server that has no current view,
+// but an earlier one that shows an initialized storage.
+func (s *Store) reloadMayUseLastView(ctx context.Context, key string) bool {
+	if !s.term.Load().reloadsKeyring() || !strings.HasPrefix(key, corePrefix) || s.view(ctx) != nil {
+		return false
+	}
+	last, _ := s.mirror.Load().Last()
+	return entryIn(last, keyringKey) != nil
+}
+
+// readForReload reads from the storage, or from the last view once the lock is lost and the storage does not answer.
+// The takeover then fails at its first write, which hosts survive. If the read waited for a quorum instead, a restart of
+// the agent would fail it, and the host would shut down or never ask for the lock again.
+func readForReload[T any](ctx context.Context, s *Store, key string, local func(*mirror.View) (T, error), remote func(context.Context) (T, error)) (T, error) {
+	v, err := readCore(ctx, s, key, outageReadTimeout, remote)
+	if view := s.lastResort(); err != nil && view != nil {
+		return local(view)
+	}
+	return v, err
 }
 
 // readCore reads from the storage. After patience, it gives up as soon as the server seems to have no quorum.

@@ -88,6 +88,25 @@ func TestTakeoverWaitsForMissingCoreKeys(t *testing.T) {
 	})
 }
 
+// A takeover that has lost its lock and its quorum gets as far as its first write, so that its agent can be restarted.
+func TestLostTakeoverEndsWithoutAQuorum(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
+		write(t, f, keyringKey)
+		lock, _ := lead(t, s)
+		f.getDelay.Store(int64(time.Hour))
+		s.abandonLock(lock.held)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*outageReadTimeout)
+		defer cancel()
+		for key, exists := range map[string]bool{"core/upgrade/2": false, keyringKey: true} {
+			e, err := s.Get(ctx, key)
+			require.NoError(t, err)
+			require.Equal(t, exists, e != nil)
+		}
+		require.NoError(t, ctx.Err())
+		require.ErrorIs(t, put(t, s, "core/leader/id", "v"), context.Canceled)
+	})
+}
+
 // A standby cannot stop during its periodic read of a missing key, and cannot report its health during another.
 func TestReadsThatBeganBeforeAnOutageEnd(t *testing.T) {
 	for _, key := range []string{"core/upgrade/2", keyringKey} {

@@ -30,12 +30,15 @@ func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 }
 
 func (s *Store) getAnywhere(ctx context.Context, key string) (*backend.Entry, error) {
-	if s.distrustsView(key) {
+	local := func(view *mirror.View) (*backend.Entry, error) { return view.Get(key) }
+	remote := func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) }
+	switch {
+	case s.reloadMayUseLastView(ctx, key):
+		return readForReload(ctx, s, key, local, remote)
+	case s.distrustsView(key):
 		return s.getCore(ctx, key)
 	}
-	return readAnywhere(ctx, s, key,
-		func(view *mirror.View) (*backend.Entry, error) { return view.Get(key) },
-		func(ctx context.Context) (*backend.Entry, error) { return s.get(ctx, key) })
+	return readAnywhere(ctx, s, key, local, remote)
 }
 
 // get reads a key from the storage.
@@ -104,10 +107,14 @@ func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]st
 
 func (s *Store) listAnywhere(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	remote := func(ctx context.Context) (*backend.ListResult, error) { return s.Snapshot(ctx, q) }
-	if s.distrustsView(q.Prefix) {
+	local := func(view *mirror.View) (*backend.ListResult, error) { return view.List(q) }
+	switch {
+	case s.reloadMayUseLastView(ctx, q.Prefix):
+		return readForReload(ctx, s, q.Prefix, local, remote)
+	case s.distrustsView(q.Prefix):
 		return readCore(ctx, s, q.Prefix, s.patienceForMissing(), remote)
 	}
-	return readAnywhere(ctx, s, q.Prefix, func(view *mirror.View) (*backend.ListResult, error) { return view.List(q) }, remote)
+	return readAnywhere(ctx, s, q.Prefix, local, remote)
 }
 
 // Query returns the query for the names directly under a prefix.
