@@ -30,7 +30,7 @@ const (
 type keyringState int
 
 const (
-	// keyringUnread: the host does not care, like operator migrate at its destination. Its writes are not checked.
+	// keyringUnread: the host does not care, like operator migrate at its destination. See migration.go.
 	keyringUnread keyringState = iota
 	// keyringMissing: the host may be initializing the storage. A read that finds another server's keyring changes
 	// nothing, because a health check can make it while the initialization goes on.

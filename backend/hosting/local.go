@@ -28,11 +28,14 @@ const catchUpTimeout = time.Second
 // Without the lock, only read-only transactions use the mirror, unless the host has called FollowAsStandby. If the
 // storage has no change feed, all reads go to the storage. A store without the lock also protects the host's cluster:
 //
-//   - It reports a key under core/ as missing only if the storage has just said so.
+//   - It reports a key under core/ as missing only if the storage has just said so, except to end a takeover
+//     whose lock is lost.
 //   - Until it first acquires a lock, its writes fail with backend.Fenced if another server holds core/lock, or has
 //     acquired it since the first of them. A holder that raises no fence counts only while it has the lock, and can
 //     go unnoticed for its first second.
 //   - Until then, a Put or Delete under core/ fails with backend.Conflict if core/keyring is not what the host has read.
+//   - A host that puts the keys of Vault or OpenBao before it has read anything is taken for operator migrate. Its puts
+//     fail with backend.Conflict if the storage already has such keys. The key core/migration exists until it is done.
 func (s *Store) ReadLocally() {
 	s.mirror.CompareAndSwap(nil, mirror.New(mirror.Config{
 		Storage: mirrored{s}, Limits: s.limits, Memory: s.stanza.mirrorMemory, Dir: s.stanza.scratchDir(), Log: s.log, Go: s.spawn,

@@ -65,6 +65,7 @@ func (l *Lock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	if busy {
 		return nil, errors.New("the lock is already held or being acquired")
 	}
+	l.s.migration.ruleOut()
 	if l.s.counted {
 		lockRequested.Store(true)
 	}

@@ -79,6 +79,7 @@ type Store struct {
 	lockFoundFree atomic.Pointer[time.Time]
 	lockValue     atomic.Pointer[string]
 	keyring       keyringGuard
+	migration     migration
 
 	mu sync.Mutex
 	// current is nil while the plugin is restarting. changed is closed when current changes.

@@ -16,6 +16,7 @@ const separator = "/"
 
 // Get returns the entry for key, or nil if the key does not exist or is too long to exist.
 func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
+	s.migration.ruleOut()
 	reads := s.BeginReads()
 	if err := s.limits.CheckKey(key); err != nil {
 		return nil, s.IgnoreLongKey(key, err)
@@ -52,7 +53,11 @@ func (s *Store) get(ctx context.Context, key string) (*backend.Entry, error) {
 // acquired the lock that this host held or registered.
 func (s *Store) Put(ctx context.Context, key string, value []byte, unfenced bool) error {
 	reads := s.BeginReads()
-	err := s.writeKey(ctx, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value, Fence: s.writeFence(unfenced)})
+	write := s.writeKey
+	if s.isMigrated(key) {
+		write = s.migrateKey
+	}
+	err := write(ctx, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value, Fence: s.writeFence(unfenced)})
 	if err == nil {
 		reads.served(ctx, key, gotEntry) // Hosts cache what they write.
 	}
@@ -91,6 +96,7 @@ func (s *Store) sendKey(ctx context.Context, op backend.TxnOp) (uint64, error) {
 // a slash. If after is not empty, only strictly greater names are returned. A positive limit caps their
 // number.
 func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]string, error) {
+	s.migration.ruleOut()
 	q, reads := Query(prefix, after, limit), s.BeginReads()
 	if err := s.limits.CheckList(q); err != nil {
 		return nil, s.IgnoreLongKey(prefix, err)

@@ -95,6 +95,7 @@ func (t *Tx) sourceFor(ctx context.Context, key string) txSource {
 		return t.source
 	}
 	t.state = txReading
+	t.s.migration.ruleOut()
 	term := t.s.term.Load()
 	// Without the lock, the view of a read-only transaction can hold half of another server's commit.
 	switch view := t.s.viewForTx(ctx, key, t.readOnly && !t.checked); {

@@ -77,6 +77,8 @@ type Node struct {
 	// hostReporter is nil without postgres_socket. hostClusters is the result of the last lookup, or nil if it found none.
 	hostReporter atomic.Pointer[HostReporter]
 	hostClusters atomic.Pointer[[]backend.HostCluster]
+	// migrations has the problems that the last lookup has found.
+	migrations atomic.Pointer[[]string]
 }
 
 // openNode starts the node and its HTTP API; see Open.
@@ -172,9 +174,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	n.api.config = api
 	n.followStatefulSet(c)
-	if c.place == Standalone {
-		n.serving.Go(func() { n.followHosts(c.postgres) })
-	}
+	n.serving.Go(func() { n.followHosts(c.postgres) })
 	n.serving.Go(func() { c.names.watch(n.ctx, func(warning string) { n.warnings.set("DNS", warning) }) })
 	if listener != nil {
 		n.serveHTTP(c, listener)

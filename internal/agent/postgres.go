@@ -195,6 +195,9 @@ func (n *Node) ReportHost(r HostReporter) { n.hostReporter.Store(&r) }
 // addHosts adds the node's own server, and the active ones, to its status.
 func (n *Node) addHosts(status *backend.Status) {
 	status.HostClusters = n.hostClusters.Load()
+	if problems := n.migrations.Load(); problems != nil {
+		status.Problems = appendTexts(status.Problems, *problems)
+	}
 	report := n.hostReporter.Load()
 	if report == nil {
 		return
@@ -205,21 +208,22 @@ func (n *Node) addHosts(status *backend.Status) {
 	status.Warnings = appendTexts(status.Warnings, warnings)
 }
 
-// followHosts keeps n.hostClusters current until the node is closed. Status itself must not wait for the ring.
+// followHosts keeps n.hostClusters and n.migrations current until the node is closed. Status must not wait for the ring.
 func (n *Node) followHosts(p postgresSettings) {
 	select {
 	case <-n.Ready():
 	case <-n.ctx.Done():
 	}
 	for n.ctx.Err() == nil {
-		clusters := n.lookUpHosts(p)
+		clusters, migrations := n.lookUpHosts(p)
+		n.migrations.Store(&migrations)
 		pause := clusterPoll
 		if len(clusters) > 0 {
 			n.hostClusters.Store(&clusters)
 		} else {
 			n.hostClusters.Store(nil)
 		}
-		if len(clusters) == 0 && p.socket == "" {
+		if len(clusters) == 0 && len(migrations) == 0 && p.socket == "" {
 			pause = idleClusterPoll
 		}
 		select {
@@ -229,8 +233,8 @@ func (n *Node) followHosts(p postgresSettings) {
 	}
 }
 
-// lookUpHosts returns the clusters, or none if the ring does not answer.
-func (n *Node) lookUpHosts(p postgresSettings) []backend.HostCluster {
+// lookUpHosts returns the clusters and the problems of their migrations, or none if the ring does not answer.
+func (n *Node) lookUpHosts(p postgresSettings) ([]backend.HostCluster, []string) {
 	ctx, cancel := context.WithTimeout(n.ctx, clusterPoll)
 	defer cancel()
 	var own []string
@@ -238,5 +242,6 @@ func (n *Node) lookUpHosts(p postgresSettings) []backend.HostCluster {
 		own = append(own, p.prefix)
 	}
 	clusters, _ := activehost.Clusters(ctx, n.Instance, own...) // Status reports an unavailable ring anyway.
-	return clusters
+	migrations, _ := activehost.Migrations(ctx, n.Instance, own...)
+	return clusters, migrations
 }

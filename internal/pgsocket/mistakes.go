@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // A finding is something that the host's configuration or version gets wrong.
@@ -24,8 +25,9 @@ var (
 		"storage stanza, even if it is the only server, and restart it"}
 	standbyReads = &finding{false, "the server on postgres_socket serves reads as a standby. Each of them asks the ring, " +
 		"and fails if the secret changes meanwhile. Set disable_standby_reads = true, and restart the server"}
+	usedDestination = &finding{true, hostkeys.ErrUsedDestination.Error()}
 
-	allFindings = []*finding{unknownStatement, withoutHA, standbyReads}
+	allFindings = []*finding{unknownStatement, withoutHA, standbyReads, usedDestination}
 )
 
 var (
@@ -71,7 +73,7 @@ const (
 	// featureFlagsKey is written by Vault just before that.
 	featureFlagsKey = "core/cluster/feature-flags"
 	// migrationKey is written by operator migrate before it reads all keys.
-	migrationKey = "core/migration"
+	migrationKey = hostkeys.Migration
 	// recoveryConfigKey is written by an initialization with auto-unseal.
 	recoveryConfigKey = "core/recovery-config"
 )
@@ -133,6 +135,11 @@ func (h *host) checkUnseal(key string) error {
 func (h *host) explainWrite(key string, err error) error {
 	if key == featureFlagsKey && backend.CodeOf(err) == backend.Fenced {
 		return cmp.Or(h.checkUnseal(wrappingKey), err)
+	}
+	if errors.Is(err, hostkeys.ErrUsedDestination) { // The command may report only that it was canceled.
+		h.s.mu.Lock()
+		defer h.s.mu.Unlock()
+		h.s.report(usedDestination)
 	}
 	return err
 }
