@@ -112,7 +112,7 @@ func (c *conn) parse(msg *pgproto3.Parse) error {
 		return err
 	}
 	c.prepared[msg.Name] = st
-	c.usesPgx.Store(isFromPgx(msg.Name))
+	c.driver.Store(driverOf(msg.Name))
 	c.send(&pgproto3.ParseComplete{})
 	return nil
 }
