@@ -276,6 +276,15 @@ clients-test: ## Test Consul's Go client, dskit, consul-template and Patroni (in
 	@command -v patroni >/dev/null && /usr/bin/python3 -c 'import consul' 2>/dev/null && ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || \
 		$(call apt,patroni python3-consul postgresql)
 	cd integration/clients && $(GOTEST) -count 1 -timeout 10m -v ./...
+	$(MAKE) old-pgx-test
+
+# A module can have only one release of pgx 5, and ours is newer than those of the hosts.
+PGX ?= v5.10.0
+.PHONY: old-pgx-test
+old-pgx-test:
+	mkdir -p bin/pgx && cp integration/clients/go.mod integration/clients/go.sum bin/pgx
+	$(GO) mod edit -replace github.com/jackc/pgx/v5=github.com/jackc/pgx/v5@$(PGX) bin/pgx/go.mod
+	cd integration/clients && $(GOTEST) -count 1 -timeout 5m -mod=mod -modfile=$(abspath bin/pgx/go.mod) ./drivers
 
 postgres-test: ## Run OpenBao's SDK suites on the PostgreSQL socket and on PostgreSQL (FULL=1 adds the slowest; installs Debian's postgresql if missing)
 	@ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || $(call apt,postgresql)
