@@ -301,11 +301,17 @@ s3-test: ## Test snapshots with SeaweedFS and age (installs them from conda-forg
 		{ echo "$$program is missing; put it, or micromamba, on PATH" >&2; exit 1; }; done
 	$(GOTEST) -count 1 -timeout 10m -tags s3 -run TestS3 ./cmd/chord-plugin
 
+# This release of Vault has version 4 of the driver pgx.
+OLDVAULT := $(abspath bin/stock-1.19)
+
 stock-test: export PATH := $(PATH):$(abspath bin/stock/bin)
 stock-test: ## Test official servers on the PostgreSQL socket (installs Vault from conda-forge if missing; SERVER=bao tests OpenBao)
 	@[ -n "$(SERVER)" ] || command -v vault >/dev/null || micromamba create -qy -p $(abspath bin/stock) -c conda-forge vault=2.0.1 || \
 		{ echo "vault is missing; put it, or micromamba, on PATH" >&2; exit 1; }
-	$(GOTEST) -count 1 -timeout 20m -parallel 6 -tags stock ./integration/stock $(ARGS) -args -server="$(or $(server),vault)"
+	@[ -n "$(SERVER)" ] || [ -x $(OLDVAULT)/bin/vault ] || micromamba create -qy -p $(OLDVAULT) -c conda-forge vault=1.19.0 || \
+		{ echo "Vault 1.19 is missing; put micromamba on PATH, or test only one version with SERVER=vault" >&2; exit 1; }
+	$(GOTEST) -count 1 -timeout 20m -parallel 6 -tags stock ./integration/stock $(ARGS) \
+		-args -server="$(or $(server),vault)" $(if $(SERVER),,-old-server=$(OLDVAULT)/bin/vault)
 
 ##@ Benchmark
 

@@ -9,7 +9,6 @@ server:
     # The listener is the chart's default, without TLS. Add your certificate and your seal here.
     config: |
       ui                    = true
-      disable_cache         = true
       disable_standby_reads = true
 
       listener "tcp" {
@@ -21,7 +20,8 @@ server:
       storage "postgresql" {
         connection_url       = "host=/run/chord-plugin"
         ha_enabled           = "true"
-        max_idle_connections = 128
+        max_parallel         = 1000
+        max_idle_connections = 128 # only with OpenBao 2.3 or later
       }
 
       service_registration "kubernetes" {}
@@ -59,6 +59,8 @@ server:
         - {name: CHORD_TLS_CERT, value: /tls/node.pem}
         - {name: CHORD_TLS_KEY, value: /tls/node-key.pem}
         - {name: CHORD_POSTGRES_SOCKET, value: /run/chord-plugin/.s.PGSQL.5432}
+        # The first copy of the keys can take three times this much memory.
+        - {name: CHORD_POSTGRES_MIRROR_MEMORY, value: 128MiB}
         - {name: CHORD_POSTGRES_MIRROR_DIR, value: /var/lib/chord-plugin}
       ports:
         - {name: chord-metrics, containerPort: 9500}

@@ -6,8 +6,7 @@ server:
     replicas: 3
     # The listener is the chart's default, without TLS. Add your certificate and your seal here.
     config: |
-      ui            = true
-      disable_cache = true
+      ui = true
 
       listener "tcp" {
         tls_disable     = 1
@@ -16,9 +15,9 @@ server:
       }
 
       storage "postgresql" {
-        connection_url       = "host=/run/chord-plugin"
-        ha_enabled           = "true"
-        max_idle_connections = 128
+        connection_url = "host=/run/chord-plugin"
+        ha_enabled     = "true"
+        max_parallel   = 1000
       }
 
       service_registration "kubernetes" {}
@@ -56,6 +55,8 @@ server:
         - {name: CHORD_TLS_CERT, value: /tls/node.pem}
         - {name: CHORD_TLS_KEY, value: /tls/node-key.pem}
         - {name: CHORD_POSTGRES_SOCKET, value: /run/chord-plugin/.s.PGSQL.5432}
+        # The first copy of the keys can take three times this much memory.
+        - {name: CHORD_POSTGRES_MIRROR_MEMORY, value: 128MiB}
         - {name: CHORD_POSTGRES_MIRROR_DIR, value: /var/lib/chord-plugin}
       ports:
         - {name: chord-metrics, containerPort: 9500}

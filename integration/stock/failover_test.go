@@ -88,7 +88,8 @@ func TestPausedServer(t *testing.T) {
 	t.Parallel()
 	t.Run("alone", func(t *testing.T) {
 		r := startRing(t)
-		f := r.startFleet(r.members())
+		f := r.newFleet(r.members(), socketring.NoCache)
+		f.initialize()
 		f.underLoad(func(*vaultfleet.Load) { f.pauseActive(false) })
 		f.verify()
 	})
@@ -218,9 +219,9 @@ func TestSmallPool(t *testing.T) {
 	for _, size := range sizes {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			r := startRing(t)
-			f := r.newFleet(r.members(), socketring.Settings)
+			f := r.newFleet(r.members(), "")
 			for i, a := range f.agents {
-				f.stanzas[i] = socketring.Stanza(a.socketDir, fmt.Sprintf(`max_parallel = "%d"`, size))
+				f.stanzas[i] = socketring.Block("storage", a.socketDir, socketring.HA, fmt.Sprintf(`max_parallel = "%d"`, size))
 			}
 			f.initialize()
 			old := f.active()

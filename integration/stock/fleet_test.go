@@ -52,12 +52,12 @@ func (p pacedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (r *ring) newFleet(agents []agent, settings string) *fleet {
 	f := &fleet{ring: r, agents: agents}
 	for _, a := range agents {
-		f.stanzas = append(f.stanzas, socketring.Stanza(a.socketDir))
+		f.stanzas = append(f.stanzas, socketring.Stanza(r.server, a.socketDir))
 	}
 	dir, err := os.MkdirTemp(r.dir, "servers")
 	r.must(err)
 	f.vault, err = vaultfleet.New(vaultfleet.Config{
-		Vault: serverBinary, Dir: dir, Servers: len(agents), Settings: settings,
+		Vault: r.server, Dir: dir, Servers: len(agents), Settings: settings,
 		Patience: patience, RequestTimeout: requestTimeout,
 		Storage: func(i int) string { return f.stanzas[i] },
 		Client: &http.Client{
@@ -75,7 +75,7 @@ func (r *ring) newFleet(agents []agent, settings string) *fleet {
 
 // startFleet returns unsealed servers with the documented configuration.
 func (r *ring) startFleet(agents []agent) *fleet {
-	f := r.newFleet(agents, socketring.Settings)
+	f := r.newFleet(agents, "")
 	f.initialize()
 	return f
 }

@@ -10,14 +10,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
 	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
 )
 
 // Of simultaneous initializations, one succeeds, and its keys unseal all servers. A later one changes nothing.
 func TestSecondInit(t *testing.T) {
 	r := startRing(t)
-	f := r.newFleet(r.members(), socketring.Settings)
+	f := r.newFleet(r.members(), "")
 	f.must(f.vault.Start(f.ctx))
 
 	answers := f.initEverywhere()

@@ -47,7 +47,7 @@ func TestWithoutHA(t *testing.T) {
 	// The initialization succeeds, and its keys work once the stanza is corrected.
 	t.Run("from the start", func(t *testing.T) {
 		r := startRing(t)
-		f := r.newFleet(r.members()[:1], socketring.Settings)
+		f := r.newFleet(r.members()[:1], "")
 		s, documented := f.vault.Servers[0], f.stanzas[0]
 		f.stanzas[0] = withoutHA(f.agents[0])
 		f.must(f.vault.Start(f.ctx))
@@ -63,7 +63,7 @@ func TestWithoutHA(t *testing.T) {
 }
 
 func withoutHA(a agent) string {
-	return socketring.Block("storage", a.socketDir, socketring.IdleConnections)
+	return socketring.Block("storage", a.socketDir, socketring.Pool)
 }
 
 // requireRefusedUnseal requires that a server stays sealed, and that both its response and its agent say why.
@@ -82,7 +82,7 @@ func (f *fleet) requireRefusedUnseal(s *vaultfleet.Server) {
 func TestCustomTable(t *testing.T) {
 	withMistake(t, func(f *fleet, s *vaultfleet.Server, i int) {
 		const advice = "emove table and ha_table"
-		f.stanzas[i] = socketring.Stanza(f.agents[i].socketDir, `table = "secrets"`)
+		f.stanzas[i] = socketring.Block("storage", f.agents[i].socketDir, socketring.HA, `table = "secrets"`)
 		f.startRefused(s, advice)
 		require.Contains(t, f.problemsOf(f.Members[i]), advice)
 	})

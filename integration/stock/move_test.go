@@ -25,8 +25,14 @@ func TestOperatorMigrate(t *testing.T) {
 	before.write()
 	before.stopAll()
 
-	r.migrate(raftBlock("storage_source", dir), socketring.Block("storage_destination", socket))
-	during := r.newFleet(r.members(), socketring.Settings)
+	source, destination := raftBlock("storage_source", dir), socketring.Block("storage_destination", socket)
+	r.migrate(source, destination) // a rehearsal
+	out, err := r.tryMigrate(source, destination)
+	require.Error(t, err, out)
+	r.awaitStatus(r.members()[0], `operator migrate was refused`)
+	r.command("kv", "delete", "-recurse", "-yes", "")
+	r.migrate(source, destination)
+	during := r.newFleet(r.members(), "")
 	during.takeOver(before)
 	during.write()
 	during.verify()
@@ -66,14 +72,18 @@ func (f *fleet) takeOver(old *fleet) {
 
 func (r *ring) migrate(source, destination string) {
 	r.Helper()
+	out, err := r.tryMigrate(source, destination)
+	require.NoError(r, err, out)
+	require.Contains(r, out, "Success! All of the keys have been migrated.")
+}
+
+func (r *ring) tryMigrate(source, destination string) (string, error) {
 	addr, err := process.FreeAddr() // A Raft destination records it as its only peer.
 	r.must(err)
 	config := filepath.Join(r.dir, "migrate.hcl")
 	text := fmt.Appendf(nil, "%s\n%s\ncluster_addr = \"https://%s\"\n", source, destination, addr)
 	r.must(os.WriteFile(config, text, 0o600))
-	out, err := r.run(serverBinary, "operator", "migrate", "-config", config)
-	require.NoError(r, err, out)
-	require.Contains(r, out, "Success! All of the keys have been migrated.")
+	return r.run(serverBinary, "operator", "migrate", "-config", config)
 }
 
 // A cluster moves from Consul's API to the socket and back, one server at a time, on the same keys. The active server
@@ -86,13 +96,13 @@ func TestSwitchFromConsul(t *testing.T) {
 	consul := func(a agent) string {
 		return fmt.Sprintf("storage \"consul\" {\n  address = %q\n  path = \"vault/\"\n}", a.httpAddr)
 	}
-	f := r.newFleet(r.members(), socketring.Settings)
+	f := r.newFleet(r.members(), socketring.NoCache) // Consul's API needs that.
 	for i, a := range f.agents {
 		f.stanzas[i] = consul(a)
 	}
 	f.initialize()
 
-	f.switchTo(func(a agent) string { return socketring.Stanza(a.socketDir) })
+	f.switchTo(func(a agent) string { return socketring.Stanza(r.server, a.socketDir) })
 	f.awaitNamed(f.active())
 	f.switchTo(consul)
 	f.awaitStatus(f.agents[0], `(?m)^active server +one that uses the plugin or Consul's API for vault/$`)

@@ -41,6 +41,8 @@ type ring struct {
 	*cluster.Cluster
 	ctx context.Context
 	dir string
+	// server is the binary of the fleets that are prepared from now on.
+	server string
 }
 
 // An agent is what a test knows of a member or a client node.
@@ -55,7 +57,7 @@ func startRing(t *testing.T, args ...string) *ring {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 
-	r := &ring{T: t, ctx: ctx, dir: dir}
+	r := &ring{T: t, ctx: ctx, dir: dir, server: serverBinary}
 	args = append(args, profile...)
 	r.Cluster, err = socketring.New(cluster.Config{
 		Binary: agentBinary, Dir: dir, Members: 3, Args: args, Patience: patience,
@@ -129,6 +131,13 @@ func (r *ring) run(path string, args ...string) (string, error) {
 	cmd.Env = process.MinimalEnv(r.dir)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// command runs a command of chord-plugin at the first member.
+func (r *ring) command(args ...string) {
+	r.Helper()
+	out, err := r.run(agentBinary, append(args, "-http-addr", r.Members[0].HTTPAddr)...)
+	require.NoError(r, err, out)
 }
 
 // status returns the output of chord-plugin status, which exits with an error if there is a problem.

@@ -11,10 +11,12 @@ import (
 )
 
 const (
-	// Settings is what the guides add to a server's configuration, outside the storage stanza.
-	Settings = "disable_cache = true"
-	// HA and IdleConnections are the keys that the guides put in the stanza, besides connection_url.
-	HA              = `ha_enabled = "true"`
+	// NoCache is the strict choice for a server's configuration, outside the storage stanza.
+	NoCache = "disable_cache = true"
+	// HA and Pool are the keys that both guides put in the stanza, besides connection_url.
+	HA   = `ha_enabled = "true"`
+	Pool = "max_parallel = 1000"
+	// IdleConnections is in the guide for OpenBao.
 	IdleConnections = "max_idle_connections = 128"
 )
 
@@ -38,9 +40,12 @@ func Args(dir string) []string {
 	return []string{"-postgres-socket", filepath.Join(dir, ".s.PGSQL.5432")}
 }
 
-// Stanza returns the documented storage stanza for the socket in dir, with any further lines.
-func Stanza(dir string, lines ...string) string {
-	return Block("storage", dir, append([]string{HA, IdleConnections}, lines...)...)
+// Stanza returns the documented storage stanza for the socket in dir. server is the path of Vault or OpenBao.
+func Stanza(server, dir string) string {
+	if strings.Contains(filepath.Base(server), "bao") {
+		return Block("storage", dir, HA, Pool, IdleConnections)
+	}
+	return Block("storage", dir, HA, Pool)
 }
 
 // Block returns a block such as storage or storage_source for the socket in dir, with only the given lines.

@@ -46,7 +46,7 @@ var allKinds = []storageKind{
 	}},
 	{name: "socket", prepare: func(ctx context.Context, s *system, _ *Config) (func(int) string, error) {
 		return func(server int) string {
-			return socketring.Settings + "\n" + socketring.Stanza(socketring.Dir(s.agents.Members[server]))
+			return socketring.Stanza(s.cfg.Vault, socketring.Dir(s.agents.Members[server]))
 		}, s.startAgents(ctx, socketring.New)
 	}},
 }

@@ -61,8 +61,8 @@ func (d *demo) startAgents(ctx context.Context, binary, dir string) error {
 	}
 	d.printStep("ring", "three agents have bootstrapped the ring after %s", seconds(start))
 	d.Fleet, err = vaultfleet.New(vaultfleet.Config{
-		Vault: binary, Dir: dir, Servers: len(d.agents.Members), Settings: socketring.Settings,
-		Storage: func(i int) string { return socketring.Stanza(socketring.Dir(d.agents.Members[i])) },
+		Vault: binary, Dir: dir, Servers: len(d.agents.Members),
+		Storage: func(i int) string { return socketring.Stanza(binary, socketring.Dir(d.agents.Members[i])) },
 	})
 	return err
 }

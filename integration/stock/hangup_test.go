@@ -1,0 +1,156 @@
+//go:build stock
+
+package stock
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
+)
+
+var (
+	hangUps          = flag.Int64("hangups", 1000, "how often the clients of TestHangUps hang up")
+	impatientClients = flag.Int("clients", 8, "the number of those clients; use hundreds for overload")
+)
+
+// An impatientClient hangs up at a random moment of about every second request.
+type impatientClient struct {
+	*fleet
+	patience time.Duration
+}
+
+var unpaced = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+
+// post reports whether the client has waited for the response.
+func (c *impatientClient) post(s *vaultfleet.Server, path string, body object) bool {
+	ctx, hangUp := context.WithTimeout(c.ctx, rand.N(c.patience))
+	defer hangUp()
+	text, _ := json.Marshal(body) // Neither call fails with the arguments of these tests.
+	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.Addr+"/v1/"+path, bytes.NewReader(text))
+	r.Header.Set("X-Vault-Token", c.vault.Root)
+	response, err := unpaced.Do(r)
+	if err != nil {
+		c.patience = min(c.patience+c.patience/4, requestTimeout)
+		return false
+	}
+	c.patience -= c.patience / 5
+	_ = response.Body.Close()
+	return true
+}
+
+// Clients hang up during their changes, and often repeat them at once. That causes no failover, and the next active
+// server finds in the storage what this one had in its memory.
+func TestHangUps(t *testing.T) {
+	const secrets = 100
+	r := startRing(t)
+	f := r.startFleet(r.members())
+	old := f.active()
+	f.ok(old, http.MethodPost, "sys/mounts/plain", object{"type": "kv"})
+	f.ok(old, http.MethodPost, "sys/auth/approle", object{"type": "approle"})
+	f.ok(old, http.MethodPost, "auth/approle/role/app", object{"role_id": "app"})
+	secretID := f.ok(old, http.MethodPost, "auth/approle/role/app/secret-id", nil).String("data", "secret_id")
+	changes := []func(n int) (string, object){
+		func(n int) (string, object) { return fmt.Sprint("plain/", n%secrets), object{"n": n} },
+		func(n int) (string, object) {
+			return fmt.Sprint(vaultfleet.KV, "/data/", n%secrets), object{"data": object{"n": n}}
+		},
+		func(int) (string, object) {
+			return "auth/approle/login", object{"role_id": "app", "secret_id": secretID}
+		},
+		func(n int) (string, object) { return "identity/group", object{"name": fmt.Sprint(n)} },
+		func(n int) (string, object) { return "identity/entity", object{"name": fmt.Sprint(n)} },
+	}
+	paths := []string{"identity/group/id?list=true", "identity/entity/id?list=true"}
+	for i := range secrets {
+		paths = append(paths, fmt.Sprint("plain/", i), fmt.Sprint(vaultfleet.KV, "/data/", i))
+	}
+
+	var clients sync.WaitGroup
+	var hungUp, answered atomic.Int64
+	for i := range *impatientClients {
+		clients.Go(func() {
+			c := &impatientClient{f, 50 * time.Millisecond}
+			for hungUp.Load() < *hangUps {
+				path, body := changes[i%len(changes)](rand.IntN(1e9))
+				for range 2 {
+					if c.post(old, path, body) {
+						answered.Add(1)
+						break
+					}
+					hungUp.Add(1)
+				}
+			}
+		})
+	}
+	clients.Wait()
+	t.Logf("%d hang-ups, and %d answers", hungUp.Load(), answered.Load())
+	awaitRenewals() // The abandoned requests end, and so would the term.
+	believed := f.readAll(old, paths)
+	require.Equal(t, 1, f.terms())
+
+	f.ok(old, http.MethodPost, "sys/step-down", nil)
+	for i, stored := range f.readAll(f.active(old), paths) {
+		require.Equal(t, believed[i], stored, paths[i])
+	}
+}
+
+// readAll returns the data at each path, or nil if there is none.
+func (f *fleet) readAll(s *vaultfleet.Server, paths []string) []any {
+	data := make([]any, len(paths))
+	_, err := measure.Load{Clients: 16, Count: len(paths)}.Run(f.ctx, func(ctx context.Context, _, i int) error {
+		a, err := s.Ask(ctx, f.vault.Root, http.MethodGet, paths[i], nil)
+		if err != nil {
+			return err
+		}
+		if !a.OK() && a.Status != http.StatusNotFound {
+			return fmt.Errorf("%s: status %d: %s", paths[i], a.Status, a.Text)
+		}
+		data[i] = a.Get("data")
+		return nil
+	})
+	f.must(err)
+	return data
+}
+
+// The ring stalls while a client creates a mount, gives up and tries again. That may cost a failover, but it must not
+// leave a duplicate, with which no server could take over.
+func TestHangUpOfAMount(t *testing.T) {
+	r := startRing(t)
+	f := r.startFleet(r.members()[:2])
+	old := f.active()
+	others := slices.Delete(slices.Clone(r.Members), f.index(old), f.index(old)+1)
+	for _, m := range others {
+		f.must(m.Freeze())
+	}
+	for range 2 {
+		ctx, hangUp := context.WithTimeout(f.ctx, time.Second)
+		_, err := old.Ask(ctx, f.vault.Root, http.MethodPost, "sys/mounts/twice", object{"type": "kv"})
+		hangUp()
+		require.Error(t, err)
+	}
+	for _, m := range others {
+		f.must(m.Thaw())
+	}
+	f.await("the mount", func(ctx context.Context) error {
+		_, _ = old.Ask(ctx, f.vault.Root, http.MethodPost, "sys/mounts/twice", object{"type": "kv"}) // It may exist.
+		_, err := old.Must(ctx, f.vault.Root, http.MethodPost, "twice/secret", object{"n": 1})
+		return err
+	})
+	last := f.active()
+	f.killActive(last)
+	f.ok(f.active(last), http.MethodGet, "twice/secret", nil)
+}

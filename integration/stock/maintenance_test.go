@@ -1,0 +1,69 @@
+//go:build stock
+
+package stock
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
+)
+
+var oldServer = flag.String("old-server", "", "absolute path of a server with pgx 4 (default: -server)")
+
+// A server that has been busy has had many connections. None that died with its agent may fail its next takeover.
+func TestAgentRestartLeavesNoDeadConnections(t *testing.T) {
+	r := startRing(t)
+	r.server = cmp.Or(*oldServer, serverBinary)
+	f := r.startFleet(r.members()[:1])
+	s := f.active()
+	_, err := measure.Load{Clients: 32, Count: 300}.Run(f.ctx, func(ctx context.Context, _, _ int) error {
+		_, err := s.Must(ctx, f.vault.Root, http.MethodPost, "auth/token/create", object{"ttl": "1h"})
+		return err
+	})
+	f.must(err)
+	for range 2 {
+		offset := s.LogSize()
+		f.must(r.Members[0].Stop())
+		f.must(r.Members[0].Restart(f.ctx))
+		_, err := s.WaitSaid(f.ctx, offset, "lease restore complete")
+		f.must(err)
+		f.active()
+	}
+}
+
+// A restore ends the term, so that no server goes on with the cache and the tables of the replaced keys.
+func TestRestoreUnderUnsealedServers(t *testing.T) {
+	r := startRing(t)
+	f := r.startFleet(r.members()[:2])
+	file, secret := filepath.Join(r.dir, "ring.snap"), vaultfleet.KV+"/data/first"
+	r.command("snapshot", "save", file)
+	old := f.active()
+	f.ok(old, http.MethodPost, "sys/rotate", nil)
+	f.ok(old, http.MethodPost, secret, object{"data": object{"n": 1}})
+	f.ok(old, http.MethodPost, "identity/group", object{"name": "later"})
+
+	r.command("snapshot", "restore", "-replace", file)
+	f.await("the next term", func(context.Context) error {
+		if n := f.terms(); n < 2 {
+			return fmt.Errorf("%d terms", n)
+		}
+		return nil
+	})
+	next := f.active()
+	require.EqualValues(t, 0, f.ok(next, http.MethodGet, secret, nil).Get("data", "data", "n"))
+	require.Equal(t, http.StatusNotFound, f.ask(next, http.MethodGet, "identity/group/name/later", nil).Status)
+
+	f.write()
+	f.stopAll()
+	f.restart(f.vault.Servers...) // They now have only the keys of the restored keyring.
+	f.verify()
+}
