@@ -52,9 +52,7 @@ func (s *Server) cancel(key cancelKey) {
 	switch {
 	case d.term == nil:
 	case !c.isPredictable():
-		s.cfg.Log.Warn("the server must step down, because it has canceled a write that has been stored",
-			"reason", "the agent cannot tell whether this driver, on this operating system, has read the answer")
-		d.term.lose()
+		s.depose(d.term, unpredictable)
 	case c.tracker.Unread():
 		d.early = true
 	default:

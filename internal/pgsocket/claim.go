@@ -3,6 +3,7 @@ package pgsocket
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -46,6 +47,8 @@ type claim struct {
 	// the lock is lost, and renewable when the host should step down.
 	wanted, held, renewable context.Context
 	release, lose, dismiss  context.CancelFunc
+	// diverged is set if the term has ended because the host's memory may differ from the storage.
+	diverged atomic.Bool
 	// silence releases the claim of a host that has stopped asking.
 	silence *time.Timer
 	// writes tracks the writes in progress. One is added only under Server.mu, while held lasts.
@@ -80,6 +83,15 @@ func (h *host) newClaim(identity, key, value string) *claim {
 
 // awaitsActiveLock reports whether the host is waiting for the active server's lock. The caller holds Server.mu.
 func (c *claim) awaitsActiveLock() bool { return c.key == activeLockKey && c.state != granted }
+
+// diverge ends a term whose host may disagree with the storage. The ring's lock stays held until the host has stepped down.
+func (c *claim) diverge() {
+	c.diverged.Store(true)
+	c.lose()
+}
+
+// servesDiverged reports whether the host has yet to step down after diverge. The claim may be nil.
+func (c *claim) servesDiverged() bool { return c != nil && c.diverged.Load() && c.wanted.Err() == nil }
 
 // pursue acquires the ring's lock, and keeps it for as long as the host wants it.
 func (h *host) pursue(c *claim) error {

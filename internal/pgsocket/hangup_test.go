@@ -3,6 +3,7 @@ package pgsocket
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 )
 
 // A slowWritesRing counts its puts, and holds them back until proceed is closed.
@@ -71,4 +73,106 @@ func TestConnectionWaitsForItsPredecessor(t *testing.T) {
 		time.AfterFunc(2*watchDelay, func() { _ = last.Close() })
 		connect(t, a)
 	})
+}
+
+const (
+	mountID    = "0cdd949e-e757-8c0f-5f0a-72e07a4a61d0"
+	mount      = "logical/" + mountID + "/"
+	transitKey = mount + "policy/app"
+)
+
+// A client hangs up while the ring is slow. The write is reverted, or else it stays and the term ends.
+func TestWhichAbandonedWritesAreReverted(t *testing.T) {
+	for key, reverted := range map[string]bool{
+		mount + "config/of/an/application":   true,
+		transitKey:                           true, // Outside a transaction, hosts roll their memory back.
+		"core/login/lockedUsers/root/a/user": true,
+		"namespaces/id/core/login/user":      true,
+		"core/mounts/id":                     false,
+		"namespaces/id/core/namespaces/id":   false,
+		mount + mountID + "/config":          false,
+		"namespaces/id/" + mount + "config":  false,
+		"auth/" + mountID + "/config/client": false,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{})}
+			s := startActive(t, ring, hostsql.Vault)
+			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+			defer hangUp()
+			require.Error(t, s.Put(ctx, key, []byte("new")))
+			synctest.Wait()
+			close(ring.proceed)
+			require.Equal(t, reverted, s.agent.state() == backend.HostActive, key)
+			require.Equal(t, reverted, stored(t, ring, key) == "missing", key)
+		})
+	}
+}
+
+// A txnRing calls before ahead of each transaction that changes a mount, and fails it with any error from that.
+type txnRing struct {
+	*memory.Store
+	before func() error
+}
+
+func (r txnRing) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if strings.Contains(ops[0].Key, mount) {
+		if err := r.before(); err != nil {
+			return nil, err
+		}
+	}
+	return r.Store.Txn(ctx, ops)
+}
+
+// OpenBao encrypts with a new transit key whether or not its commit has succeeded.
+func TestAbandonedTransitKeyEndsTheTerm(t *testing.T) {
+	for commits, want := range map[bool]string{true: "new", false: "missing"} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := txnRing{newRing(t), func() error {
+				sleep(t.Context(), 2*time.Second)
+				return nil
+			}}
+			s := startActive(t, ring, hostsql.OpenBao)
+			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+			defer hangUp()
+			tx, err := s.Begin(ctx, false)
+			require.NoError(t, err)
+			require.NoError(t, tx.Put(ctx, transitKey, []byte("new")))
+			if commits {
+				require.Error(t, tx.Commit(ctx))
+			}
+			sleep(t.Context(), 2*time.Second)
+			require.NotEqual(t, backend.HostActive, s.agent.state())
+			require.Equal(t, want, stored(t, ring, transitKey))
+			_, err = s.Begin(t.Context(), false)
+			require.ErrorContains(t, err, "does not hold the lock", "an encryption begins with this")
+		})
+	}
+}
+
+// A reversal outlasts load shedding. If the ring keeps refusing it, the term ends.
+func TestRefusedReversal(t *testing.T) {
+	for overload, want := range map[time.Duration]string{5 * time.Second: "missing", time.Hour: "new"} {
+		synctest.Test(t, func(t *testing.T) {
+			var first time.Time
+			ring := txnRing{newRing(t), func() error {
+				if first.IsZero() {
+					first = time.Now()
+					sleep(t.Context(), 2*time.Second)
+				} else if time.Since(first) < overload {
+					return backend.Errorf(backend.NotReady, "", "overloaded")
+				}
+				return nil
+			}}
+			s := startActive(t, ring, hostsql.OpenBao)
+			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+			defer hangUp()
+			tx, err := s.Begin(ctx, false)
+			require.NoError(t, err)
+			require.NoError(t, tx.Put(ctx, mount+"secret", []byte("new")))
+			require.Error(t, tx.Commit(ctx))
+			sleep(t.Context(), 2*time.Minute)
+			require.Equal(t, want, stored(t, ring, mount+"secret"))
+			require.Equal(t, want == "missing", s.agent.state() == backend.HostActive)
+		})
+	}
 }

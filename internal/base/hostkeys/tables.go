@@ -2,13 +2,30 @@ package hostkeys
 
 import (
 	"path"
+	"regexp"
 	"strings"
 )
 
 // IsShared reports whether standbys may read a key from the storage and act on it, as they do with the keyring. That
-// goes for all of core/ except the lockouts of users, which anybody's login can write.
+// goes for the core/ of each namespace, except the lockouts of users, which anybody's login can write.
 func IsShared(key string) bool {
+	key = withoutNamespace(key)
 	return strings.HasPrefix(key, "core/") && !strings.HasPrefix(key, "core/login/")
+}
+
+// The keys of kv version 1 can have any name, but it uses no transactions.
+var (
+	// settings matches those of an auth method, of kv version 2, and of the engines that rotate a root credential.
+	settings = regexp.MustCompile(`^(auth/[^/]+/config(/|$)|logical/[^/]+/([0-9a-f-]{36}/config|config|config/root)$)`)
+	// transactionalSettings matches transit keys and the connections to databases.
+	transactionalSettings = regexp.MustCompile(`^logical/[^/]+/(policy|config)/`)
+)
+
+// IsAppliedEarly reports whether a server may act on a change of a key before it is stored, and go on doing so after an
+// error. It has then changed its memory, or a password in another system.
+func IsAppliedEarly(key string, inTransaction bool) bool {
+	key = withoutNamespace(key)
+	return settings.MatchString(key) || inTransaction && transactionalSettings.MatchString(key)
 }
 
 // TableOf returns the folder of a key that is part of a table: the mounts, namespaces, entities or groups. A server
@@ -16,7 +33,7 @@ func IsShared(key string) bool {
 func TableOf(key string) (folder string, ok bool) {
 	folder, _ = path.Split(key)
 	isIdentity := strings.Contains(folder, "/packer/") && strings.HasSuffix(folder, "/buckets/")
-	return folder, isIdentity || IsShared(withoutNamespace(key))
+	return folder, isIdentity || IsShared(key)
 }
 
 // withoutNamespace returns a key relative to its namespace, each of which has a core/ of its own in OpenBao.

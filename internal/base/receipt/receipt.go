@@ -14,6 +14,8 @@ const (
 	Received
 	// Missed: the host does not have the answer, and will never get it.
 	Missed
+	// MissedButApplied: likewise, but the host may be acting on the write anyway.
+	MissedButApplied
 )
 
 // A Sender tells the host that its write has succeeded, and waits for the outcome until ctx ends.
