@@ -42,9 +42,9 @@ type migration struct {
 
 	mu    chanlock.Mutex
 	state migrationState
-	// marked is set while the storage has the mark, and reachedEnd once it has lastServerKey.
-	marked, reachedEnd bool
-	inFlight           int
+	// marked is set while the storage has the mark, and the others once it has the keyring and lastServerKey.
+	marked, hasKeyring, reachedEnd bool
+	inFlight                       int
 	// failure is the first error after the migration has begun. The mark then stays.
 	failure error
 }
@@ -82,6 +82,7 @@ func (s *Store) beginMigratedKey(ctx context.Context, key string) (err error) {
 			return err
 		}
 		m.marked = m.state == resuming
+		m.hasKeyring = m.state == resuming
 	}
 	if m.state == resuming && (key < corePrefix || strings.HasPrefix(key, corePrefix)) {
 		m.failure = errUsedDestination(key)
@@ -103,11 +104,12 @@ func (s *Store) endMigratedKey(ctx context.Context, key string, result error) er
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.inFlight--
+	m.hasKeyring = m.hasKeyring || key == keyringKey
 	m.reachedEnd = m.reachedEnd || key == lastServerKey
 	if m.failure == nil {
 		m.failure = result
 	}
-	if m.failure != nil || !m.reachedEnd || m.inFlight > 0 {
+	if m.failure != nil || !m.hasKeyring || !m.reachedEnd || m.inFlight > 0 {
 		return result
 	}
 	m.marked = false

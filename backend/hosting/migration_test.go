@@ -62,6 +62,13 @@ func TestOnlyAnInterruptedMigrationResumes(t *testing.T) {
 	})
 }
 
+func TestMigrationWithoutAKeyringIsUnfinished(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
+		require.NoError(t, migrate(t, f, "v", sourceKeys[3:]...))
+		require.True(t, isMarked(t, s))
+	})
+}
+
 // The puts run in parallel, so the last key can overtake one that fails.
 func TestFailedKeyLeavesTheMigrationUnfinished(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {

@@ -11,7 +11,7 @@ import (
 const Migration = "core/migration"
 
 // ErrUsedDestination refuses a migration that would mix the keys of two storages.
-var ErrUsedDestination = errors.New("operator migrate was refused, because the destination already has the keys of a " +
+var ErrUsedDestination = errors.New("operator migrate was refused, because the destination already had the keys of a " +
 	"server, which would revive revoked tokens and deleted secrets. If they are left from an earlier migration, delete " +
 	`them with chord-plugin kv delete -recurse -yes PREFIX, and migrate again. PREFIX is postgres_prefix, or "" without one`)
 
