@@ -99,6 +99,9 @@ the ring has no keys. The ring reports a problem if these snapshots become overd
 			return usagef("%v; give a public key with -recipient, or choose another name", err)
 		}
 		if *every > 0 {
+			if dir, local := store.(*backup.Directory); local {
+				dir.LeaveRoomFor(cmp.Or(a.dataDir, a.environDataDir(), packagedDataDir))
+			}
 			return a.saveEvery(ctx, &backup.Series{Source: a.takeSnapshot, Store: store, Name: name, Recipients: recipients, Keep: *keep}, *every)
 		}
 		var info *snapfile.Info

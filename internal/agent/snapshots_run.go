@@ -34,7 +34,7 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 			"run the node as a plugin, or use chord-plugin snapshot save -every", c.label("snapshot_dir"), c.snapshotDir)
 	}
 	return &snapshotSaver{
-		target: &backupTarget{location: c.snapshotDir, openBucket: c.OpenBucket},
+		target: &backupTarget{location: c.snapshotDir, dataDir: c.node.DataDir, openBucket: c.OpenBucket},
 		series: backup.Series{Name: "chord.snap", NameRing: true, Recipients: c.snapshotRecipients, Keep: c.snapshotKeep},
 		entry:  backend.SnapshotSchedule{Target: c.snapshotDir, IntervalSeconds: c.snapshotInterval.Seconds()},
 		log:    log,

@@ -23,6 +23,7 @@ const (
 // node from starting. It is not safe for concurrent use.
 type backupTarget struct {
 	location   string
+	dataDir    string // empty if the node has none
 	openBucket backup.BucketOpener
 	store      backup.Store // nil until it is open
 	running    atomic.Int32
@@ -63,7 +64,9 @@ func (t *backupTarget) open(ctx context.Context) error {
 		if err := os.MkdirAll(t.location, 0o700); err != nil {
 			return fmt.Errorf("%w; mount the volume of snapshot_dir, or correct the setting", err)
 		}
-		store = backup.NewDirectory(t.location)
+		dir := backup.NewDirectory(t.location)
+		dir.LeaveRoomFor(t.dataDir)
+		store = dir
 		return nil
 	})
 	if err == nil {

@@ -45,7 +45,7 @@ func (fs *scratchFS) checkRoom() error {
 	if err != nil {
 		return nil // A member has no limit on such a file system either.
 	}
-	keep := 2 * diskspace.MinFree(u.UsedBytes+u.AvailBytes)
+	keep := diskspace.Headroom(u.UsedBytes + u.AvailBytes)
 	if u.AvailBytes < keep {
 		return fmt.Errorf("the disk has %d MiB free, and scratch files must leave %d MiB", u.AvailBytes>>20, keep>>20)
 	}

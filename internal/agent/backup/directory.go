@@ -19,7 +19,11 @@ var unfinishedName = regexp.MustCompile(`^\.(.+)\.[0-9]+\.tmp$`)
 
 // Directory is a Store in the file system. It never creates its directory, which may be on a volume that has been
 // unmounted.
-type Directory struct{ path string }
+type Directory struct {
+	path string
+	// sharedSpace is nil without LeaveRoomFor.
+	sharedSpace func() (free, total uint64, ok bool)
+}
 
 // NewDirectory returns the store at path.
 func NewDirectory(path string) *Directory {
@@ -39,6 +43,9 @@ func (d *Directory) errMissing() error {
 
 // Probe implements Store.
 func (d *Directory) Probe(context.Context) error {
+	if err := d.checkRoom(roomCheckBytes); err != nil {
+		return err
+	}
 	f, err := os.CreateTemp(d.path, ".probe")
 	if err == nil {
 		_, err = f.WriteString("probe") // an empty file fits on a full disk
@@ -58,7 +65,8 @@ func (d *Directory) Put(_ context.Context, name string, overwrite bool, write fu
 	if _, err := os.Stat(d.path); errors.Is(err, fs.ErrNotExist) {
 		return d.errMissing()
 	}
-	return atomicfile.Save(d.Path(name), overwrite, write, func(path string) error {
+	withinRoom := func(file io.Writer) error { return write(&roomWriter{file: file, dir: d}) }
+	return atomicfile.Save(d.Path(name), overwrite, withinRoom, func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {
 			return err

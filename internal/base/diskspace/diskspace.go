@@ -4,6 +4,9 @@ package diskspace
 // MinFree returns the free space below which a member rejects new data, on a disk of the given size.
 func MinFree(total uint64) uint64 { return min(max(total/20, 256<<20), 2<<30, total/4) }
 
+// Headroom returns the free space that snapshots and scratch files leave on a member's disk of the given size.
+func Headroom(total uint64) uint64 { return 2 * MinFree(total) }
+
 // Critical reports whether a full disk has also used half of the space that MinFree keeps free.
 func Critical(free, total uint64) bool { return free < CriticalFree(total) }
 
