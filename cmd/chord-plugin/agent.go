@@ -75,7 +75,7 @@ func newAgent(s *streams) *command {
 		dog := startWatchdog(timeout, func(message string) { _, _ = daemon.SdNotify(false, message) })
 		defer dog.stop()
 		conf, err := load()
-		if err != nil && agent.Lookup(s.environ, "NOTIFY_SOCKET") != "" {
+		if err != nil && s.underSystemd() {
 			// At boot, a route, a file or the correct time may still arrive. The unit of 0.4.0, and copies of
 			// it, would never restart the agent after a usage error.
 			return err
@@ -87,6 +87,8 @@ func newAgent(s *streams) *command {
 	}
 	return c
 }
+
+func (s *streams) underSystemd() bool { return agent.Lookup(s.environ, "NOTIFY_SOCKET") != "" }
 
 // serve runs the agent until ctx is canceled, the member leaves the ring, or the node fails. Only the last
 // case is an error.
@@ -124,6 +126,12 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 
 	c.OpenBucket, c.LogWriter = s3.Open, s.log
 	n, err := agent.Open(c, logger, m, version)
+	if errors.Is(err, agent.ErrLeft) && s.underSystemd() {
+		// The unit restarts the agent after any failure, and exiting before it is ready counts as one.
+		logger.Warn("not starting", "reason", err)
+		_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // After an error, systemd tries again.
+		return nil
+	}
 	if errors.Is(err, agent.ErrLeft) {
 		return &usageError{err} // this exit code tells a supervisor that a restart will not help
 	}
