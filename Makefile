@@ -214,12 +214,17 @@ VERSIONS := $(foreach r,$(RELEASED),$(firstword $(subst =, ,$(r))))
 RELEASE  := $(lastword $(VERSIONS))
 
 # Builds an earlier release. If the Git history lacks its commit, this says so and creates no file.
+# Go would compile it again for each checkout, so the binary is kept in Go's cache.
 bin/released/%:
 	@set -e; commit=$(lastword $(subst =, ,$(filter $*=%,$(RELEASED)))); \
 	if [ -z "$$commit" ]; then echo "$* is not a release; choose from $(VERSIONS)" >&2; exit 1; fi; \
 	if ! git cat-file -e $$commit^{commit} 2>/dev/null; then echo "version $* is not in the Git history (shallow clone?)"; exit 0; fi; \
-	rm -rf bin/source/$*; mkdir -p bin/source/$*; git archive $$commit | tar -x -C bin/source/$*; \
-	$(GO) -C bin/source/$* build -o $(abspath $@) ./cmd/chord-plugin; rm -rf bin/source/$*
+	kept="$$($(GO) env GOCACHE)/chord-plugin/$$commit-$$($(GO) env GOOS)-$$($(GO) env GOARCH)"; \
+	if [ ! -x "$$kept" ]; then \
+		rm -rf bin/source/$*; mkdir -p bin/source/$*; git archive $$commit | tar -x -C bin/source/$*; \
+		$(GO) -C bin/source/$* build -o "$$kept.$$$$" ./cmd/chord-plugin; mv "$$kept.$$$$" "$$kept"; rm -rf bin/source/$*; \
+	fi; \
+	mkdir -p $(@D); cp "$$kept" $@
 
 upgrade-test: build $(addprefix bin/released/,$(VERSIONS)) ## Test rolling upgrades from each earlier release, under write load
 	@export INTEGRATION_RELEASED=$(abspath bin/released); \
