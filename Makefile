@@ -113,9 +113,13 @@ test-beside:
 	$(call test-each,$(SHORT) -run '^TestRingConformance$$',$(filter ./chord,$(PACKAGES)))
 	$(call test-each,-short,$(filter $(SIMS),$(PACKAGES)),-args -seeds=$(if $(SHORT),4,10))
 
+# Both simulations are deterministic. With SINCE, a commit at which they passed, test-sims and mutations leave out one
+# whose sources have not changed.
+CHANGEDSIMS = $(if $(SINCE),$(shell GO="$(GO)" .ci/changed $(SINCE) $(SIMS)),$(SIMS))
+
 # Both simulations, with 300 and 500 seeds per scenario.
 test-sims:
-	$(TEST) $(SIMS)
+	$(call test-each,,$(CHANGEDSIMS))
 
 # $(call check,DIR,ARGS) runs vet and staticcheck, tests included, in the module at DIR.
 check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
@@ -182,7 +186,7 @@ sim-rules: ## Disable each of RULES in turn, and report after how many of SEEDS 
 	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) -rules $(RULES) $(ARGS)
 
 mutations: ## Disable each protocol rule and barrier in turn, and check that a test fails
-	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(SIMS) ./internal/sim/hostsim ./internal/protocol/vote
+	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(CHANGEDSIMS) ./internal/sim/hostsim ./internal/protocol/vote
 
 model: ## Check the Spin model of votes, with and without each rule (installs Debian packages if missing)
 	@command -v spin >/dev/null && command -v gcc >/dev/null || $(call apt,spin gcc libc6-dev)
@@ -213,10 +217,16 @@ RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd
 VERSIONS := $(foreach r,$(RELEASED),$(firstword $(subst =, ,$(r))))
 RELEASE  := $(lastword $(VERSIONS))
 
+commit-of = $(lastword $(subst =, ,$(filter $(1)=%,$(RELEASED))))
+
+.PHONY: released-commit
+released-commit:
+	@echo $(call commit-of,$(RELEASE))
+
 # Builds an earlier release. If the Git history lacks its commit, this says so and creates no file.
 # Go would compile it again for each checkout, so the binary is kept in Go's cache.
 bin/released/%:
-	@set -e; commit=$(lastword $(subst =, ,$(filter $*=%,$(RELEASED)))); \
+	@set -e; commit=$(call commit-of,$*); \
 	if [ -z "$$commit" ]; then echo "$* is not a release; choose from $(VERSIONS)" >&2; exit 1; fi; \
 	if ! git cat-file -e $$commit^{commit} 2>/dev/null; then echo "version $* is not in the Git history (shallow clone?)"; exit 0; fi; \
 	kept="$$($(GO) env GOCACHE)/chord-plugin/$$commit-$$($(GO) env GOOS)-$$($(GO) env GOARCH)"; \
