@@ -59,7 +59,7 @@ func TestMutations(t *testing.T) {
 			mutation.Break(rule, mirror.Rules)
 			caught := 0
 			for n := range uint64(maxSeeds) {
-				if err := run(*firstSeed+n); err != nil {
+				if err := run(*firstSeed + n); err != nil {
 					if caught++; caught == *catches {
 						t.Logf("caught in %d of %d runs: %v", caught, n+1, err)
 						return
