@@ -56,20 +56,27 @@ func (f *rawFlag) Set(v string) error {
 	return nil
 }
 
-func newAgent(s *streams) *command {
-	c := newCommand(s, "agent", "", "Run a node with an HTTP API")
-	c.text = agentText
+// addSettingFlags adds a flag for each setting, and returns the layer that receives their values.
+func (c *command) addSettingFlags() agent.Layer {
+	c.takesSettings = true
 	values := map[string]string{}
 	for _, setting := range agent.Settings {
 		c.flags.Var(&rawFlag{setting: setting, values: values}, setting.Flag(), setting.Usage())
 	}
+	return agent.Layer{Values: values, Label: func(key string) string { return "-" + strings.ReplaceAll(key, "_", "-") }}
+}
+
+func newAgent(s *streams) *command {
+	c := newCommand(s, "agent", "", "Run a node with an HTTP API")
+	c.text = agentText
+	top := c.addSettingFlags()
 	c.run = func(ctx context.Context, _ []string) error {
 		s.hangup.markAgent()
 		// Without a handler, a write to standard output or error ends the process once the reader has exited.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		s.log = agent.NewLogWriter(s.stderr)
 		s.stdout, s.stderr = agent.NewLogWriter(s.stdout), s.log
-		top := agent.Layer{Values: values, ConfigText: s.piped, Label: func(key string) string { return "-" + strings.ReplaceAll(key, "_", "-") }}
+		top.ConfigText = s.piped
 		load := func() (*agent.Config, error) { return agent.Load(top, s.environ, agent.Standalone) }
 		timeout, _ := daemon.SdWatchdogEnabled(false) // 0 unless systemd has asked for it
 		dog := startWatchdog(timeout, func(message string) { _, _ = daemon.SdNotify(false, message) })

@@ -29,8 +29,10 @@ type command struct {
 	// takesValue is set if the last argument is a value to store. Such a value may begin with a dash, and
 	// never appears in an error message.
 	takesValue bool
-	flags      *flag.FlagSet
-	run        func(ctx context.Context, args []string) error
+	// takesSettings is set if the command has a flag for each setting of an agent.
+	takesSettings bool
+	flags         *flag.FlagSet
+	run           func(ctx context.Context, args []string) error
 }
 
 func newCommand(s *streams, name, args, synopsis string) *command {
@@ -233,7 +235,7 @@ func (c *command) unknownFlag(unknown string) string {
 	if len(names) == 0 {
 		return fmt.Sprintf("unknown flag -%s", unknown)
 	}
-	if advice := agent.Equivalent(unknown); advice != "" && c.name == "agent" {
+	if advice := agent.Equivalent(unknown); advice != "" && c.takesSettings {
 		return fmt.Sprintf("unknown flag -%s; %s", unknown, strings.ReplaceAll(advice, "_", "-"))
 	}
 	return fmt.Sprintf("unknown flag -%s; did you mean -%s?", unknown, agent.Nearest(unknown, names))
@@ -254,45 +256,3 @@ func (c *command) usageLine() string {
 
 // Synopsis implements cli.Command.
 func (c *command) Synopsis() string { return c.synopsis }
-
-// Help implements cli.Command.
-func (c *command) Help() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "Usage: %s\n\n%s.\n", c.usageLine(), strings.ToUpper(c.synopsis[:1])+c.synopsis[1:])
-	if c.text != "" {
-		fmt.Fprintf(&b, "\n%s\n", strings.TrimSpace(c.text))
-	}
-	first := true
-	c.flags.VisitAll(func(f *flag.Flag) {
-		if first {
-			b.WriteString("\nFlags (before or after the arguments):\n")
-			first = false
-		}
-		kind, usage := flag.UnquoteUsage(f)
-		fmt.Fprintf(&b, "\n  %s\n", strings.TrimSpace("-"+f.Name+" "+kind))
-		for line := range strings.Lines(strings.TrimPrefix(usage, kind+": ")) {
-			for _, wrapped := range wrapWords(line, helpWidth-len(flagIndent)) {
-				b.WriteString(flagIndent + wrapped + "\n")
-			}
-		}
-	})
-	return strings.TrimRight(b.String(), "\n")
-}
-
-const (
-	// helpWidth is the column at which flag descriptions wrap.
-	helpWidth  = 88
-	flagIndent = "        "
-)
-
-// wrapWords breaks text into lines of at most width bytes. A longer word gets its own line.
-func wrapWords(text string, width int) (lines []string) {
-	for word := range strings.FieldsSeq(text) {
-		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= width {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return lines
-}

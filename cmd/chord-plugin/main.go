@@ -72,7 +72,7 @@ func (s *streams) run(args []string) int {
 	args = rewriteHelpArgs(args)
 	completing := s.completing()
 	if len(args) == 0 && !completing {
-		fmt.Fprintln(stderr, help(commands))
+		fmt.Fprintln(stderr, s.help())
 		return exitUsage
 	}
 	if !completing {
@@ -83,7 +83,7 @@ func (s *streams) run(args []string) int {
 	}
 	c := &cli.CLI{
 		Name: "chord-plugin", Version: versionText(), Args: args, Commands: commands,
-		HelpFunc: func(map[string]cli.CommandFactory) string { return help(commands) }, HelpWriter: stdout, ErrorWriter: stderr, Autocomplete: completing,
+		HelpFunc: func(map[string]cli.CommandFactory) string { return s.help() }, HelpWriter: stdout, ErrorWriter: stderr, Autocomplete: completing,
 	}
 	code, err := c.Run()
 	if s.log != nil {
@@ -107,18 +107,67 @@ type streams struct {
 	log            *agent.LogWriter // stderr of an agent; nil for other commands
 }
 
+// A task is one section of the list of commands.
+type task struct {
+	title    string
+	commands []func(*streams) *command
+}
+
+// tasks registers every command, in the order of the help and the reference manual.
+func tasks() []task {
+	type commands = []func(*streams) *command
+	return []task{
+		{"Set up a ring", commands{
+			newAgent, newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newKeygen, newImport,
+		}},
+		{"Check its health", commands{
+			newStatus, newMembers, newRing, newZones, newVerify, newLocate, newDebug,
+		}},
+		{"Maintain members", commands{
+			newLeave, newRemove, newZonesConfirm, newCompact, newDiscard,
+		}},
+		{"Back up and restore", commands{
+			newSnapshot, newSnapshotSave, newSnapshotList, newSnapshotInspect, newSnapshotRestore, newSnapshotRevert,
+			newSnapshotForget, newExport, newSalvage,
+		}},
+		{"Control access", commands{
+			newToken, newTokenBootstrap, newTokenCreate, newTokenClone, newTokenList, newTokenInfo, newTokenUpdate,
+			newTokenDelete,
+			newPolicy, newPolicyPut, newPolicyGet, newPolicyList, newPolicyDelete,
+			newRole, newRolePut, newRoleInfo, newRoleList, newRoleDelete,
+		}},
+		{"Read and write keys", commands{
+			newKV, newGet, newPut, newDelete, newList, newWatch, newTxn,
+		}},
+		{"Use locks and sessions", commands{
+			newLock,
+			newSession, newSessionCreate, newSessionRenew, newSessionDestroy, newSessionInfo, newSessionList,
+			newFence, newFenceList, newFenceDrop,
+		}},
+		{"About this program", commands{
+			newVersion, newPlugin,
+		}},
+	}
+}
+
+// listed returns the task's commands, except for those that only hold subcommands.
+func (t task) listed(s *streams) (all []*command) {
+	for _, newOne := range t.commands {
+		c := newOne(s)
+		if !slices.Contains(commandGroups, c.name) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
 func (s *streams) commands() map[string]cli.CommandFactory {
 	all := map[string]cli.CommandFactory{}
-	for _, newOne := range []func(*streams) *command{
-		newAgent, newKV, newGet, newPut, newDelete, newList, newWatch, newTxn,
-		newSession, newSessionCreate, newSessionRenew, newSessionDestroy, newSessionInfo, newSessionList, newLock, newFence, newFenceList, newFenceDrop,
-		newMembers, newRing, newLocate, newStatus, newLeave, newRemove, newZones, newZonesConfirm, newVerify, newCompact, newImport, newExport, newSnapshot, newSnapshotSave, newSnapshotList, newSnapshotForget, newSnapshotInspect, newSnapshotRestore, newSnapshotRevert, newSalvage, newDiscard, newKeygen,
-		newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newToken, newTokenBootstrap, newTokenCreate, newTokenClone, newTokenList, newTokenInfo, newTokenUpdate, newTokenDelete,
-		newPolicy, newPolicyPut, newPolicyGet, newPolicyList, newPolicyDelete, newRole, newRolePut, newRoleInfo, newRoleList, newRoleDelete,
-		newDebug, newVersion, newPlugin,
-	} {
-		c := newOne(s)
-		all[c.name] = func() (cli.Command, error) { return c, nil }
+	for _, t := range tasks() {
+		for _, newOne := range t.commands {
+			c := newOne(s)
+			all[c.name] = func() (cli.Command, error) { return c, nil }
+		}
 	}
 	return all
 }
@@ -138,17 +187,27 @@ func unknownCommand(commands map[string]cli.CommandFactory, first string) string
 	return noCommand(commands, "", first)
 }
 
-const introduction = `chord-plugin is a replicated key/value store. Each key is stored on up to five
-members of a ring, and acknowledged writes survive as long as a majority of them
-do. A host application can load this program as its storage plugin. It can also run
-as a standalone agent with an HTTP API, which the other commands call.
+const introduction = `chord-plugin is a replicated key/value store without a leader, and a storage backend
+for Vault and OpenBao. Each key is stored on up to five members of a ring, and
+acknowledged writes survive as long as a majority of them do.
 
-    chord-plugin agent                 Start an in-memory ring of one member
-    chord-plugin kv put greeting hi    Store a value
-    chord-plugin kv get greeting       Print it
+Each member is an agent. It serves a Vault or OpenBao server on the same machine, and
+an HTTP API that the other commands call. A host application can load this program as
+its storage plugin instead.
 
+Usage: chord-plugin COMMAND [flags] [arguments]
 `
 
-func help(commands map[string]cli.CommandFactory) string {
-	return introduction + cli.BasicHelpFunc("chord-plugin")(commands)
+// help returns the introduction and the list of commands.
+func (s *streams) help() string {
+	var b strings.Builder
+	b.WriteString(introduction)
+	for _, t := range tasks() {
+		fmt.Fprintf(&b, "\n%s:\n", t.title)
+		for _, c := range t.listed(s) {
+			fmt.Fprintf(&b, "    %-19s %s\n", c.name, c.synopsis)
+		}
+	}
+	b.WriteString("\nRun chord-plugin help COMMAND for a command's description and flags.")
+	return b.String()
 }

@@ -4,9 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -26,8 +24,8 @@ const referencePage = "../../docs/reference.md"
 func TestReference(t *testing.T) {
 	page, err := os.ReadFile(referencePage)
 	require.NoError(t, err)
-	want := replaceLines(t, string(page), "    agent ", "    ", commandLines(t))
-	want = replaceLines(t, want, "| `config` ", "|", settingRows())
+	want := replaceSections(t, string(page), commandSections(t))
+	want = replaceSections(t, want, settingSections())
 	want = replaceLines(t, want, "| `chord_node_info` ", "|", seriesRows())
 	if *rewrite {
 		require.NoError(t, os.WriteFile(referencePage, []byte(want), 0o644))
@@ -49,17 +47,35 @@ func replaceLines(t *testing.T, page, first, each string, lines []string) string
 	return before + "\n" + strings.Join(lines, "\n") + "\n" + rest
 }
 
-func commandLines(t *testing.T) []string {
-	commands := (&streams{ctx: t.Context(), stdout: io.Discard, stderr: io.Discard}).commands()
-	var lines []string
-	for _, name := range slices.Sorted(maps.Keys(commands)) {
-		made, err := commands[name]()
-		require.NoError(t, err)
-		if c := made.(*command); !slices.Contains(commandGroups, name) { // a group only holds subcommands
-			lines = append(lines, fmt.Sprintf("    %-42s %s", strings.TrimSpace(name+" "+c.args), c.synopsis))
+// replaceSections replaces the part of page from the first heading of sections up to the next heading of level 2.
+func replaceSections(t *testing.T, page string, sections []string) string {
+	t.Helper()
+	heading, _, _ := strings.Cut(sections[0], "\n")
+	before, rest, ok := strings.Cut(page, heading+"\n")
+	require.True(t, ok, heading)
+	_, after, ok := strings.Cut(rest, "\n## ")
+	require.True(t, ok, heading)
+	return before + strings.Join(sections, "\n\n") + "\n\n## " + after
+}
+
+func commandSections(t *testing.T) (sections []string) {
+	s := &streams{ctx: t.Context(), stdout: io.Discard, stderr: io.Discard}
+	for _, task := range tasks() {
+		text := "### " + task.title + "\n\n```text\n"
+		for _, c := range task.listed(s) {
+			text += fmt.Sprintf("%-42s %s\n", strings.TrimSpace(c.name+" "+c.args), c.synopsis)
 		}
+		sections = append(sections, text+"```")
 	}
-	return lines
+	return sections
+}
+
+func settingSections() (sections []string) {
+	for _, group := range agent.SettingGroups {
+		head := "### " + group.Title + "\n\n| setting | default | description | allowed |\n|---|---|---|---|\n"
+		sections = append(sections, head+strings.Join(settingRows(group.Settings), "\n"))
+	}
+	return sections
 }
 
 func seriesRows() []string {
@@ -70,9 +86,9 @@ func seriesRows() []string {
 	return rows
 }
 
-func settingRows() []string {
+func settingRows(settings []*agent.Setting) []string {
 	var rows []string
-	for _, s := range agent.Settings {
+	for _, s := range settings {
 		what, rest, _ := strings.Cut(strings.TrimPrefix(s.Usage(), "`VALUE`: "), "\nAllowed: ")
 		allowed, def, ok := strings.Cut(rest, ". Default: ")
 		if !ok {
