@@ -75,3 +75,13 @@ func CertificatesOnly(file PEMFile) (contents []byte, err error) {
 	}
 	return contents, err
 }
+
+// IsRevoked reports whether a CA file that can be read revokes cert.
+func IsRevoked(file PEMFile, cert *x509.Certificate) bool {
+	text, err := file.read()
+	if err != nil {
+		return false
+	}
+	all, err := text.trust()
+	return err == nil && all.revokes(cert)
+}

@@ -56,10 +56,13 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/server":       {"backend", "backend/opentx", "httpapi/internal/acl", "httpapi/internal/blocking", "httpapi/internal/catalog", "httpapi/internal/wire", "internal/base/admission", "internal/base/connlimit", "internal/base/preflight", "internal/format/jsonl", "internal/format/snapfile", "internal/format/strictjson"},
 	"httpapi/internal/apitest":      {"backend", "backend/memory", "httpapi/internal/wire"},
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson"},
-	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
+	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/install", "cmd/chord-plugin/internal/ringdir", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile"},
 	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
+
+	"cmd/chord-plugin/internal/ringdir": {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/agent/backup", "internal/agent/pki", "internal/base/atomicfile", "internal/base/uuid", "internal/format/textfile"},
+	"cmd/chord-plugin/internal/install": {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/base/atomicfile"},
 }
 
 // pure lists the packages that may import neither third-party libraries nor the standard packages in

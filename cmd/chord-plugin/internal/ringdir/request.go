@@ -1,0 +1,148 @@
+package ringdir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
+	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
+)
+
+// maxMachines is the limit on an agent's seeds, which list all machines.
+const maxMachines = 64
+
+// A Request is what init was given. An empty field leaves the ring as it is.
+type Request struct {
+	Name, Host, Bucket string
+	// BucketEnv is the content of a file with the bucket's variables.
+	BucketEnv []byte
+	// Machines are added unless the ring has them. Before that, the machines that Drop names are taken out.
+	Machines []Machine
+	Drop     []string
+	// Renew replaces all certificates.
+	Renew bool
+}
+
+// newRing returns a ring without machines.
+func newRing(req Request) *Ring {
+	id := uuid.New()
+	return &Ring{Format: format, ID: id, Name: cmp.Or(req.Name, cmp.Or(req.Host, "ring")+"-"+id[:6])}
+}
+
+// apply changes the ring as requested, and returns the machines that it has added and dropped.
+func (r *Ring) apply(req Request) (added, dropped []Machine, err error) {
+	if req.Name != "" && req.Name != r.Name {
+		return nil, nil, fmt.Errorf("this directory belongs to the ring %q; give another ring a directory of its own", r.Name)
+	}
+	r.Host, r.Bucket = cmp.Or(req.Host, r.Host), cmp.Or(req.Bucket, r.Bucket)
+	if req.BucketEnv != nil && r.Bucket == "" {
+		return nil, nil, errors.New("-bucket-env needs -bucket")
+	}
+	before := len(r.Machines)
+	dropped, err = r.drop(req.Drop)
+	if err != nil {
+		return nil, nil, err
+	}
+	added = r.add(req.Machines)
+
+	// The servers of a second cluster would become standbys of the first.
+	namesOldMachine := len(added) < len(req.Machines) || len(dropped) > 0
+	if !namesOldMachine && 0 < before && before <= len(added) {
+		return nil, nil, fmt.Errorf("this directory belongs to the ring %q, which has none of these machines. "+
+			"Give a new ring a directory of its own. To add the machines to this one, also list %s", r.Name, r.Machines[0].Address)
+	}
+	return added, dropped, r.check()
+}
+
+// drop takes machines out by their names or addresses.
+func (r *Ring) drop(names []string) (dropped []Machine, _ error) {
+	for _, name := range names {
+		matches := func(m Machine) bool { return m.is(name) }
+		i := slices.IndexFunc(r.Machines, matches)
+		if i < 0 && slices.ContainsFunc(r.Former, matches) {
+			continue
+		}
+		if i < 0 {
+			return nil, fmt.Errorf("-drop: the ring has no machine %q; run chord-plugin init to list its machines", name)
+		}
+		dropped = append(dropped, r.Machines[i])
+		r.Former = append(r.Former, r.Machines[i])
+		r.Machines = slices.Delete(r.Machines, i, i+1)
+	}
+	return dropped, nil
+}
+
+// add adds the machines that the ring lacks, and moves the others to any zones that are given.
+func (r *Ring) add(machines []Machine) (added []Machine) {
+	for _, m := range machines {
+		i := slices.IndexFunc(r.Machines, func(old Machine) bool {
+			return old.Address == m.Address && (m.Name == "" || m.Name == old.Name)
+		})
+		if i >= 0 {
+			r.Machines[i].Zone = cmp.Or(m.Zone, r.Machines[i].Zone)
+		} else {
+			added = append(added, m.named())
+		}
+	}
+	r.Machines = append(r.Machines, added...)
+	return added
+}
+
+// check returns an error if a machine's agent would refuse its settings, or could not become a member.
+func (r *Ring) check() error {
+	if _, known := bundle.Hosts[r.Host]; !known && r.Host != "" {
+		return fmt.Errorf("-for: invalid value %q; expected vault or openbao, or leave it out for a ring without a server", r.Host)
+	}
+	if r.ID == "" {
+		return errors.New("the ring has no ID")
+	}
+	if err := agent.CheckValue("ring_name", r.Name); err != nil {
+		return err
+	}
+	if err := r.checkBucket(); err != nil {
+		return err
+	}
+	if len(r.Machines) == 0 || len(r.Machines) > maxMachines {
+		return fmt.Errorf("a ring needs 1 to %d machines; give their addresses, as in: "+
+			"chord-plugin init -for vault 10.0.0.1 10.0.0.2 10.0.0.3", maxMachines)
+	}
+	for i, m := range r.Machines {
+		if err := m.check(); err != nil {
+			return fmt.Errorf("machine %q: %w", m.Name, err)
+		}
+		for _, other := range r.Machines[:i] {
+			if err := checkPair(other, m); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *Ring) checkBucket() error {
+	if r.Bucket == "" {
+		return nil
+	}
+	if !backup.IsURL(r.Bucket) {
+		return errors.New("-bucket: expected s3://BUCKET/PATH")
+	}
+	return agent.CheckValue("snapshot_dir", r.Bucket)
+}
+
+func checkPair(a, b Machine) error {
+	switch {
+	case a.is(b.Name) || a.is(b.Address) || b.is(a.Name):
+		return fmt.Errorf("%s=%s and %s=%s have the same name or address. List each machine once; "+
+			"to replace one that the ring already has, add -drop %s", a.Name, a.Address, b.Name, b.Address, a.Name)
+	case (a.Zone == "") != (b.Zone == ""):
+		return fmt.Errorf("only one of %s and %s has a zone; give one to all machines, as in ADDRESS@ZONE, or to none", a.Name, b.Name)
+	case a.Zone != b.Zone && strings.EqualFold(a.Zone, b.Zone):
+		return fmt.Errorf("the zones %q and %q differ only in case; spell each zone in one way", a.Zone, b.Zone)
+	}
+	return nil
+}
