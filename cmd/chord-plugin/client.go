@@ -6,12 +6,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net"
-	"os"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
@@ -37,12 +35,11 @@ type clientFlags struct {
 	// verifyServer makes the command check that the server is a chord-plugin agent before it modifies
 	// anything, because Consul uses the same default port.
 	verifyServer bool
-	// diagnoses lets the command fall back to this machine's member; see localMember.
-	diagnoses bool
+	// command is the name of the command, and announced the last choice of an agent that it has printed.
+	command, announced string
+	// defaultAddr is httpapi.DefaultAddr, except in tests.
+	defaultAddr string
 }
-
-// diagnosticCommands neither change anything nor read values, so calling an unexpected ring does no harm.
-var diagnosticCommands = []string{"status", "members", "ring", "zones", "debug"}
 
 // mutating marks the command as one that modifies state. See verifyServer.
 func (a *clientFlags) mutating() *clientFlags {
@@ -68,8 +65,8 @@ func addClientFlagsTimeout(s *streams, f *flag.FlagSet, timeout time.Duration, u
 
 // addConnectionFlags is like addClientFlagsTimeout, but omits -json.
 func addConnectionFlags(s *streams, f *flag.FlagSet, timeout time.Duration, usage string) *clientFlags {
-	a := &clientFlags{streams: s, diagnoses: slices.Contains(diagnosticCommands, f.Name())}
-	f.StringVar(&a.addr, "http-addr", "", "The agent's `ADDRESS`, as host:port, a URL or unix:///path\nDefault: CHORD_ADDR, then CHORD_HTTP_ADDR, then "+httpapi.DefaultAddr)
+	a := &clientFlags{streams: s, command: f.Name(), defaultAddr: httpapi.DefaultAddr}
+	f.StringVar(&a.addr, "http-addr", "", "The agent's `ADDRESS`, as host:port, a URL or unix:///path\nDefault: CHORD_ADDR, then CHORD_HTTP_ADDR, then "+httpapi.DefaultAddr+". If no agent is there, this machine's member or the ring from chord-plugin init")
 	f.Func("data-dir", "Call the member, agent or plugin, that stores its data in `DIR` on this machine\nThis needs no token, but only the member's user and root can do it", func(dir string) error {
 		if dir = agent.TrimPath(dir); dir == "" { // probably an unset shell variable
 			return errors.New("expected a directory")
@@ -100,21 +97,11 @@ func (a *clientFlags) withClient(f func(agent *httpapi.Client) error) error {
 	if a.addr != "" && a.dataDir != "" {
 		return usagef("-http-addr and -data-dir both select an agent; give only one of them")
 	}
-	addr, from := a.address()
-	if from == byDefault {
-		if err := a.checkConsulAddr(); err != nil {
-			return err
-		}
-		switch dir := a.localMember(); {
-		case dir == "":
-		case !a.diagnoses: // The command may be meant for an agent that is still starting.
-			from += "; for this machine's member, add -data-dir " + dir
-		default:
-			fmt.Fprintf(a.stderr, "no agent listens on %s, so using -data-dir %s\n", addr, dir)
-			addr, from = agent.SocketAddr(dir), "-data-dir"
-		}
+	t, err := a.findTarget()
+	if err != nil {
+		return err
 	}
-	agent, err := a.newWaitingClient(addr, from, min(startWait, a.timeout/2))
+	agent, err := a.connect(t, min(startWait, a.timeout/2))
 	if err != nil {
 		return err
 	}
@@ -132,11 +119,12 @@ func (a *clientFlags) withClient(f func(agent *httpapi.Client) error) error {
 // newClient returns a client for the agent at addr, with the command's credentials. from names the source of
 // the address.
 func (a *clientFlags) newClient(addr, from string) (*httpapi.Client, error) {
-	return a.newWaitingClient(addr, from, 0)
+	return a.connect(a.selected(addr, from), 0)
 }
 
-// newWaitingClient is like newClient, but the client waits for an agent that is starting.
-func (a *clientFlags) newWaitingClient(addr, from string, wait time.Duration) (*httpapi.Client, error) {
+// connect returns a client for a target, which waits for an agent that is starting.
+func (a *clientFlags) connect(t target, wait time.Duration) (*httpapi.Client, error) {
+	addr, from := t.addr, t.from
 	_, bare, ok := strings.Cut(addr, "://")
 	if !ok {
 		bare = addr
@@ -146,7 +134,7 @@ func (a *clientFlags) newWaitingClient(addr, from string, wait time.Duration) (*
 	}
 	cfg := httpapi.ClientConfig{Addr: addr, From: from, StartWait: wait}
 	a.credentials.piped = a.piped
-	if err := a.credentials.apply(a.environ, a.stderr, &cfg); err != nil {
+	if err := a.credentials.apply(a.environ, t.ringDir, a.stderr, &cfg); err != nil {
 		return nil, &usageError{err}
 	}
 	client, err := httpapi.NewClient(cfg)
@@ -174,30 +162,12 @@ func (a *clientFlags) address() (addr, from string) {
 }
 
 // packagedDataDir is the data directory of the Debian package and of the image.
-const packagedDataDir = "/var/lib/chord-plugin"
+const packagedDataDir = bundle.DataDir
 
 // environDataDir returns the data directory that the environment gives to an agent, or "".
 func (s *streams) environDataDir() string {
 	return agent.TrimPath(agent.Lookup(s.environ, agent.Variable("data_dir")))
 }
-
-// localMember returns the data directory of this machine's member, if the user can reach its socket and
-// nothing listens on the default address. Otherwise it returns "".
-func (a *clientFlags) localMember() string {
-	dir := cmp.Or(a.environDataDir(), packagedDataDir)
-	if _, err := os.Stat(strings.TrimPrefix(agent.SocketAddr(dir), "unix://")); err != nil {
-		return ""
-	}
-	conn, err := net.DialTimeout("tcp", httpapi.DefaultAddr, min(startWait, a.timeout/2))
-	if err != nil {
-		return dir
-	}
-	conn.Close() // never written
-	return ""
-}
-
-// byDefault is the source of an address that nothing selects.
-const byDefault = "by default"
 
 // checkConsulAddr warns if a command is about to call the default address while CONSUL_HTTP_ADDR names
 // another. Commands do not follow that variable, because it may name a real Consul server, which must not

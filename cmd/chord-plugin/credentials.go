@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
@@ -28,8 +30,9 @@ func (t *credentials) flags(f *flag.FlagSet) {
 	f.StringVar(&t.tokenFile, "token-file", "", "The `FILE` that contains the ACL token, or - for standard input\nDefault: the token in "+agent.TokenVariable+", then the file in "+agent.TokenFileVariable)
 }
 
-// apply sets the token and TLS configuration of cfg from the flags and the environment.
-func (t *credentials) apply(environ []string, stderr io.Writer, cfg *httpapi.ClientConfig) error {
+// apply sets the token and TLS configuration of cfg from the flags and the environment. The defaults come from
+// ringDir, unless that is empty.
+func (t *credentials) apply(environ []string, ringDir string, stderr io.Writer, cfg *httpapi.ClientConfig) error {
 	lookup := func(flag, given, variable string) agent.PEMFile {
 		if given == standardStream {
 			return agent.PEMFile{Label: flag, Path: "standard input", Text: t.piped}
@@ -40,10 +43,13 @@ func (t *credentials) apply(environ []string, stderr io.Writer, cfg *httpapi.Cli
 		return agent.PEMFile{Label: variable, Path: strings.TrimSpace(agent.Lookup(environ, variable))}
 	}
 	var err error
-	if cfg.Token, err = t.token(environ); err != nil {
+	if cfg.Token, err = t.token(environ, ringDir); err != nil {
 		return err
 	}
 	ca := lookup("-ca-file", t.ca, agent.CACertVariable)
+	if ca.Path == "" && ringDir != "" {
+		ca = agent.PEMFile{Label: "the ring's CA", Path: filepath.Join(ringDir, ringdir.CAFile)}
+	}
 	cert := lookup("-client-cert", t.cert, agent.ClientCertVariable)
 	key := lookup("-client-key", t.key, agent.ClientKeyVariable)
 	if ca.Path == "" && cert.Path == "" && key.Path == "" {
@@ -69,13 +75,16 @@ func (t *credentials) apply(environ []string, stderr io.Writer, cfg *httpapi.Cli
 const maxToken = 4096
 
 // token returns the ACL token to present, or "".
-func (t *credentials) token(environ []string) (string, error) {
+func (t *credentials) token(environ []string, ringDir string) (string, error) {
 	file, from := t.tokenFile, "-token-file"
 	if file == "" {
 		if token := strings.TrimSpace(agent.Lookup(environ, agent.TokenVariable)); token != "" {
 			return token, nil
 		}
 		file, from = strings.TrimSpace(agent.Lookup(environ, agent.TokenFileVariable)), agent.TokenFileVariable
+	}
+	if file == "" && ringDir != "" {
+		file, from = filepath.Join(ringDir, ringdir.TokenFile), "the operator's token"
 	}
 	if file == "" {
 		return "", nil

@@ -54,7 +54,7 @@ func TestCredentialErrorsNameTheCause(t *testing.T) {
 		{ca, cert, caKey, "the private key in key.pem does not belong to the certificate"},
 	} {
 		c := credentials{ca: saveText(t, "ca.pem", tc.ca), cert: saveText(t, "cert.pem", tc.cert)}
-		err := c.apply([]string{"CHORD_CLIENT_KEY=" + saveText(t, "key.pem", tc.key)}, io.Discard, &httpapi.ClientConfig{})
+		err := c.apply([]string{"CHORD_CLIENT_KEY=" + saveText(t, "key.pem", tc.key)}, "", io.Discard, &httpapi.ClientConfig{})
 		if tc.want == "" {
 			require.NoError(t, err)
 		} else {
@@ -64,7 +64,7 @@ func TestCredentialErrorsNameTheCause(t *testing.T) {
 
 	var stderr strings.Builder
 	c := credentials{ca: saveText(t, "ca.pem", ca[:200]+"\n"+ca)}
-	require.NoError(t, c.apply(nil, &stderr, &httpapi.ClientConfig{}))
+	require.NoError(t, c.apply(nil, "", &stderr, &httpapi.ClientConfig{}))
 	require.Contains(t, stderr.String(), "warning: -ca-file: ca.pem:1: the PEM block has no END line")
 }
 
@@ -87,7 +87,7 @@ func TestRejectedClientCertificateIsExplained(t *testing.T) {
 		cert, key := signClient(t, issuer, until)
 		c := credentials{ca: saveText(t, "ca.pem", ca), cert: saveText(t, "cert.pem", cert), key: saveText(t, "key.pem", key)}
 		cfg := httpapi.ClientConfig{Addr: server.URL}
-		require.NoError(t, c.apply(nil, io.Discard, &cfg))
+		require.NoError(t, c.apply(nil, "", io.Discard, &cfg))
 		client, err := httpapi.NewClient(cfg)
 		require.NoError(t, err)
 		defer client.Close()

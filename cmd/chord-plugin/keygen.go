@@ -2,13 +2,10 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"fmt"
-)
 
-// gossipKeySize is the size of a new gossip key in bytes, for AES-256.
-const gossipKeySize = 32
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
+)
 
 func newKeygen(s *streams) *command {
 	c := newCommand(s, "keygen", "", "Generate a gossip encryption key")
@@ -20,9 +17,7 @@ To rotate the key, do three rolling restarts: with OLD,NEW, then with NEW,OLD, a
 finally with NEW.`
 	asJSON := c.flags.Bool("json", false, "Print the output as JSON")
 	c.run = func(context.Context, []string) error {
-		key := make([]byte, gossipKeySize)
-		rand.Read(key) // never fails; see crypto/rand
-		text := base64.StdEncoding.EncodeToString(key)
+		text := ringdir.NewGossipKey()
 		if *asJSON {
 			return printJSON(c.stdout, map[string]string{"gossip_key": text})
 		}

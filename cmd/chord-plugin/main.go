@@ -118,7 +118,7 @@ func tasks() []task {
 	type commands = []func(*streams) *command
 	return []task{
 		{"Set up a ring", commands{
-			newAgent, newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newKeygen, newImport,
+			newInit, newSetup, newImport, newAgent, newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newKeygen,
 		}},
 		{"Check its health", commands{
 			newStatus, newMembers, newRing, newZones, newVerify, newLocate, newDebug,
@@ -194,6 +194,8 @@ acknowledged writes survive as long as a majority of them do.
 Each member is an agent. It serves a Vault or OpenBao server on the same machine, and
 an HTTP API that the other commands call. A host application can load this program as
 its storage plugin instead.
+
+To move Vault or OpenBao from Raft storage, begin with: chord-plugin help init
 
 Usage: chord-plugin COMMAND [flags] [arguments]
 `

@@ -14,27 +14,29 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
 )
 
 // configDir is the conventional configuration directory of a node.
-const configDir = "/etc/chord-plugin"
+const configDir = bundle.ConfigDir
 
 // File names of the CA's certificate and key.
 const (
-	caFile    = "chord-ca.pem"
-	caKeyFile = "chord-ca-key.pem"
+	caFile    = ringdir.CAFile
+	caKeyFile = ringdir.CAKeyFile
 	// callersFile is caFile without revocation lists, which some languages cannot load. It is derived, and thus
 	// the only file that the commands overwrite.
-	callersFile = "chord-ca-callers.pem"
+	callersFile = ringdir.CallersFile
 )
 
 // The names of a node's certificate and key in the manual and the packaged configuration.
 const (
-	nodeFile    = "node.pem"
-	nodeKeyFile = "node-key.pem"
+	nodeFile    = bundle.Cert
+	nodeKeyFile = bundle.Key
 )
 
 const (

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
+	"github.com/chord-plugin/chord-plugin/internal/agent"
+)
+
+const initText = `Run this on a workstation, in a private directory. It creates a CA, a gossip key and
+the operator's token, and writes NAME.bundle for each machine. chord-plugin setup
+installs a bundle. The ring then has TLS, ACLs, metrics and hourly snapshots.
+
+    chord-plugin init -for vault 10.0.0.1 10.0.0.2 10.0.0.3
+
+A MACHINE is [NAME=]ADDRESS[@ZONE], such as a=10.0.0.1@eu-west-1a. The address is the
+IP address or host name at which the others reach it, and the default of its name.
+
+The other commands then call this ring, with the operator's token. They do so in this
+directory, and also elsewhere if it is your first ring.
+
+Run init again in the same directory to change the ring. It keeps what you leave out,
+and rewrites only the bundles that change.
+
+    chord-plugin init 10.0.0.4                    Add a machine
+    chord-plugin init -drop 10.0.0.3 10.0.0.4     Replace one
+    chord-plugin init -renew                      Renew all certificates
+
+Back up the directory. The CA's key and the key that decrypts backups are only there.`
+
+func newInit(s *streams) *command {
+	c := newCommand(s, "init", "[MACHINE]...", "Create a ring's keys, and a bundle for each of its machines")
+	c.text, c.maxArgs = initText, math.MaxInt
+	var req ringdir.Request
+	c.flags.StringVar(&req.Host, "for", "", "The `SERVER` on each machine: vault or openbao\nDefault: none")
+	c.flags.StringVar(&req.Name, "ring-name", "", "The `NAME` of a new ring\nDefault: the server's, with a random suffix")
+	c.flags.StringVar(&req.Bucket, "bucket", "", "Encrypt the snapshots, and save them at this `URL`, such as s3://backups/prod\n"+
+		"Default: a directory on the machines")
+	bucketEnv := c.flags.String("bucket-env", "", "Put the AWS_* variables in this `FILE` into the bundles, such as the bucket's "+
+		"endpoint and keys\nDefault: the machines use their instance roles")
+	c.flags.Func("drop", "Take this `MACHINE` out of the bundles and of "+ringdir.PrometheusFile+"; can be repeated", func(v string) error {
+		req.Drop = append(req.Drop, agent.TrimSpace(v))
+		return nil
+	})
+	c.flags.BoolVar(&req.Renew, "renew", false, "Give every bundle a new certificate, valid for a year\n"+
+		"Default: only those that expire within 30 days")
+	dir := c.flags.String("dir", ".", "The ring's `DIRECTORY`\nDefault: the current directory")
+	c.run = func(_ context.Context, args []string) (err error) {
+		for _, name := range c.given("for", "ring-name", "bucket", "bucket-env", "dir") {
+			if c.flags.Lookup(name).Value.String() == "" { // probably an unset shell variable
+				return usagef("-%s: the value is empty; give one, or leave the flag out", name)
+			}
+		}
+		req.Host, req.Bucket = strings.ToLower(agent.TrimSpace(req.Host)), agent.TrimSpace(req.Bucket)
+		for _, arg := range args {
+			m, err := ringdir.ParseMachine(arg)
+			if err != nil {
+				return &usageError{err}
+			}
+			req.Machines = append(req.Machines, m)
+		}
+		if *bucketEnv != "" {
+			req.BucketEnv, err = ringdir.ReadBucketEnv(*bucketEnv)
+			if err != nil {
+				return usagef("-bucket-env: %w", err)
+			}
+		}
+		res, err := ringdir.Init(*dir, req)
+		if err != nil {
+			return agent.RedactError(err)
+		}
+		return s.printInit(*dir, res)
+	}
+	return c
+}
+
+// printInit prints the machines of a ring, and the next steps.
+func (s *streams) printInit(dir string, res *ringdir.Result) error {
+	var out strings.Builder
+	verb := "The ring"
+	if res.Created {
+		verb = "Created the ring"
+	}
+	fmt.Fprintf(&out, "%s %s:\n\n", verb, res.Ring.Name)
+	rows := [][]string{{"MACHINE", "ADDRESS", "ZONE", "CERTIFICATE EXPIRES", "BUNDLE"}}
+	for _, b := range res.Bundles {
+		file := filepath.Join(dir, b.BundleFile())
+		if !b.Written {
+			file += " (unchanged)"
+		}
+		rows = append(rows, []string{b.Name, b.Address, b.Zone, b.Expires.Format(time.DateOnly), file})
+	}
+	if err := printTable(&out, dropEmptyColumn(rows, "ZONE")); err != nil {
+		return err
+	}
+	adviseOnMachines(&out, dir, res)
+	if res.Created {
+		fmt.Fprintf(&out, "\nKeep this directory private, and back it up. It has the only copy of the CA's key.\n")
+	}
+	if res.Ring.Bucket != "" {
+		fmt.Fprintf(&out, "\nOnly %s decrypts the snapshots in %s. Keep a copy in a safe place.\n",
+			filepath.Join(dir, ringdir.BackupKeyFile), res.Ring.Bucket)
+	}
+	if res.ForeignPrometheusFile {
+		fmt.Fprintf(&out, "\n%s is not from init, and was left alone. Move it away to get one for this ring.\n",
+			filepath.Join(dir, ringdir.PrometheusFile))
+	}
+	fmt.Fprintf(&out, "\n%s\n", s.makeDefaultRing(dir))
+	_, err := io.WriteString(s.stdout, out.String())
+	return err
+}
+
+// minTolerantRing is the size from which a ring survives a failure.
+const minTolerantRing = 3
+
+// adviseOnMachines says what remains to be done on the machines.
+func adviseOnMachines(out io.Writer, dir string, res *ringdir.Result) {
+	const setup = "    sudo chord-plugin setup %s\n"
+	if len(res.Added) > 0 && !res.Created {
+		fmt.Fprintf(out, "\nCopy each new machine's bundle to it, and install it there. The others can wait for their next renewal.\n\n")
+		for _, m := range res.Added {
+			fmt.Fprintf(out, setup, m.BundleFile())
+		}
+	} else {
+		fmt.Fprintf(out, "\nCopy each bundle to its machine, and install it there, as in:\n\n"+setup, res.Bundles[0].BundleFile())
+	}
+	for _, m := range res.Dropped {
+		fmt.Fprintf(out, "\nDropping %s does not stop its member. If that still runs, run sudo chord-plugin leave there once\n"+
+			"any replacement has joined. Its certificates, in %s, stay valid unless you revoke them.\n",
+			m.Name, filepath.Join(dir, ringdir.IssuedDir, m.Name))
+	}
+	if len(res.Bundles) < minTolerantRing {
+		fmt.Fprintf(out, "\nA ring of fewer than %d machines stops if one of them fails.\n", minTolerantRing)
+	}
+}
+
+// makeDefaultRing lets commands find a ring outside its directory, and returns a sentence that says where they do.
+func (s *streams) makeDefaultRing(dir string) string {
+	here := "Commands such as chord-plugin status call this ring when you run them in its directory."
+	link := ringdir.DefaultLink(s.environ)
+	if link == "" {
+		return here
+	}
+	isDefault, err := ringdir.MakeDefault(link, dir)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("%s\nIt could not be made your default ring: %v", here, err)
+	case !isDefault:
+		return fmt.Sprintf("%s\nElsewhere, they call the ring to which %s links.", here, link)
+	}
+	return "Commands such as chord-plugin status now call this ring."
+}

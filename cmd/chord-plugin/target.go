@@ -1,0 +1,181 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
+	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/agent"
+)
+
+// A command calls the agent that a flag or a variable selects. Otherwise it calls the first of these that exists:
+//
+//  1. an agent on the default address;
+//  2. the ring that init has described in the current directory;
+//  3. this machine's member;
+//  4. the user's default ring.
+
+const (
+	// byDefault is the source of an address that nothing selects.
+	byDefault = "by default"
+	// defaultAgentWait is how long a command that changes something waits for an agent on the default address before it
+	// turns to another ring. A script may have just started that agent, as for a test of a restore.
+	defaultAgentWait = time.Second
+	// machineTimeout is how long a machine may take to answer before a command prefers the next one.
+	machineTimeout = 2 * time.Second
+)
+
+// memberCommands act on the member that they call, so they must not be left to pick one.
+var memberCommands = []string{"leave", "compact"}
+
+// A target is the agent that a command calls.
+type target struct {
+	// from names the source of addr, for errors.
+	addr, from string
+	// ringDir, if not empty, is a directory of init, which has the default CA and token.
+	ringDir string
+}
+
+// A knownRing is one that init has described. Ring is nil if dir has none.
+type knownRing struct {
+	*ringdir.Ring
+	dir string
+}
+
+func (r knownRing) target(m ringdir.Machine) target {
+	return target{addr: m.URL(), from: "from " + filepath.Join(r.dir, ringdir.RingFile), ringDir: r.dir}
+}
+
+// findTarget returns the agent to call.
+func (a *clientFlags) findTarget() (target, error) {
+	if addr, from := a.address(); from != byDefault {
+		return a.selected(addr, from), nil
+	}
+	onDefault := target{addr: a.defaultAddr, from: byDefault}
+	here, hereErr := a.ringIn(".")
+	usual, usualErr := a.ringIn(ringdir.DefaultLink(a.environ))
+	dataDir := cmp.Or(a.environDataDir(), bundle.DataDir)
+	_, memberErr := os.Stat(strings.TrimPrefix(agent.SocketAddr(dataDir), "unix://"))
+	if errors.Is(memberErr, fs.ErrPermission) {
+		onDefault.from += "; for this machine's member, use sudo"
+	}
+	isHere, isUsual := here.Ring != nil || hereErr != nil, usual.Ring != nil || usualErr != nil
+	switch {
+	case !isHere && memberErr != nil && !isUsual, a.hasDefaultAgent():
+		return onDefault, a.checkConsulAddr()
+	case hereErr != nil:
+		return target{}, hereErr
+	case isHere:
+		return a.pickMachine(here)
+	case memberErr == nil:
+		a.announce(fmt.Sprintf("no agent listens on %s, so using -data-dir %s", onDefault.addr, dataDir))
+		return target{addr: agent.SocketAddr(dataDir), from: "-data-dir"}, nil
+	case usualErr != nil:
+		return target{}, usualErr
+	}
+	return a.pickMachine(usual)
+}
+
+// ringIn returns the ring of a directory, whose name may be empty.
+func (a *clientFlags) ringIn(dir string) (r knownRing, err error) {
+	if dir != "" {
+		r.dir = dir
+		r.Ring, err = ringdir.ReadOwn(dir, a.environ)
+	}
+	return r, err
+}
+
+// selected returns the target for an address that the user gave. A machine of a known ring needs no other flag.
+func (a *clientFlags) selected(addr, from string) target {
+	for _, dir := range []string{".", ringdir.DefaultLink(a.environ)} {
+		r, _ := a.ringIn(dir) // The address may have nothing to do with that ring.
+		if r.Ring == nil {
+			continue
+		}
+		if m, ok := r.Find(addr); ok {
+			return target{addr: m.URL(), from: from, ringDir: dir}
+		}
+	}
+	return target{addr: addr, from: from}
+}
+
+// hasDefaultAgent reports whether an agent serves plain HTTP on the default address. Consul's own does not count.
+func (a *clientFlags) hasDefaultAgent() bool {
+	var wait time.Duration
+	if a.verifyServer || slices.Contains(memberCommands, a.command) {
+		wait = min(defaultAgentWait, a.timeout/2)
+	}
+	client, err := httpapi.NewClient(httpapi.ClientConfig{Addr: a.defaultAddr, StartWait: wait})
+	if err != nil {
+		return false
+	}
+	defer client.Close() // always nil
+	ctx, cancel := context.WithTimeout(a.ctx, a.timeout)
+	defer cancel()
+	err = client.Check(ctx)
+	dial, failed := errors.AsType[*net.OpError](err)
+	isAbsent := failed && dial.Op == "dial"
+	isForeign := errors.Is(err, errors.ErrUnsupported)
+	needsTLS := backend.CodeOf(err) == backend.Invalid
+	return !isAbsent && !isForeign && !needsTLS
+}
+
+// pickMachine returns the first machine of a ring that is ready, or else the first that answers.
+func (a *clientFlags) pickMachine(r knownRing) (target, error) {
+	if slices.Contains(memberCommands, a.command) {
+		return target{}, usagef("this command acts on one member of the ring %s. Run it on that machine with -data-dir %s, "+
+			"or select the machine, as in -http-addr %s", r.Name, bundle.DataDir, r.Machines[0].Name)
+	}
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithTimeout(a.ctx, min(machineTimeout, a.timeout))
+	defer cancel()
+	answers := make([]chan *backend.Status, len(r.Machines))
+	for i, m := range r.Machines {
+		client, err := a.connect(r.target(m), 0)
+		if err != nil {
+			return target{}, err
+		}
+		answers[i] = make(chan *backend.Status, 1)
+		asking.Go(func() {
+			defer client.Close()            // always nil
+			status, _ := client.Status(ctx) // If no machine answers, the command itself reports why.
+			answers[i] <- status
+		})
+	}
+	best := -1
+	for i, answer := range answers {
+		status := <-answer
+		if status != nil && status.Ready() {
+			best = i
+			break
+		}
+		if status != nil && best < 0 {
+			best = i
+		}
+	}
+	m := r.Machines[max(best, 0)]
+	a.announce(fmt.Sprintf("calling the ring %s at %s", r.Name, m.Address))
+	return r.target(m), nil
+}
+
+// announce says which agent a command has chosen. One that calls repeatedly says so only after a change.
+func (a *clientFlags) announce(choice string) {
+	if choice != a.announced {
+		a.announced = choice
+		fmt.Fprintln(a.stderr, choice)
+	}
+}
