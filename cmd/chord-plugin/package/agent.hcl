@@ -1,5 +1,6 @@
-# Configuration of this machine's member. "chord-plugin agent -h" describes every setting, and
-# /usr/share/doc/chord-plugin/docs/operations.md explains how to deploy a ring.
+# Configuration of this machine's member. "chord-plugin setup" replaces this file unless you have changed a
+# setting; see /usr/share/doc/chord-plugin/docs/first-day.md. To write it yourself instead, read
+# "chord-plugin agent -h", and check the result with "chord-plugin validate".
 
 data_dir = "/var/lib/chord-plugin"
 
@@ -22,5 +23,13 @@ data_dir = "/var/lib/chord-plugin"
 # tls_key       = "/etc/chord-plugin/node-key.pem"
 # http_tls_cert = "/etc/chord-plugin/node.pem"
 # http_tls_key  = "/etc/chord-plugin/node-key.pem"
+
+# Hourly snapshots, and metrics for Prometheus.
+# snapshot_dir = "/var/backups/chord-plugin"
+# metrics_addr = "10.0.0.1:9500"
+
+# The storage of Vault or OpenBao. The unit also needs SupplementaryGroups= with the same group.
+# postgres_socket       = "/run/chord-plugin/.s.PGSQL.5432"
+# postgres_socket_group = "vault"
 
 # audit_log = "/var/log/chord-plugin/audit.log"
