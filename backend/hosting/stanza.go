@@ -72,10 +72,11 @@ var keys = []Key{
 	{"session_ttl", "10s", "how long a lock outlives a host whose machine fails, 3s to 24h; below 10s, shorter stalls cause a failover; if only the host's process dies, the plugin releases the lock immediately", duration(backend.MinFencedTTL, backend.MaxTTL, func(s *stanza) *time.Duration { return &s.sessionTTL })},
 	{"lock_delay", "0s", "how long the lock stays unavailable after that, 0s to 1m; the default is 15s if the storage lacks fences, which reject late writes from a former holder", duration(0, backend.MaxLockDelay, func(s *stanza) *time.Duration { return &s.lockDelay })},
 	{"mirror_memory", "256MiB", "how much of the host's memory the mirror of the storage may use, 16MiB to 1024GiB; the rest goes to scratch files; 0 turns local reads and standby reads off", func(s *stanza, v string) error {
-		var ok bool
-		if s.mirrorMemory, ok = conftext.ParseBytes(v, 16<<20, 1<<40); !ok && v != "0" {
-			return errors.New("expected 16MiB to 1024GiB, such as 512MiB, or 0 for no mirror")
+		n, err := conftext.ParseBytes(v, 16<<20, 1<<40)
+		if err != nil && v != "0" {
+			return fmt.Errorf("expected 16MiB to 1024GiB, such as 512MiB, or 0 for no mirror: %w", err)
 		}
+		s.mirrorMemory = n
 		return nil
 	}},
 	{"mirror_dir", "", "the directory for those scratch files, which have no names and end with the process; by default data_dir, or else the system's temporary directory", func(s *stanza, v string) error {

@@ -87,8 +87,8 @@ func boolean(to func(*Config) *bool) kind {
 	}}
 }
 
-func integer(lo, hi int, unit string, to func(*Config) *int) kind {
-	return kind{allowed: fmt.Sprintf("%d to %d%s", lo, hi, unit), set: func(c *Config, v string) error {
+func integer(lo, hi int, to func(*Config) *int) kind {
+	return kind{allowed: fmt.Sprintf("%d to %d", lo, hi), set: func(c *Config, v string) error {
 		n, err := strconv.Atoi(v)
 		if err != nil || n < lo || n > hi {
 			return errInvalidValue
@@ -104,16 +104,28 @@ const (
 	maxRate = 64 << 30
 )
 
-// rate accepts a rate in bytes per second.
-func rate(to func(*Config) *int) kind {
-	return kind{allowed: "1KiB to 64GiB, or a number of bytes", set: func(c *Config, v string) error {
-		n, ok := conftext.ParseBytes(v, minRate, maxRate)
-		if !ok {
+// size accepts a number of bytes, with or without a unit.
+func size(lo, hi int, allowed string, to func(*Config) *int) kind {
+	return kind{allowed: allowed, set: func(c *Config, v string) error {
+		n, err := conftext.ParseBytes(v, lo, hi)
+		if errors.Is(err, conftext.ErrOutOfRange) {
 			return errInvalidValue
+		}
+		if err != nil {
+			return err
 		}
 		*to(c) = n
 		return nil
 	}}
+}
+
+func valueSize(to func(*Config) *int) kind {
+	return size(1, 15<<20, "1 to 15728640 bytes (15MiB)", to)
+}
+
+// rate accepts a rate in bytes per second.
+func rate(to func(*Config) *int) kind {
+	return size(minRate, maxRate, "1KiB to 64GiB, or a number of bytes", to)
 }
 
 // rateOrAuto is like rate, but also accepts "auto". That is stored as 0, which selects adaptive throttling.

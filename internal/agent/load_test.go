@@ -182,7 +182,7 @@ func TestInvalidValues(t *testing.T) {
 		{"tokens", "0", `expected 1 to 1024`},
 		{"profile", "moon", `expected local, lan or wan`},
 		{"max_value_size", "0", `expected 1 to 15728640 bytes`},
-		{"max_value_size", "8MiB", `expected 1 to 15728640 bytes`},
+		{"max_value_size", "16MiB", `expected 1 to 15728640 bytes`},
 		{"http_max_value_size", "15728641", `expected 1 to 15728640 bytes`},
 		{"max_clock_drift", "10", `expected 1s to 24h`},
 		{"max_clock_drift", "999ms", `expected 1s to 24h`},
@@ -211,9 +211,8 @@ func TestInvalidValues(t *testing.T) {
 		{"sync_rate", "1023", `expected auto, 1KiB to 64GiB, or a number of bytes`},
 		{"sync_rate", "65GiB", `expected auto, 1KiB to 64GiB, or a number of bytes`},
 		{"sync_rate", "9223372036854775807GiB", `expected auto, 1KiB to 64GiB, or a number of bytes`},
-		{"sync_rate", "8 MiB", `expected auto, 1KiB to 64GiB, or a number of bytes`},
 		{"sync_rate", "8MB", `expected auto, 1KiB to 64GiB, or a number of bytes`},
-		{"sync_rate", "1.5MiB", `expected auto, 1KiB to 64GiB, or a number of bytes`},
+		{"postgres_mirror_memory", "512MB", `expected 16MiB to 1024GiB: the unit MB is ambiguous; write 512MiB`},
 		{"repair_rate", "-1", `expected 1KiB to 64GiB, or a number of bytes`},
 		{"repair_rate", "off", `expected 1KiB to 64GiB, or a number of bytes`},
 		{"repair_rate", "MiB", `expected 1KiB to 64GiB, or a number of bytes`},
@@ -231,7 +230,7 @@ func TestInvalidValues(t *testing.T) {
 }
 
 func TestRates(t *testing.T) {
-	for value, want := range map[string]int{"auto": 0, "1024": 1024, "1KiB": 1024, "8388608": 8 << 20, "8MiB": 8 << 20, "64GiB": 64 << 30} {
+	for value, want := range map[string]int{"auto": 0, "1024": 1024, "1KiB": 1024, "8388608": 8 << 20, "8MiB": 8 << 20, "1.5 Mi": 3 << 19, "64GiB": 64 << 30} {
 		require.Equal(t, want, mustLoad(t, Standalone, map[string]string{"sync_rate": value}).node.SyncRate, value)
 	}
 	require.Equal(t, 90*time.Second, mustLoad(t, Standalone, map[string]string{"dead_member_reap_after": "90s"}).node.ReapAfter)

@@ -17,7 +17,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
-	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
@@ -87,16 +86,6 @@ func postgresPrefix() kind {
 		return nil
 	}
 	return k
-}
-
-func postgresMirrorMemory() kind {
-	return kind{allowed: "16MiB to 1024GiB", set: func(c *Config, v string) error {
-		var ok bool
-		if c.postgres.mirrorMemory, ok = conftext.ParseBytes(v, 16<<20, 1<<40); !ok {
-			return errInvalidValue
-		}
-		return nil
-	}}
 }
 
 func postgresSessionTTL() kind {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"unicode"
 )
@@ -26,23 +25,6 @@ func TrimPath(v string) string {
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
-}
-
-// units are the suffixes accepted on a number of bytes.
-var units = []struct {
-	suffix string
-	bytes  int
-}{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"", 1}}
-
-// ParseBytes parses a number of bytes with an optional unit, and reports whether it is within the bounds.
-func ParseBytes(v string, lower, upper int) (int, bool) {
-	for _, unit := range units {
-		if digits, ok := strings.CutSuffix(v, unit.suffix); ok {
-			n, err := strconv.Atoi(digits)
-			return n * unit.bytes, err == nil && n >= 1 && n <= upper/unit.bytes && n*unit.bytes >= lower
-		}
-	}
-	return 0, false
 }
 
 // JoinJSONList converts a JSON list of strings to the comma-separated form of the node's settings, and returns any
