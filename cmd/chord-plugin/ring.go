@@ -13,10 +13,12 @@ import (
 
 func newRing(s *streams) *command {
 	c := newCommand(s, "ring", "", "Show key ownership and rebalancing progress")
-	c.text = `SHARE is the member's share of all copies. During a ring change it is the share
-that the member will have afterward, CHANGE shows which members are joining or
-leaving, and SYNC shows each member's progress in copying its new keys. In a
-ring with zones, ZONE is the zone by which the member's keys are placed.
+	c.text = `KEYS is the share of all keys of which the member holds a copy. During a ring
+change, it and the number of copies are those after the change, CHANGE shows which
+members are joining or leaving, and SYNC shows each member's progress in copying
+its new keys. In a ring with zones, ZONE is the zone by which the member's keys
+are placed. A ring keeps fewer copies than the setting replicas allows if it has
+too few members or zones.
 
 The configuration is "final" between changes and "joint" during one. While it is
 joint, both the old and the new owners are responsible for each key.`
@@ -93,11 +95,16 @@ func (a *clientFlags) printRing(ring *backend.Ring) error {
 	if ring.Joint {
 		state = "joint: change in progress"
 	}
-	replicas := strconv.Itoa(ring.Replicas)
-	if ring.Copies > 0 && ring.Copies != ring.Replicas {
-		replicas += fmt.Sprintf(" (%d in use)", ring.Copies)
+	copies := copiesOfEachKey(ring)
+	redundancy := fmt.Sprintf("%d copies of each key", copies)
+	if copies == 1 {
+		redundancy = "1 copy of each key"
 	}
-	if _, err := fmt.Fprintf(a.stdout, "ring %s, epoch %d (%s), replicas %s, level %d\n", ring.RingID, ring.Epoch, state, replicas, ring.Level); err != nil {
+	if copies < ring.Replicas {
+		redundancy += fmt.Sprintf(" (at most %d)", ring.Replicas)
+	}
+	_, err := fmt.Fprintf(a.stdout, "ring %s, epoch %d (%s), %s, level %d\n", ring.RingID, ring.Epoch, state, redundancy, ring.Level)
+	if err != nil {
 		return err
 	}
 	if ring.Change != "" {
@@ -110,7 +117,7 @@ func (a *clientFlags) printRing(ring *backend.Ring) error {
 			return err
 		}
 	}
-	head := []string{"NAME", "ID", zoneColumn, "STATE", "MESH", "TOKENS", "SHARE"}
+	head := []string{"NAME", "ID", zoneColumn, "STATE", "MESH", "TOKENS", "KEYS"}
 	if ring.Joint {
 		head = append(head, "CHANGE", "SYNC")
 	}
@@ -120,7 +127,7 @@ func (a *clientFlags) printRing(ring *backend.Ring) error {
 		if m.FormerZone != "" {
 			zone += " (was " + m.FormerZone + ")"
 		}
-		row := []string{m.Name, shortID(m.ID), zone, m.State, m.Addr, strconv.Itoa(m.Tokens), percent(m.Share)}
+		row := []string{m.Name, shortID(m.ID), zone, m.State, m.Addr, strconv.Itoa(m.Tokens), percent(m.Share * float64(copies))}
 		if ring.Joint {
 			row = append(row, m.Change, syncText(m))
 		}
@@ -130,4 +137,18 @@ func (a *clientFlags) printRing(ring *backend.Ring) error {
 		return err
 	}
 	return printTable(a.stdout, dropEmptyColumn(rows, zoneColumn))
+}
+
+// copiesOfEachKey returns how many members hold each key, once any ring change is complete.
+func copiesOfEachKey(ring *backend.Ring) int {
+	if ring.Copies > 0 {
+		return ring.Copies
+	}
+	staying := 0
+	for _, m := range ring.Members {
+		if m.Change != "leaves" {
+			staying++
+		}
+	}
+	return min(ring.Replicas, staying)
 }
