@@ -152,6 +152,9 @@ type Config struct {
 // minRate is the lowest allowed copy rate, in bytes per second.
 const minRate = 1024
 
+// Validate returns the error with which Open would reject c's values. It examines neither the disk nor the network.
+func (c Config) Validate() error { return c.setDefaults() }
+
 func (c *Config) setDefaults() error {
 	if c.Role == "" {
 		c.Role = RoleMember

@@ -64,6 +64,13 @@ func openDirectory(fsys vfs.FS, path string, shards int) (*directory, error) {
 	return d, nil
 }
 
+// Inspect returns the error with which Open would reject the entries or the format of an existing directory. It neither
+// locks nor changes the directory, which may be in use, and does not read the database.
+func Inspect(dir string) error {
+	_, err := newDirectory(vfs.Default, dir).inspect()
+	return err
+}
+
 func (d *directory) join(name string) string { return d.fs.PathJoin(d.path, name) }
 
 // initialize reads the FORMAT file, or creates it in an empty directory. The directory must be locked.

@@ -118,7 +118,7 @@ func tasks() []task {
 	type commands = []func(*streams) *command
 	return []task{
 		{"Set up a ring", commands{
-			newInit, newSetup, newImport, newAgent, newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newKeygen,
+			newInit, newSetup, newImport, newValidate, newAgent, newTLS, newTLSCA, newTLSCertificate, newTLSRevoke, newKeygen,
 		}},
 		{"Check its health", commands{
 			newStatus, newMembers, newRing, newZones, newVerify, newLocate, newDebug,

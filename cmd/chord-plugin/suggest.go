@@ -18,6 +18,7 @@ var synonyms = map[string]string{
 	"server": "agent", "start": "agent", "run": "agent", "serve": "agent", "join": "agent", "up": "agent",
 	"stop": "leave", "quit": "leave", "force-leave": "remove", "nodes": "members", "peers": "members", "info": "status", "health": "status",
 	"backup": "snapshot save", "dump": "export", "restore": "snapshot restore", "load": "import", "transaction": "txn", "check": "verify", "repair": "verify", "genkey": "keygen",
+	"configtest": "validate", "check-config": "validate", "lint": "validate",
 }
 
 // commandGroups are the commands that exist only to hold subcommands.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,8 +16,56 @@ import (
 	"github.com/chord-plugin/chord-plugin/gossip"
 )
 
-// complete derives the settings that were not given, and rejects inconsistent combinations.
-func (c *Config) complete() error {
+// A check examines some settings.
+type check struct {
+	run func() error
+	// reads holds the keys of those settings, or prefixes of the keys.
+	reads []string
+}
+
+// runChecks returns the errors of the checks. It skips those that read an invalid value, because their errors would
+// only be its consequences.
+func (c *Config) runChecks(checks []check) (errs []error) {
+	for _, one := range checks {
+		if slices.ContainsFunc(one.reads, c.hasInvalid) {
+			continue
+		}
+		err := one.run()
+		if err != nil {
+			errs = append(errs, err)
+		}
+	}
+	return errs
+}
+
+func (c *Config) hasInvalid(prefix string) bool {
+	return slices.ContainsFunc(c.invalid, func(key string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+// complete derives the settings that were not given, and returns an error for each inconsistent combination.
+func (c *Config) complete() []error {
+	c.derive()
+	c.names = c.newHostNames()
+	c.names.recall()
+	return c.runChecks([]check{
+		{c.setDefaultName, []string{"name"}},
+		{c.checkStorage, []string{"role", "data_dir", "memory", "seeds", "expect"}},
+		{c.checkHTTP, []string{"http_addr"}},
+		{c.checkPlace, []string{"data_dir"}},
+		{c.checkClient, []string{"role"}},
+		{c.checkDataDir, []string{"data_dir"}},
+		{c.checkSnapshots, []string{"snapshot_dir"}},
+		{c.checkStatefulSet, []string{"data_dir", "name"}},
+		{c.checkPostgres, []string{"postgres_socket"}},
+		{c.checkPorts, []string{"gossip_addr", "mesh_addr", "http_addr", "metrics_addr"}},
+		{c.loadTLS, []string{"role", "tls_"}},
+		{c.loadHTTPS, []string{"http_addr", "metrics_addr", "http_tls_"}},
+		{c.checkSafety, []string{"gossip_addr", "mesh_addr", "http_addr", "gossip_key", "tls_", "http_tls_", "insecure"}},
+	})
+}
+
+// derive sets the defaults that depend on other settings.
+func (c *Config) derive() {
 	if c.place != Standalone && !c.given("role") && len(c.node.Seeds) > 0 && !c.given("data_dir") && !c.given("memory") {
 		c.node.Role = chord.RoleClient
 	}
@@ -27,18 +76,20 @@ func (c *Config) complete() error {
 	if c.given("datacenter") { // the default must match any ring
 		c.node.Datacenter = c.datacenter
 	}
-	if c.devMode() && c.emptyFile {
-		return fmt.Errorf("%s: %s has no settings; set data_dir in it, or memory = true for a ring that loses its data when the agent stops", c.label("config"), c.file)
-	}
 	if c.devMode() {
 		c.node.Memory = true
 	}
-	if c.node.Name == "" {
-		if err := c.setDefaultName(); err != nil {
-			return err
-		}
+	if c.auditLog == "-" && c.place == Standalone {
+		c.auditLog = auditStdout
 	}
+}
+
+// checkStorage rejects settings that leave open where the node keeps its data, or how it finds a ring.
+func (c *Config) checkStorage() error {
+	client := c.node.Role == chord.RoleClient
 	switch {
+	case c.devMode() && c.emptyFile:
+		return fmt.Errorf("%s: %s has no settings; set data_dir in it, or memory = true for a ring that loses its data when the agent stops", c.label("config"), c.file)
 	case client && len(c.node.Seeds) == 0:
 		return errors.New("seeds: not set; a client needs the gossip address of a member")
 	case !client && c.node.DataDir == "" && !c.node.Memory:
@@ -47,10 +98,26 @@ func (c *Config) complete() error {
 		return fmt.Errorf("%s: %q conflicts with %s, which is true; remove one of them", c.label("data_dir"), c.node.DataDir, c.source("memory"))
 	case !client && c.node.Memory && c.node.Expect == 0 && len(c.node.Seeds) == 0:
 		return fmt.Errorf("%s: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one", c.label("expect"))
+	}
+	return nil
+}
+
+// checkHTTP rejects settings that need another http_addr.
+func (c *Config) checkHTTP() error {
+	switch {
 	case c.httpSocketGroup != "" && c.httpSocket == "":
 		return fmt.Errorf("%s: requires a unix socket; set http_addr to unix:///PATH, or remove it", c.label("http_socket_group"))
 	case c.initialToken != "" && c.httpAddr == "" && c.httpSocket == "":
 		return fmt.Errorf("%s: the HTTP API is disabled; set http_addr, or remove it", c.label("initial_management_token"))
+	}
+	return nil
+}
+
+// checkPlace rejects settings that do not apply to the kind of process in which the node runs.
+func (c *Config) checkPlace() error {
+	switch {
+	case c.place != Standalone && c.auditLog == "-":
+		return fmt.Errorf("%s: standard output belongs to the host; specify a file", c.label("audit_log"))
 	case c.rejoin != "" && c.departure() == nil:
 		return fmt.Errorf("%s: only for an agent with data_dir, since other nodes always join again; remove it", c.label("rejoin"))
 	case c.place != Standalone && c.given("log_json"):
@@ -58,6 +125,12 @@ func (c *Config) complete() error {
 	case c.place == Embedded && c.given("log_level"):
 		return fmt.Errorf("%s: not supported in an embedded node, which uses the host's log level; remove it", c.from["log_level"])
 	}
+	return nil
+}
+
+// checkClient rejects the settings of a member at a client.
+func (c *Config) checkClient() error {
+	client := c.node.Role == chord.RoleClient
 	for _, key := range []string{"data_dir", "memory", "expect", "intended_members", "replicas", "tokens", "leave_on_stop", "dead_member_reap_after", "sync_rate", "repair_rate"} {
 		if client && c.given(key) && !c.given("role") {
 			return fmt.Errorf("%s: not supported for a client, and a node with seeds but no data_dir is a client; set data_dir to run a member, or remove %s", c.from[key], key)
@@ -66,33 +139,7 @@ func (c *Config) complete() error {
 			return fmt.Errorf("%s: not supported for a client, which stores no keys and does not bootstrap a ring; remove %s, or set role = \"member\"", c.from[key], key)
 		}
 	}
-	if c.auditLog == "-" {
-		if c.place != Standalone {
-			return fmt.Errorf("%s: standard output belongs to the host; specify a file", c.label("audit_log"))
-		}
-		c.auditLog = auditStdout
-	}
-	if err := c.checkDataDir(); err != nil {
-		return err
-	}
-	if err := c.checkSnapshots(); err != nil {
-		return err
-	}
-	if err := c.checkStatefulSet(); err != nil {
-		return err
-	}
-	if err := c.checkPostgres(); err != nil {
-		return err
-	}
-	if err := c.checkPorts(); err != nil {
-		return err
-	}
-	if err := errors.Join(c.loadTLS(), c.loadHTTPS()); err != nil {
-		return err
-	}
-	c.names = c.newHostNames()
-	c.names.recall()
-	return c.checkSafety()
+	return nil
 }
 
 // checkDataDir detects data in a directory whose name ends with a carriage return. An env file with Windows
@@ -129,6 +176,9 @@ func (c *Config) memoryWarning() string {
 const clientSuffix = 4
 
 func (c *Config) setDefaultName() error {
+	if c.node.Name != "" {
+		return nil
+	}
 	host, err := os.Hostname()
 	if err != nil {
 		return fmt.Errorf("name: not set, and the host name is unavailable: %w", err)
@@ -175,10 +225,10 @@ func (c *Config) Unprotected() []string {
 	if (gossips || meshes) && len(c.node.GossipKeys) == 0 {
 		open = append(open, fmt.Sprintf("gossip_key: not set, but the node listens beyond loopback (%s is %s, %s is %s), so anyone on the network could join the ring; set the same gossip_key on every node (generate one with chord-plugin keygen)", c.source("gossip_addr"), c.node.GossipAddr, c.source("mesh_addr"), c.node.MeshAddr))
 	}
-	if (gossips || meshes) && c.node.TLS == nil {
+	if (gossips || meshes) && c.tlsCA+c.tlsCert+c.tlsKey == "" {
 		open = append(open, fmt.Sprintf("tls_ca: not set, but the node listens beyond loopback (%s is %s, %s is %s), so anyone on the network could read and write every key; set tls_ca, tls_cert and tls_key", c.source("gossip_addr"), c.node.GossipAddr, c.source("mesh_addr"), c.node.MeshAddr))
 	}
-	if c.httpAddr != "" && !c.isLoopback(c.httpAddr) && c.httpCertificate == nil {
+	if c.httpAddr != "" && !c.isLoopback(c.httpAddr) && c.httpTLSCert == "" {
 		open = append(open, fmt.Sprintf("%s: %s is not a loopback address and http_tls_cert is not set, so keys and tokens could be intercepted; set http_tls_cert and http_tls_key (see chord-plugin tls), or listen on loopback", c.label("http_addr"), c.httpAddr))
 	}
 	return open

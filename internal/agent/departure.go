@@ -47,21 +47,30 @@ func (d *departure) record() error {
 	return errors.Join(json.NewEncoder(f).Encode(d), f.Sync(), f.Close())
 }
 
-// admit returns ErrLeft if a departure is recorded, unless a new label or entirely new seeds show that the start
-// is intended. In that case it clears the record.
+// admit clears a recorded departure, unless check refuses the start.
 func (d *departure) admit() error {
+	recorded, err := d.check()
+	if err != nil || !recorded {
+		return err
+	}
+	return os.Truncate(d.path, 0)
+}
+
+// check returns ErrLeft if a departure is recorded, unless a new label or entirely new seeds show that the start
+// is intended.
+func (d *departure) check() (recorded bool, err error) {
 	if d == nil {
-		return nil
+		return false, nil
 	}
 	text, _ := os.ReadFile(d.path) // the store reports a directory that cannot be read
 	if len(text) == 0 {
-		return nil
+		return false, nil
 	}
 	var old departure
 	intact := json.Unmarshal(text, &old) == nil
 	elsewhere := intact && len(d.Seeds) > 0 && !slices.ContainsFunc(d.Seeds, func(s string) bool { return slices.Contains(old.Seeds, s) })
 	if elsewhere || d.Rejoin != "" && d.Rejoin != old.Rejoin {
-		return os.Truncate(d.path, 0)
+		return true, nil
 	}
-	return fmt.Errorf("%w. To join again, set rejoin to a new label, such as the date; on Kubernetes, delete the pod. To bootstrap a new, empty ring, delete %s", ErrLeft, d.path)
+	return true, fmt.Errorf("%w. To join again, set rejoin to a new label, such as the date; on Kubernetes, delete the pod. To bootstrap a new, empty ring, delete %s", ErrLeft, d.path)
 }

@@ -80,6 +80,9 @@ func readBounded(name string, piped []byte) ([]byte, error) {
 // readRaw reads a configuration or PEM file of at most conftext.MaxFile bytes, as it is stored.
 func readRaw(name string) ([]byte, error) {
 	f, err := os.Open(name)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("%w; let that user read the file and enter its directory", explainOpen(err, name))
+	}
 	if err != nil {
 		return nil, explainOpen(err, name)
 	}

@@ -26,12 +26,17 @@ type Layer struct {
 // environment, the file that either of them names, and the defaults. It validates every given value, even
 // one that is overridden. The error reports all problems, with secrets redacted.
 func Load(top Layer, environ []string, place Place) (*Config, error) {
-	c, err := load(top, environ, place)
-	return c, RedactError(err)
+	c := &Config{place: place}
+	err := c.load(top, environ)
+	if err != nil {
+		return nil, RedactError(err)
+	}
+	return c, nil
 }
 
-func load(top Layer, environ []string, place Place) (*Config, error) {
-	c := &Config{place: place, kubernetesAddr: kubernetesAddr(environ), from: map[string]string{}, values: map[string]string{}}
+// load fills c, and continues after an error as far as it can. It leaves c.names nil if the file is unreadable.
+func (c *Config) load(top Layer, environ []string) error {
+	c.kubernetesAddr, c.from, c.values = kubernetesAddr(environ), map[string]string{}, map[string]string{}
 	environment, errs := readEnvironment(environ)
 	errs = append(errs, unknownKeys(top)...)
 
@@ -40,7 +45,7 @@ func load(top Layer, environ []string, place Place) (*Config, error) {
 	if file, label := fileOf(layers); file != "" {
 		var err error
 		if fromFile, err = readFile(file, top.ConfigText); err != nil {
-			return nil, errors.Join(append(errs, fmt.Errorf("%s: %w", label, err))...)
+			return errors.Join(append(errs, fmt.Errorf("%s: %w", label, err))...)
 		}
 		errs = append(errs, unknownKeys(fromFile)...)
 		c.emptyFile = len(fromFile.Values) == 0
@@ -57,17 +62,19 @@ func load(top Layer, environ []string, place Place) (*Config, error) {
 			}
 		}
 		for _, l := range layers {
-			if v, ok := l.Values[s.Key]; ok {
-				c.from[s.Key], c.values[s.Key] = l.Label(s.Key), v
-				errs = append(errs, s.apply(c, v))
+			v, ok := l.Values[s.Key]
+			if !ok {
+				continue
+			}
+			c.from[s.Key], c.values[s.Key] = l.Label(s.Key), v
+			err := s.apply(c, v)
+			if err != nil {
+				errs, c.invalid = append(errs, err), append(c.invalid, s.Key)
 			}
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
-	}
 	c.overrides = c.findOverrides(fromFile.trimmed())
-	return c, c.complete()
+	return errors.Join(append(errs, c.complete()...)...)
 }
 
 // apply sets a value that the user provided, or returns an error that explains why it is invalid.

@@ -110,7 +110,7 @@ func (c *Config) checkPostgres() error {
 			return fmt.Errorf("%s: requires postgres_socket; set that too, or remove it", c.label(s.Key))
 		}
 	}
-	if c.postgres.mirrorDir == "" {
+	if c.postgres.mirrorDir == "" || c.validating { // CheckDir creates a file.
 		return nil
 	}
 	if err := mirror.CheckDir(c.postgres.mirrorDir); err != nil {

@@ -311,6 +311,10 @@ type Config struct {
 	// from and values hold the origin and the text of each setting that was given explicitly.
 	from, values map[string]string
 	overrides    []override
+	// invalid holds the keys of the settings whose values were rejected.
+	invalid []string
+	// validating is set by Validate, which must not write anything.
+	validating bool
 }
 
 // Name returns the node's name.

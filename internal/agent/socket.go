@@ -79,17 +79,26 @@ func (c *Config) inDataDir(path string) bool {
 	return strings.HasPrefix(path, dir+"/") || sameFile(filepath.Dir(path), dir)
 }
 
-// setGroup gives a file to the group with the given name or ID.
-func setGroup(path, group string) error {
+// lookupGroup returns the ID of the group with the given name or ID.
+func lookupGroup(group string) (int, error) {
 	id := group
 	if found, err := user.LookupGroup(group); err == nil {
 		id = found.Gid
 	}
 	gid, err := strconv.ParseUint(id, 10, 31)
 	if err != nil {
-		return fmt.Errorf("cannot find the group %q; create it, or specify its numeric ID", group)
+		return 0, fmt.Errorf("cannot find the group %q; create it, or specify its numeric ID", group)
 	}
-	if err := os.Lchown(path, -1, int(gid)); err != nil {
+	return int(gid), nil
+}
+
+// setGroup gives a file to the group with the given name or ID.
+func setGroup(path, group string) error {
+	gid, err := lookupGroup(group)
+	if err != nil {
+		return err
+	}
+	if err := os.Lchown(path, -1, gid); err != nil {
 		return fmt.Errorf("%w; add the node's user to the group %s, under systemd with SupplementaryGroups", err, group)
 	}
 	return nil

@@ -47,17 +47,10 @@ func (c *Config) logOverrides(log hclog.Logger) {
 func (c *Config) explainStart(err error) error {
 	var dns *net.DNSError
 	var file *fs.PathError
-	for _, a := range []struct{ listenKey, listen, key, advertised string }{
-		{"mesh_addr", c.node.MeshAddr, "mesh_advertise", c.node.MeshAdvertise},
-		{"gossip_addr", c.node.GossipAddr, "gossip_advertise", c.node.GossipAdvertise},
-	} {
-		// The mesh and gossip have no error values for these cases.
-		aboutAdvertise := strings.Contains(err.Error(), "set the advertise address")
-		switch {
-		case aboutAdvertise && a.advertised == "" && isUnspecified(a.listen):
-			return fmt.Errorf("%s is %s, which other nodes cannot dial; set %s to an address of this machine that they can reach", c.source(a.listenKey), a.listen, a.key)
-		case aboutAdvertise && isUnspecified(a.advertised):
-			return fmt.Errorf("%s is %s, which other nodes cannot dial; set it to an address of this machine that they can reach", c.source(a.key), a.advertised)
+	// The mesh and gossip have no error values for this case.
+	if strings.Contains(err.Error(), "set the advertise address") {
+		if explained := c.checkAdvertised(); explained != nil {
+			return explained
 		}
 	}
 	if errors.As(err, &dns) {
@@ -73,6 +66,23 @@ func (c *Config) explainStart(err error) error {
 		return fmt.Errorf("%s: %w", c.label("data_dir"), explainOpen(err, c.node.DataDir))
 	}
 	return nil
+}
+
+// checkAdvertised rejects addresses that would tell other nodes to dial "all interfaces".
+func (c *Config) checkAdvertised() error {
+	var errs []error
+	for _, a := range []struct{ listenKey, listen, key, advertised string }{
+		{"mesh_addr", c.node.MeshAddr, "mesh_advertise", c.node.MeshAdvertise},
+		{"gossip_addr", c.node.GossipAddr, "gossip_advertise", c.node.GossipAdvertise},
+	} {
+		switch {
+		case a.advertised == "" && isUnspecified(a.listen):
+			errs = append(errs, fmt.Errorf("%s is %s, which other nodes cannot dial; set %s to an address of this machine that they can reach", c.source(a.listenKey), a.listen, a.key))
+		case isUnspecified(a.advertised):
+			errs = append(errs, fmt.Errorf("%s is %s, which other nodes cannot dial; set it to an address of this machine that they can reach", c.source(a.key), a.advertised))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 func isUnspecified(addr string) bool {
