@@ -123,7 +123,8 @@ const minTolerantRing = 3
 func adviseOnMachines(out io.Writer, dir string, res *ringdir.Result) {
 	const setup = "    sudo chord-plugin setup %s\n"
 	if len(res.Added) > 0 && !res.Created {
-		fmt.Fprintf(out, "\nCopy each new machine's bundle to it, and install it there. The others can wait for their next renewal.\n\n")
+		fmt.Fprintf(out, "\nCopy each new machine's bundle to it, and install it there. The other machines\n"+
+			"need theirs only if more than the list of machines has changed.\n\n")
 		for _, m := range res.Added {
 			fmt.Fprintf(out, setup, m.BundleFile())
 		}

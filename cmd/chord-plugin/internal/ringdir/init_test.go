@@ -264,3 +264,17 @@ func TestReadBucketEnv(t *testing.T) {
 		require.NotContains(t, err.Error(), "hunter2")
 	}
 }
+
+func TestEditedRingFile(t *testing.T) {
+	dir := threeMachines(t)
+	text := contents(t, dir)[RingFile]
+	for edited, want := range map[string]string{
+		strings.Replace(text, `"for"`, `"fro"`, 1):                          `unknown field "fro"`,
+		strings.Replace(text, `"format": 1`, `"format": 2, "new": true`, 1): "a later version",
+		strings.Replace(text, `"name": "`, `"name": "../`, 1):               "a name has up to 64",
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, RingFile), []byte(edited), public))
+		_, err := Read(dir)
+		require.ErrorContains(t, err, want)
+	}
+}

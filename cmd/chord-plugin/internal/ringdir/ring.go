@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
 )
@@ -47,12 +48,14 @@ type Ring struct {
 // Read returns the ring of a directory. The error matches fs.ErrNotExist if there is none.
 func Read(dir string) (*Ring, error) {
 	path := filepath.Join(dir, RingFile)
-	text, err := os.ReadFile(path)
+	text, err := readText(path)
 	if err != nil {
 		return nil, err
 	}
 	var r Ring
-	err = json.Unmarshal(text, &r)
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields() // The next write would drop a misspelled one.
+	err = decoder.Decode(&r)
 	if r.Format > format {
 		return nil, fmt.Errorf("a later version of chord-plugin wrote %s; upgrade this one", path)
 	}
@@ -60,7 +63,7 @@ func Read(dir string) (*Ring, error) {
 		err = r.check()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; restore it from your backup", path, err)
+		return nil, fmt.Errorf("%s is damaged: %w; correct it, or restore it from your backup", path, err)
 	}
 	return &r, nil
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
-// maxSecretFile bounds a file of keys or variables, in bytes.
-const maxSecretFile = 64 << 10
+// maxTextFile bounds RingFile, and a file of keys or variables, in bytes.
+const maxTextFile = 1 << 20
 
 // gossipKeySize is the size of a new gossip key in bytes, for AES-256.
 const gossipKeySize = 32
@@ -121,7 +121,7 @@ func readText(path string) (string, error) {
 		return "", err
 	}
 	defer f.Close() // read-only
-	text, err := textfile.Read(f, maxSecretFile)
+	text, err := textfile.Read(f, maxTextFile)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
