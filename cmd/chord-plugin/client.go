@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
@@ -160,9 +159,6 @@ func (a *clientFlags) address() (addr, from string) {
 	}
 	return httpapi.DefaultAddr, byDefault
 }
-
-// packagedDataDir is the data directory of the Debian package and of the image.
-const packagedDataDir = bundle.DataDir
 
 // environDataDir returns the data directory that the environment gives to an agent, or "".
 func (s *streams) environDataDir() string {

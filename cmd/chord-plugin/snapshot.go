@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
@@ -100,7 +101,7 @@ the ring has no keys. The ring reports a problem if these snapshots become overd
 		}
 		if *every > 0 {
 			if dir, local := store.(*backup.Directory); local {
-				dir.LeaveRoomFor(cmp.Or(a.dataDir, a.environDataDir(), packagedDataDir))
+				dir.LeaveRoomFor(cmp.Or(a.dataDir, a.environDataDir(), bundle.DataDir))
 			}
 			return a.saveEvery(ctx, &backup.Series{Source: a.takeSnapshot, Store: store, Name: name, Recipients: recipients, Keep: *keep}, *every)
 		}

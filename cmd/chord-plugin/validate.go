@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/install"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
@@ -27,7 +28,7 @@ func newValidate(s *streams) *command {
 	c := newCommand(s, "validate", "[FILE|-]", "Check a configuration and its certificates without starting a node")
 	c.text, c.maxArgs = validateText, 1
 	userName := c.flags.String("user", "", "Check with the permissions of this `USER`, which only root can do\n"+
-		"Default: "+unitUser+" if root checks a file in /etc/chord-plugin, otherwise the current user")
+		"Default: "+install.Account+" if root checks a file in /etc/chord-plugin, otherwise the current user")
 	top := c.addSettingFlags()
 	c.run = func(ctx context.Context, args []string) error {
 		file, err := s.selectConfig(&top, args)

@@ -13,11 +13,9 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/install"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
-
-// unitUser is the user of the packaged service.
-const unitUser = "_chord-plugin"
 
 // unitDirectories are those that systemd creates for the packaged service.
 var unitDirectories = []string{bundle.DataDir, bundle.SocketDir, "/var/log/chord-plugin"}
@@ -31,15 +29,15 @@ func becomeAgent(ctx context.Context, name, file string) (string, agent.Service,
 	var service agent.Service
 	path, _ := filepath.Abs(file) // Without a working directory, the file is unreadable anyway.
 	packaged := filepath.Dir(path) == bundle.ConfigDir
-	if packaged || name == unitUser {
+	if packaged || name == install.Account {
 		service.Directories = unitDirectories
 	}
 	if name == "" {
-		_, err := user.Lookup(unitUser)
+		_, err := user.Lookup(install.Account)
 		if err != nil || !packaged || os.Geteuid() != 0 {
 			return "", service, nil
 		}
-		name = unitUser
+		name = install.Account
 	}
 	account, err := lookupAccount(name)
 	switch {
@@ -54,7 +52,7 @@ func becomeAgent(ctx context.Context, name, file string) (string, agent.Service,
 	if err != nil {
 		return "", service, fmt.Errorf("list the groups of %s: %w", name, err)
 	}
-	if name == unitUser {
+	if name == install.Account {
 		added, err := unitGroups(ctx)
 		groups, service.GroupsKnown = append(groups, added...), err == nil
 	}
@@ -78,7 +76,7 @@ func lookupAccount(name string) (*user.User, error) {
 func unitGroups(ctx context.Context) (ids []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
-	show := exec.CommandContext(ctx, "systemctl", "show", "--property=SupplementaryGroups", "chord-plugin.service")
+	show := exec.CommandContext(ctx, "systemctl", "show", "--property=SupplementaryGroups", install.Service)
 	out, err := show.Output()
 	if err != nil {
 		return nil, err

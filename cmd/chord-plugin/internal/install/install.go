@@ -74,14 +74,14 @@ func (m *Machine) Start(ctx context.Context) error {
 
 // createAccount returns the agent's user and group, which it creates if the package has not.
 func (m *Machine) createAccount(ctx context.Context) (uid, gid int, err error) {
-	if _, err := m.UserID(account); err != nil {
-		line := fmt.Sprintf(`u %s - "chord-plugin agent" %s`, account, bundle.ConfigDir)
+	if _, err := m.UserID(Account); err != nil {
+		line := fmt.Sprintf(`u %s - "chord-plugin agent" %s`, Account, bundle.ConfigDir)
 		if err := m.Run(ctx, "systemd-sysusers", "--inline", line); err != nil {
-			return 0, 0, fmt.Errorf("%w\nCreate the system user and the group %s yourself, and repeat this command", err, account)
+			return 0, 0, fmt.Errorf("%w\nCreate the system user and the group %s yourself, and repeat this command", err, Account)
 		}
 	}
-	uid, userErr := m.UserID(account)
-	gid, groupErr := m.GroupID(account)
+	uid, userErr := m.UserID(Account)
+	gid, groupErr := m.GroupID(Account)
 	return uid, gid, errors.Join(userErr, groupErr)
 }
 

@@ -46,7 +46,7 @@ func newSystem(t *testing.T) *system {
 	s.Machine = &Machine{
 		Root: t.TempDir(), Unit: []byte(packaged(t, Service)), UserID: lookup(os.Getuid()), GroupID: lookup(os.Getgid()),
 		Run: func(_ context.Context, name string, args ...string) error {
-			s.accounts[account] = s.accounts[account] || name == "systemd-sysusers"
+			s.accounts[Account] = s.accounts[Account] || name == "systemd-sysusers"
 			s.ran = append(s.ran, name+" "+strings.Join(args, " "))
 			return nil
 		},
@@ -73,7 +73,7 @@ func packaged(t *testing.T, name string) string {
 func (s *system) withPackage() *system {
 	s.put(packagedUnits[0], string(s.Unit))
 	s.put(configPath, packaged(s.t, bundle.Config))
-	s.accounts[account] = true
+	s.accounts[Account] = true
 	return s
 }
 

@@ -17,10 +17,10 @@ import (
 	"strings"
 )
 
-// Service is the agent's systemd unit, and account the name of its user and of its group.
+// Service is the agent's systemd unit, and Account the name of its user and of its group.
 const (
 	Service = "chord-plugin.service"
-	account = "_chord-plugin"
+	Account = "_chord-plugin"
 )
 
 // A Machine is the system on which a bundle is installed.
