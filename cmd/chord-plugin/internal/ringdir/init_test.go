@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"filippo.io/age"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
@@ -277,4 +278,14 @@ func TestEditedRingFile(t *testing.T) {
 		_, err := Read(dir)
 		require.ErrorContains(t, err, want)
 	}
+}
+
+func TestOwnBackupKey(t *testing.T) {
+	dir := t.TempDir()
+	key, err := age.GenerateHybridIdentity()
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, BackupKeyFile), []byte(key.String()), private))
+	res := mustInit(t, dir, Request{Bucket: "s3://backups", Machines: machines(t, "a=10.0.0.1")})
+	require.Equal(t, key.Recipient().String(), res.Ring.Recipient)
+	load(t, bundleOf(t, dir, "a"))
 }

@@ -170,14 +170,18 @@ func backupRecipient(dir string) (string, error) {
 	}
 	identities, _ := age.ParseIdentities(strings.NewReader(text)) // Its error may quote the key.
 	for _, identity := range identities {
-		if key, ok := identity.(*age.X25519Identity); ok {
+		switch key := identity.(type) {
+		case *age.X25519Identity:
+			return key.Recipient().String(), nil
+		case *age.HybridIdentity:
 			return key.Recipient().String(), nil
 		}
 	}
-	return "", fmt.Errorf("%s has no X25519 key from age-keygen; move it away, and init creates one", path)
+	return "", fmt.Errorf("%s has no private key from age-keygen; move it away, and init creates one", path)
 }
 
 func createBackupKey(path string) (recipient string, _ error) {
+	//lint:ignore SA1019 In an emergency, the age of any distribution must be able to decrypt a snapshot.
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", err
