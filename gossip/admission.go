@@ -307,11 +307,14 @@ func (g *Gossip) updateNode(p *memberlist.Node) {
 	}
 }
 
-// markDead records the death of a node.
+// markDead records the death of a node, unless it is spared.
 func (g *Gossip) markDead(n *Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
+	if g.spare(n, now) {
+		return
+	}
 	if g.table.markDead(n, now) {
 		g.notify(n.ID)
 		g.table.trim(now)

@@ -76,8 +76,8 @@ type Config struct {
 	// always busy.
 	Busy func() bool
 	// Silence returns how long nothing has been received from a node over another channel, or false if
-	// there is no such channel. The nodes that have been silent longest are pinged first. It must not
-	// block, and may be nil.
+	// there is no such channel. The nodes that have been silent longest are pinged first, and a suspect
+	// that is still heard there is not declared dead. It must not block, and may be nil.
 	Silence func(ring.Node) (time.Duration, bool)
 	// Events, if not nil, is called with each other node that has changed. Calls come from one goroutine,
 	// in the order in which the changes were observed. While a call is blocked, further changes to a node

@@ -48,6 +48,7 @@ func (g *Gossip) probeLoop() {
 		if pings > 0 {
 			due = g.table.nextToPing(pings, time.Now(), g.silence)
 		}
+		g.reviewSpared(time.Now())
 		g.table.trim(time.Now())
 		for _, n := range g.reconnectTargets(time.Now()) {
 			g.wg.Go(func() { g.reconnect(&n) })

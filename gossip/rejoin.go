@@ -144,16 +144,16 @@ func (g *Gossip) lookUp(hostPort string) ([]string, error) {
 func (g *Gossip) RejoinWindow() time.Duration { return 3*g.interval/2 + joinTime }
 
 // rejoinTargets returns a random selection of addresses to contact, and whether no other node is alive. The
-// candidates are the seeds with no live node at their address, and the members that are gone. Members that
-// left are included, because they may return with an empty directory and know no other node. Clients are
-// not, because they never return under the same ID. The caller must hold g.mu.
+// candidates are the seeds with no live node at their address, the spared nodes, and the members that are gone.
+// Members that left are included, because they may return with an empty directory and know no other node. Clients
+// are not, because they never return under the same ID. The caller must hold g.mu.
 func (g *Gossip) rejoinTargets() (addrs []string, alone bool) {
 	if g.leaving {
 		return nil, false
 	}
 	have := map[string]bool{g.self.GossipAddr: true}
 	for _, e := range g.table.nodes {
-		if !e.State.gone() {
+		if !e.State.gone() && !e.spared {
 			have[e.GossipAddr] = true
 		}
 	}
@@ -168,7 +168,7 @@ func (g *Gossip) rejoinTargets() (addrs []string, alone bool) {
 		add(s)
 	}
 	for _, e := range g.table.nodes {
-		if e.State.gone() && e.Role == RoleMember {
+		if e.spared || e.State.gone() && e.Role == RoleMember {
 			add(e.GossipAddr)
 		}
 	}

@@ -25,6 +25,8 @@ type entry struct {
 	Node
 	// leaving means that the node announced that it is leaving, so its death is not a failure.
 	leaving bool
+	// spared means that memberlist has declared the node dead, but this package has not; see spare.go.
+	spared bool
 	// changed is when State last changed, and pinged is when the node was last pinged.
 	changed, pinged time.Time
 	// contacted is when reconnect last joined the node's address.
@@ -93,7 +95,7 @@ func (t *table) set(n Node, now time.Time) bool {
 	if !e.sameIncarnation(&n) {
 		e.leaving = false
 	}
-	e.Node = n
+	e.Node, e.spared = n, false
 	return true
 }
 

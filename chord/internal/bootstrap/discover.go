@@ -220,7 +220,7 @@ func (b *Bootstrapper) selectFounders(nodes []gossip.Node) ([]founder, error) {
 	var others []string
 	for _, g := range nodes {
 		switch {
-		case g.Role != gossip.RoleMember || g.RingID != "" || g.State != gossip.Alive && g.ID != b.core.ID || g.MeshAddr == "":
+		case g.Role != gossip.RoleMember || g.RingID != "" || !b.core.Answers(&g) && g.ID != b.core.ID || g.MeshAddr == "":
 		case g.Expect == b.opts.Expect:
 			set = append(set, founder{g.ID, g.Name})
 		case g.Expect > 0:

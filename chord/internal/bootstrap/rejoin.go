@@ -106,7 +106,7 @@ func (r *rejoinEnv) Alive() (ids []ring.ID) {
 	conf := r.Configuration()
 	for _, g := range r.view.Members() {
 		_, member := conf.Member(g.ID)
-		alive := g.State == gossip.Alive || g.State == gossip.Suspect && r.bootstrapper.core.Peers.Alive(g.ID.Node())
+		alive := r.bootstrapper.core.Answers(&g)
 		if g.ID != r.bootstrapper.core.ID && alive && (member || g.Role == gossip.RoleMember && g.RingID == conf.RingID) {
 			ids = append(ids, g.ID)
 		}

@@ -10,6 +10,11 @@ import (
 // Alive reports whether a member is this node or is alive.
 func (c *Core) Alive(id ring.ID) bool { return id == c.ID || c.Peers.Alive(id.Node()) }
 
+// Answers reports whether a node answers gossip's pings or, as when UDP is blocked, only the mesh.
+func (c *Core) Answers(g *gossip.Node) bool {
+	return g.State == gossip.Alive || g.State == gossip.Suspect && c.Peers.Alive(g.ID.Node())
+}
+
 // DownMembers returns the sorted names of the members that this node believes to be down.
 func (c *Core) DownMembers(side *ring.Side) (names []string) {
 	for _, m := range side.Members {

@@ -42,6 +42,8 @@ type peerState struct {
 	zone      string       // as announced by the incarnation boot
 	boot      uint64
 	connected bool
+	// suspected is when gossip last began to suspect the node.
+	suspected time.Time
 	// lost is when the direct connection broke. It is zero once the connection is back.
 	lost time.Time
 	// dialing is set while the mesh is trying to connect.
@@ -60,6 +62,10 @@ type peerState struct {
 // suspectSilence is how long a node that gossip suspects must have been silent to count as unreachable. On
 // a busy machine, gossip often suspects nodes that answer every request. The round trip to the node is added.
 const suspectSilence = 500 * time.Millisecond
+
+// probedSilence replaces suspectSilence for a node that the mesh has heard since gossip began to suspect it, as when
+// UDP is blocked. The suspicion then says nothing, and a silence means something only if a probe falls into it.
+const probedSilence = suspectSilence + probeInterval + IdleInterval
 
 // lostGrace is how long a broken connection makes a node unreachable while gossip still considers it alive.
 // The limit exists because the node may be reachable through other nodes.
@@ -101,6 +107,10 @@ func (p *Peers) OnGossip(g gossip.Node) {
 	s := p.state(g.ID)
 	before := s.gossip
 	s.gossip, s.full, s.stalled = g.State, g.Full, g.Lag == gossip.Stalled
+	if g.State == gossip.Suspect && before != gossip.Suspect {
+		s.suspected = time.Now()
+		s.probes.last = time.Time{} // An idle connection has been silent for seconds.
+	}
 	if s.boot != g.Boot {
 		s.probes.missed = 0
 	}
@@ -275,7 +285,11 @@ func (p *Peers) unreachable(s *peerState) bool {
 	switch s.gossip {
 	case gossip.Suspect:
 		silence, connected := p.core.Mesh.Silence(s.id.Node())
-		return !connected || silence > suspectSilence+p.RoundTrip(s.id.Node())
+		limit := suspectSilence
+		if silence < time.Since(s.suspected) {
+			limit = probedSilence
+		}
+		return !connected || silence > limit+p.RoundTrip(s.id.Node())
 	case gossip.Dead, gossip.Left:
 		return true
 	case gossip.Alive:

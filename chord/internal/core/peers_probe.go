@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -79,7 +80,8 @@ func (p *Peers) startProbes(members []ring.Node) {
 			s.probes.relayed = 0
 		}
 		pause := probeInterval
-		if inDoubt := linkDown || s.probes.missed > 0 || s.probes.damaged; !inDoubt || s.gone() && !s.dialing {
+		inDoubt := linkDown || s.gossip == gossip.Suspect || s.probes.missed > 0 || s.probes.damaged
+		if !inDoubt || s.gone() && !s.dialing {
 			pause *= time.Duration(max(len(members), minProbeTurns))
 		}
 		if !s.probes.running && time.Since(s.probes.last) >= pause {

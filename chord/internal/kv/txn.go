@@ -299,7 +299,8 @@ const fullDiskRewrite = 32 << 20
 // HasRoomToRewrite reports whether the members have enough disk space for a transaction to rewrite all keys
 // under prefix. It reads values only while a disk is full.
 func (s *Service) HasRoomToRewrite(ctx context.Context, prefix string) (bool, error) {
-	if !s.core.DiskFull() && !slices.ContainsFunc(s.core.Gossip.Members(), func(g gossip.Node) bool { return g.Full && g.State == gossip.Alive }) {
+	isFull := func(g gossip.Node) bool { return g.Full && s.core.Answers(&g) }
+	if !s.core.DiskFull() && !slices.ContainsFunc(s.core.Gossip.Members(), isFull) {
 		return true, nil
 	}
 	q := backend.ListQuery{Prefix: prefix, Values: true, Limit: max(1, fullDiskRewrite/s.core.Limits.MaxValueSize)}

@@ -141,7 +141,7 @@ func (f *epochFollower) follow() error {
 // membersAhead returns the live members that gossip reports in a newer configuration.
 func (r *Reconfigurer) membersAhead(current *ring.Configuration) (ids []ring.ID) {
 	for _, g := range r.core.Gossip.Members() {
-		if g.ID != r.core.ID && g.RingID == current.RingID && g.Epoch > current.Epoch && g.State == gossip.Alive && g.Role == gossip.RoleMember {
+		if g.ID != r.core.ID && g.RingID == current.RingID && g.Epoch > current.Epoch && r.core.Answers(&g) && g.Role == gossip.RoleMember {
 			ids = append(ids, g.ID)
 		}
 	}
@@ -173,7 +173,7 @@ func (f *epochFollower) checkChainLost(epoch uint64) {
 	}
 	alive := map[ring.ID]bool{}
 	for _, g := range r.core.Gossip.Members() {
-		alive[g.ID] = g.State == gossip.Alive
+		alive[g.ID] = r.core.Answers(&g)
 	}
 	if chainLost(newest, r.core.ID, func(id ring.ID) bool { return f.gaps[id.Node()] }, func(id ring.ID) bool { return alive[id] }) {
 		r.core.FailRemoved("the ring configurations that it missed are no longer available")

@@ -32,6 +32,11 @@ func (s stepEnv) Current() *ring.Configuration {
 
 func (s stepEnv) Alive() map[ring.ID]bool {
 	up := map[ring.ID]bool{s.reconfigurer.core.ID: true}
+	for _, m := range s.Current().All() { // With a wrong gossip key, only the mesh knows them.
+		if s.reconfigurer.core.Peers.Alive(m.ID.Node()) {
+			up[m.ID] = true
+		}
+	}
 	for _, g := range s.reconfigurer.core.Gossip.Members() {
 		if g.ID != s.reconfigurer.core.ID {
 			up[g.ID] = g.State == gossip.Alive || g.State == gossip.Suspect

@@ -24,6 +24,8 @@ type Packet struct {
 	// Port is the destination of a datagram, or the listening port of a connection in either direction.
 	Port int
 	Data []byte
+	// Datagram distinguishes UDP from TCP.
+	Datagram bool
 }
 
 // A Route returns how long a packet travels, or false if it is lost. A connection retransmits what is lost.
@@ -113,9 +115,14 @@ func (h *Host) Connections() int {
 	return len(h.conns)
 }
 
-// send routes a packet to the machine of another host.
+// send routes a packet of a connection to the machine of another host.
 func (h *Host) send(to *Host, port uint16, data []byte) (time.Duration, bool) {
-	delay, ok := h.net.route(Packet{From: h.name, To: to.name, Port: int(port), Data: data})
+	return h.route(to, Packet{Port: int(port), Data: data})
+}
+
+func (h *Host) route(to *Host, p Packet) (time.Duration, bool) {
+	p.From, p.To = h.name, to.name
+	delay, ok := h.net.route(p)
 	return delay, ok && !h.net.hosts[to.name].off
 }
 

@@ -107,7 +107,7 @@ func (s *socket) WriteToAddress(b []byte, a memberlist.Address) (time.Time, erro
 	s.host.net.mu.Lock()
 	defer s.host.net.mu.Unlock()
 	if to := s.host.net.sockets[addr]; to != nil && !to.closed && !s.closed {
-		if delay, ok := s.host.send(to.host, addr.Port(), b); ok {
+		if delay, ok := s.host.route(to.host, Packet{Port: int(addr.Port()), Data: b, Datagram: true}); ok {
 			p := &memberlist.Packet{Buf: bytes.Clone(b), From: net.UDPAddrFromAddrPort(s.addr), Timestamp: time.Now().Add(delay)}
 			time.AfterFunc(delay, func() {
 				select {
