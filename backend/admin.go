@@ -77,6 +77,9 @@ type Status struct {
 	// Warnings is like Problems, but for conditions that may be intended and can last indefinitely, such as
 	// a ring in only two zones. They should not trigger an alert.
 	Warnings *[]string `json:"warnings,omitempty"`
+	// Diagnostics lists the same conditions as Problems and Warnings, with their kinds. It is nil if there are none, or
+	// if the node runs a version before 0.6.0.
+	Diagnostics *[]Diagnostic `json:"diagnostics,omitempty"`
 	// Unhealthy lists the members that something is wrong with, sorted by name, or is nil if there are none.
 	Unhealthy *[]MemberCondition `json:"unhealthy,omitempty"`
 	// Alive and Members count the members of the ring.
@@ -122,6 +125,24 @@ type Status struct {
 
 // Ready reports whether the node holds its copies and can serve.
 func (s *Status) Ready() bool { return s.State == "serving" && s.NotReady == "" }
+
+// A Diagnostic is a problem or a warning in a form that programs can recognize.
+type Diagnostic struct {
+	// Kind is a stable name, such as "members_down"; see docs/problems.md. Later versions may add others.
+	Kind string `json:"kind"`
+	// Severity is SeverityProblem or SeverityWarning. It is the same for all diagnostics of a kind.
+	Severity string `json:"severity"`
+	// Message is the text in Status.Problems or Status.Warnings, and Remedy the general advice for the kind. Their
+	// wording may change.
+	Message string `json:"message"`
+	Remedy  string `json:"remedy"`
+}
+
+// The values of Diagnostic.Severity.
+const (
+	SeverityProblem = "problem"
+	SeverityWarning = "warning"
+)
 
 // MemberCondition says what is wrong with a member, as one node sees it.
 type MemberCondition struct {

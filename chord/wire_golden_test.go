@@ -109,7 +109,7 @@ func pinStatus() goldenCall {
 			s.Zone, s.ZoneMayFail, s.Zones, s.Copies, s.Warnings = "", nil, nil, 0, nil
 			s.KeysExact, s.Hosted, s.NotReady, s.Unhealthy, s.Snapshots = false, false, "", nil, nil
 			s.NeedsDamaged, s.DroppedCount, s.DroppedKeys = false, 0, ""
-			s.Host, s.HostClusters = nil, nil
+			s.Host, s.HostClusters, s.Diagnostics = nil, nil, nil
 			s.RingName, s.AllUnavailable = "", false
 		}
 		zoneless.Struct(f, "reply")
@@ -117,6 +117,8 @@ func pinStatus() goldenCall {
 		*status.ZoneMayFail = false // must not decode as nil
 		// The agent adds these, so they never cross the mesh.
 		status.Snapshots, status.Host, status.HostClusters = nil, nil, nil
+		diagnosed := status
+		status.Diagnostics = nil
 		named := status
 		status.RingName, status.AllUnavailable = "", false
 		damaged := status
@@ -127,6 +129,7 @@ func pinStatus() goldenCall {
 		reply.Value(f, "reply with conditions", extended)
 		reply.Value(f, "reply with damage", damaged)
 		reply.Value(f, "reply with a ring name", named)
+		reply.Value(f, "reply with diagnostics", diagnosed)
 	}
 	return call
 }

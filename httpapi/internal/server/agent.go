@@ -137,6 +137,7 @@ type wireHealth struct {
 	Zones       *[]backend.ZoneStatus `json:"zones,omitempty"`
 	Problems    *[]string             `json:"problems,omitempty"`
 	Warnings    *[]string             `json:"warnings,omitempty"`
+	Diagnostics *[]backend.Diagnostic `json:"diagnostics,omitempty"`
 
 	Snapshots *[]backend.SnapshotSchedule `json:"snapshots,omitempty"`
 }
@@ -161,6 +162,7 @@ func (h *Handler) health(w http.ResponseWriter, r *http.Request) error {
 	hasDetails := status.Zones != nil || status.Problems != nil || status.Warnings != nil || status.Snapshots != nil
 	if hasDetails && callerOf(ctx).may(ctx, acl.Read, acl.Agent, status.Name) == nil {
 		out.Zones, out.Problems, out.Warnings, out.Snapshots = status.Zones, status.Problems, status.Warnings, status.Snapshots
+		out.Diagnostics = status.Diagnostics
 	}
 	return writeJSON(w, r, code, out)
 }

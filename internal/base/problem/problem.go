@@ -1,0 +1,140 @@
+// Package problem is the catalog of what can be wrong with a node or its ring. The package that finds a condition
+// describes it as a Problem of one of the kinds in catalog.go. Status, the log, the metrics, the web UI and the manual
+// all derive from that.
+package problem
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+)
+
+// A Kind is an entry of the catalog.
+type Kind struct {
+	// Name is a stable interface: alerts, silences and scripts depend on it.
+	Name string
+	// Severity is backend.SeverityProblem or backend.SeverityWarning.
+	Severity string
+	// Meaning and Remedy hold for every problem of the kind.
+	Meaning, Remedy string
+	// Runbook is the section of the manual that says more, relative to docs/. It may be empty.
+	Runbook string
+}
+
+// A Problem is one occurrence of a kind, which may be a warning.
+type Problem struct {
+	Kind *Kind
+	// Subject tells apart the problems of a kind that can exist at once, as by the name of a member. It must not change
+	// while the problem lasts.
+	Subject string
+	// Message states the particulars, and then what to do. It must not name a key, because callers who may read none
+	// see it.
+	Message string
+}
+
+// New returns a problem of the kind, with a formatted message.
+func (k *Kind) New(format string, args ...any) Problem { return k.About("", format, args...) }
+
+// About is like New, for a kind that needs a subject.
+func (k *Kind) About(subject, format string, args ...any) Problem {
+	return Problem{Kind: k, Subject: subject, Message: fmt.Sprintf(format, args...)}
+}
+
+// Messages returns the messages of the problems that have a severity.
+func Messages(all []Problem, severity string) (messages []string) {
+	for _, p := range all {
+		if p.Kind.Severity == severity {
+			messages = append(messages, p.Message)
+		}
+	}
+	return messages
+}
+
+// AddTo adds problems to a status.
+func AddTo(s *backend.Status, all []Problem) {
+	s.Problems = appended(s.Problems, Messages(all, backend.SeverityProblem)...)
+	s.Warnings = appended(s.Warnings, Messages(all, backend.SeverityWarning)...)
+	for _, p := range all {
+		d := backend.Diagnostic{Kind: p.Kind.Name, Severity: p.Kind.Severity, Message: p.Message, Remedy: p.Kind.Remedy}
+		s.Diagnostics = appended(s.Diagnostics, d)
+	}
+}
+
+// appended returns a new list, or list itself if there is nothing to add.
+func appended[T any](list *[]T, more ...T) *[]T {
+	if len(more) == 0 {
+		return list
+	}
+	return new(slices.Concat(elements(list), more))
+}
+
+func elements[T any](list *[]T) []T {
+	if list == nil {
+		return nil
+	}
+	return *list
+}
+
+// In returns the diagnostics of a status that have a severity. Those of a node before 0.6.0 have no kind.
+func In(s *backend.Status, severity string) (all []backend.Diagnostic) {
+	for _, d := range elements(s.Diagnostics) {
+		if d.Severity == severity {
+			all = append(all, d)
+		}
+	}
+	if s.Diagnostics != nil {
+		return all
+	}
+	messages := s.Problems
+	if severity == backend.SeverityWarning {
+		messages = s.Warnings
+	}
+	for _, message := range elements(messages) {
+		all = append(all, backend.Diagnostic{Severity: severity, Message: message})
+	}
+	return all
+}
+
+// A Set holds the problems that an event or a background task has found, until their source withdraws them. The
+// sources are fixed, which bounds its size. The zero value is ready to use, also concurrently.
+type Set struct {
+	mu       sync.Mutex
+	bySource map[string][]Problem
+}
+
+// Put replaces the problems of a source. Without any, it ends them.
+func (s *Set) Put(source string, found ...Problem) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.bySource == nil {
+		s.bySource = map[string][]Problem{}
+	}
+	s.bySource[source] = found
+}
+
+// Has reports whether a source has any problem.
+func (s *Set) Has(source string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.bySource[source]) > 0
+}
+
+// Clear ends all problems.
+func (s *Set) Clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.bySource)
+}
+
+// All returns the problems, in the order of their sources.
+func (s *Set) All() (all []Problem) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, source := range slices.Sorted(maps.Keys(s.bySource)) {
+		all = append(all, s.bySource[source]...)
+	}
+	return all
+}
