@@ -2,6 +2,7 @@ package chord
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -44,6 +45,12 @@ func TestBlockedUDPTakesNoMemberDown(t *testing.T) {
 			require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
 			requireAllUp(t, nodes, 30*time.Second)
 			put(t, nodes[0], "k", "v")
+			_, port, _ := net.SplitHostPort(nodes[0].GossipAddr())
+			require.Regexp(t, "not over UDP: m.*Open UDP port .*"+port, problems(t, nodes[0]))
+
+			ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return ringtest.LinkDelay, true })
+			requireAllUp(t, nodes, 5*time.Second)
+			require.Empty(t, problems(t, nodes[0]))
 		})
 	}
 }

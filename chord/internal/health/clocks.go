@@ -2,7 +2,6 @@ package health
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 )
 
@@ -84,28 +84,30 @@ func (mon *Monitor) CompareClocks() (settled bool) {
 }
 
 // clockProblems names the members whose clocks are wrong.
-func (mon *Monitor) clockProblems() (all []problem) {
+func (mon *Monitor) clockProblems() (all []problem.Problem) {
 	lead := mon.clocks.ownLead()
 	own, others := mon.clocks.exceeding(mon.core.MaxClockDrift / 2)
 	if err := mon.core.Clock.CheckWall(); err != nil {
-		all = append(all, problem{"clock", err.Error()})
+		all = append(all, problem.ClockWrong.New("%v", err))
 	} else if own != 0 && own != lead {
-		all = append(all, problem{"clock", fmt.Sprintf("the clock of this machine is %s most members' clocks. Synchronize the clock", describeSkew(own))})
+		all = append(all, problem.ClockWrong.New(
+			"the clock of this machine is %s most members' clocks. Synchronize the clock", describeSkew(own)))
 	}
 	for _, name := range slices.Sorted(maps.Keys(others)) {
-		all = append(all, problem{"clock " + name, fmt.Sprintf("the clock of %q is %s this node's clock. Synchronize the clocks", name, describeSkew(others[name]))})
+		all = append(all, problem.MemberClockWrong.About(name,
+			"the clock of %q is %s this node's clock. Synchronize the clocks", name, describeSkew(others[name])))
 	}
 	switch apart := mon.clocks.apartMembers(); {
 	case mon.core.AtLevel(core.LevelRingTime): // all nodes follow at once
 	case lead != 0:
 		wait := (lead - mon.core.MaxClockDrift).Round(time.Second)
-		text := fmt.Sprintf("a wrong clock has put this node's timestamps %s most members', so they reject them. "+
-			"It serves again in about %v, or once all nodes run %s",
-			describeSkew(lead), wait, ring.VersionsFor(core.LevelRingTime))
-		all = append(all, problem{"timestamps", text})
+		all = append(all, problem.TimestampsApart.New("a wrong clock has put this node's timestamps %s most members', "+
+			"so they reject them. It serves again in about %v, or once all nodes run %s",
+			describeSkew(lead), wait, ring.VersionsFor(core.LevelRingTime)))
 	case len(apart) > 0:
-		all = append(all, problem{"timestamps", fmt.Sprintf("this node cannot work with %s, because a wrong clock has put their timestamps more than max_clock_drift apart. Synchronize the clocks, and upgrade all nodes to %s",
-			strings.Join(apart, ", "), ring.VersionsFor(core.LevelRingTime))})
+		all = append(all, problem.TimestampsApart.New("this node cannot work with %s, because a wrong clock has put "+
+			"their timestamps more than max_clock_drift apart. Synchronize the clocks, and upgrade all nodes to %s",
+			strings.Join(apart, ", "), ring.VersionsFor(core.LevelRingTime)))
 	}
 	return all
 }

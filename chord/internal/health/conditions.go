@@ -1,7 +1,6 @@
 package health
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -10,24 +9,24 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
-const (
-	// slowChecks is how many checks in a row must find a member lagging before it is reported as slow.
-	slowChecks = 30
-	// logChecks is how many must find a condition before it is logged. A restart passes through several.
-	logChecks = 3
-)
+// slowChecks is how many checks in a row must find a member lagging before it is reported as slow.
+const slowChecks = 30
 
-// remedies has the problem text for a member's name, by condition. Members that are down and wrong clocks are
-// described in more detail elsewhere.
-var remedies = map[core.Condition]string{
-	core.Unreachable: "%q answers gossip, but not this node's requests. Check the firewall for the mesh port, the link's MTU and bandwidth, and the load on both machines. The log names any certificate that was refused",
-	core.Stalled:     "the disk of %q is stalled, so the member cannot store writes. Check the disk; if it has failed, kill the member and start it on a new disk",
-	core.Rejoining:   "%q has restarted, and counts in no quorum until its peers have admitted it. If this lasts, its log says what it is waiting for",
-	core.Damaged:     "%q has damaged data, or its disk fails reads. It refills what is lost from the other owners, so keep them running, and check its disk",
-	core.Relayed:     "%q is running, but this node has no direct link to it. Check the network between the two, for both the gossip and the mesh port",
-	core.Slow:        "%q is slow: its disk or link takes much longer than its distance explains. It still serves. Check its disk, network and load",
+// conditionProblems has the kind, and the message for a member's name, by condition. Members that are down and wrong
+// clocks are described in more detail elsewhere.
+var conditionProblems = map[core.Condition]struct {
+	kind   *problem.Kind
+	format string
+}{
+	core.Unreachable: {problem.MemberUnreachable, "%q answers gossip, but not this node's requests. Check the firewall for the mesh port, the link's MTU and bandwidth, and the load on both machines. The log names any certificate that was refused"},
+	core.Stalled:     {problem.MemberStalled, "the disk of %q is stalled, so the member cannot store writes. Check the disk; if it has failed, kill the member and start it on a new disk"},
+	core.Rejoining:   {problem.MemberRejoining, "%q has restarted, and counts in no quorum until its peers have admitted it. If this lasts, its log says what it is waiting for"},
+	core.Damaged:     {problem.MemberDamaged, "%q has damaged data, or its disk fails reads. It refills what is lost from the other owners, so keep them running, and check its disk"},
+	core.Relayed:     {problem.MemberRelayed, "%q is running, but this node has no direct link to it. Check the network between the two, for both the gossip and the mesh port"},
+	core.Slow:        {problem.MemberSlow, "%q is slow: its disk or link takes much longer than its distance explains. It still serves. Check its disk, network and load"},
 }
 
 // unhealthy returns the value of backend.Status.Unhealthy.
@@ -51,10 +50,10 @@ func (mon *Monitor) unhealthy(conf *ring.Configuration, live liveness) (all []ba
 	return slices.Compact(all) // a member and its replacement share a name
 }
 
-func memberProblems(unhealthy []backend.MemberCondition) (all []problem) {
+func memberProblems(unhealthy []backend.MemberCondition) (all []problem.Problem) {
 	for _, m := range unhealthy {
-		if text, ok := remedies[core.Condition(m.Condition)]; ok {
-			all = append(all, problem{m.Condition + " " + m.Name, fmt.Sprintf(text, m.Name)})
+		if p, ok := conditionProblems[core.Condition(m.Condition)]; ok {
+			all = append(all, p.kind.About(m.Name, p.format, m.Name))
 		}
 	}
 	return all

@@ -64,6 +64,7 @@ type Monitor struct {
 	shrinkage shrinkage
 	siblings  siblings
 	slow      streaks[ring.ID]
+	meshOnly  streaks[ring.ID]
 }
 
 // New returns a monitor that has not started.

@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // Ring describes the ring and its members. During a ring change it also asks the members for their
@@ -74,12 +75,13 @@ func (mon *Monitor) meshAddrs() map[ring.ID]string {
 }
 
 // levelWarnings reports a max_ring_level that holds the ring back, or that came too late.
-func (mon *Monitor) levelWarnings(conf *ring.Configuration) []string {
+func (mon *Monitor) levelWarnings(conf *ring.Configuration) []problem.Problem {
 	switch held := mon.core.HeldLevel; {
 	case held > 0 && held < conf.Level:
-		return []string{fmt.Sprintf("max_ring_level is %d, but the ring has already reached level %d, and needs %s. Remove the setting", held, conf.Level, ring.VersionsFor(conf.Level))}
+		return []problem.Problem{problem.RingLevelPassed.New("max_ring_level is %d, but the ring has already reached "+
+			"level %d, and needs %s. Remove the setting", held, conf.Level, ring.VersionsFor(conf.Level))}
 	case held == conf.Level && held < mon.core.Level:
-		return []string{mon.membership.UpgradeBlockers(conf)}
+		return []problem.Problem{problem.RingLevelHeld.New("%s", mon.membership.UpgradeBlockers(conf))}
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // A ring that removes a dead member looks healthy afterward, because all its members are alive. If only two
@@ -69,14 +70,19 @@ func (mon *Monitor) wasTolerant(conf *ring.Configuration) bool {
 	return past.tolerant
 }
 
-// shrunkProblem returns the problem of a ring that has shrunk to the given size.
-func shrunkProblem(members int) problem {
+// shrunkProblems describes a ring that has shrunk.
+func (mon *Monitor) shrunkProblems() []problem.Problem {
+	members := mon.shrunkSize()
+	if members == 0 {
+		return nil
+	}
 	left := fmt.Sprintf("%d members and cannot tolerate a failure", members)
 	if members == 1 {
 		left = "1 member, which holds the only copy of each key"
 	}
-	return problem{"shrunk", fmt.Sprintf(
-		"the ring has shrunk to %s. Add members until there are %d. If this size is intended, set intended_members = %d at each member (an agent applies it on SIGHUP, a plugin when its host restarts)",
+	return []problem.Problem{problem.RingShrunk.New("the ring has shrunk to %s. Add members until there are %d. "+
+		"If this size is intended, set intended_members = %d at each member "+
+		"(an agent applies it on SIGHUP, a plugin when its host restarts)",
 		left, MinTolerantMembers, members)}
 }
 

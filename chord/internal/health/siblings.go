@@ -1,7 +1,6 @@
 package health
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // Siblings are the members that one orchestrator runs behind one address, such as the pods of a StatefulSet. It sees
@@ -134,16 +134,15 @@ func findRival(
 	return nil
 }
 
-func (mon *Monitor) rivalProblems() []problem {
+func (mon *Monitor) rivalProblems(conf *ring.Configuration) []problem.Problem {
 	s := &mon.siblings
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := mon.core.State()
-	if s.rival == nil || st == nil {
+	if s.rival == nil {
 		return nil
 	}
-	text := fmt.Sprintf("this pod is not ready, because %q is in an earlier ring (%s). To join that ring, "+
-		"save a snapshot here if you need this ring's keys, and then delete the volumes and pods of %s together",
-		s.rival.Name, s.rival.RingID, strings.Join(st.Placement.Configuration().Names(), ", "))
-	return []problem{{"rival", text}}
+	return []problem.Problem{problem.RivalRing.New("this pod is not ready, because %q is in an earlier ring (%s). "+
+		"To join that ring, save a snapshot here if you need this ring's keys, "+
+		"and then delete the volumes and pods of %s together",
+		s.rival.Name, s.rival.RingID, strings.Join(conf.Names(), ", "))}
 }

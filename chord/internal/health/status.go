@@ -8,6 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -56,7 +57,9 @@ func (mon *Monitor) Health() *backend.Status {
 			s.Reason = "has left the ring; serving as a client until it is stopped"
 		}
 	}
-	s.Change = mon.membership.WaitingFor()
+	if !mon.core.Gossip.KeysDiffer() { // The change would wait for members that may well be running.
+		s.Change = mon.membership.WaitingFor()
+	}
 	if st != nil {
 		conf := st.Placement.Configuration()
 		s.RingID, s.Epoch, s.Level, s.Members = string(conf.RingID), conf.Epoch, conf.Level, len(conf.New.Members)
@@ -77,14 +80,11 @@ func (mon *Monitor) Health() *backend.Status {
 		if s.State == "serving" {
 			s.NotReady = mon.notReady(conf, live)
 		}
+	} else if s.State == "starting" && mon.core.Gossip.Self().Returning {
+		s.Unhealthy = &[]backend.MemberCondition{{Name: s.Name, Condition: string(core.Rejoining)}}
 	}
 	if failed == nil {
-		if all := mon.Problems(st); len(all) > 0 {
-			s.Problems = &all
-		}
-		if all := mon.warnings(st); len(all) > 0 {
-			s.Warnings = &all
-		}
+		problem.AddTo(s, mon.Problems(st))
 	}
 	s.ClockAhead = mon.clocks.ownSkewSeconds()
 	if r := mon.core.DiskSpace(); r != nil {

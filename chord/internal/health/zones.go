@@ -7,14 +7,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
-
-// Findings about zones are either problems or warnings. A problem triggers an alert, so it must be something
-// that no operator would leave as it is: a zone that is down, keys that are placed by the wrong zone, or a
-// join or change that is blocked. Whatever an operator may have chosen, such as running in only two zones,
-// is a warning.
 
 // zoneSettings holds the zone that each node announces, which is empty if it has none. Nodes that gossip has
 // not heard of are absent.
@@ -38,79 +34,71 @@ func (s zoneSettings) unset(conf *ring.Configuration) (names []string) {
 }
 
 // zoneProblems returns the current problems with zones.
-func (mon *Monitor) zoneProblems() (all []problem) {
-	st := mon.core.State()
-	if st == nil {
-		return nil
-	}
+func (mon *Monitor) zoneProblems(st *core.RingState, live liveness) (all []problem.Problem) {
 	conf := st.Placement.Configuration()
 	if conf.New.HasZones() {
-		all = append(downZones(&conf.New, mon.liveness(conf)), misplacedMembers(&conf.New, mon.zoneSettings())...)
+		all = append(downZones(&conf.New, live), misplacedMembers(&conf.New, mon.zoneSettings())...)
 	}
 	if !st.Member && mon.core.Role == mesh.RoleMember && !mon.membership.Leaving() {
 		if err := reconfig.CheckJoinZone(&conf.New, ring.Member{Name: mon.core.Name, Zone: mon.core.Zone}); err != nil {
-			all = append(all, problem{"cannot join", err.Error()})
+			all = append(all, problem.ZoneMissing.New("%v", err))
 		}
 	}
 	if c := mon.membership.UnconfirmedChange(); c != nil {
-		all = append(all, problem{"unconfirmed " + c.ID, c.Message})
+		all = append(all, problem.ChangeUnconfirmed.About(c.ID, "%s", c.Message))
 	}
 	return all
 }
 
 // downZones returns a problem for each zone that is down while the side still has a quorum for every key.
 // The loss of a quorum is reported separately.
-func downZones(side *ring.Side, live liveness) (all []problem) {
+func downZones(side *ring.Side, live liveness) (all []problem.Problem) {
 	if !side.Covers(live.working) {
 		return nil
 	}
 	for _, z := range side.Zones() {
 		if !slices.ContainsFunc(z.Members, live.alive) {
-			all = append(all, problem{"zone down " + z.Name, fmt.Sprintf("zone %s is down, and the ring is running without it. Postpone restarts and upgrades in the other zones until it is back", z.Name)})
+			all = append(all, problem.ZoneDown.About(z.Name, "zone %s is down, and the ring is running without it. "+
+				"Postpone restarts and upgrades in the other zones until it is back", z.Name))
 		}
 	}
 	return all
 }
 
 // misplacedMembers returns a problem for each member that announces a different zone than it has in the ring.
-func misplacedMembers(side *ring.Side, settings zoneSettings) (all []problem) {
+func misplacedMembers(side *ring.Side, settings zoneSettings) (all []problem.Problem) {
 	for _, m := range side.Members {
 		if zone := settings[m.ID]; zone != "" && zone != m.Zone {
-			all = append(all, problem{"zone of " + m.Name, fmt.Sprintf(
-				"%q has zone = %s, but its keys are placed for zone %s until the ring has moved it; chord-plugin zones shows what the move is waiting for. If the setting is wrong, restart the member with zone = %s", m.Name, zone, m.Zone, m.Zone)})
+			all = append(all, problem.ZoneMismatch.About(m.Name,
+				"%q has zone = %s, but its keys are placed for zone %s until the ring has moved it; "+
+					"chord-plugin zones shows what the move is waiting for. "+
+					"If the setting is wrong, restart the member with zone = %s", m.Name, zone, m.Zone, m.Zone))
 		}
 	}
 	return all
 }
 
-// warnings returns the texts of backend.Status.Warnings. st is nil if the node has no ring yet.
-func (mon *Monitor) warnings(st *core.RingState) []string {
-	if st == nil {
-		return nil
-	}
-	conf := st.Placement.Configuration()
-	return append(zoneWarnings(conf, mon.zoneSettings()), mon.levelWarnings(conf)...)
-}
-
 // zoneWarnings says why the zones that members announce protect the ring less than they could.
-func zoneWarnings(conf *ring.Configuration, settings zoneSettings) (texts []string) {
+func zoneWarnings(conf *ring.Configuration, settings zoneSettings) (all []problem.Problem) {
 	side := &conf.New
 	if !side.HasZones() {
 		if !slices.ContainsFunc(side.Members, func(m ring.Member) bool { return settings[m.ID] != "" }) {
 			return nil
 		}
-		return []string{"zones are not in force yet: " + adoptionBlocker(conf, settings)}
+		return []problem.Problem{problem.ZonesNotAdopted.New("zones are not in force yet: %s", adoptionBlocker(conf, settings))}
 	}
 	if conf.Joint() && !conf.Old.HasZones() {
-		texts = append(texts, "zones are not in force yet: the ring is moving keys to adopt them; chord-plugin ring shows the progress")
+		all = append(all, problem.ZonesNotAdopted.New(
+			"zones are not in force yet: the ring is moving keys to adopt them; chord-plugin ring shows the progress"))
 	}
 	if text := layoutWarning(side); text != "" {
-		texts = append(texts, text)
+		all = append(all, problem.ZoneLayoutWeak.New("%s", text))
 	}
 	if names := settings.unset(conf); len(names) > 0 {
-		texts = append(texts, fmt.Sprintf("members running without a zone setting: %s. They keep their zones in the ring, which chord-plugin ring shows; set zone before their next restart", strings.Join(names, ", ")))
+		all = append(all, problem.ZoneUnset.New("members running without a zone setting: %s. They keep their zones "+
+			"in the ring, which chord-plugin ring shows; set zone before their next restart", strings.Join(names, ", ")))
 	}
-	return texts
+	return all
 }
 
 // adoptionBlocker says why a ring has no zones although some of its members announce one.

@@ -55,7 +55,7 @@ func TestZoneWarnings(t *testing.T) {
 			continue
 		}
 		require.Len(t, got, 1, c.want)
-		require.Contains(t, got[0], c.want)
+		require.Contains(t, got[0].Message, c.want)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestDownZones(t *testing.T) {
 	require.Empty(t, downZones(side, liveness{down: memberSet(3, 4)}))
 	got := downZones(side, liveness{down: memberSet(3, 4, 5)})
 	require.Len(t, got, 1)
-	require.Contains(t, got[0].text, "zone b is down")
+	require.Contains(t, got[0].Message, "zone b is down")
 	require.Empty(t, downZones(side, liveness{down: memberSet(0, 3, 4, 5)}), "the ring is not running without the zone")
 }
 
@@ -73,5 +73,5 @@ func TestMisplacedMembers(t *testing.T) {
 	require.Empty(t, misplacedMembers(side, announced("a-?c")))
 	got := misplacedMembers(side, announced("abcd"))
 	require.Len(t, got, 1)
-	require.Contains(t, got[0].text, `"m3" has zone = d, but its keys are placed for zone c`)
+	require.Contains(t, got[0].Message, `"m3" has zone = d, but its keys are placed for zone c`)
 }
