@@ -2,7 +2,6 @@ package hosting
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,9 +17,6 @@ import (
 
 // lastServerKey sorts last among the keys that every initialized storage has.
 const lastServerKey = "sys/token/salt"
-
-// serverFolders hold the keys of Vault and OpenBao.
-var serverFolders = []string{"audit/", "auth/", corePrefix, "logical/", "namespaces/", "sys/"}
 
 // A migrationState says how a host's migration has begun. It changes once.
 type migrationState int
@@ -56,7 +52,7 @@ func (s *Store) isMigrated(key string) bool {
 	if s.migration.ruledOut.Load() || s.mirror.Load() == nil || key == hostkeys.Migration {
 		return false
 	}
-	return slices.ContainsFunc(serverFolders, func(folder string) bool { return strings.HasPrefix(key, folder) })
+	return hostkeys.IsServerKey(key)
 }
 
 // migrateKey is writeKey for operator migrate. It logs an error too, because the command often reports only that it
@@ -121,7 +117,7 @@ func (s *Store) inspectDestination(ctx context.Context, key string) (migrationSt
 	if err := s.checkNoOtherHolder(ctx, key); err != nil { // Nobody should be told to empty a live cluster.
 		return notMigrating, s.hostError(key, err)
 	}
-	used, err := s.hasServerKeys(ctx)
+	used, err := hostkeys.HasServerData(ctx, s.Snapshot)
 	if err != nil {
 		return notMigrating, err
 	}
@@ -140,21 +136,6 @@ func (s *Store) inspectDestination(ctx context.Context, key string) (migrationSt
 		return notMigrating, errUsedDestination(key)
 	}
 	return resuming, nil
-}
-
-// hasServerKeys reports whether the storage has any data of a server. Locks and the mark are not data.
-func (s *Store) hasServerKeys(ctx context.Context) (bool, error) {
-	notData := []string{activeLockKey, initLockKey, hostkeys.Migration}
-	for _, folder := range serverFolders {
-		r, err := s.Snapshot(ctx, backend.ListQuery{Prefix: folder, Limit: len(notData) + 1})
-		if err != nil {
-			return false, err
-		}
-		if slices.ContainsFunc(r.Names(), func(key string) bool { return !slices.Contains(notData, key) }) {
-			return true, nil
-		}
-	}
-	return false, nil
 }
 
 func errUsedDestination(key string) error {

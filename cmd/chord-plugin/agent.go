@@ -190,9 +190,14 @@ func (s *streams) serve(ctx context.Context, c *agent.Config, load func() (*agen
 // printBanner prints the agent's identity and listen addresses.
 func (s *streams) printBanner(c *agent.Config, n *agent.Node, logger hclog.Logger) error {
 	status := n.Health()
-	ring := "none yet: " + c.Intention()
-	if status.RingID != "" {
+	var ring string
+	switch {
+	case status.RingID != "":
 		ring = fmt.Sprintf("%s, epoch %d, %s", status.RingID, status.Epoch, count(status.Members, "member"))
+	case status.Unhealthy != nil: // Without a ring, the only condition is this member's own: rejoining.
+		ring = "rejoining the one in its data directory"
+	default:
+		ring = "none yet: " + c.Intention()
 	}
 	http := "none"
 	if n.HTTPAddr() != "" {

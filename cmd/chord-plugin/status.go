@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
 )
 
@@ -82,8 +84,10 @@ func newStatus(s *streams) *command {
 	c.text = `The first line says how many more members, and which zones, may fail. A line that
 starts with "!" is a problem that needs attention. A line that starts with
 "warning:" describes a limitation that may be intended, such as a ring in only two
-zones. Neither affects the exit code.`
+zones. Both end with their kind in brackets, which docs/problems.md explains.
+Without -check, neither affects the exit code.`
 	a := addClientFlags(s, c.flags)
+	check := c.flags.Bool("check", false, "Exit with 1 unless the ring serves and there is no problem. Warnings do not count")
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 			status, err := agent.Status(ctx)
@@ -91,17 +95,39 @@ zones. Neither affects the exit code.`
 				return err
 			}
 			if a.json {
-				return printJSON(c.stdout, status)
+				err = printJSON(c.stdout, status)
+			} else {
+				err = printStatus(c.stdout, status)
 			}
-			for _, line := range healthSummary(status) {
-				if _, err := fmt.Fprintln(c.stdout, line); err != nil {
-					return err
-				}
+			if err == nil && *check && !isHealthy(status) {
+				return exitCode(exitFailed)
 			}
-			return printPairs(c.stdout, statusPairs(status))
+			return err
 		})
 	}
 	return c
+}
+
+func printStatus(w io.Writer, s *backend.Status) error {
+	for _, line := range healthSummary(s) {
+		if _, err := fmt.Fprintln(w, line); err != nil {
+			return err
+		}
+	}
+	return printPairs(w, statusPairs(s))
+}
+
+// isHealthy reports whether the ring serves through this node, and has no problem.
+func isHealthy(s *backend.Status) bool {
+	return s.State == "serving" && s.Quorum && !s.Halted && len(problem.In(s, backend.SeverityProblem)) == 0
+}
+
+// withKind returns the message of a diagnostic, followed by its kind unless the agent is too old to report one.
+func withKind(d backend.Diagnostic) string {
+	if d.Kind == "" {
+		return d.Message
+	}
+	return d.Message + " [" + d.Kind + "]"
 }
 
 // healthSummary returns the first lines of status: how many more failures the ring tolerates, and its
@@ -133,15 +159,11 @@ func healthSummary(s *backend.Status) (lines []string) {
 	if s.NotReady != "" && s.Quorum && !s.Halted {
 		lines = append(lines, "not ready: "+s.NotReady)
 	}
-	if s.Problems != nil {
-		for _, p := range *s.Problems {
-			lines = append(lines, "! "+p)
-		}
+	for _, d := range problem.In(s, backend.SeverityProblem) {
+		lines = append(lines, "! "+withKind(d))
 	}
-	if s.Warnings != nil {
-		for _, w := range *s.Warnings {
-			lines = append(lines, "warning: "+w)
-		}
+	for _, d := range problem.In(s, backend.SeverityWarning) {
+		lines = append(lines, "warning: "+withKind(d))
 	}
 	if len(lines) > 0 {
 		lines = append(lines, "")

@@ -13,10 +13,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
-
-// auditErrorInterval is the minimum time between two log lines about a failure to write the audit log.
-const auditErrorInterval = time.Minute
 
 // auditStdout is the path of standard output, which cannot be opened again if it is a socket, as under systemd.
 const auditStdout = "/dev/stdout"
@@ -33,9 +31,8 @@ type audit struct {
 	openError atomic.Pointer[error]
 
 	// The remaining fields belong to the functions that the backlog runs.
-	file      *os.File
-	info      os.FileInfo // identifies file
-	lastError time.Time
+	file *os.File
+	info os.FileInfo // identifies file
 	// torn is set while the file ends with a partial line.
 	torn bool
 }
@@ -49,6 +46,18 @@ func (a *audit) open(path string) {
 	}
 	a.path.Store(&path)
 	_ = a.backlog.submit(func() { _ = a.follow(path) }) // each entry tries again
+}
+
+// retryOpen ends a failure to open the file without waiting for the next entry. It adds nothing to a backlog that hangs.
+func (a *audit) retryOpen() {
+	if a.openError.Load() == nil || a.backlog.blocked(time.Now()) {
+		return
+	}
+	_ = a.backlog.submit(func() {
+		if path := a.path.Load(); path != nil {
+			_ = a.follow(*path) // It records the error.
+		}
+	})
 }
 
 // close disables the log, and waits briefly for the queued entries.
@@ -72,7 +81,6 @@ func (a *audit) follow(path string) error {
 	}
 	err = RedactError(explainOpen(err, path))
 	a.openError.Store(&err)
-	a.logError("failed to open the audit log", err)
 	return err
 }
 
@@ -98,7 +106,7 @@ func (a *audit) closeFile() {
 		return
 	}
 	if err := file.Close(); err != nil {
-		a.logError("failed to close the audit log; its last entries may be lost", err)
+		a.log.Error("failed to close the audit log; its last entries may be lost", "error", err)
 	}
 }
 
@@ -139,7 +147,6 @@ func (a *audit) append(path string, c httpapi.Change) {
 	loss := a.losses.get()
 	if err := a.write(c, loss.gap, loss.gapStart); err != nil {
 		a.losses.add(c.Time, err)
-		a.logError("failed to write the audit log; entries are being lost", err)
 		return
 	}
 	a.losses.endGap(loss.gap)
@@ -175,29 +182,24 @@ func (a *audit) undo(n int) bool {
 	return seekErr == nil && statErr == nil && info.Size() == end && a.file.Truncate(end-int64(n)) == nil
 }
 
-// problem describes a current failure or a recent loss of entries, or returns "".
-func (a *audit) problem(now time.Time) string {
+// diagnose describes a current failure or a recent loss of entries.
+func (a *audit) diagnose(now time.Time) (all []problem.Problem) {
 	if a.path.Load() == nil {
-		return ""
+		return nil
 	}
 	const remedy = "Check its volume, or the program that reads it"
 	switch loss, openError := a.losses.get(), a.openError.Load(); {
 	case loss.gap > 0:
-		return fmt.Sprintf("the audit log is losing entries, %d so far: %v. %s", loss.total, loss.cause, remedy)
+		all = append(all, problem.AuditLogFailing.New("the audit log is losing entries, %d so far: %v. %s",
+			loss.total, loss.cause, remedy))
 	case a.backlog.blocked(now):
-		return fmt.Sprintf("the audit log has been blocked for more than %v. %s", blockedAfter, remedy)
+		all = append(all, problem.AuditLogFailing.New("the audit log has been blocked for more than %v. %s", blockedAfter, remedy))
 	case openError != nil:
-		return fmt.Sprintf("the audit log cannot be opened: %v. Correct audit_log or its directory; each entry tries again", *openError)
+		all = append(all, problem.AuditLogFailing.New("the audit log cannot be opened: %v. "+
+			"Correct audit_log or its directory; each entry tries again", *openError))
 	case loss.recent(now):
-		return fmt.Sprintf(`the audit log works again, but has lost entries, %d in all: %v. Search it for "entries lost" to find the gaps`, loss.total, loss.cause)
+		all = append(all, problem.AuditEntriesLost.New("the audit log works again, but has lost entries, %d in all: %v. "+
+			`Search it for "entries lost" to find the gaps`, loss.total, loss.cause))
 	}
-	return ""
-}
-
-// logError logs at most one error per auditErrorInterval.
-func (a *audit) logError(msg string, err error) {
-	if time.Since(a.lastError) > auditErrorInterval {
-		a.lastError = time.Now()
-		a.log.Error(msg, "error", err)
-	}
+	return all
 }

@@ -17,8 +17,7 @@ import (
 
 func TestAuditLogFollowsRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var logged strings.Builder
-		a := &audit{log: hclog.New(&hclog.LoggerOptions{Output: &logged})}
+		a := &audit{log: hclog.NewNullLogger()}
 		path := filepath.Join(t.TempDir(), "audit.log")
 		a.open(path)
 		defer a.close()
@@ -31,15 +30,17 @@ func TestAuditLogFollowsRotation(t *testing.T) {
 		require.NoError(t, os.Rename(path, path+".2"))
 		require.NoError(t, os.WriteFile(path, nil, 0o600))
 		a.record(httpapi.Change{Key: "c"})
-		require.Empty(t, logged.String())
+		require.Empty(t, a.diagnose(time.Now()))
 
 		// No entry is lost while the next file cannot be opened.
 		require.NoError(t, os.Rename(path, path+".3"))
 		require.NoError(t, os.Mkdir(path, 0o700))
 		a.record(httpapi.Change{Key: "d"})
 		a.record(httpapi.Change{Key: "e"})
-		require.Equal(t, 1, strings.Count(logged.String(), "failed to open the audit log"))
+		require.Contains(t, messages(a.diagnose(time.Now())), "cannot be opened")
 		require.NoError(t, os.Remove(path))
+		a.retryOpen()
+		require.Empty(t, a.diagnose(time.Now()), "the problem ends without another entry")
 		a.record(httpapi.Change{Key: "f"})
 
 		for suffix, want := range map[string]string{".1": "a", ".2": "b", ".3": "cde", "": "f"} {
@@ -57,7 +58,7 @@ func TestAuditLogReportsLostEntries(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(`{"torn`), 0o600))
 		a.open(path)
 		defer a.close()
-		require.Empty(t, a.problem(time.Now()))
+		require.Empty(t, a.diagnose(time.Now()))
 
 		n, err := a.file.WriteString("a partial write")
 		require.NoError(t, err)
@@ -68,15 +69,15 @@ func TestAuditLogReportsLostEntries(t *testing.T) {
 		require.NoError(t, err)
 		a.record(httpapi.Change{})
 		a.record(httpapi.Change{})
-		require.Contains(t, a.problem(time.Now().Add(lossReportTime)), "losing entries, 2 so far")
+		require.Contains(t, messages(a.diagnose(time.Now().Add(lossReportTime))), "losing entries, 2 so far")
 		a.open("")
-		require.Empty(t, a.problem(time.Now()), "no write would ever end the problem of a disabled log")
+		require.Empty(t, a.diagnose(time.Now()), "no write would ever end the problem of a disabled log")
 
 		a.open(path)
 		a.record(httpapi.Change{What: "put", Key: "\u009b\u202e"})
-		require.Contains(t, a.problem(time.Now()), "works again")
+		require.Contains(t, messages(a.diagnose(time.Now())), "works again")
 		synctest.Wait() // The last write leaves the backlog only after record has returned.
-		require.Empty(t, a.problem(time.Now().Add(lossReportTime)))
+		require.Empty(t, a.diagnose(time.Now().Add(lossReportTime)))
 		require.EqualValues(t, 2, a.losses.get().total)
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
@@ -107,11 +108,11 @@ func TestBlockedAuditLogCausesOnePause(t *testing.T) {
 		a.open(path)
 		began, resume := time.Now(), make(chan struct{})
 		require.NoError(t, a.backlog.submit(func() { <-resume }))
-		require.Contains(t, a.problem(began.Add(2*blockedAfter)), "has been blocked")
+		require.Contains(t, messages(a.diagnose(began.Add(2*blockedAfter))), "has been blocked")
 		for range maxBacklog {
 			a.record(httpapi.Change{What: "put"})
 		}
-		require.Contains(t, a.problem(time.Now()), "losing entries, 1 so far")
+		require.Contains(t, messages(a.diagnose(time.Now())), "losing entries, 1 so far")
 		a.close()
 		require.Equal(t, maxPause+flushTimeout, time.Since(began))
 
@@ -131,11 +132,11 @@ func TestAuditLogOpensOnceItsDirectoryExists(t *testing.T) {
 		a := &audit{log: hclog.NewNullLogger()}
 		a.open(dir + "/audit")
 		defer a.close()
-		require.Contains(t, a.problem(time.Now()), "cannot be opened")
+		require.Contains(t, messages(a.diagnose(time.Now())), "cannot be opened")
 		a.record(httpapi.Change{What: "put"})
 		require.NoError(t, os.Mkdir(dir, 0o700))
 		a.record(httpapi.Change{What: "delete"})
-		require.Contains(t, a.problem(time.Now()), "works again")
+		require.Contains(t, messages(a.diagnose(time.Now())), "works again")
 		text, err := os.ReadFile(dir + "/audit")
 		require.NoError(t, err)
 		require.Regexp(t, `"count=1".*\n.*"delete"`, string(text))

@@ -65,20 +65,20 @@ func TestOutdatedFileTakesNoRevocationBack(t *testing.T) {
 	first, firstList := revokeSeparately(t, i)
 	second, secondList := revokeSeparately(t, i)
 	c := mustLoad(t, Standalone, i.settings()).certificate
-	load := func(lists ...[]byte) (*trust, error) {
+	load := func(lists ...[]byte) (_ *trust, problems string) {
 		i.writeFile(t, "ca.pem", ca, slices.Concat(lists...))
-		_, err := c.poll(time.Now())
-		return c.current.Load().trust, err
+		c.poll(time.Now())
+		return c.current.Load().trust, messages(c.diagnose(time.Now()))
 	}
-	_, err := load(firstList, []byte(opensslCRL))
-	require.NoError(t, err)
+	_, problems := load(firstList, []byte(opensslCRL))
+	require.Empty(t, problems)
 
 	for _, comment := range []string{"", "# changed again\n"} {
-		all, err := load(secondList, []byte(comment))
-		require.ErrorContains(t, err, "lacks revocations that it had before (1,", "another tool's list may shrink")
+		all, problems := load(secondList, []byte(comment))
+		require.Contains(t, problems, "lacks revocations that it had before (1,", "another tool's list may shrink")
 		require.True(t, all.revokes(first))
 		require.True(t, all.revokes(second))
 	}
-	_, err = load(firstList, secondList)
-	require.NoError(t, err)
+	_, problems = load(firstList, secondList)
+	require.Empty(t, problems)
 }

@@ -12,14 +12,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
-const (
-	// certPollInterval is how often a node checks for a renewed certificate.
-	certPollInterval = time.Minute
-	// certWarnInterval is how often an unchanged warning is repeated.
-	certWarnInterval = 24 * time.Hour
-)
+// certPollInterval is how often a node checks for a renewed certificate.
+const certPollInterval = time.Minute
 
 // certificate is a TLS certificate that the node presents, on the mesh or over HTTP. Renewed files are
 // reloaded without a restart, either all together or not at all.
@@ -33,11 +31,13 @@ type certificate struct {
 	signedByCA bool
 	// mayStartExpired lets the first load succeed with an expired certificate, because the ring does not need it.
 	mayStartExpired bool
+	// host is the name or address at which peers dial this member. It is empty for other certificates.
+	host string
 
 	current atomic.Pointer[loadedCertificate]
 	callers callers
-	// problem says why the last reload failed, or is nil.
-	problem atomic.Pointer[string]
+	// problems says why the last reload failed.
+	problems problem.Set
 	// reloadRequests asks watch to check the files immediately.
 	reloadRequests chan struct{}
 }
@@ -184,45 +184,47 @@ func (c *certificate) explain(err error, ca, own pemText, now time.Time) error {
 		err, chain[0].Issuer, c.ca.key, c.ca.path)
 }
 
-// poll reloads the certificate if it was renewed. The error reports a failed reload, and a certificate in
-// use that has expired or will expire soon.
-func (c *certificate) poll(now time.Time) (renewed bool, err error) {
-	if renewed, err = c.reload(now); err != nil {
-		problem := fmt.Sprintf("the TLS files for %s cannot be reloaded, so renewals and revocations have no effect: %v", c.purpose, err)
-		c.problem.Store(&problem)
-		err = fmt.Errorf("reload failed, keeping the current certificate: %w", err)
-	} else {
-		c.problem.Store(nil)
+// poll reloads the certificate if it was renewed. A failure lasts as a problem until the next success.
+func (c *certificate) poll(now time.Time) (renewed bool) {
+	renewed, err := c.reload(now)
+	if err != nil {
+		c.problems.Put("reload", problem.CertificateReloadFailed.About(c.cert.key,
+			"the TLS files for %s cannot be reloaded, so renewals and revocations have no effect: %v", c.purpose, err))
+		return false
 	}
-	problems, warnings := c.current.Load().diagnose(now)
-	for _, text := range slices.Concat(problems, warnings) {
-		err = errors.Join(err, errors.New(text))
-	}
-	return renewed, err
+	c.problems.Put("reload")
+	return renewed
 }
 
-// watch polls the files until ctx is canceled, and logs renewals and problems.
+// diagnose describes what is wrong with the files, and with the certificate in use.
+//
+// A certificate for another host does not keep a member from starting, because a ring works as long as that member
+// dials all others.
+func (c *certificate) diagnose(now time.Time) []problem.Problem {
+	loaded := c.current.Load()
+	all := append(c.problems.All(), loaded.diagnose(now)...)
+	leaf := loaded.pair.Leaf
+	if c.host != "" && leaf.VerifyHostname(c.host) != nil {
+		all = append(all, problem.CertificateWrongHost.New("%s: the certificate of %q in %s is not valid for this "+
+			"member's address, %s, so other nodes cannot connect to it. It may be another member's. "+
+			"Install one for that address (the files are reloaded within a minute)",
+			c.cert.key, leaf.Subject, c.cert.path, c.host))
+	}
+	return all
+}
+
+// watch polls the files until ctx is canceled, and logs renewals.
 func (c *certificate) watch(ctx context.Context, log hclog.Logger) {
 	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()
-	lastWarning, at := "", time.Time{}
 	for {
-		now := time.Now()
-		renewed, err := c.poll(now)
+		renewed := c.poll(time.Now())
 		if renewed {
 			log.Info("loaded a renewed certificate for "+c.purpose, "expires", c.current.Load().expires())
-		}
-		switch {
-		case err == nil:
-			lastWarning = ""
-		case err.Error() != lastWarning || now.Sub(at) >= certWarnInterval:
-			log.Warn("problem with the certificate for "+c.purpose, "because", err)
-			lastWarning, at = err.Error(), now
 		}
 		select {
 		case <-tick.C:
 		case <-c.reloadRequests:
-			lastWarning = "" // an explicit reload repeats the warning
 		case <-ctx.Done():
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // certExpiryWarning is how long before expiry the warnings begin. For a certificate that is valid for less than
@@ -55,28 +57,25 @@ func (s *loadedCertificate) expires() time.Time {
 }
 
 // diagnose describes the certificates that have expired or will soon, and revocations that the CA file has lost.
-func (s *loadedCertificate) diagnose(now time.Time) (problems, warnings []string) {
+func (s *loadedCertificate) diagnose(now time.Time) (all []problem.Problem) {
 	for _, e := range s.expiries {
 		left, notice := e.NotAfter.Sub(now), min(certExpiryWarning, e.NotAfter.Sub(e.NotBefore)/4)
 		switch {
 		case left >= notice, e.spare && left <= 0:
 		case left <= 0:
-			problems = append(problems, e.describe("expired at %s, so new connections fail"))
+			all = append(all, e.describe(problem.CertificateExpired, "expired at %s, so new connections fail"))
 		case left < notice/2 && !e.spare:
-			problems = append(problems, e.describe("expires at %s"))
+			all = append(all, e.describe(problem.CertificateExpiring, "expires at %s"))
 		default:
-			warnings = append(warnings, e.describe("expires at %s"))
+			all = append(all, e.describe(problem.CertificateRenewalDue, "expires at %s"))
 		}
 	}
-	if text := s.trust.warning(); text != "" {
-		warnings = append(warnings, text)
-	}
-	return problems, warnings
+	return append(all, s.trust.diagnose()...)
 }
 
-// describe returns a message. condition is a format for the time of expiry.
-func (e expiry) describe(condition string) string {
+// describe returns a problem. condition is a format for the time of expiry.
+func (e expiry) describe(kind *problem.Kind, condition string) problem.Problem {
 	condition = fmt.Sprintf(condition, e.NotAfter.UTC().Format(time.RFC3339))
-	return fmt.Sprintf("%s: the certificate of %q in %s %s; renew it (the files are reloaded within a minute)",
+	return kind.About(e.file.key, "%s: the certificate of %q in %s %s; renew it (the files are reloaded within a minute)",
 		e.file.key, e.Subject, e.file.path, condition)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 const day = 24 * time.Hour
@@ -60,9 +61,9 @@ func TestReplacedCAOfCallersIsNoProblem(t *testing.T) {
 		"http_tls_ca": i.dir + "/ca.pem", "http_tls_cert": i.dir + "/cert.pem", "http_tls_key": i.dir + "/key.pem",
 	}).httpCertificate.current.Load()
 	for after, want := range map[time.Duration]int{99 * day: 1, 101 * day: 0} {
-		problems, warnings := loaded.diagnose(time.Now().Add(after))
-		require.Empty(t, problems)
-		require.Len(t, warnings, want)
+		all := loaded.diagnose(time.Now().Add(after))
+		require.Empty(t, problem.Messages(all, backend.SeverityProblem))
+		require.Len(t, all, want)
 	}
 }
 

@@ -136,7 +136,7 @@ func TestRenewedCertificate(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			defer log.Reset()
-			return log.String()
+			return log.String() + messages(c.certificate.diagnose(time.Now()))
 		}
 		serves := func(serial int64) {
 			t.Helper()
@@ -157,7 +157,6 @@ func TestRenewedCertificate(t *testing.T) {
 		i.issue(t, 9, year, nil)
 		require.NoError(t, os.WriteFile(filepath.Join(i.dir, "key.pem"), good, 0o600))
 		require.Contains(t, after(certPollInterval), "does not belong to the certificate")
-		require.Empty(t, after(10*certPollInterval), "the warning is not repeated")
 		serves(8)
 		other := newIssuer(t)
 		other.dir = i.dir
@@ -167,7 +166,6 @@ func TestRenewedCertificate(t *testing.T) {
 		require.NoError(t, os.Remove(filepath.Join(i.dir, "cert.pem")))
 		require.Contains(t, after(certPollInterval), "no such file")
 		serves(8)
-		require.Contains(t, after(certWarnInterval), "no such file", "the warning is repeated daily")
 		i.issue(t, 9, 40*time.Hour, nil)
 		require.Contains(t, after(certPollInterval), "loaded a renewed certificate")
 		serves(9)

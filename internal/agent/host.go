@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
 )
@@ -77,8 +77,7 @@ func openForHost(ctx context.Context, given map[string]string, environ []string,
 	if n.httpAddr != "" {
 		n.serving.Go(func() {
 			if err := <-n.served; !errors.Is(err, http.ErrServerClosed) {
-				logger.Error("HTTP server stopped; the plugin continues without it", "addr", n.httpAddr, "error", err)
-				n.warnings.set("HTTP", fmt.Sprintf("the HTTP API has stopped: %v. Restart the host to serve it again", err))
+				n.problems.Put("HTTP", problem.HTTPStopped.New("the HTTP API has stopped: %v. Restart the host to serve it again", err))
 			}
 		})
 	}

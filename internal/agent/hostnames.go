@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"maps"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 const (
@@ -133,17 +133,18 @@ func (h *hostNames) seeds(given []string) []string {
 	return all
 }
 
-// watch keeps the file current until ctx is canceled. It passes a warning, or "", to report after each round.
-func (h *hostNames) watch(ctx context.Context, report func(warning string)) {
+// watch keeps the file current until ctx is canceled. It calls report after each round.
+func (h *hostNames) watch(ctx context.Context, report func(...problem.Problem)) {
 	for len(h.own) > 0 {
 		found, failed := h.lookUpAll(ctx, maps.Keys(h.own), resolveTimeout)
 		if ctx.Err() != nil {
 			return
 		}
-		warning, pause := "", lookupInterval
+		var warnings []problem.Problem
+		pause := lookupInterval
 		if hosts := slices.Sorted(maps.Keys(failed)); len(hosts) > 0 {
-			warning = fmt.Sprintf("host names do not resolve: %s (%v). Check DNS; a node that gets a new address "+
-				"meanwhile may be unreachable", strings.Join(hosts, ", "), failed[hosts[0]])
+			warnings = append(warnings, problem.DNSFailing.New("host names do not resolve: %s (%v). Check DNS; a node that "+
+				"gets a new address meanwhile may be unreachable", strings.Join(hosts, ", "), failed[hosts[0]]))
 			pause = lookupRetryInterval
 		}
 		for host := range failed {
@@ -152,7 +153,7 @@ func (h *hostNames) watch(ctx context.Context, report func(warning string)) {
 			}
 		}
 		h.remember(found)
-		report(warning)
+		report(warnings...)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

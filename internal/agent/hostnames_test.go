@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 func TestLastAddressesStandInForDNS(t *testing.T) {
@@ -37,8 +38,8 @@ func TestLastAddressesStandInForDNS(t *testing.T) {
 			require.LessOrEqual(t, time.Since(began), startLookupTimeout)
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			h.watch(ctx, func(text string) {
-				warning = text
+			h.watch(ctx, func(found ...problem.Problem) {
+				warning = messages(found)
 				stop()
 			})
 			return h, warning
@@ -71,7 +72,7 @@ func TestSeedsOfStatefulSetOutlastDNS(t *testing.T) {
 		c.discoverPod(hclog.NewNullLogger())
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		c.names.watch(ctx, func(string) { stop() })
+		c.names.watch(ctx, func(...problem.Problem) { stop() })
 		return c.names.seeds(c.node.Seeds)
 	}
 	start(func(_ context.Context, host string) ([]string, error) {

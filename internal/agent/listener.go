@@ -2,9 +2,10 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // relistenInterval is the pause between two attempts to open an optional listener.
@@ -42,13 +43,10 @@ func (n *Node) keepListening(o optionalListener) {
 func (n *Node) tryListening(o optionalListener) net.Listener {
 	l, err := o.listen()
 	if err == nil {
-		n.warnings.set(o.what, "")
+		n.problems.Put(o.what)
 		return l
 	}
-	changed := n.warnings.set(o.what, fmt.Sprintf("%s is not open: %v. %s", o.what, err, o.remedy))
-	if changed {
-		n.log.Warn("cannot open "+o.what+"; continuing without it, and retrying", "error", err)
-	}
+	n.problems.Put(o.what, problem.ListenerClosed.About(o.what, "%s is not open: %v. %s", o.what, err, o.remedy))
 	return nil
 }
 

@@ -2,9 +2,10 @@ package agent
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // LogWriter is the output of a node's log. Code logs while it holds locks, so a reader that stalls would otherwise
@@ -39,19 +40,19 @@ func (w *LogWriter) write(line []byte) {
 // Flush waits briefly for the queued lines. Call it before the process exits.
 func (w *LogWriter) Flush() { w.backlog.flush() }
 
-// warning describes a current or recent failure of the log, or returns "". w may be nil.
-func (w *LogWriter) warning(now time.Time) string {
+// diagnose describes a current or recent failure of the log. w may be nil.
+func (w *LogWriter) diagnose(now time.Time) (all []problem.Problem) {
 	if w == nil {
-		return ""
+		return nil
 	}
 	const remedy = "Check the program that reads this node's standard error"
 	switch loss := w.losses.get(); {
 	case loss.gap > 0:
-		return fmt.Sprintf("the log is losing lines, %d so far: %v. %s", loss.total, loss.cause, remedy)
+		all = append(all, problem.LogFailing.New("the log is losing lines, %d so far: %v. %s", loss.total, loss.cause, remedy))
 	case w.backlog.blocked(now):
-		return fmt.Sprintf("the log has been blocked for more than %v. %s", blockedAfter, remedy)
+		all = append(all, problem.LogFailing.New("the log has been blocked for more than %v. %s", blockedAfter, remedy))
 	case loss.recent(now):
-		return fmt.Sprintf("the log works again, but has lost lines, %d in all: %v", loss.total, loss.cause)
+		all = append(all, problem.LogLinesLost.New("the log works again, but has lost lines, %d in all: %v", loss.total, loss.cause))
 	}
-	return ""
+	return all
 }

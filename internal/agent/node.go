@@ -20,6 +20,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/agent/kube"
 	"github.com/chord-plugin/chord-plugin/internal/base/openfiles"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // Node is a running node and its optional HTTP API. It is the plugin.Stopper and backend.Admin that a host
@@ -67,18 +68,17 @@ type Node struct {
 	metricsAddr atomic.Pointer[string]
 	// started is set when Open returns. Until then, the metrics port must not use the Instance.
 	started atomic.Bool
-	// warnings holds those of the node's optional parts.
-	warnings notices
-	// reloadProblem says why the last reload failed, or is nil.
-	reloadProblem atomic.Pointer[string]
-	// schedule is nil without snapshot_dir.
-	schedule atomic.Pointer[backup.Schedule]
-	backups  backup.Registry
+	// problems holds what reloads and the background tasks have found.
+	problems problem.Set
+	// schedule and backupTarget are nil without snapshot_dir.
+	schedule     atomic.Pointer[backup.Schedule]
+	backupTarget atomic.Pointer[backupTarget]
+	backups      backup.Registry
 	// hostReporter is nil without postgres_socket. hostClusters is the result of the last lookup, or nil if it found none.
 	hostReporter atomic.Pointer[HostReporter]
 	hostClusters atomic.Pointer[[]backend.HostCluster]
-	// migrations has the problems that the last lookup has found.
-	migrations atomic.Pointer[[]string]
+	// hostPrefixes has the prefix of postgres_socket, if there is one.
+	hostPrefixes []string
 }
 
 // openNode starts the node and its HTTP API; see Open.
@@ -110,6 +110,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	if c.postgres.socket != "" {
 		n.conns = n.conns.withPostgres()
+		n.hostPrefixes = []string{c.postgres.prefix}
 	}
 	// Listen first: a node that operators cannot reach must not join a ring.
 	listener, err := c.listenHTTP()
@@ -140,7 +141,11 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 		}
 		return nil, c.explainListen(err)
 	}
-	c.node.Name = n.Health().Name // It may come from the data directory.
+	self := n.Instance.Health()
+	c.node.Name = self.Name // It may come from the data directory.
+	if c.certificate != nil && c.node.Role == chord.RoleMember {
+		c.certificate.host, _, _ = net.SplitHostPort(self.MeshAddr)
+	}
 	conf.Name = c.node.Name
 	scope := backup.Scope{Jobs: n, RingName: conf.RingName, RestoredDisks: conf.RestoredDisks}
 	n.backups.Jobs, n.backups.Node = scope, conf.Name
@@ -174,8 +179,9 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	n.api.config = api
 	n.followStatefulSet(c)
-	n.serving.Go(func() { n.followHosts(c.postgres) })
-	n.serving.Go(func() { c.names.watch(n.ctx, func(warning string) { n.warnings.set("DNS", warning) }) })
+	n.serving.Go(n.followHosts)
+	n.serving.Go(n.watchProblems)
+	n.serving.Go(func() { c.names.watch(n.ctx, func(found ...problem.Problem) { n.problems.Put("DNS", found...) }) })
 	if listener != nil {
 		n.serveHTTP(c, listener)
 	}

@@ -10,12 +10,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent/activehost"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
@@ -28,6 +30,10 @@ const (
 	// clusterPoll is how often a node looks up the active servers, and idleClusterPoll how often if it knows of none.
 	clusterPoll     = 2 * time.Second
 	idleClusterPoll = 10 * time.Second
+	// confirmTimeout is how long status waits for a lookup of its own.
+	confirmTimeout = 250 * time.Millisecond
+	// migrationSource is the source of the problems that a lookup finds.
+	migrationSource = "migration"
 )
 
 // postgresName matches the socket of a port.
@@ -176,7 +182,7 @@ func (c *Config) PostgresStanza() map[string]string {
 func (n *Node) PostgresConns() int { return n.conns.postgres }
 
 // A HostReporter describes the server on the PostgreSQL socket.
-type HostReporter func() (status backend.HostStatus, problems, warnings []string)
+type HostReporter func() (backend.HostStatus, []problem.Problem)
 
 // ReportHost adds the server on the PostgreSQL socket to the node's status.
 func (n *Node) ReportHost(r HostReporter) { n.hostReporter.Store(&r) }
@@ -184,35 +190,25 @@ func (n *Node) ReportHost(r HostReporter) { n.hostReporter.Store(&r) }
 // addHosts adds the node's own server, and the active ones, to its status.
 func (n *Node) addHosts(status *backend.Status) {
 	status.HostClusters = n.hostClusters.Load()
-	if problems := n.migrations.Load(); problems != nil {
-		status.Problems = appendTexts(status.Problems, *problems)
+	if report := n.hostReporter.Load(); report != nil {
+		host, _ := (*report)()
+		status.Host = &host
 	}
-	report := n.hostReporter.Load()
-	if report == nil {
-		return
-	}
-	host, problems, warnings := (*report)()
-	status.Host = &host
-	status.Problems = appendTexts(status.Problems, problems)
-	status.Warnings = appendTexts(status.Warnings, warnings)
 }
 
-// followHosts keeps n.hostClusters and n.migrations current until the node is closed. Status must not wait for the ring.
-func (n *Node) followHosts(p postgresSettings) {
+// followHosts keeps the clusters and their migrations current until the node is closed. Health must not wait for the ring.
+func (n *Node) followHosts() {
 	select {
 	case <-n.Ready():
 	case <-n.ctx.Done():
 	}
 	for n.ctx.Err() == nil {
-		clusters, migrations := n.lookUpHosts(p)
-		n.migrations.Store(&migrations)
-		pause := clusterPoll
-		if len(clusters) > 0 {
-			n.hostClusters.Store(&clusters)
-		} else {
+		if err := n.lookUpHosts(n.ctx, clusterPoll); err != nil { // Status reports an unavailable ring anyway.
 			n.hostClusters.Store(nil)
+			n.problems.Put(migrationSource)
 		}
-		if len(clusters) == 0 && len(migrations) == 0 && p.socket == "" {
+		pause := clusterPoll
+		if n.hostClusters.Load() == nil && !n.problems.Has(migrationSource) && len(n.hostPrefixes) == 0 {
 			pause = idleClusterPoll
 		}
 		select {
@@ -222,15 +218,33 @@ func (n *Node) followHosts(p postgresSettings) {
 	}
 }
 
-// lookUpHosts returns the clusters and the problems of their migrations, or none if the ring does not answer.
-func (n *Node) lookUpHosts(p postgresSettings) ([]backend.HostCluster, []string) {
-	ctx, cancel := context.WithTimeout(n.ctx, clusterPoll)
-	defer cancel()
-	var own []string
-	if p.socket != "" {
-		own = append(own, p.prefix)
+// confirmHosts repeats the last lookup if that has found no active server, or a migration. An operator who has just
+// unsealed a server would otherwise be told that none is active.
+func (n *Node) confirmHosts(ctx context.Context) {
+	clusters := n.hostClusters.Load()
+	vacant := clusters != nil && slices.ContainsFunc(*clusters, func(c backend.HostCluster) bool { return !c.Active })
+	if vacant || n.problems.Has(migrationSource) {
+		_ = n.lookUpHosts(ctx, confirmTimeout) // The last result stays.
 	}
-	clusters, _ := activehost.Clusters(ctx, n.Instance, own...) // Status reports an unavailable ring anyway.
-	migrations, _ := activehost.Migrations(ctx, n.Instance, own...)
-	return clusters, migrations
+}
+
+// lookUpHosts updates the clusters and the problems of their migrations.
+func (n *Node) lookUpHosts(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	clusters, err := activehost.Clusters(ctx, n.Instance, n.hostPrefixes...)
+	if err != nil {
+		return err
+	}
+	migrations, err := activehost.Migrations(ctx, n.Instance, n.hostPrefixes...)
+	if err != nil {
+		return err
+	}
+	n.problems.Put(migrationSource, migrations...)
+	if len(clusters) > 0 {
+		n.hostClusters.Store(&clusters)
+	} else {
+		n.hostClusters.Store(nil)
+	}
+	return nil
 }

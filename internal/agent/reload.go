@@ -1,11 +1,12 @@
 package agent
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // reloadable lists the settings that can change without a restart.
@@ -17,11 +18,11 @@ func (n *Node) Reload(load func() (*Config, error), log hclog.Logger) {
 	c, err := load()
 	if err != nil {
 		log.Error("configuration reload failed; keeping the current settings", "error", err)
-		n.reloadProblem.Store(new(fmt.Sprintf(
-			"the configuration is invalid, so this agent could not start again: %v. Correct it, and send SIGHUP", err)))
+		n.problems.Put("reload", problem.ConfigInvalid.New(
+			"the configuration is invalid, so this agent could not start again: %v. Correct it, and send SIGHUP", err))
 		return
 	}
-	n.reloadProblem.Store(nil)
+	n.problems.Put("reload")
 	var taken, waiting []string
 	n.mu.Lock()
 	for _, s := range Settings {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // seriesPrefix is the prefix of all of the node's metric names.
@@ -60,6 +61,7 @@ var AllSeries = []Series{
 		}
 		return float64(len(*s.Problems)), true
 	}},
+	{kindSeries, gauge, "Number of problems and warnings, labeled with `kind` and `severity`; absent for a kind that has none", "any with the severity `problem`", nil},
 	{"members", gauge, "Number of members in the ring", "", func(s *nodeState) (float64, bool) { return float64(s.Members), true }},
 	{"members_alive", gauge, "Number of live members", "below `chord_members`", func(s *nodeState) (float64, bool) { return float64(s.Alive), true }},
 	{unhealthySeries, gauge, "1 for each member that something is wrong with, labeled with `member` and `condition`; absent otherwise", "any for several minutes", nil},
@@ -161,6 +163,9 @@ var AllSeries = []Series{
 // unhealthySeries has one series for each entry of backend.Status.Unhealthy.
 const unhealthySeries = "member_unhealthy"
 
+// kindSeries has one series for each kind in backend.Status.Diagnostics.
+const kindSeries = "problems_by_kind"
+
 // zoneLabel is not "zone", because scrape configurations often attach that label to their targets.
 const zoneLabel = "ring_zone"
 
@@ -189,7 +194,7 @@ func withDefinitions(opts sink.PrometheusOpts) sink.PrometheusOpts {
 		case counter:
 			opts.CounterDefinitions = append(opts.CounterDefinitions, sink.CounterDefinition{Name: name, Help: s.Meaning})
 		case gauge:
-			if zoneSeries[s.Name] == nil && s.Name != "node_info" && s.Name != unhealthySeries {
+			if zoneSeries[s.Name] == nil && s.Name != "node_info" && s.Name != unhealthySeries && s.Name != kindSeries {
 				opts.GaugeDefinitions = append(opts.GaugeDefinitions, sink.GaugeDefinition{Name: name, Help: s.Meaning})
 			}
 		case summary:
@@ -229,6 +234,8 @@ func newStateCollector(n *Node) *stateCollector {
 			w.descs[s.Name] = prometheus.NewDesc(seriesPrefix+s.Name, s.Meaning, nil, nil)
 		case s.Name == unhealthySeries:
 			w.descs[s.Name] = prometheus.NewDesc(seriesPrefix+s.Name, s.Meaning, []string{"member", "condition"}, nil)
+		case s.Name == kindSeries:
+			w.descs[s.Name] = prometheus.NewDesc(seriesPrefix+s.Name, s.Meaning, []string{"kind", "severity"}, nil)
 		case zoneSeries[s.Name] != nil:
 			w.descs[s.Name] = prometheus.NewDesc(seriesPrefix+s.Name, s.Meaning, []string{zoneLabel}, nil)
 		}
@@ -282,6 +289,7 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(w.descs[s.Name], kind, v)
 		}
 	}
+	w.collectKinds(to, status)
 	if status.Unhealthy != nil {
 		for _, m := range *status.Unhealthy {
 			to <- prometheus.MustNewConstMetric(w.descs[unhealthySeries], prometheus.GaugeValue, 1, m.Name, m.Condition)
@@ -293,6 +301,18 @@ func (w *stateCollector) Collect(to chan<- prometheus.Metric) {
 	for name, value := range zoneSeries {
 		for _, z := range *status.Zones {
 			to <- prometheus.MustNewConstMetric(w.descs[name], prometheus.GaugeValue, float64(value(z)), z.Name)
+		}
+	}
+}
+
+func (w *stateCollector) collectKinds(to chan<- prometheus.Metric, status *backend.Status) {
+	for _, severity := range []string{backend.SeverityProblem, backend.SeverityWarning} {
+		counts := map[string]float64{}
+		for _, d := range problem.In(status, severity) {
+			counts[d.Kind]++
+		}
+		for kind, count := range counts {
+			to <- prometheus.MustNewConstMetric(w.descs[kindSeries], prometheus.GaugeValue, count, kind, severity)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // TestSeries checks that a node with a zone and a PostgreSQL socket exposes exactly the series in AllSeries from
@@ -23,7 +24,9 @@ func TestSeries(t *testing.T) {
 	require.NoError(t, err)
 	n, err := Open(c, hclog.NewNullLogger(), m, "test")
 	require.NoError(t, err)
-	n.ReportHost(func() (status backend.HostStatus, problems, warnings []string) { return status, nil, nil })
+	n.ReportHost(func() (status backend.HostStatus, _ []problem.Problem) {
+		return status, []problem.Problem{problem.MirrorDropped.New("dropped")}
+	})
 	table := map[string]bool{}
 	for _, s := range AllSeries {
 		table[seriesPrefix+s.Name] = true

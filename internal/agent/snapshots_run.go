@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // snapshotSaver saves a node's scheduled snapshots, and tells the ring the results.
@@ -44,9 +45,6 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 // probe reports whether this node could save. A mistake would otherwise stay hidden until it has to take over.
 func (s *snapshotSaver) probe(ctx context.Context) {
 	err := s.target.probe(ctx)
-	if err != nil && s.entry.Error == "" && ctx.Err() == nil {
-		s.log.Warn("snapshot_dir is unusable; retrying", "error", err)
-	}
 	s.usable = err == nil
 	s.report(ctx, err, nil)
 }
@@ -129,6 +127,7 @@ func (n *Node) scheduleSnapshots(s *snapshotSaver) {
 			Standby: s.probe, Poll: s.probeUntilUsable, Lost: s.lostLast,
 		}
 		n.schedule.Store(schedule)
+		n.backupTarget.Store(s.target)
 		loops = append(loops, schedule.Run)
 	}
 	for _, run := range loops {
@@ -140,6 +139,19 @@ func (n *Node) scheduleSnapshots(s *snapshotSaver) {
 			}
 		})
 	}
+}
+
+// diagnoseSnapshots describes the ring's schedules, and a snapshot_dir that would be lost together with the data.
+func (n *Node) diagnoseSnapshots() []problem.Problem {
+	schedules := n.backups.Schedules()
+	all := backup.Diagnose(schedules)
+	elsewhere := func(s backend.SnapshotSchedule) bool { return s.Command || backup.IsURL(s.Target) }
+	target := n.backupTarget.Load()
+	if target == nil || !target.besideData.Load() || slices.ContainsFunc(schedules, elsewhere) {
+		return all
+	}
+	return append(all, problem.SnapshotsLocal.New("the snapshots in %s are on the same file system as the data. "+
+		"Copy them off the machines regularly, or set snapshot_dir to a bucket", target.location))
 }
 
 // ReportSnapshotSchedule serves httpapi.Client.ReportSnapshotSchedule.

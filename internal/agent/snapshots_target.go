@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
 const (
@@ -27,6 +28,8 @@ type backupTarget struct {
 	openBucket backup.BucketOpener
 	store      backup.Store // nil until it is open
 	running    atomic.Int32
+	// besideData is set if the last use found it on the file system of dataDir. Any goroutine may read it.
+	besideData atomic.Bool
 }
 
 // use calls f with the open store.
@@ -35,7 +38,11 @@ func (t *backupTarget) use(ctx context.Context, f func(backup.Store) error) erro
 		return RedactError(err)
 	}
 	store := t.store
-	err := t.call(ctx, func() error { return f(store) })
+	err := t.call(ctx, func() error {
+		_, _, shared := diskspace.Shared(t.location, t.dataDir) // A volume may have been mounted since the last use.
+		t.besideData.Store(shared && !backup.IsURL(t.location))
+		return f(store)
+	})
 	if err != nil && backup.IsURL(t.location) {
 		t.store = nil // the files with its credentials or CAs may have been corrected
 	}

@@ -58,6 +58,7 @@ func (n *Node) followStatefulSet(c *Config) {
 	if n.pod == nil {
 		return
 	}
+	n.pod.Problems = &n.problems
 	observe := n.SetIntendedMembers
 	if c.given("intended_members") {
 		observe = func(int) {}

@@ -6,17 +6,22 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 )
 
 // Status implements backend.Admin.
 func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 	status, err := n.Instance.Status(ctx)
-	if err == nil {
-		status.Hosted = n.hosted
-		n.addProblems(status)
+	if err != nil {
+		return status, err
 	}
-	return status, err
+	if status.Quorum && !status.Halted {
+		n.confirmHosts(ctx)
+	}
+	status.Hosted = n.hosted
+	n.addProblems(status)
+	return status, nil
 }
 
 // Health implements httpapi.HealthReporter.
@@ -30,44 +35,45 @@ func (n *Node) Health() *backend.Status {
 // back neither.
 func (n *Node) Ping() { n.HasQuorum() }
 
-// addProblems adds the snapshot schedules, and the agent's own problems and warnings, to the status of its node.
-// None of them affects readiness.
+// addProblems adds the snapshot schedules, the servers, and the agent's own problems and warnings to the status of its
+// node. None of them affects readiness.
 func (n *Node) addProblems(status *backend.Status) {
-	now := time.Now()
 	schedules := n.backups.Schedules()
+	if status.Keys > 0 { // A schedule takes some seconds to notice the first keys.
+		for i := range schedules {
+			schedules[i].FoundEmpty = time.Time{}
+		}
+	}
 	if len(schedules) > 0 {
 		status.Snapshots = &schedules
 	}
-	problems, warnings := backup.Diagnose(schedules)
-	problems = append(problems, n.audit.problem(now))
-	warnings = append(warnings, n.logWriter.warning(now))
-	warnings = append(warnings, n.warnings.all()...)
-	if problem := n.reloadProblem.Load(); problem != nil {
-		problems = append(problems, *problem)
-	}
-	if n.pod != nil {
-		problems = append(problems, n.pod.Problem())
-	}
-	for _, c := range n.certificates {
-		if problem := c.problem.Load(); problem != nil {
-			problems = append(problems, *problem)
-		}
-		urgent, later := c.current.Load().diagnose(now)
-		problems, warnings = append(problems, urgent...), append(warnings, later...)
-	}
-	status.Problems = appendTexts(status.Problems, problems)
-	status.Warnings = appendTexts(status.Warnings, warnings)
 	n.addHosts(status)
+	problem.AddTo(status, n.diagnose(time.Now()))
 }
 
-// appendTexts returns list with the texts that are not empty, or nil if the result has none.
-func appendTexts(list *[]string, texts []string) *[]string {
-	texts = slices.DeleteFunc(texts, func(text string) bool { return text == "" })
-	if list != nil {
-		texts = slices.Concat(*list, texts)
+// diagnose returns the problems and warnings that the agent adds to those of its node.
+func (n *Node) diagnose(now time.Time) []problem.Problem {
+	all := slices.Concat(n.diagnoseSnapshots(), n.audit.diagnose(now), n.logWriter.diagnose(now), n.problems.All())
+	for _, c := range n.certificates {
+		all = append(all, c.diagnose(now)...)
 	}
-	if len(texts) == 0 {
-		return nil
+	if report := n.hostReporter.Load(); report != nil {
+		_, found := (*report)()
+		all = append(all, found...)
 	}
-	return &texts
+	return all
+}
+
+// watchProblems logs the agent's problems until the node is closed. The node logs its own.
+func (n *Node) watchProblems() {
+	log := problem.Log{To: n.log}
+	for {
+		log.Update(n.diagnose(time.Now()))
+		select {
+		case <-tick.Next(problem.CheckInterval):
+			n.audit.retryOpen()
+		case <-n.ctx.Done():
+			return
+		}
+	}
 }

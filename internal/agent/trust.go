@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // trust is what a CA file vouches for: the certificates of its CAs, except those in its revocation lists.
@@ -107,12 +108,13 @@ func (t *trust) keepRevocations(earlier *trust) {
 	slices.Sort(t.omitted)
 }
 
-// warning describes the revocations that only this process remembers, or returns "".
-func (t *trust) warning() string {
+// diagnose describes the revocations that only this process remembers. t may be nil.
+func (t *trust) diagnose() []problem.Problem {
 	if t == nil || len(t.omitted) == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("%s lacks revocations that it had before (%d, including serial %s), so it may derive from an outdated copy. "+
-		"They apply until this node restarts. Run chord-plugin tls revoke for those certificates again, and distribute the result",
-		t.path, len(t.omitted), t.omitted[0])
+	return []problem.Problem{problem.RevocationsMissing.About(t.path,
+		"%s lacks revocations that it had before (%d, including serial %s), so it may derive from an outdated copy. "+
+			"They apply until this node restarts. Run chord-plugin tls revoke for those certificates again, and distribute the result",
+		t.path, len(t.omitted), t.omitted[0])}
 }

@@ -59,11 +59,10 @@ func TestMeshTrust(t *testing.T) {
 	_, err = c.certificate.reload(time.Now())
 	require.NoError(t, err)
 	i.writeFile(t, "ca.pem", ca, list[:len(list)/2])
-	_, err = c.certificate.poll(time.Now())
-	require.ErrorContains(t, err, "truncated")
+	require.False(t, c.certificate.poll(time.Now()))
 	var status backend.Status
 	(&Node{audit: &audit{}, certificates: []*certificate{c.certificate}}).addProblems(&status)
-	require.Contains(t, (*status.Problems)[0], "revocations have no effect")
+	require.Regexp(t, "revocations have no effect.*truncated", (*status.Problems)[0])
 	require.ErrorContains(t, c.node.Trusts(stolen), "is revoked")
 	require.NoError(t, c.node.Trusts(chains(i, pki.Request{Client: true})))
 }

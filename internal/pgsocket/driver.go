@@ -3,6 +3,8 @@ package pgsocket
 import (
 	"strings"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // The drivers that the names of prepared statements reveal.
@@ -35,7 +37,7 @@ const (
 )
 
 // poolWarnings returns what status says about the host's pool. The caller holds s.mu.
-func (h *host) poolWarnings() []string {
+func (h *host) poolWarnings() []problem.Problem {
 	idle := 0
 	for c := range h.conns {
 		since := c.idleSince.Load()
@@ -44,7 +46,7 @@ func (h *host) poolWarnings() []string {
 		}
 	}
 	if idle > safeIdleConns {
-		return []string{unsafePool}
+		return []problem.Problem{problem.ServerIdleConnections.New(unsafePool)}
 	}
 	return nil
 }

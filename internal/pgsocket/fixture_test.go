@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
 )
@@ -136,13 +137,13 @@ func (a *agent) startHost(product string) *pghost.Host {
 
 func (a *agent) state() string {
 	synctest.Wait()
-	status, _, _ := a.Status()
+	status, _ := a.Status()
 	return status.State
 }
 
 func (a *agent) problems() []string {
-	_, problems, _ := a.Status()
-	return problems
+	_, found := a.Status()
+	return problem.Messages(found, backend.SeverityProblem)
 }
 
 // A server is a host that has asked for the active server's lock.

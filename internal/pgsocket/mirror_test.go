@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 )
 
@@ -56,8 +57,8 @@ func TestActiveServerScansWhileItWrites(t *testing.T) {
 
 func (a *agent) warnings() []string {
 	synctest.Wait()
-	_, _, warnings := a.Status()
-	return warnings
+	_, found := a.Status()
+	return problem.Messages(found, backend.SeverityWarning)
 }
 
 func TestRingWithoutAFeedWarns(t *testing.T) {

@@ -5,29 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
-// A finding is something that the host's configuration or version gets wrong.
-type finding struct {
-	// urgent makes it a problem in status. Otherwise it is a warning.
-	urgent bool
-	text   string
-}
-
+// What the host's configuration or version gets wrong.
 var (
-	unknownStatement = &finding{true, "the server on postgres_socket has sent an unknown statement, which the agent's log " +
-		"shows. It becomes active only if no other server does. Remove table and ha_table from its storage stanza and " +
-		"restart it, or upgrade the agent if the server is newer"}
-	withoutHA = &finding{true, `the server on postgres_socket runs without the lock. Set ha_enabled = "true" in its ` +
-		"storage stanza, even if it is the only server, and restart it"}
-	standbyReads = &finding{false, "the server on postgres_socket serves reads as a standby. Each of them asks the ring, " +
-		"and fails if the secret changes meanwhile. Set disable_standby_reads = true, and restart the server"}
-	usedDestination = &finding{true, hostkeys.ErrUsedDestination.Error()}
-
-	allFindings = []*finding{unknownStatement, withoutHA, standbyReads, usedDestination}
+	unknownStatement = problem.ServerUnknownStatement.New("the server on postgres_socket has sent an unknown statement, " +
+		"which the agent's log shows. It becomes active only if no other server does. Remove table and ha_table from " +
+		"its storage stanza and restart it, or upgrade the agent if the server is newer")
+	withoutHA = problem.ServerWithoutHA.New("the server on postgres_socket runs without the lock. " +
+		`Set ha_enabled = "true" in its storage stanza, even if it is the only server, and restart it`)
+	standbyReads = problem.ServerStandbyReads.New("the server on postgres_socket serves reads as a standby. Each of them " +
+		"asks the ring, and fails if the secret changes meanwhile. Set disable_standby_reads = true, and restart the server")
+	usedDestination = problem.MigrationRefused.New("%v", hostkeys.ErrUsedDestination)
 )
 
 var (
@@ -43,13 +37,11 @@ var (
 // maxLoggedStatement is the number of characters of an unknown statement that are logged.
 const maxLoggedStatement = 600
 
-// report adds a finding to status, and logs it the first time. The caller holds s.mu.
-func (s *Server) report(f *finding) {
-	if !s.findings[f] {
-		s.cfg.Log.Warn(f.text)
-	}
-	s.findings[f] = true
-}
+// The agent checks every destinationPoll whether the cause of a refused migration is gone.
+const destinationPoll, destinationTimeout = time.Second, 5 * time.Second
+
+// report adds a mistake to status.
+func (s *Server) report(p problem.Problem) { s.mistakes.Put(p.Kind.Name, p) }
 
 // refuseStatement handles a statement that is not in the table. The host may be unable to work, so it steps down once,
 // and from then on lets the others go first; see standBack.
@@ -95,7 +87,7 @@ const (
 // markClustered records a statement that shows ha_enabled. The caller holds s.mu.
 func (h *host) markClustered() {
 	h.purpose = clustered
-	delete(h.s.findings, withoutHA)
+	h.s.mistakes.Put(withoutHA.Kind.Name)
 }
 
 // noteWrite records what a write reveals about the host's purpose.
@@ -137,11 +129,42 @@ func (h *host) explainWrite(key string, err error) error {
 		return cmp.Or(h.checkUnseal(wrappingKey), err)
 	}
 	if errors.Is(err, hostkeys.ErrUsedDestination) { // The command may report only that it was canceled.
-		h.s.mu.Lock()
-		defer h.s.mu.Unlock()
-		h.s.report(usedDestination)
+		h.s.reportUsedDestination()
 	}
 	return err
+}
+
+// reportUsedDestination reports a refused migration until the keys have been deleted, or a server has put them to use.
+func (s *Server) reportUsedDestination() {
+	source := usedDestination.Kind.Name
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mistakes.Has(source) {
+		return
+	}
+	s.report(usedDestination)
+	s.running.Go(func() {
+		for s.ctx.Err() == nil && s.mistakes.Has(source) {
+			sleep(s.ctx, destinationPoll)
+			if s.isDestinationSettled() {
+				s.mistakes.Put(source)
+			}
+		}
+	})
+}
+
+// isDestinationSettled reports whether the ring is known to have an active server, or no keys of a server.
+func (s *Server) isDestinationSettled() bool {
+	ctx, cancel := context.WithTimeout(s.ctx, destinationTimeout)
+	defer cancel()
+	keys := newKeyspace(s.cfg.Node, s.cfg.Prefix)
+	defer keys.close()
+	lock, _ := keys.Get(ctx, activeLockKey, backend.GetOptions{})
+	if lock != nil && lock.Session != "" {
+		return true
+	}
+	used, err := hostkeys.HasServerData(ctx, keys.List)
+	return err == nil && !used
 }
 
 // noteLogPosition records a request for the log position. Without the lock, only a standby that serves reads asks.

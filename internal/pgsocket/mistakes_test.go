@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
 )
@@ -55,7 +56,7 @@ func TestUnsealBesideAnActiveServer(t *testing.T) {
 		a := startAgent(t, ring)
 		err := a.startHost(hostsql.Vault).Put(t.Context(), featureFlagsKey, nil)
 		require.ErrorContains(t, err, `set ha_enabled = "true"`)
-		require.Equal(t, []string{withoutHA.text}, a.problems())
+		require.Equal(t, []string{withoutHA.Message}, a.problems())
 	})
 }
 
@@ -66,7 +67,7 @@ func TestUnknownStatementMakesTheHostYield(t *testing.T) {
 		next := startStandby(t, ring, product)
 		_, err := old.DB.ExecContext(t.Context(), customTable, "/", "key")
 		require.ErrorContains(t, err, "remove table and ha_table")
-		require.Equal(t, []string{unknownStatement.text}, old.agent.problems())
+		require.Equal(t, []string{unknownStatement.Message}, old.agent.problems())
 		<-old.lost
 		require.NoError(t, old.lock.Unlock(t.Context()))
 		<-next.active
@@ -100,6 +101,32 @@ func TestProblemOutlivesTheHostUntilItsRestart(t *testing.T) {
 	})
 }
 
+func TestRefusedMigrationEndsWithItsCause(t *testing.T) {
+	for name, settle := range map[string]func(*testing.T, *memory.Store){
+		"the keys are deleted": func(t *testing.T, ring *memory.Store) {
+			for _, key := range []string{keyringKey, wrappingKey} {
+				require.NoError(t, ring.Delete(t.Context(), testPrefix+key, backend.DeleteOptions{}))
+			}
+		},
+		"a server of another agent uses them": func(t *testing.T, ring *memory.Store) { startActive(t, ring, hostsql.Vault) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ring := newRing(t)
+				initialize(t, ring)
+				a := startAgent(t, ring)
+				require.ErrorContains(t, a.startHost(hostsql.Vault).Put(t.Context(), "auth/key", nil), "migrate was refused")
+				a.hangUp()
+				sleep(t.Context(), time.Minute)
+				require.Equal(t, []string{usedDestination.Message}, a.problems())
+				settle(t, ring)
+				sleep(t.Context(), 2*destinationPoll)
+				require.Empty(t, a.problems())
+			})
+		})
+	}
+}
+
 // The test's connections have no process ID, like those from another container.
 func TestOthersDoNotDisturbTheHost(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
@@ -124,12 +151,11 @@ func TestOnlyAStandbysLogPositionWarns(t *testing.T) {
 		ring := newRing(t)
 		active := startActive(t, ring, hostsql.OpenBao)
 		standby := startStandby(t, ring, hostsql.OpenBao)
-		for s, want := range map[*server][]string{active: nil, standby: {standbyReads.text}} {
+		for s, want := range map[*server][]string{active: nil, standby: {standbyReads.Message}} {
 			var position string
 			require.NoError(t, s.DB.QueryRowContext(t.Context(), hostsql.LogPosition).Scan(&position))
 			require.Regexp(t, `^[0-9A-F]+/[0-9A-F]+$`, position)
-			_, _, warnings := s.agent.Status()
-			require.Equal(t, want, warnings)
+			require.Equal(t, want, s.agent.warnings())
 		}
 	})
 }

@@ -2,11 +2,11 @@ package activehost
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // Migrations returns a problem for each cluster whose migration has not finished. That includes servers with the
 // adapter, which have no prefix. own is as in Clusters.
-func Migrations(ctx context.Context, ring Ring, own ...string) (problems []string, _ error) {
+func Migrations(ctx context.Context, ring Ring, own ...string) (problems []problem.Problem, _ error) {
 	all, _, err := prefixes(ctx, ring)
 	if err != nil {
 		return nil, err
@@ -33,9 +33,9 @@ func Migrations(ctx context.Context, ring Ring, own ...string) (problems []strin
 			return nil, err
 		case mark == nil:
 		case hostkeys.IsDestinationMark(mark.Value):
-			problems = append(problems, fmt.Sprintf(unfinishedMigrationIn, prefix))
+			problems = append(problems, problem.MigrationUnfinished.About(prefix, unfinishedMigrationIn, prefix))
 		default:
-			problems = append(problems, fmt.Sprintf(unfinishedMigrationOut, prefix))
+			problems = append(problems, problem.MigrationSourceLocked.About(prefix, unfinishedMigrationOut, prefix))
 		}
 	}
 	return problems, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // A markedRing lists the prefixes prod/ and idle/, and has the given keys.
@@ -34,7 +35,8 @@ func TestMigrationsAdviseByDirection(t *testing.T) {
 	problems, err := Migrations(t.Context(), ring, "prod/")
 	require.NoError(t, err)
 	require.Len(t, problems, 2)
-	require.Contains(t, problems[0], "-reset")
-	require.NotContains(t, problems[0], "delete")
-	require.Contains(t, problems[1], `kv delete -recurse -yes "prod/"`)
+	require.Contains(t, problems[0].Message, "-reset")
+	require.NotContains(t, problems[0].Message, "delete")
+	require.Equal(t, problem.MigrationUnfinished, problems[1].Kind)
+	require.Contains(t, problems[1].Message, `kv delete -recurse -yes "prod/"`)
 }

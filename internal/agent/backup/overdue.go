@@ -8,6 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // overdueGrace is allowed beyond two intervals, so that a slow save does not make a very short interval overdue.
@@ -60,26 +61,39 @@ func markStandby(all schedules) {
 
 // Diagnose returns a problem for each overdue schedule in the result of Registry.Schedules, and a warning for
 // each failure that has not made one overdue.
-func Diagnose(all []backend.SnapshotSchedule) (problems, warnings []string) {
+func Diagnose(all []backend.SnapshotSchedule) (found []problem.Problem) {
 	for _, g := range groupsOf(all) {
-		var names, failures []string
+		var names []string
+		var failing group
 		for _, s := range g {
-			if names = append(names, author(s)); s.Error != "" {
-				failures = append(failures, author(s)+": "+s.Error)
+			names = append(names, author(s))
+			if s.Error != "" {
+				failing = append(failing, s)
 			}
 		}
 		switch {
 		case !g[0].Overdue:
-			for _, failure := range failures {
-				warnings = append(warnings, "scheduled snapshots have an error at "+failure)
+			for _, s := range failing {
+				found = append(found, problem.SnapshotFailing.About(author(s),
+					"scheduled snapshots have an error at %s: %s", author(s), s.Error))
 			}
-		case len(failures) > 0:
-			problems = append(problems, fmt.Sprintf("a snapshot is overdue (%s). It fails at %s", g.summary(), failures[0]))
+		case len(failing) > 0:
+			found = append(found, problem.SnapshotOverdue.About(g.subject(),
+				"a snapshot is overdue (%s). It fails at %s: %s", g.summary(), author(failing[0]), failing[0].Error))
 		default:
-			problems = append(problems, fmt.Sprintf("a snapshot is overdue (%s). Check %s; if one is gone for good, run chord-plugin snapshot forget NAME", g.summary(), strings.Join(names, ", ")))
+			found = append(found, problem.SnapshotOverdue.About(g.subject(), "a snapshot is overdue (%s). Check %s; "+
+				"if one is gone for good, run chord-plugin snapshot forget NAME", g.summary(), strings.Join(names, ", ")))
 		}
 	}
-	return problems, warnings
+	return found
+}
+
+// subject is empty for the group of all nodes, whose members and order change.
+func (g group) subject() string {
+	if g[0].Command {
+		return author(g[0])
+	}
+	return ""
 }
 
 // Summarize describes the last good snapshot of each schedule in the result of Registry.Schedules.

@@ -185,8 +185,12 @@ func (r *Registry) withUnlisted(ctx context.Context, all schedules) schedules {
 	if _, err := readJob(ctx, r.Jobs, job, &shared); err != nil {
 		return all
 	}
+	// A node reports its snapshot here before it updates that state.
+	savedSince := slices.ContainsFunc(all, func(s backend.SnapshotSchedule) bool {
+		return !s.Command && s.Last.Time.After(shared.FoundEmpty)
+	})
 	for i := range all {
-		if !all[i].Command {
+		if !all[i].Command && !savedSince {
 			all[i].FoundEmpty = shared.FoundEmpty.UTC()
 		}
 	}

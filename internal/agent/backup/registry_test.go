@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 func hourly(name string, saved time.Time, failure string) backend.SnapshotSchedule {
@@ -31,12 +32,12 @@ func (o observer) publish(s backend.SnapshotSchedule) {
 }
 
 // expect lets d pass, and matches the problems and the warnings.
-func (o observer) expect(d time.Duration, problem, warning string) {
+func (o observer) expect(d time.Duration, wantProblem, wantWarning string) {
 	o.t.Helper()
 	<-time.After(d)
-	problems, warnings := Diagnose(o.Schedules())
-	require.Regexp(o.t, "^"+problem+"$", strings.Join(problems, "\n"))
-	require.Regexp(o.t, "^"+warning+"$", strings.Join(warnings, "\n"))
+	all := Diagnose(o.Schedules())
+	require.Regexp(o.t, "^"+wantProblem+"$", strings.Join(problem.Messages(all, backend.SeverityProblem), "\n"))
+	require.Regexp(o.t, "^"+wantWarning+"$", strings.Join(problem.Messages(all, backend.SeverityWarning), "\n"))
 }
 
 // listing is a bucket with one file. It records the prefix of the last listing.
@@ -120,6 +121,12 @@ func TestRegistry(t *testing.T) {
 			o.expect(time.Minute, "", "")
 			require.Contains(t, Summarize(o.Schedules())[0], "the ring has no keys")
 			o.expect(3*time.Hour, overdue, "")
+		},
+		"a ring with a snapshot is no longer said to be empty": func(t *testing.T, o observer) {
+			require.NoError(t, writeJob(t.Context(), o.Jobs, job, state{FoundEmpty: time.Now()}, 0))
+			o.publish(hourly("a", time.Now().Add(time.Second), ""))
+			o.expect(time.Minute, "", "")
+			require.NotContains(t, Summarize(o.Schedules())[0], "no keys")
 		},
 		"the nodes that have not saved last stand by": func(t *testing.T, o observer) {
 			o.publish(hourly("a", never, ""))

@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
@@ -35,6 +35,9 @@ const (
 	drainTime = 5 * time.Second
 )
 
+var errLeftoverVolumes = errors.New("this pod will not bootstrap a ring, because volumes beyond the replicas " +
+	"may hold an earlier one")
+
 // Member is the node that runs in the pod.
 type Member interface {
 	Health() *backend.Status
@@ -51,9 +54,10 @@ type Pod struct {
 	Replicas func(context.Context) (int, error)
 	Volumes  func(context.Context) ([]Volume, error)
 	Log      hclog.Logger
+	// Problems receives the reason why the pod cannot follow its StatefulSet.
+	Problems *problem.Set
 
-	expect  *int // what Discover has returned, if it was called
-	problem atomic.Pointer[string]
+	expect *int // what Discover has returned, if it was called
 }
 
 // Ordinal returns the number of the named pod, or -1 if it does not belong to the StatefulSet.
@@ -91,9 +95,8 @@ func (p *Pod) founders(ctx context.Context, replicas int) (int, error) {
 		}
 	}
 	if len(leftover) > 0 {
-		return 0, fmt.Errorf("this pod will not bootstrap a ring, because volumes beyond the replicas "+
-			"may hold an earlier one: %s. If no other pod has a ring, return to the earlier number of replicas, "+
-			"or delete those volumes", strings.Join(leftover, ", "))
+		return 0, fmt.Errorf("%w: %s. If no other pod has a ring, return to the earlier number of replicas, "+
+			"or delete those volumes", errLeftoverVolumes, strings.Join(leftover, ", "))
 	}
 	return replicas, nil
 }
@@ -128,13 +131,8 @@ func (p *Pod) Discover(ctx context.Context, port string, limit int) (seeds []str
 	return seeds, expect
 }
 
-// Problem says why the pod cannot follow its StatefulSet, or returns "".
-func (p *Pod) Problem() string {
-	if problem := p.problem.Load(); problem != nil {
-		return *problem
-	}
-	return ""
-}
+// problemSource is the pod's source in Problems. It has one problem at a time.
+const problemSource = "pod"
 
 // Follow removes the members whose pods were scaled away before they could leave, and passes the number of
 // replicas to observe, until ctx ends. It returns an error if the agent must restart to bootstrap a ring.
@@ -154,7 +152,8 @@ func (p *Pod) Follow(ctx context.Context, m Member, observe func(replicas int)) 
 		replicas, err := p.Replicas(ctx)
 		if err != nil {
 			if status.RingID == "" || time.Since(answered) >= problemAfter {
-				p.problem.Store(new(err.Error() + ". Do not scale down meanwhile, because this member would not leave the ring"))
+				p.Problems.Put(problemSource, problem.StatefulSetUnreadable.New(
+					"%v. Do not scale down meanwhile, because this member would not leave the ring", err))
 			}
 			continue
 		}
@@ -165,19 +164,24 @@ func (p *Pod) Follow(ctx context.Context, m Member, observe func(replicas int)) 
 		if status.RingID == "" && p.expect != nil {
 			want, err := p.founders(ctx, replicas)
 			if err != nil {
-				p.problem.Store(new(err.Error()))
+				kind := problem.StatefulSetUnreadable
+				if errors.Is(err, errLeftoverVolumes) {
+					kind = problem.LeftoverVolumes
+				}
+				p.Problems.Put(problemSource, kind.New("%v", err))
 				continue
 			}
 			if want != 0 && want != *p.expect {
 				return fmt.Errorf("there is no ring yet, and the StatefulSet %q now has %d replicas; exiting to restart with that number", p.Set, replicas)
 			}
 		}
-		p.problem.Store(nil)
+		var found []problem.Problem
 		if status.Alive < status.Members {
 			if err := p.removeScaledAway(ctx, m, replicas); err != nil && ctx.Err() == nil {
-				p.problem.Store(new(err.Error()))
+				found = append(found, problem.ScaleDownUnfinished.New("%v", err))
 			}
 		}
+		p.Problems.Put(problemSource, found...)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // member takes an hour to leave.
@@ -46,7 +47,7 @@ var errUnreachable = errors.New("unreachable")
 
 // newPod returns the pod chord-3, whose API server gives each answer in turn, and repeats the last.
 func newPod(answers ...any) *Pod {
-	return &Pod{Set: "chord", Name: "chord-3", Log: hclog.NewNullLogger(), Volumes: volumes(nil), Replicas: func(context.Context) (int, error) {
+	return &Pod{Set: "chord", Name: "chord-3", Log: hclog.NewNullLogger(), Problems: new(problem.Set), Volumes: volumes(nil), Replicas: func(context.Context) (int, error) {
 		replicas, _ := answers[0].(int)
 		err, _ := answers[0].(error)
 		if len(answers) > 1 {
@@ -115,7 +116,7 @@ func TestRemovesOnlyDeadMembersThatWereScaledAway(t *testing.T) {
 		}
 		require.NoError(t, follow(t, p, m))
 		require.Equal(t, want, m.removed, answer)
-		require.Equal(t, answer == errUnreachable, p.Problem() != "", answer)
+		require.Equal(t, answer == errUnreachable, p.Problems.Has(problemSource), answer)
 	}
 }
 
@@ -138,11 +139,12 @@ func TestLeftoverVolumesBlockOnlyABootstrap(t *testing.T) {
 	_, expect := p.Discover(t.Context(), "7946", 2)
 	require.Zero(t, expect)
 	require.NoError(t, follow(t, p, &member{}))
-	require.Contains(t, p.Problem(), "earlier one: data-chord-5.")
+	require.Equal(t, problem.LeftoverVolumes, p.Problems.All()[0].Kind)
+	require.Contains(t, p.Problems.All()[0].Message, "earlier one: data-chord-5.")
 
 	joined := &member{status: backend.Status{RingID: "ring"}}
 	require.NoError(t, follow(t, p, joined))
-	require.Empty(t, p.Problem())
+	require.Empty(t, p.Problems.All())
 	require.Equal(t, []string{"chord-0", "chord-1", "chord-2", "chord-3"}, joined.siblings)
 
 	p.Volumes = volumes(errUnreachable)

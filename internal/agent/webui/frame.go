@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
 )
 
@@ -24,8 +25,8 @@ type frame struct {
 	Risk        string
 	ZoneMayFail bool // Risk also applies to any one zone
 	Alarm       bool
-	Problems    []string
-	Warnings    []string
+	Problems    []backend.Diagnostic
+	Warnings    []backend.Diagnostic
 	Token       bool // the user is logged in
 	Body        any
 
@@ -41,12 +42,7 @@ func (v *request) frame(title, view string) (*frame, error) {
 	}
 	f := &frame{Title: title, View: view, Theme: v.currentTheme(), Back: v.back(), Node: status.Name, Token: v.token != "", status: status}
 	f.RingName = status.RingName
-	if status.Problems != nil {
-		f.Problems = *status.Problems
-	}
-	if status.Warnings != nil {
-		f.Warnings = *status.Warnings
-	}
+	f.Problems, f.Warnings = problem.In(status, backend.SeverityProblem), problem.In(status, backend.SeverityWarning)
 	if status.RingID == "" {
 		f.ring, f.Risk, f.Alarm = &backend.Ring{}, "no ring yet", true
 		return f, nil

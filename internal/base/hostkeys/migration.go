@@ -1,9 +1,14 @@
 package hostkeys
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 // Migration keeps Vault and OpenBao from starting while it exists. Their command operator migrate sets it at its
@@ -31,4 +36,29 @@ func DestinationMark(start time.Time) []byte {
 func IsDestinationMark(value []byte) bool {
 	var mark migrationMark
 	return json.Unmarshal(value, &mark) == nil && mark.Destination
+}
+
+// serverFolders hold the keys of Vault and OpenBao.
+var serverFolders = []string{"audit/", "auth/", "core/", "logical/", "namespaces/", "sys/"}
+
+// IsServerKey reports whether a key is in one of the folders of Vault and OpenBao.
+func IsServerKey(key string) bool {
+	return slices.ContainsFunc(serverFolders, func(folder string) bool { return strings.HasPrefix(key, folder) })
+}
+
+// HasServerData reports whether a storage has any data of a server. Locks and the mark are not data.
+func HasServerData(
+	ctx context.Context, list func(context.Context, backend.ListQuery) (*backend.ListResult, error),
+) (bool, error) {
+	notData := []string{"core/lock", "core/initialize-lock", Migration}
+	for _, folder := range serverFolders {
+		r, err := list(ctx, backend.ListQuery{Prefix: folder, Limit: len(notData) + 1})
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(r.Names(), func(key string) bool { return !slices.Contains(notData, key) }) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
