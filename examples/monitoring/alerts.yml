@@ -76,11 +76,15 @@ groups:
           summary: Member {{ $labels.member }} is unhealthy ({{ $labels.condition }})
           description: Run "chord-plugin status" for the remedy.
       - alert: ChordProblem
-        expr: chord_problems > 0
+        # Each kind is an alert of its own, so silence it by "kind". Nodes before 0.6.0 only count their problems.
+        expr: >
+          chord_problems_by_kind{severity="problem"} > 0
+          or on (job, instance) label_replace(chord_problems > 0, "kind", "unknown", "", "")
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '"chord-plugin status" on {{ $labels.instance }} reports {{ $value }} problems'
+          summary: "{{ $labels.instance }} has the problem {{ $labels.kind }}"
+          description: Run "chord-plugin status" there for the details. docs/problems.md lists each kind with its remedy.
       - alert: ChordSlowDisk
         expr: rate(chord_store_commit_ms_sum[5m]) / rate(chord_store_commit_ms_count[5m]) > 500
         for: 10m

@@ -211,3 +211,37 @@ tests:
             exp_annotations:
               summary: No Vault or OpenBao server is active
               description: Start and unseal the servers. "chord-plugin status" shows the state of each agent's server.
+  - name: each kind of problem is an alert of its own, and a warning is none
+    interval: 1m
+    input_series:
+      - {series: 'chord_problems{job="chord",instance="a"}', values: "1x19 2x19 1x20"}
+      - {series: 'chord_problems_by_kind{job="chord",instance="a",kind="disk_low",severity="problem"}', values: "1x39 stale"}
+      - {series: 'chord_problems_by_kind{job="chord",instance="a",kind="udp_blocked",severity="problem"}', values: "_x20 1x40"}
+      - {series: 'chord_problems_by_kind{job="chord",instance="a",kind="snapshots_local",severity="warning"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: ChordProblem
+        exp_alerts:
+          - &disk
+            exp_labels: {severity: warning, job: chord, instance: a, kind: disk_low}
+            exp_annotations:
+              summary: a has the problem disk_low
+              description: &details Run "chord-plugin status" there for the details. docs/problems.md lists each kind with its remedy.
+      - eval_time: 35m
+        alertname: ChordProblem
+        exp_alerts:
+          - *disk
+          - &udp
+            exp_labels: {severity: warning, job: chord, instance: a, kind: udp_blocked}
+            exp_annotations: {summary: a has the problem udp_blocked, description: *details}
+      - {eval_time: 41m, alertname: ChordProblem, exp_alerts: [*udp]}
+  - name: a node of 0.5.0 has a problem
+    interval: 1m
+    input_series:
+      - {series: 'chord_problems{job="chord",instance="old"}', values: "1x20"}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ChordProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chord, instance: old, kind: unknown}
+            exp_annotations: {summary: old has the problem unknown, description: *details}
