@@ -37,6 +37,7 @@ func TestWrongGossipKeyIsNoReasonForAForcedRemoval(t *testing.T) {
 		for range 60 {
 			require.NoError(t, core.Sleep(t.Context(), time.Second))
 			require.NotContains(t, problems(t, wrong)+wrong.Health().Change, "remove -force")
+			require.NotContains(t, problems(t, nodes[0]), "UDP")
 		}
 		require.Contains(t, problems(t, wrong), "the gossip keys differ")
 	})

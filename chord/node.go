@@ -163,7 +163,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 		RingName: cfg.RingName, Datacenter: cfg.Datacenter, FormerMember: self.FormerMember(),
 		MeshAddr: c.Mesh.Advertised(), HTTPAddr: cfg.HTTPAddr, Version: cfg.Version, Zone: cfg.Zone,
 		Env: cfg.env, Logger: c.Log.Named("gossip"), Profile: cfg.GossipProfile,
-		Busy: c.Activity.NewProbe(), Silence: c.Mesh.Silence, Events: n.onGossip,
+		Busy: c.Activity.NewProbe(), Silence: c.Peers.Silence, Events: n.onGossip,
 	})
 	if err != nil || self.Rejoins {
 		return err

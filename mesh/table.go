@@ -50,6 +50,14 @@ func (m *Mesh) Silence(of ring.Node) (time.Duration, bool) {
 	return c.silence(m.now()), true
 }
 
+// Incarnation returns the Config.Start of the node on a direct connection, or 0 if there is none.
+func (m *Mesh) Incarnation(of ring.Node) uint64 {
+	if c := m.table.Load().direct[of]; c != nil {
+		return c.start
+	}
+	return 0
+}
+
 // LastRTT returns the round-trip time of the last answered ping on the direct connection to a node, or 0 if
 // there is none.
 func (m *Mesh) LastRTT(to ring.Node) time.Duration {

@@ -29,6 +29,9 @@ type Peers struct {
 	distances atomic.Pointer[register.Distances]
 	trips     atomic.Pointer[proximity.RoundTrips]
 
+	// boots maps each node to its peerState.boot, for callers that must not wait for mu.
+	boots sync.Map
+
 	notifyMu  sync.Mutex        // orders the notifications to the shards
 	proximity proximity.Tracker // guarded by notifyMu
 
@@ -115,6 +118,7 @@ func (p *Peers) OnGossip(g gossip.Node) {
 		s.probes.missed = 0
 	}
 	s.zone, s.boot, s.lag = g.Zone, g.Boot, g.Lag
+	p.boots.Store(g.ID.Node(), g.Boot)
 	if !g.Returning { // a rejoining node may run on a stale copy of its data and never be admitted
 		s.seen.RecordIncarnation(restart.Incarnation{Boot: g.Boot, Started: g.Started})
 		p.saveSeen(s.id, s.seen)
@@ -134,6 +138,16 @@ func (p *Peers) OnGossip(g gossip.Node) {
 		}
 	}
 	p.Wake()
+}
+
+// Silence is Mesh.Silence for the incarnation that gossip knows. The mesh may be connected to a later one, which has
+// restarted with another gossip key. It takes no lock.
+func (p *Peers) Silence(node ring.Node) (time.Duration, bool) {
+	boot, known := p.boots.Load(node)
+	if known && p.core.Mesh.Incarnation(node) > boot.(uint64) {
+		return 0, false
+	}
+	return p.core.Mesh.Silence(node)
 }
 
 // gossipIPs returns the IP addresses at which gossip knows a node. A node that has just restarted elsewhere has two.
@@ -229,6 +243,7 @@ func (p *Peers) Notify() {
 	for node, s := range p.all {
 		if s.gone() && !inSorted(members, node) {
 			delete(p.all, node)
+			p.boots.Delete(node)
 			p.saveSeen(s.id, restart.Seen{})
 		}
 	}

@@ -18,7 +18,8 @@ const udpChecks = 10
 // meshOnlyMembers returns the members that answer on a direct connection of the mesh, but not to gossip's pings.
 func (mon *Monitor) meshOnlyMembers() (ids []ring.ID) {
 	for _, g := range mon.core.Gossip.Members() {
-		if g.Role == gossip.RoleMember && g.State == gossip.Suspect && mon.core.Answers(&g) {
+		_, connected := mon.core.Peers.Silence(g.ID.Node())
+		if g.Role == gossip.RoleMember && g.State == gossip.Suspect && connected && mon.core.Answers(&g) {
 			ids = append(ids, g.ID)
 		}
 	}

@@ -118,7 +118,7 @@ func (n *Node) listen(t testing.TB, seeds []string) {
 	var err error
 	c.Gossip, err = gossip.New(gossip.Config{
 		Name: c.Name, ID: c.ID, Role: string(c.Role), Level: ring.Level, BindAddr: LoopbackAddr(), Seeds: seeds,
-		MeshAddr: c.Mesh.Advertised(), Env: c.Env, Logger: c.Log, Silence: c.Mesh.Silence, Events: c.Peers.OnGossip,
+		MeshAddr: c.Mesh.Advertised(), Env: c.Env, Logger: c.Log, Silence: c.Peers.Silence, Events: c.Peers.OnGossip,
 	})
 	require.NoError(t, err)
 	require.NoError(t, c.Mesh.Start())
