@@ -46,7 +46,10 @@ func TestBlockedUDPTakesNoMemberDown(t *testing.T) {
 			requireAllUp(t, nodes, 30*time.Second)
 			put(t, nodes[0], "k", "v")
 			_, port, _ := net.SplitHostPort(nodes[0].GossipAddr())
-			require.Regexp(t, "not over UDP: m.*Open UDP port .*"+port, problems(t, nodes[0]))
+			require.Regexp(t, "not over UDP: .*Open UDP port .*"+port, problems(t, nodes[0]))
+			for _, n := range nodes[1:] {
+				require.Contains(t, problems(t, nodes[0]), n.GossipAddr())
+			}
 
 			ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return ringtest.LinkDelay, true })
 			requireAllUp(t, nodes, 5*time.Second)

@@ -228,7 +228,7 @@ func (t *table) findNameHolder(n *Node) (Node, bool) {
 
 // nextToPing returns up to limit live nodes and marks them as pinged. It prefers those that have gone
 // longest without being pinged or heard from; see Config.Silence. Recently heard nodes are included only to
-// make up basePings.
+// make up basePings, toward which suspects do not count. Without UDP, they would otherwise take every turn.
 func (t *table) nextToPing(limit int, now time.Time, silence func(ring.Node) (time.Duration, bool)) []Node {
 	type turn struct {
 		*entry
@@ -252,9 +252,14 @@ func (t *table) nextToPing(limit int, now time.Time, silence func(ring.Node) (ti
 	}
 	slices.SortFunc(all, func(a, b turn) int { return a.since.Compare(b.since) })
 	var nodes []Node
+	suspects := 0
 	for _, next := range all {
-		if len(nodes) < limit && (len(nodes) < basePings || !next.heard) {
-			next.pinged, nodes = now, append(nodes, next.Node)
+		if len(nodes) == limit || len(nodes)-suspects >= basePings && next.heard {
+			continue
+		}
+		next.pinged, nodes = now, append(nodes, next.Node)
+		if next.State == Suspect {
+			suspects++
 		}
 	}
 	return nodes
