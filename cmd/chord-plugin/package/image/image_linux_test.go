@@ -27,7 +27,7 @@ func buildImages(t *testing.T, program string) string {
 	dir := t.TempDir()
 	shell(t, dir, `install -D "$1" top/$2; mkdir -p top/$3; touch top/$3/{LICENSE,THIRD-PARTY-NOTICES}
 		tar c --mtime=@1700000000 top | gzip -1 | tee chord-plugin-1.2.3-linux-amd64.tar.gz >chord-plugin-1.2.3-linux-arm64.tar.gz`, program, binary, docs)
-	require.NoError(t, build(dir, "1.2.3", true))
+	require.NoError(t, build(dir, "1.2.3", architectures, true))
 	return dir
 }
 
@@ -52,6 +52,6 @@ func TestArchives(t *testing.T) {
 
 	require.FileExists(t, filepath.Join(dir, docs, "THIRD-PARTY-NOTICES"))
 	require.True(t, x509.NewCertPool().AppendCertsFromPEM([]byte(shell(t, dir, "cat "+rootsFile))))
-	require.ErrorContains(t, build(dir, "1.2.4", false), "chord-plugin-1.2.4-linux-amd64.tar.gz")
-	require.ErrorContains(t, build(dir, "1 2", false), `"1 2" cannot be an image's tag`)
+	require.ErrorContains(t, build(dir, "1.2.4", architectures, false), "chord-plugin-1.2.4-linux-amd64.tar.gz")
+	require.ErrorContains(t, build(dir, "1 2", architectures, false), `"1 2" cannot be an image's tag`)
 }

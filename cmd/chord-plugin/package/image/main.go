@@ -1,6 +1,6 @@
 // Command image builds the container images from the Linux archives of a release, without a container engine:
 //
-//	image [-context] DIRECTORY VERSION
+//	image [-context] [-arch LIST] DIRECTORY VERSION
 //
 // It reads and writes in DIRECTORY. The output depends only on the archives and on this program. It is a module
 // of its own, so that hosts do not inherit its dependencies.
@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -24,18 +25,19 @@ var architectures = []string{"amd64", "arm64"}
 
 func main() {
 	context := flag.Bool("context", false, "also write the files that the Containerfile needs")
+	arch := flag.String("arch", strings.Join(architectures, ","), "the architectures, separated by commas")
 	if flag.Parse(); flag.NArg() != 2 {
-		fmt.Fprintln(os.Stderr, "usage: image [-context] DIRECTORY VERSION")
+		fmt.Fprintln(os.Stderr, "usage: image [-context] [-arch LIST] DIRECTORY VERSION")
 		os.Exit(2)
 	}
-	if err := build(flag.Arg(0), flag.Arg(1), *context); err != nil {
+	if err := build(flag.Arg(0), flag.Arg(1), strings.Split(*arch, ","), *context); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
 // build writes a Docker archive for each architecture, and an OCI archive with all of them.
-func build(dir, version string, context bool) error {
+func build(dir, version string, architectures []string, context bool) error {
 	tag, err := name.NewTag("chord-plugin:" + version)
 	if err != nil {
 		return fmt.Errorf("the version %q cannot be an image's tag: %w", version, err)
