@@ -123,7 +123,7 @@ test-sims:
 
 # $(call check,DIR,ARGS) runs vet and staticcheck, tests included, in the module at DIR.
 check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
-TAGGED = -tags kubernetes,mutation,node,nodesim,s3,stock $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (kubernetes|mutation|node|nodesim|s3|stock)$$' -- '*.go'))))
+TAGGED = -tags guide,kubernetes,mutation,node,nodesim,s3,stock $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (guide|kubernetes|mutation|node|nodesim|s3|stock)$$' -- '*.go'))))
 
 # Some files get only gofmt here, because checking them would compile every
 # dependency again: those for other systems, for -race or for builds with cgo,
@@ -201,8 +201,8 @@ fuzz: ## Run each fuzz target for FUZZTIME
 
 .PHONY: integration soak upgrade-test regress hosts-test hosts-fast vault-server vault-test node-test kubernetes-test clients-test postgres-test ui-test s3-test stock-test
 
-# $(call apt,PACKAGES) installs Debian packages, or says how to.
-apt = { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1); } || \
+# $(call apt,PACKAGES) installs Debian packages, or says how to. Targets that run side by side take turns.
+apt = flock Makefile sh -c 'apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $(1)' || \
 	{ echo "required programs are missing; run as root: apt-get install $(1)" >&2; exit 1; }
 
 integration: build ## Test rings of agents under kills, freezes, partitions and full disks
@@ -319,14 +319,55 @@ s3-test: ## Test snapshots with SeaweedFS and age (installs them from conda-forg
 # This release of Vault has version 4 of the driver pgx.
 OLDVAULT := $(abspath bin/stock-1.19)
 
-stock-test: export PATH := $(PATH):$(abspath bin/stock/bin)
+NEEDVAULT = command -v vault >/dev/null || micromamba create -qy -p $(abspath bin/stock) -c conda-forge vault=2.0.1 || \
+	{ echo "vault is missing; put it, or micromamba, on PATH" >&2; exit 1; }
+
+stock-test guide-test vm-test: export PATH := $(PATH):$(abspath bin/stock/bin):/usr/sbin
 stock-test: ## Test official servers on the PostgreSQL socket (installs Vault from conda-forge if missing; SERVER=bao tests OpenBao)
-	@[ -n "$(SERVER)" ] || command -v vault >/dev/null || micromamba create -qy -p $(abspath bin/stock) -c conda-forge vault=2.0.1 || \
-		{ echo "vault is missing; put it, or micromamba, on PATH" >&2; exit 1; }
+	@[ -n "$(SERVER)" ] || $(NEEDVAULT)
 	@[ -n "$(SERVER)" ] || [ -x $(OLDVAULT)/bin/vault ] || micromamba create -qy -p $(OLDVAULT) -c conda-forge vault=1.19.0 || \
 		{ echo "Vault 1.19 is missing; put micromamba on PATH, or test only one version with SERVER=vault" >&2; exit 1; }
 	$(GOTEST) -count 1 -timeout 20m -parallel 6 -tags stock ./integration/stock $(ARGS) \
 		-args -server="$(or $(server),vault)" $(if $(SERVER),,-old-server=$(OLDVAULT)/bin/vault)
+
+.PHONY: guide-test vm-test
+
+GUIDE := $(abspath bin/guide)
+GUIDETEST = CGO_ENABLED=0 $(GOTEST) -count 1 -tags guide ./integration/guide
+GUIDEFLAGS = -images=$(GUIDE) -packages=$(GUIDE)/packages
+
+# This builds the package in an empty directory, because the manual installs chord-plugin_*.deb.
+GUIDEPACKAGES = rm -rf $(GUIDE)/packages && \
+	GO="$(GO)" PGO="$(PGO)" cmd/chord-plugin/package/build $(GUIDE)/packages linux/amd64 "$$($(BIN) version -short)"
+
+guide-test: build bin/guide/machine.tar ## Follow the first day's guide on containers with systemd (needs root; installs what is missing)
+	@$(NEEDVAULT)
+	$(GUIDEPACKAGES) $(BIN)
+	$(GUIDETEST) -timeout 20m -run TestGuide $(ARGS) -args $(GUIDEFLAGS)
+
+vm-test: build bin/guide/guest.disk bin/guide/0.5.0 ## Follow the manual's first year in a qemu guest (needs root; installs what is missing)
+	@$(NEEDVAULT)
+	@command -v qemu-system-x86_64 >/dev/null && command -v qemu-img >/dev/null || $(call apt,qemu-system-x86 qemu-utils)
+	$(GUIDEPACKAGES)
+	$(GO) -C cmd/chord-plugin/package/image run . -arch amd64 $(GUIDE)/packages "$$($(BIN) version -short)"
+	$(GUIDETEST) -timeout 3h -parallel 3 -v $(ARGS) -args $(GUIDEFLAGS) -released=$(GUIDE)/0.5.0 -guest
+
+NEEDMIRROR = command -v mmdebstrap >/dev/null && [ -n "$$(apt-get indextargets)" ] || $(call apt,mmdebstrap)
+
+bin/guide/machine.tar: integration/guide/testdata/image
+	@$(NEEDMIRROR)
+	mkdir -p $(@D) && $< machine $(@D)
+
+bin/guide/guest.disk: integration/guide/testdata/image integration/guide/testdata/lab.service bin/guide/machine.tar
+	@$(NEEDMIRROR)
+	@command -v mke2fs >/dev/null || $(call apt,e2fsprogs)
+	$< guest $(@D)
+
+# The package of a release, built by that release's own script.
+bin/guide/0.5.0:
+	rm -rf $(GUIDE)/.source && git clone -q --shared --no-checkout . $(GUIDE)/.source
+	cd $(GUIDE)/.source && git checkout -q $(call commit-of,$(@F)) && GO="$(GO)" cmd/chord-plugin/package/build bin/package linux/amd64 $(@F)
+	mkdir $@ && mv $(GUIDE)/.source/bin/package/*.deb $@ && rm -rf $(GUIDE)/.source
 
 ##@ Benchmark
 
