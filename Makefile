@@ -114,7 +114,7 @@ test-beside:
 	$(call test-each,-short,$(filter $(SIMS),$(PACKAGES)),-args -seeds=$(if $(SHORT),4,10))
 
 # Both simulations are deterministic. With SINCE, a commit at which they passed, test-sims and mutations leave out one
-# whose sources have not changed.
+# whose test binary and files have not changed.
 CHANGEDSIMS = $(if $(SINCE),$(shell GO="$(GO)" .ci/changed $(SINCE) $(SIMS)),$(SIMS))
 
 # Both simulations, with 300 and 500 seeds per scenario.
