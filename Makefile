@@ -158,7 +158,7 @@ verify: lint
 	$(GO) build ./...
 
 # The race detector needs cgo.
-test-race race-fast: export CGO_ENABLED = 1
+test-race race-fast compile-race: export CGO_ENABLED = 1
 
 # Rings run one at a time. The simulations are single-threaded and left out.
 test-race: ## Run the tests under the race detector
@@ -167,12 +167,32 @@ test-race: ## Run the tests under the race detector
 # These tests reopen a store hundreds of times, which takes minutes under the race detector.
 RACESLOW := ^(TestFailingOpen|TestCrashAtEverySync|TestIndexesAgainstAModel|TestFileSweep)$$
 
+RACED := ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
+	$(addprefix ./chord/internal/,core replica list feed watch snapshot) ./httpapi/internal/blocking
+
 # Only the most concurrent code under the race detector, in about ten minutes. Whole rings get one thread:
 # all timers of a synctest bubble share one context of the detector, which can crash if two fire at once.
 race-fast:
-	$(GOTEST) -race -timeout 20m -skip '$(RACESLOW)' ./backend/locking ./backend/memory ./backend/opentx ./chord/store ./chord/txn ./gossip ./internal/base/admission ./mesh \
-		$(addprefix ./chord/internal/,core replica list feed watch snapshot) ./httpapi/internal/blocking
+	$(GOTEST) -race -timeout 20m -skip '$(RACESLOW)' $(RACED)
 	$(GOTEST) -race -cpu 1 -timeout 20m -run 'TestWatch|TestNobodyIsTold|OpenVote|DuringVotes|TestRivals' ./chord
+
+# $(call compile,DIR,ARGS) compiles packages and their tests into Go's cache, and links nothing.
+compile = $(GO) -C $(1) list -export -deps -test $(2) >/dev/null
+
+# .ci/run compiles with these while other tests only wait. They check nothing that a later target does not.
+.PHONY: compile-tests compile-race
+compile-tests:
+	$(call compile,.,./...)
+	$(call compile,backend/vault,./...)
+	$(call compile,backend/vault,$(SDK09) ./...)
+	$(call compile,backend/openbao,./...)
+	$(call compile,integration/clients,./...)
+	$(call compile,integration/ui,./...)
+	$(call compile,cmd/chord-plugin/package/image,./...)
+	$(call compile,bench,./...)
+
+compile-race:
+	$(call compile,.,-race $(RACED) ./chord)
 
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
 	$(GO) test -timeout 0 -count 1 -v -run TestSeeds ./internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
@@ -236,7 +256,10 @@ bin/released/%:
 	fi; \
 	mkdir -p $(@D); cp "$$kept" $@
 
-upgrade-test: build $(addprefix bin/released/,$(VERSIONS)) ## Test rolling upgrades from each earlier release, under write load
+.PHONY: releases
+releases: $(addprefix bin/released/,$(VERSIONS))
+
+upgrade-test: build releases ## Test rolling upgrades from each earlier release, under write load
 	@export INTEGRATION_RELEASED=$(abspath bin/released); \
 	if ! ls $(addprefix bin/released/,$(VERSIONS)) >/dev/null 2>&1; then \
 		echo "testing only the upgrade of data that earlier versions wrote"; unset INTEGRATION_RELEASED; \

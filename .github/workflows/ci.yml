@@ -36,6 +36,7 @@ jobs:
           - targets: hosts-fast vault-test node-test
           - targets: image-test clients-test postgres-test ui-test
           - targets: kubernetes-test s3-test stock-test
+          - targets: guide-test
     # The targets install Debian's packages as root, and some tests create namespaces.
     container:
       image: golang:1.26
@@ -46,6 +47,6 @@ jobs:
           fetch-depth: 0 # The tests of upgrades build the earlier releases.
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - if: contains(matrix.targets, 'kubernetes-test')
+      - if: contains(matrix.targets, 'kubernetes-test') || matrix.targets == 'guide-test'
         uses: mamba-org/setup-micromamba@v2
       - run: make -k ${{ matrix.targets }}
