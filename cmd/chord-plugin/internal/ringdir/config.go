@@ -3,6 +3,7 @@ package ringdir
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"path"
 	"strconv"
 	"strings"
@@ -24,6 +25,9 @@ func (r *Ring) agentConfig(s *secrets, m Machine) []byte {
 	c.section("")
 	c.text("gossip_addr", m.at(gossipPort))
 	c.text("mesh_addr", m.at(meshPort))
+	if net.ParseIP(m.Address) == nil { // The others would dial the IP address, which the certificate lacks.
+		c.text("mesh_advertise", m.at(meshPort))
+	}
 	c.text("http_addr", m.at(httpPort))
 	c.text("metrics_addr", m.at(metricsPort))
 

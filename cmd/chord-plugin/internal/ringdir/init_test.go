@@ -289,3 +289,11 @@ func TestOwnBackupKey(t *testing.T) {
 	require.Equal(t, key.Recipient().String(), res.Ring.Recipient)
 	load(t, bundleOf(t, dir, "a"))
 }
+
+func TestMembersDialTheNameInTheCertificate(t *testing.T) {
+	dir := t.TempDir()
+	mustInit(t, dir, Request{Machines: machines(t, "a=vault-1.example.com b=10.0.0.2")})
+	b, cert := readBundle(filepath.Join(dir, "a.bundle"))
+	require.Regexp(t, `mesh_advertise += "vault-1.example.com:7947"`, string(b.Files[bundle.Config]))
+	require.NoError(t, cert.VerifyHostname("vault-1.example.com"))
+}
