@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
@@ -90,6 +91,25 @@ func readArchive(in input, product string, readState func(*bufio.Reader) error) 
 		return fmt.Errorf("%s is not a %s snapshot: more than %d bytes follow its last file", path, product, maxSnapshotFile)
 	}
 	return s.check()
+}
+
+// savedAt returns when a server wrote a Raft snapshot, or the zero time if the archive does not say. The time of the file
+// itself changes with each copy.
+func savedAt(in input) time.Time {
+	f, err := in.open()
+	if err != nil {
+		return time.Time{}
+	}
+	defer f.Close() // read-only
+	unpacked, err := gzip.NewReader(f)
+	if err != nil {
+		return time.Time{}
+	}
+	header, err := tar.NewReader(unpacked).Next()
+	if err != nil || header.ModTime.Unix() <= 0 {
+		return time.Time{}
+	}
+	return header.ModTime.UTC()
 }
 
 // unpackedSnapshotDir returns the directory in which a server keeps a snapshot, if path is that directory or one of

@@ -176,6 +176,9 @@ func (m *Import) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if m.Format == VaultSnapshot {
+		m.report.Saved = savedAt(m.from.input)
+	}
 	if len(m.from.omitted) > 0 {
 		m.report.NotImported = m.from.omitted
 	}
@@ -268,7 +271,7 @@ func (m *Import) changes(prefix string) bool {
 func refusedError(all, differ, others int) error {
 	var why []string
 	if differ > 0 {
-		why = append(why, fmt.Sprintf("%d of %s already exist and differ", differ, countKeys(all)))
+		why = append(why, fmt.Sprintf("%d of %s already exist and differ (see -overwrite)", differ, countKeys(all)))
 	}
 	if others > 0 {
 		why = append(why, fmt.Sprintf("the destination has %s not in the source (see -others)", countKeys(others)))

@@ -189,7 +189,7 @@ func TestConflicts(t *testing.T) {
 	}
 	path := writeJSONL(t, Entry{Key: "a", Value: []byte("a")}, Entry{Key: "b", Value: []byte("b")}, Entry{Key: "c"}, Entry{Key: "d", Value: []byte("other")})
 	moved, err := run(t, importing(b, path))
-	require.EqualError(t, err, "2 of 4 keys already exist and differ; nothing was written")
+	require.EqualError(t, err, "2 of 4 keys already exist and differ (see -overwrite); nothing was written")
 	require.Equal(t, Problems{Count: 2, First: []Problem{{Key: "b", What: "already exists and differs"}, {Key: "d", What: "already exists and differs"}}}, moved.Refused)
 	require.Zero(t, b.puts)
 	require.Zero(t, moved.Written)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // maxNamed is the number of keys that a report lists in each category. The counts include all keys.
@@ -110,6 +111,8 @@ type ImportReport struct {
 	// data read back.
 	Verified bool   `json:"verified"`
 	SHA256   string `json:"sha256,omitempty"`
+	// Saved is when a Raft snapshot of Vault was saved, if it says so.
+	Saved time.Time `json:"saved,omitzero"`
 }
 
 // ExportReport reports what an Export wrote.

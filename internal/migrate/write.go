@@ -40,9 +40,14 @@ func (m *Import) write(ctx context.Context) error {
 	}
 	m.report.LeftOut = Problems{} // this pass reports them again
 	m.outcomes = make([]Outcome, len(m.items))
-	done, err := runWorkers(ctx, todo, m.put, func(ctx context.Context, jobs chan<- job, done func() int) error {
-		return m.feed(ctx, jobs, todo, done)
+	var last *job
+	done, err := runWorkers(ctx, todo, m.put, func(ctx context.Context, jobs chan<- job, done func() int) (err error) {
+		last, err = m.feed(ctx, jobs, todo, done)
+		return err
 	})
+	if err == nil && last != nil {
+		err = m.put(ctx, *last)
+	}
 	if err != nil {
 		return fmt.Errorf("after %s%s of %d: %w; run it again to resume", countKeys(done), m.perhaps(), todo, err)
 	}
@@ -94,8 +99,9 @@ func withGrace(ctx context.Context, grace time.Duration) (context.Context, conte
 	}
 }
 
-// feed sends the keys that need to be written to jobs.
-func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written func() int) error {
+// feed sends the keys that need to be written to jobs, except a Vault's keyring, which it returns. A server with
+// auto-unseal starts to serve, and to write, as soon as it finds that key, so it must be the last.
+func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written func() int) (keyring *job, _ error) {
 	seen, bytes := 0, int64(0)
 	sent := make([]bool, len(m.items))
 	err := m.from.each(ctx, func(e *Entry) error {
@@ -110,8 +116,13 @@ func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written fu
 			return m.errChanged()
 		}
 		sent[i] = true
+		next := job{e, m.items[i].index, &m.outcomes[i]}
+		if m.from.vault && e.Key == m.Prefix+keyringKey {
+			keyring = &next
+			return nil
+		}
 		select {
-		case jobs <- job{e, m.items[i].index, &m.outcomes[i]}:
+		case jobs <- next:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -122,7 +133,7 @@ func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written fu
 	if err == nil && seen != len(m.items) {
 		err = m.errChanged()
 	}
-	return err
+	return keyring, err
 }
 
 // put writes a key, provided that it is unchanged since it was compared. After an indeterminate attempt,
