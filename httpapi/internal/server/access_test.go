@@ -157,6 +157,22 @@ func TestRevokedWhileWaiting(t *testing.T) {
 }
 
 // With Guarded, an agent serves only its own machine until the ring has tokens.
+func TestInitialTokenBeforeRing(t *testing.T) {
+	const secret = "3f0b6c1e-8a47-4d59-9c2e-5b7d1a6e4f80"
+	n := serve(t, func(c *Config) {
+		c.Backend, c.Guarded, c.InitialToken = apitest.NewRecorder(t, c.Backend), true, secret
+	})
+	n.admin.NodeStatus.RingID = ""
+	for token, want := range map[string]int{secret: 200, "": 403, "another": 403} {
+		r := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/agent/self", nil)
+		r.Header.Set(wire.HeaderToken, token)
+		w := httptest.NewRecorder()
+		n.handler.ServeHTTP(w, r)
+		require.Equal(t, want, w.Code, w.Body.String())
+		require.NotContains(t, w.Body.String(), "token bootstrap")
+	}
+}
+
 func TestGuardedWithoutTokens(t *testing.T) {
 	n := serve(t, func(c *Config) {
 		c.Backend, c.Guarded, c.RecoveryToken = apitest.NewRecorder(t, c.Backend), true, "the recovery token"

@@ -143,7 +143,12 @@ func (c *caller) rights(ctx context.Context) (*acl.Rights, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r == acl.Unrestricted && c.h.resolver != nil && c.h.cfg.Guarded && !c.local {
+	// With InitialToken, only a node without a ring has no tokens. That token's holder may see why it is waiting.
+	if r == acl.Unrestricted && c.h.resolver != nil && c.h.cfg.Guarded && !c.local && !c.presents(c.h.cfg.InitialToken) {
+		if c.h.cfg.InitialToken != "" {
+			return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: this agent has not joined a ring yet, so it "+
+				"knows only initial_management_token; present that, or run chord-plugin status on the agent's machine")
+		}
 		return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: the ring has no tokens yet, so this agent serves its own machine alone; "+
 			"run chord-plugin token bootstrap there, or set insecure = true if nobody else can reach the network")
 	}
@@ -185,9 +190,11 @@ func (c *caller) isStatusBeforeRing(ctx context.Context) bool {
 	return !ok || !disk.MayHaveRecords(ctx)
 }
 
-func (c *caller) hasRecoveryToken() bool {
-	recovery := c.h.cfg.RecoveryToken
-	return recovery != "" && subtle.ConstantTimeCompare([]byte(c.secret), []byte(recovery)) == 1
+func (c *caller) hasRecoveryToken() bool { return c.presents(c.h.cfg.RecoveryToken) }
+
+// presents reports whether the request has a secret from the settings, which may be unset.
+func (c *caller) presents(secret string) bool {
+	return secret != "" && subtle.ConstantTimeCompare([]byte(c.secret), []byte(secret)) == 1
 }
 
 // may returns an error unless the caller has the given access level on a name.
