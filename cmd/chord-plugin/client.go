@@ -36,6 +36,8 @@ type clientFlags struct {
 	verifyServer bool
 	// command is the name of the command, and announced the last choice of an agent that it has printed.
 	command, announced string
+	// picked is the ring from init, if the command has been left to pick one of its machines.
+	picked knownRing
 	// defaultAddr is httpapi.DefaultAddr, except in tests.
 	defaultAddr string
 }

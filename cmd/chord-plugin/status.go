@@ -85,13 +85,19 @@ func newStatus(s *streams) *command {
 starts with "!" is a problem that needs attention. A line that starts with
 "warning:" describes a limitation that may be intended, such as a ring in only two
 zones. Both end with their kind in brackets, which docs/problems.md explains.
-Without -check, neither affects the exit code.`
+Without -check, neither affects the exit code.
+
+On a workstation, the command also asks the other machines of a ring from init, and
+adds what only they report, such as an expiring certificate.`
 	a := addClientFlags(s, c.flags)
 	check := c.flags.Bool("check", false, "Exit with 1 unless the ring serves and there is no problem. Warnings do not count")
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 			status, err := agent.Status(ctx)
 			if err != nil {
+				return err
+			}
+			if err := a.addOtherMachines(status); err != nil {
 				return err
 			}
 			if a.json {

@@ -81,7 +81,7 @@ func (a *clientFlags) findTarget() (target, error) {
 	case isHere:
 		return a.pickMachine(here)
 	case memberErr == nil:
-		a.announce(fmt.Sprintf("no agent listens on %s, so using -data-dir %s", onDefault.addr, dataDir))
+		a.announce("calling this machine's member, as with -data-dir " + dataDir)
 		return target{addr: agent.SocketAddr(dataDir), from: "-data-dir"}, nil
 	case usualErr != nil:
 		return target{}, usualErr
@@ -139,37 +139,53 @@ func (a *clientFlags) pickMachine(r knownRing) (target, error) {
 		return target{}, usagef("this command acts on one member of the ring %s. Run it on that machine with -data-dir %s, "+
 			"or select the machine, as in -http-addr %s", r.Name, bundle.DataDir, r.Machines[0].Name)
 	}
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	ctx, cancel := context.WithTimeout(a.ctx, min(machineTimeout, a.timeout))
-	defer cancel()
-	answers := make([]chan *backend.Status, len(r.Machines))
-	for i, m := range r.Machines {
-		client, err := a.connect(r.target(m), 0)
-		if err != nil {
-			return target{}, err
-		}
-		answers[i] = make(chan *backend.Status, 1)
-		asking.Go(func() {
-			defer client.Close()            // always nil
-			status, _ := client.Status(ctx) // If no machine answers, the command itself reports why.
-			answers[i] <- status
-		})
+	answers, stop, err := a.askMachines(r, min(machineTimeout, a.timeout))
+	if err != nil {
+		return target{}, err
 	}
+	defer stop()
 	best := -1
 	for i, answer := range answers {
-		status := <-answer
-		if status != nil && status.Ready() {
+		status, err := answer() // If no machine answers, the command itself reports why.
+		if err == nil && status.Ready() {
 			best = i
 			break
 		}
-		if status != nil && best < 0 {
+		if err == nil && best < 0 {
 			best = i
 		}
 	}
 	m := r.Machines[max(best, 0)]
+	a.picked = r
 	a.announce(fmt.Sprintf("calling the ring %s at %s", r.Name, m.Address))
 	return r.target(m), nil
+}
+
+// A pendingStatus waits for the answer of a machine.
+type pendingStatus func() (*backend.Status, error)
+
+// askMachines asks all machines of a ring for their status at once. stop ends the requests that are still waiting.
+func (a *clientFlags) askMachines(r knownRing, timeout time.Duration) (answers []pendingStatus, stop func(), _ error) {
+	var asking sync.WaitGroup
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
+	stop = func() {
+		cancel()
+		asking.Wait()
+	}
+	for _, m := range r.Machines {
+		client, err := a.connect(r.target(m), 0)
+		if err != nil {
+			stop()
+			return nil, nil, err
+		}
+		answer := sync.OnceValues(func() (*backend.Status, error) {
+			defer client.Close() // always nil
+			return client.Status(ctx)
+		})
+		asking.Go(func() { _, _ = answer() }) // The caller gets the same result.
+		answers = append(answers, answer)
+	}
+	return answers, stop, nil
 }
 
 // announce says which agent a command has chosen. One that calls repeatedly says so only after a change.

@@ -196,6 +196,18 @@ func (n *Node) addHosts(status *backend.Status) {
 	}
 }
 
+// diagnoseAbsence warns of a server that is stopped, or has been left on its old storage, while its cluster serves. Before
+// a migration and during a restore, no server is connected anywhere.
+func (n *Node) diagnoseAbsence(host backend.HostStatus) []problem.Problem {
+	clusters := n.hostClusters.Load()
+	isServing := func(c backend.HostCluster) bool { return c.Prefix == host.Prefix && c.Active }
+	if host.State != backend.HostAbsent || clusters == nil || !slices.ContainsFunc(*clusters, isServing) {
+		return nil
+	}
+	return []problem.Problem{problem.ServerAbsent.New("no server is connected to %s, so this machine could not take over. "+
+		"Start its server, and check that the storage stanza names this socket", host.Socket)}
+}
+
 // followHosts keeps the clusters and their migrations current until the node is closed. Health must not wait for the ring.
 func (n *Node) followHosts() {
 	select {

@@ -58,8 +58,8 @@ func (n *Node) diagnose(now time.Time) []problem.Problem {
 		all = append(all, c.diagnose(now)...)
 	}
 	if report := n.hostReporter.Load(); report != nil {
-		_, found := (*report)()
-		all = append(all, found...)
+		host, found := (*report)()
+		all = slices.Concat(all, found, n.diagnoseAbsence(host))
 	}
 	return all
 }

@@ -70,3 +70,14 @@ func TestStatusConfirmsThatNoServerIsActive(t *testing.T) {
 		require.Nil(c, status.HostClusters)
 	}, time.Minute, 10*time.Millisecond)
 }
+
+func TestAbsentServerIsAWarningWhileItsClusterServes(t *testing.T) {
+	var n Node
+	absent := backend.HostStatus{State: backend.HostAbsent, Prefix: "prod/"}
+	require.Empty(t, n.diagnoseAbsence(absent))
+	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/"}, {Prefix: "staging/", Active: true}})
+	require.Empty(t, n.diagnoseAbsence(absent))
+	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/", Active: true}})
+	require.Equal(t, problem.ServerAbsent, n.diagnoseAbsence(absent)[0].Kind)
+	require.Empty(t, n.diagnoseAbsence(backend.HostStatus{State: backend.HostStandby, Prefix: "prod/"}))
+}

@@ -197,6 +197,9 @@ var (
 	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#mistakes",
 		"The server on postgres_socket serves reads as a standby.",
 		"Set disable_standby_reads = true, and restart it.")
+	ServerAbsent = define("server_absent", warning, "",
+		"No server is connected to postgres_socket, although its cluster has an active one.",
+		"Start the server on this machine. If it is running, check that its storage stanza names the socket.")
 	ServerIdleConnections = define("server_idle_connections", warning, "",
 		"The server on postgres_socket keeps idle connections that its driver does not check.",
 		"Remove max_idle_connections from its storage stanza, and restart it.")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -55,11 +56,35 @@ func Messages(all []Problem, severity string) (messages []string) {
 
 // AddTo adds problems to a status.
 func AddTo(s *backend.Status, all []Problem) {
-	s.Problems = appended(s.Problems, Messages(all, backend.SeverityProblem)...)
-	s.Warnings = appended(s.Warnings, Messages(all, backend.SeverityWarning)...)
 	for _, p := range all {
-		d := backend.Diagnostic{Kind: p.Kind.Name, Severity: p.Kind.Severity, Message: p.Message, Remedy: p.Kind.Remedy}
-		s.Diagnostics = appended(s.Diagnostics, d)
+		add(s, backend.Diagnostic{Kind: p.Kind.Name, Severity: p.Kind.Severity, Message: p.Message, Remedy: p.Kind.Remedy})
+	}
+}
+
+func add(s *backend.Status, d backend.Diagnostic) {
+	s.Diagnostics = appended(s.Diagnostics, d)
+	if d.Severity == backend.SeverityProblem {
+		s.Problems = appended(s.Problems, d.Message)
+	} else {
+		s.Warnings = appended(s.Warnings, d.Message)
+	}
+}
+
+// Merge adds to a status what other nodes report and it does not, each after the names of the nodes that report it.
+func Merge(s *backend.Status, others []*backend.Status) {
+	var found []backend.Diagnostic
+	reporters := map[backend.Diagnostic][]string{}
+	for _, other := range others {
+		for _, d := range elements(other.Diagnostics) {
+			if reporters[d] == nil && !slices.Contains(elements(s.Diagnostics), d) {
+				found = append(found, d)
+			}
+			reporters[d] = append(reporters[d], other.Name)
+		}
+	}
+	for _, d := range found {
+		d.Message = "at " + strings.Join(reporters[d], ", ") + ": " + d.Message
+		add(s, d)
 	}
 }
 

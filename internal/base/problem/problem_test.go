@@ -63,3 +63,17 @@ func TestLogNamesTheBeginningAndTheEnd(t *testing.T) {
 		require.Equal(t, "[INFO]  resolved: kind=member_slow severity=problem subject=a after=20s\n", check(10, b))
 	})
 }
+
+func TestMerge(t *testing.T) {
+	status := func(name string, all ...Problem) *backend.Status {
+		s := &backend.Status{Name: name}
+		AddTo(s, all)
+		return s
+	}
+	everywhere, absent := MembersDown.New("d is down"), ServerAbsent.New("no server")
+	own := status("a", everywhere)
+	Merge(own, []*backend.Status{status("b", everywhere, absent), status("c", absent, CertificateExpiring.New("renew it"))})
+	require.Equal(t, []string{"d is down", "at c: renew it"}, *own.Problems)
+	require.Equal(t, []string{"at b, c: no server"}, *own.Warnings)
+	require.Equal(t, CertificateExpiring.Name, In(own, backend.SeverityProblem)[1].Kind)
+}
