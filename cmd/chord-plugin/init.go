@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -71,6 +72,11 @@ func newInit(s *streams) *command {
 				return usagef("-bucket-env: %w", err)
 			}
 		}
+		if len(c.given("for", "ring-name", "dir")) == 0 {
+			if err := s.checkNotElsewhere(); err != nil {
+				return err
+			}
+		}
 		res, err := ringdir.Init(*dir, req)
 		if err != nil {
 			return agent.RedactError(err)
@@ -78,6 +84,24 @@ func newInit(s *streams) *command {
 		return s.printInit(*dir, res)
 	}
 	return c
+}
+
+// checkNotElsewhere returns an error if the current directory has no ring, but the user has one. A change that is meant
+// for that ring would otherwise create a second.
+func (s *streams) checkNotElsewhere() error {
+	if _, err := os.Lstat(ringdir.RingFile); err == nil {
+		return nil
+	}
+	dir, err := os.Readlink(ringdir.DefaultLink(s.environ))
+	if err != nil {
+		return nil
+	}
+	usual, err := ringdir.Read(dir)
+	if err != nil {
+		return nil
+	}
+	return usagef("this directory has no ring. To change the ring %s, run the command in %s. "+
+		"To create another ring here, add -ring-name NAME", usual.Name, dir)
 }
 
 // printInit prints the machines of a ring, and the next steps.
@@ -132,8 +156,9 @@ func adviseOnMachines(out io.Writer, dir string, res *ringdir.Result) {
 		fmt.Fprintf(out, "\nCopy each bundle to its machine, and install it there, as in:\n\n"+setup, res.Bundles[0].BundleFile())
 	}
 	for _, m := range res.Dropped {
-		fmt.Fprintf(out, "\nDropping %s does not stop its member. If that still runs, run sudo chord-plugin leave there once\n"+
-			"any replacement has joined. Its certificates, in %s, stay valid unless you revoke them.\n",
+		fmt.Fprintf(out, "\nDropping %s does not stop its member. If that still runs, run sudo chord-plugin leave there: after\n"+
+			"a replacement has joined, or before one with the same name starts.\n"+
+			"Its certificates, in %s, stay valid unless you revoke them.\n",
 			m.Name, filepath.Join(dir, ringdir.IssuedDir, m.Name))
 	}
 	if len(res.Bundles) < minTolerantRing {
