@@ -73,7 +73,7 @@ func newSetup(s *streams) *command {
 				return err
 			}
 		}
-		return printStanza(s.stdout, b)
+		return printStanza(s.stdout, b, plan.First)
 	}
 	return c
 }
@@ -178,7 +178,7 @@ func agentLog(ctx context.Context, since time.Time) string {
 }
 
 // printStanza prints what the server's configuration needs, if the bundle is for one.
-func printStanza(out io.Writer, b *bundle.Bundle) error {
+func printStanza(out io.Writer, b *bundle.Bundle, first bool) error {
 	host, ok := bundle.Hosts[b.Host]
 	if !ok {
 		return nil
@@ -187,7 +187,10 @@ func printStanza(out io.Writer, b *bundle.Bundle) error {
 	for line := range strings.Lines(host.Stanza) {
 		indented.WriteString(strings.TrimRight("    "+line, " \n") + "\n")
 	}
-	_, err := fmt.Fprintf(out, "\n%s uses the ring once this replaces the storage stanza in %s.\n"+
-		"If the cluster has data in another storage, import that first.\n\n%s", host.Product, host.Config, &indented)
+	advice := ""
+	if first {
+		advice = "If the cluster's data is still in another storage, import it before you switch.\n"
+	}
+	_, err := fmt.Fprintf(out, "\n%s uses the ring with this storage stanza in %s.\n%s\n%s", host.Product, host.Config, advice, &indented)
 	return err
 }

@@ -88,7 +88,8 @@ zones. Both end with their kind in brackets, which docs/problems.md explains.
 Without -check, neither affects the exit code.
 
 On a workstation, the command also asks the other machines of a ring from init, and
-adds what only they report, such as an expiring certificate.`
+adds what only they report, such as an expiring certificate. -check fails if one
+of them does not answer.`
 	a := addClientFlags(s, c.flags)
 	check := c.flags.Bool("check", false, "Exit with 1 unless the ring serves and there is no problem. Warnings do not count")
 	c.run = func(ctx context.Context, _ []string) error {
@@ -97,7 +98,8 @@ adds what only they report, such as an expiring certificate.`
 			if err != nil {
 				return err
 			}
-			if err := a.addOtherMachines(status); err != nil {
+			complete, err := a.addOtherMachines(status)
+			if err != nil {
 				return err
 			}
 			if a.json {
@@ -105,7 +107,7 @@ adds what only they report, such as an expiring certificate.`
 			} else {
 				err = printStatus(c.stdout, status)
 			}
-			if err == nil && *check && !isHealthy(status) {
+			if err == nil && *check && !(complete && isHealthy(status)) {
 				return exitCode(exitFailed)
 			}
 			return err

@@ -8,27 +8,30 @@ import (
 )
 
 // addOtherMachines adds the problems of the other machines, if the command has picked one for a whole ring. Only a node
-// itself knows about its certificates, its configuration and its server.
-func (a *clientFlags) addOtherMachines(status *backend.Status) error {
+// itself knows about its certificates, its configuration and its server. It reports whether all have answered.
+func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _ error) {
 	if a.picked.Ring == nil {
-		return nil
+		return true, nil
 	}
 	answers, stop, err := a.askMachines(a.picked, min(machineTimeout, a.timeout))
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer stop()
 	var others []*backend.Status
+	complete = true
 	for i, m := range a.picked.Machines {
 		other, err := answers[i]()
 		switch {
 		case m.Name == status.Name:
-		case err != nil: // If its member is down, the ring says so.
-			fmt.Fprintf(a.stderr, "could not ask %s for its own problems: %v\n", m.Name, err)
+		case err != nil:
+			complete = false
+			fmt.Fprintf(a.stderr, "could not ask %s for its own problems: %v\n"+
+				"If that machine is gone for good, run: chord-plugin init -drop %[1]s\n", m.Name, err)
 		default:
 			others = append(others, other)
 		}
 	}
 	problem.Merge(status, others)
-	return nil
+	return complete, nil
 }

@@ -104,6 +104,7 @@ func (c *cluster) checkHealth(t *testing.T) {
 	c.workstation.awaitSuccess(t, "chord-plugin status -check")
 	for _, m := range c.servers {
 		m.awaitSuccess(t, "sudo chord-plugin status -check")
+		m.must(t, "sudo chord-plugin validate")
 	}
 }
 

@@ -78,7 +78,7 @@ func (b *Bundle) Encode() ([]byte, error) {
 	zipped := gzip.NewWriter(&packed)
 	archive := tar.NewWriter(zipped)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		header := &tar.Header{Name: name, Mode: 0o600, Size: int64(len(files[name])), ModTime: b.Created}
+		header := &tar.Header{Name: name, Mode: 0o600, Size: int64(len(files[name])), ModTime: b.Created.Truncate(time.Second)}
 		if err := archive.WriteHeader(header); err != nil {
 			return nil, err
 		}

@@ -1,0 +1,25 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
+)
+
+func TestStatusNamesAMachineThatDoesNotAnswer(t *testing.T) {
+	dir := t.TempDir()
+	machines := []ringdir.Machine{{Name: "a", Address: "127.0.78.1"}, {Name: "b", Address: "127.0.78.2"}}
+	res, err := ringdir.Init(dir, ringdir.Request{Machines: machines})
+	require.NoError(t, err)
+	var stderr strings.Builder
+	a := &clientFlags{streams: &streams{ctx: t.Context(), stderr: &stderr}, timeout: time.Minute, picked: knownRing{res.Ring, dir}}
+	complete, err := a.addOtherMachines(&backend.Status{Name: "a"})
+	require.NoError(t, err)
+	require.False(t, complete)
+	require.Regexp(t, "^could not ask b for its own problems: .*\n.*init -drop b\n$", stderr.String())
+}
