@@ -150,17 +150,6 @@ func tasks() []task {
 	}
 }
 
-// listed returns the task's commands, except for those that only hold subcommands.
-func (t task) listed(s *streams) (all []*command) {
-	for _, newOne := range t.commands {
-		c := newOne(s)
-		if !slices.Contains(commandGroups, c.name) {
-			all = append(all, c)
-		}
-	}
-	return all
-}
-
 func (s *streams) commands() map[string]cli.CommandFactory {
 	all := map[string]cli.CommandFactory{}
 	for _, t := range tasks() {
@@ -206,7 +195,8 @@ func (s *streams) help() string {
 	b.WriteString(introduction)
 	for _, t := range tasks() {
 		fmt.Fprintf(&b, "\n%s:\n", t.title)
-		for _, c := range t.listed(s) {
+		for _, newOne := range t.commands {
+			c := newOne(s)
 			fmt.Fprintf(&b, "    %-19s %s\n", c.name, c.synopsis)
 		}
 	}

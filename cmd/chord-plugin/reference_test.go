@@ -62,7 +62,8 @@ func commandSections(t *testing.T) (sections []string) {
 	s := &streams{ctx: t.Context(), stdout: io.Discard, stderr: io.Discard}
 	for _, task := range tasks() {
 		text := "### " + task.title + "\n\n```text\n"
-		for _, c := range task.listed(s) {
+		for _, newOne := range task.commands {
+			c := newOne(s)
 			text += fmt.Sprintf("%-42s %s\n", strings.TrimSpace(c.name+" "+c.args), c.synopsis)
 		}
 		sections = append(sections, text+"```")
