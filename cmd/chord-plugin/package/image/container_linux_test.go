@@ -122,12 +122,12 @@ func TestContainers(t *testing.T) {
 	a.await(true)
 	require.Equal(t, "hello", a.exec("", "kv get greeting"))
 
-	_, err = b.try("", "kv put greeting lost -timeout 1s")
-	require.Error(t, err, "a change needs -data-dir")
+	_, err = b.try("", "kv put greeting welcome -timeout 1m")
+	require.NoError(t, err, "a change finds the container's member without -data-dir")
 	_, err = b.try("", "tls ca -dir /tmp")
 	require.Error(t, err, "the root is read-only")
 	require.True(t, strings.HasPrefix(b.exec("", "debug -"), "\x1f\x8b"), "the bundle is compressed with gzip")
 	b.exec(b.exec("", "export -"), "import json - -prefix copy/")
 	b.exec(b.exec("", "snapshot save -"), "snapshot restore -replace -")
-	require.Equal(t, "hello", b.exec("", "kv get copy/greeting"))
+	require.Equal(t, "welcome", b.exec("", "kv get copy/greeting"))
 }
