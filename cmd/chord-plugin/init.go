@@ -72,7 +72,7 @@ func newInit(s *streams) *command {
 				return usagef("-bucket-env: %w", err)
 			}
 		}
-		if len(c.given("for", "ring-name", "dir")) == 0 {
+		if len(c.given("ring-name", "dir")) == 0 {
 			if err := s.checkNotElsewhere(); err != nil {
 				return err
 			}
