@@ -108,6 +108,10 @@ func (c *conn) renew(ctx context.Context, identity string) bool {
 	}
 	claim.silence.Reset(hostTTL)
 	c.linger(ctx, claim.renewable.Done(), c.host.untilNextRenewal(claim))
+	if ctx.Err() != nil && claim.renewable.Err() == nil {
+		// The host steps down after any failed renewal, and does not log why.
+		c.s.cfg.Log.Info("the server has stopped waiting for the renewal of its lock", "pid", c.host.pid)
+	}
 	return claim.renewable.Err() == nil
 }
 

@@ -1,12 +1,15 @@
 package pgsocket
 
 import (
+	"bytes"
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -50,6 +53,29 @@ func TestClosedConnectionsDoNotEndATerm(t *testing.T) {
 		sleep(t.Context(), 3*hostTTL)
 		require.Equal(t, backend.HostActive, s.agent.state())
 		require.NoError(t, s.Put(t.Context(), "key", nil))
+	})
+}
+
+func TestAbandonedRenewalIsLogged(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		var log bytes.Buffer
+		a := startAgent(t, newRing(t))
+		a.stop()
+		a.cfg.Log = hclog.New(&hclog.LoggerOptions{Output: &log})
+		a.start()
+		h := a.startHost(product)
+		spare(t, h)
+		lock := h.NewLock(activeLockKey, "value")
+		tryUntilGranted(t, lock)
+		_, err := lock.Renew(t.Context())
+		require.NoError(t, err)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err = lock.Renew(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		synctest.Wait()
+		require.Equal(t, 1, strings.Count(log.String(), "stopped waiting for the renewal"), log.String())
 	})
 }
 
