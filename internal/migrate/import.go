@@ -95,7 +95,7 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 	if err != nil {
 		return &ImportReport{Format: m.Format, Path: m.Path, DryRun: m.DryRun}, err
 	}
-	return m.run(ctx, f, m.read, m.plan, m.confirm, m.write, m.deleteOthers, m.verify)
+	return m.run(ctx, f, m.read, m.plan, m.confirm, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
 }
 
 // run prepares the source, and takes the steps in order.

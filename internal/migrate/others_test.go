@@ -145,7 +145,7 @@ func TestOthersChange(t *testing.T) {
 	require.ErrorIs(t, err, backend.ErrConflict)
 	require.ErrorContains(t, err, "all keys were written, but only 0 of 1 key were deleted: modified concurrently by another client")
 	require.False(t, moved.Verified)
-	requireKeys(t, b, "v/", "v/a", "v/core/keyring")
+	requireKeys(t, b, "v/", "v/a", "v/core/keyring", "v/core/migration")
 
 	// A key that is already gone counts as deleted.
 	b.beforeDelete = func(key string) error { return b.Store.Delete(t.Context(), key, backend.DeleteOptions{}) }

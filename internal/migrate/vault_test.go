@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"io"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/migrate/migratetest"
 )
 
@@ -28,6 +30,41 @@ func TestKeyringIsWrittenLast(t *testing.T) {
 	for _, item := range all.Items {
 		require.LessOrEqual(t, item.Entry.ModifyIndex, keyring.ModifyIndex, item.Name)
 	}
+}
+
+// refusingBackend fails the writes of one key.
+type refusingBackend struct {
+	backend.Backend
+	key string
+}
+
+func (b refusingBackend) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
+	if key == b.key {
+		return 0, backend.ErrTooLarge
+	}
+	return b.Backend.Put(ctx, key, value, opts)
+}
+
+func TestUnfinishedImportIsMarked(t *testing.T) {
+	b := newFaultyBackend(t, backend.DefaultLimits())
+	path := writeJSONL(t, append([]Entry{{Key: keyringKey, Value: []byte("keys")}}, many(10)...)...)
+	leavesMark := func(into backend.Backend, dryRun bool) bool {
+		m := importing(into, path)
+		m.Vault, m.Prefix, m.DryRun = true, "prod/", dryRun
+		_, _ = run(t, m)
+		mark, err := b.Get(t.Context(), "prod/"+hostkeys.Migration, backend.GetOptions{})
+		require.NoError(t, err)
+		return mark != nil && hostkeys.IsDestinationMark(mark.Value)
+	}
+	require.False(t, leavesMark(b, true))
+	require.True(t, leavesMark(refusingBackend{b, "prod/" + keyringKey}, false))
+	require.True(t, leavesMark(b, true))
+	require.False(t, leavesMark(b, false))
+
+	// The import was killed after its last write.
+	_, err := b.Put(t.Context(), "prod/"+hostkeys.Migration, hostkeys.DestinationMark(time.Now()), backend.PutOptions{})
+	require.NoError(t, err)
+	require.False(t, leavesMark(b, false))
 }
 
 func TestReportHasTheSnapshotsTime(t *testing.T) {

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	unfinishedMigrationIn = "operator migrate has not finished copying keys into the ring, so no server can start. If it " +
-		"is not running, finish it with -start, or run chord-plugin kv delete -recurse -yes %q and repeat it; see " +
+	unfinishedMigrationIn = "an import or operator migrate has not finished copying keys into the ring, so no server can start. " +
+		"If an import has stopped, run it again. Finish operator migrate with -start, or run " +
+		"chord-plugin kv delete -recurse -yes %q and repeat it; see " +
 		`"Repeat or finish a migration" in docs/migration.md`
 	unfinishedMigrationOut = "operator migrate has locked the keys under %q to copy them out of the ring, so no server " +
 		"can start. If it is not running, run it with -reset"

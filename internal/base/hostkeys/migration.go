@@ -12,7 +12,7 @@ import (
 )
 
 // Migration keeps Vault and OpenBao from starting while it exists. Their command operator migrate sets it at its
-// source, and package hosting at its destination.
+// source, and package hosting or an import at its destination.
 const Migration = "core/migration"
 
 // ErrUsedDestination refuses a migration that would mix the keys of two storages.

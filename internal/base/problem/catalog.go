@@ -183,8 +183,8 @@ var (
 		"operator migrate was refused, because the ring already has the keys of a server.",
 		"If they are left from an earlier migration, delete them, and migrate again.")
 	MigrationUnfinished = define("migration_unfinished", problem, "migration.md#repeat-or-finish-a-migration",
-		"operator migrate has not finished copying keys into the ring, so no server can start.",
-		"If it is not running, finish it with -start, or delete the keys and repeat it.")
+		"An import or operator migrate has not finished copying keys into the ring, so no server can start.",
+		"Run an interrupted import again. Finish operator migrate with -start, or delete the keys and repeat it.")
 	MigrationSourceLocked = define("migration_source_locked", problem, "hosts/socket.md#mistakes",
 		"operator migrate has locked the keys to copy them out of the ring, so no server can start.",
 		"If it is not running, run it with -reset.")

@@ -1,0 +1,54 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+)
+
+// While it copies a Vault's storage, an import sets the same mark as operator migrate. The mark keeps servers from
+// starting, shows in status, and is in any snapshot that is saved meanwhile.
+
+// copiesServer reports whether the import writes the whole storage of a server.
+func (m *Import) copiesServer() bool {
+	isKeyring := func(it item) bool { return it.key == m.Prefix+keyringKey }
+	return m.from.vault && !m.DryRun && slices.ContainsFunc(m.items, isKeyring)
+}
+
+// mark sets the mark before the first change, unless there is one.
+func (m *Import) mark(ctx context.Context) error {
+	if !m.copiesServer() || !m.changes("") {
+		return nil
+	}
+	key := m.Prefix + hostkeys.Migration
+	_, err := withRetry(ctx, m.Timeout, func(ctx context.Context) (uint64, error) {
+		return m.Backend.Put(ctx, key, hostkeys.DestinationMark(time.Now()), backend.PutOptions{If: backend.IfIndex(0)})
+	})
+	if err != nil && backend.CodeOf(err) != backend.Conflict {
+		return fmt.Errorf("write %q, which marks the import as unfinished: %w", key, err)
+	}
+	return nil
+}
+
+// unmark removes the mark of this import, or of an earlier copy that it has completed.
+func (m *Import) unmark(ctx context.Context) error {
+	if !m.copiesServer() {
+		return nil
+	}
+	key := m.Prefix + hostkeys.Migration
+	mark, err := m.get(ctx, key)
+	if mark != nil && hostkeys.IsDestinationMark(mark.Value) {
+		_, err = withRetry(ctx, m.Timeout, func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, m.Backend.Delete(ctx, key, backend.DeleteOptions{})
+		})
+	}
+	if err != nil {
+		m.report.Verified = false // The last line of the output must not look like success.
+		return fmt.Errorf("all keys were written, but %q still keeps servers from starting: %w; run it again", key, err)
+	}
+	return nil
+}
