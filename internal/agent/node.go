@@ -38,6 +38,8 @@ type Node struct {
 	conns  connShares
 	// httpAddr and scheme describe the listener of http_addr.
 	httpAddr, scheme string
+	// name is the member's name, once it has started.
+	name string
 	// certificates are the TLS certificates in use.
 	certificates []*certificate
 	audit        *audit
@@ -147,6 +149,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 		c.certificate.host, _, _ = net.SplitHostPort(self.MeshAddr)
 	}
 	conf.Name = c.node.Name
+	n.name = conf.Name
 	scope := backup.Scope{Jobs: n, RingName: conf.RingName, RestoredDisks: conf.RestoredDisks}
 	n.backups.Jobs, n.backups.Node = scope, conf.Name
 	n.serving.Go(func() { scope.RecordLabel(n.ctx) })

@@ -196,16 +196,22 @@ func (n *Node) addHosts(status *backend.Status) {
 	}
 }
 
-// diagnoseAbsence warns of a server that is stopped, or has been left on its old storage, while its cluster serves. Before
-// a migration and during a restore, no server is connected anywhere.
-func (n *Node) diagnoseAbsence(host backend.HostStatus) []problem.Problem {
+// diagnoseAbsence reports a server that is stopped, or has been left on its old storage, once the ring has its cluster's data.
+func (n *Node) diagnoseAbsence(machine string, host backend.HostStatus) []problem.Problem {
 	clusters := n.hostClusters.Load()
-	isServing := func(c backend.HostCluster) bool { return c.Prefix == host.Prefix && c.Active }
-	if host.State != backend.HostAbsent || clusters == nil || !slices.ContainsFunc(*clusters, isServing) {
+	if host.State != backend.HostAbsent || clusters == nil {
 		return nil
 	}
-	return []problem.Problem{problem.ServerAbsent.New("no server is connected to %s, so this machine could not take over. "+
-		"Start its server, and check that the storage stanza names this socket", host.Socket)}
+	const remedy = "Start its server, and check that the storage stanza names this socket"
+	switch i := slices.IndexFunc(*clusters, func(c backend.HostCluster) bool { return c.Prefix == host.Prefix }); {
+	case i < 0:
+		return nil
+	case (*clusters)[i].Active:
+		return []problem.Problem{problem.ServerAbsent.New(
+			"no server is connected to %s at %q, so that machine could not take over. %s", host.Socket, machine, remedy)}
+	}
+	return []problem.Problem{problem.NoServer.New(
+		"no server is active, and none is connected to %s at %q. %s", host.Socket, machine, remedy)}
 }
 
 // followHosts keeps the clusters and their migrations current until the node is closed. Health must not wait for the ring.

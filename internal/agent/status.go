@@ -59,7 +59,7 @@ func (n *Node) diagnose(now time.Time) []problem.Problem {
 	}
 	if report := n.hostReporter.Load(); report != nil {
 		host, found := (*report)()
-		all = slices.Concat(all, found, n.diagnoseAbsence(host))
+		all = slices.Concat(all, found, n.diagnoseAbsence(n.name, host))
 	}
 	return all
 }

@@ -71,13 +71,16 @@ func TestStatusConfirmsThatNoServerIsActive(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond)
 }
 
-func TestAbsentServerIsAWarningWhileItsClusterServes(t *testing.T) {
+func TestAbsentServerIsReportedOnceItsClusterHasData(t *testing.T) {
 	var n Node
 	absent := backend.HostStatus{State: backend.HostAbsent, Prefix: "prod/"}
-	require.Empty(t, n.diagnoseAbsence(absent))
+	require.Empty(t, n.diagnoseAbsence("a", absent))
+	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "staging/", Active: true}})
+	require.Empty(t, n.diagnoseAbsence("a", absent))
 	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/"}, {Prefix: "staging/", Active: true}})
-	require.Empty(t, n.diagnoseAbsence(absent))
+	require.Equal(t, problem.NoServer, n.diagnoseAbsence("a", absent)[0].Kind)
 	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/", Active: true}})
-	require.Equal(t, problem.ServerAbsent, n.diagnoseAbsence(absent)[0].Kind)
-	require.Empty(t, n.diagnoseAbsence(backend.HostStatus{State: backend.HostStandby, Prefix: "prod/"}))
+	require.Equal(t, problem.ServerAbsent, n.diagnoseAbsence("a", absent)[0].Kind)
+	require.NotEqual(t, n.diagnoseAbsence("a", absent), n.diagnoseAbsence("b", absent), "status merges equal reports")
+	require.Empty(t, n.diagnoseAbsence("a", backend.HostStatus{State: backend.HostStandby, Prefix: "prod/"}))
 }

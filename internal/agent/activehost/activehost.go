@@ -17,6 +17,8 @@ const (
 	maxPrefixes = 16
 	// lockKey is the lock of the active server, under the prefix of its cluster.
 	lockKey = "core/lock"
+	// keyringKey exists in the data of every cluster, also before any server has been active on this ring.
+	keyringKey = "core/keyring"
 )
 
 // A Ring is the part of a node that this package needs.
@@ -65,8 +67,8 @@ func register(ctx context.Context, ring Ring, all []string, index uint64, prefix
 	_ = ring.SwapJobState(ctx, prefixesJob, state, index) // The next call of Clusters tries again.
 }
 
-// Clusters returns the clusters, sorted by prefix. It leaves out those that have never had an active server, or whose
-// keys have been deleted. own is the prefix of the caller's socket, if it has one, which Clusters adds to the list.
+// Clusters returns the clusters, sorted by prefix. It leaves out those that have no keys.
+// own is the prefix of the caller's socket, if it has one, which Clusters adds to the list.
 func Clusters(ctx context.Context, ring Ring, own ...string) ([]backend.HostCluster, error) {
 	all, index, err := prefixes(ctx, ring)
 	if err != nil {
@@ -86,6 +88,13 @@ func Clusters(ctx context.Context, ring Ring, own ...string) ([]backend.HostClus
 			return nil, err
 		}
 		if lock == nil {
+			keyring, err := ring.Get(ctx, prefix+keyringKey, backend.GetOptions{})
+			if err != nil {
+				return nil, err
+			}
+			if keyring != nil {
+				clusters = append(clusters, backend.HostCluster{Prefix: prefix})
+			}
 			continue
 		}
 		cluster := backend.HostCluster{Prefix: prefix, Active: lock.Session != ""}

@@ -26,6 +26,12 @@ func (r markedRing) Get(_ context.Context, key string, _ backend.GetOptions) (*b
 	return r.keys[key], nil
 }
 
+func TestClustersIncludeOneThatHasOnlyBeenImported(t *testing.T) {
+	clusters, err := Clusters(t.Context(), markedRing{keys: map[string]*backend.Entry{"prod/" + keyringKey: {}}})
+	require.NoError(t, err)
+	require.Equal(t, []backend.HostCluster{{Prefix: "prod/"}}, clusters)
+}
+
 // Only the keys of a destination may be deleted, and only those of its own cluster.
 func TestMigrationsAdviseByDirection(t *testing.T) {
 	ring := markedRing{keys: map[string]*backend.Entry{

@@ -200,6 +200,9 @@ var (
 	ServerAbsent = define("server_absent", warning, "",
 		"No server is connected to postgres_socket, although its cluster has an active one.",
 		"Start the server on this machine. If it is running, check that its storage stanza names the socket.")
+	NoServer = define("no_server", problem, "",
+		"The ring has a cluster's data, but no server is active, and none is connected to postgres_socket.",
+		"Start the servers. If they are running, check that their storage stanzas name the socket.")
 	ServerIdleConnections = define("server_idle_connections", warning, "",
 		"The server on postgres_socket keeps idle connections that its driver does not check.",
 		"Remove max_idle_connections from its storage stanza, and restart it.")
