@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/chord-plugin/chord-plugin/backend"
 )
 
 const (
@@ -133,6 +135,9 @@ func (s *Schedule) Run(ctx context.Context) {
 		if err != nil {
 			s.failures.Add(1)
 			pause = s.RetryDelay()
+			if backend.CodeOf(err) == backend.NotReady { // As during a restore, the target is not at fault.
+				pause = retryPolls * s.poll()
+			}
 			s.Log.Error("scheduled snapshot failed; another node with snapshot_dir takes over if it can", "error", err, "retry_in", pause)
 		}
 		select {

@@ -156,6 +156,16 @@ func TestSchedule(t *testing.T) {
 			r.setDown(false)
 			r.expect(6*time.Minute, "a")
 		},
+		"a save that meets a restore is repeated within a minute": func(t *testing.T, r *fakeRing) {
+			restored := time.Now().Add(time.Second)
+			r.start("a", func(context.Context) error {
+				if time.Now().Before(restored) {
+					return fmt.Errorf("save: %w", backend.ErrNotReady)
+				}
+				return nil
+			})
+			r.expect(time.Minute, "a")
+		},
 		"a save is recorded once the quorum is back": func(t *testing.T, r *fakeRing) {
 			r.start("a", takes(time.Second))
 			r.setDown(true)
