@@ -144,7 +144,7 @@ func (s *streams) install(ctx context.Context, machine *install.Machine, plan *i
 	case wasRunning:
 		fmt.Fprintln(s.stdout, "\nThe agent has reloaded its certificates, and keeps running.")
 	case status.RingID == "":
-		fmt.Fprintln(s.stdout, "\nThe agent is running, and is looking for the other machines. A new ring forms once all are set up.\n"+
+		fmt.Fprintln(s.stdout, "\nThe agent is running, and is looking for the other machines. It joins their ring, or forms one once all are set up.\n"+
 			"Check it with: sudo chord-plugin status")
 	default:
 		fmt.Fprintln(s.stdout, "\nThe agent is running. Check it with: sudo chord-plugin status")
