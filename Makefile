@@ -122,7 +122,7 @@ test-sims:
 	$(call test-each,,$(CHANGEDSIMS))
 
 # $(call check,DIR,ARGS) runs vet and staticcheck, tests included, in the module at DIR.
-check = cd $(1) && $(GO) vet $(2) && $(abspath bin/staticcheck) $(2)
+check = cd $(1) && $(GO) vet $(2) && GOGC=400 GOMEMLIMIT=2GiB $(abspath bin/staticcheck) $(2)
 TAGGED = -tags guide,kubernetes,mutation,node,nodesim,s3,stock $(addprefix ./,$(sort $(dir $(shell git grep -lE '^//go:build (guide|kubernetes|mutation|node|nodesim|s3|stock)$$' -- '*.go'))))
 
 # Some files get only gofmt here, because checking them would compile every
