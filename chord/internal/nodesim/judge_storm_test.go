@@ -16,7 +16,7 @@ func (w *world) calmSince(since time.Duration) []*machine {
 	if w.widespread > 0 || w.lastWidespread > since {
 		return nil
 	}
-	return w.where(func(m *machine) bool { return m.up() && !m.busy && !m.harmed && m.lastFault <= since })
+	return w.where(func(m *machine) bool { return m.up() && !m.busy && !m.harmed && !m.disk.full && m.lastFault <= since })
 }
 
 // probeProgress requires that a healthy node serves within callBound, if the healthy members are a quorum all along.

@@ -33,6 +33,7 @@ var scenarios = []scenario{
 	{"damage", damageScenario}, {"majority", majorityScenario}, {"majority", majorityScenario}, {"majority", majorityScenario},
 	{"shifting", shiftingScenario}, {"shifting", shiftingScenario}, {"shifting", shiftingScenario},
 	{"restored disks", restoredDisksScenario}, {"double damage", doubleDamageScenario}, {"drift", driftScenario},
+	{"full", fullScenario}, {"full", fullScenario},
 }
 
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.
