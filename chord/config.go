@@ -12,12 +12,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/gc"
-	"github.com/chord-plugin/chord-plugin/chord/internal/health"
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -102,7 +102,7 @@ type Config struct {
 	Tokens int
 
 	// ReapAfter is how long a member may be down before it is removed from the ring. The default is 10
-	// minutes. A negative value disables removal.
+	// minutes. A negative value disables removal. A member stays if fewer than three with disks would remain.
 	ReapAfter time.Duration
 	// SyncRate limits how fast a member copies its new keys during a ring change, in bytes per second. By
 	// default the rate adapts so that callers are hardly affected.
@@ -197,7 +197,7 @@ func (c *Config) setDefaults() error {
 		return fmt.Errorf("seeds: not set; a client needs the gossip address of a member")
 	case c.Role == RoleMember && c.Expect == 0 && len(c.Seeds) == 0 && c.Memory:
 		return fmt.Errorf("expect: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one")
-	case c.IntendedMembers < 0 || c.IntendedMembers >= health.MinTolerantMembers:
+	case c.IntendedMembers < 0 || c.IntendedMembers >= reconfig.MinTolerantMembers:
 		return fmt.Errorf("intended_members: must be 1 or 2, got %d", c.IntendedMembers)
 	case c.MaxRingLevel < 0 || c.MaxRingLevel > ring.Level:
 		return fmt.Errorf("max_ring_level: must be between 1 and %d, got %d", ring.Level, c.MaxRingLevel)

@@ -15,13 +15,15 @@ import (
 // openRingMidRemoval returns a ring in which m0 and m1 are removing the dead m2 and copy keys slowly.
 func openRingMidRemoval(t *testing.T) []*Node {
 	t.Helper()
-	nodes := openMembers(t, 3, 3, func(_ int, c *Config) { c.SyncRate, c.ReapAfter = minRate, 2*time.Second })
+	nodes := openMembers(t, 3, 3, func(_ int, c *Config) { c.SyncRate = minRate })
 	for _, n := range nodes {
 		waitReady(t, n)
 	}
 	fill(t, nodes, numberedKeys("k/", 2000))
-	require.NoError(t, nodes[2].Close())
-	eventually(t, func() bool { return nodes[0].core.State().Placement.Configuration().Joint() }, "the removal of m2 starts")
+	closeAndAwaitDead(t, nodes[0], nodes[2])
+	_, err := nodes[0].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m2"}})
+	require.NoError(t, err)
+	require.True(t, nodes[0].core.State().Placement.Configuration().Joint())
 	return nodes
 }
 

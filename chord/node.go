@@ -110,7 +110,7 @@ func (n *Node) wire(self *bootstrap.Identity) {
 	})
 	n.bootstrap = bootstrap.New(c, n.membership, self)
 	n.health = health.New(c, n.replica, n.repair, n.membership, n.bootstrap, health.Options{
-		Version: cfg.Version, HTTPAddr: cfg.HTTPAddr, ReapAfter: cfg.ReapAfter, IntendedMembers: cfg.IntendedMembers,
+		Version: cfg.Version, HTTPAddr: cfg.HTTPAddr, IntendedMembers: cfg.IntendedMembers,
 		RingName: cfg.RingName,
 	})
 	n.snapshot = snapshot.New(c, n.replica, n.list, n.fencing, n.membership, n.health)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 )
 
 // zones are assigned to the members of a ring with zones in turn.
@@ -62,6 +63,9 @@ func (s *soak) leaveWithoutZone(ctx context.Context, r *rand.Rand) error {
 func (s *soak) zoneIsReaped(ctx context.Context, r *rand.Rand) error {
 	victims := s.pickZone(r, 0)
 	others := except(s.in(up), victims...)
+	if len(others) < reconfig.MinTolerantMembers { // The ring keeps the zone.
+		return s.injectFault(ctx, r, victims)
+	}
 	killed := victims[:r.IntN(len(victims)+1)]
 	s.logf("   partition %s; kill %s", names(victims), names(killed))
 	s.ring.Network.Cut(victims)

@@ -207,7 +207,7 @@ var SettingGroups = []SettingGroup{
 	}},
 	{"Membership, upgrades and recovery", []*Setting{
 		{Key: "dead_member_reap_after", def: "10m", kind: reapAfter(),
-			doc: "How long a member can be down before the ring removes it and copies its keys to other members"},
+			doc: "How long a member can be down before the ring removes it and copies its keys to other members. It stays if fewer than three would remain"},
 		{Key: "intended_members", kind: integer(1, 2, func(c *Config) *int { return &c.node.IntendedMembers }), fallback: "none",
 			doc: "Accept that the ring has shrunk to this size and tolerates no failure. Otherwise status, health and the metrics report that as a problem"},
 		{Key: "leave_on_stop", def: "false", kind: boolean(func(c *Config) *bool { return &c.leaveOnStop }), fallback: "false, but an in-memory member leaves if it can within " + ephemeralLeaveTimeout.String(),

@@ -30,6 +30,7 @@ type Reconfigurer interface {
 	Downtime(member ring.ID) time.Duration
 	InMemory(member ring.ID) bool
 	Leaving() bool
+	ReapAfter(conf *ring.Configuration) time.Duration
 	RequestProgress(ctx context.Context, conf *ring.Configuration, with []byte) map[ring.ID]*membership.ProgressReply
 	UnconfirmedChange() *backend.ZoneChange
 	UpgradeBlockers(conf *ring.Configuration) string
@@ -46,7 +47,6 @@ type Options struct {
 	Version         string
 	RingName        string
 	HTTPAddr        string
-	ReapAfter       time.Duration
 	IntendedMembers int
 }
 

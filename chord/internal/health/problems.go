@@ -88,7 +88,7 @@ func (mon *Monitor) quorumProblems(conf *ring.Configuration, live liveness) []pr
 			inMemory = append(inMemory, m.Name)
 		}
 	}
-	return describeDownMembers(down, inMemory, mon.opts.ReapAfter)
+	return describeDownMembers(down, inMemory, mon.membership.ReapAfter(conf))
 }
 
 // describeDownMembers tells the operator what will happen to the members that are down, and what to do. It
@@ -109,7 +109,7 @@ func describeDownMembers(down, inMemory []string, reapAfter time.Duration) (all 
 	if len(durable) == 0 {
 		return all
 	}
-	removal := "remove them with chord-plugin remove"
+	removal := "replace them; the ring does not remove them by itself"
 	if reapAfter > 0 {
 		removal = "the ring will remove them after " + reapAfter.String() + " of downtime"
 	}

@@ -55,7 +55,7 @@ func (mon *Monitor) Ring(ctx context.Context) (*backend.Ring, error) {
 		}
 		member.DownSeconds = mon.membership.Downtime(m.ID).Seconds()
 		if member.DownSeconds > 0 && member.Change == "" && !mon.membership.InMemory(m.ID) {
-			member.ReapSeconds = max(0, mon.opts.ReapAfter.Seconds())
+			member.ReapSeconds = mon.membership.ReapAfter(conf).Seconds()
 		}
 		r.Members = append(r.Members, member)
 	}

@@ -7,14 +7,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 )
 
-// A ring that removes a dead member looks healthy afterward, because all its members are alive. If only two
+// A ring from which a member has been removed looks healthy afterward, because all its members are alive. If only two
 // are left, however, the next failure stops it. Members distinguish such a ring from one that was always
 // small by the earlier configurations in their stores, so the problem outlasts a restart.
-
-// MinTolerantMembers is the size of the smallest ring that tolerates a failure.
-const MinTolerantMembers = 3
 
 // shrinkage is the state that a member needs to detect that its ring has shrunk.
 type shrinkage struct {
@@ -42,7 +40,7 @@ func (mon *Monitor) shrunkSize() int {
 	}
 	conf := st.Placement.Configuration()
 	members, intended := len(conf.New.Members), int(mon.shrinkage.intended.Load())
-	if members >= MinTolerantMembers || intended > 0 && members >= intended || !mon.wasTolerant(conf) {
+	if members >= reconfig.MinTolerantMembers || intended > 0 && members >= intended || !mon.wasTolerant(conf) {
 		return 0
 	}
 	return members
@@ -83,7 +81,7 @@ func (mon *Monitor) shrunkProblems() []problem.Problem {
 	return []problem.Problem{problem.RingShrunk.New("the ring has shrunk to %s. Add members until there are %d. "+
 		"If this size is intended, set intended_members = %d at each member "+
 		"(an agent applies it on SIGHUP, a plugin when its host restarts)",
-		left, MinTolerantMembers, members)}
+		left, reconfig.MinTolerantMembers, members)}
 }
 
 // updateShrunkGauge publishes whether the ring has shrunk.

@@ -150,6 +150,16 @@ func (r *Reconfigurer) Self() ring.Member {
 // Downtime returns how long this node has seen a member down, or 0.
 func (r *Reconfigurer) Downtime(member ring.ID) time.Duration { return r.driver.Down.Downtime(member) }
 
+// ReapAfter returns how long a member of conf with a disk may be down before it is removed. The result is 0 if such
+// members stay, as long as no others return or join.
+func (r *Reconfigurer) ReapAfter(conf *ring.Configuration) time.Duration {
+	remains := func(m ring.Member) bool { return r.core.Alive(m.ID) && !r.InMemory(m.ID) }
+	if !reconfig.MayReap(&conf.New, remains) {
+		return 0
+	}
+	return max(r.opts.ReapAfter, 0)
+}
+
 // InMemory reports whether a member keeps its data in memory, as far as gossip knows.
 func (r *Reconfigurer) InMemory(member ring.ID) bool {
 	for _, g := range r.core.Gossip.Members() {

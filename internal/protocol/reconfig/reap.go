@@ -14,6 +14,21 @@ import (
 // its members are down. It is reaped in one change or not at all, because one at a time, 2+2+1 would pass
 // through 2+1+1, whose three copies include a dead member.
 
+// MinTolerantMembers is the size of the smallest ring that tolerates a failure.
+const MinTolerantMembers = 3
+
+// MayReap reports whether a side reaps its dead members with disks, if the given members with disks remain. A ring
+// of fewer than MinTolerantMembers would gain no copy, and would lose the quorum that a returning member restores.
+func MayReap(s *ring.Side, remains func(ring.Member) bool) bool {
+	remaining := 0
+	for _, m := range s.Members {
+		if remains(m) {
+			remaining++
+		}
+	}
+	return remaining >= MinTolerantMembers
+}
+
 // lostZones returns the names of the zones in which no member is up.
 func lostZones(s *ring.Side, up func(ring.Member) bool) map[string]bool {
 	lost := map[string]bool{}
@@ -63,13 +78,19 @@ func (p *planner) shouldReap(id ring.ID) bool {
 // addReaped returns remove plus the dead members that are due to be reaped.
 func (p *planner) addReaped(remove []ring.ID) []ring.ID {
 	side := &p.conf.New
+	if !slices.ContainsFunc(side.Members, func(m ring.Member) bool { return p.shouldReap(m.ID) }) {
+		return remove
+	}
 	lost := lostZones(side, p.up)
+	reapsDisks := MayReap(side, func(m ring.Member) bool {
+		return !slices.Contains(remove, m.ID) && !p.shouldReap(m.ID) && !p.env.InMemory(m.ID)
+	})
 	var due []ring.Member
 	partly := map[string]bool{} // the zones with a member that stays
 	for _, m := range side.Members {
 		switch {
 		case slices.Contains(remove, m.ID):
-		case p.shouldReap(m.ID):
+		case p.shouldReap(m.ID) && (reapsDisks || p.env.InMemory(m.ID)):
 			due = append(due, m)
 		default:
 			partly[m.Zone] = true

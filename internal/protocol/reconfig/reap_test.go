@@ -83,6 +83,46 @@ func TestReapingDoesNotLowerCopiesOntoADeadMember(t *testing.T) {
 	r.expect("a2 b1 b2")
 }
 
+func TestReapingLeavesThreeMembersWithDisks(t *testing.T) {
+	for _, tc := range []struct {
+		name, members, inMemory, down string
+		zoned                         bool
+		want                          []string
+	}{
+		{name: "three", members: "a1 b1 c1", down: "a1"},
+		{name: "three zones", members: "a1 b1 c1", down: "a1", zoned: true},
+		{name: "the larger zone", members: "a1 a2 b1 b2", inMemory: "b1", down: "a1", zoned: true},
+		{name: "four", members: "a1 a2 a3 a4", down: "a1", want: []string{"a2@ a3@ a4@"}},
+		{name: "others in memory", members: "a1 a2 a3 a4", inMemory: "a2", down: "a1"},
+		{name: "its data is lost", members: "a1 a2 a3", inMemory: "a1", down: "a1", want: []string{"a2@ a3@"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			r := newScriptedRing(t, tc.members, tc.zoned)
+			if !tc.zoned {
+				clear(r.settings)
+			}
+			set(r.inMemory, tc.inMemory, true)
+			set(r.down, tc.down, true)
+			r.run(2 * reapAfter)
+			r.expect(tc.want...)
+		})
+	}
+}
+
+func TestThirdMemberGoesOnRequestOrForAReplacement(t *testing.T) {
+	for want, act := range map[string]func(*scriptedRing){
+		"b1 c1":    func(r *scriptedRing) { require.NoError(t, r.driver.Remove(r.ids("a1"))) },
+		"a2 b1 c1": func(r *scriptedRing) { r.join("a2") },
+	} {
+		r := newScriptedRing(t, "a1 b1 c1", true)
+		r.down["a1"] = true
+		r.run(2 * reapAfter)
+		act(r)
+		r.settle()
+		r.expect(want)
+	}
+}
+
 func TestReplacement(t *testing.T) {
 	for _, tc := range []struct{ name, members, down, joiner, want string }{
 		{"own zone first", nine, "a1 b1", "b4", "a1 a2 a3 b2 b3 b4 c1 c2 c3"},

@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 )
 
 // checkZones runs after the last random fault. It checks that the ring works without a whole zone, that the
@@ -70,7 +71,21 @@ func (s *Sim) checkZoneReaped() error {
 		o.noticedAt[n] = k.Now + k.Between(0, 2*s.zones.reapAfter)
 	}
 	s.setReapAfter(s.zones.reapAfter)
-	return s.awaitRingChange("reaping the zone", func() {}, func(*ring.Configuration) bool { return len(s.lostMembers()) == 0 })
+	request := func() {}
+	if len(s.newest().Configuration().All())-len(s.lostMembers()) < reconfig.MinTolerantMembers {
+		request = s.removeLostMembers
+	}
+	return s.awaitRingChange("reaping the zone", request, func(*ring.Configuration) bool { return len(s.lostMembers()) == 0 })
+}
+
+// removeLostMembers does what an operator must if too few members would remain for an automatic removal.
+func (s *Sim) removeLostMembers() {
+	var ids []ring.ID
+	for _, m := range s.lostMembers() {
+		ids = append(ids, m.ID)
+		s.zones.removals[m.ID] = true
+	}
+	_ = s.randomMember().driver.Remove(ids) // It is repeated.
 }
 
 // lostMembers returns the members of the newest configuration that are in the zone of the final outage.
