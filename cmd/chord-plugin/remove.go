@@ -184,7 +184,7 @@ func (r *removeCommand) wait(ctx context.Context, agent *httpapi.Client, before 
 		return nil, err
 	}
 	if i := stays(after); i >= 0 {
-		return nil, fmt.Errorf("%q is still a member in epoch %d: the removal was rolled back; check chord-plugin ring and try again", after.Members[i].Name, after.Epoch)
+		return nil, fmt.Errorf("%q is still a member in epoch %d: the removal was rolled back. chord-plugin status says why, and the ring tries again by itself", after.Members[i].Name, after.Epoch)
 	}
 	return after, nil
 }

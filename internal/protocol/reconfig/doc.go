@@ -11,8 +11,8 @@
 //  2. The members enter that configuration and copy the keys that they will own; see package transfer.
 //  3. Once enough members have copied everything, any member ends the change. Again the register ensures
 //     that only one outcome is chosen.
-//  4. If a joining member goes down or makes no progress, the change is rolled back. The owners in Old
-//     decide that alone, because every other quorum may need the joining members.
+//  4. If a member that the change needs goes down or makes no progress, the change is rolled back, and tried
+//     again later (backoff.go). The owners in Old decide that alone, because every other quorum may need that member.
 //
 // plan.go decides what a change contains: the requests (requests.go), the dead members (reap.go), and the
 // members whose settings name another zone (zones.go). Joins and moves that would lower the number of copies

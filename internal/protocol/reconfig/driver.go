@@ -101,9 +101,9 @@ type Timeouts struct {
 	JoinBatchDelay, JoinExpiry time.Duration
 	// ReplaceAfter is how long a member must have been down for a joining member to replace it immediately.
 	ReplaceAfter time.Duration
-	// JoinerDownTimeout is how long a joining member may be down before the change is rolled back.
+	// DownTimeout is how long a member that a change needs may be down before the change is rolled back.
 	// StallTimeout is how long it may be alive without making progress.
-	JoinerDownTimeout, StallTimeout time.Duration
+	DownTimeout, StallTimeout time.Duration
 	// ImpairedTimeout replaces StallTimeout for an impaired member that a change can do without.
 	ImpairedTimeout time.Duration
 	// DownAfter is how long a member must have been down before a change proceeds without it.
@@ -114,9 +114,9 @@ type Timeouts struct {
 	// RereadInterval is how often the first member reads the register, because the node that got a configuration
 	// chosen may have forgotten it. RereadTimeout is the timeout of that read.
 	RereadInterval, RereadTimeout time.Duration
-	// MinJoinBackoff is the backoff before a member whose join was rolled back may try again. It doubles each
-	// time, up to MaxJoinBackoff, because each try adds two configurations to the history.
-	MinJoinBackoff, MaxJoinBackoff time.Duration
+	// MinBackoff is the backoff before a change that was rolled back is tried again. It doubles each
+	// time, up to MaxBackoff, because each try adds two configurations to the history.
+	MinBackoff, MaxBackoff time.Duration
 	// ReadTimeout is the timeout for reading the register during a change.
 	ReadTimeout time.Duration
 }
@@ -125,11 +125,11 @@ type Timeouts struct {
 var DefaultTimeouts = Timeouts{
 	TurnDelay: 1500 * time.Millisecond, PollPerRank: time.Second,
 	JoinBatchDelay: 400 * time.Millisecond, JoinExpiry: 5 * time.Second,
-	ReplaceAfter:      30 * time.Second,
-	JoinerDownTimeout: 5 * time.Second, StallTimeout: time.Minute, ImpairedTimeout: 3 * time.Second,
+	ReplaceAfter: 30 * time.Second,
+	DownTimeout:  5 * time.Second, StallTimeout: time.Minute, ImpairedTimeout: 3 * time.Second,
 	DownAfter: time.Second, MaxStepGap: time.Second,
 	RereadInterval: 3 * time.Second, RereadTimeout: time.Second,
-	MinJoinBackoff: 5 * time.Second, MaxJoinBackoff: 10 * time.Minute,
+	MinBackoff: 5 * time.Second, MaxBackoff: 10 * time.Minute,
 	ReadTimeout: 10 * time.Second,
 }
 
@@ -150,8 +150,8 @@ type Driver struct {
 	polled   time.Time // when the other members were last polled
 	last     map[ring.ID]MemberProgress
 	progress map[ring.ID]copyProgress
-	backoffs map[string]joinBackoff // by name, because a returning member may have a new identity
-	blamed   []ring.Member          // the joiners that made this member roll back the current change
+	backoffs map[string]backoff // by a joiner's name, or ofMembers
+	blamed   []ring.Member      // the members that made this member roll back the current change
 
 	lostAt      map[string]time.Time // by zone, when all of its members were last seen to be down
 	unconfirmed *Unconfirmed         // the change that waits for the operator
@@ -163,7 +163,7 @@ type Driver struct {
 func New(cfg Config) *Driver {
 	return &Driver{
 		Config: cfg, joins: map[ring.ID]joinRequest{}, removes: map[ring.ID]bool{},
-		last: map[ring.ID]MemberProgress{}, progress: map[ring.ID]copyProgress{}, backoffs: map[string]joinBackoff{},
+		last: map[ring.ID]MemberProgress{}, progress: map[ring.ID]copyProgress{}, backoffs: map[string]backoff{},
 		lostAt: map[string]time.Time{},
 	}
 }

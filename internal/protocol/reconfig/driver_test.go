@@ -53,7 +53,7 @@ func TestOnlyBlamedJoinerBacksOff(t *testing.T) {
 	for _, away := range []time.Duration{5 * time.Second, 10 * time.Second, 20 * time.Second} {
 		d.blame(joint.New.Members[1:2])
 		d.Entered(now, joint, joint.Finish(true))
-		require.ErrorContains(t, d.Join(now, member("j0"), 1), fmt.Sprintf("it may try again in %v", away))
+		require.ErrorContains(t, d.Join(now, member("j0"), 1), fmt.Sprintf("it is tried again after %v", away))
 		require.NoError(t, d.Join(now, member("j1"), 1))
 		now = now.Add(away)
 		require.NoError(t, d.Join(now, member("j0"), 1))

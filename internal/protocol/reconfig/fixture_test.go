@@ -26,6 +26,8 @@ type scriptedRing struct {
 	chain  []*ring.Configuration
 	rank   int
 	err    error // the result of the last step
+	// joinErr is the answer to the last request to join.
+	joinErr error
 
 	// All maps are by name. A silent member does not answer, but gossip still reports it alive. A busy member
 	// never finishes copying. gossiped overrides a member's setting in gossip.
@@ -89,9 +91,9 @@ func (r *scriptedRing) ids(names string) (ids []ring.ID) {
 // run steps the driver for a duration.
 func (r *scriptedRing) run(d time.Duration) {
 	for end := r.now.Add(d); r.now.Before(end); r.now = r.now.Add(stepInterval) {
-		r.joiners = slices.DeleteFunc(r.joiners, func(m ring.Member) bool { return r.Current().New.Has(m.ID) })
+		r.joiners = slices.DeleteFunc(r.joiners, func(m ring.Member) bool { return r.Current().Sides()[0].Has(m.ID) })
 		for _, m := range r.joiners {
-			require.NoError(r.t, r.driver.Join(r.now, m, ring.Level))
+			r.joinErr = r.driver.Join(r.now, m, ring.Level)
 		}
 		if err := r.driver.Step(r); err != ErrNotDue {
 			r.err = err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
@@ -164,16 +163,15 @@ func AdoptForced(s Survivor, conf *ring.Configuration) error {
 
 // endForced ends a forced configuration once all survivors have finished copying.
 func (d *Driver) endForced(r Ring, conf *ring.Configuration, answers map[ring.ID]MemberProgress) error {
-	var waiting []string
+	var waiting []ring.Member
 	for _, m := range conf.New.Members {
 		a, ok := answers[m.ID]
 		if !ok || a.Epoch < conf.Epoch || a.Epoch == conf.Epoch && !a.Copied {
-			waiting = append(waiting, d.describeWaiting(m))
+			waiting = append(waiting, m)
 		}
 	}
 	if len(waiting) > 0 && holds(ruleAllCopied) {
-		slices.Sort(waiting)
-		return fmt.Errorf("forced epoch %d is waiting for %s to copy the remaining keys; nothing is served until then", conf.Epoch, strings.Join(waiting, ", "))
+		return fmt.Errorf("forced epoch %d is waiting for %s to copy the remaining keys; nothing is served until then", conf.Epoch, d.describeLagging(waiting))
 	}
 	for i, err := range r.Impose(conf.Finish(false)) {
 		if err != nil {

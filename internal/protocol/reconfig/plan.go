@@ -1,6 +1,7 @@
 package reconfig
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,7 +12,7 @@ import (
 
 // begin starts a change that was requested from this member or has become due. turn reports whether it is
 // this member's turn to make the changes that any member could make, such as removing dead members. waiting
-// describes the joins and moves that were held back, which do not block other work.
+// describes what was held back, which does not block other work.
 func (d *Driver) begin(r Ring, conf *ring.Configuration, turn bool) (waiting, err error) {
 	p := planner{Driver: d, env: r, conf: conf, turn: turn, zones: r.Zones(), up: d.Down.up}
 	c, err := p.plan()
@@ -85,7 +86,7 @@ type change struct {
 	ring.Plan
 	// next is the joint configuration that starts the plan, or nil if the plan changes nothing.
 	next *ring.Configuration
-	// waiting says why further joins or moves are not part of the plan. It is unconfirmed if that is set.
+	// waiting says why further requests or moves are not part of the plan. It is unconfirmed if that is set.
 	waiting     error
 	unconfirmed *Unconfirmed
 }
@@ -95,6 +96,11 @@ func (p *planner) plan() (change, error) {
 	remove := p.requestedRemovals(p.conf)
 	if p.turn {
 		remove = p.addReaped(remove)
+	}
+	backoff := p.checkMembersBackoff(p.env.Now())
+	var held error
+	if backoff != nil && len(remove) > 0 {
+		remove, held = nil, backoff
 	}
 	joiners, refused := p.validJoiners(remove)
 	if len(joiners) == 0 && refused != nil {
@@ -108,7 +114,11 @@ func (p *planner) plan() (change, error) {
 	if p.conf.New.HasZones() || len(remove)+len(joiners) == 0 {
 		moves = slices.DeleteFunc(CompareZones(p.conf, p.zones).Moves, func(m Move) bool { return slices.Contains(remove, m.ID) })
 	}
+	if backoff != nil && len(moves) > 0 {
+		moves, held = nil, backoff
+	}
 	c, err := p.admit(remove, joiners, moves)
+	c.waiting = cmp.Or(c.waiting, held)
 	switch {
 	case err != nil || c.next == nil:
 		return c, err

@@ -2,7 +2,6 @@ package reconfig
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -27,8 +26,8 @@ func (d *Driver) Join(now time.Time, m ring.Member, level int) error {
 		}
 		j.first = now
 	}
-	if until := d.backoffs[m.Name].until; now.Before(until) {
-		return fmt.Errorf("the previous join of %q was rolled back; it may try again in %v", m.Name, until.Sub(now).Round(time.Second))
+	if err := d.checkBackoff(now, m.Name); err != nil {
+		return err
 	}
 	j.member, j.level, j.last = m, ring.SupportedLevel(level), now
 	d.joins[m.ID] = j
@@ -43,6 +42,9 @@ func (d *Driver) Remove(ids []ring.ID) error {
 		return errors.New("too many ring changes are pending")
 	}
 	for _, id := range ids {
+		if !d.removes[id] {
+			delete(d.backoffs, ofMembers) // An operator's new request does not wait.
+		}
 		d.removes[id] = true
 		delete(d.joins, id)
 	}
@@ -53,6 +55,9 @@ func (d *Driver) Remove(ids []ring.ID) error {
 func (d *Driver) Leave() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if !d.leaves {
+		delete(d.backoffs, ofMembers)
+	}
 	d.leaves = true
 }
 

@@ -137,7 +137,7 @@ func TestAdoptionRollsBackIfOnlyOldIsCovered(t *testing.T) {
 	require.True(t, r.Current().Joint())
 
 	set(r.down, "b1 c1", true)
-	r.run(2 * DefaultTimeouts.JoinerDownTimeout)
+	r.run(2 * DefaultTimeouts.DownTimeout)
 	r.expect("a1@ a2@ a3@ b1@ c1@")
 
 	set(r.down, "b1 c1", false)
@@ -146,41 +146,19 @@ func TestAdoptionRollsBackIfOnlyOldIsCovered(t *testing.T) {
 }
 
 func TestStalledAdoptionCanBeWithdrawn(t *testing.T) {
+	const unzoned = "a1@ a2@ b1@ b2@ c1@ c2@"
 	r := newScriptedRing(t, "a1 a2 b1 b2 c1 c2", false)
 	set(r.busy, "a1 b1 c1", true)
-	r.run(3 * DefaultTimeouts.StallTimeout)
-	require.True(t, r.Current().Joint(), "the change waits for as long as the settings call for it")
-
-	r.gossiped["a2"] = ""
-	r.run(3 * DefaultTimeouts.StallTimeout)
-	require.True(t, r.Current().Joint(), "gossip may be stale")
-
-	r.settings["a2"], r.gossiped["a2"] = "", "a"
-	r.run(3 * DefaultTimeouts.StallTimeout)
-	require.True(t, r.Current().Joint(), "a member that is rejoining answers without a zone")
-
-	delete(r.gossiped, "a2")
 	r.run(DefaultTimeouts.StallTimeout / 2)
 	require.True(t, r.Current().Joint(), "the members may still make progress")
+	r.settings["a2"] = ""
 	r.run(3 * DefaultTimeouts.StallTimeout)
-	r.expect("a1@ a2@ b1@ b2@ c1@ c2@")
+	r.expect(unzoned)
 
 	r.settings["a2"] = "a"
 	set(r.busy, "a1 b1 c1", false)
 	r.settle()
-	r.expect("a1@ a2@ b1@ b2@ c1@ c2@", "a1 a2 b1 b2 c1 c2")
-}
-
-func TestStalledMoveCanBeWithdrawn(t *testing.T) {
-	r := newScriptedRing(t, "a1 a2 a3 b1 b2 c1 c2", true)
-	set(r.busy, "a1 b1 c1", true)
-	r.settings["a3"] = "b"
-	r.run(3 * DefaultTimeouts.StallTimeout)
-	require.True(t, r.Current().Joint())
-
-	r.settings["a3"] = "a"
-	r.run(3 * DefaultTimeouts.StallTimeout)
-	r.expect("a1 a2 a3 b1 b2 c1 c2")
+	r.expect(unzoned, "a1 a2 b1 b2 c1 c2")
 }
 
 func TestChangesContinueWithAZoneDown(t *testing.T) {

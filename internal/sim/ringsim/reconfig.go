@@ -36,11 +36,11 @@ func (s *Sim) chooseTimeouts() {
 	s.timeouts = reconfig.Timeouts{
 		TurnDelay: k.Between(0, 200*time.Millisecond), PollPerRank: k.Between(0, 100*time.Millisecond),
 		JoinBatchDelay: k.Between(0, 50*time.Millisecond), JoinExpiry: time.Second,
-		ReplaceAfter:      k.Between(100*time.Millisecond, time.Second),
-		JoinerDownTimeout: k.Between(20*time.Millisecond, time.Second), StallTimeout: k.Between(200*time.Millisecond, 3*time.Second),
+		ReplaceAfter: k.Between(100*time.Millisecond, time.Second),
+		DownTimeout:  k.Between(20*time.Millisecond, time.Second), StallTimeout: k.Between(200*time.Millisecond, 3*time.Second),
 		DownAfter: k.Between(10*time.Millisecond, 100*time.Millisecond), MaxStepGap: time.Second,
 		RereadInterval: k.Between(100*time.Millisecond, 500*time.Millisecond), RereadTimeout: k.Between(100*time.Millisecond, 500*time.Millisecond),
-		MinJoinBackoff: 20 * time.Millisecond, MaxJoinBackoff: 200 * time.Millisecond,
+		MinBackoff: 20 * time.Millisecond, MaxBackoff: 200 * time.Millisecond,
 		ReadTimeout: k.Between(200*time.Millisecond, 2*time.Second),
 	}
 }
