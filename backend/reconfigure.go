@@ -26,6 +26,17 @@ type RemoveReport struct {
 	// Unreadable lists the survivors that cannot read some of their keys. A forced removal drops those copies, so
 	// these keys may lose acknowledged writes too, whatever AtRisk says.
 	Unreadable []UnreadableKeys `json:"unreadable,omitempty"`
+	// Disks describes the survivors that have a disk, sorted by name. It is empty without Force.
+	Disks []SurvivorDisk `json:"disks,omitempty"`
+}
+
+// SurvivorDisk describes the space of a member before a forced removal.
+type SurvivorDisk struct {
+	Member string `json:"member"`
+	// DataBytes is about the size of the keys that the member holds. RoomBytes is how much more it can copy before the
+	// removal pauses until its disk is enlarged.
+	DataBytes uint64 `json:"data_bytes"`
+	RoomBytes uint64 `json:"room_bytes"`
 }
 
 // UnreadableKeys describes the keys that a member cannot read.

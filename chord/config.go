@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
@@ -138,7 +139,7 @@ type Config struct {
 	// env is the node's network, file system and wall clock.
 	env env.Env
 	// measureDisk, unless nil, replaces the store's measurement of its disk.
-	measureDisk func(dir string) (core.DiskSpace, error)
+	measureDisk func() diskspace.Space
 	level       int        // the highest ring level that the node supports
 	txns        txn.Config // the timing of transactions
 	// expiryClock, unless nil, replaces the clock by which sessions and keys expire. maxSessions replaces

@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
 )
@@ -46,11 +47,11 @@ func openFillableRing(t *testing.T, members int) *fillableRing {
 			}
 			return false
 		}
-		cfg.measureDisk = func(string) (core.DiskSpace, error) {
+		cfg.measureDisk = func() diskspace.Space {
 			if r.full[i].Load() {
-				return core.DiskSpace{Free: 1, Total: 100 << 30}, nil
+				return diskspace.Space{Free: 1, Total: 100 << 30}
 			}
-			return core.DiskSpace{Free: 50 << 30, Total: 100 << 30}, nil
+			return diskspace.Space{Free: 50 << 30, Total: 100 << 30}
 		}
 	})
 	for _, n := range r.nodes {

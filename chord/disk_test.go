@@ -18,23 +18,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
 )
-
-func TestDiskSpaceThresholds(t *testing.T) {
-	const gib = 1 << 30
-	for _, one := range []struct {
-		free, total   uint64
-		crowded, full bool
-	}{
-		{0, 0, false, false}, {50 * gib, 100 * gib, false, false}, {14 * gib, 100 * gib, true, false}, {gib, 100 * gib, true, true},
-		{200 * gib, 2000 * gib, true, false}, {gib, 2000 * gib, true, true}, {300 << 20, gib, false, false}, {200 << 20, gib, true, true}, {1, 1 << 20, true, true},
-	} {
-		r := core.DiskSpace{Free: one.free, Total: one.total}
-		require.Equal(t, one.crowded, r.Low(), "%v", one)
-		require.Equal(t, one.full, r.Full(), "%v", one)
-	}
-}
 
 // TestFullDisk checks that a full member stores no new data but accepts deletes, and that writes continue while
 // the others are a quorum. With two full members, such writes fail until space is available again.
@@ -44,11 +30,11 @@ func testFullDisk(t *testing.T) {
 	var full [3]atomic.Bool
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		cfg.Memory, cfg.DataDir = false, t.TempDir()
-		cfg.measureDisk = func(string) (core.DiskSpace, error) {
+		cfg.measureDisk = func() diskspace.Space {
 			if full[i].Load() {
-				return core.DiskSpace{Free: 1, Total: 100 << 30}, nil
+				return diskspace.Space{Free: 1, Total: 100 << 30}
 			}
-			return core.DiskSpace{Free: 50 << 30, Total: 100 << 30}, nil
+			return diskspace.Space{Free: 50 << 30, Total: 100 << 30}
 		}
 	})
 	for _, n := range nodes {
@@ -251,11 +237,11 @@ func testRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		cfg.Memory, cfg.DataDir = false, t.TempDir()
 		cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-		cfg.measureDisk = func(string) (core.DiskSpace, error) {
+		cfg.measureDisk = func() diskspace.Space {
 			if i == 1 && full.Load() {
-				return core.DiskSpace{Free: 1, Total: 100 << 30}, nil
+				return diskspace.Space{Free: 1, Total: 100 << 30}
 			}
-			return core.DiskSpace{Free: 50 << 30, Total: 100 << 30}, nil
+			return diskspace.Space{Free: 50 << 30, Total: 100 << 30}
 		}
 	})
 	for _, n := range nodes {

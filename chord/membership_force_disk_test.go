@@ -61,23 +61,46 @@ func TestForcedRemovalFinishesOnFullDisks(t *testing.T) {
 	})
 }
 
-func TestForcedRemovalRefusesASurvivorWithoutRoom(t *testing.T) {
+func TestForcedRemovalPausesForASurvivorWithoutRoom(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		survivors, disks, removal := loseThreeOfFive(t)
-		epoch := status(t, survivors[0]).Epoch
 		leaveFree(survivors[1], disks[1], 1)
-		for _, removal.Confirm = range []bool{false, true} {
-			_, err := survivors[0].Remove(within(t, testTimeout), removal)
-			require.ErrorContains(t, err, `"m1" has too little free disk space`)
-			require.ErrorContains(t, err, "Nothing was changed")
-		}
-		require.Equal(t, epoch, status(t, survivors[0]).Epoch)
-
-		leaveFree(survivors[1], disks[1], 3)
-		_, err := survivors[0].Remove(within(t, testTimeout), removal)
+		removal.Confirm = false
+		preview, err := survivors[0].Remove(within(t, testTimeout), removal)
 		require.NoError(t, err)
+		require.Len(t, preview.Disks, 2)
+		require.NotZero(t, preview.Disks[0].RoomBytes)
+		require.Zero(t, preview.Disks[1].RoomBytes)
+
+		removal.Confirm = true
+		_, err = survivors[0].Remove(within(t, testTimeout), removal)
+		require.NoError(t, err)
+		awaitFullSurvivor(t, survivors)
+		leaveFree(survivors[1], disks[1], 3)
 		eventually(t, func() bool { return !status(t, survivors[0]).Halted }, "the removal ends")
+		require.Equal(t, "value", get(t, survivors[1], "late"))
+	})
+}
+
+func awaitFullSurvivor(t *testing.T, survivors []*Node) {
+	eventually(t, func() bool {
+		waiting := status(t, survivors[0]).Change + status(t, survivors[1]).Change
+		return strings.Contains(waiting, "m1 (its disk is nearly full)")
+	}, "the status names the cause")
+}
+
+func TestSoleSurvivorNeedsNoRoom(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, disks := openOnSmallDisks(t, 3)
+		put(t, nodes[0], "key", "value")
+		removal := loseMembers(t, nodes[1:])
+		leaveFree(nodes[0], disks[0], 1)
+		_, err := nodes[0].Remove(within(t, testTimeout), removal)
+		require.NoError(t, err)
+		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
+		require.Equal(t, "value", get(t, nodes[0], "key"))
 	})
 }
 
@@ -117,13 +140,10 @@ func TestSecondForcedRemovalCountsTheLossesOfTheFirst(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		survivors, disks, removal := loseThreeOfFive(t)
+		leaveFree(survivors[1], disks[1], 1)
 		_, err := survivors[0].Remove(within(t, testTimeout), removal)
 		require.NoError(t, err)
-		leaveFree(survivors[1], disks[1], 1)
-		eventually(t, func() bool {
-			waiting := status(t, survivors[0]).Change + status(t, survivors[1]).Change
-			return strings.Contains(waiting, "m1 (its disk is nearly full)")
-		}, "the status names the cause")
+		awaitFullSurvivor(t, survivors)
 
 		require.NoError(t, survivors[0].Close())
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
@@ -131,28 +151,5 @@ func TestSecondForcedRemovalCountsTheLossesOfTheFirst(t *testing.T) {
 		report, err := survivors[1].Remove(within(t, testTimeout), backend.RemoveRequest{Names: []string{"m0"}, Force: true})
 		require.NoError(t, err)
 		require.Equal(t, 1.0, report.AtRisk)
-	})
-}
-
-// The full survivor has 2 MiB for copies, and has missed 8 MB.
-func TestForcedRemovalRefusesCopiesThatDoNotFit(t *testing.T) {
-	t.Parallel()
-	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, disks := openOnSmallDisks(t, 5)
-		disks[1].SetFree(int64(diskspace.MinFree(smallDiskBytes))/2 + 2<<20)
-		require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
-		for i := range 40 {
-			_, err := putBulk(t, nodes[0], i)
-			require.NoError(t, err)
-		}
-		removal := loseMembers(t, nodes[2:])
-		_, err := nodes[0].Remove(within(t, testTimeout), removal)
-		require.ErrorContains(t, err, `"m1" would have to copy about`)
-		require.False(t, status(t, nodes[0]).Halted)
-
-		leaveFree(nodes[1], disks[1], 6)
-		_, err = nodes[0].Remove(within(t, testTimeout), removal)
-		require.NoError(t, err)
-		eventually(t, func() bool { return !status(t, nodes[0]).Halted }, "the removal ends")
 	})
 }

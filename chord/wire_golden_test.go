@@ -73,7 +73,7 @@ func pinProgress() goldenCall {
 		pinExtended[[]byte](f, "request", nil)
 		withoutDamage := func(r *membership.ProgressReply) {
 			r.ChecksDamage, r.UnreadableCount, r.Unreadable, r.UnknownDamage = false, 0, "", false
-			r.NoRoom, r.Room, r.DataBytes, r.Full = false, 0, 0, false
+			r.Room, r.DataBytes = 0, 0
 		}
 		reply := wiretest.Reflective[membership.ProgressReply](mesh.Marshal, mesh.Unmarshal)
 		reply.Adjust = func(r *membership.ProgressReply) {
@@ -85,10 +85,9 @@ func pinProgress() goldenCall {
 		withoutDamage(&extended)
 		reply.Value(f, "reply extended", extended)
 		damaged := wiretest.Fill[membership.ProgressReply]()
-		damaged.NoRoom, damaged.Room, damaged.DataBytes, damaged.Full = false, 0, 0, false
+		damaged.Room, damaged.DataBytes = 0, 0
 		reply.Value(f, "reply with damage", damaged)
-		reply.Value(f, "reply without room", membership.ProgressReply{Epoch: 1, NoRoom: true})
-		reply.Value(f, "reply with sizes", membership.ProgressReply{Epoch: 1, Room: 2, DataBytes: 3, Full: true})
+		reply.Value(f, "reply with sizes", membership.ProgressReply{Epoch: 1, Room: 2, DataBytes: 3})
 	}
 	return call
 }

@@ -20,18 +20,17 @@ type Space struct {
 	Total uint64
 }
 
-// minFree is the free space below which a disk counts as full.
-func (s Space) minFree() uint64 { return diskspace.MinFree(s.Total) }
+func (s Space) level() diskspace.Level { return diskspace.Space(s).Level() }
 
 // Full reports whether the store should stop growing. It needs the space that is left for
 // deletes and compactions.
-func (s Space) Full() bool { return s.Free < s.minFree() }
+func (s Space) Full() bool { return s.level() >= diskspace.Full }
 
 // low reports whether the disk is full or soon will be, so that the store compacts eagerly.
-func (s Space) low() bool { return s.Free < s.minFree()*3/2 }
+func (s Space) low() bool { return s.level() >= diskspace.Scarce }
 
 // critical reports whether writes must wait for compactions.
-func (s Space) critical() bool { return diskspace.Critical(s.Free, s.Total) }
+func (s Space) critical() bool { return s.level() >= diskspace.Critical }
 
 // smallDisk is the size below which memtables, tables and levels shrink with the disk, so
 // that a flush or a compaction fits into the reserve. They shrink to a 16th at most.

@@ -154,6 +154,13 @@ func riskText(names []string, report *backend.RemoveReport) string {
 	for _, u := range report.Unreadable {
 		fmt.Fprintf(&b, "  %q cannot read %s\n", u.Member, u.Keys)
 	}
+	if len(report.Disks) > 1 { // A sole survivor has nobody to copy from.
+		b.WriteString("The survivors copy the keys that they lack from each other. If one runs out of room,\n" +
+			"the ring serves no keys until you enlarge its disk:\n")
+		for _, d := range report.Disks {
+			fmt.Fprintf(&b, "  %q holds about %d MiB, and has room for %d MiB more\n", d.Member, d.DataBytes>>20, d.RoomBytes>>20)
+		}
+	}
 	return b.String()
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -37,7 +38,7 @@ type Config struct {
 	// Env provides Network, FS and Wall.
 	env.Env
 	// MeasureDisk, unless nil, replaces the store's measurement of its disk. Tests set it.
-	MeasureDisk func(dir string) (DiskSpace, error)
+	MeasureDisk func() diskspace.Space
 
 	// NewRemovedError returns the error for FailRemoved. Its type is part of the API of package chord.
 	NewRemovedError func(reason string) error
@@ -76,10 +77,10 @@ type Core struct {
 	ready    chan struct{}             // closed when ring is set
 	inQuorum atomic.Bool               // see InQuorum
 
-	disk       atomic.Pointer[DiskSpace] // nil until the disk has been measured
-	fullSince  atomic.Int64              // the uptime at which the disk last became full
-	quorumSync atomic.Int64              // see SetQuorumSyncTime
-	overdue    atomic.Int64              // how many checks in a row found a sync overdue
+	disk       atomic.Pointer[diskspace.Space] // nil until the disk has been measured
+	fullSince  atomic.Int64                    // the uptime at which the disk last became full
+	quorumSync atomic.Int64                    // see SetQuorumSyncTime
+	overdue    atomic.Int64                    // how many checks in a row found a sync overdue
 
 	ctx        context.Context // ends when the node fails or is closed
 	stop       context.CancelFunc

@@ -4,43 +4,20 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
-// A member protects its disk in two stages, so that its store does not fail and deletes keep working:
-//
-//   - While the disk is full, it refuses writes that make a value larger.
-//   - While the store is exhausted, which means that its reserve is nearly gone too, it refuses every write
-//     that stores a value. That includes deletes in transactions and fenced deletes, which store the old
-//     value once more until they are decided.
-//
-// It refuses them only as an owner. Every node, including this one, keeps writing a key as long as that has a
-// quorum of owners with free space; see chord/register/space.go.
+// Package diskspace says what each level of a disk allows. A full member refuses writes only as an owner. Every node,
+// including this one, keeps writing a key as long as that has a quorum of owners with room; see chord/register/space.go.
 
 // DiskInterval is how often a member measures its disk.
 const DiskInterval = 5 * time.Second
 
-// lowSpaceRatio is the used fraction of a disk above which a member warns.
-const lowSpaceRatio = 0.85
-
-// DiskSpace is the free and total space of a disk, in bytes.
-type DiskSpace struct{ Free, Total uint64 }
-
-// Full reports whether a member must stop growing.
-func (r DiskSpace) Full() bool { return store.Space{Free: r.Free, Total: r.Total}.Full() }
-
-// Low reports whether an operator should free some space.
-func (r DiskSpace) Low() bool {
-	return float64(r.Total-r.Free) > lowSpaceRatio*float64(r.Total) || r.Full()
-}
-
-func (c *Core) measureDisk() (DiskSpace, error) {
+func (c *Core) measureDisk() diskspace.Space {
 	if c.MeasureDisk != nil {
-		return c.MeasureDisk(c.DataDir)
+		return c.MeasureDisk()
 	}
-	s := c.Store.MeasureSpace()
-	return DiskSpace{s.Free, s.Total}, nil
+	return diskspace.Space(c.Store.MeasureSpace())
 }
 
 // UpdateDiskSpace measures the disk, and notifies the other nodes when it becomes full or has space again.
@@ -48,24 +25,21 @@ func (c *Core) UpdateDiskSpace() {
 	if c.Store == nil || c.Memory {
 		return
 	}
-	r, err := c.measureDisk()
-	if err != nil {
-		return // the store reports its own failures
-	}
-	if r.Full() && !c.measuredFull() {
+	r := c.measureDisk()
+	full := r.Level() >= diskspace.Full
+	if full && !c.measuredFull() {
 		c.fullSince.Store(int64(c.Uptime()))
 	}
 	before := c.disk.Swap(&r)
-	if was := before != nil && before.Full(); was != r.Full() {
-		if r.Full() {
-			c.Log.Error("the disk is nearly full: this member stores no new data until space is freed; "+
-				"writes depend on the other members, and deletes still work", "dir", c.DataDir, "free", r.Free, "of", r.Total)
-		} else {
-			c.Log.Info("the disk has free space again", "dir", c.DataDir, "free", r.Free)
-		}
+	switch was := before != nil && before.Level() >= diskspace.Full; {
+	case full && !was:
+		c.Log.Error("the disk is nearly full: this member stores no new data until space is freed; "+
+			"writes depend on the other members, and deletes still work", "dir", c.DataDir, "free", r.Free, "of", r.Total)
+	case was && !full:
+		c.Log.Info("the disk has free space again", "dir", c.DataDir, "free", r.Free)
 	}
-	if c.Gossip.Self().Full != r.Full() {
-		_ = c.Gossip.SetFull(r.Full()) // a flag cannot make the node's metadata invalid
+	if c.Gossip.Self().Full != full {
+		_ = c.Gossip.SetFull(full) // a flag cannot make the node's metadata invalid
 	}
 	if m := c.Metrics; m != nil {
 		m.SetGauge([]string{"disk", "free", "bytes"}, float32(r.Free))
@@ -87,29 +61,8 @@ func (c *Core) DiskFull() bool {
 	return c.measuredFull()
 }
 
-// DiskCritical reports whether the disk is too full even for a forced removal.
-func (c *Core) DiskCritical() bool {
-	if !c.DiskFull() {
-		return false
-	}
-	r, err := c.measureDisk()
-	return err == nil && diskspace.Critical(r.Free, r.Total)
-}
-
-// RoomUntilCritical returns how many bytes can be written until DiskCritical holds, or 0 if that is unknown.
-func (c *Core) RoomUntilCritical() uint64 {
-	r, err := c.measureDisk()
-	if err != nil || diskspace.Critical(r.Free, r.Total) {
-		return 0
-	}
-	return r.Free - diskspace.CriticalFree(r.Total)
-}
-
 // measuredFull reports whether the last measurement found the disk full.
-func (c *Core) measuredFull() bool {
-	r := c.DiskSpace()
-	return r != nil && r.Full()
-}
+func (c *Core) measuredFull() bool { return c.DiskSpace().Level() >= diskspace.Full }
 
 // Disks returns what the shards need to know about full disks. It measures nothing and takes no lock.
 func (c *Core) Disks() register.Disks {
@@ -120,5 +73,10 @@ func (c *Core) Disks() register.Disks {
 	return d
 }
 
-// DiskSpace returns the last measurement of the disk, or nil if there is none.
-func (c *Core) DiskSpace() *DiskSpace { return c.disk.Load() }
+// DiskSpace returns the last measurement of the disk, which is zero if there is none.
+func (c *Core) DiskSpace() diskspace.Space {
+	if r := c.disk.Load(); r != nil {
+		return *r
+	}
+	return diskspace.Space{}
+}

@@ -37,9 +37,8 @@ func (c *Collector) Compact(ctx context.Context) (*backend.CompactReport, error)
 		return nil, compactError(err)
 	}
 	report := &backend.CompactReport{Name: c.core.Name, BytesBefore: before.DiskBytes, BytesAfter: after.DiskBytes}
-	if r := c.core.DiskSpace(); r != nil {
-		report.DiskFree, report.DiskTotal, report.Full = r.Free, r.Total, r.Full()
-	}
+	space := c.core.DiskSpace()
+	report.DiskFree, report.DiskTotal, report.Full = space.Free, space.Total, c.core.DiskFull()
 	c.core.Log.Info("compacted the data directory", "before", report.BytesBefore, "after", report.BytesAfter)
 	return report, nil
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 )
@@ -151,9 +153,9 @@ func (mon *Monitor) diskProblems() (all []problem.Problem) {
 		all = append(all, problem.DamageUnrepaired.New("the damage in %s. Start or upgrade the members that it needs. "+
 			"If they are lost, see remove -force and salvage in docs/recovery.md", why))
 	}
-	if r := mon.core.DiskSpace(); r != nil && r.Low() {
-		kind, effect := problem.DiskLow, "the warning threshold is 85%"
-		if r.Full() {
+	if r := mon.core.DiskSpace(); r.Level() >= diskspace.Low {
+		kind, effect := problem.DiskLow, fmt.Sprintf("this member stores new data only while %d MiB are free", diskspace.MinFree(r.Total)>>20)
+		if r.Level() >= diskspace.Full {
 			kind, effect = problem.DiskFull, "this member "+noNewData+". Deletes still work"
 		}
 		used := 100 * float64(r.Total-r.Free) / float64(r.Total)

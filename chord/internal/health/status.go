@@ -87,9 +87,8 @@ func (mon *Monitor) Health() *backend.Status {
 		problem.AddTo(s, mon.Problems(st))
 	}
 	s.ClockAhead = mon.clocks.ownSkewSeconds()
-	if r := mon.core.DiskSpace(); r != nil {
-		s.DiskFree, s.DiskTotal = r.Free, r.Total
-	}
+	space := mon.core.DiskSpace()
+	s.DiskFree, s.DiskTotal = space.Free, space.Total
 	return s
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/transfer"
 )
 
@@ -26,6 +28,7 @@ type keyCopier struct {
 	st           *core.RingState
 	pacer        *pacer
 	started      time.Time
+	limit        diskspace.Level // the level of the disk at which the copy pauses
 	ctx          context.Context
 	cancel       context.CancelFunc
 	done         atomic.Bool
@@ -57,6 +60,12 @@ var (
 // startKeyCopier starts copying for the joint configuration of st.
 func startKeyCopier(r *Reconfigurer, st *core.RingState) *keyCopier {
 	s := &keyCopier{reconfigurer: r, st: st, started: time.Now(), checkpointed: time.Now(), pacer: newPacer(&r.syncRate), busy: map[ring.Node]bool{}}
+	// A change must not fill a disk. But a ring that is already full can only get more room through changes, and nobody can
+	// delete keys during a forced removal.
+	s.limit = diskspace.Full
+	if r.core.DiskFull() || st.Placement.Configuration().Forced {
+		s.limit = diskspace.Critical
+	}
 	s.ctx, s.cancel = context.WithCancel(r.core.Context())
 	r.core.Go(s.run)
 	return s
@@ -215,6 +224,9 @@ func (s *keyCopier) Accepted(keys []string) ([]register.Ballot, error) {
 func (s *keyCopier) Settle() error { return s.reconfigurer.fencing.SettleDead(s.ctx) }
 
 func (s *keyCopier) Store(cells []transfer.Offer) error {
+	if err := s.awaitRoom(cells); err != nil {
+		return err
+	}
 	bytes := 0
 	for i := range cells {
 		bytes += len(cells[i].Key) + cells[i].Cell.Value.Size()
@@ -287,27 +299,28 @@ func (s *keyCopier) Each(n int, do func(i int)) {
 	_ = s.throttle() // if the context has ended, the next request fails too
 }
 
-// throttle pauses after a unit of work so that requests get their share of the machine. It also blocks
-// while the disk is full.
+// throttle pauses after a unit of work so that requests get their share of the machine.
 func (s *keyCopier) throttle() error {
-	for s.lacksRoom() {
-		s.Blocked(errDiskFull)
-		if err := core.Sleep(s.ctx, core.DiskInterval); err != nil {
-			return err
-		}
-	}
 	s.pacerMu.Lock()
 	defer s.pacerMu.Unlock()
 	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), s.idle.Load() && s.reconfigurer.core.Activity.Idle(), s.roundTrip())
 }
 
-// lacksRoom reports whether the copy must wait for disk space. A forced removal goes on at a full member, because
-// nobody can delete keys until it has finished.
-func (s *keyCopier) lacksRoom() bool {
-	if s.st.Placement.Configuration().Forced {
-		return s.reconfigurer.core.DiskCritical()
+// awaitRoom blocks while the cells need space that the disk cannot spare.
+func (s *keyCopier) awaitRoom(cells []transfer.Offer) error {
+	c := s.reconfigurer.core
+	grows := func(o transfer.Offer) bool { return s.reconfigurer.replica.Grows(o.Key, o.Cell.Value.Size()) }
+	for c.DiskFull() {
+		c.UpdateDiskSpace()
+		if c.DiskSpace().Level() < s.limit || !slices.ContainsFunc(cells, grows) {
+			break
+		}
+		s.Blocked(errDiskFull)
+		if err := core.Sleep(s.ctx, core.DiskInterval); err != nil {
+			return err
+		}
 	}
-	return s.reconfigurer.core.DiskFull()
+	return nil
 }
 
 func (s *keyCopier) Sleep(d time.Duration) error { return core.Sleep(s.ctx, d) }

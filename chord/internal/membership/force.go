@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -78,14 +79,18 @@ type forceEnv struct {
 	replies      map[ring.ID]*ProgressReply
 }
 
-// checkSurvivors adds the survivors' unreadable keys to report. It fails if a survivor cannot name them or has no room
-// for a copy, because that member may be unable to finish the removal.
+// checkSurvivors adds the survivors' unreadable keys and their disks to report. It fails if a survivor cannot name those
+// keys, because that member may be unable to finish the removal.
 func (f *forceEnv) checkSurvivors(report *backend.RemoveReport, drop []ring.ID) error {
-	current := f.Current()
-	forced := current.Force(drop)
-	for _, m := range forced.New.Members {
-		switch reply := f.replies[m.ID]; {
-		case reply == nil:
+	for _, m := range f.Current().Force(drop).New.Members {
+		reply := f.replies[m.ID]
+		if reply == nil {
+			continue
+		}
+		if reply.Room+reply.DataBytes > 0 {
+			report.Disks = append(report.Disks, backend.SurvivorDisk{Member: m.Name, DataBytes: reply.DataBytes, RoomBytes: reply.Room})
+		}
+		switch {
 		case !reply.ChecksDamage && f.reconfigurer.core.Peers.Full(m.ID.Node()):
 			return backend.Errorf(backend.NotReady, "", "%q has a full disk, and runs a version that cannot finish a forced removal "+
 				"with it. Upgrade that member or enlarge its disk first. Nothing was changed", m.Name)
@@ -93,9 +98,6 @@ func (f *forceEnv) checkSurvivors(report *backend.RemoveReport, drop []ring.ID) 
 			if err := f.requireIntact(m); err != nil {
 				return err
 			}
-		case reply.NoRoom:
-			return backend.Errorf(backend.NotReady, "", "%q has too little free disk space to copy keys. Enlarge its disk, "+
-				"or remove other programs' files from it, and try again. Nothing was changed", m.Name)
 		case reply.UnknownDamage:
 			return backend.Errorf(backend.NotReady, "", "%q has damaged data, and cannot tell which keys are affected. Stop it, "+
 				"keep its data directory, and remove it too; or use chord-plugin salvage. Nothing was changed", m.Name)
@@ -104,10 +106,8 @@ func (f *forceEnv) checkSurvivors(report *backend.RemoveReport, drop []ring.ID) 
 			report.Unreadable = append(report.Unreadable, keys)
 		}
 	}
-	if current.BeingForced() {
-		return nil // The ring already serves nothing, so a refusal would save nothing.
-	}
-	return checkRoom(current, forced, f.replies)
+	slices.SortFunc(report.Disks, func(a, b backend.SurvivorDisk) int { return strings.Compare(a.Member, b.Member) })
+	return nil
 }
 
 // requireIntact checks a survivor whose version cannot drop damaged copies. It asks now, because the last periodic probe

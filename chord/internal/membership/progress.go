@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 )
 
@@ -42,13 +43,10 @@ type ProgressReply struct {
 	UnreadableCount int    `codec:",omitempty"`
 	Unreadable      string `codec:",omitempty"`
 	UnknownDamage   bool   `codec:",omitempty"`
-	// NoRoom is set if the request was withFences, and the member's disk is too full for a forced removal.
-	NoRoom bool `codec:",omitempty"`
-	// Room is how many bytes the member can copy in a forced removal, or 0 if that is unknown, and DataBytes is the size
-	// of the keys that it has. They and Full, which describes its disk, are set if the request was withFences.
+	// Room is how many bytes the member can copy in a forced removal, and DataBytes is the size of the keys that it has.
+	// A member with a disk sets them if the request was withFences. 0.5.0 also sends NoRoom and Full, so do not reuse those names.
 	Room      uint64 `codec:",omitempty"`
 	DataBytes uint64 `codec:",omitempty"`
-	Full      bool   `codec:",omitempty"`
 	// Zone is the zone in the member's settings, once the member counts toward quorums.
 	Zone string `codec:",omitempty"`
 	// Unconfirmed is the change that waits for the operator at the member: a backend.ZoneChange, as JSON.
@@ -97,10 +95,9 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 		reply.Fences = r.fencing.EncodeTable()
 		reply.UnreadableCount, reply.Unreadable, err = r.repair.Unreadable(r.core.Context())
 		reply.ChecksDamage, reply.UnknownDamage = true, err != nil
-		reply.NoRoom = r.core.DiskCritical()
 		if r.core.Store != nil && !r.core.Memory {
-			reply.Room, reply.DataBytes = r.core.RoomUntilCritical(), r.core.Store.DataBytes()
-			reply.Full = r.core.DiskFull()
+			r.core.UpdateDiskSpace()
+			reply.Room, reply.DataBytes = r.core.DiskSpace().Until(diskspace.Critical), r.core.Store.DataBytes()
 		}
 	}
 	return reply, nil

@@ -20,6 +20,7 @@ import (
 
 // Replica is the part of replica.Replica that this package uses.
 type Replica interface {
+	Grows(key string, size int) bool
 	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Driver(key string) *replica.Driver
 	Drivers() []*replica.Driver

@@ -1,17 +1,60 @@
-// Package diskspace defines when a disk counts as full, for a member's store and for whatever shares its disk.
+// Package diskspace defines how full a disk is, and what a member and whatever shares its disk may do at each level.
 package diskspace
 
-// MinFree returns the free space below which a member rejects new data, on a disk of the given size.
+// Space is the free and total space of a disk, in bytes. The zero value means that its size is unknown, and is Ample.
+type Space struct{ Free, Total uint64 }
+
+// A Level says how full a disk is. What holds at one level also holds at the higher ones.
+//
+// Beyond these, a store that has nearly used up its reserve is exhausted, and takes only plain deletes; see
+// store.Store.Exhausted.
+type Level int
+
+const (
+	// Ample restricts nothing.
+	Ample Level = iota
+	// Low makes a member warn.
+	Low
+	// Scarce makes the store compact eagerly.
+	Scarce
+	// Full makes a member reject new keys and larger values, also from repairs and ring changes. It keeps the rest of
+	// the disk for deletes, compactions and takeovers.
+	Full
+	// Critical makes writes wait for compactions. It stops the copies that may use part of a full disk: those of a
+	// forced removal, and of a ring change that found the disk full.
+	Critical
+)
+
+// threshold returns the free space below which a disk of the given size has a level.
+func threshold(level Level, total uint64) uint64 {
+	switch level {
+	case Low:
+		return max(total/100*15, threshold(Scarce, total))
+	case Scarce:
+		return MinFree(total) * 3 / 2
+	case Full:
+		return MinFree(total)
+	}
+	return MinFree(total) / 2
+}
+
+// Level returns the highest level that the disk has.
+func (s Space) Level() Level {
+	level := Critical
+	for level > Ample && s.Free >= threshold(level, s.Total) {
+		level--
+	}
+	return level
+}
+
+// Until returns how many bytes fit on the disk before it has a level above Ample.
+func (s Space) Until(level Level) uint64 { return s.Free - min(s.Free, threshold(level, s.Total)) }
+
+// MinFree returns the free space below which a disk of the given size is Full.
 func MinFree(total uint64) uint64 { return min(max(total/20, 256<<20), 2<<30, total/4) }
 
 // Headroom returns the free space that snapshots and scratch files leave on a member's disk of the given size.
 func Headroom(total uint64) uint64 { return 2 * MinFree(total) }
-
-// Critical reports whether a full disk has also used half of the space that MinFree keeps free.
-func Critical(free, total uint64) bool { return free < CriticalFree(total) }
-
-// CriticalFree returns the free space below which a disk of the given size is Critical.
-func CriticalFree(total uint64) uint64 { return MinFree(total) / 2 }
 
 // Reserve returns the space that a member sets aside on a disk of the given size, if its tables have the given size.
 // It covers a WAL replay and the largest compaction, both of which grow with the store.

@@ -80,7 +80,7 @@ var (
 // Disks and data.
 var (
 	DiskLow = define("disk_low", problem, "recovery.md#when-the-disk-is-full",
-		"This member's disk is more than 85% full.", "Free some space or enlarge the disk.")
+		"This member's disk is more than 85% full, or close to its limit.", "Free some space or enlarge the disk.")
 	DiskFull = define("disk_full", problem, "recovery.md#when-the-disk-is-full",
 		"This member's disk is so full that it stores no new data.",
 		"Free some space or enlarge the disk. Deletes still work.")
