@@ -155,6 +155,7 @@ type MemberCondition struct {
 	//	rejoining    It has restarted, and its peers have not admitted it yet.
 	//	damaged      It abstains for keys whose copies are damaged.
 	//	relayed      It answers, but the direct link to it is broken.
+	//	full         Its disk has no room for new data.
 	//	clock        Its clock is wrong.
 	//	slow         Its disk or link is much slower than its distance explains.
 	Condition string `json:"condition"`

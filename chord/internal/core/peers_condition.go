@@ -19,6 +19,7 @@ const (
 	Rejoining   Condition = "rejoining"
 	Damaged     Condition = "damaged"
 	Relayed     Condition = "relayed"
+	Full        Condition = "full"
 	WrongClock  Condition = "clock"
 	Slow        Condition = "slow"
 )
@@ -60,6 +61,8 @@ func (p *Peers) Condition(member ring.Node) Condition {
 		return Damaged
 	case !p.responsive(s) || s.probes.relayed >= probeStreak && p.linkDown(s):
 		return Relayed
+	case s.full:
+		return Full
 	}
 	return Healthy
 }
@@ -72,6 +75,8 @@ func (c *Core) ownCondition() Condition {
 		return Rejoining
 	case c.Damaged():
 		return Damaged
+	case c.measuredFull():
+		return Full
 	}
 	return Healthy
 }

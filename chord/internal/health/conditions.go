@@ -15,8 +15,8 @@ import (
 // slowChecks is how many checks in a row must find a member lagging before it is reported as slow.
 const slowChecks = 30
 
-// conditionProblems has the kind, and the message for a member's name, by condition. Members that are down and wrong
-// clocks are described in more detail elsewhere.
+// conditionProblems has the kind, and the message for a member's name, by condition. Members that are down, full disks
+// and wrong clocks are described in more detail elsewhere.
 var conditionProblems = map[core.Condition]struct {
 	kind   *problem.Kind
 	format string

@@ -91,10 +91,16 @@ func (l liveness) needsDamaged(conf *ring.Configuration) bool {
 	return l.hasQuorum(conf) && !conf.BeingForced() && !conf.Covers(l.intact)
 }
 
-// shouldGetCallers reports whether a member holds its copies, or is damaged while the ring needs it. All members
-// that serve may be damaged, and one bad key must not take all of them out of a load balancer.
+// shouldGetCallers reports whether a member holds its copies, is merely full, or is damaged while the ring needs it. All
+// members that serve may be damaged, and one bad key must not take all of them out of a load balancer.
 func (l liveness) shouldGetCallers(m ring.Member, conf *ring.Configuration) bool {
-	return l.reliable(m) || (l.conditions[m.ID] == core.Damaged && l.needsDamaged(conf))
+	switch l.conditions[m.ID] {
+	case core.Full:
+		return l.working(m)
+	case core.Damaged:
+		return l.needsDamaged(conf)
+	}
+	return l.reliable(m)
 }
 
 // namesWithout returns the sorted names of the members that lack a property.

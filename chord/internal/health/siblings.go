@@ -15,7 +15,7 @@ import (
 // Siblings are the members that one orchestrator runs behind one address, such as the pods of a StatefulSet. It sees
 // nothing but their readiness: it sends callers to every ready sibling, and stops any one while all are ready.
 //
-// Both rules in this file make only one side of a conflict unready, so that the address always leads somewhere.
+// The rules in this file make only one side of a conflict unready, so that the address always leads somewhere.
 
 // linkPatience is how long a starting member waits to learn whether its links are direct, relayed or broken.
 const linkPatience = 15 * time.Second
@@ -48,11 +48,21 @@ func (mon *Monitor) notReadyAsSibling(conf *ring.Configuration, live liveness) s
 	if s.rival != nil {
 		return "other pods are in an earlier ring"
 	}
+	if live.conditions[mon.core.ID] == core.Full && live.hasOnlyFullSpares(conf) {
+		return "this member's disk is full, so the ring cannot spare another member"
+	}
 	nodes := mon.core.Gossip.Members()
 	if givesWayForRelay(conf, live, mon.core.Gossip.Self(), nodes, mon.indirectMembers(conf, live, nodes)) {
 		return "this member has no direct link to another one, so the ring cannot spare a member"
 	}
 	return ""
+}
+
+// hasOnlyFullSpares reports whether the ring takes writes, but seems to have a member to spare only thanks to full ones.
+func (l liveness) hasOnlyFullSpares(conf *ring.Configuration) bool {
+	return conf.Covers(l.reliable) && slices.ContainsFunc(conf.Sides(), func(side *ring.Side) bool {
+		return side.Margin(l.working) > 0 && side.Margin(l.reliable) == 0
+	})
 }
 
 // indirectMembers returns the members that only a relay leads to, or may lead to. It does not wait for the condition
@@ -69,7 +79,7 @@ func (mon *Monitor) indirectMembers(conf *ring.Configuration, live liveness, nod
 		silent := condition == core.Down || condition == core.Unreachable
 		running := g.State == gossip.Alive || g.State == gossip.Suspect // A broken link makes a peer suspect.
 		switch {
-		case condition == core.Relayed, condition == core.Healthy && unlinked:
+		case condition == core.Relayed, (condition == core.Healthy || condition == core.Full) && unlinked:
 			indirect[g.ID] = true
 		case starting && silent && running:
 			indirect[g.ID], waiting = true, true

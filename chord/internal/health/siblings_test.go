@@ -63,6 +63,20 @@ func quorumRemains(conf *ring.Configuration, stopped int, broken func(a, b int) 
 	return false
 }
 
+func TestFullMembersHoldUpARolloutOnlyWhileWritesDependOnIt(t *testing.T) {
+	for _, tc := range []struct {
+		zones string
+		full  int
+		want  bool
+	}{{"---", 1, true}, {"---", 2, false}, {"---", 3, false}, {"-----", 1, false}, {"-----", 2, true}, {"--", 1, false}, {"-", 1, false}} {
+		live := liveness{dependent: map[ring.ID]bool{}}
+		for i := range tc.full {
+			live.dependent[memberID(i)] = true
+		}
+		require.Equal(t, tc.want, live.hasOnlyFullSpares(layout(tc.zones)), tc)
+	}
+}
+
 func TestFindRival(t *testing.T) {
 	member := gossip.Node{Name: "m2", RingID: "other", Role: gossip.RoleMember, Epoch: 1}
 	returning, client, namesake := member, member, member

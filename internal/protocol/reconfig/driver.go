@@ -81,6 +81,8 @@ type Config struct {
 	ReapAfter time.Duration
 	// Impaired, unless nil, reports whether a member is known to serve badly or not at all.
 	Impaired func(ring.ID) bool
+	// Full, unless nil, reports whether a member is known to have no room for new data.
+	Full func(ring.ID) bool
 	Timeouts
 	Log Log
 }

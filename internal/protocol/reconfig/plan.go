@@ -124,6 +124,8 @@ func (p *planner) plan() (change, error) {
 		return c, err
 	case !c.next.New.Covers(p.up):
 		return c, p.noQuorumError(&c.next.New)
+	case !c.next.New.Covers(p.takesWrites) && p.conf.New.Covers(p.takesWrites):
+		return c, p.noRoomError(&c.next.New)
 	case !p.turn && len(c.Join)+len(c.Remove) == 0 && !p.hasConfirmation():
 		c.next = nil // every member sees the moves
 	}
@@ -133,6 +135,15 @@ func (p *planner) plan() (change, error) {
 func (p *planner) noQuorumError(next *ring.Side) error {
 	gone := slices.DeleteFunc(slices.Clone(next.Members), p.up)
 	return fmt.Errorf("the change would leave a ring of %d without a quorum, because these members are down: %s; start them, or remove them too", len(next.Members), names(gone))
+}
+
+// takesWrites reports whether a member is up and has room.
+func (p *planner) takesWrites(m ring.Member) bool { return p.up(m) && (p.Full == nil || !p.Full(m.ID)) }
+
+func (p *planner) noRoomError(next *ring.Side) error {
+	unable := slices.DeleteFunc(slices.Clone(next.Members), p.takesWrites)
+	return fmt.Errorf("the change would leave a ring of %d that takes no writes, because these members are full or down: %s; "+
+		"make room, or add a member first", len(next.Members), names(unable))
 }
 
 // validJoiners returns the nodes that ask to join and would result in a valid configuration. It discards the
