@@ -467,6 +467,14 @@ func testWritesBeforeGossip(t *testing.T, w diskWrite) {
 	}
 }
 
+// takeLock acquires a lock with a value, as a server does to become active.
+func takeLock(t *testing.T, n *Node, key string) error {
+	session, err := n.CreateSession(within(t, testTimeout), backend.SessionOptions{TTL: time.Hour})
+	require.NoError(t, err)
+	_, err = n.Txn(within(t, testTimeout), []backend.TxnOp{{Verb: backend.VerbLock, Key: key, Value: []byte("me"), Session: session.ID}})
+	return err
+}
+
 // A server that cannot announce itself serves neither reads nor the deletes that would free space.
 func TestServerTakesOverOnFullDisks(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {
@@ -474,15 +482,50 @@ func TestServerTakesOverOnFullDisks(t *testing.T) {
 		for i := range r.nodes {
 			r.setFull(i, true)
 		}
-		for _, w := range diskWrites {
-			for _, folder := range []string{"core/leader/", "core/vault/core/leader/"} {
-				require.NoError(t, w.do(within(t, testTimeout), r.nodes[0], folder+w.name, []byte("v")), w.name)
-				require.Equal(t, "v", get(t, r.nodes[1], folder+w.name))
+		client := openNode(t, Config{Name: "client", Role: RoleClient, Seeds: []string{r.nodes[0].GossipAddr()}})
+		waitReady(t, client)
+		require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
+		for _, n := range []*Node{r.nodes[0], client} {
+			refused := func(key string) {
+				for _, w := range diskWrites {
+					require.ErrorIs(t, w.do(within(t, testTimeout), n, key, []byte("v")), backend.ErrNotReady, w.name)
+				}
 			}
-			for _, key := range []string{"core/mounts", "hardcore/leader/a", "core/locks"} {
-				require.ErrorIs(t, w.do(within(t, testTimeout), r.nodes[0], key, []byte("v")), backend.ErrNotReady, w.name)
+			refused("core/leader/early")
+			require.NoError(t, takeLock(t, n, n.cfg.Name+"/lock"))
+			for _, w := range diskWrites {
+				key := n.cfg.Name + "/" + w.name
+				require.NoError(t, w.do(within(t, testTimeout), n, key, []byte("v")), w.name)
+				require.Equal(t, "v", get(t, r.nodes[1], key))
+			}
+			require.NoError(t, core.Sleep(t.Context(), 6*time.Minute))
+			refused("core/leader/late")
+		}
+	})
+}
+
+func TestTakeoversStoreLittleOnFullDisks(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		r := openFillableRing(t, 3)
+		for i := range r.nodes {
+			r.setFull(i, true)
+		}
+		require.NoError(t, core.Sleep(t.Context(), 10*time.Second))
+		const kib = 1 << 10
+		stored := func(takeover string) (total int) {
+			require.NoError(t, takeLock(t, r.nodes[0], takeover))
+			for ; ; total++ {
+				_, err := r.nodes[0].Put(within(t, testTimeout), fmt.Sprint(takeover, "/", total), make([]byte, kib), backend.PutOptions{})
+				if err != nil {
+					require.ErrorIs(t, err, backend.ErrNotReady)
+					return total
+				}
 			}
 		}
+		require.InDelta(t, 200, stored("first"), 20)
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		require.InDelta(t, 6, stored("second"), 2)
+		require.Len(t, listNames(t, r.nodes[1], backend.ListQuery{Separator: "/"}), 4, "no refused write is left half done")
 	})
 }
 
@@ -500,8 +543,11 @@ func TestTakeoverLeavesNothingBesideExhaustedDisks(t *testing.T) {
 			waitReady(t, n)
 			eventually(t, func() bool { return n.core.Disks().Exhausted && nodes[0].core.Peers.Full(n.core.ID.Node()) }, "the disk is exhausted")
 		}
-		_, err := nodes[0].Put(within(t, testTimeout), "core/leader/a", []byte("v"), backend.PutOptions{})
+		require.ErrorIs(t, takeLock(t, nodes[0], "lock"), backend.ErrNotReady)
+		require.Zero(t, ringtest.Held(t, nodes[0].core, "lock"))
+		nodes[0].replica.Excuse(within(t, testTimeout), nodes[0].core.State(), []string{"leader"})
+		_, err := nodes[0].Put(within(t, testTimeout), "leader", []byte("v"), backend.PutOptions{})
 		require.ErrorIs(t, err, backend.ErrNotReady)
-		require.False(t, ringtest.Held(t, nodes[0].core, "core/leader/a").Live)
+		require.False(t, ringtest.Held(t, nodes[0].core, "leader").Live)
 	})
 }

@@ -210,8 +210,7 @@ func TestExhaustedMemberAcceptsPlainDeletes(t *testing.T) {
 
 	_, err := putBulk(t, n, 0)
 	require.ErrorContains(t, err, "nearly full", "even a value of the same size should be refused")
-	_, err = n.Put(within(t, testTimeout), "core/leader/a", []byte("v"), backend.PutOptions{})
-	require.ErrorContains(t, err, "nearly full", "the keys of a takeover are exempt only while there is some room")
+	require.ErrorContains(t, takeLock(t, n, "lock"), "nearly full", "a takeover has its allowance only while there is some room")
 	require.ErrorIs(t, deleteBulkTree(within(t, testTimeout), n), backend.ErrTooLarge)
 	err = n.Delete(within(t, testTimeout), keys[0], backend.DeleteOptions{Fence: backend.Fence{Key: "lock", Token: 1}})
 	require.ErrorContains(t, err, "delete keys without a fence")

@@ -20,6 +20,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
+	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/internal/snapshot"
 	"github.com/chord-plugin/chord-plugin/chord/internal/watch"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -170,6 +171,7 @@ var goldenCalls = []goldenCall{
 	pinCall[feedprotocol.CellsRequest, feedprotocol.CellsReply](core.CallLogCells, "log-cells"),
 	pinCall[feed.TailRequest, feed.TailReply](core.CallLogTail, "log-tail"),
 	pinCall[[]byte, []byte](core.CallProbe, "probe"),
+	pinCall[replica.ExcuseRequest, struct{}](core.CallExcuse, "excuse"),
 }
 
 func TestWireCalls(t *testing.T) {

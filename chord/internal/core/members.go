@@ -56,6 +56,9 @@ func (c *Core) QuorumReachable(st *RingState, key string) bool {
 
 // ShortOfRoom reports whether a quorum of a key's owners needs one whose disk is full.
 func (c *Core) ShortOfRoom(st *RingState, key string) bool {
+	if len(*c.Peers.full.Load()) == 0 && !c.measuredFull() {
+		return false
+	}
 	g := st.Placement.Group(key)
 	var full, withRoom uint16
 	for i, o := range g.Owners() {

@@ -54,6 +54,8 @@ const (
 	CallWritten
 	// CallTxn is sent only at level 4.
 	CallTxn
+	// Versions up to 0.5.0 refuse CallExcuse. They excuse the keys of a takeover by their names.
+	CallExcuse
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have

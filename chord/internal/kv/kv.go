@@ -58,6 +58,7 @@ func (s *Service) Put(ctx context.Context, key string, value []byte, opts backen
 	if err := s.core.Limits.CheckPut(key, value, opts); err != nil {
 		return 0, err
 	}
+	s.spendAllowance(ctx, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value})
 	c := register.Change{Kind: register.Put, Data: append([]byte(nil), value...), Flags: opts.Flags, Expires: opts.ExpiresAfter, Fences: fencesOf(opts.Fence)}
 	c.Index, c.If = opts.If.Index()
 	res, err := s.replica.AdmitAndWrite(ctx, key, c)

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
@@ -24,6 +26,7 @@ type Replica interface {
 	Admit(ctx context.Context, key string) (*admission.Pass, error)
 	AdmitAndWrite(ctx context.Context, key string, c register.Change) (register.Result, error)
 	Coordinator() *txn.Coordinator
+	Excuse(ctx context.Context, st *core.RingState, keys []string)
 	Read(ctx context.Context, key string, stale bool) (register.Result, error)
 	ReadCommitted(ctx context.Context, key string, stale bool) (register.Value, error)
 	Registers(ctx context.Context) replica.Registers
@@ -70,11 +73,13 @@ type Service struct {
 	shunned    sync.Map
 	turns      turns
 	contention contention
+	allowance  allowance
 }
 
 // New returns the service of a node whose store, if it has one, is open.
 func New(c *core.Core, replica Replica, list Lister, fencing Fencer, opts Options) *Service {
 	s := &Service{core: c, replica: replica, list: list, fencing: fencing, opts: opts, turns: turns{last: map[string]chan struct{}{}}}
+	s.allowance.bytes = rate.NewLimiter(allowanceRate, allowanceBytes)
 	if c.Store != nil {
 		s.expirer = newExpirer(s)
 	}

@@ -41,6 +41,16 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 		return nil, err
 	}
 	defer pass.Leave()
+	s.spendAllowance(ctx, ops...)
+	res, err := s.runOrForward(ctx, pass, ops)
+	if err == nil && acquiresLock(ops) {
+		s.beginTakeover()
+	}
+	return res, err
+}
+
+// runOrForward runs an admitted transaction at the node that should coordinate it.
+func (s *Service) runOrForward(ctx context.Context, pass *admission.Pass, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	if mayForward(ops) {
 		if s.holdsVotes() {
 			return s.runAtMember(ctx, pass, ops, false)
@@ -243,6 +253,7 @@ func (t *transaction) Put(ctx context.Context, key string, value []byte, opts ba
 	if err := t.service.core.Limits.CheckTxPut(key, value, opts); err != nil {
 		return err
 	}
+	t.service.spendAllowance(ctx, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value})
 	return t.call(ctx, key, func(r replica.Registers) error {
 		return t.tx.Fenced(register.Fence(opts.Fence), func() error { return t.tx.Put(r, key, value, opts.Flags, opts.ExpiresAfter) })
 	})

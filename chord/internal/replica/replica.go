@@ -47,6 +47,8 @@ type Replica struct {
 	gate   admission.Gate // admits hosts' operations on data
 	pause  writePause
 	lags   lagTracker
+	// excuses holds the keys that a full disk still takes.
+	excuses excuses
 
 	medianLag atomic.Uint32 // a gossip.Lag
 }
@@ -58,7 +60,7 @@ func New(c *core.Core, opts Options) (*Replica, error) {
 		return nil, err
 	}
 	txns.SetRoundTripFunc(func() time.Duration { return c.Peers.RoundTrips().Farthest + 2*c.SyncTime() })
-	return &Replica{core: c, opts: opts, txns: txns}, nil
+	return &Replica{core: c, opts: opts, txns: txns, excuses: excuses{until: map[string]time.Duration{}}}, nil
 }
 
 // SetHooks sets the hooks. It must be called before the shards are opened.
@@ -68,6 +70,7 @@ func (r *Replica) SetHooks(hooks Hooks) { r.hooks = hooks }
 func (r *Replica) RegisterHandlers() {
 	r.core.Mesh.HandleSend(core.SendRegister, r.onRegister)
 	r.core.Mesh.HandleSend(core.SendVote, r.onVote)
+	core.HandleCall(r.core, core.CallExcuse, r.onExcuse)
 }
 
 // Coordinator returns the node's transaction coordinator.

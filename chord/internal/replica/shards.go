@@ -8,7 +8,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // OpenShards creates the shards and their drivers, and restores the member's open votes. It is called once,
@@ -20,7 +19,7 @@ func (r *Replica) OpenShards(placement *ring.Placement, fences []register.FenceE
 	}
 	drivers := make([]*Driver, count)
 	for i := range drivers {
-		cfg := register.Config{Self: r.core.ID.Node(), MaxDrift: r.core.MaxClockDrift, Fences: fences, Essential: hostkeys.InTakeover}
+		cfg := register.Config{Self: r.core.ID.Node(), MaxDrift: r.core.MaxClockDrift, Fences: fences, Essential: r.isExcused}
 		if r.core.Store != nil {
 			cfg.Cells, cfg.Mark = storeCells{r.core.Store}, r.core.Store.Mark(i)
 		}
