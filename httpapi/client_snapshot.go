@@ -54,13 +54,19 @@ type RestoreRequest struct {
 	// Tokens also restores the ACL tokens, policies and roles. Existing tokens are kept, but policies and roles
 	// are replaced by their saved versions; see Restored.Warnings.
 	Tokens bool
+	// IgnoreSpace restores although the agent estimates that the snapshot does not fit on the members' disks.
+	IgnoreSpace bool
 }
 
 // Restore replaces the contents of the ring with a snapshot, using PUT /v1/snapshot. The ring serves no
 // keys until the restore is complete; see backend.Restorer.
 func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, error) {
 	spec := call{method: http.MethodPut, path: "/v1/snapshot", query: url.Values{}, longRunning: true, advice: "see chord-plugin status, and restore again", stream: req.Snapshot}
-	for name, given := range map[string]bool{"replace": req.Replace, "tokens": req.Tokens, "report": req.Tokens, "keys-only": !req.Tokens, "abandon": req.Snapshot == nil} {
+	flags := map[string]bool{
+		"replace": req.Replace, "tokens": req.Tokens, "report": req.Tokens, "keys-only": !req.Tokens,
+		"abandon": req.Snapshot == nil, "ignore-space": req.IgnoreSpace,
+	}
+	for name, given := range flags {
 		if given {
 			spec.query.Set(name, "")
 		}

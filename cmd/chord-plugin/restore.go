@@ -38,6 +38,7 @@ active, -replace prints a warning, and asks for confirmation at a terminal.`
 	req := httpapi.RestoreRequest{}
 	c.flags.BoolVar(&req.Replace, "replace", false, "Delete the ring's existing keys")
 	c.flags.BoolVar(&req.Tokens, "tokens", false, "Also restore tokens, policies and roles, keeping existing tokens")
+	c.flags.BoolVar(&req.IgnoreSpace, "ignore-space", false, "Restore even if the snapshot seems too large for the members' disks")
 	abandon := c.flags.Bool("abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	yes := c.flags.Bool("yes", false, yesUsage)
 	input := c.snapshotInput()

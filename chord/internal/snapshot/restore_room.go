@@ -42,8 +42,8 @@ func (s *Snapshotter) checkRoom(ctx context.Context, opts backend.RestoreOptions
 	if len(shortages) == 0 || side.Tolerates(unable) {
 		return nil
 	}
-	return backend.Errorf(backend.TooLarge, "", "the snapshot does not fit on the members' disks: %s; nothing was changed. "+
-		"Enlarge the disks, or restore into a new ring", strings.Join(shortages, ", "))
+	return backend.Errorf(backend.TooLarge, "", "by an estimate, the snapshot does not fit on the members' disks: %s; nothing was changed. "+
+		"Enlarge the disks, or restore into a new ring. To try anyway, save the current keys, and add -ignore-space", strings.Join(shortages, ", "))
 }
 
 // missingSpace returns how much more space a member needs to replace its data with tables of the given size.

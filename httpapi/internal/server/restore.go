@@ -31,7 +31,7 @@ type recordRestorer interface {
 }
 
 // restoreQuery holds the parameters of PUT /v1/snapshot.
-type restoreQuery struct{ replace, tokens, abandon, report bool }
+type restoreQuery struct{ replace, tokens, abandon, report, ignoreSpace bool }
 
 // parseRestoreQuery parses the parameters. Consul's clients send none, which fills an empty ring with the
 // whole snapshot, including its tokens. The client of 0.2.0 sends none to restore only the keys.
@@ -51,7 +51,7 @@ func parseRestoreQuery(r *http.Request) (rq restoreQuery, err error) {
 		return on
 	}
 	rq.replace, rq.abandon = flag("replace", false), flag("abandon", false)
-	rq.report = flag("report", false)
+	rq.report, rq.ignoreSpace = flag("report", false), flag("ignore-space", false)
 	keysOnly := flag("keys-only", false)
 	if rq.tokens = flag("tokens", !rq.replace && !keysOnly && !isOwnUpload(r)); rq.tokens && keysOnly {
 		return rq, backend.Errorf(backend.Invalid, "", "Cannot specify ?tokens with ?keys-only")
@@ -110,7 +110,10 @@ func (h *Handler) restoreSnapshot(s *streamConn, r *http.Request) error {
 		return err
 	}
 	var missed []string
-	opts := backend.RestoreOptions{Replace: q.replace, Keys: in.info.Keys, Bytes: in.compressedBytes}
+	opts := backend.RestoreOptions{Replace: q.replace}
+	if !q.ignoreSpace {
+		opts.Keys, opts.Bytes = in.info.Keys, in.compressedBytes
+	}
 	done.Keys, missed, err = restoreInto(ctx, into, opts, keys, records)
 	for _, warning := range done.Warnings { // A failed restore may have changed permissions too.
 		h.log.Warn("check the ACLs after the restore", "change", warning)

@@ -19,6 +19,8 @@ type restorable struct {
 	*apitest.Recorder
 	// begun, if not nil, is called when a restore begins.
 	begun func()
+	// opts are the options of the last restore.
+	opts backend.RestoreOptions
 }
 
 func (r *restorable) ReadInstant(ctx context.Context, do func(backend.Instance) error) error {
@@ -26,6 +28,7 @@ func (r *restorable) ReadInstant(ctx context.Context, do func(backend.Instance) 
 }
 
 func (r *restorable) Restore(ctx context.Context, opts backend.RestoreOptions, keys entries) (int, error) {
+	r.opts = opts
 	if r.begun != nil {
 		r.begun()
 	}
@@ -66,6 +69,16 @@ func TestRestoreBringsTokensUnlessToldOtherwise(t *testing.T) {
 			require.Equal(t, 200, n.Send("GET", "/v1/kv/app/password", "", wire.HeaderToken, root).Status, "the ring's own token")
 		})
 	}
+}
+
+func TestRestoreCanIgnoreSpace(t *testing.T) {
+	t.Parallel()
+	snapshot, _ := savedRing(t)
+	n, root, b := restorableRing(t)
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace", snapshot, wire.HeaderToken, root).Status)
+	require.Equal(t, 1, b.opts.Keys)
+	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace&ignore-space", snapshot, wire.HeaderToken, root).Status)
+	require.Equal(t, backend.RestoreOptions{Replace: true}, b.opts)
 }
 
 func TestRestoreParameters(t *testing.T) {
