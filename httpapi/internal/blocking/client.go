@@ -1,5 +1,7 @@
 package blocking
 
+import "time"
+
 // A write that is later than holdBack, because a disk has stalled or a clock is wrong, can get a stamp that is not
 // above a client's index. The client would skip it. An agent therefore checks, before it raises a client's index, that
 // the client has every entry at or below its last one. If that is in doubt, the index falls, which makes clients start
@@ -16,6 +18,9 @@ type Client struct {
 	index uint64
 	has   State
 	known bool
+	// doubt, if not nil, will call endWait; see stamp.go.
+	doubt   *time.Timer
+	endWait func()
 }
 
 // Client returns the client that has sent an index.
@@ -31,7 +36,7 @@ func (c *Client) HasSeen(s State) bool {
 		return c.has.Hash == s.Hash
 	}
 	if !c.fits(s) {
-		return false
+		return c.hasSeenByStamp(s)
 	}
 	if s.hasStamps() {
 		c.has, c.known = s, true

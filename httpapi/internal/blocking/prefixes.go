@@ -52,6 +52,8 @@ type Name struct {
 // Prefixes issues the indexes of listings. The zero value is ready to use.
 type Prefixes struct {
 	latest Indexes
+	// stamped holds the first read of each state that a client has named by a modify index.
+	stamped Indexes
 
 	mu            sync.Mutex
 	recent, older generation

@@ -34,6 +34,8 @@ type State struct {
 
 	// floor is the lowest value of Newest that any agent finds for this state of a listing.
 	floor uint64
+	// highest is the highest modify index of its entries.
+	highest uint64
 	// stamps are the modify indexes of its entries, sorted, unless they have been dropped.
 	stamps  []uint64
 	dropped bool
@@ -101,7 +103,7 @@ func (h *Hasher) Add(it *backend.ListItem) {
 // State returns the state of the hashed listing, whose index from the backend is newest.
 func (h *Hasher) State(newest uint64, began time.Time) State {
 	slices.Sort(h.stamps)
-	s := State{Newest: max(newest, 1), Read: began, floor: newest, stamps: slices.Clone(h.stamps), dropped: h.dropped}
+	s := State{Newest: max(newest, 1), Read: began, floor: newest, highest: h.highest, stamps: slices.Clone(h.stamps), dropped: h.dropped}
 	if h.folded { // newest depends on how far the listing has looked into the folders.
 		s.floor = h.highest
 	}

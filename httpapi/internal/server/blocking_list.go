@@ -145,16 +145,17 @@ func (h *Handler) nextIndex(v listView, client *blocking.Client, l *blocking.Lis
 func (h *Handler) awaitListing(ctx context.Context, q wire.Query, v listView) (listAnswer, error) {
 	waiting, cancel := h.waitContext(ctx, q)
 	defer cancel()
-	if h.followers == nil {
-		return h.awaitListingWithoutFeed(ctx, waiting, v, q.Index)
-	}
 	client := h.listIndexes.Client(v.name, q.Index)
+	client.OnDoubt(cancel)
+	if h.followers == nil {
+		return h.awaitListingWithoutFeed(ctx, waiting, v, client, q.Index)
+	}
 	query := blocking.Query{View: v.View, Source: h.sourceOf(v), Seen: client.HasSeen, Expired: waiting.Done()}
 	for {
 		l, changed, err := h.followers.Wait(ctx, query)
 		switch {
 		case backend.CodeOf(err) == backend.Unsupported:
-			return h.awaitListingWithoutFeed(ctx, waiting, v, q.Index)
+			return h.awaitListingWithoutFeed(ctx, waiting, v, client, q.Index)
 		case err != nil:
 			return listAnswer{}, err
 		}

@@ -17,8 +17,7 @@ import (
 const stateAge = 10 * time.Second
 
 // awaitListingWithoutFeed waits until a view differs from what the client has seen, or waiting ends.
-func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, v listView, index uint64) (listAnswer, error) {
-	client := h.listIndexes.Client(v.name, index)
+func (h *Handler) awaitListingWithoutFeed(ctx, waiting context.Context, v listView, client *blocking.Client, index uint64) (listAnswer, error) {
 	answer := func(l *blocking.Listing, changed bool) listAnswer {
 		return listAnswer{page: pageOf(l), index: h.nextIndex(v, client, l, changed)}
 	}
