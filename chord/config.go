@@ -12,13 +12,13 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/gc"
+	"github.com/chord-plugin/chord-plugin/chord/internal/health"
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
-	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -139,7 +139,7 @@ type Config struct {
 	// env is the node's network, file system and wall clock.
 	env env.Env
 	// measureDisk, unless nil, replaces the store's measurement of its disk.
-	measureDisk func() diskspace.Space
+	measureDisk func() store.Space
 	level       int        // the highest ring level that the node supports
 	txns        txn.Config // the timing of transactions
 	// expiryClock, unless nil, replaces the clock by which sessions and keys expire. maxSessions replaces
@@ -198,7 +198,7 @@ func (c *Config) setDefaults() error {
 		return fmt.Errorf("seeds: not set; a client needs the gossip address of a member")
 	case c.Role == RoleMember && c.Expect == 0 && len(c.Seeds) == 0 && c.Memory:
 		return fmt.Errorf("expect: is 0 and there are no seeds; set expect to bootstrap a ring, or seeds to join one")
-	case c.IntendedMembers < 0 || c.IntendedMembers >= reconfig.MinTolerantMembers:
+	case c.IntendedMembers < 0 || c.IntendedMembers >= health.MinTolerantMembers:
 		return fmt.Errorf("intended_members: must be 1 or 2, got %d", c.IntendedMembers)
 	case c.MaxRingLevel < 0 || c.MaxRingLevel > ring.Level:
 		return fmt.Errorf("max_ring_level: must be between 1 and %d, got %d", ring.Level, c.MaxRingLevel)

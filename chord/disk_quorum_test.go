@@ -16,8 +16,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
-	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
 )
@@ -47,11 +47,11 @@ func openFillableRing(t *testing.T, members int) *fillableRing {
 			}
 			return false
 		}
-		cfg.measureDisk = func() diskspace.Space {
+		cfg.measureDisk = func() store.Space {
 			if r.full[i].Load() {
-				return diskspace.Space{Free: 1, Total: 100 << 30}
+				return store.Space{Free: 1, Total: 100 << 30}
 			}
-			return diskspace.Space{Free: 50 << 30, Total: 100 << 30}
+			return store.Space{Free: 50 << 30, Total: 100 << 30}
 		}
 	})
 	for _, n := range r.nodes {

@@ -18,7 +18,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
+	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
 )
 
@@ -30,11 +30,11 @@ func testFullDisk(t *testing.T) {
 	var full [3]atomic.Bool
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		cfg.Memory, cfg.DataDir = false, t.TempDir()
-		cfg.measureDisk = func() diskspace.Space {
+		cfg.measureDisk = func() store.Space {
 			if full[i].Load() {
-				return diskspace.Space{Free: 1, Total: 100 << 30}
+				return store.Space{Free: 1, Total: 100 << 30}
 			}
-			return diskspace.Space{Free: 50 << 30, Total: 100 << 30}
+			return store.Space{Free: 50 << 30, Total: 100 << 30}
 		}
 	})
 	for _, n := range nodes {
@@ -236,11 +236,11 @@ func testRefusedWriteDoesNotBlockATreeDelete(t *testing.T) {
 	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
 		cfg.Memory, cfg.DataDir = false, t.TempDir()
 		cfg.env.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-		cfg.measureDisk = func() diskspace.Space {
+		cfg.measureDisk = func() store.Space {
 			if i == 1 && full.Load() {
-				return diskspace.Space{Free: 1, Total: 100 << 30}
+				return store.Space{Free: 1, Total: 100 << 30}
 			}
-			return diskspace.Space{Free: 50 << 30, Total: 100 << 30}
+			return store.Space{Free: 50 << 30, Total: 100 << 30}
 		}
 	})
 	for _, n := range nodes {

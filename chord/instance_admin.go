@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
+	"github.com/chord-plugin/chord-plugin/chord/internal/health"
 )
 
 // Status implements backend.Admin.
@@ -68,7 +68,7 @@ func (i *Instance) SetRates(sync, repair int) {
 func (i *Instance) SetIntendedMembers(members int) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if members < 0 || members >= reconfig.MinTolerantMembers {
+	if members < 0 || members >= health.MinTolerantMembers {
 		members = 0 // It has the same effect, and a replacement node would reject the number.
 	}
 	i.cfg.IntendedMembers = members

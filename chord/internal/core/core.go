@@ -38,7 +38,7 @@ type Config struct {
 	// Env provides Network, FS and Wall.
 	env.Env
 	// MeasureDisk, unless nil, replaces the store's measurement of its disk. Tests set it.
-	MeasureDisk func() diskspace.Space
+	MeasureDisk func() store.Space
 
 	// NewRemovedError returns the error for FailRemoved. Its type is part of the API of package chord.
 	NewRemovedError func(reason string) error

@@ -15,7 +15,7 @@ const DiskInterval = 5 * time.Second
 
 func (c *Core) measureDisk() diskspace.Space {
 	if c.MeasureDisk != nil {
-		return c.MeasureDisk()
+		return diskspace.Space(c.MeasureDisk())
 	}
 	return diskspace.Space(c.Store.MeasureSpace())
 }

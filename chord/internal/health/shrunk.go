@@ -14,6 +14,9 @@ import (
 // are left, however, the next failure stops it. Members distinguish such a ring from one that was always
 // small by the earlier configurations in their stores, so the problem outlasts a restart.
 
+// MinTolerantMembers is the size of the smallest ring that tolerates a failure.
+const MinTolerantMembers = reconfig.MinTolerantMembers
+
 // shrinkage is the state that a member needs to detect that its ring has shrunk.
 type shrinkage struct {
 	// intended is the current value of Options.IntendedMembers.
@@ -40,7 +43,7 @@ func (mon *Monitor) shrunkSize() int {
 	}
 	conf := st.Placement.Configuration()
 	members, intended := len(conf.New.Members), int(mon.shrinkage.intended.Load())
-	if members >= reconfig.MinTolerantMembers || intended > 0 && members >= intended || !mon.wasTolerant(conf) {
+	if members >= MinTolerantMembers || intended > 0 && members >= intended || !mon.wasTolerant(conf) {
 		return 0
 	}
 	return members
@@ -81,7 +84,7 @@ func (mon *Monitor) shrunkProblems() []problem.Problem {
 	return []problem.Problem{problem.RingShrunk.New("the ring has shrunk to %s. Add members until there are %d. "+
 		"If this size is intended, set intended_members = %d at each member "+
 		"(an agent applies it on SIGHUP, a plugin when its host restarts)",
-		left, reconfig.MinTolerantMembers, members)}
+		left, MinTolerantMembers, members)}
 }
 
 // updateShrunkGauge publishes whether the ring has shrunk.
