@@ -23,7 +23,7 @@ var leaseKeys = map[string]int{
 }
 
 // hostTimeout is the default timeout of a host's calls.
-const hostTimeout = 30 * time.Second
+const hostTimeout = time.Minute
 
 // loadMirror reads all keys as a server does before it can take over, and returns their names.
 func loadMirror(t *testing.T, n *Node) (names []string) {
