@@ -18,6 +18,7 @@ func (d *Driver) begin(r Ring, conf *ring.Configuration, turn bool) (waiting, er
 	c, err := p.plan()
 	d.setUnconfirmed(c.unconfirmed)
 	if err != nil || c.next == nil {
+		d.cancelRemovalsOfReturned(r, conf)
 		return c.waiting, err
 	}
 	answers := r.PollProgress(conf)
@@ -52,6 +53,23 @@ func (d *Driver) begin(r Ring, conf *ring.Configuration, turn bool) (waiting, er
 		return nil, fmt.Errorf("start a ring change: %w", err)
 	}
 	return c.waiting, nil
+}
+
+// cancelRemovalsOfReturned discards the waiting requests to remove members that have come back. Otherwise their next
+// restart would get them removed.
+func (d *Driver) cancelRemovalsOfReturned(r Ring, conf *ring.Configuration) {
+	returned := slices.DeleteFunc(d.requestedRemovals(conf), func(id ring.ID) bool { return id == d.Self || d.Down.Downtime(id) > 0 })
+	if len(returned) == 0 {
+		return
+	}
+	answers := r.PollProgress(conf)
+	for _, id := range returned {
+		if _, responds := answers[id]; responds {
+			m, _ := conf.Member(id)
+			d.Log.Info("canceling the removal of a member that has returned", "member", m.Name)
+			d.cancelRemoval(id)
+		}
+	}
 }
 
 // checkAnswers returns an error if the members' progress rules out starting a plan now.

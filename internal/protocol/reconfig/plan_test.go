@@ -35,3 +35,17 @@ func TestFullRingStillChanges(t *testing.T) {
 	r.run(2 * stepInterval)
 	r.expect("a1 b1 c1 d1", "a1 b1 d1")
 }
+
+func TestWaitingRemovalEndsWhenItsMemberReturns(t *testing.T) {
+	r := newScriptedRing(t, "a1 b1 c1", true)
+	r.fill("a1")
+	r.busy["a1"], r.down["b1"] = true, true
+	require.NoError(t, r.driver.Remove(r.ids("b1")))
+	r.untilFinal()
+	r.down["b1"] = false
+	r.settle()
+	require.NoError(t, r.err)
+	r.down["b1"] = true
+	r.run(2 * reapAfter)
+	r.expect("a1 b1 c1")
+}
