@@ -83,3 +83,19 @@ func TestRemovalBesideAFullDiskIsRolledBack(t *testing.T) {
 		require.Equal(t, "value", get(t, r.nodes[0], "missed"))
 	})
 }
+
+func TestSlowCopyOfLargeValuesIsNotRolledBack(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openRing(t, 1)
+		for i := range 40 {
+			_, err := putBulk(t, nodes[0], i)
+			require.NoError(t, err)
+		}
+		const rate = 16 << 10
+		joiner := openNode(t, Config{Name: "slow", Memory: true, SyncRate: rate, Seeds: []string{nodes[0].GossipAddr()}})
+		require.NoError(t, core.Sleep(t.Context(), 2*40*bulkValueBytes/rate*time.Second))
+		awaitMembers(t, nodes, "m0", "slow")
+		require.EqualValues(t, 3, status(t, joiner).Epoch)
+	})
+}

@@ -35,6 +35,7 @@ type keyCopier struct {
 	keys         atomic.Uint64
 	bytes        atomic.Uint64
 	work         atomic.Uint64 // ranges plus bytes copied; see ProgressReply.Work
+	pacing       atomic.Int32  // how many lanes pause after they have stored cells
 	checkpointed time.Time     // when the progress was last saved in the store
 	unpaced      atomic.Int64  // bytes scanned or fetched but not yet charged to the pacer
 	idle         atomic.Bool   // neither this member nor its sources are serving requests
@@ -243,6 +244,8 @@ func (s *keyCopier) Store(cells []transfer.Offer) error {
 	s.keys.Add(uint64(len(cells)))
 	s.bytes.Add(uint64(bytes))
 	s.work.Add(uint64(bytes))
+	s.pacing.Add(1)
+	defer s.pacing.Add(-1)
 	return s.throttle()
 }
 
@@ -324,6 +327,15 @@ func (s *keyCopier) awaitRoom(cells []transfer.Offer) error {
 }
 
 func (s *keyCopier) Sleep(d time.Duration) error { return core.Sleep(s.ctx, d) }
+
+// reportWork returns the value of ProgressReply.Work. A pause for stored cells counts, because it can last for minutes
+// with large values and a low rate.
+func (s *keyCopier) reportWork() uint64 {
+	if s.pacing.Load() > 0 {
+		return s.work.Add(1)
+	}
+	return s.work.Load()
+}
 
 // progress returns the copy's progress and, if it is blocked, the reason.
 func (s *keyCopier) progress() (p backend.SyncProgress, held string) {

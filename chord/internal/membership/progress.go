@@ -81,7 +81,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 	if s := r.copierFor(st); s != nil {
 		reply.Synced = s.done.Load() && r.core.InQuorum()
 		reply.Sync, reply.Held = s.progress()
-		reply.Work = s.work.Load()
+		reply.Work = s.reportWork()
 	}
 	if r.core.InQuorum() { // a process that runs on a copy of the data directory must not move the member
 		reply.Zone = r.core.Zone

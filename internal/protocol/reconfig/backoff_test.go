@@ -93,3 +93,19 @@ func TestNewRequestEndsTheBackoff(t *testing.T) {
 	r.run(2 * stepInterval)
 	require.True(t, r.Current().Joint(), r.err)
 }
+
+func TestFinishedMembersMayMissAPoll(t *testing.T) {
+	r := newScriptedRing(t, "a1 b1 c1", true)
+	set(r.busy, "a1 b1 d1", true)
+	r.join("d1")
+	r.settle()
+	set(r.busy, "a1 b1", false)
+	r.copying = true
+	r.run(2 * DefaultTimeouts.StallTimeout)
+	set(r.silent, "a1 b1", true)
+	r.settle()
+	clear(r.silent)
+	clear(r.busy)
+	r.settle()
+	r.expect("a1 b1 c1 d1")
+}

@@ -22,6 +22,9 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 	d.mu.Lock()
 	for id, a := range answers {
 		d.last[id] = a
+		if a.Copied {
+			delete(d.progress, id) // It has no work left, and must not count as stalled if it misses a poll.
+		}
 	}
 	d.mu.Unlock()
 	if conf.Forced {

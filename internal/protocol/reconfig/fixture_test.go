@@ -34,7 +34,9 @@ type scriptedRing struct {
 	down, silent, busy, inMemory map[string]bool
 	settings, gossiped           map[string]string
 	joiners                      []ring.Member
-	incarnations                 int
+	// copying makes the busy members report progress.
+	copying      bool
+	incarnations int
 }
 
 // newScriptedRing returns a ring with the given members, such as "a1 a2 b1". The letter is the zone in a
@@ -162,7 +164,11 @@ func (r *scriptedRing) PollProgress(conf *ring.Configuration) map[ring.ID]Member
 	answers := map[ring.ID]MemberProgress{}
 	for _, m := range conf.All() {
 		if !r.isDown(m) && !r.silent[m.Name] {
-			answers[m.ID] = MemberProgress{Epoch: conf.Epoch, Copied: !r.busy[m.Name], Clean: true, Level: ring.Level, Zone: r.settings[m.Name]}
+			a := MemberProgress{Epoch: conf.Epoch, Copied: !r.busy[m.Name], Clean: true, Level: ring.Level, Zone: r.settings[m.Name]}
+			if r.copying && !a.Copied {
+				a.Work = uint64(r.now.Unix())
+			}
+			answers[m.ID] = a
 		}
 	}
 	return answers
