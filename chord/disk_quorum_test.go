@@ -526,6 +526,12 @@ func TestTakeoversStoreLittleOnFullDisks(t *testing.T) {
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
 		require.InDelta(t, 6, stored("second"), 2)
 		require.Len(t, listNames(t, r.nodes[1], backend.ListQuery{Separator: "/"}), 4, "no refused write is left half done")
+
+		// Vault retries a takeover every second.
+		for try := 0; stored(fmt.Sprint("retry", try)) == 0; try++ {
+			require.Less(t, try, 10)
+			require.NoError(t, core.Sleep(t.Context(), time.Second))
+		}
 	})
 }
 

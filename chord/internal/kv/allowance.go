@@ -13,24 +13,24 @@ import (
 )
 
 // A server that takes over must store its lock and a few new keys before it serves anything, including the deletes that
-// would free space. So each node has a small allowance of bytes that full disks still take. Only the acquisition of a
-// lock may use it, and the writes through the same node that soon follow.
+// would free space. So each node has two small allowances of bytes that full disks still take: one for acquiring locks, and
+// one for the writes that soon follow through the same node. With only one, a server that retries its takeover every
+// second would spend it all on the lock.
 
 const (
-	// allowanceBytes is the size of the allowance. A takeover needs a few KiB.
+	// allowanceBytes is the size of each allowance. A takeover needs a few KiB.
 	allowanceBytes = 256 << 10
-	// allowanceRate is how many bytes return to it per second. That is enough for a server that retries every ten
-	// seconds, and bounds what callers can store by locking again and again to 21 MiB a day.
+	// allowanceRate is how many bytes return to it per second. After some seconds, that is enough for another takeover.
 	allowanceRate = 256
 	// writeCost is about what a write stores besides its key and value.
 	writeCost = allowanceBytes / replica.MaxExcused
-	// takeoverTime is how long after the acquisition of a lock writes use the allowance.
+	// takeoverTime is how long after the acquisition of a lock writes use their allowance.
 	takeoverTime = 5 * time.Minute
 )
 
 type allowance struct {
-	bytes *rate.Limiter
-	// openUntil is the uptime until which any write may use it.
+	locks, writes *rate.Limiter
+	// openUntil is the uptime until which writes may use theirs.
 	openUntil atomic.Int64
 }
 
@@ -45,10 +45,15 @@ func (s *Service) inTakeover() bool {
 	return s.core.Uptime() < time.Duration(s.allowance.openUntil.Load())
 }
 
-// spendAllowance excuses the writes that full disks would refuse, if they may use the allowance and it covers all of them.
+// spendAllowance excuses the writes that full disks would refuse, if they may use an allowance and it covers all of them.
 func (s *Service) spendAllowance(ctx context.Context, ops ...backend.TxnOp) {
-	st := s.core.State()
-	if st == nil || !s.inTakeover() && !acquiresLock(ops) {
+	st, budget := s.core.State(), s.allowance.writes
+	switch {
+	case st == nil:
+		return
+	case acquiresLock(ops):
+		budget = s.allowance.locks
+	case !s.inTakeover():
 		return
 	}
 	var keys []string
@@ -59,7 +64,7 @@ func (s *Service) spendAllowance(ctx context.Context, ops ...backend.TxnOp) {
 			cost += writeCost + len(op.Key) + len(op.Value)
 		}
 	}
-	if cost > 0 && s.allowance.bytes.AllowN(time.Now(), cost) {
+	if cost > 0 && budget.AllowN(time.Now(), cost) {
 		s.replica.Excuse(ctx, st, keys)
 	}
 }

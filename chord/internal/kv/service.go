@@ -79,7 +79,8 @@ type Service struct {
 // New returns the service of a node whose store, if it has one, is open.
 func New(c *core.Core, replica Replica, list Lister, fencing Fencer, opts Options) *Service {
 	s := &Service{core: c, replica: replica, list: list, fencing: fencing, opts: opts, turns: turns{last: map[string]chan struct{}{}}}
-	s.allowance.bytes = rate.NewLimiter(allowanceRate, allowanceBytes)
+	s.allowance.locks = rate.NewLimiter(allowanceRate, allowanceBytes)
+	s.allowance.writes = rate.NewLimiter(allowanceRate, allowanceBytes)
 	if c.Store != nil {
 		s.expirer = newExpirer(s)
 	}
