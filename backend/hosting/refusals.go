@@ -82,7 +82,8 @@ func standsOut(ctx context.Context, b backend.Backend) bool {
 	}
 	var unhealthy []backend.MemberCondition
 	if status.Unhealthy != nil {
-		unhealthy = *status.Unhealthy
+		isFull := func(m backend.MemberCondition) bool { return m.Condition == "full" } // It writes to the other members.
+		unhealthy = slices.DeleteFunc(slices.Clone(*status.Unhealthy), isFull)
 	}
 	named := slices.ContainsFunc(unhealthy, func(m backend.MemberCondition) bool { return m.Name == status.Name })
 	return (named || status.State != "serving") && len(unhealthy) < status.Members

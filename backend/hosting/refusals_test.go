@@ -1,7 +1,9 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -36,7 +38,8 @@ type reporting struct {
 func (b reporting) Status(context.Context) (*backend.Status, error) {
 	var unhealthy []backend.MemberCondition
 	for _, name := range b.slow {
-		unhealthy = append(unhealthy, backend.MemberCondition{Name: name, Condition: "slow"})
+		name, condition, _ := strings.Cut(name, ":")
+		unhealthy = append(unhealthy, backend.MemberCondition{Name: name, Condition: cmp.Or(condition, "slow")})
 	}
 	return &backend.Status{Name: "a", State: "serving", Members: 3, Unhealthy: &unhealthy}, nil
 }
@@ -48,12 +51,13 @@ func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 		// accepts makes one in that many puts succeed.
 		accepts     int
 		alone, want bool
-		// slow, unless it is nil, gives the node a status.
+		// slow, unless it is nil, gives the node a status. A name may end in another condition.
 		slow []string
 	}{
 		"its node refuses":      {err: notReady, want: true},
 		"its node fails":        {err: &backend.Error{Code: backend.Internal}, want: true},
 		"its member is slow":    {err: notReady, slow: []string{"a"}, want: true},
+		"its member is full":    {err: notReady, slow: []string{"a:full"}},
 		"all members are slow":  {err: notReady, slow: []string{"a", "b", "c"}},
 		"its member looks well": {err: notReady, slow: []string{"b"}},
 		"nobody can take over":  {err: notReady, alone: true},
