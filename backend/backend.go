@@ -64,6 +64,9 @@ type PutOptions struct {
 	// Fence, if nonzero, makes the write fail with Fenced and change nothing once a newer holder of that
 	// lock has called Fencer.Fence. A backend without CanFence rejects this option with Invalid.
 	Fence Fence
+	// MayKeepIndex allows the backend to keep the key's modify index, and wake no watcher, if the write changes
+	// nothing else. Like GetOptions.Stale it obliges no backend, and only a node of package chord makes use of it.
+	MayKeepIndex bool
 }
 
 // DeleteOptions are the options of Delete.

@@ -121,9 +121,10 @@ type TxnOp struct {
 	Index uint64
 	// Session is the session that holds the key or will acquire it.
 	Session string
-	// ExpiresAfter and Fence are as in PutOptions.
+	// ExpiresAfter, Fence and MayKeepIndex are as in PutOptions.
 	ExpiresAfter time.Duration
 	Fence        Fence
+	MayKeepIndex bool `codec:",omitempty"`
 }
 
 // TxnResult is the result of a committed one-shot transaction.

@@ -59,7 +59,7 @@ func testLevelRisesWithTheLastMember(t *testing.T) {
 		cfg.Name, cfg.Seeds, cfg.level = "late"+string(cfg.Role), []string{nodes[0].GossipAddr()}, 1
 		late := openNode(t, cfg)
 		eventually(t, func() bool {
-			return strings.Contains(status(t, late).Reason, "the ring is at level 4, which this node's version does not support; run chord-plugin 0.4.0 or newer")
+			return strings.Contains(status(t, late).Reason, "the ring is at level 5, which this node's version does not support; run chord-plugin 0.6.0 or newer")
 		}, "the old node reports the required version")
 	}
 }

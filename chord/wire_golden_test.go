@@ -154,7 +154,11 @@ var goldenCalls = []goldenCall{
 	pinCall[repair.WrittenRequest, repair.WrittenReply](core.CallWritten, "written"),
 	pinCall[repair.AdoptRequest, repair.AdoptReply](core.CallAdopt, "adopt"),
 	pinCall[repair.FloorRequest, struct{}](core.CallFloor, "floor"),
-	pinCall[kv.TxnRequest, kv.TxnReply](core.CallTxn, "txn"),
+	pinExtendedCall[kv.TxnRequest, kv.TxnReply](core.CallTxn, "txn", func(r *kv.TxnRequest) {
+		for i := range r.Ops {
+			r.Ops[i].MayKeepIndex = false
+		}
+	}, nil),
 	pinCall[repair.ScrubRequest, repair.ScrubReply](core.CallScrub, "scrub"),
 	pinCall[gc.TombstonesRequest, gc.TombstonesReply](core.CallTombstones, "tombstones"),
 	pinCall[watch.FeedRequest, watch.FeedReply](core.CallFeed, "feed"),

@@ -89,6 +89,9 @@ func (o *op) resultOf(at Ballot, v *Value) Result {
 		}
 	case Pop:
 	default:
+		if o.change.MayKeepIndex && v.Stamp() < at.Time { // no write since has been visible, including this one
+			return Result{Outcome: Done, Index: v.Index(), Value: v.Head()}
+		}
 		return Result{Outcome: Done, Index: at.Time}
 	}
 	return Result{Outcome: Unknown} // it took effect, but this node does not know its result

@@ -116,5 +116,8 @@ func (a *Access) write(holder string) Change {
 	if c.Remove {
 		return Change{Kind: Delete, Alive: holder}
 	}
-	return Change{Kind: Put, Data: c.Data, Flags: c.Flags, Expires: c.Expires, Take: c.Take, Holding: c.Holding, Fresh: c.Fresh, Alive: holder}
+	return Change{
+		Kind: Put, Data: c.Data, Flags: c.Flags, Expires: c.Expires, Take: c.Take, Holding: c.Holding,
+		Fresh: c.Fresh, MayKeepIndex: c.MayKeepIndex, Alive: holder,
+	}
 }

@@ -1,6 +1,7 @@
 package register
 
 import (
+	"bytes"
 	"fmt"
 	"time"
 )
@@ -71,6 +72,9 @@ type Change struct {
 	Holding Holding
 	// Tell makes Put return the new value, without its data.
 	Tell bool
+	// MayKeepIndex makes Put and Place invisible to hosts if the key already has their content. A quorum still stores
+	// the change, so it overrides an earlier one that is left at a minority, as any write does.
+	MayKeepIndex bool
 	// Txn is the transaction whose intent Place stores.
 	Txn TxnID
 	// Remove makes the intent of a Place a deletion, and Guard makes it an intent that changes nothing.
@@ -155,12 +159,25 @@ func (c *Change) Apply(cur Value, w Past) (next Value, changed bool, res Result)
 	if c.Kind == Put {
 		content = c.content(&base)
 	}
-	next = base.put(content, c.Fresh, w.Write.Time, cur.extend(w))
-	res.Index = w.Write.Time
+	if c.keepsIndex(&base, &content) {
+		next = base.hide(w)
+	} else {
+		next = base.put(content, c.Fresh, w.Write.Time, cur.extend(w))
+		res.Index = w.Write.Time
+	}
 	if c.Kind == Put && c.Tell {
 		res.Value = next.Head()
 	}
 	return next, true, res
+}
+
+// keepsIndex reports whether storing next over v stays invisible to hosts. A key that expires needs a new index, because
+// its lifetime starts again only then.
+func (c *Change) keepsIndex(v *Value, next *Content) bool {
+	if !c.MayKeepIndex || c.Fresh || !v.Live || !next.Live || v.Expires != 0 || next.Expires != 0 {
+		return false
+	}
+	return v.Flags == next.Flags && v.Holding == next.Holding && bytes.Equal(v.Data, next.Data)
 }
 
 // content returns the content that a Put or a Place stores over v.
@@ -223,6 +240,9 @@ func (c *Change) place(cur, base Value, w Past) (next Value, changed bool, res R
 	in := &Intent{Txn: c.Txn, Guard: c.Guard, Fresh: c.Fresh, Stamp: w.Write.Time}
 	if !c.Guard && !c.Remove {
 		in.New = c.content(&base)
+	}
+	if c.keepsIndex(&base, &in.New) {
+		in.Guard, in.New = true, Content{}
 	}
 	next = base.hide(w)
 	next.Intent = in

@@ -14,6 +14,9 @@ import (
 // proposer is then either found by the origin's round or rejected by the quorum that made promises to that
 // round.
 
+// keepIndexLevel is the ring level from which all nodes can decode Change.MayKeepIndex.
+const keepIndexLevel = 5
+
 // forward sends o to an owner and starts the timeout for its reply.
 func (s *Shard) forward(o *op, to ring.Node) {
 	if o.change.writes() && o.forwards > 0 {
@@ -55,6 +58,9 @@ func (s *Shard) sendForward(o *op, to ring.Node) {
 		s.forwardFailed(n, true)
 	})
 	c := o.change
+	if s.placement.Configuration().Level < keepIndexLevel {
+		c.MayKeepIndex = false
+	}
 	s.send(to, Message{Kind: MsgForward, Key: o.key, Round: n, Op: o.id, Until: until, Timeout: timeout, Change: &c})
 }
 

@@ -80,6 +80,7 @@ func anyChange(t *rapid.T) Change {
 	if rapid.Bool().Draw(t, "more") {
 		c.Expires, c.Holding = time.Duration(rapid.Int64Min(0).Draw(t, "expires")), anyHolding(t)
 		c.Tell = rapid.Bool().Draw(t, "tell")
+		c.MayKeepIndex = rapid.Bool().Draw(t, "may keep index")
 		c.Take, c.Remove = rapid.Bool().Draw(t, "take"), rapid.Bool().Draw(t, "remove")
 		c.Guard, c.Fresh = rapid.Bool().Draw(t, "guard"), rapid.Bool().Draw(t, "fresh")
 		c.Alive = rapid.StringN(0, 9, 36).Draw(t, "alive")

@@ -292,3 +292,18 @@ func TestIntentOutlivesEarlierAttempt(t *testing.T) {
 	s.do(Change{Kind: Resolve, Over: Ended{Txn: retry, Committed: true}})
 	s.is(true, "a", 10, 10)
 }
+
+func TestIntentThatChangesNothingKeepsTheIndex(t *testing.T) {
+	for data, want := range map[string]uint64{"same": 10, "other": 20} {
+		s, id := &store{t: t}, TxnID{Start: Ballot{5, 1}}
+		s.do(Change{Kind: Put, Data: []byte("same")})
+		placed := s.do(Change{Kind: Place, Txn: id, Data: []byte(data), MayKeepIndex: true})
+		if rival := s.do(Change{Kind: Delete}); rival.Outcome != Held {
+			t.Errorf("%s: a rival's delete ended as %v", data, rival.Outcome)
+		}
+		s.do(Change{Kind: Resolve, Over: Ended{Txn: id, Committed: true}})
+		if placed.Index != want || s.v.Index() != want || string(s.v.Data) != data {
+			t.Errorf("%s: the intent promised index %d, and left %q at %d; want %d", data, placed.Index, s.v.Data, s.v.Index(), want)
+		}
+	}
+}

@@ -177,8 +177,8 @@ func (d *decoder) cell(c *Cell) {
 	d.checkUndoOrder(c)
 }
 
-// changeExtended is set in the kind byte of a change if the extended fields follow. Only transactions,
-// locks and expiring keys use those fields.
+// changeExtended is set in the kind byte of a change if the extended fields follow. A plain put or delete
+// does without them.
 const changeExtended = 0x80
 
 // The flags of the extended fields.
@@ -189,7 +189,8 @@ const (
 	changeFresh
 	changeCommitted
 	changeTell
-	changeFlags = 1<<iota - 1
+	changeMayKeepIndex // from keepIndexLevel on
+	changeFlags        = 1<<iota - 1
 )
 
 // appendChange appends c to dst, with its data last.
@@ -227,7 +228,7 @@ func (c *Change) flags() byte {
 		return 0
 	}
 	return bit(c.Take, changeTake) | bit(c.Remove, changeRemove) | bit(c.Guard, changeGuard) | bit(c.Fresh, changeFresh) |
-		bit(c.Over.Committed, changeCommitted) | bit(c.Tell, changeTell)
+		bit(c.Over.Committed, changeCommitted) | bit(c.Tell, changeTell) | bit(c.MayKeepIndex, changeMayKeepIndex)
 }
 
 // encodable reports whether c survives a round trip through the codec. Everything that a caller can put
@@ -255,7 +256,7 @@ func (d *decoder) change() Change {
 			d.fail(fmt.Errorf("unknown change flags %#x; a newer build sent this", flags))
 		}
 		c.Take, c.Remove, c.Guard, c.Fresh = flags&changeTake != 0, flags&changeRemove != 0, flags&changeGuard != 0, flags&changeFresh != 0
-		c.Tell = flags&changeTell != 0
+		c.Tell, c.MayKeepIndex = flags&changeTell != 0, flags&changeMayKeepIndex != 0
 		c.Expires = d.duration()
 		c.Holding = d.holding()
 		c.Txn = d.txn()

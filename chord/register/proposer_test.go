@@ -16,7 +16,7 @@ func TestResultOfAppliedOperation(t *testing.T) {
 	}
 	placed := &Value{Live: true, Create: 1, Intent: &Intent{Txn: id, Stamp: 9, New: Content{Live: true}}}
 	other := &Value{Live: true, Create: 1, Intent: &Intent{Txn: TxnID{Start: at}, Stamp: 9, New: Content{Live: true}}}
-	gone := &Value{}
+	gone, kept := &Value{}, &Value{Live: true, Hidden: true, Shown: 2}
 	for name, c := range map[string]struct {
 		change Change
 		now    *Value
@@ -33,6 +33,8 @@ func TestResultOfAppliedOperation(t *testing.T) {
 		"an intent that was resolved":          {Change{Kind: Place, Txn: id}, &Value{Live: true}, Result{Outcome: Unknown}},
 		"a pop":                                {Change{Kind: Pop}, status(Pending), Result{Outcome: Unknown}},
 		"a put":                                {Change{Kind: Put}, status(Pending), Result{Outcome: Done, Index: 7}},
+		"a put that has kept the index":        {Change{Kind: Put, MayKeepIndex: true}, kept, Result{Outcome: Done, Index: 2, Value: *kept}},
+		"a put that could not keep it":         {Change{Kind: Put, MayKeepIndex: true}, status(Pending), Result{Outcome: Done, Index: 7}},
 		"a put that returns its value":         {Change{Kind: Put, Tell: true}, status(Pending), Result{Outcome: Done, Index: 7}},
 	} {
 		o := &op{change: c.change}

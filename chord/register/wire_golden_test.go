@@ -57,7 +57,7 @@ func goldenMessage(kind MessageKind, all *Message) Message {
 		}
 	case MsgForward:
 		m.Op, m.Until, m.Timeout, m.Change = all.Op, all.Until, all.Timeout, all.Change
-		m.Change.Kind, m.Change.First = Put, false
+		m.Change.Kind, m.Change.First, m.Change.MayKeepIndex = Put, false, false
 	case MsgResult:
 		m.Result = all.Result
 		m.Result.Token, m.Result.Cell, m.Result.Outcome, m.Result.Answered, m.Result.Owners = 0, nil, Done, 3, 5
@@ -81,6 +81,7 @@ func TestWireMessages(t *testing.T) {
 			case MsgForward:
 				codec.Filled(f, "filled")
 				codec.Value(f, "plain put", Message{Kind: kind, Key: "key", Change: &Change{Kind: Put, Flags: 7, Data: []byte("data")}})
+				codec.Value(f, "put of level 5", Message{Kind: kind, Key: "key", Change: &Change{Kind: Put, MayKeepIndex: true}})
 			default:
 				codec.Filled(f, "filled")
 			}

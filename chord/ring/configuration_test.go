@@ -172,8 +172,8 @@ func TestDecodeConfigurationRefuses(t *testing.T) {
 		want string
 	}{
 		{"nothing", nil, "empty input"},
-		{"future level", append([]byte{Level + 1}, good[1:]...), "level 5; this build supports levels up to 4; run a newer version"},
-		{"future level in the JSON", replace(`"level":4`, `"level":5`), "the ring has level 5, and this build supports levels up to 4; run a newer version"},
+		{"future level", append([]byte{Level + 1}, good[1:]...), "level 6; this build supports levels up to 5; run a newer version"},
+		{"future level in the JSON", replace(`"level":5`, `"level":6`), "the ring has level 6, and this build supports levels up to 5; run a newer version"},
 		{"two levels", append([]byte{Level - 1}, good[1:]...), "not in canonical form"},
 		{"JSON without a level", good[1:], "level 123"},
 		{"the level alone", good[:1], "EOF"},

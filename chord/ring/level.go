@@ -6,10 +6,10 @@ import "fmt"
 // and store. Anything that an older build would reject, drop or misread is withheld until the ring reaches
 // the level that introduced it. The level rises automatically once all members support a higher one, and
 // never falls.
-const Level = 4
+const Level = 5
 
 // firstVersion holds the first version that supports each level.
-var firstVersion = [Level + 1]string{1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0"}
+var firstVersion = [Level + 1]string{1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.6.0"}
 
 // SupportedLevel returns the level that a node supports, given the level that it announced. Nodes of the first
 // version announce none.

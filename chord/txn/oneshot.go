@@ -95,7 +95,7 @@ func (op *Op) change() register.Change {
 	if op.Verb == Delete || op.Verb == DeleteCAS {
 		return register.Change{Remove: true}
 	}
-	return register.Change{Data: slices.Clone(op.Data), Flags: op.Flags, Expires: op.Expires}
+	return register.Change{Data: slices.Clone(op.Data), Flags: op.Flags, Expires: op.Expires, MayKeepIndex: op.MayKeepIndex}
 }
 
 func (op *Op) indexFault(exists bool) Fault {

@@ -78,6 +78,8 @@ type Op struct {
 	Fence register.Fence
 	// Fenced means that Fence is already known to be outdated.
 	Fenced bool
+	// MayKeepIndex is as in register.Change.
+	MayKeepIndex bool
 }
 
 // Result is one result of an operation. GetTree returns one for each key. Delete, DeleteCAS, DeleteTree and

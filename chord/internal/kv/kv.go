@@ -61,6 +61,7 @@ func (s *Service) Put(ctx context.Context, key string, value []byte, opts backen
 	s.spendAllowance(ctx, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value})
 	c := register.Change{Kind: register.Put, Data: append([]byte(nil), value...), Flags: opts.Flags, Expires: opts.ExpiresAfter, Fences: fencesOf(opts.Fence)}
 	c.Index, c.If = opts.If.Index()
+	c.MayKeepIndex = opts.MayKeepIndex
 	res, err := s.replica.AdmitAndWrite(ctx, key, c)
 	return res.Index, err
 }

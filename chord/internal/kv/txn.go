@@ -106,6 +106,7 @@ func (s *Service) toOps(ops []backend.TxnOp) []txn.Op {
 	for i := range ops {
 		op := &ops[i]
 		txnOps[i] = txn.Op{Verb: verbs[op.Verb], Key: op.Key, Data: op.Value, Flags: op.Flags, Index: op.Index, Session: sessionID(op.Session), Fence: register.Fence(op.Fence), Fenced: s.fencing.Outdated(op.Fence)}
+		txnOps[i].MayKeepIndex = op.MayKeepIndex
 		if op.Verb == backend.VerbSet || op.Verb == backend.VerbCAS {
 			txnOps[i].Expires = op.ExpiresAfter
 		}

@@ -29,19 +29,6 @@ func (g aclBackend) Txn(ctx context.Context, ops []backend.TxnOp) (res *backend.
 	if err := authorizeOps(r, asked); err != nil {
 		return nil, err
 	}
-	if c.keepsIndexes {
-		if checks, ok := g.h.asChecks(ctx, ops); ok {
-			res, err := g.runTxn(ctx, r, checks)
-			if backend.CodeOf(err) != backend.Conflict {
-				return res, err
-			}
-		}
-	}
-	return g.runTxn(ctx, r, ops)
-}
-
-// runTxn runs a transaction that r allows.
-func (g aclBackend) runTxn(ctx context.Context, r *acl.Rights, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	if slices.ContainsFunc(ops, func(op backend.TxnOp) bool { return op.Verb == backend.VerbGetTree }) {
 		return g.txnWithTrees(ctx, r, ops)
 	}

@@ -50,8 +50,6 @@ type caller struct {
 	filtered atomic.Bool
 	// endsWithFailingOp reports that the handler has appended failingOp to a transaction.
 	endsWithFailingOp bool
-	// keepsIndexes reports that a transaction that changes nothing must not write; see unchanged.go.
-	keepsIndexes bool
 
 	// body and response are the request's shares of the budgets; see budget.go. lacks is the size of a
 	// response that did not fit. unused releases a share for which no response has begun in time.

@@ -54,10 +54,8 @@ func (h *Handler) kvPut(key string) handlerFunc {
 		if err != nil {
 			return err
 		}
-		index := h.unchangedIndex(r, putAsOp(key, value, opts))
-		if index == 0 {
-			index, err = h.checked.Put(r.Context(), key, value, opts)
-		}
+		opts.MayKeepIndex = mayKeepIndex(r, opts.Fence)
+		index, err := h.checked.Put(r.Context(), key, value, opts)
 		if err == nil {
 			setChanged(w, r, index)
 		}
@@ -66,14 +64,10 @@ func (h *Handler) kvPut(key string) handlerFunc {
 	}
 }
 
-// putAsOp returns the operation that has the effect of a put.
-func putAsOp(key string, value []byte, opts backend.PutOptions) backend.TxnOp {
-	op := backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value}
-	op.Flags, op.ExpiresAfter, op.Fence = opts.Flags, opts.ExpiresAfter, opts.Fence
-	if index, conditional := opts.If.Index(); conditional {
-		op.Verb, op.Index = backend.VerbCAS, index
-	}
-	return op
+// mayKeepIndex reports whether a write is one that Consul's clients send. In Consul, a write of what a key already holds
+// keeps its modify index and wakes nobody. httpapi.Client, which sends wire.HeaderKey, promises a new index instead.
+func mayKeepIndex(r *http.Request, fence backend.Fence) bool {
+	return r.Header.Get(wire.HeaderKey) == "" && fence == backend.Fence{}
 }
 
 // lockHandler returns the handler of a PUT that acquires or releases a lock.
@@ -82,10 +76,7 @@ func (h *Handler) lockHandler(op backend.TxnOp) handlerFunc {
 		if op.Value, err = h.readValue(w, r, op.Key); err != nil {
 			return err
 		}
-		if index := h.unchangedIndex(r, op); index != 0 {
-			setChanged(w, r, index)
-			return writeJSON(w, r, http.StatusOK, true)
-		}
+		op.MayKeepIndex = mayKeepIndex(r, op.Fence)
 		res, err := h.txns().Txn(r.Context(), []backend.TxnOp{op})
 		if err == nil {
 			setChanged(w, r, res.Results[0].Entry.ModifyIndex)

@@ -80,9 +80,11 @@ func (h *Handler) txn(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	callerOf(r.Context()).audit.onlyReads = onlyReads(ops)
+	for i := range ops {
+		ops[i].MayKeepIndex = mayKeepIndex(r, ops[i].Fence)
+	}
 	plan := planTxn(ops)
 	callerOf(r.Context()).endsWithFailingOp = len(plan.invalid) > 0
-	callerOf(r.Context()).keepsIndexes = true
 	if len(plan.ops) == 0 && len(ops) > 0 {
 		return plan.writeFailure(w, r, &backend.Error{Code: backend.Invalid})
 	}
