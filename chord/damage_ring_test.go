@@ -178,12 +178,12 @@ func TestForcedRemovalBesideTwoDamagedTables(t *testing.T) {
 	})
 }
 
-// Without the record "state", the HTTP API would need no token.
+// Below level 5, the HTTP API would need no token without the record "state".
 func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
 	t.Parallel()
 	for _, survivors := range []int{1, 2} {
 		ringtest.RunVirtual(t, fmt.Sprint(survivors, " survivors"), func(t *testing.T) {
-			nodes, _ := openWithTables(t, 3)
+			nodes, _ := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
 			var state blockValues
 			state[0] = make([]byte, 5000)
 			rand.Read(state[0])
@@ -220,7 +220,7 @@ func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
 func TestForcedRemovalLeavesACLsEnabledIfSurvivorsDisagree(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, _ := openWithTables(t, 3)
+		nodes, _ := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
 		// The higher node wins between ballots of the same time.
 		slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Compare(a.core.ID.Node(), b.core.ID.Node()) })
 		var records blockValues
@@ -258,7 +258,7 @@ func TestForcedRemovalLeavesACLsEnabledIfSurvivorsDisagree(t *testing.T) {
 func TestForcedRemovalLeavesACLsEnabledIfOnlyCached(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, values := openWithTables(t, 3)
+		nodes, values := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
 		values.rewrite(t, nodes[0], 0, 5000)
 		verifyDisks(t, nodes[0]) // causes a compaction now, so that the next two tables stay apart
 		var records blockValues
@@ -293,7 +293,7 @@ func TestForcedRemovalLeavesACLsEnabledIfOnlyCached(t *testing.T) {
 func TestForcedRemovalLeavesACLsDisabled(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, _ := openWithTables(t, 3)
+		nodes, _ := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
 		var neighbor blockValues
 		neighbor[0] = make([]byte, 200)
 		rand.Read(neighbor[0])

@@ -309,7 +309,7 @@ func TestWirePayloads(t *testing.T) {
 				return c, err
 			},
 			Adjust: func(c *ring.Configuration) {
-				c.Level = 2
+				c.Level, c.ACLs = 2, false
 				for _, side := range c.Sides() {
 					for i := range side.Members {
 						side.Members[i].Zone = ""
@@ -319,8 +319,10 @@ func TestWirePayloads(t *testing.T) {
 		}
 		configuration.Filled(f, "configuration")
 		zoned := wiretest.Fill[ring.Configuration]()
-		zoned.Level = ring.ZoneLevel
+		zoned.Level, zoned.ACLs = ring.ZoneLevel, false
 		configuration.Value(f, "configuration with zones", zoned)
+		zoned.Level, zoned.ACLs = core.LevelConfiguredACLs, true
+		configuration.Value(f, "configuration with ACLs", zoned)
 
 		wiretest.Reflective[backend.ZoneChange](json.Marshal, json.Unmarshal).Filled(f, "unconfirmed change")
 

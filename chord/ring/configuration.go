@@ -97,6 +97,9 @@ type Configuration struct {
 	// snapshot, and records when it began. The ring serves nothing until the restore has finished. It is
 	// always empty in rings of level 1.
 	Restoring string `json:"restoring,omitempty"`
+	// ACLs means that ACLs are enabled, even if all of their records are lost. Every later configuration has it too.
+	// It is always false below level 5.
+	ACLs bool `json:"acls,omitempty"`
 	// Old is nil in a final configuration.
 	Old *Side `json:"old,omitempty"`
 	New Side  `json:"new"`

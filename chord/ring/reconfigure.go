@@ -21,6 +21,11 @@ type Plan struct {
 	Zones map[ID]string
 }
 
+// successor returns a configuration of the next epoch, with the fields that outlast a change, and no members.
+func (c *Configuration) successor() *Configuration {
+	return &Configuration{RingID: c.RingID, Epoch: c.Epoch + 1, Level: c.Level, Restoring: c.Restoring, ACLs: c.ACLs}
+}
+
 // Begin returns the joint configuration that starts a plan. It returns nil when
 // the plan changes nothing.
 //
@@ -30,7 +35,7 @@ func (c *Configuration) Begin(p Plan) (*Configuration, error) {
 	if c.Joint() {
 		return nil, fmt.Errorf("a ring change is in progress (epoch %d)", c.Epoch)
 	}
-	next := &Configuration{RingID: c.RingID, Epoch: c.Epoch + 1, Level: c.Level, Restoring: c.Restoring}
+	next := c.successor()
 	old := Side{Replicas: c.New.Replicas, Members: slices.Clone(c.New.Members)} // Sort must not modify c
 	next.Old = &old
 	next.New.Replicas = c.New.Replicas
@@ -67,7 +72,8 @@ func (c *Configuration) Finish(back bool) *Configuration {
 	if !c.Joint() {
 		panic(fmt.Sprintf("ring: Finish of the final configuration %d", c.Epoch))
 	}
-	next := &Configuration{RingID: c.RingID, Epoch: c.Epoch + 1, Level: c.Level, Forced: c.Forced, Restoring: c.Restoring, New: c.New}
+	next := c.successor()
+	next.Forced, next.New = c.Forced, c.New
 	if back {
 		next.New = *c.Old
 	}
@@ -80,7 +86,9 @@ func (c *Configuration) Raise(level int) *Configuration {
 	if c.Joint() || level <= c.Level {
 		panic(fmt.Sprintf("ring: Raise of configuration %d from level %d to %d", c.Epoch, c.Level, level))
 	}
-	return &Configuration{RingID: c.RingID, Epoch: c.Epoch + 1, Level: level, Restoring: c.Restoring, New: c.New}
+	next := c.successor()
+	next.Level, next.New = level, c.New
+	return next
 }
 
 // Restore returns a final configuration with the same members and Restoring set to what. The ring then
@@ -90,7 +98,9 @@ func (c *Configuration) Restore(what string) *Configuration {
 	if c.Joint() {
 		panic(fmt.Sprintf("ring: Restore of the joint configuration %d", c.Epoch))
 	}
-	return &Configuration{RingID: c.RingID, Epoch: c.Epoch + 1, Level: c.Level, Forced: c.Forced, Restoring: what, New: c.New}
+	next := c.successor()
+	next.Forced, next.Restoring, next.New = c.Forced, what, c.New
+	return next
 }
 
 // Continues reports whether c is known to belong to the same term as an earlier configuration. A term is a
@@ -104,7 +114,8 @@ func (c *Configuration) Continues(earlier *Configuration) bool {
 // Force returns the configuration in which the survivors continue without the members in drop. c may be
 // joint or final.
 func (c *Configuration) Force(drop []ID) *Configuration {
-	next := &Configuration{RingID: c.RingID, Epoch: c.Epoch + 1, Level: c.Level, Forced: true, Restoring: c.Restoring}
+	next := c.successor()
+	next.Forced = true
 	next.New.Replicas = c.New.Replicas
 	sides := c.Sides()
 	for i := len(sides) - 1; i >= 0; i-- {

@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 // These keys are part of the data directory's format.
 const (
 	accessPrefix = "\x00access/"
+	aclState     = "state" // after accessPrefix
 	ringKey      = "\x00ring"
 	firstHostKey = "\x01"
 )
@@ -69,7 +71,19 @@ func Write(ctx context.Context, w io.Writer, paths []string, version string, rep
 	if err != nil {
 		return err
 	}
+	if s.conf != nil && s.conf.ACLs {
+		src.Records = withACLState(src.Records)
+	}
 	return src.Write(w)
+}
+
+// withACLState returns sorted records that include the one that enables ACLs, even if it was lost.
+func withACLState(records []*jsonl.Entry) []*jsonl.Entry {
+	i, found := slices.BinarySearchFunc(records, aclState, func(e *jsonl.Entry, name string) int { return strings.Compare(e.Key, name) })
+	if found {
+		return records
+	}
+	return slices.Insert(records, i, &jsonl.Entry{Key: aclState, Value: []byte("{}"), Record: true})
 }
 
 // At returns the time of the salvage. The members' own clocks may have been wrong.

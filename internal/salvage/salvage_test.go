@@ -264,3 +264,14 @@ func TestNewerTablesHideOlderOnes(t *testing.T) {
 	require.Equal(t, map[string]string{"changed": "new", "kept": "old"}, got)
 	require.Contains(t, doubts, `"dropped": it is left out`)
 }
+
+func TestACLsStayEnabledWithoutTheirRecords(t *testing.T) {
+	dirs := build(t, func(_ int, s *store.Store, conf *ring.Configuration, _ []ring.ID) {
+		next := *conf
+		next.Epoch, next.ACLs = 2, true
+		require.NoError(t, s.Install(&next))
+		put(s, "k", cell(10, "v"))
+	})
+	got, _ := run(t, dirs...)
+	require.Equal(t, map[string]string{"k": "v", accessPrefix + aclState: "{}"}, got)
+}

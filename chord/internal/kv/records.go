@@ -19,7 +19,11 @@ import (
 // that copy has a change whose outcome it does not know, and with NoQuorum if the copy lacks the record but
 // may be incomplete.
 func (s *Service) Record(ctx context.Context, name string, stale bool) (*backend.Entry, error) {
-	return s.readInternal(ctx, core.AccessPrefix, name, stale)
+	e, err := s.readInternal(ctx, core.AccessPrefix, name, stale)
+	if err == nil && e == nil && name == core.ACLState {
+		return s.core.State().SubstituteACLState(), nil
+	}
+	return e, err
 }
 
 // readInternal reads the internal key prefix+name as Record describes.
@@ -80,6 +84,9 @@ func (s *Service) Records(ctx context.Context, prefix string) (*backend.ListResu
 		it.Name = strings.TrimPrefix(it.Name, core.AccessPrefix)
 		it.Entry.Key = it.Name
 	}
+	if strings.HasPrefix(core.ACLState, prefix) {
+		s.core.State().EnsureACLState(page)
+	}
 	return page, nil
 }
 
@@ -117,6 +124,9 @@ func (s *Service) MayHaveRecords(ctx context.Context) bool {
 	conf, ok := s.core.Store.Configuration()
 	if !ok {
 		return false
+	}
+	if conf.ACLs {
+		return true
 	}
 	ownsPart := func(side *ring.Side) bool { return !side.FullyReplicated() || !side.Has(s.core.ID) }
 	if slices.ContainsFunc(conf.Sides(), ownsPart) {

@@ -20,6 +20,7 @@ const fastPollPeriod = 5 * time.Second
 func (r *Reconfigurer) run() {
 	logged := ""
 	for fastUntil := fastPollPeriod; ; {
+		r.configureACLs()
 		err := r.step()
 		r.mu.Lock()
 		reason := r.waitReason

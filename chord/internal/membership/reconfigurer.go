@@ -76,6 +76,7 @@ type Reconfigurer struct {
 	driver        *reconfig.Driver
 	epochFollower *epochFollower
 	syncRate      atomic.Int64 // the current value of opts.SyncRate
+	sawACLs       atomic.Bool  // see OnACLsEnabled
 
 	// informed holds the members that know of this node's departure. Only finishDeparture uses it.
 	informed map[ring.ID]bool

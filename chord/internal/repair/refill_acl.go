@@ -7,11 +7,25 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
-// aclStateKey is the record whose existence enables ACLs. Nothing depends on its value.
-const aclStateKey = core.AccessPrefix + "state"
+// This file serves only rings below core.LevelConfiguredACLs, in which nothing but one record says that ACLs are enabled.
+
+const aclStateKey = core.AccessPrefix + core.ACLState
+
+// forcedRepair returns the function that repairs tables during the forced removal of conf.
+func (r *Repairer) forcedRepair(ctx context.Context, conf *ring.Configuration) (repairFunc, error) {
+	if conf.Level >= core.LevelConfiguredACLs {
+		return r.core.Store.Repair, nil
+	}
+	enabled, err := r.keepACLsEnabled(ctx)
+	if !enabled {
+		return r.core.Store.Repair, err
+	}
+	return func(d store.Damage, keep []string) error { return r.repairKeepingACLs(ctx, d, keep) }, err
+}
 
 // keepACLsEnabled replaces an unreadable aclStateKey, because dropping it would give every caller all rights. The
 // replacement has the lowest ballots, so any other survivor's intact copy overrides it. It reports whether

@@ -81,13 +81,9 @@ func (r *Repairer) dropAllHoles(ctx context.Context, conf *ring.Configuration) e
 		}
 		r.recordHeldKeys(ctx, conf.Epoch, d)
 	}
-	hasACLs, err := r.keepACLsEnabled(ctx)
+	repair, err := r.forcedRepair(ctx, conf)
 	if err != nil {
 		return err
-	}
-	repair := r.core.Store.Repair
-	if hasACLs {
-		repair = func(d store.Damage, keep []string) error { return r.repairKeepingACLs(ctx, d, keep) }
 	}
 	var failed error
 	for _, d := range damage {

@@ -265,6 +265,14 @@ func (d *Driver) Restore(r Ring, cur *ring.Configuration, name string) error {
 	return d.propose(r, cur, cur.Restore(name))
 }
 
+// EnableACLs proposes a successor to the final configuration cur that differs only in having ACLs set. It has no effect
+// if cur already has a successor.
+func (d *Driver) EnableACLs(r Ring, cur *ring.Configuration) error {
+	next := *cur
+	next.Epoch, next.Forced, next.ACLs = cur.Epoch+1, false, true
+	return d.propose(r, cur, &next)
+}
+
 // names formats the names of members for a message.
 func names(members []ring.Member) string { return strings.Join(sortedNames(members), ", ") }
 
