@@ -51,6 +51,8 @@ type skipper struct {
 	index  uint64
 	stamps map[string]uint64
 	falls  int
+	// handled counts the entries that it has not skipped.
+	handled int
 }
 
 // poll sends one query whose wait expires at once, and another one if the index falls.
@@ -71,6 +73,7 @@ func (c *skipper) poll(w *world, agent *Prefixes) {
 	for key, stamp := range w.stamps {
 		if stamp > last {
 			c.stamps[key] = stamp
+			c.handled++
 		}
 	}
 	if c.index < last {
@@ -119,6 +122,17 @@ func TestSkippingClientsMissNothing(t *testing.T) {
 			require.Equal(t, tc.falls, clients[0].falls+clients[1].falls > 0)
 		})
 	}
+}
+
+func TestSkippingClientRepeatsOnlyRecentWrites(t *testing.T) {
+	const writes, perSecond = 300, 3
+	w, c := newWorld(1), &skipper{stamps: map[string]uint64{}}
+	for i := range uint64(writes) {
+		w.put(fmt.Sprint("p/", i), 1<<47+i*second/perSecond)
+		c.poll(w, w.agents[0])
+	}
+	require.Equal(t, w.stamps, c.stamps)
+	require.LessOrEqual(t, c.handled, 8*writes)
 }
 
 // An agent that knows what a client has seen never doubts it, however long the pauses between its queries are.

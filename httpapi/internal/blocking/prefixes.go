@@ -14,17 +14,21 @@ import (
 // For the same reason, and because tombstones are collected, the newest change does not identify a state. So the index
 // is rounded up, by less than a millisecond, until its low bits are those of the state's hash. Versions 0.3.0 and 0.4.0
 // issue higher indexes that end in the same hash. Those fit here, so a client that alternates between the versions
-// does not spin.
+// does not spin. Likewise these indexes fit at 0.5.0, which issues lower ones.
 
 const (
 	// prefixBits span one millisecond of the ring's timestamps.
 	prefixBits = 12
 	second     = 1000 << prefixBits
-	// holdBack covers the round trips and syncs of a write at any distance, and the difference between two clocks.
-	holdBack = 5 * second
-	// maxRaise is the part of holdBack that an index may use up to exceed the one before it. Each state takes half a
-	// millisecond on average.
-	maxRaise = 1 * second
+	// maxLateness is how long after its stamp a write takes effect in a healthy ring. At the longest supported
+	// distance, a transaction with intents needs 1.2 s for four round trips. The rest is for syncs and clock skew.
+	maxLateness = 2 * second
+	// maxRaise is how far an index may rise without a newer stamp, in order to exceed the one before it. Each state takes
+	// half a millisecond on average.
+	maxRaise = second / 4
+	// holdBack is no longer than those two require, because a client that skips entries handles each one again with
+	// every change during that time.
+	holdBack = maxLateness + maxRaise
 
 	// An agent remembers two generations of responses. One is full at maxResponses, or once its states have
 	// maxResponseStamps stamps.

@@ -151,7 +151,7 @@ func testPrefixIndex(t *testing.T, feedErr error) {
 				require.Greater(t, index, last, "change %d", i)
 				all, err := c.List(t.Context(), backend.ListQuery{Prefix: "p/"})
 				require.NoError(t, err)
-				require.InDelta(t, 4500, (all.Index-index)>>12, 500, "milliseconds behind change %d", i)
+				require.InDelta(t, 2125, (all.Index-index)>>12, 125, "milliseconds behind change %d", i)
 			}
 			// When the wait expires, every agent returns the same index.
 			body, index := get(agents[0], 0, "")
