@@ -20,6 +20,7 @@ const callTimeout = 2 * time.Minute
 // result is what one ring made of one run of a workload.
 type result struct {
 	calls        map[string]*outcomes // by the name of the call
+	counts       map[string]int       // of work that the ring causes for its clients
 	elapsed, cpu time.Duration
 	// messages and bytes are the traffic between the members. With TLS, messages is 0.
 	messages, bytes int64
@@ -59,7 +60,7 @@ func (r *ring) countTraffic() func() (messages, bytes int64) {
 
 // run starts all clients of a workload at once. Each runs its script a number of times.
 func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int) (*result, error) {
-	res := &result{calls: map[string]*outcomes{}}
+	res := &result{calls: map[string]*outcomes{}, counts: map[string]int{}}
 	var mu sync.Mutex
 	record := func(name string, latency time.Duration, err error) {
 		mu.Lock()
@@ -71,6 +72,11 @@ func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int)
 			o.refused++
 			o.firstErr = cmp.Or(o.firstErr, err)
 		}
+	}
+	count := func(name string) {
+		mu.Lock()
+		defer mu.Unlock()
+		res.counts[name]++
 	}
 
 	cpuBefore, err := process.TotalCPUTime(r.pids...)
@@ -86,7 +92,7 @@ func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int)
 		for i := range g.clients {
 			clients.Go(func() {
 				for range rounds {
-					c := &caller{endpoint: r.endpoints[protocol], ctx: ctx, record: record, number: i}
+					c := &caller{endpoint: r.endpoints[protocol], ctx: ctx, record: record, count: count, number: i}
 					c.key = "own/" + rand.Text()
 					g.script.run(c)
 				}
@@ -105,6 +111,7 @@ type caller struct {
 	*endpoint
 	ctx    context.Context
 	record func(name string, latency time.Duration, err error)
+	count  func(name string)
 	// number distinguishes the clients of a group.
 	number int
 	// key is a new key, and a prefix, that nobody else uses.

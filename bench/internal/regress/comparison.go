@@ -55,6 +55,9 @@ func (c *comparison) judge(ctx context.Context, t trial) error {
 			c.progress.Printf("%s: the base refused %d of %q: %v", c.describe(t), o.refused, name, o.firstErr)
 		}
 	}
+	for name, count := range next.counts {
+		c.progress.Printf("%s: %s: %d, was %d", c.describe(t), name, count, base.counts[name])
+	}
 	suspected := t.compare(base, next)
 	if len(suspected) > 0 {
 		c.progress.Printf("repeating %s to check %s: %s", c.describe(t), suspected[0].subject, suspected[0].detail)

@@ -27,6 +27,7 @@ var (
 	// The margins of traffic are for a whole run, and cover what members send in the background.
 	messageTolerance = tolerance{factor: 1.25, margin: 40}
 	byteTolerance    = tolerance{factor: 1.5, margin: 64 << 10}
+	countTolerance   = tolerance{factor: 1.25, margin: 3}
 	// refusalTolerance is for the share of refused calls, if the base refuses some too.
 	refusalTolerance = tolerance{factor: 2, margin: 0.1}
 )
@@ -49,6 +50,12 @@ func (t trial) compare(base, next *result) (found []finding) {
 	}
 	if _, refused := base.totals(); refused > 0 {
 		return found // A refusal is cheaper than an answer.
+	}
+	for _, name := range slices.Sorted(maps.Keys(next.counts)) {
+		was, is := float64(base.counts[name]), float64(next.counts[name])
+		if countTolerance.exceeded(was, is) {
+			found = append(found, finding{subject: name, detail: change(was, is)})
+		}
 	}
 	if t.baseQueued(base, next) {
 		return found

@@ -75,6 +75,7 @@ var (
 		{"changes", 0, followChanges},
 		{"status", 0, showStatus},
 		{"consul-kv", needsHTTP, useConsulKV},
+		{"unchanged", needsHTTP, writeUnchanged},
 		{"blocking", needsHTTP, blockOnPrefix},
 	}
 	// rareScripts get one client. Several would compete, and their cost would depend on who wins.
@@ -92,6 +93,8 @@ type transfer struct {
 }
 
 var transfers = []transfer{
+	{group{script{"watch-at-rest", needsHTTP, watchAtRest}, 1}, oneProtocol},
+	{group{script{"watch-and-skip", needsHTTP, watchAndSkip}, 1}, oneProtocol},
 	{group{script{"get-large", 0, get(large)}, crowd / 4}, oneProtocol},
 	{group{script{"put-large", 0, put(large)}, crowd / 4}, oneProtocol},
 	{group{script{"txn-large", 0, writeInTxn(8, medium)}, few}, oneProtocol},
