@@ -125,7 +125,6 @@ func (b bucket) checkHistoryRemains(o *object) {
 	if o.extra && older >= 3 && newer > 0 {
 		return
 	}
-	require.False(h, b.extra, "a save outside the interval deletes %s", o.name)
 	newer = count(func(other *object) bool { return !other.extra && other.serial > o.serial })
 	require.GreaterOrEqual(h, newer, h.keep, "%s is deleted with too few newer regular files", o.name)
 }

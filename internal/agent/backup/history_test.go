@@ -304,7 +304,7 @@ func (h *history) checkPruned(r *simRing, series string) {
 //
 //   - A ring deletes only files that it has written, or that predate it if it is a copy and cannot know that.
 //   - It deletes a verified file only if it has Keep newer verified ones, and it overwrites none.
-//   - A save outside the interval is not among those Keep, and deletes only the surplus of its own kind.
+//   - A save outside the interval is not among those Keep, and displaces only the surplus of its own kind.
 //   - An empty ring saves nothing, and a restore makes a snapshot due.
 //   - A file is encrypted if, and only if, its name says so.
 //   - Once the faults have ended, exactly Keep files of each series remain, unless a warning says that a full
