@@ -44,8 +44,9 @@ func (j agentJobs) SwapJobState(ctx context.Context, job string, state []byte, i
 // saveEvery saves snapshots periodically until ctx is canceled. Only a failure of the first snapshot is
 // fatal, so that the user notices a setup that cannot work.
 func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, every time.Duration) (fatal error) {
-	if err := series.Store.Probe(ctx); err != nil {
-		return err
+	unusable := series.Store.Probe(ctx)
+	if unusable != nil && series.Keep == 0 {
+		return unusable
 	}
 	host, _ := os.Hostname() // only for display
 	p := &periodicSave{clientFlags: a, series: series}
@@ -58,8 +59,15 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 	}
 	schedule.Save = func(ctx context.Context) error {
 		err := p.save(ctx)
+		if unusable != nil { // The target may have been full, and the attempt has pruned it.
+			unusable = series.Store.Probe(ctx)
+		}
 		switch {
-		case err == nil || ctx.Err() != nil:
+		case ctx.Err() != nil:
+		case unusable != nil:
+			fatal = unusable
+			stop()
+		case err == nil:
 		case errors.Is(err, backup.ErrEmpty):
 			p.reportEmpty(ctx)
 		case p.entry.Last.Time.IsZero() && p.entry.FoundEmpty.IsZero():

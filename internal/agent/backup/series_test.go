@@ -198,6 +198,27 @@ func TestSeries(t *testing.T) {
 			}
 			restart(busy, "")
 		},
+		"a full target is pruned first, but never below Keep": func(t *testing.T, s *Series, dir *Directory) {
+			const capacity = 4
+			dir.sharedSpace = func() (free, total uint64, ok bool) { return 0, 1 << 30, len(namesIn(t, dir)) > capacity }
+			s.Keep = capacity
+			var saved []string
+			for range capacity {
+				saved = append(saved, saveLater(t, s, ""))
+			}
+			_, err := s.Save(t.Context())
+			require.ErrorContains(t, err, "keep fewer")
+			require.Equal(t, saved, namesIn(t, dir))
+
+			s.Keep, s.Store = 2, corrupting{dir}
+			for range 3 {
+				_, err = s.Save(t.Context())
+				require.ErrorIs(t, err, ErrMismatch)
+				require.Equal(t, saved[2:], namesIn(t, dir))
+			}
+			s.Store = dir
+			require.Equal(t, []string{saved[3], saveLater(t, s, "")}, namesIn(t, dir))
+		},
 		"a lost volume is reported until it is back": func(t *testing.T, s *Series, dir *Directory) {
 			s.Keep = 3
 			saveLater(t, s, "")
