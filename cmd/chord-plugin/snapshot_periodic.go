@@ -51,7 +51,7 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 	host, _ := os.Hostname() // only for display
 	p := &periodicSave{clientFlags: a, series: series}
 	p.entry = backend.SnapshotSchedule{Name: cmp.Or(host, "localhost"), Target: absolute(series.Store.Path(series.Name)), IntervalSeconds: every.Seconds()}
-	series.Ledger = &backup.Ledger{Jobs: agentJobs{a}, Job: backup.CommandLedger, Writer: p.entry.Name}
+	series.Ledger = &backup.Ledger{Jobs: agentJobs{a}, Job: backup.CommandLedger, Writer: p.entry.Name, Interval: every}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	schedule := &backup.Schedule{

@@ -33,6 +33,9 @@ type Ledger struct {
 	Job string
 	// Writer is the name of the node, or of the command's machine.
 	Writer string
+	// Interval is set by a writer whose schedule forgets its last save in a restart. The writer's first file is then
+	// an extra one if the target has a regular file from within this time.
+	Interval time.Duration
 
 	// limit replaces maxRuns in tests.
 	limit int
@@ -43,6 +46,8 @@ type Ledger struct {
 	ringID string
 	// tag identifies the writer's current run.
 	tag string
+	// hasSaved is set once the writer has verified a file.
+	hasSaved bool
 	// unsent holds the changes that the ring lacks, because a write has failed or the agent predates ledgers.
 	unsent runs
 }
@@ -63,7 +68,7 @@ func (l *Ledger) begin(ctx context.Context, ringID, target, stamp string,
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ringID != ringID {
-		l.ringID, l.tag, l.unsent = ringID, "", nil
+		l.ringID, l.tag, l.hasSaved, l.unsent = ringID, "", false, nil
 	}
 	inherited, err := l.inherited(ctx, files)
 	if err != nil {
@@ -75,7 +80,9 @@ func (l *Ledger) begin(ctx context.Context, ringID, target, stamp string,
 			changed = runs{{Order: all.nextOrder(), Last: inherited, Tried: inherited}}
 			all = all.with(changed[0])
 		}
-		a.run = all.next(l.tag, here, stamp, all.own(files), listed, isExtra(ctx))
+		own := all.own(files)
+		extra := isExtra(ctx) || l.isEarlyRestart(stamp, own)
+		a.run = all.next(l.tag, here, stamp, own, listed, extra)
 		return append(changed, a.run), nil
 	})
 	if a.all == nil {
@@ -83,6 +90,25 @@ func (l *Ledger) begin(ctx context.Context, ringID, target, stamp string,
 	}
 	l.tag = a.run.Tag
 	return a, nil // A ring that accepts no writes needs its snapshot all the more, and finish reports the error.
+}
+
+// isEarlyRestart reports whether a file is the writer's first, and follows the last regular one within the interval.
+// The oldest file must come first.
+func (l *Ledger) isEarlyRestart(stamp string, files []ownFile) bool {
+	if l.hasSaved {
+		return false
+	}
+	for _, f := range slices.Backward(files) {
+		if f.regular() {
+			return timeOfStamp(stamp).Sub(timeOfStamp(f.stamp)).Abs() < l.Interval
+		}
+	}
+	return false
+}
+
+func timeOfStamp(stamp string) time.Time {
+	t, _ := time.Parse(StampLayout, stamp) // an impossible date counts as long ago
+	return t
 }
 
 // inherited returns the timestamp up to which files without a tag are this ring's, or "" if there is nothing to add.
@@ -119,6 +145,7 @@ func (l *Ledger) finish(ctx context.Context, a *attempt) error {
 		a.run.First = a.stamp
 	}
 	a.run.Last = a.stamp
+	l.hasSaved = true
 	l.unsent = l.unsent.with(a.run)
 	all, err := l.change(ctx, func(runs) (runs, []string) { return nil, nil })
 	if all == nil {

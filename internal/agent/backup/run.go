@@ -124,6 +124,9 @@ type ownFile struct {
 
 func (f ownFile) verified() bool { return f.run.First <= f.stamp && f.stamp <= f.run.Last }
 
+// regular reports whether a file counts toward Series.Keep.
+func (f ownFile) regular() bool { return f.verified() && !f.run.Extra }
+
 // failed reports whether the writer has seen the save fail. A file that is neither verified nor failed may be intact.
 func (f ownFile) failed() bool { return f.stamp < f.run.First }
 

@@ -219,6 +219,19 @@ func TestSeries(t *testing.T) {
 			s.Store = dir
 			require.Equal(t, []string{saved[3], saveLater(t, s, "")}, namesIn(t, dir))
 		},
+		"restarts neither shorten the history nor fill the target": func(t *testing.T, s *Series, dir *Directory) {
+			var saved []string
+			restartHourly := func(times int) {
+				for range times {
+					s.Ledger = &Ledger{Jobs: s.Ledger.Jobs, Job: CommandLedger, Interval: 8 * time.Hour}
+					saved = append(saved, saveLater(t, s, ""))
+				}
+			}
+			restartHourly(8)
+			require.Equal(t, slices.Concat(saved[:4], saved[7:]), namesIn(t, dir))
+			restartHourly(9) // The first and the last of these are regular.
+			require.Equal(t, slices.Concat(saved[8:12], saved[15:]), namesIn(t, dir))
+		},
 		"a lost volume is reported until it is back": func(t *testing.T, s *Series, dir *Directory) {
 			s.Keep = 3
 			saveLater(t, s, "")
