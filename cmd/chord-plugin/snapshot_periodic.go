@@ -22,6 +22,8 @@ type periodicSave struct {
 	series *backup.Series
 	// entry is what the command reports to the ring. It outlasts the command, which may fail to start again.
 	entry backend.SnapshotSchedule
+	// closed is set if the ring has been found closed since the last save.
+	closed bool
 }
 
 // agentJobs is the state that the ring keeps for the command.
@@ -67,10 +69,12 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 		case unusable != nil:
 			fatal = unusable
 			stop()
+		case backup.IsClosed(err):
+			p.noteClosed()
 		case err == nil:
 		case errors.Is(err, backup.ErrEmpty):
 			p.reportEmpty(ctx)
-		case p.entry.Last.Time.IsZero() && p.entry.FoundEmpty.IsZero():
+		case p.entry.Last.Time.IsZero() && p.entry.FoundEmpty.IsZero() && !p.closed:
 			fatal = err
 			stop()
 		default:
@@ -98,6 +102,7 @@ func (p *periodicSave) save(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.closed = false
 	p.entry.Last, p.entry.FoundEmpty = saved.SavedSnapshot, time.Time{}
 	p.entry.Last.File = absolute(saved.File)
 	if errors.Is(saved.Warning, context.Canceled) {
@@ -118,6 +123,14 @@ func (p *periodicSave) save(ctx context.Context) error {
 	return err
 }
 
+// noteClosed says once why the command waits.
+func (p *periodicSave) noteClosed() {
+	if !p.closed {
+		fmt.Fprintln(p.stderr, "the ring is closed for a restore; the next snapshot follows when it opens")
+	}
+	p.closed = true
+}
+
 // reportEmpty says that there was nothing to save. The schedule looks for keys more often than is worth reporting.
 func (p *periodicSave) reportEmpty(ctx context.Context) {
 	if p.entry.Error == "" && time.Since(p.entry.FoundEmpty) < p.entry.Interval() {
@@ -135,9 +148,10 @@ func (p *periodicSave) report(ctx context.Context, result error) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultTimeout)
 	defer cancel()
-	if err := p.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
+	err := p.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 		return agent.ReportSnapshotSchedule(ctx, p.entry)
-	}); err != nil {
+	})
+	if err != nil && !backup.IsClosed(err) {
 		fmt.Fprintln(p.stderr, "warning: status will not show this result:", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const (
@@ -132,20 +133,35 @@ func (s *Schedule) Run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err != nil {
+		if IsClosed(err) {
+			pause = s.poll()
+		} else if err != nil {
 			s.failures.Add(1)
 			pause = s.RetryDelay()
-			if backend.CodeOf(err) == backend.NotReady { // As during a restore, the target is not at fault.
+			if backend.CodeOf(err) == backend.NotReady { // The target is not at fault.
 				pause = retryPolls * s.poll()
 			}
 			s.Log.Error("scheduled snapshot failed; another node with snapshot_dir takes over if it can", "error", err, "retry_in", pause)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if s.rest(ctx, pause) != nil {
 			return
 		}
 	}
+}
+
+// rest waits until a pause is over, or a restore has made a snapshot due. It fails only if ctx ends.
+func (s *Schedule) rest(ctx context.Context, pause time.Duration) error {
+	end := time.Now().Add(pause)
+	for time.Until(end) > s.poll() {
+		if err := sleep.For(ctx, s.poll()); err != nil {
+			return err
+		}
+		current, err := s.read(ctx)
+		if err == nil && current.lastRestore != s.seen.lastRestore {
+			return nil
+		}
+	}
+	return sleep.For(ctx, time.Until(end))
 }
 
 // RetryDelay returns the pause after a failure.

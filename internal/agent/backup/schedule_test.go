@@ -203,3 +203,53 @@ func TestSchedule(t *testing.T) {
 		})
 	}
 }
+
+// closable is a ring whose calls fail for a time.
+type closable struct {
+	LocalJobs
+	opens   time.Time
+	refusal error
+}
+
+func (c *closable) check() error {
+	if time.Now().Before(c.opens) {
+		return c.refusal
+	}
+	return nil
+}
+
+func (c *closable) JobState(ctx context.Context, job string) (*backend.Entry, error) {
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	return c.LocalJobs.JobState(ctx, job)
+}
+
+func TestSnapshotFollowsTheOpening(t *testing.T) {
+	closed := backend.Errorf(backend.NotReady, "", "the ring serves nothing until its snapshot is restored")
+	for name, tc := range map[string]struct {
+		refusal        error
+		command, fails bool
+	}{
+		"node":                {refusal: closed},
+		"command":             {refusal: closed, command: true},
+		"after real failures": {refusal: backend.ErrNoQuorum, fails: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ring := &closable{opens: time.Now().Add(3*time.Hour + time.Second), refusal: tc.refusal}
+				s := &Schedule{Jobs: ring, Node: "a", Interval: time.Hour, Log: hclog.NewNullLogger()}
+				s.Save = func(context.Context) error { return ring.check() }
+				if tc.command {
+					s.Jobs, s.Ring = &LocalJobs{}, ring
+				}
+				go s.Run(t.Context())
+				<-time.After(time.Until(ring.opens))
+				require.NoError(t, MarkRestore(t.Context(), ring))
+				<-time.After(time.Minute)
+				require.NotZero(t, s.Latest())
+				require.Equal(t, tc.fails, s.Failures() > 0)
+			})
+		})
+	}
+}

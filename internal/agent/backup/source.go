@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -14,6 +15,16 @@ import (
 
 // Source takes a snapshot, and lets use read it.
 type Source func(ctx context.Context, use func(context.Context, io.Reader) error) error
+
+// IsClosed reports whether a call has failed because a restore has closed the ring. That may last for any time, and
+// is no fault of a schedule. Only the text sets these errors apart in the HTTP API.
+func IsClosed(err error) bool {
+	if backend.CodeOf(err) != backend.NotReady {
+		return false
+	}
+	text := err.Error()
+	return strings.Contains(text, "the ring serves nothing") || strings.Contains(text, "took over the ring")
+}
 
 // Node is a node in this process.
 type Node interface {
