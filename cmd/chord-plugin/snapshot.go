@@ -60,7 +60,8 @@ error. The output is complete only if the exit code is 0.
 With -every, the command runs until it is stopped, and adds a timestamp to each file
 name, and a random tag: ring.snap becomes ring-20261224T180000Z-k3x6qa2m.snap. With
 encryption, the name also gets the ring's ID, its name and .age. Nothing is saved while
-the ring has no keys. The ring reports a problem if these snapshots become overdue.`
+the ring has no keys, policies or roles, and at most one token. The ring reports a
+problem if these snapshots become overdue.`
 	c.minArgs, c.maxArgs = 1, 1
 	a := c.snapshotFlags()
 	overwrite := c.flags.Bool("overwrite", false, "Overwrite the file if it exists")

@@ -71,7 +71,7 @@ func (a *clientFlags) saveEvery(ctx context.Context, series *backup.Series, ever
 			stop()
 		case backup.IsClosed(err):
 			p.noteClosed()
-		case err == nil:
+		case err == nil, errors.Is(err, backup.ErrNotDue):
 		case errors.Is(err, backup.ErrEmpty):
 			p.reportEmpty(ctx)
 		case p.entry.Last.Time.IsZero() && p.entry.FoundEmpty.IsZero() && !p.closed:

@@ -81,7 +81,7 @@ func (l *Ledger) begin(ctx context.Context, ringID, target, stamp string,
 			all = all.with(changed[0])
 		}
 		own := all.own(files)
-		extra := isExtra(ctx) || l.isEarlyRestart(stamp, own)
+		extra := turnOf(ctx).extra || l.isEarlyRestart(stamp, own)
 		a.run = all.next(l.tag, here, stamp, own, listed, extra)
 		return append(changed, a.run), nil
 	})

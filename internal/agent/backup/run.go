@@ -30,7 +30,7 @@ type run struct {
 	Tried string
 	// AfterLoss is set if the writer's earlier files were missing when the run began.
 	AfterLoss bool
-	// Extra is set if the files were saved outside the interval; see extraKey.
+	// Extra is set if the files were saved outside the interval; see turn.
 	Extra bool
 }
 

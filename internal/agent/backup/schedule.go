@@ -52,7 +52,7 @@ type state struct {
 
 	// Tagged is set if the latest save is in the ledger.
 	Tagged bool `json:"tagged,omitempty"`
-	// FoundEmpty is when a node last found no keys to save, or zero if there has been a save since.
+	// FoundEmpty is when a node last found nothing to save, or zero if there has been a save since.
 	FoundEmpty time.Time `json:"found_empty,omitzero"`
 	// Early is set if the latest save found the ring's first keys. It may have caught a host in the middle of its
 	// initialization, so the next one follows sooner.
@@ -61,6 +61,9 @@ type state struct {
 	Restore uint64 `json:"restore,omitempty"`
 	// Regular is the start time of the latest regular save if extra ones have followed it, and otherwise zero.
 	Regular time.Time `json:"regular,omitzero"`
+	// Keyless is set if the latest save had only tokens, policies and roles. The schedule then keeps looking for the
+	// first keys. Version 0.5.0 drops this field too.
+	Keyless bool `json:"keyless,omitempty"`
 
 	index uint64
 	// lastRestore changes with each restore; see MarkRestore.
@@ -69,18 +72,29 @@ type state struct {
 
 func (s state) lastRegular() time.Time { return cmp.Or(s.Regular, s.Saved) }
 
-// extraKey marks the context of an extra save: one that begins within an interval of the last regular one, as after
-// a restore. The mark passes through Schedule.Save to the Series.
-type extraKey struct{}
+// turn is what a Schedule and a Series tell each other about an attempt. It passes through Schedule.Save in the context.
+type turn struct {
+	// extra marks a save that begins within an interval of the last regular one, as after a restore.
+	extra bool
+	// onlyKeys is set if no snapshot is due unless the ring has keys.
+	onlyKeys bool
+	// keyless is set by the Series if the ring has none.
+	keyless bool
+}
 
-func isExtra(ctx context.Context) bool { return ctx.Value(extraKey{}) == true }
+type turnKey struct{}
+
+func turnOf(ctx context.Context) *turn {
+	t, _ := ctx.Value(turnKey{}).(*turn)
+	return cmp.Or(t, &turn{})
+}
 
 // outcome is the result of an attempt that has not failed.
 type outcome struct {
 	began       time.Time
 	lastRestore uint64
 	empty       bool
-	extra       bool
+	turn
 }
 
 // Schedule saves one snapshot per interval, together with the schedules of the ring's other nodes.
@@ -95,7 +109,7 @@ type Schedule struct {
 	Interval time.Duration
 	// Ring, if not nil, is asked for RestoreJob instead of Jobs.
 	Ring Jobs
-	// Save saves a snapshot, or returns ErrEmpty. It must pass ctx on to Series.Save.
+	// Save saves a snapshot, or returns ErrEmpty or ErrNotDue. It must pass ctx on to Series.Save.
 	Save func(ctx context.Context) error
 	// Standby, if not nil, is called whenever another node has saved, to check that this one could take over.
 	Standby func(ctx context.Context)
@@ -190,8 +204,9 @@ func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
 	if wait := s.untilTurn(); wait > 0 {
 		return min(wait, s.poll()), nil // an unreachable ring is no failure until a snapshot is due
 	}
-	if err != nil && !s.seen.FoundEmpty.IsZero() {
-		return s.poll(), nil // as during the restore that a new ring has been waiting for
+	onlyKeys := s.awaitsKeys()
+	if err != nil && (onlyKeys || !s.seen.FoundEmpty.IsZero()) {
+		return s.poll(), nil // there may be nothing to save
 	} else if err != nil {
 		return 0, fmt.Errorf("read the schedule from the ring: %w", err)
 	}
@@ -205,9 +220,13 @@ func (s *Schedule) step(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
 	// The reason for the save does not matter, or else frequent restores would keep all files from expiring.
 	extra := began.Sub(current.lastRegular()).Abs() < s.Interval
-	switch err = s.saveWithClaim(context.WithValue(ctx, extraKey{}, extra)); {
+	this := &turn{extra: extra, onlyKeys: onlyKeys}
+	err = s.saveWithClaim(context.WithValue(ctx, turnKey{}, this))
+	switch {
+	case errors.Is(err, ErrNotDue):
+		err = nil
 	case err == nil:
-		s.unrecorded = &outcome{began: began, lastRestore: current.lastRestore, extra: extra}
+		s.unrecorded = &outcome{began: began, lastRestore: current.lastRestore, turn: *this}
 		s.latest.Store(began.Unix())
 	case errors.Is(err, ErrEmpty):
 		s.unrecorded, err = &outcome{began: began, empty: true}, nil
@@ -253,17 +272,35 @@ func (s *Schedule) untilTurn() time.Duration {
 		wait = after(s.seen.FoundEmpty, s.poll())
 	case s.seen.Saved.IsZero():
 		return 0
-	case s.seen.Restore != s.seen.lastRestore, s.seen.Saved.Equal(s.lost):
+	case s.needsReplacement():
 		wait = -time.Since(s.seenAt)
-	case s.seen.Early:
-		wait = after(s.seen.Saved, s.RetryDelay())
+	case s.seen.Keyless:
+		wait = min(after(s.seen.Saved, s.spacing()), s.poll()-time.Since(s.seenAt))
 	default:
-		wait = after(s.seen.Saved, s.Interval)
+		wait = after(s.seen.Saved, s.spacing())
 	}
 	if s.seen.SavedBy != s.Node {
 		wait += headStartPolls * s.poll()
 	}
 	return wait
+}
+
+// needsReplacement reports whether the latest snapshot predates a restore, or is missing.
+func (s *Schedule) needsReplacement() bool {
+	return s.seen.Restore != s.seen.lastRestore || s.seen.Saved.Equal(s.lost)
+}
+
+// spacing returns the time from the latest snapshot to the next.
+func (s *Schedule) spacing() time.Duration {
+	if s.seen.Early {
+		return s.RetryDelay()
+	}
+	return s.Interval
+}
+
+// awaitsKeys reports whether only the ring's first keys would make a snapshot due now.
+func (s *Schedule) awaitsKeys() bool {
+	return s.seen.Keyless && !s.needsReplacement() && time.Since(s.seen.Saved).Abs() < s.spacing()
 }
 
 // saveWithClaim saves a snapshot, and renews the claim in the meantime.
@@ -300,7 +337,7 @@ func (s *Schedule) release(ctx context.Context) error {
 	case last == nil:
 	case !last.began.After(current.Saved) && !current.Saved.After(time.Now()): // another node has saved since
 	case last.empty:
-		current.FoundEmpty = last.began
+		current.FoundEmpty, current.Keyless = last.began, false
 	default:
 		if last.extra {
 			current.Regular = current.lastRegular()
@@ -308,7 +345,8 @@ func (s *Schedule) release(ctx context.Context) error {
 			current.Regular = time.Time{}
 		}
 		current.Saved, current.SavedBy, current.Restore, current.Tagged = last.began, s.Node, last.lastRestore, true
-		current.Early, current.FoundEmpty = !current.FoundEmpty.IsZero(), time.Time{}
+		current.Early = !current.FoundEmpty.IsZero() || (current.Keyless && !last.keyless)
+		current.FoundEmpty, current.Keyless = time.Time{}, last.keyless
 	}
 	if err := s.write(ctx, current); err != nil {
 		return err

@@ -232,6 +232,41 @@ func TestSeries(t *testing.T) {
 			restartHourly(9) // The first and the last of these are regular.
 			require.Equal(t, slices.Concat(saved[8:12], saved[15:]), namesIn(t, dir))
 		},
+		"records beyond the first token are saved, and do not delay the first keys": func(t *testing.T, s *Series, dir *Directory) {
+			ring := &snapfile.Source{Instance: cutOf(0), Info: snapfile.Info{Agent: "test"}}
+			s.Keep = 0
+			s.Source = func(ctx context.Context, use func(context.Context, io.Reader) error) error {
+				var file bytes.Buffer
+				require.NoError(t, ring.Write(&file))
+				return use(ctx, &file)
+			}
+			schedule := &Schedule{Jobs: &LocalJobs{}, Node: "a", Interval: time.Hour}
+			schedule.Save = func(ctx context.Context) error {
+				_, err := s.Save(ctx)
+				return err
+			}
+			expect := func(after time.Duration, files int) {
+				t.Helper()
+				for end := time.Now().Add(after); time.Now().Before(end); {
+					pause, err := schedule.step(t.Context())
+					require.NoError(t, err)
+					<-time.After(pause)
+				}
+				require.Len(t, namesIn(t, dir), files)
+			}
+			ring.Records = []*jsonl.Entry{{Key: "state", Record: true}, {Key: "token/first", Record: true}}
+			expect(time.Minute, 0)
+			ring.Records = append(ring.Records, &jsonl.Entry{Key: "token/second", Record: true})
+			expect(time.Minute, 1)
+			expect(schedule.RetryDelay(), 2)
+			expect(time.Hour, 3)
+			require.NoError(t, MarkRestore(t.Context(), schedule.Jobs))
+			expect(time.Minute, 4)
+			ring.Instance = cutOf(1)
+			expect(time.Minute, 5)
+			expect(schedule.RetryDelay(), 6)
+			expect(time.Hour, 7)
+		},
 		"a lost volume is reported until it is back": func(t *testing.T, s *Series, dir *Directory) {
 			s.Keep = 3
 			saveLater(t, s, "")
