@@ -78,6 +78,7 @@ type Client struct {
 	maxResponse int64
 	gate        admission.Gate
 	hidden      atomic.Uint32 // holds a Hidden
+	ringLimit   atomic.Bool   // see valuelimit.Lift
 
 	// ctx is canceled by Close.
 	ctx    context.Context
@@ -228,7 +229,7 @@ func (c *Client) fetchLimits() *wire.Limits {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, limitsTimeout)
 	defer cancel()
-	got, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/chord/limits"})
+	got, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/chord/limits", query: c.limitQuery()})
 	if err != nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ func (c *Client) Get(ctx context.Context, key string, opts backend.GetOptions) (
 // Put writes a key with PUT /v1/kv/KEY.
 func (c *Client) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
 	spec := keyCall(http.MethodPut, "/v1/kv/", key)
-	spec.body, spec.query = value, url.Values{}
+	spec.body, spec.query = value, c.limitQuery()
 	wire.SetCondition(spec.query, opts.If)
 	if spec.body == nil {
 		spec.body = []byte{}

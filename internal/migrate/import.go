@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/valuelimit"
 )
 
 // MaxKeys bounds the number of keys in one import. Each key needs its own length plus 64 bytes of memory.
@@ -121,6 +122,7 @@ func (m *Import) run(ctx context.Context, f format, steps ...func(context.Contex
 			m.Others = RefuseOthers
 		}
 	}
+	valuelimit.Lift(m.Backend)
 	if err := checkReachable(ctx, m.Backend, m.Timeout); err != nil {
 		return m.report, err
 	}
@@ -156,7 +158,10 @@ func (m *Import) read(ctx context.Context) error {
 			return fmt.Errorf("the key names in %s take more than %d GiB; import it in parts", m.Path, maxKeyBytes>>30)
 		}
 		if len(e.Value) > limits.MaxValueSize && limits.CheckKey(e.Key) == nil {
-			m.refuse(e, backend.Errorf(backend.TooLarge, e.Key, "put failed due to value being too large: it has %d bytes and the agent's limit is %d; raise http_max_value_size at the agent, and max_value_size on every member if that is lower too", len(e.Value), limits.MaxValueSize))
+			m.refuse(e, backend.Errorf(backend.TooLarge, e.Key, "put failed due to value being too large: "+
+				"it has %d bytes and the agent's limit is %d; raise max_value_size on every member if that is the limit. "+
+				"Otherwise use -data-dir or a token with operator:write, at an agent newer than 0.5.0",
+				len(e.Value), limits.MaxValueSize))
 		} else if err := limits.CheckPut(e.Key, e.Value, backend.PutOptions{ExpiresAfter: e.Expires}); err != nil {
 			m.refuse(e, err)
 		} else if e.Expires > 0 && !canExpire {

@@ -231,6 +231,16 @@ func (h *Handler) limits() backend.Limits {
 	return l
 }
 
+// putLimits returns the sizes that a caller may PUT. An operator must be able to bring back whatever the ring stores,
+// but has to ask for that, because every client of a ring without tokens has an operator's rights.
+func (h *Handler) putLimits(ctx context.Context) backend.Limits {
+	c := callerOf(ctx)
+	if c.query.Has(wire.ParamRingLimit) && c.may(ctx, acl.Write, acl.Operator, "") == nil {
+		return h.checked.Limits()
+	}
+	return h.limits()
+}
+
 // Close rolls back the open interactive transactions, rejects new ones, and stops the background work. The
 // HTTP server must be shut down first. Close does not close the backend.
 func (h *Handler) Close() error {

@@ -10,7 +10,7 @@ import (
 )
 
 func (h *Handler) showLimits(w http.ResponseWriter, r *http.Request) error {
-	l := h.limits()
+	l := h.putLimits(r.Context())
 	return writeJSON(w, r, http.StatusOK, wire.Limits{
 		MaxKeySize: l.MaxKeySize, MaxValueSize: l.MaxValueSize,
 		// The client builds locks from the other capabilities.

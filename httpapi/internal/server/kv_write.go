@@ -117,7 +117,7 @@ func writeOutcome(w http.ResponseWriter, r *http.Request, key string, conditiona
 
 // readValue reads the body of a PUT, up to the size limit of a value.
 func (h *Handler) readValue(w http.ResponseWriter, r *http.Request, key string) ([]byte, error) {
-	limit := h.limits().MaxValueSize
+	limit := h.putLimits(r.Context()).MaxValueSize
 	value, over, err := readBody(w, r, int64(limit), key)
 	switch {
 	case over > 0:
@@ -132,7 +132,7 @@ func (h *Handler) readValue(w http.ResponseWriter, r *http.Request, key string) 
 // large" for Vault, "too large" for Terraform, and the backend's own text for our hosts.
 func (h *Handler) tooLarge(key string, size int64, limit int) error {
 	name := "http_max_value_size"
-	if limit < h.cfg.MaxValueSize {
+	if limit != h.cfg.MaxValueSize {
 		name = "max_value_size"
 	}
 	return backend.Errorf(backend.TooLarge, key,

@@ -49,7 +49,7 @@ var allowedImports = map[string][]string{
 	"internal/salvage":              {"backend", "chord/register", "chord/ring", "chord/store", "internal/format/jsonl", "internal/format/snapfile", "internal/protocol/vote"},
 	"plugin/proto":                  {},
 	"plugin":                        {"backend", "backend/locking", "backend/opentx", "internal/base/admission", "internal/base/logfields", "plugin/proto"},
-	"httpapi":                       {"backend", "backend/locking", "httpapi/internal/catalog", "httpapi/internal/server", "httpapi/internal/wire", "internal/base/admission", "internal/base/unixsock"},
+	"httpapi":                       {"backend", "backend/locking", "httpapi/internal/catalog", "httpapi/internal/server", "httpapi/internal/wire", "internal/base/admission", "internal/base/unixsock", "internal/base/valuelimit"},
 	"httpapi/internal/wire":         {"backend"},
 	"httpapi/internal/catalog":      {"backend", "httpapi/internal/acl", "httpapi/internal/wire"},
 	"httpapi/internal/blocking":     {"backend"},
