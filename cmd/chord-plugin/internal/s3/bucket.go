@@ -31,6 +31,8 @@ type folder struct {
 	client     *minio.Core
 	keys       *keyring
 	encryption encryption
+	// partSize is the constant of that name, except in tests.
+	partSize int
 	// answered is set once the server has shown that the endpoint is right.
 	answered atomic.Bool
 	// prefix is empty, or ends in a slash.
@@ -41,7 +43,7 @@ type folder struct {
 func Open(url string) (backup.Store, error) { return open(url, systemNetwork()) }
 
 func open(url string, network network) (backup.Store, error) {
-	f := &folder{}
+	f := &folder{partSize: partSize}
 	var err error
 	f.bucket, f.prefix, err = backup.ParseURL(url)
 	if err == nil {
@@ -66,7 +68,8 @@ func (f *folder) Probe(ctx context.Context) error {
 	if _, err := f.exists(ctx, probeName); err != nil {
 		return err
 	}
-	u, err := f.startUpload(ctx, probeName)
+	u := &upload{folder: f, ctx: ctx, name: probeName}
+	err := u.startMultipart()
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -32,10 +33,13 @@ func TestPassingFaults(t *testing.T) {
 		"stall":        {1, stall},
 		"stalled body": {1, func(x *exchange) { x.sendOnly(10); stall(x) }},
 	} {
-		for _, op := range []string{"list", "get", "start", "part", "complete", "abort", "delete"} {
+		for _, op := range []string{"list", "get", "put", "start", "part", "complete", "abort", "delete"} {
 			t.Run(name+"/"+op, func(t *testing.T) {
 				withServer(t, func(t *testing.T, s *server) {
-					store := s.open()
+					store := s.openMultipart()
+					if op == "put" {
+						store = s.open()
+					}
 					if op == "abort" {
 						s.on(op, 1, m.answer) // a cleanup has little time
 						err := store.Probe(t.Context())
@@ -57,7 +61,7 @@ func TestPassingFaults(t *testing.T) {
 
 func TestRetriesEnd(t *testing.T) {
 	withServer(t, func(t *testing.T, s *server) {
-		store := s.open()
+		store := s.openMultipart()
 		s.on("part", -1, refusal(503, "SlowDown"))
 		began := time.Now()
 		require.ErrorContains(t, put(t.Context(), store, false), "the storage is unavailable: No (SlowDown)")
@@ -134,7 +138,7 @@ func TestCompletion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withServer(t, func(t *testing.T, s *server) {
 				tc.prepare(s)
-				err := put(t.Context(), s.open(), false)
+				err := put(t.Context(), s.openMultipart(), false)
 				if tc.want == "" {
 					require.NoError(t, err)
 				} else {
@@ -148,7 +152,7 @@ func TestCompletion(t *testing.T) {
 
 func TestFailedReadBack(t *testing.T) {
 	withServer(t, func(t *testing.T, s *server) {
-		store := s.open()
+		store := s.openMultipart()
 		s.on("get", 1, refusal(403, "AccessDenied"))
 		require.ErrorContains(t, put(t.Context(), store, true), "deleted again, because it could not be read back")
 		s.holds(nil)
@@ -293,8 +297,60 @@ func TestBlame(t *testing.T) {
 func TestFailedSourceLeavesNothing(t *testing.T) {
 	withServer(t, func(t *testing.T, s *server) {
 		failure := errors.New("the agent is gone")
-		err := s.open().Put(t.Context(), "f", false, func(io.Writer) error { return failure }, nil)
-		require.ErrorIs(t, err, failure)
+		write := func(w io.Writer) error {
+			_, err := w.Write(snapshot)
+			require.NoError(t, err)
+			return failure
+		}
+		for _, store := range []backup.Store{s.open(), s.openMultipart()} {
+			require.ErrorIs(t, store.Put(t.Context(), "f", false, write, nil), failure)
+			s.holds(nil)
+		}
+	})
+}
+
+func TestCostOfASmallFile(t *testing.T) {
+	withServer(t, func(t *testing.T, s *server) {
+		store := s.open()
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		require.NoError(t, put(t.Context(), store, true))
+		runtime.ReadMemStats(&after)
+		require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(1<<20))
+		s.holds(snapshot)
+		require.Len(t, s.requests, 2)
+		require.NotEmpty(t, s.sent("put")[0].Request.Header.Get("Content-Md5"))
+	})
+}
+
+func TestFailuresOfASmallFile(t *testing.T) {
+	withServer(t, func(t *testing.T, s *server) {
+		store, other := s.open(), []byte("other bytes")
+		s.on("get", 1, refusal(403, "AccessDenied"))
+		s.on("get", 1, refusal(404, "NoSuchKey"))
+		require.ErrorContains(t, put(t.Context(), store, false), "deleted again")
 		s.holds(nil)
+
+		s.on("put", 1, func(x *exchange) {
+			s.objects[x.key] = other
+			x.serve(x.ResponseWriter)
+		})
+		require.ErrorContains(t, put(t.Context(), store, false), "already exists")
+		s.holds(other)
+
+		s.on("get", 1, refusal(403, "AccessDenied"))
+		require.ErrorIs(t, put(t.Context(), store, true), errOnlyCopy)
+		s.holds(snapshot)
+
+		s.on("put", 1, func(x *exchange) {
+			x.body[0]++
+			x.serve(x.ResponseWriter)
+		})
+		require.ErrorIs(t, put(t.Context(), store, true), backup.ErrMismatch)
+		s.holds(nil)
+
+		s.on("put", 1, refusal(501, "NotImplemented"))
+		require.NoError(t, put(t.Context(), store, false))
+		s.holds(snapshot)
 	})
 }

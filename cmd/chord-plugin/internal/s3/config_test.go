@@ -80,7 +80,7 @@ func TestRegionIsLearned(t *testing.T) {
 			refuse(x.ResponseWriter, 400, "AuthorizationHeaderMalformed")
 		})
 		require.NoError(t, put(t.Context(), s.open(), false))
-		require.Contains(t, s.sent("part")[0].Request.Header.Get("Authorization"), "/eu-west-1/")
+		require.Contains(t, s.sent("put")[0].Request.Header.Get("Authorization"), "/eu-west-1/")
 	})
 }
 
@@ -95,10 +95,11 @@ func TestEncryption(t *testing.T) {
 			setenv(t, variables)
 			require.NoError(t, s.open().Probe(t.Context()))
 			require.NoError(t, put(t.Context(), s.open(), false))
+			require.NoError(t, put(t.Context(), s.openMultipart(), true))
 			for _, x := range s.requests {
 				const name = "X-Amz-Server-Side-Encryption"
 				got := x.Request.Header.Get(name) + "/" + x.Request.Header.Get(name+"-Aws-Kms-Key-Id")
-				if x.op == "start" {
+				if x.op == "start" || x.op == "put" {
 					require.Equal(t, want, got)
 				} else {
 					require.Equal(t, "/", got, "S3 rejects these headers in other requests")

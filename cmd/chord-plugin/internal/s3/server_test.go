@@ -130,6 +130,13 @@ func (s *server) open() backup.Store {
 	return store
 }
 
+// openMultipart returns a store in which snapshot takes two parts.
+func (s *server) openMultipart() backup.Store {
+	store := s.open()
+	store.(*folder).partSize = len(snapshot) - 1
+	return store
+}
+
 // on answers the next requests for an operation, or all of them if times is negative.
 func (s *server) on(op string, times int, answer func(x *exchange)) {
 	s.mu.Lock()
@@ -193,6 +200,8 @@ func operation(r *http.Request, key string) string {
 		return "role"
 	case r.Method == http.MethodDelete:
 		return "delete"
+	case r.Method == http.MethodPut:
+		return "put"
 	case key == "":
 		return "list"
 	}
@@ -217,8 +226,11 @@ func (x *exchange) serve(w http.ResponseWriter) {
 		number, _ := strconv.Atoi(query.Get("partNumber"))
 		s.uploads[id][number] = x.body
 		w.Header().Set("ETag", etag(x.body))
-	case x.op == "complete" && exists && x.Request.Header.Get("If-None-Match") != "":
+	case (x.op == "complete" || x.op == "put") && exists && x.Request.Header.Get("If-None-Match") != "":
 		refuse(w, 412, "PreconditionFailed")
+	case x.op == "put":
+		s.objects[x.key] = x.body
+		w.Header().Set("ETag", etag(x.body))
 	case x.op == "complete":
 		content = nil
 		for _, number := range slices.Sorted(maps.Keys(s.uploads[id])) {

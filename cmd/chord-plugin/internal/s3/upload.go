@@ -27,20 +27,17 @@ const (
 	cleanupTimeout = 5 * time.Second
 )
 
-// Put uses a multipart upload, which becomes an object only when it is completed.
+// Put sends a file that fits in one part with a single request. A larger one takes a multipart upload, which becomes
+// an object only when it is completed.
 func (f *folder) Put(ctx context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error {
 	if !overwrite {
 		if err := f.checkAbsent(ctx, name); err != nil {
 			return err
 		}
 	}
-	replaces := overwrite && f.mayExist(ctx, name)
-	u, err := f.startUpload(ctx, name)
-	if err != nil {
-		return err
-	}
-	err = write(u)
-	if err == nil {
+	u := &upload{folder: f, ctx: ctx, name: name, mayReplace: overwrite}
+	err := write(u)
+	if err == nil && u.isMultipart() {
 		err = u.sendPart()
 	}
 	if err != nil {
@@ -51,7 +48,7 @@ func (f *folder) Put(ctx context.Context, name string, overwrite bool, write fun
 		return u.resolve(err, check)
 	}
 	if err := u.readBack(check); err != nil {
-		return u.discard(err, replaces)
+		return u.discard(err)
 	}
 	return nil
 }
@@ -78,57 +75,83 @@ func (f *folder) errExists(name string) error {
 	return fmt.Errorf("%s already exists; specify another name, or use -overwrite", f.Path(name))
 }
 
-// upload is a multipart upload in progress. Unlike the library's PutObject, it is aborted even after its
+// upload is an upload in progress. Unlike the library's PutObject, it is aborted even after its
 // context has ended, and never takes a truncated source for a complete one.
 type upload struct {
 	*folder
-	ctx      context.Context
-	name, id string
-	buffer   []byte
-	parts    []minio.CompletePart
-	size     int64
+	ctx  context.Context
+	name string
+	// id is empty until a multipart upload has started.
+	id     string
+	buffer []byte
+	parts  []minio.CompletePart
+	size   int64
+	// mayReplace is set unless the name is known to have been free. A small file is not worth a listing to find out,
+	// and a conditional request proves nothing, because a server may ignore the condition.
+	mayReplace bool
 	// inDoubt is set if a failed request to complete the upload may have taken effect.
 	inDoubt bool
 	// object is the server's answer to the request that has completed it.
 	object minio.UploadInfo
 }
 
-func (f *folder) startUpload(ctx context.Context, name string) (*upload, error) {
-	u := &upload{folder: f, ctx: ctx, name: name}
-	options := minio.PutObjectOptions{ServerSideEncryption: f.encryption} // no later request may repeat this
-	err := f.retry(ctx, func() (err error) {
-		u.id, err = f.client.NewMultipartUpload(ctx, f.bucket, f.prefix+name, options)
+func (u *upload) isMultipart() bool { return u.id != "" }
+
+func (u *upload) startMultipart() error {
+	u.mayReplace = u.mayReplace && u.mayExist(u.ctx, u.name)
+	options := minio.PutObjectOptions{ServerSideEncryption: u.encryption} // no later request may repeat this
+	err := u.retry(u.ctx, func() (err error) {
+		u.id, err = u.client.NewMultipartUpload(u.ctx, u.bucket, u.prefix+u.name, options)
 		return err
 	})
-	return u, f.explain("write", name, err)
+	return u.explain("write", u.name, err)
 }
 
 func (u *upload) Write(b []byte) (written int, _ error) {
-	if u.buffer == nil {
-		u.buffer = make([]byte, 0, partSize)
-	}
 	for written < len(b) {
-		if len(u.buffer) == partSize {
+		if len(u.buffer) == u.partSize {
 			if err := u.sendPart(); err != nil {
 				return written, err
 			}
 		}
-		n := min(len(b)-written, partSize-len(u.buffer))
+		n := min(len(b)-written, u.partSize-len(u.buffer))
+		u.reserve(n)
 		u.buffer = append(u.buffer, b[written:written+n]...)
+		u.size += int64(n)
 		written += n
 	}
 	return written, nil
 }
 
-// sendPart sends the buffer with its checksums, so that the server rejects a part that was corrupted on the way.
+// reserve makes room for n more bytes. append would grow the buffer in many more steps, and beyond a part.
+func (u *upload) reserve(n int) {
+	needed := len(u.buffer) + n
+	if needed > cap(u.buffer) {
+		size := min(max(needed, 2*cap(u.buffer)), u.partSize)
+		u.buffer = append(make([]byte, 0, size), u.buffer...)
+	}
+}
+
+// checksums lets the server reject a buffer that was corrupted on the way. Locked buckets require MD5.
+func (u *upload) checksums() (md5Base64, sha256Hex string) {
+	weak, strong := md5.Sum(u.buffer), sha256.Sum256(u.buffer)
+	return base64.StdEncoding.EncodeToString(weak[:]), hex.EncodeToString(strong[:])
+}
+
+// sendPart sends the buffer as the next part.
 func (u *upload) sendPart() error {
+	if !u.isMultipart() {
+		if err := u.startMultipart(); err != nil {
+			return err
+		}
+	}
 	number := len(u.parts) + 1
 	if number > maxParts {
 		return fmt.Errorf("the snapshot exceeds %d GiB; save it to a directory", maxParts*partSize>>30)
 	}
-	weak, strong := md5.Sum(u.buffer), sha256.Sum256(u.buffer) // locked buckets require MD5
+	weak, strong := u.checksums()
 	options := minio.PutObjectPartOptions{
-		Md5Base64: base64.StdEncoding.EncodeToString(weak[:]), Sha256Hex: hex.EncodeToString(strong[:]),
+		Md5Base64: weak, Sha256Hex: strong,
 		DisableContentSha256: true, // no chunked signature, which not every server has
 	}
 	size := int64(len(u.buffer))
@@ -142,12 +165,11 @@ func (u *upload) sendPart() error {
 		return u.explain("write", u.name, err)
 	}
 	u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
-	u.size += size
 	u.buffer = u.buffer[:0]
 	return nil
 }
 
-// complete turns the parts into an object.
+// complete turns the parts, or the buffer of a small file, into an object.
 func (u *upload) complete(overwrite bool) error {
 	var options minio.PutObjectOptions
 	if overwrite {
@@ -179,12 +201,23 @@ func refusesCondition(err error) bool {
 
 func (u *upload) sendCompletion(options minio.PutObjectOptions) error {
 	return u.retry(u.ctx, func() (err error) {
-		u.object, err = u.client.CompleteMultipartUpload(u.ctx, u.bucket, u.prefix+u.name, u.id, u.parts, options)
+		u.object, err = u.createObject(options)
 		if err != nil && classify(err).transient() {
 			u.inDoubt = true
 		}
 		return err
 	})
+}
+
+func (u *upload) createObject(options minio.PutObjectOptions) (minio.UploadInfo, error) {
+	key := u.prefix + u.name
+	if u.isMultipart() {
+		return u.client.CompleteMultipartUpload(u.ctx, u.bucket, key, u.id, u.parts, options)
+	}
+	options.ServerSideEncryption = u.encryption
+	options.DisableContentSha256 = true // as for a part
+	weak, strong := u.checksums()
+	return u.client.PutObject(u.ctx, u.bucket, key, bytes.NewReader(u.buffer), u.size, weak, strong, options)
 }
 
 func (u *upload) readBack(check func(io.Reader) error) error {
@@ -217,12 +250,12 @@ func (u *upload) resolve(failure error, check func(io.Reader) error) error {
 var errOnlyCopy = errors.New("it may have replaced an earlier snapshot, so check it with chord-plugin snapshot inspect")
 
 // discard deletes the object after its read-back has failed, and returns an error that says what is left.
-func (u *upload) discard(failure error, replaces bool) error {
+func (u *upload) discard(failure error) error {
 	damaged := errors.Is(failure, backup.ErrMismatch)
 	if !damaged {
 		failure = fmt.Errorf("it could not be read back: %w", failure)
 	}
-	own, err := u.removeOwn(replaces && !damaged)
+	own, err := u.removeOwn(u.mayReplace && !damaged)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s was uploaded, but %w; it remains unverified: %w", u.Path(u.name), failure, err)
@@ -263,6 +296,9 @@ func (u *upload) removeOwn(keepLast bool) (own bool, _ error) {
 }
 
 func (u *upload) abort() error {
+	if !u.isMultipart() {
+		return nil
+	}
 	ctx, cancel := u.cleanupContext()
 	defer cancel()
 	err := u.retry(ctx, func() error { return u.client.AbortMultipartUpload(ctx, u.bucket, u.prefix+u.name, u.id) })
