@@ -151,7 +151,7 @@ func (p *periodicSave) report(ctx context.Context, result error) {
 	err := p.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 		return agent.ReportSnapshotSchedule(ctx, p.entry)
 	})
-	if err != nil && !backup.IsClosed(err) {
+	if err != nil {
 		fmt.Fprintln(p.stderr, "warning: status will not show this result:", err)
 	}
 }

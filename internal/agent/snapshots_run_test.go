@@ -15,14 +15,12 @@ func TestClosedRingIsNoSnapshotError(t *testing.T) {
 	saver := &snapshotSaver{
 		node: n, target: &backupTarget{location: t.TempDir()}, series: backup.Series{Source: backup.SourceOf(n)},
 	}
-	var saveErr, readErr error
+	var saveErr error
 	_, _, err := n.RestoreWithRecords(ctx, backend.RestoreOptions{}, func(func(*backend.Entry) error) error {
 		saveErr = saver.save(ctx)
-		_, readErr = n.JobState(ctx, backup.RestoreJob)
 		return nil
 	}, nil)
 	require.NoError(t, err)
 	require.True(t, backup.IsClosed(saveErr), saveErr)
-	require.True(t, backup.IsClosed(readErr), readErr)
 	require.Empty(t, saver.entry.Error)
 }

@@ -152,7 +152,7 @@ func (l *Ledger) finish(ctx context.Context, a *attempt) error {
 		all = a.all.with(a.run)
 	}
 	a.all = all
-	return unlessClosed(err)
+	return err
 }
 
 // forget removes runs whose files have been deleted.
@@ -160,14 +160,6 @@ func (l *Ledger) forget(ctx context.Context, ids []string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, err := l.change(ctx, func(runs) (runs, []string) { return nil, ids })
-	return unlessClosed(err)
-}
-
-// unlessClosed drops the error of a ring that was closed during a save. The next save records the file.
-func unlessClosed(err error) error {
-	if IsClosed(err) {
-		return nil
-	}
 	return err
 }
 
