@@ -206,7 +206,7 @@ sim-rules: ## Disable each of RULES in turn, and report after how many of SEEDS 
 	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) -rules $(RULES) $(ARGS)
 
 mutations: ## Disable each protocol rule and barrier in turn, and check that a test fails
-	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(CHANGEDSIMS) ./internal/sim/hostsim ./internal/protocol/vote
+	$(GOTEST) -timeout 30m -tags mutation -run TestMutations ./chord/internal/barrier $(CHANGEDSIMS) ./internal/sim/hostsim ./internal/protocol/vote ./internal/protocol/increment
 
 model: ## Check the Spin model of votes, with and without each rule (installs Debian packages if missing)
 	@command -v spin >/dev/null && command -v gcc >/dev/null || $(call apt,spin gcc libc6-dev)

@@ -30,7 +30,7 @@ var allowedImports = map[string][]string{
 	"gossip":              {"chord/ring", "internal/base/chanlock", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck", "internal/base/printable"},
 	"mesh":                {"chord/ring", "internal/base/env", "internal/base/tick", "internal/base/fairshare", "internal/base/msgcheck"},
 	"chord": {
-		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/base/env", "internal/protocol/restart", "internal/protocol/vote",
+		"backend", "backend/locking", "chord/ring", "chord/register", "chord/txn", "chord/store", "gossip", "mesh", "internal/base/env", "internal/protocol/increment", "internal/protocol/restart", "internal/protocol/vote",
 		"chord/internal/core", "chord/internal/replica", "chord/internal/list", "chord/internal/fencing", "chord/internal/repair", "chord/internal/kv",
 		"chord/internal/feed", "chord/internal/watch", "chord/internal/gc", "chord/internal/membership", "chord/internal/bootstrap", "chord/internal/snapshot", "chord/internal/health",
 	},
@@ -38,6 +38,7 @@ var allowedImports = map[string][]string{
 	"internal/protocol/antientropy": {"chord/register", "chord/ring"},
 	"internal/protocol/cut":         {"chord/register", "chord/ring"},
 	"internal/protocol/feed":        {"backend", "chord/register", "chord/ring", "internal/protocol/listing"},
+	"internal/protocol/increment":   {"backend"},
 	"internal/protocol/listing":     {"backend", "chord/register", "chord/ring", "chord/txn"},
 	"internal/protocol/vote":        {"chord/register", "chord/ring"},
 	"internal/protocol/proximity":   {"chord/register", "chord/ring"},
@@ -56,18 +57,19 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/server":       {"backend", "backend/opentx", "httpapi/internal/acl", "httpapi/internal/blocking", "httpapi/internal/catalog", "httpapi/internal/wire", "internal/base/admission", "internal/base/connlimit", "internal/base/preflight", "internal/format/jsonl", "internal/format/snapfile", "internal/format/strictjson"},
 	"httpapi/internal/apitest":      {"backend", "backend/memory", "httpapi/internal/wire"},
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson"},
-	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/install", "cmd/chord-plugin/internal/ringdir", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/base/problem", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
+	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/install", "cmd/chord-plugin/internal/points", "cmd/chord-plugin/internal/ringdir", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/base/problem", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile"},
 	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
 
 	"cmd/chord-plugin/internal/ringdir": {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/agent/backup", "internal/agent/pki", "internal/base/atomicfile", "internal/base/uuid", "internal/format/textfile"},
+	"cmd/chord-plugin/internal/points":  {"internal/agent/backup", "internal/format/jsonl", "internal/format/snapfile"},
 	"cmd/chord-plugin/internal/install": {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/base/atomicfile"},
 }
 
 // pure lists the packages that may import neither third-party libraries nor the standard packages in
 // impure, which block or perform I/O.
-var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "internal/protocol/antientropy", "internal/protocol/cut", "internal/protocol/feed", "internal/protocol/listing", "internal/protocol/proximity", "internal/protocol/reconfig", "internal/protocol/restart", "internal/protocol/restore", "internal/protocol/tombstone", "internal/protocol/transfer", "internal/protocol/vote"}
+var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "internal/protocol/antientropy", "internal/protocol/cut", "internal/protocol/feed", "internal/protocol/increment", "internal/protocol/listing", "internal/protocol/proximity", "internal/protocol/reconfig", "internal/protocol/restart", "internal/protocol/restore", "internal/protocol/tombstone", "internal/protocol/transfer", "internal/protocol/vote"}
 
 var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/tzdata", "sync/atomic"}
 
