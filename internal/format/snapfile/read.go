@@ -155,7 +155,11 @@ func read(r io.Reader, begin func(*Info) error, take func(line int, e *jsonl.Ent
 			return fmt.Errorf("size is %d bytes, but %s declares %d", size, metaFile, meta.Size)
 		}
 		unpacked.left += min(size, math.MaxInt64-maxOverhead)
-		err := jsonl.Read(r, func(line int, e *jsonl.Entry) error {
+		readLines := jsonl.Read
+		if meta.Chord.HoldsChanges() {
+			readLines = jsonl.ReadChanges
+		}
+		err := readLines(r, func(line int, e *jsonl.Entry) error {
 			if err := seen.add(e, &meta.Chord); err != nil {
 				return &jsonl.LineError{Line: line, Err: err}
 			}
