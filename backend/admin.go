@@ -116,6 +116,8 @@ type Status struct {
 	// Snapshots lists who saves the ring's snapshots on a schedule, with the newest snapshot first. It is nil if
 	// nobody does.
 	Snapshots *[]SnapshotSchedule `json:"snapshots,omitempty"`
+	// Increments is nil unless a node of the ring has the setting snapshot_increment.
+	Increments *IncrementStatus `json:"increments,omitempty"`
 	// Host is nil unless the node has a PostgreSQL socket.
 	Host *HostStatus `json:"host,omitempty"`
 	// HostClusters lists the clusters that use such sockets of any node, as of a few seconds ago, sorted by prefix. It is

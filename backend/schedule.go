@@ -23,6 +23,9 @@ type SnapshotSchedule struct {
 	FoundEmpty time.Time `json:"found_empty,omitzero"`
 	// Standby reports that another node has saved the newest snapshot. This one takes over if that one fails.
 	Standby bool `json:"standby,omitempty"`
+	// IncrementSeconds is the node's setting snapshot_increment, or 0. IncrementError is like Error, for increments.
+	IncrementSeconds float64 `json:"increment_seconds,omitempty"`
+	IncrementError   string  `json:"increment_error,omitempty"`
 }
 
 // Interval returns the time between two snapshots.
@@ -37,4 +40,19 @@ type SavedSnapshot struct {
 	File      string `json:"file,omitempty"`
 	Keys      int    `json:"keys,omitempty"`
 	Encrypted bool   `json:"encrypted,omitempty"`
+}
+
+// IncrementStatus describes the increments that a ring saves between its snapshots.
+type IncrementStatus struct {
+	IntervalSeconds float64 `json:"interval_seconds"`
+	// Oldest is the time of the oldest increment. Every write that was acknowledged before Through has been saved. Both are
+	// zero until the first snapshot.
+	Oldest  time.Time `json:"oldest,omitzero"`
+	Through time.Time `json:"through,omitzero"`
+	// UnsavedSeconds is at least the period whose writes would be lost with the ring.
+	UnsavedSeconds float64 `json:"unsaved_seconds"`
+	// Overdue reports that this period exceeds four intervals and a minute.
+	Overdue bool `json:"overdue,omitempty"`
+	// Error says why increments are delayed, if that is known.
+	Error string `json:"error,omitempty"`
 }

@@ -111,12 +111,13 @@ func pinStatus() goldenCall {
 			s.NeedsDamaged, s.DroppedCount, s.DroppedKeys = false, 0, ""
 			s.Host, s.HostClusters, s.Diagnostics = nil, nil, nil
 			s.RingName, s.AllUnavailable = "", false
+			s.Increments = nil
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
 		// The agent adds these, so they never cross the mesh.
-		status.Snapshots, status.Host, status.HostClusters = nil, nil, nil
+		status.Snapshots, status.Increments, status.Host, status.HostClusters = nil, nil, nil, nil
 		diagnosed := status
 		status.Diagnostics = nil
 		named := status

@@ -223,6 +223,7 @@ func statusPairs(s *backend.Status) [][2]string {
 		{"dropped", s.DroppedKeys},
 		{"repair", repairText(s.Repair)},
 		{"snapshots", snapshotsText(s)},
+		{"increments", backup.SummarizeIncrements(s.Increments)},
 		{"server", verdict.Host(s)},
 		{"active server", strings.Join(verdict.ActiveHosts(s), "; ")},
 		{"local keys", keysText(s)},

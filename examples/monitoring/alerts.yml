@@ -171,3 +171,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A schedule has saved no snapshot for two intervals; status gives the cause
+      - alert: ChordWritesUnsaved
+        expr: min by (job) (chord_unsaved_seconds) > 4 * max by (job) (chord_increment_interval_seconds) + 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Increments have stopped, so recent writes would be lost with the ring; status gives the cause

@@ -85,6 +85,18 @@ var AllSeries = []Series{
 		return float64(max(s.api.Snapshot.Unix(), s.scheduledAt, 0)), true
 	}},
 	{"snapshot_overdue", gauge, "1 if a schedule of the ring has saved no snapshot for two intervals", "1: `status` gives the cause", func(s *nodeState) (float64, bool) { return s.snapshotOverdue, true }},
+	{"unsaved_seconds", gauge, "Period whose writes are in neither a snapshot nor an increment, in seconds; absent without `snapshot_increment`", "more than four intervals and a minute: `status` gives the cause", func(s *nodeState) (float64, bool) {
+		if s.Increments == nil {
+			return 0, false
+		}
+		return s.Increments.UnsavedSeconds, true
+	}},
+	{"increment_interval_seconds", gauge, "The setting `snapshot_increment` of the ring's nodes, in seconds; absent without it", "", func(s *nodeState) (float64, bool) {
+		if s.Increments == nil {
+			return 0, false
+		}
+		return s.Increments.IntervalSeconds, true
+	}},
 	{"snapshot_interval_seconds", gauge, "The setting `snapshot_interval`, in seconds; 0 without `snapshot_dir`", "", func(s *nodeState) (float64, bool) { return s.snapshotInterval.Seconds(), true }},
 	{"snapshot_failures", counter, "Scheduled snapshots that this node failed to save", "any: the log gives the cause", func(s *nodeState) (float64, bool) { return float64(s.snapshotFailures), true }},
 	{"host_active", gauge, "1 while the server on `postgres_socket` is active; absent without that setting", "no agent of a cluster has 1 for a minute", func(s *nodeState) (float64, bool) {

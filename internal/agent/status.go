@@ -47,6 +47,7 @@ func (n *Node) addProblems(status *backend.Status) {
 	if len(schedules) > 0 {
 		status.Snapshots = &schedules
 	}
+	status.Increments = n.backups.Increments()
 	n.addHosts(status)
 	problem.AddTo(status, n.diagnose(time.Now()))
 }

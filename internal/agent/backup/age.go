@@ -87,3 +87,16 @@ func (ids Identities) Decrypt(r io.Reader) io.Reader {
 	}
 	return plain
 }
+
+// Recipients returns the public key of the first identity, if there is one.
+func (ids Identities) Recipients() Recipients {
+	for _, id := range ids {
+		switch id := id.(type) {
+		case *age.X25519Identity:
+			return Recipients{id.Recipient()}
+		case *age.HybridIdentity:
+			return Recipients{id.Recipient()}
+		}
+	}
+	return nil
+}

@@ -122,7 +122,7 @@ func (g group) summary() string {
 	if s.Last.Time.IsZero() {
 		return every + ", none saved yet"
 	}
-	return fmt.Sprintf("%s, last saved %s UTC by %s", every, s.Last.Time.UTC().Format(time.DateTime), author(s))
+	return fmt.Sprintf("%s, last saved %s by %s", every, formatTime(s.Last.Time), author(s))
 }
 
 func author(s *backend.SnapshotSchedule) string {

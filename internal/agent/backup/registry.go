@@ -38,6 +38,9 @@ type Registry struct {
 	// own is this node's entry, or nil if it has no schedule. seen is the list as last read.
 	own  atomic.Pointer[backend.SnapshotSchedule]
 	seen atomic.Pointer[schedules]
+	// incrementError is a string for own, and head the end of the chain as last read.
+	incrementError atomic.Value
+	head           atomic.Pointer[head]
 	// updating keeps an earlier read from replacing a later one in seen.
 	updating sync.Mutex
 }
@@ -49,9 +52,13 @@ func (r *Registry) SetOwn(own backend.SnapshotSchedule) { r.own.Store(&own) }
 func (r *Registry) Run(ctx context.Context) {
 	for {
 		_ = r.Update(ctx, nil) // An unreachable ring is reported anyway, and the last copy becomes overdue.
+		r.refreshHead(ctx)
 		pause := maxPoll
 		for _, s := range r.Schedules() {
 			pause = min(pause, max(s.Interval(), time.Second)/2)
+			if savesIncrements(s) {
+				pause = min(pause, seconds(s.IncrementSeconds)/2)
+			}
 		}
 		select {
 		case <-time.After(pause):
@@ -72,7 +79,9 @@ func (r *Registry) Update(ctx context.Context, drop func(backend.SnapshotSchedul
 			return drop != nil && drop(s)
 		})
 		if own != nil {
-			all, _ = merge(all, *own)
+			entry := *own
+			entry.IncrementError, _ = r.incrementError.Load().(string)
+			all, _ = merge(all, entry)
 		}
 		return all, nil
 	})
@@ -82,6 +91,9 @@ func (r *Registry) Update(ctx context.Context, drop func(backend.SnapshotSchedul
 func (r *Registry) Report(ctx context.Context, s backend.SnapshotSchedule) error {
 	if !s.Last.Time.IsZero() && s.Last.Time.Unix() < 0 { // JSON cannot encode every such time in UTC
 		return backend.Errorf(backend.Invalid, "", "last.time is before 1970; omit it if nothing was saved")
+	}
+	if s.IncrementSeconds != 0 || s.IncrementError != "" {
+		return backend.Errorf(backend.Invalid, "", "only nodes save increments; omit increment_seconds and increment_error")
 	}
 	s.Command = true
 	if now := time.Now(); s.Last.Time.After(now) { // the command's clock is ahead

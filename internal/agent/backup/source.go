@@ -64,14 +64,18 @@ func write(w io.Writer, at backend.Instance, status *backend.Status) error {
 	if err != nil {
 		return err
 	}
-	src := &snapfile.Source{Instance: at}
+	src := &snapfile.Source{Instance: at, Records: recordLines(records)}
 	src.RingID, src.RingName, src.Agent = status.RingID, status.RingName, status.Version
-	for _, it := range records.Items {
-		src.Records = append(src.Records, &jsonl.Entry{Key: it.Name, Value: it.Entry.Value, Record: true})
-	}
 	buffered := bufio.NewWriterSize(w, writeBuffer)
 	if err := src.Write(buffered); err != nil {
 		return err
 	}
 	return buffered.Flush()
+}
+
+func recordLines(records *backend.ListResult) (lines []*jsonl.Entry) {
+	for _, it := range records.Items {
+		lines = append(lines, &jsonl.Entry{Key: it.Name, Value: it.Entry.Value, Record: true})
+	}
+	return lines
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
 // backupsView lists who saves snapshots, with the newest snapshot first.
@@ -41,3 +42,9 @@ func (b backupsView) Headline() string {
 
 // Ago formats the time since t.
 func (backupsView) Ago(t time.Time) string { return formatDuration(time.Since(t)) + " ago" }
+
+// Increments describes the ring's increments, or is nil.
+func (f *frame) Increments() *backend.IncrementStatus { return f.status.Increments }
+
+// IncrementsText says what can be restored from them.
+func (f *frame) IncrementsText() string { return backup.SummarizeIncrements(f.status.Increments) }

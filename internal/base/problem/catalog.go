@@ -162,6 +162,11 @@ var (
 		"Correct the error in the message. If a schedule is gone for good, run chord-plugin snapshot forget.")
 	SnapshotFailing = define("snapshot_failing", warning, "backups.md",
 		"A node or a command cannot save snapshots, but none is overdue yet.", "Correct the error in the message.")
+	IncrementOverdue = define("increment_overdue", problem, "backups.md#save-increments",
+		"No increment has been saved for four intervals and a minute.",
+		"Correct the error in the message. Increments resume by themselves, after a snapshot if they need one.")
+	IncrementFailing = define("increment_failing", warning, "backups.md#save-increments",
+		"Increments fail or wait for a snapshot, but none is overdue yet.", "Correct the error in the message, if it lasts.")
 	SnapshotsLocal = define("snapshots_local", warning, "backups.md",
 		"snapshot_dir is on the file system of data_dir, and neither a bucket nor a command gets snapshots.",
 		"Copy the files off the machines regularly, or set snapshot_dir to a bucket.")

@@ -47,6 +47,10 @@ func (r *Ring) agentConfig(s *secrets, m Machine) []byte {
 	c.section("One machine saves a snapshot every hour, and keeps the last 24.")
 	c.text("snapshot_dir", cmp.Or(r.Bucket, bundle.BackupDir))
 	c.text("snapshot_recipients", r.Recipient)
+	if r.Bucket != "" {
+		c.section("The changes between snapshots are saved too, so that you can restore any moment.")
+		c.text("snapshot_increment", "5s")
+	}
 
 	if host, ok := bundle.Hosts[r.Host]; ok {
 		c.section("The storage of " + host.Product + ".")

@@ -1,0 +1,157 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
+)
+
+const (
+	// chainJob is the name of the head in the ring.
+	chainJob = "snapshot-chain"
+	// The pause between two snapshots for a broken chain doubles from minRequestPause to maxRequestPause.
+	minRequestPause = 30 * time.Second
+	maxRequestPause = 30 * time.Minute
+)
+
+// head is the end of the chain of increments. The nodes replace it by compare-and-set.
+type head struct {
+	// Base is the name of the newest snapshot, and BaseTime its snapfile.Info.Time. Base is empty while the chain waits
+	// for a snapshot, and Broken then says why, unless there has never been a chain.
+	Base     string    `json:"base,omitempty"`
+	BaseTime time.Time `json:"base_time,omitzero"`
+	Broken   string    `json:"broken,omitempty"`
+	// Last is the name of the newest increment, which may belong to an earlier snapshot. The next one begins at Mark.
+	Last string         `json:"last,omitempty"`
+	Mark increment.Mark `json:"mark,omitzero"`
+	// Writer is the node that has last advanced the chain.
+	Writer string `json:"writer,omitempty"`
+	// The target has every write that was acknowledged before Through. Its oldest increment is from Oldest.
+	Through time.Time `json:"through,omitzero"`
+	Oldest  time.Time `json:"oldest,omitzero"`
+	// Requested is when a broken chain has last made a snapshot due. It may do so again after Pause.
+	Requested time.Time     `json:"requested,omitzero"`
+	Pause     time.Duration `json:"pause,omitempty"`
+
+	index uint64
+}
+
+func readHead(ctx context.Context, jobs Jobs) (h head, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	h.index, err = readJob(ctx, jobs, chainJob, &h)
+	return h, err
+}
+
+// write replaces the head that h was read as.
+func (h head) write(ctx context.Context, jobs Jobs) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return writeJob(ctx, jobs, chainJob, h, h.index)
+}
+
+func (h head) lastLink() Link {
+	last, _ := ParseLink(h.Last) // zero if there is none
+	return last
+}
+
+// ended returns the head of a chain that only a snapshot can continue.
+func (h head) ended(reason string) head {
+	h.Base, h.Last, h.Mark, h.Broken = "", "", increment.Mark{}, clip(reason)
+	return h
+}
+
+// requestSnapshot makes a snapshot due for a chain that has ended, unless one is on its way.
+func (c *Chain) requestSnapshot(ctx context.Context, h head) error {
+	since := time.Since(h.Requested).Abs()
+	if since < h.Pause && c.hasRequested { // A restart ends the pause, because it may have corrected a setting.
+		return nil
+	}
+	schedule, err := (&Schedule{Jobs: c.Jobs}).read(ctx)
+	if err != nil {
+		return err
+	}
+	c.hasRequested = true
+	if schedule.Saved.IsZero() || !schedule.FoundEmpty.IsZero() || schedule.Saving != "" || schedule.Restore != schedule.lastRestore {
+		return nil
+	}
+	if since > 2*maxRequestPause {
+		h.Pause = 0
+	}
+	h.Requested, h.Pause = time.Now(), min(max(2*h.Pause, minRequestPause), maxRequestPause)
+	if err := h.write(ctx, c.Jobs); err != nil {
+		return err
+	}
+	return MarkRestore(ctx, c.Jobs)
+}
+
+// Rebase saves a snapshot of a series, and has the chain continue from it. No trouble with the chain costs the snapshot.
+// It may be called while Run is running, and also without.
+//
+// The mark goes back to before the snapshot's cut, so the next increment applies both to the snapshot and to the
+// previous increment. A standby thus never needs the snapshot.
+func (c *Chain) Rebase(ctx context.Context, series *Series) (Saved, error) {
+	cursor, continues, chainErr := c.cursorForRebase(ctx)
+	saved, err := series.Save(ctx)
+	if err != nil {
+		return saved, err
+	}
+	if chainErr == nil {
+		chainErr = c.continueFrom(ctx, &saved, cursor, continues)
+	}
+	if chainErr != nil {
+		saved.Warning = errors.Join(saved.Warning, fmt.Errorf("increments cannot continue from this snapshot: %w", chainErr))
+	}
+	return saved, nil
+}
+
+// cursorForRebase returns the chain's cursor if the feed still accepts it, and otherwise a new one.
+func (c *Chain) cursorForRebase(ctx context.Context) (_ backend.Cursor, continues bool, _ error) {
+	h, err := readHead(ctx, c.Jobs)
+	if err != nil {
+		return "", false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if h.Base != "" {
+		_, err := c.Ring.Changes(ctx, backend.ChangesQuery{Cursor: h.Mark.Cursor})
+		if !endsChain(err) {
+			return h.Mark.Cursor, true, nil
+		}
+	}
+	first, err := c.Ring.Changes(ctx, backend.ChangesQuery{})
+	if err != nil {
+		return "", false, err
+	}
+	return first.Cursor, false, nil
+}
+
+// endsChain reports whether an error of the feed means that a cursor will never work again.
+func endsChain(err error) bool {
+	code := backend.CodeOf(err)
+	return code == backend.TooOld || code == backend.Invalid
+}
+
+// continueFrom makes a snapshot the base of the chain.
+func (c *Chain) continueFrom(ctx context.Context, saved *Saved, cursor backend.Cursor, continues bool) error {
+	for try := 1; ; try++ {
+		h, err := readHead(ctx, c.Jobs)
+		if err != nil {
+			return err
+		}
+		h.Base, h.BaseTime, h.Broken = filepath.Base(saved.File), saved.Info.Time, ""
+		h.Mark, h.Writer, h.Oldest = increment.Mark{Cursor: cursor}, c.Node, saved.oldestIncrement
+		if !continues {
+			h.Last, h.Through = "", saved.Time
+		}
+		err = h.write(ctx, c.Jobs)
+		if !isConflict(err) || try == maxSwaps {
+			return err
+		}
+	}
+}
