@@ -63,6 +63,11 @@ func (a *clientFlags) confirmUnderHost(
 		return nil
 	}
 	fmt.Fprintf(a.stderr, activeHostWarning, quoted(locks))
+	return a.confirmAtTerminal(ctx, yes)
+}
+
+// confirmAtTerminal asks whether to go on after a warning, unless yes is set or nobody could answer.
+func (a *clientFlags) confirmAtTerminal(ctx context.Context, yes bool) error {
 	// A script that captures standard error would wait for the answer to a question that nobody sees.
 	if yes || !isTerminal(a.stdin) || !isTerminal(a.stderr) {
 		return nil

@@ -18,6 +18,8 @@ func newSnapshotRevert(s *streams) *command {
 	c.text = `Without -apply, this is a dry run: it lists each key that differs from the snapshot,
 and changes nothing. FILE is read as by snapshot restore, and verified first.
 
+` + pointHelp + `
+
 Keys are written one by one. The command stops if another client changes one of them
 in the meantime; run it again to resume. It skips keys that a session holds. If it
 fails or is interrupted, it lists the keys that it has changed.
@@ -31,12 +33,12 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 	remove := c.flags.Bool("delete", false, "Also delete the selected keys that the snapshot lacks")
 	apply := c.flags.Bool("apply", false, "Make the changes")
 	yes := c.flags.Bool("yes", false, yesUsage)
-	input := c.snapshotInput()
+	input := c.pointInput()
 	c.run = func(ctx context.Context, args []string) error {
 		if (*key == "") == (*prefix == "") {
 			return usagef("expected either -key or -prefix; to restore all keys, use snapshot restore")
 		}
-		again, name, err := input.spool(ctx, a, args[0])
+		again, name, err := input.spool(ctx, a, args[0], *key+*prefix)
 		if err != nil {
 			return err
 		}

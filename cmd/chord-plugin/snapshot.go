@@ -298,14 +298,17 @@ func (a *clientFlags) printSnapshot(w io.Writer, summary snapshotSummary) error 
 	if info.ACLs.Policies == 1 {
 		policies = "1 policy"
 	}
-	prefix := ""
-	if info.Prefix != "" {
+	prefix, kind := "", ""
+	if info.HoldsChanges() {
+		kind = "an increment, with the keys that were changed or deleted"
+	}
+	if info.IsPartial() {
 		prefix = fmt.Sprintf("%q (a partial snapshot cannot be restored)", info.Prefix)
 	}
 	if err := printPairs(w, [][2]string{
 		{"checksum", "OK (SHA-256)"}, {"taken", info.Time.Local().Format(time.DateTime)}, {"encrypted", encrypted},
 		{"ring", info.RingID}, {"ring name", info.RingName}, {"version", info.Agent},
-		{"prefix", prefix}, {"keys", fmt.Sprint(info.Keys)}, {"values", size(float64(info.Bytes))},
+		{"kind", kind}, {"prefix", prefix}, {"keys", fmt.Sprint(info.Keys)}, {"values", size(float64(info.Bytes))},
 		{"records", count(info.ACLs.Tokens, "token") + ", " + policies + ", " + count(info.ACLs.Roles, "role")}, {"left out", left},
 	}); err != nil || len(parts) == 0 {
 		return err

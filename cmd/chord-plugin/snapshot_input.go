@@ -61,6 +61,14 @@ func (c *command) snapshotInput() *snapshotInput {
 	return in
 }
 
+// requireIdentities loads the file that -identity names, if any.
+func (in *snapshotInput) requireIdentities() error {
+	if err := in.loadIdentities(); err != nil {
+		return usagef("-identity %s: %v", agent.Redact(in.identityFile), err)
+	}
+	return nil
+}
+
 func (in *snapshotInput) loadIdentities() (err error) {
 	from := in.stdin
 	if in.identityFile == "" {
@@ -85,8 +93,11 @@ func (in *snapshotInput) open(ctx context.Context, location string) (stored io.R
 	case location == standardStream && isTerminal(in.stdin):
 		return nil, "", nil, usagef("refusing to read a snapshot from a terminal; pipe it to standard input, or specify a FILE")
 	}
-	if err := in.loadIdentities(); err != nil {
-		return nil, "", nil, usagef("-identity %s: %v", agent.Redact(in.identityFile), err)
+	if stat, err := os.Stat(location); err == nil && stat.IsDir() {
+		return nil, "", nil, usagef("%s is a directory; name a snapshot in it, or restore from it with -at TIME", location)
+	}
+	if err := in.requireIdentities(); err != nil {
+		return nil, "", nil, err
 	}
 	if location == standardStream {
 		return in.stdin, "standard input", func() {}, nil

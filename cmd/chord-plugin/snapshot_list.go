@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/points"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
@@ -29,9 +30,13 @@ func newSnapshotList(s *streams) *command {
 	c := newCommand(s, "snapshot list", "DIR", "List the snapshots in a directory or bucket")
 	c.text = `DIR is a directory or s3://BUCKET/PATH. The command lists every complete file there,
 oldest first. It needs no agent, and verifies nothing; see snapshot inspect. If
-several rings have saved there, it names the newest file of each on standard error.`
+several rings have saved there, it names the newest file of each on standard error.
+
+Increments are not listed one by one. A second table shows the periods in which -at can
+restore any moment. With -json, it takes -periods to print those.`
 	c.minArgs, c.maxArgs = 1, 1
 	json := c.flags.Bool("json", false, "Print the output as JSON")
+	onlyPeriods := c.flags.Bool("periods", false, "List only the periods that increments cover")
 	c.run = func(ctx context.Context, args []string) error {
 		store, err := openStore(args[0])
 		if err != nil {
@@ -41,6 +46,20 @@ several rings have saved there, it names the newest file of each on standard err
 		if err != nil {
 			return err
 		}
+		periods := []points.Period{}
+		for _, catalog := range points.Catalogs(store, files) {
+			periods = append(periods, catalog.Periods()...)
+		}
+		switch {
+		case *onlyPeriods && *json:
+			return printJSON(s.stdout, periods)
+		case *onlyPeriods:
+			return printPeriods(s.stdout, periods)
+		}
+		files = slices.DeleteFunc(files, func(f backup.File) bool {
+			_, isIncrement := backup.ParseLink(f.Name)
+			return isIncrement
+		})
 		slices.SortFunc(files, func(a, b backup.File) int { return cmp.Or(a.Modified.Compare(b.Modified), cmp.Compare(a.Name, b.Name)) })
 		listed, rows := []listedFile{}, [][]string{{"FILE", "SAVED", "SIZE"}}
 		for _, f := range files {
@@ -55,12 +74,33 @@ several rings have saved there, it names the newest file of each on standard err
 		default:
 			err = printTable(s.stdout, rows)
 		}
+		if err == nil && !*json && len(periods) > 0 {
+			fmt.Fprintln(s.stdout)
+			err = printPeriods(s.stdout, periods)
+		}
 		if len(files) == 0 {
 			return errors.Join(err, printFolders(ctx, s.stderr, store))
 		}
 		return errors.Join(err, printRings(s.stderr, listed))
 	}
 	return c
+}
+
+// printPeriods prints the periods of each ring, with the gaps between them.
+func printPeriods(w io.Writer, periods []points.Period) error {
+	rows := [][]string{{"RING", "FROM", "TO", "RESTORABLE"}}
+	for i, p := range periods {
+		if i > 0 && periods[i-1].Ring == p.Ring {
+			gap := p.From.Sub(periods[i-1].To).Round(time.Second)
+			rows = append(rows, []string{p.Ring, "", "", fmt.Sprintf("gap of %v: only snapshots", gap)})
+		}
+		state := fmt.Sprintf("any moment: %s, %s", count(p.Increments, "increment"), size(float64(p.Bytes)))
+		if p.Missing != "" {
+			state = "no: " + p.Missing + " is missing"
+		}
+		rows = append(rows, []string{p.Ring, points.FormatTime(p.From), points.FormatTime(p.To), state})
+	}
+	return printTable(w, rows)
 }
 
 // printFolders names the folders in which the snapshots may be.

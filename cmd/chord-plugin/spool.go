@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"crypto/aes"
@@ -37,9 +38,7 @@ func (a *clientFlags) newSpool(in io.Reader) (*spool, error) {
 			return &spool{open: func() io.Reader { return io.NewSectionReader(f, at, math.MaxInt64-at) }, close: func() {}}, err
 		}
 	}
-	key, iv := make([]byte, 32), make([]byte, aes.BlockSize) // a zero IV is safe because the key is used once
-	rand.Read(key)
-	block, err := aes.NewCipher(key)
+	newStream, err := newOneTimeCipher()
 	if err != nil {
 		return nil, err
 	}
@@ -48,11 +47,57 @@ func (a *clientFlags) newSpool(in io.Reader) (*spool, error) {
 		return nil, err
 	}
 	s := &spool{close: discard}
-	rest := &spoolFiller{spool: s, in: in, keep: cipher.StreamWriter{S: cipher.NewCTR(block, iv), W: f}}
+	rest := &spoolFiller{spool: s, in: in, keep: cipher.StreamWriter{S: newStream(), W: f}}
 	s.open = func() io.Reader {
-		return io.MultiReader(cipher.StreamReader{S: cipher.NewCTR(block, iv), R: io.NewSectionReader(f, 0, math.MaxInt64)}, rest)
+		return io.MultiReader(cipher.StreamReader{S: newStream(), R: io.NewSectionReader(f, 0, math.MaxInt64)}, rest)
 	}
 	return s, nil
+}
+
+// newOneTimeCipher returns a function that starts the same key stream each time.
+func newOneTimeCipher() (func() cipher.Stream, error) {
+	key, iv := make([]byte, 32), make([]byte, aes.BlockSize) // a zero IV is safe because the key is used once
+	rand.Read(key)
+	block, err := aes.NewCipher(key)
+	return func() cipher.Stream { return cipher.NewCTR(block, iv) }, err
+}
+
+// sectionBuffer is the size of the buffers for one of several sections, in bytes.
+const sectionBuffer = 64 << 10
+
+// sections keeps any number of outputs in one scratch, encrypted like a spool.
+type sections struct {
+	file scratch
+	size int64
+}
+
+func (s *sections) Write(b []byte) (int, error) {
+	n, err := s.file.Write(b)
+	s.size += int64(n)
+	if err != nil {
+		return n, fmt.Errorf("write a temporary file (set TMPDIR to change the location): %w", err)
+	}
+	return n, nil
+}
+
+// add is a points.Scratch.
+func (s *sections) add(write func(io.Writer) error) (open func() io.Reader, _ error) {
+	newStream, err := newOneTimeCipher()
+	if err != nil {
+		return nil, err
+	}
+	start := s.size
+	w := bufio.NewWriterSize(cipher.StreamWriter{S: newStream(), W: s}, sectionBuffer)
+	if err := write(w); err != nil {
+		return nil, err
+	}
+	if err := w.Flush(); err != nil {
+		return nil, err
+	}
+	size := s.size - start
+	return func() io.Reader {
+		return bufio.NewReaderSize(cipher.StreamReader{S: newStream(), R: io.NewSectionReader(s.file, start, size)}, sectionBuffer)
+	}, nil
 }
 
 // scratch is where a spool keeps its input.

@@ -93,7 +93,11 @@ func (r *Revert) read(in input, report *RevertReport, take entryFunc) error {
 	defer f.Close() // read-only
 	var stopped error
 	_, err = snapfile.Read(f, func(info *snapfile.Info) error {
-		if report.Snapshot = info; !strings.HasPrefix(r.Only, info.Prefix) {
+		report.Snapshot = info
+		if info.HoldsChanges() {
+			return snapfile.ErrIncrement
+		}
+		if !strings.HasPrefix(r.Only, info.Prefix) {
 			return fmt.Errorf("it holds only the keys under %q; select keys within that prefix", info.Prefix)
 		}
 		return nil

@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/points"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+)
+
+// pointHelp is a paragraph for the commands that have -at.
+const pointHelp = `With -at, FILE is the snapshot_dir of a ring, and the command uses the last point that
+was saved at or before that time. TIME is latest, an age such as 10m, or a time such as
+2027-01-04T09:30:00Z or "09:30 UTC". It needs a time zone unless the local one is UTC.
+Merging the files takes temporary space of twice the data.`
+
+// pointInput reads the state that a backup target has for a time.
+type pointInput struct {
+	*snapshotInput
+	// at and ring are the values of the flags.
+	at, ring string
+}
+
+// pointInput adds the flags of a command that reads a snapshot or a point.
+func (c *command) pointInput() *pointInput {
+	in := &pointInput{snapshotInput: c.snapshotInput()}
+	c.flags.StringVar(&in.at, "at", "", "Use the state at this `TIME`, from the directory or bucket that FILE names")
+	c.flags.StringVar(&in.ring, "ring", "", "With -at, use the files of the ring with this `ID` or name, if several have saved there")
+	return in
+}
+
+// spool is like snapshotInput.spool, but follows -at. The result may lack the keys outside prefix.
+func (in *pointInput) spool(ctx context.Context, a *clientFlags, location, prefix string) (_ *spool, name string, _ error) {
+	if in.at == "" && in.ring != "" {
+		return nil, "", usagef("-ring requires -at")
+	}
+	if in.at == "" {
+		return in.snapshotInput.spool(ctx, a, location)
+	}
+	at, err := in.parse()
+	if err != nil {
+		return nil, "", err
+	}
+	catalog, point, err := in.find(ctx, location, at)
+	if err != nil {
+		return nil, "", err
+	}
+	in.printPoint(catalog, point, at)
+	merged, discard, err := in.merge(a, func(m *points.Merger) (*points.Merged, error) {
+		m.Prefix = prefix
+		return m.Merge(ctx, catalog, point)
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return &spool{open: merged.Open, close: discard}, location, nil
+}
+
+// parse loads -identity, and returns the time of -at, which is zero for the latest.
+func (in *pointInput) parse() (time.Time, error) {
+	at, err := points.ParseTime(in.at, time.Now())
+	if err != nil {
+		return at, usagef("-at %q: %v", in.at, err)
+	}
+	return at, in.requireIdentities()
+}
+
+// find returns the point that a target has for a time.
+func (in *pointInput) find(ctx context.Context, location string, at time.Time) (*points.Catalog, *points.Point, error) {
+	store, err := openStore(location)
+	if err != nil {
+		return nil, nil, err
+	}
+	files, err := store.List(ctx, "")
+	if errors.Is(err, syscall.ENOTDIR) || location == standardStream {
+		return nil, nil, usagef("%s is a file; with -at, name the directory of the snapshots", location)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	all := points.Catalogs(store, files)
+	if len(all) == 0 {
+		var folders strings.Builder
+		_ = printFolders(ctx, &folders, store) // only a hint
+		text := fmt.Sprintf("%s has no scheduled snapshots; with -at, name a ring's snapshot_dir\n%s", store.Path(""), &folders)
+		return nil, nil, errors.New(strings.TrimSpace(text))
+	}
+	catalog, err := points.ChooseRing(all, in.ring, at)
+	if err != nil {
+		return nil, nil, fmt.Errorf("nothing was changed: %s: %w", store.Path(""), err)
+	}
+	point, err := catalog.Find(ctx, in.identities, at)
+	if err != nil {
+		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	return catalog, point, nil
+}
+
+// printPoint says which point was chosen for a time.
+func (in *pointInput) printPoint(c *points.Catalog, p *points.Point, at time.Time) {
+	text := fmt.Sprintf("point: %s, %v ago", points.FormatTime(p.At), time.Since(p.At).Round(time.Second))
+	if !at.IsZero() {
+		text += fmt.Sprintf(", %v before the requested time", at.Sub(p.At).Round(time.Second))
+	}
+	if c.Ring != "" {
+		text += ", of ring " + c.Ring
+	}
+	fmt.Fprintln(in.stderr, printable.Line(text))
+}
+
+// merge calls do with a merger that shows its progress. The caller must discard the result.
+func (in *pointInput) merge(a *clientFlags, do func(*points.Merger) (*points.Merged, error)) (_ *points.Merged, discard func(), _ error) {
+	file, discard, err := a.newScratch()
+	if err != nil {
+		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	p, shown := a.progress(), time.Now()
+	merged, err := do(&points.Merger{
+		Identities: in.identities,
+		Scratch:    (&sections{file: file}).add,
+		Progress: func(text string) {
+			if now := time.Now(); now.Sub(shown) >= refreshInterval {
+				shown = now
+				_ = p.show(now, text) // a display error must not abort the merge
+			}
+		},
+		Warn: func(err error) { fmt.Fprintln(a.stderr, "warning:", errors.Join(err, p.end())) },
+	})
+	if err = errors.Join(err, p.end()); err != nil {
+		discard()
+		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	return merged, discard, nil
+}
