@@ -69,8 +69,10 @@ type Status struct {
 	// Copies is the same as Ring.Copies.
 	Copies int `json:"copies,omitempty"`
 	// Halted reports that the ring currently serves no keys, regardless of how many members are alive.
-	// Problems gives the reason.
+	// Standby or Problems gives the reason.
 	Halted bool `json:"halted,omitempty"`
+	// Standby is nil unless the ring is a standby.
+	Standby *StandbyStatus `json:"standby,omitempty"`
 	// Problems lists the conditions that need an operator's attention, each with advice, or is nil if there
 	// are none. It is a pointer so that Status stays comparable.
 	Problems *[]string `json:"problems,omitempty"`

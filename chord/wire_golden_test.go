@@ -111,13 +111,15 @@ func pinStatus() goldenCall {
 			s.NeedsDamaged, s.DroppedCount, s.DroppedKeys = false, 0, ""
 			s.Host, s.HostClusters, s.Diagnostics = nil, nil, nil
 			s.RingName, s.AllUnavailable = "", false
-			s.Increments = nil
+			s.Increments, s.Standby = nil, nil
 		}
 		zoneless.Struct(f, "reply")
 		status := wiretest.Fill[backend.Status]()
 		*status.ZoneMayFail = false // must not decode as nil
 		// The agent adds these, so they never cross the mesh.
 		status.Snapshots, status.Increments, status.Host, status.HostClusters = nil, nil, nil, nil
+		ofStandby := status
+		status.Standby = nil
 		diagnosed := status
 		status.Diagnostics = nil
 		named := status
@@ -131,6 +133,7 @@ func pinStatus() goldenCall {
 		reply.Value(f, "reply with damage", damaged)
 		reply.Value(f, "reply with a ring name", named)
 		reply.Value(f, "reply with diagnostics", diagnosed)
+		reply.Value(f, "reply of a standby", ofStandby)
 	}
 	return call
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/base/standby"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
 )
 
@@ -125,9 +126,9 @@ func printStatus(w io.Writer, s *backend.Status) error {
 	return printPairs(w, statusPairs(s))
 }
 
-// isHealthy reports whether the ring serves through this node, and has no problem.
+// isHealthy reports whether the ring serves through this node or is a standby, and has no problem.
 func isHealthy(s *backend.Status) bool {
-	return s.State == "serving" && s.Quorum && !s.Halted && len(problem.In(s, backend.SeverityProblem)) == 0
+	return s.State == "serving" && s.Quorum && (!s.Halted || s.Standby != nil) && len(problem.In(s, backend.SeverityProblem)) == 0
 }
 
 // withKind returns the message of a diagnostic, followed by its kind unless the agent is too old to report one.
@@ -142,6 +143,8 @@ func withKind(d backend.Diagnostic) string {
 // problems and warnings.
 func healthSummary(s *backend.Status) (lines []string) {
 	switch {
+	case s.Standby != nil:
+		lines = append(lines, standby.Describe(s.Standby)+"; it serves no keys until you promote it")
 	case s.Halted:
 		lines = append(lines, "no keys are available at the moment")
 	case s.MayFail == nil:
@@ -195,7 +198,7 @@ func statusPairs(s *backend.Status) [][2]string {
 		}
 		quorum = "available for every key"
 		switch {
-		case s.Halted:
+		case s.Halted && s.Standby == nil:
 			quorum = "not serving at the moment"
 		case !s.Quorum:
 			quorum = "lost for " + verdict.LostKeys(s)

@@ -126,14 +126,14 @@ groups:
           summary: A host that had lost its lock tried to write; the log of {{ $labels.instance }} names the lock
       - alert: ChordNoActiveServer
         # Only agents with postgres_socket have these series. If a job has several clusters, add a label that tells them apart.
-        expr: max by (job) (chord_host_active) == 0
+        expr: max by (job) (chord_host_active) == 0 unless on (job) chord_standby_point_seconds
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No Vault or OpenBao server is active
           description: Start and unseal the servers. "chord-plugin status" shows the state of each agent's server.
       - alert: ChordNoStandbyServer
-        expr: max by (job) (chord_host_standby) == 0 and count by (job) (chord_host_standby) > 1
+        expr: max by (job) (chord_host_standby) == 0 and count by (job) (chord_host_standby) > 1 unless on (job) chord_standby_point_seconds
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -155,7 +155,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to write its audit log; its status gives the cause"
       - alert: ChordNoSnapshot
-        expr: time() - max by (job) (max_over_time(chord_snapshot_seconds[3d])) > 26 * 3600
+        expr: time() - max by (job) (max_over_time(chord_snapshot_seconds[3d])) > 26 * 3600 unless on (job) chord_standby_point_seconds
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -166,7 +166,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to save a scheduled snapshot; its log gives the cause"
       - alert: ChordSnapshotOverdue
-        expr: max by (job) (chord_snapshot_overdue) > 0 or time() - max by (job) (chord_snapshot_seconds > 0) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)
+        expr: (max by (job) (chord_snapshot_overdue) > 0 or time() - max by (job) (chord_snapshot_seconds > 0) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)) unless on (job) chord_standby_point_seconds
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -177,3 +177,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Increments have stopped, so recent writes would be lost with the ring; status gives the cause
+      - alert: ChordStandbyBehind
+        # Give a standby ring a job of its own.
+        expr: time() - max by (job) (chord_standby_point_seconds) > 1800
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A standby ring holds no recent point; check the log of its follower

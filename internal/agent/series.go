@@ -97,6 +97,12 @@ var AllSeries = []Series{
 		}
 		return s.Increments.IntervalSeconds, true
 	}},
+	{"standby_point_seconds", gauge, "Time of the point that a standby ring holds, in Unix time; 0 during an update, and absent in any other ring", "more than 30 minutes ago: check the follower", func(s *nodeState) (float64, bool) {
+		if s.Standby == nil || s.Standby.Point == "" {
+			return 0, s.Standby != nil
+		}
+		return float64(s.Standby.Time.Unix()), true
+	}},
 	{"snapshot_interval_seconds", gauge, "The setting `snapshot_interval`, in seconds; 0 without `snapshot_dir`", "", func(s *nodeState) (float64, bool) { return s.snapshotInterval.Seconds(), true }},
 	{"snapshot_failures", counter, "Scheduled snapshots that this node failed to save", "any: the log gives the cause", func(s *nodeState) (float64, bool) { return float64(s.snapshotFailures), true }},
 	{"host_active", gauge, "1 while the server on `postgres_socket` is active; absent without that setting", "no agent of a cluster has 1 for a minute", func(s *nodeState) (float64, bool) {

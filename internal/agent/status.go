@@ -44,10 +44,9 @@ func (n *Node) addProblems(status *backend.Status) {
 			schedules[i].FoundEmpty = time.Time{}
 		}
 	}
-	if len(schedules) > 0 {
-		status.Snapshots = &schedules
+	if len(schedules) > 0 && status.Standby == nil { // A standby saves nothing until it is promoted.
+		status.Snapshots, status.Increments = &schedules, n.backups.Increments()
 	}
-	status.Increments = n.backups.Increments()
 	n.addHosts(status)
 	problem.AddTo(status, n.diagnose(time.Now()))
 }

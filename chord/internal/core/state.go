@@ -7,6 +7,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/standby"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -140,6 +141,9 @@ func (c *Core) AtLevel(level int) bool {
 func CheckNotRestoring(conf *ring.Configuration) error {
 	if conf.Restoring == "" {
 		return nil
+	}
+	if s := standby.Parse(conf.Restoring); s != nil {
+		return backend.Errorf(backend.NotReady, "", "the ring serves nothing, because it is a %s. To promote it, run chord-plugin snapshot restore -at latest", standby.Describe(s))
 	}
 	return backend.Errorf(backend.NotReady, "", "the ring serves nothing until its snapshot is restored (the restore began %s). If that restore is stuck or was interrupted, run chord-plugin snapshot restore again, or cancel it with -abandon", conf.Restoring)
 }

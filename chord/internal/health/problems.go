@@ -120,9 +120,7 @@ func describeDownMembers(down, inMemory []string, reapAfter time.Duration) (all 
 
 // recoveryProblems describes a restore or a forced removal.
 func (mon *Monitor) recoveryProblems(conf *ring.Configuration) (all []problem.Problem) {
-	if err := core.CheckNotRestoring(conf); err != nil {
-		all = append(all, problem.RestoreUnfinished.New("%v", err))
-	}
+	all = restoreProblems(conf)
 	if count, _ := mon.repair.Dropped(conf); count > 0 {
 		all = append(all, problem.CopiesDropped.New(
 			"the forced removal has dropped damaged copies at this member (keys or ranges of keys: %d). "+

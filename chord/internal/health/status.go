@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/base/standby"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -70,6 +71,7 @@ func (mon *Monitor) Health() *backend.Status {
 			}
 		}
 		s.Halted, s.Copies = halted(conf), zonedCopies(conf)
+		s.Standby = standby.Parse(conf.Restoring)
 		s.DroppedCount, s.DroppedKeys = mon.repair.Dropped(conf)
 		if failed == nil {
 			live.report(conf, s)
@@ -95,7 +97,7 @@ func (mon *Monitor) Health() *backend.Status {
 // notReady returns the value of backend.Status.NotReady. Callers without a token see it.
 func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
 	switch {
-	case halted(conf):
+	case conf.BeingForced(), halted(conf) && standby.Parse(conf.Restoring) == nil: // A standby is meant to be closed.
 		return "the ring serves no keys at the moment"
 	case mon.core.Role == mesh.RoleMember && !conf.Sides()[0].Has(mon.core.ID) && !mon.membership.Leaving(), !live.shouldGetCallers(ring.Member{ID: mon.core.ID}, conf):
 		return "this member does not hold all of its copies yet"

@@ -131,3 +131,12 @@ func author(s *backend.SnapshotSchedule) string {
 	}
 	return s.Name
 }
+
+// DiagnoseTargets is Diagnose for a standby ring, in which nothing is due.
+func DiagnoseTargets(all []backend.SnapshotSchedule) []problem.Problem {
+	all = slices.Clone(all)
+	for i := range all {
+		all[i].Overdue = false
+	}
+	return Diagnose(all)
+}

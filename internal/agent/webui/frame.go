@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/base/standby"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
 )
 
@@ -52,6 +53,8 @@ func (v *request) frame(title, view string) (*frame, error) {
 	}
 	f.Members = membersOf(f.ring)
 	switch may := f.mayFail(); {
+	case may >= 0 && status.Standby != nil:
+		f.Risk = "standby"
 	case may < 0 || status.Halted:
 		f.Risk, f.Alarm = "unavailable", true
 	case verdict.ZonesDown(status) != "":
@@ -86,6 +89,8 @@ func (f *frame) Headline() string {
 	switch {
 	case f.status.RingID == "":
 		return "There is no ring yet."
+	case f.status.Standby != nil && may >= 0:
+		return capital(standby.Describe(f.status.Standby)) + "."
 	case f.status.Halted:
 		return "All keys are unavailable."
 	case may < 0 && len(down) == 0:
@@ -193,6 +198,8 @@ func (f *frame) Detail() string {
 	switch {
 	case f.status.RingID == "":
 		return f.status.Reason
+	case f.status.Standby != nil:
+		return "The ring follows the backups of another, and serves no requests until you promote it."
 	case f.status.Halted:
 		return "The ring serves no requests until this operation finishes:"
 	case f.mayFail() < 0 && len(f.downMembers()) == 0:

@@ -39,6 +39,9 @@ var (
 		"Add members until there are three, or set intended_members.")
 	RestoreUnfinished = define("restore_unfinished", problem, "recovery.md#if-a-restore-fails",
 		"A restore has halted the ring.", "Wait for it. If it has failed, run it again.")
+	StandbyBehind = define("standby_behind", problem, "standby.md#watch-the-standby",
+		"A standby ring holds a point that is over 30 minutes old, or its update has taken over a minute.",
+		"Check the log of the follower, and the increments of the other ring.")
 	ForcedRemovalUnfinished = define("forced_removal_unfinished", problem, "recovery.md#recover-a-lost-quorum",
 		"The ring serves no keys until the survivors of a forced removal have copied them.",
 		"Keep the survivors running. If one cannot finish, stop it and remove it by force too.")

@@ -64,7 +64,7 @@ func Catalogs(store backup.Store, files []backup.File) []*Catalog {
 	for _, c := range byRing {
 		c.connect()
 	}
-	return slices.SortedFunc(maps.Values(byRing), func(a, b *Catalog) int { return a.newest().At.Compare(b.newest().At) })
+	return slices.SortedFunc(maps.Values(byRing), func(a, b *Catalog) int { return a.Newest().At.Compare(b.Newest().At) })
 }
 
 func pointOf(f backup.File) (_ *Point, ring string) {
@@ -119,7 +119,8 @@ func (c *Catalog) exclude(p *Point) {
 	c.connect()
 }
 
-func (c *Catalog) newest() *Point { return c.points[len(c.points)-1] }
+// Newest returns the last point, whether or not it can be restored.
+func (c *Catalog) Newest() *Point { return c.points[len(c.points)-1] }
 
 // ChooseRing returns the catalog of the only ring that had saved by a time, which is zero for the latest. Unless ring is
 // empty, it must be a Catalog.Ring, or the ring's ID or name.
@@ -149,7 +150,7 @@ func (c *Catalog) isNamed(ring string) bool {
 func describeRings(all []*Catalog) string {
 	var text strings.Builder
 	for _, c := range all {
-		fmt.Fprintf(&text, "\n  -ring %q, from %s to %s", c.Ring, FormatTime(c.points[0].At), FormatTime(c.newest().At))
+		fmt.Fprintf(&text, "\n  -ring %q, from %s to %s", c.Ring, FormatTime(c.points[0].At), FormatTime(c.Newest().At))
 	}
 	return text.String()
 }

@@ -84,7 +84,9 @@ type merge struct {
 	// last is the metadata of the file that was read last, and records are the newest that any file had.
 	last    snapfile.Info
 	records []*jsonl.Entry
-	handled int
+	// onlyRecords makes it ignore further keys. handled counts the entries of the current step.
+	onlyRecords bool
+	handled     int
 }
 
 func (m *Merger) begin(ctx context.Context, c *Catalog) *merge {
@@ -132,7 +134,7 @@ func (x *merge) readFile(p *Point, open opener, step string) error {
 		switch {
 		case e.Record:
 			x.records = append(x.records, e)
-		case strings.HasPrefix(e.Key, x.Prefix):
+		case !x.onlyRecords && strings.HasPrefix(e.Key, x.Prefix):
 			if err := x.keys.add(e); err != nil {
 				return err
 			}
@@ -183,6 +185,9 @@ func (x *merge) write(p *Point, as snapfile.Chain) (*Merged, error) {
 	}
 	info := snapfile.Info{RingID: x.last.RingID, RingName: x.last.RingName, Agent: x.last.Agent, Time: p.At, Chain: as}
 	info.Fleeting = x.last.Fleeting
+	if as.Hold != "" {
+		x.records = nil
+	}
 	pass := 0
 	each := func(take func(*jsonl.Entry) error) error {
 		pass++

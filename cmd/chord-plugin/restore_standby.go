@@ -1,0 +1,147 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/points"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
+	"github.com/chord-plugin/chord-plugin/internal/base/standby"
+	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
+	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+)
+
+const (
+	// atOwnPoint is the value of -at that opens a standby as it is.
+	atOwnPoint = "standby"
+	// Each update takes two of the configurations that members keep, so it must not be frequent.
+	minFollowInterval = time.Minute
+	maxFollowInterval = standby.MaxAge / 2
+	// aliveWithin is the age of its last point below which a ring may still be running. An idle one saves every minute.
+	aliveWithin = 2 * time.Minute
+)
+
+const splitBrainWarning = `warning: the other ring has saved a point only %v ago, so it may still be running.
+If servers use both rings, their data diverges and cannot be merged. Stop its servers first.
+`
+
+func (r *restoreCommand) checkStandbyFlags() error {
+	switch {
+	case r.standby && (r.input.at == "" || r.input.at == atOwnPoint):
+		return usagef("-standby requires -at latest, or a time")
+	case r.standby && r.request.Tokens:
+		return usagef("a standby would keep tokens that are revoked later; pass -tokens when you promote it")
+	case r.every == 0:
+		return nil
+	case !r.standby:
+		return usagef("-every requires -standby")
+	case r.request.Replace:
+		return usagef("-every with -replace would delete the keys of a promoted ring; run the command once with -replace, and then with -every")
+	case r.every < minFollowInterval || r.every > maxFollowInterval:
+		return usagef("-every: invalid value %v; expected %s to %s", r.every, printable.Duration(minFollowInterval), printable.Duration(maxFollowInterval))
+	}
+	return nil
+}
+
+// follow updates a standby periodically until ctx is canceled. Only a failure of the first update is fatal, so that the
+// user notices a setup that cannot work. A ring that holds keys is no failure, because a supervisor would restart the
+// command without end after a promotion.
+func (r *restoreCommand) follow(ctx context.Context, location string) error {
+	var previous error
+	for first := true; ; first = false {
+		err := r.updateStandby(ctx, location, time.Time{})
+		promoted := errors.Is(err, errHoldsKeys)
+		switch {
+		case err == nil, ctx.Err() != nil, promoted && errors.Is(previous, errHoldsKeys):
+		case promoted:
+			fmt.Fprintln(r.stderr, "the ring serves keys, so it is left alone. If you have promoted it, stop this follower. "+
+				"To make it a standby, run the command once with -replace instead of -every")
+		case first:
+			return err
+		default:
+			fmt.Fprintf(r.stderr, "%s the update has failed: %v; retrying in %s\n", time.Now().Format(time.DateTime), err, printable.Duration(r.every))
+		}
+		previous = err
+		if sleep.For(ctx, r.every) != nil {
+			return nil
+		}
+	}
+}
+
+// updateStandby makes the ring a standby at the point for a time.
+func (r *restoreCommand) updateStandby(ctx context.Context, location string, at time.Time) error {
+	held, err := r.inspectRing(ctx)
+	if err != nil {
+		return err
+	}
+	held = cmp.Or(held, &backend.StandbyStatus{})
+	catalog, point, err := r.input.find(ctx, location, at)
+	if err != nil {
+		return err
+	}
+	if at.IsZero() {
+		point = catalog.Settled(point, held.Point)
+	}
+	// A follower never goes back. If the target loses files, the standby may have the only copy.
+	if point == nil || point.ID == held.Point || at.IsZero() && held.Point != "" && point.At.Before(held.Time) {
+		fmt.Fprintf(r.stderr, "%s: there is nothing newer\n", standby.Describe(held))
+		return nil
+	}
+	hold := standby.Name(backend.StandbyStatus{Of: catalog.Ring, Point: point.ID, Time: point.At})
+	return r.send(ctx, catalog, point, snapfile.Chain{From: held.Point, Hold: hold})
+}
+
+// confirmPromotion makes sure that the operator knows if the other ring may be alive. Two regions cannot rule that out
+// by themselves.
+func (r *restoreCommand) confirmPromotion(ctx context.Context, lastSaved time.Time) error {
+	age := time.Since(lastSaved)
+	if age >= aliveWithin {
+		return nil
+	}
+	fmt.Fprintf(r.stderr, splitBrainWarning, age.Round(time.Second))
+	if !r.yes && !(isTerminal(r.stdin) && isTerminal(r.stderr)) {
+		return errors.New("nothing was changed; add -yes to promote the standby anyway")
+	}
+	return r.confirmAtTerminal(ctx, r.yes)
+}
+
+// withOwnPoint adds to an error about the target that a standby can do without it.
+func withOwnPoint(err error, held *backend.StandbyStatus) error {
+	if held == nil || held.Point == "" {
+		return err
+	}
+	return fmt.Errorf("%w\nTo open the standby at its own point, %s, run chord-plugin snapshot restore -at standby", err, points.FormatTime(held.Time))
+}
+
+// openStandby opens a standby at the point that it holds.
+func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
+	if len(args) > 0 || r.request.Tokens || r.request.Replace || r.input.ring+r.input.identityFile != "" {
+		return usagef("-at standby reads no files, so it takes no FILE, -identity, -replace, -ring or -tokens")
+	}
+	held, err := r.inspectRing(ctx)
+	switch {
+	case err != nil && !errors.Is(err, errHoldsKeys):
+		return err
+	case held == nil:
+		return errors.New("the ring is no standby; nothing was changed")
+	case held.Point == "":
+		return errors.New("the standby holds no complete point, because an update has not finished; nothing was changed. Restore from the other ring's files")
+	}
+	fmt.Fprintf(r.stderr, "point: %s, %v ago, without the other ring's tokens, policies and roles\n",
+		points.FormatTime(held.Time), time.Since(held.Time).Round(time.Second))
+	if err := r.confirmPromotion(ctx, held.Time); err != nil {
+		return err
+	}
+	info := &snapfile.Info{Agent: "standby", Time: held.Time, Chain: snapfile.Chain{From: held.Point}}
+	var noChanges bytes.Buffer
+	if err := snapfile.WriteEntries(&noChanges, info, nil, func(func(*jsonl.Entry) error) error { return nil }); err != nil {
+		return err
+	}
+	return r.restore(ctx, &noChanges, info)
+}
