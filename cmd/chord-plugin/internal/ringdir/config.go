@@ -56,7 +56,7 @@ func (r *Ring) agentConfig(s *secrets, m Machine) []byte {
 		c.section("The storage of " + host.Product + ".")
 		c.text("postgres_socket", path.Join(bundle.SocketDir, ".s.PGSQL.5432"))
 		c.text("postgres_socket_group", host.Group)
-		c.section("This lets an import write every value that the socket accepts.")
+		c.section("The HTTP API takes values as large as those of the socket.")
 		c.set("http_max_value_size", "8388608")
 	}
 	return []byte(c.String())
