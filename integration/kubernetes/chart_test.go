@@ -55,6 +55,10 @@ func TestInvalidValues(t *testing.T) {
 		"backup.url=s3://b,backup.recipients={x}":   "recipients",
 		"backup.credentialsSecret=s3":               "requires backup.url",
 		"tls.existingSecret=a,tls.issuerRef.name=b": "tls.existingSecret",
+		"backup.increment=5s":                       "no snapshots are scheduled",
+		"standby.identitySecret=key":                "require standby.of",
+		"standby.of=s3://b,standby.every=5s":        "every",
+		"standby.of=s3://b,backup.url=s3://b":       "a folder of its own",
 		"enabled=false":                             "parent chart",
 		"fullnameOverride=Ring":                     "fullnameOverride",
 		"settings.zone=false":                       "zone",
@@ -89,6 +93,15 @@ func TestOpenShiftAssignsTheUser(t *testing.T) {
 		require.NotContains(t, out, "65532", flag)
 		require.Contains(t, out, "runAsNonRoot: true", flag)
 	}
+}
+
+func TestStandbyGetsAFollower(t *testing.T) {
+	require.NotContains(t, render(t), "follower")
+	flags := []string{"--set=standby.of=s3://b/east,standby.identitySecret=east", "--set=networkPolicy.apiFrom[0].ipBlock.cidr=127.0.0.0/8"}
+	follower := render(t, append(flags, "--show-only=templates/follower.yaml")...)
+	require.Regexp(t, `- -standby\s+- -every=5m\s+- -identity=/identity/backup.key\s+- "s3://b/east"`, follower)
+	require.NotContains(t, follower, "node-key.pem")
+	require.Contains(t, render(t, append(flags, "--show-only=templates/networkpolicy.yaml")...), "app: chord-follower")
 }
 
 func TestOnlyAnAntiAffinityReplacesTheDefault(t *testing.T) {
@@ -158,7 +171,7 @@ func TestOptionalValues(t *testing.T) {
 func TestSchemaHasEverySetting(t *testing.T) {
 	// The chart sets these itself, or they are secret, or they would break its pods or probes. Its pods have no
 	// server for the PostgreSQL socket.
-	excluded := regexp.MustCompile(`^(name|role|data_dir|memory|.*_addr|gossip_key|http_socket_group|leave_on_stop|rejoin|statefulset|postgres_.*|(http_)?tls_(ca|cert|key)|.*_token|snapshot_(dir|interval|keep|recipients))$`)
+	excluded := regexp.MustCompile(`^(name|role|data_dir|memory|.*_addr|gossip_key|http_socket_group|leave_on_stop|rejoin|statefulset|postgres_.*|(http_)?tls_(ca|cert|key)|.*_token|snapshot_(dir|interval|increment|keep|recipients))$`)
 	text, err := os.ReadFile(chart + "/values.schema.json")
 	require.NoError(t, err)
 	var schema struct {

@@ -54,8 +54,24 @@ backup:
   className: ""
   interval: 1h
   keep: 24
+  # The time between increments, such as 5s. With them, you can restore any moment.
+  increment: ""
   # age public keys to encrypt the snapshots with.
   recipients: []
+
+# Makes this ring a standby of another, which must save increments; see docs/standby.md.
+standby:
+  # The other ring's s3://BUCKET/PREFIX, and its ID or name if several have saved there.
+  of: ""
+  ring: ""
+  # Like backup.credentialsSecret. The follower only lists and reads.
+  credentialsSecret: ""
+  # A Secret whose entry backup.key decrypts the other ring's files.
+  identitySecret: ""
+  # From 1m to 15m.
+  every: 5m
+  resources:
+    requests: {cpu: 50m, memory: 256Mi}
 
 # Further settings of the agent, such as log_level. An empty string unsets one.
 # ring_name defaults to NAME.NAMESPACE.

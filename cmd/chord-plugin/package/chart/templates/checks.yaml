@@ -19,6 +19,12 @@
 {{- fail "backup.className: requires backup.size" }}
 {{- else if and $v.backup.recipients (not (or $v.backup.url $v.backup.volume $v.backup.size)) }}
 {{- fail "backup.recipients: no snapshots are scheduled; set backup.url, backup.volume or backup.size" }}
+{{- else if and $v.backup.increment (not (or $v.backup.url $v.backup.volume $v.backup.size)) }}
+{{- fail "backup.increment: no snapshots are scheduled; set backup.url, backup.volume or backup.size" }}
+{{- else if and (or ($v.standby).credentialsSecret ($v.standby).identitySecret ($v.standby).ring) (not ($v.standby).of) }}
+{{- fail "standby: its other values require standby.of" }}
+{{- else if and ($v.standby).of (eq (toString ($v.standby).of) (toString $v.backup.url)) }}
+{{- fail "standby.of: this is also backup.url; give each ring a folder of its own" }}
 {{- else if and $v.zones ($v.settings).zone }}
 {{- fail "settings.zone: conflicts with zones; remove one of them" }}
 {{- else if ($v.podLabels).app }}
@@ -57,6 +63,8 @@
   "tls.existingSecret" (list $v.tls.existingSecret "chord-ca.pem" "node.pem" "node-key.pem")
   "gossip.existingSecret" (list $v.gossip.existingSecret "key")
   "token.existingSecret" (list (and (not $v.token.optional) $v.token.existingSecret) "token")
+  "standby.credentialsSecret" (list ($v.standby).credentialsSecret)
+  "standby.identitySecret" (list ($v.standby).identitySecret "backup.key")
   "backup.credentialsSecret" (list $v.backup.credentialsSecret) }}
 {{- with $name := first $needs }}
 {{- $data := (lookup "v1" "Secret" $.Release.Namespace $name).data }}

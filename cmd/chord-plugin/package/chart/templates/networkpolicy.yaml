@@ -21,6 +21,10 @@ spec:
     - ports: [{port: 8500}]
       {{- with .Values.networkPolicy.apiFrom }}
       from: {{- toYaml . | nindent 8 }}
+        {{- if ($.Values.standby).of }}
+        - podSelector:
+            matchLabels: {app: {{ $name }}-follower}
+        {{- end }}
       {{- end }}
     - ports: [{port: 9500}]
       {{- with .Values.networkPolicy.metricsFrom }}

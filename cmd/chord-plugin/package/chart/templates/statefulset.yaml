@@ -20,6 +20,7 @@
 {{- $settings = merge $settings (dict
   "snapshot_dir" ($v.backup.url | default "/var/backups/chord-plugin")
   "snapshot_interval" $v.backup.interval
+  "snapshot_increment" ($v.backup.increment | default "")
   "snapshot_keep" $v.backup.keep
   "snapshot_recipients" $v.backup.recipients) }}
 {{- end }}
@@ -27,16 +28,6 @@
 {{- /* YAML reads an unquoted off as false. */}}
 {{- $off := and (has $key (list "dead_member_reap_after" "log_level")) (eq (toString $value) "false") }}
 {{- $_ := set $settings $key (ternary "off" $value $off) }}
-{{- end }}
-{{- /* OpenShift assigns the IDs, and rejects a pod that asks for others. */}}
-{{- $security := deepCopy ($v.podSecurityContext | default dict) }}
-{{- $detected := or (.Capabilities.APIVersions.Has "security.openshift.io/v1") (eq (toString ($v.global).openshift) "true") }}
-{{- if kindIs "bool" $v.openshift | ternary $v.openshift $detected }}
-{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
-{{- if eq (int (get $security .)) 65532 }}
-{{- $_ := unset $security . }}
-{{- end }}
-{{- end }}
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -64,7 +55,7 @@ spec:
       enableServiceLinks: false
       # Only a pod that is scaled away needs this time, to hand over its keys.
       terminationGracePeriodSeconds: {{ $v.terminationGracePeriodSeconds }}
-      securityContext: {{- toYaml $security | nindent 8 }}
+      securityContext: {{- include "chord.podSecurity" . | nindent 8 }}
       {{- range $key, $value := pick $v "priorityClassName" "nodeSelector" "tolerations" }}
       {{- if $value }}
       {{- dict $key $value | toYaml | nindent 6 }}
@@ -103,7 +94,7 @@ spec:
         {{- end }}
       containers:
         - name: agent
-          image: {{ print $v.image.repository ":" ($v.image.tag | default .Chart.AppVersion) | quote }}
+          image: {{ include "chord.image" . }}
           imagePullPolicy: {{ $v.image.pullPolicy }}
           {{- if $v.zones }}
           # If the pod has no zone label, the agent exits with: -zone: invalid value "". An empty CHORD_ZONE
