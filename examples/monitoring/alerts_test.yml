@@ -245,3 +245,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: chord, instance: old, kind: unknown}
             exp_annotations: {summary: old has the problem unknown, description: *details}
+  - name: increments stop
+    interval: 1m
+    input_series:
+      - {series: 'chord_unsaved_seconds{job="chord",instance="a"}', values: "5x10 65+60x10"}
+      - {series: 'chord_increment_interval_seconds{job="chord",instance="a"}', values: "5x20"}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: ChordWritesUnsaved, exp_alerts: []}
+      - eval_time: 14m
+        alertname: ChordWritesUnsaved
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chord}
+            exp_annotations:
+              summary: Increments have stopped, so recent writes would be lost with the ring; status gives the cause
+  - name: a standby has neither servers nor snapshots, and then falls behind
+    interval: 1m
+    input_series:
+      - {series: 'chord_standby_point_seconds{job="chord",instance="a"}', values: "0+60x60 3600x60"}
+      - {series: 'chord_host_active{job="chord",instance="a"}', values: "0x120"}
+      - {series: 'chord_snapshot_overdue{job="chord",instance="a"}', values: "1x120"}
+    alert_rule_test:
+      - {eval_time: 60m, alertname: ChordNoActiveServer, exp_alerts: []}
+      - {eval_time: 60m, alertname: ChordSnapshotOverdue, exp_alerts: []}
+      - {eval_time: 100m, alertname: ChordStandbyBehind, exp_alerts: []}
+      - eval_time: 110m
+        alertname: ChordStandbyBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chord}
+            exp_annotations: {summary: A standby ring holds no recent point; check the log of its follower}
