@@ -51,6 +51,11 @@ type agent struct{ name, httpAddr, socketDir string }
 // startRing makes the test parallel, since all of them mostly wait. args are passed to each member.
 func startRing(t *testing.T, args ...string) *ring {
 	t.Parallel()
+	return startAnotherRing(t, args...)
+}
+
+// startAnotherRing is startRing for a test that already runs in parallel.
+func startAnotherRing(t *testing.T, args ...string) *ring {
 	dir, err := os.MkdirTemp("", "stock-") // The name of t.TempDir can be too long for a socket.
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
