@@ -91,6 +91,15 @@ func Read(r Ring, since Mark) (*Increment, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !withRecords {
+		after, err := r.RecordsVersion()
+		if err != nil {
+			return nil, err
+		}
+		if after != version { // The cut may show that change, and the next attempt reads the records.
+			return Read(r, since)
+		}
+	}
 	if !holds(ruleEarlyMark) {
 		x.result.Next.Cursor = x.cursor
 	}

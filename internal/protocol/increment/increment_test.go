@@ -27,6 +27,8 @@ type busyRing struct {
 	undecided []string
 	version   uint64
 	cuts      int
+	// revokes makes the records change just before each cut.
+	revokes bool
 }
 
 func newBusyRing(rng *rand.Rand) *busyRing { return &busyRing{rng: rng, history: []state{{}}} }
@@ -63,6 +65,9 @@ func (r *busyRing) Changes(cursor backend.Cursor) (*backend.ChangesResult, error
 
 func (r *busyRing) WithCut(_ bool, do func(Cut) error) error {
 	r.cuts++
+	if r.revokes {
+		r.version++
+	}
 	r.maybeCommit()
 	return do(&fakeCut{ring: r, shown: r.current(), inFlight: r.undecided})
 }
@@ -137,4 +142,14 @@ func TestTooManyChangesEndTheChain(t *testing.T) {
 	r.decide()
 	_, err := Read(r, Mark{})
 	require.Equal(t, backend.TooOld, backend.CodeOf(err))
+}
+
+func TestRevocationJustBeforeTheCutIsSaved(t *testing.T) {
+	r := newBusyRing(nil)
+	r.commit(state{"k": "v"})
+	r.decide()
+	r.revokes = true
+	inc, err := Read(r, Mark{})
+	require.NoError(t, err)
+	require.NotNil(t, inc.Records)
 }
