@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -40,6 +41,16 @@ func (r *Recipients) Add(keys string) error {
 	}
 	_, err := age.Encrypt(io.Discard, *r...) // post-quantum keys cannot be mixed with others
 	return err
+}
+
+// fingerprint is the same for the same keys, in any order.
+func (r Recipients) fingerprint() string {
+	var keys []string
+	for _, key := range r {
+		keys = append(keys, fmt.Sprint(key))
+	}
+	slices.Sort(keys)
+	return shortHash(strings.Join(keys, " "))
 }
 
 // Identities are private keys that decrypt snapshots.

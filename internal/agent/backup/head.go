@@ -26,6 +26,8 @@ type head struct {
 	Base     string    `json:"base,omitempty"`
 	BaseTime time.Time `json:"base_time,omitzero"`
 	Broken   string    `json:"broken,omitempty"`
+	// Keys is the Recipients.fingerprint of that snapshot. One key must decrypt it and all its increments.
+	Keys string `json:"keys,omitempty"`
 	// Last is the name of the newest increment, which may belong to an earlier snapshot. The next one begins at Mark.
 	Last string         `json:"last,omitempty"`
 	Mark increment.Mark `json:"mark,omitzero"`
@@ -58,6 +60,37 @@ func (h head) write(ctx context.Context, jobs Jobs) error {
 func (h head) lastLink() Link {
 	last, _ := ParseLink(h.Last) // zero if there is none
 	return last
+}
+
+// missingIn returns the path of the snapshot, or of an increment since then, that a store lacks. It returns "" if the
+// store has them all.
+func (h head) missingIn(ctx context.Context, s Store) (path string, _ error) {
+	snapshots, err := s.List(ctx, h.Base)
+	if err != nil || len(snapshots) == 0 {
+		return s.Path(h.Base), err
+	}
+	last := h.lastLink()
+	if last.Base != SnapshotID(h.Base) {
+		return "", nil
+	}
+	files, err := s.List(ctx, last.siblingPrefix())
+	if err != nil {
+		return "", err
+	}
+	byTag := map[string]Link{}
+	for _, f := range files {
+		link, _ := ParseLink(f.Name) // No tag is empty.
+		byTag[link.Tag] = link
+	}
+	name, tag := h.Last, last.Tag
+	for range last.Number {
+		link, present := byTag[tag]
+		if !present {
+			return s.Path(name), nil
+		}
+		name, tag = link.ParentPattern(), link.Parent
+	}
+	return "", nil
 }
 
 // ended returns the head of a chain that only a snapshot can continue.
@@ -145,6 +178,7 @@ func (c *Chain) continueFrom(ctx context.Context, saved *Saved, cursor backend.C
 			return err
 		}
 		h.Base, h.BaseTime, h.Broken = filepath.Base(saved.File), saved.Info.Time, ""
+		h.Keys = c.Recipients.fingerprint()
 		h.Mark, h.Writer, h.Oldest = increment.Mark{Cursor: cursor}, c.Node, saved.oldestIncrement
 		if !continues {
 			h.Last, h.Through = "", saved.Time

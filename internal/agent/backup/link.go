@@ -51,7 +51,7 @@ func ParseLink(name string) (_ Link, ok bool) {
 
 // Name returns the name of the file.
 func (l Link) Name() string {
-	name := fmt.Sprintf("%s%s-%s-%06d-%s-%s-%s", linkPrefix, l.Ring, l.Base, l.Number, l.At.UTC().Format(linkLayout), l.Parent, l.Tag)
+	name := fmt.Sprintf("%s%06d-%s-%s-%s", l.siblingPrefix(), l.Number, l.At.UTC().Format(linkLayout), l.Parent, l.Tag)
 	if l.HasRecords {
 		name += recordsSuffix
 	}
@@ -59,6 +59,20 @@ func (l Link) Name() string {
 		name += encryptedSuffix
 	}
 	return name
+}
+
+// siblingPrefix begins the names of all increments of the same snapshot.
+func (l Link) siblingPrefix() string { return linkPrefix + l.Ring + "-" + l.Base + "-" }
+
+// HasParent reports whether the increment continues a chain.
+func (l Link) HasParent() bool { return l.Parent != noParent }
+
+// ParentPattern returns what is known of the parent's name, as a pattern for a shell.
+func (l Link) ParentPattern() string {
+	if l.Number == 1 {
+		return fmt.Sprintf("%s%s-*-%s*", linkPrefix, l.Ring, l.Parent)
+	}
+	return fmt.Sprintf("%s%06d-*-%s*", l.siblingPrefix(), l.Number-1, l.Parent)
 }
 
 // Next returns the link that follows l, which is zero at the start of a chain. base is the name of the newest snapshot.
