@@ -40,7 +40,7 @@ func (r *restoreCommand) saveEarlierKeys(ctx context.Context) (earlierKeys, erro
 	case backup.IsClosed(err): // An earlier restore has given up the keys.
 		return earlierKeys{}, nil
 	case err == nil:
-		fmt.Fprintf(r.stderr, "the current keys are saved in %s until the restore has succeeded\n", path)
+		fmt.Fprintf(r.stderr, "the current keys are saved in %s, in case the restore fails\n", path)
 		return earlierKeys{path}, nil
 	}
 	fmt.Fprintf(r.stderr, unsavedWarning, err)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/points"
+	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/base/standby"
@@ -30,6 +30,23 @@ const (
 const splitBrainWarning = `warning: the other ring has saved a point only %v ago, so it may still be running.
 If servers use both rings, their data diverges and cannot be merged. Stop its servers first.
 `
+
+const silentRingWarning = `warning: the other ring has saved nothing for %v, so its files may lack what it serves.
+If you have just promoted it, wait until its status shows increments.
+`
+
+// checkNoStandby returns an error if a restore without -at and -replace would delete what a standby holds, which may be
+// the only copy. The agent allows that, as for any closed ring.
+func (r *restoreCommand) checkNoStandby(ctx context.Context, agent *httpapi.Client) error {
+	if r.input.at != "" || r.request.Replace {
+		return nil
+	}
+	status, err := agent.Status(ctx)
+	if err != nil || status.Standby == nil || status.Standby.Point == "" {
+		return nil // A token that may restore need not be able to read the status.
+	}
+	return fmt.Errorf("the ring is a %s; nothing was changed. Promote it with -at, or add -replace to delete its keys", standby.Describe(status.Standby))
+}
 
 func (r *restoreCommand) checkStandbyFlags() error {
 	switch {
@@ -76,25 +93,31 @@ func (r *restoreCommand) follow(ctx context.Context, location string) error {
 
 // updateStandby makes the ring a standby at the point for a time.
 func (r *restoreCommand) updateStandby(ctx context.Context, location string, at time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
 	held, err := r.inspectRing(ctx)
 	if err != nil {
 		return err
 	}
-	held = cmp.Or(held, &backend.StandbyStatus{})
-	catalog, point, err := r.input.find(ctx, location, at)
+	catalog, point, err := r.input.find(ctx, location, at, held)
 	if err != nil {
 		return err
 	}
+	if age := time.Since(point.At); r.request.Replace && at.IsZero() && age >= aliveWithin {
+		fmt.Fprintf(r.stderr, silentRingWarning, age.Round(time.Second))
+		if err := r.requireConfirmation(ctx); err != nil {
+			return err
+		}
+	}
 	if at.IsZero() {
-		point = catalog.Settled(point, held.Point)
+		point = catalog.Settled(point)
 	}
 	// A follower never goes back. If the target loses files, the standby may have the only copy.
-	if point == nil || point.ID == held.Point || at.IsZero() && held.Point != "" && point.At.Before(held.Time) {
+	if held != nil && held.Point != "" && (point == nil || at.IsZero() && point.At.Before(held.Time)) {
 		fmt.Fprintf(r.stderr, "%s: there is nothing newer\n", standby.Describe(held))
 		return nil
 	}
-	hold := standby.Name(backend.StandbyStatus{Of: catalog.Ring, Point: point.ID, Time: point.At})
-	return r.send(ctx, catalog, point, snapfile.Chain{From: held.Point, Hold: hold})
+	return r.send(ctx, catalog, point, held)
 }
 
 // confirmPromotion makes sure that the operator knows if the other ring may be alive. Two regions cannot rule that out
@@ -105,8 +128,13 @@ func (r *restoreCommand) confirmPromotion(ctx context.Context, lastSaved time.Ti
 		return nil
 	}
 	fmt.Fprintf(r.stderr, splitBrainWarning, age.Round(time.Second))
+	return r.requireConfirmation(ctx)
+}
+
+// requireConfirmation is like confirmAtTerminal, but fails if nobody could answer.
+func (r *restoreCommand) requireConfirmation(ctx context.Context) error {
 	if !r.yes && !(isTerminal(r.stdin) && isTerminal(r.stderr)) {
-		return errors.New("nothing was changed; add -yes to promote the standby anyway")
+		return errors.New("nothing was changed; add -yes to continue anyway")
 	}
 	return r.confirmAtTerminal(ctx, r.yes)
 }

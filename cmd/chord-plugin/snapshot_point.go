@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/points"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
@@ -45,7 +47,7 @@ func (in *pointInput) spool(ctx context.Context, a *clientFlags, location, prefi
 	if err != nil {
 		return nil, "", err
 	}
-	catalog, point, err := in.find(ctx, location, at)
+	catalog, point, err := in.find(ctx, location, at, nil)
 	if err != nil {
 		return nil, "", err
 	}
@@ -69,8 +71,8 @@ func (in *pointInput) parse() (time.Time, error) {
 	return at, in.requireIdentities()
 }
 
-// find returns the point that a target has for a time.
-func (in *pointInput) find(ctx context.Context, location string, at time.Time) (*points.Catalog, *points.Point, error) {
+// find returns the point that a target has for a time. held is nil unless the ring is a standby.
+func (in *pointInput) find(ctx context.Context, location string, at time.Time, held *backend.StandbyStatus) (*points.Catalog, *points.Point, error) {
 	store, err := openStore(location)
 	if err != nil {
 		return nil, nil, err
@@ -89,7 +91,7 @@ func (in *pointInput) find(ctx context.Context, location string, at time.Time) (
 		text := fmt.Sprintf("%s has no scheduled snapshots; with -at, name a ring's snapshot_dir\n%s", store.Path(""), &folders)
 		return nil, nil, errors.New(strings.TrimSpace(text))
 	}
-	catalog, err := points.ChooseRing(all, in.ring, at)
+	catalog, err := in.chooseRing(all, at, held)
 	if err != nil {
 		return nil, nil, fmt.Errorf("nothing was changed: %s: %w", store.Path(""), err)
 	}
@@ -98,6 +100,22 @@ func (in *pointInput) find(ctx context.Context, location string, at time.Time) (
 		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
 	}
 	return catalog, point, nil
+}
+
+// chooseRing follows -ring. Without that, a standby stays with the ring whose point it holds.
+func (in *pointInput) chooseRing(all []*points.Catalog, at time.Time, held *backend.StandbyStatus) (*points.Catalog, error) {
+	if held == nil {
+		return points.ChooseRing(all, in.ring, at)
+	}
+	catalog, err := points.ChooseRing(all, cmp.Or(in.ring, held.Of), at)
+	if err != nil {
+		return nil, err
+	}
+	catalog.SetHeld(held.Point)
+	if in.ring != "" {
+		return catalog, nil
+	}
+	return catalog, catalog.CheckNotSuperseded(all)
 }
 
 // printPoint says which point was chosen for a time.

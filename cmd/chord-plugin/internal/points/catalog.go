@@ -28,12 +28,18 @@ type Point struct {
 	// previous is the point before it on the shortest route from a snapshot. It is nil for a snapshot, and if a missing
 	// file leaves no route.
 	previous *Point
+	// root is the first increment of its chain, and followsHeld is set if increments lead here from Catalog.held.
+	root        *Point
+	followsHeld bool
 }
 
 // IsSnapshot reports whether the point is one file with all keys.
 func (p *Point) IsSnapshot() bool { return p.link == nil }
 
-func (p *Point) restorable() bool { return p.IsSnapshot() || p.previous != nil }
+// isWhole reports whether the target has all files of the point.
+func (p *Point) isWhole() bool { return p.IsSnapshot() || p.previous != nil }
+
+func (p *Point) restorable() bool { return p.isWhole() || p.followsHeld }
 
 // A Catalog holds the points of one ring in a target.
 type Catalog struct {
@@ -43,6 +49,8 @@ type Catalog struct {
 	// points are sorted by the time in their names.
 	points []*Point
 	byID   map[string]*Point
+	// held is the ID of the point that a standby holds, or empty. Its file may be gone.
+	held string
 }
 
 // Catalogs sorts the files of a store by ring. It ignores those that no schedule has saved.
@@ -86,11 +94,21 @@ func (c *Catalog) add(p *Point) {
 func (c *Catalog) connect() {
 	c.points = slices.SortedFunc(maps.Values(c.byID), func(a, b *Point) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.ID, b.ID)) })
 	for _, p := range c.points {
-		p.previous = c.baseOf(p)
-		if parent := c.parentOf(p); p.previous == nil && parent != nil && parent.restorable() {
+		p.previous, p.root, p.followsHeld = c.baseOf(p), p, p.ID == c.held || p.appliesTo(c.held)
+		parent := c.parentOf(p)
+		if parent == nil {
+			continue
+		}
+		p.root, p.followsHeld = parent.root, p.followsHeld || parent.followsHeld
+		if p.previous == nil && parent.isWhole() {
 			p.previous = parent
 		}
 	}
+}
+
+// appliesTo reports whether p is an increment that directly follows the point with an ID.
+func (p *Point) appliesTo(id string) bool {
+	return !p.IsSnapshot() && (p.link.Parent == id || p.link.Number == 1 && p.link.Base == id)
 }
 
 // baseOf returns the snapshot to which p applies directly, or nil.

@@ -2,11 +2,13 @@ package points
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"filippo.io/age"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
@@ -146,7 +148,8 @@ func TestFailingTargetCausesNoCuts(t *testing.T) {
 func TestBrokenChainLeadsToOneSnapshot(t *testing.T) {
 	for cause, harm := range map[string]func(s *site, stop func()){
 		"removed by force": func(s *site, _ func()) { s.breakFeed() },
-		"a does not find":  func(s *site, _ func()) { require.NoError(s.t, os.Remove(s.dir.Path(s.catalog().points[0].File.Name))) },
+		"a does not find":  func(s *site, _ func()) { s.remove(0) },
+		"-000002-":         func(s *site, _ func()) { s.remove(2) },
 		"b does not find": func(s *site, stop func()) {
 			stop()
 			s.dir = backup.NewDirectory(s.t.TempDir())
@@ -192,9 +195,57 @@ func TestSeveralRingsNeedAChoice(t *testing.T) {
 		_, err := ChooseRing(all, ring, time.Time{})
 		require.ErrorContains(t, err, `-ring "bbbbbbbb-prod", from 2027-01-02T00:00:00.000Z`)
 	}
+	require.Error(t, all[0].CheckNotSuperseded(all))
+	require.NoError(t, all[1].CheckNotSuperseded(all))
 	for ring, at := range map[string]time.Time{"aaaaaaaa": {}, "aaaaaaaa-prod": {}, "": all[0].Newest().At} {
 		c, err := ChooseRing(all, ring, at)
 		require.NoError(t, err)
 		require.Same(t, all[0], c)
 	}
+}
+
+func TestStandbyNeedsNoFileThatItHasApplied(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, stop func()) {
+		r := &replica{}
+		s.follow(r)
+		s.work(time.Minute)
+		stop()
+		s.remove(2)
+		s.follow(r)
+		s.requireCurrent(r)
+		require.Equal(t, 1, r.loads)
+	})
+}
+
+func TestMissingIncrementBeforeASnapshotIsNamed(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, _ func()) {
+		s.wait(snapshotInterval)
+		c := s.catalog()
+		lost := c.parentOf(routeTo(c.Newest())[1])
+		s.remove(slices.Index(c.points, lost))
+		require.ErrorContains(t, s.restore(&replica{}, lost.At), lost.ID+"* is missing")
+	})
+}
+
+func TestNewRecipientsBeginWithASnapshot(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, stop func()) {
+		stop()
+		key, err := age.GenerateX25519Identity()
+		require.NoError(t, err)
+		s.recipients = backup.Recipients{key.Recipient()}
+		s.start("a", s.dir)
+		s.work(time.Minute)
+		for _, p := range routeTo(s.catalog().Newest()) {
+			require.True(t, strings.HasSuffix(p.File.Name, ".age"), p.File.Name)
+		}
+	})
+}
+
+func TestChainOfACopyIsNotTakenForTheRings(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, _ func()) {
+		newSite(t).start("copy", s.dir)
+		s.work(2 * time.Minute)
+		require.ErrorContains(t, s.restore(&replica{}, time.Time{}), "two copies of the ring")
+		require.NoError(t, s.restore(&replica{}, s.catalog().Newest().At))
+	})
 }

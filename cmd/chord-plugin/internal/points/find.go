@@ -21,30 +21,80 @@ func (c *Catalog) Find(ctx context.Context, ids backup.Identities, at time.Time)
 		if p.IsSnapshot() {
 			c.learnTime(ctx, ids, p)
 		}
-		switch next := c.points[i+1:]; {
+		switch {
 		case !at.IsZero() && p.At.After(at): // Its save began in time, but its cut may have the mistake.
 			continue
 		case !p.restorable():
 			return nil, fmt.Errorf("%s is missing%s", c.describeMissing(p), c.nearest(ctx, ids, p.At))
-		case len(next) > 0 && !next[0].restorable() && !p.At.Equal(at): // The missing file may be the right one.
-			return nil, fmt.Errorf("%s is missing%s", c.describeMissing(next[0]), c.nearest(ctx, ids, at))
+		case p.At.Equal(at): // The operator has named this very point.
+			return p, nil
 		}
-		return p, nil
+		if lost := c.missingAfter(i); lost != "" {
+			return nil, fmt.Errorf("the increment %s is missing%s", lost, c.nearest(ctx, ids, at))
+		}
+		return p, c.checkOneChain(i)
 	}
 	return nil, fmt.Errorf("%s has nothing from %s or before%s", c.store.Path(""), FormatTime(at), c.nearest(ctx, ids, at))
 }
 
+// missingAfter names the increment that is missing between the point at position i and the next, if any. It may be the
+// right one.
+func (c *Catalog) missingAfter(i int) string {
+	for _, next := range c.points[i+1:] {
+		switch {
+		case next.IsSnapshot():
+		case next.link.HasParent() && c.parentOf(next) == nil && c.baseOf(next) != c.points[i]:
+			return c.store.Path(next.link.ParentPattern())
+		default:
+			return ""
+		}
+	}
+	return ""
+}
+
+// checkOneChain returns an error if two chains take turns before the point at position i. One of them is then that of a
+// copy of the ring, as for a drill, and only the operator knows which.
+func (c *Catalog) checkOneChain(i int) error {
+	var ends []*Point // the last point of each chain, newest first
+	for _, p := range slices.Backward(c.points[:i+1]) {
+		switch seen := slices.IndexFunc(ends, func(end *Point) bool { return end.root == p.root }); {
+		case c.points[i].At.Sub(p.At) > maxSilence:
+			return nil
+		case p.IsSnapshot():
+		case seen < 0:
+			ends = append(ends, p)
+		case seen < len(ends)-1:
+			return fmt.Errorf("two copies of the ring have saved to %s at that time; give a copy its own ring_name or snapshot_dir. Choose "+
+				"-at %s, from the snapshot %s, or -at %s, from the snapshot %s", c.store.Path(""),
+				FormatTime(ends[0].At), ends[0].link.Base, FormatTime(ends[1].At), ends[1].link.Base)
+		}
+	}
+	return nil
+}
+
 // learnTime reads the time of a snapshot's cut. If the file cannot be read, merging it says why.
 func (c *Catalog) learnTime(ctx context.Context, ids backup.Identities, p *Point) {
-	f, err := c.store.Open(ctx, p.File.Name)
-	if err != nil {
-		return
-	}
-	defer f.Close() // read-only
-	info, err := snapfile.ReadInfo(ids.Decrypt(f))
+	info, err := c.readInfo(ctx, ids, p)
 	if err == nil && info.Time.After(p.At) {
 		p.At = info.Time.Truncate(time.Millisecond).Add(time.Millisecond)
 	}
+}
+
+func (c *Catalog) readInfo(ctx context.Context, ids backup.Identities, p *Point) (*snapfile.Info, error) {
+	f, err := c.store.Open(ctx, p.File.Name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // read-only
+	return snapfile.ReadInfo(ids.Decrypt(f))
+}
+
+// keyFits reports whether the identities open the oldest or the newest file.
+func (c *Catalog) keyFits(ctx context.Context, ids backup.Identities) bool {
+	return slices.ContainsFunc([]*Point{c.Newest(), c.points[0]}, func(p *Point) bool {
+		_, err := c.readInfo(ctx, ids, p)
+		return err == nil
+	})
 }
 
 // describeMissing names the file for lack of which a point cannot be restored, as far as its name is known.
@@ -56,7 +106,7 @@ func (c *Catalog) describeMissing(p *Point) string {
 	if l.Number == 1 {
 		return "the snapshot " + c.store.Path(fmt.Sprintf("chord-%s-%s.snap*", l.Ring, l.Base))
 	}
-	return "the increment " + c.store.Path(fmt.Sprintf("inc-%s-%s-%06d-*-%s*", l.Ring, l.Base, l.Number-1, l.Parent))
+	return "the increment " + c.store.Path(l.ParentPattern())
 }
 
 // nearest returns a sentence for an error, with the points on either side of a time that have all their files.
@@ -89,7 +139,7 @@ func (c *Catalog) nearest(ctx context.Context, ids backup.Identities, at time.Ti
 	return "; " + strings.Join(choices, ", and ")
 }
 
-// routeTo returns the files that make up a restorable point, beginning with a snapshot.
+// routeTo returns the files that make up a whole point, beginning with a snapshot.
 func routeTo(p *Point) (route []*Point) {
 	for ; p != nil; p = p.previous {
 		route = append(route, p)

@@ -49,7 +49,8 @@ type site struct {
 	// failing makes the target refuse increments.
 	failing          atomic.Bool
 	reads, snapshots atomic.Int32
-	registry         *backup.Registry // of the node that was started last
+	recipients       backup.Recipients // of the next node to start
+	registry         *backup.Registry  // of the node that was started last
 
 	mu sync.Mutex
 	// A cursor is a position in history. Those below oldest are too old.
@@ -70,6 +71,7 @@ func (s *site) start(name string, dir backup.Store) (stop func()) {
 	chain := &backup.Chain{Ring: s, Jobs: &s.jobs, Node: name, Interval: testInterval, Report: registry.SetIncrementError}
 	chain.Use = func(_ context.Context, f func(backup.Store) error) error { return f(failingStore{dir, &s.failing}) }
 	series := &backup.Series{Source: s.snapshot, Store: dir, Name: "chord.snap", NameRing: true, Keep: 2}
+	chain.Recipients, series.Recipients = s.recipients, s.recipients
 	series.Ledger = &backup.Ledger{Jobs: &s.jobs, Job: backup.NodeLedger, Writer: name}
 	schedule := &backup.Schedule{Jobs: &s.jobs, Node: name, Interval: snapshotInterval, Log: hclog.NewNullLogger()}
 	schedule.Save = func(ctx context.Context) error {
@@ -217,8 +219,8 @@ type replica struct {
 
 // moveTo applies a point.
 func (r *replica) moveTo(t *testing.T, c *Catalog, p *Point, hold string) error {
-	m := &Merger{Scratch: inMemory, Progress: func(string) {}, Warn: func(err error) { r.warnings = append(r.warnings, err) }}
-	merged, err := m.MergeFor(t.Context(), c, p, snapfile.Chain{From: r.held(), Hold: hold})
+	m := &Merger{Scratch: inMemory, Hold: hold, NeedsRecords: true, Progress: func(string) {}, Warn: func(err error) { r.warnings = append(r.warnings, err) }}
+	merged, err := m.Merge(t.Context(), c, p)
 	if err != nil {
 		return err
 	}
@@ -251,6 +253,7 @@ func (r *replica) held() string {
 // restore restores a time, and requires that the result has existed at the time of its point.
 func (s *site) restore(r *replica, at time.Time) error {
 	c := s.catalog()
+	c.SetHeld(r.held())
 	p, err := c.Find(s.t.Context(), nil, at)
 	if err == nil {
 		err = r.moveTo(s.t, c, p, "")
@@ -264,9 +267,10 @@ func (s *site) restore(r *replica, at time.Time) error {
 // follow updates a standby once.
 func (s *site) follow(r *replica) {
 	c := s.catalog()
+	c.SetHeld(r.held())
 	latest, err := c.Find(s.t.Context(), nil, time.Time{})
 	require.NoError(s.t, err)
-	if p := c.Settled(latest, r.held()); p != nil && p.ID != r.held() {
+	if p := c.Settled(latest); p != nil {
 		require.NoError(s.t, r.moveTo(s.t, c, p, "standby"))
 		require.NotContains(s.t, r.keys, tokenKey)
 	}
@@ -277,4 +281,9 @@ func (s *site) requireCurrent(r *replica) {
 	require.NoError(s.t, s.restore(r, time.Time{}))
 	require.Equal(s.t, s.stateAt(time.Now()), r.keys)
 	require.Empty(s.t, backup.DiagnoseIncrements(s.registry.Increments()))
+}
+
+// remove deletes the file of the point at a position.
+func (s *site) remove(i int) {
+	require.NoError(s.t, s.dir.Remove(s.t.Context(), s.catalog().points[i].File.Name))
 }

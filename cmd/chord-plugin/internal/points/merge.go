@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,10 @@ type Merger struct {
 	Scratch    Scratch
 	// Prefix selects the keys.
 	Prefix string
+	// Hold is as in snapfile.Chain. With it the result has no records, because restoring them never revokes a token.
+	Hold string
+	// NeedsRecords makes a promotion fail if the records cannot be read.
+	NeedsRecords bool
 	// Progress is called with a description of the work, and Warn for a bad file that the merge can do without.
 	Progress func(text string)
 	Warn     func(error)
@@ -34,15 +39,17 @@ type Merged struct {
 }
 
 // Merge verifies and merges the files of a point. If one is damaged or foreign, the error names it and the nearest points
-// that do not need it.
+// that do not need it. If the point FollowsHeld, the result has only the changes since the point held.
 func (m *Merger) Merge(ctx context.Context, c *Catalog, p *Point) (*Merged, error) {
-	return m.mergeWhole(ctx, c, p, snapfile.Chain{})
-}
-
-func (m *Merger) mergeWhole(ctx context.Context, c *Catalog, p *Point, as snapfile.Chain) (*Merged, error) {
 	for {
-		x := m.begin(ctx, c)
-		err := x.read(routeTo(p))
+		x := &merge{Merger: m, ctx: ctx, catalog: c, keys: newSorter(m.Scratch)}
+		as := snapfile.Chain{Hold: m.Hold}
+		var err error
+		if p.followsHeld {
+			as.From, err = c.held, x.readChanges(p)
+		} else {
+			err = x.read(routeTo(p))
+		}
 		if err == nil {
 			return x.write(p, as)
 		}
@@ -89,10 +96,6 @@ type merge struct {
 	handled     int
 }
 
-func (m *Merger) begin(ctx context.Context, c *Catalog) *merge {
-	return &merge{Merger: m, ctx: ctx, catalog: c, keys: newSorter(m.Scratch)}
-}
-
 // read applies the files of a route.
 func (x *merge) read(route []*Point) error {
 	done := 0
@@ -106,8 +109,8 @@ func (x *merge) read(route []*Point) error {
 			return x.ctx.Err()
 		}
 		err = fmt.Errorf("%s: %w", x.catalog.store.Path(p.File.Name), err)
-		// If the key fits the files before it, this one was saved with other settings or by somebody else.
-		otherKey := errors.Is(err, snapfile.ErrWrongKey) && done > 1
+		// If the key fits other files, this one is damaged, or was saved with other settings.
+		otherKey := errors.Is(err, snapfile.ErrWrongKey) && x.catalog.keyFits(x.ctx, x.Identities)
 		if errors.Is(err, snapfile.ErrDamaged) || errors.Is(err, errForeign) || otherKey {
 			return &badFileError{p, err}
 		}
@@ -183,7 +186,8 @@ func (x *merge) write(p *Point, as snapfile.Chain) (*Merged, error) {
 	if err := x.keys.flush(); err != nil {
 		return nil, err
 	}
-	info := snapfile.Info{RingID: x.last.RingID, RingName: x.last.RingName, Agent: x.last.Agent, Time: p.At, Chain: as}
+	info := snapfile.Info{RingID: x.last.RingID, RingName: x.last.RingName, Time: p.At, Chain: as}
+	info.Agent = cmp.Or(x.last.Agent, "unknown") // A promotion may have read no file.
 	info.Fleeting = x.last.Fleeting
 	if as.Hold != "" {
 		x.records = nil

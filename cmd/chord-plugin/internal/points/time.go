@@ -25,7 +25,7 @@ var (
 	// clockTime captures the day, the hour and minute, the seconds, and the zone.
 	clockTime = regexp.MustCompile(`^(?:(\d{4}-\d\d-\d\d|TODAY|YESTERDAY)[T ])?(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)? ?(.*)$`)
 	// offset captures the sign and hours, and the minutes. Go's programs print the zone's name after them.
-	offset = regexp.MustCompile(`^([+-]\d\d):?(\d\d)?(?: [A-Z]{3,5})?$`)
+	offset = regexp.MustCompile(`^(?:UTC|GMT)?([+-]\d\d):?(\d\d)?(?: [A-Z]{3,5})?$`)
 )
 
 // FormatTime returns the exact time of a point, as ParseTime accepts it.
@@ -35,7 +35,7 @@ func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05
 // is the local time zone.
 func ParseTime(text string, now time.Time) (time.Time, error) {
 	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
-	if text == "LATEST" {
+	if text == "LATEST" || text == "NOW" {
 		return time.Time{}, nil
 	}
 	if age, ok := parseAge(strings.ToLower(text)); ok {
