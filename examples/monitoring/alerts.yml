@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: The disk on {{ $labels.instance }} failed
       - alert: ChordNodeDown
-        expr: up{job="chord"} == 0
+        expr: up{job=~"chord|chord-standby"} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -178,7 +178,7 @@ groups:
         annotations:
           summary: Increments have stopped, so recent writes would be lost with the ring; status gives the cause
       - alert: ChordStandbyBehind
-        # Give a standby ring a job of its own.
+        # Give a standby ring the job chord-standby.
         expr: time() - max by (job) (chord_standby_point_seconds) > 1800
         for: 15m
         labels: {severity: warning}

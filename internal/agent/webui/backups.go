@@ -48,3 +48,6 @@ func (f *frame) Increments() *backend.IncrementStatus { return f.status.Incremen
 
 // IncrementsText says what can be restored from them.
 func (f *frame) IncrementsText() string { return backup.SummarizeIncrements(f.status.Increments) }
+
+// IsStandby reports whether the ring is a standby.
+func (f *frame) IsStandby() bool { return f.status.Standby != nil }
