@@ -300,6 +300,37 @@ func TestRepairDropsAPurgedCellAtTheBorder(t *testing.T) {
 	require.Empty(t, scrubbed(t, s))
 }
 
+// A compaction keeps deleted rows for an open cut. Later reads pass over any number of them, into the next block.
+func TestRepairDropsPurgedCellsThatACutHasKept(t *testing.T) {
+	const keys = 60
+	for tenths := range uint64(7) {
+		mem := vfs.NewCrashableMem()
+		s := openUncompacted(t, mem)
+		for i := range keys {
+			put(t, s, layeredKey(i), cellOf(1, 1000))
+		}
+		require.NoError(t, s.db.Flush())
+		cut, err := s.Cut()
+		require.NoError(t, err)
+		for i := range keys {
+			if i%5 != 4 {
+				require.NoError(t, s.db.Delete(appendCellKey(nil, layeredKey(i)), nil))
+			}
+		}
+		require.NoError(t, s.db.Compact(t.Context(), []byte(cellRows.start), []byte(cellRows.end), false))
+		cut.Close()
+		tables, err := s.tables()
+		require.NoError(t, err)
+		require.NoError(t, s.Close())
+		in := tableOf(tables, cellRows)
+		flipInTable(t, mem, in, in.size*tenths/10)
+
+		s = openUncompacted(t, mem)
+		require.NoError(t, s.Repair(scrubbed(t, s)[0], nil), "damage at %d tenths", tenths)
+		require.Empty(t, scrubbed(t, s))
+	}
+}
+
 // Between keys that differ early, the index has a short separator instead of the last row of a block.
 func TestRepairDropsAPurgedCellBeforeAShortSeparator(t *testing.T) {
 	spacedKey := func(i int) string { return fmt.Sprintf("%c-key", '0'+2*i) }

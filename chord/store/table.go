@@ -281,13 +281,14 @@ func (c *tableChecker) checkBlocks() error {
 }
 
 // afterLastRow moves the start of a hole back to just after the last row of the previous block. The index may put the
-// border further on, but a read of anything between the two steps into the damaged block.
+// border further on, but a read of anything between the two steps into the damaged block. Reads also pass over the
+// deleted rows that a compaction has kept for a cut, so those do not count.
 func (c *tableChecker) afterLastRow(start string) string {
 	separator, ok := strings.CutSuffix(start, "\x00")
 	if !ok { // It is the first block.
 		return start
 	}
-	it, err := c.reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	it, err := c.reader.NewIter(sstable.IterTransforms{HideObsoletePoints: true}, nil, nil, sstable.AssertNoBlobHandles)
 	if err != nil {
 		return start
 	}
@@ -296,7 +297,7 @@ func (c *tableChecker) afterLastRow(start string) string {
 		return start
 	}
 	last := it.SeekLT([]byte(separator), 0)
-	if last == nil { // The previous block is damaged too.
+	if last == nil { // The previous block is damaged too, or has only such rows, in which case no read enters it.
 		return start
 	}
 	return string(last.K.UserKey) + "\x00"
