@@ -56,6 +56,11 @@ type mount struct {
 	p *process
 }
 
+// These methods implement invariant.Process.
+func (m mount) String() string { return m.p.name }
+func (m mount) Ended() bool    { return m.p.dead && !m.p.ending }
+func (m mount) Syncs() int     { return m.p.syncs }
+
 func (m mount) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := m.FS.Create(name, c)
 	if err != nil {
@@ -160,5 +165,6 @@ func (f file) Sync() error {
 		p.mayExit = true
 		return syscall.EIO
 	}
+	p.syncs++
 	return f.File.Sync()
 }

@@ -101,6 +101,7 @@ func (m *machine) returnFromOldCopy() {
 	m.proc.powerOff()
 	w.strike(nil, blackout)
 	w.logf("FAULT %s: old copy", m)
+	monitor.Ignore(m.proc.node.ID().Node())
 	m.disk.files = old
 	m.start()
 	m.proc.mayExit = true

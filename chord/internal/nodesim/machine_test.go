@@ -59,6 +59,7 @@ type process struct {
 	lastStalled time.Duration
 	// leaving is set once it was asked to leave. It may do so even if the command has failed.
 	leaving bool
+	syncs   int
 }
 
 func (m *machine) String() string { return m.name }

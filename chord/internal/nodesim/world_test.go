@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/nodesim/invariant"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
@@ -39,6 +40,9 @@ var (
 // seedRuntime makes the Go runtime deterministic, and has it call beforeLock whenever a simulated goroutine
 // takes a mutex. It is nil unless the build has the overlay.
 var seedRuntime func(seed uint64, beforeLock func())
+
+// monitor checks each step of the nodes. The overlay connects them to it.
+var monitor = invariant.New()
 
 const (
 	// maxRun ends a run in which something blocks forever.
@@ -95,6 +99,7 @@ func simulate(t *testing.T, run func(*world)) {
 	randv1.Seed(int64(*seed))
 	runtime.GC() // starts the collector's goroutines outside the bubble
 	w := &world{ambushes: map[string]chan *machine{}, level: ring.Level}
+	monitor.Fail = func(message string) { w.failf("invariant", "%s", message) }
 	seedRuntime(*seed, w.beforeLock)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)))

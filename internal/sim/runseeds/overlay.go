@@ -152,6 +152,12 @@ func writeOverlay(goTool, dir string) (string, error) {
 		return "", err
 	}
 	maps.Copy(files, shrinkable)
+	if !*cover { // The cover tool reads the node's files without the overlay.
+		if err := addProbes(files, ".", probes); err != nil {
+			return "", err
+		}
+		files[filepath.Join(simulation, "wiring_test.go")] = wiring(probes)
+	}
 	files[filepath.Join(simulation, "bridge_test.go")] = bridge
 	replace := map[string]string{}
 	for path, text := range files {

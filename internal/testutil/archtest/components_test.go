@@ -17,7 +17,7 @@ const (
 	componentDir = "chord/internal/"
 	// fixture is not a component. Only tests import it.
 	fixture = componentDir + "ringtest"
-	// simulation has only tests, which run whole nodes.
+	// simulation has only tests, which run whole nodes, and their checks.
 	simulation = componentDir + "nodesim"
 	// barriers is not a component either. It only names rules.
 	barriers = componentDir + "barrier"
@@ -48,7 +48,7 @@ func TestComponentsImportOnlyLowerLayers(t *testing.T) {
 	seen := 0
 	for path, p := range packages(t) {
 		require.NotContains(t, p.Imports, module+"/"+fixture, "%s: only tests may import the fixture", path)
-		if !strings.HasPrefix(path, componentDir) || path == fixture || path == barriers || path == simulation {
+		if !strings.HasPrefix(path, componentDir) || path == fixture || path == barriers || strings.HasPrefix(path, simulation) {
 			continue
 		}
 		seen++
