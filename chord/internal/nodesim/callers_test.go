@@ -45,7 +45,7 @@ type callers struct {
 // An audit reads all keys of a workload, which adds to its history, and finally checks that history.
 type audit struct{ read, check func() }
 
-// start starts the cold keys and one of the workloads. Former lock holders may write beside them.
+// start starts the cold keys, the bursts and one of the workloads. Other callers may work beside them.
 func (c *callers) start() {
 	workloads := map[string]func(*callers){"lists": startLists, "registers": startRegisters, "locks": startLocks, "hosts": startHosts}
 	name, http := pick("lists", "lists", "registers", "registers", "locks", "hosts"), c.level > 1 && oneIn(3)
@@ -64,7 +64,24 @@ func (c *callers) start() {
 	if oneIn(4) {
 		startBulk(c)
 	}
+	if http || oneIn(4) {
+		startConsul(c)
+	}
+	if oneIn(4) {
+		c.Go(c.useLimit)
+	}
+	startBursts(c)
 	c.loop(1, 3*time.Second, c.inspect)
+}
+
+// loopAtMost is loop for one caller that makes a limited number of steps, so that it adds little to a long scenario.
+func (c *callers) loopAtMost(steps int, pause time.Duration, step func()) {
+	c.loop(1, pause, func() {
+		if steps > 0 {
+			steps--
+			step()
+		}
+	})
 }
 
 // finally adds a check to the judgment of safety.

@@ -45,8 +45,26 @@ var (
 
 var fullDisk = fault{"full disk", func(m *machine) func() {
 	m.disk.free = pick[int64](0, diskSize/6)
-	return with(&m.disk.full, true)
+	empty := with(&m.disk.full, true)
+	return func() {
+		m.disk.free = lastingFree // The disk may have been full before.
+		empty()
+	}
 }}
+
+// lastingFree is the free space of a disk that counts as full, but on which its member can restart.
+const lastingFree = diskSize / 5
+
+// keepFull fills a disk until heal is called. Other faults can strike the machine meanwhile.
+func (m *machine) keepFull() (heal func()) {
+	m.w.logf("FULL %s", m)
+	m.disk.free = lastingFree
+	empty := with(&m.disk.full, true)
+	return func() {
+		empty()
+		m.lastFault = m.w.now()
+	}
+}
 
 // localFaults leave the other machines healthy. A fault that is listed twice is twice as likely.
 var localFaults = []fault{
@@ -217,6 +235,9 @@ func (w *world) storm(aimAt []string, during func()) {
 			possible = append(possible, spreading(f))
 		}
 		sudden = append(sudden, blackout)
+	}
+	if members := w.members(); len(members) > 0 && w.spared == nil && oneIn(4) {
+		defer pick(members...).keepFull()()
 	}
 	var kinds []fault
 	for range 2 + rand.N(4) {

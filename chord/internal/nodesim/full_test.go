@@ -31,8 +31,7 @@ func fullScenario(c *callers) {
 	}
 	c.logf("FULL %v, and then: %s", full, event)
 	for _, m := range full {
-		m.disk.free = diskSize / 5
-		defer with(&m.disk.full, true)()
+		defer m.keepFull()()
 	}
 	time.Sleep(calmTime)
 

@@ -63,7 +63,7 @@ func (a *api) close() {
 	}
 }
 
-// startHTTP enables ACLs, and starts the callers that use tokens and blocking queries.
+// startHTTP enables ACLs, and starts the callers that use tokens.
 func startHTTP(c *callers) {
 	p := c.machines[0].proc
 	admin, err := p.httpClient("").Bootstrap(within(callBound))
@@ -76,7 +76,6 @@ func startHTTP(c *callers) {
 	c.adminToken = admin.SecretID
 	time.Sleep(revocationBound)
 	c.loop(2, time.Second, c.useToken)
-	c.loop(1, time.Second, c.blockingQuery)
 	c.finally(c.judgeRevocation)
 }
 
@@ -151,27 +150,4 @@ func (c *callers) requireAnswer(token *httpapi.Token, want error) {
 			c.failf("safety", "%s answers the token %s with %v instead of %v", m, token.SecretID, err, want)
 		}
 	})
-}
-
-// blockingQuery checks that Consul's blocking query of a prefix returns after a change.
-func (c *callers) blockingQuery() {
-	up := c.running()
-	if len(up) == 0 {
-		return
-	}
-	p, folder := pick(up...).proc, fmt.Sprintf("q/%d/", c.unique())
-	p.httpClient(c.adminToken)
-	query := func(ctx context.Context, params string) (index string) {
-		req, _ := http.NewRequestWithContext(ctx, "GET", "http://"+p.addr(httpPort)+"/v1/kv/"+folder+"?recurse"+params, nil)
-		req.Header.Set("X-Consul-Token", c.adminToken)
-		resp, err := p.api.transport.RoundTrip(req)
-		if err != nil {
-			return ""
-		}
-		resp.Body.Close()
-		return resp.Header.Get("X-Consul-Index")
-	}
-	if index := query(within(time.Second), ""); index != "" {
-		c.requireWakeup(fmt.Sprint("the blocking query of ", folder, " at ", p), folder+"k", func(ctx context.Context) { query(ctx, "&wait=10m&index="+index) })
-	}
 }

@@ -155,7 +155,7 @@ func (l *locks) write(h holder, key string, byFence bool) bool {
 	return succeeded
 }
 
-// writeOps sends a set and perhaps another operation as a "txn", as an interactive "tx", or only the set as a "put".
+// writeOps sends operations as a "txn", as an interactive "tx", or only the first, a set, as a "put".
 func writeOps(ctx context.Context, s storage, ops []backend.TxnOp, how string) error {
 	switch how {
 	case "txn":
@@ -169,9 +169,12 @@ func writeOps(ctx context.Context, s storage, ops []backend.TxnOp, how string) e
 	}
 	defer tx.Rollback(ctx)
 	for _, op := range ops {
-		if op.Verb == backend.VerbSet {
+		switch op.Verb {
+		case backend.VerbSet:
 			err = tx.Put(ctx, op.Key, op.Value, backend.PutOptions{Fence: op.Fence})
-		} else {
+		case backend.VerbDelete:
+			err = tx.Delete(ctx, op.Key, backend.DeleteOptions{})
+		default:
 			_, err = tx.Get(ctx, op.Key)
 		}
 		if err != nil {

@@ -58,6 +58,8 @@ type registers struct {
 	// root is the first part of the keys. If padded is set, some values are large enough for a block of their own.
 	root   string
 	padded bool
+	// consul is set if the calls before the final reads use Consul's API, and repeat a few values.
+	consul bool
 	// weight counts the calls. Those with an unknown outcome count more, because each one doubles the search.
 	weight  int
 	folders map[int][]porcupine.Operation
@@ -97,7 +99,7 @@ func (r *registers) step(at []*machine, folder int, kind string) {
 func (r *registers) access(at []*machine, folder int, kind string, i int) history.Outcome {
 	none := [3]int{untouched, untouched, untouched}
 	a, prefix, began := &access{saw: none, wrote: none}, fmt.Sprintf("%s/%d/", r.root, folder), r.now()
-	name, outcome, err := r.callAmong(at, kind+" "+prefix, func(ctx context.Context, s storage) error { return r.apply(ctx, s, a, prefix, kind, i) })
+	name, outcome, err := r.send(at, kind+" "+prefix, func(ctx context.Context, s storage) error { return r.apply(ctx, s, a, prefix, kind, i) })
 	r.logf("     saw %v, wrote %v", a.saw, a.wrote)
 	op := porcupine.Operation{Input: a, Call: int64(began), Return: int64(r.now())}
 	switch a.name = name; {
@@ -112,8 +114,19 @@ func (r *registers) access(at []*machine, folder int, kind string, i int) histor
 	return outcome
 }
 
+// send makes a call with the workload's kind of client.
+func (r *registers) send(at []*machine, what string, f func(context.Context, storage) error) (name string, _ history.Outcome, _ error) {
+	if !r.consul || r.healthy != nil {
+		return r.callAmong(at, what, f)
+	}
+	return r.callAtOneOf(at, "Consul's "+what, func(ctx context.Context, p *process) error { return f(ctx, p.consulClient()) })
+}
+
 func (r *registers) write(a *access, i int) []byte {
 	a.wrote[i] = r.unique()
+	if r.consul {
+		a.wrote[i] = pick(1, 1, 1, 2, a.wrote[i])
+	}
 	value := encode(a.wrote[i])
 	if r.padded && oneIn(6) {
 		noise := make([]byte, 2500)
@@ -134,6 +147,13 @@ func (r *registers) apply(ctx context.Context, s storage, a *access, prefix, kin
 	case "create":
 		a.saw[i] = 0
 		return errOf(s.Put(ctx, key, r.write(a, i), backend.PutOptions{If: backend.IfAbsent()}))
+	case "cas":
+		e, err := s.Get(ctx, key, backend.GetOptions{})
+		if err != nil {
+			return err
+		}
+		a.saw[i] = number(e)
+		return errOf(s.Put(ctx, key, r.write(a, i), backend.PutOptions{If: backend.IfIndex(orEmpty(e).ModifyIndex)}))
 	case "delete":
 		a.wrote[i] = 0
 		return s.Delete(ctx, key, backend.DeleteOptions{})

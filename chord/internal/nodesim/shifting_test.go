@@ -20,6 +20,9 @@ func shiftingScenario(c *callers) {
 	r := newRegisters(c, "v")
 	c.loop(10, 200*ms, r.visit)
 
+	if oneIn(5) {
+		defer pick(c.members()...).keepFull()()
+	}
 	minorities := c.minorities()
 	heals := map[*machine]func(){}
 	for end := c.now() + 2*stormTime; c.now() < end; {
