@@ -34,6 +34,7 @@ type borrowed struct{ *chord.Instance }
 func (borrowed) Close() error { return nil }
 
 func startHosts(c *callers) {
+	startIncrements(c, nil)
 	h := &hosts{lists: newLists(c)}
 	h.cluster = hostsim.New(hostsim.Config{
 		Seed: rand.Uint64(), StandbyReads: !oneIn(4), Pause: 300 * ms, Direct: h.direct, Logf: c.logf,

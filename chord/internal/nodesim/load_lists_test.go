@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -41,6 +42,7 @@ func startLists(c *callers) {
 		c.loop(rand.N(2), 2*time.Second, l.snapshot)
 	}
 	c.loop(rand.N(2), 300*ms, l.follower())
+	startIncrements(c, l.judgePoint)
 }
 
 // listTxn records what one call reads and appends.
@@ -177,6 +179,21 @@ func (l *lists) snapshot() {
 	}
 }
 
+// judgePoint is a pointJudge that treats a point like a snapshot.
+func (l *lists) judgePoint() func(name string, point map[string]string) {
+	acked := maps.Clone(l.acked)
+	return func(name string, point map[string]string) {
+		got := map[string][]int{}
+		for key, value := range point {
+			if strings.HasPrefix(key, "l/") {
+				got[key] = numbers(&backend.Entry{Value: []byte(value)})
+			}
+		}
+		l.requireAcked(name, got, acked)
+		l.snapshots[name] = got
+	}
+}
+
 // follower returns the step of a caller that keeps a copy of the lists by the change feed.
 func (l *lists) follower() func() {
 	var cursor backend.Cursor
@@ -220,6 +237,7 @@ func (l *lists) check() {
 		l.failf("safety", "%v", err)
 	}
 	for name, got := range l.snapshots {
+		var newest, missed *history.Txn // the last call that it has, and the first acknowledgment that it lacks
 		for _, t := range l.txns {
 			has := map[bool]bool{}
 			for _, op := range t.Ops {
@@ -230,6 +248,15 @@ func (l *lists) check() {
 			if has[true] && (has[false] || t.Outcome == history.Aborted) {
 				l.failf("safety", "%s has a partial or refused transaction: %v", name, &t)
 			}
+			if has[true] && (newest == nil || t.Call > newest.Call) {
+				newest = &t
+			}
+			if has[false] && t.Outcome == history.Committed && (missed == nil || t.Return < missed.Return) {
+				missed = &t
+			}
+		}
+		if newest != nil && missed != nil && missed.Return < newest.Call {
+			l.failf("safety", "%s has %v, but lacks the earlier %v", name, newest, missed)
 		}
 	}
 }

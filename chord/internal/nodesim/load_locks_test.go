@@ -32,6 +32,7 @@ type holder struct {
 }
 
 func startLocks(c *callers) {
+	startIncrements(c, nil)
 	l := &locks{callers: c, refused: map[int]bool{}, read: map[int]bool{}}
 	c.loop(3, time.Second, func() {
 		var h holder

@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	cuts "github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
@@ -29,6 +30,7 @@ import (
 var ruleSets = []*mutation.Rules{
 	barrier.Rules, register.Rules, ring.Rules, fence.Rules, txn.Rules, session.Rules, vote.Rules, listing.Rules,
 	feed.Rules, cuts.Rules, tombstone.Rules, transfer.Rules, reconfig.Rules, restart.Rules, restore.Rules, mirror.Rules,
+	increment.Rules,
 }
 
 func init() {
