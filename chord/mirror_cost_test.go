@@ -59,7 +59,7 @@ func openHostedRing(t *testing.T, standbyReads bool) *hostedRing {
 	for _, n := range nodes {
 		storage := &mirroredNode{Node: n}
 		m := mirror.New(mirror.Config{
-			Storage: storage, Limits: n.Limits(), Memory: 1 << 30, Log: hclog.NewNullLogger(),
+			Storage: storage, Limits: n.Limits(), Timeout: hostTimeout, Memory: 1 << 30, Log: hclog.NewNullLogger(),
 			Go: func(f func(context.Context)) { running.Go(func() { f(t.Context()) }) },
 		})
 		if standbyReads {

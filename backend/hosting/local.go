@@ -38,7 +38,8 @@ const catchUpTimeout = time.Second
 //     fail with backend.Conflict if the storage already has such keys. The key core/migration exists until it is done.
 func (s *Store) ReadLocally() {
 	s.mirror.CompareAndSwap(nil, mirror.New(mirror.Config{
-		Storage: mirrored{s}, Limits: s.limits, Memory: s.stanza.mirrorMemory, Dir: s.stanza.scratchDir(), Log: s.log, Go: s.spawn,
+		Storage: mirrored{s}, Limits: s.limits, Timeout: s.stanza.timeout,
+		Memory: s.stanza.mirrorMemory, Dir: s.stanza.scratchDir(), Log: s.log, Go: s.spawn,
 	}))
 }
 

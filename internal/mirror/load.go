@@ -2,10 +2,14 @@ package mirror
 
 import (
 	"context"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
+
+// maxScanTimeout bounds the growth of the timeout in beginScanCall.
+const maxScanTimeout = time.Hour
 
 // load takes a first cursor if there is none, and then reads all keys into the draft. After an error, the next
 // call continues with the same page.
@@ -38,6 +42,7 @@ func (c *copier) load(ctx context.Context, r *round) error {
 			return err
 		}
 	}
+	c.scanTimeout = 0
 	if r.live && r.listener != nil {
 		r.listener.Reset()
 	}
@@ -50,8 +55,25 @@ func (c *copier) load(ctx context.Context, r *round) error {
 	return nil
 }
 
+// beginScanCall returns the context for a call that may have to scan the whole storage: a first cursor does, and one
+// page can cross any number of tombstones. No fixed timeout suits those, so a call that uses most of the timeout
+// doubles it for the rest of the load.
+func (c *copier) beginScanCall(ctx context.Context) (_ context.Context, end func()) {
+	timeout := max(c.cfg.Timeout, c.scanTimeout)
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return ctx, func() {
+		cancel()
+		if time.Since(began) > timeout/2 {
+			c.scanTimeout = min(2*timeout, maxScanTimeout)
+		}
+	}
+}
+
 func (c *copier) takeCursor(ctx context.Context) error {
-	first, err := c.cfg.Storage.Changes(ctx, backend.ChangesQuery{})
+	call, end := c.beginScanCall(ctx)
+	first, err := c.cfg.Storage.Changes(call, backend.ChangesQuery{})
+	end()
 	if err == nil {
 		c.cursor = first.Cursor
 	}
@@ -62,7 +84,9 @@ func (c *copier) takeCursor(ctx context.Context) error {
 func (c *copier) loadPage(ctx context.Context, r *round) error {
 	draft, stop := c.track()
 	defer stop()
-	page, err := c.cfg.Storage.List(ctx, *c.scan)
+	call, end := c.beginScanCall(ctx)
+	page, err := c.cfg.Storage.List(call, *c.scan)
+	end()
 	if err != nil {
 		return err
 	}

@@ -26,6 +26,8 @@ type Storage interface {
 type Config struct {
 	Storage Storage
 	Limits  backend.Limits
+	// Timeout is the timeout that Storage applies.
+	Timeout time.Duration
 	// Memory is the limit in bytes beyond which entries move to scratch files in Dir. With 0, the mirror
 	// copies nothing, and has no views.
 	Memory int
