@@ -93,7 +93,10 @@ const (
 	retryInterval = 20 * time.Millisecond
 	takeoverAfter = 500 * time.Millisecond
 	// maxSettle is the maximum number of keys that are settled at a time.
-	maxSettle = 256
+	maxSettle = 4096
+	// maxBehind is the number of keys in which a member may differ from the others before an attempt does without
+	// it. The attempt checks this before it settles maxSettle keys.
+	maxBehind = maxSettle / 2
 )
 
 // Raise puts the fence of a lock into force with the given token. Once it has returned nil, no write with
@@ -136,9 +139,10 @@ func Complete(r Ring, lock string) error {
 	}
 }
 
-// raise makes one attempt, and another for each member that turns out to be damaged. Such a member counts as
-// missing, because its repair may be waiting for a key that this fence has yet to settle.
-func raise(r Ring, lock string, token uint64, damaged ...ring.Node) error {
+// raise makes one attempt, and another for each member that turns out to be damaged or far behind. Such a member
+// counts as missing. The repair of a damaged one may be waiting for a key that this fence has yet to settle, and
+// anti-entropy updates the other kind without making the holder wait.
+func raise(r Ring, lock string, token uint64, excluded ...ring.Node) error {
 	e, index, err := load(r, lock)
 	switch {
 	case err != nil:
@@ -161,7 +165,7 @@ func raise(r Ring, lock string, token uint64, damaged ...ring.Node) error {
 	if err != nil {
 		return err
 	}
-	by = slices.DeleteFunc(by, func(m ring.Node) bool { return slices.Contains(damaged, m) })
+	by = slices.DeleteFunc(by, func(m ring.Node) bool { return slices.Contains(excluded, m) })
 	if err := checkCovered(p.Configuration(), by); err != nil {
 		return fmt.Errorf("%w and can read their data; see chord-plugin status", err)
 	}
@@ -169,8 +173,8 @@ func raise(r Ring, lock string, token uint64, damaged ...ring.Node) error {
 	if holds(ruleSettle) {
 		s := settler{r: r, p: p, e: e, by: by}
 		var at *memberError
-		if err := s.run(); errors.As(err, &at) && errors.Is(at.error, register.ErrUnreadable) {
-			return raise(r, lock, token, append(damaged, at.member)...)
+		if err := s.run(); errors.As(err, &at) && at.excludes() {
+			return raise(r, lock, token, append(excluded, at.member)...)
 		} else if err != nil {
 			return err
 		}

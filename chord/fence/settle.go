@@ -2,6 +2,7 @@ package fence
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -22,6 +23,8 @@ type settler struct {
 	parts     []int       // buckets to list; nil means all
 	cursors   []cursor
 	unsettled []string // keys to settle
+	// behind counts, by member, the keys of which most owners hold another cell.
+	behind map[ring.Node]int
 }
 
 // cursor holds the unprocessed part of one member's listing.
@@ -39,12 +42,21 @@ type memberError struct {
 
 func (e *memberError) Unwrap() error { return e.error }
 
+// excludes reports whether the next attempt should count the member as missing.
+func (e *memberError) excludes() bool {
+	return errors.Is(e.error, register.ErrUnreadable) || errors.Is(e.error, errFarBehind)
+}
+
+// errFarBehind means that an attempt is much faster without a member.
+var errFarBehind = errors.New("the member has missed too many writes")
+
 func (s *settler) run() error {
 	if s.r.Sums() {
 		if err := s.compare(); err != nil || len(s.parts) == 0 {
 			return err
 		}
 	}
+	s.behind = map[ring.Node]int{}
 	s.cursors = make([]cursor, len(s.by))
 	for i := range s.cursors {
 		s.cursors[i].more = true
@@ -61,6 +73,9 @@ func (s *settler) run() error {
 			s.unsettled = append(s.unsettled, key)
 		}
 		if len(s.unsettled) == maxSettle {
+			if err := s.checkBehind(); err != nil {
+				return err
+			}
 			if err := s.settle(); err != nil {
 				return err
 			}
@@ -143,25 +158,42 @@ func (s *settler) first() (key string, ok bool) {
 // cells.
 func (s *settler) take(key string) (differ bool) {
 	g := s.p.Group(key)
-	var accepted []register.Ballot
-	owners := 0
+	var owners []ring.Node
+	var accepted []register.Ballot // zero for an owner that has not listed the key
 	for i, member := range s.by {
-		l := &s.cursors[i]
-		listed := len(l.cells) > 0 && l.cells[0].Key == key
+		var held Held
+		if l := &s.cursors[i]; len(l.cells) > 0 && l.cells[0].Key == key {
+			held, l.cells = l.cells[0], l.cells[1:]
+		}
 		if g.Index(member) >= 0 {
-			owners++
-			if listed {
-				accepted = append(accepted, l.cells[0].Accepted)
-			}
-		}
-		if listed {
-			l.cells = l.cells[1:]
+			owners = append(owners, member)
+			accepted = append(accepted, held.Accepted)
 		}
 	}
-	if len(accepted) == 0 {
-		return false // only former owners listed the key
+	holders := map[register.Ballot]int{}
+	for _, b := range accepted {
+		holders[b]++
 	}
-	return len(accepted) < owners || slices.ContainsFunc(accepted, func(b register.Ballot) bool { return b != accepted[0] })
+	for i, member := range owners {
+		if 2*holders[accepted[i]] < len(owners) {
+			s.behind[member]++
+		}
+	}
+	return len(holders) > 1
+}
+
+// checkBehind returns errFarBehind for a member that has exceeded maxBehind, if the others cover the ring.
+func (s *settler) checkBehind() error {
+	for i, member := range s.by {
+		if s.behind[member] <= maxBehind {
+			continue
+		}
+		others := slices.Concat(s.by[:i], s.by[i+1:])
+		if checkCovered(s.p.Configuration(), others) == nil {
+			return &memberError{errFarBehind, member}
+		}
+	}
+	return nil
 }
 
 func (s *settler) settle() error {

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,5 +48,38 @@ func TestRaiseSettlesUnlessOwnersAgree(t *testing.T) {
 		}
 		require.NoError(t, Raise(r, "lock", 7))
 		require.Equal(t, want, r.settled, "the owners hold the ballots %v", held)
+	}
+}
+
+// A member that has just returned lacks all that was written meanwhile. A takeover must not wait for that to be copied.
+func TestRaiseLeavesOutMemberFarBehind(t *testing.T) {
+	conf := zonetest.Configuration(1, 1, 1)
+	members := conf.Nodes()
+	for name, tc := range map[string]struct {
+		missed      int
+		down, by    []ring.Node
+		settlesMost bool
+	}{
+		"a few writes":    {missed: maxBehind, by: members, settlesMost: true},
+		"many writes":     {missed: 3 * maxBehind, by: members[:2]},
+		"no other quorum": {missed: 3 * maxBehind, down: members[:1], by: members[1:], settlesMost: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var cells []Held
+			for i := range tc.missed {
+				cells = append(cells, Held{Key: fmt.Sprintf("k%06d", i), Accepted: register.Ballot{Time: 1, Node: 1}})
+			}
+			unfinished := Held{Key: "unfinished", Accepted: register.Ballot{Time: 2, Node: 1}}
+			r := &listingRing{
+				outageRing: newOutageRing(conf, zonetest.Outage{Down: tc.down}),
+				cells:      map[ring.Node][]Held{members[0]: cells, members[1]: append(cells, unfinished)},
+			}
+			require.NoError(t, Raise(r, "lock", 7))
+			e, err := Load(r, "lock")
+			require.NoError(t, err)
+			require.ElementsMatch(t, tc.by, e.By)
+			require.Equal(t, tc.settlesMost, len(r.settled) > tc.missed/2)
+			require.Equal(t, unfinished.Key, r.settled[len(r.settled)-1])
+		})
 	}
 }
