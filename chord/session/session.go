@@ -82,6 +82,12 @@ type Named func(session string) ([]string, error)
 // keys are swept in the background, and no caller needs to wait for that.
 func Destroy(c *txn.Coordinator, r txn.Registers, id string, named Named) error {
 	res, err := r.Change(register.SessionKey(id), register.Change{Kind: register.End})
+	if errors.Is(err, txn.ErrUnknown) {
+		found, readErr := Get(r, id)
+		if readErr == nil && found.State != register.SessionLive {
+			return nil // no matter who has ended it; Expire sweeps its keys
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("destroy session %q: %w", id, err)
 	}
