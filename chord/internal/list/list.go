@@ -126,22 +126,31 @@ func (r listingRing) Usable(member ring.Node) bool {
 	return r.lister.core.Peers.Usable(member) && !r.slow(member)
 }
 
+func (r listingRing) full(member ring.Node) bool {
+	return r.passOverFull && r.lister.core.Peers.Full(member)
+}
+
 func (r listingRing) slow(member ring.Node) bool {
 	c := r.lister.core
-	if r.passOverFull && c.Peers.Full(member) {
+	if r.full(member) {
 		return true
 	}
 	return c.Peers.Slow(member) || member == r.Self() && c.SyncsSlowly() && slices.Contains(c.Peers.SlowMembers(), member)
 }
 
 // withoutSlow leaves the slow members out of a first attempt, if the others are enough. One that happened to answer
-// quickly would take part in every later round.
+// quickly would take part in every later round. Failing that, it leaves out only the full ones.
 func (r listingRing) withoutSlow(members []ring.Node, enough listing.Enough) []ring.Node {
-	if r.missed > 0 || r.st.Placement.Configuration().Joint() || !slices.ContainsFunc(members, r.slow) ||
-		!enough(func(m ring.Node) bool { return r.Usable(m) && slices.Contains(members, m) }) {
+	if r.missed > 0 || r.st.Placement.Configuration().Joint() || !slices.ContainsFunc(members, r.slow) {
 		return members
 	}
-	return slices.DeleteFunc(slices.Clone(members), r.slow)
+	for _, omit := range []func(ring.Node) bool{r.slow, r.full} {
+		others := slices.DeleteFunc(slices.Clone(members), omit)
+		if enough(func(m ring.Node) bool { return r.lister.core.Peers.Usable(m) && slices.Contains(others, m) }) {
+			return others
+		}
+	}
+	return members
 }
 
 func (r listingRing) Pages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {

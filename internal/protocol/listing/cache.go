@@ -96,7 +96,7 @@ func (k *Cache) measured() *Cache {
 
 // resume repeats the listing, starting from the cached answers.
 func (l *listing) resume(r Ring) (*backend.ListResult, error) {
-	l.Ring, l.retried = r, false
+	l.Ring, l.retried, l.width = r, false, width{}
 	l.states, l.orphans, l.unsettled = nil, nil, map[string]int{}
 	moves, err := l.refresh()
 	if err != nil {

@@ -15,12 +15,14 @@ const catchUpAfter = 100 * time.Millisecond
 
 // catchUp merges the changes to the keys scanned so far, unless it has done so recently.
 func (l *listing) catchUp() error {
-	if l.Now()-l.caughtUp < catchUpAfter {
+	if l.recentlyCaughtUp() {
 		return nil
 	}
 	_, err := l.refresh()
 	return err
 }
+
+func (l *listing) recentlyCaughtUp() bool { return l.Now()-l.caughtUp < catchUpAfter }
 
 // changesRequest returns the request for a member's changes since its last answer.
 func (l *listing) changesRequest(member ring.Node) *ChangesRequest {

@@ -69,6 +69,7 @@ type listing struct {
 	q Query
 
 	members []ring.Node
+	width   width
 	// seeksWitness is set if the next page is the first of the first try. instant is set while the answers
 	// are known to belong to one instant; see witness.go.
 	seeksWitness bool
@@ -92,6 +93,8 @@ type listing struct {
 	received, maxReceived int
 	// caughtUp is when the members were last asked for changes.
 	caughtUp time.Duration
+	// forgetAt is the number of agreed keys at which the scan next looks for tombstones to forget.
+	forgetAt int
 	// until, if not empty, is the last key of the range. Later keys under the prefix are ignored.
 	until string
 	// only, if not empty, lists the keys to scan, in order.
@@ -139,16 +142,22 @@ type RingFunc func(missed int) (Ring, error)
 
 // retry starts new listings until one converges.
 func retry(open RingFunc, c *txn.Coordinator, q Query, try func(l *listing) error) error {
+	nextWidth := width{mayGrow: true}
 	for n, missed, samples := 0, 0, firstSamples; n < maxTries; {
 		r, err := open(missed) // the ring may have changed
 		if err != nil {
 			return err
 		}
 		l := newListing(r, c, q)
-		l.retried, l.seeksWitness, l.samples = n > 0, n+missed == 0, samples
-		switch err = try(l); {
+		l.retried, l.samples, l.width = n > 0, samples, nextWidth
+		l.seeksWitness = n+missed == 0 && l.width.atLeast == 0
+		err = try(l)
+		nextWidth = l.widthAfter(err)
+		switch {
 		case err == nil:
 			return nil
+		case errors.Is(err, errTooNarrow):
+			continue
 		case errors.Is(err, ErrTooFewMembers):
 			missed++ // only the caller's deadline limits these tries
 			continue
@@ -200,7 +209,7 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 			break
 		}
 		l.skip()
-		if err := l.catchUp(); err != nil {
+		if err := l.catchUpAndForget(); err != nil {
 			return nil, err
 		}
 	}

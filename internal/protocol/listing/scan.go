@@ -26,7 +26,7 @@ func (l *listing) scanRequest() ScanRequest {
 // scan requests the next page from every member and advances upTo.
 func (l *listing) scan() error {
 	req := l.scanRequest()
-	ask, enough := l.members, Covering(l.Placement().Configuration())
+	ask, enough := l.members, l.width.require(l.members, Covering(l.Placement().Configuration()))
 	if !holds(ruleCovered) {
 		enough = func(answered func(ring.Node) bool) bool { return slices.ContainsFunc(l.members, answered) }
 	}
@@ -72,7 +72,10 @@ func (l *listing) scan() error {
 		}
 		return l.addInSyncPage(one.Cells)
 	}
-	return l.addPages(&req, replies)
+	if err := l.addPages(&req, replies); err != nil {
+		return err
+	}
+	return l.checkWidth()
 }
 
 // addPages adds the members' versions of a page.

@@ -1,5 +1,21 @@
 package listing
 
+// catchUpAndForget is catchUp for a scan whose caller needs no tombstones. There is no limit to those while a member
+// is away, so the scan must not hold them all.
+func (l *listing) catchUpAndForget() error {
+	if l.recentlyCaughtUp() {
+		return nil
+	}
+	if _, err := l.refresh(); err != nil {
+		return err
+	}
+	if l.agreed.len >= l.forgetAt {
+		l.forgetTombstones()
+		l.forgetAt = 2 * l.agreed.len // each look passes over all keys
+	}
+	return nil
+}
+
 // forgetTombstones drops agreed tombstones from the answers, as if the members had collected them. A quorum
 // that then agrees on the absence of a cell has accepted nothing above the tombstone, so the key is still deleted.
 // The newest of each run of tombstones stays, because it may determine the index of the result.
