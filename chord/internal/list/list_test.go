@@ -11,6 +11,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
@@ -50,4 +52,40 @@ func TestListEndsBetweenTries(t *testing.T) {
 	_, err = open(1)
 	require.ErrorIs(t, err, context.Canceled)
 	require.ErrorContains(t, err, "(1 of 3)")
+}
+
+// overtakenRing is a ring in which a write is in flight during each scan. The member that sends the data already has
+// it, so the pages lack the data of the agreed cell. The write is chosen before the listing can read that data.
+type overtakenRing struct {
+	listing.Ring
+	t *testing.T
+	n *node
+}
+
+func (r overtakenRing) Pages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
+	replies, err := r.Ring.Pages(members, enough, q)
+	require.NoError(r.t, err)
+	cell, _, err := r.n.Core.Store.Load("k")
+	replies[r.Self()].Cells = []listing.Cell{listing.Encode("k", &cell, false)}
+	return replies, err
+}
+
+func (r overtakenRing) Read(key string) (register.Value, error) {
+	r.n.Put(r.t, key, "new")
+	return r.Ring.Read(key)
+}
+
+func TestListGoesOnAfterMissingValueChanges(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		n := openRing(t, 1)[0]
+		n.Put(t, "k", "old")
+		open := func(missed int) (listing.Ring, error) {
+			r, err := n.list.OpenRing(ringtest.Within(t, ringtest.Timeout), "")(missed)
+			return overtakenRing{r, t, n}, err
+		}
+		q := listing.Query{ListQuery: backend.ListQuery{Values: true}, Entry: core.ToEntry}
+		res, err := listing.List(open, n.Replica.Coordinator(), q)
+		require.NoError(t, err)
+		require.Equal(t, "new", string(res.Items[0].Entry.Value))
+	})
 }

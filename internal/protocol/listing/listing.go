@@ -236,10 +236,9 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if res, err := l.resultAtInstant(again); err != nil {
-			return nil, err
-		} else if res != nil {
-			return res, l.fetchMissing(res)
+		res, err := l.resultAtInstant(again)
+		if res != nil || err != nil {
+			return res, err
 		}
 		moves, err := l.refresh()
 		if err == nil && round >= readAfter {
@@ -252,10 +251,9 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if res, err := l.result(view, moved); err != nil {
-			return nil, err
-		} else if res != nil {
-			return res, l.fetchMissing(res)
+		res, err = l.result(view, moved)
+		if res != nil || err != nil {
+			return res, err
 		}
 		if err := l.checkSamplesRemain(); err != nil {
 			return nil, err
@@ -276,17 +274,24 @@ func (l *listing) result(view iter.Seq[*knownKey], moved map[string]bool) (*back
 		return nil, err
 	}
 	released, err := l.releaseEnded(view)
-	if err != nil || len(released) == 0 {
-		return res, err
+	if err != nil {
+		return nil, err
+	}
+	if len(released) == 0 {
+		return l.fetchMissing(res)
 	}
 	maps.Copy(released, moved)
-	if res, err = l.foldValid(without(view, released), released); res == nil && err == nil && l.instant == nil {
+	res, err = l.foldValid(without(view, released), released)
+	if res != nil {
+		return l.fetchMissing(res)
+	}
+	if err == nil && l.instant == nil {
 		_, err = l.refresh() // so that the releases do not void the next round too
 	}
-	return res, err
+	return nil, err
 }
 
-// foldValid is result without the check of holders.
+// foldValid is result without the check of holders and the missing values.
 func (l *listing) foldValid(view iter.Seq[*knownKey], moved map[string]bool) (*backend.ListResult, error) {
 	res, full := l.fold(view, l.agreed.len)
 	switch {
@@ -414,16 +419,17 @@ func (l *listing) settle() error {
 	return l.Each(len(stuck), func(i int) error { return l.Settle(stuck[i]) })
 }
 
-// fetchMissing reads the values that no member included. If one has changed since, the listing would not be
-// atomic and must start over.
-func (l *listing) fetchMissing(res *backend.ListResult) error {
+// fetchMissing reads the values that no member included. If one has changed since, the result would not be
+// atomic, so it returns nil. The next round gets the new value among the changes. Starting over instead would let
+// paused writers resume.
+func (l *listing) fetchMissing(res *backend.ListResult) (*backend.ListResult, error) {
 	var missing []*backend.ListItem
 	for i := range res.Items {
 		if e := res.Items[i].Entry; e != nil && e.Value == nil {
 			missing = append(missing, &res.Items[i])
 		}
 	}
-	return l.Each(len(missing), func(i int) error {
+	err := l.Each(len(missing), func(i int) error {
 		e := missing[i].Entry
 		v, err := l.c.Read(l, e.Key)
 		if err != nil {
@@ -436,4 +442,11 @@ func (l *listing) fetchMissing(res *backend.ListResult) error {
 		missing[i].Entry = l.q.Entry(e.Key, &v)
 		return nil
 	})
+	switch {
+	case errors.Is(err, errUnsettled):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return res, nil
 }
