@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -113,6 +114,28 @@ func TestMemberLosesOnlyOneForwardedTransaction(t *testing.T) {
 		_, err = client.Txn(t.Context(), setOps(value, "a", "b"))
 		require.NoError(t, err)
 	})
+}
+
+// It takes the other nodes seconds to learn that a disk hangs, and a stall is declared only after core.StallTime.
+func TestForwardedTransactionAtAHangingDisk(t *testing.T) {
+	for _, hungFor := range []time.Duration{0, 1500 * time.Millisecond} {
+		ringtest.RunVirtual(t, hungFor.String(), func(t *testing.T) {
+			members, client := openWithClientNode(t)
+			group := client.core.State().Placement.Group("b")
+			owners := slices.Clone(group.Owners())
+			client.core.Peers.SortByDistance(owners)
+			nearest := slices.IndexFunc(members, func(n *Node) bool { return n.core.ID.Node() == owners[0] })
+			defer stallDisk(t, members[nearest])()
+			<-time.After(hungFor)
+
+			ctx := within(t, core.StallTime)
+			_, err := client.Txn(ctx, setOps("v", "a", "b"))
+			if hungFor == 0 && backend.CodeOf(err) == backend.UnknownOutcome { // the member may have begun the vote
+				_, err = client.Txn(ctx, setOps("v", "a", "b"))
+			}
+			require.NoError(t, err)
+		})
+	}
 }
 
 func TestForwardedTransactionNeedsTheSameEpoch(t *testing.T) {

@@ -28,6 +28,11 @@ func (c *Core) UpdateDiskStall() {
 // DiskStalled reports whether this member's disk is stalled.
 func (c *Core) DiskStalled() bool { return c.overdue.Load() > 1 }
 
+// SyncOverdue reports whether the sync in progress takes much longer than usual. The disk may be about to stall.
+func (c *Core) SyncOverdue() bool {
+	return c.Store != nil && c.Store.Syncing() > c.ExtendForSyncs(MemberTimeout, 1)
+}
+
 // StallReason is the message for writes that a stalled member rejects.
 const StallReason = "the disk of this member is not responding; write at another member, or try again"
 

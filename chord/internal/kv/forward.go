@@ -218,7 +218,13 @@ func (s *Service) onTxn(ctx context.Context, req *TxnRequest) (*TxnReply, error)
 	if s.forwarded.Add(1) > maxForwarded {
 		return &TxnReply{Err: &TxnError{Code: backend.NotReady, Message: "overloaded: a member is running too many transactions for other nodes, and did not start this one; try again"}}, nil
 	}
-	ctx = st.Term.Bind(ctx)
+	ctx, cancel := context.WithCancel(st.Term.Bind(ctx))
+	defer cancel()
+	defer time.AfterFunc(suspectPatience, func() {
+		if s.core.SyncOverdue() { // the sender would need much longer to learn of that
+			cancel()
+		}
+	}).Stop()
 	pass, err := s.replica.Admit(ctx, "")
 	if err != nil {
 		return failedReply(err), nil
@@ -247,6 +253,9 @@ func (s *Service) checkForwarded(ctx context.Context, req *TxnRequest) (*core.Ri
 	case <-s.core.Ready():
 	default:
 		return nil, errors.New("this member does not serve yet")
+	}
+	if s.core.SyncOverdue() {
+		return nil, errors.New("the disk of this member is not responding")
 	}
 	if !s.holdsVotes() || !mayForward(req.Ops) || slices.ContainsFunc(req.Ops, func(op backend.TxnOp) bool { return !s.core.QuorumReachable(st, op.Key) }) {
 		return nil, errors.New("this member cannot hold a vote on the transaction")
