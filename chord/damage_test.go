@@ -151,6 +151,23 @@ func TestDamageWithoutAQuorumIsAnError(t *testing.T) {
 	}
 }
 
+// Two members have lost the same range, and have no heads that name its keys. Neither may drop it, because the third
+// may have missed a key in it. They wait for each other, so status must name another way out.
+func TestMembersThatNeedEachOtherPointToSalvage(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, values := openWithTablesAt(t, 3, 3)
+		values.restartFlipped(t, nodes[:2], 3, 3)
+		values.requireKey(t, nodes[0], 7, false)
+		verifyDisks(t, nodes[0])
+		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
+		for i, n := range nodes[:2] {
+			require.Regexp(t, "needs the copies of "+nodes[1-i].cfg.Name+".*stay damaged too.*salvage", problems(t, n))
+			values.requireKey(t, n, 7, false)
+		}
+	})
+}
+
 // A member cannot read a fenced write that another has missed, and cannot be repaired. A new holder still takes over.
 func TestFenceIsRaisedBesideADamagedMember(t *testing.T) {
 	t.Parallel()

@@ -149,7 +149,7 @@ func (mon *Monitor) diskProblems() (all []problem.Problem) {
 	}
 	if why := mon.repair.DamageProblem(); why != "" {
 		all = append(all, problem.DamageUnrepaired.New("the damage in %s. Start or upgrade the members that it needs. "+
-			"If they are lost, see remove -force and salvage in docs/recovery.md", why))
+			"If they are lost, see remove -force and salvage in docs/recovery.md. If they stay damaged too, salvage the directories or restore a snapshot", why))
 	}
 	if r := mon.core.DiskSpace(); r.Level() >= diskspace.Low {
 		kind, effect := problem.DiskLow, fmt.Sprintf("this member stores new data only while %d MiB are free", diskspace.MinFree(r.Total)>>20)
