@@ -1,16 +1,21 @@
 package chord
 
 import (
+	"context"
 	"crypto/rand"
 	"flag"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 var awayLeases = flag.Int("leases", 5000, "how many leases end in TestRingServesWhileAMemberIsAway; a week has 604800 seconds")
@@ -25,17 +30,27 @@ var leaseKeys = map[string]int{
 // hostTimeout is the default timeout of a host's calls.
 const hostTimeout = time.Minute
 
-// loadMirror reads all keys as a server does before it can take over, and returns their names.
-func loadMirror(t *testing.T, n *Node) (names []string) {
-	for q := (backend.ListQuery{Values: true, Limit: backend.FirstPage}); ; {
-		page, err := n.List(within(t, hostTimeout), q)
-		require.NoError(t, err)
-		names = append(names, page.Names()...)
-		if !page.More {
-			return names
-		}
-		q.After, q.Limit = names[len(names)-1], backend.NextPage(page, q)
-	}
+// loadMirror copies all keys as a server does before it can take over, and returns their names.
+func loadMirror(t *testing.T, n *Node) []string {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(within(t, awayTimeout()))
+	defer cancel()
+	m := mirror.New(mirror.Config{
+		Storage: &mirroredNode{Node: n}, Limits: n.Limits(), Timeout: hostTimeout, Memory: 1 << 20, Log: hclog.NewNullLogger(),
+		Go: func(run func(context.Context)) { running.Go(func() { run(ctx) }) },
+	})
+	m.Warm(ctx)
+	require.True(t, m.CatchUp(ctx))
+	view, _ := m.Last()
+	all, err := view.List(backend.ListQuery{})
+	require.NoError(t, err)
+	return all.Names()
+}
+
+// awayTimeout bounds work on all tombstones.
+func awayTimeout() time.Duration {
+	return testTimeout + time.Duration(*awayLeases)*10*time.Millisecond
 }
 
 // A ring of three keeps a member that is away, and so all tombstones. Those of one lease are cloned, because writing
@@ -75,8 +90,16 @@ func TestRingServesWhileAMemberIsAway(t *testing.T) {
 			require.Equal(t, "token", get(t, nodes[1], key))
 		}
 	})
-	require.NoError(t, lock.Unlock(ctx))
-	timed("locking and fencing", func() { lockAndFence(t, hostAt(t, nodes[1]), "core/lock") })
+	timed("listing the tokens without a mirror", func() {
+		tokens, err := nodes[1].List(within(t, hostTimeout), backend.ListQuery{Prefix: "sys/token/id/", Separator: "/"})
+		require.NoError(t, err)
+		require.Len(t, tokens.Items, 100)
+	})
+	takeOverAt := func(n *Node) {
+		require.NoError(t, lock.Unlock(ctx))
+		lock, _ = lockAndFence(t, hostAt(t, n), "core/lock")
+	}
+	timed("takeover", func() { takeOverAt(nodes[1]) })
 	timed("snapshot", func() {
 		saved := 0
 		require.NoError(t, nodes[0].ReadInstant(ctx, func(at backend.Instance) error {
@@ -86,11 +109,17 @@ func TestRingServesWhileAMemberIsAway(t *testing.T) {
 	})
 	require.Equal(t, 3, status(t, nodes[0]).Members)
 
-	timed("collection after the member's return", func() {
-		nodes[2] = openNode(t, Config{Name: away.Name, DataDir: away.DataDir, Seeds: away.Seeds, tombstoneAge: time.Second})
-		keeps := func(n *Node) bool { return ringtest.CountCells(t, n.core, "sys/expire/") > 0 }
-		bound := testTimeout + time.Duration(*awayLeases)*10*time.Millisecond
-		require.Eventually(t, func() bool { return !slices.ContainsFunc(nodes, keeps) }, bound, bound/200)
+	nodes[2] = openNode(t, Config{Name: away.Name, DataDir: away.DataDir, Seeds: away.Seeds, tombstoneAge: time.Second})
+	timed("the member's return", func() { waitReady(t, nodes[2]) })
+	timed("takeover at that member", func() { takeOverAt(nodes[2]) })
+	timed("loading a mirror at that member", func() { require.Len(t, loadMirror(t, nodes[2]), 102) })
+	timed("collecting the remaining tombstones", func() {
+		keeps := func(n *Node) bool {
+			opts := store.SkimOptions{Prefix: "sys/", Limit: 101, Heads: true}
+			page, err := n.core.Store.Skim(ctx, opts, func(*store.Row) error { return nil })
+			return err != nil || page.More
+		}
+		require.Eventually(t, func() bool { return !slices.ContainsFunc(nodes, keeps) }, awayTimeout(), awayTimeout()/1000)
 	})
 	require.Empty(t, listNames(t, nodes[2], backend.ListQuery{Prefix: "sys/expire/"}))
 }
