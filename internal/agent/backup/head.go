@@ -149,7 +149,7 @@ func (c *Chain) cursorForRebase(ctx context.Context) (_ backend.Cursor, continue
 	if err != nil {
 		return "", false, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout) // A first cursor takes longer with more keys.
 	defer cancel()
 	if h.Base != "" {
 		_, err := c.Ring.Changes(ctx, backend.ChangesQuery{Cursor: h.Mark.Cursor})
