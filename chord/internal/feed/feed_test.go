@@ -264,3 +264,19 @@ func TestFirstCursorOfASmallScopeNeedsNoBudget(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+// Checksums need no budget, whereas comparing the cells of a member that has been away would, page after page.
+func TestFirstCursorDoesWithoutAMemberThatIsFarBehind(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openRing(t, 3)
+		nodes[0].Put(t, "k", "v")
+		ringtest.AwaitInSync(t, cores(nodes), []string{"k"})
+		ringtest.CloneCell(t, cores(nodes[:2]), "k", 3*shortPage)
+		require.True(t, nodes[2].feed.pages.TryAcquire(maxPageBytes))
+		f := follow(t, nodes[2], "k/")
+		nodes[2].feed.pages.Release(maxPageBytes)
+		nodes[1].Put(t, "k/new", "v")
+		require.Contains(t, f.drain(t), "k/new")
+	})
+}

@@ -213,6 +213,9 @@ func (s *step) compareCells(q CellsRequest, wait Wait) (*settledPage, error) {
 			}
 		}
 	}
+	if s.cursor == nil && !page.last {
+		s.postponeLagging(items)
+	}
 	unsettled, err := s.settleCells(l, items)
 	if err != nil {
 		return nil, err
@@ -232,6 +235,26 @@ func (s *step) compareCells(q CellsRequest, wait Wait) (*settledPage, error) {
 		}
 	}
 	return page, nil
+}
+
+// postponeLagging takes the positions from the members that lack most cells of a full page, if the others suffice. Later
+// calls admit them. A member that has been away would otherwise keep a first cursor from using checksums for any page.
+func (s *step) postponeLagging(items map[ring.Node][]item) {
+	if s.conf.Joint() || !s.conf.New.FullyReplicated() {
+		return
+	}
+	most := 0
+	for _, list := range items {
+		most = max(most, len(list))
+	}
+	keepsUp := func(m ring.Node) bool { return len(items[m]) > most/2 }
+	if !s.suffices(keepsUp) {
+		return
+	}
+	for _, m := range slices.DeleteFunc(s.scanningMembers(), keepsUp) {
+		delete(s.next.places, m)
+		delete(items, m)
+	}
 }
 
 // settleCells tries to settle the members' items, and returns the sorted keys of those that remain. It asks the
