@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -212,6 +213,7 @@ func (tx *Tx) write(r Registers, key string, w register.Change) error {
 	}
 	if again && !w.Remove {
 		w.Fresh = old.Remove || old.Fresh
+		w.MayKeepIndex = w.MayKeepIndex && old.MayKeepIndex && old.Flags == w.Flags && slices.Equal(old.Data, w.Data)
 		if !w.Take && old.Take { // a plain write keeps the holder, even one that this transaction set
 			w.Take, w.Holding = true, old.Holding
 		}

@@ -37,6 +37,7 @@ func TestWriteThatChangesNothingKeepsTheIndex(t *testing.T) {
 		{"txn", `[{"KV":{"Verb":"cas","Key":"k","Value":"dg==","Index":INDEX}},{"KV":{"Verb":"get","Key":"k"}}]`, true},
 		{"txn", `[{"KV":{"Verb":"set","Key":"k","Value":"dg=="}},{"KV":{"Verb":"get-tree","Key":""}}]`, true},
 		{"txn", `[{"KV":{"Verb":"delete","Key":"k"}},{"KV":{"Verb":"set","Key":"k","Value":"dg=="}}]`, false},
+		{"txn", `[{"KV":{"Verb":"set","Key":"k"}},{"KV":{"Verb":"set","Key":"k","Value":"dg=="}}]`, false},
 		{"kv/k", "w", false},
 		{"kv/k?flags=1", "w", false},
 		{"kv/k?flags=1", "w", true},
