@@ -2,9 +2,11 @@ package chord
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -76,5 +78,19 @@ func TestConfigurationHasNoACLsAtAHeldLevel(t *testing.T) {
 		require.NotNil(t, readACLState(t, n, false))
 		require.NoError(t, core.Sleep(t.Context(), 5*time.Second))
 		require.False(t, n.core.State().Placement.Configuration().ACLs)
+	})
+}
+
+func TestACLsAreNotEnabledDuringARingChange(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openRingWithLatency(t, 3, 50*time.Millisecond, func(*Config) {})
+		var leaving sync.WaitGroup
+		leaving.Go(func() { assert.NoError(t, nodes[2].Leave(within(t, testTimeout))) })
+		eventually(t, func() bool { return nodes[0].core.State().Placement.Configuration().Joint() }, "the change begins")
+		require.ErrorContains(t, nodes[0].ChangeRecords(within(t, testTimeout), createACLState), "during a ring change")
+		leaving.Wait()
+		awaitMembers(t, nodes[:2], "m0", "m1")
+		require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), createACLState))
 	})
 }

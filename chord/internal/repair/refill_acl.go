@@ -11,13 +11,14 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
-// This file serves only rings below core.LevelConfiguredACLs, in which nothing but one record says that ACLs are enabled.
+// This file serves rings in which nothing but one record may say that ACLs are enabled: those below
+// core.LevelConfiguredACLs, and those whose configuration has yet to note it.
 
 const aclStateKey = core.AccessPrefix + core.ACLState
 
 // forcedRepair returns the function that repairs tables during the forced removal of conf.
 func (r *Repairer) forcedRepair(ctx context.Context, conf *ring.Configuration) (repairFunc, error) {
-	if conf.Level >= core.LevelConfiguredACLs {
+	if conf.ACLs {
 		return r.core.Store.Repair, nil
 	}
 	enabled, err := r.keepACLsEnabled(ctx)
