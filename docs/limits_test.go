@@ -18,9 +18,9 @@ const (
 	mib = 1 << 20
 )
 
-// TestLimits checks that the limits in docs/reference.md match the constants in the code.
+// TestLimits checks that the limits in docs/limits.md match the constants in the code.
 func TestLimits(t *testing.T) {
-	page := readFile(t, "reference.md")
+	page := readFile(t, "limits.md")
 	for _, row := range []string{
 		fmt.Sprintf("| a key | 1 to %s bytes of UTF-8", thousands(backend.DefaultMaxKeySize)),
 		fmt.Sprintf("| a value | %d MiB (", backend.DefaultMaxValueSize/mib),

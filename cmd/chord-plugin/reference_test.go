@@ -13,25 +13,35 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate the tables in docs/reference.md")
+var rewrite = flag.Bool("rewrite", false, "regenerate the manual's lists of commands, settings and metrics")
 
-const referencePage = "../../docs/reference.md"
-
-// TestReference checks that docs/reference.md lists the current commands, settings and metrics. To
+// TestReference checks that the manual lists the current commands, settings and metrics. To
 // regenerate the lists:
 //
 //	go test ./cmd/chord-plugin -run TestReference -rewrite
 func TestReference(t *testing.T) {
-	page, err := os.ReadFile(referencePage)
+	checkGenerated(t, "../../docs/reference.md", func(page string) string {
+		return replaceSections(t, page, commandSections(t))
+	})
+	checkGenerated(t, "../../docs/settings.md", func(page string) string {
+		return replaceSections(t, page, settingSections())
+	})
+	checkGenerated(t, "../../docs/metrics.md", func(page string) string {
+		return replaceLines(t, page, "| `chord_node_info` ", "|", seriesRows())
+	})
+}
+
+// checkGenerated checks that regenerate leaves the page at path unchanged. With -rewrite, it saves the result instead.
+func checkGenerated(t *testing.T, path string, regenerate func(page string) string) {
+	t.Helper()
+	page, err := os.ReadFile(path)
 	require.NoError(t, err)
-	want := replaceSections(t, string(page), commandSections(t))
-	want = replaceSections(t, want, settingSections())
-	want = replaceLines(t, want, "| `chord_node_info` ", "|", seriesRows())
+	want := regenerate(string(page))
 	if *rewrite {
-		require.NoError(t, os.WriteFile(referencePage, []byte(want), 0o644))
+		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 		return
 	}
-	require.Equal(t, want, string(page), "run this test with -rewrite")
+	require.Equal(t, want, string(page), "%s is outdated; run this test with -rewrite", path)
 }
 
 // replaceLines replaces a block of page with lines. The block starts at the line with the prefix first, and

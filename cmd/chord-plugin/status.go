@@ -85,8 +85,8 @@ func newStatus(s *streams) *command {
 	c.text = `The first line says how many more members, and which zones, may fail. A line that
 starts with "!" is a problem that needs attention. A line that starts with
 "warning:" describes a limitation that may be intended, such as a ring in only two
-zones. Both end with their kind in brackets, which docs/problems.md explains.
-Without -check, neither affects the exit code.
+zones, or a failure that is not urgent yet. Both end with their kind in brackets,
+which docs/problems.md explains. Without -check, neither affects the exit code.
 
 On a workstation, the command also asks the other machines of a ring from init, and
 adds what only they report, such as an expiring certificate. -check fails if one

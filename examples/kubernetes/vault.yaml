@@ -1,5 +1,5 @@
 # Values for the chart hashicorp/vault: three servers, each with an agent as a sidecar. They expect a ring with the
-# release name "chord" in the same namespace, installed with ring.yaml. See docs/hosts/socket.md.
+# release name "chord" in the same namespace, installed with ring.yaml. See docs/kubernetes.md.
 server:
   ha:
     enabled: true

@@ -1,6 +1,6 @@
 # Prometheus alerting rules. They expect all nodes to be scraped as the job "chord"; see
-# docs/operations.md. When an alert fires, "chord-plugin status" on the node says what to do.
-# docs/recovery.md has the runbooks.
+# docs/monitoring.md. When an alert fires, "chord-plugin status" on the node says what to do.
+# docs/problems.md explains each alert, and docs/recovery.md has the runbooks.
 groups:
   - name: chord
     rules:

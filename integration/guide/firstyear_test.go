@@ -26,7 +26,7 @@ func (c *cluster) renewCertificates(t *testing.T) {
 	for _, m := range c.servers {
 		old[m] = c.servedCertificate(t, m)
 	}
-	c.followSection(t, firstDay, "Renew the certificates")
+	c.followSection(t, "access.md", "Renew the certificates")
 	for _, m := range c.servers {
 		c.await(t, "a new certificate", func() error {
 			end := c.servedCertificate(t, m).NotAfter
@@ -95,7 +95,7 @@ func (c *cluster) replaceMachine(t *testing.T) {
 	c.removeServer(t, "10.0.0.3")
 	c.sleep(t, replacementDelay)
 	c.addServer(t, "10.0.0.4")
-	c.followSection(t, firstDay, "Add or replace a machine")
+	c.followSection(t, "members.md", "Add or replace a machine")
 	c.workstation.awaitSuccess(t, `[ "$(chord-plugin ring | grep -o '^10[.0-9]*' | sort | xargs)" = "10.0.0.1 10.0.0.2 10.0.0.4" ]`)
 }
 

@@ -38,7 +38,7 @@ type costTable map[string][columns][2]int
 
 // readCostTable reads the table from the manual.
 func readCostTable(t *testing.T) costTable {
-	page, err := os.ReadFile("../../../docs/guarantees.md")
+	page, err := os.ReadFile("../../../docs/costs.md")
 	if err != nil {
 		t.Fatal(err)
 	}

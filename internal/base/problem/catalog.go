@@ -34,7 +34,7 @@ var (
 		"A member has restarted, and its peers have not admitted it yet.", "If this lasts, read its log.")
 	MemberSlow = define("member_slow", problem, "recovery.md#an-unhealthy-member",
 		"A member's disk or link is much slower than its distance explains.", "Check its disk, network and load.")
-	RingShrunk = define("ring_shrunk", problem, "operations.md#a-ring-can-shrink",
+	RingShrunk = define("ring_shrunk", problem, "members.md#a-ring-can-shrink",
 		"The ring has lost so many members that it tolerates no failure.",
 		"Add members until there are three, or set intended_members.")
 	RestoreUnfinished = define("restore_unfinished", problem, "recovery.md#if-a-restore-fails",
@@ -68,10 +68,10 @@ var (
 	GossipKeyUnknown = define("gossip_key_unknown", problem, "",
 		"This node reaches no member, and a node at the address of a seed or a member has another gossip key.",
 		"Find the address in the log. If that node is in this ring, correct gossip_key. Otherwise, start the members that are down.")
-	ForeignRing = define("foreign_ring", problem, "operations.md#keep-rings-apart",
+	ForeignRing = define("foreign_ring", problem, "plan.md#keep-rings-apart",
 		"A node of another ring has been in contact within the last five minutes.",
 		"Correct the seeds of both nodes.")
-	DNSFailing = define("dns_failing", warning, "operations.md#without-dns",
+	DNSFailing = define("dns_failing", warning, "failures.md#without-dns",
 		"Host names in the settings do not resolve.", "Check DNS. The node uses the last known addresses meanwhile.")
 	ListenerClosed = define("listener_closed", warning, "",
 		"The metrics port, or the socket in the data directory, cannot be opened.",
@@ -118,21 +118,21 @@ var (
 var (
 	ZoneDown = define("zone_down", problem, "recovery.md#recover-from-a-lost-zone",
 		"All members of a zone are down.", "Postpone restarts and upgrades in the other zones until it is back.")
-	ZoneMismatch = define("zone_mismatch", problem, "operations.md#move-a-member-to-another-zone",
+	ZoneMismatch = define("zone_mismatch", problem, "members.md#move-a-member-to-another-zone",
 		"A member's zone setting differs from its zone in the ring.",
 		"Wait until the ring has moved it, or correct the setting.")
-	ZoneMissing = define("zone_missing", problem, "operations.md#zones",
+	ZoneMissing = define("zone_missing", problem, "members.md#zones",
 		"This member cannot join, because its zone setting does not fit the ring.", "Set zone, and restart it.")
-	ChangeUnconfirmed = define("change_unconfirmed", problem, "operations.md#confirm-fewer-copies",
+	ChangeUnconfirmed = define("change_unconfirmed", problem, "members.md#confirm-fewer-copies",
 		"A ring change would leave fewer copies of each key, and waits for confirmation.",
 		"Add a member in another zone, or confirm the change.")
-	ZonesNotAdopted = define("zones_not_adopted", warning, "operations.md#adopt-zones-in-a-running-ring",
+	ZonesNotAdopted = define("zones_not_adopted", warning, "members.md#adopt-zones-in-a-running-ring",
 		"Members have a zone setting, but the ring does not place keys by zone yet.",
 		"Set zone on every member. chord-plugin zones shows what is missing.")
-	ZoneLayoutWeak = define("zone_layout_weak", warning, "operations.md#zones",
+	ZoneLayoutWeak = define("zone_layout_weak", warning, "members.md#zones",
 		"The zones do not let the ring survive the loss of one, or allow fewer copies than replicas.",
 		"Add members where the message says.")
-	ZoneUnset = define("zone_unset", warning, "operations.md#zones",
+	ZoneUnset = define("zone_unset", warning, "members.md#zones",
 		"Members of a ring with zones run without a zone setting.", "Set zone before their next restart.")
 )
 
