@@ -84,7 +84,7 @@ func unreadableKeys(t *testing.T, s *Store) (lost []string) {
 }
 
 func scrubbed(t *testing.T, s *Store) []Damage {
-	_, err := s.scrub(true, false)
+	_, err := s.scrubber.scrub(true, false)
 	require.NoError(t, err)
 	return s.Damage()
 }

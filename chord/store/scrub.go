@@ -29,7 +29,9 @@ type ScrubReport struct {
 	Err error
 }
 
+// scrubber reads all tables in the background, and reports the damaged ones to the damageList.
 type scrubber struct {
+	store     *Store
 	requested chan struct{}
 
 	mu     sync.Mutex
@@ -57,7 +59,8 @@ func (s *Store) ScrubReport() ScrubReport {
 }
 
 // scrubInBackground runs until the store is closed or has failed.
-func (s *Store) scrubInBackground(isNew bool) {
+func (sc *scrubber) scrubInBackground(isNew bool) {
+	s := sc.store
 	defer s.wg.Done()
 	wait := scrubDelay
 	if isNew { // no scrub can be overdue, and the member may be busy copying its keys
@@ -66,28 +69,29 @@ func (s *Store) scrubInBackground(isNew bool) {
 	for !s.opts.Memory {
 		requested := false
 		select {
-		case <-s.scrubber.requested:
+		case <-sc.requested:
 			requested = true
 		case <-time.After(wait):
 		case <-s.running.Done():
 			return
 		}
-		found, err := s.scrub(requested, requested || wait != scrubDelay)
+		found, err := sc.scrub(requested, requested || wait != scrubDelay)
 		if wait = scrubInterval; err != nil && err != errScrubRequested && s.running.Err() == nil {
 			s.log.Warn("could not check all tables for damage; will retry", "error", err)
 			wait = scrubRetry
 		}
 		if requested {
-			s.scrubber.mu.Lock()
-			s.scrubber.report = ScrubReport{Found: found, Err: err}
-			s.scrubber.mu.Unlock()
+			sc.mu.Lock()
+			sc.report = ScrubReport{Found: found, Err: err}
+			sc.mu.Unlock()
 		}
 	}
 }
 
 // scrub checks all tables and returns the damaged files. With flush, it first writes the memtables out, so
 // that no data depends on an old WAL, which only the next start would read.
-func (s *Store) scrub(requested, flush bool) (found []string, err error) {
+func (sc *scrubber) scrub(requested, flush bool) (found []string, err error) {
+	s := sc.store
 	if err := s.acquire(); err != nil {
 		return nil, err
 	}
@@ -104,7 +108,7 @@ func (s *Store) scrub(requested, flush bool) (found []string, err error) {
 	tables, err := s.tables()
 	// A member that is restarted during every scrub must not always skip the same tables.
 	rand.Shuffle(len(tables), func(i, j int) { tables[i], tables[j] = tables[j], tables[i] })
-	pace := s.scrubPace(tables, requested)
+	pace := sc.scrubPace(tables, requested)
 	for _, t := range tables {
 		switch failed := s.examine(&t, examination{patience: badSectorTime, pace: pace}); {
 		case failed == errTableGone:
@@ -122,7 +126,7 @@ func (s *Store) scrub(requested, flush bool) (found []string, err error) {
 }
 
 // scrubPace returns the function that pauses a scrub of tables after each read.
-func (s *Store) scrubPace(tables []table, requested bool) func(bytes int) error {
+func (sc *scrubber) scrubPace(tables []table, requested bool) func(bytes int) error {
 	total := 0.0
 	for _, t := range tables {
 		total += float64(t.size)
@@ -132,7 +136,7 @@ func (s *Store) scrubPace(tables []table, requested bool) func(bytes int) error 
 		rate = max(rate, requestedScrubRate)
 	}
 	return func(bytes int) error {
-		if !requested && len(s.scrubber.requested) > 0 {
+		if !requested && len(sc.requested) > 0 {
 			return errScrubRequested
 		}
 		time.Sleep(time.Duration(float64(bytes) / rate * float64(time.Second)))

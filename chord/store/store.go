@@ -137,7 +137,7 @@ func open(opts Options) (*Store, error) {
 	s.damage.init(s)
 	s.repairer.store = s
 	s.scheduler = newScheduler()
-	s.scrubber.requested = make(chan struct{}, 1)
+	s.scrubber = scrubber{store: s, requested: make(chan struct{}, 1)}
 	if err := s.openDatabase(); err != nil {
 		return nil, errors.Join(err, dir.close())
 	}
@@ -152,7 +152,7 @@ func open(opts Options) (*Store, error) {
 	s.wg.Add(7)
 	go s.buildHeadsInBackground()
 	go s.damage.watchDamage()
-	go s.scrubInBackground(s.identity.Boot == firstBoot)
+	go s.scrubber.scrubInBackground(s.identity.Boot == firstBoot)
 	go s.countFenced(s.running)
 	go s.compactor.compactInBackground()
 	go s.commitLoop()
