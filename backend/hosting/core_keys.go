@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
@@ -16,17 +17,13 @@ import (
 // cannot forward. A view of a server without the lock can be of any age. So such a server reports a key under core/
 // as missing only if the storage has just said so. The one exception is readForReload.
 
-const (
-	// corePrefix holds the keys that hosts need to unseal, to change their role, and to report their health.
-	corePrefix = "core/"
-	// outageReadTimeout bounds a read that would keep a server without a quorum from stepping down, or from
-	// reporting its health.
-	outageReadTimeout = 500 * time.Millisecond
-)
+// outageReadTimeout bounds a read that would keep a server without a quorum from stepping down, or from
+// reporting its health.
+const outageReadTimeout = 500 * time.Millisecond
 
 // distrustsView reports whether a view is no evidence that a key, or a key under a prefix, is missing.
 func (s *Store) distrustsView(key string) bool {
-	if s.mirror.Load() == nil || !strings.HasPrefix(key, corePrefix) {
+	if s.mirror.Load() == nil || !strings.HasPrefix(key, hostkeys.Core) {
 		return false
 	}
 	t := s.term.Load()
@@ -73,11 +70,11 @@ func (s *Store) patienceForMissing() time.Duration {
 // reloadMayUseLastView reports whether a key belongs to the reload of the keyring at a server that has no current view,
 // but an earlier one that shows an initialized storage.
 func (s *Store) reloadMayUseLastView(ctx context.Context, key string) bool {
-	if !s.term.Load().reloadsKeyring() || !strings.HasPrefix(key, corePrefix) || s.view(ctx) != nil {
+	if !s.term.Load().reloadsKeyring() || !strings.HasPrefix(key, hostkeys.Core) || s.view(ctx) != nil {
 		return false
 	}
 	last, _ := s.mirror.Load().Last()
-	return entryIn(last, keyringKey) != nil
+	return entryIn(last, hostkeys.Keyring) != nil
 }
 
 // readForReload reads from the storage, or from the last view once the lock is lost and the storage does not answer.
@@ -109,7 +106,7 @@ func readCore[T any](ctx context.Context, s *Store, key string, patience time.Du
 
 // lastResort returns the last view of a server that is not active and seems to have no quorum, and otherwise nil.
 func (s *Store) lastResort() *mirror.View {
-	if !s.distrustsView(corePrefix) {
+	if !s.distrustsView(hostkeys.Core) {
 		return nil
 	}
 	view, asOf := s.mirror.Load().Last()

@@ -8,20 +8,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // waysToLook report whether a server finds the keyring.
 var waysToLook = map[string]func(context.Context, *Store) (bool, error){
 	"get": func(ctx context.Context, s *Store) (bool, error) {
-		e, err := s.Get(ctx, keyringKey)
+		e, err := s.Get(ctx, hostkeys.Keyring)
 		return e != nil, err
 	},
 	"list": func(ctx context.Context, s *Store) (bool, error) {
-		names, err := s.List(ctx, corePrefix, "keyrinf", 1)
+		names, err := s.List(ctx, hostkeys.Core, "keyrinf", 1)
 		return len(names) == 1 && names[0] == "keyring", err
 	},
 	"get in a transaction": func(ctx context.Context, s *Store) (bool, error) {
-		e, err := s.Begin(true).Get(ctx, keyringKey)
+		e, err := s.Begin(true).Get(ctx, hostkeys.Keyring)
 		return e != nil, err
 	},
 	"second get in a transaction": func(ctx context.Context, s *Store) (bool, error) {
@@ -29,13 +30,13 @@ var waysToLook = map[string]func(context.Context, *Store) (bool, error){
 		if _, err := tx.Get(ctx, "other"); err != nil {
 			return false, err
 		}
-		e, err := tx.Get(ctx, keyringKey)
+		e, err := tx.Get(ctx, hostkeys.Keyring)
 		return e != nil, err
 	},
 	"list in a transaction": func(ctx context.Context, s *Store) (bool, error) {
 		tx := s.Begin(true)
 		defer tx.Rollback(ctx)
-		r, err := tx.List(ctx, backend.ListQuery{Prefix: keyringKey})
+		r, err := tx.List(ctx, backend.ListQuery{Prefix: hostkeys.Keyring})
 		return err == nil && len(r.Items) == 1, err
 	},
 }
@@ -62,7 +63,7 @@ func TestOldViewHidesNoCoreKey(t *testing.T) {
 						elapse(time.Second)
 						f.set(feedHangs)
 						elapse(2 * time.Second)
-						write(t, f, keyringKey)
+						write(t, f, hostkeys.Keyring)
 						f.getDelay.Store(int64(getDelay))
 						elapse(time.Minute)
 						found, err := look(t.Context(), s)
@@ -91,13 +92,13 @@ func TestTakeoverWaitsForMissingCoreKeys(t *testing.T) {
 // A takeover that has lost its lock and its quorum gets as far as its first write, so that its agent can be restarted.
 func TestLostTakeoverEndsWithoutAQuorum(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
-		write(t, f, keyringKey)
+		write(t, f, hostkeys.Keyring)
 		lock, _ := lead(t, s)
 		f.getDelay.Store(int64(time.Hour))
 		s.abandonLock(lock.held)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*outageReadTimeout)
 		defer cancel()
-		for key, exists := range map[string]bool{"core/upgrade/2": false, keyringKey: true} {
+		for key, exists := range map[string]bool{"core/upgrade/2": false, hostkeys.Keyring: true} {
 			e, err := s.Get(ctx, key)
 			require.NoError(t, err)
 			require.Equal(t, exists, e != nil)
@@ -109,9 +110,9 @@ func TestLostTakeoverEndsWithoutAQuorum(t *testing.T) {
 
 // A standby cannot stop during its periodic read of a missing key, and cannot report its health during another.
 func TestReadsThatBeganBeforeAnOutageEnd(t *testing.T) {
-	for _, key := range []string{"core/upgrade/2", keyringKey} {
+	for _, key := range []string{"core/upgrade/2", hostkeys.Keyring} {
 		following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
-			write(t, f, keyringKey)
+			write(t, f, hostkeys.Keyring)
 			lock, _ := lead(t, s)
 			require.NoError(t, lock.Unlock())
 			elapse(time.Second)
@@ -119,8 +120,8 @@ func TestReadsThatBeganBeforeAnOutageEnd(t *testing.T) {
 			f.getDelay.Store(int64(time.Hour))
 			began := time.Now()
 			e, err := s.Get(t.Context(), key)
-			require.Equal(t, key == keyringKey, e != nil)
-			require.Equal(t, key == keyringKey, err == nil)
+			require.Equal(t, key == hostkeys.Keyring, e != nil)
+			require.Equal(t, key == hostkeys.Keyring, err == nil)
 			require.LessOrEqual(t, time.Since(began), maxLag+time.Second)
 		})
 	}

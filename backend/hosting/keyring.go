@@ -9,18 +9,12 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // A host checks that there is no keyring, and then writes its own. If it is paused in between, or if two servers
 // initialize the storage at once, it would replace the keys of a cluster. So a server that has never held a lock
 // writes a key under core/ only while the stored keyring is the one that its host knows.
-
-const (
-	keyringKey = corePrefix + "keyring"
-	// storedRootKey holds the root key, encrypted by the seal. A host reads it to unseal, which it cannot do while
-	// it initializes the storage.
-	storedRootKey = corePrefix + "hsm/barrier-unseal-keys"
-)
 
 // A keyringState says what a host has learned about the keyring.
 //
@@ -64,13 +58,13 @@ type keyringGuard struct {
 
 // servedEntry records the result of the host's Get.
 func (g *keyringGuard) servedEntry(key string, e *backend.Entry) {
-	if key != keyringKey && key != storedRootKey {
+	if key != hostkeys.Keyring && key != hostkeys.StoredRootKey {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case key == storedRootKey:
+	case key == hostkeys.StoredRootKey:
 		if e != nil && g.state == keyringMissing {
 			g.state = keyringLoaded
 		}
@@ -83,8 +77,8 @@ func (g *keyringGuard) servedEntry(key string, e *backend.Entry) {
 
 // servedListing records the result of the host's List. That is how Vault looks for the keyring.
 func (g *keyringGuard) servedListing(q backend.ListQuery, r *backend.ListResult) {
-	if q.Prefix == corePrefix && q.After == "" && !r.More && !slices.Contains(r.Names(), keyringKey) {
-		g.servedEntry(keyringKey, nil)
+	if q.Prefix == hostkeys.Core && q.After == "" && !r.More && !slices.Contains(r.Names(), hostkeys.Keyring) {
+		g.servedEntry(hostkeys.Keyring, nil)
 	}
 }
 
@@ -110,7 +104,7 @@ func (g *keyringGuard) admit(stored *backend.Entry, op backend.TxnOp) bool {
 	if version != g.read && !slices.Contains(g.own, version) {
 		return false
 	}
-	if op.Key == keyringKey {
+	if op.Key == hostkeys.Keyring {
 		g.own = []keyringVersion{version, versionOf(entryOf(op))}
 	}
 	return true
@@ -118,7 +112,7 @@ func (g *keyringGuard) admit(stored *backend.Entry, op backend.TxnOp) bool {
 
 // dependsOnKeyring reports whether a write of a key must use sendIfKeyringKnown.
 func (s *Store) dependsOnKeyring(key string) bool {
-	if !strings.HasPrefix(key, corePrefix) || s.mirror.Load() == nil || !s.capabilities.Has(backend.CanTransact) {
+	if !strings.HasPrefix(key, hostkeys.Core) || s.mirror.Load() == nil || !s.capabilities.Has(backend.CanTransact) {
 		return false
 	}
 	s.mu.Lock()
@@ -131,16 +125,16 @@ func (s *Store) dependsOnKeyring(key string) bool {
 func (s *Store) sendIfKeyringKnown(ctx context.Context, op backend.TxnOp) error {
 	s.keyring.writing.Lock()
 	defer s.keyring.writing.Unlock()
-	stored, err := s.get(ctx, keyringKey)
+	stored, err := s.get(ctx, hostkeys.Keyring)
 	if err != nil {
 		return err
 	}
 	if !s.keyring.admit(stored, op) {
 		return errKeyringReplaced(op.Key)
 	}
-	check := backend.TxnOp{Verb: backend.VerbCheckNotExists, Key: keyringKey}
+	check := backend.TxnOp{Verb: backend.VerbCheckNotExists, Key: hostkeys.Keyring}
 	if stored != nil {
-		check = backend.TxnOp{Verb: backend.VerbCheckIndex, Key: keyringKey, Index: stored.ModifyIndex}
+		check = backend.TxnOp{Verb: backend.VerbCheckIndex, Key: hostkeys.Keyring, Index: stored.ModifyIndex}
 	}
 	_, err = s.txn(ctx, []backend.TxnOp{check, op})
 	switch {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
@@ -130,7 +131,7 @@ func readRemote[T any](ctx context.Context, s *Store, key string, remote func(co
 	switch t := s.term.Load(); {
 	case t == nil || t.unlocked.Load():
 		return remote(ctx)
-	case t.reloadsKeyring() && strings.HasPrefix(key, corePrefix) && key != t.first.Key:
+	case t.reloadsKeyring() && strings.HasPrefix(key, hostkeys.Core) && key != t.first.Key:
 		return retry(ctx, remote) // After a cancellation here, OpenBao would never ask for the lock again.
 	case t.over():
 		ctx, cancel := context.WithTimeout(ctx, outageReadTimeout)

@@ -204,7 +204,7 @@ func TestRebuiltMirrorNamesItsKeys(t *testing.T) {
 func TestLeakedInitLockBeginsNoTerm(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
 		standby(s, r)
-		_, err := s.NewLock(initLockKey, "v").Lock(nil)
+		_, err := s.NewLock(hostkeys.InitLock, "v").Lock(nil)
 		require.NoError(t, err)
 		require.Nil(t, s.term.Load())
 		lock, _ := lead(t, s)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
@@ -28,7 +29,7 @@ func (s *Store) writeFence(unfenced bool) backend.Fence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fence == (backend.Fence{}) && s.usesIdleFence() {
-		return backend.Fence{Key: activeLockKey, Token: max(s.idleToken.Load(), firstIdleToken)}
+		return backend.Fence{Key: hostkeys.ActiveLock, Token: max(s.idleToken.Load(), firstIdleToken)}
 	}
 	return s.fence
 }
@@ -69,7 +70,7 @@ func (l *Lock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	if l.s.counted {
 		lockRequested.Store(true)
 	}
-	if l.key == activeLockKey {
+	if l.key == hostkeys.ActiveLock {
 		l.s.lockValue.Store(&l.value)
 	}
 	l.s.warnOnce.Do(l.s.warnIfMultipleStores)
@@ -272,7 +273,7 @@ func (l *Lock) acquireOn(ctx context.Context, b backend.Backend) (backend.Lock, 
 	if !l.s.capabilities.Has(backend.CanFence) {
 		return held, nil
 	}
-	if l.key == initLockKey && l.s.mirror.Load() != nil {
+	if l.key == hostkeys.InitLock && l.s.mirror.Load() != nil {
 		return held, nil // An initialization keeps the idle fence, which the first active server fences off.
 	}
 	if !mirror.Holds(mirror.FenceFirst) {

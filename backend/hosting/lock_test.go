@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // waiting calls Lock in the background and returns once it is blocked. The channel delivers the result. It
@@ -239,7 +240,7 @@ func TestShortSessionTTL(t *testing.T) {
 		s, err := New(b, stanza, nil)
 		require.NoError(t, err)
 		defer s.Close()
-		for key, want := range map[string]time.Duration{activeLockKey: 3 * time.Second, initLockKey: backend.MinTTL} {
+		for key, want := range map[string]time.Duration{hostkeys.ActiveLock: 3 * time.Second, hostkeys.InitLock: backend.MinTTL} {
 			l := s.NewLock(key, "me")
 			_, err := l.Lock(nil)
 			require.NoError(t, err)

@@ -15,9 +15,6 @@ import (
 // source lacks nor says when it is done. So the Store refuses a destination that is in use, and keeps a mark in it from
 // before the first key until after the last. Any other host reads something before it writes the keys of a server.
 
-// lastServerKey sorts last among the keys that every initialized storage has.
-const lastServerKey = "sys/token/salt"
-
 // A migrationState says how a host's migration has begun. It changes once.
 type migrationState int
 
@@ -38,7 +35,7 @@ type migration struct {
 
 	mu    chanlock.Mutex
 	state migrationState
-	// marked is set while the storage has the mark, and the others once it has the keyring and lastServerKey.
+	// marked is set while the storage has the mark, and the others once it has the keyring and hostkeys.LastKey.
 	marked, hasKeyring, reachedEnd bool
 	inFlight                       int
 	// failure is the first error after the migration has begun. The mark then stays.
@@ -80,7 +77,7 @@ func (s *Store) beginMigratedKey(ctx context.Context, key string) (err error) {
 		m.marked = m.state == resuming
 		m.hasKeyring = m.state == resuming
 	}
-	if m.state == resuming && (key < corePrefix || strings.HasPrefix(key, corePrefix)) {
+	if m.state == resuming && (key < hostkeys.Core || strings.HasPrefix(key, hostkeys.Core)) {
 		m.failure = errUsedDestination(key)
 	}
 	if m.failure == nil && !m.marked {
@@ -100,8 +97,8 @@ func (s *Store) endMigratedKey(ctx context.Context, key string, result error) er
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.inFlight--
-	m.hasKeyring = m.hasKeyring || key == keyringKey
-	m.reachedEnd = m.reachedEnd || key == lastServerKey
+	m.hasKeyring = m.hasKeyring || key == hostkeys.Keyring
+	m.reachedEnd = m.reachedEnd || key == hostkeys.LastKey
 	if m.failure == nil {
 		m.failure = result
 	}
@@ -128,7 +125,7 @@ func (s *Store) inspectDestination(ctx context.Context, key string) (migrationSt
 	if err != nil {
 		return notMigrating, err
 	}
-	keyring, err := s.get(ctx, keyringKey)
+	keyring, err := s.get(ctx, hostkeys.Keyring)
 	if err != nil {
 		return notMigrating, err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // sourceKeys are in the order of a migration.
-var sourceKeys = []string{"auth/id/user/former", keyringKey, "core/mounts", "logical/id/secret", "sys/token/id/a", lastServerKey}
+var sourceKeys = []string{"auth/id/user/former", hostkeys.Keyring, "core/mounts", "logical/id/secret", "sys/token/id/a", hostkeys.LastKey}
 
 // migrate plays one run of operator migrate.
 func migrate(t *testing.T, f *faulty, value string, keys ...string) error {
@@ -73,7 +73,7 @@ func TestMigrationWithoutAKeyringIsUnfinished(t *testing.T) {
 func TestFailedKeyLeavesTheMigrationUnfinished(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
 		long := "sys/token/parent/" + strings.Repeat("k", f.Limits().MaxKeySize)
-		err := migrate(t, f, "v", keyringKey, lastServerKey, long)
+		err := migrate(t, f, "v", hostkeys.Keyring, hostkeys.LastKey, long)
 		require.Equal(t, backend.TooLarge, backend.CodeOf(err))
 		require.True(t, isMarked(t, s))
 	})

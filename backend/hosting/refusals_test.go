@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // refusing is a node that fails puts with an error, if one is set.
@@ -74,7 +75,7 @@ func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 				}
 				lock, _ := lead(t, s)
 				if !test.alone {
-					next := host(t, node.Store).NewLock(activeLockKey, "next")
+					next := host(t, node.Store).NewLock(hostkeys.ActiveLock, "next")
 					go next.Lock(t.Context().Done())
 				}
 				began := time.Now()
@@ -122,7 +123,7 @@ func TestLockOutlastsAnOutage(t *testing.T) {
 		require.Less(t, time.Since(began), 2*time.Second)
 
 		refused := &unsteady{newMemory(), []backend.Code{backend.Unauthorized}}
-		_, err := host(t, refused).NewLock(activeLockKey, "v").Lock(nil)
+		_, err := host(t, refused).NewLock(hostkeys.ActiveLock, "v").Lock(nil)
 		require.ErrorIs(t, err, backend.ErrUnauthorized)
 	})
 }
@@ -132,7 +133,7 @@ func TestWaitingLockSurvivesItsSession(t *testing.T) {
 		shared := newMemory()
 		first, _ := lead(t, host(t, shared))
 		result := make(chan error)
-		next := host(t, shared).NewLock(activeLockKey, "next")
+		next := host(t, shared).NewLock(hostkeys.ActiveLock, "next")
 		go func() {
 			_, err := next.Lock(nil)
 			result <- err

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
@@ -17,8 +18,6 @@ const (
 	// that it gets to reload one of its core keys.
 	dropTime      = 100 * time.Millisecond
 	maxReloadWait = 2 * time.Second
-	// namespacesPrefix holds the keys of all namespaces but the root.
-	namespacesPrefix = "namespaces/"
 )
 
 // errNotReloaded is the cause of an outage that is due to an overdue reminder.
@@ -86,7 +85,7 @@ func (v *invalidator) remind() {
 		}
 		v.queue(key, true)
 		// A host ignores the keys of a namespace that is sealed or gone. That cannot happen to the root namespace.
-		if r.left--; r.left <= 0 && (!r.authorizes || strings.HasPrefix(key, namespacesPrefix)) {
+		if r.left--; r.left <= 0 && (!r.authorizes || strings.HasPrefix(key, hostkeys.Namespaces)) {
 			delete(v.reminders, key)
 		}
 	}
@@ -99,7 +98,7 @@ func (v *invalidator) awaitDropped(ctx context.Context) {
 		v.mu.Lock()
 		waiting = len(v.pending) > 0 || v.flushing || v.backlog() > 0
 		for key, r := range v.reminders {
-			waiting = waiting || strings.HasPrefix(key, corePrefix) && time.Since(r.named) < maxReloadWait
+			waiting = waiting || strings.HasPrefix(key, hostkeys.Core) && time.Since(r.named) < maxReloadWait
 		}
 		v.mu.Unlock()
 		if waiting = waiting && time.Since(began) < maxLag; waiting {

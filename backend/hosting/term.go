@@ -8,6 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
@@ -16,13 +17,9 @@ import (
 // one.
 const barrierTimeout = 10 * time.Second
 
-// initLockKey is the lock under which hosts initialize the storage. It does not make a server active, and OpenBao
-// never releases it if it finds that another server was faster.
-const initLockKey = "core/initialize-lock"
-
 // makesActive reports whether a lock begins a term.
 func (s *Store) makesActive(key string) bool {
-	return key != initLockKey && s.capabilities.Has(backend.CanFence)
+	return key != hostkeys.InitLock && s.capabilities.Has(backend.CanFence)
 }
 
 // A term is the time for which a store that reads locally holds its lock.

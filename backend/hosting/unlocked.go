@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // Hosts write without their lock when they initialize the storage, in recovery mode, in operator migrate, and
@@ -16,8 +17,6 @@ import (
 // Consul's API, so the server also looks at the lock. keyring.go protects a cluster that has no active server.
 
 const (
-	// activeLockKey is the lock of the active server.
-	activeLockKey = "core/lock"
 	// firstIdleToken is below every real token, so it is valid until the lock first has a holder.
 	firstIdleToken = 1
 	// lockCheckInterval is how long writes rely on having found the lock free. A migration would otherwise read it
@@ -43,7 +42,7 @@ func (s *Store) usesIdleFence() bool {
 
 // hasIdleFence reports whether a write carries one of the store's idle fences.
 func (s *Store) hasIdleFence(op backend.TxnOp) bool {
-	if op.Fence.Key != activeLockKey {
+	if op.Fence.Key != hostkeys.ActiveLock {
 		return false
 	}
 	return op.Fence.Token == firstIdleToken || op.Fence.Token == s.idleToken.Load()
@@ -87,7 +86,7 @@ func (s *Store) checkNoOtherHolder(ctx context.Context, key string) error {
 	if last := s.lockFoundFree.Load(); last != nil && began.Sub(*last) < lockCheckInterval {
 		return nil
 	}
-	lock, err := s.get(ctx, activeLockKey)
+	lock, err := s.get(ctx, hostkeys.ActiveLock)
 	if err != nil {
 		return err
 	}
@@ -163,12 +162,12 @@ func (s *Store) replaceIdleFence(ctx context.Context, rejected backend.TxnOp) (b
 // lockEntry creates it.
 func (s *Store) lockEntry(ctx context.Context) (*backend.Entry, error) {
 	for {
-		e, err := s.get(ctx, activeLockKey)
+		e, err := s.get(ctx, hostkeys.ActiveLock)
 		if e != nil || err != nil {
 			return e, err
 		}
-		_, err = withBackend(ctx, s, activeLockKey, func(ctx context.Context, b backend.Backend) (uint64, error) {
-			return b.Put(ctx, activeLockKey, nil, backend.PutOptions{If: backend.IfAbsent()})
+		_, err = withBackend(ctx, s, hostkeys.ActiveLock, func(ctx context.Context, b backend.Backend) (uint64, error) {
+			return b.Put(ctx, hostkeys.ActiveLock, nil, backend.PutOptions{If: backend.IfAbsent()})
 		})
 		if err != nil && backend.CodeOf(err) != backend.Conflict {
 			return nil, err
@@ -187,7 +186,7 @@ func (s *Store) awaitInitialization(ctx context.Context) {
 	defer cancel()
 	var q backend.ChangesQuery
 	for {
-		lock, err := s.get(ctx, activeLockKey)
+		lock, err := s.get(ctx, hostkeys.ActiveLock)
 		if err != nil || (lock != nil && lock.LockIndex > 0) { // It has had a holder.
 			return
 		}
@@ -205,6 +204,6 @@ func (s *Store) awaitInitialization(ctx context.Context) {
 
 // initLockIsHeld reports whether a server is known to hold the lock under which OpenBao initializes the storage.
 func (s *Store) initLockIsHeld(ctx context.Context) bool {
-	e, err := s.get(ctx, initLockKey)
+	e, err := s.get(ctx, hostkeys.InitLock)
 	return err == nil && e != nil && e.Session != ""
 }

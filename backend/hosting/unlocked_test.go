@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // host returns the store of another server on the same backend.
@@ -27,8 +28,8 @@ func put(t *testing.T, s *Store, key, value string) error {
 // initialize makes the calls of an initialization, whose keys have the given value.
 func initialize(t *testing.T, s *Store, value string) {
 	t.Helper()
-	require.Nil(t, valueAt(t, s, keyringKey))
-	for _, key := range []string{keyringKey, storedRootKey, "sys/token/salt"} {
+	require.Nil(t, valueAt(t, s, hostkeys.Keyring))
+	for _, key := range []string{hostkeys.Keyring, hostkeys.StoredRootKey, "sys/token/salt"} {
 		require.NoError(t, put(t, s, key, value))
 	}
 }
@@ -36,8 +37,8 @@ func initialize(t *testing.T, s *Store, value string) {
 // unseal makes the reads with which a host unseals.
 func unseal(t *testing.T, s *Store) {
 	t.Helper()
-	require.NotNil(t, valueAt(t, s, storedRootKey))
-	require.NotNil(t, valueAt(t, s, keyringKey))
+	require.NotNil(t, valueAt(t, s, hostkeys.StoredRootKey))
+	require.NotNil(t, valueAt(t, s, hostkeys.Keyring))
 }
 
 // waysToWrite set a key to "late", or delete it.
@@ -60,14 +61,14 @@ var waysToWrite = map[string]func(context.Context, *Store, string) error{
 // A server is paused after it has found no keyring. Another one initializes the storage, and stays sealed.
 func TestSecondInitializationWritesNothing(t *testing.T) {
 	checks := map[string]func(*testing.T, *Store){
-		"OpenBao": func(t *testing.T, s *Store) { require.Nil(t, valueAt(t, s, keyringKey)) },
+		"OpenBao": func(t *testing.T, s *Store) { require.Nil(t, valueAt(t, s, hostkeys.Keyring)) },
 		"OpenBao with its lock": func(t *testing.T, s *Store) {
-			_, err := s.NewLock(initLockKey, "v").Lock(nil)
+			_, err := s.NewLock(hostkeys.InitLock, "v").Lock(nil)
 			require.NoError(t, err)
-			require.Nil(t, valueAt(t, s, keyringKey))
+			require.Nil(t, valueAt(t, s, hostkeys.Keyring))
 		},
 		"Vault": func(t *testing.T, s *Store) {
-			names, err := s.List(t.Context(), corePrefix, "", 0)
+			names, err := s.List(t.Context(), hostkeys.Core, "", 0)
 			require.NoError(t, err)
 			require.Empty(t, names)
 		},
@@ -80,15 +81,15 @@ func TestSecondInitializationWritesNothing(t *testing.T) {
 					check(t, paused)
 					first := host(t, f)
 					initialize(t, first, "first")
-					require.NotNil(t, valueAt(t, paused, keyringKey), "a health check")
-					for _, key := range []string{keyringKey, storedRootKey} {
+					require.NotNil(t, valueAt(t, paused, hostkeys.Keyring), "a health check")
+					for _, key := range []string{hostkeys.Keyring, hostkeys.StoredRootKey} {
 						require.ErrorIs(t, put(t, paused, key, "second"), backend.ErrConflict)
 						require.ErrorIs(t, paused.Delete(t.Context(), key, false), backend.ErrConflict)
 						require.Equal(t, "first", valueAt(t, first, key))
 					}
 
 					unseal(t, paused)
-					require.NoError(t, put(t, paused, keyringKey, "rotated"))
+					require.NoError(t, put(t, paused, hostkeys.Keyring, "rotated"))
 				})
 			})
 		}
@@ -99,16 +100,16 @@ func TestSecondInitializationWritesNothing(t *testing.T) {
 func TestKeyringWrittenAfterTheCheckSurvives(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, slow *Store, _ *record) {
 		slow.ReadLocally()
-		require.Nil(t, valueAt(t, slow, keyringKey))
+		require.Nil(t, valueAt(t, slow, hostkeys.Keyring))
 		require.NoError(t, put(t, slow, "k", "v")) // The next write has no need to read the lock.
 		f.getDelay.Store(int64(10 * time.Second))
 		result := make(chan error)
-		go func() { result <- put(t, slow, keyringKey, "second") }()
+		go func() { result <- put(t, slow, hostkeys.Keyring, "second") }()
 		elapse(time.Second)
 		first := host(t, f.Store)
 		initialize(t, first, "first")
 		require.ErrorIs(t, <-result, backend.ErrConflict)
-		require.Equal(t, "first", valueAt(t, first, keyringKey))
+		require.Equal(t, "first", valueAt(t, first, hostkeys.Keyring))
 	})
 }
 
@@ -116,14 +117,14 @@ func TestKeyringWrittenAfterTheCheckSurvives(t *testing.T) {
 func TestLateHealthCheckStopsNoInitialization(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, _ *record) {
 		s.ReadLocally()
-		require.Nil(t, valueAt(t, s, keyringKey))
+		require.Nil(t, valueAt(t, s, hostkeys.Keyring))
 		f.getDelay.Store(int64(time.Second))
-		go read(t, s, keyringKey)
+		go read(t, s, hostkeys.Keyring)
 		synctest.Wait()
 		f.getDelay.Store(0)
-		require.NoError(t, put(t, s, keyringKey, "own"))
+		require.NoError(t, put(t, s, hostkeys.Keyring, "own"))
 		elapse(time.Minute)
-		require.NoError(t, put(t, s, storedRootKey, "own"))
+		require.NoError(t, put(t, s, hostkeys.StoredRootKey, "own"))
 	})
 }
 
@@ -135,12 +136,12 @@ func TestOldKeyringIsNotWrittenBack(t *testing.T) {
 		initialize(t, other, "first")
 		unseal(t, stale)
 		for _, value := range []string{"second", "third"} {
-			require.NoError(t, put(t, other, keyringKey, value))
+			require.NoError(t, put(t, other, hostkeys.Keyring, value))
 		}
-		require.ErrorContains(t, put(t, stale, storedRootKey, "stale"), "restart this server")
-		require.ErrorIs(t, put(t, stale, keyringKey, "stale"), backend.ErrConflict)
-		require.Equal(t, "third", valueAt(t, other, keyringKey))
-		require.Equal(t, "first", valueAt(t, other, storedRootKey))
+		require.ErrorContains(t, put(t, stale, hostkeys.StoredRootKey, "stale"), "restart this server")
+		require.ErrorIs(t, put(t, stale, hostkeys.Keyring, "stale"), backend.ErrConflict)
+		require.Equal(t, "third", valueAt(t, other, hostkeys.Keyring))
+		require.Equal(t, "first", valueAt(t, other, hostkeys.StoredRootKey))
 	})
 }
 
@@ -151,7 +152,7 @@ func TestPausedWriterWithoutTheLockIsFencedOff(t *testing.T) {
 			t.Run(fmt.Sprint(name, " ", stillHeld), func(t *testing.T) {
 				following(t, nil, func(t *testing.T, f *faulty, paused *Store, _ *record) {
 					paused.ReadLocally()
-					_, err := paused.NewLock(initLockKey, "v").Lock(nil)
+					_, err := paused.NewLock(hostkeys.InitLock, "v").Lock(nil)
 					require.NoError(t, err)
 					initialize(t, paused, "first")
 					active := host(t, f)
@@ -159,7 +160,7 @@ func TestPausedWriterWithoutTheLockIsFencedOff(t *testing.T) {
 					if !stillHeld {
 						require.NoError(t, lock.Unlock())
 					}
-					for _, key := range []string{"sys/token/salt", storedRootKey} {
+					for _, key := range []string{"sys/token/salt", hostkeys.StoredRootKey} {
 						require.ErrorIs(t, writeLate(t.Context(), paused, key), backend.ErrFenced)
 						require.Equal(t, "first", valueAt(t, storeOver(t, f), key))
 					}
@@ -178,13 +179,13 @@ func TestWritesWithoutTheLockNeedItToBeFree(t *testing.T) {
 					tool.ReadLocally()
 					active := host(t, f.Store) // Its reads are not counted.
 					lock, _ := lead(t, active)
-					require.NoError(t, put(t, active, keyringKey, "live"))
-					require.ErrorContains(t, writeLate(t.Context(), tool, keyringKey), "another server is active")
-					require.Equal(t, "live", valueAt(t, tool, keyringKey))
+					require.NoError(t, put(t, active, hostkeys.Keyring, "live"))
+					require.ErrorContains(t, writeLate(t.Context(), tool, hostkeys.Keyring), "another server is active")
+					require.Equal(t, "live", valueAt(t, tool, hostkeys.Keyring))
 
 					require.NoError(t, lock.Unlock())
 					if deleted {
-						require.NoError(t, f.Delete(t.Context(), activeLockKey, backend.DeleteOptions{}))
+						require.NoError(t, f.Delete(t.Context(), hostkeys.ActiveLock, backend.DeleteOptions{}))
 					}
 					require.NoError(t, writeLate(t.Context(), tool, "k"))
 					gets := f.gets.Load()
@@ -201,7 +202,7 @@ func TestWritesWithoutTheLockNeedItToBeFree(t *testing.T) {
 
 // holdWithoutFence takes the lock as a server on Consul's API does.
 func holdWithoutFence(t *testing.T, f *faulty) backend.Lock {
-	opts := backend.LockOptions{Key: activeLockKey, Value: []byte("other")}
+	opts := backend.LockOptions{Key: hostkeys.ActiveLock, Value: []byte("other")}
 	opts.Own = backend.SessionOptions{TTL: backend.MinTTL, LockDelay: backend.NoLockDelay}
 	held, err := f.Lock(t.Context(), opts)
 	require.NoError(t, err)
@@ -227,14 +228,14 @@ func TestHolderWithoutAFenceIsProtected(t *testing.T) {
 					tool.ReadLocally()
 					prepare(t, f, tool)
 					held := holdWithoutFence(t, f)
-					require.NoError(t, put(t, storeOver(t, f), keyringKey, "live"))
+					require.NoError(t, put(t, storeOver(t, f), hostkeys.Keyring, "live"))
 					for range 2 {
-						require.ErrorContains(t, writeLate(t.Context(), tool, keyringKey), "another server is active")
+						require.ErrorContains(t, writeLate(t.Context(), tool, hostkeys.Keyring), "another server is active")
 					}
-					require.Equal(t, "live", valueAt(t, tool, keyringKey))
+					require.Equal(t, "live", valueAt(t, tool, hostkeys.Keyring))
 
 					require.NoError(t, held.Unlock(t.Context()))
-					require.NoError(t, writeLate(t.Context(), tool, keyringKey))
+					require.NoError(t, writeLate(t.Context(), tool, hostkeys.Keyring))
 				})
 			})
 		}
@@ -274,7 +275,7 @@ func TestOwnSessionStopsNoWrite(t *testing.T) {
 		defer close(b.proceed)
 		leading.Go(func() { lead(t, s) })
 		elapse(time.Second)
-		held, _, err := s.NewLock(activeLockKey, "").Value()
+		held, _, err := s.NewLock(hostkeys.ActiveLock, "").Value()
 		require.NoError(t, err)
 		require.True(t, held)
 		require.NoError(t, put(t, s, "k", "v"))
@@ -319,10 +320,10 @@ func TestFirstTermWaitsForTheInitialization(t *testing.T) {
 		"emptied ring": {func(t *testing.T, f *faulty, _ *Store) {
 			lock, _ := lead(t, host(t, f))
 			require.NoError(t, lock.Unlock())
-			require.NoError(t, f.Delete(t.Context(), activeLockKey, backend.DeleteOptions{}))
+			require.NoError(t, f.Delete(t.Context(), hostkeys.ActiveLock, backend.DeleteOptions{}))
 		}, initializationPause / 3},
 		"slow seal": {func(t *testing.T, _ *faulty, first *Store) {
-			_, err := first.NewLock(initLockKey, "v").Lock(nil)
+			_, err := first.NewLock(hostkeys.InitLock, "v").Lock(nil)
 			require.NoError(t, err)
 		}, 2 * initializationPause},
 	} {

@@ -11,15 +11,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 const (
-	// hostLock is the key, under a cluster's prefix, that the active Vault or OpenBao server holds.
-	hostLock = "core/lock"
-	// defaultVaultPrefix is the default path of Vault's storage "consul". The adapter uses no prefix.
-	defaultVaultPrefix = "vault/"
-	// vaultSessionName is the name that storage "consul" gives its sessions.
-	vaultSessionName = "Vault Lock"
 	// maxSessionsSearched is the number of sessions that are searched for a lock under another prefix.
 	maxSessionsSearched = 32
 	// hostSearchTimeout is the longest that the search delays a command.
@@ -52,7 +47,7 @@ func (a *clientFlags) confirmUnderHost(
 	search, cancel := context.WithTimeout(ctx, min(hostSearchTimeout, a.timeout))
 	defer cancel()
 	locks, complete := findHostLocks(search, agent)
-	locks = slices.DeleteFunc(locks, func(key string) bool { return !changes(strings.TrimSuffix(key, hostLock)) })
+	locks = slices.DeleteFunc(locks, func(key string) bool { return !changes(strings.TrimSuffix(key, hostkeys.ActiveLock)) })
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("nothing was changed: %w", ctx.Err())
@@ -81,7 +76,7 @@ func (a *clientFlags) confirmAtTerminal(ctx context.Context, yes bool) error {
 func findHostLocks(ctx context.Context, agent *httpapi.Client) (locks []string, complete bool) {
 	s := &hostSearch{agent: agent}
 	// Reading the usual keys needs no access to sessions, and works with any number of them.
-	for _, key := range []string{hostLock, defaultVaultPrefix + hostLock} {
+	for _, key := range []string{hostkeys.ActiveLock, hostkeys.ConsulPrefix + hostkeys.ActiveLock} {
 		s.requests.Go(func() { s.readLock(ctx, key) })
 	}
 	sessions, err := agent.Sessions(ctx)
@@ -97,7 +92,7 @@ func findHostLocks(ctx context.Context, agent *httpapi.Client) (locks []string, 
 // likeliestHolders returns up to maxSessionsSearched sessions, beginning with Vault's.
 func likeliestHolders(sessions []*backend.Session) []*backend.Session {
 	rank := func(s *backend.Session) int {
-		if s.Name == vaultSessionName {
+		if s.Name == hostkeys.ConsulSessionName {
 			return 0
 		}
 		return 1
@@ -132,7 +127,7 @@ func (s *hostSearch) readSession(ctx context.Context, id string) {
 		return
 	}
 	for _, item := range held.Items {
-		if item.Name == hostLock || strings.HasSuffix(item.Name, "/"+hostLock) {
+		if item.Name == hostkeys.ActiveLock || strings.HasSuffix(item.Name, "/"+hostkeys.ActiveLock) {
 			s.record(nil, item.Name)
 		}
 	}

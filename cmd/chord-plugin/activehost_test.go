@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // deleteThrough runs a recursive delete at an agent of store, and returns its output. intercept sees each read
@@ -70,7 +71,7 @@ func TestHostSearchIsBoundedAndBeginsWithVault(t *testing.T) {
 		_, err := store.CreateSession(t.Context(), backend.SessionOptions{Name: "worker"})
 		require.NoError(t, err)
 	}
-	vault, err := store.CreateSession(t.Context(), backend.SessionOptions{Name: vaultSessionName})
+	vault, err := store.CreateSession(t.Context(), backend.SessionOptions{Name: hostkeys.ConsulSessionName})
 	require.NoError(t, err)
 	var requests atomic.Int64
 	out := deleteThrough(t, store, func(w http.ResponseWriter, r *http.Request) bool {

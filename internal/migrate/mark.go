@@ -15,7 +15,7 @@ import (
 
 // copiesServer reports whether the import writes the whole storage of a server.
 func (m *Import) copiesServer() bool {
-	isKeyring := func(it item) bool { return it.key == m.Prefix+keyringKey }
+	isKeyring := func(it item) bool { return it.key == m.Prefix+hostkeys.Keyring }
 	return m.from.vault && !m.DryRun && slices.ContainsFunc(m.items, isKeyring)
 }
 

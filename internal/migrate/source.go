@@ -81,14 +81,11 @@ func formatOf(name string) (format, error) {
 	return formats[i], nil
 }
 
-// keyringKey exists in the storage of every initialized Vault and OpenBao.
-const keyringKey = "core/keyring"
-
 // isStorageSpecific reports whether a Vault key belongs to the old storage and must not be migrated: the HA
 // lock, the marker of a running migration, and chunks of large Raft messages. Vault's own migration also
 // skips the first two.
 func isStorageSpecific(key string) bool {
-	return key == "core/lock" || key == "core/migration" || strings.HasPrefix(key, "raftchunking/")
+	return key == hostkeys.ActiveLock || key == hostkeys.Migration || strings.HasPrefix(key, hostkeys.RaftChunks)
 }
 
 // input is the file or directory at path or, if content is not nil, the bytes that it returns.
@@ -176,7 +173,7 @@ func (s *source) each(ctx context.Context, take entryFunc) error {
 			s.leftOut(e.Key, "specific to the source storage")
 			return nil
 		}
-		whole = whole || key == keyringKey
+		whole = whole || key == hostkeys.Keyring
 		e.Key = s.prefix + key
 		for _, kind := range e.omitted {
 			s.omitted.addNamed(kind, "further parts of keys")
@@ -187,7 +184,7 @@ func (s *source) each(ctx context.Context, take entryFunc) error {
 		return fmt.Errorf("%s has keys outside the default namespace (%s); import one namespace at a time with -namespace and -partition, each under its own -prefix, including -namespace default", s.path, unchosen)
 	}
 	if err == nil && !whole {
-		return fmt.Errorf("%s has no key %q, so it is not the complete storage of a Vault", s.path, keyringKey)
+		return fmt.Errorf("%s has no key %q, so it is not the complete storage of a Vault", s.path, hostkeys.Keyring)
 	}
 	return err
 }

@@ -18,14 +18,14 @@ import (
 
 func TestKeyringIsWrittenLast(t *testing.T) {
 	b := newFaultyBackend(t, backend.DefaultLimits())
-	m := importing(b, writeJSONL(t, append([]Entry{{Key: keyringKey, Value: []byte("keys")}}, many(100)...)...))
+	m := importing(b, writeJSONL(t, append([]Entry{{Key: hostkeys.Keyring, Value: []byte("keys")}}, many(100)...)...))
 	m.Vault, m.Prefix = true, "prod/"
 	_, err := run(t, m)
 	require.NoError(t, err)
 	all, err := b.List(t.Context(), backend.ListQuery{Values: true})
 	require.NoError(t, err)
 	require.Len(t, all.Items, 101)
-	keyring, err := b.Get(t.Context(), "prod/"+keyringKey, backend.GetOptions{})
+	keyring, err := b.Get(t.Context(), "prod/"+hostkeys.Keyring, backend.GetOptions{})
 	require.NoError(t, err)
 	for _, item := range all.Items {
 		require.LessOrEqual(t, item.Entry.ModifyIndex, keyring.ModifyIndex, item.Name)
@@ -47,7 +47,7 @@ func (b refusingBackend) Put(ctx context.Context, key string, value []byte, opts
 
 func TestUnfinishedImportIsMarked(t *testing.T) {
 	b := newFaultyBackend(t, backend.DefaultLimits())
-	path := writeJSONL(t, append([]Entry{{Key: keyringKey, Value: []byte("keys")}}, many(10)...)...)
+	path := writeJSONL(t, append([]Entry{{Key: hostkeys.Keyring, Value: []byte("keys")}}, many(10)...)...)
 	leavesMark := func(into backend.Backend, dryRun bool) bool {
 		m := importing(into, path)
 		m.Vault, m.Prefix, m.DryRun = true, "prod/", dryRun
@@ -57,7 +57,7 @@ func TestUnfinishedImportIsMarked(t *testing.T) {
 		return mark != nil && hostkeys.IsDestinationMark(mark.Value)
 	}
 	require.False(t, leavesMark(b, true))
-	require.True(t, leavesMark(refusingBackend{b, "prod/" + keyringKey}, false))
+	require.True(t, leavesMark(refusingBackend{b, "prod/" + hostkeys.Keyring}, false))
 	require.True(t, leavesMark(b, true))
 	require.False(t, leavesMark(b, false))
 
@@ -72,7 +72,7 @@ func TestReportHasTheSnapshotsTime(t *testing.T) {
 	var packed bytes.Buffer
 	zipped := gzip.NewWriter(&packed)
 	archive := tar.NewWriter(zipped)
-	for _, f := range migratetest.Files(migratetest.State(migratetest.Entry{Key: keyringKey, Value: "keys"})) {
+	for _, f := range migratetest.Files(migratetest.State(migratetest.Entry{Key: hostkeys.Keyring, Value: "keys"})) {
 		require.NoError(t, archive.WriteHeader(&tar.Header{Name: f.Name, Size: int64(len(f.Content)), ModTime: saved}))
 		_, err := archive.Write(f.Content)
 		require.NoError(t, err)

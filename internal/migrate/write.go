@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // concurrency is the number of keys written or deleted at once. Each worker holds one value in memory, and
@@ -117,7 +118,7 @@ func (m *Import) feed(ctx context.Context, jobs chan<- job, todo int, written fu
 		}
 		sent[i] = true
 		next := job{e, m.items[i].index, &m.outcomes[i]}
-		if m.from.vault && e.Key == m.Prefix+keyringKey {
+		if m.from.vault && e.Key == m.Prefix+hostkeys.Keyring {
 			keyring = &next
 			return nil
 		}

@@ -7,14 +7,11 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
-const (
-	// activeLockKey is the lock that makes a server active.
-	activeLockKey = "core/lock"
-	// standBackPause is the time between two looks of an impaired host at the lock.
-	standBackPause = 5 * time.Second
-)
+// standBackPause is the time between two looks of an impaired host at the lock.
+const standBackPause = 5 * time.Second
 
 // A claimState is the stage of a claim. It only advances.
 type claimState int
@@ -82,7 +79,7 @@ func (h *host) newClaim(identity, key, value string) *claim {
 }
 
 // awaitsActiveLock reports whether the host is waiting for the active server's lock. The caller holds Server.mu.
-func (c *claim) awaitsActiveLock() bool { return c.key == activeLockKey && c.state != granted }
+func (c *claim) awaitsActiveLock() bool { return c.key == hostkeys.ActiveLock && c.state != granted }
 
 // diverge ends a term whose host may disagree with the storage. The ring's lock stays held until the host has stepped down.
 func (c *claim) diverge() {
@@ -100,7 +97,7 @@ func (h *host) pursue(c *claim) error {
 	case <-c.wanted.Done():
 		return nil
 	}
-	if c.key != activeLockKey {
+	if c.key != hostkeys.ActiveLock {
 		return h.pursuePlain(c)
 	}
 	h.awaitTurn(c)

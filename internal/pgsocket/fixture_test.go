@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
@@ -158,7 +159,7 @@ type server struct {
 
 // campaign asks for the lock in the background.
 func campaign(a *agent, h *pghost.Host) *server {
-	s := &server{Host: h, agent: a, lock: h.NewLock(activeLockKey, "value"), active: make(chan struct{})}
+	s := &server{Host: h, agent: a, lock: h.NewLock(hostkeys.ActiveLock, "value"), active: make(chan struct{})}
 	go func() {
 		if s.lost, _ = s.lock.Lock(a.t.Context()); s.lost != nil {
 			close(s.active)
@@ -220,7 +221,7 @@ func stored(t *testing.T, ring backend.Backend, key string) string {
 
 // initialize stores what a host finds in an initialized storage.
 func initialize(t *testing.T, ring backend.Backend) {
-	for _, key := range []string{keyringKey, wrappingKey} {
+	for _, key := range []string{hostkeys.Keyring, hostkeys.WrappingKey} {
 		_, err := ring.Put(t.Context(), testPrefix+key, []byte("first"), backend.PutOptions{})
 		require.NoError(t, err)
 	}
@@ -228,7 +229,7 @@ func initialize(t *testing.T, ring backend.Backend) {
 
 // evict ends the session of the active server, as an operator or an outage would.
 func evict(t *testing.T, ring Node) {
-	e, err := ring.Get(t.Context(), testPrefix+activeLockKey, backend.GetOptions{})
+	e, err := ring.Get(t.Context(), testPrefix+hostkeys.ActiveLock, backend.GetOptions{})
 	require.NoError(t, err)
 	require.NoError(t, ring.DestroySession(t.Context(), e.Session))
 	synctest.Wait()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // consulLockFlags marks a key as a lock for Consul's client, which refuses to acquire any other existing key. With
@@ -64,7 +65,7 @@ func (k keyspace) fence(f backend.Fence) backend.Fence {
 
 // flags returns the flags with which a key is written.
 func flags(key string, given uint64) uint64 {
-	if key == activeLockKey {
+	if key == hostkeys.ActiveLock {
 		return consulLockFlags
 	}
 	return given

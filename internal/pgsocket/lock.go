@@ -3,6 +3,8 @@ package pgsocket
 import (
 	"context"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // Hosts ask for a lock every pollInterval, and renew it every renewInterval, both on tickers. An answer that takes that
@@ -13,12 +15,12 @@ import (
 // Safety does not depend on what the host believes: its writes are fenced, and the Store checks the lock's deadline
 // for each local read.
 const (
-	pollInterval  = time.Second
-	renewInterval = 5 * time.Second
+	pollInterval  = hostkeys.LockPollInterval
+	renewInterval = hostkeys.LockRenewInterval
 	// pollSilence and hostTTL are the times without a request after which a standby and a holder count as gone. The
 	// latter is what hosts expect of their lock. It does not follow the TTL in the ring, which the agent renews.
 	pollSilence = 3 * pollInterval
-	hostTTL     = 15 * time.Second
+	hostTTL     = hostkeys.LockTTL
 	// starvationCheck is how often a waiting request checks whether the host needs its connection.
 	starvationCheck = 100 * time.Millisecond
 	// maxClaims bounds the claims of a host, which needs two at most.
@@ -74,7 +76,7 @@ func (h *host) request(identity, key, value string, mayRenew bool) (*claim, clai
 // for the lock neither cancels its request nor unlocks, so the lock may have been granted to nobody. The caller holds s.mu.
 func (h *host) releaseAbandoned(next *claim) {
 	for _, c := range h.claims {
-		if c != next && c.key == activeLockKey && next.key == activeLockKey && !c.used {
+		if c != next && c.key == hostkeys.ActiveLock && next.key == hostkeys.ActiveLock && !c.used {
 			c.release()
 		}
 	}
@@ -93,7 +95,7 @@ func (h *host) grant(c *claim) bool {
 	}
 	c.state, c.due = granted, time.Now().Add(renewInterval)
 	c.silence.Reset(hostTTL)
-	if c.key == activeLockKey {
+	if c.key == hostkeys.ActiveLock {
 		h.term = c
 		h.s.cfg.Log.Info("the server is active", "pid", h.pid)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 )
 
@@ -65,7 +66,7 @@ func TestAbandonedRenewalIsLogged(t *testing.T) {
 		a.start()
 		h := a.startHost(product)
 		spare(t, h)
-		lock := h.NewLock(activeLockKey, "value")
+		lock := h.NewLock(hostkeys.ActiveLock, "value")
 		tryUntilGranted(t, lock)
 		_, err := lock.Renew(t.Context())
 		require.NoError(t, err)
@@ -114,7 +115,7 @@ func TestLateRenewalIsHeldLess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := startAgent(t, newRing(t)).startHost(hostsql.OpenBao)
 		spare(t, h)
-		lock := h.NewLock(activeLockKey, "value")
+		lock := h.NewLock(hostkeys.ActiveLock, "value")
 		tryUntilGranted(t, lock)
 		sleep(t.Context(), renewInterval)
 		for _, late := range []time.Duration{0, 2 * time.Second, 0, 9 * time.Second, 0} {
@@ -133,7 +134,7 @@ func TestSilentHolderLosesTheLockForGood(t *testing.T) {
 		ring := newRing(t)
 		a := startAgent(t, ring)
 		h := a.startHost(product)
-		lock := h.NewLock(activeLockKey, "value")
+		lock := h.NewLock(hostkeys.ActiveLock, "value")
 		tryUntilGranted(t, lock)
 		sleep(t.Context(), hostTTL-time.Second)
 		require.Equal(t, backend.HostActive, a.state())
@@ -156,7 +157,7 @@ func TestAbandonedGrantIsTakenBack(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		a := startAgent(t, newRing(t))
 		h := a.startHost(product)
-		tryUntilGranted(t, h.NewLock(activeLockKey, "abandoned"))
+		tryUntilGranted(t, h.NewLock(hostkeys.ActiveLock, "abandoned"))
 		began := time.Now()
 		s := campaign(a, h)
 		<-s.active
@@ -164,7 +165,7 @@ func TestAbandonedGrantIsTakenBack(t *testing.T) {
 
 		// The abandoned attempt may send more requests, which must not end a term that is in use.
 		require.NoError(t, s.Put(t.Context(), "key", nil))
-		straggler := h.NewLock(activeLockKey, "abandoned")
+		straggler := h.NewLock(hostkeys.ActiveLock, "abandoned")
 		for range 2 {
 			won, err := straggler.Try(t.Context())
 			require.NoError(t, err)
@@ -210,11 +211,11 @@ func TestStoppingAgentDoesNotWaitForAFrozenHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := newRing(t)
 		a := startAgent(t, ring)
-		tryUntilGranted(t, a.startHost(hostsql.Vault).NewLock(activeLockKey, "value"))
+		tryUntilGranted(t, a.startHost(hostsql.Vault).NewLock(hostkeys.ActiveLock, "value"))
 		began := time.Now()
 		a.stop()
 		require.LessOrEqual(t, time.Since(began), stepDownTimeout+abortTimeout+releaseTimeout)
-		_, held, err := backend.LockValue(t.Context(), ring, testPrefix+activeLockKey)
+		_, held, err := backend.LockValue(t.Context(), ring, testPrefix+hostkeys.ActiveLock)
 		require.NoError(t, err)
 		require.False(t, held)
 	})
@@ -313,7 +314,7 @@ func TestLockKeepsConsulsFlags(t *testing.T) {
 		ring := newRing(t)
 		s := startActive(t, ring, hostsql.Vault)
 		require.NoError(t, s.lock.Unlock(t.Context()))
-		e, err := ring.Get(t.Context(), testPrefix+activeLockKey, backend.GetOptions{})
+		e, err := ring.Get(t.Context(), testPrefix+hostkeys.ActiveLock, backend.GetOptions{})
 		require.NoError(t, err)
 		require.EqualValues(t, 3304740253564472344, e.Flags)
 	})

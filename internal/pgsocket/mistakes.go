@@ -58,17 +58,8 @@ func (h *host) refuseStatement(sql string) error {
 }
 
 // Without ha_enabled, a server takes no lock. It would report itself active beside the real one, and honor revoked
-// tokens from its cache. No statement reveals that setting, but these keys show what a host without the lock is doing.
-const (
-	// wrappingKey is read by a server that begins to serve requests. An initialization finds it missing.
-	wrappingKey = "core/wrapping/jwtkey"
-	// featureFlagsKey is written by Vault just before that.
-	featureFlagsKey = "core/cluster/feature-flags"
-	// migrationKey is written by operator migrate before it reads all keys.
-	migrationKey = hostkeys.Migration
-	// recoveryConfigKey is written by an initialization with auto-unseal.
-	recoveryConfigKey = "core/recovery-config"
-)
+// tokens from its cache. No statement reveals that setting, but the keys that a host without the lock reads and writes
+// show what it is doing.
 
 // A purpose is what is known about why a host uses the storage.
 type purpose int
@@ -92,13 +83,13 @@ func (h *host) markClustered() {
 
 // noteWrite records what a write reveals about the host's purpose.
 func (h *host) noteWrite(key string) {
-	if key != migrationKey && key != recoveryConfigKey {
+	if key != hostkeys.Migration && key != hostkeys.RecoveryConfig {
 		return
 	}
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	switch {
-	case key == migrationKey:
+	case key == hostkeys.Migration:
 		h.purpose = migrating
 	case h.purpose == unknownPurpose:
 		h.purpose = autoUnsealing
@@ -107,7 +98,7 @@ func (h *host) noteWrite(key string) {
 
 // checkUnseal refuses the read of an existing key with which a server without ha_enabled begins to serve requests.
 func (h *host) checkUnseal(key string) error {
-	if key != wrappingKey {
+	if key != hostkeys.WrappingKey {
 		return nil
 	}
 	h.s.mu.Lock()
@@ -125,8 +116,8 @@ func (h *host) checkUnseal(key string) error {
 // explainWrite returns the error of a write. Beside an active server, the unseal of a Vault without ha_enabled fails
 // before it gets to checkUnseal.
 func (h *host) explainWrite(key string, err error) error {
-	if key == featureFlagsKey && backend.CodeOf(err) == backend.Fenced {
-		return cmp.Or(h.checkUnseal(wrappingKey), err)
+	if key == hostkeys.FeatureFlags && backend.CodeOf(err) == backend.Fenced {
+		return cmp.Or(h.checkUnseal(hostkeys.WrappingKey), err)
 	}
 	if errors.Is(err, hostkeys.ErrUsedDestination) { // The command may report only that it was canceled.
 		h.s.reportUsedDestination()
@@ -159,7 +150,7 @@ func (s *Server) isDestinationSettled() bool {
 	defer cancel()
 	keys := newKeyspace(s.cfg.Node, s.cfg.Prefix)
 	defer keys.close()
-	lock, _ := keys.Get(ctx, activeLockKey, backend.GetOptions{})
+	lock, _ := keys.Get(ctx, hostkeys.ActiveLock, backend.GetOptions{})
 	if lock != nil && lock.Session != "" {
 		return true
 	}

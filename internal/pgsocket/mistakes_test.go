@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
 )
@@ -24,21 +25,23 @@ func TestUnsealNeedsTheLock(t *testing.T) {
 		refused, problem bool
 	}{
 		{"without ha_enabled", func(*testing.T, *pghost.Host) {}, true, true},
-		{"with the lock", func(t *testing.T, h *pghost.Host) { tryUntilGranted(t, h.NewLock(activeLockKey, "")) }, false, false},
-		{"a migration", func(t *testing.T, h *pghost.Host) { require.NoError(t, h.Put(t.Context(), migrationKey, nil)) }, false, false},
-		{"auto-unseal", func(t *testing.T, h *pghost.Host) { require.NoError(t, h.Put(t.Context(), recoveryConfigKey, nil)) }, false, true},
+		{"with the lock", func(t *testing.T, h *pghost.Host) { tryUntilGranted(t, h.NewLock(hostkeys.ActiveLock, "")) }, false, false},
+		{"a migration", func(t *testing.T, h *pghost.Host) { require.NoError(t, h.Put(t.Context(), hostkeys.Migration, nil)) }, false, false},
+		{"auto-unseal", func(t *testing.T, h *pghost.Host) {
+			require.NoError(t, h.Put(t.Context(), hostkeys.RecoveryConfig, nil))
+		}, false, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ring := newRing(t)
 				a := startAgent(t, ring)
 				h := a.startHost(hostsql.Vault)
-				_, _, err := h.Get(t.Context(), wrappingKey)
+				_, _, err := h.Get(t.Context(), hostkeys.WrappingKey)
 				require.NoError(t, err, "an initialization looks for the key")
 
 				initialize(t, ring)
 				tc.before(t, h)
-				_, found, err := h.Get(t.Context(), wrappingKey)
+				_, found, err := h.Get(t.Context(), hostkeys.WrappingKey)
 				require.Equal(t, tc.refused, !found)
 				if tc.refused {
 					require.ErrorContains(t, err, `set ha_enabled = "true"`)
@@ -54,7 +57,7 @@ func TestUnsealBesideAnActiveServer(t *testing.T) {
 		ring := newRing(t)
 		startActive(t, ring, hostsql.Vault)
 		a := startAgent(t, ring)
-		err := a.startHost(hostsql.Vault).Put(t.Context(), featureFlagsKey, nil)
+		err := a.startHost(hostsql.Vault).Put(t.Context(), hostkeys.FeatureFlags, nil)
 		require.ErrorContains(t, err, `set ha_enabled = "true"`)
 		require.Equal(t, []string{withoutHA.Message}, a.problems())
 	})
@@ -104,7 +107,7 @@ func TestProblemOutlivesTheHostUntilItsRestart(t *testing.T) {
 func TestRefusedMigrationEndsWithItsCause(t *testing.T) {
 	for name, settle := range map[string]func(*testing.T, *memory.Store){
 		"the keys are deleted": func(t *testing.T, ring *memory.Store) {
-			for _, key := range []string{keyringKey, wrappingKey} {
+			for _, key := range []string{hostkeys.Keyring, hostkeys.WrappingKey} {
 				require.NoError(t, ring.Delete(t.Context(), testPrefix+key, backend.DeleteOptions{}))
 			}
 		},

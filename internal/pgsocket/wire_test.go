@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/fuzzseed"
 )
@@ -171,7 +172,7 @@ func FuzzConnection(f *testing.F) {
 	seeds, hello := fuzzseed.Of(f), encode(startup)
 	seeds.Add(slices.Concat(encode(&pgproto3.SSLRequest{}), hello, conversation(hostsql.CheckVersion)))
 	seeds.Add(slices.Concat(hello, conversation(hostsql.Put, "/", "/a/", "b", "c"), conversation(hostsql.Get, "/a/", "b")))
-	seeds.Add(slices.Concat(hello, conversation(hostsql.Acquire, "id", activeLockKey, "v", eight), encode(&pgproto3.Terminate{})))
+	seeds.Add(slices.Concat(hello, conversation(hostsql.Acquire, "id", hostkeys.ActiveLock, "v", eight), encode(&pgproto3.Terminate{})))
 	seeds.Add(slices.Concat(hello, encode(&pgproto3.Query{String: hostsql.Begin}),
 		conversation(hostsql.ListPage, "/", "a", eight), encode(&pgproto3.Query{String: hostsql.Commit})))
 	f.Fuzz(func(t *testing.T, input []byte) {

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-)
 
-// keyringKey exists once the storage is initialized.
-const keyringKey = "core/keyring"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+)
 
 // errDeposed ends in the text by which hosts recognize a lost lock. After other errors they may seal themselves.
 var errDeposed = fmt.Errorf("this server does not hold the lock: %w", context.Canceled)
@@ -66,7 +65,7 @@ func (h *host) checkNeverActive(ctx context.Context) error {
 	if known {
 		return nil
 	}
-	keyring, err := h.store.Get(ctx, keyringKey)
+	keyring, err := h.store.Get(ctx, hostkeys.Keyring)
 	if err != nil {
 		return fmt.Errorf("%w; %w", errUnknownPast, err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 )
 
@@ -20,12 +21,12 @@ func TestHolderFromBeforeARestartCannotWrite(t *testing.T) {
 		initialize(t, ring)
 		a := startAgent(t, ring)
 		h := a.startHost(product)
-		lock := h.NewLock(activeLockKey, "value")
+		lock := h.NewLock(hostkeys.ActiveLock, "value")
 		tryUntilGranted(t, lock)
 		a.restart(h)
 
 		require.ErrorContains(t, h.Put(t.Context(), "key", []byte("late")), context.Canceled.Error())
-		require.ErrorContains(t, h.Delete(t.Context(), keyringKey), context.Canceled.Error())
+		require.ErrorContains(t, h.Delete(t.Context(), hostkeys.Keyring), context.Canceled.Error())
 		renewed, err := lock.Renew(t.Context())
 		require.NoError(t, err)
 		require.False(t, renewed)
@@ -92,8 +93,8 @@ func TestSecondInitializationDestroysNothing(t *testing.T) {
 				}
 				initialize(t, ring)
 
-				require.Error(t, h.Put(t.Context(), keyringKey, []byte("second")))
-				require.Equal(t, "first", stored(t, ring, keyringKey))
+				require.Error(t, h.Put(t.Context(), hostkeys.Keyring, []byte("second")))
+				require.Equal(t, "first", stored(t, ring, hostkeys.Keyring))
 			})
 		})
 	}
@@ -104,7 +105,7 @@ func TestInitializationAfterARestart(t *testing.T) {
 		a := startAgent(t, newRing(t))
 		h := a.startHost(product)
 		a.restart(h)
-		for _, key := range []string{keyringKey, "core/mounts", "sys/token/id"} {
+		for _, key := range []string{hostkeys.Keyring, "core/mounts", "sys/token/id"} {
 			require.NoError(t, h.Put(t.Context(), key, []byte("first")))
 		}
 	})

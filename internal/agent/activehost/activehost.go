@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 const (
@@ -15,10 +16,6 @@ const (
 	prefixesJob = "host-prefixes"
 	// maxPrefixes bounds that list. Further clusters work, but only their own agents show them.
 	maxPrefixes = 16
-	// lockKey is the lock of the active server, under the prefix of its cluster.
-	lockKey = "core/lock"
-	// keyringKey exists in the data of every cluster, also before any server has been active on this ring.
-	keyringKey = "core/keyring"
 )
 
 // A Ring is the part of a node that this package needs.
@@ -56,7 +53,7 @@ func register(ctx context.Context, ring Ring, all []string, index uint64, prefix
 	all = slices.Clone(all)
 	if len(all) >= maxPrefixes {
 		all = slices.DeleteFunc(all, func(other string) bool {
-			lock, err := ring.Get(ctx, other+lockKey, backend.GetOptions{})
+			lock, err := ring.Get(ctx, other+hostkeys.ActiveLock, backend.GetOptions{})
 			return err == nil && lock == nil
 		})
 	}
@@ -83,12 +80,12 @@ func Clusters(ctx context.Context, ring Ring, own ...string) ([]backend.HostClus
 	slices.Sort(all)
 	var clusters []backend.HostCluster
 	for _, prefix := range all {
-		lock, err := ring.Get(ctx, prefix+lockKey, backend.GetOptions{})
+		lock, err := ring.Get(ctx, prefix+hostkeys.ActiveLock, backend.GetOptions{})
 		if err != nil {
 			return nil, err
 		}
 		if lock == nil {
-			keyring, err := ring.Get(ctx, prefix+keyringKey, backend.GetOptions{})
+			keyring, err := ring.Get(ctx, prefix+hostkeys.Keyring, backend.GetOptions{})
 			if err != nil {
 				return nil, err
 			}

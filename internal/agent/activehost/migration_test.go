@@ -27,7 +27,7 @@ func (r markedRing) Get(_ context.Context, key string, _ backend.GetOptions) (*b
 }
 
 func TestClustersIncludeOneThatHasOnlyBeenImported(t *testing.T) {
-	clusters, err := Clusters(t.Context(), markedRing{keys: map[string]*backend.Entry{"prod/" + keyringKey: {}}})
+	clusters, err := Clusters(t.Context(), markedRing{keys: map[string]*backend.Entry{"prod/" + hostkeys.Keyring: {}}})
 	require.NoError(t, err)
 	require.Equal(t, []backend.HostCluster{{Prefix: "prod/"}}, clusters)
 }

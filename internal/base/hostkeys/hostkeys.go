@@ -1,6 +1,6 @@
 // Package hostkeys names the keys that the adapters for hosts store for their own use. They are ordinary keys,
 // so that rings of earlier versions can hold them, but listings, the change feed, snapshots and exports leave
-// them out. The package also recognizes those of a host's own keys that need special care.
+// them out. The package also lists what we assume about the hosts' own keys and timers; see assumptions.go.
 package hostkeys
 
 import (

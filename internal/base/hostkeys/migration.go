@@ -11,10 +11,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// Migration keeps Vault and OpenBao from starting while it exists. Their command operator migrate sets it at its
-// source, and package hosting or an import at its destination.
-const Migration = "core/migration"
-
 // ErrUsedDestination refuses a migration that would mix the keys of two storages.
 var ErrUsedDestination = errors.New("operator migrate was refused, because the destination already had the keys of a " +
 	"server, which would revive revoked tokens and deleted secrets. If they are left from an earlier migration, delete " +
@@ -38,9 +34,6 @@ func IsDestinationMark(value []byte) bool {
 	return json.Unmarshal(value, &mark) == nil && mark.Destination
 }
 
-// serverFolders hold the keys of Vault and OpenBao.
-var serverFolders = []string{"audit/", "auth/", "core/", "logical/", "namespaces/", "sys/"}
-
 // IsServerKey reports whether a key is in one of the folders of Vault and OpenBao.
 func IsServerKey(key string) bool {
 	return slices.ContainsFunc(serverFolders, func(folder string) bool { return strings.HasPrefix(key, folder) })
@@ -50,7 +43,7 @@ func IsServerKey(key string) bool {
 func HasServerData(
 	ctx context.Context, list func(context.Context, backend.ListQuery) (*backend.ListResult, error),
 ) (bool, error) {
-	notData := []string{"core/lock", "core/initialize-lock", Migration}
+	notData := []string{ActiveLock, InitLock, Migration}
 	for _, folder := range serverFolders {
 		r, err := list(ctx, backend.ListQuery{Prefix: folder, Limit: len(notData) + 1})
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 // goes for the core/ of each namespace, except the lockouts of users, which anybody's login can write.
 func IsShared(key string) bool {
 	key = withoutNamespace(key)
-	return strings.HasPrefix(key, "core/") && !strings.HasPrefix(key, "core/login/")
+	return strings.HasPrefix(key, Core) && !strings.HasPrefix(key, "core/login/")
 }
 
 // The keys of kv version 1 can have any name, but it uses no transactions.
@@ -38,7 +38,7 @@ func TableOf(key string) (folder string, ok bool) {
 
 // withoutNamespace returns a key relative to its namespace, each of which has a core/ of its own in OpenBao.
 func withoutNamespace(key string) string {
-	if rest, ok := strings.CutPrefix(key, "namespaces/"); ok {
+	if rest, ok := strings.CutPrefix(key, Namespaces); ok {
 		_, key, _ = strings.Cut(rest, "/")
 	}
 	return key
