@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 )
 
 type directory struct {
@@ -71,7 +72,7 @@ func (s *salvager) chooseConfiguration() error {
 		return nil
 	}
 	errFound := errors.New("found a cell")
-	switch err := s.merge(firstHostKey, "", func(string, []replica) error { return errFound }); err {
+	switch err := s.merge(ringkeys.FirstHostKey, "", func(string, []replica) error { return errFound }); err {
 	case errFound:
 		return nil
 	case nil:
@@ -143,12 +144,12 @@ func (s *salvager) judgeRing() error {
 	if s.conf.BeingForced() {
 		s.doubt("all keys", "a forced removal had not finished; "+effect)
 	}
-	d, _, err := s.lookUp(ringKey)
+	d, _, err := s.lookUp(ringkeys.Configuration)
 	if err != nil {
 		return err
 	}
 	if next, err := ring.DecodeConfiguration(d.value.Data); err == nil && next.Epoch > s.conf.Epoch {
-		if missing := s.missingAt(next, ringKey); missing != "" {
+		if missing := s.missingAt(next, ringkeys.Configuration); missing != "" {
 			s.doubt("all keys", fmt.Sprintf("the ring may have continued in epoch %d with %s; %s", next.Epoch, missing, effect))
 		}
 	}
@@ -190,7 +191,7 @@ func (s *salvager) missingAt(conf *ring.Configuration, key string) string {
 
 func describeRange(from, to string) string {
 	text := "all keys"
-	if from < prefixEnd(accessPrefix) && (to == "" || to > accessPrefix) {
+	if from < prefixEnd(ringkeys.AccessPrefix) && (to == "" || to > ringkeys.AccessPrefix) {
 		text = "ACL records and all keys"
 	}
 	if after, ok := strings.CutSuffix(from, "\x00"); ok {

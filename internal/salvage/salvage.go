@@ -17,16 +17,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
-)
-
-// These keys are part of the data directory's format.
-const (
-	accessPrefix = "\x00access/"
-	aclState     = "state" // after accessPrefix
-	ringKey      = "\x00ring"
-	firstHostKey = "\x01"
 )
 
 // Finding is one line of the report.
@@ -64,8 +57,8 @@ func Write(ctx context.Context, w io.Writer, paths []string, version string, rep
 	if s.conf != nil {
 		src.RingID = string(s.conf.RingID)
 	}
-	err := s.eachValue(accessPrefix, prefixEnd(accessPrefix), true, func(key string, v *register.Value) error {
-		src.Records = append(src.Records, &jsonl.Entry{Key: strings.TrimPrefix(key, accessPrefix), Value: v.Data, Record: true})
+	err := s.eachValue(ringkeys.AccessPrefix, prefixEnd(ringkeys.AccessPrefix), true, func(key string, v *register.Value) error {
+		src.Records = append(src.Records, &jsonl.Entry{Key: strings.TrimPrefix(key, ringkeys.AccessPrefix), Value: v.Data, Record: true})
 		return nil
 	})
 	if err != nil {
@@ -79,11 +72,11 @@ func Write(ctx context.Context, w io.Writer, paths []string, version string, rep
 
 // withACLState returns sorted records that include the one that enables ACLs, even if it was lost.
 func withACLState(records []*jsonl.Entry) []*jsonl.Entry {
-	i, found := slices.BinarySearchFunc(records, aclState, func(e *jsonl.Entry, name string) int { return strings.Compare(e.Key, name) })
+	i, found := slices.BinarySearchFunc(records, ringkeys.ACLState, func(e *jsonl.Entry, name string) int { return strings.Compare(e.Key, name) })
 	if found {
 		return records
 	}
-	return slices.Insert(records, i, &jsonl.Entry{Key: aclState, Value: []byte("{}"), Record: true})
+	return slices.Insert(records, i, &jsonl.Entry{Key: ringkeys.ACLState, Value: []byte("{}"), Record: true})
 }
 
 // At returns the time of the salvage. The members' own clocks may have been wrong.
@@ -91,7 +84,7 @@ func (s *salvager) At() time.Time { return s.at }
 
 // Each reports doubts only in the pass with values, which a snapshot makes once.
 func (s *salvager) Each(prefix string, values bool, take func(*backend.InstantEntry) error) error {
-	return s.eachValue(max(prefix, firstHostKey), prefixEnd(prefix), values, func(key string, v *register.Value) error {
+	return s.eachValue(max(prefix, ringkeys.FirstHostKey), prefixEnd(prefix), values, func(key string, v *register.Value) error {
 		e := &backend.InstantEntry{Size: len(v.Data), Fleeting: v.Holder() != "" && v.Delete}
 		if e.Key, e.Flags, e.ExpiresAfter = key, v.Flags, v.Expires; values {
 			e.Value = v.Data
@@ -120,7 +113,7 @@ func (s *salvager) eachValue(from, to string, report bool, take func(key string,
 func (s *salvager) doubt(subject, problem string) { s.report(Finding{true, subject, problem}) }
 
 func describeKey(key string) string {
-	if name, ok := strings.CutPrefix(key, accessPrefix); ok {
+	if name, ok := strings.CutPrefix(key, ringkeys.AccessPrefix); ok {
 		return fmt.Sprintf("ACL record %q", name)
 	}
 	return fmt.Sprintf("key %q", key)

@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
@@ -43,7 +44,7 @@ func run(t *testing.T, dirs ...string) (entries map[string]string, doubts string
 	require.Equal(t, before, files())
 	_, err := snapfile.Read(out, nil, func(e *jsonl.Entry) error {
 		if e.Record {
-			e.Key = accessPrefix + e.Key
+			e.Key = ringkeys.AccessPrefix + e.Key
 		}
 		entries[e.Key] = string(e.Value)
 		return nil
@@ -144,7 +145,7 @@ func put(s *store.Store, key string, c *register.Cell) {
 }
 
 func TestDamagedFiles(t *testing.T) {
-	want := map[string]string{accessPrefix + "policy/p": "rules"}
+	want := map[string]string{ringkeys.AccessPrefix + "policy/p": "rules"}
 	for i := range 1000 {
 		want[fmt.Sprintf("k%04d", i)] = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i)))
 	}
@@ -273,5 +274,5 @@ func TestACLsStayEnabledWithoutTheirRecords(t *testing.T) {
 		put(s, "k", cell(10, "v"))
 	})
 	got, _ := run(t, dirs...)
-	require.Equal(t, map[string]string{"k": "v", accessPrefix + aclState: "{}"}, got)
+	require.Equal(t, map[string]string{"k": "v", ringkeys.AccessPrefix + ringkeys.ACLState: "{}"}, got)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 )
 
 // ACLs are enabled while the record ACLState exists. Only its owners store it, so a forced removal can lose it. The ring's
@@ -13,7 +14,7 @@ import (
 
 const (
 	// ACLState is the name of that record, after AccessPrefix. Nothing depends on its value.
-	ACLState = "state"
+	ACLState = ringkeys.ACLState
 	// LevelConfiguredACLs is the ring level from which all nodes can decode ring.Configuration.ACLs.
 	LevelConfiguredACLs = 5
 )

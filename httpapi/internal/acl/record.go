@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 )
 
 // The IDs of the built-in policies and token.
@@ -112,7 +113,7 @@ const (
 
 // The names of records.
 const (
-	stateRecord  = "state"
+	stateRecord  = ringkeys.ACLState
 	tokenRecord  = "token/"
 	policyRecord = "policy/"
 	roleRecord   = "role/"

@@ -37,6 +37,7 @@ var ownedLiterals = []struct {
 	pattern       *regexp.Regexp
 }{
 	{"internal/base/hostkeys/", "", regexp.MustCompile(`^/?(core|sys|logical|namespaces)/`)},
+	{"internal/base/ringkeys/", "", regexp.MustCompile(`^\\x00(ring"|access/)`)},
 }
 
 func TestLiteralsHaveOneOwner(t *testing.T) {
