@@ -270,7 +270,7 @@ func (c *Config) advertised(listen string) (string, error) {
 		return "", fmt.Errorf("mesh: advertise address: %w", err)
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		return "", fmt.Errorf("mesh: other nodes cannot dial %s: set the advertise address to one that they can reach", addr)
+		return "", fmt.Errorf("mesh: other nodes cannot dial %s: %w to one that they can reach", addr, env.ErrUnadvertised)
 	}
 	if port == "0" {
 		if _, port, err = net.SplitHostPort(listen); err != nil {

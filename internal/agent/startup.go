@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 
 // override is a setting whose value from an environment variable replaces another one in the file.
@@ -47,8 +49,7 @@ func (c *Config) logOverrides(log hclog.Logger) {
 func (c *Config) explainStart(err error) error {
 	var dns *net.DNSError
 	var file *fs.PathError
-	// The mesh and gossip have no error values for this case.
-	if strings.Contains(err.Error(), "set the advertise address") {
+	if errors.Is(err, env.ErrUnadvertised) {
 		if explained := c.checkAdvertised(); explained != nil {
 			return explained
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
 )
 
@@ -168,6 +169,15 @@ func (c *Chain) cursorForRebase(ctx context.Context) (_ backend.Cursor, continue
 func endsChain(err error) bool {
 	code := backend.CodeOf(err)
 	return code == backend.TooOld || code == backend.Invalid
+}
+
+// withoutRemedy returns the text of an error that ends the chain. The feed's remedy is for its other readers.
+func withoutRemedy(err error) string {
+	reason, ok := errors.AsType[feed.CursorError](err)
+	if !ok {
+		return err.Error()
+	}
+	return fmt.Sprintf("%s: %s", backend.CodeOf(err), reason)
 }
 
 // continueFrom makes a snapshot the base of the chain.

@@ -107,9 +107,11 @@ func (c *Cursor) Positions() map[ring.Node]Position {
 func (c *Cursor) checkOwner(conf *ring.Configuration, scope Scope) error {
 	switch {
 	case c.ring != hash64(string(conf.RingID)):
-		return backend.Errorf(backend.Invalid, scope.Prefix, "the cursor belongs to another ring; check the address, or start over with an empty cursor")
+		return refuseCursor(backend.Invalid, scope.Prefix, "the cursor belongs to another ring",
+			"check the address, or start over with an empty cursor")
 	case c.scope != scope.hash():
-		return backend.Errorf(backend.Invalid, scope.Prefix, "the cursor belongs to another prefix; use it with the prefix that it was returned for, or start over with an empty cursor")
+		return refuseCursor(backend.Invalid, scope.Prefix, "the cursor belongs to another prefix",
+			"use it with the prefix that it was returned for, or start over with an empty cursor")
 	}
 	return nil
 }
@@ -138,4 +140,13 @@ func fingerprint(conf *ring.Configuration) uint32 {
 		}
 	}
 	return crc32.ChecksumIEEE(b)
+}
+
+// A CursorError is the cause of a refused cursor. It says what is wrong, but not what to do.
+type CursorError string
+
+func (e CursorError) Error() string { return string(e) }
+
+func refuseCursor(code backend.Code, prefix, reason, remedy string) error {
+	return backend.Errorf(code, prefix, "%w; %s", CursorError(reason), remedy)
 }

@@ -3,6 +3,7 @@ package feed
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"maps"
 	"math"
@@ -76,7 +77,8 @@ func (c *Cursor) Encode() backend.Cursor {
 func DecodeCursor(text backend.Cursor) (*Cursor, error) {
 	encoded, ok := strings.CutPrefix(string(text), cursorLetter)
 	if !ok {
-		return nil, backend.Errorf(backend.Invalid, "", "the cursor is damaged or does not come from a ring; pass the cursor of the last result unchanged, or start over with an empty cursor")
+		return nil, refuseCursor(backend.Invalid, "", "the cursor is damaged or does not come from a ring",
+			"pass the cursor of the last result unchanged, or start over with an empty cursor")
 	}
 	if len(text) > backend.MaxCursorSize || strings.ContainsAny(encoded, "\r\n") { // base64 would skip those
 		return nil, damagedCursor()
@@ -87,7 +89,8 @@ func DecodeCursor(text backend.Cursor) (*Cursor, error) {
 		return nil, damagedCursor()
 	}
 	if b[0] != cursorVersion {
-		return nil, backend.Errorf(backend.Invalid, "", "the cursor has format %d, which this version of chord-plugin does not know; use an upgraded node, or start over with an empty cursor", b[0])
+		return nil, refuseCursor(backend.Invalid, "", fmt.Sprintf("the cursor has format %d, which this version of chord-plugin does not know", b[0]),
+			"use an upgraded node, or start over with an empty cursor")
 	}
 	d := cursorDecoder{rest: b[1:end]}
 	c := d.cursor()
@@ -98,7 +101,8 @@ func DecodeCursor(text backend.Cursor) (*Cursor, error) {
 }
 
 func damagedCursor() error {
-	return backend.Errorf(backend.Invalid, "", "the cursor is damaged or truncated; pass the cursor of the last result unchanged, or start over with an empty cursor")
+	return refuseCursor(backend.Invalid, "", "the cursor is damaged or truncated",
+		"pass the cursor of the last result unchanged, or start over with an empty cursor")
 }
 
 // cursorDecoder reads the fields of a cursor. After a failure it returns zeros.

@@ -165,7 +165,8 @@ func (c *call) check(conf *ring.Configuration) error {
 }
 
 func (c *call) tooOld(reason string) error {
-	return backend.Errorf(backend.TooOld, c.scope.Prefix, "the cursor is too old: %s; get a new cursor, and then read the keys again", reason)
+	return refuseCursor(backend.TooOld, c.scope.Prefix, "the cursor is too old: "+reason,
+		"get a new cursor, and then read the keys again")
 }
 
 // await waits, at most until end, for a reason to repeat a step that had nothing to report.
