@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Txn applies ops atomically.
@@ -137,7 +138,7 @@ func (t *txn) apply(i int, op backend.TxnOp) error {
 		}
 	case backend.VerbGet, backend.VerbCheckIndex, backend.VerbCheckSession, backend.VerbUnlock:
 		if old == nil {
-			return fail("%s needs the key, which does not exist", op.Verb)
+			return fail("%s needs the key, which "+phrase.KeyMissing, op.Verb)
 		}
 	}
 	switch op.Verb {

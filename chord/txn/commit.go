@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Commit makes all of the transaction's writes visible atomically, and returns the resulting value of each
@@ -116,7 +117,7 @@ func (c *Coordinator) changeOne(r Registers, key string, w register.Change) (reg
 	case res.Outcome == register.Fenced:
 		return res, fenced(key)
 	case res.Outcome == register.Oversized:
-		return res, tooLarge(key, "put failed due to value being too large: a fenced write must fit together with the old value; delete the old value first")
+		return res, tooLarge(key, phrase.ValueTooLarge+": a fenced write must fit together with the old value; delete the old value first")
 	}
 	if res.Outcome == register.Done && w.Kind == register.Put && !res.Value.Live {
 		// The change was resolved from the lineage, so the rest of the key's metadata is not known.
@@ -327,7 +328,7 @@ func (k *commit) placeOne(r Registers, i int) error {
 			k.c.markHot(r, key)
 			return conflict(key, "the key changed since the transaction read it; try again")
 		case register.Oversized:
-			return tooLarge(key, "put failed due to value being too large: the new value does not fit together with the old one; write it outside a transaction, or delete the old value first")
+			return tooLarge(key, phrase.ValueTooLarge+": the new value does not fit together with the old one; write it outside a transaction, or delete the old value first")
 		}
 		if res.Value.Intent == nil {
 			if w.Alive, err = k.checkOrRelease(r, key, res.Value.Session); err != nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // ErrUnknown is wrapped by errors, from Registers or from this package, that leave the outcome of a change
@@ -78,7 +80,7 @@ func unavailable(key string, err error) error {
 	if errors.As(err, &e) {
 		return err
 	}
-	return &Error{Kind: Unavailable, Key: key, Message: "too few owners answered; nothing was changed", Cause: err}
+	return &Error{Kind: Unavailable, Key: key, Message: "too few owners answered; " + phrase.NothingChanged, Cause: err}
 }
 
 func mayHaveCommitted(cause error) error {
@@ -120,7 +122,7 @@ const (
 )
 
 var faultTexts = map[Fault]string{
-	FaultMissing: "the key does not exist", FaultExists: "the key exists", FaultIndex: "the key has a different modify index",
+	FaultMissing: "the key " + phrase.KeyMissing, FaultExists: "the key exists", FaultIndex: "the key has a different modify index",
 	FaultSession: "the session does not exist or has ended", FaultLocked: "the key is locked, or its lock delay is running",
 	FaultNotHeld: "the key is held by another session or by none", FaultTree: "too many keys are under the prefix",
 	FaultFenced: "the fence is outdated: a newer fence of the lock is in force; stop writing",
@@ -149,7 +151,7 @@ type Failed struct{ Errors []OpError }
 
 func (f *Failed) Error() string {
 	var b strings.Builder
-	b.WriteString("txn: nothing was changed, since")
+	b.WriteString("txn: " + phrase.NothingChanged + ", since")
 	for i, e := range f.Errors {
 		if i > 0 {
 			b.WriteString(";")

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Fence makes the transaction's writes depend on a fence: they commit only if no newer fence of that lock
@@ -56,5 +57,5 @@ func (tx *Tx) Fenced(f register.Fence, write func() error) error {
 }
 
 func fenced(key string) error {
-	return &Error{Kind: Fenced, Key: key, Message: "the fence belongs to a former holder of the lock; nothing was changed; acquire the lock again"}
+	return &Error{Kind: Fenced, Key: key, Message: "the fence belongs to a former holder of the lock; " + phrase.NothingChanged + "; acquire the lock again"}
 }

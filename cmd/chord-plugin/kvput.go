@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // condition is the value of the -cas flag.
@@ -155,7 +156,7 @@ func readValue(key string, from io.Reader, name string, limit int) ([]byte, erro
 		return nil, fmt.Errorf("read the value of %q from %s: %w", key, name, err)
 	}
 	if len(value) > limit {
-		return nil, backend.Errorf(backend.TooLarge, key, "put failed due to value being too large: %s exceeds the agent's limit of %d bytes; split it, or raise http_max_value_size and max_value_size", name, limit)
+		return nil, backend.Errorf(backend.TooLarge, key, phrase.ValueTooLarge+": %s exceeds the agent's limit of %d bytes; split it, or raise http_max_value_size and max_value_size", name, limit)
 	}
 	return value, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 func newToken(s *streams) *command {
@@ -29,7 +30,7 @@ If you lose it, create another on a member's machine, which needs no token:
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.issueToken(ctx, *secretFile, func(ctx context.Context, agent *httpapi.Client) (*httpapi.Token, error) {
 			t, err := agent.Bootstrap(ctx)
-			if err != nil && strings.Contains(err.Error(), "ACL bootstrap no longer allowed") {
+			if phrase.In(err, phrase.BootstrapDone) {
 				// The agent's own advice, recovery_token, takes a restart.
 				return nil, fmt.Errorf("%w\n%s", err, lostTokenAdvice)
 			}

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/valuelimit"
 )
 
@@ -158,7 +159,7 @@ func (m *Import) read(ctx context.Context) error {
 			return fmt.Errorf("the key names in %s take more than %d GiB; import it in parts", m.Path, maxKeyBytes>>30)
 		}
 		if len(e.Value) > limits.MaxValueSize && limits.CheckKey(e.Key) == nil {
-			m.refuse(e, backend.Errorf(backend.TooLarge, e.Key, "put failed due to value being too large: "+
+			m.refuse(e, backend.Errorf(backend.TooLarge, e.Key, phrase.ValueTooLarge+": "+
 				"it has %d bytes and the agent's limit is %d; raise max_value_size on every member if that is the limit. "+
 				"Otherwise use -data-dir or a token with operator:write, at an agent newer than 0.5.0",
 				len(e.Value), limits.MaxValueSize))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // ToBackendError converts an error from package txn, or from the registers below it, to a backend.Error.
@@ -37,7 +38,7 @@ func ToBackendError(err error, lost backend.Code) error {
 		res.Code = lost
 	case e.Contended && below != nil && (below.Code == backend.NoQuorum || below.Code == backend.UnknownOutcome):
 		res.Code, res.Answered, res.Owners = backend.NoQuorum, 0, 0
-		res.Message = "timed out because other callers kept changing the keys; nothing was changed. Try again, or use fewer keys"
+		res.Message = "timed out because other callers kept changing the keys; " + phrase.NothingChanged + ". Try again, or use fewer keys"
 	case e.Kind == txn.Unavailable:
 		return unavailableError(res, below)
 	default:

@@ -7,6 +7,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/standby"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -143,7 +144,7 @@ func CheckNotRestoring(conf *ring.Configuration) error {
 		return nil
 	}
 	if s := standby.Parse(conf.Restoring); s != nil {
-		return backend.Errorf(backend.NotReady, "", "the ring serves nothing, because it is a %s. To promote it, run chord-plugin snapshot restore -at latest", standby.Describe(s))
+		return backend.Errorf(backend.NotReady, "", phrase.RingClosed+", because it is a %s. To promote it, run chord-plugin snapshot restore -at latest", standby.Describe(s))
 	}
-	return backend.Errorf(backend.NotReady, "", "the ring serves nothing until its snapshot is restored (the restore began %s). If that restore is stuck or was interrupted, run chord-plugin snapshot restore again, or cancel it with -abandon", conf.Restoring)
+	return backend.Errorf(backend.NotReady, "", phrase.RingClosed+" until its snapshot is restored (the restore began %s). If that restore is stuck or was interrupted, run chord-plugin snapshot restore again, or cancel it with -abandon", conf.Restoring)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Term is a run of epochs in which the ring serves hosts without interruption, or belongs to one restore.
@@ -67,12 +68,12 @@ func (t *Term) EndReason() string {
 	if next := t.next.Load(); next != nil && next.Restoring == "" {
 		return "the ring's configuration changed" // a restore ended, or this node skipped epochs
 	}
-	return "a restore of a snapshot took over the ring"
+	return "a restore of a snapshot " + phrase.RestoreTookOver
 }
 
 // Interrupted returns the error for an operation that had no effect because its term is over.
 func (t *Term) Interrupted(key string) error {
-	return backend.Errorf(backend.NotReady, key, "%s while the operation was in progress; nothing was changed, try again", t.EndReason())
+	return backend.Errorf(backend.NotReady, key, "%s while the operation was in progress; "+phrase.NothingChanged+", try again", t.EndReason())
 }
 
 // TranslateError corrects the error of a shard, which reports the end of a term as a missing quorum.

@@ -8,6 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // The shards decide which changes the owners have room for; see chord/register/space.go.
@@ -23,7 +24,7 @@ func (r *Replica) noRoomError(key string, c *register.Change) *backend.Error {
 	switch {
 	case len(c.Data) > 0:
 		return backend.Errorf(backend.NotReady, key, "too few owners of the key have room for new data: %s; "+
-			"nothing was changed. Delete keys, or enlarge the disks", why)
+			phrase.NothingChanged+". Delete keys, or enlarge the disks", why)
 	case c.Kind == register.Place:
 		// This code makes a recursive delete fall back to deleting key by key.
 		return backend.Errorf(backend.TooLarge, key, "the transaction is too large for the space that is left: %s; "+

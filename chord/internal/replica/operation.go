@@ -6,6 +6,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Admit waits until the node serves and admission control lets another operation of a host start.
@@ -63,7 +64,7 @@ func (r *Replica) resultError(key string, res *register.Result, cause error) err
 			e.Message = "the key does not exist, but the condition requires a modify index"
 		}
 	case register.NoQuorum:
-		e.Code, e.Message = backend.NoQuorum, "too few owners of the key answered in time"+r.core.DamageNote(key)+"; nothing was changed. See chord-plugin status"
+		e.Code, e.Message = backend.NoQuorum, "too few owners of the key answered in time"+r.core.DamageNote(key)+"; "+phrase.NothingChanged+". See chord-plugin status"
 	case register.Unknown:
 		e.Code, e.Message = backend.UnknownOutcome, "the change may have happened or may still happen; read the key to find out"
 	case register.Held:

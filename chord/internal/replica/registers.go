@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Registers implements txn.Registers. Its operations end with Ctx.
@@ -45,7 +46,7 @@ func (r Registers) Change(key string, c register.Change) (register.Result, error
 	case register.Refused, register.Held, register.Oversized, register.Fenced:
 		return res, nil
 	case register.Invalid:
-		return res, backend.Errorf(backend.Invalid, key, "the change has a field that is out of range, so it cannot be stored; nothing was changed")
+		return res, backend.Errorf(backend.Invalid, key, "the change has a field that is out of range, so it cannot be stored; "+phrase.NothingChanged)
 	}
 	if backend.CodeOf(err) == backend.UnknownOutcome {
 		err = fmt.Errorf("%w: %w", txn.ErrUnknown, err)
@@ -100,7 +101,7 @@ func (r Registers) Sleep(d time.Duration) error {
 	case <-r.replica.core.Done():
 		return r.replica.core.CheckOpen(context.Background(), "")
 	case <-r.Ctx.Done():
-		return &backend.Error{Code: backend.NoQuorum, Message: "the request timed out or was canceled while waiting for another transaction; nothing was changed", Cause: r.Ctx.Err()}
+		return &backend.Error{Code: backend.NoQuorum, Message: "the request timed out or was canceled while waiting for another transaction; " + phrase.NothingChanged, Cause: r.Ctx.Err()}
 	}
 }
 

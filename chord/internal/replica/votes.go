@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -95,7 +96,7 @@ func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, 
 	case res.outcome == register.Unknown:
 		return nil, 0, fmt.Errorf("%w: %w", txn.ErrUnknown, r.replica.resultError("", &register.Result{Outcome: register.Unknown}, cause))
 	case res.outcome != register.Done && cause != nil:
-		return nil, 0, &backend.Error{Code: backend.NoQuorum, Message: "the request timed out or was canceled while waiting for another transaction; nothing was changed", Cause: cause}
+		return nil, 0, &backend.Error{Code: backend.NoQuorum, Message: "the request timed out or was canceled while waiting for another transaction; " + phrase.NothingChanged, Cause: cause}
 	}
 	return res.after, res.outcome, nil
 }

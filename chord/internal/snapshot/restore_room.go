@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // keyOverhead is about what a member stores for a key besides its name and value: ballots, and an index entry.
@@ -42,7 +43,7 @@ func (s *Snapshotter) checkRoom(ctx context.Context, opts backend.RestoreOptions
 	if len(shortages) == 0 || side.Tolerates(unable) {
 		return nil
 	}
-	return backend.Errorf(backend.TooLarge, "", "by an estimate, the snapshot does not fit on the members' disks: %s; nothing was changed. "+
+	return backend.Errorf(backend.TooLarge, "", "by an estimate, the snapshot does not fit on the members' disks: %s; "+phrase.NothingChanged+". "+
 		"Enlarge the disks, or restore into a new ring. To try anyway, save the current keys, and add -ignore-space", strings.Join(shortages, ", "))
 }
 

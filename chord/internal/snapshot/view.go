@@ -15,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/proximity"
@@ -79,7 +80,7 @@ type ViewRequest struct {
 	Page cut.PageRequest
 }
 
-var errTooManyViews = errors.New("this member has too many open views for other snapshots or listings; try again later")
+var errTooManyViews = errors.New(phrase.TooManyViews)
 
 var errViewID = errors.New("view ID is zero or already in use")
 

@@ -4,10 +4,11 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // ErrRightsReduced ends a long-running request whose token has lost some of its rights.
-var ErrRightsReduced = backend.Errorf(backend.Unauthorized, "", "Permission denied: the token lost rights while the request was running; send the request again")
+var ErrRightsReduced = backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": the token lost rights while the request was running; send the request again")
 
 // A follower is a long-running request that is canceled when its token loses rights.
 type follower struct {

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // initialTimeout bounds one attempt to create the initial token.
 const initialTimeout = 10 * time.Second
 
-var errInitialOnly = backend.Errorf(backend.Unauthorized, "", "Permission denied: ACL bootstrap no longer allowed: the first token is this agent's initial_management_token")
+var errInitialOnly = backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": "+phrase.BootstrapDone+": the first token is this agent's initial_management_token")
 
 // RequireTokens makes the resolver bootstrap ACLs with the given secret, and admit nobody while they are disabled.
 // ACLs stay enabled when tokens are deleted, so the token is never created again. Call it before any other method.

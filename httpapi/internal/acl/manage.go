@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 const (
@@ -105,7 +106,7 @@ func set(name string, v any) (backend.TxnOp, error) {
 }
 
 // errDisabled is Consul's error for a ring without tokens.
-var errDisabled = backend.Errorf(backend.Unauthorized, "", "ACL support disabled")
+var errDisabled = backend.Errorf(backend.Unauthorized, "", phrase.ACLsDisabled)
 
 // IsDisabled reports whether err means that the ring has no tokens.
 func IsDisabled(err error) bool { return err == errDisabled }
@@ -142,7 +143,7 @@ func (res *Resolver) edit(ctx context.Context, do func(b *aclSnapshot) (backend.
 				return nil, err
 			}
 			if !rights.May(Write, ACL, "") {
-				return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: the token with AccessorID '%s' lacks permission 'acl:write'", rights.Accessor)
+				return nil, backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": the token with AccessorID '%s' lacks permission 'acl:write'", rights.Accessor)
 			}
 		}
 		op, err := do(b)
@@ -153,9 +154,9 @@ func (res *Resolver) edit(ctx context.Context, do func(b *aclSnapshot) (backend.
 // The errors for a missing token, policy or role that a request names. They never repeat the name, which
 // may be a secret given by mistake.
 var (
-	ErrNoToken  = backend.Errorf(backend.Unauthorized, "", "ACL not found: the token does not exist; name it by its accessor, as chord-plugin token list shows it")
-	ErrNoPolicy = backend.Errorf(backend.Unauthorized, "", "ACL not found: the policy does not exist; chord-plugin policy list shows those that do")
-	ErrNoRole   = backend.Errorf(backend.Unauthorized, "", "ACL not found: the role does not exist; chord-plugin role list shows those that do")
+	ErrNoToken  = backend.Errorf(backend.Unauthorized, "", phrase.ACLNotFound+": the token does not exist; name it by its accessor, as chord-plugin token list shows it")
+	ErrNoPolicy = backend.Errorf(backend.Unauthorized, "", phrase.ACLNotFound+": the policy does not exist; chord-plugin policy list shows those that do")
+	ErrNoRole   = backend.Errorf(backend.Unauthorized, "", phrase.ACLNotFound+": the role does not exist; chord-plugin role list shows those that do")
 )
 
 func checkDescription(text string) error {

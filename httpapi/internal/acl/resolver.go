@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Store gives access to the records that a ring keeps about itself.
@@ -94,7 +95,7 @@ func (res *Resolver) spawn(f func()) bool {
 }
 
 // ErrUnknownToken is the error for a token that does not exist, was deleted or has expired.
-var ErrUnknownToken = backend.Errorf(backend.Unauthorized, "", "ACL not found: there is no such token, or it was deleted or has expired")
+var ErrUnknownToken = backend.Errorf(backend.Unauthorized, "", phrase.UnknownToken+", or it was deleted or has expired")
 
 var errClosed = backend.Errorf(backend.NotReady, "", "this agent is stopping; try another one")
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
@@ -53,7 +54,7 @@ func (res *Resolver) bootstrap(ctx context.Context, secret string) (*Token, stri
 }
 
 func (b *aclSnapshot) bootstrapped() error {
-	return backend.Errorf(backend.Unauthorized, "", "Permission denied: ACL bootstrap no longer allowed (reset index: %d): the ring has tokens; if the first one is lost, create another with an agent's recovery_token", b.version)
+	return backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": "+phrase.BootstrapDone+" (reset index: %d): the ring has tokens; if the first one is lost, create another with an agent's recovery_token", b.version)
 }
 
 // recent returns the snapshot if it is recent enough to authorize requests, and nil otherwise.

@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // expandedToken is a token with its full policies and roles, the response to ?expanded.
@@ -38,7 +39,7 @@ func (h *Handler) aclHandler(a handlerFunc) handlerFunc {
 		}
 		switch err := a(w, r.WithContext(acl.OnBehalfOf(r.Context(), callerOf(r.Context()).secret))); {
 		case acl.IsDisabled(err):
-			return wire.WithStatus(http.StatusUnauthorized, backend.Errorf(backend.Unauthorized, "", "ACL support disabled"))
+			return wire.WithStatus(http.StatusUnauthorized, backend.Errorf(backend.Unauthorized, "", phrase.ACLsDisabled))
 		case err == acl.ErrNoPolicy:
 			return wire.WithStatus(http.StatusNotFound, acl.ErrNoPolicy)
 		case err == acl.ErrNoRole:
@@ -326,7 +327,7 @@ func (h *Handler) readPolicyByID(w http.ResponseWriter, r *http.Request, id stri
 			return err
 		}
 		if slices.ContainsFunc(roles, func(role *acl.Role) bool { return slices.Contains(role.Policies, p.ID) }) {
-			return wire.WithStatus(http.StatusNotFound, backend.Errorf(backend.Unauthorized, "", "ACL not found: no policy has this ID; to read a policy of a role by name, use /v1/acl/policy/name/NAME"))
+			return wire.WithStatus(http.StatusNotFound, backend.Errorf(backend.Unauthorized, "", phrase.ACLNotFound+": no policy has this ID; to read a policy of a role by name, use /v1/acl/policy/name/NAME"))
 		}
 	}
 	return writeJSON(w, r, http.StatusOK, toPolicy(p))

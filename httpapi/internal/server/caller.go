@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Recorder mirrors httpapi.Recorder, which documents the methods.
@@ -144,10 +145,10 @@ func (c *caller) rights(ctx context.Context) (*acl.Rights, error) {
 	// With InitialToken, only a node without a ring has no tokens. That token's holder may see why it is waiting.
 	if r == acl.Unrestricted && c.h.resolver != nil && c.h.cfg.Guarded && !c.local && !c.presents(c.h.cfg.InitialToken) {
 		if c.h.cfg.InitialToken != "" {
-			return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: this agent has not joined a ring yet, so it "+
+			return nil, backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": this agent has not joined a ring yet, so it "+
 				"knows only initial_management_token; present that, or run chord-plugin status on the agent's machine")
 		}
-		return nil, backend.Errorf(backend.Unauthorized, "", "Permission denied: the ring has no tokens yet, so this agent serves its own machine alone; "+
+		return nil, backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": the ring has no tokens yet, so this agent "+phrase.LocalOnly+"; "+
 			"run chord-plugin token bootstrap there, or set insecure = true if nobody else can reach the network")
 	}
 	c.admitted.CompareAndSwap(nil, r)
@@ -172,7 +173,7 @@ func (c *caller) resolve(ctx context.Context) (*acl.Rights, error) {
 	return r, err
 }
 
-var errUnknownDefaultToken = backend.Errorf(backend.Unauthorized, "", "ACL not found: the request has no token, and this agent's default_token does not exist, was deleted or has expired")
+var errUnknownDefaultToken = backend.Errorf(backend.Unauthorized, "", phrase.ACLNotFound+": the request has no token, and this agent's default_token does not exist, was deleted or has expired")
 
 // isStatusBeforeRing reports whether the request asks for the state of a node that has not joined a ring
 // and has no tokens on its disk. The node's operator needs to see why it is waiting.

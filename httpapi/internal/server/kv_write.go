@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 const (
@@ -136,7 +137,7 @@ func (h *Handler) tooLarge(key string, size int64, limit int) error {
 		name = "max_value_size"
 	}
 	return backend.Errorf(backend.TooLarge, key,
-		"put failed due to value being too large: Value exceeds the limit of %d bytes, a body of %d bytes or more is too large; split it, or raise %s on every member", limit, size, name)
+		phrase.ValueTooLarge+": "+phrase.ValueExceeds+" the limit of %d bytes, a body of %d bytes or more is too large; split it, or raise %s on every member", limit, size, name)
 }
 
 // kvDelete handles DELETE /v1/kv/KEY. It responds with true, or with false if a cas fails on an existing

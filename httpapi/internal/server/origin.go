@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // checkOrigin rejects requests that a foreign web page makes a browser send to a node on loopback, such as
@@ -15,7 +16,7 @@ import (
 // page's owner has pointed at this node (DNS rebinding).
 func (h *Handler) checkOrigin(r *http.Request) error {
 	if !h.isOwnHost(r.Host) {
-		return backend.Errorf(backend.Unauthorized, "", "refused a request for the host %q: this node accepts IP addresses, localhost and %s; add the name to http_hosts if it belongs to this node", r.Host, strings.Join(h.cfg.Hosts, ", "))
+		return backend.Errorf(backend.Unauthorized, "", phrase.HostRefused+" %q: this node accepts IP addresses, localhost and %s; add the name to http_hosts if it belongs to this node", r.Host, strings.Join(h.cfg.Hosts, ", "))
 	}
 	if err := h.origin.Check(r); err != nil {
 		return backend.Errorf(backend.Unauthorized, "", "refused a cross-origin request: %w", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // A requirement returns an error unless the caller may use a route. It sees the token, the path
@@ -49,7 +50,7 @@ var firstToken = byRights(func(_ *caller, r *acl.Rights) error {
 	if r.May(acl.Write, acl.ACL, "") {
 		return nil
 	}
-	return backend.Errorf(backend.Unauthorized, "", "Permission denied: ACL bootstrap no longer allowed: the ring has tokens; if the first one is lost, create another with the recovery_token of an agent")
+	return backend.Errorf(backend.Unauthorized, "", phrase.PermissionDenied+": "+phrase.BootstrapDone+": the ring has tokens; if the first one is lost, create another with the recovery_token of an agent")
 })
 
 // global requires a level on a resource that has no names.
@@ -180,5 +181,5 @@ func permissionError(r *acl.Rights, need acl.Level, what acl.Resource, name, sco
 	if what == acl.Key {
 		key = wire.Clip(name, wire.MaxEchoedName)
 	}
-	return backend.Errorf(backend.Unauthorized, key, "Permission denied: the token with AccessorID '%s' lacks permission '%s:%s'%s%s", r.Accessor, what, levelNames[need], scope, hint)
+	return backend.Errorf(backend.Unauthorized, key, phrase.PermissionDenied+": the token with AccessorID '%s' lacks permission '%s:%s'%s%s", r.Accessor, what, levelNames[need], scope, hint)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // maxTxnBody is the size limit of the body of /v1/txn. As in Consul, MaxValueSize applies instead if it is
@@ -71,7 +72,7 @@ func (h *Handler) txn(w http.ResponseWriter, r *http.Request) error {
 	var in []consulOp
 	if err := (jsonBody{limit: limit, array: true, lenient: true, opsDepth: 1}).read(w, r, &in); err != nil {
 		if errors.Is(err, errBodyTooLarge) {
-			return backend.Errorf(backend.TooLarge, "", "put failed due to value being too large: Value exceeds what a transaction may carry: Request body is too large, max size: %d bytes; split it, or raise http_max_value_size", limit)
+			return backend.Errorf(backend.TooLarge, "", phrase.ValueTooLarge+": "+phrase.ValueExceeds+" what a transaction may carry: Request body is too large, max size: %d bytes; split it, or raise http_max_value_size", limit)
 		}
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // A txnPlan separates the valid operations of a Consul transaction from the invalid ones. Consul's clients
@@ -96,7 +97,7 @@ func failureText(verb backend.Verb, op backend.OpError) string {
 		return wire.ErrorText(&backend.Error{Code: op.Code, Key: op.Key, Message: op.Message})
 	}
 	why := op.Message
-	switch missing := strings.Contains(why, "does not exist"); {
+	switch missing := strings.Contains(why, phrase.KeyMissing); {
 	case verb == backend.VerbCAS || verb == backend.VerbDeleteCAS:
 		return fmt.Sprintf("key %q: index is stale: %s", op.Key, why)
 	case verb == backend.VerbLock:

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // maxErrorHeader is the size limit of a message in a header, in bytes before encoding.
@@ -169,14 +170,20 @@ func ErrorText(e *backend.Error) string {
 	switch {
 	case (e.Code == backend.Invalid || e.Code == backend.SessionInvalid) && e.Key == "" && e.Message != "":
 		text = e.Message
-	case e.Code == backend.Unauthorized && (strings.HasPrefix(e.Message, "Permission denied") || strings.HasPrefix(e.Message, "ACL ")):
+	case e.Code == backend.Unauthorized && isConsulRefusal(e.Message):
 		text = e.Message
 	case e.Code == backend.SessionInvalid:
 		text = "invalid session" + strings.TrimPrefix(text, e.Code.String())
-	case e.Code == backend.TooLarge && strings.Contains(e.Message, "value being too large") && !strings.Contains(e.Message, "Value exceeds"):
-		text += "; Value exceeds the limit, it is too large"
+	case e.Code == backend.TooLarge && strings.Contains(e.Message, phrase.ValueTooLarge) && !strings.Contains(e.Message, phrase.ValueExceeds):
+		text += "; " + phrase.ValueExceeds + " the limit, it is too large"
 	}
 	return text
+}
+
+// isConsulRefusal reports whether a message begins as Consul's refusals do.
+func isConsulRefusal(message string) bool {
+	return strings.HasPrefix(message, phrase.PermissionDenied) || strings.HasPrefix(message, phrase.ACLNotFound) ||
+		strings.HasPrefix(message, phrase.ACLsDisabled)
 }
 
 // ReadError rebuilds the error that SetErrorHeaders wrote. It returns nil if there is none.

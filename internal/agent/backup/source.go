@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
@@ -22,8 +22,7 @@ func IsClosed(err error) bool {
 	if backend.CodeOf(err) != backend.NotReady {
 		return false
 	}
-	text := err.Error()
-	return strings.Contains(text, "the ring serves nothing") || strings.Contains(text, "took over the ring")
+	return phrase.In(err, phrase.RingClosed) || phrase.In(err, phrase.RestoreTookOver)
 }
 
 // Node is a node in this process.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // builtInIDs is the prefix of the IDs of the anonymous token and the built-in policies.
@@ -19,7 +20,7 @@ func (v *request) withACLs(view func() error) func() error {
 	return func() error {
 		err := view()
 		var e *backend.Error
-		if !errors.As(err, &e) || e.Code != backend.Unauthorized || e.Message != "ACL support disabled" {
+		if !errors.As(err, &e) || e.Code != backend.Unauthorized || e.Message != phrase.ACLsDisabled {
 			return err
 		}
 		status := http.StatusOK

@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/connlimit"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/base/preflight"
 )
 
@@ -298,10 +299,10 @@ func explain(err error) errorView {
 	}
 	switch e.Code {
 	case backend.Unauthorized:
-		if strings.Contains(e.Message, "refused a request for the host") || strings.Contains(e.Message, "serves its own machine alone") {
+		if strings.Contains(e.Message, phrase.HostRefused) || strings.Contains(e.Message, phrase.LocalOnly) {
 			return errorView{What: "This agent rejected the request.", Why: e.Message}
 		}
-		if strings.HasPrefix(e.Message, "ACL not found: there is no such token") {
+		if strings.HasPrefix(e.Message, phrase.UnknownToken) {
 			return errorView{What: "Your token is no longer valid.", Why: "It does not exist, has expired or was revoked.", Login: true}
 		}
 		return errorView{What: "Permission denied.", Why: e.Message, Login: true}

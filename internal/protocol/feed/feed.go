@@ -6,6 +6,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // Level is the ring level from which all members have a log.
@@ -159,7 +160,7 @@ func (c *call) check(conf *ring.Configuration) error {
 	case interruption(conf) == "":
 		return nil
 	case c.cursor == nil || c.cursor.epoch > conf.Epoch: // in the second case, this node is behind
-		return backend.Errorf(backend.NotReady, c.scope.Prefix, "the ring serves nothing during %s; try again", interruption(conf))
+		return backend.Errorf(backend.NotReady, c.scope.Prefix, phrase.RingClosed+" during %s; try again", interruption(conf))
 	}
 	return c.checkUninterrupted(conf)
 }

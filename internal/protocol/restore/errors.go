@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // ErrSuperseded is wrapped by the error of a restore that lost the ring to another one.
@@ -15,7 +16,7 @@ func overtaken() error { return backend.Errorf(backend.Conflict, "", "%w", ErrSu
 
 // halted adds a note to the error of a restore that the ring remains stopped.
 func halted(err error) error {
-	return annotate(err, "", "; the ring serves nothing until a restore succeeds, so run it again")
+	return annotate(err, "", "; "+phrase.RingClosed+" until a restore succeeds, so run it again")
 }
 
 // admitDeletion corrects the error of a single step, which may claim that nothing was changed, for a restore that has
@@ -26,7 +27,7 @@ func admitDeletion(err error) error {
 		return err
 	}
 	corrected := *e
-	corrected.Message = strings.ReplaceAll(e.Message, "nothing was changed", "the earlier keys may already be deleted")
+	corrected.Message = strings.ReplaceAll(e.Message, phrase.NothingChanged, "the earlier keys may already be deleted")
 	return &corrected
 }
 

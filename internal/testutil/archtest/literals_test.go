@@ -3,10 +3,13 @@ package archtest
 import (
 	"go/ast"
 	"go/token"
+	"go/types"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 // tooling are the directories whose code does not ship. It plays hosts and clients, so it spells out what they send.
@@ -38,6 +41,9 @@ var ownedLiterals = []struct {
 }{
 	{"internal/base/hostkeys/", "", regexp.MustCompile(`^/?(core|sys|logical|namespaces)/`)},
 	{"internal/base/ringkeys/", "", regexp.MustCompile(`^\\x00(ring"|access/)`)},
+	// Any of these errors can end a restore, which must then correct the claim.
+	{"internal/base/phrase/", componentDir, regexp.MustCompile(phrase.NothingChanged)},
+	{"internal/base/phrase/", "chord/txn/", regexp.MustCompile(phrase.NothingChanged)},
 }
 
 func TestLiteralsHaveOneOwner(t *testing.T) {
@@ -51,6 +57,33 @@ func TestLiteralsHaveOneOwner(t *testing.T) {
 			if applies && rule.pattern.MatchString(literal.Value[1:]) {
 				t.Errorf("%s spells %s; use a constant of %s", file, literal.Value, rule.owner)
 			}
+		}
+	})
+}
+
+// textMatch matches a call that searches the text of an error for a literal with words.
+var textMatch = regexp.MustCompile(`^strings\.\w+\([\w.]+\.(Error\(\)|Message), "([^"]*[a-z][^"]*)"`)
+
+// allowedMatches are the literals that such a call may have. All but the last come from libraries without error values.
+var allowedMatches = []string{
+	"does not match",          // crypto/tls
+	"held by current process", // Pebble
+	"incompatible API version with plugin. Plugin version: ", // go-plugin
+	"json: ", // encoding/json
+	"server gave HTTP response to HTTPS client", // net/http
+	"sockaddr.Parse:", // go-sockaddr
+	"data directory ", // before the value of data_dir, to name that setting
+}
+
+func TestErrorsAreNotMatchedByLiterals(t *testing.T) {
+	inspectShipped(t, func(file string, n ast.Node) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok {
+			return
+		}
+		match := textMatch.FindStringSubmatch(types.ExprString(call))
+		if match != nil && !slices.Contains(allowedMatches, match[2]) {
+			t.Errorf("%s searches an error for %q; use a cause, or package phrase between processes", file, match[2])
 		}
 	})
 }
