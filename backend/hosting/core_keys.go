@@ -64,7 +64,7 @@ func (s *Store) patienceForMissing() time.Duration {
 	if s.term.Load().reloadsKeyring() {
 		return math.MaxInt64
 	}
-	return maxLag
+	return mirror.MaxLag
 }
 
 // reloadMayUseLastView reports whether a key belongs to the reload of the keyring at a server that has no current view,
@@ -110,7 +110,7 @@ func (s *Store) lastResort() *mirror.View {
 		return nil
 	}
 	view, asOf := s.mirror.Load().Last()
-	if s.deposed() || lag(asOf) >= maxLag {
+	if s.deposed() || mirror.Lag(asOf) >= mirror.MaxLag {
 		return view
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 // waysToLook report whether a server finds the keyring.
@@ -122,7 +123,7 @@ func TestReadsThatBeganBeforeAnOutageEnd(t *testing.T) {
 			e, err := s.Get(t.Context(), key)
 			require.Equal(t, key == hostkeys.Keyring, e != nil)
 			require.Equal(t, key == hostkeys.Keyring, err == nil)
-			require.LessOrEqual(t, time.Since(began), maxLag+time.Second)
+			require.LessOrEqual(t, time.Since(began), mirror.MaxLag+time.Second)
 		})
 	}
 }

@@ -2,30 +2,9 @@ package hosting
 
 import (
 	"context"
-	"errors"
-	"slices"
-	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
-	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
-)
-
-const (
-	// maxLag is how long a host may rely on its caches after the start of the last complete call of the
-	// change feed.
-	maxLag = 5 * time.Second
-	// changesWait is how long a call waits for a change. On an idle storage, the lag reaches twice that.
-	changesWait = time.Second
-	// changesTimeout bounds a call with a cursor, so that one stuck call does not prolong an outage.
-	changesTimeout = 10 * time.Second
-	// batchPause is the pause between two complete calls. It limits what a follower costs under write load.
-	batchPause = 40 * time.Millisecond
-	// minRetryPause and maxRetryPause bound the exponential backoff after a failed call.
-	minRetryPause = 50 * time.Millisecond
-	maxRetryPause = time.Second
-	// probePrefix is a prefix without keys, for calls that only test what the storage answers.
-	probePrefix = "chord-standby-probe/"
+	"github.com/chord-plugin/chord-plugin/internal/invalidation"
 )
 
 // Follow calls changed with the keys that a host must drop from its caches: those that anybody has changed,
@@ -53,161 +32,56 @@ func (s *Store) Follow(changed func(keys ...string)) { s.FollowOutages(changed, 
 //
 // Deprecated: Use [Store.FollowAsStandby], or [Store.ReadLocally] in place of a cache.
 func (s *Store) FollowOutages(changed, unverified func(keys ...string)) {
-	v := newInvalidator(s, StandbyOptions{Changed: changed, Unverified: unverified}, false)
-	s.addInvalidator(v)
-	s.spawn((&follower{s: s, host: v}).run)
-	v.awaitStart(s.closeCtx)
+	s.observe().Follow(changed, unverified)
 }
 
-// A follower reads the change feed and passes the keys to an invalidator.
-type follower struct {
-	s    *Store
-	host *invalidator
-	// watched is the last index of a storage that has no change feed, and names are the keys that it had then.
-	watched uint64
-	names   []string
-	// cursor is empty at the start, and after the feed has lost track of the changes.
-	cursor backend.Cursor
-	// confirmed is when the last complete call began.
-	confirmed time.Time
+// observe returns the store's observer, which the first call creates.
+func (s *Store) observe() *invalidation.Observer {
+	s.observer.CompareAndSwap(nil, invalidation.New(&invalidation.Store{
+		Get: s.get, List: s.list, Changes: s.changes, Watch: s.watch, IsActive: s.isActive,
+		Context: s.closeCtx, Go: s.spawn, WithTimeout: s.withTimeout, Log: s.log,
+	}))
+	return s.observer.Load()
 }
 
-// addInvalidator reports reads to v until the store is closed.
-func (s *Store) addInvalidator(v *invalidator) {
-	s.mu.Lock()
-	all := append([]*invalidator{v}, s.invalidators()...)
-	s.followers.Store(&all)
-	s.mu.Unlock()
-	s.spawn(v.run)
-}
-
-// spawn runs f in a goroutine that Close cancels and waits for. It does nothing if the store is closed.
-func (s *Store) spawn(f func(context.Context)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closeCtx.Err() == nil {
-		s.running.Go(func() { f(s.closeCtx) })
-	}
-}
-
-func (f *follower) run(ctx context.Context) {
-	backoff := sleep.Backoff{Min: minRetryPause, Max: maxRetryPause}
-	for ctx.Err() == nil {
-		step := f.next
-		if f.cursor == "" {
-			step = f.start
-		}
-		err := step(ctx)
-		if err == nil {
-			backoff.Reset()
-			continue
-		}
-		f.host.Failed(err)
-		_ = backoff.Wait(ctx)
-	}
-}
-
-// start gets a first cursor. Anything that the host has read until then may be out of date.
-func (f *follower) start(ctx context.Context) error {
-	began := time.Now()
-	r, err := f.s.changes(ctx, backend.ChangesQuery{})
-	if backend.CodeOf(err) == backend.Unsupported {
-		return f.watch(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	if f.host.Reset() || f.watched != 0 {
-		f.s.log.Warn("standby_reads: changes were missed; invalidating all keys")
-		f.host.Changed(ctx, f.names)
-		// A host learns of some new keys only when they are named.
-		if err := f.eachPage(ctx, func(names []string) { f.host.Changed(ctx, names) }); err != nil {
-			return err
-		}
-	}
-	f.cursor, f.watched, f.names = r.Cursor, 0, nil
-	f.host.Confirm(began)
-	return nil
-}
-
-// watch stands in for one call of a change feed that the storage does not have. After any change, it names all keys.
-func (f *follower) watch(ctx context.Context) error {
-	began := time.Now()
-	waiting, cancel := context.WithTimeout(ctx, changesWait)
-	defer cancel()
-	index, err := withBackend(waiting, f.s, "", func(ctx context.Context, b backend.Backend) (uint64, error) {
+// watch waits for any change of a storage that has no change feed.
+func (s *Store) watch(ctx context.Context, after uint64) (uint64, error) {
+	return withBackend(ctx, s, "", func(ctx context.Context, b backend.Backend) (uint64, error) {
 		if !backend.CapabilitiesOf(b).Has(backend.CanWatch) {
 			return 0, backend.Errorf(backend.Unsupported, "", "the storage has neither a change feed nor watches")
 		}
-		return b.(backend.Watcher).Watch(ctx, backend.WatchQuery{After: f.watched})
+		return b.(backend.Watcher).Watch(ctx, backend.WatchQuery{After: after})
 	})
-	switch {
-	case err == nil:
-		var names []string
-		if err = f.eachPage(ctx, func(page []string) { names = append(names, page...) }); err == nil {
-			if f.host.Reset() || f.watched != 0 {
-				f.host.Changed(ctx, append(f.names, names...))
-			}
-			f.watched, f.names = index, names
-		}
-	case errors.Is(err, context.DeadlineExceeded) && f.watched != 0: // The storage is quiet, or unreachable.
-		_, err = f.s.Snapshot(ctx, backend.ListQuery{Prefix: probePrefix, Limit: 1})
-	}
-	if err == nil {
-		f.host.Confirm(began)
-		<-waiting.Done()
-	}
-	return err
 }
 
-// eachPage calls take with the names of all keys.
-func (f *follower) eachPage(ctx context.Context, take func(names []string)) error {
-	for q := (backend.ListQuery{Limit: backend.PageSize}); ; {
-		r, err := f.s.Snapshot(ctx, q)
-		if err != nil {
-			return err
-		}
-		if take(r.Names()); !r.More || len(r.Items) == 0 {
-			return nil
-		}
-		q.After = r.Items[len(r.Items)-1].Name
-	}
+// Reads tells Follow what the host gets from reads that began after a call to BeginReads. Follow names a key
+// again if it has named it since then, because the host may be getting the older version.
+//
+// The methods of Store and Tx do that themselves, except for Snapshot. A caller needs Reads only when it answers
+// from a Snapshot or from an entry that it read earlier.
+//
+// Deprecated: Answer every read through [Store] or a [Tx], which record what the host gets.
+type Reads struct {
+	s     *Store
+	since uint64
 }
 
-// next makes one call with the cursor.
-func (f *follower) next(ctx context.Context) error {
-	q, began := backend.ChangesQuery{Cursor: f.cursor}, time.Now()
-	if began.Sub(f.confirmed) < 2*changesWait { // A follower that is behind has no time to wait.
-		q.Wait = changesWait
-	}
-	bounded, cancel := context.WithTimeout(ctx, changesTimeout)
-	r, err := f.s.changes(bounded, q)
-	cancel()
-	if err != nil {
-		switch backend.CodeOf(err) {
-		case backend.TooOld, backend.Invalid, backend.Unsupported: // The cursor will never work again.
-			f.cursor = ""
-			f.host.suspend(err)
-		}
-		return err
-	}
-	f.host.Changed(ctx, slices.DeleteFunc(r.Keys, hostkeys.InJournal))
-	f.cursor = r.Cursor
-	if r.More {
-		return nil
-	}
-	f.confirmed = began
-	f.host.Confirm(began)
-	_ = sleep.For(ctx, batchPause)
-	return nil
+// BeginReads marks the start of one or more reads.
+//
+// Deprecated: Answer every read through [Store] or a [Tx], which record what the host gets.
+func (s *Store) BeginReads() Reads { return Reads{s, s.observer.Load().Now()} }
+
+// ServedEntry records that the host gets e for key; e is nil if the key is missing.
+//
+// Deprecated: Use [Store.Get] or [Tx.Get], which record the entry.
+func (r Reads) ServedEntry(ctx context.Context, key string, e *backend.Entry) {
+	r.s.observer.Load().ServedEntry(ctx, r.since, key, e)
 }
 
-// changes calls the change feed. It fails with Unsupported if the current backend has none.
-func (s *Store) changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
-	return withBackend(ctx, s, q.Prefix, func(ctx context.Context, b backend.Backend) (*backend.ChangesResult, error) {
-		if !backend.CapabilitiesOf(b).Has(backend.CanReportChanges) { // A restarted plugin may be another version.
-			return nil, backend.Errorf(backend.Unsupported, q.Prefix, "the storage plugin has no change feed; upgrade it")
-		}
-		return b.(backend.ChangeFeed).Changes(ctx, q)
-	})
+// ServedNames is ServedEntry for a listing, whose names are relative to prefix. Folders are skipped: they
+// are not keys, and a host learns what is in one by listing it.
+//
+// Deprecated: Use [Store.List] or [Tx.List], which record the names.
+func (r Reads) ServedNames(ctx context.Context, prefix string, names []string) {
+	r.s.observer.Load().ServedNames(ctx, r.since, prefix, names)
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 func TestFollowNamesChangesWithoutDelay(t *testing.T) {
@@ -19,7 +21,7 @@ func TestFollowNamesChangesWithoutDelay(t *testing.T) {
 		for _, key := range []string{"deleted", "short-lived"} {
 			require.NoError(t, f.Delete(t.Context(), key, backend.DeleteOptions{}))
 		}
-		elapse(batchPause)
+		elapse(invalidation.BatchPause)
 		require.Equal(t, []string{"changed", "created", "deleted", "short-lived"}, r.keys())
 	})
 }
@@ -35,10 +37,13 @@ func TestFollowIdleCost(t *testing.T) {
 			elapse(time.Minute)
 			require.InDelta(t, 60, f.changes.Load(), 3)
 			require.Zero(t, f.lists.Load()+f.gets.Load())
-			require.Empty(t, s.invalidators()[0].cached.byKey)
 			named, log := r.take()
 			require.Empty(t, named)
 			require.Empty(t, log)
+
+			f.set(feedFails)
+			elapse(2 * mirror.MaxLag)
+			require.Empty(t, r.keys(), "an outage names all keys that the follower holds")
 		})
 	}
 }
@@ -50,13 +55,13 @@ func TestFollowBatchesUnderLoad(t *testing.T) {
 			write(t, f, fmt.Sprint("k/", i))
 			elapse(time.Millisecond)
 		}
-		elapse(batchPause)
+		elapse(invalidation.BatchPause)
 		require.Len(t, r.keys(), 1000)
-		require.LessOrEqual(t, f.changes.Load(), int64(time.Second/batchPause)+5)
+		require.LessOrEqual(t, f.changes.Load(), int64(time.Second/invalidation.BatchPause)+5)
 	})
 }
 
-// However the feed fails, everything that the host holds is named within maxLag, including misses.
+// However the feed fails, everything that the host holds is named within mirror.MaxLag, including misses.
 func TestFollowOutage(t *testing.T) {
 	for name, fault := range map[string]feedFault{"fails": feedFails, "hangs": feedHangs, "lags": feedLags} {
 		t.Run(name, func(t *testing.T) {
@@ -67,23 +72,23 @@ func TestFollowOutage(t *testing.T) {
 				read(t, s, "read", "miss")
 				elapse(time.Minute)
 				f.set(fault)
-				elapse(maxLag - 2*changesWait - 2*batchPause)
+				elapse(mirror.MaxLag - 2*invalidation.ChangesWait - 2*invalidation.BatchPause)
 				require.Empty(t, r.keys(), "a short disturbance")
-				elapse(2*changesWait + 2*batchPause)
+				elapse(2*invalidation.ChangesWait + 2*invalidation.BatchPause)
 				named, log := r.take()
 				require.Equal(t, []string{"miss read"}, named)
 				require.Contains(t, log, "[WARN]  standby_reads: cannot tell which keys have changed")
 
 				read(t, s, "read")
-				elapse(flushInterval)
+				elapse(invalidation.FlushInterval)
 				require.Equal(t, []string{"read"}, r.keys(), "a read that still succeeds is not cached for long")
 				write(t, f, "miss")
-				elapse(outageLogInterval)
+				elapse(invalidation.OutageLogInterval)
 				_, log = r.take()
 				require.Contains(t, log, "[ERROR]")
 
 				f.set(feedWorks)
-				elapse(maxRetryPause + changesWait + batchPause)
+				elapse(maxRetryPause + invalidation.ChangesWait + invalidation.BatchPause)
 				require.Equal(t, []string{"miss"}, changed.keys())
 				read(t, s, "read")
 				elapse(time.Minute)
@@ -122,7 +127,7 @@ func TestFollowAfterTooOld(t *testing.T) {
 
 		reads.ServedEntry(t.Context(), "late", late)
 		write(t, f, "next")
-		elapse(batchPause)
+		elapse(invalidation.BatchPause)
 		require.Equal(t, []string{"late", "next"}, r.keys())
 	})
 }

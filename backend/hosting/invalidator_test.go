@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/invalidation"
 )
 
 // A read may return a version long after its key was named. That holds for a miss too.
@@ -81,7 +82,7 @@ func TestReloadDoesNotLoop(t *testing.T) {
 func TestCachedKeysAreBounded(t *testing.T) {
 	following(t, nil, func(t *testing.T, _ *faulty, s *Store, _ *record) {
 		const keySize = 2000
-		const fit, extra = maxCachedBytes / (keySize + cachedOverhead), 3 * maxPendingBytes / keySize
+		const fit, extra = invalidation.MaxCachedBytes / (keySize + invalidation.CachedOverhead), 3 * invalidation.MaxPendingBytes / keySize
 		names := make([]string, fit+extra)
 		for i := range names {
 			names[i] = fmt.Sprintf("%0*d", keySize, i)
@@ -92,13 +93,25 @@ func TestCachedKeysAreBounded(t *testing.T) {
 		reads.ServedNames(t.Context(), "", names[:fit])
 		reads.ServedNames(t.Context(), "", names[:1])
 		reads.ServedNames(t.Context(), "", names[fit:])
-		elapse(2 * flushInterval)
+		elapse(2 * invalidation.FlushInterval)
 		var dropped []string
 		for len(batches) > 0 {
 			batch := <-batches
-			require.LessOrEqual(t, len(batch)*keySize, maxPendingBytes)
+			require.LessOrEqual(t, len(batch)*keySize, invalidation.MaxPendingBytes)
 			dropped = append(dropped, batch...)
 		}
 		require.Equal(t, names[1:extra+1], dropped)
+	})
+}
+
+func TestReadThatBeganBeforeFollowIsInvalidated(t *testing.T) {
+	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
+		f.getDelay.Store(int64(time.Second))
+		go read(t, s, "k")
+		synctest.Wait()
+		write(t, f, "k")
+		s.Follow(r.changed)
+		elapse(2 * time.Second)
+		require.Equal(t, []string{"k"}, r.keys())
 	})
 }

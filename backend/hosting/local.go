@@ -62,7 +62,7 @@ func (m mirrored) Get(ctx context.Context, key string) (*backend.Entry, error) {
 }
 
 func (m mirrored) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	return m.s.Snapshot(ctx, q)
+	return m.s.list(ctx, q)
 }
 
 func (m mirrored) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
@@ -172,7 +172,7 @@ func (s *Store) Cached(key string) (e *backend.Entry, ok bool) {
 		return nil, false
 	}
 	_, asOf := s.mirror.Load().Last()
-	if e, err := view.Get(key); err == nil && lag(asOf) < maxLag && (e == nil || e.CreateIndex != 0) {
+	if e, err := view.Get(key); err == nil && mirror.Lag(asOf) < mirror.MaxLag && (e == nil || e.CreateIndex != 0) {
 		return e, true
 	}
 	return nil, false

@@ -14,6 +14,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 // lead makes s the active server of a host that reads locally.
@@ -150,7 +152,7 @@ func TestReadsEndWithTheLock(t *testing.T) {
 		lock, lost := lead(t, s)
 		f.set(feedFails)
 		f.getDelay.Store(int64(time.Hour))
-		elapse(2 * maxLag)
+		elapse(2 * mirror.MaxLag)
 		require.NoError(t, f.DestroySession(t.Context(), lock.held.Session()))
 		<-lost
 		began := time.Now()
@@ -171,7 +173,7 @@ func TestStandbyRefusesUntilItHasReloaded(t *testing.T) {
 		b := s.FollowAsStandby(StandbyOptions{Changed: r.changed, Unverified: r.changed, Reloads: all, Authorizes: all})
 		read(t, s, "users")
 		write(t, f, "users")
-		elapse(maxLag)
+		elapse(mirror.MaxLag)
 		require.ErrorIs(t, b.Check(), backend.ErrNotReady)
 		elapse(time.Minute)
 		require.ErrorIs(t, b.Check(), backend.ErrNotReady)
@@ -180,7 +182,7 @@ func TestStandbyRefusesUntilItHasReloaded(t *testing.T) {
 		e, err := s.Get(late, "users")
 		require.NoError(t, err, "a reload that has missed its deadline still succeeds")
 		require.NotNil(t, e)
-		elapse(flushInterval)
+		elapse(invalidation.FlushInterval)
 		require.NoError(t, b.Check())
 	})
 }

@@ -21,6 +21,9 @@ const sessionName = "lock of a host"
 // until it returns. Without a quorum, the stanza's timeout would hold up every shutdown.
 const valueTimeout = 10 * time.Second
 
+// outageLogInterval is the time between two log entries about a lock that cannot be requested.
+const outageLogInterval = time.Minute
+
 // writeFence returns the fence that a write should carry.
 func (s *Store) writeFence(unfenced bool) backend.Fence {
 	if unfenced {

@@ -114,7 +114,7 @@ func (s *Store) inspectDestination(ctx context.Context, key string) (migrationSt
 	if err := s.checkNoOtherHolder(ctx, key); err != nil { // Nobody should be told to empty a live cluster.
 		return notMigrating, s.hostError(key, err)
 	}
-	used, err := hostkeys.HasServerData(ctx, s.Snapshot)
+	used, err := hostkeys.HasServerData(ctx, s.list)
 	if err != nil {
 		return notMigrating, err
 	}

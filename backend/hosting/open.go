@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
+	"github.com/chord-plugin/chord-plugin/internal/invalidation"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
@@ -56,10 +57,8 @@ type Store struct {
 	end      context.CancelFunc
 	// running tracks the store's goroutines.
 	running sync.WaitGroup
-	// followers has an entry for each call of Follow. It is replaced under mu, never modified.
-	followers atomic.Pointer[[]*invalidator]
-	// clock advances whenever a follower names keys; see Reads.
-	clock atomic.Uint64
+	// observer is nil unless the host has called Follow or FollowAsStandby. That can happen during a read.
+	observer atomic.Pointer[invalidation.Observer]
 	// writes knows the writes in progress; see InterceptWrites.
 	writes writeTracker
 	// mirror is nil unless the host has called ReadLocally. term is then the current term, or the last one if its
@@ -339,6 +338,15 @@ func (s *Store) awaitBackend(ctx context.Context, key string, dead backend.Backe
 				"%s has died, and its replacement has not started or has not found its ring yet: %w",
 				s.stanza.subject(), ctx.Err())
 		}
+	}
+}
+
+// spawn runs f in a goroutine that Close cancels and waits for. It does nothing if the store is closed.
+func (s *Store) spawn(f func(context.Context)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closeCtx.Err() == nil {
+		s.running.Go(func() { f(s.closeCtx) })
 	}
 }
 

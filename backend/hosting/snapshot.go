@@ -27,6 +27,11 @@ const FirstPage = 64
 //
 // Deprecated: Use [Store.List] or [Tx.List], which read from the mirror when they can.
 func (s *Store) Snapshot(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	return s.list(ctx, q)
+}
+
+// list gets a listing from the storage, and retries until it is consistent.
+func (s *Store) list(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	list := func(ctx context.Context, b backend.Backend) (*backend.ListResult, error) { return b.List(ctx, q) }

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 func TestStandbysForwardUnlessTheStanzaSaysOtherwise(t *testing.T) {
@@ -24,6 +26,15 @@ func TestStandbysForwardUnlessTheStanzaSaysOtherwise(t *testing.T) {
 			require.Equal(t, want, strings.Contains(log, "[WARN]  standby_reads = true is deprecated"), log)
 		})
 	}
+}
+
+func TestNothingIsObservedByDefault(t *testing.T) {
+	following(t, nil, func(t *testing.T, _ *faulty, s *Store, _ *record) {
+		lead(t, s)
+		require.NoError(t, put(t, s, "k", "v"))
+		read(t, s, "k")
+		require.Nil(t, s.observer.Load())
+	})
 }
 
 // standby follows as a host that reloads the keys under table/.
@@ -42,7 +53,7 @@ func TestStandbyWithoutFeed(t *testing.T) {
 		f.set(feedMissing)
 		began := time.Now()
 		b := standby(s, r)
-		require.Equal(t, maxLag, time.Since(began))
+		require.Equal(t, mirror.MaxLag, time.Since(began))
 		read(t, s, "table/a")
 		write(t, f, "table/b", "token/t")
 		elapse(time.Minute)
@@ -68,7 +79,7 @@ func TestStandbyRefusesInAnOutage(t *testing.T) {
 		read(t, s, "table/a", "token/t")
 		f.set(feedHangs)
 		f.getDelay.Store(int64(time.Hour))
-		elapse(maxLag - time.Millisecond)
+		elapse(mirror.MaxLag - time.Millisecond)
 		require.NoError(t, b.Check())
 		elapse(time.Millisecond)
 		_, err := b.Get(t.Context(), "k")
@@ -77,7 +88,7 @@ func TestStandbyRefusesInAnOutage(t *testing.T) {
 		require.Equal(t, []string{"token/t"}, r.keys())
 		require.False(t, b.CanForward())
 		f.getDelay.Store(0)
-		elapse(readProbeTimeout + 2*readProbeInterval)
+		elapse(invalidation.ReadProbeTimeout + 2*invalidation.ReadProbeInterval)
 		require.True(t, b.CanForward())
 
 		f.set(feedWorks)
@@ -99,7 +110,7 @@ func TestStandbyRefusesBeforeItHasInvalidated(t *testing.T) {
 		stuck := func(...string) { <-resume }
 		b := s.FollowAsStandby(StandbyOptions{Changed: stuck, Unverified: stuck})
 		write(t, f, "k")
-		elapse(maxLag)
+		elapse(mirror.MaxLag)
 		_, err := b.Get(t.Context(), "k")
 		require.ErrorIs(t, err, backend.ErrNotReady)
 	})
@@ -113,10 +124,13 @@ func TestActiveServerDoesNotRefuse(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, s.Register(lock))
 		f.set(feedFails)
-		elapse(2 * maxLag)
+		elapse(2 * mirror.MaxLag)
 		_, err = b.Get(t.Context(), "k")
 		require.NoError(t, err)
-		require.Empty(t, b.v.cached.byKey)
+		r.take()
+		s.observer.Load().Reset()
+		synctest.Wait()
+		require.Empty(t, r.keys(), "a reset names all keys whose reads were recorded")
 
 		require.NoError(t, lock.Unlock())
 		_, err = b.Get(t.Context(), "k")
@@ -129,13 +143,13 @@ func TestStandbyIsRemindedToReload(t *testing.T) {
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
 		standby(s, r)
 		write(t, f, "table/child", "table/ignored", "table/parent")
-		elapse(batchPause)
+		elapse(invalidation.BatchPause)
 		require.Equal(t, []string{"table/child", "table/ignored", "table/parent"}, r.keys())
 		read(t, s, "table/parent")
-		elapse(2 * flushInterval)
+		elapse(2 * invalidation.FlushInterval)
 		require.Equal(t, []string{"table/child", "table/ignored"}, r.keys())
 		read(t, s, "table/child")
-		elapse(maxReminders * flushInterval)
+		elapse(invalidation.MaxReminders * invalidation.FlushInterval)
 		require.Equal(t, []string{"table/ignored"}, r.keys())
 		elapse(time.Minute)
 		require.Empty(t, r.keys())
@@ -148,9 +162,9 @@ func TestStandbyIsNudged(t *testing.T) {
 		calls := make(chan int, 100)
 		hook := func(keys ...string) { calls <- len(keys) }
 		s.FollowAsStandby(StandbyOptions{Changed: hook, Unverified: hook})
-		elapse(changesWait / 2)
+		elapse(invalidation.ChangesWait / 2)
 		write(t, f, "k")
-		elapse(firstNudge)
+		elapse(invalidation.FirstNudge)
 		require.Len(t, calls, 2)
 		require.Equal(t, []int{1, 0}, []int{<-calls, <-calls})
 		elapse(time.Minute)
@@ -161,14 +175,14 @@ func TestStandbyIsNudged(t *testing.T) {
 // OpenBao queues the keys that it is given, so a revoked token can wait behind many of them. The standby does
 // not rely on its caches until it has had time to drop them, and then does so for good.
 func TestStandbyWaitsForItsBacklog(t *testing.T) {
-	const backlog = maxLag + time.Second
+	const backlog = mirror.MaxLag + time.Second
 	following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
 		b := standby(s, r)
-		for i := range int(backlog / invalidationCost) {
+		for i := range int(backlog / invalidation.CostPerKey) {
 			s.BeginReads().ServedEntry(t.Context(), fmt.Sprint("k/", i), nil)
 		}
 		f.set(feedFails)
-		elapse(maxLag)
+		elapse(mirror.MaxLag)
 		f.set(feedWorks)
 		elapse(backlog / 2)
 		_, err := b.Get(t.Context(), "k")
@@ -189,14 +203,14 @@ func TestStandbyWaitsForItsBacklog(t *testing.T) {
 // A first cursor takes long in a large storage. A host that read before it would have to be told of all keys.
 func TestStandbyWaitsForASlowFirstCursor(t *testing.T) {
 	for name, test := range map[string]struct{ getDelay, want time.Duration }{
-		"large storage": {0, 3 * maxLag},
-		"no quorum":     {time.Hour, maxLag},
+		"large storage": {0, 3 * mirror.MaxLag},
+		"no quorum":     {time.Hour, mirror.MaxLag},
 	} {
 		t.Run(name, func(t *testing.T) {
 			following(t, nil, func(t *testing.T, f *faulty, s *Store, r *record) {
 				f.set(feedHangs)
 				f.getDelay.Store(int64(test.getDelay))
-				defer time.AfterFunc(3*maxLag, func() { f.set(feedWorks) }).Stop()
+				defer time.AfterFunc(3*mirror.MaxLag, func() { f.set(feedWorks) }).Stop()
 				began := time.Now()
 				standby(s, r)
 				require.InDelta(t, test.want, time.Since(began), float64(time.Second))

@@ -17,7 +17,7 @@ const separator = "/"
 // Get returns the entry for key, or nil if the key does not exist or is too long to exist.
 func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	s.migration.ruleOut()
-	reads := s.BeginReads()
+	since := s.observer.Load().Now()
 	if err := s.limits.CheckKey(key); err != nil {
 		return nil, s.IgnoreLongKey(key, err)
 	}
@@ -25,7 +25,7 @@ func (s *Store) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	reads.ServedEntry(ctx, key, e)
+	s.observer.Load().ServedEntry(ctx, since, key, e)
 	s.keyring.servedEntry(key, e)
 	return e, nil
 }
@@ -52,14 +52,14 @@ func (s *Store) get(ctx context.Context, key string) (*backend.Entry, error) {
 // Put stores value at key. Unless unfenced is set, it fails with backend.Fenced if someone else has since
 // acquired the lock that this host held or registered.
 func (s *Store) Put(ctx context.Context, key string, value []byte, unfenced bool) error {
-	reads := s.BeginReads()
+	since := s.observer.Load().Now()
 	write := s.writeKey
 	if s.isMigrated(key) {
 		write = s.migrateKey
 	}
 	err := write(ctx, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: value, Fence: s.writeFence(unfenced)})
 	if err == nil {
-		reads.served(ctx, key, gotEntry) // Hosts cache what they write.
+		s.observer.Load().Stored(ctx, since, key)
 	}
 	return err
 }
@@ -97,7 +97,8 @@ func (s *Store) sendKey(ctx context.Context, op backend.TxnOp) (uint64, error) {
 // number.
 func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]string, error) {
 	s.migration.ruleOut()
-	q, reads := Query(prefix, after, limit), s.BeginReads()
+	since := s.observer.Load().Now()
+	q := Query(prefix, after, limit)
 	if err := s.limits.CheckList(q); err != nil {
 		return nil, s.IgnoreLongKey(prefix, err)
 	}
@@ -106,13 +107,13 @@ func (s *Store) List(ctx context.Context, prefix, after string, limit int) ([]st
 		return nil, err
 	}
 	names := Names(r, prefix)
-	reads.ServedNames(ctx, prefix, names)
+	s.observer.Load().ServedNames(ctx, since, prefix, names)
 	s.keyring.servedListing(q, r)
 	return names, nil
 }
 
 func (s *Store) listAnywhere(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	remote := func(ctx context.Context) (*backend.ListResult, error) { return s.Snapshot(ctx, q) }
+	remote := func(ctx context.Context) (*backend.ListResult, error) { return s.list(ctx, q) }
 	local := func(view *mirror.View) (*backend.ListResult, error) { return view.List(q) }
 	switch {
 	case s.reloadMayUseLastView(ctx, q.Prefix):
@@ -121,6 +122,16 @@ func (s *Store) listAnywhere(ctx context.Context, q backend.ListQuery) (*backend
 		return readCore(ctx, s, q.Prefix, s.patienceForMissing(), remote)
 	}
 	return readAnywhere(ctx, s, q.Prefix, local, remote)
+}
+
+// changes calls the change feed. It fails with Unsupported if the current backend has none.
+func (s *Store) changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+	return withBackend(ctx, s, q.Prefix, func(ctx context.Context, b backend.Backend) (*backend.ChangesResult, error) {
+		if !backend.CapabilitiesOf(b).Has(backend.CanReportChanges) { // A restarted plugin may be another version.
+			return nil, backend.Errorf(backend.Unsupported, q.Prefix, "the storage plugin has no change feed; upgrade it")
+		}
+		return b.(backend.ChangeFeed).Changes(ctx, q)
+	})
 }
 
 // Query returns the query for the names directly under a prefix.

@@ -103,9 +103,9 @@ func (s *Store) lead(ctx context.Context, held backend.Lock) error {
 	defer cancel()
 	caughtUp := m.CatchUp(barrier)
 	if !m.Activate() || !caughtUp {
-		standbys{s}.Reset()
+		s.observer.Load().Reset()
 	}
-	standbys{s}.each(func(v *invalidator) { v.awaitDropped(ctx) })
+	s.observer.Load().AwaitDropped(ctx)
 	if ctx.Err() != nil || t.over() {
 		return backend.Errorf(backend.LockLost, held.Key(), "the lock was lost before this server could take over")
 	}
@@ -166,6 +166,9 @@ func (t *term) raisedSince(token uint64) bool {
 	defer t.raising.Unlock()
 	return t.token.Load() > token
 }
+
+// minRetryPause and maxRetryPause bound the exponential backoff after a failed call.
+const minRetryPause, maxRetryPause = 50 * time.Millisecond, time.Second
 
 // retry repeats a call that is safe to repeat while the storage is overloaded or unreachable, until ctx ends.
 func retry[T any](ctx context.Context, call func(context.Context) (T, error)) (T, error) {

@@ -59,14 +59,14 @@ type txBase struct {
 	s        *Store
 	readOnly bool
 	writes   *txWrites
-	// served reports what the host gets. Any entry may be as old as the transaction.
-	served Reads
+	// since is the observer's clock at the start. Any entry may be as old as the transaction.
+	since uint64
 }
 
 // Begin starts an interactive transaction.
 func (s *Store) Begin(readOnly bool) *Tx {
 	writes := &txWrites{latest: map[string]backend.TxnOp{}, unsent: map[string]bool{}}
-	return &Tx{txBase: txBase{s: s, readOnly: readOnly, writes: writes, served: s.BeginReads()}}
+	return &Tx{txBase: txBase{s: s, readOnly: readOnly, writes: writes, since: s.observer.Load().Now()}}
 }
 
 // BeginSnapshot is Begin for a host that acts on what it has read without a commit. All reads of the transaction show
@@ -125,7 +125,7 @@ func (t *Tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 	if err != nil {
 		return nil, t.s.hostError(key, err)
 	}
-	t.served.ServedEntry(ctx, key, e)
+	t.s.observer.Load().ServedEntry(ctx, t.since, key, e)
 	return e, nil
 }
 
@@ -156,7 +156,7 @@ func (t *Tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult
 	if err != nil {
 		return nil, t.s.hostError(q.Prefix, err)
 	}
-	t.served.servedItems(ctx, r.Items)
+	t.s.observer.Load().ServedItems(ctx, t.since, r.Items)
 	return r, nil
 }
 

@@ -122,7 +122,7 @@ func (t *storageTx) commitOneShot(ctx context.Context, ops, writes []backend.Txn
 		for _, result := range r.Results {
 			if result.Op < len(writes) && result.Entry != nil {
 				writes[result.Op].Index = result.Entry.ModifyIndex
-				t.served.ServedEntry(ctx, result.Entry.Key, result.Entry)
+				t.s.observer.Load().ServedEntry(ctx, t.since, result.Entry.Key, result.Entry)
 			}
 		}
 	}

@@ -28,14 +28,14 @@ func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp, unfenced bool) (*b
 		}
 	}
 	defer s.writes.begin(ctx, access.Writes...)()
-	reads := s.BeginReads()
+	since := s.observer.Load().Now()
 	r, err := s.mirroredTxn(ctx, fenced, access)
 	if err != nil {
 		return nil, s.hostError("", err)
 	}
 	for _, result := range r.Results {
 		if e := result.Entry; e != nil {
-			reads.ServedEntry(ctx, e.Key, e)
+			s.observer.Load().ServedEntry(ctx, since, e.Key, e)
 		}
 	}
 	return r, nil

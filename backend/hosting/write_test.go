@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 // undecided is a store whose first put ends with an unknown outcome.
@@ -58,7 +59,7 @@ func TestUnknownOutcomeKeepsTheLock(t *testing.T) {
 			require.Equal(t, "v", valueAt(t, storeOver(t, u), "k"))
 			require.ErrorIs(t, u.late(), backend.ErrFenced, "the first attempt cannot overwrite a later write")
 			require.NoError(t, open.Commit(t.Context()), "a transaction from before gets the new token")
-			elapse(maxLag)
+			elapse(mirror.MaxLag)
 			require.True(t, lock.believedHeld())
 			require.NoError(t, lock.Unlock())
 			held, _, err := lock.Value()

@@ -15,7 +15,7 @@ import (
 var clientPackages = []string{
 	"backend", "backend/hosting", "backend/locking", "backend/openbao", "backend/opentx", "backend/vault",
 	"plugin", "plugin/proto",
-	"internal/base/*", "internal/format/conftext", "internal/format/textfile", "internal/mirror",
+	"internal/base/*", "internal/format/conftext", "internal/format/textfile", "internal/invalidation", "internal/mirror",
 }
 
 // maxClientModules bounds the other modules that backend/hosting links with that tag.

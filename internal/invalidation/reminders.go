@@ -1,4 +1,4 @@
-package hosting
+package invalidation
 
 import (
 	"context"
@@ -8,12 +8,13 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 const (
-	// maxReminders is how often a changed key is named if the host should reload it but does not. One
+	// MaxReminders is how often a changed key is named if the host should reload it but does not. One
 	// reminder is needed for each level of namespaces that OpenBao has yet to load.
-	maxReminders = 16
+	MaxReminders = 16
 	// dropTime is the least time that a host gets to drop keys before it takes over, and maxReloadWait the most
 	// that it gets to reload one of its core keys.
 	dropTime      = 100 * time.Millisecond
@@ -40,7 +41,7 @@ func (v *invalidator) expectReload(key string) {
 		r = &reminder{since: v.confirmed, named: time.Now(), authorizes: v.cached.has(key) && v.host.Authorizes(key)}
 		v.reminders[key] = r
 	}
-	r.left = maxReminders
+	r.left = MaxReminders
 }
 
 // reloaded records that the host has read the current version of a key. The caller holds v.mu.
@@ -76,11 +77,11 @@ func (v *invalidator) remind() {
 	}
 	reloading := v.reloading
 	v.reloading = time.Time{}
-	if lag(v.confirmed) >= maxLag { // The reload could fail.
+	if mirror.Lag(v.confirmed) >= mirror.MaxLag { // The reload could fail.
 		return
 	}
 	for key, r := range v.reminders {
-		if !reloading.IsZero() && reloading.Sub(r.named) < flushInterval || time.Since(r.named) < flushInterval {
+		if !reloading.IsZero() && reloading.Sub(r.named) < FlushInterval || time.Since(r.named) < FlushInterval {
 			continue
 		}
 		v.queue(key, true)
@@ -101,9 +102,9 @@ func (v *invalidator) awaitDropped(ctx context.Context) {
 			waiting = waiting || strings.HasPrefix(key, hostkeys.Core) && time.Since(r.named) < maxReloadWait
 		}
 		v.mu.Unlock()
-		if waiting = waiting && time.Since(began) < maxLag; waiting {
+		if waiting = waiting && time.Since(began) < mirror.MaxLag; waiting {
 			v.flushSoon()
-			_ = sleep.For(ctx, firstNudge)
+			_ = sleep.For(ctx, FirstNudge)
 		}
 	}
 	_ = sleep.For(ctx, dropTime)

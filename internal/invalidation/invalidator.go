@@ -1,4 +1,4 @@
-package hosting
+package invalidation
 
 import (
 	"context"
@@ -6,26 +6,29 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/mirror"
 )
 
 const (
-	// maxPendingBytes bounds the keys that are queued for invalidation. Whoever finds the queue full waits
+	// MaxPendingBytes bounds the keys that are queued for invalidation. Whoever finds the queue full waits
 	// until it has been handed to the host.
-	maxPendingBytes = 8 << 20
+	MaxPendingBytes = 8 << 20
 	// pendingOverhead is what a queued key costs besides its bytes.
 	pendingOverhead = 64
-	// flushInterval is the time between two flushes of the keys that are not urgent.
-	flushInterval = time.Second
-	// firstNudge is the delay of the first call without keys that follows a call with keys; see run.
-	firstNudge = 5 * time.Millisecond
-	// invalidationCost is how long a standby is assumed to need for each key. OpenBao queues the keys without
+	// FlushInterval is the time between two flushes of the keys that are not urgent.
+	FlushInterval = time.Second
+	// FirstNudge is the delay of the first call without keys that follows a call with keys; see run.
+	FirstNudge = 5 * time.Millisecond
+	// CostPerKey is how long a standby is assumed to need for each key. OpenBao queues the keys without
 	// a limit, and does not tell when it has dropped them.
-	invalidationCost = 250 * time.Microsecond
+	CostPerKey = 250 * time.Microsecond
 	// maxBacklog is the most work that a standby may have left when an outage ends.
 	maxBacklog = time.Second
-	// outageLogInterval is the time between two log entries about an outage.
-	outageLogInterval = time.Minute
+	// OutageLogInterval is the time between two log entries about an outage.
+	OutageLogInterval = time.Minute
 )
 
 // errBehind is the cause of an outage in which no call has failed.
@@ -34,12 +37,13 @@ var errBehind = errors.New("the storage does not answer in time, or keys change 
 // An invalidator tells a host which keys to drop from its caches. A follower or the mirror gives it the changed keys, and
 // confirms up to which time it has named them all. The store gives it the keys that the host reads.
 //
-// If the last confirmed time is more than maxLag ago, an outage begins: the invalidator names everything that
+// If the last confirmed time is more than mirror.MaxLag ago, an outage begins: the invalidator names everything that
 // the host may have cached, and then whatever it reads. One goroutine makes all calls to the host, and it
 // never waits for the storage.
 type invalidator struct {
-	s    *Store
-	host StandbyOptions
+	s     *Store
+	clock *atomic.Uint64
+	host  Host
 	// standby is set if the host behaves as FollowAsStandby describes.
 	standby bool
 	// wake asks run to flush before its next tick.
@@ -70,7 +74,7 @@ type invalidator struct {
 	// Both are reset by suspend, which also counts suspensions.
 	confirmed, delivered time.Time
 	suspensions          int
-	// busyUntil is when the host should have dropped all keys that it was given; see invalidationCost.
+	// busyUntil is when the host should have dropped all keys that it was given; see CostPerKey.
 	busyUntil time.Time
 	// following is nil during an outage, and unfollow cancels it when one begins.
 	following context.Context
@@ -81,7 +85,7 @@ type invalidator struct {
 	outageBegan, logged time.Time
 }
 
-func newInvalidator(s *Store, host StandbyOptions, standby bool) *invalidator {
+func newInvalidator(o *Observer, host Host, standby bool) *invalidator {
 	never := func(string) bool { return false }
 	if host.Reloads == nil {
 		host.Reloads = never
@@ -93,27 +97,27 @@ func newInvalidator(s *Store, host StandbyOptions, standby bool) *invalidator {
 		host.OnlyCached = never
 	}
 	return &invalidator{
-		s: s, host: host, standby: standby, wake: make(chan struct{}, 1), started: make(chan struct{}),
+		s: o.store, clock: &o.clock, host: host, standby: standby, wake: make(chan struct{}, 1), started: make(chan struct{}),
 		pending: map[string]bool{}, flushed: make(chan struct{}), reminders: map[string]*reminder{},
 		cached: newKeySet(), named: newNamings(), outageBegan: time.Now(),
 	}
 }
 
 // ignored reports whether the host ignores invalidations at the moment, because it is the active server.
-func (v *invalidator) ignored() bool { return v.standby && v.s.isActive() }
+func (v *invalidator) ignored() bool { return v.standby && v.s.IsActive() }
 
 // current reports whether the host may rely on its caches. If so, following ends when an outage begins.
 func (v *invalidator) current() (following context.Context, ok bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.following, v.following != nil && lag(v.delivered) < maxLag // After a pause of the process, run may not have noticed yet.
+	return v.following, v.following != nil && mirror.Lag(v.delivered) < mirror.MaxLag // After a pause of the process, run may not have noticed yet.
 }
 
 // currentFor reports whether the host may rely on its caches for d, even if nothing more is confirmed.
 func (v *invalidator) currentFor(d time.Duration) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.following != nil && lag(v.delivered)+d < maxLag
+	return v.following != nil && mirror.Lag(v.delivered)+d < mirror.MaxLag
 }
 
 // backlog returns how long the host is assumed to need for the keys that it was given. The caller holds v.mu.
@@ -132,13 +136,13 @@ func (v *invalidator) awaitStart(ctx context.Context) bool {
 // run calls the host with the queued keys until ctx ends.
 //
 // OpenBao leaves keys in its own queue until the next call if its dispatcher is busy when they arrive, or
-// has not started yet. So a standby also gets calls without keys, at intervals that grow to flushInterval.
+// has not started yet. So a standby also gets calls without keys, at intervals that grow to FlushInterval.
 func (v *invalidator) run(ctx context.Context) {
-	tick, expiry, nudge := time.NewTicker(flushInterval), time.NewTimer(maxLag), time.NewTimer(flushInterval)
+	tick, expiry, nudge := time.NewTicker(FlushInterval), time.NewTimer(mirror.MaxLag), time.NewTimer(FlushInterval)
 	defer tick.Stop()
 	defer expiry.Stop()
 	defer nudge.Stop()
-	for delay := flushInterval; ; {
+	for delay := FlushInterval; ; {
 		select {
 		case <-v.wake:
 		case <-expiry.C:
@@ -147,7 +151,7 @@ func (v *invalidator) run(ctx context.Context) {
 		case <-nudge.C:
 			if v.standby {
 				v.host.Changed()
-				delay = min(2*delay, flushInterval)
+				delay = min(2*delay, FlushInterval)
 				nudge.Reset(delay)
 			}
 			continue
@@ -156,7 +160,7 @@ func (v *invalidator) run(ctx context.Context) {
 		}
 		called, left := v.flush()
 		if called {
-			delay = firstNudge
+			delay = FirstNudge
 			nudge.Reset(delay)
 		}
 		if left > 0 {
@@ -169,7 +173,7 @@ func (v *invalidator) run(ctx context.Context) {
 // an outage begins.
 func (v *invalidator) flush() (called bool, left time.Duration) {
 	v.mu.Lock()
-	if v.following != nil && lag(v.applied()) >= maxLag-v.backlog() {
+	if v.following != nil && mirror.Lag(v.applied()) >= mirror.MaxLag-v.backlog() {
 		v.beginOutage()
 	}
 	pending, confirmed, suspensions := v.pending, v.applied(), v.suspensions
@@ -201,12 +205,12 @@ func (v *invalidator) flush() (called bool, left time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.flushing = false; queues {
-		v.busyUntil = time.Now().Add(v.backlog() + time.Duration(len(pending))*invalidationCost)
+		v.busyUntil = time.Now().Add(v.backlog() + time.Duration(len(pending))*CostPerKey)
 	}
 	if suspensions == v.suspensions {
 		v.delivered = confirmed.Add(-v.backlog())
 	}
-	left = maxLag - lag(v.delivered)
+	left = mirror.MaxLag - mirror.Lag(v.delivered)
 	switch {
 	case v.following != nil:
 		left = max(left, time.Nanosecond) // If the host was slow, the next flush begins an outage.
@@ -218,13 +222,6 @@ func (v *invalidator) flush() (called bool, left time.Duration) {
 	return len(pending) > 0, left
 }
 
-// lag returns the time since t. The monotonic clock stands still while the machine is suspended, and the
-// wall clock can be set back, so lag uses whichever has advanced more.
-func lag(t time.Time) time.Duration {
-	now := time.Now()
-	return max(now.Sub(t), now.Round(0).Sub(t))
-}
-
 // beginOutage queues everything that the host may have cached. The keys stay in v.cached, because the host
 // need not drop them. The caller holds v.mu.
 func (v *invalidator) beginOutage() {
@@ -233,14 +230,14 @@ func (v *invalidator) beginOutage() {
 	for key := range v.cached.evictable() {
 		v.queue(key, false)
 	}
-	v.s.log.Warn("standby_reads: cannot tell which keys have changed; cached keys are invalidated until this server has caught up", "error", v.outageCause())
+	v.s.Log.Warn("standby_reads: cannot tell which keys have changed; cached keys are invalidated until this server has caught up", "error", v.outageCause())
 }
 
 // endOutage lets the host rely on its caches. The caller holds v.mu.
 func (v *invalidator) endOutage() {
 	v.following, v.unfollow = context.WithCancel(context.Background())
 	if !v.logged.IsZero() {
-		v.s.log.Info("standby_reads: this server has caught up with the changes", "after", time.Since(v.outageBegan).Round(time.Millisecond))
+		v.s.Log.Info("standby_reads: this server has caught up with the changes", "after", time.Since(v.outageBegan).Round(time.Millisecond))
 	}
 	select {
 	case <-v.started:
@@ -251,15 +248,15 @@ func (v *invalidator) endOutage() {
 
 // logOutage logs an outage that continues, or a start that takes long. The caller holds v.mu.
 func (v *invalidator) logOutage() {
-	log, since := v.s.log.Error, time.Since(v.outageBegan)
+	log, since := v.s.Log.Error, time.Since(v.outageBegan)
 	switch {
-	case v.logged.IsZero() && since >= maxLag && v.cause == nil:
+	case v.logged.IsZero() && since >= mirror.MaxLag && v.cause == nil:
 		v.logged = time.Now()
-		v.s.log.Info("standby_reads: waiting for the first cursor of the change feed and the first scan, which takes longer the more keys there are")
+		v.s.Log.Info("standby_reads: waiting for the first cursor of the change feed and the first scan, which takes longer the more keys there are")
 		return
-	case v.logged.IsZero() && since >= maxLag:
-		log = v.s.log.Warn
-	case v.logged.IsZero(), time.Since(v.logged) < outageLogInterval:
+	case v.logged.IsZero() && since >= mirror.MaxLag:
+		log = v.s.Log.Warn
+	case v.logged.IsZero(), time.Since(v.logged) < OutageLogInterval:
 		return
 	}
 	v.logged = time.Now()
@@ -305,19 +302,19 @@ func (v *invalidator) queueChanged(key string) {
 // awaitRoom waits until the queue is below its limit. If the host does not drain it in time, the caller
 // exceeds the limit rather than lose a key. The caller holds v.mu, which awaitRoom releases while it waits.
 func (v *invalidator) awaitRoom(ctx context.Context) {
-	if v.size < maxPendingBytes {
+	if v.size < MaxPendingBytes {
 		return
 	}
-	ctx, cancel := v.s.withTimeout(ctx)
+	ctx, cancel := v.s.WithTimeout(ctx)
 	defer cancel()
-	for v.size >= maxPendingBytes && ctx.Err() == nil && v.s.closeCtx.Err() == nil {
+	for v.size >= MaxPendingBytes && ctx.Err() == nil && v.s.Context.Err() == nil {
 		flushed := v.flushed
 		v.mu.Unlock()
 		v.flushSoon()
 		select {
 		case <-flushed:
 		case <-ctx.Done():
-		case <-v.s.closeCtx.Done():
+		case <-v.s.Context.Done():
 		}
 		v.mu.Lock()
 	}
@@ -331,7 +328,7 @@ func (v *invalidator) Changed(ctx context.Context, keys []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.awaitRoom(ctx)
-	now := v.s.clock.Add(1)
+	now := v.clock.Add(1)
 	for _, key := range keys {
 		v.named.record(key, now)
 		if v.cached.has(key) || !v.host.OnlyCached(key) {
@@ -380,7 +377,7 @@ func (v *invalidator) suspend(err error) {
 func (v *invalidator) Reset() (used bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.named.recordAll(v.s.clock.Add(1))
+	v.named.recordAll(v.clock.Add(1))
 	for _, key := range v.cached.all() {
 		v.queueChanged(key)
 	}
@@ -388,7 +385,7 @@ func (v *invalidator) Reset() (used bool) {
 	return v.used && !v.ignored()
 }
 
-// served records that the host is about to get an answer about a key, from a read that began at the store's
+// served records that the host is about to get an answer about a key, from a read that began at the observer's
 // clock value since.
 func (v *invalidator) served(ctx context.Context, key string, got answer, since uint64) {
 	if v.ignored() {
@@ -413,7 +410,7 @@ func (v *invalidator) served(ctx context.Context, key string, got answer, since 
 		v.queue(key, false) // Not urgent: a host may answer by reading the key again.
 	}
 	v.cached.add(key, reloads && got != gotNothing)
-	for v.cached.size > maxCachedBytes {
+	for v.cached.size > MaxCachedBytes {
 		v.queue(v.cached.evict(), true)
 	}
 }

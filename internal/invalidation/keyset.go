@@ -1,4 +1,4 @@
-package hosting
+package invalidation
 
 import (
 	"container/list"
@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// maxCachedBytes bounds the names of the keys that a host may hold in its caches. It fits the 131,072
+	// MaxCachedBytes bounds the names of the keys that a host may hold in its caches. It fits the 131,072
 	// entries of OpenBao's default cache, with names of 128 bytes.
-	maxCachedBytes = 32 << 20
-	// cachedOverhead is what such a key costs besides its bytes.
-	cachedOverhead = 128
+	MaxCachedBytes = 32 << 20
+	// CachedOverhead is what such a key costs besides its bytes.
+	CachedOverhead = 128
 	// namingSlots is the size of the table of namings.
 	namingSlots = 1 << 14
 )
@@ -40,7 +40,7 @@ func (s *keySet) add(key string, pinned bool) {
 	s.byKey[key] = nil
 	if !pinned {
 		s.byKey[key] = s.order.PushBack(key)
-		s.size += len(key) + cachedOverhead
+		s.size += len(key) + CachedOverhead
 	}
 }
 
@@ -52,7 +52,7 @@ func (s *keySet) has(key string) bool {
 func (s *keySet) remove(key string) {
 	if e := s.byKey[key]; e != nil {
 		s.order.Remove(e)
-		s.size -= len(key) + cachedOverhead
+		s.size -= len(key) + CachedOverhead
 	}
 	delete(s.byKey, key)
 }
@@ -77,7 +77,7 @@ func (s *keySet) evictable() iter.Seq[string] {
 
 func (s *keySet) all() []string { return slices.Collect(maps.Keys(s.byKey)) }
 
-// namings records the store's clock value at which each key was last named, in constant memory. Keys share
+// namings records the observer's clock value at which each key was last named, in constant memory. Keys share
 // slots, so the answer may be too recent. That only costs a needless invalidation.
 type namings struct {
 	seed  maphash.Seed
