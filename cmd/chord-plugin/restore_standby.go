@@ -10,6 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/points"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/base/standby"
@@ -103,6 +104,9 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 	if err != nil {
 		return err
 	}
+	if err := r.checkOtherRing(ctx, catalog); err != nil {
+		return err
+	}
 	if age := time.Since(point.At); r.request.Replace && at.IsZero() && age >= aliveWithin {
 		fmt.Fprintf(r.stderr, silentRingWarning, age.Round(time.Second))
 		if err := r.requireConfirmation(ctx); err != nil {
@@ -118,6 +122,18 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 		return nil
 	}
 	return r.send(ctx, catalog, point, held)
+}
+
+// checkOtherRing returns an error if the files are those of the agent's own ring. An operator who mixes up the two
+// rings would otherwise close the one that serves.
+func (r *restoreCommand) checkOtherRing(ctx context.Context, c *points.Catalog) error {
+	return r.withClient(func(agent *httpapi.Client) error {
+		status, err := agent.Status(ctx)
+		if err != nil || c.Ring != backup.RingLabel(status.RingID, status.RingName) {
+			return err
+		}
+		return fmt.Errorf("the ring %s cannot be its own standby; nothing was changed. Run the command at the other ring", c.Ring)
+	})
 }
 
 // confirmPromotion makes sure that the operator knows if the other ring may be alive. Two regions cannot rule that out
@@ -143,6 +159,9 @@ func (r *restoreCommand) requireConfirmation(ctx context.Context) error {
 func withOwnPoint(err error, held *backend.StandbyStatus) error {
 	if held == nil || held.Point == "" {
 		return err
+	}
+	if errors.Is(err, snapfile.ErrWrongKey) { // The files are there, so nothing needs to be given up.
+		return fmt.Errorf("%w\nPass the backup.key of the ring %s, not that of the standby", err, held.Of)
 	}
 	return fmt.Errorf("%w\nTo open the standby at its own point, %s, run chord-plugin snapshot restore -at standby", err, points.FormatTime(held.Time))
 }

@@ -65,15 +65,21 @@ func (s *Series) namesOf(info *snapfile.Info) fileNames {
 	names := fileNames{head: strings.TrimSuffix(name, ext) + "-", tail: ext + suffix}
 	names.id = fmt.Sprintf("%.*s-", ringDigits, info.RingID)
 	if s.NameRing || suffix != "" {
-		names.ring = names.id
-		if info.RingName != "" {
-			names.ring += unportable.ReplaceAllString(info.RingName, "_") + "-"
-		}
+		names.ring = RingLabel(info.RingID, info.RingName) + "-"
 	}
 	quote := func(text string) string { return regexp.QuoteMeta(string([]rune(text))) } // a pattern must be UTF-8
 	names.pattern = regexp.MustCompile(
 		fmt.Sprintf(`^%s(.*)%s%s(?:%s)?$`, quote(names.head), stampAndTag, quote(ext), quote(encryptedSuffix)))
 	return names
+}
+
+// RingLabel returns the RingOf a ring's scheduled files.
+func RingLabel(id, name string) string {
+	label := fmt.Sprintf("%.*s", ringDigits, id)
+	if name == "" {
+		return label
+	}
+	return label + "-" + unportable.ReplaceAllString(name, "_")
 }
 
 func (n fileNames) of(stamp, tag string) fileName {

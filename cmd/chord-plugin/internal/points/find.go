@@ -61,6 +61,7 @@ func (c *Catalog) checkOneChain(i int) error {
 		case c.points[i].At.Sub(p.At) > maxSilence:
 			return nil
 		case p.IsSnapshot():
+		case p.root == p: // A saver that has lost its lock may leave the first file of a chain.
 		case seen < 0:
 			ends = append(ends, p)
 		case seen < len(ends)-1:
