@@ -37,6 +37,10 @@ func TestSeries(t *testing.T) {
 		require.True(t, table[name] || !strings.HasPrefix(name, seriesPrefix) || strings.HasPrefix(name, "chord_memberlist_"), name)
 	}
 	for name := range table {
+		if _, ok := backupSeries[name]; ok {
+			require.NotContains(t, shown, name, "an alert would take 0 for a stale backup")
+			continue
+		}
 		require.True(t, shown[name] || name == "chord_member_unhealthy" || name == "chord_certificate_ends_seconds", "%s is missing", name)
 	}
 	require.NoError(t, n.Close())
@@ -55,6 +59,31 @@ func TestSeries(t *testing.T) {
 			require.True(t, table[name], "%s: %s", file, name)
 		}
 	}
+}
+
+// backupSeries exist only with increments or in a standby. The values are those of TestBackupSeries.
+var backupSeries = map[string]float64{
+	"chord_unsaved_seconds":            7,
+	"chord_increment_interval_seconds": 5,
+	"chord_standby_point_seconds":      1000,
+}
+
+func TestBackupSeries(t *testing.T) {
+	state := &nodeState{Status: &backend.Status{
+		Increments: &backend.IncrementStatus{UnsavedSeconds: 7, IntervalSeconds: 5},
+		Standby:    &backend.StandbyStatus{Point: "point", Time: time.Unix(1000, 0)},
+	}}
+	got := map[string]float64{}
+	for _, s := range AllSeries {
+		name := seriesPrefix + s.Name
+		if _, ok := backupSeries[name]; !ok {
+			continue
+		}
+		if value, known := s.state(state); known {
+			got[name] = value
+		}
+	}
+	require.Equal(t, backupSeries, got)
 }
 
 func gathered(t *testing.T, r *prometheus.Registry) map[string]bool {
