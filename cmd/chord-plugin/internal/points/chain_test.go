@@ -230,7 +230,7 @@ func TestMissingIncrementBeforeASnapshotIsNamed(t *testing.T) {
 func TestNewRecipientsBeginWithASnapshot(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, stop func()) {
 		stop()
-		key, err := age.GenerateX25519Identity()
+		key, err := age.GenerateHybridIdentity()
 		require.NoError(t, err)
 		s.recipients = backup.Recipients{key.Recipient()}
 		s.start("a", s.dir)
