@@ -81,16 +81,17 @@ func TestConfigurationHasNoACLsAtAHeldLevel(t *testing.T) {
 	})
 }
 
-func TestACLsAreNotEnabledDuringARingChange(t *testing.T) {
+func TestACLsCanBeEnabledDuringARingChange(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes := openRingWithLatency(t, 3, 50*time.Millisecond, func(*Config) {})
 		var leaving sync.WaitGroup
 		leaving.Go(func() { assert.NoError(t, nodes[2].Leave(within(t, testTimeout))) })
 		eventually(t, func() bool { return nodes[0].core.State().Placement.Configuration().Joint() }, "the change begins")
-		require.ErrorContains(t, nodes[0].ChangeRecords(within(t, testTimeout), createACLState), "during a ring change")
+		require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), createACLState))
 		leaving.Wait()
 		awaitMembers(t, nodes[:2], "m0", "m1")
-		require.NoError(t, nodes[0].ChangeRecords(within(t, testTimeout), createACLState))
+		require.NotNil(t, readACLState(t, nodes[0], false))
+		eventually(t, func() bool { return nodes[1].core.State().Placement.Configuration().ACLs }, "the configuration notes it")
 	})
 }

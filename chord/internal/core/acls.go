@@ -36,9 +36,3 @@ func (st *RingState) EnsureACLState(records *backend.ListResult) {
 		records.Items = slices.Insert(records.Items, i, backend.ListItem{Name: ACLState, Entry: e})
 	}
 }
-
-// ACLsMustWait reports whether the configuration could not note for a long time that ACLs have been enabled.
-func (st *RingState) ACLsMustWait() bool {
-	conf := st.Placement.Configuration()
-	return conf.Joint() && !conf.ACLs && conf.Level >= LevelConfiguredACLs
-}

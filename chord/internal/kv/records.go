@@ -93,16 +93,6 @@ func (s *Service) Records(ctx context.Context, prefix string) (*backend.ListResu
 // ChangeRecords applies operations to records atomically; see backend.Transactional. It works during a
 // restore, so that tokens can be managed, but a change takes effect only in the term in which it began.
 func (s *Service) ChangeRecords(ctx context.Context, ops []backend.TxnOp) error {
-	writesState := func(op backend.TxnOp) bool { return op.Key == core.ACLState }
-	if st := s.core.State(); st != nil && st.ACLsMustWait() && slices.ContainsFunc(ops, writesState) {
-		state, err := s.Record(ctx, core.ACLState, false)
-		if err != nil {
-			return err
-		}
-		if state == nil {
-			return backend.Errorf(backend.NotReady, "", "ACLs cannot be enabled during a ring change; try again when it has finished")
-		}
-	}
 	return s.changeInternal(ctx, core.AccessPrefix, ops)
 }
 
