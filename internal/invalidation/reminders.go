@@ -85,8 +85,9 @@ func (v *invalidator) remind() {
 			continue
 		}
 		v.queue(key, true)
+		r.left--
 		// A host ignores the keys of a namespace that is sealed or gone. That cannot happen to the root namespace.
-		if r.left--; r.left <= 0 && (!r.authorizes || strings.HasPrefix(key, hostkeys.Namespaces)) {
+		if r.left <= 0 && (!r.authorizes || strings.HasPrefix(key, hostkeys.Namespaces)) {
 			delete(v.reminders, key)
 		}
 	}

@@ -164,7 +164,7 @@ func (m *Monitor) mayDescend(chosen *version, later *register.Value) bool {
 	case len(later.Lineage) == 0:
 		return false
 	}
-	// The lineage may end earlier because it was trimmed, or because it began anew after a collection.
+	// The lineage may end earlier because it was trimmed, or because it began again after a collection.
 	oldest := later.Lineage[len(later.Lineage)-1]
 	if oldest.Op.IsZero() && m.history(chosen.key).collected.Less(chosen.ballot) {
 		return false
