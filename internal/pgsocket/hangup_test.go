@@ -108,6 +108,32 @@ func TestWhichAbandonedWritesAreReverted(t *testing.T) {
 	}
 }
 
+// A server that has failed to mark a token as revoked answers the client's next attempt with success, and writes nothing.
+func TestAbandonedRevocationStays(t *testing.T) {
+	for key, want := range map[string]string{
+		"sys/token/id/old":               "changed",
+		"namespaces/id/sys/token/id/old": "changed",
+		"sys/token/id/new":               "missing",
+		mount + "sys/token/id/old":       "valid",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{})}
+			if strings.HasSuffix(key, "old") {
+				_, err := ring.Store.Put(t.Context(), testPrefix+key, []byte("valid"), backend.PutOptions{})
+				require.NoError(t, err)
+			}
+			s := startActive(t, ring, hostsql.Vault)
+			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+			defer hangUp()
+			require.Error(t, s.Put(ctx, key, []byte("changed")))
+			synctest.Wait()
+			close(ring.proceed)
+			require.Equal(t, backend.HostActive, s.agent.state(), key)
+			require.Equal(t, want, stored(t, ring, key), key)
+		})
+	}
+}
+
 // A txnRing calls before ahead of each transaction that changes a mount, and fails it with any error from that.
 type txnRing struct {
 	*memory.Store

@@ -28,6 +28,10 @@ func IsAppliedEarly(key string, inTransaction bool) bool {
 	return settings.MatchString(key) || inTransaction && transactionalSettings.MatchString(key)
 }
 
+// IsToken reports whether a key holds a token. A server overwrites one when it revokes the token or its parent, or
+// counts one of its limited uses.
+func IsToken(key string) bool { return strings.HasPrefix(withoutNamespace(key), "sys/token/id/") }
+
 // TableOf returns the folder of a key that is part of a table: the mounts, namespaces, entities or groups. A server
 // checks only in its memory that their names are unique, and may store each attempt to add one under a new key.
 func TableOf(key string) (folder string, ok bool) {
