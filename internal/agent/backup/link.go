@@ -101,6 +101,5 @@ func SnapshotID(name string) string {
 // StartOf returns the second in which the save of the snapshot with that ID began. Its cut is later.
 func StartOf(snapshotID string) time.Time {
 	stamp, _, _ := strings.Cut(snapshotID, "-")
-	began, _ := time.Parse(StampLayout, stamp) // An impossible date sorts first.
-	return began
+	return timeOfStamp(stamp)
 }
