@@ -88,6 +88,7 @@ func TestWhichAbandonedWritesAreReverted(t *testing.T) {
 		transitKey:                           true, // Outside a transaction, hosts roll their memory back.
 		"core/login/lockedUsers/root/a/user": true,
 		"namespaces/id/core/login/user":      true,
+		"sys/token/id/new":                   true,
 		"core/mounts/id":                     false,
 		"namespaces/id/core/namespaces/id":   false,
 		mount + mountID + "/config":          false,
@@ -108,28 +109,31 @@ func TestWhichAbandonedWritesAreReverted(t *testing.T) {
 	}
 }
 
+// abandonOverwrite lets Vault hang up during a put, and returns the state of that server and the value that remains.
+func abandonOverwrite(t *testing.T, key, before, after string) (state, value string) {
+	ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{})}
+	_, err := ring.Store.Put(t.Context(), testPrefix+key, []byte(before), backend.PutOptions{})
+	require.NoError(t, err)
+	s := startActive(t, ring, hostsql.Vault)
+	ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+	defer hangUp()
+	require.Error(t, s.Put(ctx, key, []byte(after)))
+	synctest.Wait()
+	close(ring.proceed)
+	return s.agent.state(), stored(t, ring, key)
+}
+
 // A server that has failed to mark a token as revoked answers the client's next attempt with success, and writes nothing.
 func TestAbandonedRevocationStays(t *testing.T) {
 	for key, want := range map[string]string{
-		"sys/token/id/old":               "changed",
-		"namespaces/id/sys/token/id/old": "changed",
-		"sys/token/id/new":               "missing",
-		mount + "sys/token/id/old":       "valid",
+		"sys/token/id/a":               "revoked",
+		"namespaces/id/sys/token/id/a": "revoked",
+		mount + "sys/token/id/a":       "valid",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{})}
-			if strings.HasSuffix(key, "old") {
-				_, err := ring.Store.Put(t.Context(), testPrefix+key, []byte("valid"), backend.PutOptions{})
-				require.NoError(t, err)
-			}
-			s := startActive(t, ring, hostsql.Vault)
-			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
-			defer hangUp()
-			require.Error(t, s.Put(ctx, key, []byte("changed")))
-			synctest.Wait()
-			close(ring.proceed)
-			require.Equal(t, backend.HostActive, s.agent.state(), key)
-			require.Equal(t, want, stored(t, ring, key), key)
+			state, value := abandonOverwrite(t, key, "valid", "revoked")
+			require.Equal(t, backend.HostActive, state, key)
+			require.Equal(t, want, value, key)
 		})
 	}
 }
@@ -149,33 +153,60 @@ func (r txnRing) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResu
 	return r.Store.Txn(ctx, ops)
 }
 
-// OpenBao encrypts with a new transit key whether or not its commit has succeeded.
-func TestAbandonedTransitKeyEndsTheTerm(t *testing.T) {
-	for commits, want := range map[bool]string{true: "new", false: "missing"} {
-		synctest.Test(t, func(t *testing.T) {
-			ring := txnRing{newRing(t), func() error {
+// OpenBao uses a new transit key, and the salt and the key of a new mount, whether or not their commit has succeeded.
+func TestAbandonedKeyEndsTheTerm(t *testing.T) {
+	for _, key := range []string{transitKey, mount + mountID + "/salt", mount + mountID + "/policy/metadata"} {
+		for commits, want := range map[bool]string{true: "new", false: "missing"} {
+			synctest.Test(t, func(t *testing.T) {
+				ring := txnRing{newRing(t), func() error {
+					sleep(t.Context(), 2*time.Second)
+					return nil
+				}}
+				s := startActive(t, ring, hostsql.OpenBao)
+				ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+				defer hangUp()
+				tx, err := s.Begin(ctx, false)
+				require.NoError(t, err)
+				require.NoError(t, tx.Put(ctx, key, []byte("new")))
+				if commits {
+					require.Error(t, tx.Commit(ctx))
+				}
 				sleep(t.Context(), 2*time.Second)
-				return nil
-			}}
+				require.NotEqual(t, backend.HostActive, s.agent.state(), key)
+				require.Equal(t, want, stored(t, ring, key), key)
+				_, err = s.Begin(t.Context(), false)
+				require.ErrorContains(t, err, "does not hold the lock", "an encryption begins with this")
+			})
+		}
+	}
+}
+
+func TestRefusedKeyEndsTheTerm(t *testing.T) {
+	for key, staysActive := range map[string]bool{transitKey: false, mount + mountID + "/versions/a": true} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := txnRing{newRing(t), func() error { return backend.Errorf(backend.NotReady, "", "overloaded") }}
 			s := startActive(t, ring, hostsql.OpenBao)
-			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
-			defer hangUp()
-			tx, err := s.Begin(ctx, false)
+			tx, err := s.Begin(t.Context(), false)
 			require.NoError(t, err)
-			require.NoError(t, tx.Put(ctx, transitKey, []byte("new")))
-			if commits {
-				require.Error(t, tx.Commit(ctx))
-			}
-			sleep(t.Context(), 2*time.Second)
-			require.NotEqual(t, backend.HostActive, s.agent.state())
-			require.Equal(t, want, stored(t, ring, transitKey))
-			_, err = s.Begin(t.Context(), false)
-			require.ErrorContains(t, err, "does not hold the lock", "an encryption begins with this")
+			require.NoError(t, tx.Put(t.Context(), key, []byte("new")))
+			require.Error(t, tx.Commit(t.Context()))
+			require.Equal(t, staysActive, s.agent.state() == backend.HostActive, key)
 		})
 	}
 }
 
-// A reversal outlasts load shedding. If the ring keeps refusing it, the term ends.
+// Vault forgets a failed rotation of a transit key, but remembers a failed trim.
+func TestAbandonedTrimEndsTheTerm(t *testing.T) {
+	const archive = mount + "archive/app"
+	for versions, staysActive := range map[string]bool{"1 2 3": true, "2": false} {
+		synctest.Test(t, func(t *testing.T) {
+			state, value := abandonOverwrite(t, archive, "1 2", versions)
+			require.Equal(t, staysActive, state == backend.HostActive)
+			require.Equal(t, "1 2", value)
+		})
+	}
+}
+
 func TestRefusedReversal(t *testing.T) {
 	for overload, want := range map[time.Duration]string{5 * time.Second: "missing", time.Hour: "new"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -17,8 +17,9 @@ func IsShared(key string) bool {
 var (
 	// settings matches those of an auth method, of kv version 2, and of the engines that rotate a root credential.
 	settings = regexp.MustCompile(`^(auth/[^/]+/config(/|$)|logical/[^/]+/([0-9a-f-]{36}/config|config|config/root)$)`)
-	// transactionalSettings matches transit keys and the connections to databases.
-	transactionalSettings = regexp.MustCompile(`^logical/[^/]+/(policy|config)/`)
+	// transactionalSettings matches transit keys and the connections to databases. It also matches the salt and the key
+	// with which a mount names its entries, which it creates in its first transaction.
+	transactionalSettings = regexp.MustCompile(`^(logical/[^/]+/([0-9a-f-]{36}/)?(policy/|config/|salt$)|auth/[^/]+/salt$)`)
 )
 
 // IsAppliedEarly reports whether a server may act on a change of a key before it is stored, and go on doing so after an
@@ -27,6 +28,11 @@ func IsAppliedEarly(key string, inTransaction bool) bool {
 	key = withoutNamespace(key)
 	return settings.MatchString(key) || inTransaction && transactionalSettings.MatchString(key)
 }
+
+var keyArchive = regexp.MustCompile(`^logical/[^/]+/archive/[^/]+$`)
+
+// IsKeyArchive reports whether a key may hold the versions of a transit key.
+func IsKeyArchive(key string) bool { return keyArchive.MatchString(withoutNamespace(key)) }
 
 // IsToken reports whether a key holds a token. A server overwrites one when it revokes the token or its parent, or
 // counts one of its limited uses.
