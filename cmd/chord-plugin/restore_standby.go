@@ -117,7 +117,7 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 		point = catalog.Settled(point)
 	}
 	// A follower never goes back. If the target loses files, the standby may have the only copy.
-	if held != nil && held.Point != "" && (point == nil || at.IsZero() && point.At.Before(held.Time)) {
+	if held != nil && held.Point != "" && (point == nil || at.IsZero() && point.PrecedesHeld(held.Time)) {
 		fmt.Fprintf(r.stderr, "%s: there is nothing newer\n", standby.Describe(held))
 		return nil
 	}

@@ -31,7 +31,7 @@ type incrementRing struct {
 	source      ChangeSource
 }
 
-// Now returns the ring time, which one wrong clock does not move.
+// Now returns the ring time, which one wrong clock moves by at most half of max_clock_drift.
 func (r incrementRing) Now() time.Time { return r.snapshotter.core.Clock.Now() }
 
 func (r incrementRing) Changes(cursor backend.Cursor) (*backend.ChangesResult, error) {

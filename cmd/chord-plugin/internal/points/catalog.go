@@ -23,6 +23,8 @@ type Point struct {
 	At   time.Time
 	File backup.File
 
+	// latest bounds the At of a snapshot, unless it is zero.
+	latest time.Time
 	// link is nil for a snapshot.
 	link *backup.Link
 	// previous is the point before it on the shortest route from a snapshot. It is nil for a snapshot, and if a missing
@@ -40,6 +42,9 @@ func (p *Point) IsSnapshot() bool { return p.link == nil }
 func (p *Point) isWhole() bool { return p.IsSnapshot() || p.previous != nil }
 
 func (p *Point) restorable() bool { return p.isWhole() || p.followsHeld }
+
+// PrecedesHeld reports whether the point is older than the one that a standby holds, which has the time held.
+func (p *Point) PrecedesHeld(held time.Time) bool { return !p.followsHeld && p.At.Before(held) }
 
 // A Catalog holds the points of one ring in a target.
 type Catalog struct {
@@ -70,6 +75,7 @@ func Catalogs(store backup.Store, files []backup.File) []*Catalog {
 		delete(byRing, "") // Nothing says whose those files are.
 	}
 	for _, c := range byRing {
+		c.boundSnapshots()
 		c.connect()
 	}
 	return slices.SortedFunc(maps.Values(byRing), func(a, b *Catalog) int { return a.Newest().At.Compare(b.Newest().At) })
@@ -88,6 +94,24 @@ func (c *Catalog) add(p *Point) {
 	if twin := c.byID[p.ID]; twin == nil || len(p.File.Name) < len(twin.File.Name) {
 		c.byID[p.ID] = p
 	}
+}
+
+// boundSnapshots keeps each snapshot before its own increments. Its time is that of the saver's clock, which may be fast.
+func (c *Catalog) boundSnapshots() {
+	for _, p := range c.byID {
+		base := c.baseOf(p)
+		if base != nil && (base.latest.IsZero() || !p.At.After(base.latest)) {
+			base.latest = p.At.Add(-time.Millisecond)
+			base.setTime(base.At)
+		}
+	}
+}
+
+func (p *Point) setTime(at time.Time) {
+	if !p.latest.IsZero() && at.After(p.latest) {
+		at = p.latest
+	}
+	p.At = at
 }
 
 // connect sorts the points, and finds the route to each. Times rise along a chain, so a parent comes first.

@@ -51,6 +51,26 @@ func TestSnapshotIsNoPointBeforeItsCut(t *testing.T) {
 	})
 }
 
+func TestFastClockHidesNoIncrements(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.clockAhead = 10 * time.Minute
+		began := time.Now()
+		s.start("a", s.dir)
+		s.work(time.Minute)
+		c := s.catalog()
+		latest, err := c.Find(t.Context(), nil, time.Time{})
+		require.NoError(t, err)
+		r := &replica{}
+		require.NoError(t, r.moveTo(t, c, latest, ""))
+		require.Equal(t, s.stateAt(time.Now()), r.keys)
+		require.Less(t, s.registry.Increments().Through, began)
+
+		c.SetHeld(latest.link.Base) // A standby has loaded the snapshot before it had any increments.
+		require.False(t, latest.PrecedesHeld(began))
+	})
+}
+
 func TestStandbyCrossesSnapshotsWithoutLoadingThem(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, _ func()) {
 		r := &replica{}

@@ -77,7 +77,7 @@ func (c *Catalog) checkOneChain(i int) error {
 func (c *Catalog) learnTime(ctx context.Context, ids backup.Identities, p *Point) {
 	info, err := c.readInfo(ctx, ids, p)
 	if err == nil && info.Time.After(p.At) {
-		p.At = info.Time.Truncate(time.Millisecond).Add(time.Millisecond)
+		p.setTime(info.Time.Truncate(time.Millisecond).Add(time.Millisecond))
 	}
 }
 

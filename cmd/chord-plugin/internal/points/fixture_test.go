@@ -51,6 +51,7 @@ type site struct {
 	reads, snapshots atomic.Int32
 	recipients       backup.Recipients // of the next node to start
 	registry         *backup.Registry  // of the node that was started last
+	clockAhead       time.Duration     // of the ring time
 
 	mu sync.Mutex
 	// A cursor is a position in history. Those below oldest are too old.
@@ -186,7 +187,7 @@ func (s *site) ReadIncrement(ctx context.Context, since increment.Mark) (*increm
 	}
 	keys := s.stateAt(time.Now())
 	token, _ := strconv.Atoi(keys[tokenKey])
-	inc := &increment.Increment{At: time.Now(), Next: increment.Mark{Cursor: changed.Cursor, Records: uint64(token + 1)}}
+	inc := &increment.Increment{At: time.Now().Add(-s.clockAhead), Next: increment.Mark{Cursor: changed.Cursor, Records: uint64(token + 1)}}
 	if inc.Next.Records != since.Records {
 		inc.Records = &backend.ListResult{Items: []backend.ListItem{{Name: "token", Entry: &backend.Entry{Value: []byte(keys[tokenKey])}}}}
 	}
