@@ -7,6 +7,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
+const unknownMembers = `warning: %d members are running, but init knows only %d machines, so the others get no new certificates.
+chord-plugin ring lists them. If you have dropped one, see "Remove a live member" in docs/members.md.
+`
+
 // addOtherMachines adds the problems of the other machines, if the command has picked one for a whole ring. Only a node
 // itself knows about its certificates, its configuration and its server. It reports whether all have answered.
 func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _ error) {
@@ -31,6 +35,9 @@ func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _
 		default:
 			others = append(others, other)
 		}
+	}
+	if status.Alive > len(a.picked.Machines) {
+		fmt.Fprintf(a.stderr, unknownMembers, status.Alive, len(a.picked.Machines))
 	}
 	problem.Merge(status, others)
 	return complete, nil

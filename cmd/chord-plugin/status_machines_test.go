@@ -11,7 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
 )
 
-func TestStatusNamesAMachineThatDoesNotAnswer(t *testing.T) {
+func TestStatusComparesTheRingWithItsMachines(t *testing.T) {
 	dir := t.TempDir()
 	machines := []ringdir.Machine{{Name: "a", Address: "127.0.78.1"}, {Name: "b", Address: "127.0.78.2"}}
 	res, err := ringdir.Init(dir, ringdir.Request{Machines: machines})
@@ -22,4 +22,8 @@ func TestStatusNamesAMachineThatDoesNotAnswer(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, complete)
 	require.Regexp(t, "^could not ask b for its own problems: .*\n.*init -drop b\n$", stderr.String())
+
+	_, err = a.addOtherMachines(&backend.Status{Name: "a", Alive: 3})
+	require.NoError(t, err)
+	require.Contains(t, stderr.String(), "3 members are running, but init knows only 2 machines")
 }
