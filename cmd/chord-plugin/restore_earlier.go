@@ -42,6 +42,9 @@ func (r *restoreCommand) saveEarlierKeys(ctx context.Context) (earlierKeys, erro
 	case err == nil:
 		fmt.Fprintf(r.stderr, "the current keys are saved in %s, in case the restore fails\n", path)
 		return earlierKeys{path}, nil
+	case r.standby: // Its keys are needed even if the restore succeeds.
+		return earlierKeys{}, fmt.Errorf("nothing was changed, because the ring's current keys could not be saved: %w\n"+
+			"They may include writes that the other ring lacks. Save them with chord-plugin snapshot save, and add -no-save", err)
 	}
 	fmt.Fprintf(r.stderr, unsavedWarning, err)
 	return earlierKeys{}, r.confirmAtTerminal(ctx, r.yes)
