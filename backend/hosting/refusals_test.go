@@ -100,6 +100,41 @@ func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 	}
 }
 
+// refusingCommits is a node that fails the transactions of mounts with a code.
+type refusingCommits struct {
+	*memory.Store
+	code backend.Code
+}
+
+func (b refusingCommits) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	if strings.Contains(ops[0].Key, "logical/") {
+		return nil, &backend.Error{Code: b.code}
+	}
+	return b.Store.Txn(ctx, ops)
+}
+
+func TestHolderWithAnUnstoredTransitKeyGivesUpTheLock(t *testing.T) {
+	for _, test := range []struct {
+		key   string
+		code  backend.Code
+		keeps bool
+	}{
+		{"logical/id/policy/app", backend.NotReady, false},
+		{"logical/id/policy/app", backend.TxnConflict, true},
+		{"logical/id/secret", backend.NotReady, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := host(t, refusingCommits{newMemory(), test.code})
+			lock, _ := lead(t, s)
+			tx := s.Begin(false)
+			require.NoError(t, tx.Put(test.key, []byte("new"), false))
+			require.Error(t, tx.Commit(t.Context()))
+			synctest.Wait()
+			require.Equal(t, test.keeps, lock.believedHeld(), test)
+		})
+	}
+}
+
 // unsteady is a node whose first calls of Lock fail.
 type unsteady struct {
 	*memory.Store

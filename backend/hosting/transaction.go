@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/receipt"
 )
 
 // A Tx is an interactive transaction; see backend.Tx. Calls have a timeout, and writes carry the fence as in
@@ -199,7 +200,12 @@ func (t *Tx) Commit(ctx context.Context) error {
 	if err := t.checkActive(""); err != nil {
 		return err
 	}
-	return t.s.hostError("", t.end().commit(ctx))
+	term := t.s.term.Load()
+	err := t.end().commit(ctx)
+	if err != nil && receipt.SenderOf(ctx) == nil { // The socket makes its server step down before the lock is released.
+		t.s.yieldIfApplied(term, t.writes, err)
+	}
+	return t.s.hostError("", err)
 }
 
 // Rollback ends the transaction and discards its writes. It does so even if ctx has ended, because the

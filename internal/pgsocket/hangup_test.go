@@ -155,7 +155,7 @@ func (r txnRing) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResu
 
 // OpenBao uses a new transit key, and the salt and the key of a new mount, whether or not their commit has succeeded.
 func TestAbandonedKeyEndsTheTerm(t *testing.T) {
-	for _, key := range []string{transitKey, mount + mountID + "/salt", mount + mountID + "/policy/metadata"} {
+	for _, key := range []string{transitKey, mount + "static-role/app", mount + mountID + "/salt", mount + mountID + "/policy/metadata"} {
 		for commits, want := range map[bool]string{true: "new", false: "missing"} {
 			synctest.Test(t, func(t *testing.T) {
 				ring := txnRing{newRing(t), func() error {
@@ -193,6 +193,20 @@ func TestRefusedKeyEndsTheTerm(t *testing.T) {
 			require.Equal(t, staysActive, s.agent.state() == backend.HostActive, key)
 		})
 	}
+}
+
+func TestConflictOverAKeyCausesNoFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startActive(t, newRing(t), hostsql.OpenBao)
+		tx, err := s.Begin(t.Context(), false)
+		require.NoError(t, err)
+		_, _, err = tx.Get(t.Context(), transitKey)
+		require.NoError(t, err)
+		require.NoError(t, s.Put(t.Context(), transitKey, []byte("first")))
+		require.NoError(t, tx.Put(t.Context(), transitKey, []byte("second")))
+		require.Error(t, tx.Commit(t.Context()))
+		require.Equal(t, backend.HostActive, s.agent.state())
+	})
 }
 
 // Vault forgets a failed rotation of a transit key, but remembers a failed trim.

@@ -17,9 +17,9 @@ func IsShared(key string) bool {
 var (
 	// settings matches those of an auth method, of kv version 2, and of the engines that rotate a root credential.
 	settings = regexp.MustCompile(`^(auth/[^/]+/config(/|$)|logical/[^/]+/([0-9a-f-]{36}/config|config|config/root)$)`)
-	// transactionalSettings matches transit keys and the connections to databases. It also matches the salt and the key
-	// with which a mount names its entries, which it creates in its first transaction.
-	transactionalSettings = regexp.MustCompile(`^(logical/[^/]+/([0-9a-f-]{36}/)?(policy/|config/|salt$)|auth/[^/]+/salt$)`)
+	// transactionalSettings matches transit keys, and the connections and passwords of databases. It also matches the salt
+	// and the key with which a mount names its entries, which it creates in its first transaction.
+	transactionalSettings = regexp.MustCompile(`^(logical/[^/]+/([0-9a-f-]{36}/)?(policy/|config/|static-role/|salt$)|auth/[^/]+/salt$)`)
 )
 
 // IsAppliedEarly reports whether a server may act on a change of a key before it is stored, and go on doing so after an
