@@ -196,22 +196,50 @@ func (n *Node) addHosts(status *backend.Status) {
 	}
 }
 
-// diagnoseAbsence reports a server that is stopped, or has been left on its old storage, once the ring has its cluster's data.
-func (n *Node) diagnoseAbsence(machine string, host backend.HostStatus) []problem.Problem {
+// diagnoseHost reports a server that is stopped, sealed or left on its old storage, once the ring has its cluster's data.
+func (n *Node) diagnoseHost(machine string, host backend.HostStatus) []problem.Problem {
 	clusters := n.hostClusters.Load()
-	if host.State != backend.HostAbsent || clusters == nil {
+	if host.State == backend.HostActive || host.State == backend.HostStandby || clusters == nil {
 		return nil
 	}
-	const remedy = "Start its server, and check that the storage stanza names this socket"
-	switch i := slices.IndexFunc(*clusters, func(c backend.HostCluster) bool { return c.Prefix == host.Prefix }); {
-	case i < 0:
+	const (
+		start  = "Start its server, and check that the storage stanza names this socket"
+		unseal = "Unseal it if it is sealed. After a step-down or a restart of its agent, wait 10 s"
+	)
+	i := slices.IndexFunc(*clusters, func(c backend.HostCluster) bool { return c.Prefix == host.Prefix })
+	if i < 0 {
 		return nil
-	case (*clusters)[i].Active:
-		return []problem.Problem{problem.ServerAbsent.New(
-			"no server is connected to %s at %q, so that machine could not take over. %s", host.Socket, machine, remedy)}
 	}
-	return []problem.Problem{problem.NoServer.New(
-		"no server is active, and none is connected to %s at %q. %s", host.Socket, machine, remedy)}
+	var found problem.Problem
+	switch active, connected := (*clusters)[i].Active, host.State == backend.HostConnected; {
+	case active && connected:
+		found = problem.ServerNotReady.New("the server at %q does not ask for the lock, so it could not take over. %s", machine, unseal)
+	case active:
+		found = problem.ServerAbsent.New("no server is connected to %s at %q, so that machine could not take over. %s. "+
+			"If the machine has no server, remove the postgres settings", host.Socket, machine, start)
+	case connected:
+		found = problem.NoServer.New("no server is active, and the one at %q does not ask for the lock. %s", machine, unseal)
+	default:
+		found = problem.NoServer.New("no server is active, and none is connected to %s at %q. %s. "+
+			"Ignore this while the ring only has the data of a rehearsal", host.Socket, machine, start)
+	}
+	return []problem.Problem{found}
+}
+
+// diagnoseClusters reports the clusters without an active server at a node that has no server of its own, such as a
+// member beside sidecars.
+func (n *Node) diagnoseClusters() (all []problem.Problem) {
+	clusters := n.hostClusters.Load()
+	if clusters == nil {
+		return nil
+	}
+	for _, c := range *clusters {
+		if !c.Active {
+			all = append(all, problem.NoServer.About(c.Prefix, "no server is active in the cluster with the prefix %q. "+
+				"Start and unseal its servers, and check that their storage type is postgresql. If it is retired, delete its keys", c.Prefix))
+		}
+	}
+	return all
 }
 
 // followHosts keeps the clusters and their migrations current until the node is closed. Health must not wait for the ring.

@@ -57,11 +57,12 @@ func (n *Node) diagnose(now time.Time) []problem.Problem {
 	for _, c := range n.certificates {
 		all = append(all, c.diagnose(now)...)
 	}
-	if report := n.hostReporter.Load(); report != nil {
-		host, found := (*report)()
-		all = slices.Concat(all, found, n.diagnoseAbsence(n.name, host))
+	report := n.hostReporter.Load()
+	if report == nil {
+		return append(all, n.diagnoseClusters()...)
 	}
-	return all
+	host, found := (*report)()
+	return slices.Concat(all, found, n.diagnoseHost(n.name, host))
 }
 
 // watchProblems logs the agent's problems until the node is closed. The node logs its own.

@@ -74,13 +74,26 @@ func TestStatusConfirmsThatNoServerIsActive(t *testing.T) {
 func TestAbsentServerIsReportedOnceItsClusterHasData(t *testing.T) {
 	var n Node
 	absent := backend.HostStatus{State: backend.HostAbsent, Prefix: "prod/"}
-	require.Empty(t, n.diagnoseAbsence("a", absent))
+	require.Empty(t, n.diagnoseHost("a", absent))
 	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "staging/", Active: true}})
-	require.Empty(t, n.diagnoseAbsence("a", absent))
+	require.Empty(t, n.diagnoseHost("a", absent))
 	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/"}, {Prefix: "staging/", Active: true}})
-	require.Equal(t, problem.NoServer, n.diagnoseAbsence("a", absent)[0].Kind)
+	require.Equal(t, problem.NoServer, n.diagnoseHost("a", absent)[0].Kind)
 	n.hostClusters.Store(&[]backend.HostCluster{{Prefix: "prod/", Active: true}})
-	require.Equal(t, problem.ServerAbsent, n.diagnoseAbsence("a", absent)[0].Kind)
-	require.NotEqual(t, n.diagnoseAbsence("a", absent), n.diagnoseAbsence("b", absent), "status merges equal reports")
-	require.Empty(t, n.diagnoseAbsence("a", backend.HostStatus{State: backend.HostStandby, Prefix: "prod/"}))
+	require.Equal(t, problem.ServerAbsent, n.diagnoseHost("a", absent)[0].Kind)
+	require.NotEqual(t, n.diagnoseHost("a", absent), n.diagnoseHost("b", absent), "status merges equal reports")
+	require.Empty(t, n.diagnoseHost("a", backend.HostStatus{State: backend.HostStandby, Prefix: "prod/"}))
+}
+
+func TestSealedServersAreReported(t *testing.T) {
+	var n Node
+	sealed := backend.HostStatus{State: backend.HostConnected}
+	require.Empty(t, n.diagnoseHost("a", sealed), "the cluster is not initialized")
+	require.Empty(t, n.diagnoseClusters())
+	n.hostClusters.Store(&[]backend.HostCluster{{}})
+	require.Equal(t, problem.NoServer, n.diagnoseHost("a", sealed)[0].Kind)
+	require.Equal(t, problem.NoServer, n.diagnoseClusters()[0].Kind)
+	n.hostClusters.Store(&[]backend.HostCluster{{Active: true}})
+	require.Equal(t, problem.ServerNotReady, n.diagnoseHost("a", sealed)[0].Kind)
+	require.Empty(t, n.diagnoseClusters())
 }

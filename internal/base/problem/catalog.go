@@ -205,12 +205,15 @@ var (
 	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#mistakes",
 		"The server on postgres_socket serves reads as a standby.",
 		"Set disable_standby_reads = true, and restart it.")
-	ServerAbsent = define("server_absent", warning, "",
+	ServerAbsent = define("server_absent", problem, "",
 		"No server is connected to postgres_socket, although its cluster has an active one.",
-		"Start the server on this machine. If it is running, check that its storage stanza names the socket.")
+		"Start the server on this machine, and check that its storage stanza names the socket. If it has none, remove the postgres settings.")
+	ServerNotReady = define("server_not_ready", problem, "monitoring.md#watch-the-servers",
+		"The server on postgres_socket does not ask for the lock, so it could not take over.",
+		"Unseal it if it is sealed. After a step-down or a restart of its agent, wait 10 s.")
 	NoServer = define("no_server", problem, "",
-		"The ring has a cluster's data, but no server is active, and none is connected to postgres_socket.",
-		"Start the servers. If they are running, check that their storage stanzas name the socket.")
+		"The ring has a cluster's data, but no server is active.",
+		"Start and unseal the servers. If they are running, check that their storage stanzas name the socket.")
 	ServerIdleConnections = define("server_idle_connections", warning, "",
 		"The server on postgres_socket keeps idle connections that its driver does not check.",
 		"Remove max_idle_connections from its storage stanza, and restart it.")

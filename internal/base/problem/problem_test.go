@@ -70,10 +70,10 @@ func TestMerge(t *testing.T) {
 		AddTo(s, all)
 		return s
 	}
-	everywhere, absent := MembersDown.New("d is down"), ServerAbsent.New("no server")
+	everywhere, dropped := MembersDown.New("d is down"), MirrorDropped.New("no mirror")
 	own := status("a", everywhere)
-	Merge(own, []*backend.Status{status("b", everywhere, absent), status("c", absent, CertificateExpiring.New("renew it"))})
+	Merge(own, []*backend.Status{status("b", everywhere, dropped), status("c", dropped, CertificateExpiring.New("renew it"))})
 	require.Equal(t, []string{"d is down", "at c: renew it"}, *own.Problems)
-	require.Equal(t, []string{"at b, c: no server"}, *own.Warnings)
+	require.Equal(t, []string{"at b, c: no mirror"}, *own.Warnings)
 	require.Equal(t, CertificateExpiring.Name, In(own, backend.SeverityProblem)[1].Kind)
 }
