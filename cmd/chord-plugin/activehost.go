@@ -44,21 +44,30 @@ func everyPrefix(string) bool { return true }
 func (a *clientFlags) confirmUnderHost(
 	ctx context.Context, agent *httpapi.Client, yes bool, changes func(prefix string) bool,
 ) error {
+	active, err := a.warnOfHost(ctx, agent, changes)
+	if !active {
+		return err
+	}
+	return a.confirmAtTerminal(ctx, yes)
+}
+
+// warnOfHost prints the warning of confirmUnderHost, and reports whether a server is known to be active.
+func (a *clientFlags) warnOfHost(ctx context.Context, agent *httpapi.Client, changes func(prefix string) bool) (active bool, _ error) {
 	search, cancel := context.WithTimeout(ctx, min(hostSearchTimeout, a.timeout))
 	defer cancel()
 	locks, complete := findHostLocks(search, agent)
 	locks = slices.DeleteFunc(locks, func(key string) bool { return !changes(strings.TrimSuffix(key, hostkeys.ActiveLock)) })
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("nothing was changed: %w", ctx.Err())
+		return false, fmt.Errorf("nothing was changed: %w", ctx.Err())
 	case len(locks) == 0 && complete:
-		return nil
+		return false, nil
 	case len(locks) == 0:
 		fmt.Fprint(a.stderr, uncheckedHostWarning)
-		return nil
+		return false, nil
 	}
 	fmt.Fprintf(a.stderr, activeHostWarning, quoted(locks))
-	return a.confirmAtTerminal(ctx, yes)
+	return true, nil
 }
 
 // confirmAtTerminal asks whether to go on after a warning, unless yes is set or nobody could answer.
