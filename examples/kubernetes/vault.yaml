@@ -4,6 +4,8 @@ server:
   ha:
     enabled: true
     replicas: 3
+    # With Raft still enabled by earlier values, the chart would ignore config.
+    raft: {enabled: false}
     # The listener is the chart's default, without TLS. Add your certificate and your seal here.
     config: |
       ui = true

@@ -53,7 +53,6 @@ func TestInvalidValues(t *testing.T) {
 		"backup.url=https://bucket":                 "url",
 		"backup.url=s3://b,backup.size=1Gi":         "only one of backup.url",
 		"backup.url=s3://b,backup.recipients={x}":   "recipients",
-		"backup.credentialsSecret=s3":               "requires backup.url",
 		"tls.existingSecret=a,tls.issuerRef.name=b": "tls.existingSecret",
 		"backup.increment=5s":                       "no snapshots are scheduled",
 		"standby.identitySecret=key":                "require standby.of",

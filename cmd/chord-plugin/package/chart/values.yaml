@@ -46,6 +46,7 @@ backup:
   # s3://BUCKET/PREFIX
   url: ""
   # A Secret whose entries become environment variables, such as AWS_ACCESS_KEY_ID and AWS_REGION.
+  # Without url, only the commands that you run in a pod use it, as for a drill.
   credentialsSecret: ""
   # A volume that all pods can mount, such as {persistentVolumeClaim: {claimName: backups}}.
   volume: {}

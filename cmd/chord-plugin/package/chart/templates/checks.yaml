@@ -13,8 +13,6 @@
 {{- fail "token.optional: requires token.existingSecret" }}
 {{- else if gt (list $v.backup.url $v.backup.volume $v.backup.size | compact | len) 1 }}
 {{- fail "backup: set only one of backup.url, backup.volume and backup.size" }}
-{{- else if and $v.backup.credentialsSecret (not $v.backup.url) }}
-{{- fail "backup.credentialsSecret: requires backup.url" }}
 {{- else if and $v.backup.className (not $v.backup.size) }}
 {{- fail "backup.className: requires backup.size" }}
 {{- else if and $v.backup.recipients (not (or $v.backup.url $v.backup.volume $v.backup.size)) }}
