@@ -171,7 +171,7 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 		lines = append(lines, fmt.Sprintf("kept (not in the source): %d", m.Others.Count))
 	}
 	if !m.Saved.IsZero() { // It may be left from a rehearsal.
-		lines = append(lines, fmt.Sprintf("the snapshot is %s old, from %s UTC, and has no later write or revocation",
+		lines = append(lines, fmt.Sprintf("the snapshot is %s old, from %s UTC, and lacks any later write or revocation",
 			max(0, time.Since(m.Saved)).Round(time.Second), m.Saved.Format(time.DateTime)))
 	}
 	if m.Verified {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -26,6 +28,9 @@ func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _
 	complete = true
 	for i, m := range a.picked.Machines {
 		other, err := answers[i]()
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = errors.New("it did not answer in time") // The client's error begins with "no quorum".
+		}
 		switch {
 		case m.Name == status.Name:
 		case err != nil:

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/install"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
@@ -73,8 +74,10 @@ func (a *clientFlags) findTarget() (target, error) {
 		onDefault.from += "; for this machine's member, use sudo"
 	}
 	isHere, isUsual := here.Ring != nil || hereErr != nil, usual.Ring != nil || usualErr != nil
+	isStopped := errors.Is(memberErr, fs.ErrNotExist) && install.HasRun()
+	member := target{addr: agent.SocketAddr(dataDir), from: "-data-dir"}
 	switch {
-	case !isHere && memberErr != nil && !isUsual, a.hasDefaultAgent():
+	case !isHere && memberErr != nil && !isUsual && !isStopped, a.hasDefaultAgent():
 		return onDefault, a.checkConsulAddr()
 	case hereErr != nil:
 		return target{}, hereErr
@@ -82,7 +85,10 @@ func (a *clientFlags) findTarget() (target, error) {
 		return a.pickMachine(here)
 	case memberErr == nil:
 		a.announce("calling this machine's member, as with -data-dir " + dataDir)
-		return target{addr: agent.SocketAddr(dataDir), from: "-data-dir"}, nil
+		return member, nil
+	case !isUsual:
+		a.announce("this machine's member is not running; see systemctl status chord-plugin, and journalctl -u chord-plugin")
+		return member, nil
 	case usualErr != nil:
 		return target{}, usualErr
 	}

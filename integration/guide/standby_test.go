@@ -45,4 +45,7 @@ func TestGuideStandby(t *testing.T) {
 	m.mustRoot(t, "", "systemctl stop prod")
 	m.must(t, "sudo chord-plugin snapshot restore -at latest -tokens -yes -identity backup.key /srv/prod/backups")
 	require.Contains(t, w.must(t, "chord-plugin kv get app/key"), "followed")
+
+	m.mustRoot(t, "", "systemctl stop chord-plugin")
+	m.must(t, "(sudo chord-plugin status || true) 2>&1 | grep 'member is not running; see systemctl status'")
 }

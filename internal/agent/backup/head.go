@@ -177,7 +177,7 @@ func withoutRemedy(err error) string {
 	if !ok {
 		return err.Error()
 	}
-	return fmt.Sprintf("%s: %s", backend.CodeOf(err), reason)
+	return reason.Error()
 }
 
 // continueFrom makes a snapshot the base of the chain.

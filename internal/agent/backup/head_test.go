@@ -12,7 +12,7 @@ import (
 func TestEndOfAChainOmitsTheRemedyOfTheFeed(t *testing.T) {
 	_, err := feed.DecodeCursor("?")
 	require.ErrorContains(t, err, "; pass the cursor")
-	require.Equal(t, "invalid: the cursor is damaged or does not come from a ring", withoutRemedy(err))
+	require.Equal(t, "the cursor is damaged or does not come from a ring", withoutRemedy(err))
 
 	err = backend.Errorf(backend.TooOld, "", "too much has changed")
 	require.Equal(t, err.Error(), withoutRemedy(err))

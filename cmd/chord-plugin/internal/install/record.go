@@ -14,6 +14,12 @@ import (
 
 const recordPath = bundle.ConfigDir + "/setup.json"
 
+// HasRun reports whether setup has installed a bundle on this machine, as far as the user can see.
+func HasRun() bool {
+	_, err := os.Stat(recordPath)
+	return err == nil
+}
+
 // A record says which bundle is installed, and lets the next run tell the files that it wrote from edited ones.
 type record struct {
 	bundle.Manifest
