@@ -557,3 +557,24 @@ func TestTakeoverLeavesNothingBesideExhaustedDisks(t *testing.T) {
 		require.False(t, ringtest.Held(t, nodes[0].core, "leader").Live)
 	})
 }
+
+// Vault marks a token, a lease or a mount before it deletes it, and remembers a mark that it has failed to store.
+func TestFullRingTakesASlightlyLargerValue(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		r := openFillableRing(t, 3)
+		n := r.nodes[0]
+		const size = 1000
+		for _, w := range diskWrites {
+			require.NoError(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size)))
+			ringtest.AwaitInSync(t, cores(r.nodes), []string{w.name})
+		}
+		for i, m := range r.nodes {
+			r.setFull(i, true)
+			eventually(t, func() bool { return n.core.Peers.Full(m.core.ID.Node()) }, "m0 hears of m%d", i)
+		}
+		for _, w := range diskWrites {
+			require.ErrorIs(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size+65)), backend.ErrNotReady, w.name)
+			require.NoError(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size+64)), w.name)
+		}
+	})
+}

@@ -10,8 +10,8 @@ import (
 
 // This file holds what a shard does about full disks.
 //
-// A full owner rejects a cell whose data is larger than what it holds, and an exhausted one rejects any cell with
-// data. Both still promise and propose, so a change depends on the disks of a quorum and not on that of its proposer.
+// A full owner rejects a cell whose data is more than slightly larger than what it holds, and an exhausted one rejects any cell
+// with data. Both still promise and propose, so a change depends on the disks of a quorum and not on that of its proposer.
 // A full owner falls behind meanwhile, and rounds and reads prefer the others.
 //
 // A value that only a minority accepts is stranded: its key cannot be read until a quorum has accepted it too. Three
@@ -62,6 +62,16 @@ func (v *Value) largestData() int {
 		return max(v.largestOwnData(), v.Undo.Value.largestOwnData())
 	}
 	return v.largestOwnData()
+}
+
+// maxGrowth is how many bytes one write may add to a value on a full disk. Hosts mark a token, a lease or a mount
+// before they delete it, so they could not free space otherwise.
+const maxGrowth = 64
+
+// largestSuccessor returns the size of the largest data with which a full owner replaces the value.
+func (v *Value) largestSuccessor() int {
+	size := v.largestData()
+	return size + min(size/4, maxGrowth)
 }
 
 // fullOwners returns the set of owners whose disks are known to be full for key.
@@ -123,7 +133,7 @@ func (s *Shard) hasRoom(r *round, o *op, v *Value) bool {
 	takers := (s.reachable(g) | r.yes) &^ full
 	for i, cell := range r.cells { // those that were not promised are zero
 		exhausted := g.Owner(i) == s.cfg.Self && s.disks.Exhausted && o.change.Kind != Release
-		if size <= cell.Value.largestData() && !exhausted {
+		if size <= cell.Value.largestSuccessor() && !exhausted {
 			takers |= 1 << i
 		}
 	}
@@ -187,7 +197,7 @@ func (r *round) noteLackOfRoom() {
 // fits reports whether this owner has room to replace the value have of key with v.
 func (s *Shard) fits(key string, v, have *Value) bool {
 	size := v.largestData()
-	return !s.mayBeBehind(key) || size == 0 || (!s.disks.Exhausted && size <= have.largestData())
+	return !s.mayBeBehind(key) || size == 0 || (!s.disks.Exhausted && size <= have.largestSuccessor())
 }
 
 // rejectsForSpace reports whether this owner rejects an Accept or an Offer because its disk is full.
