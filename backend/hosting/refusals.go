@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // A host can use only its own node. If that node refuses writes but renews sessions, nothing else ends the term.
@@ -68,23 +67,6 @@ func (s *Store) yield(t *term, cause error) {
 	s.log.Error("giving up the lock, because this server's node keeps refusing writes", "error", cause)
 	s.endTerm(t)
 	s.abandonLock(t.held)
-}
-
-// yieldIfApplied gives up the lock after a failed commit that the host may act on anyway, so that it encrypts nothing
-// with a key that exists only in its memory. A conflict is left to the host, as on Raft storage. The term may be nil.
-func (s *Store) yieldIfApplied(t *term, writes *txWrites, cause error) {
-	if t == nil || t.over() || backend.CodeOf(cause) == backend.TxnConflict {
-		return
-	}
-	for key := range writes.latest {
-		if hostkeys.IsAppliedEarly(key, true) {
-			s.log.Error("giving up the lock, because this server may be using a key or setting that has not been stored",
-				"key", key, "error", cause)
-			s.endTerm(t)
-			s.abandonLock(t.held)
-			return
-		}
-	}
 }
 
 // standsOut reports whether a node's status confirms that it is worse off than some others. Overload, and the full

@@ -42,8 +42,10 @@ func (b reporting) Status(context.Context) (*backend.Status, error) {
 		name, condition, _ := strings.Cut(name, ":")
 		unhealthy = append(unhealthy, backend.MemberCondition{Name: name, Condition: cmp.Or(condition, "slow")})
 	}
-	return &backend.Status{Name: "a", State: "serving", Members: 3, Unhealthy: &unhealthy}, nil
+	return &backend.Status{Name: "a", State: "serving", Members: 3, Alive: 3, Unhealthy: &unhealthy}, nil
 }
+
+func (reporting) Ring(context.Context) (*backend.Ring, error) { return &backend.Ring{Replicas: 5}, nil }
 
 func TestHolderThatCannotWriteGivesUpTheLock(t *testing.T) {
 	notReady := &backend.Error{Code: backend.NotReady}
@@ -133,6 +135,24 @@ func TestHolderWithAnUnstoredTransitKeyGivesUpTheLock(t *testing.T) {
 			require.Equal(t, test.keeps, lock.believedHeld(), test)
 		})
 	}
+}
+
+func TestFullDisksFailAPutBeforeTheHostActsOnIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := reporting{refusing: &refusing{Store: newMemory()}, slow: []string{"a:full", "b"}}
+		s := host(t, node)
+		lock, _ := lead(t, s)
+		rotation := s.Begin(false)
+		require.NoError(t, rotation.Put("logical/id/wal/1", nil, false), "a quorum has room")
+
+		node.slow[1] = "b:full"
+		require.NoError(t, rotation.Put("logical/id/config/db", nil, false), "the password has been changed")
+		require.NoError(t, s.Begin(false).Put("logical/id/secret", nil, false))
+		for _, key := range []string{"logical/id/wal/2", "namespaces/id/logical/id/policy/app"} {
+			require.ErrorContains(t, s.Begin(false).Put(key, nil, false), "nearly full")
+		}
+		require.True(t, lock.believedHeld())
+	})
 }
 
 // unsteady is a node whose first calls of Lock fail.

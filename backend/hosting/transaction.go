@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/receipt"
@@ -28,6 +29,8 @@ type Tx struct {
 	source txSource
 	// checked is set by BeginSnapshot.
 	checked bool
+	// foundRoom is set by checkRoom.
+	foundRoom atomic.Bool
 }
 
 // A txState is the stage of a Tx. It only advances.
@@ -167,6 +170,9 @@ func (t *Tx) Put(key string, value []byte, unfenced bool) error {
 	opts := backend.PutOptions{Fence: t.s.writeFence(unfenced)}
 	if err := t.s.limits.CheckTxPut(key, value, opts); err != nil {
 		return t.s.hostError(key, err)
+	}
+	if err := t.checkRoom(key); err != nil {
+		return err
 	}
 	return t.write(backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: bytes.Clone(value), Fence: opts.Fence})
 }

@@ -110,10 +110,13 @@ func TestWhichAbandonedWritesAreReverted(t *testing.T) {
 }
 
 // abandonOverwrite lets Vault hang up during a put, and returns the state of that server and the value that remains.
-func abandonOverwrite(t *testing.T, key, before, after string) (state, value string) {
+// The ring also has the other keys.
+func abandonOverwrite(t *testing.T, key, before, after string, others ...string) (state, value string) {
 	ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{})}
-	_, err := ring.Store.Put(t.Context(), testPrefix+key, []byte(before), backend.PutOptions{})
-	require.NoError(t, err)
+	for _, key := range append(others, key) {
+		_, err := ring.Store.Put(t.Context(), testPrefix+key, []byte(before), backend.PutOptions{})
+		require.NoError(t, err)
+	}
 	s := startActive(t, ring, hostsql.Vault)
 	ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
 	defer hangUp()
@@ -207,6 +210,16 @@ func TestConflictOverAKeyCausesNoFailover(t *testing.T) {
 		require.Error(t, tx.Commit(t.Context()))
 		require.Equal(t, backend.HostActive, s.agent.state())
 	})
+}
+
+func TestAbandonedRootPasswordStays(t *testing.T) {
+	for other, want := range map[string]string{mount + "wal/1": "new", "logical/other/wal/1": "old"} {
+		synctest.Test(t, func(t *testing.T) {
+			state, value := abandonOverwrite(t, mount+"config/db", "old", "new", other)
+			require.Equal(t, want, value)
+			require.Equal(t, want == "old", state == backend.HostActive)
+		})
+	}
 }
 
 // Vault forgets a failed rotation of a transit key, but remembers a failed trim.

@@ -29,6 +29,22 @@ func IsAppliedEarly(key string, inTransaction bool) bool {
 	return settings.MatchString(key) || inTransaction && transactionalSettings.MatchString(key)
 }
 
+var writeAheadLog = regexp.MustCompile(`^logical/[^/]+/wal/`)
+
+// IsWAL reports whether a key is in an engine's write-ahead log. The engine puts one before it changes another system.
+func IsWAL(key string) bool { return writeAheadLog.MatchString(withoutNamespace(key)) }
+
+var databaseConnection = regexp.MustCompile(`^((?:` + Namespaces + `[^/]+/)?logical/[^/]+/)config/`)
+
+// WALOfConnection returns the folder of the write-ahead log that belongs to a key, if that may be a database's connection.
+func WALOfConnection(key string) (folder string, ok bool) {
+	m := databaseConnection.FindStringSubmatch(key)
+	if m == nil {
+		return "", false
+	}
+	return m[1] + "wal/", true
+}
+
 var keyArchive = regexp.MustCompile(`^logical/[^/]+/archive/[^/]+$`)
 
 // IsKeyArchive reports whether a key may hold the versions of a transit key.
