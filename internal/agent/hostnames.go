@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"maps"
@@ -93,6 +94,9 @@ func (h *hostNames) lookUpAll(
 	for host := range hosts {
 		lookups.Go(func() {
 			addrs, err := h.lookup(ctx, host)
+			if err == nil && h.own[host] {
+				err = h.checkNotLoopback(host, addrs)
+			}
 			dns, ok := errors.AsType[*net.DNSError](err)
 			removed := ok && dns.IsNotFound && !h.own[host]
 			mu.Lock()
@@ -107,6 +111,17 @@ func (h *hostNames) lookUpAll(
 	}
 	lookups.Wait()
 	return found, failed
+}
+
+// checkNotLoopback fails if a name has moved to a loopback address, where no other machine could reach the node. Some
+// systems add that to /etc/hosts at each boot.
+func (h *hostNames) checkNotLoopback(host string, addrs []string) error {
+	isLoopback := func(addr string) bool { return net.ParseIP(addr).IsLoopback() }
+	i, last := slices.IndexFunc(addrs, isLoopback), h.known[host]
+	if i < 0 || len(last) == 0 || slices.ContainsFunc(last, isLoopback) {
+		return nil
+	}
+	return fmt.Errorf("%s now resolves to %s here, so the node keeps its last address; correct /etc/hosts, and whatever writes it", host, addrs[i])
 }
 
 // listenAddr returns host:port, with the last known address in place of a name that does not resolve. Like the

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,4 +84,21 @@ func TestSeedsOfStatefulSetOutlastDNS(t *testing.T) {
 	})
 	down := func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsTimeout: true} }
 	require.Contains(t, start(down), "127.0.0.2:7946")
+}
+
+func TestOwnNameThatMovesToLoopbackKeepsItsAddress(t *testing.T) {
+	c := &Config{node: chord.Config{DataDir: t.TempDir(), MeshAddr: "a.test:2"}}
+	for _, boot := range []struct{ resolved, listens string }{
+		{"192.0.2.1", "a.test:2"}, {"127.0.1.1", "192.0.2.1:2"}, {"127.0.1.1", "192.0.2.1:2"}, {"192.0.2.9", "a.test:2"},
+	} {
+		h := c.newHostNames()
+		h.lookup = func(context.Context, string) ([]string, error) { return []string{boot.resolved}, nil }
+		h.recall()
+		require.Equal(t, boot.listens, h.listenAddr("a.test:2"))
+		ctx, stop := context.WithCancel(t.Context())
+		h.watch(ctx, func(found ...problem.Problem) {
+			require.Equal(t, boot.resolved == "127.0.1.1", strings.Contains(messages(found), "/etc/hosts"))
+			stop()
+		})
+	}
 }

@@ -50,7 +50,7 @@ func (n *Node) serveMetrics(c *Config) {
 			}
 			ctx, cancel := context.WithTimeout(n.ctx, resolveTimeout)
 			defer cancel()
-			l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+			l, err := new(net.ListenConfig).Listen(ctx, "tcp", c.names.listenAddr(addr))
 			if err == nil {
 				n.metricsAddr.Store(new(l.Addr().String()))
 			}
