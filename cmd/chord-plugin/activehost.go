@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,6 +52,21 @@ func (a *clientFlags) confirmUnderHost(
 	return a.confirmAtTerminal(ctx, yes)
 }
 
+// confirmGoingBack is confirmUnderHost, except that a command with -at never goes ahead unconfirmed. In a pod its key
+// occupies standard input, so nobody can be asked. Without -at, scripts for earlier releases rely on its going ahead.
+func (a *clientFlags) confirmGoingBack(
+	ctx context.Context, agent *httpapi.Client, at string, yes bool, changes func(prefix string) bool,
+) error {
+	if at == "" {
+		return a.confirmUnderHost(ctx, agent, yes, changes)
+	}
+	active, err := a.warnOfHost(ctx, agent, changes)
+	if !active {
+		return err
+	}
+	return a.requireConfirmation(ctx, yes)
+}
+
 // warnOfHost prints the warning of confirmUnderHost, and reports whether a server is known to be active.
 func (a *clientFlags) warnOfHost(ctx context.Context, agent *httpapi.Client, changes func(prefix string) bool) (active bool, _ error) {
 	search, cancel := context.WithTimeout(ctx, min(hostSearchTimeout, a.timeout))
@@ -77,6 +93,14 @@ func (a *clientFlags) confirmAtTerminal(ctx context.Context, yes bool) error {
 		return nil
 	}
 	return a.askYes(ctx)
+}
+
+// requireConfirmation is like confirmAtTerminal, but fails if nobody could answer.
+func (a *clientFlags) requireConfirmation(ctx context.Context, yes bool) error {
+	if !yes && !(isTerminal(a.stdin) && isTerminal(a.stderr)) {
+		return errors.New("nothing was changed; add -yes to continue anyway")
+	}
+	return a.confirmAtTerminal(ctx, yes)
 }
 
 // findHostLocks returns the held locks of hosts, in order. It lists no keys, so its cost does not depend on their

@@ -109,7 +109,7 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 	}
 	if age := time.Since(point.At); r.request.Replace && at.IsZero() && age >= aliveWithin {
 		fmt.Fprintf(r.stderr, silentRingWarning, age.Round(time.Second))
-		if err := r.requireConfirmation(ctx); err != nil {
+		if err := r.requireConfirmation(ctx, r.yes); err != nil {
 			return err
 		}
 	}
@@ -144,15 +144,7 @@ func (r *restoreCommand) confirmPromotion(ctx context.Context, lastSaved time.Ti
 		return nil
 	}
 	fmt.Fprintf(r.stderr, splitBrainWarning, age.Round(time.Second))
-	return r.requireConfirmation(ctx)
-}
-
-// requireConfirmation is like confirmAtTerminal, but fails if nobody could answer.
-func (r *restoreCommand) requireConfirmation(ctx context.Context) error {
-	if !r.yes && !(isTerminal(r.stdin) && isTerminal(r.stderr)) {
-		return errors.New("nothing was changed; add -yes to continue anyway")
-	}
-	return r.confirmAtTerminal(ctx, r.yes)
+	return r.requireConfirmation(ctx, r.yes)
 }
 
 // withOwnPoint adds to an error about the target that a standby can do without it.

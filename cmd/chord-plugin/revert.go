@@ -54,7 +54,7 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 			hidden := sync.OnceValue(agent.Hidden)
 			r.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
 				hidden()
-				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
+				return errors.Join(p.end(), a.confirmGoingBack(ctx, agent, input.at, *yes, changes))
 			}
 			report, err := r.Run(ctx)
 			cleared := p.end()
