@@ -24,6 +24,8 @@ server:
 
       service_registration "kubernetes" {}
 
+  # A crash of the agent can seal the server, and auto-unseal works only at a start.
+  extraArgs: -exit-on-core-shutdown
   extraLabels: {chord-plugin/client-of: chord}
   # The chart waits 5 s, the server then releases its lock, and the agent stops last.
   terminationGracePeriodSeconds: 30

@@ -126,7 +126,10 @@ groups:
           summary: A host that had lost its lock tried to write; the log of {{ $labels.instance }} names the lock
       - alert: ChordNoActiveServer
         # Only agents with postgres_socket have these series. If a job has several clusters, add a label that tells them apart.
-        expr: max by (job) (chord_host_active) == 0 unless on (job) chord_standby_point_seconds
+        # A member beside sidecars has only the problem.
+        expr: >
+          (max by (job) (chord_host_active) == 0 or max by (job) (chord_problems_by_kind{kind="no_server"}) > 0)
+          unless on (job) chord_standby_point_seconds
         for: 1m
         labels: {severity: critical}
         annotations:

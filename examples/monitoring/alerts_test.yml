@@ -211,6 +211,18 @@ tests:
             exp_annotations:
               summary: No Vault or OpenBao server is active
               description: Start and unseal the servers. "chord-plugin status" shows the state of each agent's server.
+  - name: only the members are scraped, and not the sidecars
+    interval: 1m
+    input_series:
+      - {series: 'chord_problems_by_kind{job="chord",instance="a",kind="no_server",severity="problem"}', values: "1x5"}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: ChordNoActiveServer
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chord}
+            exp_annotations:
+              summary: No Vault or OpenBao server is active
+              description: Start and unseal the servers. "chord-plugin status" shows the state of each agent's server.
   - name: each kind of problem is an alert of its own, and a warning is none
     interval: 1m
     input_series:

@@ -204,7 +204,7 @@ func (n *Node) diagnoseHost(machine string, host backend.HostStatus) []problem.P
 	}
 	const (
 		start  = "Start its server, and check that the storage stanza names this socket"
-		unseal = "Unseal it if it is sealed. After a step-down or a restart of its agent, wait 10 s"
+		unseal = "If it is sealed, unseal it, or restart it for auto-unseal. After a step-down or a restart of its agent, wait 10 s"
 	)
 	i := slices.IndexFunc(*clusters, func(c backend.HostCluster) bool { return c.Prefix == host.Prefix })
 	if i < 0 {

@@ -210,7 +210,7 @@ var (
 		"Start the server on this machine, and check that its storage stanza names the socket. If it has none, remove the postgres settings.")
 	ServerNotReady = define("server_not_ready", problem, "monitoring.md#watch-the-servers",
 		"The server on postgres_socket does not ask for the lock, so it could not take over.",
-		"Unseal it if it is sealed. After a step-down or a restart of its agent, wait 10 s.")
+		"If it is sealed, unseal it, or restart it for auto-unseal. After a step-down or a restart of its agent, wait 10 s.")
 	NoServer = define("no_server", problem, "",
 		"The ring has a cluster's data, but no server is active.",
 		"Start and unseal the servers. If they are running, check that their storage stanzas name the socket.")
