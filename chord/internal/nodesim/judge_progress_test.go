@@ -35,9 +35,13 @@ func (m *machine) serves() error {
 		return fmt.Errorf("%s is not running", m)
 	}
 	n, ctx := m.proc.node, within(callBound)
+	var query backend.ListQuery
+	if m.lag > 0 { // With small limits, all keys take more round trips than a slow link allows in callBound.
+		query.Prefix = "serves/"
+	}
 	err := setBoth(ctx, n, "serves/"+m.name, nil)
 	if err == nil {
-		_, err = n.List(ctx, backend.ListQuery{})
+		_, err = n.List(ctx, query)
 	}
 	if err != nil {
 		return fmt.Errorf("%s does not serve: %w", m, err)
