@@ -92,7 +92,7 @@ On a workstation, the command also asks the other machines of a ring from init, 
 adds what only they report, such as an expiring certificate. -check fails if one
 of them does not answer.`
 	a := addClientFlags(s, c.flags)
-	check := c.flags.Bool("check", false, "Exit with 1 unless the ring serves and there is no problem. Warnings do not count")
+	check := c.flags.Bool("check", false, "Exit with 1 unless the ring serves, is not changing, and has no problem. Warnings do not count")
 	c.run = func(ctx context.Context, _ []string) error {
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
 			status, err := agent.Status(ctx)
@@ -126,9 +126,11 @@ func printStatus(w io.Writer, s *backend.Status) error {
 	return printPairs(w, statusPairs(s))
 }
 
-// isHealthy reports whether the ring serves through this node or is a standby, and has no problem.
+// isHealthy reports whether the ring serves through this node or is a standby, and has no problem. Operators stop the
+// next machine once it does, so no member may still be joining or copying its keys.
 func isHealthy(s *backend.Status) bool {
-	return s.State == "serving" && s.Quorum && (!s.Halted || s.Standby != nil) && len(problem.In(s, backend.SeverityProblem)) == 0
+	serves := s.Ready() && s.Quorum && (!s.Halted || s.Standby != nil)
+	return serves && s.Change == "" && len(problem.In(s, backend.SeverityProblem)) == 0
 }
 
 // withKind returns the message of a diagnostic, followed by its kind unless the agent is too old to report one.

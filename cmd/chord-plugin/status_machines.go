@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,7 @@ chord-plugin ring lists them. If you have dropped one, see "Remove a live member
 `
 
 // addOtherMachines adds the problems of the other machines, if the command has picked one for a whole ring. Only a node
-// itself knows about its certificates, its configuration and its server. It reports whether all have answered.
+// itself knows about its certificates, its configuration and its server. It reports whether all have answered, and are ready.
 func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _ error) {
 	if a.picked.Ring == nil {
 		return true, nil
@@ -39,6 +40,10 @@ func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _
 				"If that machine is gone for good, run: chord-plugin init -drop %[1]s\n", m.Name, err)
 		default:
 			others = append(others, other)
+			if !other.Ready() && status.Ready() {
+				complete = false
+				fmt.Fprintf(a.stderr, "%s is not ready: %s\n", m.Name, cmp.Or(other.NotReady, other.Reason, other.State))
+			}
 		}
 	}
 	if status.Alive > len(a.picked.Machines) {

@@ -27,3 +27,9 @@ func TestStatusComparesTheRingWithItsMachines(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, stderr.String(), "3 members are running, but init knows only 2 machines")
 }
+
+func TestCheckFailsWhileAMemberCopiesItsKeys(t *testing.T) {
+	require.True(t, isHealthy(&backend.Status{State: "serving", Quorum: true}))
+	require.False(t, isHealthy(&backend.Status{State: "serving", Quorum: true, NotReady: "it lacks copies"}))
+	require.False(t, isHealthy(&backend.Status{State: "serving", Quorum: true, Change: "ring change in progress"}))
+}

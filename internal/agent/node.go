@@ -79,6 +79,8 @@ type Node struct {
 	// hostReporter is nil without postgres_socket. hostClusters is the result of the last lookup, or nil if it found none.
 	hostReporter atomic.Pointer[HostReporter]
 	hostClusters atomic.Pointer[[]backend.HostCluster]
+	// hostsKnown is set if the last lookup has succeeded.
+	hostsKnown atomic.Bool
 	// hostPrefixes has the prefix of postgres_socket, if there is one.
 	hostPrefixes []string
 }

@@ -250,6 +250,7 @@ func (n *Node) followHosts() {
 	}
 	for n.ctx.Err() == nil {
 		if err := n.lookUpHosts(n.ctx, clusterPoll); err != nil { // Status reports an unavailable ring anyway.
+			n.hostsKnown.Store(false)
 			n.hostClusters.Store(nil)
 			n.problems.Put(migrationSource)
 		}
@@ -264,12 +265,15 @@ func (n *Node) followHosts() {
 	}
 }
 
-// confirmHosts repeats the last lookup if that has found no active server, or a migration. An operator who has just
-// unsealed a server would otherwise be told that none is active.
+// lacksOwnCluster reports whether the node has a socket, and cannot tell yet whether a server should be using it.
+func (n *Node) lacksOwnCluster() bool { return len(n.hostPrefixes) > 0 && !n.hostsKnown.Load() }
+
+// confirmHosts repeats the last lookup if that has failed, or found no active server, or a migration. An operator who has
+// just unsealed a server would otherwise be told that none is active.
 func (n *Node) confirmHosts(ctx context.Context) {
 	clusters := n.hostClusters.Load()
 	vacant := clusters != nil && slices.ContainsFunc(*clusters, func(c backend.HostCluster) bool { return !c.Active })
-	if vacant || n.problems.Has(migrationSource) {
+	if vacant || n.lacksOwnCluster() || n.problems.Has(migrationSource) {
 		_ = n.lookUpHosts(ctx, confirmTimeout) // The last result stays.
 	}
 }
@@ -292,5 +296,6 @@ func (n *Node) lookUpHosts(ctx context.Context, timeout time.Duration) error {
 	} else {
 		n.hostClusters.Store(nil)
 	}
+	n.hostsKnown.Store(true)
 	return nil
 }

@@ -18,6 +18,10 @@ func (n *Node) Status(ctx context.Context) (*backend.Status, error) {
 	}
 	if status.Quorum && !status.Halted {
 		n.confirmHosts(ctx)
+		if n.lacksOwnCluster() { // status -check must not pass just after a restart.
+			unknown := problem.ServerNotReady.New("the agent at %q has yet to learn which server is active; ask again", n.name)
+			problem.AddTo(status, []problem.Problem{unknown})
+		}
 	}
 	status.Hosted = n.hosted
 	n.addProblems(status)

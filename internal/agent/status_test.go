@@ -97,3 +97,15 @@ func TestSealedServersAreReported(t *testing.T) {
 	require.Equal(t, problem.ServerNotReady, n.diagnoseHost("a", sealed)[0].Kind)
 	require.Empty(t, n.diagnoseClusters())
 }
+
+func TestStatusDoesNotTakeUnknownServersForHealthy(t *testing.T) {
+	opened := openEmbedded(t, nil)
+	<-opened.Ready()
+	_, err := opened.Put(t.Context(), "core/keyring", []byte("sealed"), backend.PutOptions{})
+	require.NoError(t, err)
+	// This node has not begun to follow the servers, as just after a start.
+	n := &Node{Instance: opened.Instance, backups: opened.backups, audit: opened.audit, logWriter: opened.logWriter, hostPrefixes: []string{""}}
+	status, err := n.Status(t.Context())
+	require.NoError(t, err)
+	require.NotEmpty(t, problem.In(status, backend.SeverityProblem))
+}
