@@ -126,6 +126,12 @@ func (s *streams) install(ctx context.Context, machine *install.Machine, plan *i
 	if err := printTable(s.stdout, rows); err != nil {
 		return err
 	}
+	for _, f := range plan.Files {
+		if names := plan.LeftOut(f); len(names) > 0 {
+			fmt.Fprintf(s.stderr, "warning: your edited %s does not have the bundle's values of %s.\n"+
+				"To get them, move it away, repeat this command, and make your edits again.\n", f.Path, strings.Join(names, ", "))
+		}
+	}
 
 	wasRunning := machine.Run(ctx, "systemctl", "is-active", "--quiet", install.Service) == nil
 	began := time.Now()

@@ -223,6 +223,13 @@ func TestEditsSurvive(t *testing.T) {
 	require.Equal(t, map[string]State{configPath: Created}, s.install(b, Options{}))
 }
 
+func TestKeptFileNamesTheSettingsThatItLeavesOut(t *testing.T) {
+	s := newSystem(t).withPackage()
+	s.put(configPath, "name   = \"a\"\ngossip_key = \"old\"\n# snapshot_dir = \"s3://b\"\nlog_level = \"debug\"\n")
+	f := File{Path: configPath, State: Kept, content: []byte("name = \"a\"\ngossip_key = \"new\"\nsnapshot_dir = \"s3://b\"\nc2VjcmV0==\n")}
+	require.Equal(t, []string{"gossip_key", "snapshot_dir"}, (&Plan{m: s.Machine}).LeftOut(f))
+}
+
 func TestUnfitMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, b := newSystem(t).withPackage(), bundleFrom(t, t.TempDir(), at("10.0.0.1"))

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -89,6 +90,33 @@ func (p *Plan) stateOf(f File) (State, error) {
 		return Updated, nil
 	}
 	return Kept, nil
+}
+
+// LeftOut returns the names of the bundle's settings that a kept file lacks, or sets differently.
+func (p *Plan) LeftOut(f File) (names []string) {
+	if f.State != Kept {
+		return nil
+	}
+	text, _ := os.ReadFile(p.m.path(f.Path)) // If it has vanished, it lacks all of them.
+	kept := settingsIn(text)
+	for name, value := range settingsIn(f.content) {
+		if kept[name] != value {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// assignment matches a setting, a variable or a directive of systemd, but not the last line of a PEM block.
+var assignment = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*([^=\s].*)$`)
+
+func settingsIn(text []byte) map[string]string {
+	settings := map[string]string{}
+	for _, m := range assignment.FindAllStringSubmatch(string(text), -1) {
+		settings[m[1]] = strings.TrimSpace(m[2])
+	}
+	return settings
 }
 
 // isPackagedConfig reports whether a configuration has only the setting that the package of any version gives it.
