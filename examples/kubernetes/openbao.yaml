@@ -28,8 +28,9 @@ server:
 
       service_registration "kubernetes" {}
 
-  # A crash of the agent can seal the server, and auto-unseal works only at a start.
-  extraArgs: -exit-on-core-shutdown
+  # A crash of the agent can seal the active server, whose pod then keeps its label. With auto-unseal, also set
+  # livenessProbe.enabled once the cluster is initialized, so that such a server is restarted.
+  service: {publishNotReadyAddresses: false}
   extraLabels: {chord-plugin/client-of: chord}
   # The chart waits 5 s, the server then releases its lock, and the agent stops last.
   terminationGracePeriodSeconds: 30
