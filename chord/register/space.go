@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
 // This file holds what a shard does about full disks.
@@ -64,14 +65,15 @@ func (v *Value) largestData() int {
 	return v.largestOwnData()
 }
 
-// maxGrowth is how many bytes one write may add to a value on a full disk. Hosts mark a token, a lease or a mount
-// before they delete it, so they could not free space otherwise.
-const maxGrowth = 64
+// growthLevel is the ring level from which all full owners accept a slightly larger value.
+const growthLevel = 5
 
-// largestSuccessor returns the size of the largest data with which a full owner replaces the value.
-func (v *Value) largestSuccessor() int {
-	size := v.largestData()
-	return size + min(size/4, maxGrowth)
+// largestRewrite returns the size of the largest data with which a full owner replaces a value.
+func (s *Shard) largestRewrite(v *Value) int {
+	if s.placement.Configuration().Level < growthLevel {
+		return v.largestData()
+	}
+	return diskspace.LargestRewrite(v.largestData())
 }
 
 // fullOwners returns the set of owners whose disks are known to be full for key.
@@ -133,7 +135,7 @@ func (s *Shard) hasRoom(r *round, o *op, v *Value) bool {
 	takers := (s.reachable(g) | r.yes) &^ full
 	for i, cell := range r.cells { // those that were not promised are zero
 		exhausted := g.Owner(i) == s.cfg.Self && s.disks.Exhausted && o.change.Kind != Release
-		if size <= cell.Value.largestSuccessor() && !exhausted {
+		if size <= s.largestRewrite(&cell.Value) && !exhausted {
 			takers |= 1 << i
 		}
 	}
@@ -197,7 +199,7 @@ func (r *round) noteLackOfRoom() {
 // fits reports whether this owner has room to replace the value have of key with v.
 func (s *Shard) fits(key string, v, have *Value) bool {
 	size := v.largestData()
-	return !s.mayBeBehind(key) || size == 0 || (!s.disks.Exhausted && size <= have.largestSuccessor())
+	return !s.mayBeBehind(key) || size == 0 || (!s.disks.Exhausted && size <= s.largestRewrite(have))
 }
 
 // rejectsForSpace reports whether this owner rejects an Accept or an Offer because its disk is full.

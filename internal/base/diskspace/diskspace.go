@@ -25,6 +25,13 @@ const (
 	Critical
 )
 
+// maxGrowth is how many bytes one write may add to a value on a full disk.
+const maxGrowth = 64
+
+// LargestRewrite returns the size of the largest value with which a full member replaces one of the given size. Hosts
+// mark a token, a lease or a mount before they delete it, so they could not free space without some growth.
+func LargestRewrite(size int) int { return size + min(size/4, maxGrowth) }
+
 // threshold returns the free space below which a disk of the given size has a level.
 func threshold(level Level, total uint64) uint64 {
 	switch level {

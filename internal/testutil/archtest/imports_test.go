@@ -22,7 +22,7 @@ var allowedImports = map[string][]string{
 	"backend/opentx":      {"backend"},
 	"backend/backendtest": {"backend"},
 	"chord/ring":          {},
-	"chord/register":      {"chord/ring"},
+	"chord/register":      {"chord/ring", "internal/base/diskspace"},
 	"chord/fence":         {"chord/register", "chord/ring"},
 	"chord/txn":           {"chord/register", "internal/base/phrase"},
 	"chord/session":       {"chord/register", "chord/txn"},
@@ -59,7 +59,7 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson", "internal/base/ringkeys", "internal/base/phrase"},
 	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/install", "cmd/chord-plugin/internal/points", "internal/base/sleep", "internal/base/standby", "cmd/chord-plugin/internal/ringdir", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/base/problem", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin", "internal/base/hostkeys", "internal/base/phrase"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile"},
-	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin", "internal/invalidation"},
+	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin", "internal/invalidation"},
 	"internal/invalidation":         {"backend", "internal/base/hostkeys", "internal/base/sleep", "internal/mirror"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
 
