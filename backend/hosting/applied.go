@@ -5,25 +5,33 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // OpenBao acts on some puts of a transaction before it commits: it caches a key, or changes a database's password. It
 // handles an error of the put, but not one of the commit. So full disks fail the put, and a failed commit ends the term.
 
-// checkRoom fails the first such put of a transaction while the disks are full. For a later one it would be too late.
-func (t *Tx) checkRoom(key string) error {
+// checkRoom fails the first such put of a transaction if full disks would refuse it. For a later one it would be too late.
+func (t *Tx) checkRoom(key string, size int) error {
 	actsOnIt := hostkeys.IsAppliedEarly(key, true) || hostkeys.IsWAL(key)
 	if !actsOnIt || t.foundRoom.Load() {
 		return nil
 	}
 	full, _ := withBackend(t.s.closeCtx, t.s, key, lacksRoom) // In doubt, the commit decides.
-	if full {
+	if full && t.grows(key, size) {
 		return backend.Errorf(backend.NotReady, key, "too few members have room for new data, because their disks are nearly full; "+
 			"nothing was changed. Delete keys, or enlarge the disks")
 	}
 	t.foundRoom.Store(true)
 	return nil
+}
+
+// grows reports whether a put is known to need room. One that does not must pass: OpenBao does not undo all changes to
+// an existing key, such as a trim, when the put fails.
+func (t *Tx) grows(key string, size int) bool {
+	old, err := t.Get(t.s.closeCtx, key)
+	return err == nil && (old == nil || size > diskspace.LargestRewrite(len(old.Value)))
 }
 
 // lacksRoom reports whether full disks may leave a key without a quorum that takes new data.

@@ -144,8 +144,11 @@ func TestFullDisksFailAPutBeforeTheHostActsOnIt(t *testing.T) {
 		lock, _ := lead(t, s)
 		rotation := s.Begin(false)
 		require.NoError(t, rotation.Put("logical/id/wal/1", nil, false), "a quorum has room")
+		require.NoError(t, put(t, s, "logical/id/policy/old", "versions 1 2"))
 
 		node.slow[1] = "b:full"
+		require.NoError(t, s.Begin(false).Put("logical/id/policy/old", []byte("version 2"), false))
+		require.Error(t, s.Begin(false).Put("logical/id/policy/old", []byte("versions 1 2 and 3"), false))
 		require.NoError(t, rotation.Put("logical/id/config/db", nil, false), "the password has been changed")
 		require.NoError(t, s.Begin(false).Put("logical/id/secret", nil, false))
 		for _, key := range []string{"logical/id/wal/2", "namespaces/id/logical/id/policy/app"} {

@@ -171,7 +171,7 @@ func (t *Tx) Put(key string, value []byte, unfenced bool) error {
 	if err := t.s.limits.CheckTxPut(key, value, opts); err != nil {
 		return t.s.hostError(key, err)
 	}
-	if err := t.checkRoom(key); err != nil {
+	if err := t.checkRoom(key, len(value)); err != nil {
 		return err
 	}
 	return t.write(backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: bytes.Clone(value), Fence: opts.Fence})
