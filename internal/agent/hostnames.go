@@ -116,12 +116,31 @@ func (h *hostNames) lookUpAll(
 // checkNotLoopback fails if a name has moved to a loopback address, where no other machine could reach the node. Some
 // systems add that to /etc/hosts at each boot.
 func (h *hostNames) checkNotLoopback(host string, addrs []string) error {
-	isLoopback := func(addr string) bool { return net.ParseIP(addr).IsLoopback() }
-	i, last := slices.IndexFunc(addrs, isLoopback), h.known[host]
-	if i < 0 || len(last) == 0 || slices.ContainsFunc(last, isLoopback) {
+	i, last := slices.IndexFunc(addrs, isLoopbackIP), h.known[host]
+	if i < 0 || len(last) == 0 || slices.ContainsFunc(last, isLoopbackIP) {
 		return nil
 	}
 	return fmt.Errorf("%s now resolves to %s here, so the node keeps its last address; correct /etc/hosts, and whatever writes it", host, addrs[i])
+}
+
+func isLoopbackIP(addr string) bool { return net.ParseIP(addr).IsLoopback() }
+
+// diagnoseLoopback reports the same of a node without a last address, if other names lead to other machines.
+func (h *hostNames) diagnoseLoopback(found map[string][]string) (warnings []problem.Problem) {
+	hasRemoteSeed := false
+	for _, host := range slices.Sorted(maps.Keys(found)) {
+		switch isLocal := slices.ContainsFunc(found[host], isLoopbackIP); {
+		case !isLocal && !h.own[host]:
+			hasRemoteSeed = true
+		case isLocal && h.own[host] && host != "localhost":
+			warnings = append(warnings, problem.DNSFailing.About(host, "%s resolves to a loopback address here, where no other machine "+
+				"can reach this node. Correct /etc/hosts, and whatever writes it, and restart the agent", host))
+		}
+	}
+	if !hasRemoteSeed {
+		return nil
+	}
+	return warnings
 }
 
 // listenAddr returns host:port, with the last known address in place of a name that does not resolve. Like the
@@ -155,7 +174,7 @@ func (h *hostNames) watch(ctx context.Context, report func(...problem.Problem)) 
 		if ctx.Err() != nil {
 			return
 		}
-		var warnings []problem.Problem
+		warnings := h.diagnoseLoopback(found)
 		pause := lookupInterval
 		if hosts := slices.Sorted(maps.Keys(failed)); len(hosts) > 0 {
 			warnings = append(warnings, problem.DNSFailing.New("host names do not resolve: %s (%v). Check DNS; a node that "+

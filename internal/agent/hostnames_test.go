@@ -102,3 +102,11 @@ func TestOwnNameThatMovesToLoopbackKeepsItsAddress(t *testing.T) {
 		})
 	}
 }
+
+func TestNewMemberReportsItsLoopbackName(t *testing.T) {
+	c := &Config{node: chord.Config{MeshAddr: "a.test:2", Seeds: []string{"b.test:1"}}, httpAddr: "localhost:3"}
+	for seed, warnings := range map[string]int{"192.0.2.2": 1, "127.0.0.2": 0} {
+		found := map[string][]string{"a.test": {"127.0.1.1"}, "b.test": {seed}, "localhost": {"127.0.0.1"}}
+		require.Len(t, c.newHostNames().diagnoseLoopback(found), warnings, seed)
+	}
+}

@@ -104,7 +104,7 @@ func TestStatusDoesNotTakeUnknownServersForHealthy(t *testing.T) {
 	_, err := opened.Put(t.Context(), "core/keyring", []byte("sealed"), backend.PutOptions{})
 	require.NoError(t, err)
 	// This node has not begun to follow the servers, as just after a start.
-	n := &Node{Instance: opened.Instance, backups: opened.backups, audit: opened.audit, logWriter: opened.logWriter, hostPrefixes: []string{""}}
+	n := &Node{Instance: opened.Instance, audit: opened.audit, logWriter: opened.logWriter, hostPrefixes: []string{""}}
 	status, err := n.Status(t.Context())
 	require.NoError(t, err)
 	require.NotEmpty(t, problem.In(status, backend.SeverityProblem))
