@@ -175,6 +175,18 @@ func (h *history) lasting(f floor, term int64) floor {
 	return f
 }
 
+// irreversible returns a floor without the writes that may have been reverted. A deposed server can read one of those
+// from the storage, because the reversal that its own term has sent may still be on its way.
+func (h *history) irreversible(f floor) floor {
+	for k, id := range f {
+		// A missing key or a listed name has no ID, so explain may have chosen an older write that never took effect.
+		if w := h.writes[id]; w.mayBeReverted() || !w.effective {
+			f[k] = 0
+		}
+	}
+	return f
+}
+
 // check judges what depends on the outcomes of writes. With any write, a snapshot must show all of it, the earlier
 // writes that conflict with it, those that were acknowledged before it began, and whatever these need in turn.
 func (h *history) check() error {

@@ -70,6 +70,10 @@ func (r *role) read(f func() ([]finding, error)) []finding {
 		h.adopt(found, r.term)
 	}
 	fetched = h.lasting(fetched, r.term)
+	if !local && h.require(found, &fetched, h.last()) != nil {
+		r.sawReversal.Store(true)
+		fetched = h.irreversible(fetched)
+	}
 	seen.raise(&fetched)
 	stale, regressed := h.require(found, &promised, h.last()), h.require(found, &seen, h.last())
 	if len(found) == numKeys {

@@ -58,6 +58,8 @@ type role struct {
 	// fetched is what the clients of the active server have read from the storage. It does not bind the next role,
 	// which returns to the last view. c.mu guards it.
 	fetched floor
+	// sawReversal is set once those clients have read a write and then its reversal, which the term must not survive.
+	sawReversal atomic.Bool
 }
 
 // Start starts a server. Once crashed returns true, its answers no longer reach its clients.

@@ -36,7 +36,11 @@ func (r *role) write() {
 	if c.oneIn(3) || !r.access.transacts() {
 		do = r.writeKey
 	}
+	mustFail := r.sawReversal.Load()
 	err := do(ctx, w)
+	if mustFail && err == nil {
+		c.failf("safety", "%v has succeeded, although its server had read a write that was then reverted", w)
+	}
 	w.markSent()
 	c.cfg.Logf("%v after reading %v: %v", w, w.reads, err)
 	if metered && c.metered.Load() {
