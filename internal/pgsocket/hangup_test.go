@@ -224,11 +224,17 @@ func TestAbandonedRootPasswordStays(t *testing.T) {
 
 // Vault forgets a failed rotation of a transit key, but remembers a failed trim.
 func TestAbandonedTrimEndsTheTerm(t *testing.T) {
-	const archive = mount + "archive/app"
-	for versions, staysActive := range map[string]bool{"1 2 3": true, "2": false} {
+	for _, test := range []struct {
+		versions, otherKey string
+		staysActive        bool
+	}{
+		{"1 2 3", "policy/app", true},
+		{"2", "policy/app", false},
+		{"2", "policy/other", true}, // a secret of kv version 1
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			state, value := abandonOverwrite(t, archive, "1 2", versions)
-			require.Equal(t, staysActive, state == backend.HostActive)
+			state, value := abandonOverwrite(t, mount+"archive/app", "1 2", test.versions, mount+test.otherKey)
+			require.Equal(t, test.staysActive, state == backend.HostActive, test)
 			require.Equal(t, "1 2", value)
 		})
 	}

@@ -45,10 +45,16 @@ func WALOfConnection(key string) (folder string, ok bool) {
 	return m[1] + "wal/", true
 }
 
-var keyArchive = regexp.MustCompile(`^logical/[^/]+/archive/[^/]+$`)
+var keyArchive = regexp.MustCompile(`^((?:` + Namespaces + `[^/]+/)?logical/[^/]+/)archive/([^/]+)$`)
 
-// IsKeyArchive reports whether a key may hold the versions of a transit key.
-func IsKeyArchive(key string) bool { return keyArchive.MatchString(withoutNamespace(key)) }
+// PolicyOfArchive returns the key that holds a transit key's settings, if the given one may hold its versions.
+func PolicyOfArchive(key string) (policy string, ok bool) {
+	m := keyArchive.FindStringSubmatch(key)
+	if m == nil {
+		return "", false
+	}
+	return m[1] + "policy/" + m[2], true
+}
 
 // IsToken reports whether a key holds a token. A server overwrites one when it revokes the token or its parent, or
 // counts one of its limited uses.
