@@ -52,8 +52,8 @@ func (a *clientFlags) confirmUnderHost(
 	return a.confirmAtTerminal(ctx, yes)
 }
 
-// confirmGoingBack is confirmUnderHost, except that a command with -at never goes ahead unconfirmed. In a pod its key
-// occupies standard input, so nobody can be asked. Without -at, scripts for earlier releases rely on its going ahead.
+// confirmGoingBack is confirmUnderHost, except that a command with -at must be confirmed if it finds an active server.
+// In a pod its key occupies standard input, so nobody can be asked. Without -at, earlier scripts rely on its going ahead.
 func (a *clientFlags) confirmGoingBack(
 	ctx context.Context, agent *httpapi.Client, at string, yes bool, changes func(prefix string) bool,
 ) error {
