@@ -36,11 +36,14 @@ type fillableRing struct {
 	proposers sync.Map
 }
 
-func openFillableRing(t *testing.T, members int) *fillableRing {
+func openFillableRing(t *testing.T, members int, options ...func(*Config)) *fillableRing {
 	r := &fillableRing{t: t, full: make([]atomic.Bool, members)}
 	ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return diskTrip / 2, true })
 	r.nodes = openMembers(t, members, members, func(i int, cfg *Config) {
 		useSmallDisk(cfg, quotafs.New(smallDiskBytes))
+		for _, option := range options {
+			option(cfg)
+		}
 		cfg.dropMessage = func(m register.Message) bool {
 			if m.Kind == register.MsgPrepare && m.Key == "new" {
 				r.proposers.Store(m.Ballot.Node, true)
@@ -559,9 +562,14 @@ func TestTakeoverLeavesNothingBesideExhaustedDisks(t *testing.T) {
 }
 
 // Vault marks a token, a lease or a mount before it deletes it, and remembers a mark that it has failed to store.
-func TestFullRingTakesASlightlyLargerValue(t *testing.T) {
+func TestFullRingTakesASlightlyLargerValue(t *testing.T) { testGrowthOnFullDisks(t, 5, 64) }
+
+// A member of 0.5.0 would refuse the value, and the write would time out.
+func TestFullRingTakesNoLargerValueAtAHeldLevel(t *testing.T) { testGrowthOnFullDisks(t, 4, 0) }
+
+func testGrowthOnFullDisks(t *testing.T, level, growth int) {
 	ringtest.Virtual(t, func(t *testing.T) {
-		r := openFillableRing(t, 3)
+		r := openFillableRing(t, 3, func(cfg *Config) { cfg.MaxRingLevel = level })
 		n := r.nodes[0]
 		const size = 1000
 		for _, w := range diskWrites {
@@ -573,8 +581,8 @@ func TestFullRingTakesASlightlyLargerValue(t *testing.T) {
 			eventually(t, func() bool { return n.core.Peers.Full(m.core.ID.Node()) }, "m0 hears of m%d", i)
 		}
 		for _, w := range diskWrites {
-			require.ErrorIs(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size+65)), backend.ErrNotReady, w.name)
-			require.NoError(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size+64)), w.name)
+			require.ErrorIs(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size+growth+1)), backend.ErrNotReady, w.name)
+			require.NoError(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size+growth)), w.name)
 		}
 	})
 }
