@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
@@ -55,6 +56,14 @@ func TestSnapshotsBesideTheDataAreAWarning(t *testing.T) {
 	n := openEmbedded(t, map[string]string{"data_dir": filepath.Join(dir, "data"), "snapshot_dir": filepath.Join(dir, "saved")})
 	awaitKind(t, n, problem.SnapshotsLocal, true)
 	require.Nil(t, n.Health().Problems)
+
+	other := &backup.Registry{Jobs: n.backups.Jobs, Node: "other"}
+	other.SetOwn(backend.SnapshotSchedule{Name: "other", Target: "s3://bucket", IntervalSeconds: 3600})
+	require.NoError(t, other.Update(t.Context(), nil))
+	require.NoError(t, n.backups.Update(t.Context(), nil))
+	require.Len(t, n.backups.Schedules(), 2)
+	require.Contains(t, fmt.Sprint(n.diagnoseSnapshots()), "same file system", "this node may save every snapshot")
+
 	command := backend.SnapshotSchedule{Name: "workstation", Target: "/backups", IntervalSeconds: 3600}
 	require.NoError(t, n.ReportSnapshotSchedule(t.Context(), command))
 	awaitKind(t, n, problem.SnapshotsLocal, false)
