@@ -39,6 +39,7 @@ type term struct {
 	raising chanlock.Mutex
 	// refusals decides when the server gives up the lock because it cannot write.
 	refusals refusals
+	trims    trims
 }
 
 // reloadsKeyring reports whether the host is in the first part of a takeover, in which it survives no failed read.

@@ -240,6 +240,36 @@ func TestAbandonedTrimEndsTheTerm(t *testing.T) {
 	}
 }
 
+// Vault stores the trimmed archive, and then the policy that says where the archive begins.
+func TestAbandonedEndOfATrimStays(t *testing.T) {
+	const archive, policy = mount + "archive/app", mount + "policy/app"
+	type put struct{ key, value string }
+	for name, test := range map[string]struct {
+		earlier []put
+		want    string
+	}{
+		"trim":          {[]put{{archive, "2"}}, "new"},
+		"rotation":      {[]put{{archive, "1 2 3"}}, "old"},
+		"finished trim": {[]put{{archive, "2"}, {policy, "old"}}, "old"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{}, 1)}
+			s := startActive(t, ring, hostsql.Vault)
+			for _, p := range append([]put{{archive, "1 2"}, {policy, "old"}}, test.earlier...) {
+				ring.proceed <- struct{}{}
+				require.NoError(t, s.Put(t.Context(), p.key, []byte(p.value)))
+			}
+			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+			defer hangUp()
+			require.Error(t, s.Put(ctx, policy, []byte("new")))
+			synctest.Wait()
+			close(ring.proceed)
+			require.Equal(t, test.want == "old", s.agent.state() == backend.HostActive, name)
+			require.Equal(t, test.want, stored(t, ring, policy), name)
+		})
+	}
+}
+
 func TestRefusedReversal(t *testing.T) {
 	for overload, want := range map[time.Duration]string{5 * time.Second: "missing", time.Hour: "new"} {
 		synctest.Test(t, func(t *testing.T) {
