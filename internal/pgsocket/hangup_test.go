@@ -250,6 +250,7 @@ func TestAbandonedEndOfATrimStays(t *testing.T) {
 	}{
 		"trim":          {[]put{{archive, "2"}}, "new"},
 		"rotation":      {[]put{{archive, "1 2 3"}}, "old"},
+		"repeated trim": {[]put{{archive, "2"}, {archive, "2"}}, "new"},
 		"finished trim": {[]put{{archive, "2"}, {policy, "old"}}, "old"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
