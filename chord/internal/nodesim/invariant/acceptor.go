@@ -56,10 +56,12 @@ func (m *Monitor) Write(of *register.Shard, w register.Write, seq uint64) {
 	}
 	c, v := m.copyAt(s.id, w.Key), m.addVersion(s, w.Key, &w.Cell)
 	isOwner := m.owners(m.history(w.Key), s.Epoch()).has(s.id)
+	// After a repair, a copy may pass for missing although the member has it.
+	dropsCell := w.Drop && cmp.Or(c.accepted, c.loaded, v) != v
 	switch {
 	case w.Drop && !isOwner:
 		c.promises = promises{}
-	case c.mayBeAt(v.ballot): // only the tags change
+	case c.mayBeAt(v.ballot) && !dropsCell: // only the tags change
 	case !m.binds(s.Epoch()) && c.mayBe(v.undoes):
 		c.highest = v.ballot
 	case w.Drop:
