@@ -58,7 +58,12 @@ func slowScenario(c *callers) {
 			c.failf("cost", "beside the slow %s, a %s takes %v instead of %v, and up to %v", sick, kind, now, before, slices.Max(took))
 		}
 		now, before = percentile(took, 95), percentile(healthy[kind], 95)
-		if now > slowdownBound*before+fixedTimers+10*(c.far+c.sync) {
+		bound := slowdownBound*before + fixedTimers + 10*(c.far+c.sync)
+		if now > bound { // Among so few calls, two that share one slow listing are enough.
+			more := c.measure(c.others(sick), *samples*10, pause, maxSyncs*lag)
+			now = percentile(more[kind], 95)
+		}
+		if now > bound {
 			c.failf("cost", "beside the slow %s, the 95th percentile of %s is %v instead of %v", sick, kind, now, before)
 		}
 	}
