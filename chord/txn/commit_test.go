@@ -44,7 +44,7 @@ func TestMissingStatusLeavesOutcomeUnknown(t *testing.T) {
 	require.NoError(t, err)
 	h := &cutOffRegisters{memRegisters: &memRegisters{values: map[string]register.Value{}}}
 	h.meanwhile = func(id ID) {
-		_, err := NewSweeper(c).cleanUp(h, id.Key(), 0)
+		_, err := NewSweeper(c).cleanUp(h, id.Key(), &leftover{})
 		require.NoError(t, err)
 		_, err = h.Change("a", register.Change{Kind: register.Put, Data: []byte("later")})
 		require.NoError(t, err)

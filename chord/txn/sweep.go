@@ -46,6 +46,8 @@ type leftover struct {
 	beats  uint64
 	failed int // number of failed tries
 	pass   int // the pass in which it was last seen
+	// cleared carries writeSet.cleared to the next try, which may not have the time to read all deleted parts again.
+	cleared int
 }
 
 // NewSweeper returns a sweeper that tracks no transactions yet.
@@ -125,18 +127,18 @@ func (s *Sweeper) due(now time.Duration, found []Found) []string {
 // finish cleans up a transaction or an orphaned part, and updates its tracking state.
 func (s *Sweeper) finish(r Registers, key string) error {
 	s.mu.Lock()
-	beats := s.leftovers[key].beats
+	l := s.leftovers[key]
 	s.mu.Unlock()
-	progressed, err := s.cleanUp(r, key, beats)
+	progressed, err := s.cleanUp(r, key, &l)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case err != nil && progressed: // the next sweep continues the cleanup
+		s.leftovers[key] = l
 	// Failing transactions must not crowd out the others.
 	case err == nil || len(s.leftovers) > maxLeftovers/2:
 		delete(s.leftovers, key)
 	default:
-		l := s.leftovers[key]
 		l.since, l.failed = r.Now(), l.failed+1
 		s.leftovers[key] = l
 	}
@@ -147,8 +149,8 @@ func (s *Sweeper) finish(r Registers, key string) error {
 }
 
 // cleanUp finishes the transaction or the orphaned part at key, unless its coordinator has sent a heartbeat
-// since the count beats was seen.
-func (s *Sweeper) cleanUp(r Registers, key string, beats uint64) (progressed bool, err error) {
+// since it was last seen. It records its progress in l.
+func (s *Sweeper) cleanUp(r Registers, key string, l *leftover) (progressed bool, err error) {
 	id, part := register.ParseTxnPart(key)
 	if !part {
 		id, _ = register.ParseTxnKey(key)
@@ -159,9 +161,12 @@ func (s *Sweeper) cleanUp(r Registers, key string, beats uint64) (progressed boo
 		return false, err
 	case part && st.State == register.Absent: // the part was written late, and no status refers to it
 		return false, deleteStatus(r, key)
-	case part, st.State == register.Absent, st.State == register.Pending && heartbeatCount(st.Beats, 0) != beats:
+	case part, st.State == register.Absent, st.State == register.Pending && heartbeatCount(st.Beats, 0) != l.beats:
 		return false, nil
 	}
-	l := writeSetOf(id, &st)
-	return l.finish(r)
+	set := writeSetOf(id, &st)
+	set.cleared = l.cleared
+	progressed, err = set.finish(r)
+	l.cleared = set.cleared
+	return progressed, err
 }

@@ -143,3 +143,43 @@ func TestSweepWithUnavailableKeys(t *testing.T) {
 		s.EndPass()
 	}
 }
+
+// hurriedRegisters have time for only a few reads.
+type hurriedRegisters struct {
+	*memRegisters
+	reads int
+}
+
+func (h *hurriedRegisters) Read(key string) (register.Value, error) {
+	if h.reads == 0 {
+		return register.Value{}, errDown
+	}
+	h.reads--
+	return h.memRegisters.Read(key)
+}
+
+func TestSweepResumesAfterTheDeletedParts(t *testing.T) {
+	const parts, readsPerSweep = 20, 5
+	h, _ := abandon(t, 0)
+	id := ID{Start: register.Ballot{Time: 1, Node: 7}}
+	var keys []string
+	for i := range parts {
+		keys = append(keys, fmt.Sprint("k", i))
+	}
+	set := newWriteSet(id, keys, 1)
+	require.NoError(t, createStatus(h, id, register.Status{State: register.Pending, Keys: set.statusKeys}))
+	require.NoError(t, set.write(h))
+	for _, key := range set.statusKeys[parts/2:] { // as by another node's sweeper
+		require.NoError(t, deleteStatus(h, key))
+	}
+	c, err := New(Config{})
+	require.NoError(t, err)
+	s := NewSweeper(c)
+	for range parts {
+		_ = s.SweepFound(&hurriedRegisters{h, readsPerSweep}, h.found([]ID{id}), time.Minute) // Most run out of time.
+		h.now += time.Minute
+	}
+	for key, v := range h.values {
+		require.False(t, v.Live, "%q is left", key)
+	}
+}

@@ -115,6 +115,7 @@ func (l *writeSet) clear(r Registers, commit bool) (progressed bool, err error) 
 		}
 		keys, err := l.keys(r, i)
 		if err == nil && keys == nil {
+			l.cleared, progressed = n+1, true
 			continue
 		}
 		if err == nil && !holds(rulePartLast) {
