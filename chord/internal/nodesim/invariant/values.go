@@ -41,6 +41,15 @@ func (m *Monitor) hasReached(txn register.TxnID, state register.State) bool {
 	})
 }
 
+// isAborted reports whether a node has acted on a transaction's abort. After a crash, hasReached also counts a commit
+// that the disks have lost before they synced it.
+func (m *Monitor) isAborted(txn register.TxnID) bool {
+	return slices.ContainsFunc(m.history(txn.Key()).chosen, func(v *version) bool {
+		status, _ := register.StatusOf(&v.value) // checkStatus reports an error
+		return status.State == register.Aborted
+	})
+}
+
 // checkResolution requires that an intent is applied if its transaction has committed, and otherwise undone.
 func (m *Monitor) checkResolution(before, after *version) {
 	was, is := &before.value, &after.value
@@ -49,7 +58,7 @@ func (m *Monitor) checkResolution(before, after *version) {
 		return // A later write hides the result, or the status may be lost.
 	}
 	want := register.Content{Live: was.Live, Data: was.Data, Flags: was.Flags}
-	committed := m.hasReached(was.Intent.Txn, register.Committed)
+	committed := m.hasReached(was.Intent.Txn, register.Committed) && !m.isAborted(was.Intent.Txn)
 	if committed {
 		want = was.Intent.New
 	}
