@@ -61,7 +61,12 @@ func slowScenario(c *callers) {
 		bound := slowdownBound*before + fixedTimers + 10*(c.far+c.sync)
 		if now > bound { // Among so few calls, two that share one slow listing are enough.
 			more := c.measure(c.others(sick), *samples*10, pause, maxSyncs*lag)
-			now = percentile(more[kind], 95)
+			took = append(took, more[kind]...)
+			slices.Sort(took)
+			now = percentile(took, 95)
+			if slices.Max(took) >= slowestSync {
+				c.failf("cost", "beside the slow %s, a %s takes up to %v", sick, kind, slices.Max(took))
+			}
 		}
 		if now > bound {
 			c.failf("cost", "beside the slow %s, the 95th percentile of %s is %v instead of %v", sick, kind, now, before)
