@@ -11,7 +11,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
-	"github.com/chord-plugin/chord-plugin/internal/sim/shrink"
 )
 
 // changeBound is the time within which a ring change finishes or is rolled back, while the old members have a quorum.
@@ -107,12 +106,6 @@ func (w *world) judgeChangeEnds() {
 		return nil
 	})
 	joint := w.configuration()
-	if joint.Joint() && slices.Contains(shrink.Shrunk, "membership.idlePageKeys=5") {
-		// A copy that sleeps after each of these pages hardly keeps up with the records of new transactions.
-		for _, m := range w.running() {
-			m.proc.node.SetRates(64<<20, 0)
-		}
-	}
 	w.await("progress", changeBound, func() error {
 		if joint.Joint() && w.configuration().Epoch == joint.Epoch {
 			return fmt.Errorf("epoch %d has not ended: %s", joint.Epoch, pick(w.running()...).proc.node.Health().Change)
