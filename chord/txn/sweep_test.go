@@ -167,8 +167,13 @@ func TestSweepResumesAfterTheDeletedParts(t *testing.T) {
 		keys = append(keys, fmt.Sprint("k", i))
 	}
 	set := newWriteSet(id, keys, 1)
-	require.NoError(t, createStatus(h, id, register.Status{State: register.Pending, Keys: set.statusKeys}))
+	require.NoError(t, createStatus(h, id, register.Status{State: register.Committed, Keys: set.statusKeys}))
 	require.NoError(t, set.write(h))
+	unresolved := keys[:parts/2]
+	for _, key := range unresolved {
+		_, err := h.Change(key, register.Change{Kind: register.Place, Txn: id, Data: []byte("x")})
+		require.NoError(t, err)
+	}
 	for _, key := range set.statusKeys[parts/2:] { // as by another node's sweeper
 		require.NoError(t, deleteStatus(h, key))
 	}
@@ -180,6 +185,7 @@ func TestSweepResumesAfterTheDeletedParts(t *testing.T) {
 		h.now += time.Minute
 	}
 	for key, v := range h.values {
-		require.False(t, v.Live, "%q is left", key)
+		require.Nil(t, v.Intent, "%q", key)
+		require.Equal(t, slices.Contains(unresolved, key), v.Live, "%q", key)
 	}
 }

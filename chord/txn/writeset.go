@@ -22,7 +22,8 @@ type writeSet struct {
 	// parts holds the keys in each part, if they are known. The coordinator always knows them, because it
 	// must find its intents even after other nodes have deleted the parts.
 	parts [][]string
-	// cleared is the number of parts that have been cleaned up, so that a retry can resume there.
+	// cleared is the number of parts that have been cleaned up, so that a retry can resume there. A set
+	// without parts counts as one.
 	cleared int
 }
 
@@ -106,7 +107,9 @@ func (l *writeSet) clear(r Registers, commit bool) (progressed bool, err error) 
 		if err := resolveAll(r, l.statusKeys, register.Ended{Txn: l.id, Committed: commit}); err != nil {
 			return false, err
 		}
-		return true, deleteStatus(r, l.id.Key())
+		progressed = l.cleared == 0
+		l.cleared = 1
+		return progressed, deleteStatus(r, l.id.Key())
 	}
 	for n := l.cleared; n < len(l.statusKeys); n++ {
 		i := n
