@@ -81,3 +81,5 @@ func (r listingRing) PauseCooldown(prefix string) time.Duration {
 func (r listingRing) PauseWriters(prefix string) (resume func()) {
 	return r.lister.PauseWriters(r.Ctx, r.st.Placement.Configuration().Epoch, prefix)
 }
+
+func (r listingRing) PauseLimit() time.Duration { return r.lister.pauseLimit() }

@@ -15,6 +15,8 @@ type PausingRing interface {
 	// PauseWriters asks all nodes, including clients, to hold back new changes under a prefix until resume is
 	// called. It does not wait for replies.
 	PauseWriters(prefix string) (resume func())
+	// PauseLimit returns the time after which a pause expires, although resume has not been called.
+	PauseLimit() time.Duration
 }
 
 // pauseAfter is the number of rounds after which a listing pauses writers. A retried listing pauses them from
@@ -27,15 +29,22 @@ type pause struct {
 	// other listings cannot postpone it.
 	start     time.Duration
 	scheduled bool
-	// resume is set while writers are paused.
+	// resume is set once the writers are paused, and began is when that happened.
 	resume func()
+	began  time.Duration
 }
 
 // pauseWriters pauses the writers if their cooldown is over. With wait, it waits until then.
 func (l *listing) pauseWriters(wait bool) error {
 	r, ok := l.Ring.(PausingRing)
-	if !ok || l.pause.resume != nil {
+	if !ok {
 		return nil
+	}
+	if l.pause.resume != nil {
+		if l.Now()-l.pause.began < r.PauseLimit() {
+			return nil
+		}
+		l.resumeWriters() // The pause has expired, and further rounds would hardly succeed without a new one.
 	}
 	if !l.pause.scheduled {
 		l.pause = pause{start: l.Now() + r.PauseCooldown(l.q.Prefix), scheduled: true}
@@ -51,6 +60,7 @@ func (l *listing) pauseWriters(wait bool) error {
 			return err
 		}
 	}
+	l.pause.began = l.Now()
 	l.pause.resume = r.PauseWriters(l.q.Prefix)
 	return nil
 }

@@ -12,17 +12,20 @@ import (
 // settlingRing records whether writers were paused each time that a key was settled.
 type settlingRing struct {
 	Ring
-	slow, paused bool
-	pausedAt     []bool
+	slow, paused  bool
+	pausedAt      []bool
+	now, cooldown time.Duration
 }
 
 func (r *settlingRing) Self() ring.Node { return 1 }
 
 func (r *settlingRing) Usable(ring.Node) bool { return !r.slow }
 
-func (r *settlingRing) Now() time.Duration { return 0 }
+func (r *settlingRing) Now() time.Duration { return r.now }
 
-func (r *settlingRing) PauseCooldown(string) time.Duration { return 0 }
+func (r *settlingRing) PauseCooldown(string) time.Duration { return r.cooldown }
+
+func (r *settlingRing) PauseLimit() time.Duration { return time.Second }
 
 func (r *settlingRing) PauseWriters(string) (resume func()) {
 	r.paused = true
@@ -55,4 +58,20 @@ func TestSlowNodeSettlesWithoutPausingWriters(t *testing.T) {
 		require.Equal(t, []bool{!slow}, r.pausedAt)
 		require.True(t, r.paused, "the next round pauses them again")
 	}
+}
+
+func TestListingPausesAgainAfterItsPauseHasExpired(t *testing.T) {
+	r := &settlingRing{}
+	l := &listing{Ring: r}
+	pausedAfter := func(d time.Duration) bool {
+		r.now += d
+		require.NoError(t, l.pauseWriters(false))
+		return r.paused
+	}
+	require.True(t, pausedAfter(time.Minute))
+	r.cooldown = 2 * time.Second
+	require.True(t, pausedAfter(r.PauseLimit()/2))
+	r.paused = false // The ring ends the pause.
+	require.False(t, pausedAfter(r.PauseLimit()), "the writers get their turn")
+	require.True(t, pausedAfter(r.cooldown))
 }
