@@ -306,7 +306,16 @@ func (s *keyCopier) Each(n int, do func(i int)) {
 func (s *keyCopier) throttle() error {
 	s.pacerMu.Lock()
 	defer s.pacerMu.Unlock()
-	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), s.idle.Load() && s.reconfigurer.core.Activity.Idle(), s.roundTrip())
+	idle := s.idle.Load() && s.reconfigurer.core.Activity.Idle()
+	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), idle || s.chasesWriters(), s.roundTrip())
+}
+
+// chasesWriters reports whether the copy has already scanned as many keys as its sources had at the start. Writers
+// then add keys ahead of it, such as the statuses of transactions, and it might never pass them if it slept.
+func (s *keyCopier) chasesWriters() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fraction >= 1
 }
 
 // awaitRoom blocks while the cells need space that the disk cannot spare.

@@ -3,7 +3,9 @@ package membership
 import (
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,5 +48,21 @@ func TestCheckpointBelongsToItsEpoch(t *testing.T) {
 		copierIn(2).Checkpoint(reached)
 		require.Equal(t, reached, copierIn(2).loadCheckpoint())
 		require.Zero(t, copierIn(4).loadCheckpoint())
+	})
+}
+
+func TestCopyStopsSleepingWhenItChasesWriters(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		n := openRing(t, 1)[0]
+		s := &keyCopier{reconfigurer: n.membership, st: n.Core.State(), ctx: t.Context(), pacer: newPacer(new(atomic.Int64))}
+		sleepAt := func(part float64) time.Duration {
+			s.Checkpoint(transfer.Progress{Part: part})
+			began := time.Now()
+			s.pacer.since = began.Add(-time.Second)
+			require.NoError(t, s.throttle())
+			return time.Since(began)
+		}
+		require.Equal(t, maxSleep, sleepAt(0.99))
+		require.Zero(t, sleepAt(1))
 	})
 }
