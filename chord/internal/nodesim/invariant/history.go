@@ -11,6 +11,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // This file keeps the values that each key has had, and requires that the chosen ones form one lineage.
@@ -41,6 +42,8 @@ type version struct {
 	born  time.Time
 	// holders are the members at which it is or was durable.
 	holders nodeSet
+	// unsynced are the holders that crashed while they wrote it, and so may never have had it.
+	unsynced nodeSet
 	// storedIn and chosenIn are the epochs in which it was first stored and first known to be chosen, or 0.
 	storedIn, chosenIn uint64
 }
@@ -192,9 +195,14 @@ func (m *Monitor) recordApplied(h *history, v *version) {
 }
 
 // mayBeChosen reports whether a quorum has had v, even if no node has noticed.
-func (m *Monitor) mayBeChosen(v *version) bool {
+func (m *Monitor) mayBeChosen(v *version) bool { return m.chosenAmong(v, v.holders.has) }
+
+func (v *version) syncedAt(id ring.Node) bool { return v.holders.has(id) && !v.unsynced.has(id) }
+
+// chosenAmong is mayBeChosen, but counts only some of the holders.
+func (m *Monitor) chosenAmong(v *version, counts func(ring.Node) bool) bool {
 	for epoch := v.storedIn; v.chosenIn == 0 && epoch <= m.newestEpoch; epoch++ {
-		if m.owners(m.history(v.key), epoch).quorum(v.holders.has) {
+		if m.owners(m.history(v.key), epoch).quorum(counts) {
 			return true
 		}
 	}

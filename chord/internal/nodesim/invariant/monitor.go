@@ -163,6 +163,9 @@ func (m *Monitor) OpenStore(s *store.Store, fs any) {
 		c.accepted, c.loaded = nil, nil
 		c.promised = c.sent
 		for _, state := range c.possible() {
+			if !state.holders.has(n.id) {
+				state.unsynced.add(n.id)
+			}
 			state.holders.add(n.id)
 		}
 	}

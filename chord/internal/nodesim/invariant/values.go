@@ -36,18 +36,22 @@ func (m *Monitor) checkTransition(before, after *version) {
 // hasReached reports whether a transaction's status may have been chosen in a state.
 func (m *Monitor) hasReached(txn register.TxnID, state register.State) bool {
 	return slices.ContainsFunc(m.history(txn.Key()).stored, func(v *version) bool {
-		status, _ := register.StatusOf(&v.value) // checkStatus reports an error
-		return status.State == state && m.mayBeChosen(v)
+		return stateOf(v) == state && m.mayBeChosen(v)
 	})
 }
 
-// isAborted reports whether a node has acted on a transaction's abort. After a crash, hasReached also counts a commit
-// that the disks have lost before they synced it.
-func (m *Monitor) isAborted(txn register.TxnID) bool {
-	return slices.ContainsFunc(m.history(txn.Key()).chosen, func(v *version) bool {
-		status, _ := register.StatusOf(&v.value) // checkStatus reports an error
-		return status.State == register.Aborted
-	})
+// lostCommit reports whether a node has acted on a transaction's abort, and no quorum is known to have synced its
+// commit. After a crash, hasReached counts such a commit although the disks have lost it.
+func (m *Monitor) lostCommit(txn register.TxnID) bool {
+	h := m.history(txn.Key())
+	aborted := func(v *version) bool { return stateOf(v) == register.Aborted }
+	syncedCommit := func(v *version) bool { return stateOf(v) == register.Committed && m.chosenAmong(v, v.syncedAt) }
+	return slices.ContainsFunc(h.chosen, aborted) && !slices.ContainsFunc(h.stored, syncedCommit)
+}
+
+func stateOf(v *version) register.State {
+	status, _ := register.StatusOf(&v.value) // checkStatus reports an error
+	return status.State
 }
 
 // checkResolution requires that an intent is applied if its transaction has committed, and otherwise undone.
@@ -58,7 +62,7 @@ func (m *Monitor) checkResolution(before, after *version) {
 		return // A later write hides the result, or the status may be lost.
 	}
 	want := register.Content{Live: was.Live, Data: was.Data, Flags: was.Flags}
-	committed := m.hasReached(was.Intent.Txn, register.Committed) && !m.isAborted(was.Intent.Txn)
+	committed := m.hasReached(was.Intent.Txn, register.Committed) && !m.lostCommit(was.Intent.Txn)
 	if committed {
 		want = was.Intent.New
 	}
