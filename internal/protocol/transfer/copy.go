@@ -219,11 +219,11 @@ func (c *copier) rangeEnd() (upTo string, more bool) {
 	return upTo, more
 }
 
-// fractionDone estimates the completed fraction from the responding sources.
+// fractionDone estimates the completed fraction from the responding sources that have more pages.
 func (c *copier) fractionDone() float64 {
 	sum, n := 0.0, 0
 	for _, g := range c.sources {
-		if g.keys > 0 && g.skip == 0 {
+		if g.keys > 0 && g.skip == 0 && !g.end {
 			sum += min(g.scanned/g.keys, 1)
 			n++
 		}

@@ -102,7 +102,10 @@ func (p *Page) check(after string) error {
 
 // add appends a page to the source's notes.
 func (g *source) add(c *copier, page *Page) {
-	g.scanned = max(g.scanned, c.Part*g.keys) + float64(page.Scanned) // it may have been skipped for some ranges
+	if g.next < c.After { // it was skipped for some ranges
+		g.scanned = max(g.scanned, c.Part*g.keys)
+	}
+	g.scanned += float64(page.Scanned)
 	if len(g.notes) == 0 {
 		g.notes = page.Notes
 	} else {
