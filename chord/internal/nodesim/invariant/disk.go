@@ -124,6 +124,7 @@ func (m *Monitor) storeCell(n *incarnation, w *register.Write, number uint64) (o
 	n.batch = append(n.batch, c)
 	return func() {
 		v.holders.add(n.id)
+		v.unsynced = slices.DeleteFunc(v.unsynced, func(id ring.Node) bool { return id == n.id })
 		n.log = append(n.log, logEntry{v, number})
 		if c.accepted == v && !w.Drop {
 			c.highest = v.ballot
