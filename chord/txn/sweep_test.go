@@ -159,6 +159,11 @@ func (h *hurriedRegisters) Read(key string) (register.Value, error) {
 }
 
 func TestSweepResumesAfterTheDeletedParts(t *testing.T) {
+	t.Run("pending", func(t *testing.T) { testSweepResumes(t, register.Pending) })
+	t.Run("committed", func(t *testing.T) { testSweepResumes(t, register.Committed) })
+}
+
+func testSweepResumes(t *testing.T, state register.State) {
 	const parts, readsPerSweep = 20, 5
 	h, _ := abandon(t, 0)
 	id := ID{Start: register.Ballot{Time: 1, Node: 7}}
@@ -167,7 +172,7 @@ func TestSweepResumesAfterTheDeletedParts(t *testing.T) {
 		keys = append(keys, fmt.Sprint("k", i))
 	}
 	set := newWriteSet(id, keys, 1)
-	require.NoError(t, createStatus(h, id, register.Status{State: register.Committed, Keys: set.statusKeys}))
+	require.NoError(t, createStatus(h, id, register.Status{State: state, Keys: set.statusKeys}))
 	require.NoError(t, set.write(h))
 	unresolved := keys[:parts/2]
 	for _, key := range unresolved {
@@ -186,6 +191,7 @@ func TestSweepResumesAfterTheDeletedParts(t *testing.T) {
 	}
 	for key, v := range h.values {
 		require.Nil(t, v.Intent, "%q", key)
-		require.Equal(t, slices.Contains(unresolved, key), v.Live, "%q", key)
+		applied := state == register.Committed && slices.Contains(unresolved, key)
+		require.Equal(t, applied, v.Live, "%q", key)
 	}
 }
