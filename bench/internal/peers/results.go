@@ -70,30 +70,33 @@ func (r results) totalRetries(system string) (total int) {
 	return total
 }
 
-// median returns a metric's median over the rounds, and whether it was measured.
-func (r results) median(workload, system string, key metric) (float64, bool) {
+// mean returns a metric's mean over the rounds, and whether it was measured.
+func (r results) mean(workload, system string, key metric) (float64, bool) {
+	return meanOf(r[workload][system], key)
+}
+
+// meanOf is like results.mean for any series of rounds.
+func meanOf(rounds []metrics, key metric) (float64, bool) {
 	var values []float64
-	for _, m := range r[workload][system] {
+	for _, m := range rounds {
 		if x, ok := m[key]; ok {
 			values = append(values, x)
 		}
 	}
-	return measure.Median(values), len(values) > 0
+	return measure.Mean(values), len(values) > 0
 }
 
-// ratio divides one system's metric by the other's within each round, and
-// returns the median and whether it was measured.
+// ratio divides one system's mean by the other's, and reports whether both were measured.
 func (r results) ratio(workload, system, other string, key metric) (float64, bool) {
-	return medianRatio(r[workload][system], r[workload][other], key)
+	return ratioOf(r[workload][system], r[workload][other], key)
 }
 
-// medianRatio is like results.ratio for any two series of rounds.
-func medianRatio(rounds, others []metrics, key metric) (float64, bool) {
-	var ratios []float64
-	for round, m := range rounds {
-		if x, ok := m[key]; ok && round < len(others) && others[round][key] != 0 {
-			ratios = append(ratios, x/others[round][key])
-		}
+// ratioOf is like results.ratio for any two series of rounds.
+func ratioOf(rounds, others []metrics, key metric) (float64, bool) {
+	ours, measured := meanOf(rounds, key)
+	theirs, _ := meanOf(others, key)
+	if !measured || theirs == 0 {
+		return 0, false
 	}
-	return measure.Median(ratios), len(ratios) > 0
+	return ours / theirs, true
 }

@@ -1,6 +1,6 @@
 // Package peers implements `bench peers`. It compares the ring with etcd and with
 // a minimal store on hashicorp/raft, all on this machine and under the same
-// closed-loop workloads. The systems take turns, and each figure is the median
+// closed-loop workloads. The systems take turns, and each figure is the mean
 // of several rounds.
 package peers
 

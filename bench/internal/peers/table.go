@@ -99,7 +99,7 @@ func (b *bench) writeTables(out io.Writer) {
 func (b *bench) writeLockCost(out io.Writer) {
 	header, cells := []string{"Relative to a plain put"}, []string{"CPU time of a put that checks a lock, 64 clients"}
 	for _, k := range b.kinds {
-		if ratio, measured := medianRatio(b.results["locked-64"][k.name], b.results["put-64"][k.name], cpu); measured {
+		if ratio, measured := ratioOf(b.results["locked-64"][k.name], b.results["put-64"][k.name], cpu); measured {
 			header, cells = append(header, k.title), append(cells, measure.Number(ratio))
 		}
 	}
@@ -125,7 +125,7 @@ func (b *bench) format(t table, pairs []comparison) measure.Table {
 		}
 		cells := []string{r.title}
 		for _, k := range b.kinds {
-			cells = append(cells, cell(b.results.median(r.workload, k.name, r.metric)))
+			cells = append(cells, cell(b.results.mean(r.workload, k.name, r.metric)))
 		}
 		for _, pair := range pairs {
 			cells = append(cells, cell(b.results.ratio(r.workload, pair.ours, pair.theirs, r.metric)))

@@ -20,5 +20,5 @@ func TestVaultBenchmark(t *testing.T) {
 	require.NoError(t, err, "%s", &progress)
 	require.True(t, strings.HasPrefix(table, "| | Raft | adapter | stock | adapter / Raft | stock / Raft |\n"), table)
 	require.Equal(t, 8, strings.Count(table, "\n"))
-	require.NotRegexp(t, `\| (0|-?\d*NaN|[+-]Inf) \|`, table, "every cell must have a measurement")
+	require.NotRegexp(t, `\| (0|-?\d*NaN|[+-]Inf) [|(]`, table, "every cell must have a measurement")
 }

@@ -2,6 +2,7 @@ package vaultbench
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
@@ -24,8 +25,7 @@ type resultKey struct{ workload, system string }
 
 type round map[resultKey]metrics
 
-// resultTable lists the median over the rounds of each metric, and of its ratio
-// to Raft within a round if Raft was measured.
+// resultTable lists the mean over the rounds of each metric, and its ratio to Raft's if Raft was measured.
 func resultTable(kinds []storageKind, workloads []workload, rounds []round) measure.Table {
 	baseline, others := kinds[0], kinds[1:]
 	if baseline.name != allKinds[0].name {
@@ -38,26 +38,33 @@ func resultTable(kinds []storageKind, workloads []workload, rounds []round) meas
 	for _, k := range others {
 		header = append(header, k.name+" / "+baseline.name)
 	}
-	median := func(value func(round) float64) float64 {
-		var values []float64
-		for _, r := range rounds {
-			values = append(values, value(r))
-		}
-		return measure.Median(values)
-	}
 	table := measure.Table{header}
 	for m, title := range [numMetrics]string{"%s per second", "%s: CPU of all processes, ms each", "%s: median latency, ms"} {
 		for _, w := range workloads {
-			value := func(r round, k storageKind) float64 { return r[resultKey{w.name, k.name}][m] }
+			series := func(k storageKind) (values []float64) {
+				for _, r := range rounds {
+					values = append(values, r[resultKey{w.name, k.name}][m])
+				}
+				return values
+			}
 			row := []string{fmt.Sprintf(title, w.name)}
 			for _, k := range kinds {
-				row = append(row, measure.Number(median(func(r round) float64 { return value(r, k) })))
+				row = append(row, measure.Number(measure.Mean(series(k))))
 			}
 			for _, k := range others {
-				row = append(row, fmt.Sprintf("%.2f", median(func(r round) float64 { return value(r, k) / value(r, baseline) })))
+				row = append(row, formatRatio(series(k), series(baseline)))
 			}
 			table.Add(row...)
 		}
 	}
 	return table
+}
+
+// formatRatio returns the quotient of the means, followed by the lowest and highest ratio within a round.
+func formatRatio(values, baseline []float64) string {
+	var ratios []float64
+	for i, v := range values {
+		ratios = append(ratios, v/baseline[i])
+	}
+	return fmt.Sprintf("%.2f (%.2f to %.2f)", measure.Mean(values)/measure.Mean(baseline), slices.Min(ratios), slices.Max(ratios))
 }

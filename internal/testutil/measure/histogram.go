@@ -100,3 +100,18 @@ func Median[T ~int64 | ~float64](rounds []T) T {
 
 // Millis converts d to fractional milliseconds.
 func Millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+// Mean returns the arithmetic mean, or 0 if there are no values.
+//
+// Systems that take turns are compared by their means. Their medians can come from different rounds, between which the
+// machine's speed has changed.
+func Mean(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	var sum float64
+	for _, v := range values {
+		sum += v
+	}
+	return sum / float64(len(values))
+}
