@@ -2,20 +2,17 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	harness "github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
 )
 
@@ -87,38 +84,9 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// Test ports are below the ephemeral range, and each is handed out once, so that parallel scripts do not
-// collide. A test process reserves a block of ports by listening on the block's first port.
-const firstPort, lastPort, portBlock = 20000, 32000, 100
-
-var reserved = struct {
-	sync.Mutex
-	next   int            // a multiple of portBlock means that the block is used up
-	blocks []net.Listener // held until the process exits
-}{}
-
 // failer is a test or a script.
 type failer interface {
 	Fatalf(format string, args ...any)
-}
-
-// nextPort returns this process's next port, reserving a new block if necessary.
-func nextPort(ts failer) int {
-	if reserved.next%portBlock == 0 {
-		const blocks = (lastPort - firstPort) / portBlock
-		first := rand.N(blocks)
-		for i := range blocks {
-			port := firstPort + (first+i)%blocks*portBlock
-			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-			if err != nil {
-				continue
-			}
-			reserved.blocks, reserved.next = append(reserved.blocks, l), port+1
-			return port + 1
-		}
-		ts.Fatalf("there are no free ports")
-	}
-	return reserved.next
 }
 
 func ports(ts *testscript.TestScript, neg bool, args []string) {
@@ -131,29 +99,12 @@ func ports(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func freePort(ts failer) string {
-	reserved.Lock()
-	defer reserved.Unlock()
-	for {
-		port := strconv.Itoa(nextPort(ts))
-		reserved.next++
-		if portFree("127.0.0.1:" + port) {
-			return port
-		}
-	}
-}
-
-// portFree reports whether addr is free for both TCP and UDP.
-func portFree(addr string) bool {
-	l, err := net.Listen("tcp", addr)
+	addr, err := harness.FreeAddr()
 	if err != nil {
-		return false
+		ts.Fatalf("%v", err)
 	}
-	defer l.Close()
-	p, err := net.ListenPacket("udp", addr)
-	if err != nil {
-		return false
-	}
-	return p.Close() == nil
+	_, port, _ := strings.Cut(addr, ":")
+	return port
 }
 
 func allBytes(ts *testscript.TestScript, neg bool, args []string) {
