@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/virtual"
 )
 
@@ -142,9 +143,10 @@ func testPartitionHeals(t *testing.T) {
 }
 
 func TestIsolatedNodeFindsSeedThatStartsLater(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := process.FreeAddr()
 	require.NoError(t, err)
-	addr := l.Addr().String()
+	l, err := net.Listen("tcp", addr)
+	require.NoError(t, err)
 	c := testConfig("early")
 	c.Seeds = []string{addr}
 	early := start(t, c)

@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 // foreignServer starts a server that is not an agent, and returns a client for it.
@@ -75,10 +76,8 @@ func TestClientAddresses(t *testing.T) {
 }
 
 func TestNobodyListens(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := process.FreeAddr()
 	require.NoError(t, err)
-	addr := l.Addr().String()
-	require.NoError(t, l.Close())
 	c, err := NewClient(ClientConfig{Addr: addr})
 	require.NoError(t, err)
 	defer c.Close()

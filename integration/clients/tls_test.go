@@ -2,7 +2,6 @@ package clients
 
 import (
 	"bytes"
-	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -28,10 +27,8 @@ func TestConsulClientOverTLS(t *testing.T) {
 	}
 	file := func(name string) string { return filepath.Join(dir, name) }
 	const secret = "a-token-for-bad-days"
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := process.FreeAddr()
 	require.NoError(t, err)
-	addr := free.Addr().String()
-	require.NoError(t, free.Close())
 	var output bytes.Buffer
 	agent, err := process.Start(process.Config{
 		Path: agentBinary, Out: &output, Env: []string{"CHORD_RECOVERY_TOKEN=" + secret},

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 // askMetricsPort sends a request to the node's metrics port, and returns the status and the body.
@@ -49,9 +50,11 @@ func TestMetricsPort(t *testing.T) {
 }
 
 func TestMetricsPortOpensOnceItIsFree(t *testing.T) {
-	other, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := process.FreeAddr()
 	require.NoError(t, err)
-	n := openEmbedded(t, map[string]string{"metrics_addr": other.Addr().String()})
+	other, err := net.Listen("tcp", addr)
+	require.NoError(t, err)
+	n := openEmbedded(t, map[string]string{"metrics_addr": addr})
 	awaitNotice(t, n, "the metrics port is not open", true)
 	require.NoError(t, other.Close())
 	awaitNotice(t, n, "the metrics port is not open", false)
