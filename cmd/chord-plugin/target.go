@@ -150,21 +150,27 @@ func (a *clientFlags) pickMachine(r knownRing) (target, error) {
 		return target{}, err
 	}
 	defer stop()
-	best := -1
-	for i, answer := range answers {
-		status, err := answer() // If no machine answers, the command itself reports why.
-		if err == nil && status.Ready() {
-			best = i
-			break
-		}
-		if err == nil && best < 0 {
-			best = i
-		}
-	}
-	m := r.Machines[max(best, 0)]
+	m := r.Machines[bestAnswer(answers)]
 	a.picked = r
 	a.announce(fmt.Sprintf("calling the ring %s at %s", r.Name, m.Address))
 	return r.target(m), nil
+}
+
+// bestAnswer returns the index of the machine to call. If none answers, that is 0, and the command itself reports why.
+func bestAnswer(answers []pendingStatus) int {
+	best := -1
+	for i, answer := range answers {
+		status, err := answer()
+		if err == nil && status.Ready() {
+			return i
+		}
+		// A token that may not read the status can still have the rights for the command.
+		hasAnswered := err == nil || errors.Is(err, backend.ErrUnauthorized)
+		if hasAnswered && best < 0 {
+			best = i
+		}
+	}
+	return max(best, 0)
 }
 
 // A pendingStatus waits for the answer of a machine.

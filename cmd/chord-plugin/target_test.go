@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
 )
 
@@ -84,4 +85,16 @@ func TestOrderOfRings(t *testing.T) {
 	for _, a.addr = range []string{"127.0.77.3:8500", "127.0.77.2:8200", "http://127.0.77.2:8500"} {
 		calls(a.addr, "") // The operator's token goes to no other address.
 	}
+}
+
+func TestCommandSkipsMachinesThatAreDown(t *testing.T) {
+	down := func() (*backend.Status, error) { return nil, backend.ErrNotReady }
+	denied := func() (*backend.Status, error) { return nil, backend.Errorf(backend.Unauthorized, "", "ACL not found") }
+	starting := func() (*backend.Status, error) { return &backend.Status{State: "starting"}, nil }
+	ready := func() (*backend.Status, error) { return &backend.Status{State: "serving"}, nil }
+
+	require.Equal(t, 3, bestAnswer([]pendingStatus{down, denied, starting, ready, ready}))
+	require.Equal(t, 1, bestAnswer([]pendingStatus{down, starting, starting}))
+	require.Equal(t, 1, bestAnswer([]pendingStatus{down, denied, denied}))
+	require.Equal(t, 0, bestAnswer([]pendingStatus{down, down}))
 }
