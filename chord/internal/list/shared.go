@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
@@ -81,7 +82,7 @@ func (s *sharedLists) share(ctx context.Context, q listKey, list func(kept *list
 
 	select {
 	case <-t.done:
-		return cloneResult(t.res), nil
+		return cloneIfAllowed(ctx, t.res, q.maxBytes)
 	case <-t.turn:
 	case <-ctx.Done():
 		s.leave(l, t)
@@ -118,7 +119,7 @@ func (s *sharedLists) share(ctx context.Context, q listKey, list func(kept *list
 	if t.waiting == 0 && !q.Values {
 		return res, nil // the result is not shared, so avoid copying a possibly long list
 	}
-	return cloneResult(res), nil
+	return cloneIfAllowed(ctx, res, q.maxBytes)
 }
 
 // setCached replaces the cached answers for a query, unless that would exceed maxCachedBytes.
@@ -169,6 +170,17 @@ func (s *sharedLists) forget(q listKey, l *sharedList) {
 	}
 	s.setCached(l, nil)
 	delete(s.byQuery, q)
+}
+
+// cloneIfAllowed returns a copy of res. A result has at least one item, and so can exceed maxBytes. The caller's meter
+// may refuse such a result, which all callers of a batch would otherwise copy at once.
+func cloneIfAllowed(ctx context.Context, res *backend.ListResult, maxBytes int) (*backend.ListResult, error) {
+	if maxBytes > 0 && len(res.Items) == 1 && res.Size() > maxBytes {
+		if err := admission.ChargeResult(ctx, res.Size()); err != nil {
+			return nil, err
+		}
+	}
+	return cloneResult(res), nil
 }
 
 // cloneResult returns a deep copy of res.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 )
 
 const (
@@ -93,7 +94,19 @@ func (h *Handler) releaseListingSlot() { <-h.listings }
 // listTiny lists as much of q as needs no slot.
 func (h *Handler) listTiny(ctx context.Context, from lister, q backend.ListQuery) (*backend.ListResult, error) {
 	if g, ok := from.(aclBackend); ok {
-		if page, can, err := g.listWithin(ctx, q, h.maxBytes/tinyListing); can {
+		tiny, needsSlot := h.maxBytes/tinyListing, false
+		ctx := admission.WithMeter(ctx, func(bytes int) error {
+			if bytes <= tiny {
+				return nil
+			}
+			needsSlot = true // The first item alone is too large.
+			return errNoRoom
+		})
+		page, can, err := g.listWithin(ctx, q, tiny)
+		if needsSlot {
+			return &backend.ListResult{More: true}, nil
+		}
+		if can {
 			return page, err
 		}
 	}

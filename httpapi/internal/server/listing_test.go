@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
@@ -202,6 +203,31 @@ func TestListingSlots(t *testing.T) {
 	<-n.handler.listings
 	require.Equal(t, 200, n.Send("GET", "/v1/kv/p/?recurse", "", wire.HeaderTimeout, "10s").Status)
 	n.awaitListings(maxListings - 1)
+}
+
+// A page has at least one item, however large. Callers without a slot must not each get a copy of it.
+func TestListingOfOneLargeValueNeedsASlot(t *testing.T) {
+	ring := &countedRing{Instance: ringOfThree(t)[0]}
+	large := make([]byte, maxListBytes/tinyListing)
+	for key, value := range map[string][]byte{"p/large": large, "p/small": {1}} {
+		_, err := ring.Put(t.Context(), key, value, backend.PutOptions{})
+		require.NoError(t, err)
+	}
+	n := serve(t, func(cfg *Config) { cfg.Backend = ring })
+	ctx := n.handler.withRights(t.Context(), acl.Unrestricted)
+	withoutSlot := func(prefix string) *backend.ListResult {
+		page, err := n.handler.listTiny(ctx, n.handler.checked, backend.ListQuery{Prefix: prefix, Values: true})
+		require.NoError(t, err)
+		return page
+	}
+
+	require.True(t, withoutSlot("p/large").More, "the caller must go on to wait for a slot")
+	require.Zero(t, ring.listed.Load(), "items that were copied without a slot")
+	require.Equal(t, []string{"p/small"}, withoutSlot("p/small").Names())
+
+	page, err := n.handler.listPage(ctx, n.handler.checked, backend.ListQuery{Prefix: "p/", Values: true})
+	require.NoError(t, err)
+	require.Equal(t, []string{"p/large", "p/small"}, page.Names())
 }
 
 // An index of several zeros is index 0. Such a query does not block, and takes no slot of the blocking
