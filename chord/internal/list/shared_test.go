@@ -3,11 +3,13 @@ package list
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
@@ -56,4 +58,27 @@ func TestSharedListing(t *testing.T) {
 		require.EqualValues(t, 2, <-results)
 	}
 	require.False(t, s.byQuery[q].busy)
+}
+
+// Each caller's own meter decides whether it gets a result beyond the bound, whoever has run the listing.
+func TestMeterRefusesSharedResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s sharedLists
+		q := listKey{ListQuery: backend.ListQuery{Values: true}, maxBytes: 1}
+		proceed := make(chan struct{})
+		list := func(*listing.Cache) (*backend.ListResult, *listing.Cache, error) {
+			<-proceed
+			return &backend.ListResult{Items: []backend.ListItem{{Name: "large"}}}, nil, nil
+		}
+		refusing := admission.WithMeter(t.Context(), func(int) error { return backend.ErrNotReady })
+		callers := []context.Context{refusing, refusing, refusing, t.Context()}
+		errs := make([]error, len(callers))
+		for i, ctx := range callers {
+			go func() { _, errs[i] = s.share(ctx, q, list) }()
+			synctest.Wait()
+		}
+		close(proceed)
+		synctest.Wait()
+		require.Equal(t, []error{backend.ErrNotReady, backend.ErrNotReady, backend.ErrNotReady, nil}, errs)
+	})
 }
