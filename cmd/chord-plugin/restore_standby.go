@@ -136,9 +136,14 @@ func (r *restoreCommand) checkOtherRing(ctx context.Context, c *points.Catalog) 
 	})
 }
 
+const ownTokensReminder = `This ring keeps its own ACL tokens. If it has served before, repeat the changes that you have made
+at the other ring since: a token that you revoked there is still valid here. See docs/standby.md.
+`
+
 // confirmPromotion makes sure that the operator knows if the other ring may be alive. Two regions cannot rule that out
 // by themselves.
 func (r *restoreCommand) confirmPromotion(ctx context.Context, lastSaved time.Time) error {
+	fmt.Fprint(r.stderr, ownTokensReminder)
 	age := time.Since(lastSaved)
 	if age >= aliveWithin {
 		return nil
