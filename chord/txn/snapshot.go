@@ -59,13 +59,17 @@ func (c *Coordinator) snapshot(r Registers, q Range, paused *pauses) (_ Snapshot
 				return Snapshot{}, unavailable(q.Prefix, err)
 			}
 		}
-		if settled && same && holds(ruleListHolders) {
-			if same, err = c.holdersLive(r, &pic); err != nil {
+		// If the range changes despite a pause, a sweep may be releasing the keys of an ended session. That can
+		// outlast all tries, unless holdersLive finishes the work.
+		if settled && (same || try > 0) && holds(ruleListHolders) {
+			live, err := c.holdersLive(r, &pic)
+			if err != nil {
 				return Snapshot{}, unavailable(q.Prefix, err)
 			}
-			if !same && try > 0 { // an ended session may hold many more keys of a group than a scan samples
+			if !live && try > 0 { // an ended session may hold many more keys of a group than a scan samples
 				q.Separator = ""
 			}
+			same = same && live
 		}
 		if settled && same && c.checkDuration(r, began) == nil {
 			return Snapshot{pic.Keys, pic.More, pic.UpTo}, nil

@@ -262,6 +262,12 @@ func (l *listing) list() (_ *backend.ListResult, err error) {
 			return nil, err
 		}
 	}
+	// A pause does not hold back the release of an ended session's keys, which can outlast all tries. The listing
+	// therefore finishes that work before the next one.
+	l.resumeWriters()
+	if _, err := l.releaseEnded(l.agreed.all); err != nil {
+		return nil, err
+	}
 	return nil, errUnsettled
 }
 
