@@ -92,6 +92,9 @@ const (
 	// made no progress before this node takes it over.
 	retryInterval = 20 * time.Millisecond
 	takeoverAfter = 500 * time.Millisecond
+	// pollInterval is the delay between checks of another node's attempt. Only these delays count toward
+	// takeoverAfter, and a check takes two reads, so a distant holder gets 20 round trips on top of that.
+	pollInterval = takeoverAfter / 10
 	// maxSettle is the maximum number of keys that are settled at a time.
 	maxSettle = 4096
 	// maxBehind is the number of keys in which a member may differ from the others before an attempt does without
@@ -118,7 +121,7 @@ func Raise(r Ring, lock string, token uint64) error {
 // progress. It then notifies all reachable members.
 func Complete(r Ring, lock string) error {
 	var seen register.Attempt
-	for stalled := time.Duration(0); ; stalled += retryInterval {
+	for stalled := time.Duration(0); ; stalled += pollInterval {
 		e, _, err := load(r, lock)
 		switch {
 		case err != nil:
@@ -133,7 +136,7 @@ func Complete(r Ring, lock string) error {
 			}
 			stalled = 0
 		}
-		if sleepErr := r.Sleep(retryInterval); sleepErr != nil {
+		if sleepErr := r.Sleep(pollInterval); sleepErr != nil {
 			return fmt.Errorf("fence of lock %q: %w", lock, errors.Join(err, sleepErr))
 		}
 	}
