@@ -88,13 +88,16 @@ type Held struct {
 }
 
 const (
-	// retryInterval is the delay between tries. takeoverAfter is how long another node's attempt must have
-	// made no progress before this node takes it over.
+	// retryInterval is the delay between tries.
 	retryInterval = 20 * time.Millisecond
-	takeoverAfter = 500 * time.Millisecond
-	// pollInterval is the delay between checks of another node's attempt. Only these delays count toward
-	// takeoverAfter, and a check takes two reads, so a distant holder gets 20 round trips on top of that.
-	pollInterval = takeoverAfter / 10
+	// takeoverPolls is how many more times a node must find the same attempt unsealed before it takes over. Each poll
+	// takes two reads besides its interval, so the wait grows with this node's distance from a quorum.
+	takeoverPolls = 10
+	// The interval between polls grows by pollBackoff whenever a takeover is preempted. The second wait thus outlasts an
+	// attempt that has to wait for a member to time out.
+	minPollInterval = 50 * time.Millisecond
+	maxPollInterval = time.Second
+	pollBackoff     = 10
 	// maxSettle is the maximum number of keys that are settled at a time.
 	maxSettle = 4096
 	// maxBehind is the number of keys in which a member may differ from the others before an attempt does without
@@ -117,11 +120,15 @@ func Raise(r Ring, lock string, token uint64) error {
 	}
 }
 
-// Complete waits until another node's attempt is sealed, and takes the attempt over if it makes no
-// progress. It then notifies all reachable members.
+// Complete waits until another node's attempt is sealed, and takes the attempt over if it seems abandoned. It then
+// notifies all reachable members.
+//
+// A slow attempt looks like an abandoned one. Its node would answer each takeover with a new attempt, and none would
+// finish. Complete therefore waits longer once its own attempt has been preempted.
 func Complete(r Ring, lock string) error {
 	var seen register.Attempt
-	for stalled := time.Duration(0); ; stalled += pollInterval {
+	interval, tookOver := minPollInterval, false
+	for polls := 0; ; polls++ {
 		e, _, err := load(r, lock)
 		switch {
 		case err != nil:
@@ -129,14 +136,19 @@ func Complete(r Ring, lock string) error {
 			broadcast(r, e)
 			return nil
 		case e.Try != seen:
-			seen, stalled = e.Try, 0
-		case stalled >= takeoverAfter:
+			if e.Try.Token != seen.Token {
+				interval = minPollInterval
+			} else if tookOver && e.Try.Number > seen.Number+1 { // the takeover itself accounts for one
+				interval = min(pollBackoff*interval, maxPollInterval)
+			}
+			seen, polls, tookOver = e.Try, 0, false
+		case polls >= takeoverPolls:
 			if err := raise(r, lock, e.Try.Token); err == nil || errors.Is(err, ErrNewer) {
 				return nil
 			}
-			stalled = 0
+			polls, tookOver = 0, true
 		}
-		if sleepErr := r.Sleep(pollInterval); sleepErr != nil {
+		if sleepErr := r.Sleep(interval); sleepErr != nil {
 			return fmt.Errorf("fence of lock %q: %w", lock, errors.Join(err, sleepErr))
 		}
 	}

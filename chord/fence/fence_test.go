@@ -51,7 +51,7 @@ func (r *distantRing) Read(key string) (register.Value, error) {
 
 // Sleep fails after as long as a node lets Complete wait.
 func (r *distantRing) Sleep(d time.Duration) error {
-	if r.now += d; r.now > 10*time.Second {
+	if r.now += d; r.now > 30*time.Second {
 		return context.DeadlineExceeded
 	}
 	return nil

@@ -14,9 +14,9 @@ import (
 
 const (
 	// maxCompleting is how many fences of other nodes this node completes at a time. completeIdleTimeout is
-	// how long it keeps trying one that makes no progress.
+	// how long it keeps trying one that makes no progress. It must outlast the longest wait of fence.Complete.
 	maxCompleting       = 8
-	completeIdleTimeout = 10 * time.Second
+	completeIdleTimeout = 30 * time.Second
 	// refusalLogRate limits the log lines about rejected writes, per second.
 	refusalLogRate = 1
 )
