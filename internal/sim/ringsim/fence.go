@@ -249,7 +249,7 @@ func (n *node) completeFence(lock string) {
 		return
 	}
 	n.completing[lock] = true
-	n.spawn(10*time.Second, func(p *process) {
+	n.spawn(30*time.Second, func(p *process) {
 		f := fenceEnv{p}
 		_ = fence.FinishDrop(f, lock)
 		_ = fence.Complete(f, lock)
