@@ -58,8 +58,8 @@ func (r *ring) countTraffic() func() (messages, bytes int64) {
 	}
 }
 
-// run starts all clients of a workload at once. Each runs its script a number of times.
-func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int) (*result, error) {
+// run starts all clients of a trial at once. Each runs its script once per round.
+func (r *ring) run(ctx context.Context, t trial) (*result, error) {
 	res := &result{calls: map[string]*outcomes{}, counts: map[string]int{}}
 	var mu sync.Mutex
 	record := func(name string, latency time.Duration, err error) {
@@ -85,14 +85,14 @@ func (r *ring) run(ctx context.Context, w workload, protocol string, rounds int)
 	}
 	start := time.Now()
 	var clients sync.WaitGroup
-	for _, g := range w.groups {
-		if !g.script.needs.metBy(protocol, r.configuration) {
+	for _, g := range t.workload.groups {
+		if !g.script.needs.metBy(t.protocol, r.configuration) {
 			continue
 		}
 		for i := range g.clients {
 			clients.Go(func() {
-				for range rounds {
-					c := &caller{endpoint: r.endpoints[protocol], ctx: ctx, record: record, count: count, number: i}
+				for range t.rounds {
+					c := &caller{endpoint: r.endpoints[t.protocol], ctx: ctx, record: record, count: count, number: i, repetition: t.repetition}
 					c.key = "own/" + rand.Text()
 					g.script.run(c)
 				}
@@ -114,6 +114,8 @@ type caller struct {
 	count  func(name string)
 	// number distinguishes the clients of a group.
 	number int
+	// repetition is that of the trial.
+	repetition int
 	// key is a new key, and a prefix, that nobody else uses.
 	key    string
 	failed bool

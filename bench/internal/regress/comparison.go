@@ -63,6 +63,9 @@ func (c *comparison) judge(ctx context.Context, t trial) error {
 		c.progress.Printf("repeating %s to check %s: %s", c.describe(t), suspected[0].subject, suspected[0].detail)
 	}
 	found, err := t.confirm(suspected, func(again trial) ([]finding, error) {
+		if _, _, err := c.runBoth(ctx, again.warmUp()); err != nil {
+			return nil, err
+		}
 		base, next, err := c.runBoth(ctx, again)
 		if err != nil {
 			return nil, err
@@ -83,8 +86,8 @@ func (c *comparison) runBoth(ctx context.Context, t trial) (base, next *result, 
 	countBase, countNext := c.base.countTraffic(), c.next.countTraffic()
 	var baseErr, nextErr error
 	var both sync.WaitGroup
-	both.Go(func() { base, baseErr = c.base.run(ctx, t.workload, t.protocol, t.rounds) })
-	both.Go(func() { next, nextErr = c.next.run(ctx, t.workload, t.protocol, t.rounds) })
+	both.Go(func() { base, baseErr = c.base.run(ctx, t) })
+	both.Go(func() { next, nextErr = c.next.run(ctx, t) })
 	both.Wait()
 	if err := errors.Join(baseErr, nextErr); err != nil {
 		return nil, nil, err

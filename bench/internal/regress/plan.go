@@ -15,6 +15,8 @@ type trial struct {
 	roundTrip time.Duration
 	// rounds is how often each client runs its script.
 	rounds int
+	// repetition is 0 for the first run, and counts the runs that check a finding.
+	repetition int
 }
 
 func (t trial) distance() string {
@@ -22,6 +24,18 @@ func (t trial) distance() string {
 		return "loopback"
 	}
 	return t.roundTrip.String()
+}
+
+// warmUp returns a trial that lists the new prefixes of a repetition twice, so that the members cache them.
+// A finding about cached listings could not recur otherwise.
+func (t trial) warmUp() trial {
+	t.rounds = 2
+	t.workload.groups = []group{
+		{script{run: listNames}, 1},
+		{script{run: listValues(medium)}, 1},
+		{script{run: listAsConsul, needs: needsHTTP}, 1},
+	}
+	return t
 }
 
 // plan returns the trials for one configuration. The bulk trials of both distances come last, because members can
@@ -38,7 +52,7 @@ func plan(workloads []workload, configuration string, short bool) []trial {
 				usable = w.shortProtocols(usable, roundTrip, turn)
 			}
 			for _, protocol := range usable {
-				t := trial{w, protocol, roundTrip, w.rounds(roundTrip, short)}
+				t := trial{workload: w, protocol: protocol, roundTrip: roundTrip, rounds: w.rounds(roundTrip, short)}
 				if w.kind == bulk {
 					transfers = append(transfers, t)
 				} else {

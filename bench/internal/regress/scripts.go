@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -61,7 +62,12 @@ var randomBytes = func() []byte {
 
 func (s size) value() []byte    { return randomBytes[:s.bytes] }
 func (s size) prefix() string   { return s.name + "/" }
-func (s size) key(i int) string { return fmt.Sprint(s.prefix(), i%s.keys) }
+func (s size) key(i int) string { return fmt.Sprint(s.prefixFor(len(repetitions)), i%s.keys) }
+
+// prefixFor returns a prefix of all keys of the size, and a different one for each repetition of a trial. A member
+// caches a listing along with the members that happened to answer in time, and asks the same ones again. Repetitions
+// of one query would therefore confirm that chance.
+func (s size) prefixFor(repetition int) string { return s.prefix() + strings.Repeat("k", repetition) }
 
 // seed writes the keys of all sizes.
 func seed(ctx context.Context, to store) error {
@@ -95,9 +101,9 @@ func (c *caller) get(name string, s size, opts backend.GetOptions) {
 
 func (c *caller) list(name string, s size, values bool) {
 	c.call(name, func(ctx context.Context) error {
-		page, err := c.store.List(ctx, backend.ListQuery{Prefix: s.prefix(), Values: values})
+		page, err := c.store.List(ctx, backend.ListQuery{Prefix: s.prefixFor(c.repetition), Values: values})
 		if err == nil && len(page.Items) != s.keys && !page.More {
-			err = fmt.Errorf("listed %d keys under %q, want %d", len(page.Items), s.prefix(), s.keys)
+			err = fmt.Errorf("listed %d keys under %q, want %d", len(page.Items), s.prefixFor(c.repetition), s.keys)
 		}
 		return err
 	})
@@ -311,8 +317,12 @@ func useConsulKV(c *caller) {
 		{operation{"get", small.key(c.number)}}, {operation{"set", c.key}},
 	})
 	c.request("Consul's transaction", http.MethodPut, "/v1/txn", body)
-	c.request("Consul's listing of keys", http.MethodGet, "/v1/kv/"+small.prefix()+"?keys", nil)
-	c.request("Consul's listing of values", http.MethodGet, "/v1/kv/"+medium.prefix()+"?recurse", nil)
+	listAsConsul(c)
+}
+
+func listAsConsul(c *caller) {
+	c.request("Consul's listing of keys", http.MethodGet, "/v1/kv/"+small.prefixFor(c.repetition)+"?keys", nil)
+	c.request("Consul's listing of values", http.MethodGet, "/v1/kv/"+medium.prefixFor(c.repetition)+"?recurse", nil)
 }
 
 func blockOnPrefix(c *caller) {

@@ -127,6 +127,7 @@ func (t trial) confirm(found []finding, run func(trial) ([]finding, error)) ([]f
 		if len(found) == 0 {
 			break
 		}
+		t.repetition++
 		again, err := run(t.magnify(found, scale))
 		if err != nil {
 			return nil, err
