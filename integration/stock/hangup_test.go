@@ -126,25 +126,55 @@ func (f *fleet) readAll(s *vaultfleet.Server, paths []string) []any {
 	return data
 }
 
+// abandon stalls the ring while a client sends a request to the active server and gives up, a number of times.
+func (f *fleet) abandon(active *vaultfleet.Server, times int, path string, body object) {
+	others := slices.Delete(slices.Clone(f.Members), f.index(active), f.index(active)+1)
+	for _, m := range others {
+		f.must(m.Freeze())
+	}
+	for range times {
+		ctx, hangUp := context.WithTimeout(f.ctx, time.Second)
+		_, err := active.Ask(ctx, f.vault.Root, http.MethodPost, path, body)
+		hangUp()
+		require.Error(f, err)
+	}
+	for _, m := range others {
+		f.must(m.Thaw())
+	}
+}
+
+// A client gives up on revoke-orphan, and repeats it. The server may report success without doing anything, but the
+// token must end, and its child must not.
+func TestHangUpOfRevokeOrphan(t *testing.T) {
+	r := startRing(t)
+	f := r.startFleet(r.members()[:2])
+	old := f.active()
+	parent := f.ok(old, http.MethodPost, "auth/token/create", object{"ttl": "1h"}).String("auth", "client_token")
+	created, err := old.Must(f.ctx, parent, http.MethodPost, "auth/token/create", object{"ttl": "1h"})
+	f.must(err)
+
+	f.abandon(old, 1, "auth/token/revoke-orphan", object{"token": parent})
+	f.ask(old, http.MethodPost, "auth/token/revoke-orphan", object{"token": parent})
+	f.await("the end of the token", func(ctx context.Context) error {
+		a, err := old.Ask(ctx, parent, http.MethodGet, "auth/token/lookup-self", nil)
+		if err == nil && a.Status != http.StatusForbidden {
+			return fmt.Errorf("the token's lookup has status %d", a.Status)
+		}
+		return err
+	})
+	f.await("the child's lookup", func(ctx context.Context) error {
+		_, err := old.Must(ctx, created.String("auth", "client_token"), http.MethodGet, "auth/token/lookup-self", nil)
+		return err
+	})
+}
+
 // The ring stalls while a client creates a mount, gives up and tries again. That may cost a failover, but it must not
 // leave a duplicate, with which no server could take over.
 func TestHangUpOfAMount(t *testing.T) {
 	r := startRing(t)
 	f := r.startFleet(r.members()[:2])
 	old := f.active()
-	others := slices.Delete(slices.Clone(r.Members), f.index(old), f.index(old)+1)
-	for _, m := range others {
-		f.must(m.Freeze())
-	}
-	for range 2 {
-		ctx, hangUp := context.WithTimeout(f.ctx, time.Second)
-		_, err := old.Ask(ctx, f.vault.Root, http.MethodPost, "sys/mounts/twice", object{"type": "kv"})
-		hangUp()
-		require.Error(t, err)
-	}
-	for _, m := range others {
-		f.must(m.Thaw())
-	}
+	f.abandon(old, 2, "sys/mounts/twice", object{"type": "kv"})
 	f.await("the mount", func(ctx context.Context) error {
 		_, _ = old.Ask(ctx, f.vault.Root, http.MethodPost, "sys/mounts/twice", object{"type": "kv"}) // It may exist.
 		_, err := old.Must(ctx, f.vault.Root, http.MethodPost, "twice/secret", object{"n": 1})

@@ -141,6 +141,37 @@ func TestAbandonedRevocationStays(t *testing.T) {
 	}
 }
 
+// The server's cache would hide that revocation for the rest of the term. Only a token with children cannot be one whose
+// use an ordinary client has abandoned.
+func TestAbandonedRevocationOfAParentEndsTheTerm(t *testing.T) {
+	for _, c := range []struct {
+		token, child string
+		stepsDown    bool
+	}{
+		{"sys/token/id/h1", "sys/token/parent/h1/h2", true},
+		{"namespaces/id/sys/token/id/h1", "namespaces/id/sys/token/parent/h1/h2.id", true},
+		{"sys/token/id/h1", "sys/token/parent/h12/h2", false},
+		{"sys/token/id/h2", "sys/token/parent/h1/h2", false},
+		{"namespaces/id/sys/token/id/h1", "sys/token/parent/h1/h2", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{})}
+			for _, key := range []string{c.token, c.child} {
+				_, err := ring.Store.Put(t.Context(), testPrefix+key, []byte("valid"), backend.PutOptions{})
+				require.NoError(t, err)
+			}
+			s := startActive(t, ring, hostsql.Vault)
+			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+			defer hangUp()
+			require.Error(t, s.Put(ctx, c.token, []byte("revoked")))
+			synctest.Wait()
+			close(ring.proceed)
+			require.Equal(t, c.stepsDown, s.agent.state() != backend.HostActive, c)
+			require.Equal(t, "revoked", stored(t, ring, c.token), c)
+		})
+	}
+}
+
 // A txnRing calls before ahead of each transaction that changes a mount, and fails it with any error from that.
 type txnRing struct {
 	*memory.Store

@@ -60,6 +60,11 @@ func PolicyOfArchive(key string) (policy string, ok bool) {
 // counts one of its limited uses.
 func IsToken(key string) bool { return strings.HasPrefix(withoutNamespace(key), "sys/token/id/") }
 
+// ChildrenOfToken returns the folder that names the children of a token. A token with limited uses cannot have any.
+func ChildrenOfToken(key string) (folder string) {
+	return strings.Replace(key, "sys/token/id/", "sys/token/parent/", 1) + "/"
+}
+
 // TableOf returns the folder of a key that is part of a table: the mounts, namespaces, entities or groups. A server
 // checks only in its memory that their names are unique, and may store each attempt to add one under a new key.
 func TableOf(key string) (folder string, ok bool) {
