@@ -64,10 +64,10 @@ func (s size) value() []byte    { return randomBytes[:s.bytes] }
 func (s size) prefix() string   { return s.name + "/" }
 func (s size) key(i int) string { return fmt.Sprint(s.prefixFor(len(repetitions)), i%s.keys) }
 
-// prefixFor returns a prefix of all keys of the size, and a different one for each repetition of a trial. A member
+// prefixFor returns a folder with all keys of the size, and a different one for each repetition of a trial. A member
 // caches a listing along with the members that happened to answer in time, and asks the same ones again. Repetitions
 // of one query would therefore confirm that chance.
-func (s size) prefixFor(repetition int) string { return s.prefix() + strings.Repeat("k", repetition) }
+func (s size) prefixFor(repetition int) string { return s.prefix() + strings.Repeat("k/", repetition) }
 
 // seed writes the keys of all sizes.
 func seed(ctx context.Context, to store) error {
