@@ -299,8 +299,9 @@ func (k *commit) failed() error {
 func (k *commit) placeOne(r Registers, i int) error {
 	key := k.keys[i]
 	w := k.tx.placeChange(key)
-	var pause time.Duration
-	began := r.Now()
+	// deadline ends the wait for other transactions. It counts from the first check of one, and another check follows it.
+	// An abandoned transaction has then been silent for long enough to be aborted.
+	var pause, deadline time.Duration
 	for k.failed() == nil {
 		res, err := r.Change(key, w)
 		if errors.Is(err, ErrUnknown) {
@@ -337,6 +338,7 @@ func (k *commit) placeOne(r Registers, i int) error {
 			continue
 		}
 		by := res.Value.Intent.Txn
+		isLastCheck := deadline != 0 && r.Now() >= deadline
 		// The conflict is urgent if this transaction has read the key, because that read becomes invalid if
 		// the other transaction commits.
 		over, settled, err := k.c.resolveConflict(r, by, k.id, w.If)
@@ -349,8 +351,10 @@ func (k *commit) placeOne(r Registers, i int) error {
 		case settled:
 			w.Over = over
 			continue
-		case r.Now()-began > k.c.timeout():
+		case isLastCheck:
 			return blocked(key, by)
+		case deadline == 0:
+			deadline = r.Now() + k.c.timeout()
 		}
 		k.ensureHeartbeat(r)
 		pause = k.c.nextPause(pause)

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -53,4 +54,40 @@ func TestMissingStatusLeavesOutcomeUnknown(t *testing.T) {
 	require.Equal(t, "later", string(h.values["a"].Data))
 	require.Equal(t, "txn", string(h.values["b"].Data))
 	require.Equal(t, Unknown, KindOf(err), "%v", err)
+}
+
+// slowRegisters take a round trip for each read.
+type slowRegisters struct {
+	cutOffRegisters
+	trip time.Duration
+}
+
+func (h *slowRegisters) Read(key string) (register.Value, error) {
+	h.now += h.trip
+	return h.memRegisters.Read(key)
+}
+
+func (h *slowRegisters) Sleep(d time.Duration) error {
+	h.now += d
+	return nil
+}
+
+// A commit waits for an older transaction for as long as that may be silent. If it has been abandoned, the commit must
+// abort it instead of giving up a moment earlier, whenever its polls happen to fall.
+func TestCommitOutlastsAnAbandonedTransaction(t *testing.T) {
+	for trip := time.Millisecond; trip < 100*time.Millisecond; trip += time.Millisecond {
+		c, err := New(Config{})
+		require.NoError(t, err)
+		abandoned, _ := abandon(t, 1)
+		abandoned.now = time.Second
+		h := &slowRegisters{cutOffRegisters{memRegisters: abandoned}, trip}
+		tx, err := c.Begin(h, false)
+		require.NoError(t, err)
+		for _, key := range []string{"k0", "other"} {
+			require.NoError(t, tx.Put(h, key, []byte("new"), 0, 0))
+		}
+		_, err = tx.Commit(h)
+		require.NoError(t, err, trip)
+		require.Equal(t, "new", string(h.values["k0"].Data))
+	}
 }
