@@ -103,6 +103,9 @@ func (w *world) judgeChangeEnds() {
 		if slices.ContainsFunc(w.others(), func(m *machine) bool { return !m.up() }) {
 			return errors.New("some machines are not running")
 		}
+		if w.configuration() == nil {
+			return errors.New("no node has loaded its configuration")
+		}
 		return nil
 	})
 	joint := w.configuration()
