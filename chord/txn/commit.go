@@ -299,9 +299,9 @@ func (k *commit) failed() error {
 func (k *commit) placeOne(r Registers, i int) error {
 	key := k.keys[i]
 	w := k.tx.placeChange(key)
-	// deadline ends the wait for other transactions. It counts from the first check of one, and another check follows it.
-	// An abandoned transaction has then been silent for long enough to be aborted.
-	var pause, deadline time.Duration
+	// The wait for other transactions counts from the first check of one, and ends with another check. That check aborts
+	// a transaction that has been silent throughout.
+	var pause, firstCheck time.Duration
 	for k.failed() == nil {
 		res, err := r.Change(key, w)
 		if errors.Is(err, ErrUnknown) {
@@ -338,7 +338,7 @@ func (k *commit) placeOne(r Registers, i int) error {
 			continue
 		}
 		by := res.Value.Intent.Txn
-		isLastCheck := deadline != 0 && r.Now() >= deadline
+		isLastCheck := firstCheck != 0 && r.Now()-firstCheck >= k.c.timeout()
 		// The conflict is urgent if this transaction has read the key, because that read becomes invalid if
 		// the other transaction commits.
 		over, settled, err := k.c.resolveConflict(r, by, k.id, w.If)
@@ -353,8 +353,8 @@ func (k *commit) placeOne(r Registers, i int) error {
 			continue
 		case isLastCheck:
 			return blocked(key, by)
-		case deadline == 0:
-			deadline = r.Now() + k.c.timeout()
+		case firstCheck == 0:
+			firstCheck = r.Now()
 		}
 		k.ensureHeartbeat(r)
 		pause = k.c.nextPause(pause)

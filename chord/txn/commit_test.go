@@ -81,6 +81,9 @@ func TestCommitOutlastsAnAbandonedTransaction(t *testing.T) {
 		abandoned, _ := abandon(t, 1)
 		abandoned.now = time.Second
 		h := &slowRegisters{cutOffRegisters{memRegisters: abandoned}, trip}
+		if trip%(2*time.Millisecond) != 0 {
+			c.SetRoundTripFunc(func() time.Duration { return min(h.now/5, time.Second) }) // The timeout grows meanwhile.
+		}
 		tx, err := c.Begin(h, false)
 		require.NoError(t, err)
 		for _, key := range []string{"k0", "other"} {
