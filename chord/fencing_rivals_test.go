@@ -30,7 +30,7 @@ func TestBlockedReadersLetASlowFenceFinish(t *testing.T) {
 				}
 				_, old := writeFencedKeys(t, nodes, len(keys))
 				ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return trip / 2, true })
-				time.Sleep(15 * time.Second) // The members measure their distances.
+				<-time.After(15 * time.Second) // The members measure their distances.
 				ringtest.DropCells(t, nodes[1].core, keys)
 				ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
 					if p.To == "m2" && !p.Datagram {
@@ -50,7 +50,7 @@ func TestBlockedReadersLetASlowFenceFinish(t *testing.T) {
 							if nodes[1].fencing.InForce(old.Key) > old.Token {
 								_, _ = newInstance(n).Get(ctx, keys[next%len(keys)], backend.GetOptions{})
 							}
-							time.Sleep(20 * time.Millisecond)
+							<-time.After(20 * time.Millisecond)
 						}
 					})
 				}
