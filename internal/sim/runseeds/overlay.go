@@ -31,6 +31,10 @@ var edits = []edit{
 	{"runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {", "func runqput(pp *p, gp *g, next bool) { next = next && gp.bubble != nil"},
 	{"runtime/proc.go", "if preempted && sched.gcwaiting.Load() {", "if gp.bubble != nil && !preempted { runqput(pp, gp, false) } else if preempted && sched.gcwaiting.Load() {"},
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "func internal_sync_nanotime() int64 { if Simulated() { return getg().bubble.now }"},
+	// A full run queue overflows into the global one, where the runtime's own goroutines wait by real time.
+	// A hundred concurrent calls fill the usual 256 slots.
+	{"runtime/runtime2.go", "[256]guintptr", "[2048]guintptr"},
+	{"runtime/proc.go", "[256]guintptr", "[2048]guintptr"},
 	// Nor do addresses: all pointers hash alike, and so do interfaces, such as the children of a context. A
 	// table of such keys cannot be split, so tables grow larger.
 	{"internal/runtime/maps/map.go", "typ.Hasher(", "simHash(typ, "},
