@@ -100,7 +100,7 @@ func TestHangUps(t *testing.T) {
 	t.Logf("%d hang-ups, and %d answers", hungUp.Load(), answered.Load())
 	awaitRenewals() // The abandoned requests end, and so would the term.
 	believed := f.readAll(old, paths)
-	require.Equal(t, 1, f.terms())
+	require.Equal(t, 1, f.terms(), "the log of the first active server's agent ends:\n%s", r.Members[f.index(old)].Tail(10))
 
 	f.ok(old, http.MethodPost, "sys/step-down", nil)
 	for i, stored := range f.readAll(f.active(old), paths) {
