@@ -233,7 +233,7 @@ soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats
 
 RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42 \
 	0.3.0=778ba2a36e43327a076f92a99d271194484e57de 0.4.0=2d8b50af38601d23ca2987e9106278a4d82a3de8 \
-	0.5.0=d0662afcd121ba54f63da1384bed8aa633552231
+	0.5.0=d0662afcd121ba54f63da1384bed8aa633552231 0.6.0=70415a7890ea8dde7492e7391486b902ab777ee0
 VERSIONS := $(foreach r,$(RELEASED),$(firstword $(subst =, ,$(r))))
 RELEASE  := $(lastword $(VERSIONS))
 

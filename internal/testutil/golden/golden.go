@@ -43,6 +43,10 @@ var All = []Release{
 		Version: "0.5.0", Level: 4, Session: "984be3bc-b9ab-441b-94fc-86271fb4eb62", Zones: []string{"zone-a", "zone-b", "zone-c"},
 		Cursor: "rATRO99-wbxGUR_YRIMH1h9EBUu5DHwADLK94-2F-OmQat4Dha_-dY4KAgICAIAMBAPUIgJaqi0X4CQ0hhjKB4oSCgICAgCADAQD3CkjJ4GDyvlRrP54ir_6pgoCAgIAgAwEAAAAAAOEhm0o",
 	},
+	{
+		Version: "0.6.0", Level: 5, Session: "3d25d2c9-d545-470c-8235-504f95dc3021", Zones: []string{"zone-a", "zone-b", "zone-c"},
+		Cursor: "rAWdSY9LiWiu6R_YRIMH1h9EBQELYgwADLBVjvE5xRFkvj_ipzep00YKAgICAIAMBAIV4DHS8LITrzizRQ_6ey5-CgICAgCADAQDz3pbRdsb9dB9Aoztz4ofKgoCAgIAgAwEAAAAA0rd_p40",
+	},
 }
 
 //go:embed *.tar.gz

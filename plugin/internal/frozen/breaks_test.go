@@ -17,7 +17,7 @@ import (
 // Code written for an older version of the protocol works with the current one.
 func TestTodayBreaksNothing(t *testing.T) {
 	today := pluginproto.File_backend_proto
-	for _, name := range []string{First, V1, V1Feed} {
+	for _, name := range []string{First, V1, V1Feed, V1ShortLocks} {
 		p, err := Load(name)
 		require.NoError(t, err)
 		require.Greater(t, p.Backend.Methods().Len(), 10)

@@ -29,6 +29,8 @@ const (
 	V1 = "v1.txtpb"
 	// V1Feed adds the services Bundler and Feed.
 	V1Feed = "v1-feed.txtpb"
+	// V1ShortLocks adds short locks, and entries in the change feed.
+	V1ShortLocks = "v1-short-locks.txtpb"
 )
 
 //go:embed *.txtpb
