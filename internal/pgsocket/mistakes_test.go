@@ -1,6 +1,7 @@
 package pgsocket
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -160,6 +161,22 @@ func TestOnlyAStandbysLogPositionWarns(t *testing.T) {
 			require.Regexp(t, `^[0-9A-F]+/[0-9A-F]+$`, position)
 			require.Equal(t, want, s.agent.warnings())
 		}
+	})
+}
+
+// The statements are spelled out, so that a mistake in package hostsql cannot hide here.
+func TestLogPositionOfEachOpenBao(t *testing.T) {
+	const statement = `SELECT value.index::varchar FROM ( SELECT CASE pg_is_in_recovery() WHEN true THEN %s()
+		ELSE pg_current_wal_lsn() END AS index ) AS value;`
+	synctest.Test(t, func(t *testing.T) {
+		active := startActive(t, newRing(t), hostsql.OpenBao)
+		for version, function := range map[string]string{"2.7.0": "pg_last_wal_receive_lsn", "2.7.1": "pg_last_wal_replay_lsn"} {
+			var position string
+			err := active.DB.QueryRowContext(t.Context(), fmt.Sprintf(statement, function)).Scan(&position)
+			require.NoError(t, err, version)
+			require.Equal(t, "0/1", position, version)
+		}
+		require.Empty(t, active.agent.problems())
 	})
 }
 
