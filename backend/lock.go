@@ -17,10 +17,18 @@ type Locker interface {
 	// Lock waits until the key is free, stores the value and makes the session the holder. At most one
 	// session holds a key at a time. The order in which waiters acquire it is unspecified.
 	//
-	// Lock fails with SessionInvalid if the session ends while it waits. If ctx ends, Lock fails with
-	// NoQuorum, or with UnknownOutcome if the caller's session may have acquired the key anyway. The lock
-	// outlives ctx.
+	// Lock fails with SessionInvalid if the session ends while it waits. If ctx ends, Lock fails with Conflict if
+	// the lock is busy, with NoQuorum if the store does not answer, and with UnknownOutcome if the caller's
+	// session may have acquired the key anyway. The lock outlives ctx.
 	Lock(ctx context.Context, opts LockOptions) (Lock, error)
+}
+
+// A TryLocker can acquire a lock without waiting for its holder. Rings, plugins, HTTP clients and the in-memory backend
+// implement it.
+type TryLocker interface {
+	// TryLock is like Locker.Lock, but fails with Conflict at once if another session holds the key or a lock
+	// delay is in force.
+	TryLock(ctx context.Context, opts LockOptions) (Lock, error)
 }
 
 // LockOptions are the options of Lock.

@@ -31,3 +31,11 @@ func (c *Client) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lo
 	}
 	return c.keeper.Lock(ctx, opts)
 }
+
+// TryLock acquires the key if it is free; see backend.TryLocker.
+func (c *Client) TryLock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	if err := c.require(backend.CanLock, opts.Key); err != nil {
+		return nil, err
+	}
+	return c.keeper.TryLock(ctx, opts)
+}

@@ -17,6 +17,7 @@ type Backend interface {
 	backend.ChangeFeed
 	backend.Sessions
 	backend.Locker
+	backend.TryLocker
 	backend.Fencer
 	backend.FenceAdmin
 	backend.Describer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -127,10 +128,10 @@ var lockCases = []testCase{
 		taken := c.lockAsync(ctx, "k", backend.LockOptions{Own: backend.SessionOptions{Name: c.prefix}})
 		c.requireWaiting(taken)
 		cancel()
-		c.fails(receive(c, "Lock ends", taken).err, backend.NoQuorum, "")
+		c.requireGaveUp(taken)
 		short, cancel := context.WithTimeout(c.ctx, pollInterval)
 		defer cancel()
-		c.fails(receive(c, "Lock ends", c.lockAsync(short, "k", backend.LockOptions{Own: backend.SessionOptions{Name: c.prefix}})).err, backend.NoQuorum, "")
+		c.requireGaveUp(c.lockAsync(short, "k", backend.LockOptions{Own: backend.SessionOptions{Name: c.prefix}}))
 		require.NoError(c, l.Unlock(c.ctx))
 		c.eventually("the sessions of abandoned Lock calls are gone", func() bool {
 			for _, s := range c.liveSessions() {
@@ -142,6 +143,37 @@ var lockCases = []testCase{
 		})
 		require.Empty(c, c.get("k").Session, "an abandoned Lock call holds the key")
 		require.NoError(c, c.lock("k", backend.LockOptions{}).Unlock(c.ctx))
+	}},
+	{"a busy lock is reported as a conflict", func(c *check) {
+		trier, ok := c.b.(backend.TryLocker)
+		if !ok {
+			return
+		}
+		opts := backend.LockOptions{Key: c.key("k"), Value: []byte("first"), Own: backend.SessionOptions{Name: c.prefix}}
+		first, err := trier.TryLock(c.ctx, opts)
+		require.NoError(c, err)
+		require.Equal(c, first.Token(), c.get("k").LockToken)
+
+		opts.Value = []byte("second")
+		_, err = trier.TryLock(c.ctx, opts)
+		c.fails(err, backend.Conflict, opts.Key)
+		c.eventually("a Lock call that has seen the holder ends with Conflict", func() bool {
+			ctx, cancel := context.WithCancel(c.ctx)
+			defer cancel()
+			taken := c.lockAsync(ctx, "k", opts)
+			c.requireWaiting(taken)
+			cancel()
+			return backend.CodeOf(c.requireGaveUp(taken)) == backend.Conflict
+		})
+		require.Equal(c, "first", string(c.get("k").Value))
+		c.unlock(first)
+
+		second, err := trier.TryLock(c.ctx, opts)
+		require.NoError(c, err)
+		c.unlock(second)
+		c.eventually("the sessions of the failed calls are gone", func() bool {
+			return !slices.ContainsFunc(c.liveSessions(), func(s *backend.Session) bool { return s.Name == c.prefix })
+		})
 	}},
 	{"a lock outlives the context under which it was taken", func(c *check) {
 		ctx, cancel := context.WithCancel(c.ctx)
@@ -324,6 +356,17 @@ func (c *check) requireAcquired(taken <-chan lockResult) backend.Lock {
 func (c *check) requireWaiting(taken <-chan lockResult) {
 	c.Helper()
 	require.False(c, c.poll(10*pollInterval, func() bool { return len(taken) > 0 }), "Lock does not wait")
+}
+
+// requireGaveUp returns the error of a Lock call whose context has ended while another session held the key. The code is
+// NoQuorum if the call has not got far enough to find that out.
+func (c *check) requireGaveUp(taken <-chan lockResult) error {
+	c.Helper()
+	err := receive(c, "Lock ends", taken).err
+	if backend.CodeOf(err) != backend.Conflict {
+		c.fails(err, backend.NoQuorum, "")
+	}
+	return err
 }
 
 // requireLost requires that l is lost.

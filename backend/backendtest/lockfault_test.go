@@ -21,6 +21,15 @@ var lockFaults = []fault{
 			return h.Backend.Lock(ctx, opts)
 		}
 	}},
+	{name: "Lock reports a busy lock as an outage", waits: true, caught: []string{"a busy lock is reported as a conflict"}, breaks: func(h *hooks) {
+		h.lock = func(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+			l, err := h.Backend.Lock(ctx, opts)
+			if backend.CodeOf(err) == backend.Conflict {
+				return nil, backend.Errorf(backend.NoQuorum, opts.Key, "%w", ctx.Err())
+			}
+			return l, err
+		}
+	}},
 	{name: "Unlock ends every session", caught: []string{"Lock with a given session leaves that session alive"}, breaks: func(h *hooks) {
 		h.handle(func(l *lockHooks) {
 			l.unlock = func(ctx context.Context) error {

@@ -51,7 +51,9 @@ var optionalShutdownCases = []testCase{
 			require.False(c, c.poll(3*pollInterval, func() bool { return len(ended) > 0 }), "%s does not wait", name)
 			cancel()
 			err := receive(c, name+" ends with its context", ended)
-			c.fails(err, backend.NoQuorum, "")
+			if name != "Lock" || backend.CodeOf(err) != backend.Conflict {
+				c.fails(err, backend.NoQuorum, "")
+			}
 			c.requireContextError(ctx, err)
 		}
 	}},

@@ -16,6 +16,23 @@ const retryInterval = 10 * time.Second
 
 // Lock waits until the key is free and acquires it; see backend.Locker.
 func (k *Keeper) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	return k.lock(ctx, opts, waitIfBusy)
+}
+
+// TryLock acquires the key if it is free; see backend.TryLocker.
+func (k *Keeper) TryLock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	return k.lock(ctx, opts, failIfBusy)
+}
+
+// A busyPolicy says what a call does if the key is not free.
+type busyPolicy int
+
+const (
+	waitIfBusy busyPolicy = iota
+	failIfBusy
+)
+
+func (k *Keeper) lock(ctx context.Context, opts backend.LockOptions, policy busyPolicy) (backend.Lock, error) {
 	if err := k.store.Limits().CheckLock(opts); err != nil {
 		return nil, err
 	}
@@ -40,7 +57,7 @@ func (k *Keeper) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lo
 		}
 		return nil, keyError(opts.Key, err)
 	}
-	w := &waiter{k: k, s: s, key: opts.Key, own: own, backoff: newBackoff(k.clock), freeAt: noIndex}
+	w := &waiter{k: k, s: s, key: opts.Key, own: own, policy: policy, backoff: newBackoff(k.clock), freeAt: noIndex}
 	defer w.end()
 	l, err := w.acquire(ctx, backend.TxnOp{Verb: backend.VerbLock, Key: opts.Key, Value: opts.Value, Session: s.id})
 	if err != nil {
@@ -91,7 +108,10 @@ type waiter struct {
 	s       *session
 	key     string
 	own     bool
+	policy  busyPolicy
 	backoff *backoff
+	// busy is set once an attempt has found that the key is not free.
+	busy bool
 	// turn elects the waiter that watches the key, and hasTurn is set if this one does.
 	turn    *turn
 	hasTurn bool
@@ -113,11 +133,13 @@ func (w *waiter) acquire(ctx context.Context, op backend.TxnOp) (*lock, error) {
 		case code == backend.UnknownOutcome:
 			indeterminate = true
 		case code == backend.Conflict:
-			indeterminate = false
+			indeterminate, w.busy = false, true
 		}
 		switch code := backend.CodeOf(err); {
+		case code == backend.Conflict && w.policy == failIfBusy:
+			return nil, errBusy(w.key)
 		case ctx.Err() != nil, w.k.ctx.Err() != nil:
-			return nil, w.k.notAcquiredError(ctx, w.key, indeterminate && !w.own, err)
+			return nil, w.gaveUpError(ctx, indeterminate && !w.own, err)
 		case w.k.ended(w.s):
 			return nil, backend.Errorf(backend.SessionInvalid, w.key, "the session %q has ended; create a new one", w.s.id)
 		case code == backend.Conflict:
@@ -131,6 +153,22 @@ func (w *waiter) acquire(ctx context.Context, op backend.TxnOp) (*lock, error) {
 			return nil, keyError(w.key, err)
 		}
 	}
+}
+
+// gaveUpError returns the error of a call whose context has ended; see notAcquiredError. The last attempt was cut short,
+// and says nothing about the store. The renewals of the session tell a busy lock from an outage.
+func (w *waiter) gaveUpError(ctx context.Context, indeterminate bool, last error) error {
+	w.k.mu.Lock()
+	storeAnswers := w.s.renewErr == nil && !w.k.closed
+	w.k.mu.Unlock()
+	if w.busy && storeAnswers && !indeterminate {
+		return backend.WithContextError(ctx, errBusy(w.key))
+	}
+	return w.k.notAcquiredError(ctx, w.key, indeterminate, last)
+}
+
+func errBusy(key string) error {
+	return backend.Errorf(backend.Conflict, key, "the lock is held by another session, or its lock delay is in force; try again later")
 }
 
 // try makes one attempt to acquire the lock. If renew is set, it also renews the session. The first attempt

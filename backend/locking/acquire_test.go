@@ -69,7 +69,7 @@ func TestIndeterminateAttemptIsResolved(t *testing.T) {
 		ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
 		defer cancel()
 		_, err := f.keeper.Lock(ctx, backend.LockOptions{Key: "k", Session: f.session(backend.SessionOptions{})})
-		require.ErrorIs(t, err, backend.ErrNoQuorum)
+		require.ErrorIs(t, err, backend.ErrConflict)
 		require.NoError(t, holder.Unlock(f.ctx))
 	})
 }
@@ -89,7 +89,7 @@ func TestContextEndsWhileWaiting(t *testing.T) {
 				cancel()
 				for _, w := range waiting {
 					err := (<-w).err
-					require.ErrorIs(t, err, backend.ErrNoQuorum)
+					require.ErrorIs(t, err, backend.ErrConflict)
 					require.ErrorIs(t, err, context.Canceled)
 				}
 				f.elapse(5 * maxBackoff)
@@ -98,6 +98,54 @@ func TestContextEndsWhileWaiting(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A waiter that gives up can tell a busy lock from an outage, also if its deadline interrupts an attempt.
+func TestBusyLockIsNoOutage(t *testing.T) {
+	hangs := func(ctx context.Context) (func() error, error) {
+		<-ctx.Done()
+		return nil, fault(backend.NoQuorum)
+	}
+	for name, test := range map[string]struct {
+		hanging []string
+		want    backend.Code
+		says    string
+	}{
+		"between attempts":  {nil, backend.Conflict, "the lock is held"},
+		"during an attempt": {[]string{"Txn"}, backend.Conflict, "the lock is held"},
+		"during an outage":  {[]string{"Txn", "RenewSession"}, backend.NoQuorum, "the lock was not acquired"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(f *fixture) {
+				f.lock(backend.LockOptions{Key: "k", Session: f.session(backend.SessionOptions{})})
+				ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
+				defer cancel()
+				waiting := f.lockAsync(ctx, backend.LockOptions{Key: "k", Own: backend.SessionOptions{TTL: time.Minute - time.Second}})
+				for _, method := range test.hanging {
+					f.store.on(method, hangs)
+				}
+				err := (<-waiting).err
+				require.Equal(t, test.want, backend.CodeOf(err), err)
+				require.ErrorContains(t, err, test.says)
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				synctest.Wait()
+			})
+		})
+	}
+}
+
+// TryLock does not wait for a holder, but it does wait for an answer.
+func TestTryLockRetriesUntilItKnows(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		f.store.on("Txn", times(2, failsAfter(backend.UnknownOutcome)))
+		held, err := f.keeper.TryLock(f.ctx, backend.LockOptions{Key: "k"})
+		require.NoError(t, err)
+		f.store.on("Txn", times(2, fails(backend.TxnConflict)))
+		_, err = f.keeper.TryLock(f.ctx, backend.LockOptions{Key: "k"})
+		require.ErrorIs(t, err, backend.ErrConflict)
+		require.NoError(t, held.Unlock(f.ctx))
+		f.requireNoSessions()
+	})
 }
 
 // If Lock is canceled while its session is being created, the session is destroyed once it exists. If the

@@ -62,8 +62,9 @@ type Keeper struct {
 }
 
 var (
-	_ backend.Locker   = (*Keeper)(nil)
-	_ backend.Sessions = (*Keeper)(nil)
+	_ backend.Locker    = (*Keeper)(nil)
+	_ backend.TryLocker = (*Keeper)(nil)
+	_ backend.Sessions  = (*Keeper)(nil)
 )
 
 // New returns a Keeper for store. If clock is nil, it uses the machine's clock. Close the Keeper before the

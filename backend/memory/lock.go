@@ -20,37 +20,73 @@ type lock struct {
 
 // Lock waits until the key is free and acquires it.
 func (s *Store) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	l, err := s.newLock(ctx, opts)
+	if err != nil {
+		return nil, err
+	}
+	value := bytes.Clone(opts.Value)
+	for {
+		w, err := s.acquireOrEnqueue(l, value, opts.Own)
+		if err == nil {
+			return l, nil
+		}
+		if w != nil {
+			s.wait(ctx, w)
+		}
+		if w == nil || ctx.Err() != nil {
+			s.abandon(l)
+			return nil, backend.WithContextError(ctx, err)
+		}
+	}
+}
+
+// TryLock acquires the key if it is free.
+func (s *Store) TryLock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
+	l, err := s.newLock(ctx, opts)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	err = s.acquire(l, bytes.Clone(opts.Value), opts.Own)
+	s.mu.Unlock()
+	if err != nil {
+		s.abandon(l)
+		return nil, err
+	}
+	return l, nil
+}
+
+// newLock validates a call, and returns a handle that is not held yet.
+func (s *Store) newLock(ctx context.Context, opts backend.LockOptions) (*lock, error) {
 	if err := s.limits.CheckLock(opts); err != nil {
 		return nil, err
 	}
 	if err := checkContext(ctx, opts.Key); err != nil {
 		return nil, err
 	}
-	l := &lock{s: s, key: opts.Key, session: opts.Session, own: opts.Session == "", lost: make(chan struct{})}
-	value := bytes.Clone(opts.Value)
-	for {
-		w, err := s.tryLock(l, value, opts.Own)
-		if err == nil && w == nil {
-			return l, nil
-		}
-		if err == nil {
-			s.wait(ctx, w)
-			err = checkContext(ctx, l.key)
-		}
-		if err != nil {
-			s.abandon(l)
-			return nil, err
-		}
-	}
+	return &lock{s: s, key: opts.Key, session: opts.Session, own: opts.Session == "", lost: make(chan struct{})}, nil
 }
 
-// tryLock acquires the lock if the key is free. Otherwise it returns a waiter that is woken when the key
-// may have become free.
-func (s *Store) tryLock(l *lock, value []byte, own backend.SessionOptions) (*waiter, error) {
+// acquireOrEnqueue is like acquire. With a Conflict, it also returns a waiter that is woken when the key may have become
+// free.
+func (s *Store) acquireOrEnqueue(l *lock, value []byte, own backend.SessionOptions) (*waiter, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.checkOpen(l.key); err != nil {
+	busy := s.acquire(l, value, own)
+	if backend.CodeOf(busy) != backend.Conflict {
+		return nil, busy
+	}
+	w, err := s.waiters.forKeys(l.key, sessionKey(l.session))
+	if err != nil {
 		return nil, err
+	}
+	return w, busy
+}
+
+// acquire acquires the lock, or fails with Conflict if the key is not free. The caller holds mu.
+func (s *Store) acquire(l *lock, value []byte, own backend.SessionOptions) error {
+	if err := s.checkOpen(l.key); err != nil {
+		return err
 	}
 	if l.session == "" {
 		if own.TTL == 0 {
@@ -58,24 +94,21 @@ func (s *Store) tryLock(l *lock, value []byte, own backend.SessionOptions) (*wai
 		}
 		made, err := s.newSession(own, true)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		l.session = made.ID
 	}
 	holder, err := s.liveSession(l.key, l.session)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	old := s.entries[l.key]
 	e, err := s.locked(old, backend.TxnOp{Key: l.key, Value: value, Session: l.session})
-	if backend.CodeOf(err) == backend.Conflict {
-		return s.waiters.forKeys(l.key, sessionKey(l.session))
-	}
 	if err == nil {
 		err = s.checkIndexes(l.key, 1)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.renew(holder)
 	s.install(l.key, e)
@@ -84,7 +117,7 @@ func (s *Store) tryLock(l *lock, value []byte, own backend.SessionOptions) (*wai
 		s.handles[l.key] = map[*lock]struct{}{}
 	}
 	s.handles[l.key][l] = struct{}{}
-	return nil, nil
+	return nil
 }
 
 // abandon ends the session that was created for a lock that was never acquired.

@@ -65,6 +65,7 @@ var (
 	_ backend.Watcher       = (*Store)(nil)
 	_ backend.Sessions      = (*Store)(nil)
 	_ backend.Locker        = (*Store)(nil)
+	_ backend.TryLocker     = (*Store)(nil)
 	_ backend.Fencer        = (*Store)(nil)
 	_ backend.Describer     = (*Store)(nil)
 )

@@ -108,7 +108,7 @@ func (c *client) acquire(at crew.Target, lock int, opts backend.LockOptions) (*h
 		return h, nil
 	}
 	switch code := backend.CodeOf(err); {
-	case code == backend.SessionInvalid, code == backend.UnknownOutcome, crew.Nothing(code):
+	case code == backend.Conflict, code == backend.SessionInvalid, code == backend.UnknownOutcome, crew.Nothing(code):
 	default:
 		c.WentWrong("lock %d at %s: %v", lock, at.Name, err)
 	}

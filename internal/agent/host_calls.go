@@ -146,6 +146,12 @@ func (h *Hosted) Lock(ctx context.Context, opts backend.LockOptions) (_ backend.
 	return h.Node.Lock(ctx, opts)
 }
 
+// TryLock implements backend.TryLocker.
+func (h *Hosted) TryLock(ctx context.Context, opts backend.LockOptions) (_ backend.Lock, err error) {
+	defer h.calls.count(ctx, kindWrite, time.Now(), &err)
+	return h.Node.TryLock(ctx, opts)
+}
+
 // Watch implements backend.Watcher.
 func (h *Hosted) Watch(ctx context.Context, q backend.WatchQuery) (_ uint64, err error) {
 	defer h.calls.count(ctx, kindWait, time.Now(), &err)
