@@ -14,7 +14,7 @@ type Admin interface {
 	Locate(ctx context.Context, key string) (*Location, error)
 	// Leave removes this member from the ring. It hands its keys over to the other members and returns once
 	// it owns none and they can serve without it. The node then serves as a client until it is closed, and
-	// does not rejoin by itself.
+	// does not rejoin by itself. Leave fails with Invalid if this is the only member, or becomes the only one.
 	Leave(ctx context.Context) error
 	// Remove removes members from the ring; see RemoveRequest. It returns once the change has started. It
 	// refuses to remove a live member, which should call Leave instead.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -261,4 +262,58 @@ func testConcurrentLeaves(t *testing.T) {
 	leavers.Wait()
 	stop()
 	readers.Wait()
+}
+
+// All members leave, and each stops as soon as Leave returns. The last one keeps the keys.
+func TestAllMembersLeave(t *testing.T) {
+	for _, test := range []struct {
+		members int
+		stagger time.Duration
+	}{{2, 0}, {2, 30 * time.Millisecond}, {3, 0}, {3, 100 * time.Millisecond}, {5, 0}} {
+		ringtest.RunVirtual(t, fmt.Sprint(test.members, " members, ", test.stagger, " apart"), func(t *testing.T) {
+			nodes, configs := startRing(t, time.Hour, []string{"a", "b", "c", "d", "e"}[:test.members]...)
+			put(t, nodes[0].Node(), "k", "v")
+			results := make([]error, len(nodes))
+			var stopping sync.WaitGroup
+			for i, n := range nodes {
+				stopping.Go(func() {
+					<-time.After(time.Duration(i) * test.stagger)
+					results[i] = n.Leave(within(t, time.Minute))
+					assert.NoError(t, n.Close())
+				})
+			}
+			stopping.Wait()
+
+			var last []Config
+			for i, err := range results {
+				if err != nil {
+					require.ErrorContains(t, err, "this is the only member")
+					last = append(last, configs[i])
+				}
+			}
+			require.Len(t, last, 1)
+			restarted := startInstance(t, last[0]).Node()
+			waitReady(t, restarted)
+			require.Equal(t, "v", get(t, restarted, "k"))
+		})
+	}
+}
+
+// A member that could not leave because it became the last one stays when others join.
+func TestLastMemberForgetsItsLeave(t *testing.T) { ringtest.Virtual(t, testLastMemberForgetsItsLeave) }
+
+func testLastMemberForgetsItsLeave(t *testing.T) {
+	nodes, _ := startRing(t, time.Hour, "a", "b")
+	var leavers sync.WaitGroup
+	for _, n := range nodes {
+		leavers.Go(func() { _ = n.Leave(within(t, time.Minute)) }) // One of them fails.
+	}
+	leavers.Wait()
+	last := nodes[0].Node()
+	if nodes[0].Left() {
+		last = nodes[1].Node()
+	}
+	all := append(join(t, last, "c"), last)
+	<-time.After(time.Minute)
+	awaitMembers(t, all, last.cfg.Name, "c")
 }

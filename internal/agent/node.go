@@ -330,11 +330,14 @@ func (n *Node) Stop(ctx context.Context) error {
 // member as soon as they detect that it is gone.
 func (n *Node) leaveEphemeral(ctx context.Context) error {
 	status, err := n.Status(ctx)
-	if err != nil || status.Members < 2 || status.MayFail != nil && *status.MayFail < 0 {
+	if err != nil || status.MayFail != nil && *status.MayFail < 0 {
 		return err
 	}
-	n.log.Info("leaving the ring before shutdown because this member's data is in memory", "at_most", ephemeralLeaveTimeout)
-	if err := n.Instance.Leave(ctx); err != nil {
+	if status.Members > 1 {
+		n.log.Info("leaving the ring before shutdown because this member's data is in memory", "at_most", ephemeralLeaveTimeout)
+	}
+	// The only member cannot leave, but the call waits for others that are still handing their keys over to it.
+	if err := n.Instance.Leave(ctx); err != nil && backend.CodeOf(err) != backend.Invalid {
 		n.log.Info("shutting down before the leave completed; the other members will remove this one", "because", err)
 	}
 	return nil

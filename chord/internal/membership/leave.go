@@ -10,7 +10,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
+	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
 // propagationTimeout bounds the wait for other members to learn of a new configuration.
@@ -19,29 +21,52 @@ const propagationTimeout = 5 * time.Second
 // Leave removes this member from the ring, and returns once the others have copied its keys and can do
 // without it. See backend.Admin.
 func (r *Reconfigurer) Leave(ctx context.Context) error {
-	st, err := r.core.WaitReady(ctx, "")
-	if err != nil {
+	if _, err := r.core.WaitReady(ctx, ""); err != nil {
 		return err
 	}
-	conf := st.Placement.Configuration()
-	switch {
-	case r.core.Store == nil:
+	if r.core.Store == nil {
 		return backend.Errorf(backend.Invalid, "", "a client owns no keys to hand over; stop it instead")
-	case len(conf.New.Members) == 1 && conf.New.Has(r.core.ID):
-		return backend.Errorf(backend.Invalid, "", "this is the only member of the ring, so no other member can take its keys. Stop it instead; it keeps its data")
+	}
+	if r.isOnlyMember(r.core.State().Placement.Configuration()) {
+		return r.stayAsOnlyMember(ctx)
 	}
 	r.driver.Leave()
 	r.wake()
 	r.core.Log.Info("leaving the ring")
-	err = r.awaitConfig(ctx, func(conf *ring.Configuration) bool {
+	var isLast bool
+	err := r.awaitConfig(ctx, func(conf *ring.Configuration) bool {
+		isLast = r.isOnlyMember(conf)
 		_, in := conf.Member(r.core.ID)
-		return !in && !conf.Joint() && !r.Departing()
+		return isLast || !in && !conf.Joint() && !r.Departing()
 	})
-	if err != nil {
+	switch {
+	case err != nil:
 		return r.changeWaitError(err, "this member will continue to leave as soon as it can")
+	case isLast:
+		return r.stayAsOnlyMember(ctx)
 	}
 	r.core.Log.Info("member has left the ring")
 	return nil
+}
+
+// isOnlyMember reports whether all other members have handed their keys over to this one.
+func (r *Reconfigurer) isOnlyMember(conf *ring.Configuration) bool {
+	return !conf.Joint() && len(conf.New.Members) == 1 && conf.New.Has(r.core.ID)
+}
+
+// stayAsOnlyMember ends a leave that cannot succeed. The caller is about to stop this node. Members that have just left
+// cannot stop until they have heard from it (see finishDeparture), so it gives them up to propagationTimeout.
+func (r *Reconfigurer) stayAsOnlyMember(ctx context.Context) error {
+	r.driver.CancelLeave()
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
+	defer cancel()
+	isFormerMember := func(n gossip.Node) bool {
+		return n.ID != r.core.ID && n.Role == string(mesh.RoleMember) && n.State == gossip.Alive
+	}
+	for ctx.Err() == nil && slices.ContainsFunc(r.core.Gossip.Members(), isFormerMember) {
+		_ = core.Sleep(ctx, core.ReconfigPollInterval) // the loop condition checks ctx
+	}
+	return backend.Errorf(backend.Invalid, "", "this is the only member of the ring, so no other member can take its keys. Stop it instead; it keeps its data")
 }
 
 // AwaitConfigPropagation polls the members until all that answer have entered this node's configuration, for

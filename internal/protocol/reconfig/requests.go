@@ -61,6 +61,13 @@ func (d *Driver) Leave() {
 	d.leaves = true
 }
 
+// CancelLeave undoes Leave.
+func (d *Driver) CancelLeave() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.leaves = false
+}
+
 // Leaving reports whether this member wants to leave or has left.
 func (d *Driver) Leaving() bool {
 	d.mu.Lock()
