@@ -14,7 +14,7 @@ type Fencer interface {
 	// Fence raises the fence of a lock. Once it returns, every write that carries an older token of that
 	// lock fails with Fenced, regardless of which member receives it, and no partially completed write of
 	// that kind becomes visible later. Writes without a fence, or with the fence of another lock, are
-	// unaffected. A fence is durable and lasts until an operator drops it; see FenceAdmin.
+	// unaffected. A fence is durable and lasts until it is dropped; see FenceAdmin.
 	//
 	// Fence fails with LockLost unless f belongs to the current holder, with Fenced if a newer fence is in
 	// force, and with TooLarge if more than MaxFences locks would have fences. A new lock holder calls
@@ -22,7 +22,8 @@ type Fencer interface {
 	Fence(ctx context.Context, f Fence) error
 }
 
-// FenceAdmin is a Fencer whose fences an operator can list and drop.
+// FenceAdmin is a Fencer whose fences can be listed and dropped. A program that fences a new lock for each job must drop
+// the fence when the job is finished.
 type FenceAdmin interface {
 	// Fences returns all fences, sorted by key.
 	Fences(ctx context.Context) ([]FenceInfo, error)
@@ -32,7 +33,8 @@ type FenceAdmin interface {
 	// again, as if Fence had never been called for the lock. That includes a write that a former holder
 	// left unfinished. The fence of a holder that acquires the lock during the call is not affected.
 	//
-	// DropFence fails with Conflict while the lock is held. After UnknownOutcome, call it again.
+	// DropFence fails with Conflict while the lock is held. After UnknownOutcome, call it again. A ring needs
+	// every member for a drop, and fails with NotReady while one is down, joining or leaving.
 	DropFence(ctx context.Context, key string) (dropped bool, err error)
 }
 
@@ -48,7 +50,7 @@ type FenceInfo struct {
 
 // TooManyFences returns the error that Fence reports when another fence would exceed MaxFences.
 func TooManyFences(key string) error {
-	return Errorf(TooLarge, key, "the limit of %d fences is reached; drop the fences of locks that are no longer used with `chord-plugin fence drop KEY`", MaxFences)
+	return Errorf(TooLarge, key, "the limit of %d fences is reached; drop the fences of locks that are no longer used, with DropFence or `chord-plugin fence drop KEY`", MaxFences)
 }
 
 // FenceInUse returns the error that DropFence reports for a held lock.

@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // raiseAndUnlock takes a lock, raises its fence and releases the lock.
@@ -178,4 +179,26 @@ func testRestoreDuringDrop(t *testing.T) {
 	}
 	_, err = nodes[1].Put(ctx, "k", nil, backend.PutOptions{Fence: last})
 	require.Equal(t, backend.Fenced, backend.CodeOf(err))
+}
+
+func TestStatusWarnsBeforeTheLimitOfFences(t *testing.T) {
+	ringtest.Virtual(t, testStatusWarnsBeforeTheLimitOfFences)
+}
+
+func testStatusWarnsBeforeTheLimitOfFences(t *testing.T) {
+	n := openRing(t, 1)[0]
+	var others []register.FenceEntry
+	for i := range 767 {
+		at := register.Attempt{Token: 5, Number: 1}
+		others = append(others, register.FenceEntry{Key: fmt.Sprint("other/", i), Try: at, Sealed: at})
+	}
+	require.NoError(t, n.fencing.Learn(others))
+	warnings := func() string { return fmt.Sprint(problem.In(status(t, n), backend.SeverityWarning)) }
+	require.NotContains(t, warnings(), "fence")
+
+	_, err := raiseAndUnlock(t, n, "job")
+	require.NoError(t, err)
+	require.Contains(t, warnings(), "768 locks have a fence, and at 1024 no other lock can get one")
+	mustDropFence(t, n, "job")
+	require.NotContains(t, warnings(), "fence")
 }

@@ -109,7 +109,7 @@ func (n *Node) wire(self *bootstrap.Identity) {
 		Tokens: cfg.Tokens, ReapAfter: cfg.ReapAfter, SyncRate: cfg.SyncRate,
 	})
 	n.bootstrap = bootstrap.New(c, n.membership, self)
-	n.health = health.New(c, n.replica, n.repair, n.membership, n.bootstrap, health.Options{
+	n.health = health.New(c, n.replica, n.repair, n.membership, n.bootstrap, n.fencing, health.Options{
 		Version: cfg.Version, HTTPAddr: cfg.HTTPAddr, IntendedMembers: cfg.IntendedMembers,
 		RingName: cfg.RingName,
 	})

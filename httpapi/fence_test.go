@@ -26,7 +26,7 @@ func TestFencesOfHiddenLocksStayHidden(t *testing.T) {
 		require.NoError(t, l.Unlock(ctx))
 		fences = append(fences, backend.FenceInfo{Key: key, Token: l.Token()})
 	}
-	const app = "\n" + `key_prefix "app/" { policy = "write" }`
+	const app = "\n" + `key_prefix "app/" { policy = "read" }`
 	reader, operator := client(n.TokenFor(root, "reader", `operator = "read"`+app)), client(n.TokenFor(root, "operator", `operator = "write"`+app))
 
 	got, err := reader.Fences(ctx)
@@ -47,4 +47,40 @@ func TestFencesOfHiddenLocksStayHidden(t *testing.T) {
 	require.Equal(t, fences[1:], got)
 	logged := changes()
 	require.Equal(t, []string{"fence drop", "app/lock"}, []string{logged[len(logged)-1].What, logged[len(logged)-1].Key})
+}
+
+// An application that locks each job needs no operator to clean up after it.
+func TestWhoeverRaisesAFenceCanDropIt(t *testing.T) {
+	n, root, _ := serveWithACLs(t, nil)
+	client := func(name, rules string) *Client {
+		c, err := NewClient(ClientConfig{Addr: n.URL, Token: n.TokenFor(root, name, rules)})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, c.Close()) })
+		return c
+	}
+	worker := client("worker", `key_prefix "job/" { policy = "write" }`+"\n"+`session_prefix "" { policy = "write" }`)
+	reader := client("reader", `key_prefix "job/" { policy = "read" }`)
+	other := client("other", `key_prefix "other/" { policy = "write" }`)
+	ctx := t.Context()
+	l, err := worker.Lock(ctx, backend.LockOptions{Key: "job/1"})
+	require.NoError(t, err)
+	require.NoError(t, worker.Fence(ctx, backend.FenceOf(l)))
+	require.NoError(t, l.Unlock(ctx))
+
+	_, err = reader.Fences(ctx)
+	require.ErrorIs(t, err, backend.ErrUnauthorized)
+	listed, err := other.Fences(ctx)
+	require.NoError(t, err)
+	require.Empty(t, listed)
+	for _, c := range []*Client{reader, other} {
+		_, err = c.DropFence(ctx, "job/1")
+		require.ErrorIs(t, err, backend.ErrUnauthorized)
+	}
+
+	listed, err = worker.Fences(ctx)
+	require.NoError(t, err)
+	require.Equal(t, []backend.FenceInfo{{Key: "job/1", Token: l.Token()}}, listed)
+	dropped, err := worker.DropFence(ctx, "job/1")
+	require.NoError(t, err)
+	require.True(t, dropped)
 }

@@ -55,7 +55,7 @@ func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
 		return err
 	case v.Holder() == "" || v.Token != want.Token:
 		return backend.Errorf(backend.LockLost, want.Key, "token %d does not hold the lock; acquire it again", want.Token)
-	case f.InForce(want.Key) == 0 && f.lockCount() >= backend.MaxFences:
+	case f.InForce(want.Key) == 0 && f.LockCount() >= backend.MaxFences:
 		return backend.TooManyFences(want.Key)
 	}
 	r := f.Ring(ctx)

@@ -28,8 +28,8 @@ func (f *Fencer) Entries() []register.FenceEntry {
 	return f.known.Entries()
 }
 
-// lockCount returns how many locks have a fence.
-func (f *Fencer) lockCount() int {
+// LockCount returns how many locks have a fence.
+func (f *Fencer) LockCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.known.Locks()

@@ -42,6 +42,11 @@ type Bootstrapper interface {
 	SyncClock(conf *ring.Configuration) (skews map[ring.ID]bootstrap.Skew, quorum bool)
 }
 
+// Fencer is the part of fencing.Fencer that this package uses.
+type Fencer interface {
+	LockCount() int
+}
+
 // Options are the settings of a monitor. chord.Config documents them.
 type Options struct {
 	Version         string
@@ -57,6 +62,7 @@ type Monitor struct {
 	repair     Repairer
 	membership Reconfigurer
 	bootstrap  Bootstrapper
+	fencing    Fencer
 	opts       Options
 
 	httpAddr  atomic.Pointer[string] // the current value of opts.HTTPAddr
@@ -68,8 +74,8 @@ type Monitor struct {
 }
 
 // New returns a monitor that has not started.
-func New(c *core.Core, replica Replica, repair Repairer, membership Reconfigurer, bootstrap Bootstrapper, opts Options) *Monitor {
-	mon := &Monitor{core: c, replica: replica, repair: repair, membership: membership, bootstrap: bootstrap, opts: opts}
+func New(c *core.Core, replica Replica, repair Repairer, membership Reconfigurer, bootstrap Bootstrapper, fencing Fencer, opts Options) *Monitor {
+	mon := &Monitor{core: c, replica: replica, repair: repair, membership: membership, bootstrap: bootstrap, fencing: fencing, opts: opts}
 	mon.httpAddr.Store(&opts.HTTPAddr)
 	mon.SetIntendedMembers(opts.IntendedMembers)
 	return mon

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
@@ -57,8 +58,21 @@ func (mon *Monitor) Problems(st *core.RingState) []problem.Problem {
 	return slices.Concat(
 		mon.quorumProblems(conf, live), memberProblems(mon.unhealthy(conf, live)), mon.recoveryProblems(conf),
 		mon.shrunkProblems(), mon.zoneProblems(st, live), mon.rivalProblems(conf), own,
-		zoneWarnings(conf, mon.zoneSettings()), mon.levelWarnings(conf),
+		zoneWarnings(conf, mon.zoneSettings()), mon.levelWarnings(conf), mon.fenceWarnings(),
 	)
+}
+
+// manyFences is the number of fences from which a node warns of the limit.
+const manyFences = backend.MaxFences * 3 / 4
+
+// fenceWarnings describes a table of fences that is filling up.
+func (mon *Monitor) fenceWarnings() []problem.Problem {
+	count := mon.fencing.LockCount()
+	if count < manyFences {
+		return nil
+	}
+	return []problem.Problem{problem.FencesNearLimit.New("%d locks have a fence, and at %d no other lock can get one. "+
+		"Drop the fences of finished jobs; see chord-plugin fence list", count, backend.MaxFences)}
 }
 
 // quorumProblems describes the members that are down, and what that means for the keys.

@@ -48,6 +48,7 @@ var selfRoutes = []string{"GET /v1/acl/token/self", "GET /v1/acl/token/self/*"}
 var keyRoutes = map[string]bool{
 	"GET /v1/kv/*": false, "PUT /v1/kv/*": false, "PUT /v1/kv/*?acquire": false, "PUT /v1/kv/*?release": false,
 	"DELETE /v1/kv/*": false, "DELETE /v1/kv/*?recurse": false, "GET /v1/chord/watch": false, "POST /v1/chord/pop/*": false,
+	"GET /v1/chord/fences": true, "DELETE /v1/chord/fences/*": false,
 	"POST /v1/chord/fence": false, "GET /v1/ring/locate/*": false, "GET /v1/snapshot?prefix": false, "GET /ui/value": false,
 	"POST /v1/chord/tx/get": false, "POST /v1/chord/tx/put": false, "POST /v1/chord/tx/delete": false,
 	"PUT /v1/txn": true, "POST /v1/chord/txn": true, "POST /v1/chord/tx/begin": true, "POST /v1/chord/tx/list": true,

@@ -54,9 +54,9 @@ func routeTable() []route {
 		{"POST /v1/chord/pop/*", onKey(acl.Write, pathName), logKey("pop", pathName), dataLane, (*Handler).pop},
 		{"POST /v1/chord/popitem", onTree(acl.Write, allKeys), logKey("pop", allKeys), dataLane, plain((*Handler).popItem)},
 		{"POST /v1/chord/fence", onKey(acl.Write, param("fence_key")), logKey("fence", param("fence_key")).with("fence_token"), dataLane, capable(backend.CanFence, (*Handler).fence)},
-		{"GET /v1/chord/fences", global(acl.Read, acl.Operator), unlogged, dataLane, plain((*Handler).listFences)},
-		// The response to a drop reveals whether the lock is held, so its key must be readable.
-		{"DELETE /v1/chord/fences/*", allOf(operate, onKey(acl.Read, pathName)), logKey("fence drop", pathName), dataLane, (*Handler).dropFence},
+		{"GET /v1/chord/fences", either(global(acl.Read, acl.Operator), writeAnyKey), unlogged, dataLane, plain((*Handler).listFences)},
+		// Whoever may raise a fence may drop it. The response reveals whether the lock is held, so even an operator must be able to read its key.
+		{"DELETE /v1/chord/fences/*", either(allOf(operate, onKey(acl.Read, pathName)), onKey(acl.Write, pathName)), logKey("fence drop", pathName), dataLane, (*Handler).dropFence},
 		{"GET /v1/chord/limits", public, unlogged, dataLane, plain((*Handler).showLimits)},
 
 		// Transactions. Each operation needs the permission that verbTable names.

@@ -50,6 +50,9 @@ var (
 		"Remove the setting once you no longer need to roll back.")
 	RingLevelPassed = define("ring_level_passed", warning, "upgrade.md#levels",
 		"The ring's level is already above max_ring_level.", "Remove the setting.")
+	FencesNearLimit = define("fences_near_limit", warning, "operations.md#drop-a-fence",
+		"Three quarters of the ring's 1,024 fences are in use. At the limit, a lock that has none cannot be fenced.",
+		"Drop the fences of locks that are no longer used.")
 )
 
 // The network.
