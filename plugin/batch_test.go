@@ -39,7 +39,7 @@ func (s stalling) Get(ctx context.Context, key string, opts backend.GetOptions) 
 
 // newBatchingClient returns a client that batches up to maxCalls calls, its backend, and a raw client of
 // the same service.
-func newBatchingClient(t *testing.T, maxCalls int) (*Client, stalling, proto.BundlerClient) {
+func newBatchingClient(t *testing.T, maxCalls int) (*process, stalling, proto.BundlerClient) {
 	b := stalling{memory.New(backend.DefaultLimits()), make(chan struct{}, maxBundled), make(chan struct{})}
 	t.Cleanup(func() { close(b.proceed) })
 	conn := dialServer(t, func(server *grpc.Server) {
@@ -53,7 +53,7 @@ func newBatchingClient(t *testing.T, maxCalls int) (*Client, stalling, proto.Bun
 }
 
 // stall starts a put and returns once the backend has received it. The channel delivers the result.
-func (s stalling) stall(ctx context.Context, c *Client) <-chan error {
+func (s stalling) stall(ctx context.Context, c *process) <-chan error {
 	ended := make(chan error, 1)
 	go func() {
 		_, err := c.Put(ctx, "k", nil, backend.PutOptions{})
@@ -95,7 +95,7 @@ func TestCallsQueueInTheHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const more = 44
 		b := &batchStream{maxCalls: maxBundled, out: newOutbox[*proto.Call](), unanswered: map[uint64]chan<- *proto.Answer{}}
-		c := &Client{batch: b, gate: admission.NewWideGate(), limits: backend.DefaultLimits()}
+		c := &process{batch: b, gate: admission.NewWideGate(), limits: backend.DefaultLimits()}
 		ended := make(chan backend.Code, admission.WideMaxConcurrent+more)
 		for range cap(ended) {
 			go func() {

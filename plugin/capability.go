@@ -9,11 +9,12 @@ import (
 )
 
 // The capabilities that a plugin announces by name: the admin calls, the admin calls that older plugins
-// lack, and watches. Later capabilities are announced as bits of backend.Capability.
+// lack, watches, and the service FenceAdmin. The others are announced as bits of backend.Capability.
 const (
-	capabilityAdmin   = "admin"
-	capabilityReshape = "reshape"
-	capabilityWatch   = "watch"
+	capabilityAdmin      = "admin"
+	capabilityReshape    = "reshape"
+	capabilityWatch      = "watch"
+	capabilityFenceAdmin = "fence-admin"
 )
 
 // lockable is the set of capabilities that the client needs to implement locks.
@@ -31,13 +32,11 @@ func capabilitiesOf(info *proto.InfoReply) backend.Capability {
 	return can
 }
 
-// Capabilities implements backend.Describer. It returns the capabilities that the plugin announced, plus
-// locks if those are sufficient to implement them. The client rejects calls that need any other capability
-// with Invalid.
-func (c *Client) Capabilities() backend.Capability { return c.capabilities }
+// Capabilities implements Client.Capabilities.
+func (c *process) Capabilities() backend.Capability { return c.capabilities }
 
 // require returns an error for key unless the plugin announced the given capabilities.
-func (c *Client) require(what backend.Capability, key string) error {
+func (c *process) require(what backend.Capability, key string) error {
 	if !c.capabilities.Has(what) {
 		return errUnsupported(key, what&^c.capabilities)
 	}
@@ -46,7 +45,7 @@ func (c *Client) require(what backend.Capability, key string) error {
 
 // checkWriteOptions returns an error unless the plugin supports these options of a write of key. The host
 // has to check, because the plugin would silently ignore fields that it does not know.
-func (c *Client) checkWriteOptions(key string, expires time.Duration, fence backend.Fence) error {
+func (c *process) checkWriteOptions(key string, expires time.Duration, fence backend.Fence) error {
 	if expires != 0 {
 		if err := c.require(backend.CanExpire, key); err != nil {
 			return err

@@ -73,7 +73,7 @@ func TestUnsupportedCapabilities(t *testing.T) {
 
 // callsOf returns the errors of calls that each need one capability. Calls through rpc bypass the client's
 // checks.
-func callsOf(t *testing.T, c *Client, rpc rawClient) map[backend.Capability]map[string]error {
+func callsOf(t *testing.T, c *process, rpc rawClient) map[backend.Capability]map[string]error {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // Any call that passes the capability check fails because of this.
@@ -159,7 +159,7 @@ func callsOf(t *testing.T, c *Client, rpc rawClient) map[backend.Capability]map[
 
 // A plugin that announces only the old calls receives no others.
 func TestOlderPluginCapabilities(t *testing.T) {
-	c := &Client{rpc: dial(t, &older{})}
+	c := &process{rpc: dial(t, &older{})}
 	require.NoError(t, c.configure(t.Context(), nil))
 	require.Equal(t, backend.CanWatch, c.Capabilities())
 	_, err := c.Put(t.Context(), "k", nil, backend.PutOptions{})

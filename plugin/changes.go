@@ -41,9 +41,8 @@ func (s *service) Changes(req *proto.ChangesRequest, stream grpc.ServerStreaming
 	})
 }
 
-// Changes returns the keys that changed since a cursor; see backend.ChangeFeed. It fails with Invalid if the
-// plugin has no change feed. A call that may wait counts toward the same limit as Watch.
-func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
+// Changes implements Client.Changes.
+func (c *process) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 	if err := c.require(backend.CanReportChanges, q.Prefix); err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func (s scriptedFeed) Changes(ctx context.Context, q backend.ChangesQuery) (*bac
 }
 
 // connectToFeed returns a client whose plugin answers every call of Changes with r and err.
-func connectToFeed(t *testing.T, r *backend.ChangesResult, err error) (*Client, rawClient) {
+func connectToFeed(t *testing.T, r *backend.ChangesResult, err error) (*process, rawClient) {
 	t.Helper()
 	return connect(t, scriptedFeed{memory.New(backend.DefaultLimits()), func(context.Context, backend.ChangesQuery) (*backend.ChangesResult, error) {
 		return r, err

@@ -1,80 +1,120 @@
 package plugin
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"sync"
-	"sync/atomic"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	goplugin "github.com/hashicorp/go-plugin"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
-	"github.com/chord-plugin/chord-plugin/plugin/proto"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
+	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 )
 
-// Client is a backend that runs in a plugin process. Open creates it.
+// restartTimeout bounds the configuration of a restarted plugin, which opens its data directory, and each call that
+// the supervisor makes to it.
+const restartTimeout = 2 * time.Minute
+
+// Client is a backend that runs in a plugin process. Open creates it. It is safe for concurrent use.
 //
-// If the plugin dies, pending reads fail with backend.Closed and pending writes with
-// backend.UnknownOutcome. All later calls fail with backend.Closed, and all locks are lost.
+// If the plugin dies, all locks are lost, and pending writes fail with backend.UnknownOutcome. With Config.Restart,
+// other calls wait for a new process. Without it, they fail with backend.Closed and the reason.
 type Client struct {
-	*keeper
-
-	path         string
-	logger       hclog.Logger
-	pid          int
-	process      *goplugin.Client
-	rpc          proto.BackendClient
-	feed         proto.FeedClient
-	limits       backend.Limits
-	info         Info
-	capabilities backend.Capability
-	minFencedTTL time.Duration
-	socketDir    string
-	renewals     renewalSocket
-	// batch carries small calls, at most maxBundled at a time. It is nil if the plugin does not support
-	// batching.
-	batch      *batchStream
-	maxBundled int
-	// gate applies admission control to batched calls and transactions. It is nil unless the plugin sets
-	// ServeConfig.LinesUp.
-	gate *admission.Gate
-	// closeTimeout is how long Close waits for the plugin before killing it.
-	closeTimeout time.Duration
-
-	// kill sends SIGKILL to the process. It is harmless if the process has exited.
-	kill context.CancelFunc
-	// closing tells the supervisor goroutine to end the process.
-	closing context.CancelFunc
-	// gone holds the reason that the plugin is unusable, or nil while it is usable.
-	gone atomic.Pointer[string]
-	// watches counts the calls in progress that maxWatches limits.
-	watches atomic.Int64
-	// calling is read-locked by every call in progress.
-	calling sync.RWMutex
-	// done is closed once the process has been reaped.
-	done chan struct{}
+	// Exactly one of these is set: supervisor with Config.Restart, and only without it.
+	supervisor *supervisor.Supervisor
+	only       *process
 }
 
-var (
-	_ backend.Backend = (*Client)(nil)
-	_ backend.Admin   = (*Client)(nil)
-	_ backend.Watcher = (*Client)(nil)
-	_ backend.Fencer  = (*Client)(nil)
+func init() {
+	testhook.Open = func(ctx context.Context, config any, hooks testhook.Hooks) (any, error) {
+		return openClient(ctx, config.(Config), hooks)
+	}
+}
 
-	_ backend.Transactional = (*Client)(nil)
-	_ backend.Sessions      = (*Client)(nil)
-	_ backend.Locker        = (*Client)(nil)
-	_ backend.ChangeFeed    = (*Client)(nil)
+func openClient(ctx context.Context, cfg Config, hooks testhook.Hooks) (*Client, error) {
+	if cfg.Logger == nil {
+		cfg.Logger = hclog.NewNullLogger()
+	}
+	first, err := start(ctx, cfg, hooks)
+	if err != nil {
+		return nil, err
+	}
+	if !cfg.Restart {
+		return &Client{only: first}, nil
+	}
+	// By the time of a restart, the host may have changed its working directory, or what it has passed.
+	cfg.Path, cfg.Args, cfg.Env, cfg.Configuration = first.path, slices.Clone(cfg.Args), slices.Clone(cfg.Env), maps.Clone(cfg.Configuration)
+	restart := func(ctx context.Context) (supervisor.Process, error) {
+		ctx, cancel := context.WithTimeout(ctx, cfg.StartTimeout+restartTimeout)
+		defer cancel()
+		return start(ctx, cfg, hooks)
+	}
+	return &Client{supervisor: supervisor.New(first, supervisor.Config{
+		Subject: "the plugin",
+		Start:   restart,
+		HasRing: slices.Contains(first.info.Capabilities, capabilityAdmin),
+		Timeout: restartTimeout,
+		Pause:   hooks.Pause,
+		Log:     cfg.Logger,
+	})}, nil
+}
 
-	_ backend.Describer = (*Client)(nil)
-)
+// call calls f with the current process; see supervisor.Call.
+func call[T any](ctx context.Context, c *Client, key string, f func(*process) (T, error)) (T, error) {
+	if c.supervisor == nil {
+		return f(c.only)
+	}
+	return supervisor.Call(ctx, c.supervisor, key, func(_ context.Context, b backend.Backend) (T, error) { return f(b.(*process)) })
+}
+
+// do is like call, for a function without a result.
+func do(ctx context.Context, c *Client, key string, f func(*process) error) error {
+	_, err := call(ctx, c, key, func(p *process) (struct{}, error) { return struct{}{}, f(p) })
+	return err
+}
+
+// latest returns the current process or, during a restart, the one that has died.
+func (c *Client) latest() *process {
+	if c.supervisor == nil {
+		return c.only
+	}
+	return c.supervisor.Latest().(*process)
+}
+
+// A lifecycle is whatever decides when a client stops.
+type lifecycle interface {
+	Done() <-chan struct{}
+	Err() error
+	Close() error
+}
+
+func (c *Client) lifecycle() lifecycle {
+	if c.supervisor == nil {
+		return c.only
+	}
+	return c.supervisor
+}
+
+// Done returns a channel that is closed when the client has stopped and its process is gone. That happens after Close,
+// and when the plugin dies and is not restarted. From then on calls fail with backend.Closed.
+func (c *Client) Done() <-chan struct{} { return c.lifecycle().Done() }
+
+// Err returns nil while the client is usable. Once Done is closed, it returns an error with the code Closed that
+// says why, such as the plugin's exit status and the failure of its node.
+func (c *Client) Err() error { return c.lifecycle().Err() }
+
+// Close closes the plugin's backend, ends its process, and returns the error from closing the backend.
+// Closing twice is not an error.
+//
+// Close waits until the process is gone. That takes a few seconds at most, because a plugin that does not
+// exit by itself is killed. The exception is a plugin configured to do something first, such as leaving its
+// ring. It gets the time that it announced, up to an hour.
+func (c *Client) Close() error { return c.lifecycle().Close() }
+
+// PID returns the ID of the plugin's latest process.
+func (c *Client) PID() int { return c.latest().PID() }
 
 // Info describes a plugin.
 type Info struct {
@@ -87,261 +127,27 @@ type Info struct {
 	//   - "admin": it serves backend.Admin.
 	//   - "reshape": it also serves Leave, Remove and Verify, which older plugins reject with Invalid.
 	//   - "watch": it is a backend.Watcher.
+	//   - "fence-admin": it is a backend.FenceAdmin.
 	//
 	// Client.Capabilities reports the other optional features of the contract.
 	Capabilities []string
 }
 
-// Info returns the information that the plugin reported when it was opened.
+// Info returns the information that the plugin's latest process has reported.
 func (c *Client) Info() Info {
-	info := c.info
-	info.Capabilities = append([]string(nil), info.Capabilities...)
+	info := c.latest().info
+	info.Capabilities = slices.Clone(info.Capabilities)
 	return info
 }
 
-// configure makes the first call to a plugin and records the reply.
-func (c *Client) configure(ctx context.Context, config map[string]string) error {
-	call, cancel := outgoingContext(ctx)
-	defer cancel()
-	r, err := c.rpc.Configure(call, &proto.ConfigureRequest{Config: config})
-	if err != nil {
-		if e := decodeError(status.Convert(err)); e != nil {
-			e.Cause = contextErr(ctx)
-			return e
-		}
-		if cause := contextErr(ctx); cause != nil {
-			return backend.Errorf(backend.NotReady, "", "plugin %s was not ready when the context ended: %w", c.path, cause)
-		}
-		return backend.Errorf(backend.Internal, "", "plugin %s exited while it was being configured; see its log for the reason: %w", c.path, err)
-	}
-	c.limits = limitsFromProto(r.GetLimits())
-	c.closeTimeout = hostCloseTimeout(r.GetCloseTimeoutMs())
-	c.minFencedTTL = time.Duration(r.GetInfo().GetMinFencedTtlNs())
-	c.info = Info{
-		Version:      r.GetInfo().GetVersion(),
-		Protocol:     int(r.GetInfo().GetProtocol()),
-		Capabilities: r.GetInfo().GetCapabilities(),
-	}
-	c.maxBundled = int(min(r.GetInfo().GetMaxBundled(), maxBundled))
-	if r.GetInfo().GetLinesUp() {
-		c.gate = admission.NewWideGate()
-	}
-	c.capabilities = capabilitiesOf(r.GetInfo())
-	return nil
-}
-
-// invoke runs one RPC. It passes f the context to use for the RPC, and uses key in errors that do not come
-// from the plugin.
-func invoke[T any](ctx context.Context, c *Client, what effect, key string, f func(context.Context) (T, error)) (T, error) {
-	return trackCall(ctx, c, key, func() (T, error) {
-		call, cancel := outgoingContext(ctx)
-		defer cancel()
-		v, err := f(call)
-		if err != nil {
-			var none T
-			return none, c.toBackendError(ctx, err, key, what)
-		}
-		return v, nil
-	})
-}
-
-// invokeBatched is like invoke, but sends the call over the batch stream.
-func (c *Client) invokeBatched(ctx context.Context, what effect, key string, call *proto.Call) (*proto.Answer, error) {
-	if c.gate != nil {
-		pass, err := c.gate.Enter(ctx, key)
-		if err != nil {
-			return nil, err
-		}
-		defer pass.Leave()
-	}
-	return trackCall(ctx, c, key, func() (*proto.Answer, error) {
-		a, err := c.batch.call(ctx, call)
-		switch {
-		case errors.Is(err, errTooManyCalls):
-			return nil, backend.Errorf(backend.NotReady, key, "%d calls are already waiting for the plugin, so this one was not sent; try again", c.maxBundled)
-		case errors.Is(err, errNotSent):
-			return nil, c.toBackendError(ctx, c.batch.err(), key, reads) // Nothing was sent, so even a write had no effect.
-		case err != nil:
-			return nil, c.toBackendError(ctx, err, key, what)
-		case a.GetError() != nil:
-			return nil, backend.WithContextError(ctx, errorFromProto(a.GetError()))
-		}
-		return a, nil
-	})
-}
-
-// trackCall runs f as a call that Close waits for. It fails without running f if the plugin is gone or ctx
-// has ended.
-func trackCall[T any](ctx context.Context, c *Client, key string, f func() (T, error)) (T, error) {
-	var none T
-	if why := c.gone.Load(); why != nil {
-		return none, c.closedError(*why, key)
-	}
-	c.calling.RLock()
-	defer c.calling.RUnlock()
-	if why := c.gone.Load(); why != nil {
-		return none, c.closedError(*why, key)
-	}
-	if err := contextErr(ctx); err != nil {
-		return none, backend.Errorf(backend.NoQuorum, key, "nothing was sent to the plugin: %w", err)
-	}
-	return f()
-}
-
-func (c *Client) closedError(why, key string) *backend.Error {
-	return backend.Errorf(backend.Closed, key, "%s (%s); open it again", why, c.path)
-}
-
-// toBackendError converts the error of an RPC made with ctx to a backend error.
-func (c *Client) toBackendError(ctx context.Context, err error, key string, what effect) error {
-	st := status.Convert(err)
-	if e := decodeError(st); e != nil {
-		return backend.WithContextError(ctx, e)
-	}
-	if cause := contextErr(ctx); cause != nil {
-		return backend.Errorf(what.timeoutCode(), key, "the plugin did not answer before the context ended: %w", cause)
-	}
-	switch st.Code() {
-	case codes.Unavailable, codes.Canceled:
-		why := "the connection to the plugin broke"
-		if known := c.gone.Load(); known != nil {
-			why = *known
-		}
-		e := c.closedError(why, key)
-		if what == writes {
-			e.Code = backend.UnknownOutcome
-		}
-		e.Cause = err
-		return e
-	case codes.DeadlineExceeded:
-		return backend.Errorf(what.timeoutCode(), key, "the plugin did not answer in time: %w", err)
-	case codes.ResourceExhausted:
-		return backend.Errorf(backend.TooLarge, key, "a message to or from the plugin exceeds the limit of %d bytes: %w", maxMessageSize, err)
-	case codes.Unimplemented:
-		return backend.Errorf(backend.Invalid, key, "the plugin is older than this host and does not know this call: %w", err)
-	}
-	code := backend.Internal
-	if what == writes {
-		code = backend.UnknownOutcome
-	}
-	return backend.Errorf(code, key, "call to the plugin: %w", err)
-}
-
-// Get returns the entry for key, or nil if the key does not exist.
-func (c *Client) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
-	req := &proto.GetRequest{Key: []byte(key), Stale: opts.Stale}
-	if c.batch.accepts(len(key)) {
-		a, err := c.invokeBatched(ctx, reads, key, &proto.Call{Request: &proto.Call_Get{Get: req}})
-		return entryFromProto(a.GetEntry()), err
-	}
-	return invoke(ctx, c, reads, key, func(ctx context.Context) (*backend.Entry, error) {
-		r, err := c.rpc.Get(ctx, req)
-		return entryFromProto(r.GetEntry()), err
-	})
-}
-
-// Put stores value at key and returns the index of the change. A value that exceeds the limit is rejected
-// without being sent.
-func (c *Client) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
-	if err := c.limits.CheckValue(key, value); err != nil {
-		return 0, err
-	}
-	if err := c.checkWriteOptions(key, opts.ExpiresAfter, opts.Fence); err != nil {
-		return 0, err
-	}
-	if c.batch.accepts(len(key) + len(value) + len(opts.Fence.Key)) {
-		req := putToProto(key, bytes.Clone(value), opts) // The request may be sent after Put has returned.
-		a, err := c.invokeBatched(ctx, writes, key, &proto.Call{Request: &proto.Call_Put{Put: req}})
-		return a.GetIndex(), err
-	}
-	return invoke(ctx, c, writes, key, func(ctx context.Context) (uint64, error) {
-		r, err := c.rpc.Put(ctx, putToProto(key, value, opts))
-		return r.GetIndex(), err
-	})
-}
-
-// Delete removes key.
-func (c *Client) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
-	if err := c.checkWriteOptions(key, 0, opts.Fence); err != nil {
-		return err
-	}
-	if c.batch.accepts(len(key) + len(opts.Fence.Key)) {
-		_, err := c.invokeBatched(ctx, writes, key, &proto.Call{Request: &proto.Call_Delete{Delete: deleteToProto(key, opts)}})
-		return err
-	}
-	_, err := invoke(ctx, c, writes, key, func(ctx context.Context) (*proto.DeleteReply, error) {
-		return c.rpc.Delete(ctx, deleteToProto(key, opts))
-	})
-	return err
-}
-
-// Pop atomically reads and deletes key.
-func (c *Client) Pop(ctx context.Context, key string) (*backend.Entry, error) {
-	return invoke(ctx, c, writes, key, func(ctx context.Context) (*backend.Entry, error) {
-		r, err := c.rpc.Pop(ctx, &proto.PopRequest{Key: []byte(key)})
-		return entryFromProto(r.GetEntry()), err
-	})
-}
-
-// PopItem pops an arbitrary key.
-func (c *Client) PopItem(ctx context.Context) (*backend.Entry, error) {
-	return invoke(ctx, c, writes, "", func(ctx context.Context) (*backend.Entry, error) {
-		r, err := c.rpc.PopItem(ctx, &proto.PopItemRequest{})
-		return entryFromProto(r.GetEntry()), err
-	})
-}
-
-// List returns the keys under a prefix. The result is streamed, so it may exceed the maximum message size.
-func (c *Client) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	return invoke(ctx, c, reads, "", func(ctx context.Context) (*backend.ListResult, error) {
-		return receiveList(c.rpc.List(ctx, queryToProto(q)))
-	})
-}
+// Capabilities implements backend.Describer. It returns the capabilities that the plugin announced, plus
+// locks if those are sufficient to implement them. The client rejects calls that need any other capability
+// with Invalid.
+func (c *Client) Capabilities() backend.Capability { return c.latest().Capabilities() }
 
 // Limits returns the maximum sizes that the plugin's backend accepts.
-func (c *Client) Limits() backend.Limits { return c.limits }
+func (c *Client) Limits() backend.Limits { return c.latest().Limits() }
 
-// invokeJSON is like invoke, but decodes the JSON document that f returns.
-func invokeJSON[T any](ctx context.Context, c *Client, what effect, key string, f func(context.Context) (*proto.Document, error)) (T, error) {
-	var v, none T
-	d, err := invoke(ctx, c, what, key, f)
-	if err != nil {
-		return none, err
-	}
-	if err := json.Unmarshal(d.GetJson(), &v); err != nil {
-		code := backend.Internal
-		if what == writes {
-			code = backend.UnknownOutcome
-		}
-		return none, backend.Errorf(code, key, "the plugin's answer cannot be read: %w", err)
-	}
-	return v, nil
-}
-
-// Status describes the plugin's node.
-func (c *Client) Status(ctx context.Context) (*backend.Status, error) {
-	return invokeJSON[*backend.Status](ctx, c, reads, "", func(ctx context.Context) (*proto.Document, error) {
-		return c.rpc.Status(ctx, &proto.StatusRequest{})
-	})
-}
-
-// Members lists every node known to gossip.
-func (c *Client) Members(ctx context.Context) ([]backend.Member, error) {
-	return invokeJSON[[]backend.Member](ctx, c, reads, "", func(ctx context.Context) (*proto.Document, error) {
-		return c.rpc.Members(ctx, &proto.MembersRequest{})
-	})
-}
-
-// Ring returns the configuration that assigns keys to members.
-func (c *Client) Ring(ctx context.Context) (*backend.Ring, error) {
-	return invokeJSON[*backend.Ring](ctx, c, reads, "", func(ctx context.Context) (*proto.Document, error) {
-		return c.rpc.Ring(ctx, &proto.RingRequest{})
-	})
-}
-
-// Locate returns the owners of a key and the state of each owner's copy.
-func (c *Client) Locate(ctx context.Context, key string) (*backend.Location, error) {
-	return invokeJSON[*backend.Location](ctx, c, reads, key, func(ctx context.Context) (*proto.Document, error) {
-		return c.rpc.Locate(ctx, &proto.LocateRequest{Key: []byte(key)})
-	})
-}
+// MinFencedTTL returns the shortest TTL of a session with backend.SessionOptions.Fenced. Before 0.5.0, a plugin
+// allows none below backend.MinTTL.
+func (c *Client) MinFencedTTL() time.Duration { return c.latest().MinFencedTTL() }

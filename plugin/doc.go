@@ -9,5 +9,8 @@
 //
 // The plugin inherits none of the host's environment, and the two processes authenticate each other with
 // certificates generated for this run. If the host dies, the plugin exits. If the plugin dies, the host
-// notices immediately and can call Open to start another.
+// notices immediately, and Config.Restart starts another.
+//
+// The functions Modify, Follow and Lead in package backend cover what most services need, and package plugintest runs a
+// ring of plugins in a test.
 package plugin

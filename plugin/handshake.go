@@ -105,6 +105,7 @@ func (p *backendPlugin) GRPCServer(_ *goplugin.GRPCBroker, server *grpc.Server) 
 	proto.RegisterBackendServer(server, p.service)
 	proto.RegisterBundlerServer(server, p.service)
 	proto.RegisterFeedServer(server, p.service)
+	proto.RegisterFenceAdminServer(server, p.service)
 	return nil
 }
 

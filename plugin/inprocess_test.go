@@ -2,6 +2,7 @@ package plugin
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ import (
 
 // connect serves b in this process over gRPC. It returns a Client, whose locks use clock, and a raw client
 // such as a third-party host would use.
-func connect(t *testing.T, b backend.Backend, clock locking.Clock) (*Client, rawClient) {
+func connect(t *testing.T, b backend.Backend, clock locking.Clock) (*process, rawClient) {
 	t.Helper()
 	rpc := dial(t, serviceOf(b))
 	return connectTo(t, rpc, clock), rpc
@@ -31,13 +32,14 @@ func serviceOf(b backend.Backend) *service {
 }
 
 // connectTo returns a Client on top of rpc.
-func connectTo(t *testing.T, rpc proto.BackendClient, clock locking.Clock) *Client {
+func connectTo(t *testing.T, rpc proto.BackendClient, clock locking.Clock) *process {
 	t.Helper()
-	c := &Client{path: t.Name(), rpc: rpc, done: make(chan struct{}), kill: func() {}}
+	c := &process{path: t.Name(), rpc: rpc, explained: make(chan struct{}), done: make(chan struct{}), kill: func() {}}
 	c.logger, c.socketDir = hclog.NewNullLogger(), "/nonexistent" // A fake clock must get no reports in real time.
 	c.feed, _ = rpc.(proto.FeedClient)
 	c.closing = sync.OnceFunc(func() { close(c.done) })
 	require.NoError(t, c.configure(t.Context(), nil))
+	c.info.Capabilities = slices.DeleteFunc(c.info.Capabilities, func(name string) bool { return name == capabilityFenceAdmin }) // It is not served here.
 	c.keeper = locking.New(remote{c}, clock)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	return c

@@ -22,6 +22,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
+	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -50,6 +51,13 @@ type Config struct {
 	// StartTimeout is how long the process has to complete the handshake. The configuration step that
 	// follows is bounded only by the context of Open. Default: DefaultStartTimeout.
 	StartTimeout time.Duration
+	// Restart starts a new process whenever the plugin dies: at once, and with a backoff of up to 30 seconds if it
+	// keeps dying. Calls wait for the new process. A write that was in flight fails with UnknownOutcome, open
+	// transactions fail with TxnConflict, and all locks are lost.
+	//
+	// If the new process is in another ring, as when the only member of an in-memory ring has died, the host's data is
+	// not there. The client then stops, and its calls fail with Closed. Default: the client stops when the plugin dies.
+	Restart bool
 }
 
 // Open starts and configures a plugin, and returns a client that the caller must close. The context bounds
@@ -59,6 +67,11 @@ type Config struct {
 // plugin was not ready before the context ended, and otherwise the error that the plugin returned. A failed
 // Open leaves no process behind.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
+	return openClient(ctx, cfg, testhook.Hooks{})
+}
+
+// start starts and configures one process.
+func start(ctx context.Context, cfg Config, hooks testhook.Hooks) (*process, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, backend.Errorf(backend.NotReady, "", "the plugin was not started: %w", err)
 	}
@@ -71,9 +84,6 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	logger := cfg.Logger
-	if logger == nil {
-		logger = hclog.NewNullLogger()
-	}
 	socketDir, err := makeSocketDir(logger, os.Getenv(goplugin.EnvUnixSocketDir), os.TempDir(), "/tmp")
 	if err != nil {
 		return nil, err
@@ -83,29 +93,32 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	cmd := exec.CommandContext(alive, path, cfg.Args...)
 	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir)
 	stderrLine := &firstLine{}
-	c := &Client{
+	c := &process{
 		path:      path,
 		logger:    logger,
+		restarts:  cfg.Restart,
+		cmd:       cmd,
 		kill:      kill,
 		socketDir: socketDir,
+		explained: make(chan struct{}),
 		done:      make(chan struct{}),
-		process: goplugin.NewClient(&goplugin.ClientConfig{
-			HandshakeConfig:  Handshake,
-			VersionedPlugins: pluginSet(&backendPlugin{}),
-			Cmd:              cmd,
-			SecureConfig:     secure,
-			AllowedProtocols: []goplugin.Protocol{goplugin.ProtocolGRPC},
-			AutoMTLS:         true,
-			SkipHostEnv:      true,
-			StartTimeout:     cfg.StartTimeout,
-			Stderr:           stderrLine,
-			Logger:           logfields.Sorted(logger),
-			GRPCDialOptions:  dialOptions(),
-		}),
 	}
+	c.child = goplugin.NewClient(&goplugin.ClientConfig{
+		HandshakeConfig:  Handshake,
+		VersionedPlugins: pluginSet(&backendPlugin{}),
+		Cmd:              cmd,
+		SecureConfig:     secure,
+		AllowedProtocols: []goplugin.Protocol{goplugin.ProtocolGRPC},
+		AutoMTLS:         true,
+		SkipHostEnv:      true,
+		StartTimeout:     cfg.StartTimeout,
+		Stderr:           io.MultiWriter(stderrLine, &c.lastWords),
+		Logger:           logfields.Sorted(logger),
+		GRPCDialOptions:  dialOptions(),
+	})
 	stop := context.AfterFunc(ctx, kill)
 	var l *link
-	if _, err = c.process.Start(); err == nil {
+	if _, err = c.child.Start(); err == nil {
 		l, err = c.connect()
 	}
 	if !stop() {
@@ -116,15 +129,18 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		c.terminate(killNow) // The output is complete only after the process has ended.
 		return nil, startError(path, cfg.SHA256, stderrLine.String(), err)
 	}
-	c.pid = cmd.Process.Pid
-	c.rpc, c.feed = proto.NewBackendClient(l.conn), proto.NewFeedClient(l.conn)
+	if hooks.Started != nil {
+		hooks.Started(c.PID())
+	}
+	c.exited = l.exited.Done()
+	c.rpc, c.feed, c.fences = proto.NewBackendClient(l.conn), proto.NewFeedClient(l.conn), proto.NewFenceAdminClient(l.conn)
 	if err := c.configure(ctx, cfg.Configuration); err != nil {
 		c.terminate(killNow)
 		return nil, err
 	}
 	c.batch = openBatchStream(proto.NewBundlerClient(l.conn), c.maxBundled)
 	c.keeper = locking.New(remote{c}, nil)
-	c.supervise(l)
+	c.monitor(l)
 	return c, nil
 }
 
@@ -180,8 +196,8 @@ func (cfg *Config) secureConfig() (*goplugin.SecureConfig, error) {
 }
 
 // connect connects to the started process.
-func (c *Client) connect() (*link, error) {
-	protocol, err := c.process.Client()
+func (c *process) connect() (*link, error) {
+	protocol, err := c.child.Client()
 	if err != nil {
 		return nil, err
 	}

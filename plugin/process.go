@@ -2,16 +2,74 @@ package plugin
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"os/exec"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+	goplugin "github.com/hashicorp/go-plugin"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
+// A process is one run of a plugin, as its host sees it. It implements the methods of Client, which documents them.
+type process struct {
+	*keeper
+
+	path   string
+	logger hclog.Logger
+	// restarts is Config.Restart.
+	restarts     bool
+	cmd          *exec.Cmd
+	child        *goplugin.Client
+	lastWords    lastWords
+	rpc          proto.BackendClient
+	feed         proto.FeedClient
+	fences       proto.FenceAdminClient
+	limits       backend.Limits
+	info         Info
+	capabilities backend.Capability
+	minFencedTTL time.Duration
+	socketDir    string
+	renewals     renewalSocket
+	// batch carries small calls, at most maxBundled at a time. It is nil if the plugin does not support
+	// batching.
+	batch      *batchStream
+	maxBundled int
+	// gate applies admission control to batched calls and transactions. It is nil unless the plugin sets
+	// ServeConfig.LinesUp.
+	gate *admission.Gate
+	// closeTimeout is how long Close waits for the plugin before killing it.
+	closeTimeout time.Duration
+
+	// kill sends SIGKILL to the process. It is harmless if the process has exited.
+	kill context.CancelFunc
+	// closing tells the goroutine of monitor to end the process.
+	closing context.CancelFunc
+	// gone is set once the plugin is unusable. reason says why, and explained is closed once it does.
+	gone      atomic.Bool
+	reason    atomic.Pointer[string]
+	explained chan struct{}
+	// closed is set if that reason is Close.
+	closed atomic.Bool
+	// watches counts the calls in progress that maxWatches limits.
+	watches atomic.Int64
+	// calling is read-locked by every call in progress.
+	calling sync.RWMutex
+	// exited is closed once the process has been reaped, and done once the host has cleaned up after it.
+	exited <-chan struct{}
+	done   chan struct{}
+}
+
 const (
+	// exitGrace is how long a process whose connection has broken gets to exit by itself, which tells the host why.
+	exitGrace = time.Second
 	// callsTimeout is how long Close waits for pending calls after the backend has closed.
 	callsTimeout = time.Second
 	// exitTimeout is how long a plugin has to exit after its backend has closed. After that, the process is
@@ -31,16 +89,17 @@ func hostCloseTimeout(ms uint64) time.Duration {
 // killNow is the timeout that makes terminate kill the process immediately.
 const killNow = 0
 
-// supervise starts the goroutine that owns the process until it exits.
-func (c *Client) supervise(l *link) {
+// monitor starts the goroutine that owns the process until it exits.
+func (c *process) monitor(l *link) {
 	// This context is done when the process exits or Close cancels it.
 	watching, closing := context.WithCancel(l.exited)
 	c.closing = closing
 	go func() {
 		defer close(c.done)
 		waitUntilBroken(watching, l.conn)
-		if c.markGone("the plugin's process is gone") {
+		if c.markGone() {
 			c.keeper.Close()
+			c.explain(fmt.Sprintf("the plugin's process is gone (%s): %s", c.path, c.awaitExit()))
 			c.terminate(killNow)
 		} else {
 			c.terminate(exitTimeout)
@@ -64,41 +123,67 @@ func waitUntilBroken(ctx context.Context, conn connection) {
 	}
 }
 
-// markGone records why the plugin has become unusable. It returns false if a reason was already recorded.
-func (c *Client) markGone(why string) bool {
-	return c.gone.CompareAndSwap(nil, &why)
+// markGone makes later calls fail. If it returns true, the caller is the first, and must call explain.
+func (c *process) markGone() bool { return c.gone.CompareAndSwap(false, true) }
+
+// explain records why the plugin has become unusable.
+func (c *process) explain(why string) {
+	c.reason.Store(&why)
+	close(c.explained)
+}
+
+// awaitExit describes how a process whose connection has broken ends.
+func (c *process) awaitExit() string {
+	select {
+	case <-c.exited:
+	case <-time.After(exitGrace):
+		return "it closed its connection, and was killed because it did not exit"
+	}
+	state, words := c.cmd.ProcessState, c.lastWords.String()
+	switch {
+	case state.Success():
+		return "it shut down without an error, as it does after SIGTERM"
+	case state.ExitCode() > 0 && words != "":
+		return fmt.Sprintf("%v: %s", state, words)
+	}
+	return state.String()
 }
 
 // terminate ends the process, killing it after timeout, and cleans up. It returns once the process has been
 // reaped.
-func (c *Client) terminate(timeout time.Duration) {
+func (c *process) terminate(timeout time.Duration) {
 	if timeout == killNow {
 		c.kill()
 	}
 	late := time.AfterFunc(timeout, c.kill)
-	c.process.Kill()
+	c.child.Kill()
 	late.Stop()
 	c.kill() // The context must be released in any case.
 	c.renewals.close()
 	_ = os.RemoveAll(c.socketDir)
 }
 
-// Done returns a channel that is closed when the plugin's process is gone, because it died or Close ended
-// it. From then on calls fail with backend.Closed. Call Open to start another plugin.
-func (c *Client) Done() <-chan struct{} { return c.done }
+// Done returns a channel that is closed when the process is gone.
+func (c *process) Done() <-chan struct{} { return c.done }
 
-// PID returns the process ID of the plugin.
-func (c *Client) PID() int { return c.pid }
+// Err returns why the process is unusable, or nil.
+func (c *process) Err() error {
+	why := c.reason.Load()
+	if why == nil {
+		return nil
+	}
+	return backend.Errorf(backend.Closed, "", "%s", *why)
+}
 
-// Close closes the plugin's backend, ends its process, and returns the error from closing the backend.
-// Closing twice is not an error.
-//
-// Close waits until the process is gone. That takes a few seconds at most, because a plugin that does not
-// exit by itself is killed. The exception is a plugin configured to do something first, such as leaving its
-// ring. It gets the time that it announced, up to an hour.
-func (c *Client) Close() error {
+// PID returns the process ID.
+func (c *process) PID() int { return c.cmd.Process.Pid }
+
+// Close closes the plugin's backend, and waits until the process is gone.
+func (c *process) Close() error {
 	var err error
-	if c.markGone("the client was closed") {
+	if c.markGone() {
+		c.closed.Store(true)
+		c.explain(fmt.Sprintf("the client was closed (%s)", c.path))
 		answered := make(chan struct{})
 		defer func() { <-answered }() // All calls return once the process is gone.
 		c.keeper.Close()

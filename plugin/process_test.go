@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -51,7 +52,7 @@ func TestPluginKilled(t *testing.T) {
 	_, err := c.Get(t.Context(), "k", backend.GetOptions{})
 	require.ErrorIs(t, err, backend.ErrClosed)
 	require.ErrorContains(t, err, "the plugin's process is gone")
-	require.ErrorContains(t, err, "open it again")
+	require.ErrorContains(t, err, "signal: killed; open it again")
 	_, err = c.Put(t.Context(), "k", nil, backend.PutOptions{})
 	require.ErrorIs(t, err, backend.ErrClosed)
 	_, err = c.List(t.Context(), backend.ListQuery{})
@@ -70,6 +71,25 @@ func TestPluginCrashes(t *testing.T) {
 	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
 	<-c.Done()
 	require.ErrorIs(t, c.Delete(t.Context(), "crash", backend.DeleteOptions{}), backend.ErrClosed)
+}
+
+// The call that is in flight, later calls and Err all say why the plugin has exited.
+func TestHostLearnsWhyItsPluginExited(t *testing.T) {
+	for key, reason := range map[string]string{"crash": "exit status 3", "panic": "exit status 2: panic: as asked"} {
+		c := open(t, nil)
+		require.NoError(t, c.Err())
+		_, err := c.Put(t.Context(), key, nil, backend.PutOptions{})
+		require.ErrorContains(t, err, reason)
+		_, err = c.Get(t.Context(), "k", backend.GetOptions{})
+		require.ErrorContains(t, err, reason)
+		_, err = c.Lock(t.Context(), backend.LockOptions{Key: "k"})
+		require.ErrorContains(t, err, reason)
+		<-c.Done()
+		require.ErrorIs(t, c.Err(), backend.ErrClosed)
+		require.ErrorContains(t, c.Err(), reason)
+	}
+	_, err := plugin.Open(t.Context(), plugin.Config{Path: testPlugin, Configuration: map[string]string{"open": "exit"}})
+	require.ErrorContains(t, err, "exited while it was being configured: exit status 3")
 }
 
 // terminate sends SIGTERM to a plugin until it exits. The first signal only makes it wait for its host.
@@ -98,6 +118,7 @@ func TestPluginSignalled(t *testing.T) {
 	}
 	terminate(t, c)
 	require.FileExists(t, file)
+	require.ErrorContains(t, c.Err(), "as it does after SIGTERM")
 }
 
 // A process that has lost its connection is useless and is killed.
@@ -105,6 +126,7 @@ func TestPluginLingers(t *testing.T) {
 	c := open(t, map[string]string{"linger": "true"})
 	terminate(t, c)
 	requireGone(t, c.PID())
+	require.ErrorContains(t, c.Err(), "it closed its connection, and was killed")
 }
 
 func TestClose(t *testing.T) {
@@ -170,17 +192,7 @@ func TestCloseOfAPluginThatHangs(t *testing.T) {
 func TestHostKilled(t *testing.T) {
 	file, sockets := filepath.Join(t.TempDir(), "closed"), t.TempDir()
 	stopped, rolledBack := filepath.Join(t.TempDir(), "stopped"), filepath.Join(t.TempDir(), "rolled back")
-	host := exec.CommandContext(t.Context(), os.Args[0])
-	host.Env = append(os.Environ(), hostVariable+"="+testPlugin, closedFileVariable+"="+file, stoppedFileVariable+"="+stopped, rolledBackFileVariable+"="+rolledBack, "TMPDIR="+sockets)
-	host.Stderr = os.Stderr
-	out, err := host.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, host.Start())
-	line, err := bufio.NewReader(out).ReadString('\n')
-	require.NoError(t, err)
-	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	require.NoError(t, err)
-	require.True(t, alive(pid))
+	host, pid := startHost(t, closedFileVariable+"="+file, stoppedFileVariable+"="+stopped, rolledBackFileVariable+"="+rolledBack, "TMPDIR="+sockets)
 
 	require.NoError(t, host.Process.Kill())
 	start := time.Now()
@@ -196,6 +208,42 @@ func TestHostKilled(t *testing.T) {
 	require.Empty(t, entriesOf(t, sockets))
 }
 
+// A host is killed while Close waits for Stopper.Stop, as for a leave. Its plugin must not hold on to the data directory.
+func TestHostKilledDuringClose(t *testing.T) {
+	for _, signaled := range []bool{false, true} {
+		closed, stopped := filepath.Join(t.TempDir(), "closed"), filepath.Join(t.TempDir(), "stopped")
+		host, pid := startHost(t, closedFileVariable+"="+closed, stoppedFileVariable+"="+stopped, closesVariable+"=true")
+		waitForFile(t, stopped, "stopping\n")
+		if signaled {
+			require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+		}
+		require.NoError(t, host.Process.Kill())
+		require.Error(t, host.Wait())
+		requireGone(t, pid)
+		requireFile(t, stopped, "stopping\ncontext canceled\n")
+		require.FileExists(t, closed)
+	}
+}
+
+// startHost runs actAsHost with further environment variables, and returns its process and the ID of its plugin's.
+func startHost(t *testing.T, env ...string) (host *exec.Cmd, pid int) {
+	host = exec.CommandContext(t.Context(), os.Args[0])
+	host.Env = slices.Concat(os.Environ(), []string{hostVariable + "=" + testPlugin}, env)
+	host.Stderr = os.Stderr
+	out, err := host.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, host.Start())
+	line, err := bufio.NewReader(out).ReadString('\n')
+	require.NoError(t, err)
+	pid, err = strconv.Atoi(strings.TrimSpace(line))
+	require.NoError(t, err)
+	require.True(t, alive(pid))
+	return host, pid
+}
+
+// closesVariable makes actAsHost close its plugin, whose Stop then waits.
+const closesVariable = "CHORD_TEST_HOST_CLOSES"
+
 // The files that the plugin of actAsHost is configured with.
 const (
 	closedFileVariable     = "CHORD_TEST_CLOSED_FILE"
@@ -206,10 +254,14 @@ const (
 // actAsHost loads a plugin, begins transactions, prints the plugin's process ID, and
 // waits to be killed.
 func actAsHost(path string) error {
+	stop, closes := "pass", os.Getenv(closesVariable) != ""
+	if closes {
+		stop = "wait"
+	}
 	c, err := plugin.Open(context.Background(), plugin.Config{
 		Path: path,
 		Configuration: map[string]string{
-			"closed_file": os.Getenv(closedFileVariable), "stopped_file": os.Getenv(stoppedFileVariable), "rolled_back_file": os.Getenv(rolledBackFileVariable), "stop": "pass", "stop_timeout": "1m",
+			"closed_file": os.Getenv(closedFileVariable), "stopped_file": os.Getenv(stoppedFileVariable), "rolled_back_file": os.Getenv(rolledBackFileVariable), "stop": stop, "stop_timeout": "1m",
 		},
 	})
 	if err != nil {
@@ -225,6 +277,9 @@ func actAsHost(path string) error {
 		}
 	}
 	fmt.Println(c.PID())
+	if closes {
+		return c.Close()
+	}
 	_, err = c.Get(context.Background(), "hang", backend.GetOptions{})
 	return fmt.Errorf("the plugin ended before its host: %w", err)
 }

@@ -38,17 +38,16 @@ func (s *service) Verify(ctx context.Context, req *proto.VerifyRequest) (*proto.
 // verifyEffect returns the effect of Verify, which writes only if it repairs.
 func verifyEffect(repair bool) effect { return effect(repair) }
 
-// Leave removes the plugin's member from the ring. It blocks until the member has handed over all its data.
-// The plugin then keeps serving as a client.
-func (c *Client) Leave(ctx context.Context) error {
+// Leave implements Client.Leave.
+func (c *process) Leave(ctx context.Context) error {
 	_, err := invoke(ctx, c, writes, "", func(ctx context.Context) (*proto.LeaveReply, error) {
 		return c.rpc.Leave(ctx, &proto.LeaveRequest{})
 	})
 	return err
 }
 
-// Remove removes failed members from the ring.
-func (c *Client) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
+// Remove implements Client.Remove.
+func (c *process) Remove(ctx context.Context, req backend.RemoveRequest) (*backend.RemoveReport, error) {
 	names := make([][]byte, len(req.Names))
 	for i, name := range req.Names {
 		names[i] = []byte(name)
@@ -58,9 +57,8 @@ func (c *Client) Remove(ctx context.Context, req backend.RemoveRequest) (*backen
 	})
 }
 
-// Verify compares the copies of a page of keys. It fails with TooLarge if the result exceeds the maximum
-// message size, which can happen with a very large page.
-func (c *Client) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
+// Verify implements Client.Verify.
+func (c *process) Verify(ctx context.Context, q backend.VerifyQuery) (*backend.VerifyPage, error) {
 	return invokeJSON[*backend.VerifyPage](ctx, c, verifyEffect(q.Repair), "", func(ctx context.Context) (*proto.Document, error) {
 		return c.rpc.Verify(ctx, &proto.VerifyRequest{After: []byte(q.After), Limit: int64(q.Limit), Repair: q.Repair})
 	})

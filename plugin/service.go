@@ -23,6 +23,7 @@ type service struct {
 	proto.UnimplementedBackendServer
 	proto.UnimplementedBundlerServer
 	proto.UnimplementedFeedServer
+	proto.UnimplementedFenceAdminServer
 
 	open    openFunc
 	version string
@@ -168,6 +169,9 @@ func (s *service) info() *proto.InfoReply {
 		info.Contract = uint32(can)
 		if can.Has(backend.CanWatch) {
 			info.Capabilities = append(info.Capabilities, capabilityWatch)
+		}
+		if _, err := asFenceAdmin(b, ""); err == nil {
+			info.Capabilities = append(info.Capabilities, capabilityFenceAdmin)
 		}
 		if can.Has(backend.CanKeepSessions | backend.CanFence) {
 			info.MinFencedTtlNs = int64(backend.MinFencedTTL)

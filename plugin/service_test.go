@@ -258,7 +258,7 @@ func TestTruncatedListing(t *testing.T) {
 		"continued after its last chunk":  {{Last: true}, {}},
 		"continued after its last chunk ": {{Last: true}, {Last: true}},
 	} {
-		c := &Client{rpc: dial(t, &listing{chunks: chunks})}
+		c := &process{rpc: dial(t, &listing{chunks: chunks})}
 		_, err := c.List(t.Context(), backend.ListQuery{})
 		require.ErrorIs(t, err, backend.ErrInternal)
 		require.ErrorContains(t, err, strings.TrimSpace(name))
@@ -267,7 +267,7 @@ func TestTruncatedListing(t *testing.T) {
 
 // A plugin that is older than the host lacks calls, and the error says so.
 func TestOlderPlugin(t *testing.T) {
-	c := &Client{rpc: dial(t, &listing{})}
+	c := &process{rpc: dial(t, &listing{})}
 	_, err := c.Put(t.Context(), "k", nil, backend.PutOptions{})
 	require.Equal(t, backend.Invalid, backend.CodeOf(err))
 	require.ErrorContains(t, err, "older than this host")

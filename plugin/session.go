@@ -123,7 +123,7 @@ func invokeSessions[T any](ctx context.Context, r remote, what effect, f func(co
 		var none T
 		return none, err
 	}
-	return invoke(ctx, r.Client, what, "", f)
+	return invoke(ctx, r.process, what, "", f)
 }
 
 // invokeForSession runs an RPC whose reply must contain a live session.
@@ -143,9 +143,8 @@ func (r remote) CreateSession(ctx context.Context, opts backend.SessionOptions) 
 	return r.createSession(ctx, opts, false)
 }
 
-// MinFencedTTL returns the shortest TTL of a session with backend.SessionOptions.Fenced. Before 0.5.0, a plugin
-// allows none below backend.MinTTL.
-func (c *Client) MinFencedTTL() time.Duration { return cmp.Or(c.minFencedTTL, backend.MinTTL) }
+// MinFencedTTL implements Client.MinFencedTTL.
+func (c *process) MinFencedTTL() time.Duration { return cmp.Or(c.minFencedTTL, backend.MinTTL) }
 
 // CreateLockSession creates a session that the plugin destroys when the host goes away.
 func (r remote) CreateLockSession(ctx context.Context, opts backend.SessionOptions) (*backend.Session, error) {

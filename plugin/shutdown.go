@@ -33,8 +33,8 @@ type Stopper interface {
 	// to the host once the backend is open, so that the host waits long enough.
 	StopTimeout() time.Duration
 	// Stop is called before Close when the host closes the plugin or SIGTERM ends it, but not when the host
-	// dies unexpectedly. Its context ends after StopTimeout or on another SIGTERM. Close follows in any
-	// case.
+	// dies unexpectedly. Its context ends after StopTimeout, on another SIGTERM, or if the host dies while it waits.
+	// Close follows in any case.
 	Stop(ctx context.Context) error
 }
 
@@ -104,8 +104,7 @@ func runBounded(end <-chan struct{}, timeout time.Duration, what string, f func(
 // is closed and the server should stop, or false if served is closed before shutdown begins.
 //
 // After SIGTERM it first waits until the host exits, hostGrace passes, or another SIGTERM arrives. A
-// further SIGTERM aborts Stopper.Stop. Stop is skipped if the host dies without closing the plugin and
-// without a SIGTERM.
+// further SIGTERM aborts Stopper.Stop. So does the host's death, unless only a SIGTERM has asked for the stop.
 func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) bool {
 	terminated := make(chan os.Signal, 1)
 	signal.Notify(terminated, syscall.SIGTERM)
@@ -123,6 +122,7 @@ func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) boo
 	}
 	var late <-chan time.Time  // Fires when the host has had time to receive its answer.
 	var grace <-chan time.Time // Fires when the host has had time to exit.
+	signaled := false
 	for {
 		done := closed
 		if late != nil {
@@ -130,7 +130,7 @@ func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) boo
 		}
 		select {
 		case <-done:
-			if !s.closeRequested.Load() {
+			if !s.closeRequested.Load() || gone == nil {
 				return true
 			}
 			// The host is closing the plugin too. Let it receive its answer, after which it stops the
@@ -144,6 +144,7 @@ func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) boo
 			}
 			return closed != nil
 		case <-terminated:
+			signaled = true
 			switch {
 			case closed != nil:
 				logger.Warn("received another SIGTERM: closing the backend immediately")
@@ -162,14 +163,16 @@ func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) boo
 			}
 		case <-gone:
 			gone = nil
-			if closed != nil {
-				continue
+			// A host that exits after SIGTERM need not close its plugin, and the service manager waits for both. Any other
+			// host was killed, and its successor needs the data directory.
+			if !signaled || s.closeRequested.Load() {
+				s.abortStop()
 			}
-			logger.Warn("the host is gone: closing the backend", "host_pid", parent)
-			if s.closing.Err() == nil && grace == nil {
-				s.abortStop() // Nobody asked the node to stop, so it is expected to come back.
+			late = nil // Nobody is waiting for an answer any longer.
+			if closed == nil {
+				logger.Warn("the host is gone: closing the backend", "host_pid", parent)
+				begin()
 			}
-			begin()
 		}
 	}
 }

@@ -99,13 +99,8 @@ func (s *service) Rollback(ctx context.Context, req *proto.RollbackRequest) (*pr
 	})
 }
 
-// Begin starts an interactive transaction; see backend.Transactional. It fails with Invalid if the plugin
-// does not support transactions, and with NotReady if 512 are already open. A write also fails with
-// NotReady, and changes nothing, once the open transactions have written 256 MiB in total.
-//
-// A transaction that is idle for ten minutes is rolled back, and its calls then fail with TxnDone. When the
-// plugin needs the capacity for other transactions, that can happen after two minutes.
-func (c *Client) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
+// Begin implements Client.Begin.
+func (c *process) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
 	if err := c.require(backend.CanTransact, ""); err != nil {
 		return nil, err
 	}
@@ -120,7 +115,7 @@ func (c *Client) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx,
 
 // A tx is the host's handle for an interactive transaction in the plugin.
 type tx struct {
-	c        *Client
+	c        *process
 	number   uint64
 	readOnly bool
 	// done is set once Commit or Rollback has been called.
@@ -139,7 +134,16 @@ func invokeTx[T any](ctx context.Context, t *tx, key string, f func(context.Cont
 	if t.indeterminate.Load() {
 		return none, errIndeterminate(key)
 	}
-	return invoke(ctx, t.c, reads, key, f)
+	v, err := invoke(ctx, t.c, reads, key, f)
+	return v, t.afterRestart(key, err)
+}
+
+// afterRestart converts the error of a transaction that has ended with its process, if the client goes on.
+func (t *tx) afterRestart(key string, err error) error {
+	if backend.CodeOf(err) != backend.Closed || !t.c.restarts || t.c.closed.Load() {
+		return err
+	}
+	return backend.Errorf(backend.TxnConflict, key, "the plugin has died, and the transaction had no effect; begin a new one: %v", err)
 }
 
 // invokeTxWrite is like invokeTx, but marks the transaction indeterminate if the plugin does not answer.
@@ -237,7 +241,7 @@ func (t *tx) end(ctx context.Context, what effect, f func(context.Context) error
 	if !sent {
 		t.abandon()
 	}
-	return err
+	return t.afterRestart("", err)
 }
 
 // abandon discards a transaction that can no longer be used. If the request does not reach the plugin, the

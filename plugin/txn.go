@@ -113,10 +113,8 @@ func sendFailed(stream grpc.BidiStreamingServer[proto.TxnOp, proto.TxnChunk], fa
 	})
 }
 
-// Txn executes a one-shot transaction; see backend.Transactional. A transaction that cannot succeed is
-// rejected without being sent, with Invalid if the plugin lacks a capability. The result is streamed, so it
-// may exceed the maximum message size.
-func (c *Client) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+// Txn implements Client.Txn.
+func (c *process) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	if err := c.checkTxn(ops); err != nil {
 		return nil, err
 	}
@@ -162,7 +160,7 @@ func (c *Client) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResu
 }
 
 // checkTxn returns an error unless ops are valid and the plugin supports them.
-func (c *Client) checkTxn(ops []backend.TxnOp) error {
+func (c *process) checkTxn(ops []backend.TxnOp) error {
 	if err := c.require(backend.CanTransact, ""); err != nil {
 		return err
 	}

@@ -19,10 +19,8 @@ func (s *service) Watch(ctx context.Context, req *proto.WatchRequest) (*proto.Wa
 	})
 }
 
-// Watch waits for a change; see backend.Watcher. It fails with Invalid if the plugin does not support
-// watches, and with NotReady if 2,048 calls of Watch and Changes are already waiting, including the watches
-// that monitor locks.
-func (c *Client) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
+// Watch implements Client.Watch.
+func (c *process) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	if err := c.require(backend.CanWatch, q.Key); err != nil {
 		return 0, err
 	}
@@ -37,7 +35,7 @@ func (c *Client) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error
 }
 
 // beginWaiting counts a call that waits for a change against maxWatches. endWaiting undoes that.
-func (c *Client) beginWaiting(key string) error {
+func (c *process) beginWaiting(key string) error {
 	if c.watches.Add(1) > maxWatches {
 		c.endWaiting()
 		return backend.Errorf(backend.NotReady, key, "the limit of %d concurrent watches and waits for changes is reached; cancel some", maxWatches)
@@ -45,4 +43,4 @@ func (c *Client) beginWaiting(key string) error {
 	return nil
 }
 
-func (c *Client) endWaiting() { c.watches.Add(-1) }
+func (c *process) endWaiting() { c.watches.Add(-1) }

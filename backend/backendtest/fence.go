@@ -2,6 +2,7 @@ package backendtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -116,7 +117,7 @@ var fenceCases = []testCase{
 		first, old := c.lockAndFence("lock")
 		c.unlock(first)
 		second, fence := c.lockAndFence("lock")
-		admin, drops := c.b.(backend.FenceAdmin)
+		admin, drops := c.fenceAdmin()
 		if drops {
 			require.Equal(c, []backend.FenceInfo{{Key: fence.Key, Token: fence.Token, Held: true}}, c.fences(admin))
 			_, err := admin.DropFence(c.ctx, fence.Key)
@@ -220,6 +221,16 @@ func (c *check) fences(admin backend.FenceAdmin) []backend.FenceInfo {
 	all, err := admin.Fences(c.ctx)
 	require.NoError(c, err)
 	return slices.DeleteFunc(all, func(f backend.FenceInfo) bool { return !strings.HasPrefix(f.Key, c.prefix) })
+}
+
+// fenceAdmin returns the backend as a FenceAdmin, if it is one. A client has the methods even if its plugin has not.
+func (c *check) fenceAdmin() (backend.FenceAdmin, bool) {
+	admin, ok := c.b.(backend.FenceAdmin)
+	if !ok {
+		return nil, false
+	}
+	_, err := admin.Fences(c.ctx)
+	return admin, !errors.Is(err, errors.ErrUnsupported)
 }
 
 // checkDropFence tests dropping the fence of a free lock. That fence has made old outdated.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
 )
 
 // openOnDisk returns a store over an embedded ring of one, which holds the key k.
@@ -31,7 +32,7 @@ func openOnDisk(t *testing.T, dir string) (*Store, context.Context) {
 // failWrites makes the embedded node fail with a write error, and returns once it has. The limit on the size of files
 // applies to the whole process, so the test must not be parallel.
 func failWrites(ctx context.Context, t *testing.T, s *Store) (failed backend.Backend) {
-	b, err := s.awaitBackend(ctx, "", nil)
+	b, err := s.supervisor.Await(ctx, "", nil)
 	require.NoError(t, err)
 	var usual syscall.Rlimit
 	require.NoError(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &usual))
@@ -58,7 +59,7 @@ func TestEmbeddedNodeReturnsAfterWriteError(t *testing.T) {
 		require.NoError(t, err)
 		require.NotNil(t, lost)
 
-		_, err = s.awaitBackend(ctx, "", failWrites(ctx, t, s))
+		_, err = s.supervisor.Await(ctx, "", failWrites(ctx, t, s))
 		require.NoError(t, err)
 		<-lost
 		require.NoError(t, lock.Unlock())
@@ -76,7 +77,7 @@ func TestEmbeddedNodeIsInAnotherRing(t *testing.T) {
 	require.NoError(t, os.Remove(dir+"/mount")) // The node keeps its open files.
 	require.NoError(t, os.Symlink(t.TempDir(), dir+"/mount"))
 
-	_, err := s.awaitBackend(ctx, "", failWrites(ctx, t, s))
+	_, err := s.supervisor.Await(ctx, "", failWrites(ctx, t, s))
 	require.ErrorContains(t, err, "the embedded node has died, and its replacement is in ring")
 	_, err = s.Get(ctx, "k")
 	require.ErrorIs(t, err, backend.ErrClosed)
@@ -84,7 +85,7 @@ func TestEmbeddedNodeIsInAnotherRing(t *testing.T) {
 
 func TestEmbeddedNodeStaysOutAfterLeave(t *testing.T) {
 	first, ctx := openOnDisk(t, t.TempDir()+"/data")
-	status, err := first.current.(backend.Admin).Status(ctx)
+	status, err := first.supervisor.Latest().(backend.Admin).Status(ctx)
 	require.NoError(t, err)
 	s, err := Open(map[string]string{
 		"mode": "embedded", "name": "second", "data_dir": t.TempDir() + "/data", "seeds": status.GossipAddr,
@@ -92,14 +93,15 @@ func TestEmbeddedNodeStaysOutAfterLeave(t *testing.T) {
 	}, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
-	node := s.current
+	node := s.supervisor.Latest()
 	require.Eventually(t, func() bool {
 		ring, err := node.(backend.Admin).Ring(ctx)
 		return err == nil && len(ring.Members) == 2 && !ring.Joint
 	}, time.Minute, 20*time.Millisecond)
 
-	defer context.AfterFunc(ctx, s.end)()
 	require.NoError(t, node.(backend.Admin).Leave(ctx))
-	s.running.Wait()
-	require.True(t, node == s.current, "the node was restarted")
+	<-node.(supervisor.Process).Done()
+	_, err = s.Get(ctx, "k")
+	require.NoError(t, err)
+	require.True(t, node == s.supervisor.Latest(), "the node was restarted")
 }

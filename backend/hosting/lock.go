@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
 )
 
 // sessionName is the name under which operators see the session of a lock.
@@ -122,42 +123,10 @@ func (s *Store) lossReason(held backend.Lock) string {
 	switch r, ok := held.(backend.LossReporter); {
 	case !ok || !errors.As(r.Err(), &e):
 		return "the storage does not report the reason"
-	case e.Code == backend.Closed && s.restarts:
+	case e.Code == backend.Closed && s.supervisor.Restarts():
 		return s.stanza.subject() + " has exited"
 	}
 	return e.Message
-}
-
-// destroyWhenLost destroys the session of a lock once the lock is lost. A plugin that was killed cannot do
-// that itself, and the next holder should not have to wait for the session to expire.
-func (s *Store) destroyWhenLost(held backend.Lock) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closeCtx.Err() != nil || !s.restarts {
-		return
-	}
-	s.running.Go(func() {
-		select {
-		case <-held.Lost():
-		case <-s.closeCtx.Done():
-			return
-		}
-		s.destroySession(held)
-	})
-}
-
-// destroySession destroys the session of a lock, which marks the lock as lost immediately.
-func (s *Store) destroySession(held backend.Lock) {
-	_, err := withBackend(s.closeCtx, s, held.Key(), func(ctx context.Context, b backend.Backend) (struct{}, error) {
-		sessions, ok := b.(backend.Sessions)
-		if !ok {
-			return struct{}{}, backend.Errorf(backend.Invalid, held.Key(), "the storage does not support sessions")
-		}
-		return struct{}{}, sessions.DestroySession(ctx, held.Session())
-	})
-	if err != nil && s.closeCtx.Err() == nil && backend.CodeOf(err) != backend.SessionInvalid {
-		s.log.Warn("could not destroy the session of a lost lock; it may live until its TTL expires", "session", held.Session(), "error", err)
-	}
 }
 
 // abandonLock gives up a lock that could not be released, and returns once the lock is marked as lost. The
@@ -171,7 +140,7 @@ func (s *Store) abandonLock(held backend.Lock) {
 	}
 	s.running.Go(func() {
 		defer close(tried)
-		s.destroySession(held)
+		s.supervisor.DestroySession(held)
 	})
 	s.mu.Unlock()
 	select {
@@ -211,7 +180,7 @@ func (l *Lock) acquireOrStop(stop <-chan struct{}) (backend.Lock, error) {
 		m.Warm(ctx)
 		l.s.awaitInitialization(ctx)
 	}
-	held, err := withBackendNoTimeout(ctx, l.s, l.key, l.acquireOn)
+	held, err := supervisor.Call(ctx, l.s.supervisor, l.key, l.acquireOn)
 	if err == nil {
 		err = l.s.lead(ctx, held)
 	}
@@ -272,7 +241,7 @@ func (l *Lock) acquireOn(ctx context.Context, b backend.Backend) (backend.Lock, 
 	if err != nil {
 		return nil, err
 	}
-	l.s.destroyWhenLost(held)
+	l.s.supervisor.DestroyAfterRestart(held)
 	if !l.s.capabilities.Has(backend.CanFence) {
 		return held, nil
 	}

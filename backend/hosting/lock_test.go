@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
 )
 
 // waiting calls Lock in the background and returns once it is blocked. The channel delivers the result. It
@@ -72,18 +73,16 @@ func TestLockIsStopped(t *testing.T) {
 func TestLockTakenInAnUnknownRing(t *testing.T) {
 	for name, end := range map[string]func(s *Store, b *slowStatus, stop chan struct{}){
 		"stopped": func(_ *Store, _ *slowStatus, stop chan struct{}) { close(stop) },
-		"another plugin": func(s *Store, b *slowStatus, _ chan struct{}) {
-			s.mu.Lock()
-			s.current = struct{ backend.Backend }{b}
-			s.mu.Unlock()
+		"the plugin dies": func(_ *Store, b *slowStatus, _ chan struct{}) {
+			close(b.mortal)
+			synctest.Wait()
 			close(b.let)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := &slowStatus{Store: newMemory(), let: make(chan struct{})}
-				s := storeOver(t, b)
-				s.ringKnown.Store(false)
+				b := &slowStatus{Store: newMemory(), mortal: newMortal(), let: make(chan struct{})}
+				s := supervisedStore(t, b, supervisor.Config{HasRing: true, Start: neverStarts})
 				l, stop := s.NewLock("lock", "me"), make(chan struct{})
 				answered := waiting(l, stop)
 				held, _, err := backend.LockValue(t.Context(), b, "lock")
@@ -95,7 +94,6 @@ func TestLockTakenInAnUnknownRing(t *testing.T) {
 				} else {
 					require.ErrorContains(t, err, "died before its ring")
 				}
-				s.ringKnown.Store(true)
 				require.NoError(t, l.Unlock(), "it is not held")
 				_, isHeld, err := backend.LockValue(t.Context(), b, "lock")
 				require.NoError(t, err)

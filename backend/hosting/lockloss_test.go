@@ -13,6 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
 )
 
 // unrenewable is a store whose sessions cannot be renewed.
@@ -36,7 +37,11 @@ func TestLostLockIsLogged(t *testing.T) {
 		},
 			"its key was deleted"},
 		"the plugin dies": {func(s *Store, k *locking.Keeper, _ *Lock) error {
-			s.restarts, s.stanza.mode = true, ModePlugin
+			s.stanza.mode = ModePlugin
+			s.supervisor = supervisor.New(struct {
+				backend.Backend
+				mortal
+			}{s.supervisor.Latest(), newMortal()}, supervisor.Config{Start: neverStarts})
 			k.Close()
 			return nil
 		}, "the storage plugin has exited"},

@@ -1,13 +1,16 @@
 package hosting
 
 import (
+	"context"
 	"path/filepath"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 
@@ -31,3 +34,29 @@ func storeOver(t *testing.T, b backend.Backend) *Store {
 }
 
 func newMemory() *memory.Store { return memory.New(backend.DefaultLimits()) }
+
+// supervisedStore is like storeOver, for a backend that is treated like a plugin.
+func supervisedStore(t *testing.T, b supervisor.Process, supervision supervisor.Config) *Store {
+	t.Helper()
+	st, err := parse(map[string]string{"mode": string(ModeEmbedded)}, true)
+	require.NoError(t, err)
+	st.mode, supervision.Log = ModePlugin, hclog.NewNullLogger()
+	s := newStore(st, b, supervision)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	return s
+}
+
+// mortal makes a backend a supervisor.Process, which dies when the channel is closed.
+type mortal chan struct{}
+
+func newMortal() mortal { return make(mortal) }
+
+func (m mortal) Done() <-chan struct{}                         { return m }
+func (mortal) Err() error                                      { return nil }
+func (mortal) Status(context.Context) (*backend.Status, error) { return &backend.Status{}, nil }
+
+// neverStarts is a supervisor.Config.Start that waits until the store is closed.
+func neverStarts(ctx context.Context) (supervisor.Process, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}

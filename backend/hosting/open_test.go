@@ -15,6 +15,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -97,10 +98,13 @@ func TestPluginIsInAnotherRing(t *testing.T) {
 // slowStatus is a backend that counts Status calls and blocks them until let is closed.
 type slowStatus struct {
 	*memory.Store
-	backend.Admin
+	mortal
 	asked atomic.Int64
 	let   chan struct{}
 }
+
+// Close leaves the store open, as the ring of a plugin that dies stays available.
+func (s *slowStatus) Close() error { return nil }
 
 func (s *slowStatus) Status(ctx context.Context) (*backend.Status, error) {
 	s.asked.Add(1)
@@ -115,9 +119,8 @@ func (s *slowStatus) Status(ctx context.Context) (*backend.Status, error) {
 // The first operations return only once their ring is identified, and only one of them makes the query.
 func TestRingIsQueriedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &slowStatus{Store: newMemory(), let: make(chan struct{})}
-		s := storeOver(t, b)
-		s.ringKnown.Store(false) // As for a plugin.
+		b := &slowStatus{Store: newMemory(), mortal: newMortal(), let: make(chan struct{})}
+		s := supervisedStore(t, b, supervisor.Config{HasRing: true})
 		put := func(timeout time.Duration) <-chan error {
 			ended := make(chan error, 1)
 			go func() {
@@ -140,14 +143,15 @@ func TestRingIsQueriedOnce(t *testing.T) {
 		require.NoError(t, <-first)
 		require.NoError(t, <-second)
 		require.Equal(t, asked+1, b.asked.Load())
-		require.Equal(t, "r", s.ring)
+		require.NoError(t, <-put(time.Minute))
+		require.Equal(t, asked+1, b.asked.Load(), "the ring is known")
 	})
 }
 
 // clientOf returns the plugin that a store uses.
 func clientOf(t *testing.T, s *Store) *plugin.Client {
 	t.Helper()
-	b, err := s.awaitBackend(t.Context(), "", nil)
+	b, err := s.supervisor.Await(t.Context(), "", nil)
 	require.NoError(t, err)
 	return b.(*plugin.Client)
 }
@@ -184,13 +188,13 @@ func TestPluginKeepsDying(t *testing.T) {
 	var dead backend.Backend
 	for range 3 {
 		begun := time.Now()
-		b, err := s.awaitBackend(t.Context(), "", dead)
+		b, err := s.supervisor.Await(t.Context(), "", dead)
 		require.NoError(t, err)
 		took = append(took, time.Since(begun))
 		require.NoError(t, syscall.Kill(b.(*plugin.Client).PID(), syscall.SIGKILL))
 		dead = b
 	}
-	require.GreaterOrEqual(t, took[2], minRestartDelay)
+	require.GreaterOrEqual(t, took[2], time.Second)
 }
 
 // If a plugin cannot be opened, the error says what to do.

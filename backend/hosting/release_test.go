@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/supervisor"
 )
 
 // partitioned is a store whose keys, sessions and fences can each lose their quorum.
@@ -135,16 +136,17 @@ func TestPluginDiesBeforeTheFence(t *testing.T) {
 		first, next := locking.New(c, nil), locking.New(c, nil)
 		defer next.Close()
 		d := &dying{partitioned: c}
-		s, err := New(keeperBackend{closeless{c}, c, c, d, first}, nil, nil)
-		require.NoError(t, err)
-		s.restarts = true
+		type plugin struct {
+			keeperBackend
+			mortal
+		}
+		old := plugin{keeperBackend{closeless{c}, c, c, d, first}, newMortal()}
+		s := supervisedStore(t, old, supervisor.Config{Start: func(context.Context) (supervisor.Process, error) {
+			return plugin{keeperBackend{closeless{c}, c, c, c, next}, newMortal()}, nil
+		}})
 		d.die = func() {
 			first.Close()
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.current = keeperBackend{closeless{c}, c, c, c, next}
-			close(s.changed)
-			s.changed = make(chan struct{})
+			close(old.mortal)
 		}
 		began := time.Now()
 		l := s.NewLock("lock", "me")

@@ -77,7 +77,7 @@ func (t *storageTx) begin(ctx context.Context) error {
 func (t *storageTx) translateError(ctx context.Context, key string, err error) error {
 	err = backend.WithContextError(ctx, err)
 	switch code := backend.CodeOf(err); {
-	case code == backend.Closed && t.s.restarts && t.s.closeCtx.Err() == nil:
+	case code == backend.Closed && t.s.supervisor.Restarts() && t.s.closeCtx.Err() == nil:
 		return backend.Errorf(backend.TxnConflict, key,
 			"%s has died, and the transaction had no effect; begin a new one: %w", t.s.stanza.subject(), err)
 	case code == backend.TxnDone:

@@ -58,7 +58,8 @@ func servePlugin(stderr io.Writer) int {
 	}
 	go func() { ended <- plugin.Serve(config) }()
 	if err := <-ended; err != nil {
-		fmt.Fprintf(log, "chord-plugin: %v\n", err)
+		oneLine := strings.NewReplacer("\n", "; ") // The host quotes only the last line in its errors.
+		fmt.Fprintf(log, "chord-plugin: %s\n", oneLine.Replace(err.Error()))
 		return exitFailed
 	}
 	return exitDone

@@ -54,7 +54,7 @@ func TestPluginAlone(t *testing.T) {
 	require.Equal(t, "member", s.Role)
 	require.Empty(t, s.HTTPAddr)
 	require.Equal(t, version, c.Info().Version)
-	require.False(t, reflect.ValueOf(c).Elem().FieldByName("gate").IsNil(), "the plugin announces admission control, so the host queues excess calls")
+	require.False(t, reflect.ValueOf(c).Elem().FieldByName("only").Elem().FieldByName("gate").IsNil(), "the plugin announces admission control, so the host queues excess calls")
 }
 
 // A plugin with seeds is a client of their ring, and can serve the HTTP API.
@@ -120,6 +120,9 @@ func TestFailedPluginExits(t *testing.T) {
 	case <-bounded(t).Done():
 		t.Error("the plugin is still running")
 	}
+	_, err = c.Get(bounded(t), "k", backend.GetOptions{})
+	require.ErrorIs(t, err, backend.ErrClosed)
+	require.ErrorContains(t, err, `the name "twin" is taken`)
 	require.NoError(t, agent.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, agent.Wait())
 }

@@ -514,8 +514,8 @@ type InfoReply struct {
 	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The protocol version in use: 1.
 	Protocol uint32 `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"`
-	// The plugin's features beyond Get, Put, Delete, Pop, PopItem and List: "admin", "reshape" and
-	// "watch". Hosts must ignore unknown names. Empty before Configure.
+	// The plugin's features beyond Get, Put, Delete, Pop, PopItem and List: "admin", "reshape", "watch"
+	// and "fence-admin". Hosts must ignore unknown names. Empty before Configure.
 	Capabilities []string `protobuf:"bytes,3,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	// True if Configure has succeeded and Close has not been called.
 	Ready bool `protobuf:"varint,4,opt,name=ready,proto3" json:"ready,omitempty"`
@@ -3478,6 +3478,230 @@ func (*FenceReply) Descriptor() ([]byte, []int) {
 	return file_backend_proto_rawDescGZIP(), []int{60}
 }
 
+type FencesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FencesRequest) Reset() {
+	*x = FencesRequest{}
+	mi := &file_backend_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FencesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FencesRequest) ProtoMessage() {}
+
+func (x *FencesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FencesRequest.ProtoReflect.Descriptor instead.
+func (*FencesRequest) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{61}
+}
+
+type FencesReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fences        []*FenceInfo           `protobuf:"bytes,1,rep,name=fences,proto3" json:"fences,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FencesReply) Reset() {
+	*x = FencesReply{}
+	mi := &file_backend_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FencesReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FencesReply) ProtoMessage() {}
+
+func (x *FencesReply) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FencesReply.ProtoReflect.Descriptor instead.
+func (*FencesReply) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *FencesReply) GetFences() []*FenceInfo {
+	if x != nil {
+		return x.Fences
+	}
+	return nil
+}
+
+type FenceInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key of the lock, and the oldest token whose writes are accepted.
+	Fence *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// True if the lock is held.
+	Held          bool `protobuf:"varint,2,opt,name=held,proto3" json:"held,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FenceInfo) Reset() {
+	*x = FenceInfo{}
+	mi := &file_backend_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FenceInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FenceInfo) ProtoMessage() {}
+
+func (x *FenceInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FenceInfo.ProtoReflect.Descriptor instead.
+func (*FenceInfo) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *FenceInfo) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *FenceInfo) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+type DropFenceRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key of the lock.
+	Key           []byte `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropFenceRequest) Reset() {
+	*x = DropFenceRequest{}
+	mi := &file_backend_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropFenceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropFenceRequest) ProtoMessage() {}
+
+func (x *DropFenceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropFenceRequest.ProtoReflect.Descriptor instead.
+func (*DropFenceRequest) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *DropFenceRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+type DropFenceReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False if the lock had no fence.
+	Dropped       bool `protobuf:"varint,1,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropFenceReply) Reset() {
+	*x = DropFenceReply{}
+	mi := &file_backend_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropFenceReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropFenceReply) ProtoMessage() {}
+
+func (x *DropFenceReply) ProtoReflect() protoreflect.Message {
+	mi := &file_backend_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropFenceReply.ProtoReflect.Descriptor instead.
+func (*DropFenceReply) Descriptor() ([]byte, []int) {
+	return file_backend_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *DropFenceReply) GetDropped() bool {
+	if x != nil {
+		return x.Dropped
+	}
+	return false
+}
+
 type ChangesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Report only keys that begin with this prefix. The empty prefix matches all keys.
@@ -3496,7 +3720,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_backend_proto_msgTypes[61]
+	mi := &file_backend_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3508,7 +3732,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[61]
+	mi := &file_backend_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3521,7 +3745,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{61}
+	return file_backend_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ChangesRequest) GetPrefix() []byte {
@@ -3573,7 +3797,7 @@ type ChangesChunk struct {
 
 func (x *ChangesChunk) Reset() {
 	*x = ChangesChunk{}
-	mi := &file_backend_proto_msgTypes[62]
+	mi := &file_backend_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3809,7 @@ func (x *ChangesChunk) String() string {
 func (*ChangesChunk) ProtoMessage() {}
 
 func (x *ChangesChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[62]
+	mi := &file_backend_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3822,7 @@ func (x *ChangesChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesChunk.ProtoReflect.Descriptor instead.
 func (*ChangesChunk) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{62}
+	return file_backend_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ChangesChunk) GetKeys() [][]byte {
@@ -3645,7 +3869,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_backend_proto_msgTypes[63]
+	mi := &file_backend_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3881,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[63]
+	mi := &file_backend_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3894,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{63}
+	return file_backend_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Document) GetJson() []byte {
@@ -3721,7 +3945,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_backend_proto_msgTypes[64]
+	mi := &file_backend_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +3957,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_backend_proto_msgTypes[64]
+	mi := &file_backend_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +3970,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_backend_proto_rawDescGZIP(), []int{64}
+	return file_backend_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Error) GetCode() uint32 {
@@ -4009,7 +4233,17 @@ const file_backend_proto_rawDesc = "" +
 	"\fFenceRequest\x12+\n" +
 	"\x05fence\x18\x01 \x01(\v2\x15.chordplugin.v1.FenceR\x05fence\"\f\n" +
 	"\n" +
-	"FenceReply\"s\n" +
+	"FenceReply\"\x0f\n" +
+	"\rFencesRequest\"@\n" +
+	"\vFencesReply\x121\n" +
+	"\x06fences\x18\x01 \x03(\v2\x19.chordplugin.v1.FenceInfoR\x06fences\"L\n" +
+	"\tFenceInfo\x12+\n" +
+	"\x05fence\x18\x01 \x01(\v2\x15.chordplugin.v1.FenceR\x05fence\x12\x12\n" +
+	"\x04held\x18\x02 \x01(\bR\x04held\"$\n" +
+	"\x10DropFenceRequest\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\"*\n" +
+	"\x0eDropFenceReply\x12\x18\n" +
+	"\adropped\x18\x01 \x01(\bR\adropped\"s\n" +
 	"\x0eChangesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\fR\x06cursor\x12\x17\n" +
@@ -4063,7 +4297,11 @@ const file_backend_proto_rawDesc = "" +
 	"\bSessions\x12\x1f.chordplugin.v1.SessionsRequest\x1a\x1d.chordplugin.v1.SessionsChunk0\x01\x12A\n" +
 	"\x05Fence\x12\x1c.chordplugin.v1.FenceRequest\x1a\x1a.chordplugin.v1.FenceReply2Q\n" +
 	"\x04Feed\x12I\n" +
-	"\aChanges\x12\x1e.chordplugin.v1.ChangesRequest\x1a\x1c.chordplugin.v1.ChangesChunk0\x012G\n" +
+	"\aChanges\x12\x1e.chordplugin.v1.ChangesRequest\x1a\x1c.chordplugin.v1.ChangesChunk0\x012\xa1\x01\n" +
+	"\n" +
+	"FenceAdmin\x12D\n" +
+	"\x06Fences\x12\x1d.chordplugin.v1.FencesRequest\x1a\x1b.chordplugin.v1.FencesReply\x12M\n" +
+	"\tDropFence\x12 .chordplugin.v1.DropFenceRequest\x1a\x1e.chordplugin.v1.DropFenceReply2G\n" +
 	"\aBundler\x12<\n" +
 	"\x06Bundle\x12\x15.chordplugin.v1.Calls\x1a\x17.chordplugin.v1.Answers(\x010\x01B9Z7github.com/chord-plugin/chord-plugin/plugin/proto;protob\x06proto3"
 
@@ -4079,7 +4317,7 @@ func file_backend_proto_rawDescGZIP() []byte {
 	return file_backend_proto_rawDescData
 }
 
-var file_backend_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_backend_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_backend_proto_goTypes = []any{
 	(*Calls)(nil),                 // 0: chordplugin.v1.Calls
 	(*Call)(nil),                  // 1: chordplugin.v1.Call
@@ -4142,11 +4380,16 @@ var file_backend_proto_goTypes = []any{
 	(*SessionsChunk)(nil),         // 58: chordplugin.v1.SessionsChunk
 	(*FenceRequest)(nil),          // 59: chordplugin.v1.FenceRequest
 	(*FenceReply)(nil),            // 60: chordplugin.v1.FenceReply
-	(*ChangesRequest)(nil),        // 61: chordplugin.v1.ChangesRequest
-	(*ChangesChunk)(nil),          // 62: chordplugin.v1.ChangesChunk
-	(*Document)(nil),              // 63: chordplugin.v1.Document
-	(*Error)(nil),                 // 64: chordplugin.v1.Error
-	nil,                           // 65: chordplugin.v1.ConfigureRequest.ConfigEntry
+	(*FencesRequest)(nil),         // 61: chordplugin.v1.FencesRequest
+	(*FencesReply)(nil),           // 62: chordplugin.v1.FencesReply
+	(*FenceInfo)(nil),             // 63: chordplugin.v1.FenceInfo
+	(*DropFenceRequest)(nil),      // 64: chordplugin.v1.DropFenceRequest
+	(*DropFenceReply)(nil),        // 65: chordplugin.v1.DropFenceReply
+	(*ChangesRequest)(nil),        // 66: chordplugin.v1.ChangesRequest
+	(*ChangesChunk)(nil),          // 67: chordplugin.v1.ChangesChunk
+	(*Document)(nil),              // 68: chordplugin.v1.Document
+	(*Error)(nil),                 // 69: chordplugin.v1.Error
+	nil,                           // 70: chordplugin.v1.ConfigureRequest.ConfigEntry
 }
 var file_backend_proto_depIdxs = []int32{
 	1,  // 0: chordplugin.v1.Calls.calls:type_name -> chordplugin.v1.Call
@@ -4154,9 +4397,9 @@ var file_backend_proto_depIdxs = []int32{
 	15, // 2: chordplugin.v1.Call.put:type_name -> chordplugin.v1.PutRequest
 	17, // 3: chordplugin.v1.Call.delete:type_name -> chordplugin.v1.DeleteRequest
 	3,  // 4: chordplugin.v1.Answers.answers:type_name -> chordplugin.v1.Answer
-	64, // 5: chordplugin.v1.Answer.error:type_name -> chordplugin.v1.Error
+	69, // 5: chordplugin.v1.Answer.error:type_name -> chordplugin.v1.Error
 	11, // 6: chordplugin.v1.Answer.entry:type_name -> chordplugin.v1.Entry
-	65, // 7: chordplugin.v1.ConfigureRequest.config:type_name -> chordplugin.v1.ConfigureRequest.ConfigEntry
+	70, // 7: chordplugin.v1.ConfigureRequest.config:type_name -> chordplugin.v1.ConfigureRequest.ConfigEntry
 	7,  // 8: chordplugin.v1.ConfigureReply.info:type_name -> chordplugin.v1.InfoReply
 	8,  // 9: chordplugin.v1.ConfigureReply.limits:type_name -> chordplugin.v1.Limits
 	11, // 10: chordplugin.v1.GetReply.entry:type_name -> chordplugin.v1.Entry
@@ -4175,78 +4418,84 @@ var file_backend_proto_depIdxs = []int32{
 	56, // 23: chordplugin.v1.SessionReply.session:type_name -> chordplugin.v1.SessionInfo
 	56, // 24: chordplugin.v1.SessionsChunk.sessions:type_name -> chordplugin.v1.SessionInfo
 	12, // 25: chordplugin.v1.FenceRequest.fence:type_name -> chordplugin.v1.Fence
-	24, // 26: chordplugin.v1.ChangesChunk.entries:type_name -> chordplugin.v1.ListItem
-	4,  // 27: chordplugin.v1.Backend.Configure:input_type -> chordplugin.v1.ConfigureRequest
-	6,  // 28: chordplugin.v1.Backend.Info:input_type -> chordplugin.v1.InfoRequest
-	9,  // 29: chordplugin.v1.Backend.Close:input_type -> chordplugin.v1.CloseRequest
-	13, // 30: chordplugin.v1.Backend.Get:input_type -> chordplugin.v1.GetRequest
-	15, // 31: chordplugin.v1.Backend.Put:input_type -> chordplugin.v1.PutRequest
-	17, // 32: chordplugin.v1.Backend.Delete:input_type -> chordplugin.v1.DeleteRequest
-	19, // 33: chordplugin.v1.Backend.Pop:input_type -> chordplugin.v1.PopRequest
-	20, // 34: chordplugin.v1.Backend.PopItem:input_type -> chordplugin.v1.PopItemRequest
-	22, // 35: chordplugin.v1.Backend.List:input_type -> chordplugin.v1.ListRequest
-	25, // 36: chordplugin.v1.Backend.Status:input_type -> chordplugin.v1.StatusRequest
-	26, // 37: chordplugin.v1.Backend.Members:input_type -> chordplugin.v1.MembersRequest
-	27, // 38: chordplugin.v1.Backend.Ring:input_type -> chordplugin.v1.RingRequest
-	28, // 39: chordplugin.v1.Backend.Locate:input_type -> chordplugin.v1.LocateRequest
-	29, // 40: chordplugin.v1.Backend.Leave:input_type -> chordplugin.v1.LeaveRequest
-	31, // 41: chordplugin.v1.Backend.Remove:input_type -> chordplugin.v1.RemoveRequest
-	32, // 42: chordplugin.v1.Backend.Verify:input_type -> chordplugin.v1.VerifyRequest
-	33, // 43: chordplugin.v1.Backend.Watch:input_type -> chordplugin.v1.WatchRequest
-	35, // 44: chordplugin.v1.Backend.Txn:input_type -> chordplugin.v1.TxnOp
-	39, // 45: chordplugin.v1.Backend.Begin:input_type -> chordplugin.v1.BeginRequest
-	41, // 46: chordplugin.v1.Backend.TxGet:input_type -> chordplugin.v1.TxGetRequest
-	42, // 47: chordplugin.v1.Backend.TxList:input_type -> chordplugin.v1.TxListRequest
-	43, // 48: chordplugin.v1.Backend.TxPut:input_type -> chordplugin.v1.TxPutRequest
-	45, // 49: chordplugin.v1.Backend.TxDelete:input_type -> chordplugin.v1.TxDeleteRequest
-	46, // 50: chordplugin.v1.Backend.Commit:input_type -> chordplugin.v1.CommitRequest
-	48, // 51: chordplugin.v1.Backend.Rollback:input_type -> chordplugin.v1.RollbackRequest
-	50, // 52: chordplugin.v1.Backend.CreateSession:input_type -> chordplugin.v1.CreateSessionRequest
-	51, // 53: chordplugin.v1.Backend.RenewSession:input_type -> chordplugin.v1.RenewSessionRequest
-	52, // 54: chordplugin.v1.Backend.DestroySession:input_type -> chordplugin.v1.DestroySessionRequest
-	54, // 55: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
-	57, // 56: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
-	59, // 57: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
-	61, // 58: chordplugin.v1.Feed.Changes:input_type -> chordplugin.v1.ChangesRequest
-	0,  // 59: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
-	5,  // 60: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
-	7,  // 61: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
-	10, // 62: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
-	14, // 63: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
-	16, // 64: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
-	18, // 65: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
-	21, // 66: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
-	21, // 67: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
-	23, // 68: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
-	63, // 69: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
-	63, // 70: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
-	63, // 71: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
-	63, // 72: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
-	30, // 73: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
-	63, // 74: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
-	63, // 75: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
-	34, // 76: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
-	36, // 77: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
-	40, // 78: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
-	14, // 79: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
-	23, // 80: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
-	44, // 81: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
-	18, // 82: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
-	47, // 83: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
-	49, // 84: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
-	55, // 85: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
-	55, // 86: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
-	53, // 87: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
-	55, // 88: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
-	58, // 89: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
-	60, // 90: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
-	62, // 91: chordplugin.v1.Feed.Changes:output_type -> chordplugin.v1.ChangesChunk
-	2,  // 92: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
-	60, // [60:93] is the sub-list for method output_type
-	27, // [27:60] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	63, // 26: chordplugin.v1.FencesReply.fences:type_name -> chordplugin.v1.FenceInfo
+	12, // 27: chordplugin.v1.FenceInfo.fence:type_name -> chordplugin.v1.Fence
+	24, // 28: chordplugin.v1.ChangesChunk.entries:type_name -> chordplugin.v1.ListItem
+	4,  // 29: chordplugin.v1.Backend.Configure:input_type -> chordplugin.v1.ConfigureRequest
+	6,  // 30: chordplugin.v1.Backend.Info:input_type -> chordplugin.v1.InfoRequest
+	9,  // 31: chordplugin.v1.Backend.Close:input_type -> chordplugin.v1.CloseRequest
+	13, // 32: chordplugin.v1.Backend.Get:input_type -> chordplugin.v1.GetRequest
+	15, // 33: chordplugin.v1.Backend.Put:input_type -> chordplugin.v1.PutRequest
+	17, // 34: chordplugin.v1.Backend.Delete:input_type -> chordplugin.v1.DeleteRequest
+	19, // 35: chordplugin.v1.Backend.Pop:input_type -> chordplugin.v1.PopRequest
+	20, // 36: chordplugin.v1.Backend.PopItem:input_type -> chordplugin.v1.PopItemRequest
+	22, // 37: chordplugin.v1.Backend.List:input_type -> chordplugin.v1.ListRequest
+	25, // 38: chordplugin.v1.Backend.Status:input_type -> chordplugin.v1.StatusRequest
+	26, // 39: chordplugin.v1.Backend.Members:input_type -> chordplugin.v1.MembersRequest
+	27, // 40: chordplugin.v1.Backend.Ring:input_type -> chordplugin.v1.RingRequest
+	28, // 41: chordplugin.v1.Backend.Locate:input_type -> chordplugin.v1.LocateRequest
+	29, // 42: chordplugin.v1.Backend.Leave:input_type -> chordplugin.v1.LeaveRequest
+	31, // 43: chordplugin.v1.Backend.Remove:input_type -> chordplugin.v1.RemoveRequest
+	32, // 44: chordplugin.v1.Backend.Verify:input_type -> chordplugin.v1.VerifyRequest
+	33, // 45: chordplugin.v1.Backend.Watch:input_type -> chordplugin.v1.WatchRequest
+	35, // 46: chordplugin.v1.Backend.Txn:input_type -> chordplugin.v1.TxnOp
+	39, // 47: chordplugin.v1.Backend.Begin:input_type -> chordplugin.v1.BeginRequest
+	41, // 48: chordplugin.v1.Backend.TxGet:input_type -> chordplugin.v1.TxGetRequest
+	42, // 49: chordplugin.v1.Backend.TxList:input_type -> chordplugin.v1.TxListRequest
+	43, // 50: chordplugin.v1.Backend.TxPut:input_type -> chordplugin.v1.TxPutRequest
+	45, // 51: chordplugin.v1.Backend.TxDelete:input_type -> chordplugin.v1.TxDeleteRequest
+	46, // 52: chordplugin.v1.Backend.Commit:input_type -> chordplugin.v1.CommitRequest
+	48, // 53: chordplugin.v1.Backend.Rollback:input_type -> chordplugin.v1.RollbackRequest
+	50, // 54: chordplugin.v1.Backend.CreateSession:input_type -> chordplugin.v1.CreateSessionRequest
+	51, // 55: chordplugin.v1.Backend.RenewSession:input_type -> chordplugin.v1.RenewSessionRequest
+	52, // 56: chordplugin.v1.Backend.DestroySession:input_type -> chordplugin.v1.DestroySessionRequest
+	54, // 57: chordplugin.v1.Backend.Session:input_type -> chordplugin.v1.SessionRequest
+	57, // 58: chordplugin.v1.Backend.Sessions:input_type -> chordplugin.v1.SessionsRequest
+	59, // 59: chordplugin.v1.Backend.Fence:input_type -> chordplugin.v1.FenceRequest
+	66, // 60: chordplugin.v1.Feed.Changes:input_type -> chordplugin.v1.ChangesRequest
+	61, // 61: chordplugin.v1.FenceAdmin.Fences:input_type -> chordplugin.v1.FencesRequest
+	64, // 62: chordplugin.v1.FenceAdmin.DropFence:input_type -> chordplugin.v1.DropFenceRequest
+	0,  // 63: chordplugin.v1.Bundler.Bundle:input_type -> chordplugin.v1.Calls
+	5,  // 64: chordplugin.v1.Backend.Configure:output_type -> chordplugin.v1.ConfigureReply
+	7,  // 65: chordplugin.v1.Backend.Info:output_type -> chordplugin.v1.InfoReply
+	10, // 66: chordplugin.v1.Backend.Close:output_type -> chordplugin.v1.CloseReply
+	14, // 67: chordplugin.v1.Backend.Get:output_type -> chordplugin.v1.GetReply
+	16, // 68: chordplugin.v1.Backend.Put:output_type -> chordplugin.v1.PutReply
+	18, // 69: chordplugin.v1.Backend.Delete:output_type -> chordplugin.v1.DeleteReply
+	21, // 70: chordplugin.v1.Backend.Pop:output_type -> chordplugin.v1.PopReply
+	21, // 71: chordplugin.v1.Backend.PopItem:output_type -> chordplugin.v1.PopReply
+	23, // 72: chordplugin.v1.Backend.List:output_type -> chordplugin.v1.ListChunk
+	68, // 73: chordplugin.v1.Backend.Status:output_type -> chordplugin.v1.Document
+	68, // 74: chordplugin.v1.Backend.Members:output_type -> chordplugin.v1.Document
+	68, // 75: chordplugin.v1.Backend.Ring:output_type -> chordplugin.v1.Document
+	68, // 76: chordplugin.v1.Backend.Locate:output_type -> chordplugin.v1.Document
+	30, // 77: chordplugin.v1.Backend.Leave:output_type -> chordplugin.v1.LeaveReply
+	68, // 78: chordplugin.v1.Backend.Remove:output_type -> chordplugin.v1.Document
+	68, // 79: chordplugin.v1.Backend.Verify:output_type -> chordplugin.v1.Document
+	34, // 80: chordplugin.v1.Backend.Watch:output_type -> chordplugin.v1.WatchReply
+	36, // 81: chordplugin.v1.Backend.Txn:output_type -> chordplugin.v1.TxnChunk
+	40, // 82: chordplugin.v1.Backend.Begin:output_type -> chordplugin.v1.BeginReply
+	14, // 83: chordplugin.v1.Backend.TxGet:output_type -> chordplugin.v1.GetReply
+	23, // 84: chordplugin.v1.Backend.TxList:output_type -> chordplugin.v1.ListChunk
+	44, // 85: chordplugin.v1.Backend.TxPut:output_type -> chordplugin.v1.TxPutReply
+	18, // 86: chordplugin.v1.Backend.TxDelete:output_type -> chordplugin.v1.DeleteReply
+	47, // 87: chordplugin.v1.Backend.Commit:output_type -> chordplugin.v1.CommitReply
+	49, // 88: chordplugin.v1.Backend.Rollback:output_type -> chordplugin.v1.RollbackReply
+	55, // 89: chordplugin.v1.Backend.CreateSession:output_type -> chordplugin.v1.SessionReply
+	55, // 90: chordplugin.v1.Backend.RenewSession:output_type -> chordplugin.v1.SessionReply
+	53, // 91: chordplugin.v1.Backend.DestroySession:output_type -> chordplugin.v1.DestroySessionReply
+	55, // 92: chordplugin.v1.Backend.Session:output_type -> chordplugin.v1.SessionReply
+	58, // 93: chordplugin.v1.Backend.Sessions:output_type -> chordplugin.v1.SessionsChunk
+	60, // 94: chordplugin.v1.Backend.Fence:output_type -> chordplugin.v1.FenceReply
+	67, // 95: chordplugin.v1.Feed.Changes:output_type -> chordplugin.v1.ChangesChunk
+	62, // 96: chordplugin.v1.FenceAdmin.Fences:output_type -> chordplugin.v1.FencesReply
+	65, // 97: chordplugin.v1.FenceAdmin.DropFence:output_type -> chordplugin.v1.DropFenceReply
+	2,  // 98: chordplugin.v1.Bundler.Bundle:output_type -> chordplugin.v1.Answers
+	64, // [64:99] is the sub-list for method output_type
+	29, // [29:64] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_backend_proto_init() }
@@ -4269,9 +4518,9 @@ func file_backend_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backend_proto_rawDesc), len(file_backend_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   66,
+			NumMessages:   71,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_backend_proto_goTypes,
 		DependencyIndexes: file_backend_proto_depIdxs,

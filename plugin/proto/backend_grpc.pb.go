@@ -1546,6 +1546,158 @@ var Feed_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	FenceAdmin_Fences_FullMethodName    = "/chordplugin.v1.FenceAdmin/Fences"
+	FenceAdmin_DropFence_FullMethodName = "/chordplugin.v1.FenceAdmin/DropFence"
+)
+
+// FenceAdminClient is the client API for FenceAdmin service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// FenceAdmin lists and drops the fences of the Backend. A plugin serves it if its Info names the
+// capability "fence-admin".
+type FenceAdminClient interface {
+	// Fences returns all fences, sorted by key. There are at most 1,024.
+	Fences(ctx context.Context, in *FencesRequest, opts ...grpc.CallOption) (*FencesReply, error)
+	// DropFence removes the fence of a lock, so that its former holders can write again. It fails with
+	// Conflict while the lock is held.
+	DropFence(ctx context.Context, in *DropFenceRequest, opts ...grpc.CallOption) (*DropFenceReply, error)
+}
+
+type fenceAdminClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewFenceAdminClient(cc grpc.ClientConnInterface) FenceAdminClient {
+	return &fenceAdminClient{cc}
+}
+
+func (c *fenceAdminClient) Fences(ctx context.Context, in *FencesRequest, opts ...grpc.CallOption) (*FencesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FencesReply)
+	err := c.cc.Invoke(ctx, FenceAdmin_Fences_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *fenceAdminClient) DropFence(ctx context.Context, in *DropFenceRequest, opts ...grpc.CallOption) (*DropFenceReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DropFenceReply)
+	err := c.cc.Invoke(ctx, FenceAdmin_DropFence_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// FenceAdminServer is the server API for FenceAdmin service.
+// All implementations must embed UnimplementedFenceAdminServer
+// for forward compatibility.
+//
+// FenceAdmin lists and drops the fences of the Backend. A plugin serves it if its Info names the
+// capability "fence-admin".
+type FenceAdminServer interface {
+	// Fences returns all fences, sorted by key. There are at most 1,024.
+	Fences(context.Context, *FencesRequest) (*FencesReply, error)
+	// DropFence removes the fence of a lock, so that its former holders can write again. It fails with
+	// Conflict while the lock is held.
+	DropFence(context.Context, *DropFenceRequest) (*DropFenceReply, error)
+	mustEmbedUnimplementedFenceAdminServer()
+}
+
+// UnimplementedFenceAdminServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedFenceAdminServer struct{}
+
+func (UnimplementedFenceAdminServer) Fences(context.Context, *FencesRequest) (*FencesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Fences not implemented")
+}
+func (UnimplementedFenceAdminServer) DropFence(context.Context, *DropFenceRequest) (*DropFenceReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method DropFence not implemented")
+}
+func (UnimplementedFenceAdminServer) mustEmbedUnimplementedFenceAdminServer() {}
+func (UnimplementedFenceAdminServer) testEmbeddedByValue()                    {}
+
+// UnsafeFenceAdminServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to FenceAdminServer will
+// result in compilation errors.
+type UnsafeFenceAdminServer interface {
+	mustEmbedUnimplementedFenceAdminServer()
+}
+
+func RegisterFenceAdminServer(s grpc.ServiceRegistrar, srv FenceAdminServer) {
+	// If the following call panics, it indicates UnimplementedFenceAdminServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&FenceAdmin_ServiceDesc, srv)
+}
+
+func _FenceAdmin_Fences_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FencesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FenceAdminServer).Fences(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FenceAdmin_Fences_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FenceAdminServer).Fences(ctx, req.(*FencesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _FenceAdmin_DropFence_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DropFenceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FenceAdminServer).DropFence(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FenceAdmin_DropFence_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FenceAdminServer).DropFence(ctx, req.(*DropFenceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// FenceAdmin_ServiceDesc is the grpc.ServiceDesc for FenceAdmin service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var FenceAdmin_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "chordplugin.v1.FenceAdmin",
+	HandlerType: (*FenceAdminServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Fences",
+			Handler:    _FenceAdmin_Fences_Handler,
+		},
+		{
+			MethodName: "DropFence",
+			Handler:    _FenceAdmin_DropFence_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "backend.proto",
+}
+
+const (
 	Bundler_Bundle_FullMethodName = "/chordplugin.v1.Bundler/Bundle"
 )
 

@@ -49,7 +49,7 @@ var allowedImports = map[string][]string{
 	"internal/protocol/transfer":    {"chord/register", "chord/ring"},
 	"internal/salvage":              {"backend", "chord/register", "chord/ring", "chord/store", "internal/format/jsonl", "internal/format/snapfile", "internal/protocol/vote", "internal/base/ringkeys"},
 	"plugin/proto":                  {},
-	"plugin":                        {"backend", "backend/locking", "backend/opentx", "internal/base/admission", "internal/base/logfields", "plugin/proto"},
+	"plugin":                        {"backend", "backend/locking", "backend/opentx", "internal/base/admission", "internal/base/logfields", "internal/supervisor", "plugin/internal/testhook", "plugin/proto"},
 	"httpapi":                       {"backend", "backend/locking", "httpapi/internal/catalog", "httpapi/internal/server", "httpapi/internal/wire", "internal/base/admission", "internal/base/unixsock", "internal/base/valuelimit"},
 	"httpapi/internal/wire":         {"backend", "internal/base/phrase"},
 	"httpapi/internal/catalog":      {"backend", "httpapi/internal/acl", "httpapi/internal/wire"},
@@ -59,7 +59,8 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson", "internal/base/ringkeys", "internal/base/phrase"},
 	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/install", "cmd/chord-plugin/internal/points", "internal/base/sleep", "internal/base/standby", "cmd/chord-plugin/internal/ringdir", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/base/problem", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin", "internal/base/hostkeys", "internal/base/phrase"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile"},
-	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin", "internal/invalidation"},
+	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin", "internal/invalidation", "internal/supervisor"},
+	"internal/supervisor":           {"backend", "internal/base/sleep"},
 	"internal/invalidation":         {"backend", "internal/base/hostkeys", "internal/base/sleep", "internal/mirror"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
 

@@ -14,8 +14,8 @@ import (
 // node, the HTTP API and the agent must stay out.
 var clientPackages = []string{
 	"backend", "backend/hosting", "backend/locking", "backend/openbao", "backend/opentx", "backend/vault",
-	"plugin", "plugin/proto",
-	"internal/base/*", "internal/format/conftext", "internal/format/textfile", "internal/invalidation", "internal/mirror",
+	"plugin", "plugin/internal/testhook", "plugin/proto",
+	"internal/base/*", "internal/format/conftext", "internal/format/textfile", "internal/invalidation", "internal/mirror", "internal/supervisor",
 }
 
 // maxClientModules bounds the other modules that backend/hosting links with that tag.

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -62,6 +64,7 @@ func open(ctx context.Context, config map[string]string) (backend.Backend, backe
 			limits.MaxValueSize = n
 		case "linger":
 			linger.Store(value == "true")
+			signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM) // It must not end the process afterward either.
 		case "stop_timeout":
 			d, err := time.ParseDuration(value)
 			if err != nil {
@@ -186,7 +189,7 @@ func (t *faultyTx) Rollback(ctx context.Context) error {
 }
 
 // injectFault injects the fault that key requests. "error/N" fails with code N, "plain" fails with an error
-// that has no code, "crash" exits the process, "hang" waits for the context, and "deaf" waits until the
+// that has no code, "crash" exits the process, "panic" crashes it, "hang" waits for the context, and "deaf" waits until the
 // backend is closed.
 func (m *faultyStore) injectFault(ctx context.Context, key string, late backend.Code) error {
 	code, isError := strings.CutPrefix(key, "error/")
@@ -201,6 +204,8 @@ func (m *faultyStore) injectFault(ctx context.Context, key string, late backend.
 		return fmt.Errorf("an error without a code")
 	case key == "crash":
 		os.Exit(3)
+	case key == "panic":
+		panic("as asked")
 	case key == "hang":
 		m.hung.Add(1)
 		select {

@@ -1,0 +1,111 @@
+package plugin_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/plugin"
+)
+
+func openRestarting(t *testing.T, cfg plugin.Config) *plugin.Client {
+	t.Helper()
+	cfg.Restart = true
+	c, err := plugin.Open(t.Context(), cfg)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	return c
+}
+
+// What depends on the dead process fails, with a code after which the host goes on. Everything else waits.
+func TestRestart(t *testing.T) {
+	logged := &log{}
+	c := openRestarting(t, plugin.Config{Path: testPlugin, Logger: hclog.New(&hclog.LoggerOptions{Output: logged})})
+	ctx := within(t, time.Minute)
+	lock, err := c.Lock(ctx, backend.LockOptions{Key: "lock"})
+	require.NoError(t, err)
+	reading, err := c.Begin(ctx, backend.TxOptions{})
+	require.NoError(t, err)
+	writing, err := c.Begin(ctx, backend.TxOptions{})
+	require.NoError(t, err)
+	require.NoError(t, writing.Put(ctx, "k", nil, backend.PutOptions{}))
+	waiter := make(chan error, 1)
+	go func() {
+		_, err := c.Lock(ctx, backend.LockOptions{Key: "lock", Value: []byte("next")})
+		waiter <- err
+	}()
+	first := c.PID()
+
+	_, err = c.Put(ctx, "crash", nil, backend.PutOptions{})
+	require.ErrorIs(t, err, backend.ErrUnknownOutcome, "a write is never repeated")
+	require.ErrorContains(t, err, "exit status 3")
+	require.NotContains(t, err.Error(), "open it again")
+	<-lock.Lost()
+	require.ErrorIs(t, lock.Unlock(ctx), backend.ErrLockLost)
+	_, err = reading.Get(ctx, "k")
+	require.ErrorIs(t, err, backend.ErrTxnConflict)
+	require.ErrorIs(t, writing.Commit(ctx), backend.ErrTxnConflict)
+
+	require.NoError(t, <-waiter)
+	holder, _, err := lock.Value(ctx)
+	require.NoError(t, err)
+	require.Equal(t, "next", string(holder))
+	require.NotEqual(t, first, c.PID())
+	require.NoError(t, c.Err())
+	logged.has(t, "the plugin has died and is being restarted")
+	logged.has(t, "the plugin was restarted")
+
+	tx, err := c.Begin(ctx, backend.TxOptions{})
+	require.NoError(t, err)
+	require.NoError(t, c.Close())
+	<-c.Done()
+	requireGone(t, c.PID())
+	require.ErrorIs(t, tx.Commit(ctx), backend.ErrClosed)
+	_, err = c.Get(ctx, "k", backend.GetOptions{})
+	require.ErrorIs(t, err, backend.ErrClosed)
+}
+
+// While no process can start, a call says why at its deadline, and Close ends the wait.
+func TestRestartFails(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "plugin")
+	require.NoError(t, os.Symlink(testPlugin, path))
+	logged := &log{}
+	c := openRestarting(t, plugin.Config{Path: path, Logger: hclog.New(&hclog.LoggerOptions{Output: logged})})
+	require.NoError(t, os.Remove(path))
+	require.NoError(t, syscall.Kill(c.PID(), syscall.SIGKILL))
+	logged.has(t, "the plugin failed to start")
+
+	_, err := c.Put(within(t, 10*time.Millisecond), "k", nil, backend.PutOptions{})
+	require.ErrorIs(t, err, backend.ErrNotReady)
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.ErrorContains(t, err, "there is no plugin at")
+
+	waiting := make(chan error, 1)
+	go func() {
+		_, err := c.Get(t.Context(), "k", backend.GetOptions{})
+		waiting <- err
+	}()
+	require.NoError(t, c.Close())
+	require.ErrorIs(t, <-waiting, backend.ErrClosed)
+}
+
+// A restart uses the configuration as Open saw it.
+func TestRestartKeepsTheConfiguration(t *testing.T) {
+	t.Chdir(filepath.Dir(testPlugin))
+	settings := map[string]string{"max_value_size": "1234"}
+	c := openRestarting(t, plugin.Config{Path: filepath.Base(testPlugin), Configuration: settings})
+	t.Chdir(t.TempDir())
+	clear(settings)
+	_, err := c.Put(t.Context(), "crash", nil, backend.PutOptions{})
+	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+	_, err = c.Get(within(t, time.Minute), "k", backend.GetOptions{})
+	require.NoError(t, err)
+	require.Equal(t, 1234, c.Limits().MaxValueSize)
+}
