@@ -29,7 +29,8 @@ type Backend interface {
 	// fallback value.
 	Pop(ctx context.Context, key string) (*Entry, error)
 
-	// PopItem pops an arbitrary live key. It returns nil if there are no keys.
+	// PopItem pops an arbitrary live key, even a lock. It returns nil if there are no keys. Use PopUnder to limit it to a
+	// prefix.
 	PopItem(ctx context.Context) (*Entry, error)
 
 	// List returns the keys under a prefix as one atomic snapshot.

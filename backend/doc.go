@@ -5,12 +5,19 @@
 // The ring, the in-memory backend, the plugin client and the HTTP client all implement Backend. Package
 // backendtest is the conformance suite that each of them passes.
 //
-// This package imports only the standard library.
+// Most services need little more than these functions, which work on every Backend:
+//
+//	Modify   reads, changes and stores a value, safely among many writers
+//	Follow   yields the entries under a prefix, and then their changes
+//	Lead     elects a leader, and fences off its predecessors
+//
+// This package depends on no other module.
 //
 // # Packages for users
 //
 //	backend              the contract
 //	plugin               loads the binary as a plugin; plugin/proto is its protocol
+//	plugin/plugintest    runs a ring of plugins in a test
 //	httpapi              calls an agent, or serves any backend over HTTP
 //	chord                runs a node in the caller's own process
 //	backend/memory       a backend for a program's tests

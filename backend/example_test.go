@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"strconv"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
@@ -38,13 +39,82 @@ func Example_transaction() {
 	// conflict: true
 }
 
-// A fence stops the writes of a process that has lost its lock and does not know it yet.
+// Modify is safe however many copies of a program call it at once.
+func ExampleModify() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	for range 2 {
+		value, err := backend.Modify(ctx, store, "visits", backend.PutOptions{}, func(old *backend.Entry) ([]byte, error) {
+			if old == nil {
+				return []byte("1"), nil
+			}
+			n, err := strconv.Atoi(string(old.Value))
+			return []byte(strconv.Itoa(n + 1)), err
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(string(value))
+	}
+	// Output:
+	// 1
+	// 2
+}
+
+// The first batch has all entries, and each later one the changes.
+func ExampleFollow() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	if err := backend.Update(ctx, store, map[string][]byte{"config/color": []byte("blue")}); err != nil {
+		log.Fatal(err)
+	}
+	for changes, err := range backend.Follow(ctx, store, "config/") {
+		if err != nil {
+			log.Fatal(err)
+		}
+		for key, e := range changes {
+			if e == nil {
+				fmt.Println(key, "is deleted")
+				return
+			}
+			fmt.Println(key, "is", string(e.Value))
+		}
+		if err := store.Delete(ctx, "config/color", backend.DeleteOptions{}); err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// config/color is blue
+	// config/color is deleted
+}
+
+// This leader does one task, and resigns. One that should keep leading works until its context ends.
+func ExampleLead() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	err := backend.Lead(ctx, store, backend.LockOptions{Key: "leader"}, func(ctx context.Context, fence backend.Fence) error {
+		fmt.Println("leading")
+		_, err := store.Put(ctx, "state", []byte("migrated"), backend.PutOptions{Fence: fence})
+		return err
+	})
+	fmt.Println("error:", err)
+	// Output:
+	// leading
+	// error: <nil>
+}
+
+// A fence stops the writes of a process that has lost its lock and does not know it yet. Lead takes these steps for you.
 func Example_fencedLock() {
 	ctx := context.Background()
 	store := memory.New(backend.DefaultLimits())
 	defer store.Close()
 	lead := func(name string) (backend.Lock, backend.PutOptions) {
-		lock, err := store.Lock(ctx, backend.LockOptions{Key: "leader", Value: []byte(name)})
+		// A successor need not wait for what the fence prevents anyway.
+		fenced := backend.SessionOptions{Fenced: true, TTL: backend.MinFencedTTL, LockDelay: backend.NoLockDelay}
+		lock, err := store.Lock(ctx, backend.LockOptions{Key: "leader", Value: []byte(name), Own: fenced})
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -71,7 +141,8 @@ func Example_fencedLock() {
 	// the second succeeds: true
 }
 
-// To follow a prefix, take a cursor before you read its keys, and then read each key that the feed reports.
+// To follow a prefix, take a cursor before you read its keys, and then read each key that the feed reports. Follow takes
+// these steps for you.
 func Example_changeFeed() {
 	ctx := context.Background()
 	store := memory.New(backend.DefaultLimits())

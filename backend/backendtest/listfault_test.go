@@ -15,6 +15,12 @@ var popFaults = []fault{
 			return h.Backend.Get(ctx, key, backend.GetOptions{})
 		}
 	}},
+	{name: "a listing of names ignores its prefix", caught: []string{"PopUnder gives each key of its prefix to one of many callers"}, breaks: func(h *hooks) {
+		h.list = func(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+			q.Prefix = ""
+			return h.Backend.List(ctx, q)
+		}
+	}},
 	{name: "Pop reads and deletes in two changes", caught: []string{"Pop gives a value to exactly one of many callers"}, breaks: func(h *hooks) {
 		var w window
 		h.pop = func(ctx context.Context, key string) (*backend.Entry, error) {

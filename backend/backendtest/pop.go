@@ -1,6 +1,7 @@
 package backendtest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,35 +41,12 @@ var popCases = []testCase{
 	}},
 	{"PopItem gives a key to one of many callers", func(c *check) {
 		c.drain()
-		keys := c.numbered("item", 32)
-		c.fill(keys)
-		popped := make([][]string, 4)
-		indeterminate := make([][]string, len(popped)) // A busy ring may not know whether it popped these keys.
-		c.parallel(len(popped), func(w int) error {
-			var about *backend.Error
-			for len(popped[w]) <= len(keys) {
-				e, err := c.b.PopItem(c.ctx)
-				switch {
-				case retryable(err) && c.ctx.Err() == nil:
-				case errors.As(err, &about) && about.Code == backend.UnknownOutcome:
-					indeterminate[w] = append(indeterminate[w], about.Key)
-				case err != nil:
-					return err
-				case e == nil:
-					return nil
-				default:
-					popped[w] = append(popped[w], e.Key)
-				}
-			}
-			return fmt.Errorf("popped more than the %d keys that exist", len(keys))
-		})
-		all := slices.Concat(popped...)
-		for _, key := range slices.Concat(indeterminate...) {
-			if !slices.Contains(all, key) {
-				all = append(all, key)
-			}
-		}
-		require.ElementsMatch(c, keys, all)
+		c.popConcurrently(c.b.PopItem)
+	}},
+	{"PopUnder gives each key of its prefix to one of many callers", func(c *check) {
+		c.put("before", "stays")
+		c.popConcurrently(func(ctx context.Context) (*backend.Entry, error) { return backend.PopUnder(ctx, c.b, c.key("item")) })
+		require.Equal(c, "stays", string(c.get("before").Value))
 	}},
 	{"Pop of a missing key returns nil without an error", func(c *check) {
 		e, err := c.b.Pop(c.ctx, c.key("none"))
@@ -145,4 +123,37 @@ func (c *check) drain() {
 		seen[e.Key] = true
 	}
 	c.Fatalf("PopItem still finds keys after %d", maxLeftovers)
+}
+
+// popConcurrently stores keys whose names begin with "item", and requires that concurrent calls of pop return each once.
+func (c *check) popConcurrently(pop func(context.Context) (*backend.Entry, error)) {
+	keys := c.numbered("item", 32)
+	c.fill(keys)
+	popped := make([][]string, 4)
+	indeterminate := make([][]string, len(popped)) // A busy ring may not know whether it popped these keys.
+	c.parallel(len(popped), func(w int) error {
+		var about *backend.Error
+		for len(popped[w]) <= len(keys) {
+			e, err := pop(c.ctx)
+			switch {
+			case retryable(err) && c.ctx.Err() == nil:
+			case errors.As(err, &about) && about.Code == backend.UnknownOutcome:
+				indeterminate[w] = append(indeterminate[w], about.Key)
+			case err != nil:
+				return err
+			case e == nil:
+				return nil
+			default:
+				popped[w] = append(popped[w], e.Key)
+			}
+		}
+		return fmt.Errorf("popped more than the %d keys that exist", len(keys))
+	})
+	all := slices.Concat(popped...)
+	for _, key := range slices.Concat(indeterminate...) {
+		if !slices.Contains(all, key) {
+			all = append(all, key)
+		}
+	}
+	require.ElementsMatch(c, keys, all)
 }

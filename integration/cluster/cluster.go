@@ -33,7 +33,7 @@ type Config struct {
 	// no zones.
 	Zones []string
 	// Proxied routes traffic between members through a Network, so that it can be partitioned. It requires
-	// Linux.
+	// Linux, or lsof.
 	Proxied bool
 	// Args are extra arguments for every agent. Default: none.
 	Args []string
@@ -156,7 +156,7 @@ func (c *Cluster) closeAll() error {
 	}
 	wg.Wait()
 	if c.Network != nil {
-		c.Network.close()
+		c.Network.proxies.Close()
 	}
 	return errors.Join(errs...)
 }

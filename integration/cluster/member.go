@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/faultnet"
 )
 
 // stopTimeout is how long an agent may take to exit after SIGTERM, even on a
@@ -40,9 +40,8 @@ type Member struct {
 
 	cluster *Cluster
 	log     *process.Log
-	proxy   *proxy // nil if others reach the member directly
+	proxied *faultnet.Member // nil if others reach the member directly
 	process *process.Process
-	pid     atomic.Int64 // lets the Network identify the member's connections
 	frozen  bool
 	served  bool // the current process has been seen serving
 	exiting bool // the current process was told to exit
@@ -59,8 +58,8 @@ func (m *Member) advertiseAddr() string {
 
 // Advertised returns the gossip and mesh addresses at which other nodes reach the member.
 func (m *Member) Advertised() (gossip, mesh string) {
-	if m.proxy != nil {
-		return m.proxy.gossipAddr(), m.proxy.meshAddr()
+	if m.proxied != nil {
+		return m.proxied.Advertised()
 	}
 	return m.GossipAddr, m.MeshAddr
 }
@@ -68,7 +67,11 @@ func (m *Member) Advertised() (gossip, mesh string) {
 // Attach makes the Network treat a process that the caller has started, such as a plugin, as this member.
 // The process must listen on the member's addresses and advertise those of Advertised, and the caller stops
 // it. Attach all processes before the first partition or delay, which identifies each connection for good.
-func (m *Member) Attach(pid int) { m.pid.Store(int64(pid)) }
+func (m *Member) Attach(pid int) {
+	if m.proxied != nil {
+		m.proxied.Attach(pid)
+	}
+}
 
 // Args returns the arguments that the member is started with.
 func (m *Member) Args() []string {
@@ -94,8 +97,9 @@ func (m *Member) Args() []string {
 	if len(seeds) > 0 {
 		args = append(args, "-seeds", strings.Join(seeds, ","))
 	}
-	if m.proxy != nil {
-		args = append(args, "-gossip-advertise", m.proxy.gossipAddr(), "-mesh-advertise", m.proxy.meshAddr())
+	if m.proxied != nil {
+		gossip, mesh := m.Advertised()
+		args = append(args, "-gossip-advertise", gossip, "-mesh-advertise", mesh)
 	}
 	return append(append(args, m.cluster.cfg.Args...), m.ExtraArgs...)
 }
@@ -112,7 +116,7 @@ func (m *Member) Start() error {
 		return fmt.Errorf("start member %q: %w", m.Name, err)
 	}
 	m.process, m.frozen, m.served, m.exiting = p, false, false, false
-	m.pid.Store(int64(p.PID()))
+	m.Attach(p.PID())
 	m.log.Notef("started %s as process %d", m.Name, p.PID())
 	return nil
 }

@@ -1,174 +1,80 @@
 package cluster
 
 import (
-	"errors"
-	"fmt"
-	"net"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"syscall"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/faultnet"
 )
 
-// proxyTries is how many pairs of ports a proxy tries.
-const proxyTries = 5
-
-// Network injects partitions and delays between the members of a ring. Each member is reachable only
-// through a proxy, which identifies the sending process of every connection and packet, and holds or drops
-// traffic while the two are partitioned.
+// Network injects partitions and delays between the members of a ring.
 //
 // As on a real network, TCP data sent during a partition arrives after it heals, and UDP packets are lost.
 // A dial succeeds during a partition but gets no response. Processes that are not members are never cut
 // off.
 type Network struct {
 	members []*Member
-	closed  chan struct{}
-	wg      sync.WaitGroup
-	// disturbed is set by the first partition or delay. Until then, senders need not be identified.
-	disturbed atomic.Bool
-	// messages and bytes count the traffic of the mesh.
-	messages, bytes atomic.Int64
-
-	socketsMu sync.Mutex
-	sockets   map[string]*Member // the members' open files at the last scan, by link target
-	scanned   time.Time          // when the last scan began
-
-	mu      sync.Mutex
-	groups  map[*Member]int // empty if there is no partition
-	changed chan struct{}   // closed and replaced when groups changes
-	// linkDelays holds the one-way delay from a sender to a receiver. See DelayBetween.
-	linkDelays map[[2]*Member]time.Duration
+	proxies *faultnet.Network
 }
 
 // newNetwork gives each member a proxy.
 func newNetwork(members []*Member) (*Network, error) {
-	if err := checkProcfs(); err != nil {
+	if err := faultnet.CheckSupport(); err != nil {
 		return nil, err
 	}
-	n := &Network{members: members, closed: make(chan struct{}), changed: make(chan struct{}), linkDelays: map[[2]*Member]time.Duration{}}
 	for _, m := range members {
-		p, err := newProxy(n, m)
-		// A child process that is just starting may have inherited the listener with which a port was probed.
-		for try := 1; try < proxyTries && errors.Is(err, syscall.EADDRINUSE); try++ {
-			p, err = newProxy(n, m)
-		}
-		if err != nil {
-			n.close()
-			return nil, fmt.Errorf("proxy of member %q: %w", m.Name, err)
-		}
-		m.proxy = p
+		m.proxied = &faultnet.Member{GossipAddr: m.GossipAddr, MeshAddr: m.MeshAddr}
 	}
+	proxies, err := faultnet.New(proxiedOf(members), process.FreeAddr)
+	if err != nil {
+		return nil, err
+	}
+	return &Network{members: members, proxies: proxies}, nil
+}
+
+func proxiedOf(members []*Member) (all []*faultnet.Member) {
 	for _, m := range members {
-		m.proxy.serve()
+		all = append(all, m.proxied)
 	}
-	return n, nil
+	return all
 }
 
 // Cut partitions the network so that only members of the same group can communicate. Members that are not
 // listed form one more group. Cut replaces any earlier partition.
 func (n *Network) Cut(groups ...[]*Member) {
-	n.disturbed.Store(true)
-	n.set(func() {
-		for i, group := range groups {
-			for _, m := range group {
-				n.groups[m] = i + 1
-			}
-		}
-	})
+	var proxied [][]*faultnet.Member
+	for _, group := range groups {
+		proxied = append(proxied, proxiedOf(group))
+	}
+	n.proxies.Cut(proxied...)
+	n.logGroups(groups)
+}
+
+// Heal removes the partition.
+func (n *Network) Heal() {
+	n.proxies.Heal()
+	n.logGroups(nil)
+}
+
+// logGroups notes each member's group in its log. Those that are not listed are in group 0.
+func (n *Network) logGroups(groups [][]*Member) {
+	for _, m := range n.members {
+		group := slices.IndexFunc(groups, func(group []*Member) bool { return slices.Contains(group, m) })
+		m.log.Notef("network: in group %d", group+1)
+	}
 }
 
 // Delay adds latency d to all TCP traffic to and from a member. Zero removes it.
-func (n *Network) Delay(m *Member, d time.Duration) {
-	n.disturbed.Store(true)
-	m.proxy.delay.Store(int64(d))
-}
+func (n *Network) Delay(m *Member, d time.Duration) { n.proxies.Delay(m.proxied, d) }
 
 // DelayBetween sets the one-way latency between two members, for TCP and UDP in both directions. Zero
 // removes it. It adds to the latency that Delay sets, and does not apply to the TCP handshake. It may be
 // called before the members start.
 func (n *Network) DelayBetween(a, b *Member, oneWay time.Duration) {
-	n.disturbed.Store(true)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.linkDelays[[2]*Member{a, b}], n.linkDelays[[2]*Member{b, a}] = oneWay, oneWay
+	n.proxies.DelayBetween(a.proxied, b.proxied, oneWay)
 }
 
-// linkDelay returns the latency that DelayBetween has set. A nil member has none.
-func (n *Network) linkDelay(a, b *Member) time.Duration {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.linkDelays[[2]*Member{a, b}]
-}
-
-// Heal removes the partition.
-func (n *Network) Heal() { n.set(func() {}) }
-
-func (n *Network) set(regroup func()) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.groups = map[*Member]int{}
-	regroup()
-	for _, m := range n.members {
-		m.log.Notef("network: in group %d", n.groups[m])
-	}
-	close(n.changed)
-	n.changed = make(chan struct{})
-}
-
-// partitioned reports whether two members cannot reach each other. It also returns a channel that is closed
-// when the answer may have changed. A nil member stands for a process outside the ring.
-func (n *Network) partitioned(a, b *Member) (bool, <-chan struct{}) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return a != nil && b != nil && n.groups[a] != n.groups[b], n.changed
-}
-
-// waitConnected blocks until two members can reach each other. It returns false if the network is closed
-// first.
-func (n *Network) waitConnected(a, b *Member) bool {
-	for {
-		partitioned, changed := n.partitioned(a, b)
-		if !partitioned {
-			return true
-		}
-		select {
-		case <-changed:
-		case <-n.closed:
-			return false
-		}
-	}
-}
-
-// senderOf returns a function that identifies the member that dialed c. Identification is expensive, so the
-// function returns nil as long as the network is undisturbed.
-func (n *Network) senderOf(c net.Conn) func() *Member {
-	identify := sync.OnceValue(func() *Member { return n.dialer(c) })
-	return func() *Member {
-		if !n.disturbed.Load() {
-			return nil
-		}
-		return identify()
-	}
-}
-
-// byGossipAddr returns the member that listens on a gossip address, or nil. memberlist sends its packets
-// from that address.
-func (n *Network) byGossipAddr(addr string) *Member {
-	i := slices.IndexFunc(n.members, func(m *Member) bool { return m.GossipAddr == addr })
-	if i < 0 {
-		return nil
-	}
-	return n.members[i]
-}
-
-// close stops the proxies and waits for their goroutines.
-func (n *Network) close() {
-	close(n.closed)
-	for _, m := range n.members {
-		if m.proxy != nil {
-			m.proxy.close()
-		}
-	}
-	n.wg.Wait()
-}
+// Traffic returns how much the members have sent each other over the mesh so far. Unlike the members' metrics,
+// which lag by up to a second, the counts are current. The messages of a mesh with TLS are not counted.
+func (n *Network) Traffic() (messages, bytes int64) { return n.proxies.Traffic() }

@@ -19,7 +19,9 @@ func TestNetwork(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	a, b := c.Members[0], c.Members[1]
 	a.Attach(os.Getpid())
-	require.Contains(t, strings.Join(a.Args(), " "), b.proxy.gossipAddr(), "other members must be reached through their proxies")
+	gossipOfA, _ := a.Advertised()
+	gossipOfB, meshOfB := b.Advertised()
+	require.Contains(t, strings.Join(a.Args(), " "), gossipOfB, "other members must be reached through their proxies")
 
 	packets, err := net.ListenPacket("udp", b.GossipAddr)
 	require.NoError(t, err)
@@ -44,7 +46,7 @@ func TestNetwork(t *testing.T) {
 
 	const soon, never = 5 * time.Second, 100 * time.Millisecond
 	dial := func() (net.Conn, *bufio.Reader) {
-		conn, err := net.Dial("tcp", b.proxy.meshAddr())
+		conn, err := net.Dial("tcp", meshOfB)
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 		return conn, bufio.NewReader(conn)
@@ -60,7 +62,7 @@ func TestNetwork(t *testing.T) {
 	from, err := net.ListenPacket("udp", a.GossipAddr)
 	require.NoError(t, err)
 	t.Cleanup(func() { from.Close() })
-	to, err := net.ResolveUDPAddr("udp", b.proxy.gossipAddr())
+	to, err := net.ResolveUDPAddr("udp", gossipOfB)
 	require.NoError(t, err)
 	packet := func(text string, timeout time.Duration) error {
 		_, err := from.WriteTo([]byte(text), to)
@@ -70,7 +72,7 @@ func TestNetwork(t *testing.T) {
 		n, sender, err := packets.ReadFrom(buf)
 		if err == nil {
 			require.Equal(t, text, string(buf[:n]))
-			require.Equal(t, a.proxy.gossipAddr(), sender.String(), "the packet must come from the sender's advertised address")
+			require.Equal(t, gossipOfA, sender.String(), "the packet must come from the sender's advertised address")
 		}
 		return err
 	}

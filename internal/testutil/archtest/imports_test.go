@@ -16,7 +16,7 @@ const module = "github.com/chord-plugin/chord-plugin"
 // import none of them. Unlisted packages under internal, plugin/internal, integration and examples are exempt, and
 // components_test.go has the rules for chord/internal.
 var allowedImports = map[string][]string{
-	"backend":             {},
+	"backend":             {"internal/base/sleep"},
 	"backend/memory":      {"backend", "internal/base/uuid", "internal/base/phrase"},
 	"backend/locking":     {"backend"},
 	"backend/opentx":      {"backend"},
@@ -48,6 +48,9 @@ var allowedImports = map[string][]string{
 	"internal/protocol/tombstone":   {"chord/register", "chord/ring"},
 	"internal/protocol/transfer":    {"chord/register", "chord/ring"},
 	"internal/salvage":              {"backend", "chord/register", "chord/ring", "chord/store", "internal/format/jsonl", "internal/format/snapfile", "internal/protocol/vote", "internal/base/ringkeys"},
+	"plugin/plugintest":             {"backend", "internal/base/sleep", "internal/testutil/faultnet", "internal/testutil/ports", "plugin", "plugin/internal/testhook"},
+	"internal/testutil/faultnet":    {},
+	"internal/testutil/ports":       {},
 	"plugin/proto":                  {},
 	"plugin":                        {"backend", "backend/locking", "backend/opentx", "internal/base/admission", "internal/base/logfields", "internal/supervisor", "plugin/internal/testhook", "plugin/proto"},
 	"httpapi":                       {"backend", "backend/locking", "httpapi/internal/catalog", "httpapi/internal/server", "httpapi/internal/wire", "internal/base/admission", "internal/base/unixsock", "internal/base/valuelimit"},

@@ -1,4 +1,4 @@
-package cluster
+package faultnet
 
 import "encoding/binary"
 

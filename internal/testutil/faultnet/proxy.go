@@ -1,4 +1,4 @@
-package cluster
+package faultnet
 
 import (
 	"bytes"
@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 const (
@@ -38,18 +36,18 @@ type proxy struct {
 	closed bool
 }
 
-func newProxy(n *Network, m *Member) (_ *proxy, err error) {
+func newProxy(n *Network, m *Member, freeAddr func() (string, error)) (_ *proxy, err error) {
 	p := &proxy{network: n, member: m, conns: map[net.Conn]struct{}{}}
 	defer func() {
 		if err != nil {
 			p.close()
 		}
 	}()
-	gossip, err := process.FreeAddr()
+	gossip, err := freeAddr()
 	if err != nil {
 		return nil, err
 	}
-	mesh, err := process.FreeAddr()
+	mesh, err := freeAddr()
 	if err != nil {
 		return nil, err
 	}

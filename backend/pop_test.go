@@ -1,0 +1,50 @@
+package backend_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
+)
+
+func TestPopUnderTakesNoLock(t *testing.T) {
+	store, ctx := newStore(t), t.Context()
+	for i := range 3 * backend.FirstPage {
+		_, err := store.Lock(ctx, backend.LockOptions{Key: fmt.Sprint("jobs/", i)})
+		require.NoError(t, err)
+	}
+	set(t, store, "jobs/free", "v")
+
+	e, err := backend.PopUnder(ctx, store, "jobs/")
+	require.NoError(t, err)
+	require.Equal(t, "jobs/free", e.Key)
+	e, err = backend.PopUnder(ctx, store, "")
+	require.NoError(t, err)
+	require.Nil(t, e)
+}
+
+// lockedAfterGet is a store in which each key is locked right after it was read.
+type lockedAfterGet struct{ *memory.Store }
+
+func (s lockedAfterGet) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	e, err := s.Store.Get(ctx, key, opts)
+	if err == nil && e.Session == "" {
+		_, err = s.Lock(ctx, backend.LockOptions{Key: key})
+	}
+	return e, err
+}
+
+func TestPopUnderTakesNoKeyThatIsLockedMeanwhile(t *testing.T) {
+	store := newStore(t)
+	set(t, store, "jobs/1", "v")
+	e, err := backend.PopUnder(t.Context(), lockedAfterGet{store}, "jobs/")
+	require.NoError(t, err)
+	require.Nil(t, e)
+	_, held, err := backend.LockValue(t.Context(), store, "jobs/1")
+	require.NoError(t, err)
+	require.True(t, held)
+}
