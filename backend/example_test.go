@@ -2,6 +2,7 @@ package backend_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"strconv"
@@ -103,6 +104,30 @@ func ExampleLead() {
 	fmt.Println("error:", err)
 	// Output:
 	// leading
+	// error: <nil>
+}
+
+// A worker takes a job unless another has it. It stores the result only if it still holds the lock, which needs no fence.
+func ExampleTryLocker() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	lock, err := store.TryLock(ctx, backend.LockOptions{Key: "locks/42"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer lock.Unlock(ctx)
+	_, err = store.TryLock(ctx, backend.LockOptions{Key: "locks/42"})
+	fmt.Println("busy for another worker:", errors.Is(err, backend.ErrConflict))
+
+	result := []byte("done")
+	_, err = store.Txn(ctx, []backend.TxnOp{
+		{Verb: backend.VerbCheckSession, Key: lock.Key(), Session: lock.Session()},
+		{Verb: backend.VerbSet, Key: "results/42", Value: result},
+	})
+	fmt.Println("error:", err)
+	// Output:
+	// busy for another worker: true
 	// error: <nil>
 }
 

@@ -16,42 +16,48 @@ import (
 // Vet analyzes every dependency, which `make lint` has done already.
 var vetPrograms = flag.Bool("vet-programs", false, "vet the programs instead of running them")
 
-// TestGoPrograms builds and runs the host program in the first Go block of each page, with the path of the
-// plugin as its argument.
-func TestGoPrograms(t *testing.T) {
-	var agentBinary string
-	if !*vetPrograms {
-		agentBinary = testbinary.Agent(t)
+// goBlocks returns the Go blocks of a page.
+func goBlocks(t *testing.T, page string) (blocks []string) {
+	text, err := os.ReadFile(filepath.Join("../..", page))
+	require.NoError(t, err)
+	for _, rest := range strings.Split(string(text), "```go\n")[1:] {
+		block, _, found := strings.Cut(rest, "```\n")
+		require.True(t, found, "a Go block of %s is not closed", page)
+		blocks = append(blocks, block)
 	}
-	for _, tc := range []struct {
-		page     string
-		maxLines int // in main, to keep the program readable at a glance
-		output   string
-	}{
-		{"README.md", 15, ""},
-		{"docs/hosts/go.md", 32, "app/visits = 1 (<nil>)\n"},
-	} {
-		t.Run(tc.page, func(t *testing.T) {
-			t.Parallel()
-			page, err := os.ReadFile(filepath.Join("../..", tc.page))
-			require.NoError(t, err)
-			_, rest, found := strings.Cut(string(page), "```go\n")
-			require.True(t, found, "the page has no Go block")
-			program, _, found := strings.Cut(rest, "```\n")
-			require.True(t, found, "the Go block is not closed")
-			_, body, _ := strings.Cut(program, "func main() {\n")
-			require.LessOrEqual(t, strings.Count(body, "\n"), tc.maxLines, "lines in main")
+	require.NotEmpty(t, blocks, "%s has no Go block", page)
+	return blocks
+}
 
-			file := filepath.Join(t.TempDir(), "main.go")
-			require.NoError(t, os.WriteFile(file, []byte(program), 0o600))
-			if *vetPrograms {
-				out, err := exec.CommandContext(t.Context(), "go", "vet", file).CombinedOutput()
-				require.NoError(t, err, "%s", out)
-				return
-			}
-			out, err := exec.CommandContext(t.Context(), testbinary.Program(t, file), agentBinary).CombinedOutput()
-			require.NoError(t, err, "%s", out)
-			require.Equal(t, tc.output, string(out))
-		})
+// TestGoPrograms builds and runs the README's host program, with the path of the plugin as its argument.
+func TestGoPrograms(t *testing.T) {
+	program := goBlocks(t, "README.md")[0]
+	_, body, _ := strings.Cut(program, "func main() {\n")
+	require.LessOrEqual(t, strings.Count(body, "\n"), 15, "main must be readable at a glance")
+
+	file := filepath.Join(t.TempDir(), "main.go")
+	require.NoError(t, os.WriteFile(file, []byte(program), 0o600))
+	if *vetPrograms {
+		out, err := exec.CommandContext(t.Context(), "go", "vet", file).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return
+	}
+	out, err := exec.CommandContext(t.Context(), testbinary.Program(t, file), testbinary.Agent(t)).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Empty(t, string(out))
+}
+
+// The page for Go hosts quotes code that is tested elsewhere, and calls the service one of fewer than 100 lines.
+func TestGoPageQuotesTheExamples(t *testing.T) {
+	unindent := func(code string) string { return strings.ReplaceAll(code, "\t", "") }
+	var sources []string
+	for _, file := range []string{"examples/service/main.go", "examples/service/main_test.go", "backend/example_test.go"} {
+		text, err := os.ReadFile(filepath.Join("../..", file))
+		require.NoError(t, err)
+		sources = append(sources, unindent(string(text)))
+	}
+	require.Less(t, strings.Count(sources[0], "\n"), 100)
+	for _, block := range goBlocks(t, "docs/hosts/go.md") {
+		require.True(t, strings.Contains(strings.Join(sources, ""), unindent(block)), "no example has this code:\n%s", block)
 	}
 }

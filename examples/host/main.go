@@ -53,7 +53,7 @@ func run(ctx context.Context, path, seeds string, stdout, stderr io.Writer) (err
 	if err != nil {
 		return fmt.Errorf("load the plugin: %w", err)
 	}
-	// If the plugin dies, store.Done() is closed. Call plugin.Open to start another.
+	// A program that runs for longer sets Config.Restart, as examples/service does.
 	defer func() { err = errors.Join(err, store.Close()) }()
 
 	for _, key := range []string{"host/colour", "host/size", "host/size/unit"} {
