@@ -30,6 +30,9 @@ func (h *Handler) pop(key string) handlerFunc {
 
 // popItem handles POST /v1/chord/popitem. It returns the deleted entry.
 func (h *Handler) popItem(w http.ResponseWriter, r *http.Request) error {
+	if r.URL.Query().Has("prefix") { // Ignoring it would delete a key that the caller wants to keep.
+		return backend.Errorf(backend.Invalid, "", `Invalid query parameter: "prefix" - popitem takes any key; list the prefix, and pop one of its keys`)
+	}
 	return h.servePop(w, r, "", h.checked.PopItem)
 }
 

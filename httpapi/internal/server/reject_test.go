@@ -31,6 +31,7 @@ func TestRefusals(t *testing.T) {
 		{"DELETE", "/v1/kv/", 400, "Missing key name\n"},
 		{"POST", "/v1/chord/pop/", 400, "Missing key name\n"},
 		{"POST", "/v1/chord/pop/k?fence_key=l&fence_token=1", 400, "Invalid query parameter: \"fence_key\" - a pop does not accept a fence; read the key, and delete it with ?cas and the fence\n"},
+		{"POST", "/v1/chord/popitem?prefix=jobs/", 400, "Invalid query parameter: \"prefix\" - popitem takes any key; list the prefix, and pop one of its keys\n"},
 		{"POST", "/v1/chord/popitem?fence_token=1", 400, "Invalid query parameter: \"fence_token\" - a pop does not accept a fence; read the key, and delete it with ?cas and the fence\n"},
 		{"POST", "/v1/chord/pop/k?ns=team", 400, "Invalid query parameter: \"ns\" - namespaces and partitions do not exist here\n"},
 		{"GET", "/v1/ring/locate/", 400, "Missing key name\n"},
