@@ -39,8 +39,8 @@ type Backend interface {
 	// Limits returns the maximum sizes that this backend accepts.
 	Limits() Limits
 
-	// Close shuts the backend down. Pending and later calls fail with Closed. Closing twice is not an
-	// error.
+	// Close shuts the backend down. Pending and later calls fail with Closed, except that a write which may have
+	// taken effect fails with UnknownOutcome. Closing twice is not an error.
 	Close() error
 }
 

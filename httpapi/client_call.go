@@ -227,6 +227,9 @@ func (c *Client) request(ctx context.Context, spec call, timeout time.Duration) 
 // transportError classifies a call that got no complete response. sent reports whether the agent may have
 // received the request.
 func (c *Client) transportError(ctx context.Context, spec call, sent bool, err error) *backend.Error {
+	if c.ctx.Err() != nil && sent && spec.writes() {
+		return spec.unknownOutcome("the client was closed before the agent at "+c.base.Host+" answered", context.Canceled)
+	}
 	if c.ctx.Err() != nil {
 		return c.closedError(spec.key)
 	}

@@ -267,8 +267,8 @@ func TestCloseEndsWaitingCalls(t *testing.T) {
 	<-began
 	<-began
 	require.NoError(t, c.Close())
-	require.ErrorIs(t, <-failed, backend.ErrClosed)
-	require.ErrorIs(t, <-failed, backend.ErrClosed)
+	codes := []backend.Code{backend.CodeOf(<-failed), backend.CodeOf(<-failed)}
+	require.ElementsMatch(t, []backend.Code{backend.Closed, backend.UnknownOutcome}, codes, "the agent has received the put")
 	require.Equal(t, DefaultMaxValueSize, c.Limits().MaxValueSize)
 }
 
