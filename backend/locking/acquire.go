@@ -159,7 +159,7 @@ func (w *waiter) acquire(ctx context.Context, op backend.TxnOp) (*lock, error) {
 // and says nothing about the store. The renewals of the session tell a busy lock from an outage.
 func (w *waiter) gaveUpError(ctx context.Context, indeterminate bool, last error) error {
 	w.k.mu.Lock()
-	storeAnswers := w.s.renewErr == nil && !w.k.closed
+	storeAnswers := w.s.renewErr == nil && !w.k.closed && !(w.own && w.s.renewalIsLate(w.k.clock.Now()))
 	w.k.mu.Unlock()
 	if w.busy && storeAnswers && !indeterminate {
 		return backend.WithContextError(ctx, errBusy(w.key))
@@ -168,7 +168,7 @@ func (w *waiter) gaveUpError(ctx context.Context, indeterminate bool, last error
 }
 
 func errBusy(key string) error {
-	return backend.Errorf(backend.Conflict, key, "the lock is held by another session, or its lock delay is in force; try again later")
+	return backend.Errorf(backend.Conflict, key, "the lock was held by another session, or in its lock delay, at the last attempt; try again later")
 }
 
 // try makes one attempt to acquire the lock. If renew is set, it also renews the session. The first attempt

@@ -108,19 +108,21 @@ func TestBusyLockIsNoOutage(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		hanging []string
+		ttl     time.Duration
 		want    backend.Code
 		says    string
 	}{
-		"between attempts":  {nil, backend.Conflict, "the lock is held"},
-		"during an attempt": {[]string{"Txn"}, backend.Conflict, "the lock is held"},
-		"during an outage":  {[]string{"Txn", "RenewSession"}, backend.NoQuorum, "the lock was not acquired"},
+		"between attempts":       {nil, ttl, backend.Conflict, "the lock was held"},
+		"during an attempt":      {[]string{"Txn"}, ttl, backend.Conflict, "the lock was held"},
+		"during an outage":       {[]string{"Txn", "RenewSession"}, 59 * time.Second, backend.NoQuorum, "the lock was not acquired"},
+		"before a renewal fails": {[]string{"Txn", "RenewSession"}, 110 * time.Second, backend.NoQuorum, "the lock was not acquired"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(f *fixture) {
 				f.lock(backend.LockOptions{Key: "k", Session: f.session(backend.SessionOptions{})})
 				ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
 				defer cancel()
-				waiting := f.lockAsync(ctx, backend.LockOptions{Key: "k", Own: backend.SessionOptions{TTL: time.Minute - time.Second}})
+				waiting := f.lockAsync(ctx, backend.LockOptions{Key: "k", Own: backend.SessionOptions{TTL: test.ttl}})
 				for _, method := range test.hanging {
 					f.store.on(method, hangs)
 				}

@@ -22,6 +22,12 @@ func (s *session) retryPause() time.Duration { return jittered(min(s.ttl/10, max
 // renewTimeout bounds a renewal. It ends just before the lock would be lost, so that the loss can quote its error.
 func (s *session) renewTimeout() time.Duration { return s.ttl * 5 / 8 }
 
+// renewalIsLate reports whether a renewal has gone unanswered for so long that another is due. The caller holds mu.
+func (s *session) renewalIsLate(now time.Duration) bool {
+	sinceLastSuccess := now - (s.deadline - s.ttl)
+	return sinceLastSuccess > s.renewInterval()+s.resendInterval()
+}
+
 // renewAt replaces the time of the next renewal of s. The caller holds mu, and the keeper must be open.
 func (k *Keeper) renewAt(s *session, at time.Duration) {
 	if s.renewal != nil {
