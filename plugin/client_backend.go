@@ -158,7 +158,8 @@ func (c *Client) Locate(ctx context.Context, key string) (*backend.Location, err
 }
 
 // Leave removes the plugin's member from the ring. It blocks until the member has handed over all its data.
-// The plugin then keeps serving as a client.
+// The plugin then keeps serving as a client. If it dies, Config.Restart does not start it again, which would make it
+// a member.
 func (c *Client) Leave(ctx context.Context) error {
 	return do(ctx, c, "", func(p *process) error { return p.Leave(ctx) })
 }

@@ -58,6 +58,8 @@ type process struct {
 	explained chan struct{}
 	// closed is set if that reason is Close.
 	closed atomic.Bool
+	// left is set once Leave has succeeded.
+	left atomic.Bool
 	// watches counts the calls in progress that maxWatches limits.
 	watches atomic.Int64
 	// calling is read-locked by every call in progress.
@@ -141,6 +143,8 @@ func (c *process) awaitExit() string {
 	}
 	state, words := c.cmd.ProcessState, c.lastWords.String()
 	switch {
+	case state == nil:
+		return "its exit status is unknown, because something else in the host has reaped it"
 	case state.Success():
 		return "it shut down without an error, as it does after SIGTERM"
 	case state.ExitCode() > 0 && words != "":
@@ -174,6 +178,9 @@ func (c *process) Err() error {
 	}
 	return backend.Errorf(backend.Closed, "", "%s", *why)
 }
+
+// Left tells the supervisor that a restart would undo a leave.
+func (c *process) Left() bool { return c.left.Load() }
 
 // PID returns the process ID.
 func (c *process) PID() int { return c.cmd.Process.Pid }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -90,6 +91,14 @@ func TestHostLearnsWhyItsPluginExited(t *testing.T) {
 	}
 	_, err := plugin.Open(t.Context(), plugin.Config{Path: testPlugin, Configuration: map[string]string{"open": "exit"}})
 	require.ErrorContains(t, err, "exited while it was being configured: exit status 3")
+}
+
+// A host that ignores SIGCHLD, or reaps all its children, never gets the exit status.
+func TestPluginIsReapedBySomeoneElse(t *testing.T) {
+	host := exec.CommandContext(t.Context(), os.Args[0])
+	host.Env = append(os.Environ(), hostVariable+"="+testPlugin, reapsVariable+"=true")
+	out, _ := host.CombinedOutput() // The host always fails.
+	require.Contains(t, string(out), "its exit status is unknown")
 }
 
 // terminate sends SIGTERM to a plugin until it exits. The first signal only makes it wait for its host.
@@ -241,8 +250,12 @@ func startHost(t *testing.T, env ...string) (host *exec.Cmd, pid int) {
 	return host, pid
 }
 
-// closesVariable makes actAsHost close its plugin, whose Stop then waits.
-const closesVariable = "CHORD_TEST_HOST_CLOSES"
+const (
+	// closesVariable makes actAsHost close its plugin, whose Stop then waits.
+	closesVariable = "CHORD_TEST_HOST_CLOSES"
+	// reapsVariable makes it ignore SIGCHLD, and crash its plugin.
+	reapsVariable = "CHORD_TEST_HOST_REAPS"
+)
 
 // The files that the plugin of actAsHost is configured with.
 const (
@@ -279,6 +292,12 @@ func actAsHost(path string) error {
 	fmt.Println(c.PID())
 	if closes {
 		return c.Close()
+	}
+	if os.Getenv(reapsVariable) != "" {
+		signal.Ignore(syscall.SIGCHLD)
+		_, err = c.Get(context.Background(), "crash", backend.GetOptions{})
+		<-c.Done()
+		return err
 	}
 	_, err = c.Get(context.Background(), "hang", backend.GetOptions{})
 	return fmt.Errorf("the plugin ended before its host: %w", err)

@@ -43,6 +43,9 @@ func (c *process) Leave(ctx context.Context) error {
 	_, err := invoke(ctx, c, writes, "", func(ctx context.Context) (*proto.LeaveReply, error) {
 		return c.rpc.Leave(ctx, &proto.LeaveRequest{})
 	})
+	if err == nil {
+		c.left.Store(true)
+	}
 	return err
 }
 

@@ -109,3 +109,13 @@ func TestRestartKeepsTheConfiguration(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1234, c.Limits().MaxValueSize)
 }
+
+func TestRestartDoesNotUndoALeave(t *testing.T) {
+	c := openRestarting(t, plugin.Config{Path: testPlugin, Configuration: map[string]string{"admin": "true"}})
+	require.NoError(t, c.Leave(t.Context()))
+	require.NoError(t, syscall.Kill(c.PID(), syscall.SIGKILL))
+	_, err := c.Get(within(t, time.Minute), "k", backend.GetOptions{})
+	require.ErrorIs(t, err, backend.ErrClosed)
+	require.ErrorContains(t, err, "it had left the ring")
+	<-c.Done()
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
@@ -25,7 +26,8 @@ func (s *Supervisor) supervise(p Process) {
 			return
 		}
 		if node, ok := p.(interface{ Left() bool }); ok && node.Left() {
-			return // A restart would undo the leave. A plugin keeps running after one.
+			s.stayOut(p)
+			return
 		}
 		reason := p.Err()
 		if reason == nil {
@@ -48,6 +50,15 @@ func (s *Supervisor) supervise(p Process) {
 			return
 		}
 		s.cfg.Log.Info(s.cfg.Subject+" was restarted", logFields(p)...)
+	}
+}
+
+// stayOut ends the supervision of a node that has left its ring, because a restart would undo the leave. An embedded node
+// is done as soon as it has left, and goes on serving as a client. A plugin is done only when it has died.
+func (s *Supervisor) stayOut(p Process) {
+	if reason := p.Err(); reason != nil {
+		s.stop(backend.Errorf(backend.Closed, "", "%s has died, and is not restarted because it had left the ring: %w", s.cfg.Subject, reason))
+		s.markDone()
 	}
 }
 

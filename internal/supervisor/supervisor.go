@@ -148,7 +148,7 @@ func (s *Supervisor) Latest() backend.Backend {
 	return s.latest
 }
 
-// Done returns a channel that is closed after Close, or after a replacement was refused.
+// Done returns a channel that is closed after Close, or once a backend has died that cannot be replaced.
 func (s *Supervisor) Done() <-chan struct{} { return s.done }
 
 // Err returns why the supervisor has stopped, or nil if it has not. The code is Closed.

@@ -19,15 +19,16 @@ type fake struct {
 	*memory.Store
 	ring string
 	died chan struct{}
+	err  error
 	left bool
 }
 
 func newFake(ring string) *fake {
-	return &fake{Store: memory.New(backend.DefaultLimits()), ring: ring, died: make(chan struct{})}
+	return &fake{Store: memory.New(backend.DefaultLimits()), ring: ring, died: make(chan struct{}), err: errors.New("signal: killed")}
 }
 
 func (f *fake) Done() <-chan struct{} { return f.died }
-func (f *fake) Err() error            { return errors.New("signal: killed") }
+func (f *fake) Err() error            { return f.err }
 func (f *fake) Left() bool            { return f.left }
 
 func (f *fake) Status(context.Context) (*backend.Status, error) {
@@ -103,7 +104,7 @@ func TestNodeThatHasLeftIsNotRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := supervise(t, "home")
 		node := s.Latest().(*fake)
-		node.left = true
+		node.left, node.err = true, nil
 		kill(s)
 		require.Same(t, node, s.Latest())
 		require.NoError(t, get(t.Context(), s))
