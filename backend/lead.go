@@ -14,9 +14,9 @@ const resignTimeout = MinFencedTTL
 // return when its context ends. That happens when the lock is lost, and context.Cause then says why.
 //
 // When lead returns, Lead releases the lock. It campaigns again if the lock was lost, or if lead has returned an error
-// with the code Fenced, LockLost, SessionInvalid, NoQuorum, NotReady or UnknownOutcome. The next term's fence also
-// settles every fenced write whose outcome was unknown. Otherwise Lead returns what lead has returned. It waits out outages,
-// and returns the context's error once ctx has ended.
+// with the code Fenced, LockLost, SessionInvalid, TxnConflict, NoQuorum, NotReady or UnknownOutcome. The next term's
+// fence also settles every fenced write whose outcome was unknown. Otherwise Lead returns what lead has returned. It
+// waits out outages, and returns the context's error once ctx has ended. Lead logs nothing, so lead should log its errors.
 //
 // The fence makes it safe to replace a leader quickly, so opts.Own has other defaults than in Locker.Lock: no lock
 // delay, and a TTL of MinFencedTTL, or MinTTL where that is not supported. Set a lock delay if leaders also act outside
@@ -61,7 +61,7 @@ type electoralStore interface {
 // callsForNewTerm reports whether an error of the store ends only one campaign or one term.
 func callsForNewTerm(err error) bool {
 	switch CodeOf(err) {
-	case Fenced, LockLost, SessionInvalid, NoQuorum, NotReady, UnknownOutcome:
+	case Fenced, LockLost, SessionInvalid, TxnConflict, NoQuorum, NotReady, UnknownOutcome:
 		return true
 	}
 	return false

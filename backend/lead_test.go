@@ -59,6 +59,7 @@ func TestLeadReturnsOrCampaignsAgain(t *testing.T) {
 	for result, wantTerms := range map[error]int{
 		nil: 1, errors.New("the caller's own"): 1, backend.ErrConflict: 1, backend.ErrTooLarge: 1,
 		backend.ErrFenced: 2, backend.ErrUnknownOutcome: 2, backend.ErrNoQuorum: 2, backend.ErrNotReady: 2,
+		backend.ErrTxnConflict: 2, // A transaction can learn of a restart before the lock is lost.
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store, terms := newStore(t), 0

@@ -54,7 +54,7 @@ func (r *Reconfigurer) isOnlyMember(conf *ring.Configuration) bool {
 	return !conf.Joint() && len(conf.New.Members) == 1 && conf.New.Has(r.core.ID)
 }
 
-// stayAsOnlyMember ends a leave that cannot succeed. The caller is about to stop this node. Members that have just left
+// stayAsOnlyMember ends a leave that cannot succeed. The caller may be about to stop this node. Members that have just left
 // cannot stop until they have heard from it (see finishDeparture), so it gives them up to propagationTimeout.
 func (r *Reconfigurer) stayAsOnlyMember(ctx context.Context) error {
 	r.driver.CancelLeave()

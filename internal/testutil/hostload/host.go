@@ -62,7 +62,14 @@ func (h *Host) Stop() {
 
 // expectEnd fails the test if a function has returned although it should have waited out the fault.
 func (h *Host) expectEnd(ctx context.Context, what string, err error) {
-	if ctx.Err() == nil && backend.CodeOf(err) != backend.Closed {
+	if ctx.Err() != nil {
+		return
+	}
+	isClosed := func() bool {
+		_, err := h.store.Get(ctx, counterKey, backend.GetOptions{})
+		return err != nil
+	}
+	if backend.CodeOf(err) != backend.Closed || !isClosed() {
 		h.load.t.Errorf("%s has ended at %s: %v", what, h.name, err)
 	}
 }
