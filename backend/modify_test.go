@@ -43,6 +43,20 @@ func TestModifyAmongManyWriters(t *testing.T) {
 	})
 }
 
+func TestModifyKeepsFlagsAndLifetime(t *testing.T) {
+	store := newStore(t)
+	modify := func(opts backend.PutOptions) []any {
+		_, err := backend.Modify(t.Context(), store, "k", opts, appendX)
+		require.NoError(t, err)
+		e, err := store.Get(t.Context(), "k", backend.GetOptions{})
+		require.NoError(t, err)
+		return []any{int(e.Flags), e.ExpiresAfter}
+	}
+	require.Equal(t, []any{7, time.Hour}, modify(backend.PutOptions{Flags: 7, ExpiresAfter: time.Hour}))
+	require.Equal(t, []any{7, time.Hour}, modify(backend.PutOptions{}))
+	require.Equal(t, []any{8, time.Minute}, modify(backend.PutOptions{Flags: 8, ExpiresAfter: time.Minute}))
+}
+
 // failingPut fails its first puts with a code, after it has applied them if that is UnknownOutcome.
 type failingPut struct {
 	backend.Backend
