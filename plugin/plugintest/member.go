@@ -77,6 +77,8 @@ func (m *member) kill(ctx context.Context) error {
 	select {
 	case <-m.noticed:
 		return nil
+	case <-m.client.Done(): // It had left the ring.
+		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}

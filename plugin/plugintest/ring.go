@@ -26,6 +26,8 @@ const (
 	maxMembers = 100
 	// timeout bounds the start of a ring, and each kill or restart. It allows for a very busy machine.
 	timeout = 2 * time.Minute
+	// timeoutMargin is the longest time before the timeout of go test at which a ring is stopped.
+	timeoutMargin = 5 * time.Second
 )
 
 // Config describes a ring. The zero value is a ring of three with default settings.
@@ -50,6 +52,10 @@ type Ring struct {
 	tail    logTail
 	log     hclog.Logger
 
+	// finalLog is the log as it was when the members were stopped.
+	stopOnce sync.Once
+	finalLog string
+
 	// mu orders the changes of the network.
 	mu sync.Mutex
 }
@@ -65,6 +71,7 @@ func Start(t testing.TB, cfg Config) *Ring {
 	if err := r.start(cfg, dir); err != nil {
 		t.Fatalf("plugintest: %v", err)
 	}
+	r.stopBeforeTimeout()
 	return r
 }
 
@@ -226,27 +233,54 @@ func (r *Ring) member(i int) *member {
 	return r.members[i]
 }
 
-// close stops the members and the network. It also cleans up after a start that has failed.
-func (r *Ring) close() {
-	log := r.tail.String() // The lines about the shutdown would only hide those about the failure.
-	if r.network != nil {
-		r.network.Heal()
+// stopBeforeTimeout stops the members shortly before go test would panic, which prints no log and removes nothing. The
+// calls that hang then fail, so that the test can end.
+func (r *Ring) stopBeforeTimeout() {
+	test, ok := r.t.(interface{ Deadline() (time.Time, bool) })
+	if !ok {
+		return
 	}
-	err := r.forEach(func(m *member) error {
-		if m.client == nil {
-			return nil
-		}
-		return m.client.Close()
+	deadline, ok := test.Deadline()
+	if !ok {
+		return
+	}
+	left := time.Until(deadline)
+	stopped := make(chan struct{})
+	timer := time.AfterFunc(left-min(left/10, timeoutMargin), func() {
+		defer close(stopped)
+		r.t.Errorf("plugintest: the test is about to time out, so its ring is stopped; calls wait while their member is killed or has no quorum")
+		r.stopMembers()
 	})
-	if err != nil {
-		r.t.Errorf("plugintest: stop the ring: %v", err)
-		log = r.tail.String()
-	}
+	r.t.Cleanup(func() {
+		if !timer.Stop() {
+			<-stopped
+		}
+	})
+}
+
+// stopMembers kills all members, and closes their clients. A clean stop could wait for a quorum that the test has taken away.
+func (r *Ring) stopMembers() {
+	r.stopOnce.Do(func() {
+		r.finalLog = r.tail.String() // The lines about the stop would only hide those about a failure.
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		defer cancel()
+		_ = r.forEach(func(m *member) error { // The test may have closed a client itself.
+			if m.client == nil {
+				return nil
+			}
+			return errors.Join(m.kill(ctx), m.client.Close())
+		})
+	})
+}
+
+// close removes the ring. It also cleans up after a start that has failed.
+func (r *Ring) close() {
+	r.stopMembers()
 	if r.network != nil {
 		r.network.Close()
 	}
 	r.ports.Close()
-	if r.t.Failed() && log != "" {
-		r.t.Logf("plugintest: the end of the ring's log:\n%s", log)
+	if r.t.Failed() && r.finalLog != "" {
+		r.t.Logf("plugintest: the end of the ring's log:\n%s", r.finalLog)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -107,6 +108,7 @@ func TestIsolate(t *testing.T) {
 type recorder struct {
 	testing.TB
 	cleanups []func()
+	deadline time.Time
 
 	mu     sync.Mutex
 	failed bool
@@ -117,6 +119,8 @@ type recorder struct {
 type fatal struct{}
 
 func (r *recorder) Cleanup(f func()) { r.cleanups = append(r.cleanups, f) }
+
+func (r *recorder) Deadline() (time.Time, bool) { return r.deadline, !r.deadline.IsZero() }
 
 func (r *recorder) Logf(format string, args ...any) {
 	r.mu.Lock()
@@ -153,7 +157,7 @@ func record(t *testing.T, test func(testing.TB)) string {
 		}()
 		test(r)
 	}()
-	for _, cleanup := range r.cleanups {
+	for _, cleanup := range slices.Backward(r.cleanups) {
 		cleanup()
 	}
 	return r.output.String()
@@ -180,6 +184,28 @@ func TestUnexpectedExitFailsTheTest(t *testing.T) {
 	})
 	require.Contains(t, output, "member-0 has exited")
 	require.Contains(t, output, "signal: killed")
+}
+
+func TestHangingTestGetsItsLog(t *testing.T) {
+	t.Parallel()
+	output := record(t, func(tb testing.TB) {
+		tb.(*recorder).deadline = time.Now()
+		client := plugintest.Start(tb, plugintest.Config{Members: 1}).Client(0)
+		for _, err := range backend.Follow(t.Context(), client, "never/") {
+			if err != nil {
+				tb.Fatalf("%v", err)
+			}
+		}
+	})
+	require.Regexp(t, `(?s)about to time out.*closed.*the end of the ring's log`, output)
+}
+
+// A member that would wait for a leave without a quorum does not hold up the end of the test.
+func TestStopDoesNotWaitForALeave(t *testing.T) {
+	t.Parallel()
+	require.Empty(t, record(t, func(t testing.TB) {
+		plugintest.Start(t, plugintest.Config{Configuration: map[string]string{"leave_on_stop": "true"}}).Kill(0)
+	}))
 }
 
 func TestMistakes(t *testing.T) {
