@@ -46,6 +46,12 @@ func (c *process) lockWith(ctx context.Context, opts backend.LockOptions, lock f
 
 // acquire calls lock with the current process.
 func (c *Client) acquire(ctx context.Context, opts backend.LockOptions, lock func(*process, context.Context, backend.LockOptions) (backend.Lock, error)) (backend.Lock, error) {
+	if c.supervisor != nil && !c.supervisor.KnowsRing() {
+		// Only a call that returns identifies the ring, and a waiter's may not for weeks.
+		if _, err := c.Get(ctx, opts.Key, backend.GetOptions{}); err != nil {
+			return nil, err
+		}
+	}
 	held, err := call(ctx, c, opts.Key, func(p *process) (backend.Lock, error) { return lock(p, ctx, opts) })
 	if c.supervisor == nil || held == nil {
 		return held, err

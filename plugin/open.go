@@ -55,8 +55,9 @@ type Config struct {
 	// keeps dying. Calls wait for the new process. A write that was in flight fails with UnknownOutcome, open
 	// transactions fail with TxnConflict, and all locks are lost.
 	//
-	// If the new process is in another ring, as when the only member of an in-memory ring has died, the host's data is
-	// not there. The client then stops, and its calls fail with Closed. Default: the client stops when the plugin dies.
+	// The client stops, and its calls fail with Closed, if the new process is in another ring, as when the only member
+	// of an in-memory ring has died. It also stops if the node fails before it has served a call, as when its name is
+	// taken. Default: the client stops whenever the plugin dies.
 	Restart bool
 }
 

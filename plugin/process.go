@@ -182,6 +182,9 @@ func (c *process) Err() error {
 // Left tells the supervisor that a restart would undo a leave.
 func (c *process) Left() bool { return c.left.Load() }
 
+// Failed tells the supervisor whether the process has exited with an error, rather than by a signal. Done must be closed.
+func (c *process) Failed() bool { return c.cmd.ProcessState.ExitCode() > 0 }
+
 // PID returns the process ID.
 func (c *process) PID() int { return c.cmd.Process.Pid }
 

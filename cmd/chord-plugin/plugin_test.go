@@ -123,6 +123,14 @@ func TestFailedPluginExits(t *testing.T) {
 	_, err = c.Get(bounded(t), "k", backend.GetOptions{})
 	require.ErrorIs(t, err, backend.ErrClosed)
 	require.ErrorContains(t, err, `the name "twin" is taken`)
+
+	// Restarts would go on until the agent is down, and the plugin would then take its place.
+	restarting, err := plugin.Open(bounded(t), plugin.Config{Path: binary(t), Configuration: map[string]string{"name": "twin", "seeds": gossipOf(t, url)}, Restart: true})
+	require.NoError(t, err)
+	defer restarting.Close()
+	_, err = backend.Modify(bounded(t), restarting, "k", backend.PutOptions{}, func(*backend.Entry) ([]byte, error) { return nil, nil })
+	require.ErrorIs(t, err, backend.ErrClosed)
+	require.ErrorContains(t, err, `the name "twin" is taken`)
 	require.NoError(t, agent.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, agent.Wait())
 }

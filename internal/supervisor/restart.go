@@ -25,11 +25,13 @@ func (s *Supervisor) supervise(p Process) {
 		case <-s.ctx.Done():
 			return
 		}
-		if node, ok := p.(interface{ Left() bool }); ok && node.Left() {
-			s.stayOut(p)
+		reason := p.Err()
+		if objection := s.objectionToRestart(p); objection != "" {
+			if reason != nil { // An embedded node that has left is done, but goes on serving as a client.
+				s.giveUp(backend.Errorf(backend.Closed, "", "%s has died, and is not restarted because %s: %w", s.cfg.Subject, objection, reason))
+			}
 			return
 		}
-		reason := p.Err()
 		if reason == nil {
 			reason = errors.New("it has stopped")
 		}
@@ -53,13 +55,27 @@ func (s *Supervisor) supervise(p Process) {
 	}
 }
 
-// stayOut ends the supervision of a node that has left its ring, because a restart would undo the leave. An embedded node
-// is done as soon as it has left, and goes on serving as a client. A plugin is done only when it has died.
-func (s *Supervisor) stayOut(p Process) {
-	if reason := p.Err(); reason != nil {
-		s.stop(backend.Errorf(backend.Closed, "", "%s has died, and is not restarted because it had left the ring: %w", s.cfg.Subject, reason))
-		s.markDone()
+// objectionToRestart returns why a restart of p would do harm, or "".
+func (s *Supervisor) objectionToRestart(p Process) string {
+	if node, ok := p.(interface{ Left() bool }); ok && node.Left() {
+		return "it had left the ring"
 	}
+	// Such a failure is most likely due to the settings. With another member's name, for example, the plugin would keep
+	// trying until that member is down, and then take its place.
+	if plugin, ok := p.(interface{ Failed() bool }); ok && plugin.Failed() && !s.ringKnown.Load() {
+		return "it failed before it had served a call"
+	}
+	return ""
+}
+
+// giveUp stops the supervisor when no backend is running.
+func (s *Supervisor) giveUp(reason *backend.Error) {
+	if s.ctx.Err() != nil {
+		return // Close has ended the backend.
+	}
+	s.cfg.Log.Error("the storage is no longer used", "error", reason)
+	s.stop(reason)
+	s.markDone()
 }
 
 // restart starts a replacement after a delay, retrying until it succeeds, and returns the delay for the next restart.

@@ -35,9 +35,7 @@ func (s *Supervisor) startInRing() (Process, error) {
 		"%s has died, and its replacement is in ring %s rather than ring %s, which holds this host's data; "+
 			"an in-memory ring is lost; otherwise correct data_dir and seeds and restart the host",
 		s.cfg.Subject, have, want)
-	s.cfg.Log.Error("the storage is no longer used", "error", refusal)
-	s.stop(refusal)
-	s.markDone()
+	s.giveUp(refusal)
 	return nil, refusal
 }
 
@@ -62,6 +60,9 @@ func (s *Supervisor) awaitRing(p Process) (string, error) {
 		}
 	}
 }
+
+// KnowsRing reports whether a call has identified the host's ring, or the backend has none.
+func (s *Supervisor) KnowsRing() bool { return s.ringKnown.Load() }
 
 // recordRing records which ring b is in, before the host relies on the result of an operation there. Only
 // one of several concurrent callers makes the query.

@@ -100,6 +100,30 @@ func TestReplacementWithoutARingIsNotUsed(t *testing.T) {
 	})
 }
 
+// failing is a process that exits with an error.
+type failing struct{ *fake }
+
+func (failing) Failed() bool { return true }
+
+func TestOnlyAFailureBeforeTheFirstCallIsFinal(t *testing.T) {
+	for hasServed, want := range map[bool]backend.Code{true: 0, false: backend.Closed} {
+		synctest.Test(t, func(t *testing.T) {
+			first := failing{newFake("home")}
+			s := New(first, Config{
+				HasRing: true, Timeout: time.Minute, Log: hclog.NewNullLogger(),
+				Start: func(context.Context) (Process, error) { return newFake("home"), nil },
+			})
+			defer s.Close()
+			if hasServed {
+				require.NoError(t, get(t.Context(), s))
+			}
+			close(first.died)
+			synctest.Wait()
+			require.Equal(t, want, backend.CodeOf(get(t.Context(), s)))
+		})
+	}
+}
+
 func TestNodeThatHasLeftIsNotRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := supervise(t, "home")
