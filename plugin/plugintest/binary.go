@@ -21,7 +21,7 @@ var builtBinary = sync.OnceValues(func() (string, error) {
 		return "", errors.New("the sources of " + module + " are vendored, and do not include the binary's")
 	}
 	// "go run" keeps the binary in the build cache, and -exec makes it print the path. The run that links the binary
-	// prints that of a temporary copy instead.
+	// prints the path of a temporary copy instead.
 	for range 2 {
 		// The build runs in the module's own directory, so that the module under test needs none of its dependencies.
 		run := exec.Command("go", "-C", dir, "run", "-exec", "echo", "./cmd/chord-plugin")
