@@ -15,6 +15,8 @@ type comparison struct {
 	configuration string
 	trials        []trial
 	progress      *log.Logger
+	// machine is shared by all comparisons. Their first runs overlap, but a repetition has the machine to itself.
+	machine *sync.RWMutex
 
 	base, next  *ring
 	table       measure.Table
@@ -42,7 +44,9 @@ func (c *comparison) describe(t trial) string {
 
 // judge runs a trial, and repeats it while the new version does worse.
 func (c *comparison) judge(ctx context.Context, t trial) error {
+	c.machine.RLock()
 	base, next, err := c.runBoth(ctx, t)
+	c.machine.RUnlock()
 	if err != nil {
 		return err
 	}
@@ -59,9 +63,14 @@ func (c *comparison) judge(ctx context.Context, t trial) error {
 		c.progress.Printf("%s: %s: %d, was %d", c.describe(t), name, count, base.counts[name])
 	}
 	suspected := t.compare(base, next)
-	if len(suspected) > 0 {
-		c.progress.Printf("repeating %s to check %s: %s", c.describe(t), suspected[0].subject, suspected[0].detail)
+	if len(suspected) == 0 {
+		return nil
 	}
+	c.progress.Printf("repeating %s to check %s: %s", c.describe(t), suspected[0].subject, suspected[0].detail)
+	// A member that waits for the CPU answers late, which costs the others further messages. The crowds of another
+	// comparison would cause that in every repetition.
+	c.machine.Lock()
+	defer c.machine.Unlock()
 	found, err := t.confirm(suspected, func(again trial) ([]finding, error) {
 		if _, _, err := c.runBoth(ctx, again.warmUp()); err != nil {
 			return nil, err

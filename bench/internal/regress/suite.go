@@ -39,10 +39,11 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 			return err
 		}
 		var comparisons []*comparison
+		var machine sync.RWMutex
 		progress := log.New(out, "", log.Ltime)
 		for _, configuration := range configurations {
 			trials := plan(workloads, configuration, *short)
-			c := &comparison{configuration: configuration, trials: trials, progress: progress}
+			c := &comparison{configuration: configuration, trials: trials, progress: progress, machine: &machine}
 			comparisons = append(comparisons, c)
 		}
 		progress.Printf("comparing %s with %s", next, *base)
