@@ -23,7 +23,7 @@ type Fencer interface {
 }
 
 // FenceAdmin is a Fencer whose fences can be listed and dropped. A program that fences a new lock for each job must drop
-// the fence when the job is finished.
+// those fences, each once no earlier holder of its lock can still be running.
 type FenceAdmin interface {
 	// Fences returns all fences, sorted by key.
 	Fences(ctx context.Context) ([]FenceInfo, error)

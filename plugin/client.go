@@ -22,7 +22,7 @@ const restartTimeout = 2 * time.Minute
 // If the plugin dies, all locks are lost, and pending writes fail with backend.UnknownOutcome. With Config.Restart,
 // other calls wait for a new process. Without it, they fail with backend.Closed and the reason.
 type Client struct {
-	// Exactly one of these is set: supervisor with Config.Restart, and only without it.
+	// With Config.Restart, supervisor holds the current process. Without it, supervisor is nil, and only is the process.
 	supervisor *supervisor.Supervisor
 	only       *process
 }

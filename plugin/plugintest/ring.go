@@ -52,8 +52,8 @@ type Ring struct {
 	tail    logTail
 	log     hclog.Logger
 
-	// finalLog is the log as it was when the members were stopped.
 	stopOnce sync.Once
+	// finalLog is the log as it was when the members were stopped.
 	finalLog string
 
 	// mu orders the changes of the network.
