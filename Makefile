@@ -425,7 +425,7 @@ bench-peers: ARGS ?= $(or $(PEERS),-page bench/results.md -summary docs/benchmar
 bench-distance: ARGS ?= -page bench/results.md -commit $$(git rev-parse --short HEAD)
 bench-scale: SUITEARGS = -keys $(KEYS)
 
-bench-%: build bench-program ## Run peers, distance, plugin, reshape, snapshot, increments, scale, strain, cliffs, vault or openbao (ARGS=-h lists its flags)
+bench-%: build bench-program ## Run peers, distance, plugin, reshape, snapshot, increments, scale, strain, cliffs or vault (ARGS=-h lists its flags)
 	@bin/bench $* -bin $(BIN) $(SUITEARGS) $(ARGS)
 
 # A brief run of each suite. The vault suite is covered by vault-test.

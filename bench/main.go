@@ -1,7 +1,7 @@
 // Command bench runs the project's end-to-end benchmarks, one suite per
 // subcommand:
 //
-//	bench peers|distance|plugin|reshape|snapshot|increments|scale|strain|cliffs|vault|openbao|regress [flags]
+//	bench peers|distance|plugin|reshape|snapshot|increments|scale|strain|cliffs|vault|regress [flags]
 //
 // Run it from the root of the repository; `make bench-SUITE` builds and runs it.
 // docs/benchmarks.md describes the methods and lists the results. The program is
@@ -25,7 +25,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/bench/internal/cliffs"
 	"github.com/chord-plugin/chord-plugin/bench/internal/distance"
 	"github.com/chord-plugin/chord-plugin/bench/internal/increments"
-	"github.com/chord-plugin/chord-plugin/bench/internal/openbao"
 	"github.com/chord-plugin/chord-plugin/bench/internal/peers"
 	"github.com/chord-plugin/chord-plugin/bench/internal/plugin"
 	"github.com/chord-plugin/chord-plugin/bench/internal/regress"
@@ -48,7 +47,6 @@ var suites = []suite.Suite{
 	strain.Suite,
 	cliffs.Suite,
 	vault.Suite,
-	openbao.Suite,
 	regress.Suite,
 }
 
