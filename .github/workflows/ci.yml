@@ -1,4 +1,4 @@
-# These jobs run the targets of .ci/run side by side, and govulncheck. docs/testing.md describes each target.
+# docs/testing.md describes the targets.
 name: CI
 
 on:
@@ -6,37 +6,19 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 4 * * 1" # A vulnerability can be published without any commit here.
+    - cron: "17 4 * * 1"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   make:
-    name: make ${{ matrix.targets }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - targets: lint
-          - targets: vulncheck
-          - targets: test FULL=1
-          - targets: race-fast
-          - targets: model test-sims mutations
-          - targets: sim-node SEEDS=60
-          - targets: integration soak MINUTES=2.5
-          - targets: upgrade-test bench-test
-          - targets: regress ARGS=-short
-          - targets: hosts-fast vault-test node-test
-          - targets: image-test clients-test postgres-test ui-test
-          - targets: kubernetes-test s3-test stock-test
-          - targets: guide-test
+    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
     # The targets install Debian's packages as root, and some tests create namespaces.
     container:
       image: golang:1.26
@@ -47,6 +29,13 @@ jobs:
           fetch-depth: 0 # The tests of upgrades build the earlier releases.
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - if: contains(matrix.targets, 'kubernetes-test') || matrix.targets == 'guide-test'
-        uses: mamba-org/setup-micromamba@v2
-      - run: make -k ${{ matrix.targets }}
+      - uses: mamba-org/setup-micromamba@v2
+      - if: github.event_name != 'schedule'
+        run: make ci
+      # The repository's variable OPENBAO_ARCHIVE is the URL of a release of OpenBao for Linux on amd64.
+      - if: github.event_name == 'schedule'
+        env:
+          OPENBAO_ARCHIVE: ${{ vars.OPENBAO_ARCHIVE }}
+        run: |
+          curl -fsSL "$OPENBAO_ARCHIVE" | tar -xz -C /usr/local/bin bao
+          make -k vulncheck release-check

@@ -38,6 +38,10 @@ const fakeDpkgDeb = `#!/usr/bin/env bash
 cp "${@: -2:1}/DEBIAN/control" "${@: -1}"
 `
 
+// passChecks runs the real release-check, with "help" as its only check.
+const passChecks = `printf '%s\n' 'include Makefile' 'CI = help' 'CI_BACKGROUND =' 'RELEASE_ONLY =' >../checks.mk
+	GO=go make -f ../checks.mk release-check`
+
 var (
 	relativeLink = regexp.MustCompile(`\]\(([^():#\s]+)[#)]`)
 	code         = regexp.MustCompile("(?ms)^```.*?^```|`[^`\n]*`")
@@ -84,7 +88,10 @@ func (w workspace) run(t *testing.T, script string, args ...string) string {
 func TestRelease(t *testing.T) {
 	const release = "checkout/bin/release/1.2.3-rc.1"
 	w := newWorkspace(t)
-	w.run(t, "make -C checkout release VERSION=1.2.3-rc.1")
+	out, err := w.try(t, "make -C checkout release VERSION=1.2.3-rc.1")
+	require.Error(t, err)
+	require.Contains(t, out, "has not passed all checks")
+	w.run(t, "cd checkout; "+passChecks+"; make release VERSION=1.2.3-rc.1")
 	sums := w.run(t, "cat "+release+"/SHA256SUMS")
 
 	t.Run("files", func(t *testing.T) {
@@ -134,6 +141,7 @@ func TestRelease(t *testing.T) {
 
 	t.Run("reproducible", func(t *testing.T) {
 		require.Equal(t, sums, w.run(t, `umask 077; git clone -q checkout other; mkdir -m 2700 tmp
+			mkdir other/bin; cp -r checkout/bin/release-check other/bin
 			TMPDIR=$PWD/tmp TZ=Asia/Tokyo make -C other release VERSION=1.2.3-rc.1 >log 2>&1 || cat log
 			cat other/bin/release/1.2.3-rc.1/SHA256SUMS`))
 	})
@@ -153,6 +161,7 @@ func TestRelease(t *testing.T) {
 			{"BROKEN_OS=linux make release VERSION=1.2.3-rc.1", "building linux/amd64"},
 			{"touch new.go; make release VERSION=1.2.3-rc.1", "?? new.go"},
 			{"rm new.go; echo >>README.md; make release VERSION=1.2.3-rc.1", "uncommitted changes"},
+			{"git -c user.name=test -c user.email=test@example.invalid commit -qam next; make release VERSION=1.2.3-rc.1", "has not passed all checks"},
 		} {
 			out, err := w.try(t, "cd checkout; "+tc.script)
 			require.Error(t, err, tc.script)

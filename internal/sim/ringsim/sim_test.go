@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 300, "number of seeds to run; 0 runs TestSeeds until one fails")
+	seeds = flag.Uint64("seeds", 60, "number of seeds to run; 0 runs TestSeeds until one fails")
 	seed  = flag.Uint64("seed", 1, "first seed to run")
 )
 

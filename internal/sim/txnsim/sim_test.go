@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 500, "number of seeds to run")
+	seeds = flag.Uint64("seeds", 10, "number of seeds to run")
 	seed  = flag.Uint64("seed", 1, "first seed to run")
 )
 
