@@ -88,7 +88,12 @@ func (d *Directory) List(_ context.Context, prefix string) (files []File, _ erro
 		if !strings.HasPrefix(f.Name(), prefix) || unfinishedName.MatchString(f.Name()) {
 			continue
 		}
-		if info, err := os.Stat(d.Path(f.Name())); err == nil && info.Mode().IsRegular() { // it may just have been pruned
+		switch info, err := os.Stat(d.Path(f.Name())); {
+		case errors.Is(err, fs.ErrNotExist): // It has just been pruned.
+		case err != nil:
+			// A snapshot that is left out loses its increments. Failing instead would hide the other files from a restore.
+			files = append(files, File{Name: f.Name()})
+		case info.Mode().IsRegular():
 			files = append(files, File{f.Name(), info.Size(), info.ModTime()})
 		}
 	}

@@ -39,7 +39,7 @@ type FolderLister interface {
 	Folders(ctx context.Context) ([]string, error)
 }
 
-// File is a file in a Store.
+// File is a file in a Store. It has only a name if it cannot be examined.
 type File struct {
 	Name     string
 	Size     int64
