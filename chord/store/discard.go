@@ -86,8 +86,11 @@ func (d *directory) reset(retire bool) error {
 // markRetired durably creates the marker. It is a file of its own rather than a state in FORMAT, so that
 // older versions still open the directory. An existing marker keeps its content, which belongs to the agent.
 func (d *directory) markRetired() error {
-	if _, err := d.fs.Stat(d.join(RetiredName)); err == nil {
+	switch _, err := d.fs.Stat(d.join(RetiredName)); {
+	case err == nil:
 		return syncDir(d.fs, d.path)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
 	}
 	f, err := d.fs.Create(d.join(RetiredName), vfs.WriteCategoryUnspecified)
 	if err != nil {

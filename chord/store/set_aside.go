@@ -51,7 +51,7 @@ func (d *directory) lacksDatabase(path string) bool {
 // moveDatabase moves the database, if there is one, to the first free subdirectory.
 func (d *directory) moveDatabase() error {
 	if d.lacksDatabase(d.path) {
-		return nil
+		return d.syncStoresSetAside()
 	}
 	for _, name := range asideNames {
 		if to := d.join(name); d.lacksDatabase(to) {
@@ -59,6 +59,16 @@ func (d *directory) moveDatabase() error {
 		}
 	}
 	return fmt.Errorf("%s already hold damaged stores, so the disk is probably failing; replace it, or delete them and start again", strings.Join(asideNames, " and "))
+}
+
+// syncStoresSetAside makes the move of an earlier attempt durable, which may have ended just after its rename.
+func (d *directory) syncStoresSetAside() (err error) {
+	for _, name := range asideNames {
+		if path := d.join(name); !d.lacksDatabase(path) {
+			err = errors.Join(err, syncDir(d.fs, path))
+		}
+	}
+	return err
 }
 
 func (d *directory) moveDatabaseTo(to string) error {
