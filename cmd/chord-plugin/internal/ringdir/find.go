@@ -42,7 +42,9 @@ func MakeDefault(link, dir string) (bool, error) {
 	if err := os.MkdirAll(filepath.Dir(link), 0o700); err != nil {
 		return false, err
 	}
-	_ = os.Remove(link) // If something remains, the next call says so.
+	if _, err := os.Readlink(link); err == nil { // Anything else is the user's.
+		_ = os.Remove(link) // If it remains, the next call says so.
+	}
 	err = os.Symlink(dir, link)
 	return err == nil, err
 }

@@ -201,7 +201,8 @@ func (res *Result) writeCallersFiles(dir string, s *secrets) error {
 		return err
 	}
 	path := filepath.Join(dir, PrometheusFile)
-	if old, err := os.ReadFile(path); err == nil && !bytes.HasPrefix(old, []byte(prometheusHeader)) {
+	old, err := os.ReadFile(path) // A file that cannot be read may be another user's.
+	if !errors.Is(err, fs.ErrNotExist) && !bytes.HasPrefix(old, []byte(prometheusHeader)) {
 		res.ForeignPrometheusFile = true
 		return nil
 	}
