@@ -1,6 +1,7 @@
 package atomicfile
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -56,4 +57,27 @@ func TestOnlyFiles(t *testing.T) {
 	left, err = os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Len(t, left, 7)
+}
+
+func TestFailureKeepsTheEarlierFile(t *testing.T) {
+	dir, failure := t.TempDir(), errors.New("injected failure")
+	path := filepath.Join(dir, "file")
+	require.NoError(t, os.WriteFile(path, []byte("old"), 0o600))
+	for step, tc := range map[string]struct {
+		write func(io.Writer) error
+		check func(string) error
+	}{
+		"write":  {func(io.Writer) error { return failure }, func(string) error { return nil }},
+		"sync":   {func(w io.Writer) error { return w.(io.Closer).Close() }, func(string) error { return nil }},
+		"check":  {func(io.Writer) error { return nil }, func(string) error { return failure }},
+		"rename": {func(io.Writer) error { return nil }, os.Remove},
+	} {
+		require.ErrorContains(t, Save(path, true, tc.write, tc.check), "was not written", step)
+		got, err := os.ReadFile(path)
+		require.NoError(t, err, step)
+		require.Equal(t, "old", string(got), step)
+		left, err := os.ReadDir(dir)
+		require.NoError(t, err)
+		require.Len(t, left, 1, step)
+	}
 }
