@@ -388,7 +388,7 @@ func TestPruning(t *testing.T) {
 			dir.sharedSpace = func() (free, total uint64, ok bool) { return 0, 1 << 30, slices.Contains(namesIn(t, dir), leftover) }
 			saveLater(t, s, "")
 		},
-		"a slow writer spares its own file, and the upload of a faster one": func(t *testing.T, s *Series, dir *Directory) {
+		"a slow writer spares the file and the upload of a faster one": func(t *testing.T, s *Series, dir *Directory) {
 			faster := chained(t, dir)
 			faster.Ledger.Jobs = s.Ledger.Jobs
 			s.Keep, faster.Keep = 1, 1
@@ -433,6 +433,45 @@ func TestPruning(t *testing.T) {
 				require.Equal(t, []string{first}, namesIn(t, dir))
 			}
 		},
+		"a run leaves the ledger with its last file": func(t *testing.T, s *Series, dir *Directory) {
+			s.Keep = 2
+			for range 4 {
+				restart(s)
+				saveLater(t, s, "")
+			}
+			var all runs
+			_, err := readJob(t.Context(), s.Ledger.Jobs, s.Ledger.Job, &all)
+			require.NoError(t, err)
+			require.Len(t, all, s.Keep)
+		},
+		"untagged files are pruned on each disk": func(t *testing.T, s *Series, dir *Directory) {
+			s.Keep, s.Ledger.Job = 1, NodeLedger
+			for i, disk := range []*Directory{dir, NewDirectory(t.TempDir())} {
+				touch(t, disk, "ring-0123abcd-"+longAgo+".snap")
+				require.NoError(t, writeJob(t.Context(), s.Ledger.Jobs, job, state{Saved: time.Now(), Tagged: i > 0}, uint64(i)))
+				s.Store, s.Ledger.Writer = disk, fmt.Sprint(i)
+				require.Equal(t, []string{saveLater(t, s, "")}, namesIn(t, disk))
+			}
+		},
+		"untagged files that appear later are another writer's": func(t *testing.T, s *Series, dir *Directory) {
+			s.Keep = 1
+			saveLater(t, s, "")
+			theirs := touch(t, dir, "ring-0123abcd-"+longAgo+".snap")
+			require.ElementsMatch(t, []string{theirs, saveLater(t, s, "")}, namesIn(t, dir))
+		},
+		"a save that was abandoned displaces nothing": func(t *testing.T, s *Series, dir *Directory) {
+			first := saveLater(t, s, "")
+			ctx, abandon := context.WithCancel(t.Context())
+			s.Keep = 1
+			s.Store = interposed{Store: dir, beforePut: func(string) error {
+				abandon()
+				return nil
+			}}
+			<-time.After(time.Hour)
+			saved, err := s.Save(ctx)
+			require.ErrorIs(t, errors.Join(err, saved.Warning), context.Canceled)
+			require.FileExists(t, dir.Path(first))
+		},
 		"a snapshot that breaks off displaces nothing": func(t *testing.T, s *Series, dir *Directory) {
 			first := saveLater(t, s, "")
 			s.Keep = 1
@@ -464,6 +503,54 @@ func TestPruning(t *testing.T) {
 				test(t, chained(t, dir), dir)
 			})
 		})
+	}
+}
+
+// TestRetention gives each file a letter, oldest first: r for a regular file, x for an extra one, u for an extra one that
+// is unverified, and f for one that has failed. A capital marks the file that has just been saved.
+func TestRetention(t *testing.T) {
+	for _, tc := range []struct {
+		keep int
+		// In remains, a dash stands for a file that is deleted.
+		files, remains string
+	}{
+		{2, "rr", "rr"},
+		{2, "rrrr", "--rr"},
+		{2, "rrf", "rr-"},
+		{2, "xrxrx", "-rxrx"},
+		{1, "urfu", "-r-u"},
+		{1, "Rrr", "R-r"},
+		{1, "rxxxx", "rxxxx"},
+		{1, "rxxxxxx", "rxxx--x"},
+		{1, "rxxxxu", "rxxxxu"},
+		{2, "rxxxrxxx", "rxxxrxxx"},
+		{0, "rfrxxxxxx", "r-rxxxxxx"},
+	} {
+		dir := NewDirectory(t.TempDir())
+		var files []ownFile
+		var latest fileName
+		for i, kind := range tc.files {
+			f := ownFile{fileName{name: touch(t, dir, fmt.Sprint(i)), stamp: "2"}, run{First: "1", Last: "2"}}
+			f.run.Extra = kind == 'x' || kind == 'u'
+			switch kind {
+			case 'R':
+				latest = f.fileName
+			case 'u':
+				f.stamp = "3"
+			case 'f':
+				f.stamp = "0"
+			}
+			files = append(files, f)
+		}
+		_, err := (&Series{Store: dir, Keep: tc.keep}).prune(t.Context(), files, latest)
+		require.NoError(t, err)
+		remains := []byte(tc.files)
+		for i, f := range files {
+			if !slices.Contains(namesIn(t, dir), f.name) {
+				remains[i] = '-'
+			}
+		}
+		require.Equal(t, tc.remains, string(remains), "keeping %d of %s", tc.keep, tc.files)
 	}
 }
 
