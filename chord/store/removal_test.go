@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // nthFault fails one operation of a file system: the n-th of those that match.
@@ -118,6 +121,9 @@ func TestEmptyingWithEachOperationFailing(t *testing.T) {
 			forEachFault(t, anywhere, func(t *testing.T, f *nthFault) {
 				mem := files.mount(t)
 				watched := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+					if op.Kind == errorfs.OpRename && op.Path == "data/"+formatTmpName && tc.retires {
+						require.Contains(t, imageOf(t, powerCut(mem), "data"), "/"+RetiredName, "the new member could bootstrap")
+					}
 					if op.Kind == errorfs.OpRemoveAll && op.Path == "data/db" {
 						requireEmptied(t, powerCut(mem), tc.retires)
 						requireKept(t, powerCut(mem))
@@ -298,4 +304,68 @@ func TestRepairWithEachWriteFailing(t *testing.T) {
 		require.Empty(t, unreadableKeys(t, s))
 		requireExactHeads(t, s)
 	})
+}
+
+// The index row of a cell that cannot be read may be all that makes its key expire once the cell is repaired.
+func TestUnreadableCellKeepsItsIndexRow(t *testing.T) {
+	mem, tables := layered(t)
+	flipInTable(t, mem, tableOf(tables, cellRows), 10)
+	s := openUncompacted(t, mem)
+	rowOf := func(key string) []byte { return append([]byte{tableExpiring}, key...) }
+	b := s.db.NewBatch()
+	defer b.Close()
+	require.NoError(t, s.prune(b, [][]byte{rowOf(unreadableKeys(t, s)[0]), rowOf(layeredKey(layeredKeys - 1))}))
+	require.Zero(t, b.Count())
+	require.NoError(t, s.prune(b, [][]byte{rowOf("gone")}))
+	require.EqualValues(t, 1, b.Count())
+}
+
+func TestStoreWithoutAFormatFileIsSetAside(t *testing.T) {
+	images, _ := sweepImages(t, rand.New(rand.NewPCG(0, 0)), 4)
+	files := images[1]
+	delete(files, "/"+formatName)
+	mem := files.mount(t)
+	require.NoError(t, SetAside(mem, "data"))
+	require.Equal(t, files, imageOf(t, mem, "data/damaged-1"))
+	require.Equal(t, []string{"data/damaged-1"}, mustOpen(t, small(mem)).StoresSetAside())
+}
+
+func TestStartOnAFullDiskKeepsEachLogThatItReplays(t *testing.T) {
+	mem, want := vfs.NewCrashableMem(), map[string]uint64{}
+	s := mustOpen(t, Options{Dir: "data", FS: mem})
+	for i := range uint64(10) { // The first memtables are too small to start a flush, and each has its own log.
+		put(t, s, fmt.Sprint(i), cellOf(i, 100_000))
+		want[fmt.Sprint(i)] = i
+	}
+	mem = killed(mem)
+	s = mustOpen(t, Options{Dir: "data", FS: fullFS{mem}, tune: noCompactions})
+	require.NoError(t, s.Close())
+	require.True(t, opensRight(t, imageOf(t, mem, "data"), "", want))
+}
+
+// TestRepairOfAnIndexWaitsForTheCells damages both, so that the index cannot be rebuilt before its table is dropped.
+func TestRepairOfAnIndexWaitsForTheCells(t *testing.T) {
+	mem, tables := layered(t)
+	expiring := span{string(tableExpiring), string(tableExpiring + 1)}
+	for _, in := range tables {
+		if in.overlaps(expiring) {
+			flipInTable(t, mem, in, 10)
+		}
+	}
+	flipInTable(t, mem, tableOf(tables, cellRows), 10)
+	s := openUncompacted(t, mem)
+	damage := scrubbed(t, s)
+	index := damage[slices.IndexFunc(damage, func(d Damage) bool { return d.loses(expiring) })]
+	require.ErrorIs(t, s.Repair(index, nil), register.ErrUnreadable)
+	require.Len(t, scrubbed(t, s), len(damage))
+}
+
+func TestRepairOfCellsKeepsTheChangeLog(t *testing.T) {
+	mem, tables := layered(t)
+	flipInTable(t, mem, tableOf(tables, cellRows), 10)
+	s := openUncompacted(t, mem)
+	d := scrubbed(t, s)[0]
+	require.NoError(t, s.Repair(d, refill(t, s, d)))
+	_, whole := s.LogOrigin()
+	require.True(t, whole)
 }
