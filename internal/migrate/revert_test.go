@@ -18,6 +18,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
@@ -122,6 +123,7 @@ func reverting(b backend.Backend, snapshot []byte) *Revert {
 // its earlier or its final value, nothing may be deleted before all is written, and the next run must finish the work.
 func TestDeletingWithEachCallFailing(t *testing.T) {
 	snapshot, failure := snapshotOf(t, snapfile.Info{}, savedKeys), backend.Errorf(backend.Internal, "", "injected failure")
+	server := writeVaultSnapshot(t)
 	export := writeJSONL(t, Entry{Key: "changed", Value: []byte("old")}, Entry{Key: "lost", Value: []byte("old")})
 	for name, tc := range map[string]struct {
 		run  func(context.Context, backend.Backend) error
@@ -137,6 +139,12 @@ func TestDeletingWithEachCallFailing(t *testing.T) {
 			_, err := m.Run(ctx)
 			return err
 		}, keyValues{"app": "new", "app/changed": "old", "app/lost": "old", "other": "new"}},
+		"import of a server": {func(ctx context.Context, b backend.Backend) error {
+			m := importingVault(b, server, DeleteOthers)
+			m.Prefix = "app/"
+			_, err := m.Run(ctx)
+			return err
+		}, keyValues{"app": "new", "app/core/keyring": "k", "other": "new"}},
 	} {
 		for n, reached := 0, true; reached; n++ {
 			reached = false
@@ -179,6 +187,15 @@ func TestRevertThatMustChangeNothing(t *testing.T) {
 		"": func(r *Revert) { r.DryRun = true },
 		"declined": func(r *Revert) {
 			r.Confirm = func(context.Context, func(string) bool) error { return errors.New("declined") }
+		},
+		"may not read": func(r *Revert) {
+			r.Filtered = func() bool { return true }
+			r.Backend.(*interceptedBackend).around = func(op string, call func() error) error {
+				if op == "get" {
+					return backend.Errorf(backend.Unauthorized, "", "denied")
+				}
+				return call()
+			}
 		},
 		"damaged":                     from(whole[:len(whole)-1]),
 		"has no key that matches":     from(snapshotOf(t, snapfile.Info{}, keyValues{"other": "old"})),
@@ -229,4 +246,12 @@ func TestRevertSparesWhatAnotherClientHasJustWritten(t *testing.T) {
 		require.ErrorContains(t, err, "modified concurrently", key)
 		require.Equal(t, "theirs", b.keys(t)[key])
 	}
+}
+
+func TestImportRemovesOnlyTheMarkOfADestination(t *testing.T) {
+	const key, theirs = "v/" + hostkeys.Migration, `{"start":"2027-01-01T00:00:00Z"}`
+	b := backendWith(t, keyValues{key: theirs})
+	_, err := run(t, importingVault(b, writeVaultSnapshot(t), DeleteOthers))
+	require.NoError(t, err)
+	require.Equal(t, theirs, b.keys(t)[key])
 }
