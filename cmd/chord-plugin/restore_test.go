@@ -88,13 +88,14 @@ func snapshotWithKey(t *testing.T, at time.Time, key string) []byte {
 }
 
 // restore runs snapshot restore in a new working directory, and returns the exit code and the output. That directory has
-// ring.snap, a target with a snapshot that is an hour old, and a target named cut whose snapshot is truncated.
+// a snapshot that is an hour old in ring.snap and in the folder target, and a truncated one in cut.snap and the folder cut.
 func (r *restoredRing) restore(ctx context.Context, t *testing.T, args string) (int, string) {
 	t.Chdir(t.TempDir())
 	at := time.Now().UTC().Add(-time.Hour)
 	saved, current := snapshotWithKey(t, at, "saved"), snapshotWithKey(t, at, "current")
 	scheduled := fmt.Sprintf("chord-%s-%s-aaaaaaaa.snap", otherRing, at.Format(backup.StampLayout))
-	for path, content := range map[string][]byte{"ring.snap": saved, "target/" + scheduled: saved, "cut/" + scheduled: saved[:len(saved)-1]} {
+	cut := saved[:len(saved)-1]
+	for path, content := range map[string][]byte{"ring.snap": saved, "target/" + scheduled: saved, "cut.snap": cut, "cut/" + scheduled: cut} {
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.WriteFile(path, content, 0o600))
 	}
@@ -160,11 +161,12 @@ func TestRestoreWithoutEarlierKeys(t *testing.T) {
 		args  string
 		warns bool
 	}{
-		"no -replace":        {&restoredRing{}, "ring.snap", false},
-		"no status":          {&restoredRing{statusErr: injected(backend.Unauthorized)}, "ring.snap", false},
-		"-no-save":           {&restoredRing{}, "-replace -no-save ring.snap", false},
-		"the ring is closed": {&restoredRing{snapshotErr: closed}, "-replace ring.snap", false},
-		"the save fails":     {&restoredRing{snapshotErr: injected(backend.Internal)}, "-replace ring.snap", true},
+		"no -replace":           {&restoredRing{}, "ring.snap", false},
+		"no status":             {&restoredRing{statusErr: injected(backend.Unauthorized)}, "ring.snap", false},
+		"-no-save":              {&restoredRing{}, "-replace -no-save ring.snap", false},
+		"the ring is closed":    {&restoredRing{snapshotErr: closed}, "-replace ring.snap", false},
+		"-no-save at a standby": {&restoredRing{}, "-replace -no-save -standby -yes -at latest target", false},
+		"the save fails":        {&restoredRing{snapshotErr: injected(backend.Internal)}, "-replace ring.snap", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out := tc.ring.restore(t.Context(), t, tc.args)
@@ -172,6 +174,7 @@ func TestRestoreWithoutEarlierKeys(t *testing.T) {
 			require.EqualValues(t, 1, tc.ring.restores.Load())
 			require.Zero(t, tc.ring.savedFiles.Load())
 			require.Equal(t, tc.warns, strings.Contains(out, "could not be saved"), out)
+			require.NotContains(t, out, "keeping")
 		})
 	}
 }
@@ -197,6 +200,7 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		args, want string
 	}{
 		"a missing file":       {&restoredRing{}, "-replace missing.snap", "no such file"},
+		"a truncated file":     {&restoredRing{}, "-replace cut.snap", "nothing was changed"},
 		"no file":              {&restoredRing{}, "-replace", "expected either FILE or -abandon"},
 		"a file and -abandon":  {&restoredRing{}, "-replace -abandon ring.snap", "expected either FILE or -abandon"},
 		"a point and -abandon": {&restoredRing{}, "-replace -abandon -at latest target", "takes neither"},
@@ -214,6 +218,8 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		"opening what is no standby":    {&restoredRing{}, "-yes -at standby", "is no standby"},
 		"opening beside a live ring":    {standbyAt("bbbbbbbb", 0), "-at standby", "add -yes"},
 
+		"a follower that replaces":   {&restoredRing{}, "-replace -standby -every 5m -at latest target", "would delete the keys"},
+		"opening with -replace":      {standbyAt("bbbbbbbb", time.Hour), "-replace -yes -at standby", "reads no files"},
 		"a standby without -at":      {&restoredRing{}, "-replace -standby ring.snap", "-standby requires -at"},
 		"a standby of a silent ring": {&restoredRing{}, "-replace -standby -at latest target", "add -yes"},
 		"a standby of itself": {
