@@ -43,7 +43,7 @@ func (w *world) anyServer() *Server {
 }
 
 func (w *world) afflict(s *Server, c condition, d time.Duration) {
-	w.logf("FAULT %s is %s for %v", s.name, [...]string{cut: "cut off", paused: "paused", feedless: "without a feed", deaf: "deaf"}[c], d)
+	logf("FAULT %s is %s for %v", s.name, [...]string{cut: "cut off", paused: "paused", feedless: "without a feed", deaf: "deaf"}[c], d)
 	s.link.suffer(c, max(d, s.link.left(c)))
 }
 

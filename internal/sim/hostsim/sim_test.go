@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os"
 	"runtime/debug"
 	"sync"
 	"testing"
@@ -35,7 +34,12 @@ func sessionTTL(seed uint64) time.Duration {
 }
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // The heap is so small that the collector would take much of the time.
+	flag.Parse()
+	if seedRuntime != nil {
+		obeyRunseeds()
+	} else {
+		debug.SetGCPercent(800) // The heap is so small that the collector would take much of the time.
+	}
 	m.Run()
 }
 
@@ -53,9 +57,9 @@ type world struct {
 
 func (w *world) wait(d time.Duration) { wait(w.ctx, d) }
 
-func (w *world) logf(format string, args ...any) {
+func logf(format string, args ...any) {
 	if *trace {
-		fmt.Println(stamp(time.Now()), fmt.Sprintf(format, args...))
+		fmt.Fprintln(transcript, stamp(time.Now()), fmt.Sprintf(format, args...))
 	}
 }
 
@@ -68,7 +72,7 @@ func logger(name string) hclog.Logger {
 	if !*trace {
 		return hclog.NewNullLogger()
 	}
-	return hclog.New(&hclog.LoggerOptions{Name: name, Output: os.Stdout, TimeFormat: "04:05.0000"})
+	return hclog.New(&hclog.LoggerOptions{Name: name, Output: transcript, TimeFormat: "04:05.0000"})
 }
 
 func (w *world) start() {
@@ -98,17 +102,21 @@ func inWorld(t *testing.T, cfg Config, prefix string, f func(*world)) (violation
 		storage := memory.New(limits)
 		defer storage.Close()
 		w := &world{storage: storage, prefix: prefix, ctx: ctx}
-		cfg.RemoteLocks, cfg.Logf = true, w.logf
+		cfg.RemoteLocks, cfg.Logf = true, logf
 		cfg.Direct = func(f func(context.Context, backend.Backend) error) error {
 			return f(context.Background(), prefixed{storage, prefix})
 		}
 		cfg.Fail = func(judgment string, err error) {
+			if ctx.Err() == nil {
+				logf("FAIL %s: %v", judgment, err)
+			}
 			fail(fmt.Errorf("%s at %s: %w", judgment, stamp(time.Now()), err))
 		}
 		w.Cluster = New(cfg)
 		f(w)
 		w.Close()
 		w.stopping.Wait()
+		logf("END with checksum %08x", transcript.checksum())
 		violation = context.Cause(ctx)
 	})
 	return violation
@@ -145,12 +153,6 @@ func simulate(t *testing.T, s scenario, seed uint64) error {
 
 func TestSeeds(t *testing.T) {
 	for _, s := range scenarios {
-		t.Run(s.name, func(t *testing.T) {
-			for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-				if err := simulate(t, s, seed); err != nil {
-					t.Errorf("seed %d: %v", seed, err)
-				}
-			}
-		})
+		t.Run(s.name, func(t *testing.T) { s.simulation().runSeeds(t) })
 	}
 }

@@ -165,6 +165,7 @@ func (e *end) Write(b []byte) (int, error) {
 	if e.peer.closed {
 		return 0, syscall.EPIPE
 	}
+	transcript.note(b)
 	e.deaf = bytes.Equal(b, goodbye) && !e.owner.drains
 	e.changed.Broadcast()
 	e.notifyTracker()

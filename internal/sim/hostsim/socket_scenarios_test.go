@@ -58,7 +58,7 @@ func (w *socketWorld) anyHost() *stockHost { return w.hosts[w.IntN(len(w.hosts))
 
 // restartAgent replaces the agent of a host, which goes on.
 func (w *socketWorld) restartAgent(h *stockHost, kill bool) {
-	w.logf("FAULT the agent of %s restarts (killed: %v)", h.name, kill)
+	logf("FAULT the agent of %s restarts (killed: %v)", h.name, kill)
 	old := h.agent.Load()
 	if kill {
 		old.kill()
@@ -83,7 +83,7 @@ func (w *socketWorld) restartAgents() {
 
 // killHost ends a host's connections without a goodbye. After downtime, it starts another one beside the same agent.
 func (w *socketWorld) killHost(h *stockHost, downtime time.Duration) {
-	w.logf("FAULT %s is killed", h.name)
+	logf("FAULT %s is killed", h.name)
 	h.process.kill()
 	h.cancel()
 	w.stopping.Go(h.Stop)
@@ -110,7 +110,7 @@ func (w *socketWorld) killHosts() {
 
 // pauseHost stops a host with requests in flight. OpenBao often stops between its check of the lock and its commit.
 func (w *socketWorld) pauseHost(h *stockHost) {
-	w.logf("FAULT %s is paused", h.name)
+	logf("FAULT %s is paused", h.name)
 	if h.sql.transacts() {
 		h.process.pauseBefore(hostsql.Commit)
 		w.wait(w.upTo(time.Second))
@@ -120,7 +120,7 @@ func (w *socketWorld) pauseHost(h *stockHost) {
 
 // sealOthers makes all hosts but one give up the lock and their requests for it, and returns a function that undoes it.
 func (w *socketWorld) sealOthers(but *stockHost) (unseal func()) {
-	w.logf("FAULT all but %s are sealed", but.name)
+	logf("FAULT all but %s are sealed", but.name)
 	for _, h := range w.hosts {
 		h.sealed.Store(h != but)
 		if r := h.role.Load(); r != nil && h != but {
@@ -148,7 +148,7 @@ func (w *socketWorld) pauseHosts() {
 		if variant.restart {
 			w.restartAgent(h, w.oneIn(2))
 		}
-		w.logf("%s wakes", h.name)
+		logf("%s wakes", h.name)
 		h.process.wake()
 		w.wait(2 * time.Second)
 		w.awaitCommits()

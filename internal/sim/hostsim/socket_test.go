@@ -120,12 +120,6 @@ func (w *socketWorld) shutDown() {
 
 func TestSocketSeeds(t *testing.T) {
 	for _, s := range socketScenarios {
-		t.Run(s.name, func(t *testing.T) {
-			for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-				if err := simulateSocket(t, s, seed); err != nil {
-					t.Errorf("seed %d: %v", seed, err)
-				}
-			}
-		})
+		t.Run(s.name, func(t *testing.T) { s.simulation().runSeeds(t) })
 	}
 }

@@ -32,7 +32,7 @@ func (c coverage) add(profile string) {
 func (c coverage) String() string {
 	all, reached := map[string]int{}, map[string]int{}
 	for b, ok := range c {
-		for _, row := range []string{path.Dir(b.position), "the node"} {
+		for _, row := range []string{path.Dir(b.position), "total"} {
 			if all[row] += b.statements; ok {
 				reached[row] += b.statements
 			}

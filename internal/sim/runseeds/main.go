@@ -1,8 +1,10 @@
-// Command runseeds builds the whole-node simulation, chord/internal/nodesim, and runs each seed in a process of
-// its own. `make sim-node` calls it from the root of the module. Arguments after -- go to the simulation.
+// Command runseeds builds a simulation with a deterministic Go runtime, and runs each seed in a process of its own.
+// The simulation is that of whole nodes, chord/internal/nodesim, or that of hosts, internal/sim/hostsim.
+// `make sim-node` and `make sim-hosts` call it from the root of the module. Arguments after -- go to the simulation.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -18,22 +20,16 @@ import (
 	"time"
 )
 
-const (
-	simulation = "./chord/internal/nodesim"
-	// node is the code whose coverage counts.
-	node = "./chord,./chord/fence,./chord/register,./chord/ring,./chord/session,./chord/store,./chord/txn,./chord/internal/...,./gossip,./mesh,./internal/protocol/..."
-	// One in replayEvery seeds runs twice, to check that it replays.
-	replayEvery = 50
-)
-
 var (
 	goTool  = flag.String("go", "go", "the go command")
+	simName = flag.String("sim", "nodes", "the simulation: nodes or hosts")
 	first   = flag.Uint64("seed", 1, "the first seed")
 	count   = flag.Uint64("seeds", 100, "the number of seeds; 0 runs until one fails")
 	workers = flag.Uint("j", uint(runtime.GOMAXPROCS(0)), "how many seeds run at once")
-	cover   = flag.Bool("cover", false, "report the statement coverage of the node")
+	cover   = flag.Bool("cover", false, "report the statement coverage of the simulated code")
+	replays = flag.Uint64("replay", 0, "run one in this many seeds twice, to check that it replays; 0 leaves that to the simulation")
 	rules   = flag.String("rules", "", "disable each of these rules in turn, or \"all\", and report which seed finds it")
-	outDir  = flag.String("dir", "bin/nodesim", "the directory for the binary and the logs")
+	outDir  = flag.String("dir", "", "the directory for the binary and the logs, instead of bin/nodesim or bin/hostsim")
 )
 
 func main() {
@@ -41,28 +37,35 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "sim-node:", err)
+		fmt.Fprintln(os.Stderr, "runseeds:", err)
 		os.Exit(1)
 	}
 }
 
 func run(ctx context.Context) error {
+	sim, ok := simulations[*simName]
+	if !ok {
+		return fmt.Errorf("there is no simulation %q; use nodes or hosts", *simName)
+	}
 	if *workers == 0 {
 		return errors.New("-j must be at least 1")
 	}
 	if *rules != "" && (*count == 0 || *cover) {
 		return errors.New("-rules needs a number of seeds, and reports no coverage")
 	}
-	dir, err := filepath.Abs(*outDir)
+	dir, err := filepath.Abs(cmp.Or(*outDir, filepath.Join("bin", sim.name())))
 	if err != nil {
 		return err
 	}
-	r := runner{dir: dir, binary: filepath.Join(dir, "nodesim.test"), args: flag.Args()}
+	r := runner{sim: sim, dir: dir, binary: filepath.Join(dir, sim.name()+".test"), args: flag.Args()}
 	if err := r.build(); err != nil {
 		return err
 	}
 	if *rules != "" {
 		return r.searchRules(ctx, *rules)
+	}
+	if err := r.listScenarios(ctx); err != nil {
+		return err
 	}
 	var (
 		mu                      sync.Mutex
@@ -80,7 +83,7 @@ func run(ctx context.Context) error {
 				started++
 				mu.Unlock()
 				res := r.run(ctx, seed)
-				if res.err == nil && seed%replayEvery == 0 {
+				if res.err == nil && seed%cmp.Or(*replays, sim.replayEvery) == 0 {
 					res.err = r.replay(ctx, res)
 				}
 				mu.Lock()
@@ -94,7 +97,7 @@ func run(ctx context.Context) error {
 				}
 				if res.err != nil {
 					failed++
-					fmt.Print(res.report(failed == 1))
+					fmt.Print(r.report(res, failed == 1))
 				} else if passed++; *count == 1 {
 					fmt.Println("log:", res.path)
 				} else {
@@ -119,17 +122,17 @@ func (r runner) build() error {
 	if err := os.MkdirAll(r.dir, 0o755); err != nil {
 		return err
 	}
-	overlay, err := writeOverlay(*goTool, r.dir)
+	overlay, err := writeOverlay(*goTool, r.dir, r.sim)
 	if err != nil {
 		return err
 	}
-	tags := "-tags=nodesim"
+	tags := "-tags=" + r.sim.tags
 	if *rules != "" {
 		tags += ",mutation"
 	}
-	cmd := exec.Command(*goTool, "test", "-c", "-vet=off", tags, "-overlay="+overlay, "-o="+r.binary, simulation)
+	cmd := exec.Command(*goTool, "test", "-c", "-vet=off", tags, "-overlay="+overlay, "-o="+r.binary, r.sim.dir)
 	if *cover {
-		cmd.Args = append(cmd.Args, "-coverpkg="+node)
+		cmd.Args = append(cmd.Args, "-coverpkg="+r.sim.covered)
 	}
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {

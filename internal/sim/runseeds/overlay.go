@@ -87,8 +87,9 @@ func simRand() uint64 {
 `,
 }
 
-// bridge is the only file of the simulation that names the additions, so that the others compile with stock Go.
-const bridge = `package nodesim
+// bridge follows the package clause in the only file of a simulation that names the additions, so that the others
+// compile with stock Go.
+const bridge = `
 
 import (
 	"runtime"
@@ -110,7 +111,7 @@ func init() {
 // editLibrary returns the edited files of the given Go installation, by path. It only reads the installation.
 func editLibrary(version, root string) (map[string]string, error) {
 	misfit := func(why string) error {
-		return fmt.Errorf("the whole-node simulation edits the runtime of %s, but %s; run make with GO=/path/to/%[1]s/bin/go, or adapt internal/sim/runseeds/overlay.go", goRelease, why)
+		return fmt.Errorf("the simulation edits the runtime of %s, but %s; run make with GO=/path/to/%[1]s/bin/go, or adapt internal/sim/runseeds/overlay.go", goRelease, why)
 	}
 	if !strings.HasPrefix(version, goRelease+".") {
 		return nil, misfit("this is " + version)
@@ -135,7 +136,7 @@ func editLibrary(version, root string) (map[string]string, error) {
 }
 
 // writeOverlay writes an overlay for `go test` into dir, and returns the path of its index.
-func writeOverlay(goTool, dir string) (string, error) {
+func writeOverlay(goTool, dir string, sim simulation) (string, error) {
 	out, err := exec.Command(goTool, "env", "-json", "GOVERSION", "GOROOT", "GOMODCACHE").Output()
 	var env struct{ GOVERSION, GOROOT, GOMODCACHE string }
 	if err == nil {
@@ -151,18 +152,12 @@ func writeOverlay(goTool, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	shrinkable, err := editLimits(".", limits)
+	edited, err := sim.edit()
 	if err != nil {
 		return "", err
 	}
-	maps.Copy(files, shrinkable)
-	if !*cover { // The cover tool reads the node's files without the overlay.
-		if err := addProbes(files, ".", probes); err != nil {
-			return "", err
-		}
-		files[filepath.Join(simulation, "wiring_test.go")] = wiring(probes)
-	}
-	files[filepath.Join(simulation, "bridge_test.go")] = bridge
+	maps.Copy(files, edited)
+	files[filepath.Join(sim.dir, "bridge_test.go")] = "package " + sim.name() + bridge
 	replace := map[string]string{}
 	for path, text := range files {
 		replace[path] = filepath.Join(dir, filepath.Base(filepath.Dir(path))+"-"+filepath.Base(path)+".overlay")

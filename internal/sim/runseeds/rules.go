@@ -56,6 +56,9 @@ type ruleSearch struct {
 func (s *ruleSearch) search(ctx context.Context, rule string) error {
 	without := s.runner
 	without.rule = rule
+	if err := without.listScenarios(ctx); err != nil {
+		return err
+	}
 	for n := range *count {
 		res := without.run(ctx, *first+n)
 		caught := res.err != nil && s.passes(ctx, res.seed)
@@ -83,7 +86,7 @@ func (s *ruleSearch) passes(ctx context.Context, seed uint64) bool {
 		if res.err == nil {
 			os.Remove(res.path)
 		} else if ctx.Err() == nil {
-			fmt.Print(res.report(false))
+			fmt.Print(s.report(res, false))
 		}
 		return res.err == nil
 	}))
