@@ -138,7 +138,7 @@ func (s *Store) resign(held backend.Lock) {
 func (s *Store) fenceOff(ctx context.Context, t *term, token uint64) error {
 	t.raising.Lock()
 	defer t.raising.Unlock()
-	if t.token.Load() > token {
+	if t.token.Load() > token || !holds(fenceOffUnknown) {
 		return nil
 	}
 	renewer, ok := t.held.(backend.TokenRenewer)

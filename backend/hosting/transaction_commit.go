@@ -184,7 +184,7 @@ func (t *storageTx) validateIn(current, began *mirror.View) error {
 			t.reads[key] = is
 		}
 	}
-	if current != began {
+	if current != began && holds(validateCommit) {
 		if err := checkListings(t.listings, current); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func (t holderTx) get(ctx context.Context, key string) (*backend.Entry, error) {
 		return nil, err
 	}
 	e, err := t.s.getAnywhere(ctx, key)
-	if t.term.over() { // The entry may be a successor's.
+	if t.term.over() && holds(readInTerm) { // The entry may be a successor's.
 		return nil, errDeposed(backend.LockLost, key)
 	}
 	return e, err
@@ -30,7 +30,7 @@ func (t holderTx) list(ctx context.Context, q backend.ListQuery) (*backend.ListR
 		return nil, err
 	}
 	r, err := t.s.listAnywhere(ctx, q)
-	if t.term.over() {
+	if t.term.over() && holds(readInTerm) {
 		return nil, errDeposed(backend.LockLost, q.Prefix)
 	}
 	return r, err

@@ -1,8 +1,8 @@
 package mirror
 
 // A Rule is a condition that views rely on. A build with the tag "mutation" can disable one, and the simulation
-// of hosts must then fail. Package hosting implements those that concern the lock or the answers to
-// writes, and package pgsocket implements Receipt.
+// of hosts must then fail. Package hosting implements those that concern the lock or the outcomes of
+// writes.
 type Rule uint8
 
 // Each comment says what goes wrong without the rule.
@@ -55,14 +55,6 @@ const (
 	Settle
 	// Detach: so does a write whose caller has given up.
 	Detach
-	// Revert: a host on the socket goes on without a write that it has stopped waiting for.
-	Revert
-	// Receipt: it does so if it stops waiting just before the answer arrives.
-	Receipt
-	// Depose: it does so if the write cannot be reverted.
-	Depose
-	// OrderTables: a client's second attempt is stored beside a first one that cannot be reverted.
-	OrderTables
 
 	// RuleCount is the number of rules.
 	RuleCount

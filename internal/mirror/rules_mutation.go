@@ -14,7 +14,6 @@ var ruleNames = [RuleCount]string{
 	Through: "through", Overlap: "overlap", OrderWrites: "order-writes", OrderReads: "order-reads", Floor: "floor",
 	Hold: "hold", Age: "age", TellAfter: "tell-after", TellDirect: "tell-direct", Barrier: "barrier",
 	FenceFirst: "fence-first", Lease: "lease", Settle: "settle", Detach: "detach",
-	Revert: "revert", Receipt: "receipt", Depose: "depose", OrderTables: "order-tables",
 }
 
 // Rules lists the rules that can be disabled.

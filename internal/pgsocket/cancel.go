@@ -48,10 +48,12 @@ func (s *Server) cancel(key cancelKey) {
 	d := &c.delivery
 	d.Lock()
 	defer d.Unlock()
-	c.giveUp()
+	if holds(checkCanceled) {
+		c.giveUp()
+	}
 	switch {
 	case d.term == nil:
-	case !c.isPredictable():
+	case !c.isPredictable() && holds(deposeOtherDriver):
 		s.depose(d.term, unpredictable)
 	case c.tracker.Unread():
 		d.early = true

@@ -85,6 +85,9 @@ func (c *claim) awaitsActiveLock() bool { return c.key == hostkeys.ActiveLock &&
 func (c *claim) diverge() {
 	c.diverged.Store(true)
 	c.lose()
+	if !holds(holdUntilUnlock) {
+		c.release()
+	}
 }
 
 // servesDiverged reports whether the host has yet to step down after diverge. The claim may be nil.
@@ -144,7 +147,9 @@ func (h *host) hold(c *claim, lost <-chan struct{}) {
 	close(c.acquired)
 	select {
 	case <-lost:
-		c.lose()
+		if holds(tellLoss) {
+			c.lose()
+		}
 	case <-c.wanted.Done():
 	}
 	<-c.wanted.Done()
@@ -156,7 +161,7 @@ func (h *host) awaitTurn(c *claim) {
 	h.s.mu.Lock()
 	previous, impaired := h.term, h.impaired
 	h.s.mu.Unlock()
-	if previous != nil {
+	if previous != nil && holds(awaitWrites) {
 		select {
 		case <-previous.released:
 		case <-c.wanted.Done():

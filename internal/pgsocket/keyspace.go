@@ -57,7 +57,7 @@ func (k keyspace) do(ctx context.Context, f func(context.Context) error) error {
 }
 
 func (k keyspace) fence(f backend.Fence) backend.Fence {
-	if f != (backend.Fence{}) {
+	if f != (backend.Fence{}) && holds(prefixFence) {
 		f.Key = k.prefix + f.Key
 	}
 	return f

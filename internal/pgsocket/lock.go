@@ -59,7 +59,7 @@ func (h *host) request(identity, key, value string, mayRenew bool) (*claim, clai
 		return nil, announced
 	case c == nil:
 		c = h.newClaim(identity, key, value)
-		if mayRenew {
+		if mayRenew && holds(refuseUnknown) {
 			return c, announced
 		}
 	}
@@ -76,7 +76,7 @@ func (h *host) request(identity, key, value string, mayRenew bool) (*claim, clai
 // for the lock neither cancels its request nor unlocks, so the lock may have been granted to nobody. The caller holds s.mu.
 func (h *host) releaseAbandoned(next *claim) {
 	for _, c := range h.claims {
-		if c != next && c.key == hostkeys.ActiveLock && next.key == hostkeys.ActiveLock && !c.used {
+		if c != next && c.key == hostkeys.ActiveLock && next.key == hostkeys.ActiveLock && (!c.used || !holds(keepUsed)) {
 			c.release()
 		}
 	}
@@ -89,12 +89,15 @@ func (h *host) grant(c *claim) bool {
 	if c.state != acquired {
 		return false
 	}
-	if c.held.Err() != nil {
+	if c.held.Err() != nil && holds(grantHeld) {
 		c.release() // The next request starts over.
 		return false
 	}
 	c.state, c.due = granted, time.Now().Add(renewInterval)
 	c.silence.Reset(hostTTL)
+	if !holds(expireSilent) {
+		c.silence.Stop()
+	}
 	if c.key == hostkeys.ActiveLock {
 		h.term = c
 		h.s.cfg.Log.Info("the server is active", "pid", h.pid)
@@ -157,7 +160,7 @@ func (h *host) holder(identity string) *claim {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	c := h.claims[identity]
-	if c == nil || c.state != granted || c.held.Err() != nil {
+	if c == nil || c.state != granted || c.held.Err() != nil && holds(checkHeld) {
 		return nil
 	}
 	c.used = true

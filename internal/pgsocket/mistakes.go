@@ -98,7 +98,7 @@ func (h *host) noteWrite(key string) {
 
 // checkUnseal refuses the read of an existing key with which a server without ha_enabled begins to serve requests.
 func (h *host) checkUnseal(key string) error {
-	if key != hostkeys.WrappingKey {
+	if key != hostkeys.WrappingKey || !holds(unsealWithLock) {
 		return nil
 	}
 	h.s.mu.Lock()

@@ -22,10 +22,10 @@ var errBacklog = errors.New("nothing was written, because too many writes whose 
 // write calls send if a write that began in term may still be made. The term is nil if the host had never been active
 // here. The Store then protects the active server and the keyring.
 func (h *host) write(ctx context.Context, term *claim, send func() error) error {
-	if h.s.abandoned.Load() >= int64(h.s.cfg.MaxConns) {
+	if h.s.abandoned.Load() >= int64(h.s.cfg.MaxConns) && holds(limitBacklog) {
 		return errBacklog
 	}
-	if term == nil {
+	if term == nil && holds(unknownPast) {
 		if err := h.checkNeverActive(ctx); err != nil {
 			return err
 		}
@@ -44,11 +44,11 @@ func (h *host) beginWrite(term *claim) bool {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	switch {
-	case term != h.term:
+	case term != h.term && holds(sameTerm):
 		return false
 	case term == nil:
 		return true
-	case term.held.Err() != nil:
+	case term.held.Err() != nil && holds(termHeld):
 		return false
 	}
 	term.used = true

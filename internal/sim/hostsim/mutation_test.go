@@ -4,69 +4,62 @@ package hostsim
 
 import (
 	"flag"
+	"fmt"
+	"maps"
+	"os"
 	"slices"
-	"testing"
 
+	"github.com/chord-plugin/chord-plugin/backend/hosting"
 	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/pgsocket"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 )
 
-// maxSeeds bounds the search for a violation. Runs do not replay exactly, so the bound is generous: a rule that
-// one run in ten catches escapes with a probability below 1e-13.
-const maxSeeds = 300
-
-var catches = flag.Int("catches", 1, "how many runs must catch each rule; use more to estimate the rate")
-
-// caughtBy names the rules that each scenario is best at catching.
+// caughtBy names the rules that each scenario is best at catching. Any edit of the code reshuffles the seeds, so at
+// least one seed in five must catch a rule; runseeds -rate measures that.
+//
+// Each rule of package mirror must be here. The others have scripts in package pgsocket, and are here only to show that
+// the socket's judges work.
 var caughtBy = map[string][]string{
-	"late":      {"quiet", "mark-first", "keep-draft", "through", "overlap", "order-writes", "order-reads", "tell-after", "detach"},
-	"writes":    {"plus-two", "drain"},
-	"feed":      {"complete", "no-gap"},
-	"rescans":   {"cursor-first", "rescan"},
-	"unknown":   {"settle"},
-	"takeovers": {"same-holder", "barrier", "fence-first"},
-	"pauses":    {"age", "lease"},
-	"feedless":  {"floor", "hold", "tell-direct"},
+	"adapter/late":      {"quiet", "mark-first", "keep-draft", "through", "overlap", "order-writes", "order-reads", "tell-after", "detach"},
+	"adapter/writes":    {"plus-two", "drain"},
+	"adapter/feed":      {"complete", "no-gap"},
+	"adapter/rescans":   {"cursor-first", "rescan"},
+	"adapter/unknown":   {"settle"},
+	"adapter/takeovers": {"same-holder", "barrier", "fence-first"},
+	"adapter/pauses":    {"age", "lease"},
+	"adapter/feedless":  {"floor", "hold", "tell-direct"},
+	"socket/cancels":    {"revert-missed", "await-receipt"},
+	"socket/mounts":     {"depose-missed", "order-tables"},
 }
 
-// caughtOnSocket is caughtBy for socketScenarios.
-var caughtOnSocket = map[string][]string{
-	"cancels": {"revert", "receipt"},
-	"mounts":  {"depose", "order-tables"},
-}
-
-// scenarioFor returns the name of the scenario that catches a rule, and a function that runs it.
-func scenarioFor(t *testing.T, rule string) (string, func(seed uint64) error) {
-	for _, s := range scenarios {
-		if slices.Contains(caughtBy[s.name], rule) {
-			return s.name, func(seed uint64) error { return simulate(t, s, seed) }
-		}
-	}
-	for _, s := range socketScenarios {
-		if slices.Contains(caughtOnSocket[s.name], rule) {
-			return s.name, func(seed uint64) error { return simulateSocket(t, s, seed) }
-		}
-	}
-	t.Fatal("the rule has no scenario; add it to caughtBy")
-	return "", nil
-}
-
-func TestMutations(t *testing.T) {
-	defer mutation.Break("", mirror.Rules)
-	for _, rule := range mirror.Rules.Names() {
-		t.Run(rule, func(t *testing.T) {
-			name, run := scenarioFor(t, rule)
-			mutation.Break(rule, mirror.Rules)
-			caught := 0
-			for n := range uint64(maxSeeds) {
-				if err := run(*firstSeed + n); err != nil {
-					if caught++; caught == *catches {
-						t.Logf("caught in %d of %d runs: %v", caught, n+1, err)
-						return
-					}
-				}
+func init() {
+	flag.Func("rule", "disable this rule; the default of -scenario is then the one that catches it", func(rule string) error {
+		mutation.Break(rule, mirror.Rules, hosting.Rules, pgsocket.Rules)
+		for scenario, rules := range caughtBy {
+			if *only == "" && slices.Contains(rules, rule) {
+				*only = scenario
 			}
-			t.Errorf("only %d of %d runs of scenario %q fail without the rule", caught, maxSeeds, name)
-		})
+		}
+		return nil
+	})
+	flag.BoolFunc("list-rules", "print the names of the rules that seeds must catch, and exit", func(string) error {
+		listRules()
+		return nil
+	})
+}
+
+func listRules() {
+	rules := slices.Concat(slices.Collect(maps.Values(caughtBy))...)
+	for _, rule := range mirror.Rules.Names() {
+		if !slices.Contains(rules, rule) {
+			fmt.Fprintf(os.Stderr, "the rule %q has no scenario; add it to caughtBy in internal/sim/hostsim\n", rule)
+			os.Exit(2)
+		}
 	}
+	slices.Sort(rules)
+	for _, rule := range rules {
+		fmt.Println(rule)
+	}
+	os.Exit(0)
 }

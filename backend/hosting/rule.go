@@ -1,0 +1,50 @@
+package hosting
+
+// A rule is a condition that keeps a host's memory and the storage in agreement. A build with the tag "mutation" can
+// disable one, and the test that internal/pgsocket/mutation_test.go names must then fail. Package mirror has the rules
+// that views rely on.
+type rule uint8
+
+// Each comment says what goes wrong without the rule.
+const (
+	// revertMissed: a host on the socket goes on without a write that it has stopped waiting for.
+	revertMissed rule = iota
+	// deposeMissed: it does so if the write cannot be reverted.
+	deposeMissed
+	// orderTables: a client's second attempt is stored beside a first one that cannot be reverted.
+	orderTables
+	// fenceReversal: a late reversal overwrites what a successor has written.
+	fenceReversal
+	// retryReversal: an overloaded ring turns each abandoned write into a failover.
+	retryReversal
+	// checkReversal: the host goes on without a write whose reversal has failed.
+	checkReversal
+	// keepView: the host goes on with a reverted value, which it has read from the storage.
+	keepView
+
+	// keepShared: a write under core/ is reverted after a standby has read it.
+	keepShared
+	// keepRevocation: a revoked token becomes valid again.
+	keepRevocation
+	// deposeParent: the host's cache hides the revocation of a token with children.
+	deposeParent
+	// spareTokenUse: any client can end a term by hanging up.
+	spareTokenUse
+	// keepPassword: the storage loses the root password of a database.
+	keepPassword
+	// keepTrim: the policy of a transit key does not match its trimmed archive.
+	keepTrim
+	// deposeTrim: the host counts a transit key as trimmed, although its archive has been restored.
+	deposeTrim
+
+	// fenceOffUnknown: a write that has been reported as failed takes effect later.
+	fenceOffUnknown
+	// endUndecided: the host goes on although a write may or may not have taken effect.
+	endUndecided
+	// validateCommit: a commit misses the host's own write to a folder that it has listed.
+	validateCommit
+	// readInTerm: a transaction at a holder without a view reads what a successor has written.
+	readInTerm
+
+	ruleCount
+)

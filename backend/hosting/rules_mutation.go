@@ -1,0 +1,33 @@
+//go:build mutation
+
+package hosting
+
+import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+
+var ruleNames = [ruleCount]string{
+	revertMissed:  "revert-missed",
+	deposeMissed:  "depose-missed",
+	orderTables:   "order-tables",
+	fenceReversal: "fence-reversal",
+	retryReversal: "retry-reversal",
+	checkReversal: "check-reversal",
+	keepView:      "keep-view",
+
+	keepShared:     "keep-shared",
+	keepRevocation: "keep-revocation",
+	deposeParent:   "depose-parent",
+	spareTokenUse:  "spare-token-use",
+	keepPassword:   "keep-password",
+	keepTrim:       "keep-trim",
+	deposeTrim:     "depose-trim",
+
+	fenceOffUnknown: "fence-off-unknown",
+	endUndecided:    "end-undecided",
+	validateCommit:  "validate-commit",
+	readInTerm:      "read-in-term",
+}
+
+// Rules lists the rules that can be disabled.
+var Rules = mutation.New(ruleNames[:]...)
+
+func holds(r rule) bool { return Rules.Holds(int(r)) }
