@@ -29,6 +29,7 @@ var (
 	cover   = flag.Bool("cover", false, "report the statement coverage of the simulated code")
 	replays = flag.Uint64("replay", 0, "run one in this many seeds twice, to check that it replays; 0 leaves that to the simulation")
 	rules   = flag.String("rules", "", "disable each of these rules in turn, or \"all\", and report which seed finds it")
+	rate    = flag.Bool("rate", false, "with -rules, run all seeds, and report how many find each rule")
 	outDir  = flag.String("dir", "", "the directory for the binary and the logs, instead of bin/nodesim or bin/hostsim")
 )
 
@@ -58,7 +59,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	r := runner{sim: sim, dir: dir, binary: filepath.Join(dir, sim.name()+".test"), args: flag.Args()}
-	if err := r.build(); err != nil {
+	if err := r.build(ctx); err != nil {
 		return err
 	}
 	if *rules != "" {
@@ -118,23 +119,29 @@ func run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (r runner) build() error {
-	if err := os.MkdirAll(r.dir, 0o755); err != nil {
-		return err
-	}
-	overlay, err := writeOverlay(*goTool, r.dir, r.sim)
-	if err != nil {
-		return err
-	}
+// goTest returns a command that builds with the simulation's tags and overlay.
+func (r runner) goTest(ctx context.Context, args ...string) *exec.Cmd {
 	tags := "-tags=" + r.sim.tags
 	if *rules != "" {
 		tags += ",mutation"
 	}
-	cmd := exec.Command(*goTool, "test", "-c", "-vet=off", tags, "-overlay="+overlay, "-o="+r.binary, r.sim.dir)
+	cmd := exec.CommandContext(ctx, *goTool, "test", "-vet=off", tags, "-overlay="+filepath.Join(r.dir, overlayIndex))
+	cmd.Args = append(cmd.Args, args...)
+	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
+	return cmd
+}
+
+func (r runner) build(ctx context.Context) error {
+	if err := os.MkdirAll(r.dir, 0o755); err != nil {
+		return err
+	}
+	if err := writeOverlay(*goTool, r.dir, r.sim); err != nil {
+		return err
+	}
+	cmd := r.goTest(ctx, "-c", "-o="+r.binary, r.sim.dir)
 	if *cover {
 		cmd.Args = append(cmd.Args, "-coverpkg="+r.sim.covered)
 	}
-	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("build the simulation: %w", err)
 	}

@@ -135,26 +135,29 @@ func editLibrary(version, root string) (map[string]string, error) {
 	return files, nil
 }
 
-// writeOverlay writes an overlay for `go test` into dir, and returns the path of its index.
-func writeOverlay(goTool, dir string, sim simulation) (string, error) {
+// overlayIndex is the file that lists the replaced files.
+const overlayIndex = "overlay.json"
+
+// writeOverlay writes an overlay for `go test` into dir.
+func writeOverlay(goTool, dir string, sim simulation) error {
 	out, err := exec.Command(goTool, "env", "-json", "GOVERSION", "GOROOT", "GOMODCACHE").Output()
 	var env struct{ GOVERSION, GOROOT, GOMODCACHE string }
 	if err == nil {
 		err = json.Unmarshal(out, &env)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s env: %w", goTool, err)
+		return fmt.Errorf("%s env: %w", goTool, err)
 	}
 	if strings.HasPrefix(env.GOROOT, env.GOMODCACHE) {
-		return "", fmt.Errorf("the go command has downloaded %s into its module cache, which no overlay may change; install %s itself", env.GOVERSION, goRelease)
+		return fmt.Errorf("the go command has downloaded %s into its module cache, which no overlay may change; install %s itself", env.GOVERSION, goRelease)
 	}
 	files, err := editLibrary(env.GOVERSION, env.GOROOT)
 	if err != nil {
-		return "", err
+		return err
 	}
 	edited, err := sim.edit()
 	if err != nil {
-		return "", err
+		return err
 	}
 	maps.Copy(files, edited)
 	files[filepath.Join(sim.dir, "bridge_test.go")] = "package " + sim.name() + bridge
@@ -162,13 +165,12 @@ func writeOverlay(goTool, dir string, sim simulation) (string, error) {
 	for path, text := range files {
 		replace[path] = filepath.Join(dir, filepath.Base(filepath.Dir(path))+"-"+filepath.Base(path)+".overlay")
 		if err := os.WriteFile(replace[path], []byte(text), 0o644); err != nil {
-			return "", err
+			return err
 		}
 	}
 	index, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
-		return "", err
+		return err
 	}
-	path := filepath.Join(dir, "overlay.json")
-	return path, os.WriteFile(path, index, 0o644)
+	return os.WriteFile(filepath.Join(dir, overlayIndex), index, 0o644)
 }

@@ -77,9 +77,18 @@ func (r *runner) listScenarios(ctx context.Context) (err error) {
 	return err
 }
 
+// logPath differs between any two runs that can overlap.
+func (r runner) logPath(seed uint64) string {
+	owner := r.rule
+	if owner == "" && len(r.scenarios) == 1 {
+		owner = strings.ReplaceAll(r.scenarios[0], "/", "-")
+	}
+	return filepath.Join(r.dir, strings.TrimPrefix(fmt.Sprintf("%s-seed-%d.log", owner, seed), "-"))
+}
+
 // run runs the scenarios of a seed until one fails.
 func (r runner) run(ctx context.Context, seed uint64) result {
-	res := result{seed: seed, path: filepath.Join(r.dir, strings.TrimPrefix(fmt.Sprintf("%s-seed-%d.log", r.rule, seed), "-"))}
+	res := result{seed: seed, path: r.logPath(seed)}
 	log, err := os.Create(res.path)
 	if res.err = err; err != nil {
 		return res

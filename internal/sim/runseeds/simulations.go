@@ -19,6 +19,9 @@ type simulation struct {
 	// listsScenarios is set if a seed runs several scenarios, and has the flags -list-scenarios and -scenario. Each
 	// scenario gets a process, so that it is the same run with and without the others.
 	listsScenarios bool
+	// scripts is a package whose TestMutations covers the rules that the simulation does not list. If it is set, each
+	// rule has a test, and -rules fails unless all are found.
+	scripts string
 }
 
 const nodesDir = "./chord/internal/nodesim"
@@ -33,6 +36,7 @@ var simulations = map[string]simulation{
 	"hosts": {
 		dir: "./internal/sim/hostsim", target: "sim-hosts", tags: "chordpluginonly,mutation", replayEvery: 25, listsScenarios: true,
 		edit:    func() (map[string]string, error) { return nil, nil },
+		scripts: "./internal/pgsocket",
 		covered: "./backend/hosting,./internal/invalidation,./internal/mirror,./internal/pgsocket",
 	},
 }
