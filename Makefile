@@ -80,7 +80,7 @@ quick: ## Run the short tests of the packages that are affected by changes that 
 # Every test belongs to one of these checks; archtest enforces that. Those in the background need only CPU time. They
 # run beside the tests with real processes, which mostly wait.
 CI            = build integration stock-test guide-test ui-test last-upgrade-test test test-full adapters-test race
-CI_BACKGROUND = last-release precompile lint sim-hosts sim-node
+CI_BACKGROUND = last-release precompile lint sim-hosts host-mutations sim-node
 NEW_SEEDS     = $(addprefix new-seeds-,0 1 2 3 4 5 6 7 8 9)
 RELEASE_ONLY  = openbao-test verify upgrade-test adapters-long-test postgres-test vault-test clients-test node-test \
 	kubernetes-test image-test s3-test bench-test regress soak model mutations sim-full race-rest fuzz vm-test $(NEW_SEEDS)
@@ -146,13 +146,18 @@ precompile: need-gcc
 	$(GO) list -export -deps -test ./... >/dev/null
 	CGO_ENABLED=1 $(GO) list -export -deps -test -race $(RACED) >/dev/null
 
+RUNSEEDS = $(GO) run ./internal/sim/runseeds -go "$(GO)"
+
 sim-node: SEEDS = 24
 sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover reports their coverage)
-	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) $(ARGS)
+	$(RUNSEEDS) -seeds $(SEEDS) -seed $(SEED) $(ARGS)
 
 sim-hosts: SEEDS = 50
 sim-hosts: ## Run SEEDS simulations of servers on the socket and on an adapter, starting at SEED
-	$(GO) run ./internal/sim/runseeds -go "$(GO)" -sim hosts -seeds $(SEEDS) -seed $(SEED) $(ARGS)
+	$(RUNSEEDS) -sim hosts -seeds $(SEEDS) -seed $(SEED) $(ARGS)
+
+host-mutations: ## Disable each rule of the socket, hosting and the mirror in turn, and check that a test or one of 50 seeds fails
+	$(RUNSEEDS) -sim hosts -seeds 50 -rules all $(ARGS)
 
 adapters-test: ## Test the adapters for Vault and OpenBao on their current SDKs, also without embedded mode
 	$(call test,backend/vault) -timeout 20m -skip ^TestLong ./...

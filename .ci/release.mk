@@ -106,7 +106,7 @@ sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fai
 RULES = all
 sim-rules: SEEDS = 300
 sim-rules: ## Disable each of RULES in turn, and report after how many of SEEDS whole-node simulations one fails
-	$(GO) run ./internal/sim/runseeds -go "$(GO)" -seeds $(SEEDS) -seed $(SEED) -rules $(RULES) $(ARGS)
+	$(RUNSEEDS) -seeds $(SEEDS) -seed $(SEED) -rules $(RULES) $(ARGS)
 
 # Its result depends on the day and not only on the commit, so release-check does not record it.
 vulncheck: ## Look for known vulnerabilities in the binary and the adapters (needs access to vuln.go.dev)

@@ -108,8 +108,8 @@ type testCommand struct {
 
 func testCommandsOf(t *testing.T, targets ...string) (commands []testCommand) {
 	for _, words := range dryRun(t, targets...) {
-		if slices.Contains(words, "./internal/sim/runseeds") && valueOf(words, "-sim") == "" {
-			commands = append(commands, testCommand{module: ".", packages: []string{"./" + simulation}, tags: []string{"nodesim"}})
+		if slices.Contains(words, "./internal/sim/runseeds") {
+			commands = append(commands, callOfRunseeds(words))
 		}
 		dir := valueOf(words, "-C")
 		if valueOf(words, dir) != "test" || slices.Contains(words, "-fuzz") {
@@ -125,6 +125,17 @@ func testCommandsOf(t *testing.T, targets ...string) (commands []testCommand) {
 		})
 	}
 	return commands
+}
+
+// callOfRunseeds returns the tests that only runseeds runs with these arguments.
+func callOfRunseeds(words []string) testCommand {
+	switch {
+	case valueOf(words, "-sim") != "hosts":
+		return testCommand{module: ".", packages: []string{simulation}, tags: []string{"nodesim"}}
+	case valueOf(words, "-rules") == "all":
+		return testCommand{module: ".", packages: []string{"internal/pgsocket"}, tags: []string{"mutation"}, run: parsePatterns("^TestMutations$")}
+	}
+	return testCommand{}
 }
 
 // builds reports whether a test is in one of the command's test binaries.
