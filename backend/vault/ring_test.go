@@ -135,6 +135,20 @@ func requireFencedOff(t *testing.T, b physical.Backend) {
 	}
 }
 
+// readAfterOutage returns the first value that b reads. A server that has lost its lock does not wait for its plugin to
+// recover, so that it can step down.
+func readAfterOutage(t *testing.T, b physical.Backend, key string) string {
+	t.Helper()
+	var entry *physical.Entry
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		var err error
+		entry, err = b.Get(context.Background(), key)
+		require.NoError(t, err)
+	}, time.Minute, 10*time.Millisecond)
+	require.NotNil(t, entry, key)
+	return string(entry.Value)
+}
+
 // await waits until a lock is lost.
 func await(t *testing.T, lost <-chan struct{}) {
 	t.Helper()
@@ -148,7 +162,7 @@ func await(t *testing.T, lost <-chan struct{}) {
 }
 
 // The active server's plugin is frozen with a write in flight, and resumes after another server has become
-// active. The write is rejected. The second server's plugin is then killed: that server loses the lock
+// active. The write has no effect. The second server's plugin is then killed: that server loses the lock
 // immediately, the first acquires it again, and the restarted plugin cannot write with the old fence.
 func TestLongRingFrozenAndKilledPlugins(t *testing.T) {
 	r, hosts := hostring.Start(t, ringPlugin, 2, Factory)
@@ -163,19 +177,19 @@ func TestLongRingFrozenAndKilledPlugins(t *testing.T) {
 	late := make(chan error, 1)
 	go func() { late <- old.Put(ctx, &physical.Entry{Key: "k", Value: []byte("late")}) }()
 	await(t, lost)
+	require.ErrorIs(t, <-late, backend.ErrUnknownOutcome, "the write must return with the term, while the plugin is still frozen")
 	lost = takeLock(t, next, "next", true)
 	require.NoError(t, next.Put(ctx, &physical.Entry{Key: "k", Value: []byte("next")}))
 	require.NoError(t, syscall.Kill(plugins[0], syscall.SIGCONT))
-	require.ErrorIs(t, <-late, backend.ErrFenced)
 	requireFencedOff(t, old)
-	require.Equal(t, "next", read(t, old, "k"))
+	require.Equal(t, "next", readAfterOutage(t, old, "k"))
 
 	require.NoError(t, syscall.Kill(plugins[1], syscall.SIGKILL))
 	await(t, lost)
 	takeLock(t, old, "old", true)
 	require.NoError(t, old.Put(ctx, &physical.Entry{Key: "k", Value: []byte("old again")}))
 	requireFencedOff(t, next)
-	require.Equal(t, "old again", read(t, next, "k"))
+	require.Equal(t, "old again", readAfterOutage(t, next, "k"))
 	require.NotContains(t, r.Plugins(), plugins[1])
 }
 
