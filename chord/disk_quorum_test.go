@@ -75,9 +75,17 @@ func (r *fillableRing) setFull(i int, full bool) {
 	r.setFullUnannounced(i, full)
 	for j, n := range r.nodes {
 		if j != i && n.core.CheckOpen(context.Background(), "") == nil {
-			eventually(r.t, func() bool { return n.core.Peers.Avoided(r.nodes[i].core.ID.Node()) == full }, "m%d hears of m%d", j, i)
+			r.awaitAvoided(n, i, full)
 		}
 	}
+}
+
+// awaitAvoided waits until the shards of n avoid a member, or no longer do. A shard that learns of a full disk only
+// after it has forwarded a change there takes the change back, and rules it out by storing an empty cell.
+func (r *fillableRing) awaitAvoided(n *Node, i int, avoided bool) {
+	member := r.nodes[i].core.ID.Node()
+	eventually(r.t, func() bool { return n.core.Peers.Avoided(member) == avoided }, "%s hears of m%d", n.cfg.Name, i)
+	n.core.Peers.Notify() // waits for the call that has changed Avoided, which tells the shards afterward
 }
 
 // trips returns how many whole round trips a call takes.
@@ -333,7 +341,7 @@ func testWritesAreRefused(t *testing.T, members, full, down int) {
 	for _, n := range running {
 		for i, m := range r.nodes {
 			if m != n && (i < full || i >= members-down) {
-				eventually(t, func() bool { return n.core.Peers.Avoided(m.core.ID.Node()) }, "%s hears of m%d", n.cfg.Name, i)
+				r.awaitAvoided(n, i, true)
 			}
 		}
 	}
