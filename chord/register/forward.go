@@ -17,6 +17,11 @@ import (
 // keepIndexLevel is the ring level from which all nodes can decode Change.MayKeepIndex.
 const keepIndexLevel = 5
 
+// keepBit is set in the request number of a Forward whose change has been handed back before, and asks the receiver to
+// keep it. Two owners may each take the other for the primary, and no owner would then propose the change. Request
+// numbers begin below this bit, and a member of 0.6.0 just repeats it in its reply.
+const keepBit = 1 << 63
+
 // forward sends o to an owner and starts the timeout for its reply.
 func (s *Shard) forward(o *op, to ring.Node) {
 	if o.change.writes() && o.forwards > 0 {
@@ -39,6 +44,9 @@ func (s *Shard) forwardAnew(o *op, to ring.Node) {
 
 func (s *Shard) sendForward(o *op, to ring.Node) {
 	o.to, o.forward, o.began = to, s.nextNumber(), s.now.Mono
+	if len(o.handedBack) > 0 {
+		o.forward |= keepBit
+	}
 	var until uint64
 	if o.change.writes() {
 		o.window = s.window(o)
@@ -222,8 +230,8 @@ func (s *Shard) acceptsLateResult(o *op, late *Result) bool {
 	return len(o.sent) == 0 && (q == nil || q.round == nil || !q.round.mayHaveWritten(o))
 }
 
-// onExpired handles a proposer's notice that the window has closed. That proposer sends no late reply
-// afterward.
+// onExpired handles a proposer's notice that the window has closed, or that it hands the change back. That
+// proposer sends no late reply afterward.
 func (s *Shard) onExpired(m *Message) {
 	s.observeLateReply(m.Round)
 	if o := s.lateForwards[m.Round]; o != nil {
@@ -233,6 +241,9 @@ func (s *Shard) onExpired(m *Message) {
 			o.waiting.fire()
 		}
 		return
+	}
+	if o := s.forwards[m.Round]; o != nil && o.until > max(m.Time, s.now.Wall) { // so it was not for lack of time
+		o.handedBack = append(o.handedBack, o.to)
 	}
 	s.forwardFailed(m.Round, m.Doubt)
 }

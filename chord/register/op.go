@@ -47,6 +47,8 @@ type op struct {
 	// to and forward are the recipient and the number of the outstanding Forward.
 	to      ring.Node
 	forward uint64
+	// handedBack lists the owners that have returned the change because they take another node for the primary.
+	handedBack []ring.Node
 	// lateForwards holds the numbers of the Forwards that were taken back but whose replies are still
 	// useful. awaitingLate is set once only such a reply can supply the result.
 	lateForwards []uint64

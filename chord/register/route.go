@@ -45,18 +45,23 @@ func (s *Shard) proposer(o *op) ring.Node {
 	if o.origin != 0 {
 		return self
 	}
-	return s.primary(&g)
+	return s.primaryExcept(&g, o.handedBack)
 }
 
 // primary returns the first usable owner, or this node if there is none.
-func (s *Shard) primary(g *ring.Group) ring.Node {
+func (s *Shard) primary(g *ring.Group) ring.Node { return s.primaryExcept(g, nil) }
+
+// primaryExcept is like primary, but passes over some owners. An owner knows before the others that it is slow or
+// full, and until they do, it would hand back every change that they send it.
+func (s *Shard) primaryExcept(g *ring.Group, except []ring.Node) ring.Node {
+	eligible := func(owner ring.Node) bool { return s.usable(owner) && !slices.Contains(except, owner) }
 	for _, owner := range g.Owners() {
-		if s.usable(owner) && !s.inSilentZone(owner) {
+		if eligible(owner) && !s.inSilentZone(owner) {
 			return owner
 		}
 	}
 	for _, owner := range g.Owners() {
-		if s.usable(owner) {
+		if eligible(owner) {
 			return owner
 		}
 	}
@@ -163,8 +168,8 @@ func (s *Shard) handOver(q *queue, cell *Cell) {
 		}
 		if o.origin != 0 {
 			// Only the origin can grant a window to the primary. An origin that is an owner has chosen this
-			// node as the primary, and would choose it again.
-			if g.Index(o.origin) < 0 {
+			// node as the primary, and would choose it again. Any other has one chance to correct its choice.
+			if g.Index(o.origin) < 0 && o.originRound&keepBit == 0 {
 				s.returnToOrigin(o)
 			}
 		} else if to := s.proposer(o); to != s.cfg.Self {
