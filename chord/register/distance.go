@@ -19,8 +19,8 @@ func (d Distances) Of(node ring.Node) int {
 	return math.MaxInt
 }
 
-// SetDistances replaces the distances of the other nodes. They affect only which owners a read asks first.
-// The shard retains the map and does not modify it.
+// SetDistances replaces the distances of the other nodes. They affect only which owners are asked first, and
+// timeouts. The shard retains the map and does not modify it.
 func (s *Shard) SetDistances(d Distances) { s.distances = d }
 
 // SetNearby replaces the list of slow nodes that reads do not pass over, because they are slow only for
@@ -31,6 +31,20 @@ func (s *Shard) SetNearby(nearby []ring.Node) { s.nearby = nearby }
 // readable reports whether a read may ask a node first.
 func (s *Shard) readable(node ring.Node) bool {
 	return s.usable(node) || slices.Contains(s.nearby, node) && s.responsive(node)
+}
+
+// farthestOwners returns the set of owners that are at least as far from this node as any member.
+func (s *Shard) farthestOwners(g *ring.Group) (set uint16) {
+	farthest := 0
+	for _, distance := range s.distances {
+		farthest = max(farthest, distance)
+	}
+	for i, owner := range g.Owners() {
+		if owner != s.cfg.Self && s.distances.Of(owner) >= farthest {
+			set |= 1 << i
+		}
+	}
+	return set
 }
 
 // nearestFirst returns the numbers of a group's owners, sorted by distance, in its first g.Len() elements.

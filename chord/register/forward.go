@@ -83,14 +83,14 @@ func (s *Shard) forwardTimeout(o *op) time.Duration {
 	if o.change.Kind == Pop {
 		minTimeout *= popTimeoutFactor
 	}
-	timeout := min(max(4*s.forwardLatency, s.contendedTime(), minTimeout), s.forwardMax())
+	timeout := min(max(4*s.forwardLatency, s.contendedTime(o), minTimeout), s.forwardMax())
 	return max(s.leaveTimeForRetry(o, timeout), min(timeout, minTimeout)) + transferTime(&o.change)
 }
 
 // window returns how long another proposer may take for a change; see Config.Window. Like the timeout, it
 // shrinks if the caller's deadline is near, because forwardFailed may have to wait for it to pass.
 func (s *Shard) window(o *op) time.Duration {
-	window := min(s.contendedTime(), s.forwardMax(), s.cfg.MaxDrift/2)
+	window := min(s.contendedTime(o), s.forwardMax(), s.cfg.MaxDrift/2)
 	return max(s.leaveTimeForRetry(o, window), s.cfg.Window) + transferTime(&o.change)
 }
 

@@ -64,6 +64,22 @@ func (s *Shard) stragglerTime(r *round) time.Duration {
 	return s.cfg.Hedge + s.roundTime() + s.pings.farthest + time.Duration(r.bytes>>10)*perKiB
 }
 
-// contendedTime returns how long a forwarded change may take without any fault, if its proposer first has to
+// contendedTime returns how long a forwarded operation may take without any fault, if its proposer first has to
 // prevail over others.
-func (s *Shard) contendedTime() time.Duration { return 12*s.roundTime() + 4*s.pings.farthest }
+func (s *Shard) contendedTime(o *op) time.Duration {
+	return 12*s.proposerRoundTime(o) + 4*s.pings.farthest
+}
+
+// proposerRoundTime is roundTime for the node to which o is forwarded. This node may be near a majority of the members,
+// and yet that node, or a part of each quorum of the key, may be among the farthest.
+func (s *Shard) proposerRoundTime(o *op) time.Duration {
+	if s.pings.farthest <= s.roundTime() || len(s.distances) == 0 {
+		return s.roundTime()
+	}
+	g := s.placement.Group(o.key)
+	far := s.farthestOwners(&g)
+	if far&setOf(&g, o.to) != 0 || !g.Quorum(g.All()&^far) {
+		return s.pings.farthest
+	}
+	return s.roundTime()
+}
