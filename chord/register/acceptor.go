@@ -195,6 +195,7 @@ func (s *Shard) onPrepare(from ring.Node, m *Message) {
 		return
 	}
 	s.observePrepare(from, m.Key)
+	s.giveWay(from, m.Key)
 	promise := Message{Kind: MsgPromise, Key: m.Key, Round: m.Round, Ballot: m.Ballot, Cell: cell}
 	if cell.IsZero() || len(cell.Value.Tags) > 0 {
 		promise.Forgot = s.acceptor.forgot
@@ -213,6 +214,7 @@ func (s *Shard) onAccept(from ring.Node, m *Message) {
 	if from != s.cfg.Self {
 		s.observeProposal(m.Key, &m.Cell.Value)
 		s.followRival(m)
+		s.endRightOfWay(from, m.Key)
 	}
 	var accepted Ballot
 	if !s.acceptor.isLatestPromise(m.Key, m.Cell.Accepted) { // otherwise the cell need not be loaded

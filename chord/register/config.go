@@ -37,9 +37,9 @@ type Config struct {
 	// per half step, and a restart skips at most one step of clock time. The step grows while syncs are
 	// slow. Default 1 s.
 	MarkStep time.Duration
-	// MaxPromises limits the number of explicit promises, and separately the number of reserved ballots.
-	// Beyond it, the oldest promise is folded into the floor, which may cost other keys a retry. Default
-	// 4096.
+	// MaxPromises limits the number of explicit promises, and separately the number of reserved ballots and
+	// of keys with a recently lost round. Beyond it, the oldest promise is folded into the floor, which may cost
+	// other keys a retry. Default 4096.
 	MaxPromises int
 	// MaxWaiting limits the operations in progress. Further operations fail with Overloaded. Default 8192.
 	MaxWaiting int

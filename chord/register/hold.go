@@ -59,7 +59,7 @@ func (s *Shard) yieldKey(key string, ballot Ballot) {
 
 // isYielded reports whether votes must not write key, whose cell has the ballot accepted.
 func (s *Shard) isYielded(key string, accepted Ballot) bool {
-	if s.preempted[key] != nil {
+	if s.preempted[key] != nil || s.now.Mono < s.givesWayUntil(key) {
 		return true
 	}
 	y, ok := s.held.yielded[key]

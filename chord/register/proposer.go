@@ -50,6 +50,7 @@ func (s *Shard) startRound(q *queue) {
 	if s.awaitsRival(q) {
 		return
 	}
+	s.takeLead(q)
 	n := min(len(q.ops), maxBatch)
 	// Issue n stamps, the round's ballot, and the next ballot.
 	last, ok := s.issue(n+2, func() { s.startRound(q) })

@@ -31,9 +31,11 @@ type queue struct {
 	// the waits for such rounds; see awaitsRival.
 	yieldUntil time.Duration
 	yields     int
-	tries      int
-	backoff    timer
-	turns      turns
+	// lead is how far the next ballot lies ahead of the wall clock; see noteLoss.
+	lead    uint64
+	tries   int
+	backoff timer
+	turns   turns
 }
 
 // enqueue queues an operation to be proposed by this node.

@@ -79,6 +79,7 @@ func (s *Shard) retryRound(r *round, refused bool) {
 	fastPath := r.phase == phaseConfirm || r.skippedPrepare || r.offer.takers != 0
 	if refused && r.outbid() != 0 {
 		q.contended = true
+		s.noteLoss(r)
 		if r.phase != phaseNear {
 			s.observeRejection(s.now.Mono - r.asked)
 		}
@@ -126,10 +127,13 @@ func (s *Shard) retryRound(r *round, refused bool) {
 	q.tries++
 }
 
+// maxBackoffDoublings is the maximum number of times that the backoff is doubled.
+const maxBackoffDoublings = 5
+
 // backoff returns the delay before the next try. It grows exponentially, with a random jitter of 50% in
 // either direction.
 func (s *Shard) backoff(tries int) time.Duration {
-	mean := max(s.cfg.Backoff<<min(tries, 5), s.roundTime()/2)
+	mean := max(s.cfg.Backoff<<min(tries, maxBackoffDoublings), s.roundTime()/2)
 	return mean/2 + time.Duration(s.cfg.Rand.Int64N(int64(mean)))
 }
 
@@ -141,14 +145,18 @@ func (s *Shard) observePrepare(from ring.Node, key string) {
 	}
 }
 
-// awaitsRival delays a queue's retry while another node's round is in progress, and reports whether it did. Owners
+// awaitsRival delays a queue's round while another node's round is in progress, and reports whether it did. Owners
 // that began at the same time must each finish a round to resolve their indeterminate changes. They take
 // turns in this way, instead of preempting each other.
 func (s *Shard) awaitsRival(q *queue) bool {
-	if !q.mustPrepare || q.yieldUntil <= s.now.Mono || q.yields >= maxYields {
+	until := s.givesWayUntil(q.key)
+	if q.mustPrepare {
+		until = max(until, q.yieldUntil)
+	}
+	if until <= s.now.Mono || q.yields >= maxYields {
 		return false
 	}
-	s.timers.set(&q.backoff, q.yieldUntil, func() { s.startRound(q) })
+	s.timers.set(&q.backoff, until, func() { s.startRound(q) })
 	q.yields++
 	return true
 }

@@ -132,10 +132,11 @@ const primaryRetryTrips = 4
 // had time to retry. A distant primary would otherwise lose every round to a busy writer that is near a quorum. That
 // writer would never see the contention, because lost rounds leave nothing in the lineage.
 func (s *Shard) observeOutbid(from ring.Node, key string, promised Ballot) {
-	if from == s.cfg.Self || !s.isRecent(promised.Time) {
+	if from == s.cfg.Self {
 		return
 	}
-	if g := s.placement.Group(key); from != s.primary(&g) {
+	s.expectRetry(key)
+	if g := s.placement.Group(key); from != s.primary(&g) || !s.isRecent(promised.Time) {
 		return
 	}
 	if s.preempted[key] == nil {

@@ -51,30 +51,31 @@ type Shard struct {
 	heldResults  []heldResult
 	early        []earlyMessage // requests from an epoch that the shard has not entered
 
-	ops            map[uint64]*op     // by number
-	callers        map[uint64]func()  // by token; each function cancels its operation
-	queues         map[string]*queue  // by queue name, for keys with changes in progress
-	reservations   reservations       // ballots that owners have promised to this node in advance
-	preempted      map[string]*timer  // by key; see observeOutbid
-	rounds         map[uint64]*round  // by number
-	reads          map[uint64]*read   // by number
-	forwards       map[uint64]*op     // by number
-	forwarded      map[string][]*op   // the writes in forwards, by key, oldest first
-	lateForwards   map[uint64]*op     // by each number in op.lateForwards
-	overdue        [64]overdueForward // the most recent ones, indexed by number
-	lastNumber     uint64             // last number used; starts at a random value
-	peers          map[ring.Node]peer // nodes that are unreachable or avoided
-	slow           []ring.Node        // see SetSlow
-	nearby         []ring.Node        // see SetNearby
-	disks          Disks              // see SetDisks
-	silent         silentZone         // see zone.go
-	distances      Distances          // see SetDistances
-	roundLatency   time.Duration      // usual duration of a round
-	forwardLatency time.Duration      // usual response time of a forwarded operation
-	backlog        backlog            // see backlogTime
-	phaseLatency   time.Duration      // usual duration of a round's last phase; see roundTime
-	pings          pings              // see SetRoundTrips
-	takersForgot   Ballot             // see guessForgot
+	ops            map[uint64]*op         // by number
+	callers        map[uint64]func()      // by token; each function cancels its operation
+	queues         map[string]*queue      // by queue name, for keys with changes in progress
+	reservations   reservations           // ballots that owners have promised to this node in advance
+	preempted      map[string]*timer      // by key; see observeOutbid
+	rightsOfWay    map[string]*rightOfWay // by key
+	rounds         map[uint64]*round      // by number
+	reads          map[uint64]*read       // by number
+	forwards       map[uint64]*op         // by number
+	forwarded      map[string][]*op       // the writes in forwards, by key, oldest first
+	lateForwards   map[uint64]*op         // by each number in op.lateForwards
+	overdue        [64]overdueForward     // the most recent ones, indexed by number
+	lastNumber     uint64                 // last number used; starts at a random value
+	peers          map[ring.Node]peer     // nodes that are unreachable or avoided
+	slow           []ring.Node            // see SetSlow
+	nearby         []ring.Node            // see SetNearby
+	disks          Disks                  // see SetDisks
+	silent         silentZone             // see zone.go
+	distances      Distances              // see SetDistances
+	roundLatency   time.Duration          // usual duration of a round
+	forwardLatency time.Duration          // usual response time of a forwarded operation
+	backlog        backlog                // see backlogTime
+	phaseLatency   time.Duration          // usual duration of a round's last phase; see roundTime
+	pings          pings                  // see SetRoundTrips
+	takersForgot   Ballot                 // see guessForgot
 	timers         timers
 
 	local []Envelope
@@ -120,7 +121,7 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 		ops:     map[uint64]*op{}, callers: map[uint64]func(){}, queues: map[string]*queue{}, rounds: map[uint64]*round{},
 		reservations: newReservations(cfg.MaxPromises),
 		reads:        map[uint64]*read{}, forwards: map[uint64]*op{}, lateForwards: map[uint64]*op{}, peers: map[ring.Node]peer{},
-		forwarded: map[string][]*op{}, preempted: map[string]*timer{},
+		forwarded: map[string][]*op{}, preempted: map[string]*timer{}, rightsOfWay: map[string]*rightOfWay{},
 	}
 	for i := range cfg.Fences {
 		s.learnFence(&cfg.Fences[i])

@@ -59,7 +59,22 @@ func TestFarWriterMeetsHotKey(t *testing.T) {
 
 // TestFarPrimaryMeetsHotKey reads and puts a key at its primary, while a caller in a distant zone that has a quorum
 // keeps changing the key, by puts or by transactions. Each ballot of the primary is outdated when it arrives there.
-func TestFarPrimaryMeetsHotKey(t *testing.T) {
+func TestFarPrimaryMeetsHotKey(t *testing.T) { testFarProposerMeetsHotKey(t, func(*Ring, int) {}) }
+
+// TestDisputedPrimaryMeetsHotKey is like TestFarPrimaryMeetsHotKey, but the others count the distant member as slow, and
+// it does not. They therefore hand nothing over to it, and it hands nothing over to them.
+func TestDisputedPrimaryMeetsHotKey(t *testing.T) {
+	testFarProposerMeetsHotKey(t, func(r *Ring, far int) {
+		slow := []ring.Node{r.members[far].info.ID.Node()}
+		for i, m := range r.members {
+			if i != far {
+				m.applyToAll(func(s *register.Shard, _ register.Now) { s.SetSlow(slow) })
+			}
+		}
+	})
+}
+
+func testFarProposerMeetsHotKey(t *testing.T, prepare func(r *Ring, far int)) {
 	const trip, maxTrips, lasting = 60 * time.Millisecond, 10, 2 * time.Second
 	writers := map[string]func(c Caller, key string) error{
 		"puts": func(c Caller, key string) error {
@@ -75,6 +90,7 @@ func TestFarPrimaryMeetsHotKey(t *testing.T) {
 			for primaryOf(r, key) != far {
 				key += "k"
 			}
+			prepare(r, far)
 			r.Go(near, func(c Caller) {
 				for r.Now < lasting {
 					require.NoError(t, write(c, key))
