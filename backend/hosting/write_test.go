@@ -128,6 +128,42 @@ func TestUndecidableOutcomeEndsTheLock(t *testing.T) {
 	})
 }
 
+// cutOff is a store that can neither read nor write the key "k" after its first put.
+type cutOff struct{ *undecided }
+
+func (c cutOff) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
+	if c.late != nil && key == "k" {
+		return nil, backend.Errorf(backend.NoQuorum, key, "too few members")
+	}
+	return c.undecided.Get(ctx, key, opts)
+}
+
+func (c cutOff) Put(ctx context.Context, key string, value []byte, opts backend.PutOptions) (uint64, error) {
+	if c.late != nil && key == "k" {
+		return 0, backend.Errorf(backend.NoQuorum, key, "too few members")
+	}
+	return c.undecided.Put(ctx, key, value, opts)
+}
+
+// A failed read does not show that a write has had no effect, so the holder must not go on with the old value.
+func TestUnreadableOutcomeEndsTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := &undecided{Store: newMemory(), applies: true}
+		keeper := locking.New(u.Store, nil)
+		defer keeper.Close()
+		u.locker = keeper
+		s := storeOver(t, cutOff{u})
+		lock, _ := lead(t, s)
+
+		err := s.Put(t.Context(), "k", []byte("v"), false)
+		require.Equal(t, "v", valueAt(t, storeOver(t, u), "k"))
+		require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+		require.ErrorIs(t, err, context.Canceled)
+		synctest.Wait() // The keeper learns from the store that the session has ended.
+		require.False(t, lock.believedHeld())
+	})
+}
+
 func TestRingRenewsTokens(t *testing.T) {
 	s, err := Open(map[string]string{"plugin_path": ringPlugin, "memory": "true"}, nil)
 	require.NoError(t, err)
