@@ -171,7 +171,11 @@ func (b *snapshot) scan(from, to string, use func(next func() (Change, bool))) e
 		return nil
 	}
 	return b.read(func() error {
-		it, err := b.at.NewIter(&pebble.IterOptions{LowerBound: []byte(from), UpperBound: []byte(to)})
+		bounds := &pebble.IterOptions{UpperBound: []byte(to)}
+		if from != "" { // With the race detector, Pebble panics if it seeks an empty key.
+			bounds.LowerBound = []byte(from)
+		}
+		it, err := b.at.NewIter(bounds)
 		if err != nil {
 			return err
 		}
