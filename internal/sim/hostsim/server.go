@@ -95,7 +95,9 @@ func (s *Server) Stop() {
 	impatient.Stop()
 	_ = s.access.Close() // Closing a link cannot fail.
 	s.background.Wait()
-	s.link.late.Wait()
+	if s.store != nil { // Otherwise the link belongs to an agent, which goes on using it.
+		s.link.late.Wait()
+	}
 }
 
 func (s *Server) run() {

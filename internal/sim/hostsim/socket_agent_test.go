@@ -10,13 +10,15 @@ import (
 
 // An agent is one process that serves the socket.
 type agent struct {
+	w      *socketWorld
 	link   *link
 	socket *listener
 	server *pgsocket.Server
 }
 
-func (w *socketWorld) startAgent(name string) *agent {
-	a := &agent{link: &link{Storage: w.storage, c: w.Cluster}, socket: newListener()}
+func (w *socketWorld) startAgent() *agent {
+	name := w.nextName()
+	a := &agent{w: w, link: &link{Storage: w.storage, c: w.Cluster}, socket: newListener()}
 	var err error
 	a.server, err = pgsocket.Serve(a.socket, pgsocket.Config{
 		Node: sessionLink{a.link}, Agent: name, Prefix: w.prefix, Stanza: w.stanza(),
@@ -32,6 +34,7 @@ func (w *socketWorld) startAgent(name string) *agent {
 func (a *agent) stop() {
 	a.server.Close()
 	a.socket.owner.kill()
+	a.w.stopping.Go(a.link.late.Wait)
 }
 
 // kill ends the agent's connections, and keeps it from releasing anything. The caller has to stop what is left.

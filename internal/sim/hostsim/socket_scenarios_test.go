@@ -67,7 +67,7 @@ func (w *socketWorld) restartAgent(h *stockHost, kill bool) {
 		old.stop()
 	}
 	w.wait(w.upTo(time.Second))
-	a := w.addAgent()
+	a := w.startAgent()
 	h.agent.Store(a)
 	h.link = a.link
 }

@@ -25,14 +25,6 @@ type socketWorld struct {
 	// mounting is set while clients change the table under core/. rows counts the rows of all tables.
 	mounting atomic.Bool
 	rows     atomic.Int64
-	// agents includes those that have ended.
-	agents []*agent
-}
-
-func (w *socketWorld) addAgent() *agent {
-	a := w.startAgent(w.nextName())
-	w.agents = append(w.agents, a)
-	return a
 }
 
 // simulateSocket returns the first violation of a run. Odd seeds play Vault, and even ones OpenBao. An adapter
@@ -51,7 +43,7 @@ func simulateSocket(t *testing.T, s socketScenario, seed uint64) error {
 		w.storage = w.witness
 		defer w.shutDown()
 		for range 3 {
-			w.hosts = append(w.hosts, w.startHost(w.addAgent()))
+			w.hosts = append(w.hosts, w.startHost(w.startAgent()))
 		}
 		if s.withAdapter {
 			w.start()
@@ -111,11 +103,6 @@ func (w *socketWorld) shutDown() {
 		h.process.kill()
 		h.agent.Load().stop()
 	}
-	w.stopping.Go(func() {
-		for _, a := range w.agents {
-			a.link.late.Wait()
-		}
-	})
 }
 
 func TestSocketSeeds(t *testing.T) {
