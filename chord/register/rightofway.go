@@ -44,9 +44,10 @@ type rightOfWay struct {
 	expiry timer
 }
 
-// expectRetry notes that another node is likely to try again on key, and remembers that for its longest backoff. It
+// expectRetry notes that a node is likely to try again on key, and remembers that for its longest backoff. It
 // returns nil if it remembers too many keys already.
-func (s *Shard) expectRetry(key string) *rightOfWay {
+func (s *Shard) expectRetry(node ring.Node, key string) *rightOfWay {
+	s.endRightOfWay(node, key)
 	w := s.rightsOfWay[key]
 	if w == nil {
 		if len(s.rightsOfWay) >= s.cfg.MaxPromises {
@@ -63,16 +64,20 @@ func (s *Shard) expectRetry(key string) *rightOfWay {
 // giveWay lets a node to which this owner has just made a promise finish its round, if a round has recently been lost
 // on that key. A node that is no owner need not lose first. It proposes only as a last resort, and sees no other
 // proposals, so a lost Accept could leave its outcome unknown.
+//
+// A round that changes nothing has no Accept. So that a series of those does not hold up the writers, a node gets no
+// second turn until it has used its first, or has lost a round.
 func (s *Shard) giveWay(to ring.Node, key string) {
 	if to == s.cfg.Self || !s.offersEnabled() {
 		return
 	}
-	if s.rightsOfWay[key] == nil {
-		if g := s.placement.Group(key); g.Index(to) >= 0 {
-			return
+	w := s.rightsOfWay[key]
+	if w == nil {
+		if g := s.placement.Group(key); g.Index(to) < 0 {
+			w = s.expectRetry(to, key)
 		}
 	}
-	if w := s.expectRetry(key); w != nil {
+	if w != nil && w.holder != to {
 		w.holder, w.until = to, s.now.Mono+max(s.pings.farthest, s.roundTime())*5/4
 	}
 }
@@ -85,7 +90,7 @@ func (s *Shard) givesWayUntil(key string) time.Duration {
 	return 0
 }
 
-// endRightOfWay resumes the rounds on key once the Accept that they were waiting for has arrived.
+// endRightOfWay resumes the rounds on key once the round that they were waiting for has sent its Accept, or has lost.
 func (s *Shard) endRightOfWay(from ring.Node, key string) {
 	w := s.rightsOfWay[key]
 	if w == nil || w.holder != from {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // A node that has made a Prepare may have nothing to write, or may die.
@@ -35,4 +37,34 @@ func TestLostRoundsDoNotPushTheClockWithoutBound(t *testing.T) {
 		a.takeLead(r.queue)
 	}
 	require.LessOrEqual(t, a.Clock(), wall+ticks(2*a.cfg.Window))
+}
+
+// A round that changes nothing, such as a failed compare-and-set, ends without an Accept.
+func TestPreparesAloneDoNotHoldUpWriters(t *testing.T) {
+	const trip, pause, prepares = 60 * time.Millisecond, 20 * time.Millisecond, 150
+	for _, isOwner := range []bool{false, true} {
+		a := newHarness(t, Config{})
+		a.SetRoundTrips(time.Millisecond, trip)
+		from := ring.Node(77)
+		if isOwner {
+			from = a.peers[1]
+			a.do(func() { a.observeOutbid(from, "k", Ballot{}) })
+		}
+		var waited, longest, total time.Duration
+		for n := range uint64(prepares) {
+			prepare := Message{Kind: MsgPrepare, Key: "k", Epoch: 1, Round: n + 1, Time: a.now.Wall, Ballot: Ballot{Time: a.now.Wall, Node: from}}
+			a.do(func() { a.Step(a.now, from, &prepare) })
+			if a.now.Mono < a.givesWayUntil("k") {
+				waited += pause
+				total += pause
+			} else {
+				waited = 0
+			}
+			longest = max(longest, waited)
+			a.after(pause)
+		}
+		require.GreaterOrEqual(t, longest, trip, "the first Prepare gets its turn")
+		require.Less(t, longest, 2*trip)
+		require.Less(t, total, prepares*pause/3)
+	}
 }

@@ -135,7 +135,7 @@ func (s *Shard) observeOutbid(from ring.Node, key string, promised Ballot) {
 	if from == s.cfg.Self {
 		return
 	}
-	s.expectRetry(key)
+	s.expectRetry(from, key)
 	if g := s.placement.Group(key); from != s.primary(&g) || !s.isRecent(promised.Time) {
 		return
 	}
