@@ -86,7 +86,9 @@ RELEASE_ONLY  = openbao-test verify upgrade-test adapters-long-test postgres-tes
 	kubernetes-test image-test s3-test bench-test regress soak model mutations sim-full race-rest fuzz vm-test $(NEW_SEEDS)
 
 COMMIT     = $(shell git rev-parse HEAD)
-RUN_CHECKS = $(if $(filter-out GO=%,$(MAKEOVERRIDES)),$(error make $@ runs each check as it is defined; remove $(MAKEOVERRIDES))) \
+WEAKENING  = $(strip $(filter-out GO=%,$(MAKEOVERRIDES)) $(filter -short% -run=% -skip=% -list=% -count=0 -test.%,$(GOFLAGS)) \
+	$(if $(INTEGRATION_BINARY),INTEGRATION_BINARY))
+RUN_CHECKS = $(if $(WEAKENING),$(error make $@ runs each check as it is defined; remove $(WEAKENING))) \
 	bin/runchecks -background '$(CI_BACKGROUND)'
 
 ci: runchecks ## Run the checks of each change, in 45 minutes (needs root on Debian; installs what is missing)
@@ -148,7 +150,7 @@ precompile: need-gcc
 
 RUNSEEDS = $(GO) run ./internal/sim/runseeds -go "$(GO)"
 
-sim-node: SEEDS = 24
+sim-node: SEEDS = 60
 sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover reports their coverage)
 	$(RUNSEEDS) -seeds $(SEEDS) -seed $(SEED) $(ARGS)
 
@@ -212,4 +214,4 @@ need-%:
 include .ci/release.mk bench/bench.mk
 
 # No target is a file, except those below bin/.
-.PHONY: $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))
+.PHONY: $(shell sed -n '/ = /d; s/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))

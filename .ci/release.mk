@@ -75,7 +75,7 @@ race-rest: need-gcc ## Run the tests of all shipped packages under the race dete
 
 FUZZTIME = 10s
 fuzz: ## Run each fuzz target for FUZZTIME
-	@git grep -oE '^func Fuzz\w+' -- '*_test.go' | while IFS=': ' read -r file _ name; do \
+	@targets=$$(git grep -oE '^func Fuzz\w+' -- '*_test.go') && echo "$$targets" | while IFS=': ' read -r file _ name; do \
 		$(call test,$${file%/*}) -run '^$$' -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) </dev/null || exit 1; done
 
 vm-test: build need-vault need-qemu bin/guide/guest.disk bin/guide/0.5.0 ## Follow the manual's first year in a qemu guest (needs root)

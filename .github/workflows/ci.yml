@@ -38,4 +38,6 @@ jobs:
           OPENBAO_ARCHIVE: ${{ vars.OPENBAO_ARCHIVE }}
         run: |
           curl -fsSL "$OPENBAO_ARCHIVE" | tar -xz -C /usr/local/bin bao
-          make -k vulncheck release-check
+          make release-check
+      - if: github.event_name == 'schedule' && !cancelled()
+        run: make vulncheck

@@ -53,6 +53,28 @@ func TestMakeTestCoversEveryShippedPackage(t *testing.T) {
 	}
 }
 
+var documentedTarget = regexp.MustCompile("(?m)(?:`|^ *)make ([a-z][a-z0-9-]*)(?:[` ]|$)")
+
+func TestDocumentedTargetsDoSomething(t *testing.T) {
+	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
+	require.NoError(t, err)
+	var targets []string
+	for _, page := range append(pages, repositoryRoot+"/README.md", repositoryRoot+"/CONTRIBUTING.md") {
+		text, err := os.ReadFile(page)
+		require.NoError(t, err)
+		for _, m := range documentedTarget.FindAllStringSubmatch(string(text), -1) {
+			targets = append(targets, m[1])
+		}
+	}
+	slices.Sort(targets)
+	require.Contains(t, targets, "bench-peers")
+	// make does nothing for a target that it has just made as a prerequisite of another.
+	targets = slices.DeleteFunc(slices.Compact(targets), func(target string) bool { return target == "build" })
+	for _, words := range dryRun(t, targets...) {
+		require.NotContains(t, strings.Join(words, " "), "Nothing to be done")
+	}
+}
+
 // dryRun returns the commands that make would run, as words.
 func dryRun(t *testing.T, targets ...string) (commands [][]string) {
 	t.Helper()
@@ -63,7 +85,7 @@ func dryRun(t *testing.T, targets ...string) (commands [][]string) {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), "make", append([]string{"-n"}, targets...)...)
 	cmd.Dir, cmd.Stderr = repositoryRoot, &stderr
-	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=", "GOFLAGS=", "INTEGRATION_BINARY=", "GOOS=linux", "LC_ALL=C")
 	out, err := cmd.Output()
 	require.NoError(t, err, "%s", &stderr)
 	for line := range strings.Lines(string(out)) {
