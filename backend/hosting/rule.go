@@ -45,6 +45,4 @@ const (
 	validateCommit
 	// readInTerm: a transaction at a holder without a view reads what a successor has written.
 	readInTerm
-
-	ruleCount
 )

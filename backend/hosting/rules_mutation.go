@@ -4,7 +4,7 @@ package hosting
 
 import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 
-var ruleNames = [ruleCount]string{
+var ruleNames = [...]string{
 	revertMissed:  "revert-missed",
 	deposeMissed:  "depose-missed",
 	orderTables:   "order-tables",

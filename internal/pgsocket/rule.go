@@ -87,6 +87,4 @@ const (
 	deposeRefused
 	// deposeDropped: it does so after its driver has dropped the transaction.
 	deposeDropped
-
-	ruleCount
 )

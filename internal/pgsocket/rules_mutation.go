@@ -4,7 +4,7 @@ package pgsocket
 
 import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
 
-var ruleNames = [ruleCount]string{
+var ruleNames = [...]string{
 	refuseUnknown:   "refuse-unknown",
 	grantHeld:       "grant-held",
 	tellLoss:        "tell-loss",
