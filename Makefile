@@ -62,11 +62,12 @@ clean: ## Remove build output, and the results of release-check
 TOOLING = ./$(PACKAGING) ./docs% ./examples/% ./integration/% ./internal/sim/% \
 	$(addprefix ./internal/testutil/,affected fuzzseed history measure runchecks)
 
+# The packages that take longest start first. Several mostly wait, so more packages run at once than there are cores.
+FIRST    = ./chord ./plugin ./plugin/plugintest ./cmd/chord-plugin ./backend/hosting ./mesh
 TESTED   = $(shell $(GO) list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
-# The slowest packages start first.
-PACKAGES = ./chord ./plugin $(filter-out ./chord ./plugin ./integration,$(TESTED:github.com/chord-plugin/chord-plugin/%=./%))
+PACKAGES = $(FIRST) $(filter-out $(FIRST) ./integration,$(TESTED:github.com/chord-plugin/chord-plugin/%=./%))
 SLOW     = $(shell sed -n 's,/,$$/^,g; s,^Test.*,^&$$,p' .ci/slow-tests | paste -sd '|' -)
-UNIT     = $(call test,.) -timeout 30m -p 3 -parallel 6
+UNIT     = $(call test,.) -timeout 30m -p 4 -parallel 6
 
 test: build ## Run the cheap tests of every shipped package, in four minutes
 	@$(UNIT) -short -skip '$(SLOW)' $(filter-out $(TOOLING),$(PACKAGES))
