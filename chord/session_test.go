@@ -105,6 +105,23 @@ func keysReleased(t testing.TB, nodes []*Node, id string) bool {
 	return true
 }
 
+// awaitRelease waits until no member's store has a key that the session holds. A release needs only a quorum, and the
+// next routine comparison can be minutes away, so this lets anti-entropy repair an owner that has missed it.
+func awaitRelease(t *testing.T, nodes []*Node, id string) {
+	t.Helper()
+	var holders []string
+	eventually(t, func() bool {
+		holders = nil
+		for _, n := range nodes {
+			n.repair.Reschedule(time.Now())
+			if !keysReleased(t, []*Node{n}, id) {
+				holders = append(holders, n.cfg.Name)
+			}
+		}
+		return len(holders) == 0
+	}, "the session's keys are released at %v", &holders)
+}
+
 // allTrackSession reports whether all members track the expiry of a session.
 func allTrackSession(nodes []*Node, id string) bool {
 	return !slices.ContainsFunc(nodes, func(n *Node) bool { return !slices.Contains(n.kv.LocalSessions(), id) })
@@ -176,7 +193,7 @@ func testSessionExpiresWithFirstOwnerDown(t *testing.T) {
 	}()
 	clock.advanceUntil(t, func() bool { return !sessionExists(t, left[1], id) }, "another owner expires the session")
 	require.NoError(t, <-woken)
-	eventually(t, func() bool { return keysReleased(t, left, id) }, "the session's keys are released")
+	awaitRelease(t, left, id)
 	for _, key := range keys {
 		e, err := left[2].Get(within(t, testTimeout), key, backend.GetOptions{})
 		require.NoError(t, err)
@@ -438,7 +455,7 @@ func TestLocksDuringJoin(t *testing.T) {
 		require.Equal(t, fmt.Sprint(counted[at].Load()), get(t, more[0], fmt.Sprintf("count/%d", at)))
 	}
 	require.NoError(t, more[1].DestroySession(within(t, testTimeout), old))
-	eventually(t, func() bool { return keysReleased(t, nodes, old) }, "the old session's keys are released")
+	awaitRelease(t, nodes, old)
 	for _, i := range instances {
 		i.keeper.Close()
 	}
