@@ -171,8 +171,9 @@ func TestLogIsPrintedOnlyAfterAFailure(t *testing.T) {
 		plugintest.Start(t, plugintest.Config{Members: 2}).Kill(1)
 		t.Errorf("something is wrong")
 	})
-	require.Regexp(t, `(?s)member-1\S*: serving as a member.*plugintest: kill member-1`, output)
-	require.Contains(t, output, "member-0")
+	// A member is ready before it logs that, so the kill can prevent that line. It has connected well before.
+	require.Regexp(t, `(?s)member-1\S*: connected.*plugintest: kill member-1`, output)
+	require.Regexp(t, `member-0\S*: connected`, output)
 }
 
 func TestUnexpectedExitFailsTheTest(t *testing.T) {
