@@ -1,5 +1,5 @@
 // Command runseeds builds a simulation with a deterministic Go runtime, and runs each seed in a process of its own.
-// The simulation is that of whole nodes, chord/internal/nodesim, or that of hosts, internal/sim/hostsim.
+// It simulates either whole nodes (chord/internal/nodesim) or hosts (internal/sim/hostsim).
 // `make sim-node` and `make sim-hosts` call it from the root of the module. Arguments after -- go to the simulation.
 package main
 

@@ -41,7 +41,7 @@ type runner struct {
 type result struct {
 	seed uint64
 	err  error
-	// scenario is the one that has failed, if any. log is that of the last one, and the file at path has all logs.
+	// scenario is the one that has failed, if any. log is the last scenario's log, and the file at path has all logs.
 	scenario, path, log string
 	profile             string
 	// ends holds the last line of each scenario, which has a checksum of all messages and their times.
@@ -95,7 +95,8 @@ func (r runner) run(ctx context.Context, seed uint64) result {
 	}
 	defer log.Close()
 	for _, scenario := range r.scenarios {
-		if res.err = r.runScenario(ctx, scenario, log, &res); res.err != nil {
+		res.err = r.runScenario(ctx, scenario, log, &res)
+		if res.err != nil {
 			res.scenario = scenario
 			break
 		}
