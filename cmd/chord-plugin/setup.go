@@ -73,7 +73,7 @@ func newSetup(s *streams) *command {
 				return err
 			}
 		}
-		return printStanza(s.stdout, b, plan.First)
+		return printStanza(ctx, s.stdout, b, plan.First)
 	}
 	return c
 }
@@ -183,14 +183,22 @@ func agentLog(ctx context.Context, since time.Time) string {
 	return string(log) + "The whole log is in: journalctl -u chord-plugin"
 }
 
+// serverVersion returns what the installed server says about its version, or nothing.
+func serverVersion(ctx context.Context, host bundle.Host) string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	version, _ := exec.CommandContext(ctx, host.Program, "version").Output() // The server may be in a container.
+	return string(version)
+}
+
 // printStanza prints what the server's configuration needs, if the bundle is for one.
-func printStanza(out io.Writer, b *bundle.Bundle, first bool) error {
+func printStanza(ctx context.Context, out io.Writer, b *bundle.Bundle, first bool) error {
 	host, ok := bundle.Hosts[b.Host]
 	if !ok {
 		return nil
 	}
 	var indented strings.Builder
-	for line := range strings.Lines(host.Stanza) {
+	for line := range strings.Lines(host.Stanza(serverVersion(ctx, host))) {
 		indented.WriteString(strings.TrimRight("    "+line, " \n") + "\n")
 	}
 	advice := ""

@@ -22,7 +22,6 @@ server:
       storage "postgresql" {
         connection_url       = "host=/run/chord-plugin"
         ha_enabled           = "true"
-        max_parallel         = 1000
         max_idle_connections = 128 # only with OpenBao 2.3 or later
       }
 

@@ -16,10 +16,9 @@ server:
         cluster_address = "[::]:8201"
       }
 
-      storage "postgresql" {
+      storage "cockroachdb" {
         connection_url = "host=/run/chord-plugin"
         ha_enabled     = "true"
-        max_parallel   = 1000
       }
 
       service_registration "kubernetes" {}

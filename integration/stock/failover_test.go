@@ -221,7 +221,7 @@ func TestSmallPool(t *testing.T) {
 			r := startRing(t)
 			f := r.newFleet(r.members(), "")
 			for i, a := range f.agents {
-				f.stanzas[i] = socketring.Block("storage", a.socketDir, socketring.HA, fmt.Sprintf(`max_parallel = "%d"`, size))
+				f.stanzas[i] = storage.Block("storage", a.socketDir, socketring.HA, fmt.Sprintf(`max_parallel = "%d"`, size))
 			}
 			f.initialize()
 			old := f.active()

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -78,6 +79,33 @@ func (r *ring) startFleet(agents []agent) *fleet {
 	f := r.newFleet(agents, "")
 	f.initialize()
 	return f
+}
+
+// forEachStorage runs a test on unsealed servers, once for each storage of the product that can use the socket.
+func forEachStorage(t *testing.T, servers int, test func(*fleet, socketring.Storage)) {
+	t.Parallel()
+	for _, s := range slices.Compact([]socketring.Storage{storage, socketring.PostgreSQL}) {
+		t.Run(string(s), func(t *testing.T) {
+			r := startRing(t)
+			f := r.newFleet(r.members()[:servers], "")
+			if s != storage {
+				f.useOldStanza()
+			}
+			f.initialize()
+			test(f, s)
+		})
+	}
+}
+
+// useOldStanza gives Vault the stanza that 0.6.0 documents.
+func (f *fleet) useOldStanza() {
+	for i, a := range f.agents {
+		f.stanzas[i] = oldStanza(a)
+	}
+}
+
+func oldStanza(a agent) string {
+	return socketring.PostgreSQL.Block("storage", a.socketDir, socketring.HA, "max_parallel = 1000")
 }
 
 // initialize starts, initializes and unseals the servers, and mounts the engine that the load writes to.

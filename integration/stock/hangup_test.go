@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
 	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
@@ -54,16 +55,33 @@ func (c *impatientClient) post(s *vaultfleet.Server, path string, body object) b
 
 // Clients hang up during their changes, and often repeat them at once. That causes no failover, and the next active
 // server finds in the storage what this one had in its memory.
-func TestHangUps(t *testing.T) {
+func TestHangUps(t *testing.T) { forEachStorage(t, 3, testHangUps) }
+
+// A change returns the path and the body of a request, given a random number.
+type change func(n int) (string, object)
+
+// adminChanges can end a term on storage "postgresql". The names repeat, so that a duplicate could arise.
+var adminChanges = []change{
+	func(n int) (string, object) { return fmt.Sprint("sys/mounts/kv-", n%30), object{"type": "kv"} },
+	func(n int) (string, object) { return fmt.Sprint("sys/auth/users-", n%30), object{"type": "userpass"} },
+	func(n int) (string, object) { return "sys/mounts/plain/tune", object{"description": fmt.Sprint(n)} },
+	func(n int) (string, object) { return vaultfleet.KV + "/config", object{"max_versions": 10 + n%10} },
+	func(int) (string, object) { return "transit/keys/rotated/rotate", nil },
+	func(n int) (string, object) {
+		return fmt.Sprint("sys/policies/acl/app-", n%30), object{"policy": fmt.Sprint("# ", n)}
+	},
+}
+
+func testHangUps(f *fleet, s socketring.Storage) {
 	const secrets = 100
-	r := startRing(t)
-	f := r.startFleet(r.members())
 	old := f.active()
 	f.ok(old, http.MethodPost, "sys/mounts/plain", object{"type": "kv"})
+	f.ok(old, http.MethodPost, "sys/mounts/transit", object{"type": "transit"})
+	f.ok(old, http.MethodPost, "transit/keys/rotated", nil)
 	f.ok(old, http.MethodPost, "sys/auth/approle", object{"type": "approle"})
 	f.ok(old, http.MethodPost, "auth/approle/role/app", object{"role_id": "app"})
 	secretID := f.ok(old, http.MethodPost, "auth/approle/role/app/secret-id", nil).String("data", "secret_id")
-	changes := []func(n int) (string, object){
+	changes := []change{
 		func(n int) (string, object) { return fmt.Sprint("plain/", n%secrets), object{"n": n} },
 		func(n int) (string, object) {
 			return fmt.Sprint(vaultfleet.KV, "/data/", n%secrets), object{"data": object{"n": n}}
@@ -74,14 +92,20 @@ func TestHangUps(t *testing.T) {
 		func(n int) (string, object) { return "identity/group", object{"name": fmt.Sprint(n)} },
 		func(n int) (string, object) { return "identity/entity", object{"name": fmt.Sprint(n)} },
 	}
-	paths := []string{"identity/group/id?list=true", "identity/entity/id?list=true"}
+	if s == socketring.Cockroach {
+		changes = append(changes, adminChanges...)
+	}
+	paths := []string{
+		"identity/group/id?list=true", "identity/entity/id?list=true", "sys/mounts", "sys/auth", "sys/policies/acl?list=true",
+		vaultfleet.KV + "/config", "transit/keys/rotated",
+	}
 	for i := range secrets {
 		paths = append(paths, fmt.Sprint("plain/", i), fmt.Sprint(vaultfleet.KV, "/data/", i))
 	}
 
 	var clients sync.WaitGroup
 	var hungUp, answered atomic.Int64
-	for i := range *impatientClients {
+	for i := range max(*impatientClients, len(changes)) {
 		clients.Go(func() {
 			c := &impatientClient{f, 50 * time.Millisecond}
 			for hungUp.Load() < *hangUps {
@@ -97,14 +121,14 @@ func TestHangUps(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	t.Logf("%d hang-ups, and %d answers", hungUp.Load(), answered.Load())
+	f.Logf("%d hang-ups, and %d answers", hungUp.Load(), answered.Load())
 	awaitRenewals() // The abandoned requests end, and so would the term.
 	believed := f.readAll(old, paths)
-	require.Equal(t, 1, f.terms(), "the log of the first active server's agent ends:\n%s", r.Members[f.index(old)].Tail(10))
+	require.Equal(f, 1, f.terms(), "the log of the first active server's agent ends:\n%s", f.Members[f.index(old)].Tail(10))
 
 	f.ok(old, http.MethodPost, "sys/step-down", nil)
 	for i, stored := range f.readAll(f.active(old), paths) {
-		require.Equal(t, believed[i], stored, paths[i])
+		require.Equal(f, believed[i], stored, paths[i])
 	}
 }
 
@@ -145,9 +169,9 @@ func (f *fleet) abandon(active *vaultfleet.Server, times int, path string, body 
 
 // A client gives up on revoke-orphan, and repeats it. The server may report success without doing anything, but the
 // token must end, and its child must not.
-func TestHangUpOfRevokeOrphan(t *testing.T) {
-	r := startRing(t)
-	f := r.startFleet(r.members()[:2])
+func TestHangUpOfRevokeOrphan(t *testing.T) { forEachStorage(t, 2, testHangUpOfRevokeOrphan) }
+
+func testHangUpOfRevokeOrphan(f *fleet, s socketring.Storage) {
 	old := f.active()
 	parent := f.ok(old, http.MethodPost, "auth/token/create", object{"ttl": "1h"}).String("auth", "client_token")
 	created, err := old.Must(f.ctx, parent, http.MethodPost, "auth/token/create", object{"ttl": "1h"})
@@ -166,13 +190,22 @@ func TestHangUpOfRevokeOrphan(t *testing.T) {
 		_, err := old.Must(ctx, created.String("auth", "client_token"), http.MethodGet, "auth/token/lookup-self", nil)
 		return err
 	})
+	f.requireOneTermOn(s)
 }
 
-// The ring stalls while a client creates a mount, gives up and tries again. That may cost a failover, but it must not
-// leave a duplicate, with which no server could take over.
-func TestHangUpOfAMount(t *testing.T) {
-	r := startRing(t)
-	f := r.startFleet(r.members()[:2])
+// requireOneTermOn requires that there has been no failover, if the storage never abandons a write.
+func (f *fleet) requireOneTermOn(s socketring.Storage) {
+	if s == socketring.Cockroach {
+		awaitRenewals()
+		require.Equal(f, 1, f.terms())
+	}
+}
+
+// The ring stalls while a client creates a mount, gives up and tries again. On storage "postgresql" that may cost a
+// failover, but it must not leave a duplicate, with which no server could take over.
+func TestHangUpOfAMount(t *testing.T) { forEachStorage(t, 2, testHangUpOfAMount) }
+
+func testHangUpOfAMount(f *fleet, s socketring.Storage) {
 	old := f.active()
 	f.abandon(old, 2, "sys/mounts/twice", object{"type": "kv"})
 	f.await("the mount", func(ctx context.Context) error {
@@ -180,6 +213,7 @@ func TestHangUpOfAMount(t *testing.T) {
 		_, err := old.Must(ctx, f.vault.Root, http.MethodPost, "twice/secret", object{"n": 1})
 		return err
 	})
+	f.requireOneTermOn(s)
 	last := f.active()
 	f.killActive(last)
 	f.ok(f.active(last), http.MethodGet, "twice/secret", nil)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 
@@ -21,6 +22,8 @@ var (
 	serverBinary, agentBinary string
 	// product is "Vault" or "OpenBao".
 	product string
+	// storage is the documented storage of that product.
+	storage socketring.Storage
 )
 
 func TestMain(m *testing.M) {
@@ -43,5 +46,6 @@ func findServer() (err error) {
 	}
 	fmt.Printf("testing %s", version)
 	product, _, _ = strings.Cut(string(version), " ")
+	storage = socketring.StorageOf(serverBinary)
 	return nil
 }

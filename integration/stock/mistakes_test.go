@@ -63,7 +63,7 @@ func TestWithoutHA(t *testing.T) {
 }
 
 func withoutHA(a agent) string {
-	return socketring.Block("storage", a.socketDir, socketring.Pool)
+	return storage.Block("storage", a.socketDir)
 }
 
 // requireRefusedUnseal requires that a server stays sealed, and that both its response and its agent say why.
@@ -82,7 +82,7 @@ func (f *fleet) requireRefusedUnseal(s *vaultfleet.Server) {
 func TestCustomTable(t *testing.T) {
 	withMistake(t, func(f *fleet, s *vaultfleet.Server, i int) {
 		const advice = "emove table and ha_table"
-		f.stanzas[i] = socketring.Block("storage", f.agents[i].socketDir, socketring.HA, `table = "secrets"`)
+		f.stanzas[i] = storage.Block("storage", f.agents[i].socketDir, socketring.HA, `table = "secrets"`)
 		f.startRefused(s, advice)
 		require.Contains(t, f.problemsOf(f.Members[i]), advice)
 	})

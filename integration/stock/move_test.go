@@ -25,7 +25,7 @@ func TestOperatorMigrate(t *testing.T) {
 	before.write()
 	before.stopAll()
 
-	source, destination := raftBlock("storage_source", dir), socketring.Block("storage_destination", socket)
+	source, destination := raftBlock("storage_source", dir), storage.Block("storage_destination", socket)
 	r.migrate(source, destination) // a rehearsal
 	out, err := r.tryMigrate(source, destination)
 	require.Error(t, err, out)
@@ -39,7 +39,7 @@ func TestOperatorMigrate(t *testing.T) {
 	during.stopAll()
 
 	after, dir := r.newRaftServer()
-	r.migrate(socketring.Block("storage_source", socket), raftBlock("storage_destination", dir))
+	r.migrate(storage.Block("storage_source", socket), raftBlock("storage_destination", dir))
 	after.takeOver(during)
 	after.write()
 	after.verify()
@@ -106,6 +106,29 @@ func TestSwitchFromConsul(t *testing.T) {
 	f.awaitNamed(f.active())
 	f.switchTo(consul)
 	f.awaitStatus(f.agents[0], `(?m)^active server +one that uses the plugin or Consul's API for vault/$`)
+	require.Equal(t, 3, f.terms())
+}
+
+// Vault moves from the stanza of 0.6.0 to the documented one and back, one server at a time. status advises the change.
+func TestChangeOfStanza(t *testing.T) {
+	if product == "OpenBao" {
+		t.Skip("OpenBao has only one storage for the socket")
+	}
+	const advice = `Change the storage type to`
+	r := startRing(t)
+	f := r.newFleet(r.members(), "")
+	f.useOldStanza()
+	f.initialize()
+	for _, a := range f.agents {
+		f.awaitStatus(a, advice)
+	}
+
+	f.switchTo(func(a agent) string { return socketring.Stanza(r.server, a.socketDir) })
+	f.awaitNamed(f.active())
+	for _, a := range f.agents {
+		require.NotContains(t, f.status(a), advice)
+	}
+	f.switchTo(oldStanza)
 	require.Equal(t, 3, f.terms())
 }
 

@@ -236,7 +236,7 @@ func (n *Node) diagnoseClusters() (all []problem.Problem) {
 	for _, c := range *clusters {
 		if !c.Active {
 			all = append(all, problem.NoServer.About(c.Prefix, "no server is active in the cluster with the prefix %q. "+
-				"Start and unseal its servers, and check that their storage type is postgresql. If it is retired, delete its keys", c.Prefix))
+				"Start and unseal its servers, and check that their storage stanzas name a socket. If it is retired, delete its keys", c.Prefix))
 		}
 	}
 	return all

@@ -21,6 +21,8 @@ type delivery struct {
 	sync.Mutex
 	// term is the write's term from when its answer is sent until the next request, and otherwise nil.
 	term *claim
+	// uncancelable is set if any request to cancel ends that term. It then counts from the start of the write.
+	uncancelable bool
 	// early and late are set by a request to cancel that finds the answer unread, and read.
 	early, late bool
 }
@@ -29,6 +31,13 @@ func (d *delivery) cancellations() (early, late bool) {
 	d.Lock()
 	defer d.Unlock()
 	return d.early, d.late
+}
+
+// expectNoCancel records the start of a write that the driver is not known to abandon. The term may be nil.
+func (d *delivery) expectNoCancel(term *claim) {
+	d.Lock()
+	defer d.Unlock()
+	d.term, d.uncancelable = term, true
 }
 
 // confirm records a further request, which a driver makes only once it has the previous answer.
@@ -53,6 +62,10 @@ func (s *Server) cancel(key cancelKey) {
 	}
 	switch {
 	case d.term == nil:
+	case d.uncancelable:
+		if holds(deposeCanceled) {
+			s.depose(d.term, abandonedWrite)
+		}
 	case !c.isPredictable() && holds(deposeOtherDriver):
 		s.depose(d.term, unpredictable)
 	case c.tracker.Unread():

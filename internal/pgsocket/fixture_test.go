@@ -20,9 +20,21 @@ import (
 
 const testPrefix = "cluster/"
 
-// forBothHosts runs a test in virtual time, once in the dialect of each host.
+// cockroach stands in place of a product for Vault with storage "cockroachdb".
+const cockroach = "cockroachdb"
+
+// forBothHosts runs a test in virtual time, once for each storage of each host.
 func forBothHosts(t *testing.T, test func(t *testing.T, product string)) {
-	for _, product := range []string{hostsql.Vault, hostsql.OpenBao} {
+	forHosts(t, []string{cockroach, hostsql.Vault, hostsql.OpenBao}, test)
+}
+
+// forPostgreSQL is forBothHosts for only their storage "postgresql".
+func forPostgreSQL(t *testing.T, test func(t *testing.T, product string)) {
+	forHosts(t, []string{hostsql.Vault, hostsql.OpenBao}, test)
+}
+
+func forHosts(t *testing.T, products []string, test func(t *testing.T, product string)) {
+	for _, product := range products {
 		t.Run(product, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { test(t, product) })
 		})
@@ -123,7 +135,11 @@ func (a *agent) restart(h *pghost.Host) {
 }
 
 func (a *agent) tryHost(product string, maxConns int) (*pghost.Host, error) {
-	h, err := pghost.Open(a.t.Context(), pghost.Config{Product: product, URL: "host=/none", Dial: a.dial, MaxConns: maxConns})
+	cfg := pghost.Config{Product: product, URL: "host=/none", Dial: a.dial, MaxConns: maxConns}
+	if product == cockroach {
+		cfg.Product, cfg.Cockroach = hostsql.Vault, true
+	}
+	h, err := pghost.Open(a.t.Context(), cfg)
 	if err == nil {
 		a.t.Cleanup(func() { _ = h.Close() }) // Its connections may have been cut.
 	}

@@ -35,7 +35,7 @@ func (r *slowWritesRing) Put(ctx context.Context, key string, value []byte, opts
 
 // The driver replaces the connection of a canceled write, while the agent still waits for that write's outcome.
 func TestAbandonedWritesLeaveRoomForOtherRequests(t *testing.T) {
-	forBothHosts(t, func(t *testing.T, product string) {
+	forPostgreSQL(t, func(t *testing.T, product string) {
 		ring := &slowWritesRing{Store: newRing(t), proceed: make(chan struct{})}
 		s := startActive(t, ring, product)
 		limit := s.agent.cfg.MaxConns

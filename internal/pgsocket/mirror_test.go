@@ -63,7 +63,7 @@ func (a *agent) warnings() []string {
 
 func TestRingWithoutAFeedWarns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := startActive(t, feedlessRing{newRing(t)}, hostsql.Vault)
+		s := startActive(t, feedlessRing{newRing(t)}, cockroach)
 		require.Equal(t, []string{mirrorUnsupported}, s.agent.warnings())
 	})
 }
@@ -75,7 +75,7 @@ func TestDroppedMirrorWarnsUntilItIsBack(t *testing.T) {
 		a.cfg.Stanza = map[string]string{"mirror_memory": "16MiB", "mirror_dir": dir}
 		a.stop()
 		a.start()
-		h := a.startHost(hostsql.Vault)
+		h := a.startHost(cockroach)
 		require.NoError(t, os.Remove(dir))
 		const keys = 40
 		for i := range keys {

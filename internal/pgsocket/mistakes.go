@@ -21,6 +21,9 @@ var (
 		`Set ha_enabled = "true" in its storage stanza, even if it is the only server, and restart it`)
 	standbyReads = problem.ServerStandbyReads.New("the server on postgres_socket serves reads as a standby. Each of them " +
 		"asks the ring, and fails if the secret changes meanwhile. Set disable_standby_reads = true, and restart the server")
+	oldStanza = problem.ServerOldStanza.New(`Vault uses storage "postgresql", on which a client that times out can cause a ` +
+		`failover. Change the storage type to "cockroachdb", keep only connection_url and ha_enabled, and restart the server. ` +
+		"The servers can change one at a time")
 	usedDestination = problem.MigrationRefused.New("%v", hostkeys.ErrUsedDestination)
 )
 
@@ -42,6 +45,14 @@ const destinationPoll, destinationTimeout = time.Second, 5 * time.Second
 
 // report adds a mistake to status.
 func (s *Server) report(p problem.Problem) { s.mistakes.Put(p.Kind.Name, p) }
+
+// stanzaWarnings returns what status says about the host's storage type. The caller holds s.mu.
+func (h *host) stanzaWarnings() []problem.Problem {
+	if h.oldStanza && h.purpose == clustered {
+		return []problem.Problem{oldStanza}
+	}
+	return nil
+}
 
 // refuseStatement handles a statement that is not in the table. The host may be unable to work, so it steps down once,
 // and from then on lets the others go first; see standBack.

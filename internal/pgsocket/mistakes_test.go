@@ -136,7 +136,7 @@ func TestOthersDoNotDisturbTheHost(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		s := startActive(t, newRing(t), product)
 		_, err := s.agent.tryHost(product, 0)
-		require.ErrorContains(t, err, product+" is using this socket")
+		require.ErrorContains(t, err, strings.Replace(product, cockroach, hostsql.Vault, 1)+" is using this socket")
 
 		psql := connect(t, s.agent)
 		require.Contains(t, psql.request(&pgproto3.Query{String: "select 1;"}).Message, "not a database")

@@ -68,6 +68,9 @@ var caughtBy = map[string]string{
 	"depose-refused":  "TestRefusedKeyEndsTheTerm",
 	"depose-dropped":  "TestAbandonedKeyEndsTheTerm",
 
+	"depose-abandoned": "TestAbandonedCockroachWriteEndsTheTerm",
+	"depose-canceled":  "TestAbandonedCockroachWriteEndsTheTerm",
+
 	"revert-missed":  "TestWhichAbandonedWritesAreReverted",
 	"depose-missed":  "TestWhichAbandonedWritesAreReverted",
 	"order-tables":   "TestSecondAttemptToAddARowWaitsForTheFirst",

@@ -65,6 +65,11 @@ func (c *conn) handle(msg pgproto3.FrontendMessage) error {
 // query runs a statement without preparing it. Hosts do so only with those that have neither parameters nor rows.
 func (c *conn) query(sql string) error {
 	normalized, product := hostsql.Normalize(sql)
+	if name, ok := hostsql.Deallocated(normalized); ok {
+		delete(c.prepared, name)
+		c.send(&pgproto3.CommandComplete{CommandTag: []byte("DEALLOCATE")})
+		return nil
+	}
 	switch st := statements[normalized]; {
 	case st == ping:
 		return c.execute(st, nil)
@@ -87,7 +92,7 @@ func (c *conn) recognize(sql, normalized, product string) (*statement, error) {
 		if st == nil && !hostsql.NamesColumns(normalized) {
 			return nil, errNotADatabase
 		}
-		if err := c.s.join(c, st == checkVersion); err != nil {
+		if err := c.s.join(c, st == checkVersion || st == cockroachStart); err != nil {
 			return nil, err
 		}
 	}
@@ -97,6 +102,7 @@ func (c *conn) recognize(sql, normalized, product string) (*statement, error) {
 	if product != "" {
 		c.s.mu.Lock()
 		c.host.product = product
+		c.host.oldStanza = c.host.oldStanza || hostsql.IsVaultOnPostgreSQL(sql)
 		c.s.mu.Unlock()
 	}
 	return st, nil

@@ -87,4 +87,9 @@ const (
 	deposeRefused
 	// deposeDropped: it does so after its driver has dropped the transaction.
 	deposeDropped
+
+	// deposeAbandoned: a later Vault stops waiting for a write on storage "cockroachdb", and goes on without it.
+	deposeAbandoned
+	// deposeCanceled: so it does if it stops waiting just as the answer is sent.
+	deposeCanceled
 )

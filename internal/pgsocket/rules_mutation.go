@@ -47,6 +47,9 @@ var ruleNames = [...]string{
 	deposeUnstored: "depose-unstored",
 	deposeRefused:  "depose-refused",
 	deposeDropped:  "depose-dropped",
+
+	deposeAbandoned: "depose-abandoned",
+	deposeCanceled:  "depose-canceled",
 }
 
 // Rules lists the rules that can be disabled.

@@ -13,12 +13,28 @@ import (
 const (
 	// NoCache is the strict choice for a server's configuration, outside the storage stanza.
 	NoCache = "disable_cache = true"
-	// HA and Pool are the keys that both guides put in the stanza, besides connection_url.
-	HA   = `ha_enabled = "true"`
-	Pool = "max_parallel = 1000"
+	// HA is the key that both hosts need in the stanza, besides connection_url.
+	HA = `ha_enabled = "true"`
 	// IdleConnections is in the guide for OpenBao.
 	IdleConnections = "max_idle_connections = 128"
 )
+
+// A Storage is a type of storage that can use the socket.
+type Storage string
+
+// Cockroach is the documented storage of Vault. PostgreSQL is that of OpenBao, and Vault has it too.
+const (
+	Cockroach  Storage = "cockroachdb"
+	PostgreSQL Storage = "postgresql"
+)
+
+// StorageOf returns the documented storage of a server, which is the path of Vault or OpenBao.
+func StorageOf(server string) Storage {
+	if strings.Contains(filepath.Base(server), "bao") {
+		return PostgreSQL
+	}
+	return Cockroach
+}
 
 // New prepares a ring whose members each have a socket. The caller must close it.
 func New(cfg cluster.Config) (*cluster.Cluster, error) {
@@ -42,14 +58,14 @@ func Args(dir string) []string {
 
 // Stanza returns the documented storage stanza for the socket in dir. server is the path of Vault or OpenBao.
 func Stanza(server, dir string) string {
-	if strings.Contains(filepath.Base(server), "bao") {
-		return Block("storage", dir, HA, Pool, IdleConnections)
+	if StorageOf(server) == PostgreSQL {
+		return PostgreSQL.Block("storage", dir, HA, IdleConnections)
 	}
-	return Block("storage", dir, HA, Pool)
+	return Cockroach.Block("storage", dir, HA)
 }
 
 // Block returns a block such as storage or storage_source for the socket in dir, with only the given lines.
-func Block(kind, dir string, lines ...string) string {
+func (s Storage) Block(kind, dir string, lines ...string) string {
 	rest := strings.Join(lines, "\n  ")
-	return fmt.Sprintf("%s \"postgresql\" {\n  connection_url = %q\n  %s\n}", kind, "host="+dir, rest)
+	return fmt.Sprintf("%s %q {\n  connection_url = %q\n  %s\n}", kind, s, "host="+dir, rest)
 }

@@ -45,7 +45,7 @@ const (
 	ConsulSessionName = "Vault Lock"
 )
 
-// The timers of the storage "postgresql", to which package pgsocket times its answers.
+// The timers of the storages "postgresql" and "cockroachdb", to which package pgsocket times its answers.
 const (
 	// LockPollInterval is the period of the ticker on which a standby asks for a lock.
 	LockPollInterval = time.Second

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -42,6 +43,9 @@ func (l *Lock) Try(ctx context.Context) (bool, error) { return l.send(ctx, hosts
 func (l *Lock) Renew(ctx context.Context) (bool, error) { return l.send(ctx, hostsql.Renew) }
 
 func (l *Lock) send(ctx context.Context, statement string) (bool, error) {
+	if l.h.cockroach {
+		return l.h.exec(ctx, hostsql.CockroachAcquireOrRenew, l.identity, l.key, l.value, fmt.Sprint(ttlSeconds, " seconds"))
+	}
 	if l.h.product == hostsql.Vault {
 		statement = hostsql.AcquireOrRenew
 	}
@@ -95,13 +99,21 @@ func (l *Lock) Unlock(ctx context.Context) error {
 		l.stop = nil
 	}
 	l.mu.Unlock()
+	if l.h.cockroach {
+		_, err := l.h.exec(ctx, hostsql.CockroachUnlock, l.key)
+		return err
+	}
 	_, err := l.h.exec(ctx, hostsql.Unlock, l.identity, l.key)
 	return err
 }
 
 // Value reports whether anybody holds the lock, and returns the holder's value.
 func (l *Lock) Value(ctx context.Context) (held bool, value string, err error) {
-	values, err := column[string](ctx, l.h.Storage, hostsql.LockValue, l.key)
+	statement := hostsql.LockValue
+	if l.h.cockroach {
+		statement = hostsql.CockroachLockValue
+	}
+	values, err := column[string](ctx, l.h.Storage, statement, l.key)
 	if len(values) == 0 || err != nil {
 		return false, "", err
 	}

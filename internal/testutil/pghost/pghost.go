@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -21,6 +22,9 @@ import (
 type Config struct {
 	// Product is hostsql.Vault or hostsql.OpenBao.
 	Product string
+	// Cockroach makes Vault send the statements of its storage "cockroachdb". Unlike Vault, it still abandons a statement
+	// when its context ends.
+	Cockroach bool
 	// URL is the stanza's connection_url.
 	URL string
 	// Dial, if not nil, makes the connections instead.
@@ -49,7 +53,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		driver.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return cfg.Dial(ctx) }
 	}
 	h := &Host{DB: stdlib.OpenDB(*driver)}
-	h.Storage = Storage{product: cfg.Product, db: h.DB, beforeWrite: h.checkRegistered}
+	h.Storage = Storage{product: cfg.Product, cockroach: cfg.Cockroach, db: h.DB, beforeWrite: h.checkRegistered}
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = 128
 	}
@@ -62,6 +66,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 }
 
 func (h *Host) start(ctx context.Context) error {
+	if h.cockroach {
+		return h.execAll(ctx, hostsql.CockroachCreateKeys, hostsql.CockroachCreateLocks)
+	}
 	var supported bool
 	if err := h.DB.QueryRowContext(ctx, hostsql.CheckVersion).Scan(&supported); err != nil {
 		return err
@@ -69,7 +76,11 @@ func (h *Host) start(ctx context.Context) error {
 	if h.product == hostsql.Vault {
 		return nil
 	}
-	for _, statement := range []string{hostsql.CreateKeys, hostsql.CreateIndex, hostsql.CreateLocks} {
+	return h.execAll(ctx, hostsql.CreateKeys, hostsql.CreateIndex, hostsql.CreateLocks)
+}
+
+func (h *Host) execAll(ctx context.Context, statements ...string) error {
+	for _, statement := range statements {
 		if _, err := h.DB.ExecContext(ctx, statement); err != nil {
 			return err
 		}
@@ -88,8 +99,9 @@ type database interface {
 
 // Storage has the operations of both a Host and a Tx.
 type Storage struct {
-	product string
-	db      database
+	product   string
+	cockroach bool
+	db        database
 	// beforeWrite may refuse a write.
 	beforeWrite func(context.Context) error
 }
@@ -138,8 +150,13 @@ func split(key string) (folder, name string) { return path.Split("/" + key) }
 
 // Get returns the value of a key, and whether it exists.
 func (s Storage) Get(ctx context.Context, key string) (value []byte, found bool, err error) {
-	folder, name := split(key)
-	values, err := column[[]byte](ctx, s, hostsql.Get, folder, name)
+	var values [][]byte
+	if s.cockroach {
+		values, err = column[[]byte](ctx, s, hostsql.CockroachGet, key)
+	} else {
+		folder, name := split(key)
+		values, err = column[[]byte](ctx, s, hostsql.Get, folder, name)
+	}
 	if len(values) == 0 || err != nil {
 		return nil, false, err
 	}
@@ -149,6 +166,10 @@ func (s Storage) Get(ctx context.Context, key string) (value []byte, found bool,
 // Put stores a value.
 func (s Storage) Put(ctx context.Context, key string, value []byte) error {
 	if err := s.beforeWrite(ctx); err != nil {
+		return err
+	}
+	if s.cockroach {
+		_, err := s.exec(ctx, hostsql.CockroachPut, key, value)
 		return err
 	}
 	folder, name := split(key)
@@ -162,6 +183,10 @@ func (s Storage) Delete(ctx context.Context, key string) error {
 	if err := s.beforeWrite(ctx); err != nil {
 		return err
 	}
+	if s.cockroach {
+		_, err := s.exec(ctx, hostsql.CockroachDelete, key)
+		return err
+	}
 	folder, name := split(key)
 	_, err := s.exec(ctx, hostsql.Delete, folder, name)
 	return err
@@ -169,10 +194,23 @@ func (s Storage) Delete(ctx context.Context, key string) error {
 
 // List returns the names directly under a prefix.
 func (s Storage) List(ctx context.Context, prefix string) ([]string, error) {
+	if s.cockroach {
+		paths, err := column[string](ctx, s, hostsql.CockroachList, prefix+"%")
+		return namesUnder(prefix, paths), err
+	}
 	if s.product == hostsql.Vault {
 		return column[string](ctx, s, hostsql.ListUnsorted, "/"+prefix)
 	}
 	return column[string](ctx, s, hostsql.List, "/"+prefix)
+}
+
+// namesUnder returns the sorted names of the keys and folders that paths have directly under a prefix.
+func namesUnder(prefix string, paths []string) (names []string) {
+	for _, p := range paths {
+		names = append(names, strings.SplitAfter(strings.TrimPrefix(p, prefix), "/")[0])
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // ListPage returns those that are greater than after. A positive limit caps their number.
@@ -197,7 +235,7 @@ func (h *Host) Begin(ctx context.Context, readOnly bool) (*Tx, error) {
 		return nil, err
 	}
 	unchecked := func(context.Context) error { return nil }
-	return &Tx{Storage{h.product, tx, unchecked}, h, tx}, nil
+	return &Tx{Storage{product: h.product, db: tx, beforeWrite: unchecked}, h, tx}, nil
 }
 
 // Commit checks the registered lock through another connection, and then commits.
