@@ -7,7 +7,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/base/deadman"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket"
 )
 
@@ -18,10 +20,23 @@ func servePostgres(l net.Listener, c *agent.Config, n *agent.Node, logger hclog.
 		return func() {}, nil
 	}
 	mirrorInHeap.Store(int64(c.PostgresMirrorMemory()))
-	server, err := pgsocket.Serve(l, pgsocket.Config{
-		Node: n.ForHost(), Agent: c.Name(), Prefix: c.PostgresPrefix(), Stanza: c.PostgresStanza(),
+	cfg := pgsocket.Config{
+		Node: n.ForHost(), Agent: c.Name(), Prefix: c.PostgresPrefix(),
 		MaxConns: n.PostgresConns(), Log: logger.Named("postgres"),
-	})
+	}
+	timer, noTimer := deadman.New()
+	long, short := c.PostgresLocks(noTimer == nil)
+	cfg.Stanza, cfg.ShortTTL = c.PostgresStanza(long), short
+	switch {
+	case noTimer == nil:
+		cfg.Deadman = timer
+	case long < backend.MinTTL:
+		cfg.Log.Warn("with this postgres_session_ttl, a server can answer from its cache beside its successor; "+
+			"remove the setting, or give the server disable_cache = true", "reason", noTimer)
+	default:
+		cfg.Log.Info("if this agent hangs, its server stays active until the agent is restarted", "lock_ttl", long, "reason", noTimer)
+	}
+	server, err := pgsocket.Serve(l, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("postgres_socket: %w", err)
 	}

@@ -166,11 +166,25 @@ func (c *Config) PostgresPrefix() string { return c.postgres.prefix }
 // PostgresMirrorMemory returns the setting postgres_mirror_memory, in bytes.
 func (c *Config) PostgresMirrorMemory() int { return c.postgres.mirrorMemory }
 
-// PostgresStanza returns the settings of the socket's mirror and lock, as keys of a storage stanza.
-func (c *Config) PostgresStanza() map[string]string {
+// PostgresLocks returns the TTLs of the active server's lock and of its short lock, which is 0 if there is none.
+// killable says whether the kernel can end the agent if it hangs, without which a short lock is unsafe.
+func (c *Config) PostgresLocks(killable bool) (long, short time.Duration) {
+	switch ttl := c.postgres.sessionTTL; {
+	case ttl >= backend.MinTTL:
+		return ttl, 0
+	case killable:
+		return backend.MinTTL, ttl
+	case c.given("postgres_session_ttl"):
+		return ttl, 0
+	}
+	return backend.MinTTL, 0
+}
+
+// PostgresStanza returns the settings of the socket's mirror, and the TTL of its lock, as keys of a storage stanza.
+func (c *Config) PostgresStanza(ttl time.Duration) map[string]string {
 	stanza := map[string]string{
 		"mirror_memory": strconv.Itoa(c.postgres.mirrorMemory),
-		"session_ttl":   c.postgres.sessionTTL.String(),
+		"session_ttl":   ttl.String(),
 	}
 	if dir := cmp.Or(c.postgres.mirrorDir, c.node.DataDir); dir != "" {
 		stanza["mirror_dir"] = dir

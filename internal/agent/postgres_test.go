@@ -41,15 +41,28 @@ func TestInvalidPostgresSettings(t *testing.T) {
 }
 
 func TestPostgresSessionTTL(t *testing.T) {
-	values := map[string]string{"postgres_socket": "/run/c/" + defaultPostgresName}
-	c, err := Load(fromFlags(values), nil, Standalone)
-	require.NoError(t, err)
-	require.Equal(t, "10s", c.PostgresStanza()["session_ttl"])
-
-	values["postgres_session_ttl"] = "3s"
-	c, err = Load(fromFlags(values), nil, Standalone)
-	require.NoError(t, err)
-	require.Equal(t, "3s", c.PostgresStanza()["session_ttl"])
+	for _, test := range []struct {
+		setting     string
+		killable    bool
+		long, short string
+	}{
+		{"", true, "10s", "4s"},
+		{"", false, "10s", "0s"},
+		{"3s", true, "10s", "3s"},
+		{"3s", false, "3s", "0s"},
+		{"10s", true, "10s", "0s"},
+		{"30s", false, "30s", "0s"},
+	} {
+		values := map[string]string{"postgres_socket": "/run/c/" + defaultPostgresName}
+		if test.setting != "" {
+			values["postgres_session_ttl"] = test.setting
+		}
+		c, err := Load(fromFlags(values), nil, Standalone)
+		require.NoError(t, err)
+		long, short := c.PostgresLocks(test.killable)
+		require.Equal(t, test.long, c.PostgresStanza(long)["session_ttl"], test)
+		require.Equal(t, test.short, short.String(), test)
+	}
 }
 
 func TestPostgresSocketPermissions(t *testing.T) {

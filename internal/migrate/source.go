@@ -82,10 +82,11 @@ func formatOf(name string) (format, error) {
 }
 
 // isStorageSpecific reports whether a Vault key belongs to the old storage and must not be migrated: the HA
-// lock, the marker of a running migration, and chunks of large Raft messages. Vault's own migration also
-// skips the first two.
+// locks, the marker of a running migration, and chunks of large Raft messages. Vault's own migration also
+// skips its lock and the marker.
 func isStorageSpecific(key string) bool {
-	return key == hostkeys.ActiveLock || key == hostkeys.Migration || strings.HasPrefix(key, hostkeys.RaftChunks)
+	return key == hostkeys.ActiveLock || key == hostkeys.ShortLock || key == hostkeys.Migration ||
+		strings.HasPrefix(key, hostkeys.RaftChunks)
 }
 
 // input is the file or directory at path or, if content is not nil, the bytes that it returns.

@@ -44,6 +44,14 @@ type claim struct {
 	// the lock is lost, and renewable when the host should step down.
 	wanted, held, renewable context.Context
 	release, lose, dismiss  context.CancelFunc
+	// told ends when a renewal has been refused.
+	told context.Context
+	tell context.CancelFunc
+	// guard may be nil. It is set before acquired is closed.
+	guard *guard
+	// lastLeaseRead may be nil. refusesLeases is set by stopLeaseLoading.
+	lastLeaseRead atomic.Pointer[time.Time]
+	refusesLeases atomic.Bool
 	// diverged is set if the term has ended because the host's memory may differ from the storage.
 	diverged atomic.Bool
 	// silence releases the claim of a host that has stopped asking.
@@ -61,6 +69,7 @@ func (h *host) newClaim(identity, key, value string) *claim {
 	c.wanted, c.release = context.WithCancel(h.ctx)
 	c.held, c.lose = context.WithCancel(c.wanted)
 	c.renewable, c.dismiss = context.WithCancel(c.held)
+	c.told, c.tell = context.WithCancel(c.wanted)
 	c.silence = time.AfterFunc(pollSilence, c.release)
 	h.claims[identity] = c
 	h.running.Go(func() {
@@ -112,6 +121,7 @@ func (h *host) pursue(c *claim) error {
 	if lost == nil {
 		return err
 	}
+	c.guard = h.startGuard(c, *h.longLock.Load())
 	h.hold(c, lost)
 	return lock.Unlock()
 }

@@ -11,9 +11,8 @@ import (
 // long is followed by the next request at once. So one request is always waiting here, and the host learns without
 // delay that it has won or lost the lock, or that the agent has died.
 //
-// The exception is the first renewInterval of a term, within which the ring's lock can expire if its TTL is short.
-// Safety does not depend on what the host believes: its writes are fenced, and the Store checks the lock's deadline
-// for each local read.
+// The exception is the first renewInterval of a term; see guard.go. The storage's safety does not depend on what the
+// host believes: its writes are fenced, and the Store checks the lock's deadline for each local read.
 const (
 	pollInterval  = hostkeys.LockPollInterval
 	renewInterval = hostkeys.LockRenewInterval
@@ -40,7 +39,9 @@ func (c *conn) acquire(ctx context.Context, identity, key, value string, mayRene
 	case granted:
 		return mayRenew && c.renew(ctx, identity)
 	}
-	c.linger(ctx, claim.acquired, pollInterval)
+	polling, cancel := context.WithTimeout(ctx, pollInterval)
+	defer cancel()
+	c.linger(polling, claim.acquired)
 	return ctx.Err() == nil && c.host.grant(claim)
 }
 
@@ -107,17 +108,37 @@ func (h *host) grant(c *claim) bool {
 
 // renew answers when the next renewal is due, or as soon as the host must step down.
 func (c *conn) renew(ctx context.Context, identity string) bool {
-	claim := c.host.holder(identity)
+	claim := c.host.grantee(identity)
 	if claim == nil {
 		return false
 	}
-	claim.silence.Reset(hostTTL)
-	c.linger(ctx, claim.renewable.Done(), c.host.untilNextRenewal(claim))
-	if ctx.Err() != nil && claim.renewable.Err() == nil {
-		// The host steps down after any failed renewal, and does not log why.
+	if claim.renewable.Err() == nil {
+		claim.silence.Reset(hostTTL)
+		c.holdRenewal(ctx, claim)
+	}
+	if claim.renewable.Err() != nil {
+		claim.stopLeaseLoading(ctx)
+		claim.tell()
+		return false
+	}
+	if ctx.Err() != nil { // The host steps down after any failed renewal, and does not log why.
 		c.s.cfg.Log.Info("the server has stopped waiting for the renewal of its lock", "pid", c.host.pid)
 	}
-	return claim.renewable.Err() == nil
+	return true
+}
+
+// holdRenewal waits until the next renewal is due, the host must step down, or it needs the connection.
+func (c *conn) holdRenewal(ctx context.Context, claim *claim) {
+	waiting, cancel := context.WithTimeout(claim.renewable, c.host.untilNextRenewal(claim))
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	claim.guard.shorten(waiting)
+	for waiting.Err() == nil {
+		c.linger(waiting, nil)
+		if waiting.Err() == nil && claim.guard.lengthen(waiting) {
+			return
+		}
+	}
 }
 
 // untilNextRenewal returns how long a renewal that has just arrived may wait. One that is late, as under overload, has
@@ -131,13 +152,11 @@ func (h *host) untilNextRenewal(c *claim) time.Duration {
 	return wait
 }
 
-// linger delays the answer to a request until done is closed, for at most timeout. It returns early if the host seems
-// to need the connection, as with a small max_parallel.
-func (c *conn) linger(ctx context.Context, done <-chan struct{}, timeout time.Duration) {
+// linger delays the answer to a request until done, which may be nil, is closed or ctx ends. It returns early if the host
+// seems to need the connection, as with a small max_parallel.
+func (c *conn) linger(ctx context.Context, done <-chan struct{}) {
 	wasOccupied := c.occupied.Swap(true)
 	defer c.occupied.Store(wasOccupied)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	check := time.NewTicker(starvationCheck)
 	defer check.Stop()
 	seen := c.statement
@@ -155,12 +174,12 @@ func (c *conn) linger(ctx context.Context, done <-chan struct{}, timeout time.Du
 	}
 }
 
-// holder returns the claim of an identity that holds its lock, or nil. The host knows of the lock if it asks.
-func (h *host) holder(identity string) *claim {
+// grantee returns the claim of an identity that has been granted its lock, or nil. The host knows of the lock if it asks.
+func (h *host) grantee(identity string) *claim {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	c := h.claims[identity]
-	if c == nil || c.state != granted || c.held.Err() != nil && holds(checkHeld) {
+	if c == nil || c.state != granted {
 		return nil
 	}
 	c.used = true

@@ -39,6 +39,13 @@ var caughtBy = map[string]string{
 	"need-last-conn":    "TestBrokenConnectionDoesNotEndATerm",
 	"one-host":          "TestOthersDoNotDisturbTheHost",
 	"unseal-with-lock":  "TestUnsealNeedsTheLock",
+	"stop-leases":       "TestLeaseLoadingEndsBeforeTheStepDown",
+
+	"kill-before-expiry":   "TestDeadmanFiresBeforeTheSuccessorIsActive",
+	"lengthen-first":       "TestHostIsToldBeforeItsSuccessorIsActive",
+	"keep-uncertain-short": "TestUnconfirmedShortLockCounts",
+	"tell-before-release":  "TestLeaseLoadingDelaysTheSuccessor",
+	"end-long-lock":        "TestMirrorEndsWithTheShortLock",
 
 	"tx-term":       "TestTransactionEndsWithItsTerm",
 	"same-term":     "TestStandbysTransactionDoesNotCommitInATerm",

@@ -34,6 +34,19 @@ const (
 	oneHost
 	// unsealWithLock: a server without ha_enabled serves beside the active one.
 	unsealWithLock
+	// stopLeases: a host that steps down while it loads its leases seals itself.
+	stopLeases
+
+	// killBeforeExpiry: a host whose agent hangs is active beside its successor.
+	killBeforeExpiry
+	// lengthenFirst: so is one that loses its short lock after a renewal that was answered early.
+	lengthenFirst
+	// keepUncertainShort: so is one whose agent does not know that it has a short lock.
+	keepUncertainShort
+	// tellBeforeRelease: so is one whose agent reaches the ring again just as it gives up.
+	tellBeforeRelease
+	// endLongLock: a former holder reads from its mirror although a standby has ended its lock.
+	endLongLock
 
 	// txTerm: a transaction from an earlier term commits in the current one.
 	txTerm

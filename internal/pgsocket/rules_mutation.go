@@ -19,6 +19,13 @@ var ruleNames = [...]string{
 	needLastConn:    "need-last-conn",
 	oneHost:         "one-host",
 	unsealWithLock:  "unseal-with-lock",
+	stopLeases:      "stop-leases",
+
+	killBeforeExpiry:   "kill-before-expiry",
+	lengthenFirst:      "lengthen-first",
+	keepUncertainShort: "keep-uncertain-short",
+	tellBeforeRelease:  "tell-before-release",
+	endLongLock:        "end-long-lock",
 
 	txTerm:       "tx-term",
 	sameTerm:     "same-term",

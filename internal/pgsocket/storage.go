@@ -2,6 +2,7 @@ package pgsocket
 
 import (
 	"context"
+	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
@@ -13,13 +14,23 @@ import (
 type storage struct {
 	keyspace
 	*locking.Keeper
-	queued func()
+	h *host
 }
 
-// Lock reports each request for a lock.
+// Lock is the Store's request for the active server's lock. The host's state follows it, and a predecessor's short lock
+// can end the wait.
 func (s storage) Lock(ctx context.Context, opts backend.LockOptions) (backend.Lock, error) {
-	s.queued()
-	return s.Keeper.Lock(ctx, opts)
+	s.h.markQueued()
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	watching.Go(func() { s.h.watchShortLock(waiting) })
+	lock, err := s.Keeper.Lock(ctx, opts)
+	if err == nil {
+		s.h.longLock.Store(&lease{session: lock.Session(), ttl: opts.Own.TTL})
+	}
+	return lock, err
 }
 
 // labeledSessions stores who a session belongs to, for the status of other nodes.
@@ -42,26 +53,27 @@ func (s storage) Close() error {
 	return s.keyspace.Close()
 }
 
-// openStore returns a Store for a host process, and the Keeper of its locks. label returns the data of a session.
-// queued is called whenever the Store asks the ring for a lock.
-func openStore(cfg Config, label func() []byte, queued func()) (*hosting.Store, *locking.Keeper, error) {
-	keys := newKeyspace(cfg.Node, cfg.Prefix)
-	keeper := locking.New(struct {
+// openStore gives the host its keyspace, the Keeper of its locks, and its Store.
+func (h *host) openStore() error {
+	cfg := h.s.cfg
+	h.keys = newKeyspace(cfg.Node, cfg.Prefix)
+	h.keeper = locking.New(struct {
 		keyspace
 		sessions
-	}{keys, labeledSessions{cfg.Node, label}}, cfg.Clock)
+	}{h.keys, labeledSessions{cfg.Node, h.sessionLabel}}, cfg.Clock)
 
-	var b backend.Backend = storage{keys, keeper, queued}
+	var b backend.Backend = storage{h.keys, h.keeper, h}
 	if admin, ok := cfg.Node.(backend.Admin); ok { // The Store asks it whether another server could do better.
 		b = struct {
 			storage
 			backend.Admin
-		}{storage{keys, keeper, queued}, admin}
+		}{storage{h.keys, h.keeper, h}, admin}
 	}
 	store, err := hosting.New(b, cfg.Stanza, cfg.Log)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	store.ReadLocally()
-	return store, keeper, nil
+	h.store = store
+	return nil
 }

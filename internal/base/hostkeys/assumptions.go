@@ -11,6 +11,8 @@ const (
 	Core = "core/"
 	// ActiveLock is the lock that makes a server active.
 	ActiveLock = "core/lock"
+	// ShortLock is our own. It lets a standby end the ActiveLock of a dead machine early; see package pgsocket.
+	ShortLock = "core/short-lock"
 	// InitLock is the lock under which hosts initialize the storage. It does not make a server active, and OpenBao
 	// never releases it if it finds that another server was faster.
 	InitLock = "core/initialize-lock"

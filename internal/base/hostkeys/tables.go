@@ -56,6 +56,9 @@ func PolicyOfArchive(key string) (policy string, ok bool) {
 	return m[1] + "policy/" + m[2], true
 }
 
+// IsLease reports whether a key or folder is among the leases, which a server loads after its takeover.
+func IsLease(key string) bool { return strings.HasPrefix(withoutNamespace(key), "sys/expire/id/") }
+
 // IsToken reports whether a key holds a token. A server overwrites one when it revokes the token or its parent, or
 // counts one of its limited uses.
 func IsToken(key string) bool { return strings.HasPrefix(withoutNamespace(key), "sys/token/id/") }
