@@ -255,6 +255,17 @@ func (w *txWrites) add(op backend.TxnOp) error {
 	return nil
 }
 
+// remove forgets the write of a key, and returns it if there is one. No source may have applied it.
+func (w *txWrites) remove(key string) (op backend.TxnOp, wrote bool) {
+	op, wrote = w.latest[key]
+	if wrote {
+		w.size -= backend.TxWriteSize(key, op.Value)
+	}
+	delete(w.latest, key)
+	delete(w.unsent, key)
+	return op, wrote
+}
+
 // all returns the latest writes, in the order of their keys.
 func (w *txWrites) all() []backend.TxnOp { return w.of(maps.Keys(w.latest)) }
 

@@ -54,6 +54,7 @@ func (s *Server) cancel(key cancelKey) {
 		return
 	}
 	c := found.(*conn)
+	s.noteCancel(c)
 	d := &c.delivery
 	d.Lock()
 	defer d.Unlock()

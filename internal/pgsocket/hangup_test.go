@@ -91,8 +91,6 @@ func TestWhichAbandonedWritesAreReverted(t *testing.T) {
 		"sys/token/id/new":                   true,
 		"core/mounts/id":                     false,
 		"namespaces/id/core/namespaces/id":   false,
-		mount + mountID + "/config":          false,
-		"namespaces/id/" + mount + "config":  false,
 		"auth/" + mountID + "/config/client": false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -187,15 +185,19 @@ func (r txnRing) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResu
 	return r.Store.Txn(ctx, ops)
 }
 
-// OpenBao uses a new transit key, and the salt and the key of a new mount, whether or not their commit has succeeded.
+// storeOld gives a key the value "old", without any delay or failure.
+func (r txnRing) storeOld(t *testing.T, key string) {
+	_, err := r.Store.Put(t.Context(), testPrefix+key, []byte("old"), backend.PutOptions{})
+	require.NoError(t, err)
+}
+
+// OpenBao uses a rotated transit key, a role's password and a mount's settings whether or not their commit has succeeded.
 func TestAbandonedKeyEndsTheTerm(t *testing.T) {
-	for _, key := range []string{transitKey, mount + "static-role/app", mount + mountID + "/salt", mount + mountID + "/policy/metadata"} {
-		for commits, want := range map[bool]string{true: "new", false: "missing"} {
+	for _, key := range []string{transitKey, mount + "static-role/app", mount + "config/db", mount + mountID + "/config"} {
+		for commits, want := range map[bool]string{true: "new", false: "old"} {
 			synctest.Test(t, func(t *testing.T) {
-				ring := txnRing{newRing(t), func() error {
-					sleep(t.Context(), 2*time.Second)
-					return nil
-				}}
+				ring := slowTxns(t)
+				ring.storeOld(t, key)
 				s := startActive(t, ring, hostsql.OpenBao)
 				ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
 				defer hangUp()
@@ -219,6 +221,7 @@ func TestRefusedKeyEndsTheTerm(t *testing.T) {
 	for key, staysActive := range map[string]bool{transitKey: false, mount + mountID + "/versions/a": true} {
 		synctest.Test(t, func(t *testing.T) {
 			ring := txnRing{newRing(t), func() error { return backend.Errorf(backend.NotReady, "", "overloaded") }}
+			ring.storeOld(t, key)
 			s := startActive(t, ring, hostsql.OpenBao)
 			tx, err := s.Begin(t.Context(), false)
 			require.NoError(t, err)
@@ -232,6 +235,7 @@ func TestRefusedKeyEndsTheTerm(t *testing.T) {
 func TestConflictOverAKeyCausesNoFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startActive(t, newRing(t), hostsql.OpenBao)
+		require.NoError(t, s.Put(t.Context(), transitKey, []byte("old")))
 		tx, err := s.Begin(t.Context(), false)
 		require.NoError(t, err)
 		_, _, err = tx.Get(t.Context(), transitKey)

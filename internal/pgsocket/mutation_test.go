@@ -75,6 +75,12 @@ var caughtBy = map[string]string{
 	"depose-refused":  "TestRefusedKeyEndsTheTerm",
 	"depose-dropped":  "TestAbandonedKeyEndsTheTerm",
 
+	"store-new-key":            "TestAbandonedNewKeyEndsNoTerm",
+	"tell-secret-from-setting": "TestAbandonedSecretOfAnyNameIsReverted",
+	"trust-transactions":       "TestAbandonedSecretOfAnyNameIsReverted",
+	"keep-rotation":            "TestAbandonedRootCredentialStays",
+	"keep-term-of-rotation":    "TestAbandonedRootCredentialStays",
+
 	"depose-abandoned": "TestAbandonedCockroachWriteEndsTheTerm",
 	"depose-canceled":  "TestAbandonedCockroachWriteEndsTheTerm",
 

@@ -100,6 +100,16 @@ const (
 	deposeRefused
 	// deposeDropped: it does so after its driver has dropped the transaction.
 	deposeDropped
+	// storeNewKey: a client that hangs up while its request creates a transit key ends the term.
+	storeNewKey
+	// tellSecretFromSetting: a secret named config is taken for an engine's settings.
+	tellSecretFromSetting
+	// trustTransactions: secrets of OpenBao are taken for a database's password, or for the trim of a transit key.
+	trustTransactions
+	// keepRotation: OpenBao loses the root password that an engine has just set.
+	keepRotation
+	// keepTermOfRotation: a client that makes its secrets look like such an engine ends the term.
+	keepTermOfRotation
 
 	// deposeAbandoned: a later Vault stops waiting for a write on storage "cockroachdb", and goes on without it.
 	deposeAbandoned

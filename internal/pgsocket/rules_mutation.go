@@ -55,6 +55,12 @@ var ruleNames = [...]string{
 	deposeRefused:  "depose-refused",
 	deposeDropped:  "depose-dropped",
 
+	storeNewKey:           "store-new-key",
+	tellSecretFromSetting: "tell-secret-from-setting",
+	trustTransactions:     "trust-transactions",
+	keepRotation:          "keep-rotation",
+	keepTermOfRotation:    "keep-term-of-rotation",
+
 	deposeAbandoned: "depose-abandoned",
 	deposeCanceled:  "depose-canceled",
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // setting is a key on which a host acts before it is stored.
-const setting = mount + mountID + "/config"
+const setting = "auth/" + mountID + "/config"
 
 // A scriptedRing passes each put of a value and each transaction to a function, which decides whether to call store.
 // Locks are exempt.

@@ -15,30 +15,52 @@ func IsShared(key string) bool {
 
 // The keys of kv version 1 can have any name, but it uses no transactions.
 var (
-	// settings matches those of an auth method, of kv version 2, and of the engines that rotate a root credential.
-	settings = regexp.MustCompile(`^(auth/[^/]+/config(/|$)|logical/[^/]+/([0-9a-f-]{36}/config|config|config/root)$)`)
-	// transactionalSettings matches transit keys, and the connections and passwords of databases. It also matches the salt
-	// and the key with which a mount names its entries, which it creates in its first transaction.
-	transactionalSettings = regexp.MustCompile(`^(logical/[^/]+/([0-9a-f-]{36}/)?(policy/|config/|static-role/|salt$)|auth/[^/]+/salt$)`)
+	authSettings = regexp.MustCompile(`^auth/[^/]+/config(/|$)`)
+	// engineSettings matches those of kv version 2 and other engines, and the connections and passwords of databases.
+	engineSettings = regexp.MustCompile(`^logical/[^/]+/([0-9a-f-]{36}/)?(config(/|$)|static-role/)`)
+	// cachedKeys matches transit keys. It also matches the salt and the key with which a mount names its entries, which it
+	// creates in its first transaction.
+	cachedKeys = regexp.MustCompile(`^(logical/[^/]+/([0-9a-f-]{36}/)?(policy/|salt$)|auth/[^/]+/salt$)`)
 )
 
 // IsAppliedEarly reports whether a server may act on a change of a key before it is stored, and go on doing so after an
 // error. It has then changed its memory, or a password in another system.
 func IsAppliedEarly(key string, inTransaction bool) bool {
 	key = withoutNamespace(key)
-	return settings.MatchString(key) || inTransaction && transactionalSettings.MatchString(key)
+	return authSettings.MatchString(key) || inTransaction && (engineSettings.MatchString(key) || cachedKeys.MatchString(key))
 }
+
+// IsCachedOnceCreated reports whether a server that creates a key in a transaction uses it from the end of that put on.
+func IsCachedOnceCreated(key string) bool { return cachedKeys.MatchString(withoutNamespace(key)) }
+
+// ArchiveOf returns the key that holds the versions of such a key, or the key itself if it is a salt.
+func ArchiveOf(key string) string { return strings.Replace(key, "/policy/", "/archive/", 1) }
 
 var writeAheadLog = regexp.MustCompile(`^logical/[^/]+/wal/`)
 
 // IsWAL reports whether a key is in an engine's write-ahead log. The engine puts one before it changes another system.
 func IsWAL(key string) bool { return writeAheadLog.MatchString(withoutNamespace(key)) }
 
+// IsWALFolder reports whether a folder is that log itself.
+func IsWALFolder(folder string) bool {
+	folder = withoutNamespace(folder)
+	return folder != "" && writeAheadLog.FindString(folder) == folder
+}
+
+var rootCredential = regexp.MustCompile(`^((?:` + Namespaces + `[^/]+/)?logical/[^/]+/)config(/root)?$`)
+
+// WALOfRootCredential returns the folder of the write-ahead log that belongs to a key, if that may hold the credential
+// with which an engine manages another system.
+func WALOfRootCredential(key string) (folder string, ok bool) { return walOf(rootCredential, key) }
+
 var databaseConnection = regexp.MustCompile(`^((?:` + Namespaces + `[^/]+/)?logical/[^/]+/)config/`)
 
 // WALOfConnection returns the folder of the write-ahead log that belongs to a key, if that may be a database's connection.
-func WALOfConnection(key string) (folder string, ok bool) {
-	m := databaseConnection.FindStringSubmatch(key)
+func WALOfConnection(key string) (folder string, ok bool) { return walOf(databaseConnection, key) }
+
+// walOf returns the folder of a mount's write-ahead log, if a key matches a pattern whose first group is that mount.
+func walOf(pattern *regexp.Regexp, key string) (folder string, ok bool) {
+	m := pattern.FindStringSubmatch(key)
 	if m == nil {
 		return "", false
 	}

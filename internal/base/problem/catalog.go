@@ -208,6 +208,9 @@ var (
 	ServerOldStanza = define("server_old_stanza", warning, "hosts/socket.md#change-vaults-stanza",
 		`Vault uses storage "postgresql", on which a client that times out can cause a failover.`,
 		`Change the storage type to "cockroachdb", one server at a time.`)
+	ServerPluginTransactions = define("server_plugin_transactions", warning, "hosts/socket.md#openbaos-external-plugins",
+		"OpenBao drops the transactions of an external plugin, whose requests then fail.",
+		"Switch to the adapter.")
 	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#mistakes",
 		"The server on postgres_socket serves reads as a standby.",
 		"Set disable_standby_reads = true, and restart it.")

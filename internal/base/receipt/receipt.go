@@ -14,7 +14,10 @@ const (
 	Received
 	// Missed: the host does not have the answer, and will never get it.
 	Missed
-	// MissedButApplied: likewise, but the host may be acting on the write anyway.
+	// MissedByAtomicHost: likewise, and the host has transactions for its changes of several steps. So the write is
+	// neither half of the trim of a transit key, nor a database's new password.
+	MissedByAtomicHost
+	// MissedButApplied: the host has missed the answer, but may be acting on the write anyway.
 	MissedButApplied
 )
 
