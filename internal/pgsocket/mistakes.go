@@ -17,10 +17,13 @@ var (
 	unknownStatement = problem.ServerUnknownStatement.New("the server on postgres_socket has sent an unknown statement, " +
 		"which the agent's log shows. It becomes active only if no other server does. Remove table and ha_table from " +
 		"its storage stanza and restart it, or upgrade the agent if the server is newer")
+	unknownQuery = problem.ServerUnknownQuery.New("the server on postgres_socket has sent an unknown query, which the agent's " +
+		"log shows. The query fails, and so does whatever depends on it. Upgrade the agent if the server is newer, or remove " +
+		"table and ha_table from its storage stanza")
 	withoutHA = problem.ServerWithoutHA.New("the server on postgres_socket runs without the lock. " +
 		`Set ha_enabled = "true" in its storage stanza, even if it is the only server, and restart it`)
 	standbyReads = problem.ServerStandbyReads.New("the server on postgres_socket serves reads as a standby. Each of them " +
-		"asks the ring, and fails if the secret changes meanwhile. Set disable_standby_reads = true, and restart the server")
+		"asks the ring, and can see a write that is then reverted. Set disable_standby_reads = true, and restart the server")
 	oldStanza = problem.ServerOldStanza.New(`Vault uses storage "postgresql", on which a client that times out can cause a ` +
 		`failover. Change the storage type to "cockroachdb", keep only connection_url and ha_enabled, and restart the server. ` +
 		"The servers can change one at a time")
@@ -54,8 +57,20 @@ func (h *host) stanzaWarnings() []problem.Problem {
 	return nil
 }
 
-// refuseStatement handles a statement that is not in the table. The host may be unable to work, so it steps down once,
-// and from then on lets the others go first; see standBack.
+// refuseQuery handles a statement that is not in the table, and only reads. A new release may send one after each write,
+// and work although it fails. So the host keeps its role, and only the first such query is logged.
+func (h *host) refuseQuery(sql string) error {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	if !h.s.mistakes.Has(unknownQuery.Kind.Name) {
+		h.s.cfg.Log.Warn("unknown query", "statement", fmt.Sprintf("%.*s", maxLoggedStatement, sql))
+		h.s.report(unknownQuery)
+	}
+	return errUnknownStatement
+}
+
+// refuseStatement handles any other statement that is not in the table. The host may be unable to work, so it steps down
+// once, and from then on lets the others go first; see standBack.
 func (h *host) refuseStatement(sql string) error {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()

@@ -1,6 +1,7 @@
 package pgsocket
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
 )
@@ -89,6 +91,53 @@ func TestUnknownStatementMakesTheHostYield(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(began), standBackPause)
 		require.LessOrEqual(t, time.Since(began), 2*standBackPause+pollInterval)
 	})
+}
+
+// A host's next release may ask something new after each write.
+func TestUnknownQueryEndsNoTerm(t *testing.T) {
+	for sql, onlyReads := range map[string]bool{
+		"SELECT pg_last_xact_replay_timestamp();":                true,
+		"\n\twith t as (select 1) select * from t":               true,
+		"SHOW server_version":                                    true,
+		"SELECT updated_at FROM openbao_kv_store":                true,
+		"SELECT value FROM openbao_kv_store FOR UPDATE":          false,
+		"WITH t AS (DELETE FROM openbao_kv_store) SELECT 1":      false,
+		"SELECT 1; TRUNCATE openbao_kv_store":                    false,
+		"ALTER TABLE openbao_kv_store ADD COLUMN version BIGINT": false,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startActive(t, newRing(t), hostsql.OpenBao)
+			_, err := s.DB.ExecContext(t.Context(), sql)
+			require.ErrorContains(t, err, "does not know this statement")
+			sleep(t.Context(), hostTTL)
+			_, found := s.agent.Status()
+			if onlyReads {
+				require.Equal(t, []problem.Problem{unknownQuery}, found, sql)
+				require.NoError(t, s.Put(t.Context(), "key", nil), sql)
+			} else {
+				require.Equal(t, []problem.Problem{unknownStatement}, found, sql)
+			}
+			require.Equal(t, onlyReads, s.agent.state() == backend.HostActive, sql)
+		})
+	}
+}
+
+func TestConflictingReadOfAStandbyIsForwarded(t *testing.T) {
+	for name, read := range map[string]func(context.Context, *pghost.Tx) error{
+		"get":  func(ctx context.Context, tx *pghost.Tx) error { _, _, err := tx.Get(ctx, "b"); return err },
+		"list": func(ctx context.Context, tx *pghost.Tx) error { _, err := tx.List(ctx, "folder/"); return err },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ring := newRing(t)
+			active, standby := startActive(t, ring, hostsql.OpenBao), startStandby(t, ring, hostsql.OpenBao)
+			tx, err := standby.Begin(t.Context(), true)
+			require.NoError(t, err)
+			_, _, err = tx.Get(t.Context(), "a")
+			require.NoError(t, err)
+			require.NoError(t, active.Put(t.Context(), "a", nil))
+			require.ErrorContains(t, read(t.Context(), tx), "please forward to the active node", name)
+		})
+	}
 }
 
 // OpenBao exits if it cannot create its tables, and the operator then looks at status.

@@ -96,6 +96,9 @@ func (c *conn) recognize(sql, normalized, product string) (*statement, error) {
 			return nil, err
 		}
 	}
+	if st == nil && hostsql.OnlyReads(normalized) {
+		return nil, c.host.refuseQuery(sql)
+	}
 	if st == nil {
 		return nil, c.host.refuseStatement(sql)
 	}

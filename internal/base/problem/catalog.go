@@ -205,6 +205,9 @@ var (
 	ServerUnknownStatement = define("server_unknown_statement", problem, "hosts/socket.md#mistakes",
 		"The server on postgres_socket has sent a statement that the agent does not know.",
 		"Remove table and ha_table from its storage stanza, or upgrade the agent.")
+	ServerUnknownQuery = define("server_unknown_query", warning, "hosts/socket.md#mistakes",
+		"The server on postgres_socket has sent a query that the agent does not know. It keeps its role.",
+		"Upgrade the agent if the server is newer.")
 	ServerOldStanza = define("server_old_stanza", warning, "hosts/socket.md#change-vaults-stanza",
 		`Vault uses storage "postgresql", on which a client that times out can cause a failover.`,
 		`Change the storage type to "cockroachdb", one server at a time.`)
