@@ -22,7 +22,7 @@ const (
 	// firstRenewal is how far into a term a server begins to renew its lock. From then on, a request is always waiting
 	// at its agent.
 	firstRenewal = 5 * time.Second
-	// earliestExpiry is the shortest time in which the lock of a silent server expires.
+	// earliestExpiry is the shortest time in which an agent that runs gives up on a silent server.
 	earliestExpiry = 10 * time.Second
 	// lateWrites is the number of writes that wait at a paused server.
 	lateWrites = 20
@@ -38,11 +38,17 @@ func awaitRenewals() { time.Sleep(firstRenewal + time.Second) }
 // killActive kills the active server. It returns as soon as another one has the lock.
 func (f *fleet) killActive(old *vaultfleet.Server) (next *vaultfleet.Server, took time.Duration) {
 	f.Helper()
+	return f.failOver(old, func() { f.kill(old) })
+}
+
+// failOver injects a fault at the active server, and returns as soon as another one has the lock.
+func (f *fleet) failOver(old *vaultfleet.Server, fault func()) (next *vaultfleet.Server, took time.Duration) {
+	f.Helper()
 	offsets := map[*vaultfleet.Server]int64{}
 	for _, s := range f.vault.Others(old) {
 		offsets[s] = s.LogSize()
 	}
-	f.kill(old)
+	fault()
 	start := time.Now()
 	f.await("a successor of "+old.Name, func(context.Context) error {
 		for s, offset := range offsets {
@@ -54,7 +60,7 @@ func (f *fleet) killActive(old *vaultfleet.Server) (next *vaultfleet.Server, too
 		return errors.New("no server has acquired the lock")
 	})
 	took = time.Since(start)
-	f.Logf("%s has the lock %.1f s after the SIGKILL of %s", next.Name, took.Seconds(), old.Name)
+	f.Logf("%s has the lock %.1f s after the fault at %s", next.Name, took.Seconds(), old.Name)
 	return next, took
 }
 
@@ -136,7 +142,9 @@ func (f *fleet) pauseActive(withAgent bool) {
 	f.Logf("%s is active %.1f s after the SIGSTOP of %s", next.Name, time.Since(start).Seconds(), old.Name)
 	f.ok(next, http.MethodPost, "plain/witness", object{"by": "next"})
 
-	f.must(agent.Thaw())
+	if withAgent {
+		f.restartKilledAgent(old)
+	}
 	f.must(old.Thaw())
 	writing.Wait()
 	refusals := map[string]int{}

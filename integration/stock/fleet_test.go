@@ -82,11 +82,12 @@ func (r *ring) startFleet(agents []agent) *fleet {
 }
 
 // forEachStorage runs a test on unsealed servers, once for each storage of the product that can use the socket.
-func forEachStorage(t *testing.T, servers int, test func(*fleet, socketring.Storage)) {
+// args are passed to each member.
+func forEachStorage(t *testing.T, servers int, test func(*fleet, socketring.Storage), args ...string) {
 	t.Parallel()
 	for _, s := range slices.Compact([]socketring.Storage{storage, socketring.PostgreSQL}) {
 		t.Run(string(s), func(t *testing.T) {
-			r := startRing(t)
+			r := startRing(t, args...)
 			f := r.newFleet(r.members()[:servers], "")
 			if s != storage {
 				f.useOldStanza()

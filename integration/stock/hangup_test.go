@@ -73,7 +73,7 @@ var adminChanges = []change{
 }
 
 func testHangUps(f *fleet, s socketring.Storage) {
-	const secrets = 100
+	const secrets, tenant = 100, "0cdd949e-e757-8c0f-5f0a-72e07a4a61d0"
 	old := f.active()
 	f.ok(old, http.MethodPost, "sys/mounts/plain", object{"type": "kv"})
 	f.ok(old, http.MethodPost, "sys/mounts/transit", object{"type": "transit"})
@@ -92,12 +92,19 @@ func testHangUps(f *fleet, s socketring.Storage) {
 		func(n int) (string, object) { return "identity/group", object{"name": fmt.Sprint(n)} },
 		func(n int) (string, object) { return "identity/entity", object{"name": fmt.Sprint(n)} },
 	}
+	changes = append(changes,
+		func(n int) (string, object) { return "plain/config", object{"n": n} },
+		func(n int) (string, object) { return "plain/" + tenant + "/config", object{"n": n} },
+		func(n int) (string, object) {
+			return fmt.Sprint("transit/encrypt/customer-", n%(10*secrets)), object{"plaintext": "YQ=="}
+		},
+	)
 	if s == socketring.Cockroach {
 		changes = append(changes, adminChanges...)
 	}
 	paths := []string{
 		"identity/group/id?list=true", "identity/entity/id?list=true", "sys/mounts", "sys/auth", "sys/policies/acl?list=true",
-		vaultfleet.KV + "/config", "transit/keys/rotated",
+		vaultfleet.KV + "/config", "transit/keys/rotated", "transit/keys?list=true", "plain/config", "plain/" + tenant + "/config",
 	}
 	for i := range secrets {
 		paths = append(paths, fmt.Sprint("plain/", i), fmt.Sprint(vaultfleet.KV, "/data/", i))
@@ -126,9 +133,19 @@ func testHangUps(f *fleet, s socketring.Storage) {
 	believed := f.readAll(old, paths)
 	require.Equal(f, 1, f.terms(), "the log of the first active server's agent ends:\n%s", f.Members[f.index(old)].Tail(10))
 
+	ciphertexts := map[string]any{}
+	for _, key := range f.ok(old, "LIST", "transit/keys", nil).Get("data", "keys").([]any) {
+		encrypted := f.ok(old, http.MethodPost, fmt.Sprint("transit/encrypt/", key), object{"plaintext": "YQ=="})
+		ciphertexts[key.(string)] = encrypted.Get("data", "ciphertext")
+	}
+
 	f.ok(old, http.MethodPost, "sys/step-down", nil)
-	for i, stored := range f.readAll(f.active(old), paths) {
+	next := f.active(old)
+	for i, stored := range f.readAll(next, paths) {
 		require.Equal(f, believed[i], stored, paths[i])
+	}
+	for key, ciphertext := range ciphertexts {
+		f.ok(next, http.MethodPost, "transit/decrypt/"+key, object{"ciphertext": ciphertext})
 	}
 }
 
@@ -150,6 +167,9 @@ func (f *fleet) readAll(s *vaultfleet.Server, paths []string) []any {
 	return data
 }
 
+// longLock outlasts the stalls of abandon, also on a busy machine.
+const longLock = "-postgres-session-ttl=10s"
+
 // abandon stalls the ring while a client sends a request to the active server and gives up, a number of times.
 func (f *fleet) abandon(active *vaultfleet.Server, times int, path string, body object) {
 	others := slices.Delete(slices.Clone(f.Members), f.index(active), f.index(active)+1)
@@ -169,7 +189,7 @@ func (f *fleet) abandon(active *vaultfleet.Server, times int, path string, body 
 
 // A client gives up on revoke-orphan, and repeats it. The server may report success without doing anything, but the
 // token must end, and its child must not.
-func TestHangUpOfRevokeOrphan(t *testing.T) { forEachStorage(t, 2, testHangUpOfRevokeOrphan) }
+func TestHangUpOfRevokeOrphan(t *testing.T) { forEachStorage(t, 2, testHangUpOfRevokeOrphan, longLock) }
 
 func testHangUpOfRevokeOrphan(f *fleet, s socketring.Storage) {
 	old := f.active()
@@ -203,7 +223,7 @@ func (f *fleet) requireOneTermOn(s socketring.Storage) {
 
 // The ring stalls while a client creates a mount, gives up and tries again. On storage "postgresql" that may cost a
 // failover, but it must not leave a duplicate, with which no server could take over.
-func TestHangUpOfAMount(t *testing.T) { forEachStorage(t, 2, testHangUpOfAMount) }
+func TestHangUpOfAMount(t *testing.T) { forEachStorage(t, 2, testHangUpOfAMount, longLock) }
 
 func testHangUpOfAMount(f *fleet, s socketring.Storage) {
 	old := f.active()

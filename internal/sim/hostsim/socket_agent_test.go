@@ -2,6 +2,7 @@ package hostsim
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -19,15 +20,44 @@ type agent struct {
 func (w *socketWorld) startAgent() *agent {
 	name := w.nextName()
 	a := &agent{w: w, link: &link{Storage: w.storage, c: w.Cluster}, socket: newListener()}
-	var err error
-	a.server, err = pgsocket.Serve(a.socket, pgsocket.Config{
+	cfg := pgsocket.Config{
 		Node: sessionLink{a.link}, Agent: name, Prefix: w.prefix, Stanza: w.stanza(),
 		MaxConns: 1000, Log: logger(name), Clock: pausingClock{a.link},
-	})
-	if err != nil {
+	}
+	if w.cfg.SessionTTL == backend.MinTTL { // Such seeds have the default on Linux.
+		cfg.Deadman, cfg.ShortTTL = &deadman{w: w, agent: name}, shortTTL
+	}
+	var err error
+	if a.server, err = pgsocket.Serve(a.socket, cfg); err != nil {
 		panic(err)
 	}
 	return a
+}
+
+// shortTTL is the default of postgres_session_ttl.
+const shortTTL = 4 * time.Second
+
+// A deadman fails the run if it fires. No simulated agent stops running, so each must give up its lock in time.
+type deadman struct {
+	w     *socketWorld
+	agent string
+
+	mu sync.Mutex
+	// at is zero while it is stopped.
+	at time.Time
+}
+
+func (d *deadman) Reset(after time.Duration) { d.set(time.Now().Add(after)) }
+
+func (d *deadman) Stop() { d.set(time.Time{}) }
+
+func (d *deadman) set(at time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.at.IsZero() && !time.Now().Before(d.at) {
+		d.w.failf("progress", "the kernel has killed the agent %s, although that was running", d.agent)
+	}
+	d.at = at
 }
 
 // stop shuts the agent down, as SIGTERM does.
