@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"sync"
@@ -30,6 +31,7 @@ func servePostgres(l net.Listener, c *agent.Config, n *agent.Node, logger hclog.
 	switch {
 	case noTimer == nil:
 		cfg.Deadman = timer
+		cfg.Log.Info("if this agent hangs while its server is active, the kernel kills it", "after", cmp.Or(short, long))
 	case long < backend.MinTTL:
 		cfg.Log.Warn("with this postgres_session_ttl, a server can answer from its cache beside its successor; "+
 			"remove the setting, or give the server disable_cache = true", "reason", noTimer)

@@ -6,19 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 )
 
-// A host answers from its cache until it is told to step down, so it must be told before a successor is active. That
-// takes an agent that runs, and a renewal that waits at it.
-//
-// For the first, the kernel kills an agent that stalls until its lock could expire. The renewal's connection then ends.
-//
-// No renewal waits in the first renewInterval of a term, or after one that was answered early. So the ring's lock lasts
-// longer than that. Only while a renewal waits does the agent also hold a short lock, whose value names the session of
-// the long one. When the short lock expires, the agents of the standbys destroy that session. Older agents and the
-// adapters know of no short lock, and wait for the long one.
+// A host answers from its cache until it is told to step down, so it must be told before a successor is active. An agent
+// that runs gives up a lock that it cannot renew shortly before that can expire. The kernel kills one that does not run
+// by then, which ends the connection of the host's renewal. shortlock.go makes sure that such a renewal is waiting.
 
 const (
 	// renewalsPerTTL leaves most of the short lock's TTL for a stall.
@@ -28,8 +21,6 @@ const (
 	giveUpMargin = 500 * time.Millisecond
 	// tellTimeout bounds the wait for a renewal that is not there, as in a full pool.
 	tellTimeout = leaseStopDelay + 50*time.Millisecond
-	// watchPause follows a failure to watch the short lock.
-	watchPause = 100 * time.Millisecond
 )
 
 // A Deadman ends the process unless it is reset or stopped in time; see package deadman.
@@ -55,7 +46,7 @@ func (l *lease) extend(sent time.Time) {
 	}
 }
 
-// A guard keeps the Deadman and the short lock of one term. shorten and lengthen also accept a nil guard.
+// A guard keeps the Deadman and the short lock of one term.
 type guard struct {
 	h    *host
 	term *claim
@@ -64,9 +55,16 @@ type guard struct {
 	mu sync.Mutex
 	// first is the lease whose expiry would let a successor in: that of the short lock if there may be one, or else long.
 	first *lease
+	// answered is when the last renewal was answered, or zero once the next has arrived.
+	answered time.Time
+	ended    bool
+
+	// switching is held while the short lock is acquired or removed, and guards the rest.
+	switching chanlock.Mutex
 	// unconfirmed is set if the request for the short lock may still be under way, and so could follow its removal.
 	unconfirmed bool
-	ended       bool
+	// mayBeRemoved is set after a failure to remove it.
+	mayBeRemoved bool
 }
 
 // startGuard returns the guard of a claim that has just acquired the long lock, or nil if there is no Deadman.
@@ -118,6 +116,7 @@ func (g *guard) run() {
 			return
 		}
 		g.h.running.Go(func() { g.renew(g.term.wanted, first) }) // A slow renewal must not hold up the next.
+		g.lengthenIfUnreachable()
 		sleep(g.term.wanted, min(left, interval))
 	}
 }
@@ -154,88 +153,4 @@ func (g *guard) giveUp(expiring lease) {
 		cancel()
 		_ = g.h.keeper.DestroySession(ctx, g.long.session)
 	}
-}
-
-// shorten acquires the short lock unless it is held. A renewal must be waiting. If it fails, the long lock counts.
-func (g *guard) shorten(ctx context.Context) {
-	if g == nil || g.h.s.cfg.ShortTTL == 0 {
-		return
-	}
-	if first, _ := g.current(); first != g.long {
-		return
-	}
-	short := g.createShortLease(ctx)
-	if short == nil {
-		return
-	}
-	g.update(func() { g.first, g.unconfirmed = short, true })
-	_, err := g.h.keys.Txn(ctx, []backend.TxnOp{
-		{Verb: backend.VerbLock, Key: hostkeys.ShortLock, Value: []byte(g.long.session), Session: short.session},
-	})
-	code := backend.CodeOf(err)
-	if (code == backend.UnknownOutcome || code == backend.Internal) && holds(keepUncertainShort) {
-		return
-	}
-	g.update(func() {
-		g.unconfirmed = false
-		if err != nil {
-			g.first = g.long
-		}
-	})
-}
-
-// createShortLease returns nil if the ring is slow, which would leave the new lease too little time for a stall.
-func (g *guard) createShortLease(ctx context.Context) *lease {
-	short := &lease{ttl: g.h.s.cfg.ShortTTL}
-	short.extend(time.Now())
-	ctx, cancel := context.WithTimeout(ctx, short.ttl/4)
-	defer cancel()
-	session, err := g.h.keeper.CreateSession(ctx, backend.SessionOptions{
-		Name: "short lock of a host", TTL: short.ttl, LockDelay: backend.NoLockDelay, Fenced: true,
-	})
-	if err != nil {
-		return nil
-	}
-	short.session = session.ID
-	return short
-}
-
-// lengthen renews the long lock and removes the short one. If it reports success, no renewal has to wait until the next
-// is due.
-func (g *guard) lengthen(ctx context.Context) bool {
-	if g == nil || !holds(lengthenFirst) {
-		return true
-	}
-	g.mu.Lock()
-	hasShort, unconfirmed := g.first != g.long, g.unconfirmed
-	g.mu.Unlock()
-	if unconfirmed || !g.renew(ctx, g.long) {
-		return false
-	}
-	if hasShort && g.h.keys.Delete(ctx, hostkeys.ShortLock, backend.DeleteOptions{}) != nil {
-		return false
-	}
-	g.update(func() { g.first = g.long })
-	return true
-}
-
-// watchShortLock destroys the session that an expired short lock names, until ctx ends.
-func (h *host) watchShortLock(ctx context.Context) {
-	var seen uint64
-	for ctx.Err() == nil {
-		index, watchErr := h.keys.Watch(ctx, backend.WatchQuery{Key: hostkeys.ShortLock, After: seen})
-		if err := h.endExpiredTerm(ctx); err != nil || watchErr != nil {
-			sleep(ctx, watchPause)
-			continue
-		}
-		seen = index
-	}
-}
-
-func (h *host) endExpiredTerm(ctx context.Context) error {
-	e, err := h.keys.Get(ctx, hostkeys.ShortLock, backend.GetOptions{})
-	if e == nil || e.Session != "" {
-		return err
-	}
-	return h.keeper.DestroySession(ctx, string(e.Value))
 }

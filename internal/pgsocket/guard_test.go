@@ -26,6 +26,8 @@ type link struct {
 	resumed atomic.Pointer[chan struct{}]
 	// losesShortLockAnswer makes the outcome of acquiring the short lock unknown.
 	losesShortLockAnswer bool
+	// losesShortLockRequest is cleared when that has happened once.
+	losesShortLockRequest atomic.Bool
 }
 
 func (l *link) stall() { l.resumed.Store(new(make(chan struct{}))) }
@@ -80,8 +82,12 @@ func (l *link) Delete(ctx context.Context, key string, opts backend.DeleteOption
 }
 
 func (l *link) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
+	isShortLock := ops[0].Key == testPrefix+hostkeys.ShortLock
+	if isShortLock && l.losesShortLockRequest.Swap(false) {
+		return nil, backend.Errorf(backend.UnknownOutcome, ops[0].Key, "the request was lost")
+	}
 	r, err := over(ctx, l, func() (*backend.TxnResult, error) { return l.Store.Txn(ctx, ops) })
-	if l.losesShortLockAnswer && ops[0].Key == testPrefix+hostkeys.ShortLock {
+	if isShortLock && l.losesShortLockAnswer {
 		return nil, backend.Errorf(backend.UnknownOutcome, ops[0].Key, "the answer was lost")
 	}
 	return r, err
@@ -250,6 +256,88 @@ func TestUnconfirmedShortLockCounts(t *testing.T) {
 	})
 }
 
+// requireQuickFailover cuts a server off, and requires that its short lock counts.
+func (s guardedServer) requireQuickFailover(t *testing.T, next *server) {
+	t.Helper()
+	s.link.stall()
+	defer s.link.resume()
+	began := time.Now()
+	<-next.active
+	s.requireTold(t)
+	require.LessOrEqual(t, time.Since(began), testShortTTL+prompt)
+}
+
+func TestLostRequestForTheShortLockIsRepeated(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		l := &link{Store: newRing(t)}
+		l.losesShortLockRequest.Store(true)
+		s := startGuarded(t, l, product, true)
+		next := startSuccessor(t, l.Store, product)
+		sleep(t.Context(), 2*renewInterval+time.Second)
+		s.requireQuickFailover(t, next)
+	})
+}
+
+// Each hang-up closes a connection, so a quiet host can be left with only that of its renewal.
+func TestIdleHostKeepsTheShortLock(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		ring := newRing(t)
+		s := startGuarded(t, &link{Store: ring}, product, true)
+		next := startSuccessor(t, ring, product)
+		sleep(t.Context(), renewInterval+time.Second)
+		require.NoError(t, s.Put(t.Context(), "key", nil))
+		s.DB.SetMaxIdleConns(0)
+		s.DB.SetMaxIdleConns(2)
+		sleep(t.Context(), hostTTL)
+		s.requireQuickFailover(t, next)
+	})
+}
+
+// From the answer to a renewal on, requests keep all connections for six seconds or more, and the next renewal waits for one.
+func TestHostWithAFullPoolIsToldInTime(t *testing.T) {
+	for _, cutAfterAnswer := range []time.Duration{-time.Second, time.Second} {
+		forBothHosts(t, func(t *testing.T, product string) {
+			ring := newRing(t)
+			old := startGuarded(t, &link{Store: ring}, product, true)
+			next := startSuccessor(t, ring, product)
+			old.DB.SetMaxOpenConns(2)
+			sleep(t.Context(), 2*renewInterval-2*time.Second)
+			for range 2 { // The second waits for the renewal's connection, and gets it before the next renewal does.
+				go func() {
+					if c, err := old.DB.Conn(t.Context()); err == nil {
+						sleep(t.Context(), 8*time.Second)
+						_ = c.Close()
+					}
+				}()
+			}
+			sleep(t.Context(), 2*time.Second+cutAfterAnswer)
+			old.link.stall()
+			defer old.link.resume()
+			<-next.active
+			old.requireTold(t)
+		})
+	}
+}
+
+func TestCopiedShortLockEndsNoTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := newRing(t)
+		original := startGuarded(t, &link{Store: ring}, cockroach, true)
+		sleep(t.Context(), renewInterval+time.Second)
+		_, err := ring.Put(t.Context(), "copy/"+hostkeys.ShortLock, []byte(stored(t, ring, hostkeys.ShortLock)), backend.PutOptions{})
+		require.NoError(t, err)
+		for range 2 {
+			a := startAgent(t, ring)
+			a.stop()
+			a.cfg.Prefix = "copy/"
+			a.start()
+			campaign(a, a.startHost(cockroach))
+		}
+		sleep(t.Context(), hostTTL)
+		require.Equal(t, backend.HostActive, original.agent.state())
+	})
+}
+
 func TestMirrorEndsWithTheShortLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := newRing(t)
@@ -286,11 +374,7 @@ func TestShortLockEndsWithItsTerm(t *testing.T) {
 		last := startSuccessor(t, ring, product)
 		sleep(t.Context(), hostTTL)
 		require.Equal(t, backend.HostActive, next.agent.state())
-		next.link.stall()
-		defer next.link.resume()
-		began := time.Now()
-		<-last.active
-		require.LessOrEqual(t, time.Since(began), testShortTTL+prompt)
+		next.requireQuickFailover(t, last)
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 // long is followed by the next request at once. So one request is always waiting here, and the host learns without
 // delay that it has won or lost the lock, or that the agent has died.
 //
-// The exception is the first renewInterval of a term; see guard.go. The storage's safety does not depend on what the
+// The exception is the first renewInterval of a term; see shortlock.go. The storage's safety does not depend on what the
 // host believes: its writes are fenced, and the Store checks the lock's deadline for each local read.
 const (
 	pollInterval  = hostkeys.LockPollInterval
@@ -129,9 +129,11 @@ func (c *conn) renew(ctx context.Context, identity string) bool {
 
 // holdRenewal waits until the next renewal is due, the host must step down, or it needs the connection.
 func (c *conn) holdRenewal(ctx context.Context, claim *claim) {
-	waiting, cancel := context.WithTimeout(claim.renewable, c.host.untilNextRenewal(claim))
+	renewable, cancel := context.WithCancel(claim.renewable)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
+	waiting, cancel := context.WithTimeout(renewable, c.host.untilNextRenewal(claim))
+	defer cancel()
 	claim.guard.shorten(waiting)
 	for waiting.Err() == nil {
 		c.linger(waiting, nil)
@@ -139,6 +141,7 @@ func (c *conn) holdRenewal(ctx context.Context, claim *claim) {
 			return
 		}
 	}
+	claim.guard.confirm(renewable)
 }
 
 // untilNextRenewal returns how long a renewal that has just arrived may wait. One that is late, as under overload, has

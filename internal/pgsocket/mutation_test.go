@@ -46,6 +46,9 @@ var caughtBy = map[string]string{
 	"keep-uncertain-short": "TestUnconfirmedShortLockCounts",
 	"tell-before-release":  "TestLeaseLoadingDelaysTheSuccessor",
 	"end-long-lock":        "TestMirrorEndsWithTheShortLock",
+	"lengthen-late":        "TestHostWithAFullPoolIsToldInTime",
+	"confirm-answer":       "TestHostWithAFullPoolIsToldInTime",
+	"own-session-only":     "TestCopiedShortLockEndsNoTerm",
 
 	"tx-term":       "TestTransactionEndsWithItsTerm",
 	"same-term":     "TestStandbysTransactionDoesNotCommitInATerm",

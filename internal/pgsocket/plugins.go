@@ -9,9 +9,11 @@ import (
 
 // OpenBao begins the transaction of an external plugin with the context of one gRPC call. When that call returns,
 // database/sql drops the connection, and the plugin's next step fails. The agent cannot prevent that, but sees a
-// transaction end before its first statement. A client that hangs up seldom hits that moment, and mostly a later one.
+// transaction end just after its start, without a statement. A client that hangs up seldom hits that moment.
 
 const (
+	// pluginDropTime tells such a transaction from a long encryption, which sends no statement either.
+	pluginDropTime = 10 * time.Millisecond
 	// pluginFailures is the number of those in a row, without any other hang-up between them, that shows such a plugin.
 	pluginFailures = 5
 	// pluginWarningTime is how long status then reports it.
@@ -70,7 +72,7 @@ func (s *Server) noteCancel(c *conn) {
 
 // noteDroppedTx records the transaction of a connection that has ended.
 func (c *conn) noteDroppedTx() {
-	if c.txUsed {
+	if c.txUsed || time.Since(c.txBegan) > pluginDropTime {
 		c.host.plugins.noteHangUp()
 	} else if c.host.plugins.noteEmptyDrop() {
 		c.s.cfg.Log.Warn(pluginTransactions.Message)

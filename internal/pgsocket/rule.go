@@ -41,12 +41,18 @@ const (
 	killBeforeExpiry
 	// lengthenFirst: so is one that loses its short lock after a renewal that was answered early.
 	lengthenFirst
+	// lengthenLate: so is one whose next renewal waits for a connection of a full pool when its agent is cut off.
+	lengthenLate
+	// confirmAnswer: so is one whose agent is cut off just before that.
+	confirmAnswer
 	// keepUncertainShort: so is one whose agent does not know that it has a short lock.
 	keepUncertainShort
 	// tellBeforeRelease: so is one whose agent reaches the ring again just as it gives up.
 	tellBeforeRelease
 	// endLongLock: a former holder reads from its mirror although a standby has ended its lock.
 	endLongLock
+	// ownSessionOnly: a copy of a cluster's keys under another prefix ends the original's term.
+	ownSessionOnly
 
 	// txTerm: a transaction from an earlier term commits in the current one.
 	txTerm

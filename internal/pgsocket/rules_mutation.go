@@ -26,6 +26,9 @@ var ruleNames = [...]string{
 	keepUncertainShort: "keep-uncertain-short",
 	tellBeforeRelease:  "tell-before-release",
 	endLongLock:        "end-long-lock",
+	lengthenLate:       "lengthen-late",
+	confirmAnswer:      "confirm-answer",
+	ownSessionOnly:     "own-session-only",
 
 	txTerm:       "tx-term",
 	sameTerm:     "same-term",
