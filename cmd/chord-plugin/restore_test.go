@@ -87,9 +87,13 @@ func snapshotWithKey(t *testing.T, at time.Time, key string) []byte {
 	return file.Bytes()
 }
 
-// restore runs snapshot restore in a new working directory, and returns the exit code and the output. That directory has
-// a snapshot that is an hour old in ring.snap and in the folder target, and a truncated one in cut.snap and the folder cut.
 func (r *restoredRing) restore(ctx context.Context, t *testing.T, args string) (int, string) {
+	return r.run(ctx, t, "snapshot restore "+args)
+}
+
+// run runs a command in a new working directory, and returns the exit code and the output. That directory has
+// a snapshot that is an hour old in ring.snap and in the folder target, and a truncated one in cut.snap and the folder cut.
+func (r *restoredRing) run(ctx context.Context, t *testing.T, args string) (int, string) {
 	t.Chdir(t.TempDir())
 	at := time.Now().UTC().Add(-time.Hour)
 	saved, current := snapshotWithKey(t, at, "saved"), snapshotWithKey(t, at, "current")
@@ -117,7 +121,7 @@ func (r *restoredRing) restore(ctx context.Context, t *testing.T, args string) (
 		require.NoError(t, r.Close())
 	}()
 	var out bytes.Buffer
-	code := run(ctx, strings.Fields("snapshot restore -http-addr "+server.URL+" "+args), nil, &out, &out)
+	code := run(ctx, strings.Fields(args+" -http-addr "+server.URL), nil, &out, &out)
 	return code, out.String()
 }
 
@@ -152,6 +156,35 @@ func TestEarlierKeysStayUntilNobodyNeedsThem(t *testing.T) {
 	code, out := (&restoredRing{}).restore(t.Context(), t, "-replace -standby -yes -at latest target")
 	require.Zero(t, code, out)
 	require.Len(t, filesWithEarlierKeys(), 1)
+}
+
+// The target's only point is an hour old.
+func TestRestoreOfAnEarlierPointThanRequested(t *testing.T) {
+	for args, want := range map[string]struct{ warns, keeps bool }{
+		"-replace -at 59m30s target":   {false, true},
+		"-replace -at latest target":   {false, true},
+		"-replace -yes -at 10m target": {true, true},
+		"-at 10m target":               {true, false}, // An empty ring has nothing to lose.
+	} {
+		t.Run(args, func(t *testing.T) {
+			code, out := (&restoredRing{}).restore(t.Context(), t, args)
+			require.Zero(t, code, out)
+			require.Equal(t, want.warns, strings.Contains(out, "the increments do not explain that"), out)
+			require.Equal(t, want.keeps, len(filesWithEarlierKeys()) == 1, out)
+		})
+	}
+}
+
+func TestRevertToAnEarlierPointThanRequested(t *testing.T) {
+	const revert = "snapshot revert -prefix saved -at 10m target"
+	for args, stops := range map[string]bool{revert: false, revert + " -apply": true, revert + " -apply -yes": false} {
+		t.Run(args, func(t *testing.T) {
+			code, out := (&restoredRing{}).run(t.Context(), t, args)
+			require.Contains(t, out, "the increments do not explain that")
+			require.Equal(t, stops, code != 0, out)
+			require.Equal(t, stops, strings.Contains(out, "nothing was changed; add -yes"), out)
+		})
+	}
 }
 
 func TestRestoreWithoutEarlierKeys(t *testing.T) {
@@ -199,15 +232,16 @@ func TestRestoreThatMustNotReachTheRing(t *testing.T) {
 		ring       *restoredRing
 		args, want string
 	}{
-		"a missing file":       {&restoredRing{}, "-replace missing.snap", "no such file"},
-		"a truncated file":     {&restoredRing{}, "-replace cut.snap", "nothing was changed"},
-		"no file":              {&restoredRing{}, "-replace", "expected either FILE or -abandon"},
-		"a file and -abandon":  {&restoredRing{}, "-replace -abandon ring.snap", "expected either FILE or -abandon"},
-		"a point and -abandon": {&restoredRing{}, "-replace -abandon -at latest target", "takes neither"},
-		"a mistyped time":      {&restoredRing{}, "-replace -at yesteryear target", "yesteryear"},
-		"a missing target":     {&restoredRing{}, "-replace -at latest missing", "nothing was changed"},
-		"a truncated point":    {&restoredRing{}, "-replace -at latest cut", "nothing was changed"},
-		"no status":            {&restoredRing{statusErr: injected(backend.Internal)}, "-replace -at latest target", "injected failure"},
+		"a missing file":        {&restoredRing{}, "-replace missing.snap", "no such file"},
+		"a truncated file":      {&restoredRing{}, "-replace cut.snap", "nothing was changed"},
+		"no file":               {&restoredRing{}, "-replace", "expected either FILE or -abandon"},
+		"a file and -abandon":   {&restoredRing{}, "-replace -abandon ring.snap", "expected either FILE or -abandon"},
+		"a point and -abandon":  {&restoredRing{}, "-replace -abandon -at latest target", "takes neither"},
+		"a mistyped time":       {&restoredRing{}, "-replace -at yesteryear target", "yesteryear"},
+		"a missing target":      {&restoredRing{}, "-replace -at latest missing", "nothing was changed"},
+		"a truncated point":     {&restoredRing{}, "-replace -at latest cut", "nothing was changed"},
+		"a point far too early": {&restoredRing{}, "-replace -at 10m target", "the increments do not explain that"},
+		"no status":             {&restoredRing{statusErr: injected(backend.Internal)}, "-replace -at latest target", "injected failure"},
 
 		"a file over a standby":         {standbyAt("bbbbbbbb", time.Minute), "ring.snap", "the ring is a standby"},
 		"abandoning a standby":          {standbyAt("bbbbbbbb", time.Minute), "-abandon", "the ring is a standby"},

@@ -43,6 +43,11 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 			return err
 		}
 		defer again.close()
+		if *apply {
+			if err := input.confirmGap(ctx, a, *yes); err != nil {
+				return err
+			}
+		}
 		return a.withClient(func(agent *httpapi.Client) error {
 			p := a.progress()
 			r := migrate.Revert{

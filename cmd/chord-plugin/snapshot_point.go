@@ -11,20 +11,30 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/points"
+	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
 // pointHelp is a paragraph for the commands that have -at.
 const pointHelp = `With -at, FILE is the snapshot_dir of a ring, and the command uses the last point that
 was saved at or before that time. TIME is latest, an age such as 10m, or a time such as
-2027-01-04T09:30:00Z or "09:30 UTC". It needs a time zone unless the local one is UTC.
-Merging the files takes temporary space of twice the data.`
+2027-01-04T09:30:00Z, "09:30 Europe/Paris" or the output of date or journalctl. It needs
+a time zone unless the local one is UTC. If the ring saved nothing shortly before that
+time, the command asks before it changes any key. Merging the files takes temporary
+space of twice the data.`
+
+// gapWarning is formatted with the length of the gap, and the time of the point.
+const gapWarning = `warning: the last point is %v before the requested time, and the increments do not explain that.
+It lacks the changes in between. Check the time and the location, or choose that point with -at %s.
+`
 
 // pointInput reads the state that a backup target has for a time.
 type pointInput struct {
 	*snapshotInput
 	// at and ring are the values of the flags.
 	at, ring string
+	// hasGap is set once gapWarning has been printed.
+	hasGap bool
 }
 
 // pointInput adds the flags of a command that reads a snapshot or a point.
@@ -64,7 +74,7 @@ func (in *pointInput) spool(ctx context.Context, a *clientFlags, location, prefi
 
 // parse loads -identity, and returns the time of -at, which is zero for the latest.
 func (in *pointInput) parse() (time.Time, error) {
-	at, err := points.ParseTime(in.at, time.Now())
+	at, err := points.ParseTime(in.at, points.Now(agent.Lookup(in.environ, "TZ")))
 	if err != nil {
 		return at, usagef("-at %q: %v", in.at, err)
 	}
@@ -118,7 +128,7 @@ func (in *pointInput) chooseRing(all []*points.Catalog, at time.Time, held *back
 	return catalog, catalog.CheckNotSuperseded(all)
 }
 
-// printPoint says which point was chosen for a time.
+// printPoint says which point was chosen for a time, and warns if that is too early.
 func (in *pointInput) printPoint(c *points.Catalog, p *points.Point, at time.Time) {
 	text := fmt.Sprintf("point: %s, %v ago", points.FormatTime(p.At), time.Since(p.At).Round(time.Second))
 	if !at.IsZero() {
@@ -128,6 +138,18 @@ func (in *pointInput) printPoint(c *points.Catalog, p *points.Point, at time.Tim
 		text += ", of ring " + c.Ring
 	}
 	fmt.Fprintln(in.stderr, printable.Line(text))
+	in.hasGap = !at.IsZero() && !c.ExplainsGap(p, at)
+	if in.hasGap {
+		fmt.Fprintf(in.stderr, gapWarning, at.Sub(p.At).Round(time.Second), points.FormatTime(p.At))
+	}
+}
+
+// confirmGap asks before a point replaces keys, if that would undo more than was asked.
+func (in *pointInput) confirmGap(ctx context.Context, a *clientFlags, yes bool) error {
+	if !in.hasGap {
+		return nil
+	}
+	return a.requireConfirmation(ctx, yes)
 }
 
 // merge calls do with a merger that shows its progress. The caller must discard the result.

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,7 +14,8 @@ import (
 const maxAhead = time.Minute
 
 var (
-	errSyntax = errors.New(`expected latest, an age such as 10m, or a time such as 2027-01-04T09:30:00Z or "09:30 UTC"`)
+	errSyntax     = errors.New(`expected latest, an age such as 10m, or a time such as 2027-01-04T09:30:00Z or "09:30 UTC"`)
+	errNoSuchTime = errors.New("there is no such day or time of day")
 
 	agePart  = regexp.MustCompile(`^(\d{1,6}(?:\.\d+)?) ?([a-z]+) ?`)
 	ageUnits = map[time.Duration][]string{
@@ -23,25 +25,23 @@ var (
 		24 * time.Hour: {"d", "day", "days"},
 	}
 	// clockTime captures the day, the hour and minute, the seconds, and the zone.
-	clockTime = regexp.MustCompile(`^(?:(\d{4}-\d\d-\d\d|TODAY|YESTERDAY)[T ])?(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)? ?(.*)$`)
-	// offset captures the sign and hours, and the minutes. Go's programs print the zone's name after them.
-	offset = regexp.MustCompile(`^(?:UTC|GMT)?([+-]\d\d):?(\d\d)?(?: [A-Z]{3,5})?$`)
+	clockTime = regexp.MustCompile(`(?i)^(?:(\d{4}-\d\d-\d\d|TODAY|YESTERDAY)[T ])?(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)? ?(.*)$`)
 )
 
 // FormatTime returns the exact time of a point, as ParseTime accepts it.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // ParseTime parses a time in the past, as a person types or pastes it. It returns zero for "latest". The location of now
-// is the local time zone.
+// is the local time zone; see Now.
 func ParseTime(text string, now time.Time) (time.Time, error) {
-	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
-	if text == "LATEST" || text == "NOW" {
+	text = strings.Join(strings.Fields(text), " ")
+	if strings.EqualFold(text, "latest") || strings.EqualFold(text, "now") {
 		return time.Time{}, nil
 	}
 	if age, ok := parseAge(strings.ToLower(text)); ok {
 		return now.Add(-age), nil
 	}
-	at, err := time.Parse("20060102T150405Z", text) // as in the names of the files
+	at, err := time.Parse("20060102T150405Z", strings.ToUpper(text)) // as in the names of the files
 	if err != nil {
 		at, err = parseClockTime(text, now)
 	}
@@ -87,54 +87,37 @@ func parseClockTime(text string, now time.Time) (time.Time, error) {
 	if _, err := time.Parse(time.DateOnly, text); err == nil {
 		return time.Time{}, fmt.Errorf("a day is ambiguous; add the time, as in %sT09:30Z", text)
 	}
+	text, weekday, err := reorderDate(text, now)
+	if err != nil {
+		return time.Time{}, err
+	}
 	m := clockTime.FindStringSubmatch(text)
 	if m == nil {
 		return time.Time{}, errSyntax
 	}
-	day, minute, second, zone := m[1], m[2], m[3], m[4]
+	day, minute, second, zone := m[1], m[2], cmp.Or(m[3], ":00"), m[4]
 	location, err := parseZone(zone, now)
 	if err != nil {
 		return time.Time{}, err
 	}
-	switch day {
-	case "", "TODAY":
+	switch strings.ToLower(day) {
+	case "", "today":
 		day = now.In(location).Format(time.DateOnly)
-	case "YESTERDAY":
+	case "yesterday":
 		day = now.In(location).AddDate(0, 0, -1).Format(time.DateOnly)
 	}
-	if second == "" {
-		second = ":00"
-	}
-	at, err := time.ParseInLocation(time.DateTime, day+" "+minute+second, location)
+	reading, err := time.Parse(time.DateTime, day+" "+minute+second)
 	if err != nil {
-		return time.Time{}, errors.New("there is no such day or time of day")
+		return time.Time{}, errNoSuchTime
 	}
+	if weekday != "" && !strings.EqualFold(weekday, reading.Format("Mon")) {
+		return time.Time{}, fmt.Errorf("%s is a %s; check the day", day, reading.Weekday())
+	}
+	at, _ := time.ParseInLocation(time.DateTime, day+" "+minute+second, location) // It has just been parsed.
 	// Servers log in UTC, and people read their own clocks. The hours around it show a change to or from summer time.
 	if zone == "" && !(isUTC(at.Add(-2*time.Hour)) && isUTC(at.Add(2*time.Hour))) {
 		return time.Time{}, fmt.Errorf("the time zone is ambiguous; write %s for local time, or %sZ for UTC",
 			at.Format("2006-01-02T15:04:05.999-07:00"), day+"T"+minute+second)
 	}
-	return at, nil
-}
-
-func isUTC(t time.Time) bool {
-	_, seconds := t.Zone()
-	return seconds == 0
-}
-
-func parseZone(zone string, now time.Time) (*time.Location, error) {
-	switch zone {
-	case "":
-		return now.Location(), nil
-	case "Z", "UTC", "GMT":
-		return time.UTC, nil
-	}
-	if m := offset.FindStringSubmatch(zone); m != nil {
-		parsed, err := time.Parse("-0700", (m[1] + m[2] + "00")[:len("-0700")])
-		if err == nil {
-			_, seconds := parsed.Zone()
-			return time.FixedZone("", seconds), nil
-		}
-	}
-	return nil, fmt.Errorf("%q is ambiguous or no time zone; use the 24-hour clock, with UTC or an offset such as +01:00", zone)
+	return checkZone(at, reading.Format(time.DateTime), zone)
 }

@@ -1,0 +1,32 @@
+package points
+
+import "time"
+
+const (
+	// idlePace is the time between two increments of a ring in which nothing changes.
+	idlePace = time.Minute
+	// paceSamples is the number of increments from which the pace of a chain is taken.
+	paceSamples = 10
+)
+
+// ExplainsGap reports whether the pace of the increments accounts for the time from a point to a later one, for which it
+// was chosen. Otherwise the ring had stopped saving there, or saves only snapshots.
+func (c *Catalog) ExplainsGap(p *Point, at time.Time) bool {
+	pace := max(c.paceBefore(p), idlePace)
+	return at.Sub(p.At) <= pace+pace/4
+}
+
+// paceBefore returns the shortest time between two of the last increments up to a point, or 0. A longer one may be a gap.
+func (c *Catalog) paceBefore(p *Point) (pace time.Duration) {
+	for range paceSamples {
+		parent := c.parentOf(p)
+		if parent == nil {
+			break
+		}
+		if step := p.At.Sub(parent.At); pace == 0 || step < pace {
+			pace = step
+		}
+		p = parent
+	}
+	return pace
+}
