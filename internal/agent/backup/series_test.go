@@ -219,6 +219,20 @@ func TestSeries(t *testing.T) {
 			s.Store = dir
 			require.Equal(t, []string{saved[3], saveLater(t, s, "")}, namesIn(t, dir))
 		},
+		"uploads that cannot be read back neither pile up nor displace any": func(t *testing.T, s *Series, dir *Directory) {
+			verified := []string{saveLater(t, s, ""), saveLater(t, s, "")}
+			s.Store = writeOnly{dir}
+			for range 6 {
+				<-time.After(time.Hour)
+				_, err := s.Save(t.Context())
+				require.ErrorIs(t, err, errUnreadable)
+				require.Subset(t, namesIn(t, dir), verified)
+				require.LessOrEqual(t, len(namesIn(t, dir)), s.Keep+2)
+			}
+			require.Len(t, namesIn(t, dir), s.Keep+2, "the last upload is deleted only once there is a newer one")
+			s.Store = dir
+			require.Equal(t, []string{verified[1], saveLater(t, s, "")}, namesIn(t, dir))
+		},
 		"restarts neither shorten the history nor fill the target": func(t *testing.T, s *Series, dir *Directory) {
 			var saved []string
 			restartHourly := func(times int) {
@@ -397,6 +411,15 @@ type corrupting struct{ Store }
 
 func (c corrupting) Put(ctx context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error {
 	return c.Store.Put(ctx, name, overwrite, write, func(r io.Reader) error { return check(io.MultiReader(r, strings.NewReader("x"))) })
+}
+
+var errUnreadable = errors.New("access denied")
+
+// writeOnly keeps each file, but cannot read it back.
+type writeOnly struct{ Store }
+
+func (u writeOnly) Put(ctx context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error {
+	return errors.Join(u.Store.Put(ctx, name, overwrite, write, check), errUnreadable)
 }
 
 func TestPutLeavesNoBadFile(t *testing.T) {
