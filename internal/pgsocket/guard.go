@@ -16,6 +16,8 @@ import (
 const (
 	// renewalsPerTTL leaves most of the short lock's TTL for a stall.
 	renewalsPerTTL = 8
+	// retriesPerRenewal shortens the pause after a failure.
+	retriesPerRenewal = 4
 	// giveUpMargin is how long before a lock could expire an agent that runs gives it up. Within that time it
 	// tells the host, which can take leaseStopDelay, and stops the Deadman.
 	giveUpMargin = 500 * time.Millisecond
@@ -53,18 +55,18 @@ type guard struct {
 	long *lease
 
 	mu sync.Mutex
-	// first is the lease whose expiry would let a successor in: that of the short lock if there may be one, or else long.
-	first *lease
+	// short may be nil. It is renewed even while it is not offered, because a request for its lock can arrive late.
+	short *lease
+	// offered is set while the ring may have the short lock, whose expiry would then let a successor in.
+	offered bool
 	// answered is when the last renewal was answered, or zero once the next has arrived.
 	answered time.Time
 	ended    bool
 
 	// switching is held while the short lock is acquired or removed, and guards the rest.
 	switching chanlock.Mutex
-	// unconfirmed is set if the request for the short lock may still be under way, and so could follow its removal.
-	unconfirmed bool
-	// mayBeRemoved is set after a failure to remove it.
-	mayBeRemoved bool
+	// stored is set while the ring certainly has the short lock. warned is set once a failure to get it has been logged.
+	stored, warned bool
 }
 
 // startGuard returns the guard of a claim that has just acquired the long lock, or nil if there is no Deadman.
@@ -72,9 +74,8 @@ func (h *host) startGuard(c *claim, long lease) *guard {
 	if h.s.cfg.Deadman == nil {
 		return nil
 	}
-	long.extend(time.Now().Add(-long.ttl / 3)) // The Keeper renews it that often.
 	g := &guard{h: h, term: c, long: &long}
-	g.update(func() { g.first = g.long })
+	g.update(func() { long.extend(time.Now().Add(-long.ttl / 3)) }) // The Keeper renews it that often.
 	h.running.Go(g.run)
 	return g
 }
@@ -91,38 +92,58 @@ func (g *guard) update(change func()) {
 	case g.ended:
 		deadman.Stop()
 	case holds(killBeforeExpiry):
-		deadman.Reset(time.Until(g.first.expiry))
+		deadman.Reset(time.Until(g.first().expiry))
 	default:
 		deadman.Reset(time.Until(g.long.expiry))
 	}
 }
 
-// current returns the first lease, and a copy of its state.
-func (g *guard) current() (*lease, lease) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.first, *g.first
+// first returns the lease whose expiry would first let a successor in. The caller holds mu.
+func (g *guard) first() *lease {
+	if g.offered && g.short.expiry.Before(g.long.expiry) {
+		return g.short
+	}
+	return g.long
 }
 
-// run renews the first lease until the host has unlocked, or that lease is about to expire.
+// run renews the leases until the host has unlocked, or the first is about to expire.
 func (g *guard) run() {
 	defer g.update(func() { g.ended = true })
-	interval := cmp.Or(g.h.s.cfg.ShortTTL, g.long.ttl) / renewalsPerTTL
 	for g.term.wanted.Err() == nil {
-		first, state := g.current()
-		left := time.Until(state.expiry) - giveUpMargin
+		first, due := g.inspect()
+		left := time.Until(first.expiry) - giveUpMargin
 		if left <= 0 {
-			g.giveUp(state)
+			g.giveUp(first)
 			return
 		}
-		g.h.running.Go(func() { g.renew(g.term.wanted, first) }) // A slow renewal must not hold up the next.
+		for _, l := range due {
+			g.h.running.Go(func() { g.renew(g.term.wanted, l) }) // A slow renewal must not hold up the next.
+		}
 		g.lengthenIfUnreachable()
-		sleep(g.term.wanted, min(left, interval))
+		pause := cmp.Or(g.h.s.cfg.ShortTTL, g.long.ttl) / renewalsPerTTL
+		if first.renewErr != nil {
+			pause /= retriesPerRenewal
+		}
+		sleep(g.term.wanted, min(left, pause))
 	}
 }
 
-// renew renews a lease, and reports whether that has succeeded.
-func (g *guard) renew(ctx context.Context, l *lease) bool {
+// inspect returns a copy of the first lease, and the leases whose renewal is due. It forgets a short one that has expired.
+func (g *guard) inspect() (first lease, due []*lease) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.short != nil && !g.offered && time.Now().After(g.short.expiry) {
+		g.short = nil
+	}
+	for _, l := range []*lease{g.short, g.long} {
+		if l != nil && time.Until(l.expiry) < l.ttl-l.ttl/renewalsPerTTL {
+			due = append(due, l)
+		}
+	}
+	return *g.first(), due
+}
+
+func (g *guard) renew(ctx context.Context, l *lease) error {
 	ctx, cancel := context.WithTimeout(ctx, l.ttl/2)
 	defer cancel()
 	sent := time.Now()
@@ -133,7 +154,7 @@ func (g *guard) renew(ctx context.Context, l *lease) bool {
 			l.extend(sent)
 		}
 	})
-	return err == nil
+	return err
 }
 
 // giveUp tells the host, and then ends the long lock, which a standby's agent may do from now on.

@@ -1,6 +1,7 @@
 package pgsocket
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -28,6 +29,10 @@ type link struct {
 	losesShortLockAnswer bool
 	// losesShortLockRequest is cleared when that has happened once.
 	losesShortLockRequest atomic.Bool
+	// refuses makes the calls fail at once during a stall, and hangsOnRemoval keeps the short lock from being removed.
+	refuses, hangsOnRemoval bool
+	// ttl, if not 0, replaces testShortTTL.
+	ttl time.Duration
 }
 
 func (l *link) stall() { l.resumed.Store(new(make(chan struct{}))) }
@@ -38,6 +43,9 @@ func (l *link) pass(ctx context.Context) error {
 	resumed := l.resumed.Load()
 	if resumed == nil {
 		return ctx.Err()
+	}
+	if l.refuses {
+		return backend.Errorf(backend.NoQuorum, "", "unreachable")
 	}
 	select {
 	case <-*resumed:
@@ -76,13 +84,12 @@ func (l *link) Get(ctx context.Context, key string, opts backend.GetOptions) (*b
 	return over(ctx, l, func() (*backend.Entry, error) { return l.Store.Get(ctx, key, opts) })
 }
 
-func (l *link) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
-	_, err := over(ctx, l, func() (any, error) { return nil, l.Store.Delete(ctx, key, opts) })
-	return err
-}
-
 func (l *link) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
-	isShortLock := ops[0].Key == testPrefix+hostkeys.ShortLock
+	if l.hangsOnRemoval && ops[0].Key == testPrefix+hostkeys.ShortLock && ops[0].Verb == backend.VerbUnlock {
+		<-ctx.Done()
+		return nil, backend.Errorf(backend.UnknownOutcome, ops[0].Key, "no answer: %w", ctx.Err())
+	}
+	isShortLock := ops[0].Key == testPrefix+hostkeys.ShortLock && ops[0].Verb == backend.VerbLock
 	if isShortLock && l.losesShortLockRequest.Swap(false) {
 		return nil, backend.Errorf(backend.UnknownOutcome, ops[0].Key, "the request was lost")
 	}
@@ -138,7 +145,7 @@ type guardedServer struct {
 func startGuarded(t *testing.T, l *link, product string, hasSpare bool) guardedServer {
 	a, deadman := startAgent(t, l), &fakeDeadman{}
 	a.stop()
-	a.cfg.Deadman, a.cfg.ShortTTL = deadman, testShortTTL
+	a.cfg.Deadman, a.cfg.ShortTTL = deadman, cmp.Or(l.ttl, testShortTTL)
 	a.start()
 	h := a.startHost(product)
 	if hasSpare {
@@ -201,29 +208,61 @@ func TestHostIsToldBeforeItsSuccessorIsActive(t *testing.T) {
 
 // An agent that hangs leaves the Deadman as it was.
 func TestDeadmanFiresBeforeTheSuccessorIsActive(t *testing.T) {
-	forMomentsOfATerm(t, func(t *testing.T, product string, at time.Duration) {
-		ring := newRing(t)
-		old := startGuarded(t, &link{Store: ring}, product, true)
-		next := startSuccessor(t, ring, product)
-		sleep(t.Context(), at)
-		old.link.stall()
-		defer old.link.resume()
-		killed, _ := old.deadman.state()
-		require.Greater(t, time.Until(killed), 3*time.Second, "a shorter stall must not be fatal")
+	for _, ttl := range []time.Duration{backend.MinFencedTTL, testShortTTL, backend.MinTTL - time.Second} {
+		forMomentsOfATerm(t, func(t *testing.T, product string, at time.Duration) {
+			ring := newRing(t)
+			old := startGuarded(t, &link{Store: ring, ttl: ttl}, product, true)
+			next := startSuccessor(t, ring, product)
+			sleep(t.Context(), at)
+			old.link.stall()
+			defer old.link.resume()
+			killed, _ := old.deadman.state()
+			require.Greater(t, time.Until(killed), ttl*3/4, "a shorter stall must not be fatal")
 
-		<-next.active
-		require.False(t, killed.After(time.Now()), "the agent would be killed %v too late", time.Until(killed))
-	})
+			<-next.active
+			require.False(t, killed.After(time.Now()), "the agent would be killed %v too late", time.Until(killed))
+		})
+	}
 }
 
 func TestShortStallCausesNoFailover(t *testing.T) {
-	forMomentsOfATerm(t, func(t *testing.T, product string, at time.Duration) {
+	for _, refuses := range []bool{false, true} {
+		forMomentsOfATerm(t, func(t *testing.T, product string, at time.Duration) {
+			ring := newRing(t)
+			s := startGuarded(t, &link{Store: ring, refuses: refuses}, product, true)
+			startSuccessor(t, ring, product)
+			sleep(t.Context(), at)
+			s.link.stall()
+			sleep(t.Context(), 2850*time.Millisecond)
+			s.link.resume()
+			sleep(t.Context(), hostTTL)
+			require.Equal(t, backend.HostActive, s.agent.state())
+		})
+	}
+}
+
+// With one connection, the agent tries to remove the short lock at each renewal.
+func TestFailingRemovalOfTheShortLockEndsNoTerm(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
 		ring := newRing(t)
+		s := startGuarded(t, &link{Store: ring, hangsOnRemoval: true}, product, false)
+		next := startSuccessor(t, ring, product)
+		sleep(t.Context(), 3*hostTTL)
+		require.Equal(t, backend.HostActive, s.agent.state())
+		s.requireQuickFailover(t, next)
+	})
+}
+
+// Another session holds the key, so only the long lock counts.
+func TestRefusedShortLockDoesNotCount(t *testing.T) {
+	forBothHosts(t, func(t *testing.T, product string) {
+		ring := newRing(t)
+		_, err := ring.Lock(t.Context(), backend.LockOptions{Key: testPrefix + hostkeys.ShortLock})
+		require.NoError(t, err)
 		s := startGuarded(t, &link{Store: ring}, product, true)
-		startSuccessor(t, ring, product)
-		sleep(t.Context(), at)
+		sleep(t.Context(), renewInterval+time.Second)
 		s.link.stall()
-		sleep(t.Context(), 2900*time.Millisecond)
+		sleep(t.Context(), testShortTTL+time.Second)
 		s.link.resume()
 		sleep(t.Context(), hostTTL)
 		require.Equal(t, backend.HostActive, s.agent.state())
@@ -250,9 +289,10 @@ func TestUnconfirmedShortLockCounts(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		ring := newRing(t)
 		s := startGuarded(t, &link{Store: ring, losesShortLockAnswer: true}, product, true)
-		startSuccessor(t, ring, product)
-		sleep(t.Context(), 2*hostTTL)
+		next := startSuccessor(t, ring, product)
+		sleep(t.Context(), 2*hostTTL+time.Second)
 		require.Equal(t, backend.HostActive, s.agent.state())
+		s.requireQuickFailover(t, next)
 	})
 }
 
@@ -286,6 +326,7 @@ func TestIdleHostKeepsTheShortLock(t *testing.T) {
 		next := startSuccessor(t, ring, product)
 		sleep(t.Context(), renewInterval+time.Second)
 		require.NoError(t, s.Put(t.Context(), "key", nil))
+		sleep(t.Context(), time.Second)
 		s.DB.SetMaxIdleConns(0)
 		s.DB.SetMaxIdleConns(2)
 		sleep(t.Context(), hostTTL)
@@ -295,10 +336,10 @@ func TestIdleHostKeepsTheShortLock(t *testing.T) {
 
 // From the answer to a renewal on, requests keep all connections for six seconds or more, and the next renewal waits for one.
 func TestHostWithAFullPoolIsToldInTime(t *testing.T) {
-	for _, cutAfterAnswer := range []time.Duration{-time.Second, time.Second} {
+	for cutAfterAnswer, unconfirmed := range map[time.Duration]bool{-time.Second: false, time.Second: false, 2 * time.Second: true} {
 		forBothHosts(t, func(t *testing.T, product string) {
 			ring := newRing(t)
-			old := startGuarded(t, &link{Store: ring}, product, true)
+			old := startGuarded(t, &link{Store: ring, losesShortLockAnswer: unconfirmed}, product, true)
 			next := startSuccessor(t, ring, product)
 			old.DB.SetMaxOpenConns(2)
 			sleep(t.Context(), 2*renewInterval-2*time.Second)

@@ -14,14 +14,16 @@ import (
 // the session of the long one. When the short lock expires, the agents of the standbys destroy that session. Older agents
 // and the adapters know of no short lock, and wait for the long one.
 //
-// The methods in this file do nothing if the guard is nil.
+// shorten, confirm and lengthen do nothing if the guard is nil.
 
 const (
 	// renewalGap is how long after an answer the next renewal counts as held up in the host's pool.
 	renewalGap = 200 * time.Millisecond
 	// maxConfirmation bounds how long an answer waits for the ring. OpenBao gives a renewal 10 s in all.
 	maxConfirmation = 4 * time.Second
-	// watchPause follows a failure to watch the short lock.
+	// removalTimeout bounds one attempt to remove the short lock, for which the next renewal has to wait.
+	removalTimeout = time.Second
+	// watchPause follows a failure to watch or confirm the short lock.
 	watchPause = 100 * time.Millisecond
 )
 
@@ -33,44 +35,70 @@ func (g *guard) shorten(ctx context.Context) {
 	g.update(func() { g.answered = time.Time{} })
 	g.switching.Lock()
 	defer g.switching.Unlock()
-	short, _ := g.current()
-	if short != g.long && !g.unconfirmed && !g.mayBeRemoved {
+	if g.stored || ctx.Err() != nil {
 		return
 	}
-	isNew := short == g.long
-	if isNew {
-		if short = g.createShortLease(ctx); short == nil {
-			return
-		}
-		g.update(func() { g.first = short })
-	}
-	_, err := g.h.keys.Txn(ctx, []backend.TxnOp{
-		{Verb: backend.VerbLock, Key: hostkeys.ShortLock, Value: []byte(g.long.session), Session: short.session},
-	})
-	switch code := backend.CodeOf(err); {
-	case err == nil:
-		g.unconfirmed, g.mayBeRemoved = false, false
-	case (code == backend.UnknownOutcome || code == backend.Internal) && holds(keepUncertainShort):
-		g.unconfirmed = true // The next renewal sends the request again.
-	case isNew:
-		g.update(func() { g.first = g.long })
+	err := g.acquireShort(ctx)
+	g.stored = err == nil
+	if err != nil && ctx.Err() == nil && !g.warned {
+		g.warned = true
+		g.h.s.cfg.Log.Warn("failed to acquire the short lock; until that succeeds, a failover would take longer",
+			"lock_ttl", g.long.ttl, "error", err)
 	}
 }
 
-// createShortLease returns nil if the ring is slow, which would leave the new lease too little time for a stall.
-func (g *guard) createShortLease(ctx context.Context) *lease {
-	short := &lease{ttl: g.h.s.cfg.ShortTTL}
-	short.extend(time.Now())
-	ctx, cancel := context.WithTimeout(ctx, short.ttl/4)
-	defer cancel()
-	session, err := g.h.keeper.CreateSession(ctx, backend.SessionOptions{
-		Name: "short lock of a host", TTL: short.ttl, LockDelay: backend.NoLockDelay, Fenced: true,
-	})
-	if err != nil {
+// offeredLease returns the short lease if the ring may have its lock, and otherwise nil.
+func (g *guard) offeredLease() *lease {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.offered {
 		return nil
 	}
+	return g.short
+}
+
+func (g *guard) acquireShort(ctx context.Context) (err error) {
+	short := g.offeredLease()
+	wasOffered := short != nil
+	if !wasOffered {
+		if short, err = g.freshShortLease(ctx); err != nil {
+			return err
+		}
+		g.update(func() { g.short, g.offered = short, true })
+	}
+	_, err = g.h.keys.Txn(ctx, []backend.TxnOp{
+		{Verb: backend.VerbLock, Key: hostkeys.ShortLock, Value: []byte(g.long.session), Session: short.session},
+	})
+	code := backend.CodeOf(err)
+	uncertain := (code == backend.UnknownOutcome || code == backend.Internal) && holds(keepUncertainShort)
+	if err != nil && !uncertain {
+		g.update(func() { g.offered = wasOffered })
+	}
+	return err
+}
+
+// freshShortLease renews the short lease, or creates one. It fails if the ring is slow, which would leave that lease too
+// little time for a stall.
+func (g *guard) freshShortLease(ctx context.Context) (*lease, error) {
+	ttl := g.h.s.cfg.ShortTTL
+	ctx, cancel := context.WithTimeout(ctx, ttl/4)
+	defer cancel()
+	g.mu.Lock()
+	short := g.short
+	g.mu.Unlock()
+	if short != nil {
+		return short, g.renew(ctx, short)
+	}
+	short = &lease{ttl: ttl}
+	short.extend(time.Now())
+	session, err := g.h.keeper.CreateSession(ctx, backend.SessionOptions{
+		Name: "short lock of a host", TTL: ttl, LockDelay: backend.NoLockDelay, Fenced: true,
+	})
+	if err != nil {
+		return nil, err
+	}
 	short.session = session.ID
-	return short
+	return short, nil
 }
 
 // confirm precedes the answer to a renewal that is due, and waits until the ring has renewed the short lock. An agent
@@ -81,8 +109,8 @@ func (g *guard) confirm(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxConfirmation)
 	defer cancel()
-	short, _ := g.current()
-	for short != g.long && holds(confirmAnswer) && ctx.Err() == nil && !g.renew(ctx, short) {
+	short := g.offeredLease()
+	for short != nil && holds(confirmAnswer) && ctx.Err() == nil && g.renew(ctx, short) != nil {
 		sleep(ctx, watchPause)
 	}
 	g.update(func() { g.answered = time.Now() })
@@ -92,13 +120,13 @@ func (g *guard) confirm(ctx context.Context) {
 func (g *guard) lengthenIfUnreachable() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.first != g.long && !g.answered.IsZero() && time.Since(g.answered) > renewalGap && holds(lengthenLate) {
+	if g.offered && !g.answered.IsZero() && time.Since(g.answered) > renewalGap && holds(lengthenLate) {
 		g.h.running.Go(func() { g.lengthen(g.term.renewable) })
 	}
 }
 
-// lengthen renews the long lock and removes the short one. If it reports success, no renewal has to wait until the next
-// is due.
+// lengthen removes the short lock, and reports whether the long one outlasts the host's next renewal. Then none has to
+// wait until that.
 func (g *guard) lengthen(ctx context.Context) bool {
 	if g == nil || !holds(lengthenFirst) {
 		return true
@@ -107,17 +135,27 @@ func (g *guard) lengthen(ctx context.Context) bool {
 		return false
 	}
 	defer g.switching.Unlock()
-	if g.unconfirmed || !g.renew(ctx, g.long) {
+	if short := g.offeredLease(); short != nil && !g.removeShort(ctx, short) {
 		return false
 	}
-	if first, _ := g.current(); first == g.long {
-		return true
-	}
-	if g.h.keys.Delete(ctx, hostkeys.ShortLock, backend.DeleteOptions{}) != nil {
-		g.mayBeRemoved = true
+	first, _ := g.inspect()
+	return time.Until(first.expiry) > renewInterval+giveUpMargin
+}
+
+// removeShort reports whether the ring no longer has the short lock. An overloaded ring would shed a plain delete, but
+// admits the release of a lock.
+func (g *guard) removeShort(ctx context.Context, short *lease) bool {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	g.stored = false
+	_, err := g.h.keys.Txn(ctx, []backend.TxnOp{
+		{Verb: backend.VerbUnlock, Key: hostkeys.ShortLock, Session: short.session},
+		{Verb: backend.VerbDelete, Key: hostkeys.ShortLock},
+	})
+	if err != nil && backend.CodeOf(err) != backend.Conflict { // After a conflict, the session does not hold it.
 		return false
 	}
-	g.update(func() { g.first = g.long })
+	g.update(func() { g.offered = false })
 	return true
 }
 
