@@ -12,8 +12,11 @@ const (
 // ExplainsGap reports whether the pace of the increments accounts for the time from a point to a later one, for which it
 // was chosen. Otherwise the ring had stopped saving there, or saves only snapshots.
 func (c *Catalog) ExplainsGap(p *Point, at time.Time) bool {
-	pace := max(c.paceBefore(p), idlePace)
-	return at.Sub(p.At) <= pace+pace/4
+	pace := c.paceBefore(p)
+	if pace < idlePace { // The ring may have become idle, and notices at its usual pace that an increment is due.
+		pace += idlePace
+	}
+	return at.Sub(p.At) <= pace+pace/10
 }
 
 // paceBefore returns the shortest time between two of the last increments up to a point, or 0. A longer one may be a gap.

@@ -20,7 +20,7 @@ func TestExplainsGap(t *testing.T) {
 		{nil, time.Minute, true},
 		{nil, 30 * time.Minute, false},
 		{[]time.Duration{busy, busy}, 65 * time.Second, true}, // The ring has become idle.
-		{[]time.Duration{busy, busy}, 90 * time.Second, false},
+		{[]time.Duration{busy, busy}, 75 * time.Second, false},
 		{[]time.Duration{busy, time.Hour}, 10 * time.Minute, false}, // An earlier gap is no pace.
 		{[]time.Duration{slow, slow}, 11 * time.Minute, true},
 		{[]time.Duration{slow, slow}, 15 * time.Minute, false},
