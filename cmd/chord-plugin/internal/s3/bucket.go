@@ -119,23 +119,55 @@ func (f *folder) Folders(ctx context.Context) (names []string, _ error) {
 	return names, err
 }
 
-// walk calls take once for each object or folder whose name begins with prefix, until take returns false.
+// walk calls take once for each object or folder whose name begins with prefix, until take returns false. Each page is
+// retried on its own, so a long listing gets through a bucket that throttles.
 func (f *folder) walk(ctx context.Context, prefix string, take func(minio.ObjectInfo) bool) error {
-	// A retry starts over, because not every server lists in order or can start after a key.
-	seen := map[string]bool{}
-	err := f.retry(ctx, func() error {
-		for o := range f.client.ListObjectsIter(ctx, f.bucket, minio.ListObjectsOptions{Prefix: f.prefix + prefix}) {
-			if o.Err != nil {
-				return o.Err
-			}
+	seen := map[string]bool{} // Not every server keeps its pages apart.
+	for token := ""; ; {
+		var page minio.ListBucketV2Result
+		err := f.retry(ctx, func() (err error) {
+			page, err = f.listPage(ctx, prefix, token)
+			return err
+		})
+		if err != nil {
+			return f.explain("list", "", err)
+		}
+		for _, folder := range page.CommonPrefixes {
+			page.Contents = append(page.Contents, minio.ObjectInfo{Key: folder.Prefix})
+		}
+		for _, o := range page.Contents {
+			o.ETag = strings.Trim(o.ETag, `"`) // as the library reports it for an upload
 			if !seen[o.Key] && !take(o) {
 				return nil
 			}
 			seen[o.Key] = true
 		}
-		return ctx.Err() // a canceled listing just ends
-	})
-	return f.explain("list", "", err)
+		if !page.IsTruncated {
+			return nil
+		}
+		token = page.NextContinuationToken
+	}
+}
+
+// listPage returns one page. The library takes no context for that, so a canceled request goes on in the background until
+// it is answered or its connection stalls.
+func (f *folder) listPage(ctx context.Context, prefix, token string) (minio.ListBucketV2Result, error) {
+	if err := ctx.Err(); err != nil {
+		return minio.ListBucketV2Result{}, err
+	}
+	var page minio.ListBucketV2Result
+	answered := make(chan error, 1)
+	go func() {
+		var err error
+		page, err = f.client.ListObjectsV2(f.bucket, f.prefix+prefix, "", token, "/", 0)
+		answered <- err
+	}()
+	select {
+	case err := <-answered:
+		return page, err
+	case <-ctx.Done():
+		return minio.ListBucketV2Result{}, ctx.Err()
+	}
 }
 
 func (f *folder) Remove(ctx context.Context, name string) error {

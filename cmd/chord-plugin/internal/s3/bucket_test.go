@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
@@ -250,6 +251,26 @@ func TestListingIsRetriedWithoutDuplicates(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, files, 1)
 		require.Len(t, s.sent("list"), 3)
+	})
+}
+
+func TestThrottledListingRepeatsOnlyOnePage(t *testing.T) {
+	const pages = 20
+	withServer(t, func(t *testing.T, s *server) {
+		requests := 0
+		s.on("list", 2*pages, func(x *exchange) {
+			if requests++; requests%2 == 1 {
+				refusal(503, "SlowDown")(x)
+				return
+			}
+			page, _ := strconv.Atoi(x.URL.Query().Get("continuation-token")) // The first page has none.
+			fmt.Fprintf(x.ResponseWriter, "<ListBucketResult><Contents><Key>ring/%d</Key></Contents><IsTruncated>%t</IsTruncated>"+
+				"<NextContinuationToken>%d</NextContinuationToken></ListBucketResult>", page, page+1 < pages, page+1)
+		})
+		files, err := s.open().List(t.Context(), "")
+		require.NoError(t, err)
+		require.Len(t, files, pages)
+		require.Len(t, s.sent("list"), 2*pages)
 	})
 }
 
