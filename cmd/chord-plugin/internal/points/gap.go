@@ -1,20 +1,20 @@
 package points
 
-import "time"
+import (
+	"time"
 
-const (
-	// idlePace is the time between two increments of a ring in which nothing changes.
-	idlePace = time.Minute
-	// paceSamples is the number of increments from which the pace of a chain is taken.
-	paceSamples = 10
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
+
+// paceSamples is the number of increments from which the pace of a chain is taken.
+const paceSamples = 10
 
 // ExplainsGap reports whether the pace of the increments accounts for the time from a point to a later one, for which it
 // was chosen. Otherwise the ring had stopped saving there, or saves only snapshots.
 func (c *Catalog) ExplainsGap(p *Point, at time.Time) bool {
 	pace := c.paceBefore(p)
-	if pace < idlePace { // The ring may have become idle, and notices at its usual pace that an increment is due.
-		pace += idlePace
+	if pace < backup.Heartbeat { // The ring may have become idle, and notices at its usual pace that an increment is due.
+		pace += backup.Heartbeat
 	}
 	return at.Sub(p.At) <= pace+pace/10
 }
