@@ -185,6 +185,9 @@ func agentLog(ctx context.Context, since time.Time) string {
 
 // serverVersion returns what the installed server says about its version, or nothing.
 func serverVersion(ctx context.Context, host bundle.Host) string {
+	if host.Program == "" {
+		return ""
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	version, _ := exec.CommandContext(ctx, host.Program, "version").Output() // The server may be in a container.

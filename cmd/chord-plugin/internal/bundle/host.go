@@ -5,13 +5,15 @@ import "fmt"
 // A Host describes the official package of a server that stores its data in the ring.
 type Host struct {
 	Product string
-	// Program is the server's binary, Group the group of its user, Unit its systemd unit, and Config its configuration file.
-	Program, Group, Unit, Config string
+	// Group is the group of the server's user, Unit its systemd unit, and Config its configuration file.
+	Group, Unit, Config string
+	// Program is the server's binary. It is empty unless the stanza depends on the version.
+	Program string
 }
 
 // Hosts has the servers by the name that follows init -for.
 var Hosts = map[string]Host{
-	"vault":   {Product: "Vault", Program: "vault", Group: "vault", Unit: "vault.service", Config: "/etc/vault.d/vault.hcl"},
+	"vault":   {Product: "Vault", Group: "vault", Unit: "vault.service", Config: "/etc/vault.d/vault.hcl"},
 	"openbao": {Product: "OpenBao", Program: "bao", Group: "openbao", Unit: "openbao.service", Config: "/etc/openbao/openbao.hcl"},
 }
 
