@@ -318,7 +318,7 @@ func TestLostRequestForTheShortLockIsRepeated(t *testing.T) {
 	})
 }
 
-// Each hang-up closes a connection, so a quiet host can be left with only that of its renewal.
+// Each hang-up closes a connection, so a quiet host can be left with only its renewal's connection.
 func TestIdleHostKeepsTheShortLock(t *testing.T) {
 	forBothHosts(t, func(t *testing.T, product string) {
 		ring := newRing(t)

@@ -4,7 +4,7 @@ import "github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 
 // An engine that rotates its root password changes that in the other system first, and then stores it, without a
 // transaction. Such a write must not be reverted. Its key has a name that any secret of kv version 1 can have too, and
-// the table of mounts is encrypted. But only an engine looks for a write-ahead log, which it does in every term.
+// the table of mounts is encrypted. But an engine lists its write-ahead log in every term, and clients seldom do.
 
 // noteListing records the write-ahead logs that the host has looked for.
 func (h *host) noteListing(folder string) {

@@ -22,7 +22,7 @@ const (
 // A Storage is a type of storage that can use the socket.
 type Storage string
 
-// Cockroach is the documented storage of Vault. PostgreSQL is that of OpenBao, and Vault has it too.
+// Cockroach is Vault's documented storage. PostgreSQL is OpenBao's, and Vault has it too.
 const (
 	Cockroach  Storage = "cockroachdb"
 	PostgreSQL Storage = "postgresql"

@@ -27,7 +27,7 @@ func inLocalZone(now time.Time, tz string) time.Time {
 	return now
 }
 
-// parseZone returns the location that a zone stands for. An abbreviation can only be that of the local zone, which
+// parseZone returns the location that a zone stands for. An abbreviation can only be the local zone's, which
 // checkZone verifies once the time is known.
 func parseZone(zone string, now time.Time) (*time.Location, error) {
 	if isNameOfUTC(zone) {
