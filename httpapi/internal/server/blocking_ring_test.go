@@ -52,23 +52,35 @@ func TestBlockingQueriesOfARing(t *testing.T) {
 			next := func() *node { turn++; return agents[turn%len(agents)] }
 			require.Equal(t, 200, next().Send("PUT", prefix+"dir/other", "v").Status)
 			last := next().Send("GET", prefix+query, "")
-			for step, method := range []string{"PUT", "PUT", "DELETE", "PUT", "DELETE", "PUT"} {
-				target := fmt.Sprintf("%s%s&index=%d", prefix, query, indexIn(t, last))
+			target := func() string { return fmt.Sprintf("%s%s&index=%d", prefix, query, indexIn(t, last)) }
+
+			// The index of a listing ends in 12 bits of the state's hash. If an earlier state had the same bits, an agent
+			// cannot tell which of the two the client has, and must respond with a higher index.
+			earlier := map[uint64]bool{}
+			hashBits := func(r apitest.Response) uint64 { return indexIn(t, r) % (1 << 12) }
+			requireIdle := func(step int) {
+				bits := hashBits(last)
 				for range agents {
-					idle := next().Send("GET", target+"&wait=5ms", "")
-					require.Equal(t, indexIn(t, last), indexIn(t, idle), "the index before change %d", step)
+					idle := next().Send("GET", target()+"&wait=5ms", "")
 					require.Equal(t, last.Body, idle.Body)
+					if earlier[bits] && indexIn(t, idle) > indexIn(t, last) {
+						last = idle
+					}
+					require.Equal(t, indexIn(t, last), indexIn(t, idle), "the index before change %d", step)
 				}
+				earlier[bits] = true
+			}
+			for step, method := range []string{"PUT", "PUT", "DELETE", "PUT", "DELETE", "PUT"} {
+				requireIdle(step)
 				if step == 0 && strings.Contains(query, "separator") {
 					// A first index does not cover the keys inside folders, so begin with a new folder.
+					earlier[hashBits(next().Send("GET", prefix+"?keys", ""))] = true
 					require.Equal(t, 200, next().Send("PUT", prefix+"new/k", "v").Status)
-					last = next().Send("GET", target+"&wait=60s", "")
+					last = next().Send("GET", target()+"&wait=60s", "")
 					require.Contains(t, last.Body, "new/")
-					idle := next().Send("GET", fmt.Sprintf("%s%s&wait=5ms&index=%d", prefix, query, indexIn(t, last)), "")
-					require.Equal(t, indexIn(t, last), indexIn(t, idle))
-					target = fmt.Sprintf("%s%s&index=%d", prefix, query, indexIn(t, last))
+					requireIdle(step)
 				}
-				waiting := next().sendBlocking(target + "&wait=60s")
+				waiting := next().sendBlocking(target() + "&wait=60s")
 				require.Equal(t, 200, next().Send(method, prefix+"dir/k", fmt.Sprint(step)).Status)
 				got := <-waiting
 				require.Greater(t, indexIn(t, got), indexIn(t, last), "the index after change %d", step)
