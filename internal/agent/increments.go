@@ -43,5 +43,5 @@ func (s *snapshotSaver) saveTo(ctx context.Context, store backup.Store) (backup.
 	if s.increment == 0 && s.node.backups.Increments() == nil {
 		return series.Save(ctx)
 	}
-	return s.chain.Rebase(ctx, &series)
+	return s.chain.Rebase(ctx, series)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -84,20 +85,50 @@ func (d *Directory) Open(_ context.Context, name string) (io.ReadCloser, error) 
 // List implements Store.
 func (d *Directory) List(_ context.Context, prefix string) (files []File, _ error) {
 	all, err := os.ReadDir(d.path)
-	for _, f := range all {
-		if !strings.HasPrefix(f.Name(), prefix) || unfinishedName.MatchString(f.Name()) {
+	for _, entry := range all {
+		if !strings.HasPrefix(entry.Name(), prefix) {
 			continue
 		}
-		switch info, err := os.Stat(d.Path(f.Name())); {
-		case errors.Is(err, fs.ErrNotExist): // It has just been pruned.
-		case err != nil:
-			// A snapshot that is left out loses its increments. Failing instead would hide the other files from a restore.
-			files = append(files, File{Name: f.Name()})
-		case info.Mode().IsRegular():
-			files = append(files, File{f.Name(), info.Size(), info.ModTime()})
+		if f, ok := d.examine(entry.Name()); ok {
+			files = append(files, f)
 		}
 	}
 	return files, err
+}
+
+// Range implements Store. It reads all names, but examines only the files that it yields.
+func (d *Directory) Range(_ context.Context, after, before string) iter.Seq2[File, error] {
+	return func(yield func(File, error) bool) {
+		all, err := os.ReadDir(d.path)
+		if err != nil {
+			yield(File{}, err)
+			return
+		}
+		for _, entry := range all {
+			if !InRange(entry.Name(), after, before) {
+				continue
+			}
+			if f, ok := d.examine(entry.Name()); ok && !yield(f, nil) {
+				return
+			}
+		}
+	}
+}
+
+// examine returns the file with a name, unless that is known not to be a complete file.
+func (d *Directory) examine(name string) (_ File, ok bool) {
+	if unfinishedName.MatchString(name) {
+		return File{}, false
+	}
+	info, err := os.Stat(d.Path(name))
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // It has just been pruned.
+		return File{}, false
+	case err != nil:
+		// A snapshot that is left out loses its increments. Failing instead would hide the other files from a restore.
+		return File{Name: name}, true
+	}
+	return File{name, info.Size(), info.ModTime()}, info.Mode().IsRegular()
 }
 
 // Folders implements FolderLister.

@@ -3,8 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -27,6 +25,9 @@ type head struct {
 	Base     string    `json:"base,omitempty"`
 	BaseTime time.Time `json:"base_time,omitzero"`
 	Broken   string    `json:"broken,omitempty"`
+	// Anchor is set until Base has been verified. It names the last snapshot that was, from which the increments also lead
+	// here. Version 0.6.0 drops this field, and ends the chain if it has to take over before Base has appeared.
+	Anchor string `json:"anchor,omitempty"`
 	// Keys is the Recipients.fingerprint of that snapshot. One key must decrypt it and all its increments.
 	Keys string `json:"keys,omitempty"`
 	// Last is the name of the newest increment, which may belong to an earlier snapshot. The next one begins at Mark.
@@ -58,6 +59,28 @@ func (h head) write(ctx context.Context, jobs Jobs) error {
 	return writeJob(ctx, jobs, chainJob, h, h.index)
 }
 
+// changeHead applies edit to the current head, unless that returns false. It then fails with Conflict.
+func changeHead(ctx context.Context, jobs Jobs, edit func(*head) bool) error {
+	for try := 1; ; try++ {
+		h, err := readHead(ctx, jobs)
+		if err != nil {
+			return err
+		}
+		if !edit(&h) {
+			return backend.ErrConflict
+		}
+		err = h.write(ctx, jobs)
+		if !isConflict(err) || try == maxSwaps {
+			return err
+		}
+	}
+}
+
+// isAt reports whether the same increment follows both heads.
+func (h head) isAt(other head) bool {
+	return h.Base == other.Base && h.Last == other.Last && h.Mark == other.Mark && h.Through.Equal(other.Through)
+}
+
 func (h head) lastLink() Link {
 	last, _ := ParseLink(h.Last) // zero if there is none
 	return last
@@ -67,6 +90,9 @@ func (h head) lastLink() Link {
 // store has them all.
 func (h head) missingIn(ctx context.Context, s Store) (path string, _ error) {
 	snapshots, err := s.List(ctx, h.Base)
+	if err == nil && len(snapshots) == 0 && h.Anchor != "" {
+		snapshots, err = s.List(ctx, h.Anchor)
+	}
 	if err != nil || len(snapshots) == 0 {
 		return s.Path(h.Base), err
 	}
@@ -96,7 +122,7 @@ func (h head) missingIn(ctx context.Context, s Store) (path string, _ error) {
 
 // ended returns the head of a chain that only a snapshot can continue.
 func (h head) ended(reason string) head {
-	h.Base, h.Last, h.Mark, h.Broken = "", "", increment.Mark{}, clip(reason)
+	h.Base, h.Anchor, h.Last, h.Mark, h.Broken = "", "", "", increment.Mark{}, clip(reason)
 	return h
 }
 
@@ -124,47 +150,6 @@ func (c *Chain) requestSnapshot(ctx context.Context, h head) error {
 	return MarkRestore(ctx, c.Jobs)
 }
 
-// Rebase saves a snapshot of a series, and has the chain continue from it. No trouble with the chain costs the snapshot.
-// It may be called while Run is running, and also without.
-//
-// The mark goes back to before the snapshot's cut, so the next increment applies both to the snapshot and to the
-// previous increment. A standby thus never needs the snapshot.
-func (c *Chain) Rebase(ctx context.Context, series *Series) (Saved, error) {
-	cursor, continues, chainErr := c.cursorForRebase(ctx)
-	saved, err := series.Save(ctx)
-	if err != nil {
-		return saved, err
-	}
-	if chainErr == nil {
-		chainErr = c.continueFrom(ctx, &saved, cursor, continues)
-	}
-	if chainErr != nil {
-		saved.Warning = errors.Join(saved.Warning, fmt.Errorf("increments cannot continue from this snapshot: %w", chainErr))
-	}
-	return saved, nil
-}
-
-// cursorForRebase returns the chain's cursor if the feed still accepts it, and otherwise a new one.
-func (c *Chain) cursorForRebase(ctx context.Context) (_ backend.Cursor, continues bool, _ error) {
-	h, err := readHead(ctx, c.Jobs)
-	if err != nil {
-		return "", false, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout) // A first cursor takes longer with more keys.
-	defer cancel()
-	if h.Base != "" {
-		_, err := c.Ring.Changes(ctx, backend.ChangesQuery{Cursor: h.Mark.Cursor})
-		if !endsChain(err) {
-			return h.Mark.Cursor, true, nil
-		}
-	}
-	first, err := c.Ring.Changes(ctx, backend.ChangesQuery{})
-	if err != nil {
-		return "", false, err
-	}
-	return first.Cursor, false, nil
-}
-
 // endsChain reports whether an error of the feed means that a cursor will never work again.
 func endsChain(err error) bool {
 	code := backend.CodeOf(err)
@@ -178,24 +163,4 @@ func withoutRemedy(err error) string {
 		return err.Error()
 	}
 	return reason.Error()
-}
-
-// continueFrom makes a snapshot the base of the chain.
-func (c *Chain) continueFrom(ctx context.Context, saved *Saved, cursor backend.Cursor, continues bool) error {
-	for try := 1; ; try++ {
-		h, err := readHead(ctx, c.Jobs)
-		if err != nil {
-			return err
-		}
-		h.Base, h.BaseTime, h.Broken = filepath.Base(saved.File), saved.Info.Time, ""
-		h.Keys = c.Recipients.fingerprint()
-		h.Mark, h.Writer, h.Oldest = increment.Mark{Cursor: cursor}, c.Node, saved.oldestIncrement
-		if !continues {
-			h.Last, h.Through = "", saved.Time
-		}
-		err = h.write(ctx, c.Jobs)
-		if !isConflict(err) || try == maxSwaps {
-			return err
-		}
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -93,6 +94,10 @@ func (b bucket) List(_ context.Context, prefix string) (files []File, _ error) {
 		}
 	}
 	return files, nil
+}
+
+func (b bucket) Range(ctx context.Context, after, before string) iter.Seq2[File, error] {
+	return rangeOf(ctx, b, after, before)
 }
 
 func (b bucket) Remove(ctx context.Context, name string) error {

@@ -17,6 +17,8 @@ const (
 	noParent = "none"
 	// recordsSuffix marks the increments that have records, so that a reader need not open the others to find them.
 	recordsSuffix = "-acl"
+	// These characters follow the hyphen, and the digits with which the ID of a snapshot begins.
+	afterHyphen, afterDigits = ".", ":"
 )
 
 var (
@@ -63,6 +65,21 @@ func (l Link) Name() string {
 
 // siblingPrefix begins the names of all increments of the same snapshot.
 func (l Link) siblingPrefix() string { return linkPrefix + l.Ring + "-" + l.Base + "-" }
+
+// IncrementRange returns the bounds for Store.Range that enclose a ring's increments, from those of the snapshot with the
+// ID from, up to but without those of to. An empty ID means no limit. The range may also have other files.
+func IncrementRange(ring, from, to string) (after, before string) {
+	prefix := linkPrefix + ring + "-"
+	return prefix + from, prefix + cmp.Or(to, afterDigits)
+}
+
+// AfterSnapshot returns a bound for IncrementRange that lies just behind the increments of the snapshot with an ID.
+func AfterSnapshot(id string) string { return id + afterHyphen }
+
+// AllIncrements returns the bounds for Store.Range that enclose the increments of all rings.
+func AllIncrements() (after, before string) {
+	return linkPrefix, strings.TrimSuffix(linkPrefix, "-") + afterHyphen
+}
 
 // HasParent reports whether the increment continues a chain.
 func (l Link) HasParent() bool { return l.Parent != noParent }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"maps"
 	"os"
 	"slices"
@@ -105,6 +106,25 @@ func (g *target) List(_ context.Context, prefix string) (files []File, _ error) 
 		return nil, err
 	}
 	return files, nil
+}
+
+func (g *target) Range(ctx context.Context, after, before string) iter.Seq2[File, error] {
+	return rangeOf(ctx, g, after, before)
+}
+
+// rangeOf implements Store.Range with List.
+func rangeOf(ctx context.Context, s Store, after, before string) iter.Seq2[File, error] {
+	return func(yield func(File, error) bool) {
+		files, err := s.List(ctx, "")
+		if err != nil {
+			yield(File{}, err)
+		}
+		for _, f := range files {
+			if InRange(f.Name, after, before) && !yield(f, nil) {
+				return
+			}
+		}
+	}
 }
 
 // Remove uses assert, because it is called from several goroutines.

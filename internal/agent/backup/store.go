@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"regexp"
 	"strings"
 	"time"
@@ -29,6 +30,9 @@ type Store interface {
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
 	// List returns the complete files whose names begin with prefix.
 	List(ctx context.Context, prefix string) ([]File, error)
+	// Range yields the complete files whose names sort between after and before, in order, and ends at the first error.
+	// An empty before means no limit. Its cost does not depend on the files outside the range, or on those not consumed.
+	Range(ctx context.Context, after, before string) iter.Seq2[File, error]
 	Remove(ctx context.Context, name string) error
 	// RemoveUnfinished deletes what interrupted calls of Put have left, for the names that match.
 	RemoveUnfinished(ctx context.Context, match func(name string) bool) error
@@ -45,6 +49,9 @@ type File struct {
 	Size     int64
 	Modified time.Time
 }
+
+// InRange reports whether a name belongs to a range of Store.Range.
+func InRange(name, after, before string) bool { return name > after && (before == "" || name < before) }
 
 // BucketOpener returns the store at an s3:// URL. Only the chord-plugin program has one, so that hosts do not
 // link an S3 client.

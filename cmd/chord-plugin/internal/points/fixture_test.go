@@ -76,7 +76,7 @@ func (s *site) start(name string, dir backup.Store) (stop func()) {
 	series.Ledger = &backup.Ledger{Jobs: &s.jobs, Job: backup.NodeLedger, Writer: name}
 	schedule := &backup.Schedule{Jobs: &s.jobs, Node: name, Interval: snapshotInterval, Log: hclog.NewNullLogger()}
 	schedule.Save = func(ctx context.Context) error {
-		_, err := chain.Rebase(ctx, series)
+		_, err := chain.Rebase(ctx, *series)
 		return err
 	}
 	ctx, cancel := context.WithCancel(s.t.Context())

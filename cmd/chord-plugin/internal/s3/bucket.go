@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"strings"
 	"sync/atomic"
 
@@ -89,10 +90,9 @@ func (f *folder) exists(ctx context.Context, name string) (bool, error) {
 }
 
 func (f *folder) List(ctx context.Context, prefix string) (files []backup.File, _ error) {
-	err := f.walk(ctx, prefix, func(o minio.ObjectInfo) bool {
-		if !strings.HasSuffix(o.Key, "/") {
-			name := strings.TrimPrefix(o.Key, f.prefix)
-			files = append(files, backup.File{Name: name, Size: o.Size, Modified: o.LastModified})
+	err := f.walk(ctx, prefix, "", func(o minio.ObjectInfo) bool {
+		if file, ok := f.fileOf(o); ok {
+			files = append(files, file)
 		}
 		return len(files) <= maxFiles
 	})
@@ -105,10 +105,39 @@ func (f *folder) List(ctx context.Context, prefix string) (files []backup.File, 
 	return files, nil
 }
 
+// Range implements backup.Store. It relies on the order of a listing, which S3 defines.
+func (f *folder) Range(ctx context.Context, after, before string) iter.Seq2[backup.File, error] {
+	return func(yield func(backup.File, error) bool) {
+		err := f.walk(ctx, commonPrefix(after, before), after, func(o minio.ObjectInfo) bool {
+			file, ok := f.fileOf(o)
+			if !ok || file.Name <= after {
+				return true
+			}
+			return backup.InRange(file.Name, after, before) && yield(file, nil)
+		})
+		if err != nil {
+			yield(backup.File{}, err)
+		}
+	}
+}
+
+func commonPrefix(a, b string) string {
+	for !strings.HasPrefix(b, a) {
+		a = a[:len(a)-1]
+	}
+	return a
+}
+
+// fileOf returns the file for an entry of a listing, unless that is a folder.
+func (f *folder) fileOf(o minio.ObjectInfo) (_ backup.File, ok bool) {
+	name := strings.TrimPrefix(o.Key, f.prefix)
+	return backup.File{Name: name, Size: o.Size, Modified: o.LastModified}, !strings.HasSuffix(o.Key, "/")
+}
+
 // Folders implements backup.FolderLister.
 func (f *folder) Folders(ctx context.Context) (names []string, _ error) {
 	examined := 0
-	err := f.walk(ctx, "", func(o minio.ObjectInfo) bool {
+	err := f.walk(ctx, "", "", func(o minio.ObjectInfo) bool {
 		name, isFolder := strings.CutSuffix(strings.TrimPrefix(o.Key, f.prefix), "/")
 		if isFolder && name != "" {
 			names = append(names, name)
@@ -120,13 +149,14 @@ func (f *folder) Folders(ctx context.Context) (names []string, _ error) {
 }
 
 // walk calls take once for each object or folder whose name begins with prefix, until take returns false. Each page is
-// retried on its own, so a long listing gets through a bucket that throttles.
-func (f *folder) walk(ctx context.Context, prefix string, take func(minio.ObjectInfo) bool) error {
+// retried on its own, so a long listing gets through a bucket that throttles. It asks the server to skip the names up to
+// after.
+func (f *folder) walk(ctx context.Context, prefix, after string, take func(minio.ObjectInfo) bool) error {
 	seen := map[string]bool{} // Not every server keeps its pages apart.
 	for token := ""; ; {
 		var page minio.ListBucketV2Result
 		err := f.retry(ctx, func() (err error) {
-			page, err = f.listPage(ctx, prefix, token)
+			page, err = f.listPage(ctx, prefix, after, token)
 			return err
 		})
 		if err != nil {
@@ -151,15 +181,18 @@ func (f *folder) walk(ctx context.Context, prefix string, take func(minio.Object
 
 // listPage returns one page. The library takes no context for that, so a canceled request goes on in the background until
 // it is answered or its connection stalls.
-func (f *folder) listPage(ctx context.Context, prefix, token string) (minio.ListBucketV2Result, error) {
+func (f *folder) listPage(ctx context.Context, prefix, after, token string) (minio.ListBucketV2Result, error) {
 	if err := ctx.Err(); err != nil {
 		return minio.ListBucketV2Result{}, err
+	}
+	if after != "" {
+		after = f.prefix + after
 	}
 	var page minio.ListBucketV2Result
 	answered := make(chan error, 1)
 	go func() {
 		var err error
-		page, err = f.client.ListObjectsV2(f.bucket, f.prefix+prefix, "", token, "/", 0)
+		page, err = f.client.ListObjectsV2(f.bucket, f.prefix+prefix, after, token, "/", 0)
 		answered <- err
 	}()
 	select {

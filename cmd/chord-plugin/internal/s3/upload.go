@@ -64,7 +64,7 @@ func (f *folder) checkAbsent(ctx context.Context, name string) error {
 // mayExist reports whether an object is listed, or the listing fails.
 func (f *folder) mayExist(ctx context.Context, name string) bool {
 	found := false
-	err := f.walk(ctx, name, func(o minio.ObjectInfo) bool {
+	err := f.walk(ctx, name, "", func(o minio.ObjectInfo) bool {
 		found = o.Key == f.prefix+name
 		return !found
 	})
@@ -282,7 +282,7 @@ func (u *upload) removeOwn(keepLast bool) (own bool, _ error) {
 		return false, errOnlyCopy
 	}
 	// A listing works even if the credentials may not read the object.
-	err := u.walk(ctx, u.name, func(o minio.ObjectInfo) bool {
+	err := u.walk(ctx, u.name, "", func(o minio.ObjectInfo) bool {
 		if o.Key != u.prefix+u.name {
 			return true
 		}
