@@ -26,6 +26,13 @@ type SnapshotSchedule struct {
 	// IncrementSeconds is the node's setting snapshot_increment, or 0. IncrementError is like Error, for increments.
 	IncrementSeconds float64 `json:"increment_seconds,omitempty"`
 	IncrementError   string  `json:"increment_error,omitempty"`
+	// Keep, KeepDays and Recipients are the node's settings snapshot_keep, snapshot_keep_days and snapshot_recipients. The
+	// last is sorted, and separated by spaces. All are zero for a command, and for a node before 0.7.0.
+	Keep       int    `json:"keep,omitempty"`
+	KeepDays   int    `json:"keep_days,omitempty"`
+	Recipients string `json:"recipients,omitempty"`
+	// Oldest is the time of the oldest snapshot that remained after the node had saved Last, or zero.
+	Oldest time.Time `json:"oldest,omitzero"`
 }
 
 // Interval returns the time between two snapshots.

@@ -45,6 +45,10 @@ func newInit(s *streams) *command {
 		"Default: a directory on the machines")
 	bucketEnv := c.flags.String("bucket-env", "", "Put the AWS_* variables in this `FILE` into the bundles, such as the bucket's "+
 		"endpoint and keys\nDefault: the machines use their instance roles")
+	keep := c.flags.Int("keep", 0, "Keep this `NUMBER` of hourly snapshots. In a bucket, you can restore any moment since the oldest\n"+
+		"Default: 96 in a bucket, otherwise 24")
+	keepDays := c.flags.Int("keep-days", 0, "Also keep the first snapshot of each day, for this `NUMBER` of days\n"+
+		"Default: 31 in a bucket, otherwise 0")
 	c.flags.Func("drop", "Take this `MACHINE` out of the bundles and of "+ringdir.PrometheusFile+"; can be repeated", func(v string) error {
 		req.Drop = append(req.Drop, agent.TrimSpace(v))
 		return nil
@@ -59,6 +63,12 @@ func newInit(s *streams) *command {
 			}
 		}
 		req.Host, req.Bucket = strings.ToLower(agent.TrimSpace(req.Host)), agent.TrimSpace(req.Bucket)
+		if len(c.given("keep")) > 0 {
+			req.Keep = keep
+		}
+		if len(c.given("keep-days")) > 0 {
+			req.KeepDays = keepDays
+		}
 		for _, arg := range args {
 			m, err := ringdir.ParseMachine(arg)
 			if err != nil {
@@ -126,6 +136,10 @@ func (s *streams) printInit(dir string, res *ringdir.Result) error {
 	adviseOnMachines(&out, dir, res)
 	if res.Created {
 		fmt.Fprintf(&out, "\nKeep this directory private, and back it up. It has the only copy of the CA's key.\n")
+	}
+	if h := res.Ring.History; h != nil {
+		fmt.Fprintf(&out, "\nThe ring keeps %s and %s. -keep and -keep-days change that.\n",
+			count(h.Keep, "hourly snapshot"), count(h.KeepDays, "daily one"))
 	}
 	if res.Ring.Bucket != "" {
 		fmt.Fprintf(&out, "\nOnly %s decrypts the snapshots in %s. Keep a copy in a safe place.\n",

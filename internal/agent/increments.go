@@ -7,21 +7,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
-// maxIncrements bounds the increments in snapshot_dir, because a restore lists all of them.
-const maxIncrements = 250_000
-
 // checkIncrements rejects a snapshot_increment that does not fit the other settings.
 func (c *Config) checkIncrements() error {
-	if c.snapshotIncrement == 0 {
-		return nil
-	}
-	label := c.label("snapshot_increment")
-	if c.snapshotIncrement >= c.snapshotInterval {
-		return fmt.Errorf("%s: must be shorter than snapshot_interval, which is %v", label, c.snapshotInterval)
-	}
-	if files := int64(c.snapshotInterval/c.snapshotIncrement) * int64(c.snapshotKeep); files > maxIncrements {
-		return fmt.Errorf("%s: snapshot_dir would hold up to %d increments, and the limit is %d; "+
-			"raise this setting, or lower snapshot_keep", label, files, maxIncrements)
+	if c.snapshotIncrement != 0 && c.snapshotIncrement >= c.snapshotInterval {
+		return fmt.Errorf("%s: must be shorter than snapshot_interval, which is %v", c.label("snapshot_increment"), c.snapshotInterval)
 	}
 	return nil
 }
@@ -32,14 +21,24 @@ func (s *snapshotSaver) newChain() *backup.Chain {
 	target := &backupTarget{location: s.target.location, dataDir: s.target.dataDir, openBucket: s.target.openBucket}
 	return &backup.Chain{
 		Ring: s.node.Instance, Jobs: s.node.backups.Jobs, Node: s.entry.Name, Interval: s.increment,
-		Recipients: s.series.Recipients, Use: target.use, Report: s.node.backups.SetIncrementError,
+		Recipients: s.recipients, Use: target.use, Report: s.node.backups.SetIncrementError,
 	}
+}
+
+func (s *snapshotSaver) recipients(ctx context.Context) (backup.Recipients, error) {
+	terms, err := s.node.backups.Terms(ctx, s.terms)
+	return terms.Recipients, err
 }
 
 // saveTo saves a snapshot. If any node saves increments, they continue from it.
 func (s *snapshotSaver) saveTo(ctx context.Context, store backup.Store) (backup.Saved, error) {
+	_ = s.node.backups.Update(ctx, nil) // The last copy of the list is only seconds old.
+	terms, err := s.node.backups.Terms(ctx, s.terms)
+	if err != nil {
+		return backup.Saved{}, err
+	}
 	series := s.series
-	series.Store = store
+	series.Store, series.Keep, series.KeepDays, series.Recipients = store, terms.Keep, terms.KeepDays, terms.Recipients
 	if s.increment == 0 && s.node.backups.Increments() == nil {
 		return series.Save(ctx)
 	}

@@ -96,7 +96,7 @@ func TestEverySetting(t *testing.T) {
 		"gossip_key": key32 + ",a2tra2tra2tra2tra2traw==", "mesh_addr": "127.0.0.1:2", "mesh_advertise": "127.0.0.2:2", "http_addr": "127.0.0.1:3", "http_hosts": "a.example,b", "seeds": "127.0.0.1:4,localhost:5",
 		"expect": "3", "intended_members": "2", "restored_disks": "monday", "max_ring_level": "3", "replicas": "2", "tokens": "8", "profile": "wan", "max_value_size": "1000", "http_max_value_size": "100",
 		"max_clock_drift": "5s", "session_ttl_min": "2s", "max_outgoing": "7", "log_level": "debug", "log_json": "true", "insecure": "true",
-		"metrics_addr": "127.0.0.1:6", "snapshot_dir": "s", "snapshot_interval": "2h", "snapshot_increment": "5s", "snapshot_keep": "3", "snapshot_recipients": newAgeKey(t).Recipient().String(),
+		"metrics_addr": "127.0.0.1:6", "snapshot_dir": "s", "snapshot_interval": "2h", "snapshot_increment": "5s", "snapshot_keep": "3", "snapshot_keep_days": "2", "snapshot_recipients": newAgeKey(t).Recipient().String(),
 		"leave_on_stop": "true", "dead_member_reap_after": "off", "sync_rate": "3MiB", "repair_rate": "5000",
 		"tls_ca": filepath.Join(tls, "ca.pem"), "tls_cert": filepath.Join(tls, "cert.pem"), "tls_key": filepath.Join(tls, "key.pem"),
 		"tls_peers": "any", "http_tls_ca": filepath.Join(tls, "ca.pem"), "http_tls_cert": filepath.Join(tls, "cert.pem"), "http_tls_key": filepath.Join(tls, "key.pem"),

@@ -43,14 +43,31 @@ func (r *Recipients) Add(keys string) error {
 	return err
 }
 
-// fingerprint is the same for the same keys, in any order.
-func (r Recipients) fingerprint() string {
+// String returns the keys in order, separated by spaces.
+func (r Recipients) String() string {
 	var keys []string
 	for _, key := range r {
 		keys = append(keys, fmt.Sprint(key))
 	}
 	slices.Sort(keys)
-	return shortHash(strings.Join(keys, " "))
+	return strings.Join(keys, " ")
+}
+
+// fingerprint is the same for the same keys, in any order.
+func (r Recipients) fingerprint() string { return shortHash(r.String()) }
+
+// with returns the recipients and the keys in the result of another's String. It leaves out those that age cannot combine
+// with its own, as post-quantum keys and classic ones, because a backup for some keys is better than none.
+func (r Recipients) with(keys string) Recipients {
+	for key := range strings.FieldsSeq(keys) {
+		if slices.Contains(strings.Fields(r.String()), key) {
+			continue
+		}
+		if more := slices.Clone(r); more.Add(key) == nil {
+			r = more
+		}
+	}
+	return r
 }
 
 // Identities are private keys that decrypt snapshots.

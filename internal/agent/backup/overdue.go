@@ -103,6 +103,9 @@ func Summarize(all []backend.SnapshotSchedule) (lines []string) {
 		if file := g[0].Last.File; file != "" {
 			line += ": " + file
 		}
+		if oldest := g[0].Oldest; !oldest.IsZero() {
+			line += "; back to " + formatTime(oldest)
+		}
 		if g.waitsForKeys() {
 			line += "; nothing is saved while the ring has no keys"
 		}

@@ -353,6 +353,16 @@ func (i interposed) Remove(ctx context.Context, name string) error {
 	return i.Store.Remove(ctx, name)
 }
 
+// uncheckedTarget is a target whose deletions skip its checks, which take quadratic time.
+type uncheckedTarget struct{ *target }
+
+func (c uncheckedTarget) Remove(_ context.Context, name string) error {
+	return c.do(func() error {
+		delete(c.files, name)
+		return nil
+	})
+}
+
 func TestPruning(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *Series, *Directory){
 		"an unfinished increment has an hour": func(t *testing.T, s *Series, dir *Directory) {
@@ -369,6 +379,33 @@ func TestPruning(t *testing.T) {
 			increment := touch(t, dir, incrementOf(kept, time.Now()))
 			require.NoError(t, os.Remove(dir.Path(deleted)))
 			require.ElementsMatch(t, []string{kept, increment, saveLater(t, s, "")}, namesIn(t, dir))
+		},
+		"the first snapshot of each day stays without its increments": func(t *testing.T, s *Series, dir *Directory) {
+			s.Keep, s.KeepDays = 2, 3
+			var all []string
+			for range 4*24 + 12 {
+				all = append(all, saveLater(t, s, ""))
+				touch(t, dir, incrementOf(all[len(all)-1], time.Now()))
+			}
+			// The first save was at 01:00. The increments sort first.
+			require.Equal(t, slices.Concat([]string{all[47], all[71], all[95]}, all[len(all)-s.Keep:]), namesIn(t, dir)[s.Keep:])
+			saved, err := s.Save(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, StartOf(SnapshotID(all[47])), saved.Oldest)
+		},
+		"a long pause or a wrong date empties no history": func(t *testing.T, s *Series, dir *Directory) {
+			s.Keep, s.KeepDays = 1, 2
+			first := saveLater(t, s, "")
+			<-time.After(1000 * 24 * time.Hour)
+			require.Equal(t, []string{first, saveLater(t, s, "")}, namesIn(t, dir))
+		},
+		"a backlog of increments is deleted in batches": func(t *testing.T, s *Series, _ *Directory) {
+			g := &target{t: t, around: undisturbed, files: map[string][]byte{}, unfinished: map[string][]byte{}}
+			for range pruneBatch + 1 {
+				g.files[incrementOf("chord-"+prunedRing+"-"+longAgo+"-aaaaaaaa.snap", time.Now())] = nil
+			}
+			s.Store = uncheckedTarget{g}
+			require.Equal(t, []string{saveLater(t, s, "")}, g.names())
 		},
 		"a command leaves the nodes' increments alone": func(t *testing.T, s *Series, dir *Directory) {
 			base := saveLater(t, s, "")

@@ -95,6 +95,9 @@ func (r *Registry) Report(ctx context.Context, s backend.SnapshotSchedule) error
 	if s.IncrementSeconds != 0 || s.IncrementError != "" {
 		return backend.Errorf(backend.Invalid, "", "only nodes save increments; omit increment_seconds and increment_error")
 	}
+	if s.Keep != 0 || s.KeepDays != 0 || s.Recipients != "" || !s.Oldest.IsZero() {
+		return backend.Errorf(backend.Invalid, "", "only nodes share their settings; omit keep, keep_days, recipients and oldest")
+	}
 	s.Command = true
 	if now := time.Now(); s.Last.Time.After(now) { // the command's clock is ahead
 		s.Last.Time = now
@@ -142,7 +145,7 @@ func merge(all schedules, s backend.SnapshotSchedule) (schedules, bool) {
 		if !s.Command && old.Name == s.Name || s.Command && old.Target == s.Target && (old.Name == s.Name || IsURL(s.Target)) {
 			s.Since = old.Since
 			if old.Target == s.Target { // The files in a former target may be gone.
-				s.Last = cmp.Or(s.Last, old.Last)
+				s.Last, s.Oldest = cmp.Or(s.Last, old.Last), cmp.Or(s.Oldest, old.Oldest)
 			}
 			all[i] = s
 			return all, true

@@ -168,6 +168,9 @@ var (
 		"Correct the error in the message. If a schedule is gone for good, run chord-plugin snapshot forget.")
 	SnapshotFailing = define("snapshot_failing", warning, "backups.md",
 		"A node or a command cannot save snapshots, but none is overdue yet.", "Correct the error in the message.")
+	SnapshotSettingsDiffer = define("snapshot_settings_differ", warning, "backups.md#choose-how-far-back-you-can-go",
+		"The nodes differ in snapshot_keep, snapshot_keep_days or snapshot_recipients. The ring meets the settings of all.",
+		"Give all nodes the same values, and restart them one at a time. If one is gone for good, run chord-plugin snapshot forget.")
 	IncrementOverdue = define("increment_overdue", problem, "backups.md#save-increments",
 		"No increment has been saved for four intervals and a minute.",
 		"Correct the error in the message. Increments resume by themselves, after a snapshot if they need one.")

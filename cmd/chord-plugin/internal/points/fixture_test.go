@@ -72,7 +72,8 @@ func (s *site) start(name string, dir backup.Store) (stop func()) {
 	chain := &backup.Chain{Ring: s, Jobs: &s.jobs, Node: name, Interval: testInterval, Report: registry.SetIncrementError}
 	chain.Use = func(_ context.Context, f func(backup.Store) error) error { return f(failingStore{dir, &s.failing}) }
 	series := &backup.Series{Source: s.snapshot, Store: dir, Name: "chord.snap", NameRing: true, Keep: 2}
-	chain.Recipients, series.Recipients = s.recipients, s.recipients
+	series.Recipients = s.recipients
+	chain.Recipients = func(context.Context) (backup.Recipients, error) { return series.Recipients, nil }
 	series.Ledger = &backup.Ledger{Jobs: &s.jobs, Job: backup.NodeLedger, Writer: name}
 	schedule := &backup.Schedule{Jobs: &s.jobs, Node: name, Interval: snapshotInterval, Log: hclog.NewNullLogger()}
 	schedule.Save = func(ctx context.Context) error {

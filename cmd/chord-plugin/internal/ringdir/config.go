@@ -44,7 +44,13 @@ func (r *Ring) agentConfig(s *secrets, m Machine) []byte {
 	c.text("gossip_key", s.gossipKey)
 	c.text("initial_management_token", s.token)
 
-	c.section("One machine saves a snapshot every hour, and keeps the last 24.")
+	if r.History == nil {
+		c.section("One machine saves a snapshot every hour, and keeps the last 24.")
+	} else {
+		c.section("One machine saves a snapshot every hour. It keeps the latest ones, and the first of each day.")
+		c.set("snapshot_keep", strconv.Itoa(r.History.Keep))
+		c.set("snapshot_keep_days", strconv.Itoa(r.History.KeepDays))
+	}
 	c.text("snapshot_dir", cmp.Or(r.Bucket, bundle.BackupDir))
 	c.text("snapshot_recipients", r.Recipient)
 	if r.Bucket != "" {

@@ -266,12 +266,37 @@ func TestReadBucketEnv(t *testing.T) {
 	}
 }
 
+func TestHistory(t *testing.T) {
+	const bucket = "s3://backups/prod"
+	config := func(dir string) string { return string(bundleOf(t, dir, "10.0.0.1").Files[bundle.Config]) }
+	dir := threeMachines(t)
+	require.NotContains(t, config(dir), "snapshot_keep")
+
+	res := mustInit(t, dir, Request{Bucket: bucket})
+	require.Equal(t, &History{Keep: 96, KeepDays: 31}, res.Ring.History)
+	mustInit(t, dir, Request{KeepDays: new(0)})
+	mustInit(t, dir, Request{Bucket: bucket + "2", Renew: true})
+	require.Regexp(t, `snapshot_keep += 96\nsnapshot_keep_days += 0\n`, config(dir))
+	load(t, bundleOf(t, dir, "10.0.0.1"))
+	_, err := Init(dir, Request{Keep: new(0)})
+	require.ErrorContains(t, err, "snapshot_keep")
+
+	// The agents of a ring from 0.6.0 may not know snapshot_keep_days yet, and its other operators may still use that version.
+	res.Ring.Format, res.Ring.History = firstFormat, nil
+	require.NoError(t, res.Ring.write(dir))
+	require.Equal(t, firstFormat, mustInit(t, dir, Request{Renew: true}).Ring.Format)
+	require.NotContains(t, config(dir), "snapshot_keep")
+	res = mustInit(t, dir, Request{Keep: new(200)})
+	require.Equal(t, &History{Keep: 200, KeepDays: 31}, res.Ring.History)
+	require.Equal(t, format, res.Ring.Format)
+}
+
 func TestEditedRingFile(t *testing.T) {
 	dir := threeMachines(t)
 	text := contents(t, dir)[RingFile]
 	for edited, want := range map[string]string{
 		strings.Replace(text, `"for"`, `"fro"`, 1):                          `unknown field "fro"`,
-		strings.Replace(text, `"format": 1`, `"format": 2, "new": true`, 1): "a later version",
+		strings.Replace(text, `"format": 1`, `"format": 3, "new": true`, 1): "a later version",
 		strings.Replace(text, `"name": "`, `"name": "../`, 1):               "a name has up to 64",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, RingFile), []byte(edited), public))

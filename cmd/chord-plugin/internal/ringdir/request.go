@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
@@ -13,14 +14,20 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
-// maxMachines is the limit on an agent's seeds, which list all machines.
-const maxMachines = 64
+const (
+	// maxMachines is the limit on an agent's seeds, which list all machines.
+	maxMachines = 64
+	// localKeep and bucketKeep are the usual numbers of hourly snapshots. The latter outlasts a long weekend.
+	localKeep, bucketKeep = 24, 96
+)
 
 // A Request is what init was given. An empty field leaves the ring as it is.
 type Request struct {
 	Name, Host, Bucket string
 	// BucketEnv is the content of a file with the bucket's variables.
 	BucketEnv []byte
+	// Keep and KeepDays change the ring's History.
+	Keep, KeepDays *int
 	// Machines are added unless the ring has them. Before that, the machines that Drop names are taken out.
 	Machines []Machine
 	Drop     []string
@@ -31,7 +38,7 @@ type Request struct {
 // newRing returns a ring without machines.
 func newRing(req Request) *Ring {
 	id := uuid.New()
-	return &Ring{Format: format, ID: id, Name: cmp.Or(req.Name, cmp.Or(req.Host, "ring")+"-"+id[:6])}
+	return &Ring{Format: firstFormat, ID: id, Name: cmp.Or(req.Name, cmp.Or(req.Host, "ring")+"-"+id[:6])}
 }
 
 // apply changes the ring as requested, and returns the machines that it has added and dropped.
@@ -39,7 +46,11 @@ func (r *Ring) apply(req Request) (added, dropped []Machine, err error) {
 	if req.Name != "" && req.Name != r.Name {
 		return nil, nil, fmt.Errorf("this directory belongs to the ring %q; give another ring a directory of its own", r.Name)
 	}
+	getsBucket := r.Bucket == "" && req.Bucket != ""
 	r.Host, r.Bucket = cmp.Or(req.Host, r.Host), cmp.Or(req.Bucket, r.Bucket)
+	if getsBucket || req.Keep != nil || req.KeepDays != nil {
+		r.setHistory(req, getsBucket)
+	}
 	if req.BucketEnv != nil && r.Bucket == "" {
 		return nil, nil, errors.New("-bucket-env needs -bucket")
 	}
@@ -57,6 +68,20 @@ func (r *Ring) apply(req Request) (added, dropped []Machine, err error) {
 			"Give a new ring a directory of its own. To add the machines to this one, also list %s", r.Name, r.Machines[0].Address)
 	}
 	return added, dropped, r.check()
+}
+
+// setHistory applies what was requested, and the defaults for the rest. A new bucket never shortens the history.
+func (r *Ring) setHistory(req Request, getsBucket bool) {
+	usual := History{Keep: localKeep}
+	if r.Bucket != "" {
+		usual = History{Keep: bucketKeep, KeepDays: agent.BucketKeepDays}
+	}
+	h := *cmp.Or(r.History, &usual)
+	if getsBucket {
+		h = History{Keep: max(h.Keep, usual.Keep), KeepDays: max(h.KeepDays, usual.KeepDays)}
+	}
+	r.History = &History{Keep: *cmp.Or(req.Keep, &h.Keep), KeepDays: *cmp.Or(req.KeepDays, &h.KeepDays)}
+	r.Format = format
 }
 
 // drop takes machines out by their names or addresses.
@@ -107,6 +132,9 @@ func (r *Ring) check() error {
 	if err := r.checkBucket(); err != nil {
 		return err
 	}
+	if err := r.History.check(); err != nil {
+		return err
+	}
 	if len(r.Machines) == 0 || len(r.Machines) > maxMachines {
 		return fmt.Errorf("a ring needs 1 to %d machines; give their addresses, as in: "+
 			"chord-plugin init -for vault 10.0.0.1 10.0.0.2 10.0.0.3", maxMachines)
@@ -132,6 +160,14 @@ func (r *Ring) checkBucket() error {
 		return errors.New("-bucket: expected s3://BUCKET/PATH")
 	}
 	return agent.CheckValue("snapshot_dir", r.Bucket)
+}
+
+// check accepts nil.
+func (h *History) check() error {
+	if h == nil {
+		return nil
+	}
+	return errors.Join(agent.CheckValue("snapshot_keep", strconv.Itoa(h.Keep)), agent.CheckValue("snapshot_keep_days", strconv.Itoa(h.KeepDays)))
 }
 
 func checkPair(a, b Machine) error {

@@ -28,7 +28,11 @@ const (
 	IssuedDir = "certificates"
 )
 
-const format = 1
+// Format 2 has added Ring.History. A directory without one keeps format 1, which 0.6.0 can read.
+const (
+	firstFormat = 1
+	format      = 2
+)
 
 // A Ring is the content of RingFile. It has no secrets.
 type Ring struct {
@@ -39,10 +43,18 @@ type Ring struct {
 	Host   string `json:"for,omitempty"`
 	Bucket string `json:"bucket,omitempty"`
 	// Recipient is the public key of BackupKeyFile, which may be kept elsewhere.
-	Recipient string    `json:"snapshot_recipient,omitempty"`
-	Machines  []Machine `json:"machines"`
+	Recipient string `json:"snapshot_recipient,omitempty"`
+	// History is nil if the agents use their defaults.
+	History  *History  `json:"history,omitempty"`
+	Machines []Machine `json:"machines"`
 	// Former has the machines that were dropped, so that a repeated command can be told from a mistyped one.
 	Former []Machine `json:"former_machines,omitempty"`
+}
+
+// A History has the settings snapshot_keep and snapshot_keep_days.
+type History struct {
+	Keep     int `json:"keep"`
+	KeepDays int `json:"keep_days"`
 }
 
 // Read returns the ring of a directory. The error matches fs.ErrNotExist if there is none.

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
@@ -271,6 +272,27 @@ func TestThrottledListingRepeatsOnlyOnePage(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, files, pages)
 		require.Len(t, s.sent("list"), 2*pages)
+	})
+}
+
+func TestRangeListsOnlyItsPages(t *testing.T) {
+	withServer(t, func(t *testing.T, s *server) {
+		s.on("list", 1, func(x *exchange) {
+			assert.Equal(t, "ring/inc-", x.URL.Query().Get("prefix"))
+			assert.Equal(t, "ring/inc-2", x.URL.Query().Get("start-after"))
+			fmt.Fprint(x.ResponseWriter, "<ListBucketResult>")
+			for _, name := range []string{"1", "2", "3", "4", "5"} { // This server ignores start-after.
+				fmt.Fprintf(x.ResponseWriter, "<Contents><Key>ring/inc-%s</Key></Contents>", name)
+			}
+			fmt.Fprint(x.ResponseWriter, "<IsTruncated>true</IsTruncated><NextContinuationToken>5</NextContinuationToken></ListBucketResult>")
+		})
+		var names []string
+		for f, err := range s.open().Range(t.Context(), "inc-2", "inc-5") {
+			require.NoError(t, err)
+			names = append(names, f.Name)
+		}
+		require.Equal(t, []string{"inc-3", "inc-4"}, names)
+		require.Len(t, s.sent("list"), 1)
 	})
 }
 

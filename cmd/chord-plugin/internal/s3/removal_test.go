@@ -159,7 +159,7 @@ func TestIncompleteListingFails(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(t.Context())
 		s.on("list", 1, firstPage)
-		err = store.(*folder).walk(ctx, "", func(minio.ObjectInfo) bool {
+		err = store.(*folder).walk(ctx, "", "", func(minio.ObjectInfo) bool {
 			cancel()
 			return true
 		})

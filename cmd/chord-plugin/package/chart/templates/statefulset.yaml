@@ -21,8 +21,11 @@
   "snapshot_dir" ($v.backup.url | default "/var/backups/chord-plugin")
   "snapshot_interval" $v.backup.interval
   "snapshot_increment" ($v.backup.increment | default "")
-  "snapshot_keep" $v.backup.keep
+  "snapshot_keep" ($v.backup.keep | default "")
   "snapshot_recipients" $v.backup.recipients) }}
+{{- if not (kindIs "invalid" $v.backup.keepDays) }}
+{{- $_ := set $settings "snapshot_keep_days" $v.backup.keepDays }}
+{{- end }}
 {{- end }}
 {{- range $key, $value := $v.settings }}
 {{- /* YAML reads an unquoted off as false. */}}
