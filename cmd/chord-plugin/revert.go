@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,7 +39,7 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 		if (*key == "") == (*prefix == "") {
 			return usagef("expected either -key or -prefix; to restore all keys, use snapshot restore")
 		}
-		again, name, err := input.spool(ctx, a, args[0], *key+*prefix)
+		again, name, err := input.spool(ctx, a, args[0], func(k string) bool { return strings.HasPrefix(k, *key+*prefix) })
 		if err != nil {
 			return err
 		}

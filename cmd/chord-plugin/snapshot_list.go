@@ -14,8 +14,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 )
 
-// maxFolders is the number of folders that snapshot list names.
-const maxFolders = 20
+const (
+	// maxFolders is the number of folders that snapshot list names.
+	maxFolders = 20
+	// maxListedIncrements bounds its time and memory.
+	maxListedIncrements = 1_000_000
+)
 
 // listedFile is an element of the JSON output of snapshot list.
 type listedFile struct {
@@ -42,24 +46,22 @@ restore any moment. With -json, it takes -periods to print those.`
 		if err != nil {
 			return err
 		}
-		files, err := store.List(ctx, "")
+		files, err := points.ListSnapshots(ctx, store)
 		if err != nil {
 			return err
 		}
-		periods := []points.Period{}
-		for _, catalog := range points.Catalogs(store, files) {
-			periods = append(periods, catalog.Periods()...)
+		var periods []points.Period
+		if *onlyPeriods || !*json {
+			periods, err = listPeriods(ctx, s.stderr, store, files)
 		}
 		switch {
+		case err != nil:
+			return err
 		case *onlyPeriods && *json:
 			return printJSON(s.stdout, periods)
 		case *onlyPeriods:
 			return printPeriods(s.stdout, periods)
 		}
-		files = slices.DeleteFunc(files, func(f backup.File) bool {
-			_, isIncrement := backup.ParseLink(f.Name)
-			return isIncrement
-		})
 		slices.SortFunc(files, func(a, b backup.File) int { return cmp.Or(a.Modified.Compare(b.Modified), cmp.Compare(a.Name, b.Name)) })
 		listed, rows := []listedFile{}, [][]string{{"FILE", "SAVED", "SIZE"}}
 		for _, f := range files {
@@ -84,6 +86,28 @@ restore any moment. With -json, it takes -periods to print those.`
 		return errors.Join(err, printRings(s.stderr, listed))
 	}
 	return c
+}
+
+// listPeriods returns the periods of all rings, given the files that are no increments.
+func listPeriods(ctx context.Context, stderr io.Writer, store backup.Store, snapshots []backup.File) ([]points.Period, error) {
+	files := slices.Clone(snapshots)
+	after, before := backup.AllIncrements()
+	for f, err := range store.Range(ctx, after, before) {
+		if err != nil {
+			return nil, err
+		}
+		if len(files) == len(snapshots)+maxListedIncrements {
+			fmt.Fprintf(stderr, "warning: the periods cover only the oldest %d increments. -at also finds the later ones. "+
+				"Unless the ring is set to keep that many, check that deletions reach this folder\n", maxListedIncrements)
+			break
+		}
+		files = append(files, f)
+	}
+	periods := []points.Period{} // never null in JSON
+	for _, catalog := range points.Catalogs(store, files) {
+		periods = append(periods, catalog.Periods()...)
+	}
+	return periods, nil
 }
 
 // printPeriods prints the periods of each ring, with the gaps between them.

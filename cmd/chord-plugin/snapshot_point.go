@@ -35,6 +35,8 @@ type pointInput struct {
 	at, ring string
 	// hasGap is set once gapWarning has been printed.
 	hasGap bool
+	// readOnly is set for a command that never changes the ring.
+	readOnly bool
 }
 
 // pointInput adds the flags of a command that reads a snapshot or a point.
@@ -45,8 +47,8 @@ func (c *command) pointInput() *pointInput {
 	return in
 }
 
-// spool is like snapshotInput.spool, but follows -at. The result may lack the keys outside prefix.
-func (in *pointInput) spool(ctx context.Context, a *clientFlags, location, prefix string) (_ *spool, name string, _ error) {
+// spool is like snapshotInput.spool, but follows -at. The result may lack the keys for which needed, if not nil, returns false.
+func (in *pointInput) spool(ctx context.Context, a *clientFlags, location string, needed func(key string) bool) (_ *spool, name string, _ error) {
 	if in.at == "" && in.ring != "" {
 		return nil, "", usagef("-ring requires -at")
 	}
@@ -63,7 +65,7 @@ func (in *pointInput) spool(ctx context.Context, a *clientFlags, location, prefi
 	}
 	in.printPoint(catalog, point, at)
 	merged, discard, err := in.merge(a, func(m *points.Merger) (*points.Merged, error) {
-		m.Prefix = prefix
+		m.Select = needed
 		return m.Merge(ctx, catalog, point)
 	})
 	if err != nil {
@@ -83,33 +85,50 @@ func (in *pointInput) parse() (time.Time, error) {
 
 // find returns the point that a target has for a time. held is nil unless the ring is a standby.
 func (in *pointInput) find(ctx context.Context, location string, at time.Time, held *backend.StandbyStatus) (*points.Catalog, *points.Point, error) {
+	span := points.Span{From: at, To: at}
+	if held != nil { // It also matters whether the other ring is still saving.
+		span.To = time.Time{}
+	}
+	catalog, err := in.load(ctx, location, span, held)
+	if err != nil {
+		return nil, nil, in.unchanged(err)
+	}
+	point, err := catalog.Find(ctx, in.identities, at)
+	return catalog, point, in.unchanged(err)
+}
+
+// unchanged adds to an error, which may be nil, that it has done no harm.
+func (in *pointInput) unchanged(err error) error {
+	if _, isUsage := errors.AsType[*usageError](err); err == nil || isUsage || in.readOnly {
+		return err
+	}
+	return fmt.Errorf("nothing was changed: %w", err)
+}
+
+// load returns the catalog of the chosen ring in a target.
+func (in *pointInput) load(ctx context.Context, location string, span points.Span, held *backend.StandbyStatus) (*points.Catalog, error) {
 	store, err := openStore(location)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	files, err := store.List(ctx, "")
+	all, err := points.Load(ctx, store, span)
 	if errors.Is(err, syscall.ENOTDIR) || location == standardStream {
-		return nil, nil, usagef("%s is a file; with -at, name the directory of the snapshots", location)
+		return nil, usagef("%s is a file; name the directory of the snapshots", location)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
+		return nil, err
 	}
-	all := points.Catalogs(store, files)
 	if len(all) == 0 {
 		var folders strings.Builder
 		_ = printFolders(ctx, &folders, store) // only a hint
-		text := fmt.Sprintf("%s has no scheduled snapshots; with -at, name a ring's snapshot_dir\n%s", store.Path(""), &folders)
-		return nil, nil, errors.New(strings.TrimSpace(text))
+		text := fmt.Sprintf("%s has no scheduled snapshots; name a ring's snapshot_dir\n%s", store.Path(""), &folders)
+		return nil, errors.New(strings.TrimSpace(text))
 	}
-	catalog, err := in.chooseRing(all, at, held)
+	catalog, err := in.chooseRing(all, cmp.Or(span.To, span.From), held)
 	if err != nil {
-		return nil, nil, fmt.Errorf("nothing was changed: %s: %w", store.Path(""), err)
+		return nil, fmt.Errorf("%s: %w", store.Path(""), err)
 	}
-	point, err := catalog.Find(ctx, in.identities, at)
-	if err != nil {
-		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
-	}
-	return catalog, point, nil
+	return catalog, nil
 }
 
 // chooseRing follows -ring. Without that, a standby stays with the ring whose point it holds.
@@ -156,23 +175,30 @@ func (in *pointInput) confirmGap(ctx context.Context, a *clientFlags, yes bool) 
 func (in *pointInput) merge(a *clientFlags, do func(*points.Merger) (*points.Merged, error)) (_ *points.Merged, discard func(), _ error) {
 	file, discard, err := a.newScratch()
 	if err != nil {
-		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
+		return nil, nil, in.unchanged(err)
 	}
-	p, shown := a.progress(), time.Now()
-	merged, err := do(&points.Merger{
+	p := a.progress()
+	m := in.newMerger(p)
+	m.Scratch = (&sections{file: file}).add
+	merged, err := do(m)
+	if err = errors.Join(err, p.end()); err != nil {
+		discard()
+		return nil, nil, in.unchanged(err)
+	}
+	return merged, discard, nil
+}
+
+// newMerger returns a merger, still without a Scratch, that shows its progress.
+func (in *pointInput) newMerger(p *progress) *points.Merger {
+	shown := time.Now()
+	return &points.Merger{
 		Identities: in.identities,
-		Scratch:    (&sections{file: file}).add,
 		Progress: func(text string) {
 			if now := time.Now(); now.Sub(shown) >= refreshInterval {
 				shown = now
 				_ = p.show(now, text) // a display error must not abort the merge
 			}
 		},
-		Warn: func(err error) { fmt.Fprintln(a.stderr, "warning:", errors.Join(err, p.end())) },
-	})
-	if err = errors.Join(err, p.end()); err != nil {
-		discard()
-		return nil, nil, fmt.Errorf("nothing was changed: %w", err)
+		Warn: func(err error) { fmt.Fprintln(in.stderr, "warning:", errors.Join(err, p.end())) },
 	}
-	return merged, discard, nil
 }

@@ -56,6 +56,8 @@ type Catalog struct {
 	byID   map[string]*Point
 	// held is the ID of the point that a standby holds, or empty. Its file may be gone.
 	held string
+	// window is zero if the catalog has all files.
+	window window
 }
 
 // Catalogs sorts the files of a store by ring. It ignores those that no schedule has saved.
@@ -78,8 +80,10 @@ func Catalogs(store backup.Store, files []backup.File) []*Catalog {
 		c.boundSnapshots()
 		c.connect()
 	}
-	return slices.SortedFunc(maps.Values(byRing), func(a, b *Catalog) int { return a.Newest().At.Compare(b.Newest().At) })
+	return slices.SortedFunc(maps.Values(byRing), compareCatalogs)
 }
+
+func compareCatalogs(a, b *Catalog) int { return a.Newest().At.Compare(b.Newest().At) }
 
 func pointOf(f backup.File) (_ *Point, ring string) {
 	if link, ok := backup.ParseLink(f.Name); ok {
@@ -161,7 +165,10 @@ func (c *Catalog) exclude(p *Point) {
 	c.connect()
 }
 
-// Newest returns the last point, whether or not it can be restored.
+// beginsUnlisted reports whether the chain of p continues one that the catalog lacks.
+func (p *Point) beginsUnlisted() bool { return !p.IsSnapshot() && p.root.link.HasParent() }
+
+// Newest returns the last point that has been listed, whether or not it can be restored.
 func (c *Catalog) Newest() *Point { return c.points[len(c.points)-1] }
 
 // ChooseRing returns the catalog of the only ring that had saved by a time, which is zero for the latest. Unless ring is

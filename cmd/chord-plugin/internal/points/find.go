@@ -2,6 +2,7 @@ package points
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,36 @@ import (
 // Find returns the last point that is not after a time, or the last of all if that is zero. If that point, or one that it
 // needs, is missing, the error names the nearest ones that remain.
 func (c *Catalog) Find(ctx context.Context, ids backup.Identities, at time.Time) (*Point, error) {
+	for {
+		p, err := c.findListed(ctx, ids, at)
+		var grew bool
+		var listErr error
+		switch {
+		case errors.Is(err, errMissing):
+			grew, listErr = c.listAround(ctx)
+		case !c.hasIncrementUntil(at), err == nil && c.mayFollowHeld(p):
+			grew, listErr = c.listEarlier(ctx)
+		}
+		if listErr != nil {
+			return nil, listErr
+		}
+		if !grew {
+			return p, err
+		}
+	}
+}
+
+// hasIncrementUntil reports whether an increment is listed that is not after a time. Otherwise the chain may have stayed
+// with an earlier snapshot.
+func (c *Catalog) hasIncrementUntil(at time.Time) bool {
+	return slices.ContainsFunc(c.points, func(p *Point) bool { return !p.IsSnapshot() && (at.IsZero() || !p.At.After(at)) })
+}
+
+// errMissing follows the name of a file.
+var errMissing = errors.New("is missing")
+
+// findListed is like Find, but lists nothing.
+func (c *Catalog) findListed(ctx context.Context, ids backup.Identities, at time.Time) (*Point, error) {
 	for i, p := range slices.Backward(c.points) {
 		if !at.IsZero() && p.At.After(at) {
 			continue
@@ -25,12 +56,12 @@ func (c *Catalog) Find(ctx context.Context, ids backup.Identities, at time.Time)
 		case !at.IsZero() && p.At.After(at): // Its save began in time, but its cut may have the mistake.
 			continue
 		case !p.restorable():
-			return nil, fmt.Errorf("%s is missing%s", c.describeMissing(p), c.nearest(ctx, ids, p.At))
+			return nil, fmt.Errorf("%s %w%s", c.describeMissing(p), errMissing, c.nearest(ctx, ids, p.At))
 		case p.At.Equal(at): // The operator has named this very point.
 			return p, nil
 		}
 		if lost := c.missingAfter(i); lost != "" {
-			return nil, fmt.Errorf("the increment %s is missing%s", lost, c.nearest(ctx, ids, at))
+			return nil, fmt.Errorf("the increment %s %w%s", lost, errMissing, c.nearest(ctx, ids, at))
 		}
 		return p, c.checkOneChain(i)
 	}
@@ -43,7 +74,9 @@ func (c *Catalog) missingAfter(i int) string {
 	for _, next := range c.points[i+1:] {
 		switch {
 		case next.IsSnapshot():
-		case next.link.HasParent() && c.parentOf(next) == nil && c.baseOf(next) != c.points[i]:
+		case c.points[i].IsSnapshot() && next.link.Number == 1: // An old snapshot remains without its increments.
+			return ""
+		case next.link.HasParent() && c.parentOf(next) == nil:
 			return c.store.Path(next.link.ParentPattern())
 		default:
 			return ""

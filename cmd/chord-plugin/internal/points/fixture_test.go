@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -49,9 +50,16 @@ type site struct {
 	// failing makes the target refuse increments.
 	failing          atomic.Bool
 	reads, snapshots atomic.Int32
-	recipients       backup.Recipients // of the next node to start
-	registry         *backup.Registry  // of the node that was started last
-	clockAhead       time.Duration     // of the ring time
+	// listed counts the names that readers and pruning have got from ranges.
+	listed atomic.Int32
+	// beforePut and beforeRemove, if set before a node starts, can delay or fail each change of its target.
+	beforePut, beforeRemove func(name string) error
+	keep, keepDays          int // of the next node to start
+	// maxChanges, unless it is 0, stands for the limit on the size of an increment.
+	maxChanges int
+	recipients backup.Recipients // of the next node to start
+	registry   *backup.Registry  // of the node that was started last
+	clockAhead time.Duration     // of the ring time
 
 	mu sync.Mutex
 	// A cursor is a position in history. Those below oldest are too old.
@@ -61,17 +69,18 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	return &site{t: t, dir: backup.NewDirectory(t.TempDir()), history: []state{{"same": "", tokenKey: "0"}}, times: []time.Time{{}}}
+	return &site{t: t, dir: backup.NewDirectory(t.TempDir()), history: []state{{"same": "", tokenKey: "0"}}, times: []time.Time{{}}, keep: 2}
 }
 
-// start starts a node that saves to a directory, and keeps two snapshots.
+// start starts a node that saves to a directory.
 func (s *site) start(name string, dir backup.Store) (stop func()) {
+	dir = countingStore{hookedStore{dir, s}, &s.listed}
 	registry := &backup.Registry{Jobs: &s.jobs, Node: name}
 	registry.SetOwn(backend.SnapshotSchedule{Name: name, IntervalSeconds: snapshotInterval.Seconds(), IncrementSeconds: testInterval.Seconds()})
 	s.registry = registry
 	chain := &backup.Chain{Ring: s, Jobs: &s.jobs, Node: name, Interval: testInterval, Report: registry.SetIncrementError}
 	chain.Use = func(_ context.Context, f func(backup.Store) error) error { return f(failingStore{dir, &s.failing}) }
-	series := &backup.Series{Source: s.snapshot, Store: dir, Name: "chord.snap", NameRing: true, Keep: 2}
+	series := &backup.Series{Source: s.snapshot, Store: dir, Name: "chord.snap", NameRing: true, Keep: s.keep, KeepDays: s.keepDays}
 	series.Recipients = s.recipients
 	chain.Recipients = func(context.Context) (backup.Recipients, error) { return series.Recipients, nil }
 	series.Ledger = &backup.Ledger{Jobs: &s.jobs, Job: backup.NodeLedger, Writer: name}
@@ -94,6 +103,34 @@ func (s *site) start(name string, dir backup.Store) (stop func()) {
 	return stop
 }
 
+type hookedStore struct {
+	backup.Store
+	site *site
+}
+
+func (h hookedStore) Put(ctx context.Context, name string, overwrite bool, write func(io.Writer) error, check func(io.Reader) error) error {
+	if h.site.beforePut != nil {
+		if err := h.site.beforePut(name); err != nil {
+			return err
+		}
+	}
+	return h.Store.Put(ctx, name, overwrite, write, check)
+}
+
+func (h hookedStore) Remove(ctx context.Context, name string) error {
+	if h.site.beforeRemove != nil {
+		if err := h.site.beforeRemove(name); err != nil {
+			return err
+		}
+	}
+	return h.Store.Remove(ctx, name)
+}
+
+func isIncrement(name string) bool {
+	_, ok := backup.ParseLink(name)
+	return ok
+}
+
 type failingStore struct {
 	backup.Store
 	failing *atomic.Bool
@@ -113,15 +150,20 @@ func (s *site) work(d time.Duration) {
 	const pause = 10 * time.Second
 	for range d / pause {
 		s.wait(testInterval / 7)
-		s.mu.Lock()
-		n := len(s.history)
-		next := maps.Clone(s.history[n-1])
-		next["counter"], next[fmt.Sprint("new/", n)], next[tokenKey] = fmt.Sprint(n), "v", fmt.Sprint(n/7)
-		delete(next, fmt.Sprint("new/", n-3))
-		s.history, s.times = append(s.history, next), append(s.times, time.Now())
-		s.mu.Unlock()
+		s.change()
 		s.wait(pause - testInterval/7)
 	}
+}
+
+// change creates one key, overwrites one, and deletes the one that it created three calls ago.
+func (s *site) change() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := len(s.history)
+	next := maps.Clone(s.history[n-1])
+	next["counter"], next[fmt.Sprint("new/", n)], next[tokenKey] = fmt.Sprint(n), "v", fmt.Sprint(n/7)
+	delete(next, fmt.Sprint("new/", n-3))
+	s.history, s.times = append(s.history, next), append(s.times, time.Now())
 }
 
 func (s *site) stateAt(at time.Time) state {
@@ -186,6 +228,9 @@ func (s *site) ReadIncrement(ctx context.Context, since increment.Mark) (*increm
 	if err != nil {
 		return nil, err
 	}
+	if s.maxChanges > 0 && len(changed.Keys) > s.maxChanges {
+		return nil, backend.Errorf(backend.TooOld, "", "too much has changed")
+	}
 	keys := s.stateAt(time.Now())
 	token, _ := strconv.Atoi(keys[tokenKey])
 	inc := &increment.Increment{At: time.Now().Add(-s.clockAhead), Next: increment.Mark{Cursor: changed.Cursor, Records: uint64(token + 1)}}
@@ -208,6 +253,32 @@ func (s *site) catalog() *Catalog {
 	c, err := ChooseRing(Catalogs(s.dir, files), "", time.Time{})
 	require.NoError(s.t, err)
 	return c
+}
+
+// load returns the catalog that a command would use.
+func (s *site) load(span Span) *Catalog {
+	all, err := Load(s.t.Context(), countingStore{s.dir, &s.listed}, span)
+	require.NoError(s.t, err)
+	c, err := ChooseRing(all, "", time.Time{})
+	require.NoError(s.t, err)
+	return c
+}
+
+// countingStore counts the files that its ranges yield.
+type countingStore struct {
+	backup.Store
+	listed *atomic.Int32
+}
+
+func (c countingStore) Range(ctx context.Context, after, before string) iter.Seq2[backup.File, error] {
+	return func(yield func(backup.File, error) bool) {
+		for f, err := range c.Store.Range(ctx, after, before) {
+			c.listed.Add(1)
+			if !yield(f, err) {
+				return
+			}
+		}
+	}
 }
 
 // A replica is a ring that gets merged files.
@@ -254,7 +325,11 @@ func (r *replica) held() string {
 
 // restore restores a time, and requires that the result has existed at the time of its point.
 func (s *site) restore(r *replica, at time.Time) error {
-	c := s.catalog()
+	span := Span{From: at, To: at}
+	if r.point != nil {
+		span.To = time.Time{}
+	}
+	c := s.load(span)
 	c.SetHeld(r.held())
 	p, err := c.Find(s.t.Context(), nil, at)
 	if err == nil {
@@ -268,7 +343,7 @@ func (s *site) restore(r *replica, at time.Time) error {
 
 // follow updates a standby once.
 func (s *site) follow(r *replica) {
-	c := s.catalog()
+	c := s.load(Span{})
 	c.SetHeld(r.held())
 	latest, err := c.Find(s.t.Context(), nil, time.Time{})
 	require.NoError(s.t, err)

@@ -21,8 +21,8 @@ const progressKeys = 10_000
 type Merger struct {
 	Identities backup.Identities
 	Scratch    Scratch
-	// Prefix selects the keys.
-	Prefix string
+	// Select, if not nil, selects the keys.
+	Select func(key string) bool
 	// Hold is as in snapfile.Chain. With it the result has no records, because restoring them never revokes a token.
 	Hold string
 	// NeedsRecords makes a promotion fail if the records cannot be read.
@@ -39,24 +39,41 @@ type Merged struct {
 }
 
 // Merge verifies and merges the files of a point. If one is damaged or foreign, the error names it and the nearest points
-// that do not need it. If the point FollowsHeld, the result has only the changes since the point held.
+// that do not need it. If increments lead there from the point held, the result has only their changes, unless a whole
+// load is much cheaper.
 func (m *Merger) Merge(ctx context.Context, c *Catalog, p *Point) (*Merged, error) {
 	for {
-		x := &merge{Merger: m, ctx: ctx, catalog: c, keys: newSorter(m.Scratch)}
-		as := snapfile.Chain{Hold: m.Hold}
-		var err error
-		if p.followsHeld {
-			as.From, err = c.held, x.readChanges(p)
-		} else {
-			err = x.read(routeTo(p))
-		}
+		merged, err := m.mergeCheapest(ctx, c, p)
 		if err == nil {
-			return x.write(p, as)
+			return merged, nil
 		}
 		if err := m.excludeBadFile(ctx, c, p, err); err != nil {
 			return nil, err
 		}
 	}
+}
+
+func (m *Merger) mergeCheapest(ctx context.Context, c *Catalog, p *Point) (*Merged, error) {
+	if p.followsHeld && !c.isTooLongToFollow(p) {
+		x := m.newMerge(ctx, c)
+		if err := x.readChanges(p); err != nil {
+			return nil, err
+		}
+		changes, err := x.write(p, snapfile.Chain{Hold: m.Hold, From: c.held})
+		if err != nil || !c.isTooMuchToWrite(ctx, m.Identities, p, changes.Info.Keys) {
+			return changes, err
+		}
+	}
+	x := m.newMerge(ctx, c)
+	if err := x.read(routeTo(p)); err != nil {
+		return nil, err
+	}
+	return x.write(p, snapfile.Chain{Hold: m.Hold})
+}
+
+func (m *Merger) newMerge(ctx context.Context, c *Catalog) *merge {
+	keys := newSorter(m.Scratch)
+	return &merge{Merger: m, ctx: ctx, catalog: c, keys: keys, sink: keys}
 }
 
 // excludeBadFile handles the failure to read a route. It returns nil if there is another route to p, as there is
@@ -67,6 +84,12 @@ func (m *Merger) excludeBadFile(ctx context.Context, c *Catalog, p *Point, failu
 		return failure
 	}
 	c.exclude(bad.point)
+	for grew := bad.point.IsSnapshot(); grew && !p.restorable() && p.beginsUnlisted(); {
+		var err error
+		if grew, err = c.listEarlier(ctx); err != nil {
+			return errors.Join(failure, err)
+		}
+	}
 	if bad.point == p || !p.restorable() {
 		return fmt.Errorf("%w%s", failure, c.nearest(ctx, m.Identities, p.At))
 	}
@@ -82,12 +105,20 @@ type badFileError struct {
 
 var errForeign = errors.New("the file does not belong here")
 
+// A sink takes the selected entries of each file that is read.
+type sink interface {
+	add(*jsonl.Entry) error
+	endFile(*Point) error
+}
+
 // merge is one attempt to merge a route.
 type merge struct {
 	*Merger
 	ctx     context.Context
 	catalog *Catalog
-	keys    *sorter
+	// sink is keys, unless the changes are only reported.
+	keys *sorter
+	sink sink
 	// last is the metadata of the file that was read last, and records are the newest that any file had.
 	last    snapfile.Info
 	records []*jsonl.Entry
@@ -137,17 +168,17 @@ func (x *merge) readFile(p *Point, open opener, step string) error {
 		switch {
 		case e.Record:
 			x.records = append(x.records, e)
-		case !x.onlyRecords && strings.HasPrefix(e.Key, x.Prefix):
-			if err := x.keys.add(e); err != nil {
+		case !x.onlyRecords && (x.Select == nil || x.Select(e.Key)):
+			if err := x.sink.add(e); err != nil {
 				return err
 			}
 		}
 		return x.count(step)
 	})
-	if err == nil && p.IsSnapshot() {
-		err = x.keys.flush() // so that none of its runs overlaps the others
+	if err != nil {
+		return err
 	}
-	return err
+	return x.sink.endFile(p)
 }
 
 // describeMismatch says why a file cannot be the one of a point, or returns "".

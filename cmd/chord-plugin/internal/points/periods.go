@@ -18,11 +18,12 @@ type Period struct {
 
 // Periods returns the periods, oldest first.
 func (c *Catalog) Periods() (all []Period) {
+	var previous *Point
 	for _, p := range c.points {
 		if p.IsSnapshot() {
 			continue
 		}
-		if len(all) == 0 || !c.continues(&all[len(all)-1], p) {
+		if len(all) == 0 || !c.continues(&all[len(all)-1], previous, p) {
 			begun := Period{Ring: c.Ring, From: p.At}
 			if !p.restorable() {
 				begun.Missing = c.describeMissing(p)
@@ -33,16 +34,18 @@ func (c *Catalog) Periods() (all []Period) {
 		last.To = p.At
 		last.Increments++
 		last.Bytes += p.File.Size
+		previous = p
 	}
 	return all
 }
 
-func (c *Catalog) continues(last *Period, p *Point) bool {
+func (c *Catalog) continues(last *Period, previous, p *Point) bool {
 	// A long snapshot_increment is no gap, so the pace so far counts too.
 	pace := maxSilence
 	if last.Increments > 1 {
 		pace = max(pace, 3*last.To.Sub(last.From)/time.Duration(last.Increments-1))
 	}
 	inTime := last.Increments == 1 || p.At.Sub(last.To) <= pace
-	return inTime && c.parentOf(p) != nil && p.restorable() == (last.Missing == "")
+	isRival := p.link.Number == 1 && p.link.Base == previous.link.Base // Two nodes have saved the first increment.
+	return inTime && (c.parentOf(p) != nil || isRival) && p.restorable() == (last.Missing == "")
 }

@@ -46,6 +46,14 @@ func (s *sorter) add(e *jsonl.Entry) error {
 	return s.flush()
 }
 
+// endFile keeps the runs of a snapshot from overlapping the others.
+func (s *sorter) endFile(p *Point) error {
+	if !p.IsSnapshot() {
+		return nil
+	}
+	return s.flush()
+}
+
 // flush turns the entries in memory into a run.
 func (s *sorter) flush() error {
 	keys := slices.Sorted(maps.Keys(s.recent))

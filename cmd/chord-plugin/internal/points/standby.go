@@ -1,13 +1,25 @@
 package points
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
-// rebaseTime is how long after a snapshot its first increment may appear.
-const rebaseTime = 2 * time.Minute
+const (
+	// rebaseTime is how long after a snapshot its first increment may appear.
+	rebaseTime = 2 * time.Minute
+	// A standby follows the increments unless they cost catchUpFactor times as much as a whole load, in downloads or in
+	// writes. The margins keep a small ring from loading everything for no gain.
+	catchUpFactor = 3
+	marginBytes   = 4 << 20
+	marginKeys    = 1000
+	// requestBytes is what the request for a file costs, in bytes of a download.
+	requestBytes = 4 << 10
+)
 
 // SetHeld says which point the ring holds as a standby. The points that follow it then need no earlier files.
 func (c *Catalog) SetHeld(id string) {
@@ -15,8 +27,48 @@ func (c *Catalog) SetHeld(id string) {
 	c.connect()
 }
 
-// FollowsHeld reports whether p is the point held, or increments alone lead there from that point.
-func (p *Point) FollowsHeld() bool { return p.followsHeld }
+// routeFromHeld returns the increments that lead to p from the point held, or else from the start of its listed chain.
+func (c *Catalog) routeFromHeld(p *Point) (route []*Point) {
+	for step := p; step != nil && step.ID != c.held; step = c.parentOf(step) {
+		route = append(route, step)
+		if step.appliesTo(c.held) {
+			break
+		}
+	}
+	slices.Reverse(route)
+	return route
+}
+
+func downloadCost(route []*Point) (bytes int64) {
+	for _, p := range route {
+		bytes += p.File.Size + requestBytes
+	}
+	return bytes
+}
+
+// isTooLongToFollow reports whether loading p would download much less than its routeFromHeld.
+func (c *Catalog) isTooLongToFollow(p *Point) bool {
+	return p.isWhole() && downloadCost(c.routeFromHeld(p)) > catchUpFactor*downloadCost(routeTo(p))+marginBytes
+}
+
+// mayFollowHeld reports whether it is worth listing earlier increments, in case they lead to p from the point held.
+func (c *Catalog) mayFollowHeld(p *Point) bool {
+	return c.held != "" && !p.followsHeld && p.beginsUnlisted() && !c.isTooLongToFollow(p)
+}
+
+// isTooMuchToWrite reports whether loading p would write much less than a number of changes. Those include a deletion for
+// each key that has come and gone, which takes little room in a file.
+func (c *Catalog) isTooMuchToWrite(ctx context.Context, ids backup.Identities, p *Point, changes int) bool {
+	if changes <= marginKeys || !p.isWhole() {
+		return false
+	}
+	whole := routeTo(p)
+	if len(c.routeFromHeld(p)) < len(whole) { // The snapshot is older than the point held, and the ring may have grown since.
+		return false
+	}
+	snapshot, err := c.readInfo(ctx, ids, whole[0])
+	return err == nil && changes > catchUpFactor*snapshot.Keys+marginKeys
+}
 
 // CheckNotSuperseded returns an error if another of all rings has gone on after this one, as it does after a change of
 // ring_name. A standby must not silently stay with the old name.
@@ -48,15 +100,7 @@ func (c *Catalog) Settled(latest *Point) *Point {
 
 // readChanges reads the increments from the point held to p. For a promotion, it also reads the records of p.
 func (x *merge) readChanges(p *Point) error {
-	var route []*Point
-	for step := p; step.ID != x.catalog.held; step = x.catalog.parentOf(step) {
-		route = append(route, step)
-		if step.appliesTo(x.catalog.held) {
-			break
-		}
-	}
-	slices.Reverse(route)
-	if err := x.read(route); err != nil || x.Hold != "" || x.records != nil {
+	if err := x.read(x.catalog.routeFromHeld(p)); err != nil || x.Hold != "" || x.records != nil {
 		return err
 	}
 	err := x.readRecords(p)
