@@ -24,8 +24,8 @@ const (
 	// Each update takes two of the configurations that members keep, so it must not be frequent.
 	minFollowInterval = time.Minute
 	maxFollowInterval = standby.MaxAge / 2
-	// aliveWithin is the age of its last point below which a ring may still be running. An idle one saves every minute.
-	aliveWithin = 2 * time.Minute
+	// markTimeout bounds the marking of a replaced ring, for which the operator waits before starting the servers.
+	markTimeout = 10 * time.Second
 )
 
 const splitBrainWarning = `warning: the other ring has saved a point only %v ago, so it may still be running.
@@ -55,6 +55,8 @@ func (r *restoreCommand) checkStandbyFlags() error {
 		return usagef("-standby requires -at latest, or a time")
 	case r.standby && r.request.Tokens:
 		return usagef("a standby would keep tokens that are revoked later; pass -tokens when you promote it")
+	case r.drill && (r.standby || r.input.at == ""):
+		return usagef("-drill applies to the promotion of a standby, so it requires -at, and excludes -standby")
 	case r.every == 0:
 		return nil
 	case !r.standby:
@@ -107,7 +109,7 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 	if err := r.checkOtherRing(ctx, catalog); err != nil {
 		return err
 	}
-	if age := time.Since(point.At); r.request.Replace && at.IsZero() && age >= aliveWithin {
+	if age := time.Since(point.At); r.request.Replace && at.IsZero() && age >= backup.AliveWithin {
 		fmt.Fprintf(r.stderr, silentRingWarning, age.Round(time.Second))
 		if err := r.requireConfirmation(ctx, r.yes); err != nil {
 			return err
@@ -127,13 +129,11 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 // checkOtherRing returns an error if the files are those of the agent's own ring. An operator who mixes up the two
 // rings would otherwise close the one that serves.
 func (r *restoreCommand) checkOtherRing(ctx context.Context, c *points.Catalog) error {
-	return r.withClient(func(agent *httpapi.Client) error {
-		status, err := agent.Status(ctx)
-		if err != nil || c.Ring != backup.RingLabel(status.RingID, status.RingName) {
-			return err
-		}
-		return fmt.Errorf("the ring %s cannot be its own standby; nothing was changed. Run the command at the other ring", c.Ring)
-	})
+	own, err := r.ownLabel(ctx)
+	if err != nil || own != c.Ring {
+		return err
+	}
+	return fmt.Errorf("the ring %s cannot be its own standby; nothing was changed. Run the command at the other ring", c.Ring)
 }
 
 const ownTokensReminder = `This ring keeps its own ACL tokens. If it has served before, repeat the changes that you have made
@@ -145,11 +145,44 @@ at the other ring since: a token that you revoked there is still valid here. See
 func (r *restoreCommand) confirmPromotion(ctx context.Context, lastSaved time.Time) error {
 	fmt.Fprint(r.stderr, ownTokensReminder)
 	age := time.Since(lastSaved)
-	if age >= aliveWithin {
+	if age >= backup.AliveWithin || r.drill {
 		return nil
 	}
 	fmt.Fprintf(r.stderr, splitBrainWarning, age.Round(time.Second))
 	return r.requireConfirmation(ctx, r.yes)
+}
+
+const markNotice = `The ring %s will be marked as replaced. If it is down, it admits no server when it returns.
+For a drill, add -drill.
+`
+
+const unmarkedWarning = `warning: the other ring will not learn of this promotion, and its servers can become active again when it returns: %v
+To prevent that, create an empty file named %s
+`
+
+// markReplaced leaves the mark of a promotion that has succeeded. A failure is only a warning, since the ring is open.
+func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string, p backup.Promotion) {
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	store, err := openStore(location)
+	if err == nil {
+		err = p.Mark(ctx, store, ring)
+	}
+	if err != nil {
+		fmt.Fprintf(r.stderr, unmarkedWarning, err, p.MarkName(ring)+" in "+location)
+	}
+}
+
+// ownLabel returns the backup.RingLabel of the agent's ring.
+func (r *restoreCommand) ownLabel(ctx context.Context) (label string, _ error) {
+	err := r.withClient(func(agent *httpapi.Client) error {
+		status, err := agent.Status(ctx)
+		if err == nil {
+			label = backup.RingLabel(status.RingID, status.RingName)
+		}
+		return err
+	})
+	return label, err
 }
 
 // withOwnPoint adds to an error about the target that a standby can do without it.
@@ -186,6 +219,14 @@ func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
 	var noChanges bytes.Buffer
 	if err := snapfile.WriteEntries(&noChanges, info, nil, func(func(*jsonl.Entry) error) error { return nil }); err != nil {
 		return err
+	}
+	own, err := r.ownLabel(ctx)
+	if err != nil {
+		return err
+	}
+	if !r.drill {
+		mark := backup.Promotion{By: own, At: time.Now()}.MarkName(held.Of)
+		fmt.Fprintf(r.stderr, unmarkedWarning, "-at standby leaves no mark", mark+" in that ring's snapshot_dir")
 	}
 	return r.restore(ctx, &noChanges, info)
 }

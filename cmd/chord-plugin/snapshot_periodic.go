@@ -157,17 +157,28 @@ func (p *periodicSave) report(ctx context.Context, result error) {
 }
 
 func newSnapshotForget(s *streams) *command {
-	c := newCommand(s, "snapshot forget", "NAME", "Stop expecting snapshots from a node or machine that is gone")
+	c := newCommand(s, "snapshot forget", "NAME|-promotion", "Stop expecting snapshots from a node or machine that is gone")
 	c.text = `NAME is a node that had snapshot_dir, or a machine that ran snapshot save -every, as
-status names it. No file is deleted. A schedule that still runs registers again.`
-	c.minArgs, c.maxArgs = 1, 1
+status names it. No file is deleted. A schedule that still runs registers again.
+
+With -promotion, a ring that its standby has replaced admits servers again. Stop the
+servers of the promoted ring first, or the data of the two rings diverges.`
+	c.maxArgs = 1
+	promotion := c.flags.Bool("promotion", false, "Forget that a standby has replaced this ring")
 	a := addConnectionFlags(s, c.flags, defaultTimeout, "Time out after this `DURATION`. Default: "+defaultTimeout.String()).mutating()
 	c.run = func(ctx context.Context, args []string) error {
+		if *promotion == (len(args) == 1) {
+			return usagef("expected either NAME or -promotion\nUsage: %s", c.usageLine())
+		}
+		name, result := backup.PromotionName, "the ring admits servers again"
+		if !*promotion {
+			name, result = args[0], "the ring no longer expects snapshots from "+args[0]
+		}
 		return a.do(ctx, func(ctx context.Context, agent *httpapi.Client) error {
-			if err := agent.ForgetSnapshotSchedule(ctx, args[0], ""); err != nil {
+			if err := agent.ForgetSnapshotSchedule(ctx, name, ""); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintln(s.stdout, "the ring no longer expects snapshots from", args[0])
+			_, err := fmt.Fprintln(s.stdout, result)
 			return err
 		})
 	}

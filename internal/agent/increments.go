@@ -21,7 +21,11 @@ func (s *snapshotSaver) newChain() *backup.Chain {
 	target := &backupTarget{location: s.target.location, dataDir: s.target.dataDir, openBucket: s.target.openBucket}
 	return &backup.Chain{
 		Ring: s.node.Instance, Jobs: s.node.backups.Jobs, Node: s.entry.Name, Interval: s.increment,
-		Recipients: s.recipients, Use: target.use, Report: s.node.backups.SetIncrementError,
+		Recipients: s.recipients, Use: target.use,
+		Report: func(err error) {
+			s.node.backups.SetIncrementError(err)
+			s.node.endFirstLook()
+		},
 	}
 }
 

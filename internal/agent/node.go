@@ -76,6 +76,9 @@ type Node struct {
 	schedule     atomic.Pointer[backup.Schedule]
 	backupTarget atomic.Pointer[backupTarget]
 	backups      backup.Registry
+	// firstLook ends once the node has looked for the promotion of a standby, or need not.
+	firstLook    context.Context
+	endFirstLook context.CancelFunc
 	// hostReporter is nil without postgres_socket. hostClusters is the result of the last lookup, or nil if it found none.
 	hostReporter atomic.Pointer[HostReporter]
 	hostClusters atomic.Pointer[[]backend.HostCluster]
@@ -97,6 +100,10 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	}
 	n.logWriter, n.metrics = c.LogWriter, m
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.firstLook, n.endFirstLook = context.WithCancel(n.ctx)
+	if c.snapshotIncrement == 0 {
+		n.endFirstLook()
+	}
 	n.audit.open(c.auditLog)
 	defer func() {
 		if err != nil {

@@ -17,6 +17,10 @@ const (
 	incrementGrace = time.Minute
 )
 
+func overdueAfter(interval time.Duration) time.Duration {
+	return overdueSteps*interval + incrementGrace
+}
+
 func savesIncrements(s backend.SnapshotSchedule) bool { return s.IncrementSeconds > 0 }
 
 // SetIncrementError sets what this node's entry says about its last attempt to save an increment.
@@ -54,7 +58,7 @@ func (r *Registry) Increments() *backend.IncrementStatus {
 	unsaved := time.Since(safe).Abs() // A time in the future comes from a wrong clock, and must not hide a failure.
 	status.UnsavedSeconds = unsaved.Round(time.Second).Seconds()
 	// A chain that has never begun is no problem, or it would stop the rollout of the setting.
-	status.Overdue = !h.Through.IsZero() && unsaved > overdueSteps*seconds(status.IntervalSeconds)+incrementGrace
+	status.Overdue = !h.Through.IsZero() && unsaved > overdueAfter(seconds(status.IntervalSeconds))
 
 	failing := slices.IndexFunc(all, func(s backend.SnapshotSchedule) bool { return s.IncrementError != "" })
 	switch {

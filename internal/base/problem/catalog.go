@@ -176,6 +176,9 @@ var (
 		"Correct the error in the message. Increments resume by themselves, after a snapshot if they need one.")
 	IncrementFailing = define("increment_failing", warning, "backups.md#save-increments",
 		"Increments fail or wait for a snapshot, but none is overdue yet.", "Correct the error in the message, if it lasts.")
+	RingReplaced = define("ring_replaced", problem, "standby.md#when-the-lost-region-returns",
+		"A standby was promoted while this ring was down or cut off. This ring admits no Vault or OpenBao server.",
+		"Make it the standby of the promoted ring. To serve from it again instead, run chord-plugin snapshot forget -promotion.")
 	SnapshotsLocal = define("snapshots_local", warning, "backups.md",
 		"snapshot_dir is on the file system of data_dir, and neither a bucket nor a command gets snapshots.",
 		"Copy the files off the machines regularly, or set snapshot_dir to a bucket.")
