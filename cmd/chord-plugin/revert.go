@@ -32,12 +32,16 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 	key := c.flags.String("key", "", "Restore this `KEY`")
 	prefix := c.flags.String("prefix", "", "Restore the keys that begin with this `PREFIX`")
 	remove := c.flags.Bool("delete", false, "Also delete the selected keys that the snapshot lacks")
+	missing := c.flags.Bool("missing", false, "Only bring back the keys that have been deleted, and overwrite none")
 	apply := c.flags.Bool("apply", false, "Make the changes")
 	yes := c.flags.Bool("yes", false, yesUsage)
 	input := c.pointInput()
 	c.run = func(ctx context.Context, args []string) error {
 		if (*key == "") == (*prefix == "") {
 			return usagef("expected either -key or -prefix; to restore all keys, use snapshot restore")
+		}
+		if *missing && *remove {
+			return usagef("-missing changes no existing key, so it excludes -delete")
 		}
 		again, name, err := input.spool(ctx, a, args[0], func(k string) bool { return strings.HasPrefix(k, *key+*prefix) })
 		if err != nil {
@@ -53,7 +57,7 @@ Before you revert keys of Vault or OpenBao, seal all servers. If one is active,
 			p := a.progress()
 			r := migrate.Revert{
 				Backend: agent, Path: name, Content: again.open, Selection: migrate.Selection{Only: *key + *prefix, Exact: *key != ""},
-				Delete: *remove, DryRun: !*apply, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
+				Delete: *remove, OnlyMissing: *missing, DryRun: !*apply, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
 				Filtered: filteredAt(agent),
 			}
 			// Only the revert's own listings count as filtered, not that of the sessions.
@@ -85,6 +89,7 @@ func (a *clientFlags) printReverted(r *migrate.RevertReport) error {
 	fmt.Fprintf(w, "snapshot of ring %s, taken %s\n", r.Snapshot.RingID, r.Snapshot.Time.Local().Format(time.DateTime))
 	reasons := map[migrate.Action]string{
 		migrate.Keep:   " (not in the snapshot; see -delete)",
+		migrate.Spare:  " (changed since; see -missing)",
 		migrate.Skip:   " (held by a session)",
 		migrate.Denied: " (the token may not read it, so -apply would change nothing)",
 	}

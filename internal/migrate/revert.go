@@ -20,12 +20,13 @@ const ownSnapshot = "snapshot"
 type Action string
 
 // The actions. Keep is for a key that the snapshot lacks, Skip for one that a session holds, and Denied
-// for one that may not be read, which only a dry run gets past.
+// for one that may not be read, which only a dry run gets past. Spare is for a changed key with OnlyMissing.
 const (
 	Create    Action = "create"
 	Overwrite Action = "overwrite"
 	Delete    Action = "delete"
 	Keep      Action = "keep"
+	Spare     Action = "spare"
 	Skip      Action = "skip"
 	Denied    Action = "denied"
 )
@@ -53,6 +54,8 @@ type Revert struct {
 	Filtered func() bool
 	// Delete deletes the selected keys that the snapshot lacks.
 	Delete bool
+	// OnlyMissing overwrites no key.
+	OnlyMissing bool
 }
 
 // RevertReport reports what a Revert has planned.
@@ -137,6 +140,9 @@ func (r *Revert) plan(ctx context.Context, m *Import, report *RevertReport) erro
 			it.equal = true
 		case it.denied:
 			add(Denied, it.key)
+		case r.OnlyMissing && it.action() == Overwrite:
+			add(Spare, it.key)
+			it.equal = true
 		default:
 			add(it.action(), it.key)
 			m.report.Written++
