@@ -127,8 +127,8 @@ func tasks() []task {
 			newLeave, newRemove, newZonesConfirm, newCompact, newDiscard,
 		}},
 		{"Back up and restore", commands{
-			newSnapshot, newSnapshotSave, newSnapshotList, newSnapshotInspect, newSnapshotRestore, newSnapshotRevert,
-			newSnapshotForget, newExport, newSalvage,
+			newSnapshot, newSnapshotSave, newSnapshotList, newSnapshotInspect, newSnapshotLog, newSnapshotOpen,
+			newSnapshotRestore, newSnapshotRevert, newSnapshotForget, newExport, newSalvage,
 		}},
 		{"Control access", commands{
 			newToken, newTokenBootstrap, newTokenCreate, newTokenClone, newTokenList, newTokenInfo, newTokenUpdate,

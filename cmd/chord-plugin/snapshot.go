@@ -33,7 +33,7 @@ const (
 )
 
 func newSnapshot(s *streams) *command {
-	return newGroup(s, "snapshot", "Save, inspect and restore snapshots", "save", "list", "inspect", "restore", "revert", "forget")
+	return newGroup(s, "snapshot", "Save, inspect and restore snapshots", "save", "list", "inspect", "log", "open", "restore", "revert", "forget")
 }
 
 func (c *command) snapshotFlags() *clientFlags {

@@ -60,16 +60,18 @@ var allowedImports = map[string][]string{
 	"httpapi/internal/server":       {"backend", "backend/opentx", "httpapi/internal/acl", "httpapi/internal/blocking", "httpapi/internal/catalog", "httpapi/internal/wire", "internal/base/admission", "internal/base/connlimit", "internal/base/preflight", "internal/format/jsonl", "internal/format/snapfile", "internal/format/strictjson", "internal/base/phrase"},
 	"httpapi/internal/apitest":      {"backend", "backend/memory", "httpapi/internal/wire"},
 	"httpapi/internal/acl":          {"backend", "internal/base/tick", "internal/base/uuid", "internal/format/strictjson", "internal/base/ringkeys", "internal/base/phrase"},
-	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/install", "cmd/chord-plugin/internal/points", "internal/base/deadman", "internal/base/sleep", "internal/base/standby", "cmd/chord-plugin/internal/ringdir", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/base/problem", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin", "internal/base/hostkeys", "internal/base/phrase"},
+	"cmd/chord-plugin":              {"backend", "chord/ring", "cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/history", "cmd/chord-plugin/internal/install", "cmd/chord-plugin/internal/points", "cmd/chord-plugin/internal/throwaway", "internal/base/deadman", "internal/base/sleep", "internal/base/standby", "cmd/chord-plugin/internal/ringdir", "cmd/chord-plugin/internal/s3", "httpapi", "internal/agent", "internal/agent/backup", "internal/base/logfields", "internal/base/problem", "internal/agent/pki", "internal/format/strictjson", "internal/format/jsonl", "internal/format/verdict", "internal/migrate", "internal/pgsocket", "internal/salvage", "internal/base/printable", "internal/format/textfile", "internal/format/snapfile", "internal/base/atomicfile", "plugin", "internal/base/hostkeys", "internal/base/phrase"},
 	"cmd/chord-plugin/internal/s3":  {"internal/agent/backup", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile"},
 	"backend/hosting":               {"backend", "internal/agent", "internal/base/chanlock", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/receipt", "internal/base/sleep", "internal/format/conftext", "internal/format/textfile", "internal/mirror", "plugin", "internal/invalidation", "internal/supervisor"},
 	"internal/supervisor":           {"backend", "internal/base/sleep"},
 	"internal/invalidation":         {"backend", "internal/base/hostkeys", "internal/base/sleep", "internal/mirror"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
 
-	"cmd/chord-plugin/internal/ringdir": {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/agent/backup", "internal/agent/pki", "internal/base/atomicfile", "internal/base/uuid", "internal/format/textfile"},
-	"cmd/chord-plugin/internal/points":  {"internal/agent/backup", "internal/format/jsonl", "internal/format/snapfile"},
-	"cmd/chord-plugin/internal/install": {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/base/atomicfile"},
+	"cmd/chord-plugin/internal/ringdir":   {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/agent/backup", "internal/agent/pki", "internal/base/atomicfile", "internal/base/uuid", "internal/format/textfile"},
+	"cmd/chord-plugin/internal/history":   {"cmd/chord-plugin/internal/points", "internal/base/hostkeys"},
+	"cmd/chord-plugin/internal/throwaway": {"backend", "backend/memory", "internal/base/hostkeys", "internal/base/sleep", "internal/pgsocket"},
+	"cmd/chord-plugin/internal/points":    {"internal/agent/backup", "internal/format/jsonl", "internal/format/snapfile"},
+	"cmd/chord-plugin/internal/install":   {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/base/atomicfile"},
 }
 
 // pure lists the packages that may import neither third-party libraries nor the standard packages in
@@ -98,7 +100,7 @@ var libraryUsers = map[string][]string{
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
 	"github.com/hashicorp/cli":            {"cmd/chord-plugin"},
-	"github.com/hashicorp/hcl":            {"httpapi/internal/acl", "internal/agent", "internal/format/conftext"},
+	"github.com/hashicorp/hcl":            {"cmd/chord-plugin/internal/throwaway", "httpapi/internal/acl", "internal/agent", "internal/format/conftext"},
 	"github.com/anishathalye/porcupine":   {"backend/backendtest", "internal/sim/ringsim", "internal/sim/txnsim", "integration"},
 	"github.com/prometheus/client_golang": {"internal/agent"},
 }

@@ -1,0 +1,11 @@
+// Package throwaway runs a Vault or OpenBao server on a private copy of a cluster's storage, which has today's rights and
+// one mount from the past. The copy is safe because of what it lacks:
+//
+//   - It has no leases of secrets, so it revokes none.
+//   - Its other engines and its auth methods have no settings, so they reach no other system.
+//   - It reads tokens and policies from the ring for each request, so it honors none that was revoked.
+//   - Its configuration has only the seal and the audit devices of the real server, so it announces itself nowhere.
+//   - Its writes stay in this process, whose access to the ring has no method that writes.
+//
+// storage.go selects the keys, config.go derives the configuration, and run.go starts the server behind the proxy of proxy.go.
+package throwaway

@@ -1,0 +1,44 @@
+package throwaway
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httputil"
+	"regexp"
+	"slices"
+)
+
+const refusedWrite = "this server is a copy of the past, and a change would be lost with it. Send the change to the real " +
+	"server. If the request only decrypts or signs, run chord-plugin snapshot open with -allow-writes"
+
+var (
+	readMethods = []string{http.MethodGet, http.MethodHead, "LIST", "SCAN"}
+	// unsealPath also matches that of a namespace with a seal of its own.
+	unsealPath = regexp.MustCompile(`^/v1/(?:sys|(?:[^/]+/)*sys/namespaces/[^/]+)/unseal$`)
+)
+
+// newProxy returns the handler of the address that the operator gets. It refuses writes, because an operator who has
+// forgotten to change the address back would believe that the secret is restored.
+func newProxy(toServer http.RoundTripper, allowWrites bool) http.Handler {
+	proxy := &httputil.ReverseProxy{
+		Transport: toServer,
+		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", serverHost },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			respondError(w, http.StatusBadGateway, err.Error())
+		},
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if allowWrites || slices.Contains(readMethods, r.Method) || unsealPath.MatchString(r.URL.Path) {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+		respondError(w, http.StatusMethodNotAllowed, refusedWrite)
+	})
+}
+
+// respondError answers in the format that the hosts' clients print.
+func respondError(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string][]string{"errors": {text}}) // The client is gone.
+}
