@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -170,6 +171,13 @@ func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string
 	}
 	if err != nil {
 		fmt.Fprintf(r.stderr, unmarkedWarning, err, p.MarkName(ring)+" in "+location)
+		return
+	}
+	// A ring that has returned during the promotion has made the mark void.
+	all, _ := points.Load(ctx, store, points.Span{})
+	if slices.ContainsFunc(all, func(c *points.Catalog) bool { return c.Ring == ring && c.Newest().At.After(p.At) }) {
+		fmt.Fprintln(r.stderr, "warning: the other ring has saved during the promotion, so it is running, and the mark does not stop it. "+
+			"Stop its servers before you start these")
 	}
 }
 

@@ -29,10 +29,13 @@ const openText = `The command starts a second Vault or OpenBao on this machine, 
 server has one mount as it was, even if it has been deleted since. Read a secret there
 with your usual token, and write it to the real server. Nothing else changes.
 
-Today's tokens and policies apply, to the paths that the mounts had then. The other mounts
-are empty, and nobody can log in. The server revokes no lease, and cannot write to the
-ring. It records requests with the cluster's audit devices. Nothing remains of it when
-the command ends, or is killed.
+Today's tokens and policies apply, to the paths that the mounts had then. A revoked token
+or a changed policy counts at once. Entities, groups and the names of the policies are those
+of the start, and sealing the real server does not seal this one. The other mounts are
+empty, and nobody can log in.
+
+The server revokes no lease, and cannot write to the ring. It records requests with the
+cluster's audit devices. Nothing remains of it when the command ends, or is killed.
 
 Run the command with sudo, on a machine whose server uses the PostgreSQL socket. It takes
 that server's program, user, variables and seal. Elsewhere, give -server and -config; your
@@ -223,6 +226,9 @@ func (o *openCommand) addPast(ctx context.Context, location string, storage *thr
 		return time.Time{}, fmt.Errorf("-mount %s: %w", o.mount, err)
 	}
 	o.mount = mount
+	if storage.MountsDiffer() {
+		fmt.Fprintln(o.stderr, "The mounts have changed since then. Whoever may read the mount's former path today can read it here.")
+	}
 	return info.Time, nil
 }
 

@@ -24,7 +24,9 @@ func (s *snapshotSaver) newChain() *backup.Chain {
 		Recipients: s.recipients, Use: target.use,
 		Report: func(err error) {
 			s.node.backups.SetIncrementError(err)
-			s.node.endFirstLook()
+			if err == nil {
+				s.node.endFirstLook()
+			}
 		},
 	}
 }
@@ -46,5 +48,6 @@ func (s *snapshotSaver) saveTo(ctx context.Context, store backup.Store) (backup.
 	if s.increment == 0 && s.node.backups.Increments() == nil {
 		return series.Save(ctx)
 	}
+	series.HasOldNodes = terms.HasOldNodes
 	return s.chain.Rebase(ctx, series)
 }

@@ -89,35 +89,39 @@ func (h head) lastLink() Link {
 // missingIn returns the path of the snapshot, or of an increment since then, that a store lacks. It returns "" if the
 // store has them all.
 func (h head) missingIn(ctx context.Context, s Store) (path string, _ error) {
+	last, start := h.lastLink(), SnapshotID(h.Base)
+	end := AfterSnapshot(start)
 	snapshots, err := s.List(ctx, h.Base)
-	if err == nil && len(snapshots) == 0 && h.Anchor != "" {
+	switch {
+	case err == nil && len(snapshots) == 0 && h.Anchor != "":
+		start, end = SnapshotID(h.Anchor), ""
 		snapshots, err = s.List(ctx, h.Anchor)
+	case err == nil && len(snapshots) > 0 && last.Base != start:
+		return "", nil
 	}
 	if err != nil || len(snapshots) == 0 {
 		return s.Path(h.Base), err
 	}
-	last := h.lastLink()
-	if last.Base != SnapshotID(h.Base) {
-		return "", nil
-	}
-	files, err := s.List(ctx, last.siblingPrefix())
-	if err != nil {
-		return "", err
-	}
 	byTag := map[string]Link{}
-	for _, f := range files {
+	after, before := IncrementRange(last.Ring, start, end)
+	for f, err := range s.Range(ctx, after, before) {
+		if err != nil {
+			return "", err
+		}
 		link, _ := ParseLink(f.Name) // No tag is empty.
 		byTag[link.Tag] = link
 	}
-	name, tag := h.Last, last.Tag
-	for range last.Number {
+	for name, tag := h.Last, last.Tag; ; {
 		link, present := byTag[tag]
-		if !present {
+		switch {
+		case !present:
 			return s.Path(name), nil
+		case link.Number == 1 && link.Base == start:
+			return "", nil
 		}
+		delete(byTag, tag) // so that no names can form a cycle
 		name, tag = link.ParentPattern(), link.Parent
 	}
-	return "", nil
 }
 
 // ended returns the head of a chain that only a snapshot can continue.

@@ -18,6 +18,8 @@ const (
 	markPrefix = "replaced-"
 	// markSeparator follows the time in the name of a mark.
 	markSeparator = "-by-"
+	// maxMarkAhead is how far in the future a mark may be. A later one would stop the ring at any restart until then.
+	maxMarkAhead = 5 * time.Minute
 	// promotionJob names the promotionState in the ring.
 	promotionJob = "promotion"
 	// PromotionName stands for a Promotion where the HTTP API expects the name of a schedule to forget.
@@ -61,7 +63,7 @@ func lastPromotion(ctx context.Context, s Store, ring string) (last Promotion, _
 	for _, f := range marks {
 		stamp, by, _ := strings.Cut(strings.TrimPrefix(f.Name, prefix), markSeparator)
 		at, invalid := time.Parse(linkLayout, stamp) // The mark of a ring with a longer name fails here.
-		if invalid == nil && by != "" && at.After(last.At) {
+		if invalid == nil && by != "" && at.After(last.At) && time.Until(at) < maxMarkAhead {
 			last = Promotion{By: clip(by), At: at}
 		}
 	}
@@ -114,10 +116,13 @@ func changePromotion(ctx context.Context, jobs Jobs, edit func(*promotionState))
 	}
 }
 
-// checkPromotion records in the ring if a mark is newer than a head. It must succeed before the chain moves, which makes
-// the mark void.
+// checkPromotion records in the ring if it has been away, and a mark is newer than its head. It must succeed before the
+// chain moves, which makes the mark void. A chain that has ended neither moves nor uses the target, so it looks regularly,
+// and dismisses what it finds while it is not away.
 func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status) error {
-	if h.Through.IsZero() {
+	wasAway := time.Since(c.succeeded) > overdueAfter(c.Interval)
+	isDue := wasAway || h.Base == "" && time.Since(c.looked) > Heartbeat
+	if !isDue || h.Through.IsZero() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -127,16 +132,26 @@ func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status
 		last, err = lastPromotion(ctx, s, RingLabel(self.RingID, self.RingName))
 		return err
 	})
-	if err != nil || last.At.Before(h.Through) {
+	if err != nil {
 		return err
 	}
-	err = changePromotion(ctx, c.Jobs, func(s *promotionState) {
-		if last.At.After(s.Dismissed) {
-			s.Promotion = last
+	if !last.At.Before(h.Through) {
+		if err := c.recordPromotion(ctx, last, wasAway); err != nil { // Not wrapped, because Run would take a conflict for success.
+			return fmt.Errorf("record in the ring that %s has been promoted: %v", last.By, err)
+		}
+	}
+	c.looked = time.Now()
+	return nil
+}
+
+func (c *Chain) recordPromotion(ctx context.Context, p Promotion, wasAway bool) error {
+	return changePromotion(ctx, c.Jobs, func(s *promotionState) {
+		switch {
+		case !p.At.After(s.Dismissed):
+		case wasAway:
+			s.Promotion = p
+		case s.By == "":
+			s.Dismissed = p.At
 		}
 	})
-	if err != nil { // Not wrapped, because Run would take a conflict for success.
-		return fmt.Errorf("record in the ring that %s has replaced it: %v", last.By, err)
-	}
-	return nil
 }

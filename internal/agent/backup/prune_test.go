@@ -611,6 +611,16 @@ func TestRetention(t *testing.T) {
 	}
 }
 
+func TestWrongDateDisplacesNoDaily(t *testing.T) {
+	for days, want := range map[string]string{"10 11 30 12 13": "11 12 13", "10 11 12 01 01": "11 12 01", "10 10 11": "10 11"} {
+		var files []ownFile
+		for day := range strings.FieldsSeq(days) {
+			files = append(files, ownFile{fileName{name: day, stamp: "202701" + day}, run{First: "1", Last: "3"}})
+		}
+		require.Equal(t, strings.Fields(want), dailiesOf(files, 3), days)
+	}
+}
+
 // An empty listing would mean that all snapshots are gone.
 func TestUnreadableDirectoryIsNotEmpty(t *testing.T) {
 	dir := NewDirectory(t.TempDir() + "/unmounted")

@@ -86,6 +86,9 @@ func (r *rebase) onCut(ctx context.Context, store Store, name string, info *snap
 	if err != nil || checked.Base == "" || checked.Keys != r.keys {
 		return
 	}
+	if checked.Anchor == "" && checked.lastLink().Base != SnapshotID(checked.Base) {
+		return // No increment leads away from that snapshot yet.
+	}
 	if missing, err := checked.missingIn(ctx, store); err != nil || missing != "" {
 		return
 	}

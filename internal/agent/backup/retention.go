@@ -68,8 +68,11 @@ func surplusOf(files []ownFile) map[string]bool {
 func dailiesOf(files []ownFile, days int) []string {
 	var firsts []string
 	day := ""
-	for _, f := range files {
-		if f.regular() && dayOf(f.stamp) != day {
+	files = slices.DeleteFunc(slices.Clone(files), func(f ownFile) bool { return !f.regular() })
+	for i, f := range files {
+		// A file from a fast clock would pass for the latest for as long as it stayed.
+		isAhead := i > 0 && i+1 < len(files) && files[i-1].stamp <= files[i+1].stamp && files[i+1].stamp < f.stamp
+		if !isAhead && dayOf(f.stamp) != day {
 			day = dayOf(f.stamp)
 			firsts = append(firsts, f.name)
 		}

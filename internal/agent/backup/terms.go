@@ -13,8 +13,12 @@ import (
 // Terms say how long the nodes keep their snapshots, and who can decrypt them. The nodes take turns in one series, so each
 // must meet the settings of all. A new machine with the defaults would otherwise delete the history of the others.
 type Terms struct {
+	// Target is the node's snapshot_dir.
+	Target         string
 	Keep, KeepDays int
 	Recipients     Recipients
+	// HasOldNodes is set if a node before 0.7.0 may save.
+	HasOldNodes bool
 }
 
 // Terms returns a node's own terms, extended by those in the list as last read. It reads the list if that has never succeeded.
@@ -25,12 +29,24 @@ func (r *Registry) Terms(ctx context.Context, own Terms) (Terms, error) {
 		}
 	}
 	for _, s := range *r.seen.Load() {
-		if hasTerms(s) {
+		if !hasTerms(s) {
+			own.HasOldNodes = own.HasOldNodes || !s.Command
+			continue
+		}
+		own.Recipients = own.Recipients.with(s.Recipients)
+		if mayBeSameTarget(s.Target, own.Target) {
 			own.Keep, own.KeepDays = max(own.Keep, s.Keep), max(own.KeepDays, s.KeepDays)
-			own.Recipients = own.Recipients.with(s.Recipients)
 		}
 	}
 	return own, nil
+}
+
+// mayBeSameTarget reports true for any two directories, because machines may mount one share at different paths.
+func mayBeSameTarget(a, b string) bool {
+	if !IsURL(a) && !IsURL(b) {
+		return true
+	}
+	return strings.EqualFold(strings.TrimSuffix(clip(a), "/"), strings.TrimSuffix(clip(b), "/"))
 }
 
 func hasTerms(s backend.SnapshotSchedule) bool { return !s.Command && s.Keep > 0 }
@@ -52,7 +68,7 @@ func DiagnoseTerms(all []backend.SnapshotSchedule) (found []problem.Problem) {
 				setting, value(nodes[0]), nodes[0].Name, value(nodes[i]), nodes[i].Name, effect))
 		}
 	}
-	const keepsMost = "The ring keeps the most that any node asks for, until that node is gone. Give all the same value"
+	const keepsMost = "Nodes that share a target keep the most that any of them asks for. Give all the same value"
 	check("snapshot_keep", keepsMost, func(s backend.SnapshotSchedule) string { return fmt.Sprint(s.Keep) })
 	check("snapshot_keep_days", keepsMost, func(s backend.SnapshotSchedule) string { return fmt.Sprint(s.KeepDays) })
 	check("snapshot_recipients", "The ring encrypts to the keys of all nodes, unless only some are post-quantum. Give all the same keys", abbreviateKeys)

@@ -20,7 +20,7 @@ func (c *Catalog) Find(ctx context.Context, ids backup.Identities, at time.Time)
 		var grew bool
 		var listErr error
 		switch {
-		case errors.Is(err, errMissing):
+		case errors.Is(err, errMissing), err == nil && c.window.lacks(p): // Only its increments can correct a snapshot's time.
 			grew, listErr = c.listAround(ctx)
 		case !c.hasIncrementUntil(at), err == nil && c.mayFollowHeld(p):
 			grew, listErr = c.listEarlier(ctx)

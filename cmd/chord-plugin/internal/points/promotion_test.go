@@ -52,6 +52,12 @@ func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 			require.NoError(s.t, backup.DismissPromotions(s.t.Context(), &s.jobs))
 			s.start("a", s.dir)
 		}},
+		"the mark is hours ahead": {events: func(s *site, stop func()) {
+			p := backup.NewPromotion("west", time.Now().Add(6*time.Hour))
+			require.NoError(s.t, p.Mark(s.t.Context(), s.dir, s.catalog().Ring))
+			stop()
+			s.start("a", s.dir)
+		}},
 		"a ring with a longer name was replaced": {events: func(s *site, stop func()) {
 			stop()
 			p := backup.NewPromotion("west", time.Now())

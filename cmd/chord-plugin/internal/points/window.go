@@ -4,14 +4,17 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
 const (
-	// maxSkew is how far the time in a snapshot's name may be ahead of the times of its increments.
-	maxSkew = 5 * time.Minute
+	// usualBases is the number of snapshots up to a time whose increments are listed. Those of one snapshot go on for a
+	// while after the next has begun. Of otherWriters more, the list has those that another process has saved. That may be a
+	// copy of the ring.
+	usualBases, otherWriters = 2, 2
 	// maxListed is the number of points at which a catalog stops looking for a missing file.
 	maxListed = 250_000
 )
@@ -43,6 +46,29 @@ func (w *window) countUntil(at time.Time) int {
 		return len(w.bases)
 	}
 	return i
+}
+
+// firstFor returns the start of the window for a time.
+func (w *window) firstFor(at time.Time) int {
+	count := w.countUntil(at)
+	usual := max(count-usualBases, 0)
+	for i := max(usual-otherWriters, 0); i < usual; i++ {
+		if writerOf(w.bases[i]) != writerOf(w.bases[count-1]) {
+			return i
+		}
+	}
+	return usual
+}
+
+func writerOf(snapshotID string) string {
+	_, tag, _ := strings.Cut(snapshotID, "-")
+	return tag
+}
+
+// lacks reports whether the increments of a snapshot lie outside the window.
+func (w *window) lacks(p *Point) bool {
+	i, isBase := slices.BinarySearch(w.bases, p.ID)
+	return isBase && (i < w.first || i >= w.last)
 }
 
 // ListSnapshots returns all files of a store but the increments.
@@ -101,17 +127,49 @@ func (c *Catalog) listSpan(ctx context.Context, span Span) error {
 	})
 	w := &c.window
 	w.bases = slices.Sorted(maps.Keys(c.byID))
-	// The increments of one snapshot go on for a while after the next has begun.
-	w.first, w.last = max(w.countUntil(span.From)-2, 0), len(w.bases)
-	if !span.To.IsZero() {
-		w.last = max(w.countUntil(span.To.Add(maxSkew)), w.first+1)
-	}
-	if lastStored.ID < w.bound(w.first) { // Its saver's clock was slow.
-		if err := c.list(ctx, lastStored.ID, backup.AfterSnapshot(lastStored.ID)); err != nil {
+	w.first, w.last = w.firstFor(span.From), max(w.countUntil(span.To), 1)
+	if i := slices.Index(w.bases, lastStored.ID); i < w.first { // Its saver's clock was slow.
+		if err := c.list(ctx, lastStored.ID, w.bound(i+1)); err != nil {
 			return err
 		}
 	}
-	return c.list(ctx, w.bound(w.first), w.bound(w.last))
+	if err := c.list(ctx, w.bound(w.first), w.bound(w.last)); err != nil {
+		return err
+	}
+	return c.listUntil(ctx, span.To)
+}
+
+// listUntil extends the window until the next increment is after a time, and adds that one too. The time in a snapshot's
+// name is that of its saver's clock, which may be fast.
+func (c *Catalog) listUntil(ctx context.Context, at time.Time) error {
+	for w := &c.window; w.last < len(w.bases); {
+		next, err := c.firstAfterWindow(ctx)
+		if err != nil || next == nil {
+			return err
+		}
+		if next.At.After(at) {
+			c.add(next)
+			c.connect()
+			return nil
+		}
+		if grew, err := c.listLater(ctx); err != nil || !grew {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Catalog) firstAfterWindow(ctx context.Context) (*Point, error) {
+	after, before := backup.IncrementRange(c.Ring, c.window.bound(c.window.last), "")
+	for f, err := range c.store.Range(ctx, after, before) {
+		if err != nil {
+			return nil, err
+		}
+		if p, ring := pointOf(f); p.ID != "" && ring == c.Ring {
+			return p, nil
+		}
+	}
+	return nil, nil
 }
 
 // list adds the increments in a backup.IncrementRange.
@@ -141,10 +199,19 @@ func (c *Catalog) listEarlier(ctx context.Context) (bool, error) {
 
 // listAround doubles the window in both directions, for a file that a wrong clock may have misplaced.
 func (c *Catalog) listAround(ctx context.Context) (bool, error) {
-	grew, err := c.listEarlier(ctx)
+	earlier, err := c.listEarlier(ctx)
+	if err != nil {
+		return false, err
+	}
+	later, err := c.listLater(ctx)
+	return earlier || later, err
+}
+
+// listLater is like listEarlier, toward the future.
+func (c *Catalog) listLater(ctx context.Context) (bool, error) {
 	w := &c.window
-	if err != nil || w.last == len(w.bases) || len(c.points) > maxListed {
-		return grew, err
+	if w.last == len(w.bases) || len(c.points) > maxListed {
+		return false, nil
 	}
 	start := w.bound(w.last)
 	w.last = min(w.last+(w.last-w.first), len(w.bases))

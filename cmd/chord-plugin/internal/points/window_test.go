@@ -27,11 +27,11 @@ func TestCostDoesNotGrowWithTheHistory(t *testing.T) {
 			"the latest point": func() { s.requireCurrent(&replica{}) },
 			"an old point":     func() { require.NoError(t, s.restore(&replica{}, time.Now().Add(-snapshots/2*snapshotInterval))) },
 			"an update":        func() { s.follow(standby) },
-			"pruning":          func() { s.wait(snapshotInterval) },
+			"the saver":        func() { s.wait(snapshotInterval) },
 		} {
 			s.listed.Store(0)
 			do()
-			require.Less(t, int(s.listed.Load()), snapshots+4*perSnapshot, name)
+			require.Less(t, int(s.listed.Load()), snapshots+6*perSnapshot, name)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package throwaway
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -55,9 +56,11 @@ type Contents struct {
 type Storage struct {
 	*memory.Store
 	contents Contents
-	// namespaces has the folders of today's namespaces, and namespaceTable today's entries for them.
-	namespaces     map[string]bool
-	namespaceTable map[string][]byte
+	// namespaces has the folders of today's namespaces. tables has today's lists of namespaces and of mounts.
+	namespaces map[string]bool
+	tables     map[string][]byte
+	// mountsDiffer is set if an entry of those lists of mounts has changed or vanished.
+	mountsDiffer bool
 
 	// mounts has the UUIDs of the past mounts that match. outsideKey and identityKey are keys of theirs, or empty.
 	mounts                  []string
@@ -75,7 +78,7 @@ func NewStorage(ctx context.Context, c Contents) (*Storage, error) {
 	limits.MaxValueSize = maxValueSize
 	s := &Storage{
 		Store: memory.New(limits), contents: c,
-		namespaces: map[string]bool{}, namespaceTable: map[string][]byte{}, indexes: map[string]uint64{},
+		namespaces: map[string]bool{}, tables: map[string][]byte{}, indexes: map[string]uint64{},
 	}
 	if err := s.copyToday(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -158,10 +161,10 @@ func (s *Storage) addToday(ctx context.Context, key string, e *backend.Entry) er
 	_, inNamespace := hostkeys.SplitNamespace(key)
 	mount, inMount := hostkeys.SplitMount(inNamespace)
 	switch {
-	case strings.HasPrefix(inNamespace, hostkeys.NamespaceTable):
-		s.namespaceTable[key] = e.Value
+	case strings.HasPrefix(inNamespace, hostkeys.NamespaceTable), hostkeys.InMountTable(inNamespace):
+		s.tables[key] = e.Value
 		return nil
-	case mount != "" && !hostkeys.HasIdentities(inMount), hostkeys.InMountTable(inNamespace), s.leavesOut(inNamespace):
+	case mount != "" && !hostkeys.HasIdentities(inMount), s.leavesOut(inNamespace):
 		return nil
 	case hasAnyPrefix(inNamespace, liveFolders):
 		s.indexes[key] = e.ModifyIndex
@@ -201,10 +204,13 @@ func (s *Storage) AddPast(ctx context.Context, key string, value []byte) error {
 		return nil
 	}
 	key = strings.TrimPrefix(key, s.contents.Prefix)
-	if current, exists := s.namespaceTable[key]; exists { // It says whether the namespace is locked.
+	_, inNamespace := hostkeys.SplitNamespace(key)
+	switch current, exists := s.tables[key]; {
+	case hostkeys.InMountTable(inNamespace):
+		s.mountsDiffer = s.mountsDiffer || !bytes.Equal(current, value)
+	case exists: // It says whether the namespace is locked.
 		value = current
 	}
-	_, inNamespace := hostkeys.SplitNamespace(key)
 	if mount, inMount := hostkeys.SplitMount(inNamespace); mount != "" {
 		s.examine(mount, inMount)
 	}
@@ -223,6 +229,9 @@ func (s *Storage) examine(mount, key string) {
 		s.identityKey = key
 	}
 }
+
+// MountsDiffer reports whether a mount may have had another path in the past, at which other policies apply.
+func (s *Storage) MountsDiffer() bool { return s.mountsDiffer }
 
 // Check returns the UUID of the past mount, and an error unless that is safe to open.
 func (s *Storage) Check() (mount string, _ error) {

@@ -99,6 +99,7 @@ func TestWhereEachKeyComesFrom(t *testing.T) {
 	for key, source := range sources {
 		require.Equal(t, source.want, valueOf(t, s, key), key)
 	}
+	require.True(t, s.MountsDiffer())
 	require.False(t, s.NeedsPast(uuids.Replace("other/logical/KV/secret")))
 	require.Empty(t, valueOf(t, open(t, Contents{Ring: ring, NoAudit: true}), "core/audit"))
 }
