@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/migrate"
 )
 
@@ -23,6 +24,7 @@ func newImport(s *streams) *command {
 	c := newCommand(s, "import", strings.Join(migrate.Readable(), "|")+" PATH", "Import keys from another store")
 	c.text = `Formats:
   vault-file            The directory of Vault's file storage. Stop Vault first.
+  vault-raft            The directory of a stopped server with Raft storage; see below.
   vault-raft-snapshot   The output of vault operator raft snapshot save.
   consul-export         The output of consul kv export.
   consul-snapshot       The output of consul snapshot save. Only keys are imported.
@@ -37,7 +39,13 @@ The second pass writes the missing keys. All keys are then read back, counted an
 hashed. To resume an interrupted import, run the same command again: it skips keys
 that are already identical. An import that fails says what it has changed.
 
-With - as PATH, any format but vault-file is read from standard input and buffered
+To move from Raft storage, stop all servers, and import vault-raft on each of them, in
+any order, within 15 minutes of the last. Only the newest directory has all acknowledged
+writes, so the command compares them. It only reads them. No server can start on the ring
+until all have been compared. To shorten the outage, first import a snapshot with -ahead,
+while the servers still run. The move then writes only what has changed.
+
+With - as PATH, any format but a directory is read from standard input and buffered
 as by snapshot restore.
 
 If the import would change the keys of an active Vault or OpenBao server, it prints
@@ -60,6 +68,8 @@ a warning, and asks for confirmation at a terminal.`
 	vault := c.flags.Bool("vault", false, "Treat the keys as Vault's, after -strip-prefix: require core/keyring, and skip keys that belong to the old storage. Implied by the Vault formats")
 	overwrite := c.flags.Bool("overwrite", false, "Overwrite existing keys that differ")
 	others := c.flags.String("others", "", "`refuse|keep|delete`: What to do with keys under -prefix that are not in PATH\nDefault: refuse for Vault's keys, otherwise keep")
+	ahead := c.flags.Bool("ahead", false, "Prepare a move with vault-raft, and let no server start on the ring until that has finished")
+	missing := c.flags.Uint("missing", 0, "With vault-raft, finish the move without this `NUMBER` of servers, which are dead or out of reach")
 	dryRun := c.flags.Bool("dry-run", false, "Validate and compare, but write nothing")
 	yes := c.flags.Bool("yes", false, yesUsage)
 	c.run = func(ctx context.Context, args []string) error {
@@ -68,6 +78,12 @@ a warning, and asks for confirmation at a terminal.`
 		}
 		if all := migrate.AllOthers(); *others != "" && !slices.Contains(all, migrate.Others(*others)) {
 			return usagef("-others: invalid value %q; expected one of %q", *others, all)
+		}
+		if *missing > 0 && (args[0] != migrate.VaultRaft || *ahead || *dryRun) {
+			return usagef("-missing applies only to %s, without -ahead and -dry-run", migrate.VaultRaft)
+		}
+		if (*ahead || args[0] == migrate.VaultRaft) && len(c.given("only", "exclude")) > 0 {
+			return usagef("a move copies the whole storage of a server, so it takes neither -only nor -exclude")
 		}
 		path, piped := args[1], &spool{}
 		if path == standardStream {
@@ -83,7 +99,7 @@ a warning, and asks for confirmation at a terminal.`
 			m := migrate.Import{
 				Backend: agent, Format: args[0], Path: path, Content: piped.open, Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
-				Filtered: filteredAt(agent),
+				Filtered: filteredAt(agent), Ahead: *ahead, Missing: int(*missing),
 			}
 			m.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
 				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
@@ -97,6 +113,9 @@ a warning, and asks for confirmation at a terminal.`
 			}
 			if printed := a.printImported(moved, err == nil); err == nil {
 				err = printed
+			}
+			if err == nil && *ahead && !*dryRun {
+				fmt.Fprintln(a.stderr, "No server can start on the ring until you have finished the move with import vault-raft.")
 			}
 			return err
 		})
@@ -112,7 +131,7 @@ func filteredAt(agent *httpapi.Client) func() bool {
 // spoolImport returns a spool of standard input, which holds a source in the given format.
 func (a *clientFlags) spoolImport(format string) (*spool, error) {
 	switch {
-	case format == migrate.VaultFile:
+	case format == migrate.VaultFile, format == migrate.VaultRaft:
 		return nil, usagef("%s cannot be read from standard input; specify the directory", format)
 	case isTerminal(a.stdin):
 		return nil, usagef("refusing to import from a terminal; pipe the source to standard input, or specify a PATH")
@@ -140,6 +159,17 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 	if !all {
 		return a.printPartlyImported(m)
 	}
+	if m.Server != nil {
+		fmt.Fprintf(a.stdout, "%s has applied Raft's log up to index %d\n", printable.Line(m.Server.Name), m.Server.Index)
+	}
+	if m.Move != nil {
+		return a.printMove(m)
+	}
+	return a.printCopied(m)
+}
+
+// printCopied prints the summary of an import.
+func (a *clientFlags) printCopied(m *migrate.ImportReport) error {
 	head := fmt.Sprintf("%s, %s, in %s", count(m.Keys, "key"), size(float64(m.Bytes)), m.Path)
 	if n := m.LeftOut.Count; n > 0 {
 		head += fmt.Sprintf("; skipped: %d", n)
@@ -174,7 +204,7 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 		lines = append(lines, fmt.Sprintf("the snapshot is %s old, from %s UTC, and lacks any later write or revocation",
 			max(0, time.Since(m.Saved)).Round(time.Second), m.Saved.Format(time.DateTime)))
 	}
-	if m.Verified {
+	if m.Verified && m.Move == nil {
 		lines = append(lines, fmt.Sprintf("verified: %s read back, SHA-256 %s", count(m.Keys, "key"), m.SHA256))
 	}
 	_, err := fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -51,9 +52,17 @@ func (c *cluster) moveFromRaft(t *testing.T) {
 	require.Equal(t, onRaft, invocations(t, c.servers, "vault"), "the first part must leave Vault running")
 	require.Regexp(t, `(?m)^all keys are available`, setupOutput)
 
+	writer, revoker := c.startWriter(t, "moving", 50*time.Millisecond), c.startRevoker(t)
+	writer.awaitMore(t, 20)
+	_, output := c.followSection(t, firstDay, "Shorten the outage") // It is optional, and so does not count.
+	require.Contains(t, output, "No server can start")
+	writer.awaitMore(t, 20)
 	count, output := c.followSection(t, firstDay, "Move the data")
 	typed += count
-	require.Regexp(t, `(?m)^verified`, output)
+	require.Regexp(t, `(?ms)^not finished: 1 of 3.*^not finished: 2 of 3.*^verified`, output)
+	c.awaitServers(t, c.servers...)
+	c.checkSecrets(t, writer.stop())
+	revoker.stopAndCheck(t)
 	require.Contains(t, oneLine(setupOutput), oneLine(c.storage), "setup must print the stanza of the guide")
 
 	count, _ = c.followSection(t, firstDay, "Back up and monitor")

@@ -103,6 +103,17 @@ func TestStandbyGetsAFollower(t *testing.T) {
 	require.Contains(t, render(t, append(flags, "--show-only=templates/networkpolicy.yaml")...), "app: chord-follower")
 }
 
+func TestEachRaftVolumeGetsAJob(t *testing.T) {
+	require.NotContains(t, render(t), "kind: Job")
+	jobs := render(t, "--set=import.claims={data-vault-0,data-vault-1}", "--show-only=templates/import.yaml")
+	require.Equal(t, 2, strings.Count(jobs, "kind: Job"))
+	require.Contains(t, jobs, `hostname: "data-vault-1"`)
+	require.Contains(t, jobs, "runAsUser: 100\n")
+	require.NotContains(t, jobs, "fsGroup")
+	require.NotContains(t, jobs, "node-key.pem")
+	require.Contains(t, render(t, "--set=networkPolicy.apiFrom[0].ipBlock.cidr=127.0.0.0/8"), "app: chord-import")
+}
+
 func TestOnlyAnAntiAffinityReplacesTheDefault(t *testing.T) {
 	const terms = `{"preferredDuringSchedulingIgnoredDuringExecution": []}`
 	pinned := render(t, `--set-json=affinity.nodeAffinity=`+terms)

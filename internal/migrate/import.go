@@ -28,7 +28,7 @@ type Import struct {
 	// Format is one of Readable, and Path the file or directory.
 	Format, Path string
 	// Content, if not nil, is read instead of a file, and Path only names it in messages. Every call must
-	// return the same bytes from their beginning. VaultFile does not support it.
+	// return the same bytes from their beginning. VaultFile and VaultRaft do not support it.
 	Content func() io.Reader
 	// Strip is removed from the start of every key, which must have it. Prefix is then prepended.
 	Strip, Prefix string
@@ -43,6 +43,10 @@ type Import struct {
 	// Others is the policy for keys under Prefix that are not in the source. The default is RefuseOthers
 	// for a Vault's keys and KeepOthers otherwise.
 	Others Others
+	// Ahead keeps servers from starting after the import, until a move with VaultRaft has replaced what differs.
+	Ahead bool
+	// Missing is the number of servers without which a move may finish.
+	Missing int
 	// DryRun writes nothing.
 	DryRun bool
 	// Timeout is the timeout for one write or one page.
@@ -97,7 +101,14 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 	if err != nil {
 		return &ImportReport{Format: m.Format, Path: m.Path, DryRun: m.DryRun}, err
 	}
-	return m.run(ctx, f, m.read, m.plan, m.confirm, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
+	if m.Format == VaultRaft {
+		return m.move(ctx, f)
+	}
+	return m.runAll(ctx, f)
+}
+
+func (m *Import) runAll(ctx context.Context, f format) (*ImportReport, error) {
+	return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
 }
 
 // run prepares the source, and takes the steps in order.
@@ -249,6 +260,9 @@ func (m *Import) plan(ctx context.Context) error {
 	}
 	if n := m.report.Refused.Count; n > 0 {
 		m.report.Written, m.report.Deleted = 0, 0
+		if m.leavesMark() {
+			return fmt.Errorf("%w. %s", refusedError(len(m.items), differ, n-differ), usedRingAdvice)
+		}
 		return refusedError(len(m.items), differ, n-differ)
 	}
 	if m.report.Present == len(m.items) && m.report.Deleted == 0 {
@@ -271,6 +285,9 @@ func (m *Import) changes(prefix string) bool {
 	deleted := func(extra extraKey) bool { return strings.HasPrefix(extra.key, prefix) }
 	return slices.ContainsFunc(m.items, written) || slices.ContainsFunc(m.extras, deleted)
 }
+
+const usedRingAdvice = "No move is under way, so servers may have used the ring since an earlier one. " +
+	"Only if it has nothing but a rehearsal, add -overwrite -others delete"
 
 // refusedError returns the error for an import that is refused because keys differ or the backend has extra
 // keys.

@@ -19,16 +19,46 @@ func (m *Import) copiesServer() bool {
 	return m.from.vault && !m.DryRun && slices.ContainsFunc(m.items, isKeyring)
 }
 
-// mark sets the mark before the first change, unless there is one.
-func (m *Import) mark(ctx context.Context) error {
-	if !m.copiesServer() || !m.changes("") {
+// leavesMark reports whether the mark stays after the keys have been verified.
+func (m *Import) leavesMark() bool { return m.Ahead || m.Format == VaultRaft }
+
+// resume lets a move replace what an earlier import has written, if no server can have used that yet.
+func (m *Import) resume(ctx context.Context) error {
+	if !m.leavesMark() {
 		return nil
 	}
+	if !m.from.vault {
+		return fmt.Errorf("-ahead applies only to the storage of Vault or OpenBao, such as %s", VaultSnapshot)
+	}
+	mark, err := m.get(ctx, m.Prefix+hostkeys.Migration)
+	if mark == nil || !hostkeys.IsDestinationMark(mark.Value) {
+		return err
+	}
+	m.Overwrite = true
+	if m.Others == RefuseOthers {
+		m.Others = DeleteOthers
+	}
+	return nil
+}
+
+// mark sets the mark before the first change. That replaces the mark of a move, whose index will no longer be true.
+func (m *Import) mark(ctx context.Context) error {
+	if !m.copiesServer() || !m.changes("") && !m.Ahead {
+		return nil
+	}
+	old, err := m.get(ctx, m.Prefix+hostkeys.Migration)
+	if err != nil || old != nil && !hostkeys.IsDestinationMark(old.Value) {
+		return err
+	}
+	return m.writeMark(ctx, hostkeys.DestinationMark(time.Now()))
+}
+
+func (m *Import) writeMark(ctx context.Context, value []byte) error {
 	key := m.Prefix + hostkeys.Migration
 	_, err := withRetry(ctx, m.Timeout, func(ctx context.Context) (uint64, error) {
-		return m.Backend.Put(ctx, key, hostkeys.DestinationMark(time.Now()), backend.PutOptions{If: backend.IfIndex(0)})
+		return m.Backend.Put(ctx, key, value, backend.PutOptions{})
 	})
-	if err != nil && backend.CodeOf(err) != backend.Conflict {
+	if err != nil {
 		return fmt.Errorf("write %q, which marks the import as unfinished: %w", key, err)
 	}
 	return nil
@@ -36,9 +66,17 @@ func (m *Import) mark(ctx context.Context) error {
 
 // unmark removes the mark of this import, or of an earlier copy that it has completed.
 func (m *Import) unmark(ctx context.Context) error {
-	if !m.copiesServer() {
+	if !m.copiesServer() || m.leavesMark() {
 		return nil
 	}
+	err := m.removeMark(ctx)
+	if err != nil {
+		m.report.Verified = false // The last line of the output must not look like success.
+	}
+	return err
+}
+
+func (m *Import) removeMark(ctx context.Context) error {
 	key := m.Prefix + hostkeys.Migration
 	mark, err := m.get(ctx, key)
 	if mark != nil && hostkeys.IsDestinationMark(mark.Value) {
@@ -47,7 +85,6 @@ func (m *Import) unmark(ctx context.Context) error {
 		})
 	}
 	if err != nil {
-		m.report.Verified = false // The last line of the output must not look like success.
 		return fmt.Errorf("all keys were written, but %q still keeps servers from starting: %w; run it again", key, err)
 	}
 	return nil

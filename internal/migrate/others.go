@@ -76,17 +76,34 @@ func (m *Import) planOthers(ctx context.Context) error {
 	if err != nil || m.DryRun {
 		return err
 	}
-	for i := range m.extras {
-		s := &m.extras[i]
-		e, err := m.get(ctx, s.key)
-		if err != nil {
-			return fmt.Errorf("read key %q before deleting it: %w", s.key, err)
-		}
-		if e != nil {
-			s.index = e.ModifyIndex
-		}
+	_, err = runWorkers(ctx, len(m.extras), m.readIndex, m.feedExtras(func(int) {}))
+	return err
+}
+
+func (m *Import) readIndex(ctx context.Context, s *extraKey) error {
+	e, err := m.get(ctx, s.key)
+	if err != nil {
+		return fmt.Errorf("read key %q before deleting it: %w", s.key, err)
+	}
+	if e != nil {
+		s.index = e.ModifyIndex
 	}
 	return nil
+}
+
+// feedExtras returns a feed of the extra keys for runWorkers, which passes the number of finished jobs to show.
+func (m *Import) feedExtras(show func(done int)) func(context.Context, chan<- *extraKey, func() int) error {
+	return func(ctx context.Context, jobs chan<- *extraKey, done func() int) error {
+		for i := range m.extras {
+			select {
+			case jobs <- &m.extras[i]:
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+			show(done())
+		}
+		return nil
+	}
 }
 
 // deleteOthers deletes the extra keys that planOthers selected.
@@ -95,17 +112,7 @@ func (m *Import) deleteOthers(ctx context.Context) error {
 	if m.DryRun || todo == 0 {
 		return nil
 	}
-	done, err := runWorkers(ctx, todo, m.delete, func(ctx context.Context, jobs chan<- *extraKey, done func() int) error {
-		for i := range m.extras {
-			select {
-			case jobs <- &m.extras[i]:
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-			m.Show(Progress{Doing: "deleted", Keys: done(), Of: todo})
-		}
-		return nil
-	})
+	done, err := runWorkers(ctx, todo, m.delete, m.feedExtras(func(done int) { m.Show(Progress{Doing: "deleted", Keys: done, Of: todo}) }))
 	if err != nil {
 		return fmt.Errorf("all keys were written, but only %d%s of %s were deleted: %w; run it again to resume",
 			done, m.perhaps(), countKeys(todo), err)

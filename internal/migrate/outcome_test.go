@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,13 @@ func keysOf(p Problems) (keys []string) {
 	return keys
 }
 
+// requireLists checks that a list counts some keys, and names as many of them as it has room for.
+func requireLists(t *testing.T, keys []string, p Problems) {
+	require.Equal(t, len(keys), p.Count)
+	require.Len(t, p.First, min(len(keys), 100))
+	require.Subset(t, keys, keysOf(p))
+}
+
 func namesIn(t *testing.T, b backend.Backend) (keys []string) {
 	page, err := b.List(t.Context(), backend.ListQuery{})
 	require.NoError(t, err)
@@ -55,10 +63,10 @@ func TestFailureCountsWritesInFlight(t *testing.T) {
 			}
 			return nil
 		}
-		report, err := run(t, importing(distantBackend{b, time.Second}, writeJSONL(t, many(80)...)))
+		report, err := run(t, importing(distantBackend{b, time.Second}, writeJSONL(t, many(5*concurrency)...)))
 		stored := namesIn(t, b)
-		require.ErrorContains(t, err, "after "+countKeys(len(stored))+" of 80")
-		require.Equal(t, stored, keysOf(report.Changed))
+		require.ErrorContains(t, err, "after "+countKeys(len(stored))+fmt.Sprint(" of ", 5*concurrency))
+		requireLists(t, stored, report.Changed)
 		require.Equal(t, len(stored), report.Written)
 		require.Zero(t, report.Uncertain)
 	})
@@ -70,13 +78,13 @@ func TestInterruptionWaitsForAnswers(t *testing.T) {
 			b := newFaultyBackend(t, backend.DefaultLimits())
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			report, err := importing(distantBackend{b, delay}, writeJSONL(t, many(80)...)).Run(ctx)
+			report, err := importing(distantBackend{b, delay}, writeJSONL(t, many(5*concurrency)...)).Run(ctx)
 			if delay < interruptGrace {
-				require.ErrorContains(t, err, "interrupted: after 16 keys of 80")
-				require.Equal(t, namesIn(t, b), keysOf(report.Changed))
+				require.ErrorContains(t, err, fmt.Sprintf("interrupted: after %d keys of %d", concurrency, 5*concurrency))
+				requireLists(t, namesIn(t, b), report.Changed)
 			} else {
-				require.ErrorContains(t, err, "interrupted: after 0 keys (and perhaps 16 more) of 80")
-				require.Equal(t, namesIn(t, b), keysOf(report.Uncertain))
+				require.ErrorContains(t, err, fmt.Sprintf("interrupted: after 0 keys (and perhaps %d more) of %d", concurrency, 5*concurrency))
+				requireLists(t, namesIn(t, b), report.Uncertain)
 			}
 		})
 	}

@@ -113,6 +113,10 @@ type ImportReport struct {
 	SHA256   string `json:"sha256,omitempty"`
 	// Saved is when a Raft snapshot of Vault was saved, if it says so.
 	Saved time.Time `json:"saved,omitzero"`
+	// Server describes the directory of VaultRaft. Move is set if the import was a step of a move. If the ring already had
+	// that directory's state or a later one, all counts are 0.
+	Server *RaftServer `json:"server,omitempty"`
+	Move   *Move       `json:"move,omitempty"`
 }
 
 // ExportReport reports what an Export wrote.

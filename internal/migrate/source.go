@@ -21,6 +21,7 @@ import (
 const (
 	VaultFile      = "vault-file"
 	VaultSnapshot  = "vault-raft-snapshot"
+	VaultRaft      = "vault-raft"
 	ConsulExport   = "consul-export"
 	ConsulSnapshot = "consul-snapshot"
 	JSON           = "json"
@@ -51,6 +52,7 @@ type format struct {
 
 var formats = []format{
 	{name: VaultFile, read: func(in input, take entryFunc) error { return readVaultFile(in.path, take) }, vault: true},
+	{name: VaultRaft, read: readRaftDir, vault: true},
 	{name: VaultSnapshot, read: readSnapshot, vault: true},
 	{name: ConsulExport, read: readConsul, write: newConsulWriter},
 	{name: ConsulSnapshot, read: readConsulSnapshot},
@@ -85,7 +87,7 @@ func formatOf(name string) (format, error) {
 // locks, the marker of a running migration, and chunks of large Raft messages. Vault's own migration also
 // skips its lock and the marker.
 func isStorageSpecific(key string) bool {
-	return key == hostkeys.ActiveLock || key == hostkeys.ShortLock || key == hostkeys.Migration ||
+	return key == hostkeys.ActiveLock || key == hostkeys.ShortLock || key == hostkeys.Migration || key == hostkeys.MoveLock ||
 		strings.HasPrefix(key, hostkeys.RaftChunks)
 }
 

@@ -25,12 +25,9 @@ func readVaultFile(dir string, take entryFunc) error {
 	return walkVault(root.FS(), dir, take)
 }
 
-// raftFile identifies the directory of Vault's Raft storage.
-const raftFile = "vault.db"
-
 func walkVault(tree fs.FS, dir string, take entryFunc) error {
-	if _, err := fs.Stat(tree, raftFile); err == nil {
-		return fmt.Errorf("%s is a Raft storage directory; take a snapshot with vault operator raft snapshot save, and import that as %s", dir, VaultSnapshot)
+	if _, err := fs.Stat(tree, raftDatabase); err == nil {
+		return fmt.Errorf("%s is a Raft storage directory; stop all servers, and import the directory of each as %s", dir, VaultRaft)
 	}
 	return fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
 		shown := filepath.Join(dir, filepath.FromSlash(name))

@@ -97,6 +97,7 @@ var libraryUsers = map[string][]string{
 	"github.com/klauspost/compress":       {"httpapi/internal/server"},
 	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/base/env", "internal/mirror", "internal/testutil/quotafs"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
+	"go.etcd.io/bbolt":                    {"internal/migrate"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
 	"github.com/hashicorp/cli":            {"cmd/chord-plugin"},

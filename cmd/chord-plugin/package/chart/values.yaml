@@ -77,6 +77,18 @@ standby:
   resources:
     requests: {cpu: 50m, memory: 256Mi}
 
+# Jobs that move Vault or OpenBao from Raft storage; see docs/kubernetes.md. Give these values
+# only to helm template, so that no later upgrade repeats the import.
+import:
+  # The volume claims of all servers, such as data-vault-0.
+  claims: []
+  # The number of servers whose volumes are lost.
+  missing: 0
+  # The servers' user, who alone may read their files.
+  runAsUser: 100
+  # Default: those of the members.
+  tolerations: []
+
 # Further settings of the agent, such as log_level. An empty string unsets one.
 # ring_name defaults to NAME.NAMESPACE.
 settings:

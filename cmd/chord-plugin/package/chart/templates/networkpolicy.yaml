@@ -21,6 +21,8 @@ spec:
     - ports: [{port: 8500}]
       {{- with .Values.networkPolicy.apiFrom }}
       from: {{- toYaml . | nindent 8 }}
+        - podSelector:
+            matchLabels: {app: {{ $name }}-import}
         {{- if ($.Values.standby).of }}
         - podSelector:
             matchLabels: {app: {{ $name }}-follower}
