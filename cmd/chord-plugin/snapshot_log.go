@@ -25,8 +25,8 @@ back, pass the time under AFTER to -at, and the mount's UUID to snapshot open. S
 rows in which keys were only created are joined. Where there are no increments, the command
 compares the snapshots.
 
-In kv version 2, the names are encrypted. A new secret creates two keys, a new version also
-overwrites one, and vault kv metadata delete deletes two or more.
+In kv version 2, each secret counts as one key, and a new version overwrites that. The names
+are encrypted, but vault kv metadata get shows when a secret was written.
 
 DIR is the snapshot_dir of a ring. TIME is as for snapshot restore -at.
 ` + ownFilesHelp
@@ -41,7 +41,7 @@ func newSnapshotLog(s *streams) *command {
 	c.flags.StringVar(&l.log.Only, "mount", "", "Show only the mounts or folders whose name contains this `TEXT`, such as a UUID")
 	c.flags.BoolVar(&l.log.OnlyDeletions, "deleted", false, "Show only the rows in which keys were deleted")
 	c.flags.BoolVar(&l.log.WithKeys, "keys", false, "Also list the keys")
-	c.flags.BoolVar(&l.log.All, "all", false, "Also show tokens, leases and the server's other bookkeeping")
+	c.flags.BoolVar(&l.log.All, "all", false, "Also show tokens, leases, single versions of secrets, and the server's other bookkeeping")
 	c.run = l.run
 	return c
 }
@@ -82,6 +82,10 @@ func (l *logCommand) run(ctx context.Context, args []string) error {
 	start, err := m.Replay(ctx, catalog, span.From, end, l.log.Add)
 	if err = errors.Join(err, p.end()); err != nil {
 		return err
+	}
+	if l.log.Only != "" && l.log.IsEmpty() {
+		return fmt.Errorf("-mount %q: no mount or folder has that in its name. A mount's name is its UUID, "+
+			"which vault secrets list -detailed shows", l.log.Only)
 	}
 	folders := l.log.Folders()
 	if l.json {

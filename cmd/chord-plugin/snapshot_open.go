@@ -39,7 +39,8 @@ cluster's audit devices. Nothing remains of it when the command ends, or is kill
 
 Run the command with sudo, on a machine whose server uses the PostgreSQL socket. It takes
 that server's program, user, variables and seal. Elsewhere, give -server and -config; your
-own user and variables then apply. Without auto-unseal, you need the unseal keys.
+own variables and user then apply, except that root gives way to the package's user.
+Without auto-unseal, you need the unseal keys.
 
 With -at, DIR is the snapshot_dir of a ring, and TIME is as for snapshot restore. Without
 -at, give a snapshot's FILE instead. snapshot log shows the time and the mount's UUID.
@@ -164,7 +165,7 @@ func (o *openCommand) findServer(host *backend.HostStatus) (*throwaway.Server, e
 		if err != nil {
 			return nil, usagef("-server: %v", err)
 		}
-		return &throwaway.Server{Program: program, Configs: o.configs, Environ: o.environ}, nil
+		return &throwaway.Server{Program: program, Configs: o.configs, Environ: o.environ, Account: throwaway.PackagedAccount(program)}, nil
 	}
 	if host == nil || host.PID == 0 {
 		return nil, errors.New("the agent knows of no server process beside it. " + advice)
@@ -183,7 +184,7 @@ func (o *openCommand) findPrefix(status *backend.Status) (string, error) {
 	clusters := *cmp.Or(status.HostClusters, new([]backend.HostCluster))
 	switch {
 	case o.prefix != nil:
-		return *o.prefix, nil
+		return strings.TrimPrefix(strings.TrimSuffix(*o.prefix, "/")+"/", "/"), nil
 	case status.Host != nil:
 		return status.Host.Prefix, nil
 	case len(clusters) > 1:
@@ -243,6 +244,7 @@ func (o *openCommand) serve(ctx context.Context, server *throwaway.Server, stora
 	defer stop()
 	running, cancel := context.WithTimeoutCause(running, o.lifetime, errTimeIsUp)
 	defer cancel()
+	fmt.Fprintf(o.stderr, "starting %s, which needs its seal\n", server.Program)
 	wasReady := false
 	err = throwaway.Run(running, throwaway.Options{
 		Server: server, Storage: storage, Listener: l, AllowWrites: o.allowWrites, Log: o.stderr,
@@ -251,6 +253,9 @@ func (o *openCommand) serve(ctx context.Context, server *throwaway.Server, stora
 			return o.printAddress(filepath.Base(server.Program), "http://"+l.Addr().String(), at, sealed)
 		},
 	})
+	if errors.Is(err, throwaway.ErrAudit) {
+		return fmt.Errorf("%w. Run the command on a server's machine, or add -no-audit", err)
+	}
 	if !wasReady || ctx.Err() == nil && !errors.Is(err, errTimeIsUp) && !errors.Is(err, syscall.EPIPE) {
 		return err
 	}

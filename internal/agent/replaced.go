@@ -26,8 +26,8 @@ const (
 )
 
 const replacedText = "the ring %s has replaced this one, so this one admits no server. " +
-	"Make it the standby of that ring: chord-plugin snapshot restore -at latest -standby -replace DIR, with the snapshot_dir " +
-	"of that ring. If the promotion was only a drill, or that ring's servers are stopped, run chord-plugin snapshot forget -promotion"
+	"Make it the standby of that ring: chord-plugin snapshot restore -at latest -standby -replace -identity KEY DIR, with the " +
+	"backup key and the snapshot_dir of that ring. If the promotion was only a drill, or that ring's servers are stopped, run chord-plugin snapshot forget -promotion"
 
 // admitServer returns an error if a server must not acquire the lock at a key.
 func (n *Node) admitServer(ctx context.Context, key string) error {

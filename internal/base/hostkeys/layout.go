@@ -45,6 +45,8 @@ var (
 
 	identityKey  = regexp.MustCompile(`^` + Identities + `(?:group/|local-aliases/)?buckets/\d+$`)
 	versionedKey = regexp.MustCompile(`^` + uuidPattern + `/(?:metadata|versions|policy)/`)
+	// secretVersion matches the key of one version of such a secret.
+	secretVersion = regexp.MustCompile(`^` + uuidPattern + `/versions/`)
 	// outsideKey matches the settings and accounts of the built-in engines that connect to other systems, and of those
 	// that issue certificates.
 	outsideKey = regexp.MustCompile(`^(?:config$|(?:config|roles?|roleset|library|wal|static-[a-z]+|impersonated-account)/)`)
@@ -82,6 +84,9 @@ func HasIdentities(key string) bool { return identityKey.MatchString(key) }
 
 // IsVersioned reports whether a key of an engine shows that to be kv version 2.
 func IsVersioned(key string) bool { return versionedKey.MatchString(key) }
+
+// IsSecretVersion reports whether a key of an engine has one version of a secret in kv version 2.
+func IsSecretVersion(key string) bool { return secretVersion.MatchString(key) }
 
 // MayReachOutside reports whether a key of an engine may let it act on another system, as by rotating a password. A secret
 // of kv version 1 can have the same name.

@@ -101,6 +101,9 @@ func (l *Log) folderOf(key string) *Folder {
 	return f
 }
 
+// IsEmpty reports whether no selected key has existed.
+func (l *Log) IsEmpty() bool { return len(l.folders) == 0 }
+
 // engineWith names the engine that a key gives away, or returns "".
 func engineWith(key string) string {
 	switch {

@@ -18,6 +18,7 @@ const (
 func TestFolderOfAKey(t *testing.T) {
 	for key, want := range map[string]string{
 		mount + uuid + "/metadata/x":             "mount " + uuid + " (kv version 2)",
+		mount + uuid + "/versions/x":             "",
 		mount + "packer/buckets/7":               "mount " + uuid + " (identities)",
 		mount + "sys/token/a":                    "mount " + uuid,
 		"a/b/" + namespace + mount + "db":        "mount " + uuid + " in a/b/" + namespace,

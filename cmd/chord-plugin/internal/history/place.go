@@ -52,8 +52,9 @@ func placeInServer(key string) (_ place, ok bool) {
 }
 
 func placeInNamespace(key string) (_ place, ok bool) {
-	if uuid, _ := hostkeys.SplitMount(key); uuid != "" {
-		return place{prefix: hostkeys.Mounts + uuid + "/", mount: uuid}, true
+	if uuid, inMount := hostkeys.SplitMount(key); uuid != "" {
+		// Each write to a secret that has many versions deletes the oldest, which would hide the deletion of a secret.
+		return place{prefix: hostkeys.Mounts + uuid + "/", mount: uuid, isBookkeeping: hostkeys.IsSecretVersion(inMount)}, true
 	}
 	if i := slices.IndexFunc(serverPlaces, func(p place) bool { return strings.HasPrefix(key, p.prefix) }); i >= 0 {
 		return serverPlaces[i], true

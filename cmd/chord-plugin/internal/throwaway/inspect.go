@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -36,6 +37,31 @@ func Inspect(pid int) (*Server, error) {
 	return s, err
 }
 
+// PackagedAccount returns the account under which the package of a program runs it, or nil if there is none, or if this
+// process cannot change its own. A server that ran as root might create an audit file that the real one cannot write.
+func PackagedAccount(program string) *Account {
+	name := "vault"
+	if strings.Contains(filepath.Base(program), "bao") {
+		name = "openbao"
+	}
+	u, err := user.Lookup(name)
+	if err != nil || os.Geteuid() != 0 {
+		return nil
+	}
+	groups, _ := u.GroupIds() // The server names a file that it cannot read.
+	return &Account{UID: parseIDs(u.Uid)[0], GID: parseIDs(u.Gid)[0], Groups: parseIDs(groups...)}
+}
+
+// parseIDs returns the numbers among some words.
+func parseIDs(words ...string) (ids []uint32) {
+	for _, word := range words {
+		if id, err := strconv.ParseUint(word, 10, 32); err == nil {
+			ids = append(ids, uint32(id))
+		}
+	}
+	return ids
+}
+
 // readStrings reads a file in which each string ends with a zero byte.
 func readStrings(path string) ([]string, error) {
 	data, err := os.ReadFile(path)
@@ -62,11 +88,7 @@ func accountIn(status string) (*Account, error) {
 	ids := map[string][]uint32{}
 	for line := range strings.Lines(status) {
 		name, values, _ := strings.Cut(line, ":")
-		for value := range strings.FieldsSeq(values) {
-			if id, err := strconv.ParseUint(value, 10, 32); err == nil {
-				ids[name] = append(ids[name], uint32(id))
-			}
-		}
+		ids[name] = parseIDs(strings.Fields(values)...)
 	}
 	const effective = 1
 	if len(ids["Uid"]) <= effective || len(ids["Gid"]) <= effective {

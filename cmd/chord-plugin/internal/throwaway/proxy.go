@@ -1,11 +1,14 @@
 package throwaway
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httputil"
 	"regexp"
 	"slices"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const refusedWrite = "this server is a copy of the past, and a change would be lost with it. Send the change to the real " +
@@ -23,6 +26,12 @@ func newProxy(toServer http.RoundTripper, allowWrites bool) http.Handler {
 	proxy := &httputil.ReverseProxy{
 		Transport: toServer,
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", serverHost },
+		ModifyResponse: func(resp *http.Response) error {
+			if resp.Request.URL.Path == "/v1/sys/unseal" {
+				awaitActive(resp.Request.Context(), &http.Client{Transport: toServer})
+			}
+			return nil
+		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			respondError(w, http.StatusBadGateway, err.Error())
 		},
@@ -34,6 +43,17 @@ func newProxy(toServer http.RoundTripper, allowWrites bool) http.Handler {
 		}
 		respondError(w, http.StatusMethodNotAllowed, refusedWrite)
 	})
+}
+
+// awaitActive waits until the server is active, unless it is still sealed. The operator's next request would otherwise fail.
+func awaitActive(ctx context.Context, client *http.Client) {
+	for {
+		var seal struct{ Sealed bool }
+		isUnsealed := ask(ctx, client, "seal-status", &seal) && !seal.Sealed
+		if !isUnsealed || ask(ctx, client, "health", &struct{}{}) || sleep.For(ctx, startPoll) != nil {
+			return
+		}
+	}
 }
 
 // respondError answers in the format that the hosts' clients print.

@@ -31,7 +31,12 @@ const (
 	startPoll = 50 * time.Millisecond
 	// maxLogLine is the length of the longest line of the server's output that is passed on.
 	maxLogLine = 64 << 20
+	// auditFailure is in the message with which both hosts give up becoming active, before they try again.
+	auditFailure = "failed to setup audit table"
 )
+
+// ErrAudit is the error of a server that cannot become active without its audit devices.
+var ErrAudit = errors.New("the server cannot use the cluster's audit devices")
 
 // Options say how to run a throw-away server.
 type Options struct {
@@ -69,7 +74,7 @@ func Run(ctx context.Context, o Options) error {
 	defer dir.close() // The storage would otherwise wait for the server to step down.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	wait, err := o.start(dir, configs)
+	wait, err := o.start(dir, configs, cancel)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", o.Server.Program, err)
 	}
@@ -128,8 +133,8 @@ func (o Options) serveStorage(dir *workDir) (*pgsocket.Server, error) {
 	return server, nil
 }
 
-// start starts the server. wait returns why it has ended.
-func (o Options) start(dir *workDir, configs []string) (wait func() error, _ error) {
+// start starts the server. wait returns why it has ended, and calls fail if the server could only go on in vain.
+func (o Options) start(dir *workDir, configs []string, fail func(error)) (wait func() error, _ error) {
 	cmd := exec.Command(o.Server.Program, "server", "-log-level=warn")
 	for _, config := range configs {
 		cmd.Args = append(cmd.Args, "-config="+config)
@@ -148,8 +153,13 @@ func (o Options) start(dir *workDir, configs []string) (wait func() error, _ err
 	}
 	return func() error {
 		var banner sync.WaitGroup
-		banner.Go(func() { o.passOn(stdout, isAuditRecord) })
-		o.passOn(stderr, func(line string) bool { return strings.TrimSpace(line) != "" })
+		banner.Go(func() { o.passOn(stdout, withoutBanner()) })
+		o.passOn(stderr, func(line string) bool {
+			if strings.Contains(line, auditFailure) {
+				fail(ErrAudit)
+			}
+			return true
+		})
 		banner.Wait()
 		if err := cmd.Wait(); err != nil {
 			return err
@@ -158,14 +168,22 @@ func (o Options) start(dir *workDir, configs []string) (wait func() error, _ err
 	}, nil
 }
 
-func isAuditRecord(line string) bool { return strings.Contains(line, `"request"`) }
+// withoutBanner selects the lines of the server's standard output. What keeps it from starting comes before its banner,
+// and audit records come after that.
+func withoutBanner() func(line string) bool {
+	hasStarted := false
+	return func(line string) bool {
+		hasStarted = hasStarted || strings.HasPrefix(line, "==> ")
+		return !hasStarted || strings.Contains(line, `"request"`)
+	}
+}
 
 // passOn writes the wanted lines of the server's output to the log.
 func (o Options) passOn(from io.Reader, wanted func(line string) bool) {
 	lines := bufio.NewScanner(from)
 	lines.Buffer(nil, maxLogLine)
 	for lines.Scan() {
-		if wanted(lines.Text()) {
+		if strings.TrimSpace(lines.Text()) != "" && wanted(lines.Text()) {
 			fmt.Fprintln(o.Log, "server:", lines.Text())
 		}
 	}
