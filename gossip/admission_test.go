@@ -406,3 +406,21 @@ func TestRivalFromBeforeTheRing(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatHasJoinedIsNoLongerForeign(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		a := start(t, inRing(ringA, testConfig("a")))
+		b := start(t, inRing(ringA, testConfig("b", a)))
+		waitConverged(t, 10*time.Second, a, b)
+		former, other := b.Self(), b.Self()
+		former.RingID = ringB
+		other.RingID, other.GossipAddr = ringB+"2", "127.0.0.9:1"
+		a.Gossip.mu.Lock()
+		a.addForeign(&former)
+		a.addForeign(&other)
+		a.Gossip.mu.Unlock()
+		foreign := a.ForeignNodes()
+		require.Len(t, foreign, 1)
+		require.Equal(t, other.GossipAddr, foreign[0].GossipAddr)
+	})
+}

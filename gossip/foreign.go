@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -52,6 +53,7 @@ func (g *Gossip) addForeign(n *Node) {
 func (g *Gossip) ForeignNodes() []ForeignNode {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	maps.DeleteFunc(g.foreign, func(_ ring.RingID, s ForeignNode) bool { return g.hasJoined(s.Node) })
 	var all []ForeignNode
 	for _, s := range g.foreign {
 		if time.Since(s.lastSeen) <= foreignTTL && s.RingID != g.self.RingID {
@@ -60,6 +62,17 @@ func (g *Gossip) ForeignNodes() []ForeignNode {
 	}
 	slices.SortFunc(all, func(a, b ForeignNode) int { return ring.ID.Compare(a.ID, b.ID) })
 	return all
+}
+
+// hasJoined reports whether a node of another ring has since become a live one of this ring. Any other node of its former
+// ring is recorded again at its next contact. The caller must hold g.mu.
+func (g *Gossip) hasJoined(former Node) bool {
+	for _, e := range g.table.nodes {
+		if e.GossipAddr == former.GossipAddr && e.State == Alive && e.RingID == g.self.RingID && e.RingID != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // resolveSeeds resolves the host names of the seeds. A name for several nodes resolves to another node than this
