@@ -27,8 +27,14 @@ func (b backupsView) Overdue() bool {
 	return slices.ContainsFunc(b, func(s backend.SnapshotSchedule) bool { return s.Overdue })
 }
 
-// Headline says whether the ring is backed up.
-func (b backupsView) Headline() string {
+// IsDown reports whether a schedule is that of a member that does not answer.
+func (f *frame) IsDown(s backend.SnapshotSchedule) bool {
+	return !s.Command && slices.Contains(f.downMembers(), s.Name)
+}
+
+// BackupsHeadline says whether the ring is backed up.
+func (f *frame) BackupsHeadline() string {
+	b, increments := f.Backups(), f.Increments()
 	switch {
 	case len(b) == 0:
 		return "No snapshots are scheduled."
@@ -36,6 +42,9 @@ func (b backupsView) Headline() string {
 		return "A snapshot is overdue."
 	case b[0].Last.Time.IsZero():
 		return "No snapshot has been saved yet."
+	case increments != nil && !increments.Through.IsZero() && !increments.Overdue && increments.Error == "":
+		unsaved := time.Duration(max(increments.UnsavedSeconds, 1) * float64(time.Second))
+		return "All writes older than " + formatDuration(unsaved) + " are saved."
 	}
 	return "The last snapshot was saved " + b.Ago(b[0].Last.Time) + "."
 }

@@ -385,19 +385,29 @@ func TestPagesNameTheRing(t *testing.T) {
 // scheduled is a ring with the given snapshot schedules.
 type scheduled struct {
 	three
-	schedules []backend.SnapshotSchedule
+	schedules  []backend.SnapshotSchedule
+	increments *backend.IncrementStatus
 }
 
 func (a scheduled) Status(ctx context.Context) (*backend.Status, error) {
 	s, err := a.three.Status(ctx)
-	s.Snapshots = &a.schedules
+	s.Snapshots, s.Increments = &a.schedules, a.increments
 	return s, err
 }
 
 func TestBackupsSayWhyANodeSavesNothing(t *testing.T) {
 	page := open(t, scheduled{schedules: []backend.SnapshotSchedule{
-		{Name: "a", Last: backend.SavedSnapshot{Time: time.Now()}}, {Name: "b", Standby: true}, {Name: "c", FoundEmpty: time.Now()},
+		{Name: "a", Last: backend.SavedSnapshot{Time: time.Now()}}, {Name: "d", Standby: true}, {Name: "c", FoundEmpty: time.Now()},
+		{Name: "b", Standby: true},
 	}}).get("/ui/backups", 200)
-	require.Regexp(t, `(?s)>on schedule<.*>standing by<.*>waiting for the first key<`, page)
+	require.Regexp(t, `(?s)>on schedule<.*>standing by<.*>waiting for the first key<.*>down<`, page)
 	require.Equal(t, 1, strings.Count(page, "on schedule"))
+}
+
+func TestBackupsHeadlineCountsIncrements(t *testing.T) {
+	ring := scheduled{schedules: []backend.SnapshotSchedule{{Name: "a", Last: backend.SavedSnapshot{Time: time.Now().Add(-time.Hour)}}}}
+	ring.increments = &backend.IncrementStatus{Through: time.Now(), UnsavedSeconds: 4}
+	require.Contains(t, open(t, ring).get("/ui/backups", 200), "<h1>All writes older than 4 seconds are saved.")
+	ring.increments.Overdue = true
+	require.Contains(t, open(t, ring).get("/ui/backups", 200), "<h1>The last snapshot was saved")
 }
