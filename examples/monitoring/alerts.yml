@@ -1,28 +1,38 @@
-# Prometheus alerting rules. They expect all nodes to be scraped as the job "chord"; see
+# Prometheus alerting rules. They expect one job for each ring, or on Kubernetes one job and namespace; see
 # docs/monitoring.md. When an alert fires, "chord-plugin status" on the node says what to do.
 # docs/problems.md explains each alert, and docs/recovery.md has the runbooks.
 groups:
   - name: chord
     rules:
+      - alert: ChordRingDown
+        # Pods that have vanished leave no target, so the first part remembers the rings of the last day.
+        expr: >
+          (max by (namespace, job) (last_over_time(chord_serving[1d])) * 0 unless on (namespace, job) chord_serving)
+          or max by (namespace, job) (up{job=~"(.*-)?chord(-.*)?"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No agent of {{ $labels.job }} responds
+          description: Start the agents, or repair the scrape. If you have retired the ring or renamed its job, silence this for a day.
       - alert: ChordNoQuorum
         # The nodes in a zone that is cut off have no quorum, but the ring does. ChordZoneDown covers that.
         expr: >
-          min by (job) (chord_quorum) == 0
-          unless on (job) max by (job, ring_zone) (chord_zone_members_alive and on (job, instance) chord_quorum == 1) == 0
+          min by (namespace, job) (chord_quorum) == 0
+          unless on (namespace, job) max by (namespace, job, ring_zone) (chord_zone_members_alive and on (job, instance) chord_quorum == 1) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Too few members answer, so some keys are unavailable
           description: Run "chord-plugin status" for their names and the remedy. No data is lost if they return.
       - alert: ChordNextFailureStopsKeys
-        expr: min by (job) (chord_may_fail) == 0 and max by (job) (chord_members) > 2
+        expr: min by (namespace, job) (chord_may_fail) == 0 and max by (namespace, job) (chord_members) > 2
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: The ring cannot tolerate another member failure
       - alert: ChordZoneDown
         # Only nodes with a quorum count, because a zone that is cut off considers the other zones down.
-        expr: max by (job, ring_zone) (chord_zone_members_alive and on (job, instance) chord_quorum == 1) == 0
+        expr: max by (namespace, job, ring_zone) (chord_zone_members_alive and on (job, instance) chord_quorum == 1) == 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -30,14 +40,14 @@ groups:
           description: Postpone restarts and upgrades in the other zones until it is back.
       - alert: ChordZoneToleranceLost
         # This never fires for a ring that was built in two zones, and ends three days after a ring is reduced to two.
-        expr: max by (job) (chord_zone_may_fail) == 0 and max by (job) (max_over_time(chord_zone_may_fail[3d])) == 1
+        expr: max by (namespace, job) (chord_zone_may_fail) == 0 and max by (namespace, job) (max_over_time(chord_zone_may_fail[3d])) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: The ring can no longer tolerate the loss of any one zone
           description: Start the members that are down, or add members in a third zone. "chord-plugin status" says which.
       - alert: ChordRingHasShrunk
-        expr: max by (job) (chord_ring_shrunk) == 1
+        expr: max by (namespace, job) (chord_ring_shrunk) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -49,7 +59,9 @@ groups:
         annotations:
           summary: The disk on {{ $labels.instance }} failed
       - alert: ChordNodeDown
-        expr: up{job=~"chord|chord-standby"} == 0
+        expr: >
+          up{job=~"(.*-)?chord(-.*)?"} == 0
+          or (up == 0 and on (job, instance) last_over_time(chord_serving[1d]))
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -69,7 +81,7 @@ groups:
           summary: "{{ $labels.instance }} lacks its copies or a quorum"
       - alert: ChordMemberUnhealthy
         # Only nodes with a quorum count, because one that is cut off blames all others.
-        expr: max by (job, member, condition) (chord_member_unhealthy and on (job, instance) chord_quorum == 1)
+        expr: max by (namespace, job, member, condition) (chord_member_unhealthy and on (job, instance) chord_quorum == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -93,8 +105,8 @@ groups:
           summary: Disk syncs on {{ $labels.instance }} take {{ $value | humanize }} ms, delaying all writes
       - alert: ChordRequestsFail
         expr: >
-          sum by (job) (rate(chord_http_seconds_count{code="5xx"}[5m]))
-          / sum by (job) (rate(chord_http_seconds_count[5m])) > 0.01
+          sum by (namespace, job) (rate(chord_http_seconds_count{code="5xx"}[5m]))
+          / sum by (namespace, job) (rate(chord_http_seconds_count[5m])) > 0.01
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -128,15 +140,15 @@ groups:
         # Only agents with postgres_socket have these series. If a job has several clusters, add a label that tells them apart.
         # A member beside sidecars has only the problem.
         expr: >
-          (max by (job) (chord_host_active) == 0 or max by (job) (chord_problems_by_kind{kind="no_server"}) > 0)
-          unless on (job) chord_standby_point_seconds
+          (max by (namespace, job) (chord_host_active) == 0 or max by (namespace, job) (chord_problems_by_kind{kind="no_server"}) > 0)
+          unless on (namespace, job) chord_standby_point_seconds
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No Vault or OpenBao server is active
           description: Start and unseal the servers. "chord-plugin status" shows the state of each agent's server.
       - alert: ChordNoStandbyServer
-        expr: max by (job) (chord_host_standby) == 0 and count by (job) (chord_host_standby) > 1 unless on (job) chord_standby_point_seconds
+        expr: max by (namespace, job) (chord_host_standby) == 0 and count by (namespace, job) (chord_host_standby) > 1 unless on (namespace, job) chord_standby_point_seconds
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -158,7 +170,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to write its audit log; its status gives the cause"
       - alert: ChordNoSnapshot
-        expr: time() - max by (job) (max_over_time(chord_snapshot_seconds[3d])) > 26 * 3600 unless on (job) chord_standby_point_seconds
+        expr: time() - max by (namespace, job) (max_over_time(chord_snapshot_seconds[3d])) > 26 * 3600 unless on (namespace, job) chord_standby_point_seconds
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -169,20 +181,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} failed to save a scheduled snapshot; its log gives the cause"
       - alert: ChordSnapshotOverdue
-        expr: (max by (job) (chord_snapshot_overdue) > 0 or time() - max by (job) (chord_snapshot_seconds > 0) > 2 * max by (job) (chord_snapshot_interval_seconds > 0)) unless on (job) chord_standby_point_seconds
+        expr: (max by (namespace, job) (chord_snapshot_overdue) > 0 or time() - max by (namespace, job) (chord_snapshot_seconds > 0) > 2 * max by (namespace, job) (chord_snapshot_interval_seconds > 0)) unless on (namespace, job) chord_standby_point_seconds
         for: 15m
         labels: {severity: critical}
         annotations:
           summary: A schedule has saved no snapshot for two intervals; status gives the cause
       - alert: ChordWritesUnsaved
-        expr: min by (job) (chord_unsaved_seconds) > 4 * max by (job) (chord_increment_interval_seconds) + 60
+        expr: min by (namespace, job) (chord_unsaved_seconds) > 4 * max by (namespace, job) (chord_increment_interval_seconds) + 60
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: Increments have stopped, so recent writes would be lost with the ring; status gives the cause
       - alert: ChordStandbyBehind
-        # Give a standby ring the job chord-standby.
-        expr: time() - max by (job) (chord_standby_point_seconds) > 1800
+        expr: time() - max by (namespace, job) (chord_standby_point_seconds) > 1800
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -285,3 +285,24 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: chord}
             exp_annotations: {summary: A standby ring holds no recent point; check the log of its follower}
+  - name: rings are entirely down, beside healthy ones
+    interval: 1m
+    input_series:
+      # Its agents have never answered.
+      - {series: 'up{job="chord-prod",instance="a"}', values: "0x30"}
+      # Its pods vanish, and those of the same release in another namespace stay.
+      - {series: 'up{job="store",namespace="x",instance="b"}', values: "1x10 stale"}
+      - {series: 'chord_serving{job="store",namespace="x",instance="b"}', values: "1x10 stale"}
+      - {series: 'up{job="store",namespace="y",instance="c"}', values: "1x30"}
+      - {series: 'chord_serving{job="store",namespace="y",instance="c"}', values: "1x30"}
+      - {series: 'up{job="store",namespace="y",instance="d"}', values: "1x10 0x20"}
+      - {series: 'chord_serving{job="store",namespace="y",instance="d"}', values: "1x10 stale"}
+      - {series: 'up{job="harpsichord",instance="e"}', values: "0x30"}
+    promql_expr_test:
+      - expr: count by (alertname, namespace, job) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="ChordRingDown",job="chord-prod"}', value: 1}
+          - {labels: '{alertname="ChordRingDown",job="store",namespace="x"}', value: 1}
+          - {labels: '{alertname="ChordNodeDown",job="chord-prod"}', value: 1}
+          - {labels: '{alertname="ChordNodeDown",job="store",namespace="y"}', value: 1}

@@ -8,7 +8,7 @@ metadata:
   namespace: {{ quote $.Release.Namespace }}
   labels: {{- merge (dict) (.Values.metrics.podMonitorLabels | default dict) (dict "app" $name) | toYaml | nindent 4 }}
 spec:
-  # The job is named after the StatefulSet. The supplied alerts expect "chord".
+  # The job is named after the StatefulSet.
   jobLabel: app
   selector:
     matchLabels: {app: {{ $name }}}
