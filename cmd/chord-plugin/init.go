@@ -1,17 +1,22 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/ringdir"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/base/printable"
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 const initText = `Run this on a workstation, in a private directory. It creates a CA, a gossip key and
@@ -31,9 +36,14 @@ and rewrites only the bundles that change.
 
     chord-plugin init 10.0.0.4                    Add a machine
     chord-plugin init -drop 10.0.0.3 10.0.0.4     Replace one
+    chord-plugin init 10.0.0.3=10.0.1.3           Give one a new address
     chord-plugin init -renew                      Renew all certificates
+    chord-plugin init -rotate-backup-key          Encrypt the backups to a new key
 
-Back up the directory. The CA's key and the key that decrypts backups are only there.`
+Back up the directory. The CA's key and the key that decrypts backups are only there. If it
+is lost, -recover rebuilds the rest from one machine's files, in an empty directory:
+
+    ssh 10.0.0.1 sudo tar -C /etc/chord-plugin -c . | chord-plugin init -recover -`
 
 func newInit(s *streams) *command {
 	c := newCommand(s, "init", "[MACHINE]...", "Create a ring's keys, and a bundle for each of its machines")
@@ -44,7 +54,7 @@ func newInit(s *streams) *command {
 	c.flags.StringVar(&req.Bucket, "bucket", "", "Encrypt the snapshots, and save them at this `URL`, such as s3://backups/prod\n"+
 		"Default: a directory on the machines")
 	bucketEnv := c.flags.String("bucket-env", "", "Put the AWS_* variables in this `FILE` into the bundles, such as the bucket's "+
-		"endpoint and keys\nDefault: the machines use their instance roles")
+		"endpoint and keys, or - for standard input\nDefault: the machines use their instance roles")
 	keep := c.flags.Int("keep", 0, "Keep this `NUMBER` of hourly snapshots. In a bucket, you can restore any moment since the oldest\n"+
 		"Default: 96 in a bucket, otherwise 24")
 	keepDays := c.flags.Int("keep-days", 0, "Also keep the first snapshot of each day, for this `NUMBER` of days\n"+
@@ -55,9 +65,14 @@ func newInit(s *streams) *command {
 	})
 	c.flags.BoolVar(&req.Renew, "renew", false, "Give every bundle a new certificate, valid for a year\n"+
 		"Default: only those that expire within 30 days")
+	c.flags.BoolVar(&req.RotateBackupKey, "rotate-backup-key", false, "Encrypt to a new key from now on: the one that you have put into "+
+		ringdir.BackupKeyFile+", or else one that init adds to that file")
+	c.flags.BoolVar(&req.AllowRollback, "allow-rollback", false, "Accept that a file of the directory is missing, or has returned to an earlier state")
+	nat := c.flags.Bool("nat", false, "The machines are behind NAT, and do not have their addresses themselves; -nat=false ends that")
+	recoverFrom := c.flags.String("recover", "", "Rebuild a lost directory from this `FILE`, a tar archive of a machine's "+bundle.ConfigDir+", or - for standard input")
 	dir := c.flags.String("dir", ".", "The ring's `DIRECTORY`\nDefault: the current directory")
 	c.run = func(_ context.Context, args []string) (err error) {
-		for _, name := range c.given("for", "ring-name", "bucket", "bucket-env", "dir") {
+		for _, name := range c.given("for", "ring-name", "bucket", "bucket-env", "recover", "dir") {
 			if c.flags.Lookup(name).Value.String() == "" { // probably an unset shell variable
 				return usagef("-%s: the value is empty; give one, or leave the flag out", name)
 			}
@@ -76,13 +91,22 @@ func newInit(s *streams) *command {
 			}
 			req.Machines = append(req.Machines, m)
 		}
+		if len(c.given("nat")) > 0 {
+			req.NAT = nat
+		}
 		if *bucketEnv != "" {
-			req.BucketEnv, err = ringdir.ReadBucketEnv(*bucketEnv)
+			req.BucketEnv, err = s.readBucketEnv(*bucketEnv)
 			if err != nil {
 				return usagef("-bucket-env: %w", err)
 			}
 		}
-		if len(c.given("ring-name", "dir")) == 0 {
+		if *recoverFrom != "" {
+			req.Recover, err = s.readInstalled(*recoverFrom)
+			if err != nil {
+				return usagef("-recover: %w", err)
+			}
+		}
+		if len(c.given("ring-name", "recover", "dir")) == 0 {
 			if err := s.checkNotElsewhere(); err != nil {
 				return err
 			}
@@ -91,10 +115,51 @@ func newInit(s *streams) *command {
 		if err != nil {
 			return agent.RedactError(err)
 		}
-		return s.printInit(*dir, res)
+		return s.printInit(*dir, req, res)
 	}
 	return c
 }
+
+func (s *streams) readBucketEnv(name string) ([]ringdir.Variable, error) {
+	if name != standardStream {
+		return ringdir.ReadBucketEnv(name)
+	}
+	piped, err := s.readStdin("FILE")
+	if err == nil {
+		piped, err = textfile.Read(bytes.NewReader(piped), len(piped))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ringdir.ParseBucketEnv("standard input", string(piped))
+}
+
+func (s *streams) readInstalled(name string) (*ringdir.Installed, error) {
+	if name == standardStream {
+		piped, err := s.readStdin("FILE")
+		if err != nil {
+			return nil, err
+		}
+		return ringdir.ReadInstalled(bytes.NewReader(piped))
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // read-only
+	return ringdir.ReadInstalled(f)
+}
+
+const recoveredAdvice = `
+The key of the former CA is lost, so the bundles have a new CA, and trust both. Install them one
+right after the other, and give Prometheus and other clients the new ` + ringdir.CallersFile + `.
+Then remove the former CA from ` + ringdir.CAFile + `, as that file says, run init, and install them again.
+`
+
+const rotatedAdvice = `
+The machines encrypt to the new key once they have their bundles, and have been restarted.
+The earlier snapshots still need the earlier key.
+`
 
 // checkNotElsewhere returns an error if the current directory has no ring, but the user has one. A change that is meant
 // for that ring would otherwise create a second.
@@ -115,10 +180,13 @@ func (s *streams) checkNotElsewhere() error {
 }
 
 // printInit prints the machines of a ring, and the next steps.
-func (s *streams) printInit(dir string, res *ringdir.Result) error {
+func (s *streams) printInit(dir string, req ringdir.Request, res *ringdir.Result) error {
 	var out strings.Builder
 	verb := "The ring"
-	if res.Created {
+	switch {
+	case req.Recover != nil:
+		verb = "Recovered the ring"
+	case res.Created:
 		verb = "Created the ring"
 	}
 	fmt.Fprintf(&out, "%s %s:\n\n", verb, res.Ring.Name)
@@ -137,20 +205,25 @@ func (s *streams) printInit(dir string, res *ringdir.Result) error {
 	if res.Created {
 		fmt.Fprintf(&out, "\nKeep this directory private, and back it up. It has the only copy of the CA's key.\n")
 	}
-	if h := res.Ring.History; h != nil {
+	if h := res.Ring.Retention; h != nil {
 		fmt.Fprintf(&out, "\nThe ring keeps %s and %s. -keep and -keep-days change that.\n",
 			count(h.Keep, "hourly snapshot"), count(h.KeepDays, "daily one"))
 	}
-	if res.Ring.Bucket != "" {
+	if req.Recover != nil {
+		out.WriteString(recoveredAdvice)
+	}
+	if req.RotateBackupKey {
+		out.WriteString(rotatedAdvice)
+	}
+	if res.BackupKeyFits {
 		fmt.Fprintf(&out, "\nOnly %s decrypts the snapshots in %s. Keep a copy in a safe place.\n",
 			filepath.Join(dir, ringdir.BackupKeyFile), res.Ring.Bucket)
 	}
-	if res.ForeignPrometheusFile {
-		fmt.Fprintf(&out, "\n%s is not from init, and was left alone. Move it away to get one for this ring.\n",
-			filepath.Join(dir, ringdir.PrometheusFile))
-	}
 	fmt.Fprintf(&out, "\n%s\n", s.makeDefaultRing(dir))
 	_, err := io.WriteString(s.stdout, out.String())
+	for _, warning := range res.Warnings {
+		fmt.Fprintln(s.stderr, "warning:", printable.Line(warning))
+	}
 	return err
 }
 
@@ -160,13 +233,20 @@ const minTolerantRing = 3
 // adviseOnMachines says what remains to be done on the machines.
 func adviseOnMachines(out io.Writer, dir string, res *ringdir.Result) {
 	const setup = "    sudo chord-plugin setup %s\n"
-	if len(res.Added) > 0 && !res.Created {
-		fmt.Fprintf(out, "\nCopy each new machine's bundle to it, and install it there. The other machines\n"+
-			"need theirs only if more than the list of machines has changed.\n\n")
+	switch {
+	case len(res.Moved) > 0:
+		fmt.Fprintf(out, "\nInstall the bundle of each machine with a new address, and restart its agent, which keeps its data.\n"+
+			"Then install the others' bundles too, so that they find it after a restart.\n\n")
+		for _, m := range slices.Concat(res.Moved, res.Added) {
+			fmt.Fprintf(out, setup, m.BundleFile())
+		}
+	case len(res.Added) > 0 && !res.Created:
+		fmt.Fprintf(out, "\nCopy each new machine's bundle to it, and install it there. Once the ring has formed,\n"+
+			"the other machines need theirs only if more than the list of machines has changed.\n\n")
 		for _, m := range res.Added {
 			fmt.Fprintf(out, setup, m.BundleFile())
 		}
-	} else {
+	default:
 		fmt.Fprintf(out, "\nCopy each bundle to its machine, and install it there, as in:\n\n"+setup, res.Bundles[0].BundleFile())
 	}
 	for _, m := range res.Dropped {

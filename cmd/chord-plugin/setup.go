@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -20,21 +19,31 @@ import (
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/install"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
-//go:embed package/chord-plugin.service
-var unitFile []byte
+var (
+	//go:embed package/chord-plugin.service
+	agentUnit []byte
+	//go:embed package/chord-plugin-backup.service
+	backupUnit []byte
+	//go:embed package/chord-plugin-standby.service
+	standbyUnit []byte
+
+	units = map[string][]byte{install.Service: agentUnit, "chord-plugin-backup.service": backupUnit, "chord-plugin-standby.service": standbyUnit}
+)
 
 const setupText = `Run this as root on the machine for which chord-plugin init has written BUNDLE. It
 writes the agent's configuration and certificates to /etc/chord-plugin, adds drop-ins
 for systemd, and enables and starts the agent. Without the package, it also installs
-this binary, the agent's user and its unit.
+this binary, the agent's user and the package's units.
 
 It prints the storage stanza for Vault or OpenBao, and never edits or restarts the
-server. Nor does it restart a running agent, which only reloads its certificates.
+server. Nor does it restart an agent that has a ring, which only reloads its certificates.
+If other files have changed, it says that a restart is due, until that has happened.
 
 Running it again is safe. It changes nothing if the bundle is for another machine or
-ring, or if you have edited one of its files.`
+ring, comes from an outdated copy of init's directory, or if you have edited one of its files.`
 
 func newSetup(s *streams) *command {
 	c := newCommand(s, "setup", "BUNDLE|-", "Install a bundle on this machine, and start its agent")
@@ -43,6 +52,7 @@ func newSetup(s *streams) *command {
 	dryRun := c.flags.Bool("dry-run", false, "Show the files without their secrets, and change nothing")
 	c.flags.BoolVar(&opts.KeepEdits, "keep-edits", false, "Leave the files that you have edited as they are, and install the rest")
 	c.flags.BoolVar(&opts.KeepData, "keep-data", false, "Accept an existing data directory as this member's, as after reinstalling the system")
+	c.flags.BoolVar(&opts.AllowRollback, "allow-rollback", false, "Install the bundle even if it undoes a revocation, a change of keys, or credentials")
 	c.run = func(ctx context.Context, args []string) error {
 		b, err := s.readBundle(args[0])
 		if err != nil {
@@ -51,7 +61,7 @@ func newSetup(s *streams) *command {
 		if !*dryRun && os.Geteuid() != 0 {
 			return errors.New("this command needs root; run it with sudo")
 		}
-		machine, err := install.ThisMachine(unitFile)
+		machine, err := install.ThisMachine(units)
 		if err != nil {
 			return err
 		}
@@ -113,6 +123,7 @@ func showPlan(out io.Writer, plan *install.Plan) {
 
 // install carries out a plan, and checks that the agent runs.
 func (s *streams) install(ctx context.Context, machine *install.Machine, plan *install.Plan) error {
+	changes := restartNeed{inRing: plan.NeedsRestart(false), withoutRing: plan.NeedsRestart(true)}
 	if err := plan.Install(ctx); err != nil {
 		return fmt.Errorf("%w\nThe installation is incomplete; correct that, and repeat this command", err)
 	}
@@ -133,34 +144,51 @@ func (s *streams) install(ctx context.Context, machine *install.Machine, plan *i
 		}
 	}
 
+	return s.startAgent(ctx, machine, changes)
+}
+
+const restartDue = `
+The agent has reloaded its certificates, but a restart is due for the other changes.
+Run sudo systemctl restart chord-plugin, one machine at a time, and wait for status -check between them.`
+
+// restartNeed says what the new files mean for an agent that is running.
+type restartNeed struct{ inRing, withoutRing bool }
+
+// startAgent starts or reloads the agent, and says what remains to be done.
+func (s *streams) startAgent(ctx context.Context, machine *install.Machine, need restartNeed) error {
 	wasRunning := machine.Run(ctx, "systemctl", "is-active", "--quiet", install.Service) == nil
+	restart := false
+	if wasRunning && need.withoutRing { // An agent without a ring serves nobody, and may be waiting for a mistyped machine.
+		status, err := askNewAgent(ctx)
+		restart = err == nil && status.RingID == ""
+	}
 	began := time.Now()
 	var status *backend.Status
-	err := machine.Start(ctx)
+	err := machine.Start(ctx, restart)
 	if err == nil {
 		status, err = askNewAgent(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("the files are installed, but the agent does not run: %w\n%s", err, agentLog(ctx, began))
 	}
-	switch {
-	case wasRunning && slices.ContainsFunc(plan.Files, needsRestart):
-		fmt.Fprintln(s.stdout, "\nThe agent has reloaded its certificates. Changes to its other files apply from its next start.\n"+
-			"A new list of machines can wait for that. For anything else, run systemctl restart chord-plugin, one machine at a time.")
-	case wasRunning:
+	check := "Check it with: sudo " + machine.Command() + " status"
+	switch isOld := wasRunning && !restart; {
+	case isOld && (need.inRing || isRestartDue(status)):
+		fmt.Fprintln(s.stdout, restartDue)
+	case isOld:
 		fmt.Fprintln(s.stdout, "\nThe agent has reloaded its certificates, and keeps running.")
 	case status.RingID == "":
-		fmt.Fprintln(s.stdout, "\nThe agent is running, and is looking for the other machines. It joins their ring, or forms one once all are set up.\n"+
-			"Check it with: sudo chord-plugin status")
+		fmt.Fprintln(s.stdout, "\nThe agent is running, and is looking for the other machines. It joins their ring, or forms one once all are set up.\n"+check)
 	default:
-		fmt.Fprintln(s.stdout, "\nThe agent is running. Check it with: sudo chord-plugin status")
+		fmt.Fprintln(s.stdout, "\nThe agent is running. "+check)
 	}
 	return nil
 }
 
-// needsRestart reports whether a file has changed that a running agent does not load again.
-func needsRestart(f install.File) bool {
-	return f.State != install.Unchanged && f.State != install.Kept && path.Ext(f.Path) != ".pem"
+func isRestartDue(status *backend.Status) bool {
+	return slices.ContainsFunc(problem.In(status, backend.SeverityWarning), func(d backend.Diagnostic) bool {
+		return d.Kind == problem.RestartDue.Name
+	})
 }
 
 // askNewAgent returns the status of the agent that systemd has started. systemd also reports success for a member that

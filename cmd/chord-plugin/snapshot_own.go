@@ -73,16 +73,12 @@ func (s *streams) loadBucketEnv(path string) error {
 	if slices.ContainsFunc(s.environ, func(v string) bool { return strings.HasPrefix(v, "AWS_") }) {
 		return nil
 	}
-	lines, err := ringdir.ReadBucketEnv(path)
+	variables, err := ringdir.ReadBucketEnv(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	for line := range strings.Lines(string(lines)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		if quote := value[:1]; quote == `"` || quote == "'" {
-			value = strings.Trim(value, quote)
-		}
-		err = errors.Join(err, os.Setenv(name, value))
+	for _, v := range variables {
+		err = errors.Join(err, os.Setenv(v.Name, v.Value))
 	}
 	return err
 }

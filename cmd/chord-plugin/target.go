@@ -24,7 +24,7 @@ import (
 
 // A command calls the agent that a flag or a variable selects. Otherwise it calls the first of these that exists:
 //
-//  1. an agent on the default address;
+//  1. an agent on the default address, unless the next exists too, which is an error;
 //  2. the ring that init has described in the current directory;
 //  3. this machine's member;
 //  4. the user's default ring.
@@ -77,7 +77,16 @@ func (a *clientFlags) findTarget() (target, error) {
 	isStopped := errors.Is(memberErr, fs.ErrNotExist) && install.HasRun()
 	member := target{addr: agent.SocketAddr(dataDir), from: "-data-dir"}
 	switch {
-	case !isHere && memberErr != nil && !isUsual && !isStopped, a.hasDefaultAgent():
+	case !isHere && memberErr != nil && !isUsual && !isStopped:
+		return onDefault, a.checkConsulAddr()
+	case a.hasDefaultAgent():
+		if here.Ring != nil { // Either guess could write to the wrong ring.
+			return target{}, usagef("this directory has the ring %s, but another agent listens on %s, perhaps from a trial. "+
+				"Stop that agent, or choose with -http-addr %s or -http-addr %[2]s", here.Name, a.defaultAddr, here.Machines[0].Name)
+		}
+		if usual.Ring != nil {
+			a.announce(fmt.Sprintf("calling the agent on %s, not the ring %s", a.defaultAddr, usual.Name))
+		}
 		return onDefault, a.checkConsulAddr()
 	case hereErr != nil:
 		return target{}, hereErr

@@ -98,3 +98,14 @@ func TestCommandSkipsMachinesThatAreDown(t *testing.T) {
 	require.Equal(t, 1, bestAnswer([]pendingStatus{down, denied, denied}))
 	require.Equal(t, 0, bestAnswer([]pendingStatus{down, down}))
 }
+
+func TestTrialAgentDoesNotStandInForTheRing(t *testing.T) {
+	trial := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
+	defer trial.Close()
+	t.Chdir(t.TempDir())
+	_, err := ringdir.Init(".", ringdir.Request{Name: "prod", Machines: []ringdir.Machine{{Address: "127.0.0.2"}}})
+	require.NoError(t, err)
+	a := &clientFlags{streams: &streams{ctx: t.Context(), stderr: io.Discard}, timeout: time.Minute, defaultAddr: trial.Listener.Addr().String()}
+	_, err = a.findTarget()
+	require.ErrorContains(t, err, "has the ring prod, but another agent listens")
+}

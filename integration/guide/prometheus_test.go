@@ -22,7 +22,7 @@ type series struct {
 
 // startPrometheus runs Debian's Prometheus on the workstation, with the configuration that init has written.
 func (c *cluster) startPrometheus(t *testing.T) {
-	c.workstation.must(t, "sudo install -m 644 prometheus.yml chord-ca-callers.pem /etc/prometheus; sudo systemctl enable --now prometheus")
+	c.workstation.must(t, "sudo install -m 644 prometheus.yml chord-alerts.yml chord-ca-callers.pem /etc/prometheus; sudo systemctl enable --now prometheus")
 }
 
 func (c *cluster) askPrometheus(path string, data any) error {
@@ -54,9 +54,9 @@ func (c *cluster) awaitInstances(t *testing.T, expression string, addresses ...s
 	})
 }
 
-// scrape checks that Prometheus has the members' metrics and the packaged alerts, and that the ring meets the condition of none.
+// scrape checks that Prometheus has the members' metrics and the supplied alerts, and that the ring meets the condition of none.
 func (c *cluster) scrape(t *testing.T) {
-	c.awaitInstances(t, `chord_serving{job="chord"} == 1`, "10.0.0.1", "10.0.0.2", "10.0.0.3")
+	c.awaitInstances(t, `chord_serving{job=~"chord-vault-.+"} == 1`, "10.0.0.1", "10.0.0.2", "10.0.0.3")
 	var loaded struct {
 		Groups []struct {
 			Rules []struct{ Name, Query string }

@@ -64,6 +64,8 @@ type Node struct {
 	leaving bool
 	// values holds the current settings, as the user wrote them.
 	values map[string]string
+	// environmentVersion is the result of that method at the start.
+	environmentVersion string
 
 	metrics *Metrics
 	// metricsAddr is the listen address of the metrics port, or nil until that is open.
@@ -98,7 +100,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	if err := n.departure.admit(); err != nil {
 		return nil, err
 	}
-	n.logWriter, n.metrics = c.LogWriter, m
+	n.logWriter, n.metrics, n.environmentVersion = c.LogWriter, m, c.environmentVersion()
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.firstLook, n.endFirstLook = context.WithCancel(n.ctx)
 	if c.snapshotIncrement == 0 {

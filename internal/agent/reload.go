@@ -1,6 +1,9 @@
 package agent
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -48,7 +51,36 @@ func (n *Node) Reload(load func() (*Config, error), log hclog.Logger) {
 		one.requestReload()
 	}
 	log.Info("reloaded the configuration; checking the certificates", "taken", strings.Join(taken, ", "))
+	if c.environmentVersion() != n.environmentVersion {
+		waiting = append(waiting, environmentFile)
+	}
 	if len(waiting) > 0 {
 		log.Warn("some changed settings require a restart", "settings", strings.Join(waiting, ", "))
 	}
+	n.reportRestartDue(waiting)
+}
+
+// environmentFile lies beside the configuration file after chord-plugin setup. Only systemd may read it.
+const environmentFile = "bucket.env"
+
+// environmentVersion changes whenever the environmentFile does.
+func (c *Config) environmentVersion() string {
+	info, err := os.Stat(filepath.Join(filepath.Dir(c.file), environmentFile))
+	if err != nil || c.file == "" {
+		return ""
+	}
+	return fmt.Sprint(info.ModTime().UnixNano(), info.Size())
+}
+
+// reportRestartDue keeps a warning in status for the changes that wait. A ring that has formed needs no list of machines.
+func (n *Node) reportRestartDue(waiting []string) {
+	if n.Instance.Health().RingID != "" {
+		waiting = slices.DeleteFunc(waiting, func(key string) bool { return key == "seeds" || key == "expect" })
+	}
+	if len(waiting) == 0 {
+		n.problems.Put("restart")
+		return
+	}
+	n.problems.Put("restart", problem.RestartDue.About(n.name, "the agent at %q needs a restart to apply the change of %s. "+
+		"Restart one machine at a time", n.name, strings.Join(waiting, ", ")))
 }

@@ -163,6 +163,9 @@ var (
 
 // Backups and logs.
 var (
+	RestartDue = define("restart_due", warning, "settings.md",
+		"The agent has reloaded a configuration, or found a bucket.env, with changes that apply only from its next start.",
+		"Restart the agents one at a time.")
 	SnapshotOverdue = define("snapshot_overdue", problem, "backups.md",
 		"A schedule has saved no snapshot for two intervals.",
 		"Correct the error in the message. If a schedule is gone for good, run chord-plugin snapshot forget.")

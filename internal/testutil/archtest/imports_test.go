@@ -67,7 +67,7 @@ var allowedImports = map[string][]string{
 	"internal/invalidation":         {"backend", "internal/base/hostkeys", "internal/base/sleep", "internal/mirror"},
 	"internal/mirror":               {"backend", "internal/base/diskspace", "internal/base/hostkeys", "internal/base/sleep"},
 
-	"cmd/chord-plugin/internal/ringdir":   {"cmd/chord-plugin/internal/bundle", "internal/agent", "internal/agent/backup", "internal/agent/pki", "internal/base/atomicfile", "internal/base/uuid", "internal/format/textfile"},
+	"cmd/chord-plugin/internal/ringdir":   {"cmd/chord-plugin/internal/bundle", "cmd/chord-plugin/internal/s3", "internal/agent", "internal/agent/backup", "internal/agent/pki", "internal/base/atomicfile", "internal/base/uuid", "internal/format/textfile"},
 	"cmd/chord-plugin/internal/history":   {"cmd/chord-plugin/internal/points", "internal/base/hostkeys"},
 	"cmd/chord-plugin/internal/throwaway": {"backend", "backend/memory", "internal/base/hostkeys", "internal/base/sleep", "internal/pgsocket"},
 	"cmd/chord-plugin/internal/points":    {"internal/agent/backup", "internal/format/jsonl", "internal/format/snapfile"},

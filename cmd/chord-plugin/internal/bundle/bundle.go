@@ -23,20 +23,28 @@ const (
 	SocketDir = "/run/chord-plugin"
 )
 
-// The files of a bundle, which belong in ConfigDir. Only BucketEnv is optional.
+// The files of a bundle, which belong in ConfigDir. Only BucketEnv and BucketCA are optional.
 const (
 	Config    = "agent.hcl"
 	CA        = "chord-ca.pem"
 	Cert      = "node.pem"
 	Key       = "node-key.pem"
 	BucketEnv = "bucket.env"
+	BucketCA  = "bucket-ca.pem"
 )
 
-var requiredFiles = []string{Config, CA, Cert, Key}
+// Record is the file in ConfigDir in which setup keeps the Manifest of the installed bundle.
+const Record = "setup.json"
+
+var (
+	requiredFiles = []string{Config, CA, Cert, Key}
+	optionalFiles = []string{BucketEnv, BucketCA}
+)
 
 const (
 	manifestName = "bundle.json"
-	format       = 1
+	// Format 2 has added BucketCA and Manifest.NAT. A bundle with neither keeps format 1, which 0.6.0 can install.
+	firstFormat, format = 1, 2
 	// MaxSize bounds a bundle in bytes, both packed and unpacked. Most of a large one is the CA's revocation list.
 	MaxSize = 1 << 20
 )
@@ -52,6 +60,10 @@ type Manifest struct {
 	// Host is the name of a Host, or empty.
 	Host    string    `json:"for,omitempty"`
 	Created time.Time `json:"created"`
+	// NAT is set if the machine itself does not have Address.
+	NAT bool `json:"nat,omitempty"`
+	// History is nil in a bundle from before 0.7.0.
+	History History `json:"history,omitempty"`
 }
 
 type versionedManifest struct {
@@ -67,7 +79,11 @@ type Bundle struct {
 
 // Encode returns the bundle's file.
 func (b *Bundle) Encode() ([]byte, error) {
-	manifest, err := json.MarshalIndent(versionedManifest{format, b.Manifest}, "", "  ")
+	needed := firstFormat
+	if b.NAT || b.Files[BucketCA] != nil {
+		needed = format
+	}
+	manifest, err := json.MarshalIndent(versionedManifest{needed, b.Manifest}, "", "  ")
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +153,7 @@ func unpack(r io.Reader) (map[string][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if header.Typeflag != tar.TypeReg || header.Size > int64(len(plain)) || len(files) > len(requiredFiles)+1 {
+		if header.Typeflag != tar.TypeReg || header.Size > int64(len(plain)) || len(files) > len(requiredFiles)+len(optionalFiles) {
 			return nil, fmt.Errorf("unexpected entry %q", header.Name)
 		}
 		files[header.Name], err = io.ReadAll(archive)
@@ -160,7 +176,7 @@ func (b *Bundle) check() error {
 		}
 	}
 	for name := range b.Files {
-		if name != BucketEnv && !slices.Contains(requiredFiles, name) {
+		if !slices.Contains(optionalFiles, name) && !slices.Contains(requiredFiles, name) {
 			return fmt.Errorf("it has the unknown file %q", name)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -35,6 +36,8 @@ type File struct {
 	Mode    fs.FileMode
 	State   State
 	content []byte
+	// isOptional is set for a unit that the agent does not need. The operator's own version of it simply stays.
+	isOptional bool
 }
 
 // A State says what Install does with a file.
@@ -87,7 +90,13 @@ func (m *Machine) filesOf(b *bundle.Bundle) []File {
 		add(path.Join(bundle.ConfigDir, name), forAgent, b.Files[name])
 	}
 	if !m.hasPackage() {
-		add(path.Join(unitDir, Service), forAll, bytes.ReplaceAll(m.Unit, []byte(packagedBinary), []byte(m.binary())))
+		for _, name := range slices.Sorted(maps.Keys(m.Units)) {
+			add(path.Join(unitDir, name), forAll, bytes.ReplaceAll(m.Units[name], []byte(packagedBinary), []byte(m.binary())))
+			files[len(files)-1].isOptional = name != Service
+		}
+	}
+	if ca, ok := b.Files[bundle.BucketCA]; ok {
+		add(path.Join(bundle.ConfigDir, bundle.BucketCA), forAgent, ca)
 	}
 	if env, ok := b.Files[bundle.BucketEnv]; ok {
 		name := path.Join(bundle.ConfigDir, bundle.BucketEnv)

@@ -39,6 +39,7 @@ func (p *Plan) Install(ctx context.Context) error {
 	if err := p.copyBinary(); err != nil {
 		return err
 	}
+	p.linkBinary()
 	next := record{Manifest: p.manifest, Sums: map[string]string{}}
 	for _, f := range p.Files {
 		switch f.State {
@@ -61,10 +62,14 @@ func (p *Plan) Install(ctx context.Context) error {
 	return m.write(File{Path: recordPath, Mode: forAgent, content: append(text, '\n')}, gid)
 }
 
-// Start enables and starts the agent. One that is running only reloads its files: a restart on all machines at once, as
-// from a configuration tool, would be an outage.
-func (m *Machine) Start(ctx context.Context) error {
-	for _, args := range [][]string{{"daemon-reload"}, {"enable", Service}, {"reload-or-restart", Service}} {
+// Start enables and starts the agent. Without restart, one that is running only reloads its files: a restart on all machines
+// at once, as from a configuration tool, would be an outage.
+func (m *Machine) Start(ctx context.Context, restart bool) error {
+	verb := "reload-or-restart"
+	if restart {
+		verb = "restart"
+	}
+	for _, args := range [][]string{{"daemon-reload"}, {"enable", Service}, {verb, Service}} {
 		if err := m.Run(ctx, "systemctl", args...); err != nil {
 			return err
 		}
@@ -94,6 +99,22 @@ func (p *Plan) copyBinary() error {
 		return err
 	}
 	return p.m.write(File{Path: p.Binary, Mode: 0o755, content: content}, sameID)
+}
+
+// linkBinary gives the bare binary the package's path too, because RHEL's sudo does not search /usr/local/bin. That fails
+// where /usr is read-only, and Command then has the whole path.
+func (p *Plan) linkBinary() {
+	if m := p.m; !m.hasPackage() && m.binary() == localBinary {
+		_ = os.Symlink(localBinary, m.path(packagedBinary))
+	}
+}
+
+// Command returns how to name the installed program after sudo.
+func (m *Machine) Command() string {
+	if _, err := os.Lstat(m.path(packagedBinary)); err != nil && !m.hasPackage() {
+		return localBinary
+	}
+	return path.Base(packagedBinary)
 }
 
 // write replaces a file atomically. gid is the agent's group. Of an unchanged file, it only restores the permissions.

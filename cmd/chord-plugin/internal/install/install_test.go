@@ -44,7 +44,8 @@ func newSystem(t *testing.T) *system {
 	}
 	hosts := map[string]string{"vault-1": "10.0.0.1", "vault-2": "10.0.0.2", "debian": "127.0.1.1"}
 	s.Machine = &Machine{
-		Root: t.TempDir(), Unit: []byte(packaged(t, Service)), UserID: lookup(os.Getuid()), GroupID: lookup(os.Getgid()),
+		Root: t.TempDir(), Units: map[string][]byte{Service: []byte(packaged(t, Service))},
+		UserID: lookup(os.Getuid()), GroupID: lookup(os.Getgid()),
 		Run: func(_ context.Context, name string, args ...string) error {
 			s.accounts[Account] = s.accounts[Account] || name == "systemd-sysusers"
 			s.ran = append(s.ran, name+" "+strings.Join(args, " "))
@@ -71,7 +72,7 @@ func packaged(t *testing.T, name string) string {
 }
 
 func (s *system) withPackage() *system {
-	s.put(packagedUnits[0], string(s.Unit))
+	s.put(packagedUnits[0], string(s.Units[Service]))
 	s.put(configPath, packaged(s.t, bundle.Config))
 	s.accounts[Account] = true
 	return s
@@ -149,7 +150,7 @@ func TestWithPackage(t *testing.T) {
 		"/etc/systemd/system/chord-plugin.service.d/setup-server.conf": Created,
 		"/etc/systemd/system/vault.service.d/chord-plugin.conf":        Created,
 	}, s.install(b, Options{}))
-	require.NoError(t, s.Start(t.Context()))
+	require.NoError(t, s.Start(t.Context(), false))
 	require.Equal(t, []string{
 		"systemctl daemon-reload", "systemctl enable chord-plugin.service", "systemctl reload-or-restart chord-plugin.service",
 	}, s.ran)
@@ -173,14 +174,14 @@ func TestWithoutPackage(t *testing.T) {
 	s.install(b, Options{})
 	require.Equal(t, []string{`systemd-sysusers --inline u _chord-plugin - "chord-plugin agent" /etc/chord-plugin`}, s.ran)
 	require.Equal(t, "binary", s.files()[localBinary])
-	require.Equal(t, strings.Replace(string(s.Unit), "ExecStart=/usr/bin/", "ExecStart=/usr/local/bin/", 1), s.files()[unit])
+	require.Equal(t, strings.Replace(string(s.Units[Service]), "ExecStart=/usr/bin/", "ExecStart=/usr/local/bin/", 1), s.files()[unit])
 	require.DirExists(t, s.path(bundle.BackupDir))
 	require.Empty(t, s.install(b, Options{}))
 
 	s.put(localBinary, "a later version")
 	s.refuses(b, Options{}, "is another build")
 
-	s.put(packagedUnits[1], string(s.Unit))
+	s.put(packagedUnits[1], string(s.Units[Service]))
 	require.Equal(t, map[string]State{unit: Removed}, s.install(b, Options{}), "it would hide the package's unit")
 }
 
@@ -266,7 +267,8 @@ func TestInterruptedRunIsCompleted(t *testing.T) {
 
 func TestShownFilesHaveNoSecrets(t *testing.T) {
 	dir, req := t.TempDir(), at("10.0.0.1")
-	req.Bucket, req.BucketEnv = "s3://backups/prod", []byte("AWS_SECRET_ACCESS_KEY=hunter2==\n")
+	req.Bucket = "s3://backups/prod"
+	req.BucketEnv = []ringdir.Variable{{Name: "AWS_ACCESS_KEY_ID", Value: "id"}, {Name: "AWS_SECRET_ACCESS_KEY", Value: "hunter2=="}}
 	b := bundleFrom(t, dir, req)
 	var shown string
 	for _, f := range newSystem(t).plan(b, Options{}).Files {
@@ -282,4 +284,35 @@ func TestShownFilesHaveNoSecrets(t *testing.T) {
 		require.Contains(t, string(b.Files[bundle.Config]), string(secret[:20]))
 		require.NotContains(t, shown, string(secret[:20]))
 	}
+}
+
+func TestOlderCopyOfTheDirectory(t *testing.T) {
+	s, dir, older := newSystem(t), t.TempDir(), t.TempDir()
+	req := at("10.0.0.1")
+	req.Bucket = "s3://backups/prod"
+	s.install(bundleFrom(t, dir, req), Options{})
+	require.NoError(t, os.CopyFS(older, os.DirFS(dir)))
+	rotated := bundleFrom(t, dir, ringdir.Request{RotateBackupKey: true})
+	require.True(t, s.plan(rotated, Options{}).NeedsRestart(false))
+	s.install(rotated, Options{})
+
+	stale := bundleFrom(t, older, ringdir.Request{Renew: true})
+	s.refuses(stale, Options{}, "has never seen this machine's snapshot_recipients")
+	require.Equal(t, Updated, s.install(stale, Options{AllowRollback: true})[configPath])
+}
+
+func TestOnlyAnAgentWithoutARingRestartsForNewMachines(t *testing.T) {
+	s, dir := newSystem(t), t.TempDir()
+	s.install(bundleFrom(t, dir, at("10.0.0.1")), Options{})
+	p := s.plan(bundleFrom(t, dir, ringdir.Request{Machines: []ringdir.Machine{{Address: "10.0.0.1"}, {Address: "10.0.0.2"}}}), Options{})
+	require.False(t, p.NeedsRestart(false))
+	require.True(t, p.NeedsRestart(true))
+}
+
+func TestAddressOfAnotherMachine(t *testing.T) {
+	s, dir := newSystem(t), t.TempDir()
+	s.install(bundleFrom(t, dir, at("10.0.0.1")), Options{})
+	moved := ringdir.Request{Machines: []ringdir.Machine{{Name: "10.0.0.1", Address: "192.0.2.1"}}}
+	s.refuses(bundleFrom(t, dir, moved), Options{}, "chord-plugin init 10.0.0.1=ADDRESS")
+	s.install(bundleFrom(t, dir, ringdir.Request{NAT: new(true)}), Options{})
 }

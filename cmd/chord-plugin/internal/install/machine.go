@@ -27,9 +27,9 @@ const (
 type Machine struct {
 	// Root is the directory that stands for "/".
 	Root string
-	// Executable is the path of the running binary, and Unit the package's unit file.
+	// Executable is the path of the running binary, and Units has the package's unit files by name.
 	Executable string
-	Unit       []byte
+	Units      map[string][]byte
 	// Run runs a program. Its error includes the program's output.
 	Run func(ctx context.Context, name string, args ...string) error
 	// UserID and GroupID look up an account by name.
@@ -40,13 +40,13 @@ type Machine struct {
 }
 
 // ThisMachine returns the machine on which the process runs.
-func ThisMachine(unit []byte) (*Machine, error) {
+func ThisMachine(units map[string][]byte) (*Machine, error) {
 	executable, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	return &Machine{
-		Root: "/", Executable: executable, Unit: unit,
+		Root: "/", Executable: executable, Units: units,
 		Run: run, UserID: userID, GroupID: groupID, Addresses: interfaceAddresses,
 		Resolve: func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
@@ -96,8 +96,9 @@ func (m *Machine) has(name string) bool {
 	return err == nil
 }
 
-// checkAddress returns an error unless the agent can listen on address, and the other machines reach it there.
-func (m *Machine) checkAddress(ctx context.Context, address string) error {
+// checkAddress returns an error unless the agent can listen on address, and the other machines reach it there. advice is
+// the command that changes the address.
+func (m *Machine) checkAddress(ctx context.Context, address, advice string) error {
 	own, err := m.Addresses()
 	if err != nil {
 		return fmt.Errorf("list the addresses of this machine: %w", err)
@@ -108,7 +109,7 @@ func (m *Machine) checkAddress(ctx context.Context, address string) error {
 	}
 	shown := address
 	if err != nil {
-		ip, err = m.listenAddress(ctx, address)
+		ip, err = m.listenAddress(ctx, address, advice)
 		if err != nil {
 			return err
 		}
@@ -119,11 +120,12 @@ func (m *Machine) checkAddress(ctx context.Context, address string) error {
 	}
 	own = slices.DeleteFunc(own, func(ip netip.Addr) bool { return ip.IsLoopback() || ip.IsLinkLocalUnicast() })
 	return fmt.Errorf("the bundle is for the machine at %s, but this one has the addresses %v. Install this machine's own "+
-		"bundle. If init was given a wrong address, replace it with: chord-plugin init -drop %s ADDRESS", shown, own, address)
+		"bundle. If its address has changed, or init was given a wrong one, run: %s\n"+
+		"If the others reach it through NAT, run: chord-plugin init -nat", shown, own, advice)
 }
 
 // listenAddress returns the address on which the agent would listen for a host name. Like a listener, it prefers IPv4.
-func (m *Machine) listenAddress(ctx context.Context, host string) (netip.Addr, error) {
+func (m *Machine) listenAddress(ctx context.Context, host, advice string) (netip.Addr, error) {
 	ips, err := m.Resolve(ctx, host)
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("the bundle is for the machine %s, whose name does not resolve here: %w", host, err)
@@ -132,7 +134,7 @@ func (m *Machine) listenAddress(ctx context.Context, host string) (netip.Addr, e
 	ip := ips[first].Unmap()
 	if ip.IsLoopback() {
 		return ip, fmt.Errorf("%s resolves to %s here, where no other machine could reach the agent. Correct /etc/hosts, "+
-			"or use the IP address: chord-plugin init -drop %s ADDRESS", host, ip, host)
+			"or use the IP address: %s", host, ip, advice)
 	}
 	return ip, nil
 }

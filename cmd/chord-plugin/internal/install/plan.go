@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -18,12 +17,14 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
-// Options are the ways past two refusals.
+// Options are the ways past refusals.
 type Options struct {
 	// KeepEdits leaves edited files as they are, and installs the rest.
 	KeepEdits bool
 	// KeepData accepts a data directory on a machine that has no bundle installed.
 	KeepData bool
+	// AllowRollback accepts a bundle from a directory that has not seen the installed one.
+	AllowRollback bool
 }
 
 // A Plan is what installing a bundle would do.
@@ -60,13 +61,17 @@ func (m *Machine) Plan(ctx context.Context, b *bundle.Bundle, opts Options) (*Pl
 			return nil, err
 		}
 	}
+	p.Files = slices.DeleteFunc(p.Files, func(f File) bool { return f.isOptional && f.State == Kept })
 	// The other findings would only distract from a bundle that is not meant for this machine.
-	p.Refusal = m.checkAddress(ctx, b.Address)
+	if !b.NAT {
+		p.Refusal = m.checkAddress(ctx, b.Address, old.addressAdvice(b))
+	}
 	if p.Refusal == nil {
 		p.Refusal = old.admits(b)
 	}
 	if p.Refusal == nil {
-		p.Refusal = errors.Join(m.checkSystem(b), checkCertificate(b), p.checkEdits(opts), p.checkData(opts), p.planBinary())
+		p.Refusal = errors.Join(m.checkSystem(b), checkCertificate(b), p.checkEdits(opts), p.checkRollback(b, opts),
+			p.checkData(opts), p.planBinary())
 	}
 	return p, nil
 }
@@ -97,9 +102,8 @@ func (p *Plan) LeftOut(f File) (names []string) {
 	if f.State != Kept {
 		return nil
 	}
-	text, _ := os.ReadFile(p.m.path(f.Path)) // If it has vanished, it lacks all of them.
-	kept := settingsIn(text)
-	for name, value := range settingsIn(f.content) {
+	kept := bundle.SettingsIn(p.installed(f))
+	for name, value := range bundle.SettingsIn(f.content) {
 		if kept[name] != value {
 			names = append(names, name)
 		}
@@ -108,15 +112,48 @@ func (p *Plan) LeftOut(f File) (names []string) {
 	return names
 }
 
-// assignment matches a setting, a variable or a directive of systemd, but not the last line of a PEM block.
-var assignment = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*([^=\s].*)$`)
+// NeedsRestart reports whether a running agent would have to restart for what changes. A new list of machines counts only
+// if withMachines is set. It must be called before Install.
+func (p *Plan) NeedsRestart(withMachines bool) bool {
+	return slices.ContainsFunc(p.Files, func(f File) bool {
+		switch {
+		case f.State == Unchanged, f.State == Kept:
+			return false
+		case f.Path == path.Join(bundle.ConfigDir, bundle.Config):
+			installed, next := bundle.SettingsIn(p.installed(f)), bundle.SettingsIn(f.content)
+			if !withMachines {
+				installed["seeds"], installed["expect"] = next["seeds"], next["expect"]
+			}
+			return !maps.Equal(installed, next)
+		}
+		return path.Base(f.Path) == bundle.BucketEnv || strings.HasPrefix(f.Path, path.Join(unitDir, Service))
+	})
+}
 
-func settingsIn(text []byte) map[string]string {
-	settings := map[string]string{}
-	for _, m := range assignment.FindAllStringSubmatch(string(text), -1) {
-		settings[m[1]] = strings.TrimSpace(m[2])
+// installed returns what the machine has in place of a file. If that has vanished since the plan was made, it is empty.
+func (p *Plan) installed(f File) []byte {
+	text, _ := os.ReadFile(p.m.path(f.Path))
+	return text
+}
+
+// checkRollback refuses a bundle that would replace a guarded value without having seen it; see bundle.History.
+func (p *Plan) checkRollback(b *bundle.Bundle, opts Options) error {
+	if p.First || opts.AllowRollback || b.History == nil && p.old.History == nil {
+		return nil
 	}
-	return settings
+	installed := maps.Clone(b.Files)
+	for _, f := range p.Files {
+		if path.Dir(f.Path) == bundle.ConfigDir && (f.State == Updated || f.State == Removed) {
+			installed[path.Base(f.Path)] = p.installed(f)
+		}
+	}
+	unseen := b.History.Unseen(bundle.DigestsOf(b.RingID, b.Files), bundle.DigestsOf(b.RingID, installed), p.old.History)
+	if len(unseen) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the bundle comes from an older or incomplete copy of init's directory, which has never seen this "+
+		"machine's %s. It could undo a revocation, bring back a retired key, or drop credentials. Run init in the current copy. "+
+		"If you mean to go back, add -allow-rollback", strings.Join(unseen, " and "))
 }
 
 // isPackagedConfig reports whether a configuration has only the setting that the package of any version gives it.

@@ -12,7 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
 )
 
-const recordPath = bundle.ConfigDir + "/setup.json"
+const recordPath = bundle.ConfigDir + "/" + bundle.Record
 
 // HasRun reports whether setup has installed a bundle on this machine, as far as the user can see.
 func HasRun() bool {
@@ -50,6 +50,14 @@ func (m *Machine) readRecord() (record, error) {
 
 func (r record) isEmpty() bool { return r.RingID == "" }
 
+// addressAdvice returns the command that gives a bundle the right address. A member must keep its name, or lose its data.
+func (r record) addressAdvice(b *bundle.Bundle) string {
+	if r.RingID == b.RingID && r.Machine == b.Machine {
+		return "chord-plugin init " + b.Machine + "=ADDRESS"
+	}
+	return "chord-plugin init -drop " + b.Address + " ADDRESS"
+}
+
 // admits returns an error unless a bundle may replace the installed one.
 func (r record) admits(b *bundle.Bundle) error {
 	const startOver = "If you do mean to start over on this machine, let its member leave or stop it, and move " +
@@ -59,12 +67,13 @@ func (r record) admits(b *bundle.Bundle) error {
 		return nil
 	case r.RingID != b.RingID && r.RingName == b.RingName:
 		return fmt.Errorf("this machine belongs to another ring that is also named %q. Run init in the directory "+
-			"in which that ring was created. %s", r.RingName, startOver)
+			"in which that ring was created. If that is lost, see init -recover. %s", r.RingName, startOver)
 	case r.RingID != b.RingID:
 		return fmt.Errorf("this machine belongs to the ring %q, but the bundle is for the ring %q. Run init in the directory "+
-			"in which this machine's ring was created. %s", r.RingName, b.RingName, startOver)
+			"in which this machine's ring was created. If that is lost, see init -recover. %s", r.RingName, b.RingName, startOver)
 	case r.Machine != b.Machine:
-		return fmt.Errorf("this machine is the member %q, but the bundle is for %q. %s", r.Machine, b.Machine, startOver)
+		return fmt.Errorf("this machine is the member %q, but the bundle is for %q. If only its address has changed, keep its name, "+
+			"and install the bundle of: chord-plugin init -drop %[2]s %[1]s=%[3]s\n%[4]s", r.Machine, b.Machine, b.Address, startOver)
 	case b.Created.Before(r.Created):
 		return errors.New("the bundle is older than the installed one, and could undo a renewal or a revocation. " +
 			"Copy the current one, or create one with chord-plugin init -renew")

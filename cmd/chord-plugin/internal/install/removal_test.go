@@ -20,7 +20,7 @@ type upgrade struct{ from, to *bundle.Bundle }
 
 func newUpgrade(t *testing.T) upgrade {
 	dir, req := t.TempDir(), at("10.0.0.1")
-	req.Bucket, req.BucketEnv = "s3://backups/prod", []byte("AWS_ACCESS_KEY_ID=id\n")
+	req.Bucket, req.BucketEnv = "s3://backups/prod", []ringdir.Variable{{Name: "AWS_REGION", Value: "x"}}
 	u := upgrade{from: bundleFrom(t, dir, req), to: bundleFrom(t, dir, ringdir.Request{Renew: true})}
 	delete(u.to.Files, bundle.BucketEnv)
 	u.to.Host = ""

@@ -23,13 +23,18 @@ func (r *Ring) agentConfig(s *secrets, m Machine) []byte {
 	c.text("data_dir", bundle.DataDir)
 
 	c.section("")
-	c.text("gossip_addr", m.at(gossipPort))
-	c.text("mesh_addr", m.at(meshPort))
-	if net.ParseIP(m.Address) == nil { // The others would dial the IP address, which the certificate lacks.
+	local := m
+	if r.NAT {
+		local.Address = anyAddress(m.Address)
+		c.text("gossip_advertise", m.at(gossipPort))
+	}
+	c.text("gossip_addr", local.at(gossipPort))
+	c.text("mesh_addr", local.at(meshPort))
+	if r.NAT || net.ParseIP(m.Address) == nil { // The others would dial the local IP address, which the certificate lacks.
 		c.text("mesh_advertise", m.at(meshPort))
 	}
-	c.text("http_addr", m.at(httpPort))
-	c.text("metrics_addr", m.at(metricsPort))
+	c.text("http_addr", local.at(httpPort))
+	c.text("metrics_addr", local.at(metricsPort))
 
 	c.section("Only all machines together bootstrap a ring, so new ones cannot start a second.")
 	c.set("seeds", r.addresses(gossipPort))
@@ -44,12 +49,12 @@ func (r *Ring) agentConfig(s *secrets, m Machine) []byte {
 	c.text("gossip_key", s.gossipKey)
 	c.text("initial_management_token", s.token)
 
-	if r.History == nil {
+	if r.Retention == nil {
 		c.section("One machine saves a snapshot every hour, and keeps the last 24.")
 	} else {
 		c.section("One machine saves a snapshot every hour. It keeps the latest ones, and the first of each day.")
-		c.set("snapshot_keep", strconv.Itoa(r.History.Keep))
-		c.set("snapshot_keep_days", strconv.Itoa(r.History.KeepDays))
+		c.set("snapshot_keep", strconv.Itoa(r.Retention.Keep))
+		c.set("snapshot_keep_days", strconv.Itoa(r.Retention.KeepDays))
 	}
 	c.text("snapshot_dir", cmp.Or(r.Bucket, bundle.BackupDir))
 	c.text("snapshot_recipients", r.Recipient)
@@ -66,6 +71,14 @@ func (r *Ring) agentConfig(s *secrets, m Machine) []byte {
 		c.set("http_max_value_size", "8388608")
 	}
 	return []byte(c.String())
+}
+
+// anyAddress returns the address that stands for all interfaces, in the family of another.
+func anyAddress(like string) string {
+	if strings.Contains(like, ":") {
+		return net.IPv6unspecified.String()
+	}
+	return net.IPv4zero.String()
 }
 
 // addresses returns a port's address on each machine, as a list in the syntax of both HCL and YAML.
@@ -93,29 +106,14 @@ func (c *configWriter) section(comment string) {
 func (c *configWriter) set(key, expression string) { fmt.Fprintf(c, "%-24s = %s\n", key, expression) }
 
 // escapeTemplates keeps HCL from evaluating parts of a string.
-var escapeTemplates = strings.NewReplacer("${", "$${", "%{", "%%{")
+var (
+	escapeTemplates   = strings.NewReplacer("${", "$${", "%{", "%%{")
+	unescapeTemplates = strings.NewReplacer("$${", "${", "%%{", "%{")
+)
 
 // text sets a string, unless it is empty.
 func (c *configWriter) text(key, value string) {
 	if value != "" {
 		c.set(key, strconv.Quote(escapeTemplates.Replace(value)))
 	}
-}
-
-const prometheusHeader = "# chord-plugin init rewrites this file."
-
-// prometheusConfig returns a configuration that scrapes all machines. The supplied alerts expect the job's name.
-func (r *Ring) prometheusConfig() []byte {
-	return fmt.Appendf(nil, `%s Merge it into the configuration of your Prometheus.
-rule_files:
-  - /usr/share/doc/chord-plugin/alerts.yml
-
-scrape_configs:
-  - job_name: chord
-    scheme: https
-    tls_config:
-      ca_file: %s
-    static_configs:
-      - targets: %s
-`, prometheusHeader, CallersFile, r.addresses(metricsPort))
 }

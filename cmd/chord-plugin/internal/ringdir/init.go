@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -28,12 +29,18 @@ const (
 type Result struct {
 	Ring *Ring
 	// Created is set for a new ring.
-	Created        bool
-	Added, Dropped []Machine
+	Created bool
+	// Moved has the machines with a new address.
+	Added, Dropped, Moved []Machine
 	// Bundles has one entry for each machine of the ring.
 	Bundles []BundleState
-	// ForeignPrometheusFile is set if a file of that name, which Init did not write, has been left alone.
-	ForeignPrometheusFile bool
+	// BackupKeyFits is set if BackupKeyFile has the key to which the bundles encrypt.
+	BackupKeyFits bool
+	Warnings      []string
+}
+
+func (res *Result) warn(format string, args ...any) {
+	res.Warnings = append(res.Warnings, fmt.Sprintf(format, args...))
 }
 
 // A BundleState describes a machine's bundle after Init.
@@ -58,53 +65,99 @@ func Init(dir string, req Request) (*Result, error) {
 	_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX) // Not every file system has such locks.
 
 	res := &Result{}
-	res.Ring, err = Read(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		res.Ring, res.Created, err = newRing(req), true, nil
-	}
+	s, history, err := res.prepare(dir, req)
 	if err != nil {
 		return nil, err
 	}
-	res.Added, res.Dropped, err = res.Ring.apply(req)
-	if err != nil {
-		return nil, err
-	}
-	if res.Created {
-		if err := createSecrets(dir); err != nil {
-			return nil, err
+	if err := res.saveRing(dir, s); err != nil {
+		if res.Created {
+			discardNew(dir)
 		}
-	}
-	s, err := readSecrets(dir)
-	if err != nil {
 		return nil, err
 	}
-	if err := res.saveRing(dir, s, req.BucketEnv); err != nil {
+	// Saved any earlier, the history would take a file that could not be written for one that has gone back.
+	if err := saveHistory(dir, history); err != nil {
 		return nil, err
 	}
 	for _, m := range res.Ring.Machines {
-		state, err := res.Ring.writeBundle(dir, s, m, req.Renew)
+		state, err := res.Ring.writeBundle(dir, s, history, m, req.Renew)
 		if err != nil {
 			return nil, err
 		}
 		res.Bundles = append(res.Bundles, state)
 	}
-	return res, res.writeCallersFiles(dir, s)
+	exposed, err := res.Ring.protect(dir)
+	if exposed != nil {
+		res.warn("every user could read %s, which is private now", strings.Join(exposed, ", "))
+	}
+	return res, errors.Join(err, res.writeCallersFiles(dir, s))
+}
+
+// prepare decides everything, and writes nothing.
+func (res *Result) prepare(dir string, req Request) (s *secrets, history bundle.History, err error) {
+	if err := res.findRing(dir, req); err != nil {
+		return nil, nil, err
+	}
+	if err := res.apply(req); err != nil {
+		return nil, nil, err
+	}
+	s, history, err = res.findSecrets(dir, req.Recover)
+	if err == nil {
+		err = res.settleBucket(dir, s, req.BucketEnv)
+	}
+	if err == nil {
+		err = res.settleBackupKey(dir, s, req.RotateBackupKey)
+	}
+	if err == nil {
+		err = res.Ring.extendHistory(history, s, req)
+	}
+	return s, history, err
+}
+
+func (res *Result) findRing(dir string, req Request) (err error) {
+	res.Ring, err = Read(dir)
+	res.Created = errors.Is(err, fs.ErrNotExist)
+	switch {
+	case res.Created && req.Recover != nil:
+		res.Ring, err = req.Recover.ring(req.Machines)
+	case res.Created:
+		res.Ring, err = newRing(req), nil
+	case req.Recover != nil:
+		err = fmt.Errorf("-recover: %s already has a ring; use an empty directory", dir)
+	}
+	return err
+}
+
+func (res *Result) findSecrets(dir string, recovered *Installed) (*secrets, bundle.History, error) {
+	if !res.Created {
+		s, err := readSecrets(dir)
+		if err != nil {
+			return nil, nil, err
+		}
+		history, err := res.Ring.readHistory(dir)
+		return s, history, err
+	}
+	s, err := newSecrets(dir)
+	if err != nil || recovered == nil {
+		return s, bundle.History{}, err
+	}
+	return s, recovered.history(), recovered.inherit(s)
 }
 
 // saveRing records the ring. No bundle is written before that, so the secrets of a directory without RingFile are unused.
-func (res *Result) saveRing(dir string, s *secrets, bucketEnv []byte) (err error) {
-	r := res.Ring
-	if r.Bucket != "" && r.Recipient == "" {
-		r.Recipient, err = backupRecipient(dir)
-		if err != nil {
+func (res *Result) saveRing(dir string, s *secrets) error {
+	if res.Created {
+		if err := s.saveNew(dir); err != nil {
 			return err
 		}
 	}
-	if bucketEnv != nil {
-		s.bucketEnv = bucketEnv
-		if err := save(filepath.Join(dir, BucketEnvFile), bucketEnv, private); err != nil {
+	if s.newBackupKey != nil {
+		if err := save(filepath.Join(dir, BackupKeyFile), s.newBackupKey, private); err != nil {
 			return err
 		}
+	}
+	if err := s.saveBucket(dir); err != nil {
+		return err
 	}
 	// The bundle has a valid key, which a machine that takes the same name must not inherit.
 	for _, m := range res.Dropped {
@@ -112,20 +165,27 @@ func (res *Result) saveRing(dir string, s *secrets, bucketEnv []byte) (err error
 			return err
 		}
 	}
-	return r.write(dir)
+	return res.Ring.write(dir)
+}
+
+// commonFiles returns the files of a machine's bundle, without its certificate and its key.
+func (r *Ring) commonFiles(s *secrets, m Machine) map[string][]byte {
+	files := map[string][]byte{bundle.Config: r.agentConfig(s, m), bundle.CA: s.ca}
+	if r.Bucket != "" {
+		s.addBucketFiles(files)
+	}
+	return files
 }
 
 // writeBundle writes a machine's bundle, unless it is up to date.
-func (r *Ring) writeBundle(dir string, s *secrets, m Machine, renew bool) (BundleState, error) {
+func (r *Ring) writeBundle(dir string, s *secrets, history bundle.History, m Machine, renew bool) (BundleState, error) {
 	path := filepath.Join(dir, m.BundleFile())
 	b := &bundle.Bundle{
 		Manifest: bundle.Manifest{
 			RingID: r.ID, RingName: r.Name, Machine: m.Name, Address: m.Address, Host: r.Host, Created: time.Now().UTC(),
+			NAT: r.NAT, History: history,
 		},
-		Files: map[string][]byte{bundle.Config: r.agentConfig(s, m), bundle.CA: s.ca},
-	}
-	if r.Bucket != "" && s.bucketEnv != nil {
-		b.Files[bundle.BucketEnv] = s.bucketEnv
+		Files: r.commonFiles(s, m),
 	}
 	old, cert := readBundle(path)
 	if renew || cert == nil || !s.mayKeep(dir, cert, m) {
@@ -151,7 +211,7 @@ func (r *Ring) writeBundle(dir string, s *secrets, m Machine, renew bool) (Bundl
 
 // readBundle returns a bundle and its certificate, or nil if it is missing or damaged.
 func readBundle(path string) (*bundle.Bundle, *x509.Certificate) {
-	packed, err := os.ReadFile(path)
+	packed, err := readFile(path)
 	if err != nil {
 		return nil, nil
 	}
@@ -189,22 +249,4 @@ func (s *secrets) issue(dir string, m Machine, b *bundle.Bundle) (*x509.Certific
 	}
 	name := fmt.Sprintf("%s-%.8s.pem", b.Created.Format(time.DateOnly), cert.SerialNumber.Text(16))
 	return cert, save(filepath.Join(issued, name), text, public)
-}
-
-// writeCallersFiles writes the files for the commands and for Prometheus.
-func (res *Result) writeCallersFiles(dir string, s *secrets) error {
-	callers, err := agent.CertificatesOnly(s.caFile(dir))
-	if err != nil {
-		return err
-	}
-	if err := save(filepath.Join(dir, CallersFile), callers, public); err != nil {
-		return err
-	}
-	path := filepath.Join(dir, PrometheusFile)
-	old, err := os.ReadFile(path) // A file that cannot be read may be another user's.
-	if !errors.Is(err, fs.ErrNotExist) && !bytes.HasPrefix(old, []byte(prometheusHeader)) {
-		res.ForeignPrometheusFile = true
-		return nil
-	}
-	return save(path, res.Ring.prometheusConfig(), public)
 }

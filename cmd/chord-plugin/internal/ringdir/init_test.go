@@ -33,6 +33,11 @@ func mustInit(t *testing.T, dir string, req Request) *Result {
 	return res
 }
 
+func requireWarning(t *testing.T, res *Result, want string) {
+	t.Helper()
+	require.Contains(t, strings.Join(res.Warnings, "\n"), want)
+}
+
 // threeMachines returns a directory with the ring of the guide.
 func threeMachines(t *testing.T) string {
 	dir := t.TempDir()
@@ -89,12 +94,12 @@ func TestAgentAcceptsItsBundle(t *testing.T) {
 
 func TestSecretsStayWhereTheyBelong(t *testing.T) {
 	dir := t.TempDir()
-	env := []byte("AWS_ACCESS_KEY_ID=id\n")
+	env := []Variable{{"AWS_REGION", "eu-west-1"}}
 	res := mustInit(t, dir, Request{Bucket: "s3://backups/prod", BucketEnv: env, Machines: machines(t, "a=10.0.0.1 b=10.0.0.2")})
 	files, a := contents(t, dir), bundleOf(t, dir, "a")
 	require.Contains(t, string(a.Files[bundle.Config]), res.Ring.Recipient)
 	require.Contains(t, files[BackupKeyFile], "# public key: "+res.Ring.Recipient+"\nAGE-SECRET-KEY-")
-	require.Equal(t, env, a.Files[bundle.BucketEnv])
+	require.Equal(t, "AWS_REGION=eu-west-1\n", string(a.Files[bundle.BucketEnv]))
 	require.NotEqual(t, a.Files[bundle.Key], bundleOf(t, dir, "b").Files[bundle.Key])
 	for _, text := range a.Files {
 		require.NotContains(t, string(text), strings.Split(files[CAKeyFile], "\n")[2])
@@ -192,7 +197,7 @@ func TestRefusedRequestChangesNothing(t *testing.T) {
 		"expected vault or openbao":    {Host: "consul"},
 		"expected s3://BUCKET/PATH":    {Bucket: "backups"},
 		"takes no server, credentials": {Bucket: "s3://id:hunter2@backups/prod"},
-		"needs -bucket":                {BucketEnv: []byte("AWS_REGION=x\n")},
+		"needs -bucket":                {BucketEnv: []Variable{{"AWS_REGION", "x"}}},
 	} {
 		_, err := Init(dir, req)
 		require.ErrorContains(t, err, want)
@@ -217,7 +222,7 @@ func TestNoSecretIsReplaced(t *testing.T) {
 func TestOwnPrometheusFileStays(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, PrometheusFile), []byte("mine"), public))
-	require.True(t, mustInit(t, dir, Request{Machines: machines(t, "10.0.0.1")}).ForeignPrometheusFile)
+	requireWarning(t, mustInit(t, dir, Request{Machines: machines(t, "10.0.0.1")}), "prometheus.yml is not from init")
 	require.Equal(t, "mine", contents(t, dir)[PrometheusFile])
 }
 
@@ -254,11 +259,12 @@ func TestReadBucketEnv(t *testing.T) {
 	read := func(text string) ([]byte, error) {
 		path := filepath.Join(t.TempDir(), "env")
 		require.NoError(t, os.WriteFile(path, []byte(text), private))
-		return ReadBucketEnv(path)
+		all, err := ReadBucketEnv(path)
+		return variables(all).encode(), err
 	}
 	env, err := read("\ufeff# keys\r\nexport AWS_ACCESS_KEY_ID=\"id\"\r\n\r\nAWS_SECRET_ACCESS_KEY='a$b'\r\nhttps_proxy=http://p:1")
 	require.NoError(t, err)
-	require.Equal(t, "AWS_ACCESS_KEY_ID=\"id\"\nAWS_SECRET_ACCESS_KEY='a$b'\nhttps_proxy=http://p:1\n", string(env))
+	require.Equal(t, "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY='a$b'\nhttps_proxy=http://p:1\n", string(env))
 	for _, text := range []string{"", "[default]\n", "aws_secret_access_key = hunter2", "AWS_A=hunter2 AWS_B=b", "AWS_A=$hunter2", "CHORD_INSECURE=true"} {
 		_, err := read(text)
 		require.ErrorContains(t, err, "expected", text)
@@ -266,14 +272,14 @@ func TestReadBucketEnv(t *testing.T) {
 	}
 }
 
-func TestHistory(t *testing.T) {
+func TestRetention(t *testing.T) {
 	const bucket = "s3://backups/prod"
 	config := func(dir string) string { return string(bundleOf(t, dir, "10.0.0.1").Files[bundle.Config]) }
 	dir := threeMachines(t)
 	require.NotContains(t, config(dir), "snapshot_keep")
 
 	res := mustInit(t, dir, Request{Bucket: bucket})
-	require.Equal(t, &History{Keep: 96, KeepDays: 31}, res.Ring.History)
+	require.Equal(t, &Retention{Keep: 96, KeepDays: 31}, res.Ring.Retention)
 	mustInit(t, dir, Request{KeepDays: new(0)})
 	mustInit(t, dir, Request{Bucket: bucket + "2", Renew: true})
 	require.Regexp(t, `snapshot_keep += 96\nsnapshot_keep_days += 0\n`, config(dir))
@@ -282,12 +288,13 @@ func TestHistory(t *testing.T) {
 	require.ErrorContains(t, err, "snapshot_keep")
 
 	// The agents of a ring from 0.6.0 may not know snapshot_keep_days yet, and its other operators may still use that version.
-	res.Ring.Format, res.Ring.History = firstFormat, nil
+	res.Ring.Format, res.Ring.Retention = firstFormat, nil
 	require.NoError(t, res.Ring.write(dir))
+	require.NoError(t, saveHistory(dir, bundle.History{}))
 	require.Equal(t, firstFormat, mustInit(t, dir, Request{Renew: true}).Ring.Format)
 	require.NotContains(t, config(dir), "snapshot_keep")
 	res = mustInit(t, dir, Request{Keep: new(200)})
-	require.Equal(t, &History{Keep: 200, KeepDays: 31}, res.Ring.History)
+	require.Equal(t, &Retention{Keep: 200, KeepDays: 31}, res.Ring.Retention)
 	require.Equal(t, format, res.Ring.Format)
 }
 

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/cmd/chord-plugin/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
@@ -49,6 +50,12 @@ func ParseMachine(text string) (Machine, error) {
 	err := m.named().check()
 	if hasName && name == "" || hasZone && zone == "" {
 		err = errors.New("expected ADDRESS, NAME=ADDRESS or NAME=ADDRESS@ZONE")
+	}
+	if !hasName && !strings.ContainsAny(m.Address, ".:") && strings.Contains(zone, ".") && err == nil {
+		err = fmt.Errorf("what follows @ is the zone, so leave out the user of ssh. If %s is the address, write %[1]s=%s", address, rest)
+	}
+	if _, isHost := bundle.Hosts[m.Address]; isHost && !hasName && !hasZone {
+		err = fmt.Errorf("to name the server, write -for %s. If that is a host name, write %[1]s=%[1]s", m.Address)
 	}
 	if err != nil {
 		return Machine{}, fmt.Errorf("invalid machine %q: %w", text, err)
@@ -112,6 +119,9 @@ func checkAddress(address string) error {
 func (m Machine) is(text string) bool {
 	return strings.EqualFold(m.Name, text) || m.Address == canonicalAddress(text)
 }
+
+// String returns the machine as ParseMachine accepts it.
+func (m Machine) String() string { return strings.TrimSuffix(m.Name+"="+m.Address+"@"+m.Zone, "@") }
 
 func (m Machine) at(port string) string { return net.JoinHostPort(m.Address, port) }
 

@@ -33,7 +33,7 @@ func TestInitWithEachFileFailing(t *testing.T) {
 	for _, name := range append(inputs, "a.bundle", "b.bundle", CallersFile) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			mustInit(t, dir, Request{Bucket: "s3://backups", BucketEnv: []byte("AWS_REGION=x\n"), Machines: machines(t, "a=10.0.0.1 b=10.0.0.2")})
+			mustInit(t, dir, Request{Bucket: "s3://backups", BucketEnv: []Variable{{"AWS_REGION", "x"}}, Machines: machines(t, "a=10.0.0.1 b=10.0.0.2")})
 			before, a, b := contents(t, dir), bundleOf(t, dir, "a"), bundleOf(t, dir, "b")
 			req := Request{Drop: []string{"10.0.0.2"}, Machines: machines(t, "b=10.0.0.3")}
 			undo := obstruct(t, filepath.Join(dir, name))
@@ -86,7 +86,7 @@ func TestUnusableBackupKeyIsNotReplaced(t *testing.T) {
 func TestUnreadablePrometheusFileStays(t *testing.T) {
 	dir := threeMachines(t)
 	defer obstruct(t, filepath.Join(dir, PrometheusFile))()
-	require.True(t, mustInit(t, dir, Request{}).ForeignPrometheusFile)
+	requireWarning(t, mustInit(t, dir, Request{}), "prometheus.yml is not from init")
 }
 
 func TestDefaultReplacesOnlyALinkToNoRing(t *testing.T) {

@@ -24,15 +24,21 @@ const (
 // A Request is what init was given. An empty field leaves the ring as it is.
 type Request struct {
 	Name, Host, Bucket string
-	// BucketEnv is the content of a file with the bucket's variables.
-	BucketEnv []byte
-	// Keep and KeepDays change the ring's History.
+	BucketEnv          []Variable
+	NAT                *bool
+	// Keep and KeepDays change the ring's Retention.
 	Keep, KeepDays *int
 	// Machines are added unless the ring has them. Before that, the machines that Drop names are taken out.
 	Machines []Machine
 	Drop     []string
 	// Renew replaces all certificates.
 	Renew bool
+	// RotateBackupKey makes the ring encrypt to a new key.
+	RotateBackupKey bool
+	// AllowRollback accepts that a file of the directory is missing or older than at the last run.
+	AllowRollback bool
+	// Recover, if not nil, has the ring of a directory that was lost.
+	Recover *Installed
 }
 
 // newRing returns a ring without machines.
@@ -41,47 +47,62 @@ func newRing(req Request) *Ring {
 	return &Ring{Format: firstFormat, ID: id, Name: cmp.Or(req.Name, cmp.Or(req.Host, "ring")+"-"+id[:6])}
 }
 
-// apply changes the ring as requested, and returns the machines that it has added and dropped.
-func (r *Ring) apply(req Request) (added, dropped []Machine, err error) {
+// apply changes the ring as requested, and notes what that does to its machines.
+func (res *Result) apply(req Request) (err error) {
+	r := res.Ring
 	if req.Name != "" && req.Name != r.Name {
-		return nil, nil, fmt.Errorf("this directory belongs to the ring %q; give another ring a directory of its own", r.Name)
+		return fmt.Errorf("this directory belongs to the ring %q; give another ring a directory of its own", r.Name)
 	}
 	getsBucket := r.Bucket == "" && req.Bucket != ""
 	r.Host, r.Bucket = cmp.Or(req.Host, r.Host), cmp.Or(req.Bucket, r.Bucket)
 	if getsBucket || req.Keep != nil || req.KeepDays != nil {
-		r.setHistory(req, getsBucket)
+		r.setRetention(req, getsBucket)
 	}
 	if req.BucketEnv != nil && r.Bucket == "" {
-		return nil, nil, errors.New("-bucket-env needs -bucket")
+		return errors.New("-bucket-env needs -bucket")
 	}
+	r.NAT = *cmp.Or(req.NAT, &r.NAT)
 	before := len(r.Machines)
-	dropped, err = r.drop(req.Drop)
+	res.Dropped, err = r.drop(req.Drop)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	added = r.add(req.Machines)
+	res.Added, res.Moved = r.add(req.Machines)
 
 	// The servers of a second cluster would become standbys of the first.
-	namesOldMachine := len(added) < len(req.Machines) || len(dropped) > 0
-	if !namesOldMachine && 0 < before && before <= len(added) {
-		return nil, nil, fmt.Errorf("this directory belongs to the ring %q, which has none of these machines. "+
+	namesOldMachine := len(res.Added) < len(req.Machines) || len(res.Dropped) > 0
+	if !namesOldMachine && 0 < before && before <= len(res.Added) {
+		return fmt.Errorf("this directory belongs to the ring %q, which has none of these machines. "+
 			"Give a new ring a directory of its own. To add the machines to this one, also list %s", r.Name, r.Machines[0].Address)
 	}
-	return added, dropped, r.check()
+	res.noteUnlisted(req.Machines, before)
+	return r.check()
 }
 
-// setHistory applies what was requested, and the defaults for the rest. A new bucket never shortens the history.
-func (r *Ring) setHistory(req Request, getsBucket bool) {
-	usual := History{Keep: localKeep}
+// noteUnlisted warns if a request looks like the whole list of machines, with one of them corrected.
+func (res *Result) noteUnlisted(listed []Machine, before int) {
+	if len(res.Added) == 0 || len(res.Added) == len(listed) || len(listed) != before {
+		return
+	}
+	for _, m := range res.Ring.Machines {
+		if !slices.ContainsFunc(listed, func(other Machine) bool { return other.Address == m.Address }) {
+			res.warn("%s is not among the machines that you have listed, but stays in the ring. "+
+				"If it was a typo, run: chord-plugin init -drop %[1]s", m.Name)
+		}
+	}
+}
+
+// setRetention applies what was requested, and the defaults for the rest. A new bucket never shortens the history.
+func (r *Ring) setRetention(req Request, getsBucket bool) {
+	usual := Retention{Keep: localKeep}
 	if r.Bucket != "" {
-		usual = History{Keep: bucketKeep, KeepDays: agent.BucketKeepDays}
+		usual = Retention{Keep: bucketKeep, KeepDays: agent.BucketKeepDays}
 	}
-	h := *cmp.Or(r.History, &usual)
+	h := *cmp.Or(r.Retention, &usual)
 	if getsBucket {
-		h = History{Keep: max(h.Keep, usual.Keep), KeepDays: max(h.KeepDays, usual.KeepDays)}
+		h = Retention{Keep: max(h.Keep, usual.Keep), KeepDays: max(h.KeepDays, usual.KeepDays)}
 	}
-	r.History = &History{Keep: *cmp.Or(req.Keep, &h.Keep), KeepDays: *cmp.Or(req.KeepDays, &h.KeepDays)}
-	r.Format = format
+	r.Retention = &Retention{Keep: *cmp.Or(req.Keep, &h.Keep), KeepDays: *cmp.Or(req.KeepDays, &h.KeepDays)}
 }
 
 // drop takes machines out by their names or addresses.
@@ -102,20 +123,25 @@ func (r *Ring) drop(names []string) (dropped []Machine, _ error) {
 	return dropped, nil
 }
 
-// add adds the machines that the ring lacks, and moves the others to any zones that are given.
-func (r *Ring) add(machines []Machine) (added []Machine) {
+// add adds the machines that the ring lacks, and gives the others any zones and new addresses that are given.
+func (r *Ring) add(machines []Machine) (added, moved []Machine) {
 	for _, m := range machines {
 		i := slices.IndexFunc(r.Machines, func(old Machine) bool {
-			return old.Address == m.Address && (m.Name == "" || m.Name == old.Name)
+			return old.Name == m.Name || m.Name == "" && old.Address == m.Address
 		})
-		if i >= 0 {
-			r.Machines[i].Zone = cmp.Or(m.Zone, r.Machines[i].Zone)
-		} else {
+		if i < 0 {
 			added = append(added, m.named())
+			continue
+		}
+		old := &r.Machines[i]
+		old.Zone = cmp.Or(m.Zone, old.Zone)
+		if old.Address != m.Address {
+			old.Address = m.Address
+			moved = append(moved, *old)
 		}
 	}
 	r.Machines = append(r.Machines, added...)
-	return added
+	return added, moved
 }
 
 // check returns an error if a machine's agent would refuse its settings, or could not become a member.
@@ -132,7 +158,7 @@ func (r *Ring) check() error {
 	if err := r.checkBucket(); err != nil {
 		return err
 	}
-	if err := r.History.check(); err != nil {
+	if err := r.Retention.check(); err != nil {
 		return err
 	}
 	if len(r.Machines) == 0 || len(r.Machines) > maxMachines {
@@ -163,7 +189,7 @@ func (r *Ring) checkBucket() error {
 }
 
 // check accepts nil.
-func (h *History) check() error {
+func (h *Retention) check() error {
 	if h == nil {
 		return nil
 	}

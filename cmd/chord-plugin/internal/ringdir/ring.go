@@ -23,12 +23,16 @@ const (
 	TokenFile      = "operator.token"
 	BackupKeyFile  = "backup.key"
 	BucketEnvFile  = "bucket.env"
+	BucketCAFile   = "bucket-ca.pem"
+	HistoryFile    = "chord-history.json"
 	PrometheusFile = "prometheus.yml"
+	AlertsFile     = "chord-alerts.yml"
+	IgnoreFile     = ".gitignore"
 	// IssuedDir has a copy of each certificate, which revoking it needs.
 	IssuedDir = "certificates"
 )
 
-// Format 2 has added Ring.History. A directory without one keeps format 1, which 0.6.0 can read.
+// Format 2 has added Ring.Retention and Ring.NAT. A directory with neither keeps format 1, which 0.6.0 can read.
 const (
 	firstFormat = 1
 	format      = 2
@@ -44,15 +48,17 @@ type Ring struct {
 	Bucket string `json:"bucket,omitempty"`
 	// Recipient is the public key of BackupKeyFile, which may be kept elsewhere.
 	Recipient string `json:"snapshot_recipient,omitempty"`
-	// History is nil if the agents use their defaults.
-	History  *History  `json:"history,omitempty"`
+	// Retention is nil if the agents use their defaults.
+	Retention *Retention `json:"retention,omitempty"`
+	// NAT is set if the machines do not themselves have the addresses at which the others reach them.
+	NAT      bool      `json:"nat,omitempty"`
 	Machines []Machine `json:"machines"`
 	// Former has the machines that were dropped, so that a repeated command can be told from a mistyped one.
 	Former []Machine `json:"former_machines,omitempty"`
 }
 
-// A History has the settings snapshot_keep and snapshot_keep_days.
-type History struct {
+// A Retention has the settings snapshot_keep and snapshot_keep_days.
+type Retention struct {
 	Keep     int `json:"keep"`
 	KeepDays int `json:"keep_days"`
 }
@@ -81,6 +87,10 @@ func Read(dir string) (*Ring, error) {
 }
 
 func (r *Ring) write(dir string) error {
+	r.Format = firstFormat
+	if r.Retention != nil || r.NAT {
+		r.Format = format
+	}
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
 		return err
@@ -92,11 +102,13 @@ func (r *Ring) write(dir string) error {
 const (
 	public  os.FileMode = 0o644
 	private os.FileMode = 0o600
+	// readableByAll is the permission that no secret may have. A team may share the directory through its group.
+	readableByAll os.FileMode = 0o004
 )
 
 // save replaces a file atomically, unless it already has that content.
 func save(path string, text []byte, mode os.FileMode) error {
-	if old, err := os.ReadFile(path); err == nil && string(old) == string(text) {
+	if old, err := readFile(path); err == nil && string(old) == string(text) {
 		return nil
 	}
 	write := func(w io.Writer) error {

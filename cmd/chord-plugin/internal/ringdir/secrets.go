@@ -5,13 +5,11 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io/fs"
+	"io"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
-
-	"filippo.io/age"
 
 	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
@@ -19,7 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
-// maxTextFile bounds RingFile, and a file of keys or variables, in bytes.
+// maxTextFile bounds each file of a directory, in bytes.
 const maxTextFile = 1 << 20
 
 // gossipKeySize is the size of a new gossip key in bytes, for AES-256.
@@ -36,50 +34,95 @@ func NewGossipKey() string {
 type secrets struct {
 	authority *pki.Authority
 	// ca is CAFile, with any further CAs and revocation lists.
-	ca               []byte
+	ca []byte
+	// caKey is nil unless the ring is new.
+	caKey            []byte
 	gossipKey, token string
-	// bucketEnv is nil if the machines need no variables.
-	bucketEnv []byte
+	// bucketEnv is nil if the machines need no variables, and bucketCA unless the directory has the CA that those name.
+	bucketEnv variables
+	bucketCA  []byte
+	// newBackupKey is the next content of BackupKeyFile, or nil.
+	newBackupKey []byte
 }
 
-// createSecrets writes the secrets of a new ring. It overwrites nothing.
-func createSecrets(dir string) error {
-	for _, name := range []string{CAFile, CAKeyFile, CallersFile, GossipKeyFile, TokenFile} {
+// newFiles are the files of saveNew, and secretFiles all that only the directory's owner may read, apart from the bundles.
+var (
+	newFiles    = []string{CAFile, CAKeyFile, GossipKeyFile, TokenFile}
+	secretFiles = []string{CAKeyFile, GossipKeyFile, TokenFile, BackupKeyFile, BucketEnvFile, HistoryFile}
+)
+
+// newSecrets returns the secrets of a new ring, if the directory has none. It writes nothing.
+func newSecrets(dir string) (*secrets, error) {
+	for _, name := range append([]string{CallersFile}, newFiles...) {
 		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
-			return fmt.Errorf("%s exists, but %s does not, so it may belong to another ring; use an empty directory",
+			return nil, fmt.Errorf("%s exists, but %s does not, so it may belong to another ring; use an empty directory",
 				filepath.Join(dir, name), RingFile)
 		}
 	}
 	authority, err := pki.NewAuthority()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	cert, key, err := authority.PEM()
-	if err != nil {
-		return err
-	}
+	s := &secrets{authority: authority, gossipKey: NewGossipKey(), token: uuid.New()}
+	s.ca, s.caKey, err = authority.PEM()
+	return s, err
+}
+
+// saveNew writes the result of newSecrets.
+func (s *secrets) saveNew(dir string) error {
 	return errors.Join(
-		save(filepath.Join(dir, CAKeyFile), key, private),
-		save(filepath.Join(dir, CAFile), cert, public),
-		save(filepath.Join(dir, GossipKeyFile), []byte(NewGossipKey()+"\n"), private),
-		save(filepath.Join(dir, TokenFile), []byte(uuid.New()+"\n"), private),
+		save(filepath.Join(dir, CAKeyFile), s.caKey, private),
+		save(filepath.Join(dir, CAFile), s.ca, public),
+		save(filepath.Join(dir, GossipKeyFile), []byte(s.gossipKey+"\n"), private),
+		save(filepath.Join(dir, TokenFile), []byte(s.token+"\n"), private),
 	)
+}
+
+// discardNew undoes saveNew, which would keep a first run that has failed from being repeated.
+func discardNew(dir string) {
+	for _, name := range newFiles {
+		_ = os.Remove(filepath.Join(dir, name)) // The next run names a file that remains.
+	}
+}
+
+// protect makes the secrets private again, as after a checkout, and returns the names of those that were not.
+func (r *Ring) protect(dir string) (exposed []string, _ error) {
+	names := slices.Clone(secretFiles)
+	for _, m := range r.Machines {
+		names = append(names, m.BundleFile())
+	}
+	for _, name := range names {
+		path := filepath.Join(dir, name)
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm()&readableByAll == 0 {
+			continue
+		}
+		if err := os.Chmod(path, private); err != nil {
+			return nil, err
+		}
+		exposed = append(exposed, name)
+	}
+	return exposed, nil
 }
 
 // readSecrets reads the secrets of a ring. It never replaces a missing one, which would shut the new bundles out.
 func readSecrets(dir string) (*secrets, error) {
-	for _, name := range []string{CAFile, CAKeyFile, GossipKeyFile, TokenFile} {
+	for _, name := range newFiles {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			return nil, fmt.Errorf("%w; the bundles need this file, so put it back", err)
+			return nil, fmt.Errorf("%w; the bundles need this file, so put it back. If it is lost, see init -recover", err)
 		}
 	}
 	var s secrets
 	var err error
-	s.ca, err = os.ReadFile(filepath.Join(dir, CAFile))
+	s.ca, err = readFile(filepath.Join(dir, CAFile))
 	if err != nil {
 		return nil, err
 	}
-	s.authority, err = agent.ReadAuthority(s.caFile(dir), agent.PEMFile{Label: "the CA's key", Path: filepath.Join(dir, CAKeyFile)})
+	key := agent.PEMFile{Label: "the CA's key", Path: filepath.Join(dir, CAKeyFile)}
+	key.Text, err = readFile(key.Path)
+	if err != nil {
+		return nil, err
+	}
+	s.authority, err = agent.ReadAuthority(s.caFile(dir), key)
 	if err != nil {
 		return nil, err
 	}
@@ -89,10 +132,6 @@ func readSecrets(dir string) (*secrets, error) {
 	}
 	s.token, err = readSetting(filepath.Join(dir, TokenFile), "initial_management_token")
 	if err != nil {
-		return nil, err
-	}
-	s.bucketEnv, err = ReadBucketEnv(filepath.Join(dir, BucketEnvFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	return &s, nil
@@ -115,6 +154,20 @@ func readSetting(path, key string) (string, error) {
 	return value, nil
 }
 
+// readFile is like os.ReadFile, with the limit of maxTextFile.
+func readFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // read-only
+	content, err := io.ReadAll(io.LimitReader(f, maxTextFile+1))
+	if len(content) > maxTextFile {
+		return nil, fmt.Errorf("%s has more than %d bytes, so init has not written it; restore it from your backup", path, maxTextFile)
+	}
+	return content, err
+}
+
 func readText(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -126,66 +179,4 @@ func readText(path string) (string, error) {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	return string(text), nil
-}
-
-// bucketVariable matches a line that sets a variable which the S3 client reads. A shell and systemd agree on the
-// meaning of such a line, once it has lost its "export".
-var bucketVariable = regexp.MustCompile(
-	`^(?:export\s+)?((?:AWS_[A-Z0-9_]+|SSL_CERT_(?:FILE|DIR)|(?i:HTTPS?_PROXY|NO_PROXY))=(?:[^\s"'\\$]+|"[^"\\$]+"|'[^']+'))$`)
-
-// ReadBucketEnv reads a file with the variables for a bucket, and returns it in the form that systemd reads.
-func ReadBucketEnv(path string) ([]byte, error) {
-	text, err := readText(path)
-	if err != nil {
-		return nil, err
-	}
-	var env []byte
-	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n") {
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
-			continue
-		}
-		match := bucketVariable.FindStringSubmatch(line)
-		if match == nil {
-			return nil, fmt.Errorf("%s: line %d does not set one variable of the bucket; expected AWS_NAME=VALUE or a proxy "+
-				"variable, with single quotes around a value that has special characters", path, i+1)
-		}
-		env = append(env, match[1]+"\n"...)
-	}
-	if env == nil {
-		return nil, fmt.Errorf("%s sets no variable; expected lines such as AWS_ACCESS_KEY_ID=VALUE", path)
-	}
-	return env, nil
-}
-
-// backupRecipient returns the public key of BackupKeyFile. It creates that file if there is none.
-func backupRecipient(dir string) (string, error) {
-	path := filepath.Join(dir, BackupKeyFile)
-	text, err := readText(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return createBackupKey(path)
-	}
-	if err != nil {
-		return "", err
-	}
-	identities, _ := age.ParseIdentities(strings.NewReader(text)) // Its error may quote the key.
-	for _, identity := range identities {
-		switch key := identity.(type) {
-		case *age.X25519Identity:
-			return key.Recipient().String(), nil
-		case *age.HybridIdentity:
-			return key.Recipient().String(), nil
-		}
-	}
-	return "", fmt.Errorf("%s has no private key from age-keygen; move it away, and init creates one", path)
-}
-
-func createBackupKey(path string) (recipient string, _ error) {
-	//lint:ignore SA1019 In an emergency, the age of any distribution must be able to decrypt a snapshot.
-	key, err := age.GenerateX25519Identity()
-	if err != nil {
-		return "", err
-	}
-	recipient = key.Recipient().String()
-	return recipient, save(path, fmt.Appendf(nil, "# public key: %s\n%s\n", recipient, key), private)
 }

@@ -21,6 +21,7 @@ const defaultEndpoint = "https://s3.amazonaws.com"
 
 // settings are the AWS_* variables and the selected profile.
 type settings struct {
+	env         func(name string) string
 	files       *sharedFiles
 	profileName string
 	// config is the profile's section of the config file.
@@ -32,7 +33,7 @@ func readSettings() (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &settings{files: files, profileName: cmp.Or(env("AWS_PROFILE"), "default")}
+	s := &settings{env: env, files: files, profileName: cmp.Or(env("AWS_PROFILE"), "default")}
 	_, s.config = files.profile(s.profileName)
 	return s, nil
 }
@@ -59,7 +60,7 @@ func (f *folder) configure(network network) error {
 	if err != nil {
 		return err
 	}
-	f.encryption, err = readEncryption()
+	f.encryption, err = s.encryption()
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (s *settings) s3Setting(name string) string {
 
 // endpoint returns the URL of a service, or "" for Amazon's own.
 func (s *settings) endpoint(service string) (string, error) {
-	if given := cmp.Or(env("AWS_ENDPOINT_URL_"+strings.ToUpper(service)), env("AWS_ENDPOINT_URL")); given != "" {
+	if given := cmp.Or(s.env("AWS_ENDPOINT_URL_"+strings.ToUpper(service)), s.env("AWS_ENDPOINT_URL")); given != "" {
 		return given, nil
 	}
 	name := s.config.get("services")
@@ -119,7 +120,7 @@ func (s *settings) endpoint(service string) (string, error) {
 
 // addressing says whether the bucket's name goes into the host name or the path.
 func (s *settings) addressing(endpoint *url.URL) (minio.BucketLookupType, error) {
-	style := cmp.Or(env("AWS_S3_ADDRESSING_STYLE"), s.s3Setting("addressing_style"))
+	style := cmp.Or(s.env("AWS_S3_ADDRESSING_STYLE"), s.s3Setting("addressing_style"))
 	switch strings.ToLower(style) {
 	case "", "auto":
 		return minio.BucketLookupAuto, nil
@@ -142,7 +143,7 @@ func (s *settings) dualStack(endpoint string, network network) (bool, error) {
 	if strings.Contains(endpoint, ".dualstack.") {
 		return true, nil
 	}
-	value := cmp.Or(env("AWS_USE_DUALSTACK_ENDPOINT"), s.s3Setting("use_dualstack_endpoint"))
+	value := cmp.Or(s.env("AWS_USE_DUALSTACK_ENDPOINT"), s.s3Setting("use_dualstack_endpoint"))
 	switch strings.ToLower(value) {
 	case "":
 		return network.onlyIPv6(), nil
@@ -158,8 +159,8 @@ func (s *settings) dualStack(endpoint string, network network) (bool, error) {
 // encryption asks the server to encrypt an upload. The zero value leaves that to the bucket's default.
 type encryption struct{ algorithm, key string }
 
-func readEncryption() (encryption, error) {
-	e := encryption{algorithm: env("AWS_SERVER_SIDE_ENCRYPTION"), key: env("AWS_SSE_KMS_KEY_ID")}
+func (s *settings) encryption() (encryption, error) {
+	e := encryption{algorithm: s.env("AWS_SERVER_SIDE_ENCRYPTION"), key: s.env("AWS_SSE_KMS_KEY_ID")}
 	if e.algorithm == "" && e.key != "" {
 		e.algorithm = "aws:kms"
 	}

@@ -15,8 +15,8 @@ import (
 // findCredentials returns the first source of credentials that is configured. The library's own chain would
 // hide a source's error, fall back to anonymous requests, and ignore AWS_EC2_METADATA_DISABLED.
 func (s *settings) findCredentials(transport *http.Transport) (source, error) {
-	if env("AWS_ACCESS_KEY_ID") != "" || env("AWS_SECRET_ACCESS_KEY") != "" {
-		return environmentKeys()
+	if s.hasEnvironmentKeys() {
+		return s.environmentKeys()
 	}
 	found, err := s.profileSource(transport, s.profileName, nil)
 	if err != nil || found.fetch != nil {
@@ -37,10 +37,14 @@ func (s *settings) findCredentials(transport *http.Transport) (source, error) {
 	return instanceRole(transport, "the EC2 instance's role, because AWS_ACCESS_KEY_ID is not set")
 }
 
-func environmentKeys() (source, error) {
+func (s *settings) hasEnvironmentKeys() bool {
+	return s.env("AWS_ACCESS_KEY_ID") != "" || s.env("AWS_SECRET_ACCESS_KEY") != ""
+}
+
+func (s *settings) environmentKeys() (source, error) {
 	value := credentials.Value{
-		AccessKeyID: env("AWS_ACCESS_KEY_ID"), SecretAccessKey: env("AWS_SECRET_ACCESS_KEY"),
-		SessionToken: env("AWS_SESSION_TOKEN"),
+		AccessKeyID: s.env("AWS_ACCESS_KEY_ID"), SecretAccessKey: s.env("AWS_SECRET_ACCESS_KEY"),
+		SessionToken: s.env("AWS_SESSION_TOKEN"),
 	}
 	if value.AccessKeyID == "" || value.SecretAccessKey == "" {
 		return source{}, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set; set both")
