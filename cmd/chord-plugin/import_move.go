@@ -7,11 +7,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/migrate"
 )
 
-// unfinishedMove is formatted with the numbers of the servers so far, of all, and of the remaining ones.
+// unfinishedMove is formatted with the numbers of the servers so far, and of all.
 const unfinishedMove = `not finished: %d of %d servers compared. Run the same command on each of the others.
 If one is dead or out of reach, it alone may have the last writes and revocations. Those are safe if the others went on
 serving after it had failed. Otherwise start them on Raft, wait until one is active, and stop them again.
-Then repeat the command on each, with -missing %d.
+Then repeat the command on each, with -missing and the number of servers that are lost.
 `
 
 // printMove prints the result of one step of a move.
@@ -23,7 +23,7 @@ func (a *clientFlags) printMove(m *migrate.ImportReport) error {
 		return err
 	}
 	if !v.Finished {
-		_, err := fmt.Fprintf(a.stdout, unfinishedMove, len(v.Servers), len(newest.Peers), v.Remaining())
+		_, err := fmt.Fprintf(a.stdout, unfinishedMove, len(v.Servers), len(newest.Peers))
 		return err
 	}
 	if n := v.Remaining(); n > 0 {

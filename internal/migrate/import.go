@@ -305,7 +305,7 @@ func refusedError(all, differ, others int) error {
 // survey makes the first comparison. A filtered listing does not tell a missing key from one that may not be read,
 // so it then asks for each of those keys.
 func (m *Import) survey(ctx context.Context) (*digest, error) {
-	stored, err := m.compare(ctx, "compared")
+	stored, err := m.compare(ctx, "compared", m.noteExtra)
 	for i := range m.items {
 		m.items[i].existed = m.items[i].index != 0
 	}
@@ -351,30 +351,36 @@ func (m *Import) refuseDenied() error {
 	return nil
 }
 
-// compare reads the backend's entries for the items, and returns their digest.
-func (m *Import) compare(ctx context.Context, doing string) (*digest, error) {
-	stored := newDigest()
-	if len(m.items) == 0 {
-		return stored, nil
+// compare reads the backend's entries for the items, and returns their digest. Unless extra keys may stay, the same
+// listing passes those to extra, because a move's outage consists mostly of listings.
+func (m *Import) compare(ctx context.Context, doing string, extra func(*backend.ListItem) error) (*digest, error) {
+	stored, q := newDigest(), m.scopeQuery()
+	q.Values = true
+	if m.Others == KeepOthers {
+		if len(m.items) == 0 {
+			return stored, nil
+		}
+		q.Prefix = commonPrefix(m.items[0].key, m.items[len(m.items)-1].key)
 	}
 	for i := range m.items {
 		m.items[i].index, m.items[i].equal = 0, false
 	}
 	next := 0
-	q := backend.ListQuery{Prefix: commonPrefix(m.items[0].key, m.items[len(m.items)-1].key), Values: true}
 	_, err := walkPages(ctx, m.Backend, m.Timeout, q, func(of *backend.ListItem) error {
 		for next < len(m.items) && m.items[next].key < of.Name {
 			next++
 		}
-		if next == len(m.items) {
-			return errStopWalk
-		}
-		if it := &m.items[next]; it.key == of.Name {
-			got := fromBackend(of.Entry).sum()
+		m.Show(Progress{Doing: doing, Keys: next, Of: len(m.items)})
+		switch {
+		case next < len(m.items) && m.items[next].key == of.Name:
+			it, got := &m.items[next], fromBackend(of.Entry).sum()
 			stored.add(got)
 			it.index, it.equal, it.held = of.Entry.ModifyIndex, got == it.sum, of.Entry.Session != ""
+		case m.Others == KeepOthers && next == len(m.items):
+			return errStopWalk
+		case m.Others != KeepOthers && m.isExtra(of.Name):
+			return extra(of)
 		}
-		m.Show(Progress{Doing: doing, Keys: next, Of: len(m.items)})
 		return nil
 	})
 	return stored, err
@@ -401,7 +407,12 @@ func (m *Import) verify(ctx context.Context) error {
 	for i := range m.items {
 		want.add(m.items[i].sum)
 	}
-	got, err := m.compare(ctx, "verified")
+	came := 0
+	got, err := m.compare(ctx, "verified", func(it *backend.ListItem) error {
+		came++
+		m.report.Refused.add(it.Name, "not in the source, and appeared during the import")
+		return nil
+	})
 	if err != nil {
 		return fmt.Errorf("all keys were written, but could not be read back: %w", err)
 	}
@@ -418,8 +429,8 @@ func (m *Import) verify(ctx context.Context) error {
 	if got.keys != want.keys || got.text() != want.text() {
 		return fmt.Errorf("verification failed: read back %s of %d with SHA-256 %s, but the source has %s; another client is writing here, or keys expired", countKeys(got.keys), want.keys, got.text(), want.text())
 	}
-	if err := m.verifyOthers(ctx); err != nil {
-		return err
+	if came > 0 {
+		return fmt.Errorf("%s not in the source appeared during the import: another client is writing here", countKeys(came))
 	}
 	m.report.Verified = true
 	return nil

@@ -32,63 +32,65 @@ type extraKey struct {
 	outcome Outcome
 }
 
-// forEachExtra calls found for every key under the prefix that is not in the source. It skips a Vault's
-// storage-specific keys, such as its HA lock, and the keys that the selection would leave out.
-func (m *Import) forEachExtra(ctx context.Context, found func(key string) error) error {
-	next, q := 0, backend.ListQuery{Prefix: m.Prefix}
+// scopeQuery returns the query for the keys among which any may be extra.
+func (m *Import) scopeQuery() backend.ListQuery {
 	if m.Strip == "" {
-		q.Prefix += m.Only
+		return backend.ListQuery{Prefix: m.Prefix + m.Only}
 	}
-	_, err := walkPages(ctx, m.Backend, m.Timeout, q, func(it *backend.ListItem) error {
+	return backend.ListQuery{Prefix: m.Prefix}
+}
+
+// isExtra reports whether a key of the scope that is not in the source counts as extra. A Vault's storage-specific keys,
+// such as its HA lock, do not, and neither do the keys that the selection would leave out.
+func (m *Import) isExtra(key string) bool {
+	key = strings.TrimPrefix(key, m.Prefix)
+	return m.selects(m.Strip+key) && !(m.from.vault && isStorageSpecific(key))
+}
+
+// noteExtra records an extra key that the first comparison has found.
+func (m *Import) noteExtra(it *backend.ListItem) error {
+	m.report.Others.add(it.Name, "not in the source")
+	if m.Others != DeleteOthers {
+		return nil
+	}
+	if len(m.items)+len(m.extras) == m.limit {
+		return fmt.Errorf("%s and the keys to delete together exceed the limit of %d keys", m.Path, m.limit)
+	}
+	m.extras = append(m.extras, extraKey{key: it.Name, index: it.Entry.ModifyIndex})
+	return nil
+}
+
+// planOthers applies the policy to the extra keys.
+func (m *Import) planOthers(ctx context.Context) error {
+	switch m.Others {
+	case KeepOthers:
+		return m.forEachExtra(ctx, func(key string) error {
+			m.report.Others.add(key, "not in the source")
+			return nil
+		})
+	case DeleteOthers:
+		m.report.Deleted = len(m.extras)
+	case RefuseOthers:
+		m.report.Refused.addAll(m.report.Others)
+		m.report.Others = Problems{}
+	}
+	return nil
+}
+
+// forEachExtra calls found for every extra key. They may be far more than the source has, so it reads only their names.
+func (m *Import) forEachExtra(ctx context.Context, found func(key string) error) error {
+	next := 0
+	_, err := walkPages(ctx, m.Backend, m.Timeout, m.scopeQuery(), func(it *backend.ListItem) error {
 		for next < len(m.items) && m.items[next].key < it.Name {
 			next++
 		}
-		switch {
-		case next < len(m.items) && m.items[next].key == it.Name:
-			return nil
-		case !m.selects(m.Strip + strings.TrimPrefix(it.Name, m.Prefix)):
-			return nil
-		case m.from.vault && isStorageSpecific(strings.TrimPrefix(it.Name, m.Prefix)):
-			return nil
+		isInSource := next < len(m.items) && m.items[next].key == it.Name
+		if !isInSource && m.isExtra(it.Name) {
+			return found(it.Name)
 		}
-		return found(it.Name)
-	})
-	return err
-}
-
-// planOthers applies the policy to the extra keys and records the result.
-func (m *Import) planOthers(ctx context.Context) error {
-	err := m.forEachExtra(ctx, func(key string) error {
-		switch m.Others {
-		case RefuseOthers:
-			m.report.Refused.add(key, "not in the source")
-			return nil
-		case DeleteOthers:
-			if len(m.items)+len(m.extras) == m.limit {
-				return fmt.Errorf("%s and the keys to delete together exceed the limit of %d keys", m.Path, m.limit)
-			}
-			m.extras = append(m.extras, extraKey{key: key})
-			m.report.Deleted++
-		}
-		m.report.Others.add(key, "not in the source")
 		return nil
 	})
-	if err != nil || m.DryRun {
-		return err
-	}
-	_, err = runWorkers(ctx, len(m.extras), m.readIndex, m.feedExtras(func(int) {}))
 	return err
-}
-
-func (m *Import) readIndex(ctx context.Context, s *extraKey) error {
-	e, err := m.get(ctx, s.key)
-	if err != nil {
-		return fmt.Errorf("read key %q before deleting it: %w", s.key, err)
-	}
-	if e != nil {
-		s.index = e.ModifyIndex
-	}
-	return nil
 }
 
 // feedExtras returns a feed of the extra keys for runWorkers, which passes the number of finished jobs to show.
@@ -123,10 +125,6 @@ func (m *Import) deleteOthers(ctx context.Context) error {
 // delete deletes a key, provided that it is unchanged since it was read. After an indeterminate attempt,
 // the key may already be gone.
 func (m *Import) delete(ctx context.Context, s *extraKey) error {
-	if s.index == 0 { // it was already gone when it was read
-		s.outcome = Done
-		return nil
-	}
 	for try := 0; ; try++ {
 		_, err := withRetry(ctx, m.Timeout, func(ctx context.Context) (struct{}, error) {
 			err := m.Backend.Delete(ctx, s.key, backend.DeleteOptions{If: backend.IfIndex(s.index)})
@@ -148,23 +146,6 @@ func (m *Import) delete(ctx context.Context, s *extraKey) error {
 			return err
 		}
 	}
-}
-
-// verifyOthers checks that no extra keys have appeared, unless the policy allows them.
-func (m *Import) verifyOthers(ctx context.Context) error {
-	if m.Others == KeepOthers {
-		return nil
-	}
-	came := 0
-	err := m.forEachExtra(ctx, func(key string) error {
-		came++
-		m.report.Refused.add(key, "not in the source, and appeared during the import")
-		return nil
-	})
-	if err == nil && came > 0 {
-		err = fmt.Errorf("%s not in the source appeared during the import: another client is writing here", countKeys(came))
-	}
-	return err
 }
 
 func (m *Import) get(ctx context.Context, key string) (*backend.Entry, error) {

@@ -135,3 +135,11 @@ type ExportReport struct {
 	SHA256   string `json:"sha256"`
 	Verified bool   `json:"verified"`
 }
+
+// addAll adds the problems of another list.
+func (p *Problems) addAll(other Problems) {
+	for _, problem := range other.First {
+		p.add(problem.Key, problem.What)
+	}
+	p.Count += other.Count - len(other.First)
+}
