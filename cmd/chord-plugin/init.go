@@ -41,9 +41,10 @@ and rewrites only the bundles that change.
     chord-plugin init -rotate-backup-key          Encrypt the backups to a new key
 
 Back up the directory. The CA's key and the key that decrypts backups are only there. If it
-is lost, -recover rebuilds the rest from one machine's files, in an empty directory:
+is lost, -recover rebuilds the rest from one machine's files, in an empty directory.
+List all machines again:
 
-    ssh 10.0.0.1 sudo tar -C /etc/chord-plugin -c . | chord-plugin init -recover -`
+    ssh 10.0.0.1 sudo tar -C /etc/chord-plugin -c . | chord-plugin init -recover - MACHINE...`
 
 func newInit(s *streams) *command {
 	c := newCommand(s, "init", "[MACHINE]...", "Create a ring's keys, and a bundle for each of its machines")

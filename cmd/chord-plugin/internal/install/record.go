@@ -72,8 +72,8 @@ func (r record) admits(b *bundle.Bundle) error {
 		return fmt.Errorf("this machine belongs to the ring %q, but the bundle is for the ring %q. Run init in the directory "+
 			"in which this machine's ring was created. If that is lost, see init -recover. %s", r.RingName, b.RingName, startOver)
 	case r.Machine != b.Machine:
-		return fmt.Errorf("this machine is the member %q, but the bundle is for %q. If only its address has changed, keep its name, "+
-			"and install the bundle of: chord-plugin init -drop %[2]s %[1]s=%[3]s\n%[4]s", r.Machine, b.Machine, b.Address, startOver)
+		return fmt.Errorf("this machine is the member %q, but the bundle is for %q. Install its own bundle. "+
+			"If that is its new address, keep its name, and install the bundle of: chord-plugin init -drop %[2]s %[1]s=%[3]s\n%[4]s", r.Machine, b.Machine, b.Address, startOver)
 	case b.Created.Before(r.Created):
 		return errors.New("the bundle is older than the installed one, and could undo a renewal or a revocation. " +
 			"Copy the current one, or create one with chord-plugin init -renew")

@@ -54,7 +54,7 @@ func (r *Ring) historyOfBundles(dir string) bundle.History {
 func (r *Ring) extendHistory(h bundle.History, s *secrets, req Request) error {
 	current := bundle.DigestsOf(r.ID, r.commonFiles(s, r.Machines[0]))
 	requested := map[string]bool{
-		bundle.BucketEnv: req.BucketEnv != nil, "snapshot_dir": req.Bucket != "", "snapshot_recipients": req.RotateBackupKey,
+		bundle.BucketEnv: req.BucketEnv != nil, "snapshot_dir": req.Bucket != "",
 		"snapshot_keep": req.Keep != nil, "snapshot_keep_days": req.KeepDays != nil,
 	}
 	var reverted []string

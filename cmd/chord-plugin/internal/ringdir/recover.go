@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"path"
 	"slices"
 	"strconv"
@@ -18,8 +17,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
 )
 
-// lostCAEnd follows the CA of a lost directory in CAFile.
-const lostCAEnd = "# Once all machines have a certificate of the CA below, delete this line and all above it.\n"
+// lostCA is formatted with the CAFile of a lost directory.
+const lostCA = `# The former CA begins here. Delete it only once all machines have installed a bundle with both CAs.
+%s
+# The former CA ends here.
+`
 
 // recoveredFiles are the files of a machine from which a directory can be rebuilt.
 var recoveredFiles = []string{bundle.Record, bundle.Config, bundle.CA, bundle.BucketEnv, bundle.BucketCA}
@@ -74,7 +76,7 @@ func (in *Installed) values(setting string) (all []string) {
 
 func (in *Installed) value(setting string) string { return strings.Join(in.values(setting), ",") }
 
-// ring returns the machine's ring. It has the machines among the seeds unless those are listed.
+// ring returns the machine's ring. The operator lists the machines, because the seeds lack their names, and may be out of date.
 func (in *Installed) ring(listed []Machine) (*Ring, error) {
 	m := in.manifest
 	r := &Ring{Format: firstFormat, ID: m.RingID, Name: m.RingName, Host: m.Host, NAT: m.NAT, Recipient: in.value("snapshot_recipients")}
@@ -86,26 +88,16 @@ func (in *Installed) ring(listed []Machine) (*Ring, error) {
 		r.Retention = &Retention{Keep: keep, KeepDays: days}
 	}
 	own := Machine{Name: m.Machine, Address: m.Address, Zone: in.value("zone")}
-	if len(listed) > 0 {
-		if !slices.ContainsFunc(listed, func(other Machine) bool { return other.named() == own }) {
-			return nil, fmt.Errorf("-recover: the archive is of the machine %s, so list that too", own)
-		}
-		return r, nil
-	}
-	if own != (Machine{Address: own.Address}).named() {
-		return nil, fmt.Errorf("-recover: the archive is of the machine %s, and lacks the names and zones of the others. "+
-			"List all machines in that form, as sudo chord-plugin ring shows them", own)
-	}
-	for _, seed := range in.values("seeds") {
-		address, _, _ := net.SplitHostPort(seed) // Ring.check refuses an empty address.
-		r.Machines = append(r.Machines, Machine{Address: address}.named())
+	if !slices.ContainsFunc(listed, func(other Machine) bool { return other.named() == own }) {
+		return nil, fmt.Errorf("-recover: list all machines with their names and zones, as sudo chord-plugin ring shows them "+
+			"on any of them. The archive is of %s", own)
 	}
 	return r, nil
 }
 
 // inherit gives new secrets those that the machine has. Only the key of its CA is lost, so the ring trusts both CAs.
 func (in *Installed) inherit(s *secrets) (err error) {
-	s.ca = slices.Concat([]byte(strings.TrimSpace(string(in.files[bundle.CA]))+"\n"+lostCAEnd), s.ca)
+	s.ca = fmt.Appendf(s.ca, lostCA, strings.TrimSpace(string(in.files[bundle.CA])))
 	s.gossipKey, s.token, s.bucketCA = in.value("gossip_key"), in.value("initial_management_token"), in.files[bundle.BucketCA]
 	err = errors.Join(agent.CheckValue("gossip_key", s.gossipKey), agent.CheckValue("initial_management_token", s.token))
 	if env := in.files[bundle.BucketEnv]; env != nil && err == nil {

@@ -60,6 +60,9 @@ func TestBackupKeyIsCompared(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{next, other.Recipient().String()}, keys, "the earlier snapshots need the earlier key")
 	require.Contains(t, string(bundleOf(t, dir, "10.0.0.1").Files[bundle.Config]), `"`+next+`"`)
+
+	put(t, dir, BackupKeyFile, other.String())
+	refuses(t, dir, Request{RotateBackupKey: true}, "snapshot_recipients")
 }
 
 func TestNoFileGoesBack(t *testing.T) {
@@ -161,7 +164,9 @@ func TestLostDirectoryIsRebuilt(t *testing.T) {
 	installed, err := ReadInstalled(archiveOf(t, old))
 	require.NoError(t, err)
 	dir := t.TempDir()
-	requireWarning(t, mustInit(t, dir, Request{Recover: installed}), "-rotate-backup-key")
+	refuses(t, dir, Request{Recover: installed}, "list all machines")
+	res := mustInit(t, dir, Request{Recover: installed, Machines: machines(t, "10.0.0.1 10.0.0.2 10.0.0.3")})
+	requireWarning(t, res, "-rotate-backup-key")
 	b := bundleOf(t, dir, "10.0.0.2")
 	load(t, b)
 	require.Equal(t, old.RingID, b.RingID)
@@ -169,6 +174,12 @@ func TestLostDirectoryIsRebuilt(t *testing.T) {
 	require.Equal(t, old.Files[bundle.BucketEnv], b.Files[bundle.BucketEnv])
 	require.Contains(t, string(b.Files[bundle.CA]), string(old.Files[bundle.CA]))
 	require.Empty(t, b.History.Unseen(bundle.DigestsOf(b.RingID, b.Files), bundle.DigestsOf(b.RingID, old.Files), old.History))
+
+	mustInit(t, dir, Request{RotateBackupKey: true})
+	both := contents(t, dir)[CAFile]
+	put(t, dir, CAFile, both[:strings.Index(both, "# The former CA begins")])
+	mustInit(t, dir, Request{})
+	load(t, bundleOf(t, dir, "10.0.0.2"))
 
 	refuses(t, dir, Request{Recover: installed}, "already has a ring")
 	_, err = ReadInstalled(strings.NewReader(""))
