@@ -39,11 +39,11 @@ The second pass writes the missing keys. All keys are then read back, counted an
 hashed. To resume an interrupted import, run the same command again: it skips keys
 that are already identical. An import that fails says what it has changed.
 
-To move from Raft storage, stop all servers, and import vault-raft on each of them, in
-any order, within 15 minutes of the last. Only the newest directory has all acknowledged
-writes, so the command compares them. It only reads them. No server can start on the ring
-until all have been compared. To shorten the outage, first import a snapshot with -ahead,
-while the servers still run. The move then writes only what has changed.
+To move from Raft storage, stop all servers, and import vault-raft on all of them at the
+same time. Only the newest directory has all acknowledged writes, so the commands wait for
+each other, and import that one. They only read the directories. To shorten the outage,
+first import a snapshot with -ahead, while the servers still run. The move then writes only
+what has changed.
 
 With - as PATH, any format but a directory is read from standard input and buffered
 as by snapshot restore.
@@ -99,7 +99,7 @@ a warning, and asks for confirmation at a terminal.`
 			m := migrate.Import{
 				Backend: agent, Format: args[0], Path: path, Content: piped.open, Strip: *strip, Prefix: *prefix, Vault: *vault, Selection: selection,
 				Overwrite: *overwrite, Others: migrate.Others(*others), DryRun: *dryRun, Timeout: a.timeout, Show: migrationProgress(p, time.Now),
-				Filtered: filteredAt(agent), Ahead: *ahead, Missing: int(*missing),
+				Filtered: filteredAt(agent), Ahead: *ahead, Missing: int(*missing), AcceptMinority: *yes, Waiting: a.showWaiting(),
 			}
 			m.Confirm = func(ctx context.Context, changes func(prefix string) bool) error {
 				return errors.Join(p.end(), a.confirmUnderHost(ctx, agent, *yes, changes))
@@ -156,11 +156,11 @@ func (a *clientFlags) printImported(m *migrate.ImportReport, all bool) error {
 	if err := printProblems(a.stdout, m.Refused); err != nil {
 		return err
 	}
-	if !all {
-		return a.printPartlyImported(m)
-	}
 	if m.Server != nil {
 		fmt.Fprintf(a.stdout, "%s has applied Raft's log up to index %d\n", printable.Line(m.Server.Name), m.Server.Index)
+	}
+	if !all {
+		return a.printPartlyImported(m)
 	}
 	if m.Move != nil {
 		return a.printMove(m)

@@ -7,30 +7,38 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/migrate"
 )
 
-// unfinishedMove is formatted with the numbers of the servers so far, and of all.
-const unfinishedMove = `not finished: %d of %d servers compared. Run the same command on each of the others.
+const missingAdvice = `Leave this running, and start the same command on each of the others. This server cannot start meanwhile.
 If one is dead or out of reach, it alone may have the last writes and revocations. Those are safe if the others went on
-serving after it had failed. Otherwise start them on Raft, wait until one is active, and stop them again.
-Then repeat the command on each, with -missing and the number of servers that are lost.
+serving after it had failed. Otherwise press Ctrl-C, start them on Raft, wait until one is active, and stop them again.
+Then repeat the command on each, with -missing 1.
 `
 
-// printMove prints the result of one step of a move.
+// showWaiting returns a function that says what a move is waiting for.
+func (a *clientFlags) showWaiting() func(*migrate.Move, bool) {
+	advice := missingAdvice
+	return func(v *migrate.Move, isComplete bool) {
+		if isComplete {
+			fmt.Fprintf(a.stderr, "waiting for the import of %s, which is the newest\n", printable.Line(v.Newest().Name))
+			return
+		}
+		fmt.Fprintf(a.stderr, "waiting: %d of %d servers are here\n%s", len(v.Servers), len(v.Newest().Peers), advice)
+		advice = ""
+	}
+}
+
+// printMove prints the result of a move.
 func (a *clientFlags) printMove(m *migrate.ImportReport) error {
-	v, newest := m.Move, m.Move.Newest()
-	if m.Keys == 0 {
-		fmt.Fprintf(a.stdout, "the ring already has index %d, so nothing was written\n", v.Imported)
-	} else if err := a.printCopied(m); err != nil {
-		return err
+	v := m.Move
+	if m.Keys > 0 {
+		if err := a.printCopied(m); err != nil {
+			return err
+		}
 	}
-	if !v.Finished {
-		_, err := fmt.Fprintf(a.stdout, unfinishedMove, len(v.Servers), len(newest.Peers))
-		return err
-	}
-	if n := v.Remaining(); n > 0 {
-		fmt.Fprintf(a.stderr, "warning: finishing without %s. Whatever only a missing one has applied is lost, "+
+	if n := v.Absent(); n > 0 {
+		fmt.Fprintf(a.stderr, "warning: finished without %s. Whatever only a missing one has applied is lost, "+
 			"and it must never start on Raft again\n", count(n, "server"))
 	}
 	_, err := fmt.Fprintf(a.stdout, "verified: the ring equals %s, the newest of %s, with %s and SHA-256 %s\n",
-		printable.Line(newest.Name), count(len(v.Servers), "server"), count(v.Keys, "key"), v.SHA256)
+		printable.Line(v.Newest().Name), count(len(v.Servers), "server"), count(v.Keys, "key"), v.SHA256)
 	return err
 }

@@ -5,6 +5,7 @@ package guide
 import (
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,7 +60,7 @@ func (c *cluster) moveFromRaft(t *testing.T) {
 	writer.awaitMore(t, 20)
 	count, output := c.followSection(t, firstDay, "Move the data")
 	typed += count
-	require.Regexp(t, `(?ms)^not finished: 1 of 3.*^not finished: 2 of 3.*^verified`, output)
+	require.Equal(t, len(c.servers), strings.Count(output, "verified: the ring equals"))
 	c.awaitServers(t, c.servers...)
 	c.checkSecrets(t, writer.stop())
 	revoker.stopAndCheck(t)
@@ -96,6 +97,9 @@ func (c *cluster) followSection(t *testing.T, page, heading string) (typed int, 
 				output += m.followForItself(t, b)
 				typed += len(b.commands())
 			}
+		case b.place() == onAllAtOnce:
+			output += c.followAtOnce(t, b)
+			typed += len(c.servers) * len(b.commands())
 		case b.place() == onNewMachine:
 			output += c.servers[len(c.servers)-1].follow(t, b)
 			typed += len(b.commands())
@@ -104,6 +108,19 @@ func (c *cluster) followSection(t *testing.T, page, heading string) (typed int, 
 		}
 	}
 	return typed, output
+}
+
+// followAtOnce follows a block on all servers at the same time.
+func (c *cluster) followAtOnce(t *testing.T, b block) string {
+	outputs := make([]string, len(c.servers))
+	var terminals sync.WaitGroup
+	for i, m := range c.servers {
+		terminals.Go(func() {
+			t.Run(m.address, func(t *testing.T) { outputs[i] = m.followForItself(t, b) })
+		})
+	}
+	terminals.Wait()
+	return strings.Join(outputs, "")
 }
 
 // checkHealth checks Vault, and that status finds no problem on any machine.

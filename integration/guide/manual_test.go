@@ -16,6 +16,7 @@ import (
 const (
 	onWorkstation = "# On the workstation"
 	onEachMachine = "# On each machine"
+	onAllAtOnce   = "# On each machine, at the same time"
 	onNewMachine  = "# On the new machine"
 )
 

@@ -47,6 +47,10 @@ type Import struct {
 	Ahead bool
 	// Missing is the number of servers without which a move may finish.
 	Missing int
+	// AcceptMinority lets those be half of the servers, or more.
+	AcceptMinority bool
+	// Waiting, if not nil, is called when a move has to wait for further servers, or for the import of a newer one.
+	Waiting func(v *Move, isComplete bool)
 	// DryRun writes nothing.
 	DryRun bool
 	// Timeout is the timeout for one write or one page.
@@ -108,6 +112,9 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 }
 
 func (m *Import) runAll(ctx context.Context, f format) (*ImportReport, error) {
+	if m.Format == VaultRaft { // A server that is waiting for the keyring must not find revoked tokens beside it.
+		return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.deleteOthers, m.write, m.verify, m.unmark)
+	}
 	return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
 }
 
@@ -128,6 +135,7 @@ func (m *Import) run(ctx context.Context, f format, steps ...func(context.Contex
 	m.from = &source{format: f, input: input{m.Path, m.Content}, strip: m.Strip, prefix: m.Prefix, Selection: m.Selection, leftOut: func(key, why string) {
 		m.report.LeftOut.add(key, why)
 	}}
+	m.from.withoutKeyring = m.Ahead
 	if m.Others == "" {
 		m.Others = KeepOthers
 		if f.vault {
@@ -260,7 +268,7 @@ func (m *Import) plan(ctx context.Context) error {
 	}
 	if n := m.report.Refused.Count; n > 0 {
 		m.report.Written, m.report.Deleted = 0, 0
-		if m.leavesMark() {
+		if m.isMove() {
 			return fmt.Errorf("%w. %s", refusedError(len(m.items), differ, n-differ), usedRingAdvice)
 		}
 		return refusedError(len(m.items), differ, n-differ)

@@ -16,15 +16,15 @@ import (
 // copiesServer reports whether the import writes the whole storage of a server.
 func (m *Import) copiesServer() bool {
 	isKeyring := func(it item) bool { return it.key == m.Prefix+hostkeys.Keyring }
-	return m.from.vault && !m.DryRun && slices.ContainsFunc(m.items, isKeyring)
+	return m.from.vault && !m.DryRun && (m.Ahead || slices.ContainsFunc(m.items, isKeyring))
 }
 
-// leavesMark reports whether the mark stays after the keys have been verified.
-func (m *Import) leavesMark() bool { return m.Ahead || m.Format == VaultRaft }
+// isMove reports whether the import is part of a move from Raft storage.
+func (m *Import) isMove() bool { return m.Ahead || m.Format == VaultRaft }
 
 // resume lets a move replace what an earlier import has written, if no server can have used that yet.
 func (m *Import) resume(ctx context.Context) error {
-	if !m.leavesMark() {
+	if !m.isMove() {
 		return nil
 	}
 	if !m.from.vault {
@@ -41,7 +41,7 @@ func (m *Import) resume(ctx context.Context) error {
 	return nil
 }
 
-// mark sets the mark before the first change. That replaces the mark of a move, whose index will no longer be true.
+// mark sets the mark before the first change.
 func (m *Import) mark(ctx context.Context) error {
 	if !m.copiesServer() || !m.changes("") && !m.Ahead {
 		return nil
@@ -66,7 +66,7 @@ func (m *Import) writeMark(ctx context.Context, value []byte) error {
 
 // unmark removes the mark of this import, or of an earlier copy that it has completed.
 func (m *Import) unmark(ctx context.Context) error {
-	if !m.copiesServer() || m.leavesMark() {
+	if !m.copiesServer() || m.Ahead {
 		return nil
 	}
 	err := m.removeMark(ctx)

@@ -3,69 +3,43 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 // One Raft directory cannot show that it is complete: depending on the order in which the servers were stopped, it may lack
 // any number of acknowledged writes. The server that has acknowledged a write has applied it, so the directory with the
 // highest applied index has all of them.
 //
-// A move therefore runs once for each server, in any order. It imports a directory only if that is newer than what the ring
-// has. The ring's migration mark lists the servers so far, and keeps all servers from starting until that list is complete.
+// A move therefore runs for all servers at once. Each import opens its directory, which keeps that server from starting, and
+// announces it in the ring. Once all are there, none can have become outdated, and only the newest is imported.
 
-// moveLife is how long a move may pause. After that, its servers may have run again, and must be compared anew.
-const moveLife = 15 * time.Minute
+const (
+	// moveWait is how long an import waits for further servers. One that was forgotten must not block the way back for good.
+	moveWait = 10 * time.Minute
+	// resultWait is how long the result stays in the ring for the other imports to read.
+	resultWait = 5 * time.Second
+	movePoll   = 100 * time.Millisecond
+)
 
-// A Move is the state of a move from Raft storage.
+// A Move is the result of a move from Raft storage.
 type Move struct {
-	// Servers are those that have been compared.
+	// Servers are those that have been compared. The ring equals the last.
 	Servers []RaftServer `json:"servers"`
-	// Imported is the index of the directory that the ring equals, or 0. Keys and SHA256 are as in its ImportReport.
-	Imported uint64    `json:"imported_index"`
-	Keys     int       `json:"keys"`
-	SHA256   string    `json:"sha256"`
-	Updated  time.Time `json:"updated"`
-	// Finished is set once servers can start.
-	Finished bool `json:"finished"`
+	// Keys and SHA256 are as in its ImportReport.
+	Keys   int    `json:"keys"`
+	SHA256 string `json:"sha256"`
 }
 
 // Newest returns the server with the highest index.
-func (v *Move) Newest() RaftServer {
-	return slices.MaxFunc(v.Servers, func(a, b RaftServer) int { return cmp.Compare(a.Index, b.Index) })
-}
+func (v *Move) Newest() RaftServer { return v.Servers[len(v.Servers)-1] }
 
-// Remaining returns the number of servers that have yet to be compared.
-func (v *Move) Remaining() int { return max(len(v.Newest().Peers)-len(v.Servers), 0) }
-
-// add adds a server. It forgets the earlier ones if they are out of date.
-func (v *Move) add(s RaftServer) error {
-	isSame := func(other RaftServer) bool { return other.Name == s.Name && other.Machine == s.Machine }
-	hasRun := slices.ContainsFunc(v.Servers, func(other RaftServer) bool { return isSame(other) && other.Index != s.Index })
-	if hasRun || time.Since(v.Updated).Abs() > moveLife {
-		*v = Move{}
-	}
-	for _, other := range v.Servers {
-		if !slices.ContainsFunc(s.Peers, func(id string) bool { return slices.Contains(other.Peers, id) }) {
-			return fmt.Errorf("%s and %s belong to different clusters, with the servers %q and %q; nothing was written",
-				s.Name, other.Name, s.Peers, other.Peers)
-		}
-	}
-	v.Servers = append(slices.DeleteFunc(v.Servers, isSame), s)
-	return nil
-}
-
-// moveMark is the migration mark of a move. It extends hostkeys.DestinationMark.
-type moveMark struct {
-	hostkeys.MigrationMark
-	Move Move `json:"move"`
-}
+// Absent returns the number of servers that have not been compared.
+func (v *Move) Absent() int { return max(len(v.Newest().Peers)-len(v.Servers), 0) }
 
 // move runs an import of VaultRaft.
 func (m *Import) move(ctx context.Context, f format) (*ImportReport, error) {
@@ -81,89 +55,119 @@ func (m *Import) move(ctx context.Context, f format) (*ImportReport, error) {
 	}
 	if m.DryRun || m.Ahead {
 		report, err = m.runAll(ctx, f)
-		report.Server = &server
-		return report, err
-	}
-	ctx, unlock, err := m.lockMove(ctx)
-	if err != nil {
-		return report, err
-	}
-	defer unlock()
-	v, err := m.readMove(ctx)
-	if err == nil {
-		err = v.add(server)
-	}
-	if err != nil {
-		return report, err
-	}
-	if server.Index > v.Imported {
-		if report, err = m.runAll(ctx, f); err != nil {
-			return report, err
-		}
-		v.Imported, v.Keys, v.SHA256 = server.Index, report.Keys, report.SHA256
+	} else {
+		report, err = m.moveWithOthers(ctx, f, server)
 	}
 	report.Server = &server
-	if err := m.writeMove(ctx, v); err != nil {
+	return report, err
+}
+
+func (m *Import) moveWithOthers(ctx context.Context, f format, own RaftServer) (*ImportReport, error) {
+	report := &ImportReport{Format: m.Format, Path: m.Path}
+	if m.Missing > 0 && 2*m.Missing >= len(own.Peers) && !m.AcceptMinority {
+		return report, fmt.Errorf("-missing %d leaves no majority of the %d servers, so any number of acknowledged writes may be "+
+			"lost. If those servers are gone for good, and you have no newer snapshot, add -yes", m.Missing, len(own.Peers))
+	}
+	if err := checkReachable(ctx, m.Backend, m.Timeout); err != nil {
 		return report, err
 	}
-	report.Move = v
+	ctx, withdraw, err := m.announce(ctx, own.key(), announcement{Server: &own, Missing: m.Missing})
+	if err != nil {
+		return report, err
+	}
+	defer withdraw()
+	v, isImported, err := m.awaitServers(ctx, own)
+	if err == nil && !isImported {
+		report, err = m.importNewest(ctx, f, v)
+	}
+	if err == nil {
+		report.Move = v
+	}
+	return report, err
+}
+
+// awaitServers waits until another server has been imported, or all are there and this one is the newest.
+func (m *Import) awaitServers(ctx context.Context, own RaftServer) (_ *Move, isImported bool, _ error) {
+	// If the import of a newer server fails, this one must not take its place.
+	highest, shown, deadline := own.Index, 0, time.Now().Add(moveWait)
+	for {
+		all, err := m.readAnnouncements(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		if all.result != nil && slices.ContainsFunc(all.result.Servers, own.equals) {
+			return all.result, true, nil
+		}
+		v, err := compareServers(own, all.servers)
+		if err != nil {
+			return nil, false, err
+		}
+		highest = max(highest, v.Newest().Index)
+		isComplete := v.Absent() <= all.missing && v.Newest().Index == highest
+		switch {
+		case isComplete && v.Newest().equals(own):
+			return v, false, nil
+		case isComplete: // The import may take any time.
+			deadline = time.Now().Add(moveWait)
+		case time.Now().After(deadline):
+			return nil, false, fmt.Errorf("the imports of the other servers did not appear within %v; nothing was written here", moveWait)
+		}
+		if len(v.Servers) != shown && m.Waiting != nil {
+			shown = len(v.Servers)
+			m.Waiting(v, isComplete)
+		}
+		if err := sleep.For(ctx, movePoll); err != nil {
+			return nil, false, context.Cause(ctx)
+		}
+	}
+}
+
+// compareServers sorts the servers in the same way for each import.
+func compareServers(own RaftServer, servers []RaftServer) (*Move, error) {
+	if !slices.ContainsFunc(servers, own.equals) {
+		return nil, errors.New("the import cannot read its own entry in the ring; give it a token with full access, and run it again")
+	}
+	for _, other := range servers {
+		if !slices.ContainsFunc(own.Peers, func(id string) bool { return slices.Contains(other.Peers, id) }) {
+			return nil, fmt.Errorf("%s and %s belong to different clusters, with the servers %q and %q; nothing was written",
+				own.Name, other.Name, own.Peers, other.Peers)
+		}
+	}
+	slices.SortFunc(servers, func(a, b RaftServer) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.key(), b.key()))
+	})
+	return &Move{Servers: servers}, nil
+}
+
+// importNewest imports this server's directory, and tells the others.
+func (m *Import) importNewest(ctx context.Context, f format, v *Move) (*ImportReport, error) {
+	ctx, unlock, err := m.announce(ctx, importerKey, announcement{}) // With Missing, a newer server can come late.
+	if err != nil {
+		return &ImportReport{Format: m.Format, Path: m.Path}, err
+	}
+	defer unlock()
+	report, err := m.runAll(ctx, f)
+	if err != nil {
+		return report, err
+	}
+	v.Keys, v.SHA256 = report.Keys, report.SHA256
+	m.shareResult(ctx, v)
 	return report, nil
 }
 
-// lockMove waits until no other server is being imported. The context ends if the lock is lost.
-func (m *Import) lockMove(ctx context.Context) (_ context.Context, unlock func(), _ error) {
-	locker, ok := m.Backend.(backend.Locker)
-	if !ok {
-		return nil, nil, errors.New("the backend has no locks")
-	}
-	if err := checkReachable(ctx, m.Backend, m.Timeout); err != nil {
-		return nil, nil, err
-	}
-	session := backend.SessionOptions{Name: "import " + VaultRaft, Behavior: backend.BehaviorDelete, LockDelay: backend.NoLockDelay}
-	lock, err := locker.Lock(ctx, backend.LockOptions{Key: m.Prefix + hostkeys.MoveLock, Own: session})
+// shareResult keeps a result in the ring until the other imports have ended. The move is complete even if that fails.
+func (m *Import) shareResult(ctx context.Context, v *Move) {
+	ctx, cancel := context.WithTimeout(ctx, resultWait)
+	defer cancel()
+	ctx, withdraw, err := m.announce(ctx, resultKey, announcement{Result: v})
 	if err != nil {
-		return nil, nil, fmt.Errorf("wait for the import of another server: %w", err)
+		return
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
-		select {
-		case <-lock.Lost():
-			cancel(errors.New("the import has lost its lock; run it again"))
-		case <-ctx.Done():
+	defer withdraw()
+	for {
+		all, err := m.readAnnouncements(ctx)
+		if err != nil || len(all.servers) <= 1 || sleep.For(ctx, movePoll) != nil {
+			return
 		}
-	}()
-	return ctx, func() {
-		cancel(nil)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), interruptGrace)
-		defer cancel()
-		// Deleting the key releases the lock, and leaves nothing among the server's keys. Otherwise the session's end does that.
-		isHeld := backend.TxnOp{Verb: backend.VerbCheckSession, Key: lock.Key(), Session: lock.Session()}
-		if t, ok := m.Backend.(backend.Transactional); ok {
-			_, _ = t.Txn(ctx, []backend.TxnOp{isHeld, {Verb: backend.VerbDelete, Key: lock.Key()}})
-		}
-		_ = lock.Unlock(ctx)
-	}, nil
-}
-
-// readMove returns the move that the ring's mark records. It is empty if there is none.
-func (m *Import) readMove(ctx context.Context) (*Move, error) {
-	e, err := m.get(ctx, m.Prefix+hostkeys.Migration)
-	var mark moveMark
-	if e != nil {
-		_ = json.Unmarshal(e.Value, &mark) // Another program's mark has no move.
 	}
-	return &mark.Move, err
-}
-
-// writeMove records a move in the mark, or removes the mark if the move is complete.
-func (m *Import) writeMove(ctx context.Context, v *Move) error {
-	v.Updated, v.Finished = time.Now().UTC(), v.Remaining() <= m.Missing
-	if v.Finished {
-		return m.removeMark(ctx)
-	}
-	value, err := json.Marshal(moveMark{hostkeys.MigrationMark{Start: v.Updated, Destination: true}, *v})
-	if err != nil {
-		return err
-	}
-	return m.writeMark(ctx, value)
 }

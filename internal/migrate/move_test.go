@@ -2,10 +2,13 @@ package migrate
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,15 +79,37 @@ func (d destination) try(m Import) (*ImportReport, error) {
 	return m.Run(d.t.Context())
 }
 
-// finishes imports a directory, and reports whether that has finished the move.
-func (d destination) finishes(m Import) bool {
-	report, err := d.try(m)
+// start runs an import in the background, until it has to wait. The result is nil until the import has ended.
+func (d destination) start(m Import) (result func() *ending) {
+	var ended atomic.Pointer[ending]
+	go func() {
+		report, err := d.try(m)
+		ended.Store(&ending{report, err})
+	}()
+	<-time.After(time.Second)
+	return ended.Load
+}
+
+type ending struct {
+	*ImportReport
+	err error
+}
+
+func (d destination) has(key string) bool {
+	e, err := d.Get(d.t.Context(), key, backend.GetOptions{})
 	require.NoError(d.t, err)
-	finished := report.Move != nil && report.Move.Finished
-	mark, err := d.Get(d.t.Context(), hostkeys.Migration, backend.GetOptions{})
-	require.NoError(d.t, err)
-	require.Equal(d.t, finished, mark == nil, "only a finished move lets servers start")
-	return finished
+	return e != nil
+}
+
+// requireMoved checks that all imports have ended with the same result.
+func (d destination) requireMoved(index uint64, results ...func() *ending) {
+	for _, result := range results {
+		require.NotNil(d.t, result())
+		require.NoError(d.t, result().err)
+		require.Equal(d.t, index, result().Move.Newest().Index)
+		require.Equal(d.t, 2, result().Move.Keys)
+	}
+	d.requireIndex(index)
 }
 
 func (d destination) requireIndex(index uint64) {
@@ -98,73 +123,92 @@ func (d destination) requireIndex(index uint64) {
 }
 
 func TestNewestServerWinsInAnyOrder(t *testing.T) {
-	dirs := []string{stoppedServer(t, "a", 5), stoppedServer(t, "b", 9), stoppedServer(t, "c", 7)}
-	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
-		d := newDestination(t)
-		require.False(t, d.finishes(Import{Path: stoppedServer(t, "a", 2), Ahead: true}))
-		require.False(t, d.finishes(Import{Path: dirs[order[0]]}))
-		require.False(t, d.finishes(Import{Path: dirs[order[1]]}))
-		require.False(t, d.finishes(Import{Path: dirs[order[0]]}), "a server counts once")
-		require.True(t, d.finishes(Import{Path: dirs[order[2]]}))
-		d.requireIndex(9)
-
-		_, err := d.try(Import{Path: dirs[0]})
-		require.Error(t, err, "the servers may have used the ring since")
-		d.requireIndex(9)
+	dirs := []string{stoppedServer(t, "a", 5), stoppedServer(t, "b", 9), stoppedServer(t, "c", 9), stoppedServer(t, "c", 7)}
+	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 0, 3}, {3, 1, 0}, {0, 3, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDestination(t)
+			_, err := d.try(Import{Path: stoppedServer(t, "a", 2), Ahead: true})
+			require.NoError(t, err)
+			first, second := d.start(Import{Path: dirs[order[0]]}), d.start(Import{Path: dirs[order[1]]})
+			require.True(t, d.has(tokenAt(2)) && d.has(hostkeys.Migration))
+			require.False(t, d.has(hostkeys.Keyring), "a running server would become active")
+			d.requireMoved(9, first, second, d.start(Import{Path: dirs[order[2]]}))
+		})
 	}
 }
 
-func TestServersMoveAtOnce(t *testing.T) {
-	d, done := newDestination(t), make(chan error)
-	for index, id := range []string{"a", "b", "c"} {
-		dir := stoppedServer(t, id, uint64(index+1))
-		go func() {
-			_, err := d.try(Import{Path: dir})
-			done <- err
-		}()
+func TestUsedRingIsNotReplaced(t *testing.T) {
+	d := newDestination(t)
+	_, err := d.try(Import{Path: serverAmong(t, "a", 5, "a")})
+	require.NoError(t, err)
+	for _, ahead := range []bool{false, true} {
+		_, err = d.try(Import{Path: serverAmong(t, "a", 6, "a"), Ahead: ahead})
+		require.ErrorContains(t, err, "servers may have used the ring")
+		d.requireIndex(5)
 	}
-	for range 3 {
-		require.NoError(t, <-done)
-	}
-	d.requireIndex(3)
 }
 
-func TestMissingServerNeedsTheFlag(t *testing.T) {
-	d, a, b := newDestination(t), stoppedServer(t, "a", 5), stoppedServer(t, "b", 4)
-	require.False(t, d.finishes(Import{Path: a, Missing: 1}))
-	require.False(t, d.finishes(Import{Path: b}))
-	require.True(t, d.finishes(Import{Path: b, Missing: 1}))
-	d.requireIndex(5)
-}
-
-func TestServersThatMayHaveRunAreComparedAnew(t *testing.T) {
+func TestServerCountsOnceAndOnlyWhileItsImportRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDestination(t)
-		require.False(t, d.finishes(Import{Path: stoppedServer(t, "a", 5)}))
-		require.False(t, d.finishes(Import{Path: stoppedServer(t, "b", 5)}))
-		require.False(t, d.finishes(Import{Path: stoppedServer(t, "a", 8)}))
-		require.False(t, d.finishes(Import{Path: stoppedServer(t, "c", 8)}))
-		<-time.After(moveLife + time.Second)
-		require.False(t, d.finishes(Import{Path: stoppedServer(t, "b", 9)}))
+		d, a := newDestination(t), stoppedServer(t, "a", 5)
+		results := []func() *ending{d.start(Import{Path: a}), d.start(Import{Path: a}), d.start(Import{Path: stoppedServer(t, "b", 5)})}
+		<-time.After(3 * moveWait)
+		results = append(results, d.start(Import{Path: stoppedServer(t, "c", 5)}))
+		<-time.After(2 * moveWait)
+		for _, result := range results {
+			require.ErrorContains(t, result().err, "did not appear")
+		}
+		require.False(t, d.has(tokenAt(5)))
+	})
+}
+
+func TestMissingServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, a, b := newDestination(t), stoppedServer(t, "a", 5), stoppedServer(t, "b", 4)
+		_, err := d.try(Import{Path: b, Missing: 2})
+		require.ErrorContains(t, err, "no majority")
+		d.requireMoved(5, d.start(Import{Path: b, Missing: 1}), d.start(Import{Path: a}))
+
+		d = newDestination(t)
+		d.requireMoved(4, d.start(Import{Path: b, Missing: 2, AcceptMinority: true}))
+	})
+}
+
+func TestOlderServerDoesNotStandInForAFailedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, newest := newDestination(t), stoppedServer(t, "c", 9)
+		a := d.start(Import{Path: stoppedServer(t, "a", 5), Missing: 1})
+		decline := func(context.Context, func(string) bool) error {
+			<-time.After(time.Minute)
+			return errors.New("declined")
+		}
+		failed := d.start(Import{Path: newest, Confirm: decline})
+		b := d.start(Import{Path: stoppedServer(t, "b", 4)})
+		<-time.After(2 * time.Minute)
+		require.ErrorContains(t, failed().err, "declined")
+		require.False(t, d.has(tokenAt(5)))
+		d.requireMoved(9, a, b, d.start(Import{Path: newest}))
 	})
 }
 
 func TestDirectoriesThatAreRefused(t *testing.T) {
-	running := stoppedServer(t, "b", 5)
-	db, err := bbolt.Open(filepath.Join(running, raftDatabase), 0, nil)
-	require.NoError(t, err)
-	defer db.Close()
-	d := newDestination(t)
-	require.False(t, d.finishes(Import{Path: stoppedServer(t, "a", 5)}))
-	for want, dir := range map[string]string{
-		"a server is running":     running,
-		"has no vault.db":         t.TempDir(),
-		"never been part":         stoppedServer(t, "c", 0),
-		"belong to different clu": serverAmong(t, "x", 9, "x", "y"),
-	} {
-		_, err := d.try(Import{Path: dir})
-		require.ErrorContains(t, err, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		running := stoppedServer(t, "b", 5)
+		db, err := bbolt.Open(filepath.Join(running, raftDatabase), 0, nil)
+		require.NoError(t, err)
+		defer db.Close()
+		d := newDestination(t)
+		d.start(Import{Path: stoppedServer(t, "a", 5)})
+		for want, dir := range map[string]string{
+			"a server is running": running,
+			"has no vault.db":     t.TempDir(),
+			"never been part":     stoppedServer(t, "c", 0),
+		} {
+			_, err := d.try(Import{Path: dir})
+			require.ErrorContains(t, err, want)
+		}
+		require.ErrorContains(t, d.start(Import{Path: serverAmong(t, "x", 9, "x", "y")})().err, "different clusters")
+	})
 }
 
 func TestDamagedDirectoryCausesNoCrash(t *testing.T) {

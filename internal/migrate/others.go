@@ -116,10 +116,12 @@ func (m *Import) deleteOthers(ctx context.Context) error {
 	}
 	done, err := runWorkers(ctx, todo, m.delete, m.feedExtras(func(done int) { m.Show(Progress{Doing: "deleted", Keys: done, Of: todo}) }))
 	if err != nil {
-		return fmt.Errorf("all keys were written, but only %d%s of %s were deleted: %w; run it again to resume",
-			done, m.perhaps(), countKeys(todo), err)
+		err = fmt.Errorf("only %d%s of %s were deleted: %w; run it again to resume", done, m.perhaps(), countKeys(todo), err)
 	}
-	return nil
+	if err != nil && m.Format != VaultRaft {
+		return fmt.Errorf("all keys were written, but %w", err)
+	}
+	return err
 }
 
 // delete deletes a key, provided that it is unchanged since it was read. After an indeterminate attempt,

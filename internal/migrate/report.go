@@ -113,8 +113,8 @@ type ImportReport struct {
 	SHA256   string `json:"sha256,omitempty"`
 	// Saved is when a Raft snapshot of Vault was saved, if it says so.
 	Saved time.Time `json:"saved,omitzero"`
-	// Server describes the directory of VaultRaft. Move is set if the import was a step of a move. If the ring already had
-	// that directory's state or a later one, all counts are 0.
+	// Server describes the directory of VaultRaft. Move is set once a move has finished. If another server was imported,
+	// the counts above are zero.
 	Server *RaftServer `json:"server,omitempty"`
 	Move   *Move       `json:"move,omitempty"`
 }

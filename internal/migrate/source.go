@@ -87,8 +87,8 @@ func formatOf(name string) (format, error) {
 // locks, the marker of a running migration, and chunks of large Raft messages. Vault's own migration also
 // skips its lock and the marker.
 func isStorageSpecific(key string) bool {
-	return key == hostkeys.ActiveLock || key == hostkeys.ShortLock || key == hostkeys.Migration || key == hostkeys.MoveLock ||
-		strings.HasPrefix(key, hostkeys.RaftChunks)
+	return key == hostkeys.ActiveLock || key == hostkeys.ShortLock || key == hostkeys.Migration ||
+		strings.HasPrefix(key, hostkeys.MoveLocks) || strings.HasPrefix(key, hostkeys.RaftChunks)
 }
 
 // input is the file or directory at path or, if content is not nil, the bytes that it returns.
@@ -126,6 +126,8 @@ type source struct {
 	input
 	// strip is removed from the start of each key, and prefix is then prepended.
 	strip, prefix string
+	// withoutKeyring leaves out the key for which a running server waits. The migration mark stops only those that start.
+	withoutKeyring bool
 	// leftOut is called with each skipped key and the reason.
 	leftOut func(key, why string)
 	Selection
@@ -177,6 +179,9 @@ func (s *source) each(ctx context.Context, take entryFunc) error {
 			return nil
 		}
 		whole = whole || key == hostkeys.Keyring
+		if s.withoutKeyring && key == hostkeys.Keyring {
+			return nil
+		}
 		e.Key = s.prefix + key
 		for _, kind := range e.omitted {
 			s.omitted.addNamed(kind, "further parts of keys")

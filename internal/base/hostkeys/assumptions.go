@@ -30,8 +30,8 @@ const (
 	// Migration keeps hosts from starting while it exists. Their command operator migrate sets it at its source before
 	// it reads all keys, and package hosting or an import sets it at the destination.
 	Migration = "core/migration"
-	// MoveLock is our own. An import of a Raft directory holds it.
-	MoveLock = "core/move-lock"
+	// MoveLocks is our own folder. The imports of Raft directories hold its keys.
+	MoveLocks = "core/move-locks/"
 	// LastKey sorts last among the keys that every initialized storage has, so it ends a migration.
 	LastKey = "sys/token/salt"
 	// Namespaces holds the keys of all namespaces but the root.

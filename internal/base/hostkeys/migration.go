@@ -43,7 +43,7 @@ func IsServerKey(key string) bool {
 func HasServerData(
 	ctx context.Context, list func(context.Context, backend.ListQuery) (*backend.ListResult, error),
 ) (bool, error) {
-	notData := []string{ActiveLock, ShortLock, InitLock, Migration, MoveLock}
+	notData := []string{ActiveLock, ShortLock, InitLock, Migration}
 	for _, folder := range serverFolders {
 		r, err := list(ctx, backend.ListQuery{Prefix: folder, Limit: len(notData) + 1})
 		if err != nil {
