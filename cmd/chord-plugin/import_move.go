@@ -8,6 +8,7 @@ import (
 )
 
 const missingAdvice = `Leave this running, and start the same command on each of the others. This server cannot start meanwhile.
+If any of them has already printed "verified", the move is complete, and you can press Ctrl-C.
 If one is dead or out of reach, it alone may have the last writes and revocations. Those are safe if the others went on
 serving after it had failed. Otherwise press Ctrl-C, start them on Raft, wait until one is active, and stop them again.
 Then repeat the command on each, with -missing 1.
@@ -21,7 +22,8 @@ func (a *clientFlags) showWaiting() func(*migrate.Move, bool) {
 			fmt.Fprintf(a.stderr, "waiting for the import of %s, which is the newest\n", printable.Line(v.Newest().Name))
 			return
 		}
-		fmt.Fprintf(a.stderr, "waiting: %d of %d servers are here\n%s", len(v.Servers), len(v.Newest().Peers), advice)
+		all := len(v.Newest().Peers)
+		fmt.Fprintf(a.stderr, "waiting: %d of %d servers are here\n%s", all-v.Absent(), all, advice)
 		advice = ""
 	}
 }

@@ -70,6 +70,13 @@ type Import struct {
 	outcomes []Outcome
 	// extras are the keys to delete.
 	extras []extraKey
+	// index is the Raft index of the directory that a move imports.
+	index uint64
+	// resumed is set if a move replaces the server's keys of an earlier import. foreign is then the policy for all other
+	// extra keys, and refusedForeign has those that it refuses.
+	resumed        bool
+	foreign        Others
+	refusedForeign Problems
 	// limit is MaxKeys, except in tests.
 	limit int
 }
@@ -113,7 +120,7 @@ func (m *Import) Run(ctx context.Context) (*ImportReport, error) {
 
 func (m *Import) runAll(ctx context.Context, f format) (*ImportReport, error) {
 	if m.Format == VaultRaft { // A server that is waiting for the keyring must not find revoked tokens beside it.
-		return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.deleteOthers, m.write, m.verify, m.unmark)
+		return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.deleteOthers, m.write, m.verify, m.checkNewest, m.unmark)
 	}
 	return m.run(ctx, f, m.resume, m.read, m.plan, m.confirm, m.mark, m.write, m.deleteOthers, m.verify, m.unmark)
 }
@@ -268,7 +275,7 @@ func (m *Import) plan(ctx context.Context) error {
 	}
 	if n := m.report.Refused.Count; n > 0 {
 		m.report.Written, m.report.Deleted = 0, 0
-		if m.isMove() {
+		if m.isMove() && !m.resumed {
 			return fmt.Errorf("%w. %s", refusedError(len(m.items), differ, n-differ), usedRingAdvice)
 		}
 		return refusedError(len(m.items), differ, n-differ)

@@ -34,10 +34,12 @@ func (m *Import) resume(ctx context.Context) error {
 	if mark == nil || !hostkeys.IsDestinationMark(mark.Value) {
 		return err
 	}
-	m.Overwrite = true
-	if m.Others == RefuseOthers {
-		m.Others = DeleteOthers
+	keyring, err := m.get(ctx, m.Prefix+hostkeys.Keyring)
+	if err != nil || keyring != nil { // A server that was already running ignores the mark.
+		return err
 	}
+	m.Overwrite, m.resumed = true, true
+	m.Others, m.foreign = DeleteOthers, m.Others
 	return nil
 }
 

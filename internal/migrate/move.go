@@ -39,7 +39,17 @@ type Move struct {
 func (v *Move) Newest() RaftServer { return v.Servers[len(v.Servers)-1] }
 
 // Absent returns the number of servers that have not been compared.
-func (v *Move) Absent() int { return max(len(v.Newest().Peers)-len(v.Servers), 0) }
+// A directory that was left behind by a former server stands in for none of them.
+func (v *Move) Absent() int {
+	peers := v.Newest().Peers
+	absent := len(peers)
+	for _, s := range v.Servers {
+		if slices.Equal(s.Peers, peers) && (s.ID == "" || slices.Contains(peers, s.ID)) {
+			absent--
+		}
+	}
+	return max(absent, 0)
+}
 
 // move runs an import of VaultRaft.
 func (m *Import) move(ctx context.Context, f format) (*ImportReport, error) {
@@ -146,6 +156,7 @@ func (m *Import) importNewest(ctx context.Context, f format, v *Move) (*ImportRe
 		return &ImportReport{Format: m.Format, Path: m.Path}, err
 	}
 	defer unlock()
+	m.index = v.Newest().Index
 	report, err := m.runAll(ctx, f)
 	if err != nil {
 		return report, err
@@ -153,6 +164,22 @@ func (m *Import) importNewest(ctx context.Context, f format, v *Move) (*ImportRe
 	v.Keys, v.SHA256 = report.Keys, report.SHA256
 	m.shareResult(ctx, v)
 	return report, nil
+}
+
+// checkNewest fails if a server that was thought to be missing has appeared during the import, and is newer.
+func (m *Import) checkNewest(ctx context.Context) error {
+	if m.index == 0 {
+		return nil
+	}
+	all, err := m.readAnnouncements(ctx)
+	if i := slices.IndexFunc(all.servers, func(s RaftServer) bool { return s.Index > m.index }); i >= 0 {
+		err = fmt.Errorf("%s has appeared meanwhile, and is newer. Repeat the command on all servers, "+
+			"without -missing, and with -overwrite -others delete", all.servers[i].Name)
+	}
+	if err != nil {
+		m.report.Verified = false
+	}
+	return err
 }
 
 // shareResult keeps a result in the ring until the other imports have ended. The move is complete even if that fails.

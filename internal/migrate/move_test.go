@@ -95,6 +95,11 @@ type ending struct {
 	err error
 }
 
+func (d destination) put(key string, value []byte) {
+	_, err := d.Put(d.t.Context(), key, value, backend.PutOptions{})
+	require.NoError(d.t, err)
+}
+
 func (d destination) has(key string) bool {
 	e, err := d.Get(d.t.Context(), key, backend.GetOptions{})
 	require.NoError(d.t, err)
@@ -188,6 +193,58 @@ func TestOlderServerDoesNotStandInForAFailedOne(t *testing.T) {
 		require.ErrorContains(t, failed().err, "declined")
 		require.False(t, d.has(tokenAt(5)))
 		d.requireMoved(9, a, b, d.start(Import{Path: newest}))
+	})
+}
+
+func TestMarkBesideAKeyringPermitsNothing(t *testing.T) {
+	d := newDestination(t)
+	_, err := d.try(Import{Path: serverAmong(t, "a", 6, "a")})
+	require.NoError(t, err)
+	d.put(hostkeys.Migration, hostkeys.DestinationMark(time.Now()))
+	_, err = d.try(Import{Path: serverAmong(t, "a", 5, "a")})
+	require.ErrorContains(t, err, "servers may have used the ring")
+	_, err = d.try(Import{Path: serverAmong(t, "a", 6, "a")})
+	require.NoError(t, err)
+	d.requireIndex(6)
+}
+
+func TestMoveDeletesOnlyTheServersKeys(t *testing.T) {
+	const foreign = "bao/" + hostkeys.Keyring
+	d, dir := newDestination(t), serverAmong(t, "a", 6, "a")
+	_, err := d.try(Import{Path: serverAmong(t, "a", 5, "a"), Ahead: true})
+	require.NoError(t, err)
+	d.put(foreign, nil)
+	_, err = d.try(Import{Path: dir})
+	require.ErrorContains(t, err, "has 1 key not in the source")
+	_, err = d.try(Import{Path: dir, Others: KeepOthers})
+	require.NoError(t, err)
+	require.True(t, d.has(foreign))
+	require.False(t, d.has(tokenAt(5)))
+}
+
+func TestFormerServersDoNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDestination(t)
+		former, removed := d.start(Import{Path: serverAmong(t, "e", 2, "a", "b", "c", "d", "e")}), d.start(Import{Path: stoppedServer(t, "d", 3)})
+		a, b := d.start(Import{Path: stoppedServer(t, "a", 5)}), d.start(Import{Path: stoppedServer(t, "b", 6)})
+		require.Nil(t, b())
+		d.requireMoved(7, former, removed, a, b, d.start(Import{Path: stoppedServer(t, "c", 7)}))
+	})
+}
+
+func TestLateNewerServerStopsTheMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDestination(t)
+		slow := func(context.Context, func(string) bool) error {
+			<-time.After(time.Minute)
+			return nil
+		}
+		a := d.start(Import{Path: stoppedServer(t, "a", 5), Missing: 1, Confirm: slow})
+		d.start(Import{Path: stoppedServer(t, "b", 4)})
+		d.start(Import{Path: stoppedServer(t, "c", 9)})
+		<-time.After(2 * time.Minute)
+		require.ErrorContains(t, a().err, "c has appeared meanwhile")
+		require.True(t, d.has(hostkeys.Migration))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
 // Others is the policy for extra keys: keys that the backend has under the prefix but the source does not.
@@ -44,11 +45,18 @@ func (m *Import) scopeQuery() backend.ListQuery {
 // such as its HA lock, do not, and neither do the keys that the selection would leave out.
 func (m *Import) isExtra(key string) bool {
 	key = strings.TrimPrefix(key, m.Prefix)
+	if m.foreign == KeepOthers && !hostkeys.IsServerKey(key) {
+		return false
+	}
 	return m.selects(m.Strip+key) && !(m.from.vault && isStorageSpecific(key))
 }
 
 // noteExtra records an extra key that the first comparison has found.
 func (m *Import) noteExtra(it *backend.ListItem) error {
+	if m.foreign == RefuseOthers && !hostkeys.IsServerKey(strings.TrimPrefix(it.Name, m.Prefix)) {
+		m.refusedForeign.add(it.Name, "not in the source")
+		return nil
+	}
 	m.report.Others.add(it.Name, "not in the source")
 	if m.Others != DeleteOthers {
 		return nil
@@ -70,6 +78,7 @@ func (m *Import) planOthers(ctx context.Context) error {
 		})
 	case DeleteOthers:
 		m.report.Deleted = len(m.extras)
+		m.report.Refused.addAll(m.refusedForeign)
 	case RefuseOthers:
 		m.report.Refused.addAll(m.report.Others)
 		m.report.Others = Problems{}

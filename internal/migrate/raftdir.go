@@ -34,6 +34,8 @@ type RaftServer struct {
 	// Name is its node ID, or else its machine and its path. Machine sets apart machines of the same name.
 	Name    string `json:"name"`
 	Machine string `json:"machine,omitempty"`
+	// ID is its node ID, if the directory has that.
+	ID string `json:"id,omitempty"`
 	// Index is that of the last entry that it has applied.
 	Index uint64 `json:"index"`
 	// Peers has the node IDs of all servers of the cluster, as far as it knows.
@@ -115,14 +117,15 @@ func (d *raftDir) describe() (s RaftServer, _ error) {
 	if err == nil && (s.Index == 0 || len(s.Peers) == 0) {
 		return s, fmt.Errorf("the server of %s has never been part of a cluster; import the directories of the others", d.path)
 	}
-	s.Name, s.Machine = d.identify()
+	s.ID = readID(filepath.Join(d.path, raftNodeIDFile))
+	s.Name = s.ID
+	if s.ID == "" {
+		s.Name, s.Machine = d.locate()
+	}
 	return s, err
 }
 
-func (d *raftDir) identify() (name, machine string) {
-	if id := readID(filepath.Join(d.path, raftNodeIDFile)); id != "" {
-		return id, ""
-	}
+func (d *raftDir) locate() (name, machine string) {
 	host, _ := os.Hostname() // The other parts may suffice.
 	path, _ := filepath.Abs(d.path)
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {

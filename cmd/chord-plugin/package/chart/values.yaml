@@ -82,10 +82,11 @@ standby:
 import:
   # The volume claims of all servers, such as data-vault-0.
   claims: []
-  # The number of servers whose volumes are lost.
-  missing: 0
-  # The servers' user, who alone may read their files.
+  # Further flags of chord-plugin import, such as -missing=1.
+  extraArgs: []
+  # The servers' user and group, who alone may read their files.
   runAsUser: 100
+  runAsGroup: 1000
   # Default: those of the members.
   tolerations: []
 

@@ -27,6 +27,7 @@ spec:
       {{- $security := omit (include "chord.podSecurity" $ | fromYaml) "fsGroup" "fsGroupChangePolicy" }}
       {{- if $security.runAsUser }}
       {{- $_ := set $security "runAsUser" (int ($v.import.runAsUser | default 100)) }}
+      {{- $_ := set $security "runAsGroup" (int ($v.import.runAsGroup | default 1000)) }}
       {{- end }}
       securityContext: {{- toYaml $security | nindent 8 }}
       {{- with $v.import.tolerations | default $v.tolerations }}
@@ -42,11 +43,11 @@ spec:
         - name: import
           image: {{ include "chord.image" $ }}
           imagePullPolicy: {{ $v.image.pullPolicy }}
-          args: [import, vault-raft, -missing={{ $v.import.missing | default 0 }}, /raft]
+          args: {{ concat (list "import" "vault-raft" "/raft") ($v.import.extraArgs | default list) | toJson }}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           resources: {{- toYaml $v.resources | nindent 12 }}
           env:
-            - {name: CHORD_ADDR, value: "https://{{ $name }}.{{ $.Release.Namespace }}.svc:8500"}
+            - {name: CHORD_ADDR, value: "https://{{ $name }}-client.{{ $.Release.Namespace }}.svc:8500"}
             - {name: CHORD_CACERT, value: /tls/ca.pem}
             - name: CHORD_TOKEN
               valueFrom: {secretKeyRef: {name: {{ $v.token.existingSecret | default (print $name "-token") | quote }}, key: token, optional: {{ $v.token.optional }}}}
