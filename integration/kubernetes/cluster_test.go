@@ -27,6 +27,7 @@ func TestCluster(t *testing.T) {
 	t.Run("interrupted", testInterruptedLeave)
 	t.Run("volumes", testReplaceVolumes)
 	t.Run("restarts", testRestarts)
+	t.Run("move", testMoveFromRaft)
 	t.Run("manifest", testManifestUpgrade)
 }
 

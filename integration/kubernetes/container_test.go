@@ -64,8 +64,11 @@ type httpProbe struct {
 type volume struct {
 	Name                  string
 	PersistentVolumeClaim *struct{ ClaimName string }
-	Secret                *struct{ SecretName string }
-	Projected             *struct{} // the service account
+	Secret                *struct {
+		SecretName string
+		Items      []struct{ Key, Path string }
+	}
+	Projected *struct{} // the service account
 }
 
 func (p *pod) path(resource, name string) string {
@@ -90,6 +93,12 @@ func (p *pod) prepareVolume(base string, v volume) (dir string, err error) {
 		}
 	case v.Secret != nil:
 		files, err = readSecret(p.Metadata.Namespace, v.Secret.SecretName)
+		if all := files; len(v.Secret.Items) > 0 {
+			files = map[string][]byte{}
+			for _, item := range v.Secret.Items {
+				files[item.Path] = all[item.Key]
+			}
+		}
 	case v.Projected != nil:
 		var issued struct{ Status struct{ Token string } }
 		request := object{"spec": object{"boundObjectRef": object{"apiVersion": "v1", "kind": "Pod", "name": p.Metadata.Name}}}

@@ -15,11 +15,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/migrate/migratetest"
 )
 
 // stoppedServer returns the directory of one of the servers a, b and c. Its only token is named after its index.
@@ -28,35 +28,8 @@ func stoppedServer(t *testing.T, id string, index uint64) string {
 }
 
 func serverAmong(t *testing.T, id string, index uint64, peers ...string) string {
-	field := func(number protowire.Number, value []byte) []byte {
-		return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), value)
-	}
-	var servers []byte
-	for _, peer := range peers {
-		servers = append(servers, field(raftServersField, field(raftServerIDField, []byte(peer)))...)
-	}
-	buckets := map[string]map[string][]byte{
-		raftConfigBucket: {
-			raftIndexKey:   protowire.AppendVarint(protowire.AppendTag(nil, raftIndexField, protowire.VarintType), index),
-			raftServersKey: servers,
-		},
-		raftDataBucket: {hostkeys.Keyring: []byte("keyring"), tokenAt(index): []byte("token")},
-	}
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, raftNodeIDFile), []byte(id), 0o600))
-	db, err := bbolt.Open(filepath.Join(dir, raftDatabase), 0o600, &bbolt.Options{NoSync: true})
-	require.NoError(t, err)
-	require.NoError(t, db.Update(func(tx *bbolt.Tx) error {
-		for name, entries := range buckets {
-			bucket, err := tx.CreateBucket([]byte(name))
-			require.NoError(t, err)
-			for key, value := range entries {
-				require.NoError(t, bucket.Put([]byte(key), value))
-			}
-		}
-		return nil
-	}))
-	require.NoError(t, db.Close())
+	dir, keys := t.TempDir(), map[string][]byte{hostkeys.Keyring: []byte("keyring"), tokenAt(index): []byte("token")}
+	migratetest.RaftDir{ID: id, Index: index, Peers: peers, Keys: keys}.Write(t, dir)
 	return dir
 }
 
