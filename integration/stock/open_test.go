@@ -57,7 +57,9 @@ func TestOpenBesideALiveLease(t *testing.T) {
 	issuedSince := u.newToken("reader")
 	u.awaitSaved()
 
-	var log struct{ Folders []struct{ Mount, Holds string } }
+	var log struct {
+		Folders []struct{ Mount, Holds string }
+	}
 	require.NoError(t, json.Unmarshal([]byte(u.output("snapshot", "log", "-deleted", "-json")), &log))
 	require.Contains(t, log.Folders, struct{ Mount, Holds string }{versioned, "kv version 2"})
 	require.Contains(t, log.Folders, struct{ Mount, Holds string }{plain, ""})
