@@ -43,24 +43,16 @@ func (m *Import) resume(ctx context.Context) error {
 	return nil
 }
 
-// mark sets the mark before the first change.
+// mark sets the mark before the first change, unless there is one.
 func (m *Import) mark(ctx context.Context) error {
 	if !m.copiesServer() || !m.changes("") && !m.Ahead {
 		return nil
 	}
-	old, err := m.get(ctx, m.Prefix+hostkeys.Migration)
-	if err != nil || old != nil && !hostkeys.IsDestinationMark(old.Value) {
-		return err
-	}
-	return m.writeMark(ctx, hostkeys.DestinationMark(time.Now()))
-}
-
-func (m *Import) writeMark(ctx context.Context, value []byte) error {
 	key := m.Prefix + hostkeys.Migration
 	_, err := withRetry(ctx, m.Timeout, func(ctx context.Context) (uint64, error) {
-		return m.Backend.Put(ctx, key, value, backend.PutOptions{})
+		return m.Backend.Put(ctx, key, hostkeys.DestinationMark(time.Now()), backend.PutOptions{If: backend.IfIndex(0)})
 	})
-	if err != nil {
+	if err != nil && backend.CodeOf(err) != backend.Conflict {
 		return fmt.Errorf("write %q, which marks the import as unfinished: %w", key, err)
 	}
 	return nil
@@ -71,14 +63,6 @@ func (m *Import) unmark(ctx context.Context) error {
 	if !m.copiesServer() || m.Ahead {
 		return nil
 	}
-	err := m.removeMark(ctx)
-	if err != nil {
-		m.report.Verified = false // The last line of the output must not look like success.
-	}
-	return err
-}
-
-func (m *Import) removeMark(ctx context.Context) error {
 	key := m.Prefix + hostkeys.Migration
 	mark, err := m.get(ctx, key)
 	if mark != nil && hostkeys.IsDestinationMark(mark.Value) {
@@ -87,6 +71,7 @@ func (m *Import) removeMark(ctx context.Context) error {
 		})
 	}
 	if err != nil {
+		m.report.Verified = false // The last line of the output must not look like success.
 		return fmt.Errorf("all keys were written, but %q still keeps servers from starting: %w; run it again", key, err)
 	}
 	return nil

@@ -102,28 +102,23 @@ func (m *Import) forEachExtra(ctx context.Context, found func(key string) error)
 	return err
 }
 
-// feedExtras returns a feed of the extra keys for runWorkers, which passes the number of finished jobs to show.
-func (m *Import) feedExtras(show func(done int)) func(context.Context, chan<- *extraKey, func() int) error {
-	return func(ctx context.Context, jobs chan<- *extraKey, done func() int) error {
-		for i := range m.extras {
-			select {
-			case jobs <- &m.extras[i]:
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-			show(done())
-		}
-		return nil
-	}
-}
-
 // deleteOthers deletes the extra keys that planOthers selected.
 func (m *Import) deleteOthers(ctx context.Context) error {
 	todo := m.report.Deleted
 	if m.DryRun || todo == 0 {
 		return nil
 	}
-	done, err := runWorkers(ctx, todo, m.delete, m.feedExtras(func(done int) { m.Show(Progress{Doing: "deleted", Keys: done, Of: todo}) }))
+	done, err := runWorkers(ctx, todo, m.delete, func(ctx context.Context, jobs chan<- *extraKey, done func() int) error {
+		for i := range m.extras {
+			select {
+			case jobs <- &m.extras[i]:
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+			m.Show(Progress{Doing: "deleted", Keys: done(), Of: todo})
+		}
+		return nil
+	})
 	if err != nil {
 		err = fmt.Errorf("only %d%s of %s were deleted: %w; run it again to resume", done, m.perhaps(), countKeys(todo), err)
 	}

@@ -16,21 +16,21 @@ var ErrUsedDestination = errors.New("operator migrate was refused, because the d
 	"server, which would revive revoked tokens and deleted secrets. If they are left from an earlier migration, delete " +
 	`them with chord-plugin kv delete -recurse -yes PREFIX, and migrate again. PREFIX is postgres_prefix, or "" without one`)
 
-// A MigrationMark is the value of Migration. Hosts know only Start.
-type MigrationMark struct {
+// A migrationMark is the value of Migration. Hosts know only Start.
+type migrationMark struct {
 	Start       time.Time `json:"start"`
 	Destination bool      `json:"destination"`
 }
 
 // DestinationMark returns the value of Migration at a destination.
 func DestinationMark(start time.Time) []byte {
-	value, _ := json.Marshal(MigrationMark{start, true}) // It fails only after the year 9999.
+	value, _ := json.Marshal(migrationMark{start, true}) // It fails only after the year 9999.
 	return value
 }
 
 // IsDestinationMark reports whether a value is from DestinationMark.
 func IsDestinationMark(value []byte) bool {
-	var mark MigrationMark
+	var mark migrationMark
 	return json.Unmarshal(value, &mark) == nil && mark.Destination
 }
 
