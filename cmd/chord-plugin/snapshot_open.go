@@ -65,7 +65,7 @@ func newSnapshotOpen(s *streams) *command {
 		"Time out if the agent is unresponsive for this `DURATION`. Default: "+defaultTimeout.String()), input: c.pointInput()}
 	o.input.readOnly = true
 	c.flags.StringVar(&o.mount, "mount", "", "Open the mount with this `UUID`, or with these first eight digits")
-	c.flags.Func("prefix", "The cluster's postgres_prefix, as a `FOLDER`\nDefault: that of this machine's agent, or of the ring's only cluster",
+	c.flags.Func("prefix", "The cluster's postgres_prefix, as a `FOLDER`\nDefault: the prefix of this machine's agent, or of the ring's only cluster",
 		func(v string) error { o.prefix = &v; return nil })
 	c.flags.StringVar(&o.program, "server", "", "Run this `PROGRAM`, such as vault or bao; requires -config")
 	c.flags.Func("config", "Take the seal from this `PATH`, a file or directory of the server's configuration; can be repeated",

@@ -11,7 +11,8 @@ import (
 
 const (
 	unfinishedMigrationIn = "an import or operator migrate has not finished copying keys into the ring, so no server can start. " +
-		"A move from Raft storage needs import vault-raft on each stopped server. If an import has stopped, run it again. Finish operator migrate with -start, or run " +
+		"A move from Raft storage needs import vault-raft on all stopped servers at once. " +
+		"If an import has stopped, run it again. Finish operator migrate with -start, or run " +
 		"chord-plugin kv delete -recurse -yes %q and repeat it; see " +
 		`"Repeat or finish a migration" in docs/migration.md`
 	unfinishedMigrationOut = "operator migrate has locked the keys under %q to copy them out of the ring, so no server " +

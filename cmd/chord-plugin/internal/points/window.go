@@ -140,7 +140,7 @@ func (c *Catalog) listSpan(ctx context.Context, span Span) error {
 }
 
 // listUntil extends the window until the next increment is after a time, and adds that one too. The time in a snapshot's
-// name is that of its saver's clock, which may be fast.
+// name comes from its saver's clock, which may be fast.
 func (c *Catalog) listUntil(ctx context.Context, at time.Time) error {
 	for w := &c.window; w.last < len(w.bases); {
 		next, err := c.firstAfterWindow(ctx)

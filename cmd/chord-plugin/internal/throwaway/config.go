@@ -45,7 +45,7 @@ type Server struct {
 	Configs []string
 	Dir     string
 	Environ []string
-	// Account is nil for that of this process.
+	// Account is nil if the server runs as the same user as this process.
 	Account *Account
 }
 

@@ -16,7 +16,7 @@ const refusedWrite = "this server is a copy of the past, and a change would be l
 
 var (
 	readMethods = []string{http.MethodGet, http.MethodHead, "LIST", "SCAN"}
-	// unsealPath also matches that of a namespace with a seal of its own.
+	// unsealPath also matches the route that unseals a namespace with its own seal.
 	unsealPath = regexp.MustCompile(`^/v1/(?:sys|(?:[^/]+/)*sys/namespaces/[^/]+)/unseal$`)
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 )
 
-// maxValueSize exceeds that of any ring.
+// maxValueSize exceeds the limit of any ring.
 const maxValueSize = 1 << 30
 
 var (
