@@ -59,11 +59,11 @@ clean: ## Remove build output, and the results of release-check
 ##@ Test
 
 # The tests of these packages are about the manual, the packaging, the examples, the simulations and the test tools.
-TOOLING = ./$(PACKAGING) ./docs% ./examples/% ./integration/% ./internal/sim/% \
+TOOLING = ./$(PACKAGING) ./docs% ./examples/% ./integration/% ./chord/internal/sim/% ./internal/host/hostsim \
 	$(addprefix ./internal/testutil/,affected fuzzseed history measure runchecks)
 
 # The packages that take longest start first. Several mostly wait, so more packages run at once than there are cores.
-FIRST    = ./chord ./plugin ./plugin/plugintest ./cmd/chord-plugin ./backend/hosting ./mesh
+FIRST    = ./chord ./plugin ./plugin/plugintest ./agent/command ./backend/hosting ./mesh
 TESTED   = $(shell $(GO) list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 PACKAGES = $(FIRST) $(filter-out $(FIRST) ./integration,$(TESTED:github.com/chord-plugin/chord-plugin/%=./%))
 SLOW     = $(shell sed -n 's,/,$$/^,g; s,^Test.*,^&$$,p' .ci/slow-tests | paste -sd '|' -)
@@ -132,11 +132,11 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	$(call lint,integration/clients,./...)
 	$(call lint,integration/ui,./...)
 	$(call lint,integration/hosts/vault,-tags vaultsdk09 . ./demo ./fleet ./pace)
-	$(call test,.) -count 1 -run 'TestReleasedAPI|TestPluginOnlyBuild' ./internal/testutil/archtest -args -all-modules
+	$(call test,.) -count 1 -run 'TestReleasedAPI|TestPluginOnlyBuild|TestHostsLink' ./internal/testutil/archtest -args -all-modules
 	$(call test,.) -count 1 -run TestGoPrograms ./docs/hosts -args -vet-programs
 
-RACED = ./backend/hosting ./backend/locking ./internal/agent/backup ./internal/mirror ./internal/pgsocket ./internal/sim/hostsim \
-	./internal/supervisor ./mesh $(addprefix ./chord/internal/,core feed replica watch)
+RACED = ./backend/hosting ./backend/locking ./internal/backup ./internal/host/mirror ./internal/host/pgsocket ./internal/host/hostsim \
+	./internal/host/supervisor ./mesh $(addprefix ./chord/internal/,core feed replica watch)
 
 # The race detector needs cgo. All timers of a synctest bubble share one context of the detector, which can crash if two
 # fire at once, so tests with many timers get one thread.
@@ -149,7 +149,7 @@ precompile: need-gcc
 	$(GO) list -export -deps -test ./... >/dev/null
 	CGO_ENABLED=1 $(GO) list -export -deps -test -race $(RACED) >/dev/null
 
-RUNSEEDS = $(GO) run ./internal/sim/runseeds -go "$(GO)"
+RUNSEEDS = $(GO) run ./chord/internal/sim/runseeds -go "$(GO)"
 
 sim-node: SEEDS = 60
 sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover reports their coverage)

@@ -46,7 +46,7 @@ image-test: ## Build the container image, and run it in Linux user namespaces
 
 s3-test: export PATH := $(abspath bin/s3/bin):$(PATH)
 s3-test: need-s3 ## Test snapshots with SeaweedFS and age
-	$(call test,.) -count 1 -timeout 10m -tags s3 -run TestS3 ./cmd/chord-plugin
+	$(call test,.) -count 1 -timeout 10m -tags s3 -run TestS3 ./agent/command
 
 bench-test: ## Run each benchmark suite briefly
 	$(call test,bench) -count 1 -timeout 10m ./...
@@ -60,14 +60,14 @@ soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats
 	$(call test,.) -timeout 0 -count 1 -v -run TestSoak ./integration/soak -args -minutes=$(MINUTES) -seed=$(SEED) -delay=$(DELAY) -binary=$(abspath $(BIN))
 
 model: need-spin need-gcc ## Check the Spin model of votes, with and without each rule
-	internal/protocol/vote/model/check
+	chord/internal/protocol/vote/model/check
 
 mutations: ## Disable each rule of the ring's protocols and each barrier in turn, and check that a test fails
-	$(call test,.) -timeout 60m -tags mutation -run TestMutations ./chord/internal/barrier ./internal/sim/ringsim ./internal/sim/txnsim ./internal/protocol/vote ./internal/protocol/increment
+	$(call test,.) -timeout 60m -tags mutation -run TestMutations ./chord/internal/barrier ./chord/internal/sim/ringsim ./chord/internal/sim/txnsim ./chord/internal/protocol/vote ./internal/protocol/increment
 
 sim-full: ## Run 300 seeds of each scenario of ringsim, and 500 of txnsim
-	$(call test,.) -timeout 60m ./internal/sim/ringsim -args -seeds=300
-	$(call test,.) -timeout 60m ./internal/sim/txnsim -args -seeds=500
+	$(call test,.) -timeout 60m ./chord/internal/sim/ringsim -args -seeds=300
+	$(call test,.) -timeout 60m ./chord/internal/sim/txnsim -args -seeds=500
 
 race-rest: need-gcc ## Run the tests of all shipped packages under the race detector
 	$(call test,.) -race -cpu 1 -timeout 90m ./chord
@@ -101,7 +101,7 @@ new-seeds-%:
 
 sim: SEEDS = 2000
 sim: ## Run SEEDS ring simulations, starting at SEED (SEEDS=0 runs until one fails)
-	$(call test,.) -timeout 0 -count 1 -v -run TestSeeds ./internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
+	$(call test,.) -timeout 0 -count 1 -v -run TestSeeds ./chord/internal/sim/ringsim -args -seeds=$(SEEDS) -seed=$(SEED)
 
 RULES = all
 sim-rules: SEEDS = 300

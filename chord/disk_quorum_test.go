@@ -18,8 +18,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/gossip"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/quotafs"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 // These tests check that a write depends on the disks of a quorum, and not on that of the member that receives it.

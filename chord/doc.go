@@ -34,6 +34,8 @@
 //
 // # The path of a put
 //
+// The comment of package agent traces a put from a host to this point.
+//
 //  1. kv.Service.Put (kv/kv.go) validates the request and builds a register.Change.
 //  2. replica.Replica.AdmitAndWrite (replica/write.go) waits for the ring and passes admission control.
 //  3. Write hands the change to txn.Coordinator.Change, which resolves any transaction that is in the way,
@@ -70,7 +72,7 @@
 //
 //  1. A new member asks to join (membership/join.go), an operator calls Leave or Remove (leave.go), a
 //     member stays down for Config.ReapAfter, or the members' zone settings change (zones.go).
-//  2. The loop in drive.go calls Driver.Step of package internal/protocol/reconfig, which writes a joint
+//  2. The loop in drive.go calls Driver.Step of package chord/internal/protocol/reconfig, which writes a joint
 //     configuration to the ring's register (steps.go). That write continues at step 3 of a put.
 //  3. Each node learns of the configuration (follow.go), stores it and switches its shards to it (enter.go).
 //  4. The new owners copy their keys from the old ones (copy.go), and report their progress (progress.go).

@@ -17,7 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 const (

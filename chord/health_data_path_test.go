@@ -14,7 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 // conditions returns what a node reports about the members, by name.

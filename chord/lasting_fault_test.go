@@ -17,11 +17,11 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/store"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 // openThreeOnDisk bootstraps a ring of three members with data directories.

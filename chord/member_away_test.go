@@ -15,7 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/store"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
 )
 
 var awayLeases = flag.Int("leases", 5000, "how many leases end in TestRingServesWhileAMemberIsAway; a week has 604800 seconds")

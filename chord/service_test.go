@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
-	"github.com/chord-plugin/chord-plugin/internal/testutil/hostload"
+	"github.com/chord-plugin/chord-plugin/integration/hostload"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 // backend.Modify, Follow and Lead go on through the faults of embedded nodes, and a successor leads in time.

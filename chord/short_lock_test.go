@@ -11,7 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 var shortLock = backend.LockOptions{

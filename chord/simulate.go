@@ -4,10 +4,10 @@ package chord
 
 import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/vote"
 )
 
 // Simulated returns c for a node of the whole-node simulation, which supports the ring levels up to level.

@@ -12,8 +12,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/internal/base/standby"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
+	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 // keysAtPoint returns the keys of a numbered point. Each has one that no other has.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/internal/testutil/zonetest"
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/zonetest"
 )
 
 // TestZoneLoss stops the largest zone of a ring, and checks that every kind of operation still works. It

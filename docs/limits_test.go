@@ -10,7 +10,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/opentx"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
 const (
@@ -31,7 +30,6 @@ func TestLimits(t *testing.T) {
 		fmt.Sprintf("| name of a session | %d bytes |", backend.MaxSessionName),
 		fmt.Sprintf("| data of a session | %d KiB |", backend.MaxSessionData/kib),
 		fmt.Sprintf("| locks with a fence | %s;", thousands(backend.MaxFences)),
-		fmt.Sprintf("| the change feed | rings of up to %d members;", feed.MaxMembers),
 		fmt.Sprintf("; %s keys in a result; a wait of %.0f minutes |", thousands(backend.MaxChangedKeys), backend.MaxChangesWait.Minutes()),
 		fmt.Sprintf("| writes | %d operations, %d MiB of values | %d MiB of keys and values; each key counts as at least %d bytes |",
 			backend.MaxTxnOps, backend.MaxTxnSize/mib, backend.MaxTxSize/mib, backend.MinTxWrite),

@@ -13,7 +13,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 )
 
 func TestSnapshot(t *testing.T) {

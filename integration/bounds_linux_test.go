@@ -56,7 +56,7 @@ func TestEveryRouteIsBounded(t *testing.T) {
 
 	// A request whose body never ends has no effect. Of the few that ignore their bodies, only popitem finds
 	// something to change: the only member of a ring cannot leave it.
-	for addr, routes := range map[string][]string{a.member.HTTPAddr: routes, a.socket: routes, a.metrics: routesIn(t, "../internal/agent/metrics_port.go")} {
+	for addr, routes := range map[string][]string{a.member.HTTPAddr: routes, a.socket: routes, a.metrics: routesIn(t, "../agent/internal/agent/metrics_port.go")} {
 		c := a.newCrowd()
 		for _, route := range routes {
 			for _, token := range []string{"unknown", a.token} {

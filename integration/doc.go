@@ -5,6 +5,6 @@
 //
 // This package serves the project's own tests, and is not for users.
 //
-// Clock skew is left to internal/sim/ringsim, because giving a process a different clock requires
+// Clock skew is left to chord/internal/sim/ringsim, because giving a process a different clock requires
 // privileges or a preloaded library.
 package integration

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/agent/pki"
+	"github.com/chord-plugin/chord-plugin/internal/format/pki"
 )
 
 // authority is a test CA.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/host/invalidation"
 )
 
 // Follow calls changed with the keys that a host must drop from its caches: those that anybody has changed,

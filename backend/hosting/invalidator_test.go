@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/host/invalidation"
 )
 
 // A read may return a version long after its key was named. That holds for a miss too.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
 )
 
 // catchUpTimeout is how long a call waits for the mirror to get the latest changes.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
-	"github.com/chord-plugin/chord-plugin/internal/supervisor"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 )
 
 // sessionName is the name under which operators see the session of a lock.

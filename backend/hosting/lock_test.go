@@ -13,8 +13,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
-	"github.com/chord-plugin/chord-plugin/internal/supervisor"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 )
 
 // waiting calls Lock in the background and returns once it is blocked. The channel delivers the result. It

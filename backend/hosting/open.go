@@ -13,9 +13,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
-	"github.com/chord-plugin/chord-plugin/internal/invalidation"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
-	"github.com/chord-plugin/chord-plugin/internal/supervisor"
+	"github.com/chord-plugin/chord-plugin/internal/host/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/supervisor"
+	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/supervisor"
+	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
 )
 
 // partitioned is a store whose keys, sessions and fences can each lose their quorum.

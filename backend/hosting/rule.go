@@ -1,7 +1,7 @@
 package hosting
 
 // A rule is a condition that keeps a host's memory and the storage in agreement. A build with the tag "mutation" can
-// disable one, and the test that internal/pgsocket/mutation_test.go names must then fail. Package mirror has the rules
+// disable one, and the test that internal/host/pgsocket/mutation_test.go names must then fail. Package mirror has the rules
 // that views rely on.
 type rule uint8
 

@@ -2,7 +2,7 @@
 
 package hosting
 
-import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+import "github.com/chord-plugin/chord-plugin/internal/base/mutation"
 
 var ruleNames = [...]string{
 	revertMissed:  "revert-missed",

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // minListBackoff and maxListBackoff bound the exponential backoff between attempts at a listing.

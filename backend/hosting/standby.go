@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/host/invalidation"
 )
 
 // StandbyReads reports whether the host should let its standbys serve reads. That is so only if the stanza sets

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/invalidation"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/invalidation"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
 )
 
 func TestStandbysForwardUnlessTheStanzaSaysOtherwise(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +19,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
 // secret has the form of a gossip key.
@@ -207,12 +207,18 @@ func TestSettingsAreNormalized(t *testing.T) {
 
 // A new setting must not resemble a key of the adapter, or hosts that are already built would refuse it as a typo.
 func TestEverySettingReachesTheNode(t *testing.T) {
-	for _, setting := range agent.Settings {
-		s, err := parse(map[string]string{"plugin_path": "p", "memory": "true", setting.Key: "v"}, false)
+	// The page is generated from the node's table of settings.
+	page, err := os.ReadFile("../../docs/settings.md")
+	require.NoError(t, err)
+	rows := regexp.MustCompile("(?m)^\\| `([a-z0-9_]+)` \\|").FindAllStringSubmatch(string(page), -1)
+	require.Greater(t, len(rows), 50)
+	for _, row := range rows {
+		key := row[1]
+		s, err := parse(map[string]string{"plugin_path": "p", "memory": "true", key: "v"}, false)
 		require.NoError(t, err)
-		require.Equal(t, "v", s.plugin.Configuration[setting.Key], setting.Key)
-		if !slices.Contains(storageSettings, setting.Key) {
-			s, err = parse(map[string]string{"plugin_path": "p", setting.Key: "v"}, true)
+		require.Equal(t, "v", s.plugin.Configuration[key], key)
+		if !slices.Contains(storageSettings, key) {
+			s, err = parse(map[string]string{"plugin_path": "p", key: "v"}, true)
 			require.NoError(t, err)
 			require.Empty(t, s.storageTypos())
 		}

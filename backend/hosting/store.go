@@ -8,7 +8,7 @@ import (
 	"net"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
 )
 
 // separator folds names into folders.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/receipt"
+	"github.com/chord-plugin/chord-plugin/internal/host/receipt"
 )
 
 // A Tx is an interactive transaction; see backend.Tx. Calls have a timeout, and writes carry the fence as in

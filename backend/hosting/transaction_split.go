@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // SplitOffNewKey is for a host that caches a new encryption key or salt as soon as its Put has succeeded, and keeps it

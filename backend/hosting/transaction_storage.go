@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // maxLocalReads and maxLocalReadBytes bound the entries that a transaction keeps in the host. It makes further

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
 )
 
 // A viewTx is the source of a transaction that reads a snapshot of the mirror. It holds nothing in the backend, so

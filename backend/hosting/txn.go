@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
 )
 
 // Txn applies operations atomically. Writes carry the fence as in Put.

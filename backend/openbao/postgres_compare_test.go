@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/internal/testutil/pghost"
+	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
 )
 
 // A probe makes calls at the active server or at a standby, and notes their results.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/zonetest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/internal/testutil/zonetest"
 )
 
 // A failed attempt leaves its token in the register. A retry must still install the fence and seal it.

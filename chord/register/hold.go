@@ -6,7 +6,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// This file holds the keys of open votes; internal/protocol/vote has the protocol. While a member's vote
+// This file holds the keys of open votes; chord/internal/protocol/vote has the protocol. While a member's vote
 // for a transaction is open, the transaction may already have committed. Whatever would reveal or replace
 // the cells that it depends on therefore waits:
 //

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The scripts of internal/protocol/vote check that holds keep transactions serializable.
+// The scripts of chord/internal/protocol/vote check that holds keep transactions serializable.
 
 var voteBallot = Ballot{wall + 10, 1}
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/internal/sim/ringsim"
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/ringsim"
 )
 
 // In TestOwnerTracksHotKey, a's change is indeterminate, and b changes the key more often than the lineage

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/internal/sim/ringsim"
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/ringsim"
 )
 
 // TestSettleOvertakesWhatWaitsForItsFence queues changes that do not fit into one round. They cannot proceed until the

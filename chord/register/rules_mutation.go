@@ -2,7 +2,7 @@
 
 package register
 
-import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+import "github.com/chord-plugin/chord-plugin/internal/base/mutation"
 
 // Rules lists the rules that can be disabled, under the names that the executable model uses.
 var Rules = mutation.New(

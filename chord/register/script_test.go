@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/chord-plugin/chord-plugin/internal/sim/ringsim"
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/ringsim"
 )
 
 // TestScripts runs testdata/script/*.txt. ringsim.Script lists the commands. Use -rewrite to record the

@@ -2,7 +2,7 @@
 
 package ring
 
-import "github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+import "github.com/chord-plugin/chord-plugin/internal/base/mutation"
 
 // Rules lists the rules that can be disabled.
 var Rules = mutation.New("nozonecap", "countmembers", "countzones", "nojoint")

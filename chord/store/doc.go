@@ -1,7 +1,7 @@
 // Package store is a member's durable storage: a Pebble database with group commit and fail-stop handling
 // of disk errors. It holds the cells of the member's keys, the marks of its shards, its open votes on
 // transactions, a log of the cells that it has written, the ring's configurations, and the member's identity
-// and boot count. No other package opens this database. (A host's mirror, in internal/mirror, keeps its
+// and boot count. No other package opens this database. (A host's mirror, in internal/host/mirror, keeps its
 // scratch files in a Pebble database of its own.)
 //
 // This package is part of the implementation, and not for users. Package backend lists those that are.

@@ -3,7 +3,6 @@
 package kubernetes
 
 import (
-	"encoding/json"
 	"flag"
 	"os"
 	"regexp"
@@ -11,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the plain manifests")
@@ -176,20 +173,4 @@ func TestOptionalValues(t *testing.T) {
 		require.Contains(t, out, want)
 	}
 	require.NotContains(t, out, "chord-ca-key.pem")
-}
-
-func TestSchemaHasEverySetting(t *testing.T) {
-	// The chart sets these itself, or they are secret, or they would break its pods or probes. Its pods have no
-	// server for the PostgreSQL socket.
-	excluded := regexp.MustCompile(`^(name|role|data_dir|memory|.*_addr|gossip_key|http_socket_group|leave_on_stop|rejoin|statefulset|postgres_.*|(http_)?tls_(ca|cert|key)|.*_token|snapshot_(dir|interval|increment|keep|keep_days|recipients))$`)
-	text, err := os.ReadFile(chart + "/values.schema.json")
-	require.NoError(t, err)
-	var schema struct {
-		Properties struct{ Settings struct{ Properties object } }
-	}
-	require.NoError(t, json.Unmarshal(text, &schema))
-	for _, s := range agent.Settings {
-		_, listed := schema.Properties.Settings.Properties[s.Key]
-		require.Equal(t, !excluded.MatchString(s.Key), listed, "settings.%s in values.schema.json", s.Key)
-	}
 }

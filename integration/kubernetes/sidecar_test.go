@@ -5,14 +5,13 @@ package kubernetes
 import (
 	"encoding/base64"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
-
-	"github.com/chord-plugin/chord-plugin/internal/agent"
 )
 
 const examples = "../../examples/kubernetes/"
@@ -80,8 +79,10 @@ func testSidecarValues(t *testing.T) {
 				}
 				environ = append(environ, name+"="+value)
 			}
-			_, err = agent.Load(agent.Layer{}, environ, agent.Standalone)
-			require.NoError(t, err)
+			validate := exec.Command(agentBinary, "validate")
+			validate.Env = environ
+			out, err := validate.CombinedOutput()
+			require.NoError(t, err, "%s", out)
 		})
 	}
 }

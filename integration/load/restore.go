@@ -9,7 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 )
 
 // Made is a data set whose keys and values are generated on demand.

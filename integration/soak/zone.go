@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
 )
 
 // zones are assigned to the members of a ring with zones in turn.
@@ -59,11 +58,15 @@ func (s *soak) leaveWithoutZone(ctx context.Context, r *rand.Rand) error {
 	return s.withFaultIn(ctx, r, victims, func() error { return s.leaveRing(ctx, leaver) })
 }
 
+// minTolerantMembers is the size of the smallest ring that tolerates a failure. The ring removes no dead members if
+// fewer would remain.
+const minTolerantMembers = 3
+
 // zoneIsReaped kills or partitions a zone until the ring has removed its members, and then brings it back.
 func (s *soak) zoneIsReaped(ctx context.Context, r *rand.Rand) error {
 	victims := s.pickZone(r, 0)
 	others := except(s.in(up), victims...)
-	if len(others) < reconfig.MinTolerantMembers { // The ring keeps the zone.
+	if len(others) < minTolerantMembers { // The ring keeps the zone.
 		return s.injectFault(ctx, r, victims)
 	}
 	killed := victims[:r.IntN(len(victims)+1)]

@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // The imports of a move find each other through locks below hostkeys.MoveLocks, which vanish with their holders.

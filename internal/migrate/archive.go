@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 )
 
 // The files in a snapshot. The sealed checksums are ignored, because only the Vault that wrote them can

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // Export writes the keys of a backend to a file. All fields but Prefix, Overwrite

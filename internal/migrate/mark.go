@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // While it copies a Vault's storage, an import sets the same mark as operator migrate. The mark keeps servers from

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // Others is the policy for extra keys: keys that the backend has under the prefix but the source does not.

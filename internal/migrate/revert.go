@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
 
 // ownSnapshot is the format that a Revert reads.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 type keyValues = map[string]string

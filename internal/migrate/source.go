@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // The formats.

@@ -19,9 +19,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/bench/internal/suite"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/internal/agent/backup"
+	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
 )
 
 const (

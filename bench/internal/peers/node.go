@@ -13,9 +13,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/chord-plugin/chord-plugin/agent"
 	"github.com/chord-plugin/chord-plugin/bench/kv"
 	"github.com/chord-plugin/chord-plugin/integration/process"
-	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
 
@@ -31,7 +31,7 @@ type nodeConfig struct {
 // and a GET returns once the node is serving. runNode returns only on failure.
 func runNode(cfg nodeConfig) error {
 	logger := hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Info})
-	node, err := agent.OpenForHost(context.Background(), cfg.Settings, nil, agent.Embedded, logger, "bench")
+	node, err := agent.Embed(context.Background(), cfg.Settings, logger, "bench")
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/chord-plugin/chord-plugin/agent"
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/agent"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -28,7 +28,7 @@ func nodeSettings(name string) map[string]string {
 
 // openNode opens the node in this process.
 func openNode() (*target, error) {
-	n, err := agent.OpenForHost(context.Background(), nodeSettings("in-process"), nil, agent.Embedded, hclog.NewNullLogger(), "bench")
+	n, err := agent.Embed(context.Background(), nodeSettings("in-process"), hclog.NewNullLogger(), "bench")
 	if err != nil {
 		return nil, err
 	}

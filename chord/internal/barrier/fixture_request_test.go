@@ -8,11 +8,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/health"
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/internal/snapshot"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/feed"
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
 // prompt is enough virtual time for a few round trips, and far less than a lazy write may wait.

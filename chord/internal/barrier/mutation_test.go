@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+	"github.com/chord-plugin/chord-plugin/internal/base/mutation"
 )
 
 var without = flag.String("without", "", "run the checks of this rule without the rule, so that they fail")

@@ -8,8 +8,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/gc"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/antientropy"
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/antientropy"
 )
 
 // requireKeepsTombstone checks that the member objects to the collection of a tombstone that it has missed.

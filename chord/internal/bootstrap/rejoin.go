@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
 // A restarted member rejoins only after its peers have confirmed that its data directory is not stale; see
-// internal/protocol/restart. Before that, it checks whether another process with its identity still
+// chord/internal/protocol/restart. Before that, it checks whether another process with its identity still
 // answers, either to this node or to a peer. If one does, this node's directory is the copy, whatever the
 // two incarnation numbers are.
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/proximity"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/proximity"
 )
 
 // updateDistances ranks the other members by their zones and the mesh's latest pings. A node's zone is the

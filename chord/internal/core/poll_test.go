@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/zonetest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
-	"github.com/chord-plugin/chord-plugin/internal/testutil/zonetest"
 )
 
 // anyTwo is satisfied by two of the members 0, 1 and 2.

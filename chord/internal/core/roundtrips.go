@@ -3,8 +3,8 @@ package core
 import (
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/proximity"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/proximity"
 )
 
 // RoundTrips returns the round-trip times to the nearest majority and to the farthest live member. They

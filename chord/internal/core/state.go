@@ -7,8 +7,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
-	"github.com/chord-plugin/chord-plugin/internal/base/standby"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 

@@ -1,4 +1,4 @@
-// Package feed serves the change feed on a node. It runs the protocol of package internal/protocol/feed over the
+// Package feed serves the change feed on a node. It runs the protocol of package chord/internal/protocol/feed over the
 // mesh (ring.go), and answers that protocol's requests from the store (member.go).
 //
 // A call that waits holds no request of its own. While anybody waits, the node long-polls each member for the keys

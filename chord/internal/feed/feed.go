@@ -9,9 +9,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
 // A late answer can cause a key to be reported again, so the test allows for a few.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 )
 
 // A Reader follows the changes of one key or prefix for another component. Unlike a call of Changes, it needs no

@@ -8,9 +8,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
 const (

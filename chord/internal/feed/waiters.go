@@ -5,8 +5,8 @@ import (
 	"sort"
 	"time"
 
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
 // A tail keeps up to maxRecent entries, and up to maxRecentBytes of their keys. They bridge the time between a

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	protocol "github.com/chord-plugin/chord-plugin/internal/protocol/feed"
 )
 
 var onlyMember = ringtest.Member(0).ID.Node()

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 )
 
 // A member that cannot tell what has changed since a counter must say so. Otherwise the caller keeps a stale listing.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
-	"github.com/chord-plugin/chord-plugin/internal/base/hostkeys"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 // List returns the keys that match q at one point in time. It fails with Conflict if concurrent writes

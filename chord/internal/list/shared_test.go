@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/internal/base/admission"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
 // TestSharedListing checks that one listing serves all callers that wait together, and that a canceled

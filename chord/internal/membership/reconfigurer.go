@@ -8,13 +8,13 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/transfer"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/reconfig"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/transfer"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -62,7 +62,7 @@ type Options struct {
 	SyncRate  int
 }
 
-// Reconfigurer drives ring changes on one node. Package internal/protocol/reconfig makes the decisions, and
+// Reconfigurer drives ring changes on one node. Package chord/internal/protocol/reconfig makes the decisions, and
 // the Reconfigurer carries them out.
 type Reconfigurer struct {
 	core    *core.Core

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/antientropy"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/antientropy"
 )
 
 // The methods in this file let tests and benchmarks of whole nodes control anti-entropy.

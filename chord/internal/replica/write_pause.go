@@ -12,7 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// A listing pauses writers if the keys under its prefix never stop changing; see internal/protocol/listing.
+// A listing pauses writers if the keys under its prefix never stop changing; see chord/internal/protocol/listing.
 // A pause helps only if all nodes observe it at once, so it is the listing that waits for the cooldown after
 // earlier pauses, and nodes do not decline. Writers cannot starve even if pauses overlap, because a write waits
 // only for those that began before it.

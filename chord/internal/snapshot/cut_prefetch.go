@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
 )
 
 // namesAhead is how many pages without values are prefetched from each member, so that the merge does not

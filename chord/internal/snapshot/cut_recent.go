@@ -7,10 +7,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
 )
 
 // A snapshot immediately decides the keys that changed around its cut. To find them, and to hold back their

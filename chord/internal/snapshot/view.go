@@ -12,17 +12,17 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/proximity"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/cut"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/listing"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/proximity"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
-// This file is a member's side of a consistent cut; see internal/protocol/cut.
+// This file is a member's side of a consistent cut; see chord/internal/protocol/cut.
 
 const (
 	// shortPause is the longest that a member normally pauses. Its writers wait in the meantime. Later

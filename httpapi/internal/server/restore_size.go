@@ -4,7 +4,7 @@ import (
 	"github.com/klauspost/compress/snappy"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 )
 
 // sampleBlock is how much is compressed at a time, as in the tables of a store.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/format/snapfile"
+	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 )
 
 func TestSizeOfASnapshotIsEstimatedAfterCompression(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
-	"github.com/chord-plugin/chord-plugin/internal/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 

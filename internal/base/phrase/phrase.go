@@ -36,5 +36,11 @@ const (
 	ValueExceeds     = "Value exceeds"
 )
 
+// A CursorError is the cause of a cursor that the change feed has refused. It says what is wrong, but not what to do,
+// because the remedy depends on the reader.
+type CursorError string
+
+func (e CursorError) Error() string { return string(e) }
+
 // In reports whether the text of err, which may be nil, has a phrase.
 func In(err error, phrase string) bool { return err != nil && strings.Contains(err.Error(), phrase) }

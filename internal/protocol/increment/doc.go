@@ -10,4 +10,7 @@
 // Step 3 names every change that the cut shows, and the cut shows every change behind the next mark. A key that is
 // named without need does no harm. The result therefore turns any earlier cut that was taken after the mark into this
 // one. A named key that the cut lacks has been deleted, so it does not matter whether its tombstone still exists.
+//
+// The rest of the backups is in internal/backup. This package cannot join it, because the released method
+// chord.Instance.ReadIncrement has its types in its signature.
 package increment

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/internal/protocol/mutation"
+	"github.com/chord-plugin/chord-plugin/internal/base/mutation"
 )
 
 func TestMutations(t *testing.T) {

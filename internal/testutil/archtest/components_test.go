@@ -17,8 +17,12 @@ const (
 	componentDir = "chord/internal/"
 	// fixture is not a component. Only tests import it.
 	fixture = componentDir + "ringtest"
+	// protocols holds the pure packages that the components drive.
+	protocols = componentDir + "protocol/"
+	// simulators holds the simulations of the node and of its protocols.
+	simulators = componentDir + "sim/"
 	// simulation has only tests, which run whole nodes, and their checks.
-	simulation = componentDir + "nodesim"
+	simulation = simulators + "nodesim"
 	// barriers is not a component either. It only names rules.
 	barriers = componentDir + "barrier"
 )
@@ -37,7 +41,8 @@ var components = []component{
 // slash stands for all packages below it. Package chord is absent, so no component can hold a *chord.Node.
 var belowComponents = []string{
 	"backend", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store",
-	"gossip", "mesh", "internal/base/", "internal/format/verdict", "internal/protocol/", barriers,
+	"gossip", "mesh", "internal/base/", "internal/format/verdict", "internal/protocol/increment", "internal/backup/snapfile", "internal/backup/standby", "internal/host/hostkeys",
+	"internal/host/receipt", protocols, barriers,
 }
 
 func layerOf(path string) int {
@@ -48,7 +53,7 @@ func TestComponentsImportOnlyLowerLayers(t *testing.T) {
 	seen := 0
 	for path, p := range packages(t) {
 		require.NotContains(t, p.Imports, module+"/"+fixture, "%s: only tests may import the fixture", path)
-		if !strings.HasPrefix(path, componentDir) || path == fixture || path == barriers || strings.HasPrefix(path, simulation) {
+		if !strings.HasPrefix(path, componentDir) || isAmong(path, []string{fixture, barriers, protocols, simulators}) {
 			continue
 		}
 		seen++
@@ -56,10 +61,7 @@ func TestComponentsImportOnlyLowerLayers(t *testing.T) {
 		require.GreaterOrEqual(t, layer, 0, "%s is not listed in components; add it above everything that it uses", path)
 		for _, imp := range p.Imports {
 			dep, isOurs := strings.CutPrefix(imp, module+"/")
-			shared := slices.ContainsFunc(belowComponents, func(b string) bool {
-				return dep == b || strings.HasSuffix(b, "/") && strings.HasPrefix(dep, b)
-			})
-			if l := layerOf(dep); isOurs && !shared && (l < 0 || l > layer) {
+			if l := layerOf(dep); isOurs && !isAmong(dep, belowComponents) && (l < 0 || l > layer) {
 				t.Errorf("%s imports %s, which is not below it; use a hook, or move the shared code down", path, dep)
 			}
 		}

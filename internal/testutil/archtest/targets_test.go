@@ -130,7 +130,7 @@ type testCommand struct {
 
 func testCommandsOf(t *testing.T, targets ...string) (commands []testCommand) {
 	for _, words := range dryRun(t, targets...) {
-		if slices.Contains(words, "./internal/sim/runseeds") {
+		if slices.Contains(words, "./chord/internal/sim/runseeds") {
 			commands = append(commands, callOfRunseeds(words))
 		}
 		dir := valueOf(words, "-C")
@@ -155,7 +155,7 @@ func callOfRunseeds(words []string) testCommand {
 	case valueOf(words, "-sim") != "hosts":
 		return testCommand{module: ".", packages: []string{simulation}, tags: []string{"nodesim"}}
 	case valueOf(words, "-rules") == "all":
-		return testCommand{module: ".", packages: []string{"internal/pgsocket"}, tags: []string{"mutation"}, run: parsePatterns("^TestMutations$")}
+		return testCommand{module: ".", packages: []string{"internal/host/pgsocket"}, tags: []string{"mutation"}, run: parsePatterns("^TestMutations$")}
 	}
 	return testCommand{}
 }

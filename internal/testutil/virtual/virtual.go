@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
-	"github.com/chord-plugin/chord-plugin/internal/sim/simnet"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 // LinkDelay is the default one-way delay between nodes in virtual time. Without it, a loop of requests would

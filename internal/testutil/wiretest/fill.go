@@ -2,12 +2,12 @@ package wiretest
 
 import (
 	"crypto/sha256"
+	"crypto/sha512"
+	"encoding"
 	"encoding/binary"
 	"fmt"
 	"reflect"
 	"strings"
-
-	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // Fill returns a T in which every exported field has a distinct non-zero value; booleans are true.
@@ -60,9 +60,12 @@ func (f *filler) set(v reflect.Value, path string) {
 	seed := path + " " + kind
 	first := !strings.Contains(path, "[1]")
 	switch {
-	case t == reflect.TypeFor[ring.ID]():
+	case t.String() == "ring.ID": // Its only field is private.
 		kind = "node ID"
-		v.Set(reflect.ValueOf(ring.NodeID([]byte(path))))
+		sum := sha512.Sum384([]byte(path))
+		if err := v.Addr().Interface().(encoding.BinaryUnmarshaler).UnmarshalBinary(sum[:]); err != nil {
+			panic(err)
+		}
 	case t.Kind() == reflect.Bool:
 		v.SetBool(path == "" || path != f.falseAt)
 		if first {

@@ -1,0 +1,87 @@
+package command
+
+import (
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+)
+
+// deleteThrough runs a recursive delete at an agent of store, and returns its output. intercept sees each read
+// of a key or a session, and reports whether it has answered.
+func deleteThrough(t *testing.T, store *memory.Store, intercept func(http.ResponseWriter, *http.Request) bool) string {
+	handler := httpapi.New(httpapi.Config{Backend: store, Admin: &scripted{}})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		path := r.URL.Path
+		searches := strings.Contains(path, "lock") || strings.HasPrefix(path, "/v1/session/")
+		if searches && intercept(w, r) {
+			return
+		}
+		handler.ServeHTTP(w, r)
+	}))
+	t.Cleanup(func() {
+		server.Close()
+		require.NoError(t, handler.Close())
+		require.NoError(t, store.Close())
+	})
+	var out bytes.Buffer
+	args := []string{"kv", "delete", "-recurse", "prod/logical/", "-http-addr", server.URL}
+	require.Zero(t, run(t.Context(), args, nil, &out, &out), out.String())
+	require.Contains(t, out.String(), "deleted 0 keys")
+	return out.String()
+}
+
+func TestFailedHostSearchStopsNothing(t *testing.T) {
+	for name, tc := range map[string]struct {
+		status int // 0 for no answer
+		warns  bool
+	}{
+		"no answer":      {0, true},
+		"no quorum":      {http.StatusServiceUnavailable, true},
+		"no permission":  {http.StatusForbidden, false},
+		"an older agent": {http.StatusNotFound, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := memory.New(backend.DefaultLimits())
+			out := deleteThrough(t, store, func(w http.ResponseWriter, r *http.Request) bool {
+				if tc.status == 0 {
+					<-r.Context().Done()
+					return true
+				}
+				w.WriteHeader(tc.status)
+				return true
+			})
+			require.Equal(t, tc.warns, strings.Contains(out, uncheckedHostWarning), out)
+		})
+	}
+}
+
+func TestHostSearchIsBoundedAndBeginsWithVault(t *testing.T) {
+	store := memory.New(backend.DefaultLimits())
+	for range 20 * maxSessionsSearched {
+		_, err := store.CreateSession(t.Context(), backend.SessionOptions{Name: "worker"})
+		require.NoError(t, err)
+	}
+	vault, err := store.CreateSession(t.Context(), backend.SessionOptions{Name: hostkeys.ConsulSessionName})
+	require.NoError(t, err)
+	var requests atomic.Int64
+	out := deleteThrough(t, store, func(w http.ResponseWriter, r *http.Request) bool {
+		requests.Add(1)
+		if r.URL.Path != "/v1/chord/locks/"+vault.ID {
+			return false
+		}
+		_, _ = w.Write([]byte(`{"Items":[{"Name":"prod/core/lock"}]}`)) // the output shows a failure
+		return true
+	})
+	require.Contains(t, out, `a session holds "prod/core/lock"`)
+	require.EqualValues(t, maxSessionsSearched+3, requests.Load(), "two keys, the list of sessions, and their locks")
+}

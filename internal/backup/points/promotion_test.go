@@ -1,0 +1,79 @@
+package points
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/backup"
+)
+
+func (s *site) promoteStandby() {
+	c := s.catalog()
+	require.NoError(s.t, backup.NewPromotion("west", c.Newest().At).Mark(s.t.Context(), s.dir, c.Ring))
+}
+
+func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
+	for name, tc := range map[string]struct {
+		events   func(s *site, stop func())
+		replaced bool
+	}{
+		"it was down": {replaced: true, events: func(s *site, stop func()) {
+			stop()
+			s.wait(time.Second)
+			s.promoteStandby()
+			s.start("b", s.dir)
+		}},
+		"it was idle, and then down for a day": {replaced: true, events: func(s *site, stop func()) {
+			s.wait(backup.Heartbeat - 2*testInterval)
+			stop()
+			s.wait(24 * time.Hour)
+			s.promoteStandby()
+			s.start("a", s.dir)
+		}},
+		"it was cut off from the target": {replaced: true, events: func(s *site, _ func()) {
+			s.failing.Store(true)
+			s.work(3 * time.Minute)
+			s.promoteStandby()
+			s.failing.Store(false)
+		}},
+		"it runs through a drill": {events: func(s *site, _ func()) { s.promoteStandby() }},
+		"it is idle, and restarts soon after a drill": {events: func(s *site, stop func()) {
+			s.wait(2 * testInterval)
+			s.promoteStandby()
+			s.wait(testInterval)
+			stop()
+			s.start("a", s.dir)
+		}},
+		"it was restored since": {events: func(s *site, stop func()) {
+			stop()
+			s.promoteStandby()
+			require.NoError(s.t, backup.DismissPromotions(s.t.Context(), &s.jobs))
+			s.start("a", s.dir)
+		}},
+		"the mark is hours ahead": {events: func(s *site, stop func()) {
+			p := backup.NewPromotion("west", time.Now().Add(6*time.Hour))
+			require.NoError(s.t, p.Mark(s.t.Context(), s.dir, s.catalog().Ring))
+			stop()
+			s.start("a", s.dir)
+		}},
+		"a ring with a longer name was replaced": {events: func(s *site, stop func()) {
+			stop()
+			p := backup.NewPromotion("west", time.Now())
+			require.NoError(s.t, p.Mark(s.t.Context(), s.dir, s.catalog().Ring+"-copy"))
+			s.start("a", s.dir)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site, stop func()) {
+				tc.events(s, stop)
+				s.work(2 * time.Minute)
+				p, err := backup.ReadPromotion(t.Context(), &s.jobs)
+				require.NoError(t, err)
+				require.Equal(t, tc.replaced, p.By == "west")
+				s.requireCurrent(&replica{})
+			})
+		})
+	}
+}

@@ -1,0 +1,88 @@
+package pgsocket
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+)
+
+// A fate is what remains of a write that has replaced the value "old" with "new", and of its server's term.
+type fate struct{ value, state string }
+
+var (
+	kept     = fate{"new", backend.HostActive}
+	reverted = fate{"old", backend.HostActive}
+	deposed  = fate{"new", backend.HostConnected}
+)
+
+// The scripts follow the table in answer.go.
+func TestFateOfAnAnswer(t *testing.T) {
+	type steps = []func(*driver)
+	put := func(d *driver) { d.put("key", "new") }
+	read, cancel, leave := (*driver).read, (*driver).cancel, (*driver).sayGoodbye
+	closeSocket, stall, beNoticed := (*driver).close, (*driver).stall, (*driver).beNoticed
+	for name, script := range map[string]struct {
+		steps      steps
+		pgx, other fate
+	}{
+		"read":                        {steps{put, read}, kept, kept},
+		"read before a goodbye":       {steps{put, read, leave, closeSocket}, kept, kept},
+		"read before a cancel":        {steps{put, read, cancel}, kept, deposed},
+		"overtaken by a cancel":       {steps{cancel, put, read}, reverted, reverted},
+		"unread at the goodbye":       {steps{put, leave}, reverted, deposed},
+		"unread at the close":         {steps{put, closeSocket}, reverted, deposed},
+		"never read":                  {steps{put, stall}, deposed, deposed},
+		"drained":                     {steps{put, cancel, leave, read, beNoticed, read}, reverted, deposed},
+		"read after a cancel":         {steps{put, cancel, read}, deposed, deposed},
+		"read and then left":          {steps{put, cancel, read, leave, beNoticed, closeSocket}, deposed, deposed},
+		"read and then left for good": {steps{put, cancel, read, leave, closeSocket}, deposed, deposed},
+		"read between two cancels":    {steps{put, cancel, read, cancel, leave, beNoticed, read}, deposed, deposed},
+	} {
+		for statement, want := range map[string]fate{pgxStatement: script.pgx, otherStatement: script.other} {
+			t.Run(name+"/"+statement, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					ring := newRing(t)
+					s := startActive(t, ring, hostsql.Vault)
+					require.NoError(t, s.Put(t.Context(), "key", []byte("old")))
+					d := startDriver(s.agent, statement)
+					for _, step := range script.steps {
+						step(d)
+					}
+					d.beNoticed()
+					require.Equal(t, want, fate{stored(t, ring, "key"), s.agent.state()})
+				})
+			})
+		}
+	}
+}
+
+// The host may send its next request on another connection before the agent has noticed that it has the answer.
+func TestRequestsWaitForAnsweredWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := newRing(t)
+		s := startActive(t, ring, hostsql.Vault)
+		d := startDriver(s.agent, pgxStatement)
+		d.put("key", "new")
+		_, found, err := s.Get(t.Context(), "key")
+		require.NoError(t, err)
+		require.False(t, found, "the write may yet be reverted")
+
+		d.read()
+		got, wrote := make(chan []byte, 1), make(chan error, 1)
+		go func() {
+			value, _, _ := s.Get(t.Context(), "key") // An error leaves no value.
+			got <- value
+		}()
+		go func() { wrote <- s.Put(t.Context(), "next", nil) }()
+		synctest.Wait()
+		next := stored(t, ring, "next")
+		d.beNoticed()
+		require.Equal(t, "new", string(<-got))
+		require.NoError(t, <-wrote)
+		require.Equal(t, "missing", next)
+	})
+}
