@@ -1,9 +1,3 @@
-// Package salvage assembles a snapshot from the data directories of stopped members.
-//
-// A directory is a witness for a key if its member owns the key, it has lost no writes, it is not known to be
-// an old copy, and the key is outside its damaged blocks. If the witnesses are a quorum, their highest ballot
-// wins, as in a round, and the other directories are ignored. Otherwise the highest ballot of any directory
-// wins, and the key is in doubt. Package cut cannot do this, because it needs a quorum and a running ring.
 package salvage
 
 import (
