@@ -23,6 +23,31 @@
 // A change is indeterminate if it may have been accepted, but no quorum has acknowledged it. lineage.go
 // resolves such changes, and rival.go does so for a proposer that cannot win a round.
 //
+// # Round trips
+//
+// A read normally takes one round trip and writes nothing. If the owners disagree, the reader asks all of them
+// again, because the usual cause is a write that was about to complete. If they still disagree, the read becomes an
+// identity change, which gets the newest value chosen before any caller sees it.
+//
+// A round gets its quorum of promises in the first of these ways that applies:
+//
+//   - If this node made the key's last change, the owners have promised it the next ballot along with that Accept
+//     (reservation.go). The round takes one round trip.
+//   - If the proposer and the owners in its zone are one short of a quorum, it makes an offer (offer.go), which
+//     takes one round trip between zones.
+//   - Otherwise, and in every retry, it runs a prepare phase, and needs two round trips.
+//
+// An offer has two costs. A proposer whose own cell is outdated needs three round trips. And a proposer that is cut
+// off, but does not know it yet, has already sent its value, so its caller gets Unknown and not NoQuorum.
+//
+// # Crash recovery
+//
+// An owner syncs a cell before it acknowledges it, but does not sync promises. Each active shard instead syncs a
+// mark that is ahead of its clock (mark.go), and after a restart every ballot up to the mark counts as promised.
+// The shard may then briefly reject more than necessary, but it never breaks a promise or issues a ballot twice.
+// The mark's lead must outlast a few syncs and is limited to a fraction of Config.MaxDrift, so that setting must be
+// at least ten times the sync time.
+//
 // # Fences
 //
 // A write made with the fence (L, t) leaves a value that is tagged with that fence. Once Fence(L, T) has

@@ -11,6 +11,13 @@
 // lease in the sense of Gray and Cheriton (1989), except that the nodes agree only on its duration and not
 // on its end.
 //
+// The holder therefore knows that its time is up before any owner can expire the session:
+//
+//	holder                      an owner of the session
+//	 | renew (sent at t0) -------> |  a new index, first observed at t1 > t0
+//	 | t0+TTL: gives up its locks  |
+//	 |                             |  t1+TTL+TTL/64: ends the session if the index is unchanged
+//
 // A session that has ended never becomes live again. Its keys reflect the end only once they are released.
 // A reader that finds such a key releases it (see package txn), and the node that ends the session sweeps
 // the rest. The register of an ended session remains until its lock delay has passed and all of its keys

@@ -23,6 +23,10 @@
 //  5. Apply the intents.
 //  6. Delete the status.
 //
+// A reader that finds an intent acts on its status (read.go). It applies the intent if that is COMMITTED, removes
+// it if that is ABORTED, and returns the old value if that is PENDING. If there is no status, it reads the key
+// again, because the intent may have just been applied. An intent that is still there then counts as aborted.
+//
 // A reader nudges a pending status when it returns the old value under an intent. The transaction is then
 // ordered after that reader, so its own reads must be validated after that point too. If a transaction has
 // read only keys that it also writes, its intents protect everything that it depends on. It then skips step

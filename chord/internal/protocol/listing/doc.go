@@ -11,6 +11,13 @@
 // unchanged key. Otherwise the listing merges the changes and asks again, a bounded number of times. Keys
 // on which the owners keep disagreeing are read individually.
 //
+//	node                                  every member
+//	 |-- which cells are under prefix p? --->|  complete once a quorum of each key's owners has answered
+//	 |<------------- cells, counter ---------|
+//	 |-- what changed since the counter? --->|  the same members
+//	 |<------------- nothing ----------------|  the result was true between the two requests
+//	 |<------------- k7 ---------------------|  if callers could see that change, merge it and ask again
+//
 // A key may have an intent, in which case the transaction's status determines its value. The statuses are
 // read, all as of one instant, between the members' answers and the request for changes. That instant
 // becomes the instant of the listing. A transaction that was pending then has been nudged, so it validates
@@ -22,6 +29,13 @@
 //
 // If every member owns every key, one member of the quorum need not be asked for changes, which saves the
 // second round trip if all the others are near; see witness.go.
+//
+//	near members               node                       witness
+//	 |<---- which cells? -------|                            |
+//	 |----- cells, counter ---->|--- checksum of the page? ->|
+//	 |                          |<-- the same checksum ------|  its instant is the listing's
+//	 |<---- what changed? ------|                            |
+//	 |----- nothing ----------->|                            |
 //
 // List is atomic in this way. Scan and Stamps are not: they return each key as of some instant during
 // the call.

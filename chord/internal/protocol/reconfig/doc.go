@@ -20,4 +20,24 @@
 //
 // A driver that dies leaves a joint configuration, which other members end. Enter moves a node from one
 // configuration to the next. Force recovers a ring that has lost too many members.
+//
+// # The steps of a join
+//
+//	joiner          driver                        all members                     joiner
+//	 | join request  |                              |                               |
+//	 |-------------->| register: joint, epoch e+1   |                               |
+//	 |               |----- the epoch, by mesh, gossip or any message ------------->|
+//	 |               |                              | enter                         | enter
+//	 |               |                              |--- ballots, cells, promises ->| copy
+//	 |               |----- poll progress ----------------------------------------->|
+//	 |               | register: final, epoch e+2   |                               |
+//	 |               |----------------------------->| drop the keys no longer owned | owner
+//
+// A change needs every joiner, and members that cover New (finish.go). Even without a joiner, New can depend on
+// members that Old does without: five members tolerate the loss of any two, but the zones 3+1+1 do not tolerate
+// that of both lone ones.
+//
+// The driver first tries all pending joins and moves together, because they may make up for each other: two joiners
+// turn the zones 4+1 into 4+1+2, where one would make them 4+1+1 and lower the copies. Failing that, it starts
+// those that are harmless by themselves (confirm.go).
 package reconfig

@@ -18,4 +18,15 @@
 //
 // A member that is down during step 2 keeps the writes that only it had accepted. Such a write was never
 // acknowledged, and can surface only under a key that is not in the snapshot.
+//
+// # Standby rings
+//
+// A standby is a ring whose restore has ended without opening it (Request.Hold). The name in its configuration then
+// says which point it holds. The next restore writes only the changes since that point (Request.From), and a
+// promotion is such a restore that opens the ring. standby.go checks the conditions.
+//
+//   - Every restore replaces the name before it writes. After a crash the ring therefore claims no point, and the
+//     next restore clears it.
+//   - Without Request.Replace, a restore with Hold takes over only from a standby or from an empty ring, because
+//     the process that updates a standby may keep running during and after a promotion.
 package restore

@@ -10,6 +10,12 @@
 // conflicting vote (register.Shard.Check). It syncs the bundle before it replies. Otherwise it refuses at
 // once. Bundles are delivered at most once, so a refusal is final.
 //
+//	coordinator                               every other member
+//	 |-- bundle: ballot, bases, new values --->|  holds the keys, and syncs the bundle as one row
+//	 |<---------------- voted -----------------|
+//	 |   all voted: the caller gets its answer |
+//	 |---------------- close ----------------->|  stores the cells and removes the row, in one batch
+//
 // An open vote holds its keys (register.Shard.Hold) until the member learns the outcome. It then closes the
 // vote: one atomic write removes the bundle and, after a commit, stores the cells at the bundle's ballot.
 //
@@ -17,6 +23,10 @@
 //	all members voted                commits
 //	no majority can vote anymore     aborts
 //	otherwise                        proposes an outcome to the status register, and follows what is chosen
+//
+// A unanimous vote takes one round trip to the farthest member, and a commit through the status takes two to the
+// nearest majority. The coordinator waits for the last votes only while that is likely to be quicker
+// (coordinator.go).
 //
 // A transaction commits only if a majority held its votes at one instant. Every quorum then meets a hold, so
 // the bases were current, and that instant is the transaction's place in the serial order.
