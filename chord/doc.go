@@ -51,6 +51,12 @@
 //  7. At each owner, onRegister (replica/shards.go) feeds the message to the shard, which acknowledges an
 //     accept once the write is durable (register/acceptor.go). A quorum of those completes the put.
 //
+// # The path of a get
+//
+// kv.Service.Get passes admission control and calls replica.Replica.ReadCommitted (replica/read.go). The key's
+// shard asks a quorum of the owners (register/read.go). If the value has an intent or a holder,
+// txn.Coordinator.Resolve then determines what hosts see (txn/read.go).
+//
 // # The path of a transaction
 //
 //  1. kv.Service.Txn or Begin (kv/txn.go) validates the request and translates its operations for
@@ -78,4 +84,18 @@
 //  4. The new owners copy their keys from the old ones (copy.go), and report their progress (progress.go).
 //  5. Step writes the final configuration. Each node enters it, and drops the keys that it no longer owns
 //     (purge.go).
+//
+// # Large rings
+//
+// A get or a put involves only the caller's node and the key's owners, so its cost does not depend on the size of
+// the ring. A hot key gains nothing from more members. These costs grow with their number:
+//
+//   - Listings, prefix watches, the change feed, fences and snapshots ask every member, and a cursor of the feed
+//     holds a position for each.
+//   - A lost copy takes longer to repair, because each member compares with every other one in turn.
+//   - Every member enters each configuration, which lists all members.
+//   - Every member pings all of its peers.
+//
+// Listings fail first. Among a thousand members it is normal for three to be down at once. Unless those share a
+// zone, the others do not cover the ring (ring.Side.Covers), although nearly every key still has its quorum.
 package chord

@@ -20,4 +20,22 @@
 //   - Detection of duplicate names and identities (conflict.go).
 //   - Validation of all input before memberlist parses it (validate_stream.go and validate_packet.go).
 //   - A Close that waits for connections and goroutines (transport.go).
+//
+// # Partitions and restarts
+//
+// Members that hold a quorum and can reach each other must serve, even if they have just restarted. No step of a
+// restart therefore waits for a connection to an unreachable member to time out. A node joins its seeds
+// concurrently (rejoin.go), and pings the others in every round until it is admitted (probe.go). Gossip lists a
+// member's previous incarnation until that is dead or the new one is admitted, but Returning reports the new one,
+// so that restarted members can dial and admit each other.
+//
+// If UDP is blocked, the mesh keeps a node alive (spare.go), but news such as a full disk spreads only through
+// memberlist's much rarer exchanges over TCP.
+//
+// # Joining rules
+//
+// discovery.go decides which ring a node adopts, and scope.go compares the ring's name and datacenter. Seeds alone
+// do not separate two nodes that both have no ring yet. If one contacts the other, they can end up in one ring if
+// they have the same Config.Expect, or if the contacted node has no seeds. Only Config.RingName or
+// Config.Datacenter prevents that. Two existing rings never merge.
 package gossip

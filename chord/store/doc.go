@@ -38,4 +38,46 @@
 // A checksum mismatch or an EIO in a table fails only the reads that depend on that block. Reads, compactions and
 // the scrub (scrub.go) find such damage. Damage reports the keys that it may affect, and Repair replaces the table.
 // An EIO counts as damage only once it has lasted; see disk_errors.go.
+//
+// Each member scrubs its tables at least once a day, but it reads the manifest and the write-ahead log only at a
+// start. receipt.go and wal_check.go detect what those have lost. They miss a lost end of the log in two cases,
+// which leave only the check by the member's peers (package chord/internal/protocol/restart):
+//
+//   - The lost writes are those just before a power loss, which the kernel had not yet noted in the unsynced
+//     receipt file. A disk that ignores syncs has the same effect.
+//   - The receipt file is lost too.
+//
+// The member gives up the whole store (abandon.go) if the damage hits rows that only it has (span.go), if the
+// repair would be too large, or if the damage keeps it from following a ring change.
+//
+// # Disk space
+//
+// A cell is one row, so an intent or a fenced delete writes the old value again, and a tombstone frees nothing
+// until a compaction reaches that value. The store therefore manages its own space:
+//
+//   - The committer records where it leaves garbage (garbage.go), and the compactor compacts those ranges in small
+//     steps (reclaim.go), more eagerly as the disk fills up (compactor.go).
+//   - A compaction that does not fit is abandoned (disk_compaction.go), because any other failed write fails the
+//     store.
+//   - A write that finds the disk full releases a part of the reserve (reserve.go).
+//
+// File system snapshots, as on ZFS or btrfs, keep the blocks of removed files. While they exist, neither the
+// reserve nor a compaction frees space.
+//
+// The change log (log.go) is trimmed by its size and by the number of restarts, never by age. The directory
+// therefore grows until the log is full even if the number of keys does not, and the names of deleted keys stay on
+// disk until later writes push them out.
+//
+// # The data directory
+//
+//	FORMAT        the directory's format, and whether it is new, ready or refused as stale (format.go)
+//	LOCK          the lock that keeps a second process out (directory.go)
+//	RECEIPT       the number of the last batch (receipt.go)
+//	db/           Pebble's tables, manifest and write-ahead log
+//	reserve/      space for a full disk, which a copy of the directory does not need (reserve.go)
+//	NO_BOOTSTRAP  the marker of a member that has left its ring or was removed (discard.go)
+//	damaged-N/    the damaged stores that were set aside (set_aside.go)
+//
+// The agent adds api.sock, its socket for commands, and ADDRESSES, the last addresses of the host names that it
+// uses.
 package store
