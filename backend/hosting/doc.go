@@ -4,4 +4,26 @@
 //
 // It does not depend on any host. The separate modules backend/vault and backend/openbao wrap its Store in
 // the types of their SDKs.
+//
+// # Reads and writes
+//
+// The active server reads from a mirror (local.go, and package mirror). A host keeps the old value in its cache after
+// any error, so a write of the active server fails only if it has had no effect, or if the lock is lost, which makes
+// the host empty that cache. If an outcome is unknown, the Store raises its own fence, reads the keys, and repeats the
+// write if necessary (write.go). It judges by the values, so nothing else should write those keys.
+//
+// The Store gives up the lock if it cannot decide a write in time, if a commit fails on which the host may act anyway
+// (applied.go), or if its own node keeps refusing writes that another would accept (refusals.go).
+//
+// # Fencing
+//
+// A server that resumes after a pause may believe that it is still active. Its writes carry the token of its lock,
+// which its successor has fenced off (lock.go). Hosts also write without the lock. An idle fence then protects the
+// active server (unlocked.go), and a check of the keyring protects a cluster that has none (keyring.go). Neither keeps
+// two servers with ha_enabled = false from overwriting each other's data.
+//
+// # Standby reads
+//
+// Standby reads (standby.go) are deprecated because the Store names changed keys in batches, whereas OpenBao relies on
+// their order. Even without a failure, a standby can thus keep the rights of a disabled or deleted entity.
 package hosting

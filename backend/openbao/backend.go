@@ -1,6 +1,6 @@
 // Package openbao is chord-plugin's storage backend for OpenBao. It provides a physical.Factory that starts
 // the plugin or embeds the node in OpenBao's own process, depending on the storage stanza. See
-// docs/hosts/adapter.md for the stanza, and docs/hosts/openbao.md for how to build OpenBao with this package.
+// docs/hosts/adapter.md for the stanza, and for how to build OpenBao with this package.
 package openbao
 
 import (

@@ -1,6 +1,6 @@
 // Package vault is chord-plugin's storage backend for Vault. It provides a physical.Factory that starts the
 // plugin or embeds the node in Vault's own process, depending on the storage stanza. See
-// docs/hosts/adapter.md for the stanza, and docs/hosts/vault.md for how to build Vault with this package.
+// docs/hosts/adapter.md for the stanza, and for how to build Vault with this package.
 package vault
 
 import (

@@ -23,4 +23,10 @@
 //
 // Foreign writes arrive key by key everywhere. rule.go lists the rules that this argument relies on, and state.go the
 // states of a Mirror with their transitions.
+//
+// # Storage
+//
+// A View is a copy-on-write B-tree (view.go), over a scratch Pebble once it outgrows its memory (scratch.go). The
+// journal (journal.go) exists only with the deprecated standby reads. Its segments are ordinary keys under
+// hostkeys.Journal, so they need no ring level.
 package mirror

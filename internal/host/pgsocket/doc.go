@@ -11,4 +11,26 @@
 //   - A host can stop waiting for a write. The Store learns whether it has got the answer (answer.go).
 //   - A host that was running before the agent may believe that it is active. It cannot write until it has the lock.
 //   - A host whose connections end without a goodbye has died, and its lock is released at once (server.go).
+//
+// # Statements
+//
+// The agent matches statements exactly and never parses them, because a guess at a changed statement could lose data.
+// mistakes.go handles unknown statements, and servers without ha_enabled.
+//
+// # The lock
+//
+// A host must learn that it has lost the lock before its successor is active. The agent therefore keeps the host's
+// renewal waiting, so that it can answer at once (lock.go), and has the kernel kill it if it hangs (guard.go).
+// shortlock.go shortens a failover while such a renewal waits. An identity gets the lock only once because Vault renews
+// with the statement that acquires, and would not notice that another server was active in between.
+//
+// # Clients that hang up
+//
+// On storage "postgresql", a host abandons a write whose client has hung up, and keeps the old values in its caches. If
+// the ring has stored that write, the Store reverts it where it can, and ends the term otherwise
+// (backend/hosting/revert.go). Always ending the term would let any client force a failover. A request to cancel proves
+// nothing by itself, because it can cross the answer. Anything that reads the ring directly, such as a snapshot, can
+// see a write before it is reverted.
+//
+// Package hostkeys names the keys that must not be reverted, and rule.go says what goes wrong without each rule.
 package pgsocket

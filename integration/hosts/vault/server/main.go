@@ -5,7 +5,7 @@
 
 // Command server is Vault 1.14.2, with all its commands and one extra storage backend: chord. Vault does
 // not export its table of backends, so this command reaches it with go:linkname. If you build Vault from
-// source, add a line to command/commands.go instead; see docs/hosts/vault.md. The modules in noazure replace
+// source, add a line to command/commands.go instead; see docs/hosts/adapter.md. The modules in noazure replace
 // the two Azure plugins.
 package main
 
