@@ -1,5 +1,3 @@
-// Package backup stores snapshots. It verifies and encrypts them, names and prunes the files of a series, lets
-// the nodes of a ring share one schedule, and tells every node when a snapshot is overdue.
 package backup
 
 import (

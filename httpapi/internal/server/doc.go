@@ -8,4 +8,11 @@
 // blocking_*.go and polled.go for blocking queries, txn*.go for one-shot transactions, tx.go for
 // interactive ones, catalog*.go for services, and acl.go, agent.go, ring.go, session.go, snapshot.go and
 // restore.go for the routes of those names.
+//
+// # What requests share
+//
+// Each kind of request has slots of its own (lane.go), and all bodies and all responses share a budget of bytes each
+// (budget.go). Package connlimit bounds what a client holds before it has a slot. These bounds are not divided among
+// tokens, so one application can delay another. They count payload: decoded copies and garbage make the process take
+// several times as much memory.
 package server

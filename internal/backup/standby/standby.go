@@ -1,8 +1,3 @@
-// Package standby encodes the state of a standby ring in the name of a restore, ring.Configuration.Restoring.
-//
-// A standby is a ring whose restore has ended without opening it. The name then says which point it holds. Every restore
-// replaces that name before it writes, so a ring that is between two points claims neither. Members of earlier versions
-// take either name for an unfinished restore, and serve nothing.
 package standby
 
 import (

@@ -1,8 +1,3 @@
-// Package admission implements admission control with an adaptive concurrency limit and load shedding.
-//
-// If all operations start at once, each takes as long as all of them together, and most time out halfway:
-// the work is spent, and the outcome is indeterminate. A Gate therefore runs a limited number at a time and
-// queues the rest. It rejects an operation that would wait too long before that operation has started.
 package admission
 
 import (
