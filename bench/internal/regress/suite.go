@@ -1,5 +1,3 @@
-// Package regress implements `bench regress`. It sends the same traffic to rings of two versions, and fails if
-// the new version refuses calls that the base serves, or needs clearly more round trips or traffic for them.
 package regress
 
 import (

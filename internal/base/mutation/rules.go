@@ -1,5 +1,3 @@
-// Package mutation supports mutation testing of the protocol. In builds with the tag "mutation", it
-// disables one safety rule at a time to check that the tests notice.
 package mutation
 
 import "slices"

@@ -1,4 +1,3 @@
-// Package virtual runs tests of networked code in virtual time, on an in-memory network.
 package virtual
 
 import (

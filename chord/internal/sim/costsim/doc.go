@@ -8,4 +8,7 @@
 //
 // Gossip, keepalives, anti-entropy, relays and the collection of tombstones are not simulated. Every node
 // knows its distance to the others from the start.
+//
+// TestCosts counts each operation at a busy member, and fails if a count differs from testdata/costs.txt or from the
+// manual's table of round trips. Its flag -update rewrites both, but not the upper bounds in goals_test.go.
 package costsim
