@@ -1,4 +1,4 @@
-# Run `make help` for the main targets. docs/testing.md describes the others.
+# Run `make help` for the main targets. CONTRIBUTING.md describes the others.
 
 GO ?= go
 export GO

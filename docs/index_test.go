@@ -2,6 +2,7 @@ package docs_test
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +17,13 @@ func TestIndexListsEveryPage(t *testing.T) {
 			require.Contains(t, listed, page)
 		}
 	}
+}
+
+// TestListOfPagesIsClosed keeps the manual short. CONTRIBUTING.md says where a new fact goes.
+func TestListOfPagesIsClosed(t *testing.T) {
+	const pages = 28 // The index and the project's README come on top.
+	isElsewhere := func(path string) bool { return !strings.HasPrefix(path, filepath.Join(root, "docs")+"/") }
+	require.Len(t, slices.DeleteFunc(projectFiles(t, ".md"), isElsewhere), pages+1)
 }
 
 // TestHeadingsThatReleasesName keeps the headings to which the messages and manifests of released versions refer.

@@ -17,7 +17,7 @@ var (
 	linkTarget  = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 	externalURL = regexp.MustCompile(`^[a-z][a-z0-9+.-]*:`)
 	codeSpan    = regexp.MustCompile("`[^`]*`")
-	// pageName matches a reference to a page in a Go comment or message.
+	// pageName matches a reference to a page in a comment or a message.
 	pageName = regexp.MustCompile(`\b(?:docs/[\w/-]+|[A-Z]{4,})\.md\b`)
 )
 
@@ -46,9 +46,13 @@ func TestLinks(t *testing.T) {
 	require.Greater(t, seen, 30, "links checked")
 }
 
-// TestPageReferencesInGo checks that every page that Go code mentions exists.
-func TestPageReferencesInGo(t *testing.T) {
-	for _, file := range projectFiles(t, ".go") {
+// TestPageReferences checks that every page exists that the code, the chart, the units or the alerts mention.
+func TestPageReferences(t *testing.T) {
+	files := []string{filepath.Join(root, "Makefile")}
+	for _, extension := range []string{".go", ".hcl", ".mk", ".proto", ".service", ".tpl", ".txt", ".txtar", ".yaml", ".yml"} {
+		files = append(files, projectFiles(t, extension)...)
+	}
+	for _, file := range files {
 		for _, name := range pageName.FindAllString(readFile(t, file), -1) {
 			if _, err := os.Stat(filepath.Join(root, name)); err != nil {
 				t.Errorf("%s refers to %s, which does not exist", file, name)

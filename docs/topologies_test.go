@@ -17,9 +17,9 @@ import (
 // layoutRow matches a table row that begins with a layout such as 2+2+1.
 var layoutRow = regexp.MustCompile(`(?m)^\| (\d+(?:\+\d+)+) \|.*$`)
 
-// TestTopologies checks every layout in docs/topologies.md against the placement.
+// TestTopologies checks every layout in docs/plan.md against the placement.
 func TestTopologies(t *testing.T) {
-	rows := layoutRow.FindAllStringSubmatch(readFile(t, "topologies.md"), -1)
+	rows := layoutRow.FindAllStringSubmatch(readFile(t, "plan.md"), -1)
 	require.Greater(t, len(rows), 10, "layouts checked")
 	for _, row := range rows {
 		var sizes []int

@@ -1,4 +1,4 @@
-# docs/testing.md describes the targets.
+# CONTRIBUTING.md describes the targets.
 name: CI
 
 on:

@@ -11,7 +11,7 @@ import (
 )
 
 const unknownMembers = `warning: %d members are running, but init knows only %d machines, so the others get no new certificates.
-chord-plugin ring lists them. If you have dropped one, see "Remove a live member" in docs/members.md.
+chord-plugin ring lists them. If you have dropped one, see "Remove a live member" in docs/operations.md.
 `
 
 // addOtherMachines adds the problems of the other machines, if the command has picked one for a whole ring. Only a node

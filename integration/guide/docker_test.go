@@ -25,7 +25,7 @@ func TestDocker(t *testing.T) {
 
 // containerBlock returns the block of a section that has a command, with the version under test for the page's example.
 func (l *lab) containerBlock(t *testing.T, heading, command string) block {
-	const page = "containers.md"
+	const page = "by-hand.md"
 	_, example, found := strings.Cut(blocksOf(t, page, "Build the image")[0].text, "VERSION=")
 	require.True(t, found)
 	version := l.must(t, bareBinary, "version", "-short")
@@ -50,7 +50,7 @@ func (l *lab) mustInDocker(t *testing.T, line string) string {
 }
 
 func (l *lab) runOneContainer(t *testing.T) {
-	b := l.containerBlock(t, "One member", "docker run")
+	b := l.containerBlock(t, "One container", "docker run")
 	typeCommands(t, l, "docker", b, l.inDocker)
 	l.mustInDocker(t, bareBinary+" snapshot inspect ring.snap")
 
@@ -76,7 +76,7 @@ func (l *lab) runContainerInRing(t *testing.T) {
 	}
 	bundle := labAddress + ".bundle"
 	l.mustInDocker(t, "/payload/machine enter "+w.address+" cat /home/admin/ring/"+bundle+" >"+bundle)
-	b := l.containerBlock(t, "A ring", "docker run")
+	b := l.containerBlock(t, "A ring of containers", "docker run")
 	b.text = strings.ReplaceAll(b.text, "10.0.0.1", labAddress)
 	typeCommands(t, l, "docker", b, l.inDocker)
 	w.awaitSuccess(t, "chord-plugin status -check")

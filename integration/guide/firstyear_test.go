@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,7 +96,7 @@ func (c *cluster) replaceMachine(t *testing.T) {
 	c.removeServer(t, "10.0.0.3")
 	c.sleep(t, replacementDelay)
 	c.addServer(t, "10.0.0.4")
-	c.followSection(t, "members.md", "Add or replace a machine")
+	c.followSection(t, "operations.md", "Add or replace a machine")
 	c.workstation.awaitSuccess(t, `[ "$(chord-plugin ring | grep -o '^10[.0-9]*' | sort | xargs)" = "10.0.0.1 10.0.0.2 10.0.0.4" ]`)
 }
 
@@ -116,12 +117,12 @@ func (c *cluster) rebuildWithoutPackage(t *testing.T) {
 // restoreInPlace goes back to the snapshot of the first day.
 func (c *cluster) restoreInPlace(t *testing.T) {
 	m := c.servers[0]
-	c.workstation.must(t, "scp first.snap "+m.address+":ring.snap")
 	for _, server := range c.servers {
 		server.must(t, "sudo systemctl stop vault")
 	}
-	for _, b := range blocksOf(t, "recovery.md", "Restore in place") {
-		m.follow(t, b)
+	for _, b := range blocksOf(t, "undo.md", "Restore in place") {
+		b.text = strings.ReplaceAll(b.text, "BACKUP", "first.snap")
+		c.workstation.follow(t, b)
 	}
 	for _, server := range c.servers {
 		server.must(t, "sudo systemctl start vault")

@@ -36,7 +36,7 @@ func TestGuideStandby(t *testing.T) {
 	m.awaitSuccess(t, "sudo chord-plugin snapshot revert -http-addr 127.0.0.1:7003 -at latest -prefix app/ -identity backup.key "+
 		"/srv/prod/backups 2>&1 | grep 'unchanged: 1'")
 
-	follower := blocksOf(t, "standby.md", "Set up a standby")[0]
+	follower := blocksOf(t, "standby.md", "Set up a standby ring")[0]
 	follower.text = strings.ReplaceAll(follower.text, "s3://backups/prod", "/srv/prod/backups")
 	m.follow(t, follower)
 	w.awaitSuccess(t, "chord-plugin status | grep '^standby of .*prod at '")

@@ -1,5 +1,5 @@
 # Prometheus alerting rules. They expect one job for each ring, or on Kubernetes one job and namespace; see
-# docs/monitoring.md. When an alert fires, "chord-plugin status" on the node says what to do.
+# docs/operations.md. When an alert fires, "chord-plugin status" on the node says what to do.
 # docs/problems.md explains each alert, and docs/recovery.md has the runbooks.
 groups:
   - name: chord

@@ -27,8 +27,8 @@ import (
 
 const (
 	// DefaultTombstoneAge is how long a tombstone is kept. It exceeds both the age up to which an
-	// indeterminate operation can be resolved from its lineage and the lifetime of a transaction (see
-	// txn.Config.Life). It also avoids invalidating the ballots that proposers have reserved.
+	// indeterminate operation can be resolved from its lineage and the longest validation of a transaction
+	// (see txn.Config.Memory). It also avoids invalidating the ballots that proposers have reserved.
 	DefaultTombstoneAge = 90 * time.Second
 	// passInterval is the mean time between two passes. busyPassInterval applies after a
 	// pass that collected tombstones.

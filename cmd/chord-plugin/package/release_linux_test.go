@@ -113,7 +113,7 @@ func TestRelease(t *testing.T) {
 
 			doc := filepath.Join(w.dir, name, "usr/share/doc/chord-plugin")
 			for _, file := range []string{
-				"docs/hosts/vault.md", "docs/web-ui.png", "docs/overview.svg",
+				"docs/hosts/adapter.md", "docs/web-ui.png", "docs/overview.svg",
 				"examples/host/main.go", "operations.md", "alerts.yml",
 			} {
 				_, err := os.Stat(filepath.Join(doc, file))

@@ -114,7 +114,7 @@ func TestChanges(t *testing.T) {
 
 // The documentation shows the example's actual output.
 func TestDocument(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/hosts/other-languages.md")
+	text, err := os.ReadFile("../../../docs/hosts/go.md")
 	require.NoError(t, err)
 	out, log, err := run(t, binary, "name=node")
 	require.NoError(t, err, log)

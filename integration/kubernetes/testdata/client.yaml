@@ -1,4 +1,4 @@
-# A mesh client with the settings that docs/hosts/plugins.md gives to OpenBao.
+# A mesh client with the settings that docs/hosts/adapter.md gives to OpenBao.
 apiVersion: v1
 kind: Pod
 metadata:

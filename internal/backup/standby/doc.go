@@ -7,7 +7,7 @@
 // The next restore writes only the changes since that point, and a promotion is such a restore that opens the ring. The
 // follower (agent/command/restore_standby.go) obeys these rules:
 //
-//   - It takes over only from a standby or an empty ring, so it may keep running during and after a promotion.
+//   - Without -replace, it takes over from no ring that serves keys, so it may keep running after a promotion.
 //   - It stays one increment behind, and loads everything if following would cost much more. Package points gives the
 //     reasons in standby.go.
 //   - It writes no ACL records. Only a promotion does, because restoring them never revokes a token.

@@ -23,10 +23,10 @@ var (
 	QuorumLost = define("quorum_lost", problem, "recovery.md#recover-a-lost-quorum",
 		"Too few members answer this node, so some or all keys are unavailable.",
 		"Restart the members that are down, or repair the network. Waiting loses no data.")
-	MembersDown = define("members_down", problem, "recovery.md#replace-or-remove-a-dead-member",
+	MembersDown = define("members_down", problem, "operations.md#add-or-replace-a-machine",
 		"Neither gossip nor requests reach some members.",
 		"Restart them, or replace them. If they are running, check the network.")
-	MemoryMembersDown = define("memory_members_down", problem, "recovery.md#replace-or-remove-a-dead-member",
+	MemoryMembersDown = define("memory_members_down", problem, "operations.md#add-or-replace-a-machine",
 		"In-memory members are down, and their copies are lost.", "Start them again. They join as new members.")
 	MemberStalled = define("member_stalled", problem, "recovery.md#an-unhealthy-member",
 		"A member's disk does not respond.", "Check the disk. If it has failed, start the member on a new one.")
@@ -34,13 +34,13 @@ var (
 		"A member has restarted, and its peers have not admitted it yet.", "If this lasts, read its log.")
 	MemberSlow = define("member_slow", problem, "recovery.md#an-unhealthy-member",
 		"A member's disk or link is much slower than its distance explains.", "Check its disk, network and load.")
-	RingShrunk = define("ring_shrunk", problem, "members.md#a-ring-can-shrink",
+	RingShrunk = define("ring_shrunk", problem, "operations.md#retire-a-machine",
 		"The ring has lost so many members that it tolerates no failure.",
 		"Add members until there are three, or set intended_members.")
-	RestoreUnfinished = define("restore_unfinished", problem, "recovery.md#if-a-restore-fails",
+	RestoreUnfinished = define("restore_unfinished", problem, "undo.md#if-a-restore-fails",
 		"A restore has halted the ring.", "Wait for it. If it has failed, run it again.")
-	StandbyBehind = define("standby_behind", problem, "standby.md#watch-the-standby",
-		"A standby ring holds a point that is over 30 minutes old, or its update has taken over a minute.",
+	StandbyBehind = define("standby_behind", problem, "standby.md#watch-the-standby-ring",
+		"A standby ring holds data that is over 30 minutes old, or its update has taken over a minute.",
 		"Check the log of the follower, and the increments of the other ring.")
 	ForcedRemovalUnfinished = define("forced_removal_unfinished", problem, "recovery.md#recover-a-lost-quorum",
 		"The ring serves no keys until the survivors of a forced removal have copied them.",
@@ -57,7 +57,7 @@ var (
 
 // The network.
 var (
-	UDPBlocked = define("udp_blocked", problem, "recovery.md#blocked-udp",
+	UDPBlocked = define("udp_blocked", problem, "plan.md#network-and-clocks",
 		"Members answer on the mesh, but not to gossip over UDP.",
 		"Open the gossip port for UDP as well as TCP, in both directions.")
 	MemberUnreachable = define("member_unreachable", problem, "recovery.md#an-unhealthy-member",
@@ -74,7 +74,7 @@ var (
 	ForeignRing = define("foreign_ring", problem, "plan.md#keep-rings-apart",
 		"A node of another ring has been in contact within the last five minutes.",
 		"Correct the seeds of both nodes.")
-	DNSFailing = define("dns_failing", warning, "failures.md#without-dns",
+	DNSFailing = define("dns_failing", warning, "settings.md",
 		"Host names in the settings do not resolve.", "Check DNS. The node uses the last known addresses meanwhile.")
 	ListenerClosed = define("listener_closed", warning, "",
 		"The metrics port, or the socket in the data directory, cannot be opened.",
@@ -86,7 +86,7 @@ var (
 // Disks and data.
 var (
 	DiskLow = define("disk_low", problem, "recovery.md#when-the-disk-is-full",
-		"This member's disk is more than 85% full, or close to its limit.", "Free some space or enlarge the disk.")
+		"This member's disk is more than 85% full, or has little space left.", "Free some space or enlarge the disk.")
 	DiskFull = define("disk_full", problem, "recovery.md#when-the-disk-is-full",
 		"This member's disk is so full that it stores no new data.",
 		"Free some space or enlarge the disk. Deletes still work.")
@@ -121,21 +121,21 @@ var (
 var (
 	ZoneDown = define("zone_down", problem, "recovery.md#recover-from-a-lost-zone",
 		"All members of a zone are down.", "Postpone restarts and upgrades in the other zones until it is back.")
-	ZoneMismatch = define("zone_mismatch", problem, "members.md#move-a-member-to-another-zone",
+	ZoneMismatch = define("zone_mismatch", problem, "operations.md#zones",
 		"A member's zone setting differs from its zone in the ring.",
 		"Wait until the ring has moved it, or correct the setting.")
-	ZoneMissing = define("zone_missing", problem, "members.md#zones",
+	ZoneMissing = define("zone_missing", problem, "operations.md#zones",
 		"This member cannot join, because its zone setting does not fit the ring.", "Set zone, and restart it.")
-	ChangeUnconfirmed = define("change_unconfirmed", problem, "members.md#confirm-fewer-copies",
+	ChangeUnconfirmed = define("change_unconfirmed", problem, "operations.md#zones",
 		"A ring change would leave fewer copies of each key, and waits for confirmation.",
 		"Add a member in another zone, or confirm the change.")
-	ZonesNotAdopted = define("zones_not_adopted", warning, "members.md#adopt-zones-in-a-running-ring",
+	ZonesNotAdopted = define("zones_not_adopted", warning, "operations.md#zones",
 		"Members have a zone setting, but the ring does not place keys by zone yet.",
 		"Set zone on every member. chord-plugin zones shows what is missing.")
-	ZoneLayoutWeak = define("zone_layout_weak", warning, "members.md#zones",
+	ZoneLayoutWeak = define("zone_layout_weak", warning, "operations.md#zones",
 		"The zones do not let the ring survive the loss of one, or allow fewer copies than replicas.",
 		"Add members where the message says.")
-	ZoneUnset = define("zone_unset", warning, "members.md#zones",
+	ZoneUnset = define("zone_unset", warning, "operations.md#zones",
 		"Members of a ring with zones run without a zone setting.", "Set zone before their next restart.")
 )
 
@@ -163,7 +163,7 @@ var (
 
 // Backups and logs.
 var (
-	RestartDue = define("restart_due", warning, "settings.md",
+	RestartDue = define("restart_due", warning, "operations.md#restart-the-agents",
 		"The agent has reloaded a configuration, or found a bucket.env, with changes that apply only from its next start.",
 		"Restart the agents one at a time.")
 	SnapshotOverdue = define("snapshot_overdue", problem, "backups.md",
@@ -180,15 +180,15 @@ var (
 	IncrementFailing = define("increment_failing", warning, "backups.md#save-increments",
 		"Increments fail or wait for a snapshot, but none is overdue yet.", "Correct the error in the message, if it lasts.")
 	RingReplaced = define("ring_replaced", problem, "standby.md#when-the-lost-region-returns",
-		"A standby was promoted while this ring was down or cut off. This ring admits no Vault or OpenBao server.",
-		"Make it the standby of the promoted ring. To serve from it again instead, run chord-plugin snapshot forget -promotion.")
+		"A standby ring was promoted while this ring was down or cut off. This ring admits no Vault or OpenBao server.",
+		"Make it the standby ring of the promoted one. To serve from it again instead, run chord-plugin snapshot forget -promotion.")
 	SnapshotsLocal = define("snapshots_local", warning, "backups.md",
 		"snapshot_dir is on the file system of data_dir, and neither a bucket nor a command gets snapshots.",
 		"Copy the files off the machines regularly, or set snapshot_dir to a bucket.")
-	AuditLogFailing = define("audit_log_failing", problem, "audit.md",
+	AuditLogFailing = define("audit_log_failing", problem, "access.md#the-audit-log",
 		"The audit log is blocked, cannot be opened, or is losing entries.",
 		"Check audit_log, its volume, and the program that reads it.")
-	AuditEntriesLost = define("audit_entries_lost", problem, "audit.md",
+	AuditEntriesLost = define("audit_entries_lost", problem, "access.md#the-audit-log",
 		"The audit log works again, but has recently lost entries.", `Search it for "entries lost" to find the gaps.`)
 	LogFailing = define("log_failing", warning, "",
 		"The log is blocked, or is losing lines.", "Check the program that reads the node's standard error.")
@@ -205,16 +205,16 @@ var (
 	MigrationUnfinished = define("migration_unfinished", problem, "migration.md#repeat-or-finish-a-migration",
 		"An import or operator migrate has not finished copying keys into the ring, so no server can start.",
 		"Run an interrupted import again. Finish operator migrate with -start, or delete the keys and repeat it.")
-	MigrationSourceLocked = define("migration_source_locked", problem, "hosts/socket.md#mistakes",
+	MigrationSourceLocked = define("migration_source_locked", problem, "hosts/socket.md#errors",
 		"operator migrate has locked the keys to copy them out of the ring, so no server can start.",
 		"If it is not running, run it with -reset.")
-	ServerWithoutHA = define("server_without_ha", problem, "hosts/socket.md#mistakes",
+	ServerWithoutHA = define("server_without_ha", problem, "hosts/socket.md#errors",
 		"The server on postgres_socket runs without the lock.",
 		`Set ha_enabled = "true" in its storage stanza, and restart it.`)
-	ServerUnknownStatement = define("server_unknown_statement", problem, "hosts/socket.md#mistakes",
+	ServerUnknownStatement = define("server_unknown_statement", problem, "hosts/socket.md#errors",
 		"The server on postgres_socket has sent a statement that the agent does not know.",
 		"Remove table and ha_table from its storage stanza, or upgrade the agent.")
-	ServerUnknownQuery = define("server_unknown_query", warning, "hosts/socket.md#mistakes",
+	ServerUnknownQuery = define("server_unknown_query", warning, "hosts/socket.md#errors",
 		"The server on postgres_socket has sent a query that the agent does not know. It keeps its role.",
 		"Upgrade the agent if the server is newer.")
 	ServerOldStanza = define("server_old_stanza", warning, "hosts/socket.md#change-vaults-stanza",
@@ -223,13 +223,13 @@ var (
 	ServerPluginTransactions = define("server_plugin_transactions", warning, "hosts/socket.md#openbaos-external-plugins",
 		"OpenBao drops the transactions of an external plugin, whose requests then fail.",
 		"Switch to the adapter.")
-	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#mistakes",
-		"The server on postgres_socket serves reads as a standby.",
+	ServerStandbyReads = define("server_standby_reads", warning, "hosts/socket.md#configure",
+		"The server on postgres_socket serves reads while it is not active.",
 		"Set disable_standby_reads = true, and restart it.")
 	ServerAbsent = define("server_absent", problem, "",
 		"No server is connected to postgres_socket, although its cluster has an active one.",
 		"Start the server on this machine, and check that its storage stanza names the socket. If it has none, remove the postgres settings.")
-	ServerNotReady = define("server_not_ready", problem, "monitoring.md#watch-the-servers",
+	ServerNotReady = define("server_not_ready", problem, "operations.md#monitor-the-ring",
 		"The server on postgres_socket does not ask for the lock, so it could not take over.",
 		"If it is sealed, unseal it, or restart it for auto-unseal. After a step-down or a restart of its agent, wait 10 s.")
 	NoServer = define("no_server", problem, "",
@@ -238,7 +238,7 @@ var (
 	ServerIdleConnections = define("server_idle_connections", warning, "",
 		"The server on postgres_socket keeps idle connections that its driver does not check.",
 		"Remove max_idle_connections from its storage stanza, and restart it.")
-	MirrorDropped = define("mirror_dropped", warning, "hosts/socket.md#mistakes",
+	MirrorDropped = define("mirror_dropped", warning, "hosts/socket.md#the-mirror",
 		"The agent has dropped its mirror, so each read asks the ring.",
 		"Free some space in postgres_mirror_dir, or raise postgres_mirror_memory.")
 	MirrorUnsupported = define("mirror_unsupported", warning, "upgrade.md#levels",

@@ -253,7 +253,7 @@ The messages include those that follow the reply to the caller. TestCosts writes
 `
 
 // TestCosts counts the round trips, syncs and messages of each operation. It compares them with
-// the goals, which -update does not change, and with testdata/costs.txt and docs/costs.md.
+// the goals, which -update does not change, and with testdata/costs.txt and bench/results.md.
 func TestCosts(t *testing.T) {
 	if partial() {
 		counted := three.count(t)
@@ -269,5 +269,5 @@ func TestCosts(t *testing.T) {
 		tables = append(tables, l.table(all[l]))
 	}
 	checkFile(t, "testdata/costs.txt", strings.Join(tables, "\n"))
-	checkPage(t, "costs.md", roundTripTable(all))
+	checkPage(t, roundTripTable(all))
 }

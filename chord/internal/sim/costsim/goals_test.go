@@ -85,7 +85,7 @@ func checkGoals(t *testing.T, l *layout, counted counts) {
 	}
 }
 
-// roundTripTable returns the table of docs/costs.md.
+// roundTripTable returns the table of bench/results.md.
 func roundTripTable(all map[*layout]counts) measure.Table {
 	columns := []struct {
 		heading string

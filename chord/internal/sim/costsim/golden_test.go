@@ -29,11 +29,14 @@ func checkFile(t *testing.T, path, content string) {
 	require.Equal(t, string(recorded), content, costChanged)
 }
 
-// checkPage is like checkFile for a table in a page of the documentation. It finds the table by its first two
+// resultsPage publishes the costs.
+const resultsPage = "../../../../bench/results.md"
+
+// checkPage is like checkFile for a table in resultsPage. It finds the table by its first two
 // column headings.
-func checkPage(t *testing.T, name string, table measure.Table) {
+func checkPage(t *testing.T, table measure.Table) {
 	t.Helper()
-	path := "../../../../docs/" + name
+	const path = resultsPage
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
 	headings := "| " + table[0][0] + " | " + table[0][1] + " |"

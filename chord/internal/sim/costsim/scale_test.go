@@ -16,7 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
 
-// The workload, which docs/costs.md describes.
+// The workload, which bench/results.md describes.
 const (
 	puts                 = 1000
 	keyBytes, valueBytes = 64, 256
@@ -31,7 +31,7 @@ const (
 // nodes dividing the ring unevenly, and for 1,000 keys being a small sample.
 const maxTotal, maxBusiest = 1.25, 1.6
 
-// TestScaleOut checks that the work of each member falls about as 5/N, and that docs/costs.md has the
+// TestScaleOut checks that the work of each member falls about as 5/N, and that bench/results.md has the
 // current counts.
 func TestScaleOut(t *testing.T) {
 	sizes := []int{5, 10, 20, 40}
@@ -64,11 +64,11 @@ func TestScaleOut(t *testing.T) {
 	t.Log("\n" + table.Text())
 	if partial() {
 		for row := range strings.Lines(table.Markdown()) {
-			checkPart(t, "../../../../docs/costs.md", row)
+			checkPart(t, resultsPage, row)
 		}
 		return
 	}
-	checkPage(t, "costs.md", table)
+	checkPage(t, table)
 }
 
 // runPuts returns the cost of the workload at the given number of puts per second. The members take turns

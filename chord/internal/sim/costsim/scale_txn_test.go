@@ -63,7 +63,7 @@ func TestTransactionsInLargerRings(t *testing.T) {
 		table.Add(strconv.Itoa(c.members), strconv.Itoa(c.trips), messages(lockedPut, c.locked), messages(fencedPair, c.fenced))
 	}
 	t.Log("\n" + table.Text())
-	checkPage(t, "costs.md", table)
+	checkPage(t, table)
 }
 
 // TestHostScalesOut checks that the work of the busiest owner falls with each doubling of the ring.
@@ -85,5 +85,5 @@ func TestHostScalesOut(t *testing.T) {
 			cell(busiest.DiskBytes>>10, five.DiskBytes>>10), cell(busiest.Syncs, five.Syncs), cell(costs[0].Messages, hostOfFive.Messages))
 	}
 	t.Log("\n" + table.Text())
-	checkPage(t, "costs.md", table)
+	checkPage(t, table)
 }
