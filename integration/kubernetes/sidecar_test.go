@@ -113,7 +113,7 @@ func secretsOf(t *testing.T, rendered string) map[string]map[string]string {
 // sidecarEnv returns the agent's environment in the namespace prod, beginning with the image's variables.
 func (v hostValues) sidecarEnv(t *testing.T, secrets map[string]map[string]string) map[string]string {
 	env := map[string]string{"CHORD_DATA_DIR": "/var/lib/chord-plugin"}
-	fields := strings.NewReplacer("$(POD_IP)", "10.0.0.1", "$(POD_NAMESPACE)", "prod")
+	fields := strings.NewReplacer("$(POD_IP)", "10.1.0.1", "$(POD_NAMESPACE)", "prod")
 	for _, e := range v.Sidecars[0].Env {
 		env[e.Name] = fields.Replace(e.Value)
 		if ref := e.From.Secret; ref.Name != "" {
