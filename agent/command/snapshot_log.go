@@ -93,7 +93,7 @@ func (l *logCommand) run(ctx context.Context, args []string) error {
 	}
 	fmt.Fprintf(l.stderr, "from %s to the point %s, %v ago\n", points.FormatTime(start), points.FormatTime(end.At), time.Since(end.At).Round(time.Second))
 	if len(folders) == 0 {
-		fmt.Fprintln(l.stderr, "no such changes were saved in that time; see -from and -all")
+		fmt.Fprintln(l.stderr, "no such changes were saved in that time. A newer change appears with the next increment; for others, see -from and -all")
 	}
 	return printLog(l.stdout, folders)
 }

@@ -159,7 +159,7 @@ var SettingGroups = []SettingGroup{
 		{Key: "initial_management_token", kind: initialToken(), fallback: "none",
 			doc: "Secret of the first ACL token, the same on every node with http_addr. Unless ACLs are already enabled, the node enables them with it before serving requests. Avoid the flag, which is visible in the process list"},
 		{Key: "recovery_token", kind: recoveryToken(),
-			doc: "Token with every permission on this agent, even if the quorum or the ring's tokens are lost. Avoid the flag, which is visible in the process list"},
+			doc: "ACL token with every permission on this agent, even if the quorum or the ring's own ACL tokens are lost. Avoid the flag, which is visible in the process list"},
 		{Key: "default_token", kind: defaultToken(), fallback: "none (the anonymous token applies)",
 			doc: "Secret of the ACL token for requests without one, and thus for anyone who can reach this agent's HTTP API. Avoid the flag, which is visible in the process list"},
 		{Key: "http_socket_group", kind: name(func(c *Config) *string { return &c.httpSocketGroup }), fallback: "the node's own group",
