@@ -90,6 +90,9 @@ func newAgent(s *streams) *command {
 		if err != nil {
 			return &usageError{err}
 		}
+		if needsChild(conf) {
+			return s.runAsChild()
+		}
 		return s.serve(ctx, conf, load, dog)
 	}
 	return c

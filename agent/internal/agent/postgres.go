@@ -160,6 +160,9 @@ func (c *Config) listenInDir(socket string) (net.Listener, error) {
 	return unixsock.Listen(socket)
 }
 
+// HasPostgres reports whether postgres_socket is set.
+func (c *Config) HasPostgres() bool { return c.postgres.socket != "" }
+
 // PostgresPrefix returns the setting postgres_prefix.
 func (c *Config) PostgresPrefix() string { return c.postgres.prefix }
 

@@ -129,7 +129,7 @@ var SettingGroups = []SettingGroup{
 		{Key: "postgres_prefix", kind: postgresPrefix(), fallback: "none",
 			doc: "Prefix of the server's keys, the same for all servers of a cluster. Use vault/ for data from Vault's storage \"consul\", and a prefix for each cluster if the ring holds anything else"},
 		{Key: "postgres_session_ttl", def: "4s", kind: postgresSessionTTL(),
-			doc: "How long the active server's lock outlives its machine or its agent. The default tolerates stalls of nearly 3 s. As process 1, and outside Linux, the default is 10s"},
+			doc: "How long the active server's lock outlives its machine or its agent. The default tolerates stalls of nearly 3 s. Outside Linux, the default is 10s"},
 		{Key: "postgres_mirror_memory", def: "256MiB", kind: size(16<<20, 1<<40, "16MiB to 1024GiB", func(c *Config) *int { return &c.postgres.mirrorMemory }),
 			doc: "Memory for the mirror of the server's keys, which answers its reads while it is active. The rest goes to scratch files"},
 		{Key: "postgres_mirror_dir", kind: path(func(c *Config) *string { return &c.postgres.mirrorDir }), fallback: "data_dir, or else the system's temporary directory",
