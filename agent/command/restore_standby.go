@@ -137,8 +137,8 @@ func (r *restoreCommand) checkOtherRing(ctx context.Context, c *points.Catalog) 
 	return fmt.Errorf("the ring %s cannot be its own standby; nothing was changed. Run the command at the other ring", c.Ring)
 }
 
-const ownTokensReminder = `This ring keeps its own ACL tokens. If it has served before, repeat the changes that you have made
-at the other ring since: a token that you revoked there is still valid here. See docs/standby.md.
+const ownTokensReminder = `This ring keeps its own ACL tokens, even those that you have revoked at the other ring. With -tokens,
+the command names each one that differs there. Delete or update those before you send clients here.
 `
 
 // confirmPromotion makes sure that the operator knows if the other ring may be alive. Two regions cannot rule that out

@@ -136,6 +136,7 @@ func (h *history) restore(saved *aclSnapshot, records map[string][]byte) {
 	for hash, t := range before.tokens {
 		kept := after.tokens[hash]
 		require.Equal(h, t.Accessor, kept.Accessor)
+		require.Equal(h, saved.tokens[hash] == nil, slices.Contains(done.Warnings, t.label()+unsavedNote), "%s: %q", t.label(), done.Warnings)
 		require.Subset(h, kept.Policies, liveLinks(before.policies, t.Policies))
 		require.LessOrEqual(h, len(kept.Policies), len(t.Policies))
 	}

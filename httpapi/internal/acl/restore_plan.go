@@ -61,7 +61,20 @@ func planRestore(ring, from *aclSnapshot) *restorePlan {
 		}
 	}
 	p.addTokens(policyIDs, roleIDs, now)
+	p.noteUnsavedTokens(ring, now)
 	return p
+}
+
+const unsavedNote = " is not in the snapshot, and stays valid. Delete it if you have revoked it in another ring"
+
+// noteUnsavedTokens names the ring's tokens that the snapshot lacks. Only the operator knows whether such a token is
+// new here, or was revoked in the ring that saved the snapshot, as when a region returns from being a standby.
+func (p *restorePlan) noteUnsavedTokens(ring *aclSnapshot, now time.Time) {
+	for _, hash := range slices.Sorted(maps.Keys(ring.tokens)) {
+		if t := ring.tokens[hash]; p.from.tokens[hash] == nil && !t.expired(now) {
+			p.notes = append(p.notes, t.label()+unsavedNote)
+		}
+	}
 }
 
 // addTokens adds the saved tokens that the ring lacks, on the conditions that apply to a new token.
