@@ -72,7 +72,8 @@ type Lock interface {
 	Value(ctx context.Context) (value []byte, held bool, err error)
 
 	// Unlock releases the key and keeps its value. It fails with LockLost if the lock is no longer held,
-	// including after an earlier Unlock.
+	// including after an earlier Unlock. If it fails otherwise, the caller may repeat it. A session that was
+	// created for the lock is no longer renewed then, so the lock expires in any case.
 	Unlock(ctx context.Context) error
 }
 

@@ -126,9 +126,19 @@ func (l *lock) Value(ctx context.Context) (value []byte, held bool, err error) {
 	return backend.LockValue(ctx, l.k.store, l.key)
 }
 
-// Unlock releases the key. If it cannot determine whether it succeeded, it fails with UnknownOutcome, and
-// the lock stays held until it is known to be lost.
+// Unlock releases the key. If it cannot determine whether it succeeded, it fails with UnknownOutcome. After any
+// failure, the lock stays held until it is known to be lost, but its own session is no longer renewed.
 func (l *lock) Unlock(ctx context.Context) error {
+	err := l.unlock(ctx)
+	if err != nil && l.own { // Few callers repeat the call, and the key would stay locked for as long as they run.
+		l.k.mu.Lock()
+		defer l.k.mu.Unlock()
+		l.s.endRenewals()
+	}
+	return err
+}
+
+func (l *lock) unlock(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return backend.Errorf(backend.NoQuorum, l.key, "the context ended before the call began, so nothing was changed: %w", err)
 	}

@@ -173,3 +173,34 @@ func TestUnlockKeepsTheLifetime(t *testing.T) {
 		require.Empty(t, e.Session)
 	})
 }
+
+// A caller that defers Unlock does not repeat it. The lock must not be renewed for as long as that process lives.
+func TestFailedUnlockEndsTheRenewals(t *testing.T) {
+	for name, unlock := range map[string]func(f *fixture, l backend.Lock) error{
+		"after the deadline": func(f *fixture, l backend.Lock) error {
+			ctx, cancel := context.WithCancel(f.ctx)
+			cancel()
+			return l.Unlock(ctx)
+		},
+		"in an outage": func(f *fixture, l backend.Lock) error {
+			f.store.on("Txn", fails(backend.NoQuorum))
+			defer f.store.on("Txn", nil)
+			ctx, cancel := context.WithTimeout(f.ctx, time.Second)
+			defer cancel()
+			return l.Unlock(ctx)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(f *fixture) {
+				l := f.lock(backend.LockOptions{Key: "k", Own: quick})
+				require.ErrorIs(t, unlock(f, l), backend.ErrNoQuorum)
+				ctx, cancel := context.WithTimeout(f.ctx, 3*quick.TTL)
+				defer cancel()
+				next, err := f.mem.Lock(ctx, backend.LockOptions{Key: "k"})
+				require.NoError(t, err)
+				require.True(t, isLost(l))
+				require.NoError(t, next.Unlock(f.ctx))
+			})
+		})
+	}
+}

@@ -36,6 +36,14 @@ func (k *Keeper) renewAt(s *session, at time.Duration) {
 	s.renewal = k.after(max(at-k.clock.Now(), 0), func() { k.keepAlive(s) })
 }
 
+// endRenewals makes the keeper stop renewing s. The caller holds mu.
+func (s *session) endRenewals() {
+	if s.renewal != nil {
+		s.renewal()
+		s.renewal = nil
+	}
+}
+
 // keepsAlive reports whether the keeper still renews s. The caller holds mu.
 func (k *Keeper) keepsAlive(s *session) bool { return s.renewal != nil && !k.closed }
 

@@ -198,10 +198,7 @@ func (k *Keeper) leave(s *session, own bool) {
 		k.drop(s, own)
 		return
 	}
-	if s.renewal != nil {
-		s.renewal()
-		s.renewal = nil
-	}
+	s.endRenewals()
 	k.running.Go(func() {
 		k.destroy(s)
 		k.mu.Lock()

@@ -162,14 +162,25 @@ func (l *lock) Value(ctx context.Context) (value []byte, held bool, err error) {
 	return backend.LockValue(ctx, l.s, l.key)
 }
 
-// Unlock releases the key.
+// Unlock releases the key. If it fails, the lock's own session begins to expire.
 func (l *lock) Unlock(ctx context.Context) error {
+	s := l.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := l.release(ctx)
+	if holder := s.sessions[l.session]; err != nil && l.own && !s.closed && holder != nil && holder.keptAlive {
+		holder.keptAlive = false
+		s.renew(holder)
+	}
+	return err
+}
+
+// release releases the key. The caller holds mu.
+func (l *lock) release(ctx context.Context) error {
 	if err := checkContext(ctx, l.key); err != nil {
 		return err
 	}
 	s := l.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if err := s.checkOpen(l.key); err != nil {
 		return err
 	}
