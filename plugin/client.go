@@ -3,6 +3,7 @@ package plugin
 import (
 	"context"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
@@ -37,7 +38,11 @@ func openClient(ctx context.Context, cfg Config, hooks testhook.Hooks) (*Client,
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	first, err := start(ctx, cfg, hooks)
+	var dir string
+	if cfg.Restart { // A relative data_dir must mean the same to every process.
+		dir, _ = os.Getwd() // If that fails, no relative path works.
+	}
+	first, err := start(ctx, cfg, dir, hooks)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +54,7 @@ func openClient(ctx context.Context, cfg Config, hooks testhook.Hooks) (*Client,
 	restart := func(ctx context.Context) (supervisor.Process, error) {
 		ctx, cancel := context.WithTimeout(ctx, cfg.StartTimeout+restartTimeout)
 		defer cancel()
-		return start(ctx, cfg, hooks)
+		return start(ctx, cfg, dir, hooks)
 	}
 	return &Client{supervisor: supervisor.New(first, supervisor.Config{
 		Subject: "the plugin",

@@ -71,8 +71,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	return openClient(ctx, cfg, testhook.Hooks{})
 }
 
-// start starts and configures one process.
-func start(ctx context.Context, cfg Config, hooks testhook.Hooks) (*process, error) {
+// start starts and configures one process. Its working directory is dir, or the host's if that is empty or gone.
+func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*process, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, backend.Errorf(backend.NotReady, "", "the plugin was not started: %w", err)
 	}
@@ -93,6 +93,9 @@ func start(ctx context.Context, cfg Config, hooks testhook.Hooks) (*process, err
 	alive, kill := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(alive, path, cfg.Args...)
 	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir)
+	if _, err := os.Stat(dir); err == nil {
+		cmd.Dir = dir
+	}
 	stderrLine := &firstLine{}
 	c := &process{
 		path:      path,

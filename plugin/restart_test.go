@@ -110,6 +110,22 @@ func TestRestartKeepsTheConfiguration(t *testing.T) {
 	require.Equal(t, 1234, c.Limits().MaxValueSize)
 }
 
+// A relative data_dir would otherwise name a new, empty directory.
+func TestRestartKeepsTheWorkingDirectory(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	script := program(t, 0o700, "echo >>started; exec "+testPlugin)
+	c := openRestarting(t, plugin.Config{Path: script})
+	t.Chdir(t.TempDir())
+	_, err := c.Put(t.Context(), "crash", nil, backend.PutOptions{})
+	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+	_, err = c.Get(within(t, time.Minute), "k", backend.GetOptions{})
+	require.NoError(t, err)
+	starts, err := os.ReadFile(filepath.Join(dir, "started"))
+	require.NoError(t, err)
+	require.Len(t, starts, 2)
+}
+
 func TestRestartDoesNotUndoALeave(t *testing.T) {
 	c := openRestarting(t, plugin.Config{Path: testPlugin, Configuration: map[string]string{"admin": "true"}})
 	require.NoError(t, c.Leave(t.Context()))
