@@ -59,7 +59,7 @@ type PutOptions struct {
 	Flags uint64
 	// ExpiresAfter is the lifetime of the key, from MinTTL to MaxTTL, or 0 for no expiry. The key
 	// disappears for all readers at once, and only after it has gone unchanged for that long. It may last
-	// longer, because nodes never compare clocks. Every Put resets the lifetime. A backend without
+	// longer, as after a crash of all its owners. Every Put resets the lifetime. A backend without
 	// CanExpire rejects this option with Invalid.
 	ExpiresAfter time.Duration
 	// Fence, if nonzero, makes the write fail with Fenced and change nothing once a newer holder of that

@@ -595,3 +595,35 @@ func testLocks(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, page.Items)
 }
+
+// In a ring of plugins, each deployment of the host restarts every member. That must not begin the lifetimes again.
+func TestLifetimesContinueAfterRestarts(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		const lifetime, run = 5 * time.Minute, time.Minute
+		cfg := Config{Name: "m", DataDir: t.TempDir(), Expect: 1}
+		n := openNode(t, cfg)
+		waitReady(t, n)
+		opts := backend.PutOptions{ExpiresAfter: lifetime}
+		id := newSession(t, n, backend.SessionOptions{TTL: lifetime})
+		for _, key := range []string{"old", "rewritten"} {
+			_, err := n.Put(within(t, testTimeout), key, []byte("v"), opts)
+			require.NoError(t, err)
+		}
+		for range 4 {
+			<-time.After(run)
+			require.NoError(t, n.Close())
+			n = openNode(t, cfg)
+			waitReady(t, n)
+		}
+		_, err := n.Put(within(t, testTimeout), "rewritten", []byte("new"), opts)
+		require.NoError(t, err)
+		<-time.After(run / 2)
+		require.Equal(t, "v", get(t, n, "old"), "the key has expired early")
+		require.True(t, sessionExists(t, n, id), "the session has expired early")
+
+		<-time.After(run)
+		require.Empty(t, get(t, n, "old"))
+		require.False(t, sessionExists(t, n, id))
+		require.Equal(t, "new", get(t, n, "rewritten"))
+	})
+}

@@ -11,6 +11,8 @@
 // lease in the sense of Gray and Cheriton (1989), except that the nodes agree only on its duration and not
 // on its end.
 //
+// A member that stops saves for how long it has observed each index, so a restart does not begin the lifetimes again.
+//
 // The holder therefore knows that its time is up before any owner can expire the session:
 //
 //	holder                      an owner of the session

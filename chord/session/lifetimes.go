@@ -2,13 +2,14 @@ package session
 
 import (
 	"container/heap"
+	"iter"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// Lifetimes tracks how long a node has observed each expiring register unchanged. It is kept only in
-// memory, so all lifetimes start over after a restart. It is not safe for concurrent use.
+// Lifetimes tracks how long a node has observed each expiring register unchanged. Ages and Continue carry
+// that across a restart. It is not safe for concurrent use.
 type Lifetimes struct {
 	step     time.Duration
 	capacity int
@@ -89,6 +90,29 @@ func (l *Lifetimes) Observe(now time.Duration, key string, v *register.Value) {
 	k.index, k.ttl, k.step = v.Index(), v.Expires, l.stepOf(key, v)
 	k.at = k.deadline()
 	heap.Fix(&l.queue, k.heapIndex)
+}
+
+// Ages yields each tracked register, and for how long it has been observed with its index.
+func (l *Lifetimes) Ages(now time.Duration) iter.Seq2[Due, time.Duration] {
+	return func(yield func(Due, time.Duration) bool) {
+		for _, k := range l.known {
+			if !yield(Due{k.key, k.index}, now-k.since) {
+				return
+			}
+		}
+	}
+}
+
+// Continue raises the age of each tracked register to the one that Ages has reported for the same index before a restart.
+// age returns that, or 0.
+func (l *Lifetimes) Continue(now time.Duration, age func(key string, index uint64) time.Duration) {
+	for _, k := range l.known {
+		if since := now - age(k.key, k.index); since < k.since {
+			k.since = since
+			k.at = k.deadline()
+			heap.Fix(l.queueOf(k), k.heapIndex)
+		}
+	}
 }
 
 // stepOf returns the step of a register.

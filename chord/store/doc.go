@@ -74,6 +74,7 @@
 //	LOCK          the lock that keeps a second process out (directory.go)
 //	RECEIPT       the number of the last batch (receipt.go)
 //	db/           Pebble's tables, manifest and write-ahead log
+//	db/AGES       the ages of expiring keys at the last stop, without which they only last longer (ages.go)
 //	reserve/      space for a full disk, which a copy of the directory does not need (reserve.go)
 //	NO_BOOTSTRAP  the marker of a member that has left its ring or was removed (discard.go)
 //	damaged-N/    the damaged stores that were set aside (set_aside.go)

@@ -107,6 +107,12 @@ func (e *expirer) sessions() int {
 // run expires keys and sessions until the node stops.
 func (e *expirer) run() {
 	ctx := e.service.core.Context()
+	restored := false
+	defer func() {
+		if restored { // Otherwise the saved ages are still the best.
+			e.saveAges()
+		}
+	}()
 	for loaded := false; ; {
 		changed := e.service.core.Store.ExpiringChanged() // before the check, so that no change is missed
 		var err error
@@ -114,6 +120,10 @@ func (e *expirer) run() {
 		if !loaded {
 			err = e.load(ctx)
 			loaded = err == nil
+			if loaded && !restored {
+				e.restoreAges()
+				restored = true
+			}
 		} else if loaded = e.loadChanges(); loaded {
 			err = e.sweep(ctx)
 			now := e.now()
