@@ -54,9 +54,10 @@ func serve(ctx context.Context, store backend.Backend) error {
 			for {
 				count, err := backend.Modify(ctx, store, "count", backend.PutOptions{Fence: fence}, increment)
 				if err != nil {
-					return err // If the ring is at fault, Lead begins a new term.
+					log.Printf("not counted: %v", err) // An exit would also stop this copy's member.
+				} else {
+					log.Printf("count: %s", count)
 				}
-				log.Printf("count: %s", count)
 				select {
 				case <-ctx.Done():
 					return nil
