@@ -74,9 +74,10 @@ func (m *Import) move(ctx context.Context, f format) (*ImportReport, error) {
 
 func (m *Import) moveWithOthers(ctx context.Context, f format, own RaftServer) (*ImportReport, error) {
 	report := &ImportReport{Format: m.Format, Path: m.Path}
-	if m.Missing > 0 && 2*m.Missing >= len(own.Peers) && !m.AcceptMinority {
-		return report, fmt.Errorf("-missing %d leaves no majority of the %d servers, so any number of acknowledged writes may be "+
-			"lost. If those servers are gone for good, and you have no newer snapshot, add -yes", m.Missing, len(own.Peers))
+	voters := len(own.Peers) - own.NonVoters // Any missing server may be one of them.
+	if m.Missing > 0 && 2*m.Missing >= voters && !m.AcceptMinority {
+		return report, fmt.Errorf("-missing %d may leave no majority of the %d voters, so any number of acknowledged writes may be "+
+			"lost. If those servers are gone for good, and you have no newer snapshot, add -yes", m.Missing, voters)
 	}
 	if err := checkReachable(ctx, m.Backend, m.Timeout); err != nil {
 		return report, err

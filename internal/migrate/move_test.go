@@ -152,6 +152,16 @@ func TestMissingServers(t *testing.T) {
 	})
 }
 
+func TestNonVotersMakeNoMajority(t *testing.T) {
+	dir := t.TempDir()
+	keys := map[string][]byte{hostkeys.Keyring: []byte("keyring")}
+	migratetest.RaftDir{ID: "a", Index: 5, Peers: []string{"a", "b", "c"}, NonVoters: []string{"d", "e"}, Keys: keys}.Write(t, dir)
+	synctest.Test(t, func(t *testing.T) {
+		_, err := newDestination(t).try(Import{Path: dir, Missing: 2})
+		require.ErrorContains(t, err, "no majority of the 3 voters")
+	})
+}
+
 func TestOlderServerDoesNotStandInForAFailedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, newest := newDestination(t), stoppedServer(t, "c", 9)

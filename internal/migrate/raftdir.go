@@ -25,6 +25,8 @@ const (
 	raftIndexKey, raftServersKey     = "latest_indexes", "latest_config"
 	// The numbers of the fields in those two protobuf messages, and in that of a server.
 	raftIndexField, raftServersField, raftServerIDField = 2, 2, 2
+	// raftSuffrageField is that of a server's suffrage. That of a voter is 0, and so is left out.
+	raftSuffrageField = 1
 	// raftLockWait is how long a server that is stopping may take to release the file.
 	raftLockWait = 2 * time.Second
 )
@@ -40,6 +42,8 @@ type RaftServer struct {
 	Index uint64 `json:"index"`
 	// Peers has the node IDs of all servers of the cluster, as far as it knows.
 	Peers []string `json:"peers"`
+	// NonVoters is how many of those have no vote.
+	NonVoters int `json:"non_voters,omitempty"`
 }
 
 // A raftDir is an open directory. No server can start on it.
@@ -110,6 +114,9 @@ func (d *raftDir) describe() (s RaftServer, _ error) {
 		for _, server := range fieldsOf(config.Get([]byte(raftServersKey)), raftServersField) {
 			for _, id := range fieldsOf(server, raftServerIDField) {
 				s.Peers = append(s.Peers, string(id))
+			}
+			if len(fieldsOf(server, raftSuffrageField)) > 0 {
+				s.NonVoters++
 			}
 		}
 		return nil

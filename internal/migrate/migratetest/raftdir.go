@@ -15,7 +15,9 @@ type RaftDir struct {
 	ID    string
 	Index uint64
 	Peers []string
-	Keys  map[string][]byte
+	// NonVoters are further peers.
+	NonVoters []string
+	Keys      map[string][]byte
 }
 
 // Write writes the directory's files.
@@ -27,6 +29,11 @@ func (d RaftDir) Write(t testing.TB, dir string) {
 	var servers []byte
 	for _, peer := range d.Peers {
 		servers = append(servers, message(message([]byte(peer)))...)
+	}
+	for _, peer := range d.NonVoters {
+		const suffrageField, nonVoter = 1, 1
+		suffrage := protowire.AppendVarint(protowire.AppendTag(nil, suffrageField, protowire.VarintType), nonVoter)
+		servers = append(servers, message(append(suffrage, message([]byte(peer))...))...)
 	}
 	index := protowire.AppendVarint(protowire.AppendTag(nil, field, protowire.VarintType), d.Index)
 	buckets := map[string]map[string][]byte{"config": {"latest_indexes": index, "latest_config": servers}, "data": d.Keys}
