@@ -47,9 +47,14 @@ With -at, DIR is the snapshot_dir of a ring, and TIME is as for snapshot restore
 ` + ownFilesHelp
 
 // openUsage is formatted with the server's program and its address.
-const openUsage = `Copy a secret to the real server with:
+// With kv get, -field=data would select a field of the secret if that had this name.
+const openUsage = `Copy a secret of kv version 2 to the real server with:
 
-    %[1]s kv get -address=%[2]s -format=json -field=data MOUNT/NAME | %[1]s kv put MOUNT/NAME -
+    %[1]s read -address=%[2]s -format=json -field=data MOUNT/data/NAME | %[1]s kv put MOUNT/NAME -
+
+For kv version 1, use:
+
+    %[1]s read -address=%[2]s -format=json MOUNT/NAME | jq .data | %[1]s kv put MOUNT/NAME -
 
 `
 

@@ -149,7 +149,7 @@ func (u *undo) open(at time.Time, args ...string) *throwaway {
 func (c *throwaway) advice() string {
 	text, err := os.ReadFile(c.stderr)
 	c.must(err)
-	return regexp.MustCompile(`(?m)^ +\S+ kv get .*$`).FindString(string(text))
+	return regexp.MustCompile(`(?m)^ +\S+ read .*/data/.*$`).FindString(string(text))
 }
 
 // send returns the status and the body of a response.

@@ -111,7 +111,7 @@ func TestTwoSecretsComeBack(t *testing.T) {
 	u.fleet = u.startFleet(u.members()[:1])
 	path := func(name string) string { return vaultfleet.KV + "/data/" + name }
 	u.do(http.MethodPost, path("deleted"), secret("old"))
-	u.do(http.MethodPost, path("overwritten"), secret("old"))
+	u.do(http.MethodPost, path("overwritten"), object{"data": object{"v": "old", "data": "a field that the copy could select"}})
 	u.underLoad(func(*vaultfleet.Load) {
 		u.awaitSaved()
 		u.do(http.MethodDelete, vaultfleet.KV+"/metadata/deleted", nil)
@@ -129,7 +129,7 @@ func TestTwoSecretsComeBack(t *testing.T) {
 		copied := u.open(log.Folders[0].Changes[0].After, "-mount", log.Folders[0].Mount)
 		copied.unseal()
 		for _, name := range []string{"deleted", "overwritten"} {
-			u.shell(strings.NewReplacer("MOUNT/NAME", vaultfleet.KV+"/"+name).Replace(copied.advice()))
+			u.shell(strings.NewReplacer("MOUNT", vaultfleet.KV, "NAME", name).Replace(copied.advice()))
 			require.Equal(t, "old", u.do(http.MethodGet, path(name), nil).String("data", "data", "v"))
 		}
 		copied.interrupt()

@@ -153,7 +153,7 @@ func (o Options) start(dir *workDir, configs []string, fail func(error)) (wait f
 	}
 	return func() error {
 		var banner sync.WaitGroup
-		banner.Go(func() { o.passOn(stdout, withoutBanner()) })
+		banner.Go(func() { o.passOn(stdout, o.withoutBanner()) })
 		o.passOn(stderr, func(line string) bool {
 			if strings.Contains(line, auditFailure) {
 				fail(ErrAudit)
@@ -168,13 +168,21 @@ func (o Options) start(dir *workDir, configs []string, fail func(error)) (wait f
 	}, nil
 }
 
+const stdoutAuditWarning = "warning: an audit device writes to standard output, so its records appear only here. " +
+	"Add them to your audit trail yourself"
+
 // withoutBanner selects the lines of the server's standard output. What keeps it from starting comes before its banner,
 // and audit records come after that.
-func withoutBanner() func(line string) bool {
+func (o Options) withoutBanner() func(line string) bool {
 	hasStarted := false
+	warn := sync.OnceFunc(func() { fmt.Fprintln(o.Log, stdoutAuditWarning) })
 	return func(line string) bool {
 		hasStarted = hasStarted || strings.HasPrefix(line, "==> ")
-		return !hasStarted || strings.Contains(line, `"request"`)
+		isAuditRecord := hasStarted && strings.Contains(line, `"request"`)
+		if isAuditRecord {
+			warn()
+		}
+		return !hasStarted || isAuditRecord
 	}
 }
 
