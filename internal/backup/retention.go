@@ -30,10 +30,10 @@ type keptFile struct {
 // maxExtra bounds the extra files between two regular ones.
 const maxExtra = 4
 
-// surplusOf returns the names of the extra files beyond maxExtra. It spares the newest, and the oldest ones, which
-// may be all that predates an accident. Of the unverified files that a writer has left in a row, it spares the newest,
-// which may be intact. The oldest file must come first.
-func surplusOf(files []ownFile) map[string]bool {
+// surplusOf returns the names of the extra files beyond maxExtra, unless the series keeps those. It spares the newest,
+// and the oldest ones, which may be all that predates an accident. Of the unverified files that a writer has left in a row,
+// it spares the newest, which may be intact. The oldest file must come first.
+func (s *Series) surplusOf(files []ownFile) map[string]bool {
 	surplus := map[string]bool{}
 	inARow, previous := 0, ""
 	unverified := map[place]string{}
@@ -54,7 +54,7 @@ func surplusOf(files []ownFile) map[string]bool {
 			inARow = 0
 		default:
 			inARow++
-			if inARow > maxExtra {
+			if inARow > maxExtra && !s.KeepsExtras {
 				surplus[previous] = true
 			}
 			previous = f.name
@@ -86,7 +86,7 @@ func dayOf(stamp string) string { return stamp[:min(len(stamp), dayDigits)] }
 // the dailies. It returns the others, newest first. It keeps latest even if a faster node has saved newer files.
 func (s *Series) prune(ctx context.Context, files []ownFile, latest fileName) (kept []keptFile, err error) {
 	var emptied []string
-	regular, surplus, dailies := 0, surplusOf(files), dailiesOf(files, s.KeepDays)
+	regular, surplus, dailies := 0, s.surplusOf(files), dailiesOf(files, s.KeepDays)
 	for _, f := range slices.Backward(files) {
 		displaced := s.Keep > 0 && (regular >= s.Keep || surplus[f.name])
 		if f.regular() {

@@ -42,6 +42,8 @@ type Series struct {
 	Keep int
 	// KeepDays is for how many days the first file of each day remains beyond Keep, without its increments.
 	KeepDays int
+	// KeepsExtras spares all extra files until their turn, because increments may have no other base.
+	KeepsExtras bool
 	// HasOldNodes is as in Terms. Such a node deletes the increments of a snapshot that is missing.
 	HasOldNodes bool
 

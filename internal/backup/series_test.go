@@ -176,6 +176,22 @@ func TestSeries(t *testing.T) {
 			step(schedule.Interval)
 			require.Equal(t, saved[25:], namesIn(t, dir))
 		},
+		"extra files stay where increments depend on them": func(t *testing.T, s *Series, dir *Directory) {
+			s.KeepsExtras = true
+			schedule := &Schedule{Jobs: &LocalJobs{}, Node: "a", Interval: 24 * time.Hour}
+			schedule.Save = func(ctx context.Context) error {
+				file, err := s.Save(ctx)
+				return errors.Join(err, file.Warning)
+			}
+			const saves = 2 * maxExtra
+			for range saves {
+				_, err := schedule.step(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, MarkRestore(t.Context(), schedule.Jobs))
+				<-time.After(time.Hour)
+			}
+			require.Len(t, namesIn(t, dir), saves)
+		},
 		"evicted files are reported, and other targets lose none": func(t *testing.T, s *Series, dir *Directory) {
 			busyDir := NewDirectory(t.TempDir())
 			busy := seriesOf(t, "r", busyDir, 0)

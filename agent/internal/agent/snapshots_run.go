@@ -41,7 +41,7 @@ func (c *Config) newSnapshotSaver(log hclog.Logger) (*snapshotSaver, error) {
 	terms := backup.Terms{Target: c.snapshotDir, Keep: c.snapshotKeep, KeepDays: c.keepDays(), Recipients: c.snapshotRecipients}
 	return &snapshotSaver{
 		target: &backupTarget{location: c.snapshotDir, dataDir: c.node.DataDir, openBucket: c.OpenBucket},
-		series: backup.Series{Name: "chord.snap", NameRing: true},
+		series: backup.Series{Name: "chord.snap", NameRing: true, KeepsExtras: backup.IsURL(c.snapshotDir) && c.snapshotIncrement > 0},
 		terms:  terms,
 		entry: backend.SnapshotSchedule{
 			Target: c.snapshotDir, IntervalSeconds: c.snapshotInterval.Seconds(),
