@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -26,6 +27,9 @@ func servePostgres(l net.Listener, c *agent.Config, n *agent.Node, logger hclog.
 		MaxConns: n.PostgresConns(), Log: logger.Named("postgres"),
 	}
 	timer, noTimer := deadman.New()
+	if c.IsAloneInMemory() { // A laptop's sleep would otherwise cost all data.
+		noTimer = errors.New("a single member in memory has no successor")
+	}
 	long, short := c.PostgresLocks(noTimer == nil)
 	cfg.Stanza, cfg.ShortTTL = c.PostgresStanza(long), short
 	switch {

@@ -163,6 +163,9 @@ func (c *Config) listenInDir(socket string) (net.Listener, error) {
 // HasPostgres reports whether postgres_socket is set.
 func (c *Config) HasPostgres() bool { return c.postgres.socket != "" }
 
+// IsAloneInMemory reports whether the node keeps its data only in memory, and joins no other.
+func (c *Config) IsAloneInMemory() bool { return c.node.Memory && len(c.node.Seeds) == 0 }
+
 // PostgresPrefix returns the setting postgres_prefix.
 func (c *Config) PostgresPrefix() string { return c.postgres.prefix }
 
