@@ -36,8 +36,10 @@ func (a *clientFlags) addOtherMachines(status *backend.Status) (complete bool, _
 		case m.Name == status.Name:
 		case err != nil:
 			complete = false
-			fmt.Fprintf(a.stderr, "could not ask %s for its own problems: %v\n"+
-				"If that machine is gone for good, run: chord-plugin init -drop %[1]s\n", m.Name, err)
+			fmt.Fprintf(a.stderr, "could not ask %s for its own problems: %v\n", m.Name, err)
+			if status.Alive < len(a.picked.Machines) { // Otherwise the fault is between this command and that machine.
+				fmt.Fprintf(a.stderr, "If that machine is gone for good, run: chord-plugin init -drop %s\n", m.Name)
+			}
 		default:
 			others = append(others, other)
 			if !other.Ready() && status.Ready() {
