@@ -159,7 +159,8 @@ Then remove the former CA from ` + ringdir.CAFile + `, as that file says, run in
 
 const rotatedAdvice = `
 The machines encrypt to the new key once they have their bundles, and have been restarted.
-The earlier snapshots still need the earlier key.
+The earlier snapshots still need the earlier key. Before you restart them, replace every copy
+of backup.key. That includes standby.key at a standby ring, whose follower then needs a restart.
 `
 
 // checkNotElsewhere returns an error if the current directory has no ring, but the user has one. A change that is meant
