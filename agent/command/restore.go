@@ -51,7 +51,7 @@ active, -replace prints a warning, and asks for confirmation at a terminal.`
 	c.flags.BoolVar(&r.noSave, "no-save", false, "With -replace, do not save the existing keys first")
 	c.flags.BoolVar(&r.abandon, "abandon", false, "Abandon an interrupted restore, leaving the ring empty")
 	c.flags.BoolVar(&r.standby, "standby", false, "With -at, keep the ring closed, as a standby")
-	c.flags.BoolVar(&r.drill, "drill", false, "Promote a standby without marking the other ring as replaced")
+	c.flags.BoolVar(&r.drill, "drill", false, "Open a copy of another ring, or promote its standby, without marking it as replaced")
 	c.flags.DurationVar(&r.every, "every", 0, "With -standby, follow the latest point at this `INTERVAL`, such as 5m")
 	c.flags.BoolVar(&r.yes, "yes", false, "Do not ask for confirmation after a warning")
 	c.run = func(ctx context.Context, args []string) error {

@@ -73,7 +73,7 @@ func (r *restoreCommand) openAt(ctx context.Context, location string, at time.Ti
 		}
 	}
 	if held == nil {
-		return r.send(ctx, catalog, point, nil)
+		return r.openWithoutStandby(ctx, location, catalog, point)
 	}
 	if at.IsZero() && held.Point != "" && held.Of == catalog.Ring && point.PrecedesHeld(held.Time) {
 		return withOwnPoint(errors.New("nothing was changed: the standby holds a later point, so files have been lost"), held)
@@ -81,7 +81,22 @@ func (r *restoreCommand) openAt(ctx context.Context, location string, at time.Ti
 	return r.promote(ctx, location, catalog, point, held)
 }
 
-// promote opens a standby at a point.
+// openWithoutStandby restores a point into a ring that is no standby. If the files are another ring's, this one may be its
+// replacement, or only a copy. Only a promotion says which, so the operator has to leave the mark.
+func (r *restoreCommand) openWithoutStandby(ctx context.Context, location string, c *points.Catalog, p *points.Point) error {
+	own, err := r.ownLabel(ctx)
+	if err != nil {
+		return err
+	}
+	if !r.drill && c.Ring != own {
+		mark := backup.NewPromotion(own, c.Newest().At).MarkName(c.Ring)
+		fmt.Fprintf(r.stderr, notPromotedWarning, c.Ring, mark+" in "+location)
+	}
+	return r.send(ctx, c, p, nil, nil)
+}
+
+// promote opens a standby at a point. It leaves the mark first, because the agent may finish the restore after this
+// command was interrupted.
 func (r *restoreCommand) promote(ctx context.Context, location string, c *points.Catalog, p *points.Point, held *backend.StandbyStatus) error {
 	own, err := r.ownLabel(ctx)
 	if err != nil {
@@ -95,17 +110,21 @@ func (r *restoreCommand) promote(ctx context.Context, location string, c *points
 		return err
 	}
 	promotion := backup.NewPromotion(own, c.Newest().At)
-	if err := r.send(ctx, c, p, held); err != nil {
-		return err
+	marked := false
+	err = r.send(ctx, c, p, held, func() { marked = replaces && r.markReplaced(ctx, location, c.Ring, promotion) })
+	switch {
+	case err != nil && marked:
+		fmt.Fprintf(r.stderr, markStaysNotice, c.Ring)
+	case marked:
+		r.warnIfRunning(ctx, location, c.Ring, promotion)
+	case err == nil && r.drill:
+		fmt.Fprint(r.stderr, endOfDrillNotice)
 	}
-	if replaces {
-		r.markReplaced(ctx, location, c.Ring, promotion)
-	}
-	return nil
+	return err
 }
 
-// send merges the files of a point, and restores the result.
-func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *backend.StandbyStatus) error {
+// send merges the files of a point, and restores the result. It calls onMerged in between, unless that is nil.
+func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *backend.StandbyStatus, onMerged func()) error {
 	merged, discard, err := r.input.merge(r.clientFlags, func(m *points.Merger) (*points.Merged, error) {
 		m.NeedsRecords = r.request.Tokens
 		if r.standby {
@@ -122,6 +141,9 @@ func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.
 	defer discard()
 	if held != nil && !merged.Info.HoldsChanges() {
 		fmt.Fprintln(r.stderr, "no short way leads there from what the standby holds, so all keys are loaded again")
+	}
+	if onMerged != nil {
+		onMerged()
 	}
 	return r.restore(ctx, merged.Open(), &merged.Info)
 }

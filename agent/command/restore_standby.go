@@ -124,7 +124,7 @@ func (r *restoreCommand) updateStandby(ctx context.Context, location string, at 
 		fmt.Fprintf(r.stderr, "%s: there is nothing newer\n", standby.Describe(held))
 		return nil
 	}
-	return r.send(ctx, catalog, point, held)
+	return r.send(ctx, catalog, point, held, nil)
 }
 
 // checkOtherRing returns an error if the files are those of the agent's own ring. An operator who mixes up the two
@@ -161,8 +161,22 @@ const unmarkedWarning = `warning: the other ring will not learn of this promotio
 To prevent that, create an empty file named %s
 `
 
-// markReplaced leaves the mark of a promotion that has succeeded. A failure is only a warning, since the ring is open.
-func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string, p backup.Promotion) {
+const notPromotedWarning = `warning: this ring is no standby, so this command does not mark the ring %s as replaced. Without a mark,
+its servers become active again when it returns. If this ring replaces it, create an empty file named
+%s
+`
+
+const markStaysNotice = `The ring %s stays marked as replaced, so repeat this command. If you keep that ring in service instead,
+run chord-plugin snapshot forget -promotion there.
+`
+
+const endOfDrillNotice = `This ring is no standby now. After the drill, stop its servers, and repeat this command with
+-standby -replace -no-save instead of -drill. The follower then goes on.
+`
+
+// markReplaced leaves the mark of a promotion, and reports whether it could. A failure is only a warning, because the
+// promotion must not depend on the right to write there.
+func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string, p backup.Promotion) bool {
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
 	store, err := openStore(location)
@@ -171,9 +185,18 @@ func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string
 	}
 	if err != nil {
 		fmt.Fprintf(r.stderr, unmarkedWarning, err, p.MarkName(ring)+" in "+location)
-		return
 	}
-	// A ring that has returned during the promotion has made the mark void.
+	return err == nil
+}
+
+// warnIfRunning warns if a ring has saved since its mark, which then does not stop it.
+func (r *restoreCommand) warnIfRunning(ctx context.Context, location, ring string, p backup.Promotion) {
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	store, err := openStore(location)
+	if err != nil {
+		return // The ring itself reports the promotion too.
+	}
 	all, _ := points.Load(ctx, store, points.Span{})
 	if slices.ContainsFunc(all, func(c *points.Catalog) bool { return c.Ring == ring && c.Newest().At.After(p.At) }) {
 		fmt.Fprintln(r.stderr, "warning: the other ring has saved during the promotion, so it is running, and the mark does not stop it. "+

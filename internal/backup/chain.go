@@ -63,7 +63,7 @@ type Chain struct {
 	// tried is the last head for which this node has begun an increment.
 	tried        head
 	hasRequested bool
-	// succeeded is when a step last did so, by the wall clock, which also counts while the machine is suspended.
+	// succeeded is when the last successful step began, by the wall clock, which also counts while the machine is suspended.
 	succeeded time.Time
 	// looked is when the node last looked for the mark of a promotion.
 	looked time.Time
@@ -81,6 +81,7 @@ type nextIncrement struct {
 func (c *Chain) Run(ctx context.Context) {
 	ticks := time.Tick(c.Interval)
 	for {
+		began := time.Now().Round(0)
 		err := c.step(ctx)
 		if ctx.Err() != nil {
 			return
@@ -89,7 +90,7 @@ func (c *Chain) Run(ctx context.Context) {
 			err = nil // Another node was faster.
 		}
 		if err == nil {
-			c.succeeded = time.Now().Round(0)
+			c.succeeded = began
 		}
 		c.Report(err)
 		select {

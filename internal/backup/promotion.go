@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,8 +12,9 @@ import (
 )
 
 // The promotion of a standby leaves a mark among the files of the ring that it replaces. That ring looks for marks when a
-// node starts, and after it has been unable to save. A mark counts only if the ring has saved nothing since. So a ring that
-// keeps running through a drill is never stopped, even if the drill has left a mark, and needs to do nothing about it.
+// node starts, after it has been unable to save, and once a minute. A mark stops the ring only if that has saved nothing
+// since. A ring that has kept running reports the other one as its rival instead, so that a drill which has left a mark by
+// mistake causes no outage.
 
 const (
 	markPrefix = "replaced-"
@@ -20,6 +22,8 @@ const (
 	markSeparator = "-by-"
 	// maxMarkAhead is how far in the future a mark may be. A later one would stop the ring at any restart until then.
 	maxMarkAhead = 5 * time.Minute
+	// awaySlack is how much longer than two intervals a step may take before the node counts as having been away.
+	awaySlack = 5 * time.Second
 	// promotionJob names the promotionState in the ring.
 	promotionJob = "promotion"
 	// PromotionName stands for a Promotion where the HTTP API expects the name of a schedule to forget.
@@ -73,6 +77,8 @@ func lastPromotion(ctx context.Context, s Store, ring string) (last Promotion, _
 // promotionState is what a ring knows about its replacement.
 type promotionState struct {
 	Promotion
+	// Rival is a promotion that the ring has run through, and that therefore never stops it.
+	Rival Promotion `json:"rival,omitzero"`
 	// Dismissed is the time up to which marks do not count, because the operator has put the ring back into service.
 	Dismissed time.Time `json:"dismissed,omitzero"`
 }
@@ -84,13 +90,17 @@ func ReadPromotion(ctx context.Context, jobs Jobs) (Promotion, error) {
 	return s.Promotion, err
 }
 
+// ReadRival returns the promotion that a ring has run through, or zero.
+func ReadRival(ctx context.Context, jobs Jobs) (Promotion, error) {
+	var s promotionState
+	_, err := readJob(ctx, jobs, promotionJob, &s)
+	return s.Rival, err
+}
+
 // DismissPromotions makes a ring ignore the promotions so far.
 func DismissPromotions(ctx context.Context, jobs Jobs) error {
 	return changePromotion(ctx, jobs, func(s *promotionState) {
-		dismissed := time.Now()
-		if s.At.After(dismissed) {
-			dismissed = s.At
-		}
+		dismissed := slices.MaxFunc([]time.Time{time.Now(), s.At, s.Rival.At}, time.Time.Compare)
 		*s = promotionState{Dismissed: dismissed}
 	})
 }
@@ -116,12 +126,12 @@ func changePromotion(ctx context.Context, jobs Jobs, edit func(*promotionState))
 	}
 }
 
-// checkPromotion records in the ring if it has been away, and a mark is newer than its head. It must succeed before the
-// chain moves, which makes the mark void. A chain that has ended neither moves nor uses the target, so it looks regularly,
-// and dismisses what it finds while it is not away.
+// checkPromotion looks for a mark if that is due, and records it in the ring. After the node has been away, it must succeed
+// before the chain moves, because the ring would then only have a rival.
 func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status) error {
-	wasAway := time.Since(c.succeeded) > overdueAfter(c.Interval)
-	isDue := wasAway || h.Base == "" && time.Since(c.looked) > Heartbeat
+	wasAway := time.Since(c.succeeded) > 2*c.Interval+awaySlack
+	isWatching := h.Base == "" || h.Writer == c.Node // A chain that has ended has no writer.
+	isDue := wasAway || isWatching && time.Since(c.looked) > Heartbeat
 	if !isDue || h.Through.IsZero() {
 		return nil
 	}
@@ -135,8 +145,9 @@ func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status
 	if err != nil {
 		return err
 	}
-	if !last.At.Before(h.Through) {
-		if err := c.recordPromotion(ctx, last, wasAway); err != nil { // Not wrapped, because Run would take a conflict for success.
+	if last.By != "" {
+		hasStopped := wasAway && !last.At.Before(h.Through)
+		if err := c.recordPromotion(ctx, last, hasStopped); err != nil { // Not wrapped, because Run would take a conflict for success.
 			return fmt.Errorf("record in the ring that %s has been promoted: %v", last.By, err)
 		}
 	}
@@ -144,14 +155,15 @@ func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status
 	return nil
 }
 
-func (c *Chain) recordPromotion(ctx context.Context, p Promotion, wasAway bool) error {
+// recordPromotion records a mark that the ring does not know yet. hasStopped means that the ring has saved nothing since.
+func (c *Chain) recordPromotion(ctx context.Context, p Promotion, hasStopped bool) error {
 	return changePromotion(ctx, c.Jobs, func(s *promotionState) {
+		isNew := p.At.After(s.Dismissed) && p.At.After(s.Rival.At)
 		switch {
-		case !p.At.After(s.Dismissed):
-		case wasAway:
+		case isNew && hasStopped:
 			s.Promotion = p
-		case s.By == "":
-			s.Dismissed = p.At
+		case isNew && s.By == "":
+			s.Rival = p
 		}
 	})
 }

@@ -29,6 +29,9 @@ const replacedText = "the ring %s has replaced this one, so this one admits no s
 	"Make it the standby of that ring: chord-plugin snapshot restore -at latest -standby -replace -identity KEY DIR, with the " +
 	"backup key and the snapshot_dir of that ring. If the promotion was only a drill, or that ring's servers are stopped, run chord-plugin snapshot forget -promotion"
 
+const rivalText = "the ring %s was promoted to replace this one, which has kept running, so servers may be active on both. " +
+	"Stop those of one ring. If this one stays in service, as after a drill, run chord-plugin snapshot forget -promotion"
+
 // admitServer returns an error if a server must not acquire the lock at a key.
 func (n *Node) admitServer(ctx context.Context, key string) error {
 	if key != hostkeys.ActiveLock && !strings.HasSuffix(key, "/"+hostkeys.ActiveLock) {
@@ -110,16 +113,31 @@ func (n *Node) checkPromotion(ctx context.Context) {
 	switch {
 	case err != nil:
 	case promotion.By == "":
-		n.problems.Put(promotionSource)
+		n.reportRival(ctx)
 	default:
 		n.problems.Put(promotionSource, problem.RingReplaced.New(replacedText, promotion.By))
 		_ = activehost.EndTerms(ctx, n.Instance, slices.Concat(n.hostPrefixes, []string{"", hostkeys.ConsulPrefix})...)
 	}
 }
 
-// forgetPromotion lets a replaced ring admit servers again.
+// reportRival reports a promotion that has not stopped this ring.
+func (n *Node) reportRival(ctx context.Context) {
+	rival, err := backup.ReadRival(ctx, n)
+	switch {
+	case err != nil:
+	case rival.By == "":
+		n.problems.Put(promotionSource)
+	default:
+		n.problems.Put(promotionSource, problem.StandbyPromoted.New(rivalText, rival.By))
+	}
+}
+
+// forgetPromotion lets a replaced ring admit servers again, or ends the report of a rival.
 func (n *Node) forgetPromotion(ctx context.Context) error {
 	promotion, err := backup.ReadPromotion(ctx, n)
+	if err == nil && promotion.By == "" {
+		promotion, err = backup.ReadRival(ctx, n)
+	}
 	if err != nil {
 		return err
 	}
@@ -129,7 +147,7 @@ func (n *Node) forgetPromotion(ctx context.Context) error {
 	if err := backup.DismissPromotions(ctx, n); err != nil {
 		return err
 	}
-	n.log.Warn("the ring admits servers again, although another has been promoted", "ring", promotion.By)
+	n.log.Warn("the ring stays in service, although another has been promoted", "ring", promotion.By)
 	n.problems.Put(promotionSource)
 	return nil
 }

@@ -63,6 +63,31 @@ func TestReplacedRingAdmitsNoServer(t *testing.T) {
 	require.ErrorContains(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""), "knows of no promotion")
 }
 
+// A ring that has saved since a mark was made is not stopped, but its operator must learn of the other ring.
+func TestRingThatRanThroughAPromotionReportsIt(t *testing.T) {
+	target, ctx := t.TempDir(), t.Context()
+	settings := map[string]string{
+		"data_dir": t.TempDir(), "memory": "false", "snapshot_dir": target, "snapshot_interval": "2s", "snapshot_increment": "1s",
+	}
+	n := openEmbedded(t, settings)
+	promotion := backup.NewPromotion("west", time.Now())
+	_, err := n.Put(ctx, hostkeys.Keyring, nil, backend.PutOptions{})
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		increments := n.Health().Increments
+		return increments != nil && increments.Through.After(promotion.At.Add(time.Second))
+	}, time.Minute, 10*time.Millisecond)
+	require.NoError(t, promotion.Mark(ctx, backup.NewDirectory(target), backup.RingLabel(n.Health().RingID, "")))
+	require.NoError(t, n.Close())
+
+	n = openEmbedded(t, settings)
+	awaitNotice(t, n, "servers may be active on both", true)
+	_, err = n.Lock(ctx, backend.LockOptions{Key: hostkeys.ActiveLock})
+	require.NoError(t, err)
+	require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
+	awaitNotice(t, n, "servers may be active on both", false)
+}
+
 func TestBucketKeepsAMonthByDefault(t *testing.T) {
 	for _, tc := range []struct {
 		dir, given string

@@ -9,6 +9,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 )
 
+// awayAfter is an outage after which a ring must look for a mark.
+const awayAfter = 30 * time.Second
+
 func (s *site) promoteStandby() {
 	c := s.catalog()
 	require.NoError(s.t, backup.NewPromotion("west", c.Newest().At).Mark(s.t.Context(), s.dir, c.Ring))
@@ -17,7 +20,8 @@ func (s *site) promoteStandby() {
 func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 	for name, tc := range map[string]struct {
 		events   func(s *site, stop func())
-		replaced bool
+		// A ring that is not replaced reports a promotion that it has run through.
+		replaced, reported bool
 	}{
 		"it was down": {replaced: true, events: func(s *site, stop func()) {
 			stop()
@@ -38,8 +42,20 @@ func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 			s.promoteStandby()
 			s.failing.Store(false)
 		}},
-		"it runs through a drill": {events: func(s *site, _ func()) { s.promoteStandby() }},
-		"it is idle, and restarts soon after a drill": {events: func(s *site, stop func()) {
+		"it was cut off briefly": {replaced: true, events: func(s *site, _ func()) {
+			s.failing.Store(true)
+			s.work(awayAfter)
+			s.promoteStandby()
+			s.failing.Store(false)
+		}},
+		"it restarts long after it has run through a promotion": {reported: true, events: func(s *site, stop func()) {
+			s.promoteStandby()
+			s.work(5 * time.Minute)
+			stop()
+			s.start("a", s.dir)
+		}},
+		"it runs through a drill": {reported: true, events: func(s *site, _ func()) { s.promoteStandby() }},
+		"it is idle, and restarts soon after a drill": {reported: true, events: func(s *site, stop func()) {
 			s.wait(2 * testInterval)
 			s.promoteStandby()
 			s.wait(testInterval)
@@ -72,6 +88,9 @@ func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 				p, err := backup.ReadPromotion(t.Context(), &s.jobs)
 				require.NoError(t, err)
 				require.Equal(t, tc.replaced, p.By == "west")
+				rival, err := backup.ReadRival(t.Context(), &s.jobs)
+				require.NoError(t, err)
+				require.Equal(t, tc.reported, rival.By == "west")
 				s.requireCurrent(&replica{})
 			})
 		})

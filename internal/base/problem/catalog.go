@@ -182,6 +182,9 @@ var (
 	RingReplaced = define("ring_replaced", problem, "standby.md#when-the-lost-region-returns",
 		"A standby ring was promoted while this ring was down or cut off. This ring admits no Vault or OpenBao server.",
 		"Make it the standby ring of the promoted one. To serve from it again instead, run chord-plugin snapshot forget -promotion.")
+	StandbyPromoted = define("standby_promoted", problem, "standby.md#when-the-lost-region-returns",
+		"A standby ring was promoted while this ring kept running, so servers may be active on both.",
+		"Stop the servers of one ring. If this one stays in service, run chord-plugin snapshot forget -promotion.")
 	SnapshotsLocal = define("snapshots_local", warning, "backups.md",
 		"snapshot_dir is on the file system of data_dir, and neither a bucket nor a command gets snapshots.",
 		"Copy the files off the machines regularly, or set snapshot_dir to a bucket.")
