@@ -63,6 +63,9 @@ func (k *Keeper) lock(ctx context.Context, opts backend.LockOptions, policy busy
 	if err != nil {
 		k.mu.Lock()
 		defer k.mu.Unlock()
+		if own && w.indeterminate {
+			s.unused = &opts
+		}
 		k.leave(s, own)
 		return nil, err
 	}
@@ -112,6 +115,8 @@ type waiter struct {
 	backoff *backoff
 	// busy is set once an attempt has found that the key is not free.
 	busy bool
+	// indeterminate is set while an attempt may have succeeded.
+	indeterminate bool
 	// turn elects the waiter that watches the key, and hasTurn is set if this one does.
 	turn    *turn
 	hasTurn bool
@@ -121,7 +126,6 @@ type waiter struct {
 
 // acquire retries until it has acquired the lock.
 func (w *waiter) acquire(ctx context.Context, op backend.TxnOp) (*lock, error) {
-	indeterminate := false // Set if an attempt may have succeeded.
 	for again := false; ; again = true {
 		w.backoff.start()
 		l, err := w.try(ctx, op, again)
@@ -131,15 +135,15 @@ func (w *waiter) acquire(ctx context.Context, op backend.TxnOp) (*lock, error) {
 		case code == backend.SessionInvalid:
 			return nil, keyError(w.key, err)
 		case code == backend.UnknownOutcome:
-			indeterminate = true
+			w.indeterminate = true
 		case code == backend.Conflict:
-			indeterminate, w.busy = false, true
+			w.indeterminate, w.busy = false, true
 		}
 		switch code := backend.CodeOf(err); {
 		case code == backend.Conflict && w.policy == failIfBusy:
 			return nil, errBusy(w.key)
 		case ctx.Err() != nil, w.k.ctx.Err() != nil:
-			return nil, w.gaveUpError(ctx, indeterminate && !w.own, err)
+			return nil, w.gaveUpError(ctx, w.indeterminate && !w.own, err)
 		case w.k.ended(w.s):
 			return nil, backend.Errorf(backend.SessionInvalid, w.key, "the session %q has ended; create a new one", w.s.id)
 		case code == backend.Conflict:
@@ -147,8 +151,8 @@ func (w *waiter) acquire(ctx context.Context, op backend.TxnOp) (*lock, error) {
 		case code == backend.UnknownOutcome, code == backend.NoQuorum, code == backend.NotReady, code == backend.TxnConflict:
 			// Locking is idempotent, so the next attempt resolves the outcome.
 			w.backoff.wait(ctx)
-		case indeterminate && !w.own:
-			return nil, w.k.notAcquiredError(ctx, w.key, indeterminate, err)
+		case w.indeterminate && !w.own:
+			return nil, w.k.notAcquiredError(ctx, w.key, w.indeterminate, err)
 		default:
 			return nil, keyError(w.key, err)
 		}

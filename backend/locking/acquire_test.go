@@ -61,6 +61,32 @@ func TestContextEndsAfterIndeterminateAttempt(t *testing.T) {
 	}
 }
 
+// Nobody has used a lock that a failed call has taken, so no lock delay may follow.
+func TestFailedCallLeavesTheKeyFree(t *testing.T) {
+	for _, behavior := range []backend.Behavior{backend.BehaviorRelease, backend.BehaviorDelete} {
+		inBubble(t, func(f *fixture) {
+			ctx, cancel := context.WithCancel(f.ctx)
+			defer cancel()
+			f.store.on("Txn", times(1, func(context.Context) (func() error, error) {
+				return func() error {
+					cancel()
+					return fault(backend.UnknownOutcome)
+				}, nil
+			}))
+			opts := backend.LockOptions{Key: "k", Own: backend.SessionOptions{TTL: ttl, LockDelay: time.Minute, Behavior: behavior}}
+			_, err := f.keeper.TryLock(ctx, opts)
+			require.ErrorIs(t, err, backend.ErrNoQuorum)
+			f.requireNoSessions()
+			e, err := f.mem.Get(f.ctx, "k", backend.GetOptions{})
+			require.NoError(t, err)
+			require.Equal(t, behavior == backend.BehaviorDelete, e == nil)
+			l, err := f.keeper.TryLock(f.ctx, opts)
+			require.NoError(t, err)
+			require.NoError(t, l.Unlock(f.ctx))
+		})
+	}
+}
+
 // A definite failure resolves an earlier indeterminate attempt.
 func TestIndeterminateAttemptIsResolved(t *testing.T) {
 	inBubble(t, func(f *fixture) {

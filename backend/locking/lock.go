@@ -200,20 +200,25 @@ func (l *lock) release(ctx context.Context, pendingAt uint64) (uint64, error) {
 	case e.ModifyIndex != pendingAt:
 		pendingAt = 0
 	}
+	if _, err = l.k.store.Txn(ctx, unlockOps(l.key, l.s.id, e)); backend.CodeOf(err) == backend.UnknownOutcome {
+		pendingAt = e.ModifyIndex
+	}
+	return pendingAt, err
+}
+
+// unlockOps returns the operations that release a held key if it is still as in e, and change nothing else.
+func unlockOps(key, session string, e *backend.Entry) []backend.TxnOp {
 	ops := []backend.TxnOp{
-		{Verb: backend.VerbCheckIndex, Key: l.key, Index: e.ModifyIndex},
-		{Verb: backend.VerbUnlock, Key: l.key, Value: e.Value, Flags: e.Flags, Session: l.s.id},
+		{Verb: backend.VerbCheckIndex, Key: key, Index: e.ModifyIndex},
+		{Verb: backend.VerbUnlock, Key: key, Value: e.Value, Flags: e.Flags, Session: session},
 	}
 	if e.ExpiresAfter != 0 {
 		// VerbUnlock drops the lifetime, so set it again. Send the value only once, because every value
 		// counts toward the size limit.
 		ops[1].Value = nil
-		ops = append(ops, backend.TxnOp{Verb: backend.VerbSet, Key: l.key, Value: e.Value, Flags: e.Flags, ExpiresAfter: e.ExpiresAfter})
+		ops = append(ops, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: e.Value, Flags: e.Flags, ExpiresAfter: e.ExpiresAfter})
 	}
-	if _, err = l.k.store.Txn(ctx, ops); backend.CodeOf(err) == backend.UnknownOutcome {
-		pendingAt = e.ModifyIndex
-	}
-	return pendingAt, err
+	return ops
 }
 
 func (l *lock) errLost() error {

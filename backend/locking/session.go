@@ -30,6 +30,8 @@ type session struct {
 	// gone is set for a session that Lock created. It is closed once the session has been destroyed or no
 	// longer needs to be.
 	gone chan struct{}
+	// unused has the options of a failed Lock call that created the session, and may have locked the key.
+	unused *backend.LockOptions
 }
 
 // openSession creates the session that opts describe, or renews the given one. Either way the keeper learns
@@ -200,6 +202,9 @@ func (k *Keeper) leave(s *session, own bool) {
 	}
 	s.endRenewals()
 	k.running.Go(func() {
+		if s.unused != nil {
+			k.releaseUnused(s)
+		}
 		k.destroy(s)
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -218,6 +223,22 @@ func (k *Keeper) drop(s *session, own bool) {
 		s.cancel()
 		delete(k.sessions, s.id)
 	}
+}
+
+// releaseUnused frees the key of a failed Lock call, because the end of the session would start a lock delay. It tries only
+// once, since that delay is all that a failure costs.
+func (k *Keeper) releaseUnused(s *session) {
+	ctx, cancel := context.WithTimeout(k.ctx, destroyTimeout)
+	defer cancel()
+	e, err := k.store.Get(ctx, s.unused.Key, backend.GetOptions{})
+	if err != nil || e == nil || e.Session != s.id {
+		return
+	}
+	ops := unlockOps(e.Key, s.id, e)
+	if s.unused.Own.Behavior == backend.BehaviorDelete {
+		ops = []backend.TxnOp{{Verb: backend.VerbDeleteCAS, Key: e.Key, Index: e.ModifyIndex}}
+	}
+	_, _ = k.store.Txn(ctx, ops)
 }
 
 // destroy destroys a session that Lock created. It retries until the session must have expired anyway.
