@@ -19,7 +19,7 @@ func (s *site) promoteStandby() {
 
 func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 	for name, tc := range map[string]struct {
-		events   func(s *site, stop func())
+		events func(s *site, stop func())
 		// A ring that is not replaced reports a promotion that it has run through.
 		replaced, reported bool
 	}{
