@@ -29,10 +29,9 @@ const openText = `The command starts a second Vault or OpenBao on this machine, 
 server has one mount as it was, even if it has been deleted since. Read a secret there
 with your usual token, and write it to the real server. Nothing else changes.
 
-Today's tokens and policies apply, to the paths that the mounts had then. A revoked token
-or a changed policy counts at once. Entities, groups and the names of the policies are those
-of the start, and sealing the real server does not seal this one. The other mounts are
-empty, and nobody can log in.
+Today's tokens and policies apply, to the paths that the mounts had then. The other mounts
+are empty, and nobody can log in. The address ends in a secret. Keep it to yourself, because
+this server does not notice if you disable an entity, add a policy or seal the real server.
 
 The server revokes no lease, and cannot write to the ring. It records requests with the
 cluster's audit devices. Nothing remains of it when the command ends, or is killed.
@@ -253,9 +252,9 @@ func (o *openCommand) serve(ctx context.Context, server *throwaway.Server, stora
 	wasReady := false
 	err = throwaway.Run(running, throwaway.Options{
 		Server: server, Storage: storage, Listener: l, AllowWrites: o.allowWrites, Log: o.stderr,
-		Ready: func(sealed bool) error {
+		Ready: func(address string, sealed bool) error {
 			wasReady = true
-			return o.printAddress(filepath.Base(server.Program), "http://"+l.Addr().String(), at, sealed)
+			return o.printAddress(filepath.Base(server.Program), address, at, sealed)
 		},
 	})
 	if errors.Is(err, throwaway.ErrAudit) {

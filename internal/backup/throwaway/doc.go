@@ -4,6 +4,7 @@
 //   - It has no leases of secrets, so it revokes none.
 //   - Its other engines and its auth methods have no settings, so they reach no other system.
 //   - It reads tokens and policies from the ring for each request, so it honors none that was revoked.
+//   - Its address has a secret, so it does not serve the other users of its machine.
 //   - Its configuration has only the seal and the audit devices of the real server, so it announces itself nowhere.
 //   - Its writes stay in this process, whose access to the ring has no method that writes.
 //

@@ -2,17 +2,21 @@ package throwaway
 
 import (
 	"context"
+	"crypto/subtle"
 	"encoding/json"
 	"net/http"
 	"net/http/httputil"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
 const refusedWrite = "this server is a copy of the past, and a change would be lost with it. Send the change to the real " +
 	"server. If the request only decrypts or signs, run chord-plugin snapshot open with -allow-writes"
+
+const refusedAddress = "this is a throw-away server; use the whole address that chord-plugin snapshot open has printed"
 
 var (
 	readMethods = []string{http.MethodGet, http.MethodHead, "LIST", "SCAN"}
@@ -42,6 +46,23 @@ func newProxy(toServer http.RoundTripper, allowWrites bool) http.Handler {
 			return
 		}
 		respondError(w, http.StatusMethodNotAllowed, refusedWrite)
+	})
+}
+
+// behindSecret serves only the requests whose path begins with a secret folder, and removes that. The hosts' clients put
+// the path of their address before each route.
+//
+// The server loads entities, groups and the names of the policies only at its start, and counts the uses of a token on its
+// own. It can therefore accept a token that the real server has come to refuse, so only the operator may reach it.
+func behindSecret(secret string, next http.Handler) http.Handler {
+	next = http.StripPrefix("/"+secret, next)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		folder, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+		if subtle.ConstantTimeCompare([]byte(folder), []byte(secret)) != 1 {
+			respondError(w, http.StatusForbidden, refusedAddress)
+			return
+		}
+		next.ServeHTTP(w, r)
 	})
 }
 

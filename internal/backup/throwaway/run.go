@@ -3,6 +3,7 @@ package throwaway
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -47,8 +48,8 @@ type Options struct {
 	AllowWrites bool
 	// Log gets the server's warnings, and the records of an audit device that writes to standard output.
 	Log io.Writer
-	// Ready is called once the server answers requests, or waits for its unseal keys.
-	Ready func(sealed bool) error
+	// Ready is called once the server answers requests, or waits for its unseal keys. The address ends in a secret.
+	Ready func(address string, sealed bool) error
 }
 
 // Run runs a server until ctx ends, and then returns the cause. Nothing remains of the server, even if this process is killed.
@@ -91,10 +92,11 @@ func Run(ctx context.Context, o Options) error {
 	for _, config := range configs {
 		_ = os.Remove(config) // It may have the seal's credentials. At worst, it goes with the directory.
 	}
-	proxy := &http.Server{Handler: newProxy(toServer, o.AllowWrites), ReadHeaderTimeout: time.Minute}
+	secret := rand.Text()
+	proxy := &http.Server{Handler: behindSecret(secret, newProxy(toServer, o.AllowWrites)), ReadHeaderTimeout: time.Minute}
 	defer proxy.Close() // only reports the listener's error
 	running.Go(func() { cancel(proxy.Serve(o.Listener)) })
-	if err := o.Ready(sealed); err != nil {
+	if err := o.Ready("http://"+o.Listener.Addr().String()+"/"+secret, sealed); err != nil {
 		return err
 	}
 	<-ctx.Done()
