@@ -81,6 +81,9 @@ func newAgent(s *streams) *command {
 		timeout, _ := daemon.SdWatchdogEnabled(false) // 0 unless systemd has asked for it
 		dog := startWatchdog(timeout, func(message string) { _, _ = daemon.SdNotify(false, message) })
 		defer dog.stop()
+		if leavesConfigToChild(agent.ConfigFile(top, s.environ)) {
+			return s.runAsChild()
+		}
 		conf, err := load()
 		if err != nil && s.underSystemd() {
 			// At boot, a route, a file or the correct time may still arrive. The unit of 0.4.0, and copies of

@@ -57,7 +57,9 @@ func Main(buildVersion, buildCommit string, systemdUnits map[string][]byte) {
 		}
 		// Restore the default handlers before canceling, so that a second signal kills the process however
 		// quickly it follows the first.
-		signal.Stop(signals)
+		if !isChild() {
+			signal.Stop(signals)
+		}
 		end()
 	}()
 	os.Exit(s.run(os.Args[1:]))

@@ -3,12 +3,15 @@
 package stock
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -37,26 +40,64 @@ func TestHungAgentInAContainer(t *testing.T) {
 	f.ok(f.active(old), http.MethodPost, "auth/token/revoke", object{"token": token})
 	require.False(t, f.honors(old, token), "the successor has revoked the token")
 	f.restartKilledAgent(old)
+	r.awaitLogged(agent, "killed by SIGKILL")
 }
 
 func TestSignalsReachAnAgentInAContainer(t *testing.T) {
 	r := startRing(t)
 	m := r.Members[0]
 	r.moveToContainer(m)
-	first := r.processesIn(m)[0]
-	logged := func(text string) {
-		r.await(text, func(context.Context) error {
-			log, err := os.ReadFile(m.LogFile)
-			if err == nil && !strings.Contains(string(log), text) {
-				return errors.New("the log lacks it")
-			}
-			return err
-		})
-	}
-	r.must(syscall.Kill(first, syscall.SIGHUP))
-	logged("reloaded")
+	r.must(syscall.Kill(r.processesIn(m)[0], syscall.SIGHUP))
+	r.awaitLogged(m, "reloaded")
 	r.must(m.Stop())
 	require.NoFileExists(t, filepath.Join(m.DataDir, "api.sock"), "only a clean stop removes the socket")
+}
+
+// startProcess1 starts an agent with a socket as process 1, and pipes its configuration to the file that -config names.
+// It returns both processes in that namespace once the agent serves with that configuration.
+func startProcess1(t *testing.T, config string) (cmd *exec.Cmd, parent, child int) {
+	dir := t.TempDir()
+	cmd = exec.CommandContext(t.Context(), "unshare", "--map-current-user", "--pid", "--kill-child", agentBinary, "agent", "-config", config,
+		"-gossip-addr", "127.0.0.1:0", "-mesh-addr", "127.0.0.1:0", "-http-addr", "127.0.0.1:0",
+		"-data-dir", filepath.Join(dir, "data"), "-postgres-socket", filepath.Join(dir, ".s.PGSQL.5432"))
+	cmd.Stdin, cmd.Stderr = strings.NewReader(`name = "piped"`), t.Output()
+	stdout, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	banner := bufio.NewScanner(stdout)
+	require.True(t, banner.Scan() && banner.Scan(), "the agent has exited")
+	require.Equal(t, []string{"name", "piped"}, strings.Fields(banner.Text()))
+	parents, err := process.Children(cmd.Process.Pid)
+	require.NoError(t, err)
+	children, err := process.Children(parents[0])
+	require.NoError(t, err)
+	return cmd, parents[0], children[0]
+}
+
+// systemd stops a container by sending SIGTERM to each of its processes.
+func TestSignalToAllProcessesStopsAContainerCleanly(t *testing.T) {
+	cmd, parent, child := startProcess1(t, "-")
+	require.NoError(t, syscall.Kill(parent, syscall.SIGTERM))
+	for syscall.Kill(child, syscall.SIGTERM) == nil { // The second signal may come at any moment of the stop.
+		runtime.Gosched()
+	}
+	require.NoError(t, cmd.Wait())
+}
+
+func TestProcess1TakesItsConfigurationFromAPipe(t *testing.T) {
+	cmd, parent, _ := startProcess1(t, "/dev/stdin")
+	require.NoError(t, syscall.Kill(parent, syscall.SIGTERM))
+	require.NoError(t, cmd.Wait())
+}
+
+func (r *ring) awaitLogged(m *cluster.Member, text string) {
+	r.await(text, func(context.Context) error {
+		log, err := os.ReadFile(m.LogFile)
+		if err == nil && !strings.Contains(string(log), text) {
+			return errors.New("the log lacks it")
+		}
+		return err
+	})
 }
 
 // containerScript acts as a container engine: it passes SIGTERM to process 1, and returns its exit code.

@@ -34,6 +34,13 @@ func Load(top Layer, environ []string, place Place) (*Config, error) {
 	return c, nil
 }
 
+// ConfigFile returns the name of the file that Load would read, or "".
+func ConfigFile(top Layer, environ []string) string {
+	environment, _ := readEnvironment(environ) // Load reports the errors.
+	file, _ := fileOf([]Layer{environment.trimmed(), top.trimmed()})
+	return file
+}
+
 // load fills c, and continues after an error as far as it can. It leaves c.names nil if the file is unreadable.
 func (c *Config) load(top Layer, environ []string) error {
 	c.kubernetesAddr, c.from, c.values = kubernetesAddr(environ), map[string]string{}, map[string]string{}
