@@ -71,7 +71,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	return openClient(ctx, cfg, testhook.Hooks{})
 }
 
-// start starts and configures one process. Its working directory is dir, or the host's if that is empty or gone.
+// start starts and configures one process. Its working directory is dir, or the host's if that is empty or
+// cannot be entered.
 func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*process, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, backend.Errorf(backend.NotReady, "", "the plugin was not started: %w", err)
@@ -93,7 +94,7 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 	alive, kill := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(alive, path, cfg.Args...)
 	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir)
-	if _, err := os.Stat(dir); err == nil {
+	if _, err := os.Stat(dir + "/."); err == nil { // The dot takes the same permission as entering the directory.
 		cmd.Dir = dir
 	}
 	stderrLine := &firstLine{}

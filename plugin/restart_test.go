@@ -110,6 +110,20 @@ func TestRestartKeepsTheConfiguration(t *testing.T) {
 	require.Equal(t, 1234, c.Limits().MaxValueSize)
 }
 
+// A file stands in for a directory without permissions, which would not stop root.
+func TestRestartDoesWithoutADirectoryThatCannotBeEntered(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	c := openRestarting(t, plugin.Config{Path: testPlugin})
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Remove(dir))
+	require.NoError(t, os.WriteFile(dir, nil, 0o600))
+	_, err := c.Put(t.Context(), "crash", nil, backend.PutOptions{})
+	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+	_, err = c.Get(within(t, time.Minute), "k", backend.GetOptions{})
+	require.NoError(t, err)
+}
+
 // A relative data_dir would otherwise name a new, empty directory.
 func TestRestartKeepsTheWorkingDirectory(t *testing.T) {
 	dir := t.TempDir()
