@@ -66,7 +66,7 @@ active, -replace prints a warning, and asks for confirmation at a terminal.`
 		case r.abandon == (len(args) == 1):
 			return usagef("expected either FILE or -abandon\nUsage: %s", c.usageLine())
 		case r.abandon:
-			return r.restore(ctx, nil, &snapfile.Info{})
+			return r.restore(ctx, nil, &snapfile.Info{}, nil)
 		case r.input.at != "":
 			return r.restorePoint(ctx, args[0])
 		}
@@ -107,7 +107,7 @@ func (r *restoreCommand) restoreFile(ctx context.Context, location string) error
 	if err = errors.Join(cmp.Or(ctx.Err(), again.err, err), p.end()); err != nil {
 		return fmt.Errorf("nothing was changed: %s: %w", name, err)
 	}
-	return r.restore(ctx, again.open(), info)
+	return r.restore(ctx, again.open(), info, nil)
 }
 
 // leftOut counts the data of the saved ring that a restore does not bring back.
@@ -158,8 +158,9 @@ member. It can still appear, under a key that the snapshot lacks. To rule that o
 the member with an empty data directory (see "Replace a member's data" in docs/recovery.md).
 `
 
-// restore sends a verified snapshot, which is nil for -abandon, and prints the result.
-func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *snapfile.Info) error {
+// restore sends a verified snapshot, which is nil for -abandon, and prints the result. It calls onSending, unless that is
+// nil, once nothing but the agent can keep the restore from taking place.
+func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *snapfile.Info, onSending func()) error {
 	return r.withClient(func(agent *httpapi.Client) (err error) {
 		var earlier earlierKeys
 		if r.request.Replace { // otherwise the agent refuses a ring that has keys
@@ -175,6 +176,9 @@ func (r *restoreCommand) restore(ctx context.Context, snapshot io.Reader, info *
 		defer cancel()
 		if err := r.checkNoStandby(ctx, agent); err != nil {
 			return err
+		}
+		if onSending != nil {
+			onSending()
 		}
 		req := r.request
 		req.Snapshot = snapshot

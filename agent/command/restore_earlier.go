@@ -80,14 +80,19 @@ func (e earlierKeys) onFailure(ctx context.Context, agent *httpapi.Client, failu
 	if e.path == "" {
 		return failure
 	}
-	switch backend.CodeOf(failure) {
-	case backend.Invalid, backend.TooLarge, backend.Unauthorized:
+	if wasRefused(failure) {
 		status, err := agent.Status(ctx)
 		if err == nil && !status.Halted { // A restore that has deleted anything leaves the ring halted.
 			return errors.Join(failure, e.discard())
 		}
 	}
 	return fmt.Errorf("%w\nThe earlier keys are in %s. To go back to them, restore that file with -replace", failure, e.path)
+}
+
+// wasRefused reports whether a restore has failed for a reason that keeps the agent from ever finishing it.
+func wasRefused(err error) bool {
+	code := backend.CodeOf(err)
+	return code == backend.Invalid || code == backend.TooLarge || code == backend.Unauthorized
 }
 
 func (e earlierKeys) discard() error {

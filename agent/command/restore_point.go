@@ -113,7 +113,9 @@ func (r *restoreCommand) promote(ctx context.Context, location string, c *points
 	marked := false
 	err = r.send(ctx, c, p, held, func() { marked = replaces && r.markReplaced(ctx, location, c.Ring, promotion) })
 	switch {
-	case err != nil && marked:
+	case marked && wasRefused(err) && unmark(ctx, location, c.Ring, promotion):
+		fmt.Fprintf(r.stderr, unmarkedNotice, c.Ring)
+	case marked && err != nil:
 		fmt.Fprintf(r.stderr, markStaysNotice, c.Ring)
 	case marked:
 		r.warnIfRunning(ctx, location, c.Ring, promotion)
@@ -123,8 +125,8 @@ func (r *restoreCommand) promote(ctx context.Context, location string, c *points
 	return err
 }
 
-// send merges the files of a point, and restores the result. It calls onMerged in between, unless that is nil.
-func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *backend.StandbyStatus, onMerged func()) error {
+// send merges the files of a point, and restores the result. onSending is as for restore.
+func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.Point, held *backend.StandbyStatus, onSending func()) error {
 	merged, discard, err := r.input.merge(r.clientFlags, func(m *points.Merger) (*points.Merged, error) {
 		m.NeedsRecords = r.request.Tokens
 		if r.standby {
@@ -142,10 +144,7 @@ func (r *restoreCommand) send(ctx context.Context, c *points.Catalog, p *points.
 	if held != nil && !merged.Info.HoldsChanges() {
 		fmt.Fprintln(r.stderr, "no short way leads there from what the standby holds, so all keys are loaded again")
 	}
-	if onMerged != nil {
-		onMerged()
-	}
-	return r.restore(ctx, merged.Open(), &merged.Info)
+	return r.restore(ctx, merged.Open(), &merged.Info, onSending)
 }
 
 // inspectRing returns the state of a standby, or nil for any other ring. It fails with errHoldsKeys if the agent would

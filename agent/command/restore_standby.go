@@ -170,6 +170,9 @@ const markStaysNotice = `The ring %s stays marked as replaced, so repeat this co
 run chord-plugin snapshot forget -promotion there.
 `
 
+const unmarkedNotice = `The agent has refused the promotion, so the mark for the ring %s has been removed.
+`
+
 const endOfDrillNotice = `This ring is no standby now. After the drill, stop its servers, and repeat this command with
 -standby -replace -no-save instead of -drill. The follower then goes on.
 `
@@ -187,6 +190,14 @@ func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string
 		fmt.Fprintf(r.stderr, unmarkedWarning, err, p.MarkName(ring)+" in "+location)
 	}
 	return err == nil
+}
+
+// unmark removes the mark of a promotion that has not taken place, and reports whether it could.
+func unmark(ctx context.Context, location, ring string, p backup.Promotion) bool {
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	store, err := openStore(location)
+	return err == nil && store.Remove(ctx, p.MarkName(ring)) == nil
 }
 
 // warnIfRunning warns if a ring has saved since its mark, which then does not stop it.
@@ -259,5 +270,5 @@ func (r *restoreCommand) openStandby(ctx context.Context, args []string) error {
 		mark := backup.Promotion{By: own, At: time.Now()}.MarkName(held.Of)
 		fmt.Fprintf(r.stderr, unmarkedWarning, "-at standby leaves no mark", mark+" in that ring's snapshot_dir")
 	}
-	return r.restore(ctx, &noChanges, info)
+	return r.restore(ctx, &noChanges, info, nil)
 }

@@ -170,7 +170,7 @@ servers of the promoted ring first, or the data of the two rings diverges.`
 		if *promotion == (len(args) == 1) {
 			return usagef("expected either NAME or -promotion\nUsage: %s", c.usageLine())
 		}
-		name, result := backup.PromotionName, "the ring admits servers again"
+		name, result := backup.PromotionName, "the ring admits servers, and ignores each promotion until now"
 		if !*promotion {
 			name, result = args[0], "the ring no longer expects snapshots from "+args[0]
 		}

@@ -132,22 +132,13 @@ func (n *Node) reportRival(ctx context.Context) {
 	}
 }
 
-// forgetPromotion lets a replaced ring admit servers again, or ends the report of a rival.
+// forgetPromotion lets a replaced ring admit servers again, or ends the report of a rival. It also covers a mark that the
+// ring has not found yet, as while its target is out of reach.
 func (n *Node) forgetPromotion(ctx context.Context) error {
-	promotion, err := backup.ReadPromotion(ctx, n)
-	if err == nil && promotion.By == "" {
-		promotion, err = backup.ReadRival(ctx, n)
-	}
-	if err != nil {
-		return err
-	}
-	if promotion.By == "" {
-		return backend.Errorf(backend.Invalid, "", "this ring knows of no promotion, and admits servers")
-	}
 	if err := backup.DismissPromotions(ctx, n); err != nil {
 		return err
 	}
-	n.log.Warn("the ring stays in service, although another has been promoted", "ring", promotion.By)
+	n.log.Warn("the ring stays in service, and ignores each promotion of a standby until now")
 	n.problems.Put(promotionSource)
 	return nil
 }

@@ -60,7 +60,24 @@ func TestReplacedRingAdmitsNoServer(t *testing.T) {
 	require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
 	requireLock(server)
 	awaitNotice(t, n, "has replaced this one", false)
-	require.ErrorContains(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""), "knows of no promotion")
+
+	// The operator may also dismiss a mark before the ring can find it.
+	unseen := backup.Promotion{By: "north", At: time.Now()}
+	require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
+	require.NoError(t, n.Close())
+	require.NoError(t, unseen.Mark(ctx, backup.NewDirectory(target), ring))
+	n = openEmbedded(t, settings)
+	opened := time.Now()
+	require.Eventually(t, func() bool { // The ring looks for marks before it saves.
+		increments := n.Health().Increments
+		_, err := n.Put(ctx, "changed", nil, backend.PutOptions{})
+		return err == nil && increments != nil && increments.Through.After(opened)
+	}, time.Minute, 10*time.Millisecond)
+	for _, read := range []func(context.Context, backup.Jobs) (backup.Promotion, error){backup.ReadPromotion, backup.ReadRival} {
+		promotion, err := read(ctx, n)
+		require.NoError(t, err)
+		require.Zero(t, promotion)
+	}
 }
 
 // A ring that has saved since a mark was made is not stopped, but its operator must learn of the other ring.
