@@ -10,6 +10,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/linearize"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -100,11 +101,10 @@ var model = porcupine.Model{
 	Equal: func(a, b any) bool { return a == b },
 }
 
-// checkTimeout limits the search for a linearization of one key's operations. Indeterminate operations can
-// make the search exponential.
-const checkTimeout = time.Second
+// maxCheckSteps limits the search for a linearization of one key's operations.
+const maxCheckSteps = 5_000_000
 
-// checkHistory returns an error if history is not linearizable. decided is false if a search timed out.
+// checkHistory returns an error if history is not linearizable. decided is false if a search gave up.
 func checkHistory(history []porcupine.Operation) (decided bool, err error) {
 	if err := checkStaleReads(history); err != nil {
 		return true, err
@@ -112,7 +112,7 @@ func checkHistory(history []porcupine.Operation) (decided bool, err error) {
 	history = slices.DeleteFunc(slices.Clone(history), func(o porcupine.Operation) bool { return o.Input.(input).kind == opStale })
 	decided = true
 	for _, part := range model.Partition(history) {
-		switch porcupine.CheckOperationsTimeout(model, part, checkTimeout) {
+		switch linearize.Search(model, part, maxCheckSteps) {
 		case porcupine.Illegal:
 			return true, fmt.Errorf("key %q is not linearizable:\n%s", part[0].Input.(input).key, formatHistory(failingPrefix(part)))
 		case porcupine.Unknown:
@@ -234,7 +234,7 @@ func failingPrefix(ops []porcupine.Operation) []porcupine.Operation {
 			}
 			cut = append(cut, o)
 		}
-		return porcupine.CheckOperationsTimeout(model, cut, checkTimeout) == porcupine.Illegal
+		return linearize.Search(model, cut, maxCheckSteps) == porcupine.Illegal
 	})
 	if n == len(ops) {
 		return ops

@@ -27,7 +27,7 @@ func TestFences(t *testing.T) {
 		t.Errorf("only %d fences, %d keys settled, %d writes fenced and %d Accepts refused", total.Fences, total.Settled, total.Fenced, total.Refused)
 	}
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
-		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, *seeds)
+		t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, *seeds)
 	}
 }
 

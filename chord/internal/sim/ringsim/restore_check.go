@@ -8,6 +8,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/linearize"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -116,7 +117,7 @@ var restoreModel = porcupine.Model{
 
 // checkRestores checks that the events have a linearization in which each restore replaces all keys
 // atomically, deletes keys only if it is allowed to, and cancels every operation that began before it.
-// decided is false if the search timed out.
+// decided is false if the search gave up.
 func checkRestores(events []*event) (decided bool, err error) {
 	var history []porcupine.Operation
 	var lines []string
@@ -140,7 +141,7 @@ func checkRestores(events []*event) (decided bool, err error) {
 			add(stop)
 		}
 	}
-	switch porcupine.CheckOperationsTimeout(restoreModel, history, checkTimeout) {
+	switch linearize.Search(restoreModel, history, maxCheckSteps) {
 	case porcupine.Illegal:
 		return true, fmt.Errorf("the history of restores and host operations is not linearizable:\n%s", strings.Join(lines, "\n"))
 	case porcupine.Unknown:

@@ -21,7 +21,7 @@ func TestRestores(t *testing.T) {
 		t.Errorf("too little happened in %d seeds", n)
 	}
 	if total.Undecided*100 >= 3*max(int(count), 100) {
-		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, count)
+		t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, count)
 	}
 }
 

@@ -72,7 +72,7 @@ type Stats struct {
 	// collected tombstones, once per owner. Learned counts the cells that were copied as chosen because a
 	// majority held them.
 	Repaired, Forgotten, Learned int
-	// Undecided counts the runs in which the checker timed out.
+	// Undecided counts the runs in which the checker gave up.
 	Undecided int
 	// Fences counts the fences raised, and Settled the keys settled for them. Fenced counts the writes that
 	// a fence rejected, and Refused the rejected Accept messages.

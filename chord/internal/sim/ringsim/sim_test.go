@@ -27,7 +27,7 @@ func TestSeeds(t *testing.T) {
 	total := runEach(t, *seed, *seeds, runSeed)
 	t.Logf("%d seeds: %+v", *seeds, total)
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
-		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, *seeds)
+		t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, *seeds)
 	}
 	for what, n := range map[string]int{"offers": total.Offers, "declined offers": total.Declines, "transfers": total.Transfers, "instants": total.CutAudits, "fences": total.Fences, "final configurations": total.Final, "forced configurations": total.Forced, "stale disks": total.StaleDetected, "outages of a zone": total.Outlasted, "votes": total.UnanimousVotes} {
 		if *seeds >= 300 && n == 0 {
@@ -94,7 +94,7 @@ func TestChanges(t *testing.T) {
 		t.Errorf("only %d cells learned", total.Learned)
 	}
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
-		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, *seeds)
+		t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, *seeds)
 	}
 }
 

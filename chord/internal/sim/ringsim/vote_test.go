@@ -31,7 +31,7 @@ func TestVotes(t *testing.T) {
 	total := runSeeds(t, *seed, count, voteOptions)
 	t.Logf("%d seeds: %+v", count, total)
 	if total.Undecided*100 >= 3*max(int(count), 100) {
-		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, count)
+		t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, count)
 	}
 	for _, c := range []struct {
 		what      string

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/sim/linearize"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
@@ -251,14 +252,13 @@ func live(s store) store {
 	return l
 }
 
-// checkTimeout limits the search for a serial order. Indeterminate operations can make the search
-// exponential.
-const checkTimeout = 2 * time.Second
+// maxCheckSteps limits the search for a serial order.
+const maxCheckSteps = 500_000
 
 // checkHistory returns an error if history is not strictly serializable. decided is false if the search
-// timed out.
+// gave up.
 func checkHistory(history []porcupine.Operation) (decided bool, err error) {
-	switch porcupine.CheckOperationsTimeout(model, history, checkTimeout) {
+	switch linearize.Search(model, history, maxCheckSteps) {
 	case porcupine.Illegal:
 		return true, fmt.Errorf("not strictly serializable:\n%s", formatHistory(history))
 	case porcupine.Unknown:

@@ -28,7 +28,7 @@ func TestSeeds(t *testing.T) {
 		t.Errorf("some events never happened: %+v", total)
 	}
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
-		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, *seeds)
+		t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, *seeds)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestSessions(t *testing.T) {
 		t.Errorf("some events were too rare: %+v", total)
 	}
 	if total.Undecided*100 >= 3*max(int(*seeds), 100) {
-		t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, *seeds)
+		t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, *seeds)
 	}
 }
 

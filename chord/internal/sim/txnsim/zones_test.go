@@ -28,7 +28,7 @@ func TestZones(t *testing.T) {
 				t.Errorf("some events were too rare: %+v", total)
 			}
 			if total.Undecided*100 >= 3*max(int(count), 100) {
-				t.Errorf("the checker timed out on %d of %d seeds", total.Undecided, count)
+				t.Errorf("the checker gave up on %d of %d seeds", total.Undecided, count)
 			}
 		})
 	}
