@@ -132,7 +132,8 @@ func (r *run) large(ctx context.Context) error {
 	if err := r.fill(ctx, "data/", 0); err != nil {
 		return err
 	}
-	measure.Sleep(ctx, 3*r.duration) // compactions end
+	// Compactions must end, and anti-entropy must compare the new keys, which it begins within 90 s.
+	measure.Sleep(ctx, min(40*r.duration, 2*time.Minute))
 	err := r.costOf(ctx, "second with four writes", func() (float64, error) {
 		res, err := measure.Load{Clients: 1, Duration: 6 * r.duration, Pause: time.Second / 2}.Run(ctx, func(ctx context.Context, _, _ int) error {
 			key := anyKey("data/0/")
