@@ -65,7 +65,8 @@ func startProcess1(t *testing.T, config string) (cmd *exec.Cmd, parent, child in
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	banner := bufio.NewScanner(stdout)
-	require.True(t, banner.Scan() && banner.Scan(), "the agent has exited")
+	banner.Scan() // The first line has the version.
+	require.True(t, banner.Scan(), "the agent has exited")
 	require.Equal(t, []string{"name", "piped"}, strings.Fields(banner.Text()))
 	parents, err := process.Children(cmd.Process.Pid)
 	require.NoError(t, err)
