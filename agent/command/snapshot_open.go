@@ -45,15 +45,15 @@ With -at, DIR is the snapshot_dir of a ring, and TIME is as for snapshot restore
 -at, give a snapshot's FILE instead. snapshot log shows the time and the mount's UUID.
 ` + ownFilesHelp
 
-// openUsage is formatted with the server's program and its address.
+// openUsage is formatted with the result of clientCommand, and the server's program.
 // With kv get, -field=data would select a field of the secret if that had this name.
 const openUsage = `Copy a secret of kv version 2 to the real server with:
 
-    %[1]s read -address=%[2]s -format=json -field=data MOUNT/data/NAME | %[1]s kv put MOUNT/NAME -
+    %[1]s read -format=json -field=data MOUNT/data/NAME | %[2]s kv put MOUNT/NAME -
 
 For kv version 1, use:
 
-    %[1]s read -address=%[2]s -format=json MOUNT/NAME | jq .data | %[1]s kv put MOUNT/NAME -
+    %[1]s read -format=json MOUNT/NAME | jq .data | %[2]s kv put MOUNT/NAME -
 
 `
 
@@ -273,10 +273,21 @@ func (o *openCommand) printAddress(program, address string, at time.Time, sealed
 	}
 	fmt.Fprintf(o.stderr, "The mount %s is open as of %s. Press Ctrl-C when you are done; the server stops after %s at the latest.\n",
 		o.mount, points.FormatTime(at), printable.Duration(o.lifetime))
+	client := clientCommand(program, address)
 	if sealed {
-		fmt.Fprintf(o.stderr, "Unseal it with today's keys:\n\n    %s operator unseal -address=%s\n\n", program, address)
+		fmt.Fprintf(o.stderr, "Unseal it with today's keys:\n\n    %s operator unseal\n\n", client)
 	}
-	fmt.Fprintf(o.stderr, openUsage, program, address)
+	fmt.Fprintf(o.stderr, openUsage, client, program)
 	_, err := fmt.Fprintln(o.stdout, address)
 	return err
+}
+
+// clientCommand returns the beginning of a command line that talks to the throw-away server. The address is in a variable,
+// because it has a secret, and ps shows the arguments of a process to every user.
+func clientCommand(program, address string) string {
+	variable := "VAULT_ADDR"
+	if throwaway.IsOpenBao(program) {
+		variable = "BAO_ADDR" // OpenBao reads both, and prefers this one.
+	}
+	return variable + "=" + address + " " + program
 }

@@ -104,8 +104,9 @@ func (u *undo) output(args ...string) string {
 func (u *undo) shell(line string) {
 	u.Helper()
 	cmd := exec.CommandContext(u.ctx, "/bin/sh", "-c", line)
+	address := "http://" + u.vault.Servers[0].Addr
 	cmd.Env = []string{
-		"PATH=" + filepath.Dir(u.server), "HOME=" + u.dir, "VAULT_TOKEN=" + u.vault.Root, "VAULT_ADDR=http://" + u.vault.Servers[0].Addr,
+		"PATH=" + filepath.Dir(u.server), "HOME=" + u.dir, "VAULT_TOKEN=" + u.vault.Root, "VAULT_ADDR=" + address, "BAO_ADDR=" + address,
 	}
 	out, err := cmd.CombinedOutput()
 	require.NoError(u, err, "%s: %s", line, out)
@@ -149,7 +150,9 @@ func (u *undo) open(at time.Time, args ...string) *throwaway {
 func (c *throwaway) advice() string {
 	text, err := os.ReadFile(c.stderr)
 	c.must(err)
-	return regexp.MustCompile(`(?m)^ +\S+ read .*/data/.*$`).FindString(string(text))
+	line := regexp.MustCompile(`(?m)^ +\w+_ADDR=\S+ \S+ read .*/data/.*$`).FindString(string(text))
+	require.Equal(c, 1, strings.Count(line, c.address), "the address must be in a variable, and in no argument:\n%s", text)
+	return line
 }
 
 // send returns the status and the body of a response.

@@ -81,7 +81,7 @@ func TestOpenBesideALiveLease(t *testing.T) {
 	require.Contains(t, copied.require(http.StatusMethodNotAllowed, u.vault.Root, http.MethodPost, path, secret("new")), "the real server")
 	stranger := *copied
 	stranger.address = copied.address[:strings.LastIndex(copied.address, "/")]
-	require.Contains(t, stranger.require(http.StatusForbidden, u.vault.Root, http.MethodGet, path, nil), "the whole address")
+	require.Contains(t, stranger.require(http.StatusForbidden, u.vault.Root, http.MethodGet, path, nil), "the full address")
 	copied.interrupt()
 
 	// A deleted mount opens too. Whatever is done to that server, the real one does not notice.

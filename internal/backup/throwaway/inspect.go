@@ -37,11 +37,14 @@ func Inspect(pid int) (*Server, error) {
 	return s, err
 }
 
+// IsOpenBao reports whether the name of a program is that of OpenBao.
+func IsOpenBao(program string) bool { return strings.Contains(filepath.Base(program), "bao") }
+
 // PackagedAccount returns the account under which the package of a program runs it, or nil if there is none, or if this
 // process cannot change its own. A server that ran as root might create an audit file that the real one cannot write.
 func PackagedAccount(program string) *Account {
 	name := "vault"
-	if strings.Contains(filepath.Base(program), "bao") {
+	if IsOpenBao(program) {
 		name = "openbao"
 	}
 	u, err := user.Lookup(name)

@@ -16,7 +16,7 @@ import (
 const refusedWrite = "this server is a copy of the past, and a change would be lost with it. Send the change to the real " +
 	"server. If the request only decrypts or signs, run chord-plugin snapshot open with -allow-writes"
 
-const refusedAddress = "this is a throw-away server; use the whole address that chord-plugin snapshot open has printed"
+const refusedAddress = "this is a throw-away server; use the full address that chord-plugin snapshot open printed"
 
 var (
 	readMethods = []string{http.MethodGet, http.MethodHead, "LIST", "SCAN"}
