@@ -113,7 +113,7 @@ func (r *restoreCommand) promote(ctx context.Context, location string, c *points
 	marked := false
 	err = r.send(ctx, c, p, held, func() { marked = replaces && r.markReplaced(ctx, location, c.Ring, promotion) })
 	switch {
-	case marked && wasRefused(err) && unmark(ctx, location, c.Ring, promotion):
+	case marked && wasRefused(err) && r.isStillStandby(ctx) && unmark(ctx, location, c.Ring, promotion):
 		fmt.Fprintf(r.stderr, unmarkedNotice, c.Ring)
 	case marked && err != nil:
 		fmt.Fprintf(r.stderr, markStaysNotice, c.Ring)

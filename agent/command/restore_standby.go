@@ -166,8 +166,8 @@ its servers become active again when it returns. If this ring replaces it, creat
 %s
 `
 
-const markStaysNotice = `The ring %s stays marked as replaced, so repeat this command. If you keep that ring in service instead,
-run chord-plugin snapshot forget -promotion there.
+const markStaysNotice = `The ring %s stays marked as replaced. Repeat this command, unless another one has promoted the standby.
+If you keep that ring in service instead, run chord-plugin snapshot forget -promotion there.
 `
 
 const unmarkedNotice = `The agent has refused the promotion, so the mark for the ring %s has been removed.
@@ -190,6 +190,21 @@ func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string
 		fmt.Fprintf(r.stderr, unmarkedWarning, err, p.MarkName(ring)+" in "+location)
 	}
 	return err == nil
+}
+
+// isStillStandby reports whether the ring is known to be a standby. A refusal does not prove that. It can come in the middle
+// of a large restore, or after another command has promoted the ring and left a mark of the same name.
+func (r *restoreCommand) isStillStandby(ctx context.Context) (isStandby bool) {
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	err := r.withClient(func(agent *httpapi.Client) error {
+		status, err := agent.Status(ctx)
+		if err == nil {
+			isStandby = status.Standby != nil
+		}
+		return err
+	})
+	return err == nil && isStandby
 }
 
 // unmark removes the mark of a promotion that has not taken place, and reports whether it could.

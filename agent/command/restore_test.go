@@ -35,6 +35,8 @@ type restoredRing struct {
 	statusErr, snapshotErr, restoreErr error
 	// onSnapshot, if set, is called before a snapshot is sent.
 	onSnapshot func()
+	// laterStatus, if set, replaces status once a restore has begun.
+	laterStatus *backend.Status
 
 	restores atomic.Int32
 	// savedFiles is the number of files with earlier keys at the last restore.
@@ -48,6 +50,9 @@ type restoredAdmin struct {
 
 func (a *restoredAdmin) Status(context.Context) (*backend.Status, error) {
 	status := a.ring.status
+	if a.ring.laterStatus != nil && a.ring.restores.Load() > 0 {
+		status = *a.ring.laterStatus
+	}
 	return &status, a.ring.statusErr
 }
 
@@ -156,6 +161,30 @@ func TestEarlierKeysStayUntilNobodyNeedsThem(t *testing.T) {
 	code, out := (&restoredRing{}).restore(t.Context(), t, "-replace -standby -yes -at latest target")
 	require.Zero(t, code, out)
 	require.Len(t, filesWithEarlierKeys(), 1)
+}
+
+func TestFailedPromotionRemovesItsMarkOnlyFromAStandby(t *testing.T) {
+	standby := backend.Status{RingID: "4567cdef", Halted: true, Standby: &backend.StandbyStatus{Of: otherRing}}
+	for name, tc := range map[string]struct {
+		failure backend.Code
+		later   backend.Status
+		marks   int
+	}{
+		"refused":                     {backend.Unauthorized, standby, 0},
+		"refused after a start":       {backend.Invalid, backend.Status{Halted: true}, 1},
+		"promoted by another command": {backend.Invalid, backend.Status{}, 1},
+		"unknown outcome":             {backend.UnknownOutcome, standby, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ring := &restoredRing{status: standby, laterStatus: &tc.later, restoreErr: injected(tc.failure)}
+			code, out := ring.restore(t.Context(), t, "-at latest target")
+			require.NotZero(t, code, out)
+			require.EqualValues(t, 1, ring.restores.Load(), out)
+			marks, err := filepath.Glob("target/replaced-*")
+			require.NoError(t, err)
+			require.Len(t, marks, tc.marks, out)
+		})
+	}
 }
 
 // The target's only point is an hour old.
