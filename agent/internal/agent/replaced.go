@@ -138,7 +138,7 @@ func (n *Node) forgetPromotion(ctx context.Context) error {
 	if err := backup.DismissPromotions(ctx, n); err != nil {
 		return err
 	}
-	n.log.Warn("the ring stays in service, and ignores each promotion of a standby until now")
+	n.log.Warn("the ring stays in service, and ignores all earlier promotions of a standby")
 	n.problems.Put(promotionSource)
 	return nil
 }
