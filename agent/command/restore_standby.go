@@ -166,11 +166,13 @@ its servers become active again when it returns. If this ring replaces it, creat
 %s
 `
 
-const markStaysNotice = `The ring %s stays marked as replaced. Repeat this command, unless another one has promoted the standby.
-If you keep that ring in service instead, run chord-plugin snapshot forget -promotion there.
+const markStaysNotice = `The ring %s stays marked as replaced. Repeat this command, unless the standby has been promoted.
+To keep the marked ring in service instead, stop the standby's servers. Then run this on the marked ring:
+chord-plugin snapshot forget -promotion
 `
 
-const unmarkedNotice = `The agent has refused the promotion, so the mark for the ring %s has been removed.
+const unmarkedNotice = `The agent has refused the promotion, so this command has removed its mark for the ring %s.
+Any mark of an earlier attempt still applies.
 `
 
 const endOfDrillNotice = `This ring is no standby now. After the drill, stop its servers, and repeat this command with
@@ -192,19 +194,17 @@ func (r *restoreCommand) markReplaced(ctx context.Context, location, ring string
 	return err == nil
 }
 
-// isStillStandby reports whether the ring is known to be a standby. A refusal does not prove that. It can come in the middle
-// of a large restore, or after another command has promoted the ring and left a mark of the same name.
+// isStillStandby reports whether the ring is known to be a standby. A refusal does not prove that, because it can come in
+// the middle of a large restore.
 func (r *restoreCommand) isStillStandby(ctx context.Context) (isStandby bool) {
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	err := r.withClient(func(agent *httpapi.Client) error {
+	_ = r.withClient(func(agent *httpapi.Client) error { // After an error, the state is unknown.
 		status, err := agent.Status(ctx)
-		if err == nil {
-			isStandby = status.Standby != nil
-		}
+		isStandby = err == nil && status.Standby != nil
 		return err
 	})
-	return err == nil && isStandby
+	return isStandby
 }
 
 // unmark removes the mark of a promotion that has not taken place, and reports whether it could.

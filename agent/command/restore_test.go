@@ -187,6 +187,27 @@ func TestFailedPromotionRemovesItsMarkOnlyFromAStandby(t *testing.T) {
 	}
 }
 
+// The first command may yet succeed. Both give their promotion the same time, because the last point is an hour old.
+func TestRefusedPromotionKeepsTheMarkOfAnotherCommand(t *testing.T) {
+	standby := backend.Status{RingID: "4567cdef", Halted: true, Standby: &backend.StandbyStatus{Of: otherRing}}
+	first := &restoredRing{status: standby, restoreErr: injected(backend.UnknownOutcome)}
+	_, out := first.restore(t.Context(), t, "-at latest target")
+	target, err := filepath.Abs("target")
+	require.NoError(t, err)
+	marks := func() []string {
+		names, err := filepath.Glob(filepath.Join(target, "replaced-*"))
+		require.NoError(t, err)
+		return names
+	}
+	before := marks()
+	require.Len(t, before, 1, out)
+
+	second := &restoredRing{status: standby, restoreErr: injected(backend.Unauthorized)}
+	_, out = second.restore(t.Context(), t, "-at latest "+target)
+	require.Contains(t, out, "has refused the promotion")
+	require.Equal(t, before, marks())
+}
+
 // The target's only point is an hour old.
 func TestRestoreOfAnEarlierPointThanRequested(t *testing.T) {
 	for args, want := range map[string]struct{ warns, keeps bool }{

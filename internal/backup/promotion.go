@@ -18,7 +18,7 @@ import (
 
 const (
 	markPrefix = "replaced-"
-	// markSeparator follows the time in the name of a mark.
+	// markSeparator follows the time and the optional tag in the name of a mark.
 	markSeparator = "-by-"
 	// maxMarkAhead is how far in the future a mark may be. A later one would stop the ring at any restart until then.
 	maxMarkAhead = 5 * time.Minute
@@ -37,18 +37,24 @@ type Promotion struct {
 	// By is the RingLabel of the standby. It is empty if there has been no promotion.
 	By string    `json:"by,omitempty"`
 	At time.Time `json:"at,omitzero"`
+	// tag gives each attempt a mark of its own, which it can remove without affecting another attempt.
+	tag string
 }
 
 // NewPromotion returns the promotion of a standby at this moment. lastSaved is the time of the other ring's last point,
 // which limits the harm of a wrong clock on this machine.
 func NewPromotion(by string, lastSaved time.Time) Promotion {
 	silence := min(max(time.Since(lastSaved), 0), AliveWithin)
-	return Promotion{By: by, At: lastSaved.Add(silence)}
+	return Promotion{By: by, At: lastSaved.Add(silence), tag: newTag()}
 }
 
 // MarkName returns the name of the mark for a ring. Only the name matters, so that an operator can create the file.
 func (p Promotion) MarkName(ring string) string {
-	return markPrefix + ring + "-" + p.At.UTC().Format(linkLayout) + markSeparator + p.By
+	attempt := p.At.UTC().Format(linkLayout)
+	if p.tag != "" {
+		attempt += "-" + p.tag
+	}
+	return markPrefix + ring + "-" + attempt + markSeparator + p.By
 }
 
 // Mark leaves the mark for a ring in its target.
@@ -65,7 +71,8 @@ func lastPromotion(ctx context.Context, s Store, ring string) (last Promotion, _
 	prefix := markPrefix + ring + "-"
 	marks, err := s.List(ctx, prefix)
 	for _, f := range marks {
-		stamp, by, _ := strings.Cut(strings.TrimPrefix(f.Name, prefix), markSeparator)
+		attempt, by, _ := strings.Cut(strings.TrimPrefix(f.Name, prefix), markSeparator)
+		stamp, _, _ := strings.Cut(attempt, "-")
 		at, invalid := time.Parse(linkLayout, stamp) // The mark of a ring with a longer name fails here.
 		if invalid == nil && by != "" && at.After(last.At) && time.Until(at) < maxMarkAhead {
 			last = Promotion{By: clip(by), At: at}
