@@ -47,13 +47,14 @@ With -at, DIR is the snapshot_dir of a ring, and TIME is as for snapshot restore
 
 // openUsage is formatted with the result of clientCommand, and the server's program.
 // With kv get, -field=data would select a field of the secret if that had this name.
+// On a mount of kv version 2, the second read returns no data. Without "// empty", kv put would store that as a new version.
 const openUsage = `Copy a secret of kv version 2 to the real server with:
 
     %[1]s read -format=json -field=data MOUNT/data/NAME | %[2]s kv put MOUNT/NAME -
 
-For kv version 1, use:
+For kv version 1, use the following. Before version 1.7, jq rounds JSON numbers that have more than 15 digits.
 
-    %[1]s read -format=json MOUNT/NAME | jq .data | %[2]s kv put MOUNT/NAME -
+    %[1]s read -format=json MOUNT/NAME | jq '.data // empty' | %[2]s kv put MOUNT/NAME -
 
 `
 

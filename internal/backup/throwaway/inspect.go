@@ -37,7 +37,7 @@ func Inspect(pid int) (*Server, error) {
 	return s, err
 }
 
-// IsOpenBao reports whether the name of a program is that of OpenBao.
+// IsOpenBao reports whether program is OpenBao, judging by its file name.
 func IsOpenBao(program string) bool { return strings.Contains(filepath.Base(program), "bao") }
 
 // PackagedAccount returns the account under which the package of a program runs it, or nil if there is none, or if this
