@@ -37,7 +37,8 @@ oldest first. It needs no agent, and verifies nothing; see snapshot inspect. If
 several rings have saved there, it names the newest file of each on standard error.
 
 Increments are not listed one by one. A second table shows the periods in which -at can
-restore any moment. With -json, it takes -periods to print those.`
+restore any moment. With -json, it takes -periods to print those. The marks that
+promotions of a standby leave are not listed.`
 	c.minArgs, c.maxArgs = 1, 1
 	json := c.flags.Bool("json", false, "Print the output as JSON")
 	onlyPeriods := c.flags.Bool("periods", false, "List only the periods that increments cover")

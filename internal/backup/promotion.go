@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +32,11 @@ const (
 	// AliveWithin is the age of its last point below which a ring may still be running.
 	AliveWithin = 2 * Heartbeat
 )
+
+var markPattern = regexp.MustCompile(`^` + markPrefix + `.+-\d{8}T\d{6}\.\d{3}Z(-[a-z2-7]+)?` + markSeparator)
+
+// IsMark reports whether a file is the mark of a promotion. The prefix alone could also begin the name of a snapshot.
+func IsMark(name string) bool { return markPattern.MatchString(name) }
 
 // A Promotion is the replacement of a ring by its standby.
 type Promotion struct {

@@ -71,7 +71,7 @@ func (w *window) lacks(p *Point) bool {
 	return isBase && (i < w.first || i >= w.last)
 }
 
-// ListSnapshots returns all files of a store but the increments.
+// ListSnapshots returns all files of a store but the increments and the marks of promotions.
 func ListSnapshots(ctx context.Context, store backup.Store) ([]backup.File, error) {
 	first, end := backup.AllIncrements()
 	files, err := listRange(ctx, store, "", first)
@@ -79,7 +79,8 @@ func ListSnapshots(ctx context.Context, store backup.Store) ([]backup.File, erro
 		return nil, err
 	}
 	rest, err := listRange(ctx, store, end, "")
-	return append(files, rest...), err
+	files = append(files, rest...)
+	return slices.DeleteFunc(files, func(f backup.File) bool { return backup.IsMark(f.Name) }), err
 }
 
 func listRange(ctx context.Context, store backup.Store, after, before string) (files []backup.File, _ error) {
