@@ -10,19 +10,24 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // Storms damage any member at any time, so they can destroy most copies of a key. No ring recovers from that by itself.
 
-// endIfBeyondRepair ends a run that is stuck while a damaged key has no quorum of readable copies. The members'
-// status must admit that.
+// endIfBeyondRepair ends a run that is stuck while a damaged key has no quorum of readable copies, or while a quorum may
+// have lost a key together with its name. The members' status must admit that.
 func (w *world) endIfBeyondRepair() {
-	key, ok := w.keyWithoutQuorum()
-	if !ok || w.keepsCopies {
+	if w.keepsCopies {
 		return
 	}
-	w.endBeyondRepair(fmt.Sprintf("most copies of %q are damaged or gone", key))
+	if key, ok := w.keyWithoutQuorum(); ok {
+		w.endBeyondRepair(fmt.Sprintf("most copies of %q are damaged or gone", key))
+	}
+	if hole, ok := w.holeWithoutNames(); ok {
+		w.endBeyondRepair(fmt.Sprintf("a quorum has lost both cells and their keys in %q", hole))
+	}
 }
 
 // judgeStuckRemoval ends a run whose forced removal keeps failing with err. Damage does not excuse that, because the
@@ -43,22 +48,49 @@ func (w *world) judgeStuckRemoval(err error) {
 }
 
 // hasLostNames reports whether a member has a hole whose keys it cannot list.
-func (m *machine) hasLostNames() bool {
+func (m *machine) hasLostNames() bool { return len(m.namelessHoles()) > 0 }
+
+// namelessHoles returns the holes whose keys a member cannot list.
+func (m *machine) namelessHoles() (holes []store.Hole) {
 	s := m.core().Store
 	if s == nil {
-		return false
+		return nil
 	}
 	for _, d := range s.Damage() {
 		for _, hole := range d.Holes {
 			inHole := store.SkimOptions{After: hole.After, UpTo: hole.UpTo, Internal: true, Heads: true}
 			_, err := s.Skim(within(callBound), inHole, func(*store.Row) error { return nil })
 			if errors.Is(err, register.ErrUnreadable) {
-				return true
+				holes = append(holes, hole)
 			}
 		}
 	}
-	return false
+	return holes
 }
+
+// holeWithoutNames looks for a hole in which too few members still know their keys. A write that only the others have
+// acknowledged would have left no trace, so no repair may finish.
+func (w *world) holeWithoutNames() (store.Hole, bool) {
+	for _, m := range w.running() {
+		for _, hole := range m.namelessHoles() {
+			overlaps := func(other store.Hole) bool { return beginsBefore(hole, other) && beginsBefore(other, hole) }
+			var lacking []string
+			for _, o := range w.running() {
+				if slices.ContainsFunc(o.namelessHoles(), overlaps) {
+					lacking = append(lacking, o.name)
+				}
+			}
+			knowsKeys := func(o ring.Member) bool { return !slices.Contains(lacking, o.Name) }
+			if len(lacking) > 1 && !w.configuration().Covers(knowsKeys) {
+				return hole, true
+			}
+		}
+	}
+	return store.Hole{}, false
+}
+
+// beginsBefore reports whether a begins before b ends.
+func beginsBefore(a, b store.Hole) bool { return b.UpTo == "" || a.After < b.UpTo }
 
 // endBeyondRepair ends the run, once it has checked that no member hides the loss.
 func (w *world) endBeyondRepair(loss string) {
