@@ -21,6 +21,9 @@ type Config struct {
 	StandbyReads bool
 	// Pause is the mean time between two writes of a client, and Delay that of a message on a link.
 	Pause, Delay time.Duration
+	// Distant means that the storage's members are tens of milliseconds apart. Settling an unknown outcome then takes
+	// seconds, in which the standbys' views may expire.
+	Distant bool
 	// RemoteLocks runs the protocol of locks over the links, instead of using the storage's own locks.
 	RemoteLocks bool
 	// SessionTTL is the servers' session_ttl, or 0 for the default.

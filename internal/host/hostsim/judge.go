@@ -74,7 +74,8 @@ func (c *Cluster) awaitCommits() {
 }
 
 // JudgeService needs a healthy storage with a change feed, and a cluster whose faults have ended. Under steady
-// writes, all reads must be local and each write must make one call. Unknown outcomes must not interrupt the reads.
+// writes, all reads must be local and each write must make one call. Unknown outcomes must not interrupt the reads,
+// unless the storage is Distant.
 func (c *Cluster) JudgeService() {
 	since := time.Now()
 	if !c.await(func() error {
@@ -94,6 +95,7 @@ func (c *Cluster) JudgeService() {
 		c.metered.Store(true)
 		time.Sleep(staleBound / 2)
 		c.metered.Store(false)
+		c.steady.Store(!c.cfg.Distant)
 		for range 2 {
 			c.loseNext.Store(true)
 			time.Sleep(staleBound / 4)

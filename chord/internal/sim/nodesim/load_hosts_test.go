@@ -37,7 +37,7 @@ func startHosts(c *callers) {
 	startIncrements(c, nil)
 	h := &hosts{lists: newLists(c)}
 	h.cluster = hostsim.New(hostsim.Config{
-		Seed: rand.Uint64(), StandbyReads: !oneIn(4), Pause: 300 * ms, Direct: h.direct, Logf: c.logf,
+		Seed: rand.Uint64(), StandbyReads: !oneIn(4), Pause: 300 * ms, Distant: c.far > 10*ms, Direct: h.direct, Logf: c.logf,
 		Fail: func(judgment string, err error) { c.failf(judgment, "%v", err) },
 	})
 	for _, m := range c.machines[max(0, len(c.machines)-3):] {
