@@ -59,10 +59,27 @@ func TestEventsAreBounded(t *testing.T) {
 	require.Equal(t, Dead, first.State, "a queued event is still updated")
 }
 
+// counted records which counters were incremented. An InmemSink cannot be the global sink in virtual time, because it
+// has channels: the suspicion timers of earlier tests outlive their nodes, and would close one from outside the bubble.
+type counted struct {
+	armon.BlackholeSink
+	names sync.Map
+}
+
+func (c *counted) IncrCounterWithLabels(key []string, value float32, labels []armon.Label) {
+	name := strings.Join(key, ".")
+	for _, label := range labels {
+		name += ";" + label.Name + "=" + label.Value
+	}
+	if value > 0 {
+		c.names.Store(name, true)
+	}
+}
+
 func TestMetricsReachArmon(t *testing.T) { virtual.Test(t, testMetricsReachArmon) }
 
 func testMetricsReachArmon(t *testing.T) {
-	sink := armon.NewInmemSink(time.Minute, time.Hour)
+	sink := &counted{}
 	conf := armon.DefaultConfig("test")
 	conf.EnableHostname, conf.EnableRuntimeMetrics = false, false
 	_, err := armon.NewGlobal(conf, sink)
@@ -81,12 +98,8 @@ func testMetricsReachArmon(t *testing.T) {
 	require.ErrorIs(t, err, ErrRefused)
 	for _, want := range []string{"test.memberlist.udp.sent;node=a", "test.memberlist.tcp.accept;node=a", "test.gossip.refused.ring;node=a"} {
 		eventually(t, 5*time.Second, want, func() bool {
-			for _, i := range sink.Data() {
-				if v, ok := i.Counters[want]; ok && v.Count > 0 {
-					return true
-				}
-			}
-			return false
+			_, ok := sink.names.Load(want)
+			return ok
 		})
 	}
 }
