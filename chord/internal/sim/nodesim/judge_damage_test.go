@@ -58,9 +58,7 @@ func (m *machine) namelessHoles() (holes []store.Hole) {
 	}
 	for _, d := range s.Damage() {
 		for _, hole := range d.Holes {
-			inHole := store.SkimOptions{After: hole.After, UpTo: hole.UpTo, Internal: true, Heads: true}
-			_, err := s.Skim(within(callBound), inHole, func(*store.Row) error { return nil })
-			if errors.Is(err, register.ErrUnreadable) {
+			if m.lacksNames(hole) {
 				holes = append(holes, hole)
 			}
 		}
@@ -68,26 +66,61 @@ func (m *machine) namelessHoles() (holes []store.Hole) {
 	return holes
 }
 
-// holeWithoutNames looks for a hole in which too few members still know their keys. A write that only the others have
-// acknowledged would have left no trace, so no repair may finish.
+// lacksNames reports whether a member fails to list its keys in the range of a hole, which may be another member's.
+func (m *machine) lacksNames(hole store.Hole) bool {
+	s := m.core().Store
+	if s == nil {
+		return false
+	}
+	inHole := store.SkimOptions{After: hole.After, UpTo: hole.UpTo, Internal: true, Heads: true}
+	_, err := s.Skim(within(callBound), inHole, func(*store.Row) error { return nil })
+	return errors.Is(err, register.ErrUnreadable)
+}
+
+// holeWithoutNames looks for a hole whose keys too few members can list, even after all other repairs have finished. A
+// write that only the rest have acknowledged would have left no trace, so the repair of that hole may not finish.
 func (w *world) holeWithoutNames() (store.Hole, bool) {
+	type gap struct {
+		member string
+		hole   store.Hole
+		// lacking has the members that cannot list the hole's range now.
+		lacking []string
+	}
+	var gaps []gap
 	for _, m := range w.running() {
 		for _, hole := range m.namelessHoles() {
-			overlaps := func(other store.Hole) bool { return beginsBefore(hole, other) && beginsBefore(other, hole) }
-			var lacking []string
+			g := gap{member: m.name, hole: hole}
 			for _, o := range w.running() {
-				if slices.ContainsFunc(o.namelessHoles(), overlaps) {
-					lacking = append(lacking, o.name)
+				if o.lacksNames(hole) {
+					g.lacking = append(g.lacking, o.name)
 				}
 			}
-			knowsKeys := func(o ring.Member) bool { return !slices.Contains(lacking, o.Name) }
-			if len(lacking) > 1 && !w.configuration().Covers(knowsKeys) {
-				return hole, true
+			gaps = append(gaps, g)
+		}
+	}
+	repairable := func(g gap) bool {
+		// A member can list the range again once its own gaps there are repaired.
+		var lacking []string
+		for _, other := range gaps {
+			if slices.Contains(g.lacking, other.member) && overlap(g.hole, other.hole) {
+				lacking = append(lacking, other.member)
 			}
 		}
+		alone := !slices.ContainsFunc(lacking, func(name string) bool { return name != g.member })
+		return alone || w.configuration().Covers(func(o ring.Member) bool { return !slices.Contains(lacking, o.Name) })
+	}
+	for len(gaps) > 0 {
+		i := slices.IndexFunc(gaps, repairable)
+		if i < 0 {
+			return gaps[0].hole, true
+		}
+		gaps = slices.Delete(gaps, i, i+1)
 	}
 	return store.Hole{}, false
 }
+
+// overlap reports whether two holes have a part of their ranges in common.
+func overlap(a, b store.Hole) bool { return beginsBefore(a, b) && beginsBefore(b, a) }
 
 // beginsBefore reports whether a begins before b ends.
 func beginsBefore(a, b store.Hole) bool { return b.UpTo == "" || a.After < b.UpTo }
