@@ -48,6 +48,8 @@ type Cluster struct {
 	terms, settings, commits atomic.Int64
 	// While steady is set, each read must succeed without a call. While metered is, a write may make only one.
 	steady, metered atomic.Bool
+	// mayExpire lets a standby refuse reads although steady is set.
+	mayExpire atomic.Bool
 	// loseNext gives the next write an unknown outcome.
 	loseNext atomic.Bool
 

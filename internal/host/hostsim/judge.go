@@ -75,7 +75,7 @@ func (c *Cluster) awaitCommits() {
 
 // JudgeService needs a healthy storage with a change feed, and a cluster whose faults have ended. Under steady
 // writes, all reads must be local and each write must make one call. Unknown outcomes must not interrupt the reads,
-// unless the storage is Distant.
+// except that a standby may refuse them if the storage is Distant.
 func (c *Cluster) JudgeService() {
 	since := time.Now()
 	if !c.await(func() error {
@@ -89,13 +89,14 @@ func (c *Cluster) JudgeService() {
 	}) {
 		return
 	}
+	c.mayExpire.Store(false)
 	c.steady.Store(true)
 	defer c.steady.Store(false)
 	c.JudgeNoFailover(func(string) {
 		c.metered.Store(true)
 		time.Sleep(staleBound / 2)
 		c.metered.Store(false)
-		c.steady.Store(!c.cfg.Distant)
+		c.mayExpire.Store(c.cfg.Distant)
 		for range 2 {
 			c.loseNext.Store(true)
 			time.Sleep(staleBound / 4)

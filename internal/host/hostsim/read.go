@@ -55,6 +55,8 @@ func (r *role) read(f func() ([]finding, error)) []finding {
 	switch {
 	case !r.serving():
 		return nil
+	case r.term == 0 && c.mayExpire.Load() && backend.CodeOf(err) == backend.NotReady:
+		return nil
 	case steady && err != nil:
 		c.failf("progress", "%s has refused a read: %w", r.name, err)
 	case steady && !local:
