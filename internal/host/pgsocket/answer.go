@@ -24,10 +24,12 @@ import (
 //	it is unread at the request to cancel, and then drained         Missed     Unknown
 //	it is unread at the request to cancel, and then read            Unknown    Unknown
 //	it is read, and a request to cancel precedes the next statement Received   the term ends
+//	it is drained, but the request to cancel was lost               Unknown    Unknown
 //	it is read                                                      Received   Received
 //
-// In the fifth case, pgx has canceled its next statement before it could send that. Without a unixsock.Tracker, each
-// answer counts as read, and pgx as any other driver.
+// In the fifth case, pgx has canceled its next statement before it could send that. In the sixth, the host could not
+// connect, or was paused for longer than startupTimeout. Without a unixsock.Tracker, each answer counts as read, and pgx
+// as any other driver.
 //
 // The fifth case has a known gap. If sending a statement takes 15 ms, pgx 5 reads in the background. Before 5.13, that
 // reader can keep a timeout from one statement for the next, which then fails although its answer has been read.
@@ -178,6 +180,12 @@ func (c *conn) awaitReceipt(ctx context.Context) receipt.Outcome {
 	left := c.saidGoodbye() // Any request to cancel has been recorded by then.
 	early, late := c.delivery.cancellations()
 	switch {
+	case left && !early && !late && holds(doubtLostCancel):
+		// A driver that drains has tried to cancel, but that may have been meant for this statement or for the next.
+		if c.drains(ctx) || ctx.Err() != nil {
+			return receipt.Unknown
+		}
+		return receipt.Received
 	case !early || !holds(checkEarlyCancel):
 		return receipt.Received
 	case left && (!late || !holds(checkLateCancel)) && (!holds(probeDrain) || c.drains(ctx)):
@@ -188,6 +196,7 @@ func (c *conn) awaitReceipt(ctx context.Context) receipt.Outcome {
 
 // drains reports whether a driver that has said goodbye goes on reading. One that had waited for the answer does not.
 func (c *conn) drains(ctx context.Context) bool {
+	c.probed.Store(true)
 	probe, _ := (&pgproto3.NoticeResponse{Message: "goodbye"}).Encode(nil) // It is short.
 	if _, err := c.socket.Write(probe); err != nil {
 		return false
@@ -230,7 +239,7 @@ func (h *host) awaitAnswered() {
 	answering := maps.Clone(h.answering)
 	h.s.mu.Unlock()
 	for c, decided := range answering {
-		if c.tracker == nil || !c.tracker.Unread() {
+		if c.tracker == nil || !c.tracker.Unread() || c.probed.Load() {
 			<-decided
 		}
 	}

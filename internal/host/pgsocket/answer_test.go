@@ -37,6 +37,9 @@ func TestFateOfAnAnswer(t *testing.T) {
 		"unread at the close":         {steps{put, closeSocket}, reverted, deposed},
 		"never read":                  {steps{put, stall}, deposed, deposed},
 		"drained":                     {steps{put, cancel, leave, read, beNoticed, read}, reverted, deposed},
+		"drained after a lost cancel": {steps{put, leave, read, beNoticed, read}, deposed, deposed},
+		"stalled after a goodbye":     {steps{put, leave, read, beNoticed, stall}, deposed, deposed},
+		"read before a slow close":    {steps{put, read, leave, beNoticed, closeSocket}, kept, kept},
 		"read after a cancel":         {steps{put, cancel, read}, deposed, deposed},
 		"read and then left":          {steps{put, cancel, read, leave, beNoticed, closeSocket}, deposed, deposed},
 		"read and then left for good": {steps{put, cancel, read, leave, closeSocket}, deposed, deposed},
@@ -84,5 +87,26 @@ func TestRequestsWaitForAnsweredWrites(t *testing.T) {
 		require.Equal(t, "new", string(<-got))
 		require.NoError(t, <-wrote)
 		require.Equal(t, "missing", next)
+	})
+}
+
+// The notice that asks whether a driver drains must not make its answer look unread.
+func TestReadsWaitForADriverThatLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startActive(t, newRing(t), hostsql.Vault)
+		d := startDriver(s.agent, pgxStatement)
+		d.put("key", "new")
+		d.read()
+		d.sayGoodbye()
+		d.beNoticed()
+		got := make(chan []byte, 1)
+		go func() {
+			value, _, _ := s.Get(t.Context(), "key") // An error leaves no value.
+			got <- value
+		}()
+		synctest.Wait()
+		d.close()
+		d.beNoticed()
+		require.Equal(t, "new", string(<-got))
 	})
 }

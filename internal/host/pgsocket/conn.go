@@ -75,6 +75,9 @@ type conn struct {
 	failed bool
 	// answered is set from when conn.answer has taken over the response until the end of its request.
 	answered bool
+	// probed is set once the driver has read an answer and left, so whatever is unread is the notice of conn.drains. Other
+	// connections read it.
+	probed atomic.Bool
 
 	// statement is the host's count of statements at the last one of this connection.
 	statement uint64

@@ -62,6 +62,7 @@ var caughtBy = map[string]string{
 	"check-discarded":     "TestFateOfAnAnswer",
 	"check-canceled":      "TestFateOfAnAnswer",
 	"check-early-cancel":  "TestFateOfAnAnswer",
+	"doubt-lost-cancel":   "TestFateOfAnAnswer",
 	"bound-receipt":       "TestFateOfAnAnswer",
 	"check-late-cancel":   "TestFateOfAnAnswer",
 	"probe-drain":         "TestFateOfAnAnswer",

@@ -77,6 +77,8 @@ const (
 	checkCanceled
 	// checkEarlyCancel: so does one that discards the answer by reading it.
 	checkEarlyCancel
+	// doubtLostCancel: so does one that discards it after its request to cancel was lost.
+	doubtLostCancel
 	// boundReceipt: so may one that neither reads the answer nor leaves.
 	boundReceipt
 	// checkLateCancel: a write is reverted although the host has its answer, and has canceled the next statement.

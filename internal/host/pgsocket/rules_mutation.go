@@ -42,6 +42,7 @@ var ruleNames = [...]string{
 	checkDiscarded:    "check-discarded",
 	checkCanceled:     "check-canceled",
 	checkEarlyCancel:  "check-early-cancel",
+	doubtLostCancel:   "doubt-lost-cancel",
 	boundReceipt:      "bound-receipt",
 	checkLateCancel:   "check-late-cancel",
 	probeDrain:        "probe-drain",
