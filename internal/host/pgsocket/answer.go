@@ -33,6 +33,7 @@ import (
 //
 // The fifth case has a known gap. If sending a statement takes 15 ms, pgx 5 reads in the background. Before 5.13, that
 // reader can keep a timeout from one statement for the next, which then fails although its answer has been read.
+// So has the sixth: if the 15 s in which pgx drains end between the answer and the notices, the answer counts as received.
 
 // receiptTimeout bounds the wait for a driver that neither reads an answer nor leaves. pgx leaves within 15 s.
 const receiptTimeout = 20 * time.Second
@@ -181,11 +182,7 @@ func (c *conn) awaitReceipt(ctx context.Context) receipt.Outcome {
 	early, late := c.delivery.cancellations()
 	switch {
 	case left && !early && !late && holds(doubtLostCancel):
-		// A driver that drains has tried to cancel, but that may have been meant for this statement or for the next.
-		if c.drains(ctx) || ctx.Err() != nil {
-			return receipt.Unknown
-		}
-		return receipt.Received
+		return c.probeLostCancel(ctx)
 	case !early || !holds(checkEarlyCancel):
 		return receipt.Received
 	case left && (!late || !holds(checkLateCancel)) && (!holds(probeDrain) || c.drains(ctx)):
@@ -194,7 +191,23 @@ func (c *conn) awaitReceipt(ctx context.Context) receipt.Outcome {
 	return receipt.Unknown
 }
 
-// drains reports whether a driver that has said goodbye goes on reading. One that had waited for the answer does not.
+// probeLostCancel returns the outcome for a driver that has read the answer and left without a request to cancel. If it
+// drains, it has tried to cancel, but that may have been meant for this statement or for the next.
+func (c *conn) probeLostCancel(ctx context.Context) receipt.Outcome {
+	// After a slow send, pgx 5 has one read pending in the background, which can take the first notice.
+	for range 2 {
+		drains := c.drains(ctx)
+		if ctx.Err() != nil {
+			return receipt.Unknown // The driver neither reads nor closes.
+		}
+		if !drains {
+			return receipt.Received
+		}
+	}
+	return receipt.Unknown
+}
+
+// drains sends a notice to a driver that has said goodbye, and reports whether it reads that instead of closing.
 func (c *conn) drains(ctx context.Context) bool {
 	c.probed.Store(true)
 	probe, _ := (&pgproto3.NoticeResponse{Message: "goodbye"}).Encode(nil) // It is short.
@@ -233,7 +246,8 @@ func (h *host) decide(c *conn) {
 	}
 }
 
-// awaitAnswered waits until reads show every write whose answer the host may have read. That takes no round trip.
+// awaitAnswered waits until reads show every write whose answer the host may have read. That takes no round trip
+// to the ring, but a driver that has said goodbye may first have to close its connection.
 func (h *host) awaitAnswered() {
 	h.s.mu.Lock()
 	answering := maps.Clone(h.answering)
