@@ -25,6 +25,7 @@ import (
 //	it is unread at the request to cancel, and then read            Unknown    Unknown
 //	it is read, and a request to cancel precedes the next statement Received   the term ends
 //	it is drained, but the request to cancel was lost               Unknown    Unknown
+//	it is read with a goodbye, and the close is very late           Unknown    Unknown
 //	it is read                                                      Received   Received
 //
 // In the fifth case, pgx has canceled its next statement before it could send that. In the sixth, the host could not
@@ -33,10 +34,21 @@ import (
 //
 // The fifth case has a known gap. If sending a statement takes 15 ms, pgx 5 reads in the background. Before 5.13, that
 // reader can keep a timeout from one statement for the next, which then fails although its answer has been read.
-// So has the sixth: if the 15 s in which pgx drains end between the answer and the notices, the answer counts as received.
+//
+// The sixth case has a gap too. pgx stops draining 15 s after the hang-up. If the ring took over 5 s of those, and the host
+// was paused until the last second, the end of the drain looks like an ordinary close.
 
-// receiptTimeout bounds the wait for a driver that neither reads an answer nor leaves. pgx leaves within 15 s.
-const receiptTimeout = 20 * time.Second
+const (
+	// receiptTimeout bounds the wait for a driver that neither reads an answer nor leaves. pgx leaves within 15 s.
+	receiptTimeout = 20 * time.Second
+	// maxCloseDelay is how long after an answer a close without a request to cancel counts as ordinary. A later one may
+	// be the end of a drain. Counting from the start of the write would let a slow ring end terms.
+	maxCloseDelay = 10 * time.Second
+	// A driver that has left without a request to cancel counts as draining once it has read drainNotices notices,
+	// which are noticeInterval apart.
+	drainNotices   = 50
+	noticeInterval = 20 * time.Millisecond
+)
 
 // write makes a write whose result is r.
 func (c *conn) write(r result, store func(context.Context) error) error {
@@ -161,6 +173,7 @@ func (c *conn) awaitReceipt(ctx context.Context) receipt.Outcome {
 	if c.tracker == nil || !holds(awaitReceipt) {
 		return receipt.Received
 	}
+	sent := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, receiptTimeout)
 	defer cancel()
 	var unread bool
@@ -182,27 +195,31 @@ func (c *conn) awaitReceipt(ctx context.Context) receipt.Outcome {
 	early, late := c.delivery.cancellations()
 	switch {
 	case left && !early && !late && holds(doubtLostCancel):
-		return c.probeLostCancel(ctx)
+		return c.probeLostCancel(ctx, sent)
 	case !early || !holds(checkEarlyCancel):
 		return receipt.Received
 	case left && (!late || !holds(checkLateCancel)) && (!holds(probeDrain) || c.drains(ctx)):
-		return receipt.Missed
+		return receipt.Missed // As the hosts configure it, pgx asks to cancel only after it has failed the statement.
 	}
 	return receipt.Unknown
 }
 
 // probeLostCancel returns the outcome for a driver that has read the answer and left without a request to cancel. If it
 // drains, it has tried to cancel, but that may have been meant for this statement or for the next.
-func (c *conn) probeLostCancel(ctx context.Context) receipt.Outcome {
-	// After a slow send, pgx 5 has one read pending in the background, which can take the first notice.
-	for range 2 {
+func (c *conn) probeLostCancel(ctx context.Context, sent time.Time) receipt.Outcome {
+	ctx, cancel := context.WithDeadline(ctx, sent.Add(maxCloseDelay))
+	defer cancel()
+	// If the write of its goodbye takes 15 ms, pgx 5 reads in the background until that write returns, even in an
+	// ordinary close. Only time tells that from a drain.
+	for range drainNotices {
 		drains := c.drains(ctx)
 		if ctx.Err() != nil {
-			return receipt.Unknown // The driver neither reads nor closes.
+			return receipt.Unknown // It is too late to tell, or the term has ended.
 		}
 		if !drains {
 			return receipt.Received
 		}
+		sleep(ctx, noticeInterval)
 	}
 	return receipt.Unknown
 }

@@ -3,6 +3,7 @@ package pgsocket
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,6 +26,10 @@ func TestFateOfAnAnswer(t *testing.T) {
 	put := func(d *driver) { d.put("key", "new") }
 	read, cancel, leave := (*driver).read, (*driver).cancel, (*driver).sayGoodbye
 	closeSocket, stall, beNoticed := (*driver).close, (*driver).stall, (*driver).beNoticed
+	readBriefly := func(d *driver) { d.keepReading(500 * time.Millisecond) }
+	drain := func(d *driver) { d.keepReading(2 * time.Second) }
+	pauseBriefly := func(d *driver) { sleep(d.agent.t.Context(), 9*time.Second) }
+	pause := func(d *driver) { sleep(d.agent.t.Context(), 14500*time.Millisecond) } // pgx drains for the rest of 15 s.
 	for name, script := range map[string]struct {
 		steps      steps
 		pgx, other fate
@@ -37,7 +42,11 @@ func TestFateOfAnAnswer(t *testing.T) {
 		"unread at the close":         {steps{put, closeSocket}, reverted, deposed},
 		"never read":                  {steps{put, stall}, deposed, deposed},
 		"drained":                     {steps{put, cancel, leave, read, beNoticed, read}, reverted, deposed},
-		"drained after a lost cancel": {steps{put, leave, read, beNoticed, read, beNoticed, read}, deposed, deposed},
+		"drained after a lost cancel": {steps{put, leave, drain}, deposed, deposed},
+		"drained until pgx gives up":  {steps{put, pause, leave, readBriefly, closeSocket}, deposed, deposed},
+		"drained as pgx gives up":     {steps{put, pause, leave, read, closeSocket}, deposed, deposed},
+		"read after a short pause":    {steps{put, pauseBriefly, read, leave, closeSocket}, kept, kept},
+		"read before a slow goodbye":  {steps{put, read, leave, readBriefly, closeSocket}, kept, kept},
 		"closed with a read pending":  {steps{put, read, leave, beNoticed, read, beNoticed, closeSocket}, kept, kept},
 		"stalled after a goodbye":     {steps{put, leave, read, beNoticed, stall}, deposed, deposed},
 		"read before a slow close":    {steps{put, read, leave, beNoticed, closeSocket}, kept, kept},
@@ -56,6 +65,8 @@ func TestFateOfAnAnswer(t *testing.T) {
 					for _, step := range script.steps {
 						step(d)
 					}
+					d.beNoticed()
+					sleep(t.Context(), 100*time.Millisecond) // The agent may be between two notices.
 					d.beNoticed()
 					require.Equal(t, want, fate{stored(t, ring, "key"), s.agent.state()})
 				})

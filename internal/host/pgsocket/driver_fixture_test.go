@@ -158,6 +158,14 @@ func (d *driver) cancel() {
 
 func (d *driver) stall() { sleep(d.agent.t.Context(), receiptTimeout+time.Second) }
 
+// keepReading reads whatever the agent sends within a period.
+func (d *driver) keepReading(period time.Duration) {
+	for end := time.Now().Add(period); time.Now().Before(end); sleep(d.agent.t.Context(), time.Millisecond) {
+		d.read()
+		d.beNoticed()
+	}
+}
+
 // beNoticed lets the agent see the steps so far.
 func (d *driver) beNoticed() {
 	select {
