@@ -31,7 +31,7 @@ var limits = []limit{
 	{dir: "chord/internal/kv", name: "sessionKeysPageSize", small: "1, 2"},
 	{dir: "chord/internal/kv", name: "sweepPageSize", small: "2, 8"},
 	{dir: "chord/internal/list", name: "maxChanges", small: "20, 100"},
-	{dir: "chord/internal/membership", name: "idlePageKeys", small: "5, 40"},
+	{dir: "chord/internal/membership", name: "idlePageKeys", small: "20, 40"}, // a busy copy pauses after each page
 	{dir: "chord/internal/membership", name: "purgePageSize", small: "3, 20"},
 	{dir: "chord/internal/repair", name: "rangeKeys", small: "8, 40"},
 	{dir: "chord/internal/repair", name: "maxWritten", small: "4, 40"},
