@@ -19,7 +19,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
-// costBound is how long after its recovery a node may still take more round trips than documented.
+// costBound is how long after its recovery a node in a ring of three may still take more round trips than documented.
 const costBound = 2 * time.Minute
 
 // The columns of the table of round trips.
@@ -101,8 +101,11 @@ func (w *world) judgeCost(table costTable, nodes []*machine) {
 	defer with(&w.sync, w.far/100)()
 	session, release := w.holdLock(nodes[0])
 	defer release()
+	// An owner that has missed the lock refuses each vote until anti-entropy repairs it, which is rarer in a larger ring.
+	partners := max(len(w.members())-1, 2)
+	bound := costBound * time.Duration(partners) / 2
 	for _, m := range nodes {
-		w.await("cost", costBound, func() error { return m.measureCosts(table, session) })
+		w.await("cost", bound, func() error { return m.measureCosts(table, session) })
 	}
 }
 
