@@ -116,7 +116,7 @@ func TestTwoSecretsComeBack(t *testing.T) {
 	u.do(http.MethodPost, path("deleted"), secret("old"))
 	u.do(http.MethodPost, path("overwritten"), object{"data": object{"v": "old", "data": "a field that the copy could select"}})
 	u.underLoad(func(*vaultfleet.Load) {
-		u.awaitSaved()
+		earlier := u.moment()
 		u.do(http.MethodDelete, vaultfleet.KV+"/metadata/deleted", nil)
 		u.do(http.MethodPost, path("overwritten"), secret("wrong"))
 		u.awaitSaved()
@@ -131,6 +131,12 @@ func TestTwoSecretsComeBack(t *testing.T) {
 		require.Len(t, log.Folders, 1)
 		copied := u.open(log.Folders[0].Changes[0].After, "-mount", log.Folders[0].Mount)
 		copied.unseal()
+		// Vault deletes a secret's versions before its metadata, and a point can fall between them.
+		if _, text := copied.send(u.vault.Root, http.MethodGet, path("deleted"), nil); strings.Contains(text, "could not find version data") {
+			copied.interrupt()
+			copied = u.open(earlier, "-mount", log.Folders[0].Mount)
+			copied.unseal()
+		}
 		for _, name := range []string{"deleted", "overwritten"} {
 			u.shell(strings.NewReplacer("MOUNT", vaultfleet.KV, "NAME", name).Replace(copied.advice()))
 			require.Equal(t, "old", u.do(http.MethodGet, path(name), nil).String("data", "data", "v"))
