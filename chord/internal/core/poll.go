@@ -40,6 +40,8 @@ type Poll struct {
 	Members  []ring.Node
 	joint    bool
 	Answered int // how many members answered the last failed attempt
+	// Silent holds the members that did not answer the request that ended that attempt.
+	Silent []ring.Node
 	// last holds the members that answered the previous request. skipped counts those among them that are
 	// not sent the current one.
 	last    []ring.Node
@@ -127,6 +129,7 @@ func Gather[R any](ctx context.Context, p *Poll, targets []ring.Node, enough lis
 	}
 	// Too few members answered and no request is outstanding. Some may be restarting.
 	p.Answered = p.skipped + len(replies)
+	p.Silent = slices.DeleteFunc(slices.Clone(targets), listing.RepliedIn(replies))
 	pause := time.NewTimer(retryDelay)
 	defer pause.Stop()
 	select {

@@ -71,6 +71,8 @@ type listingRing struct {
 	lister *Lister
 	st     *core.RingState
 	missed int // see listing.RingFunc
+	// wereSilent holds the members whose silence ended the previous attempt.
+	wereSilent []ring.Node
 	// passOverFull treats members with full disks as slow. A listing that counted on one would have to settle every
 	// key that it lacks.
 	passOverFull bool
@@ -99,11 +101,12 @@ func (l *Lister) OpenRing(ctx context.Context, prefix string) listing.RingFunc {
 		}
 		p := core.NewPoll(l.core, st, prefix)
 		p.Timeout = core.MemberTimeoutAfter(missed) + answerSyncs*l.replica.MedianLag()
+		var wereSilent []ring.Node
 		if last != nil {
-			p.Answered = last.Answered
+			p.Answered, wereSilent = last.Answered, last.Silent
 		}
 		last = &p
-		return listingRing{l.replica.Registers(ctx), last, l, st, missed, l.canPassOverFull(st)}, nil
+		return listingRing{l.replica.Registers(ctx), last, l, st, missed, wereSilent, l.canPassOverFull(st)}, nil
 	}
 }
 
@@ -153,8 +156,22 @@ func (r listingRing) withoutSlow(members []ring.Node, enough listing.Enough) []r
 	return members
 }
 
+// canLeaveOutSilent reports whether an attempt can do without the members that ended the previous one, and without
+// relying on a slow or full one instead. A member that keeps restarting would otherwise join each attempt, and end it.
+func (r listingRing) canLeaveOutSilent(members []ring.Node, enough listing.Enough) bool {
+	return len(r.wereSilent) > 0 && enough(func(m ring.Node) bool {
+		return slices.Contains(members, m) && r.Usable(m) && !r.wasSilent(m)
+	})
+}
+
+func (r listingRing) wasSilent(member ring.Node) bool { return slices.Contains(r.wereSilent, member) }
+
 func (r listingRing) Pages(members []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {
 	req := *q
+	if r.canLeaveOutSilent(members, enough) {
+		members = slices.DeleteFunc(slices.Clone(members), r.wasSilent)
+		req.Down = slices.Concat(req.Down, r.wereSilent) // others must send their values
+	}
 	if req.Values && !req.Sums {
 		req.Down = listing.PreferZone(r.st.Placement.Configuration(), r.lister.core.Zone, req.Down)
 	}

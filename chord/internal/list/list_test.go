@@ -2,7 +2,9 @@ package list
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +39,57 @@ func TestListAsksWitnessOnce(t *testing.T) {
 		res, err := nodes[0].list.Query(ringtest.Within(t, time.Second), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/", Values: true}})
 		return err == nil && slices.Equal(keys, res.Names())
 	}, "the listing completes")
+}
+
+// A member that keeps restarting answers the first request of each attempt, and not the second.
+func TestListLeavesOutMemberThatDroppedOut(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := ringtest.Open(t, ringtest.Options{Members: 5}, func(base *ringtest.Node) *node {
+			n := &node{Node: base, list: New(base.Core, base.Replica)}
+			core.HandleCall(n.Core, core.CallScan, n.list.OnScan)
+			core.HandleCall(n.Core, core.CallChanges, func(ctx context.Context, req *listing.ChangesRequest) (*listing.ChangesReply, error) {
+				if n.Core.Name == "m1" {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				return n.list.OnChanges(ctx, req)
+			})
+			return n
+		})
+		keys := ringtest.Keys("k/", 10)
+		nodes[0].Fill(t, keys)
+		res, err := nodes[0].list.Query(ringtest.Within(t, 2*core.MemberTimeout), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/", Values: true}})
+		require.NoError(t, err)
+		require.Equal(t, keys, res.Names())
+	})
+}
+
+func TestListPrefersMemberThatDroppedOutToSlowOne(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		var failed atomic.Bool
+		nodes := ringtest.Open(t, ringtest.Options{Members: 3}, func(base *ringtest.Node) *node {
+			n := &node{Node: base, list: New(base.Core, base.Replica)}
+			core.HandleCall(n.Core, core.CallChanges, n.list.OnChanges)
+			core.HandleCall(n.Core, core.CallScan, func(ctx context.Context, req *listing.ScanRequest) (*listing.ScanReply, error) {
+				switch {
+				case n.Core.Name == "m1" && failed.CompareAndSwap(false, true):
+					return nil, errors.New("this member fails once")
+				case n.Core.Name == "m2":
+					<-ctx.Done()
+				}
+				return n.list.OnScan(ctx, req)
+			})
+			return n
+		})
+		lister, slow := nodes[0].Core, nodes[2].Core.ID.Node()
+		ringtest.Eventually(t, func() bool { return !lister.Peers.Avoided(slow) }, "the members are connected")
+		nodes[0].Put(t, "k", "v")
+		lister.Peers.SetSlow([]ring.Node{slow})
+		res, err := nodes[0].list.Query(ringtest.Within(t, core.MemberTimeout), listing.Query{})
+		require.NoError(t, err)
+		require.Equal(t, []string{"k"}, res.Names())
+		require.True(t, failed.Load())
+	})
 }
 
 // TestListEndsBetweenTries checks that the error counts the members that answered even if the context ends
