@@ -23,6 +23,9 @@ type process struct {
 	drains bool
 	// cancelLag returns how long a host takes to send a request to cancel.
 	cancelLag func() time.Duration
+	// alive ends with the process, and so does that lag, because nothing waits for the goroutine that sends the request.
+	alive context.Context
+	die   context.CancelFunc
 }
 
 // These begin two messages of the driver.
@@ -31,7 +34,10 @@ var (
 	cancelRequest = []byte{0, 0, 0, 16, 4, 210, 22, 46}
 )
 
-func newProcess() *process { return &process{ends: map[*end]bool{}} }
+func newProcess() *process {
+	alive, die := context.WithCancel(context.Background())
+	return &process{ends: map[*end]bool{}, alive: alive, die: die}
+}
 
 // change calls f under the lock, and returns the open ends.
 func (p *process) change(f func()) (ends []*end) {
@@ -48,6 +54,7 @@ func (p *process) kill() {
 	for _, e := range p.change(func() { p.dead = true }) {
 		e.Close()
 	}
+	p.die()
 }
 
 func (p *process) pause() { p.change(func() { p.paused = true }) }
@@ -154,7 +161,7 @@ func (e *end) Read(b []byte) (int, error) {
 
 func (e *end) Write(b []byte) (int, error) {
 	if bytes.HasPrefix(b, cancelRequest) {
-		wait(context.Background(), e.owner.cancelLag())
+		wait(e.owner.alive, e.owner.cancelLag())
 	}
 	runtime.Gosched() // The driver's goodbye can lose a race with the deadline that a canceled context sets.
 	e.changed.L.Lock()

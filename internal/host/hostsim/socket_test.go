@@ -103,7 +103,6 @@ func (w *socketWorld) shutDown() {
 		h.process.kill()
 		h.agent.Load().stop()
 	}
-	time.Sleep(maxCancelLag) // The driver sends a request to cancel from a goroutine that nothing waits for.
 }
 
 func TestSocketSeeds(t *testing.T) {
