@@ -347,7 +347,7 @@ func TestForcedRemoval(t *testing.T) {
 		names = append(names, m.Name)
 	}
 	a := stay[0]
-	r.must(a.WaitAlive(r.ctx, 2))
+	r.must(a.WaitDown(r.ctx, gone...))
 	_, err := a.Remove(r.ctx, backend.RemoveRequest{Names: names})
 	require.ErrorIs(t, err, backend.ErrNoQuorum)
 	t.Logf("without force: %v", err)
@@ -391,7 +391,7 @@ func TestForcedRemovalWithoutAMemberThatMissedAChange(t *testing.T) {
 	r.must(a.Kill())
 	r.must(b.Kill())
 	r.must(slept.Thaw())
-	r.must(joined.WaitAlive(r.ctx, 2))
+	r.must(joined.WaitDown(r.ctx, a, b))
 	dead := backend.RemoveRequest{Names: []string{"a", "b"}, Force: true, Confirm: true}
 	_, err = joined.Remove(r.ctx, dead)
 	require.ErrorContains(t, err, "c missed ring changes that this member does not have either")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -235,6 +236,37 @@ func (m *Member) WaitAlive(ctx context.Context, n int) error {
 		}
 		return nil
 	})
+}
+
+// WaitDown waits until the member is serving and sees exactly these members as down. Use it instead of WaitAlive
+// while some members stop and others return, because the number of live members can then match too early.
+func (m *Member) WaitDown(ctx context.Context, down ...*Member) error {
+	var want []string
+	for _, other := range down {
+		want = append(want, other.Name)
+	}
+	slices.Sort(want)
+	return m.wait(ctx, fmt.Sprintf("to see only %v down", want), func(s *backend.Status) error {
+		if got := downMembers(s); s.State != "serving" || !slices.Equal(got, want) {
+			return fmt.Errorf("state is %q with %v down: %s", s.State, got, s.Reason)
+		}
+		return nil
+	})
+}
+
+// downMembers returns the sorted names of the members that a status reports as down.
+func downMembers(s *backend.Status) []string {
+	if s.Unhealthy == nil {
+		return nil
+	}
+	var down []string
+	for _, m := range *s.Unhealthy {
+		if m.Condition == "down" {
+			down = append(down, m.Name)
+		}
+	}
+	slices.Sort(down)
+	return down
 }
 
 func (m *Member) wait(ctx context.Context, what string, holds func(*backend.Status) error) error {
