@@ -5,6 +5,7 @@ package openbao
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -260,12 +261,18 @@ var comparisons = []struct {
 			p.note(lock.IsHeld(p.ctx))
 		},
 	},
-	// The lock is a key, as with the adapter and with Consul's API.
+	// The lock is a key, as with the adapter and with Consul's API. While a renewal waits, the agent's short lock is
+	// listed too. It has no value, so that operator migrate skips it.
 	{
 		name:     "the lock among the keys",
-		postgres: "[]",
-		socket:   "[lock]",
-		run:      func(p *probe) { p.note(p.active.List(p.ctx, "core/")) },
+		postgres: "[] false",
+		socket:   "[lock] false",
+		run: func(p *probe) {
+			names, err := p.active.List(p.ctx, "core/")
+			p.note(slices.DeleteFunc(names, func(name string) bool { return name == "short-lock" }), err)
+			_, found, err := p.active.Get(p.ctx, "core/short-lock")
+			p.note(found, err)
+		},
 	},
 }
 
