@@ -81,7 +81,7 @@ func newAgent(s *streams) *command {
 		timeout, _ := daemon.SdWatchdogEnabled(false) // 0 unless systemd has asked for it
 		dog := startWatchdog(timeout, func(message string) { _, _ = daemon.SdNotify(false, message) })
 		defer dog.stop()
-		if leavesConfigToChild(agent.ConfigFile(top, s.environ)) {
+		if needsChild(top, s.environ) {
 			return s.runAsChild()
 		}
 		conf, err := load()
@@ -92,9 +92,6 @@ func newAgent(s *streams) *command {
 		}
 		if err != nil {
 			return &usageError{err}
-		}
-		if needsChild(conf) {
-			return s.runAsChild()
 		}
 		return s.serve(ctx, conf, load, dog)
 	}

@@ -20,13 +20,8 @@ const killedChildText = "chord-plugin agent: killed by SIGKILL. The kernel does 
 
 // needsChild reports whether the agent must run in a child process. The kernel has to kill an agent that hangs while its
 // server is active (see package deadman), but it spares process 1, which the agent is in a container.
-func needsChild(c *agent.Config) bool { return os.Getpid() == 1 && c.HasPostgres() }
-
-// leavesConfigToChild reports whether process 1 must start a child without knowing whether it needs one, because the
-// configuration is in a pipe, which can be read only once.
-func leavesConfigToChild(file string) bool {
-	info, err := os.Stat(file)
-	return os.Getpid() == 1 && err == nil && info.Mode()&os.ModeNamedPipe != 0
+func needsChild(top agent.Layer, environ []string) bool {
+	return os.Getpid() == 1 && agent.MayHavePostgres(top, environ)
 }
 
 // isChild reports whether runAsChild has started this process. It can get one request to stop twice: from its parent, and

@@ -53,14 +53,17 @@ func TestSignalsReachAnAgentInAContainer(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(m.DataDir, "api.sock"), "only a clean stop removes the socket")
 }
 
-// startProcess1 starts an agent with a socket as process 1, and pipes its configuration to the file that -config names.
-// It returns both processes in that namespace once the agent serves with that configuration.
-func startProcess1(t *testing.T, config string) (cmd *exec.Cmd, parent, child int) {
+const pipedConfig = `name = "piped"`
+
+// startProcess1 starts an agent with a socket as process 1, and pipes input to it. It returns both processes in that
+// namespace once the agent serves under the name "piped".
+func startProcess1(t *testing.T, input string, flags ...string) (cmd *exec.Cmd, parent, child int) {
 	dir := t.TempDir()
-	cmd = exec.CommandContext(t.Context(), "unshare", "--map-current-user", "--pid", "--kill-child", agentBinary, "agent", "-config", config,
+	cmd = exec.CommandContext(t.Context(), "unshare", "--map-current-user", "--pid", "--kill-child", agentBinary, "agent",
 		"-gossip-addr", "127.0.0.1:0", "-mesh-addr", "127.0.0.1:0", "-http-addr", "127.0.0.1:0",
 		"-data-dir", filepath.Join(dir, "data"), "-postgres-socket", filepath.Join(dir, ".s.PGSQL.5432"))
-	cmd.Stdin, cmd.Stderr = strings.NewReader(`name = "piped"`), t.Output()
+	cmd.Args = append(cmd.Args, flags...)
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), t.Output()
 	stdout, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
@@ -77,7 +80,7 @@ func startProcess1(t *testing.T, config string) (cmd *exec.Cmd, parent, child in
 
 // systemd stops a container by sending SIGTERM to each of its processes.
 func TestSignalToAllProcessesStopsAContainerCleanly(t *testing.T) {
-	cmd, parent, child := startProcess1(t, "-")
+	cmd, parent, child := startProcess1(t, pipedConfig, "-config", "-")
 	require.NoError(t, syscall.Kill(parent, syscall.SIGTERM))
 	for syscall.Kill(child, syscall.SIGTERM) == nil { // The second signal may come at any moment of the stop.
 		runtime.Gosched()
@@ -86,7 +89,23 @@ func TestSignalToAllProcessesStopsAContainerCleanly(t *testing.T) {
 }
 
 func TestProcess1TakesItsConfigurationFromAPipe(t *testing.T) {
-	cmd, parent, _ := startProcess1(t, "/dev/stdin")
+	cmd, parent, _ := startProcess1(t, pipedConfig, "-config", "/dev/stdin")
+	require.NoError(t, syscall.Kill(parent, syscall.SIGTERM))
+	require.NoError(t, cmd.Wait())
+}
+
+func TestProcess1TakesItsTLSKeyFromAPipe(t *testing.T) {
+	dir := t.TempDir()
+	for _, args := range [][]string{{"tls", "ca"}, {"tls", "cert", "piped", "127.0.0.1"}} {
+		create := exec.CommandContext(t.Context(), agentBinary, args...)
+		create.Dir = dir
+		output, err := create.CombinedOutput()
+		require.NoError(t, err, "%s", output)
+	}
+	key, err := os.ReadFile(filepath.Join(dir, "piped-key.pem"))
+	require.NoError(t, err)
+	cmd, parent, _ := startProcess1(t, string(key), "-name", "piped", "-tls-key", "/dev/stdin",
+		"-tls-ca", filepath.Join(dir, "chord-ca.pem"), "-tls-cert", filepath.Join(dir, "piped.pem"))
 	require.NoError(t, syscall.Kill(parent, syscall.SIGTERM))
 	require.NoError(t, cmd.Wait())
 }

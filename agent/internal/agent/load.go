@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -34,11 +35,19 @@ func Load(top Layer, environ []string, place Place) (*Config, error) {
 	return c, nil
 }
 
-// ConfigFile returns the name of the file that Load would read, or "".
-func ConfigFile(top Layer, environ []string) string {
-	environment, _ := readEnvironment(environ) // Load reports the errors.
-	file, _ := fileOf([]Layer{environment.trimmed(), top.trimmed()})
-	return file
+// MayHavePostgres reports whether Load may find postgres_socket. It reads only the configuration, and only from a regular
+// file, because a pipe or a terminal can be read only once. It leaves all errors to Load.
+func MayHavePostgres(top Layer, environ []string) bool {
+	environment, _ := readEnvironment(environ)
+	layers := []Layer{environment.trimmed(), top.trimmed()}
+	if file, _ := fileOf(layers); file != "" {
+		if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
+			return true
+		}
+		fromFile, _ := readFile(file, top.ConfigText)
+		layers = append(layers, fromFile)
+	}
+	return slices.ContainsFunc(layers, func(l Layer) bool { return l.Values["postgres_socket"] != "" })
 }
 
 // load fills c, and continues after an error as far as it can. It leaves c.names nil if the file is unreadable.

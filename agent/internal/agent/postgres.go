@@ -160,9 +160,6 @@ func (c *Config) listenInDir(socket string) (net.Listener, error) {
 	return unixsock.Listen(socket)
 }
 
-// HasPostgres reports whether postgres_socket is set.
-func (c *Config) HasPostgres() bool { return c.postgres.socket != "" }
-
 // IsAloneInMemory reports whether the node keeps its data only in memory, and joins no other.
 func (c *Config) IsAloneInMemory() bool { return c.node.Memory && len(c.node.Seeds) == 0 }
 
