@@ -156,10 +156,6 @@ func (p *periodicSave) report(ctx context.Context, result error) {
 	}
 }
 
-// The time of a mark is at most backup.AliveWithin after the ring's last point, however late the promotion is.
-const promotionForgotten = `the ring admits servers, and ignores all earlier promotions.
-Until status shows that it saves again, it may also ignore a new one, so stop its servers before you promote the standby`
-
 func newSnapshotForget(s *streams) *command {
 	c := newCommand(s, "snapshot forget", "NAME|-promotion", "Stop expecting snapshots from a node or machine that is gone")
 	c.text = `NAME is a node that had snapshot_dir, or a machine that ran snapshot save -every, as
@@ -174,7 +170,7 @@ servers of the promoted ring first, or the data of the two rings diverges.`
 		if *promotion == (len(args) == 1) {
 			return usagef("expected either NAME or -promotion\nUsage: %s", c.usageLine())
 		}
-		name, result := backup.PromotionName, promotionForgotten
+		name, result := backup.PromotionName, "the ring admits servers, and ignores all earlier promotions"
 		if !*promotion {
 			name, result = args[0], "the ring no longer expects snapshots from "+args[0]
 		}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -43,6 +44,9 @@ type Promotion struct {
 	// By is the RingLabel of the standby. It is empty if there has been no promotion.
 	By string    `json:"by,omitempty"`
 	At time.Time `json:"at,omitzero"`
+	// Marked is when the target stored the mark, and no earlier than At. All promotions that replace a silent ring have the
+	// same At, so only Marked shows which of them followed a dismissal. Copying the target makes a dismissed mark count again.
+	Marked time.Time `json:"marked,omitzero"`
 	// tag gives each attempt a mark of its own, which it can remove without affecting another attempt.
 	tag string
 }
@@ -72,19 +76,25 @@ func (p Promotion) Mark(ctx context.Context, s Store, ring string) error {
 	return s.Put(ctx, p.MarkName(ring), true, write, func(io.Reader) error { return nil })
 }
 
-// lastPromotion returns the latest mark for a ring, or zero.
-func lastPromotion(ctx context.Context, s Store, ring string) (last Promotion, _ error) {
+// listPromotions returns the marks for a ring, oldest first.
+func listPromotions(ctx context.Context, s Store, ring string) (found []Promotion, _ error) {
 	prefix := markPrefix + ring + "-"
 	marks, err := s.List(ctx, prefix)
 	for _, f := range marks {
 		attempt, by, _ := strings.Cut(strings.TrimPrefix(f.Name, prefix), markSeparator)
 		stamp, _, _ := strings.Cut(attempt, "-")
 		at, invalid := time.Parse(linkLayout, stamp) // The mark of a ring with a longer name fails here.
-		if invalid == nil && by != "" && at.After(last.At) && time.Until(at) < maxMarkAhead {
-			last = Promotion{By: clip(by), At: at}
+		if invalid != nil || by == "" || time.Until(at) >= maxMarkAhead {
+			continue
 		}
+		p := Promotion{By: clip(by), At: at, Marked: at}
+		if f.Modified.After(at) && time.Until(f.Modified) < maxMarkAhead {
+			p.Marked = f.Modified.UTC()
+		}
+		found = append(found, p)
 	}
-	return last, err
+	slices.SortFunc(found, func(a, b Promotion) int { return cmp.Or(a.At.Compare(b.At), a.Marked.Compare(b.Marked)) })
+	return found, err
 }
 
 // promotionState is what a ring knows about its replacement.
@@ -113,7 +123,7 @@ func ReadRival(ctx context.Context, jobs Jobs) (Promotion, error) {
 // DismissPromotions makes a ring ignore the promotions so far.
 func DismissPromotions(ctx context.Context, jobs Jobs) error {
 	return changePromotion(ctx, jobs, func(s *promotionState) {
-		dismissed := slices.MaxFunc([]time.Time{time.Now(), s.At, s.Rival.At}, time.Time.Compare)
+		dismissed := slices.MaxFunc([]time.Time{time.Now(), s.Marked, s.Rival.Marked}, time.Time.Compare)
 		*s = promotionState{Dismissed: dismissed}
 	})
 }
@@ -150,33 +160,36 @@ func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	var last Promotion // An abandoned call may set it at any time.
+	var found []Promotion // An abandoned call may set it at any time.
 	err := c.Use(ctx, func(s Store) (err error) {
-		last, err = lastPromotion(ctx, s, RingLabel(self.RingID, self.RingName))
+		found, err = listPromotions(ctx, s, RingLabel(self.RingID, self.RingName))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if last.By != "" {
-		hasStopped := wasAway && !last.At.Before(h.Through)
-		if err := c.recordPromotion(ctx, last, hasStopped); err != nil { // Not wrapped, because Run would take a conflict for success.
-			return fmt.Errorf("record in the ring that %s has been promoted: %v", last.By, err)
+	if len(found) > 0 {
+		err := changePromotion(ctx, c.Jobs, func(s *promotionState) {
+			for _, p := range found {
+				hasStopped := wasAway && !p.At.Before(h.Through)
+				s.record(p, hasStopped)
+			}
+		})
+		if err != nil { // Not wrapped, because Run would take a conflict for success.
+			return fmt.Errorf("record in the ring that %s has been promoted: %v", found[len(found)-1].By, err)
 		}
 	}
 	c.looked = time.Now()
 	return nil
 }
 
-// recordPromotion records a mark that the ring does not know yet. hasStopped means that the ring has saved nothing since.
-func (c *Chain) recordPromotion(ctx context.Context, p Promotion, hasStopped bool) error {
-	return changePromotion(ctx, c.Jobs, func(s *promotionState) {
-		isNew := p.At.After(s.Dismissed) && p.At.After(s.Rival.At)
-		switch {
-		case isNew && hasStopped:
-			s.Promotion = p
-		case isNew && s.By == "":
-			s.Rival = p
-		}
-	})
+// record adds a mark that the ring does not know yet. hasStopped means that the ring has saved nothing since.
+func (s *promotionState) record(p Promotion, hasStopped bool) {
+	isNew := p.Marked.After(s.Dismissed) && p.At.After(s.Rival.At)
+	switch {
+	case isNew && hasStopped:
+		s.Promotion = p
+	case isNew && s.By == "":
+		s.Rival = p
+	}
 }

@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -66,6 +68,7 @@ func TestReplacedRingAdmitsNoServer(t *testing.T) {
 	require.NoError(t, n.ForgetSnapshotSchedule(ctx, backup.PromotionName, ""))
 	require.NoError(t, n.Close())
 	require.NoError(t, unseen.Mark(ctx, backup.NewDirectory(target), ring))
+	require.NoError(t, os.Chtimes(filepath.Join(target, unseen.MarkName(ring)), unseen.At, unseen.At))
 	n = openEmbedded(t, settings)
 	opened := time.Now()
 	require.Eventually(t, func() bool { // The ring looks for marks before it saves.

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -13,8 +14,26 @@ import (
 const awayAfter = 30 * time.Second
 
 func (s *site) promoteStandby() {
-	c := s.catalog()
-	require.NoError(s.t, backup.NewPromotion("west", c.Newest().At).Mark(s.t.Context(), s.dir, c.Ring))
+	s.mark(backup.NewPromotion("west", s.catalog().Newest().At))
+}
+
+func (s *site) mark(p backup.Promotion) {
+	target := &faultyStore{Store: s.dir, hasWritersClock: true}
+	require.NoError(s.t, p.Mark(s.t.Context(), target, s.catalog().Ring))
+}
+
+func (s *site) dismissPromotions() {
+	require.NoError(s.t, backup.DismissPromotions(s.t.Context(), &s.jobs))
+}
+
+// touchMarks gives the files of all marks another time.
+func (s *site) touchMarks(at time.Time) {
+	marks, err := s.dir.List(s.t.Context(), "replaced-")
+	require.NoError(s.t, err)
+	require.NotEmpty(s.t, marks)
+	for _, f := range marks {
+		require.NoError(s.t, os.Chtimes(s.dir.Path(f.Name), at, at))
+	}
 }
 
 func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
@@ -65,7 +84,53 @@ func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 		"it was restored since": {events: func(s *site, stop func()) {
 			stop()
 			s.promoteStandby()
-			require.NoError(s.t, backup.DismissPromotions(s.t.Context(), &s.jobs))
+			s.dismissPromotions()
+			s.start("a", s.dir)
+		}},
+		"it was cut off, and dismissed the promotion unseen": {events: func(s *site, _ func()) {
+			s.failing.Store(true)
+			s.work(2 * backup.AliveWithin)
+			s.promoteStandby()
+			s.wait(time.Second)
+			s.dismissPromotions()
+			s.failing.Store(false)
+		}},
+		"it was cut off, and was replaced again after a dismissal": {replaced: true, events: func(s *site, _ func()) {
+			s.failing.Store(true)
+			s.work(2 * backup.AliveWithin)
+			s.promoteStandby()
+			s.mark(backup.Promotion{By: "north", At: time.Now()}) // An operator creates such a mark after -at standby.
+			s.dismissPromotions()
+			s.wait(time.Second)
+			s.promoteStandby()
+			s.failing.Store(false)
+		}},
+		"a mark is created by hand after it has saved again": {reported: true, events: func(s *site, _ func()) {
+			s.failing.Store(true)
+			s.work(2 * backup.AliveWithin)
+			s.dismissPromotions()
+			p := backup.NewPromotion("west", s.catalog().Newest().At)
+			s.failing.Store(false)
+			s.work(time.Minute)
+			s.mark(p)
+		}},
+		"a dismissed mark was copied later": {reported: true, events: func(s *site, stop func()) {
+			s.promoteStandby()
+			s.dismissPromotions()
+			s.work(2 * time.Minute)
+			stop()
+			s.touchMarks(time.Now())
+			s.start("a", s.dir)
+		}},
+		"the target's clock is ahead, and the promotion is dismissed": {events: func(s *site, stop func()) {
+			stop()
+			s.wait(time.Second)
+			s.promoteStandby()
+			s.touchMarks(time.Now().Add(4 * time.Minute))
+			stop = s.start("a", s.dir)
+			s.wait(awayAfter)
+			s.dismissPromotions()
+			stop()
 			s.start("a", s.dir)
 		}},
 		"the mark is hours ahead": {events: func(s *site, stop func()) {
