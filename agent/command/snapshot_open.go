@@ -45,6 +45,10 @@ With -at, DIR is the snapshot_dir of a ring, and TIME is as for snapshot restore
 -at, give a snapshot's FILE instead. snapshot log shows the time and the mount's UUID.
 ` + ownFilesHelp
 
+const secretAddressNotice = `Keep the address to yourself. A revocation or an edited policy takes effect here at once, but this server
+does not notice if you change an entity or a group, add a policy, or seal the real server. After any of those, press Ctrl-C.
+`
+
 // openUsage is formatted with the result of clientCommand, and the server's program.
 // With kv get, -field=data would select a field of the secret if that had this name.
 // On a mount of kv version 2, the second read returns no data. Without "// empty", kv put would store that as a new version.
@@ -269,6 +273,7 @@ func (o *openCommand) serve(ctx context.Context, server *throwaway.Server, stora
 }
 
 func (o *openCommand) printAddress(program, address string, at time.Time, sealed bool) error {
+	fmt.Fprint(o.stderr, secretAddressNotice)
 	if o.json {
 		return printJSON(o.stdout, map[string]any{"address": address, "mount": o.mount, "point": at.UTC(), "sealed": sealed})
 	}

@@ -67,6 +67,9 @@ func TestOpenBesideALiveLease(t *testing.T) {
 	u.awaitPassed(issued.Add(10 * time.Second))
 	calls := outside.calls()
 	copied := u.open(past, "-mount", versioned)
+	notices, err := os.ReadFile(copied.stderr)
+	require.NoError(t, err)
+	require.Contains(t, string(notices), "Keep the address to yourself")
 	const path = vaultfleet.KV + "/data/db"
 	for _, token := range []string{u.vault.Root, issuedSince, revokedDuring, member, u.newToken("reader")} {
 		require.Contains(t, copied.require(http.StatusOK, token, http.MethodGet, path, nil), `"v":"old"`)
