@@ -33,7 +33,8 @@ clients-test: need-patroni need-postgresql ## Test Consul's Go client, dskit, co
 	$(GO) mod edit -replace github.com/jackc/pgx/v5=github.com/jackc/pgx/v5@$(PGX) bin/pgx/go.mod
 	$(call test,integration/clients) -count 1 -timeout 5m -mod=mod -modfile=$(abspath bin/pgx/go.mod) ./drivers
 
-node-test: need-npm ## Test a host and a plugin written in Node.js
+node-test: export PATH := $(abspath bin/node/bin):$(PATH)
+node-test: need-node ## Test a host and a plugin written in Node.js
 	cd integration/hosts/node && npm ci --ignore-scripts --no-audit --no-fund
 	$(call test,.) -count 1 -timeout 5m -tags node ./integration/hosts/node
 

@@ -137,7 +137,7 @@ async function serve() {
   const secure = grpc.ServerCredentials.createSsl(Buffer.from(process.env.PLUGIN_CLIENT_CERT), [{ private_key: Buffer.from(own.private), cert_chain: Buffer.from(own.cert) }], true);
   const socket = path.join(process.env.PLUGIN_UNIX_SOCKET_DIR ?? os.tmpdir(), `plugin${process.pid}`);
   await new Promise((resolve, reject) => { server.bindAsync(`unix:${socket}`, secure, (err) => (err ? reject(err) : resolve())); });
-  const certificate = new X509Certificate(own.cert).raw.toString('base64').replaceAll('=', '');
+  const certificate = new X509Certificate(own.cert).raw.toBase64({ omitPadding: true });
   process.stdout.write(`1|1|unix|${socket}|grpc|${certificate}\n`);
 
   process.on('exit', () => fs.rmSync(socket, { force: true }));

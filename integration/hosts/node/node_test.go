@@ -29,7 +29,7 @@ var binary, testPlugin string
 
 func TestMain(m *testing.M) {
 	if _, err := exec.LookPath("node"); err != nil {
-		fmt.Fprintln(os.Stderr, "node is not installed; install Node 18 or later (Debian: apt-get install nodejs npm)")
+		fmt.Fprintln(os.Stderr, "node is not installed; install Node.js 26 or later, or run make node-test")
 		os.Exit(1)
 	}
 	if _, err := os.Stat("node_modules"); err != nil {
