@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
     # The targets install Debian's packages as root, and some tests create namespaces.
     container:
-      image: golang:1.26
+      image: golang:1.27
       options: --privileged
     steps:
       - uses: actions/checkout@v4

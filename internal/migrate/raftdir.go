@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -67,7 +68,7 @@ func openRaftDir(path string) (_ *raftDir, err error) {
 		return err
 	})
 	switch {
-	case errors.Is(err, bbolt.ErrTimeout):
+	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, fmt.Errorf("a server is running on %s. Stop all servers of the cluster, and repeat the command", path)
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("%w; run the command with sudo", err)

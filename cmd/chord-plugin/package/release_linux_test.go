@@ -28,7 +28,7 @@ build*)
 	cat "$0.list" ;;
 "-C cmd/chord-plugin/package/image") touch "$5/chord-plugin-$6-image.oci.tar" ;;
 -C*) [ "$3" != "$BROKEN_COMMAND" ] ;;
-"env GOVERSION") echo "${GO_VERSION:-go1.26.99}" ;;
+"env GOVERSION") echo "${GO_VERSION:-go1.27.99}" ;;
 *) go "$@" ;;
 esac
 `
@@ -154,7 +154,7 @@ func TestRelease(t *testing.T) {
 			{"make release VERSION=1.2", "is malformed"},
 			{"make release VERSION='1.2.3 beta'", "is malformed"},
 			{"make release VERSION=../1.2.3", "is malformed"},
-			{"GO_VERSION=go1.26.0 make release VERSION=1.2.3", "go1.26.0 may have known vulnerabilities. Install Go 1.26."},
+			{"GO_VERSION=go1.27.0 make release VERSION=1.2.3", "go1.27.0 may have known vulnerabilities. Install Go 1.27."},
 			{"GO_VERSION=go1.99rc1 make release VERSION=1.2.3", "has not been checked"},
 			{"make release VERSION=1.2.3", "backend/openbao/go.mod does not require v1.2.3"},
 			{"BROKEN_COMMAND=get make release VERSION=1.2.3-rc.1", "cannot be installed from its tag"},

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/go-ini/ini"
+	"gopkg.in/ini.v1"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )

@@ -29,7 +29,7 @@ var libraryUsers = map[string][]string{
 	"github.com/hashicorp/go-metrics/compat": {},
 
 	"github.com/minio/minio-go/v7": {"internal/backup/s3"},
-	"github.com/go-ini/ini":        {"internal/backup/s3"},
+	"gopkg.in/ini.v1":              {"internal/backup/s3"},
 
 	"github.com/jackc/pgx/v5": {"internal/host/pgsocket", "internal/host/pghost"},
 

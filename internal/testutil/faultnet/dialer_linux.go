@@ -27,6 +27,7 @@ func tcpSockets() (procfs.NetTCP, error) {
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 Its replacement is netlink, and this is the fallback for kernels that answer no query there.
 	return fs.NetTCP()
 }
 

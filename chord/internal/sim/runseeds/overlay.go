@@ -11,7 +11,7 @@ import (
 )
 
 // goRelease is the release of Go against which the edits were checked.
-const goRelease = "go1.26"
+const goRelease = "go1.27"
 
 // An edit replaces every occurrence of a text in a file of Go's library.
 type edit struct{ file, old, new string }
@@ -39,7 +39,7 @@ var edits = []edit{
 	// table of such keys cannot be split, so tables grow larger.
 	{"internal/runtime/maps/map.go", "typ.Hasher(", "simHash(typ, "},
 	{"internal/runtime/maps/runtime.go", "typ.Hasher(", "simHash(typ, "},
-	{"internal/runtime/maps/runtime_fast64.go", "typ.Hasher(", "simHash(typ, "},
+	{"internal/runtime/maps/runtime_fast64.go", "if memHashAESImplemented &&", "if simHashesAlike(typ) { hash = m.seed } else if memHashAESImplemented &&"},
 	{"internal/runtime/maps/table.go", "typ.Hasher(", "simHash(typ, "},
 	{"internal/runtime/maps/table.go", "const maxTableCapacity = 1024", "const maxTableCapacity = 8192"},
 	// A run is short, so page faults and growing stacks would take much of its time.
@@ -55,8 +55,13 @@ var edits = []edit{
 var additions = map[string]string{
 	"sync/mutex.go": "var BeforeLock func()\n",
 	"internal/runtime/maps/map.go": `
+func simHashesAlike(typ *abi.MapType) bool {
+	k := typ.Key.Kind()
+	return k == abi.Pointer || k == abi.Chan || k == abi.Interface
+}
+
 func simHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr {
-	if k := typ.Key.Kind(); k == abi.Pointer || k == abi.Chan || k == abi.Interface {
+	if simHashesAlike(typ) {
 		return seed
 	}
 	return typ.Hasher(key, seed)

@@ -1,5 +1,5 @@
 module github.com/hashicorp/vault-plugin-secrets-azure
 
-go 1.26.0
+go 1.27.0
 
 require github.com/hashicorp/vault/sdk v0.9.2
