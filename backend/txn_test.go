@@ -46,8 +46,7 @@ func TestCheckTxn(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			err := l.CheckTxn(tc.ops)
 			require.Equal(t, tc.code, CodeOf(err), "%v", err)
-			var e *Error
-			if errors.As(err, &e) {
+			if e, ok := errors.AsType[*Error](err); ok {
 				var at []int
 				for _, op := range e.Ops {
 					at = append(at, op.Op)

@@ -3,6 +3,7 @@ package chord
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -94,9 +95,7 @@ func TestBadSectorsAtTwoMembersAreRepaired(t *testing.T) {
 		})
 		require.Empty(t, verifyDisks(t, nodes[0]))
 		sectors := tablesWith(t, nodes[1], values[2][100:116])
-		for path, at := range tablesWith(t, nodes[2], values[7][100:116]) {
-			sectors[path] = at
-		}
+		maps.Copy(sectors, tablesWith(t, nodes[2], values[7][100:116]))
 		failing.Store(&sectors)
 		require.Len(t, verifyDisks(t, nodes[0]), 2)
 		values.requireAll(t, nodes[0])

@@ -40,7 +40,7 @@ func testListIgnoresUnrelatedWrites(t *testing.T) {
 	res, err := listing.List(openWithPageHook(n, within(t, testTimeout), "rest", func(*listing.ScanRequest) {
 		ringtest.CloneCell(t, cores(nodes), "other", store.MaxChanges*3/4)
 		pages++
-	}), n.replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: "rest"}})
+	}), n.replica.Coordinator(), listing.Query{Prefix: "rest"})
 	require.NoError(t, err)
 	require.Len(t, res.Items, keys)
 	require.Equal(t, 3, pages, "the listing restarted")
@@ -64,7 +64,7 @@ func testListSkipsTombstonesEfficiently(t *testing.T) {
 	_, err := listing.List(openWithPageHook(n, within(t, testTimeout), "", func(q *listing.ScanRequest) {
 		requests++
 		scanned += q.Limit
-	}), n.replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Limit: 1}})
+	}), n.replica.Coordinator(), listing.Query{Limit: 1})
 	require.NoError(t, err)
 	require.Less(t, scanned, 3*deleted)
 	require.Less(t, requests, 15)
@@ -123,7 +123,7 @@ func TestListWhileOwnersAlwaysDiffer(t *testing.T) {
 		}
 	}}
 	t.Run("list", func(t *testing.T) {
-		res, err := listing.List(s.open, n.replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/", Values: true}, Entry: core.ToEntry})
+		res, err := listing.List(s.open, n.replica.Coordinator(), listing.Query{Prefix: "k/", Values: true, Entry: core.ToEntry})
 		require.NoError(t, err)
 		require.Len(t, res.Items, len(keys))
 		for i, it := range res.Items {
@@ -140,7 +140,7 @@ func TestListWhileOwnersAlwaysDiffer(t *testing.T) {
 	})
 	t.Run("visible changes still conflict", func(t *testing.T) {
 		s.between = func() { put(t, n, keys[0], "another") }
-		_, err := listing.List(s.open, n.replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/", Values: true}, Entry: core.ToEntry})
+		_, err := listing.List(s.open, n.replica.Coordinator(), listing.Query{Prefix: "k/", Values: true, Entry: core.ToEntry})
 		require.ErrorIs(t, err, backend.ErrConflict)
 		_, err = n.replica.Coordinator().Snapshot(s, txn.Range{Prefix: "k/"})
 		require.Equal(t, txn.Conflict, txn.KindOf(err), "%v", err)
@@ -431,7 +431,7 @@ func testListOmitsKeysOfEndedSession(t *testing.T) {
 		require.NoError(t, err)
 		require.Nil(t, e)
 		put(t, n, "l/z", "1")
-	}), n.replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: "l/", Limit: 20}})
+	}), n.replica.Coordinator(), listing.Query{Prefix: "l/", Limit: 20})
 	require.NoError(t, err)
 	require.Greater(t, pages, 1)
 	require.Equal(t, []string{"l/z"}, res.Names())

@@ -71,7 +71,7 @@ func testListFetchesValues(t *testing.T) {
 	res, err := listing.List(func(missed int) (listing.Ring, error) {
 		r, err := open(missed)
 		return silentMembersRing{r, []ring.Node{nodes[3].core.ID.Node(), nodes[4].core.ID.Node()}, fetched}, err
-	}, nodes[0].replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/", Values: true}, Entry: core.ToEntry})
+	}, nodes[0].replica.Coordinator(), listing.Query{Prefix: "k/", Values: true, Entry: core.ToEntry})
 	require.NoError(t, err)
 	require.Len(t, res.Items, len(keys))
 	require.Positive(t, fetched.Load(), "no value was fetched individually")
@@ -93,7 +93,7 @@ func testListWithoutLocalReply(t *testing.T) {
 	res, err := listing.List(func(missed int) (listing.Ring, error) {
 		r, err := open(missed)
 		return silentMembersRing{r, []ring.Node{nodes[0].core.ID.Node()}, new(atomic.Int64)}, err
-	}, nodes[0].replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/"}})
+	}, nodes[0].replica.Coordinator(), listing.Query{Prefix: "k/"})
 	require.NoError(t, err)
 	require.Equal(t, keys, res.Names())
 }

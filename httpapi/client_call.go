@@ -233,8 +233,7 @@ func (c *Client) transportError(ctx context.Context, spec call, sent bool, err e
 	if c.ctx.Err() != nil {
 		return c.closedError(spec.key)
 	}
-	var target *url.Error
-	if errors.As(err, &target) {
+	if target, ok := errors.AsType[*url.Error](err); ok {
 		err = target.Err // Our message already names the address.
 	}
 	ctxErr := ctx.Err()

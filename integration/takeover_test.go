@@ -172,7 +172,7 @@ func pluginOf(t *testing.T, host int) int {
 		if err != nil {
 			continue // the thread has exited
 		}
-		for _, field := range strings.Fields(string(text)) {
+		for field := range strings.FieldsSeq(string(text)) {
 			pid, err := strconv.Atoi(field)
 			require.NoError(t, err)
 			return pid

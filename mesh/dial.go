@@ -258,9 +258,7 @@ func (m *Mesh) dial(cand *candidate, extra bool) {
 	a := &attempt{stop: stop, extra: extra}
 	cand.attempt = a
 	p, misled := cand.peer, cand.misled
-	m.wg.Add(1)
-	go func() {
-		defer m.wg.Done()
+	m.wg.Go(func() {
 		defer stop()
 		err := m.connect(ctx, a, p, m.addresses(p, misled))
 		if err != nil && ctx.Err() != nil {
@@ -270,7 +268,7 @@ func (m *Mesh) dial(cand *candidate, extra bool) {
 		defer m.mu.Unlock()
 		m.finishDial(p, a, err)
 		m.wakeDialer()
-	}()
+	})
 }
 
 // finishDial records the outcome of an attempt. The caller must hold m.mu.

@@ -287,9 +287,7 @@ func (m *Mesh) listen() {
 			m.warn("", "incoming connection dropped: too many concurrent handshakes", "limit", m.cfg.MaxAwaiting)
 			continue
 		}
-		m.wg.Add(1)
-		go func() {
-			defer m.wg.Done()
+		m.wg.Go(func() {
 			err := m.accept(nc)
 			m.awaiting.Release(nc)
 			if err == nil {
@@ -306,7 +304,7 @@ func (m *Mesh) listen() {
 				host = nc.RemoteAddr().String()
 			}
 			m.warn(warnKey(host, err), "incoming connection refused", "remote", nc.RemoteAddr(), "error", err)
-		}()
+		})
 	}
 }
 

@@ -43,8 +43,7 @@ func (s *service) Txn(stream grpc.BidiStreamingServer[proto.TxnOp, proto.TxnChun
 		}
 		s.hostSessions.recordLocks(ops)
 		r, err := t.Txn(ctx, ops)
-		var e *backend.Error
-		if errors.As(err, &e) {
+		if e, ok := errors.AsType[*backend.Error](err); ok {
 			failed = e.Ops
 		}
 		return r, err
@@ -152,8 +151,7 @@ func (c *process) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 			}
 		})
 	})
-	var e *backend.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*backend.Error](err); ok {
 		e.Ops = failed
 	}
 	return r, err

@@ -77,8 +77,7 @@ func (c *command) Run(args []string) int {
 	if err == nil {
 		return exitDone
 	}
-	var passed exitCode
-	if errors.As(err, &passed) {
+	if passed, ok := errors.AsType[exitCode](err); ok {
 		return int(passed)
 	}
 	fmt.Fprintf(c.stderr, "chord-plugin %s: %v\n", c.name, err)
@@ -193,7 +192,7 @@ func (c *command) explainFlag(err error) string {
 		return "an argument begins with a dash but is not a flag; put it after --"
 	}
 	// A long flag value may be a misplaced secret, so leave it out.
-	if quoted, why, ok := cutLast(text, " for flag -"); ok && len(quoted) > maxQuotedLen {
+	if quoted, why, ok := strings.CutLast(text, " for flag -"); ok && len(quoted) > maxQuotedLen {
 		return "invalid value for flag -" + why
 	} else if ok {
 		name, _, _ := strings.Cut(why, ":")
@@ -208,13 +207,6 @@ func (c *command) explainFlag(err error) string {
 
 // maxQuotedLen is the length above which an error omits an invalid flag value.
 const maxQuotedLen = 60
-
-func cutLast(s, sep string) (before, after string, ok bool) {
-	if i := strings.LastIndex(s, sep); i >= 0 {
-		return s[:i], s[i+len(sep):], true
-	}
-	return s, "", false
-}
 
 // flagPattern matches arguments that look like flags. Any other argument that begins with a dash may be a
 // secret, such as a PEM private key.

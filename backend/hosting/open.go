@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"context"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -113,9 +114,7 @@ func Open(config map[string]string, logger hclog.Logger) (*Store, error) {
 // Keys that do not concern opening a backend. Closing the store closes the backend.
 func New(b backend.Backend, config map[string]string, logger hclog.Logger) (*Store, error) {
 	embedded := map[string]string{"mode": string(ModeEmbedded)}
-	for name, value := range config {
-		embedded[name] = value
-	}
+	maps.Copy(embedded, config)
 	st, err := parse(embedded, true)
 	if err != nil {
 		return nil, err

@@ -68,16 +68,14 @@ func (e *Error) Is(target error) bool { return target == ErrUnknown && e.Kind ==
 
 // KindOf returns the kind of err, or 0 if it has none.
 func KindOf(err error) Kind {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
 	}
 	return 0
 }
 
 func unavailable(key string, err error) error {
-	var e *Error
-	if errors.As(err, &e) {
+	if _, ok := errors.AsType[*Error](err); ok {
 		return err
 	}
 	return &Error{Kind: Unavailable, Key: key, Message: "too few owners answered; " + phrase.NothingChanged, Cause: err}

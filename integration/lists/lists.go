@@ -226,7 +226,7 @@ func parse(e *backend.Entry) (list []int) {
 	if e == nil {
 		return nil
 	}
-	for _, word := range strings.Fields(string(e.Value)) {
+	for word := range strings.FieldsSeq(string(e.Value)) {
 		n, err := strconv.Atoi(word)
 		if err != nil {
 			n = -1 // a value that no client appends

@@ -239,22 +239,15 @@ func checkAddress(v string) error {
 // otherwise.
 func Bracketed(addr string) string {
 	if ip := net.ParseIP(addr); ip != nil && ip.To4() == nil && !strings.HasPrefix(addr, "[") {
-		if host, port, ok := cutLast(addr, ":"); ok && len(port) > 3 && net.ParseIP(host) != nil {
+		if host, port, ok := strings.CutLast(addr, ":"); ok && len(port) > 3 && net.ParseIP(host) != nil {
 			return net.JoinHostPort(host, port) // ::1:8500 is also a valid IP address, but an unlikely one
 		}
 		return "[" + addr + "]:8500"
 	}
-	if host, port, ok := cutLast(addr, ":"); ok && strings.Contains(host, ":") && net.ParseIP(host) != nil {
+	if host, port, ok := strings.CutLast(addr, ":"); ok && strings.Contains(host, ":") && net.ParseIP(host) != nil {
 		return net.JoinHostPort(host, port)
 	}
 	return ""
-}
-
-func cutLast(s, sep string) (before, after string, ok bool) {
-	if i := strings.LastIndex(s, sep); i >= 0 {
-		return s[:i], s[i+len(sep):], true
-	}
-	return s, "", false
 }
 
 // list accepts up to limit comma-separated values that pass check. what describes the values in the help.

@@ -47,14 +47,13 @@ func (c *Config) logOverrides(log hclog.Logger) {
 // explainStart adds the responsible setting and its origin to an error with which the node failed to start.
 // It returns nil for an error that it does not recognize.
 func (c *Config) explainStart(err error) error {
-	var dns *net.DNSError
 	var file *fs.PathError
 	if errors.Is(err, env.ErrUnadvertised) {
 		if explained := c.checkAdvertised(); explained != nil {
 			return explained
 		}
 	}
-	if errors.As(err, &dns) {
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		resolved := c.listeners()
 		resolved["gossip_advertise"] = c.node.GossipAdvertise
 		for _, key := range slices.Sorted(maps.Keys(resolved)) {

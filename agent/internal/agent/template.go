@@ -18,7 +18,7 @@ func expandAddress(v string) (string, error) {
 	if !strings.Contains(v, "{{") {
 		return v, nil
 	}
-	host, port, ok := cutLast(v, ":")
+	host, port, ok := strings.CutLast(v, ":")
 	if !ok || strings.Contains(port, "}}") {
 		return "", errors.New("the port is missing; put a colon and the port after the template")
 	}
@@ -56,7 +56,7 @@ func lateAddress(examplePort string, to func(*Config) *string) kind {
 			return err
 		}
 		*to(c) = v
-		_, port, _ := cutLast(v, ":")
+		_, port, _ := strings.CutLast(v, ":")
 		return checkAddress("localhost:" + port)
 	}
 	return k

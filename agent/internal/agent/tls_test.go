@@ -3,6 +3,7 @@ package agent
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -101,9 +102,7 @@ func TestHTTPS(t *testing.T) {
 	}, 20*time.Second, time.Millisecond)
 	for wrong, want := range map[string]string{"http_tls_key": "HTTPS requires both", "http_addr": "the HTTP API is disabled"} {
 		less := map[string]string{"http_addr": "127.0.0.1:0"}
-		for k, v := range settings {
-			less[k] = v
-		}
+		maps.Copy(less, settings)
 		delete(less, wrong)
 		_, err := Load(fromHost(less), nil, InPlugin)
 		require.ErrorContains(t, err, want)

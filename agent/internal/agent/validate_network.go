@@ -45,8 +45,8 @@ func (v *validation) checkListeners() error {
 
 // overlap reports whether one of two addresses takes the other's port on all interfaces. checkPorts rejects equal ones.
 func overlap(a, b string) bool {
-	_, portA, _ := cutLast(a, ":")
-	_, portB, _ := cutLast(b, ":")
+	_, portA, _ := strings.CutLast(a, ":")
+	_, portB, _ := strings.CutLast(b, ":")
 	return a != b && portA == portB && portA != "0" && (isUnspecified(a) || isUnspecified(b))
 }
 

@@ -15,8 +15,7 @@ func ToBackendError(err error, lost backend.Code) error {
 	if err == nil {
 		return nil
 	}
-	var failed *txn.Failed
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*txn.Failed](err); ok {
 		return failedOpsError(failed)
 	}
 	var below *backend.Error

@@ -30,7 +30,7 @@ func (f *Fencer) Fences(ctx context.Context) ([]backend.FenceInfo, error) {
 			tokens[e.Key] = e.InForce()
 		}
 	}
-	page, err := f.list.Query(ctx, listing.Query{ListQuery: backend.ListQuery{Prefix: register.FencePrefix, Values: true}})
+	page, err := f.list.Query(ctx, listing.Query{Prefix: register.FencePrefix, Values: true})
 	if err != nil {
 		return nil, core.WithoutKey(err)
 	}

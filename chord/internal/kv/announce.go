@@ -34,7 +34,7 @@ func (s *Service) Announce(ctx context.Context, name string, data []byte, sessio
 // Announced atomically lists the names and values that live sessions have announced. The result's Index
 // grows with each change.
 func (s *Service) Announced(ctx context.Context) (*backend.ListResult, error) {
-	page, err := s.list.Query(ctx, listing.Query{ListQuery: backend.ListQuery{Prefix: announcePrefix, Values: true}})
+	page, err := s.list.Query(ctx, listing.Query{Prefix: announcePrefix, Values: true})
 	if err != nil {
 		return nil, sessionError("", err)
 	}

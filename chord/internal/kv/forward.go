@@ -201,8 +201,7 @@ func (s *Service) awaitFailure(ctx context.Context, member ring.Node) {
 
 // hadNoEffect reports whether a forwarded transaction was not delivered, or was handed back.
 func hadNoEffect(err error) bool {
-	var remote *mesh.RemoteError
-	if errors.As(err, &remote) {
+	if remote, ok := errors.AsType[*mesh.RemoteError](err); ok {
 		return remote.Code == core.CodeRefused || remote.Code == mesh.CodeBusy
 	}
 	return errors.Is(err, mesh.ErrNoRoute) || errors.Is(err, mesh.ErrQueueFull)

@@ -61,7 +61,7 @@ const popItemKeys = 16
 // PopItem pops some key. It returns nil if there are no keys.
 func (s *Service) PopItem(ctx context.Context) (*backend.Entry, error) {
 	for {
-		page, err := s.list.Query(ctx, listing.Query{ListQuery: backend.ListQuery{Limit: popItemKeys}})
+		page, err := s.list.Query(ctx, listing.Query{Limit: popItemKeys})
 		if err != nil {
 			return nil, err
 		}

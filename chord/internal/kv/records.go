@@ -75,7 +75,7 @@ func (s *Service) mayReadNewOwner(st *core.RingState, key string) bool {
 
 // Records atomically lists the records whose names start with prefix.
 func (s *Service) Records(ctx context.Context, prefix string) (*backend.ListResult, error) {
-	page, err := s.list.Query(ctx, listing.Query{ListQuery: backend.ListQuery{Prefix: core.AccessPrefix + prefix, Values: true}})
+	page, err := s.list.Query(ctx, listing.Query{Prefix: core.AccessPrefix + prefix, Values: true})
 	if err != nil {
 		return nil, core.WithoutKey(err)
 	}

@@ -169,7 +169,7 @@ func (s *Service) Sessions(ctx context.Context) ([]*backend.Session, error) {
 		return nil, err
 	}
 	defer pass.Leave()
-	page, err := s.list.Query(ctx, listing.Query{ListQuery: backend.ListQuery{Prefix: register.SessionPrefix, Values: true}, Equivalent: sameExceptRenewals})
+	page, err := s.list.Query(ctx, listing.Query{Prefix: register.SessionPrefix, Values: true, Equivalent: sameExceptRenewals})
 	if err != nil {
 		return nil, sessionError("", err)
 	}

@@ -72,7 +72,7 @@ func testCacheForgetsTombstones(t *testing.T) {
 	c, open := countPages(t, n)
 	var kept *listing.Cache
 	list := func() (res *backend.ListResult) {
-		res, next, err := listing.ListCached(open, n.Replica.Coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: "q/"}}, kept)
+		res, next, err := listing.ListCached(open, n.Replica.Coordinator(), listing.Query{Prefix: "q/"}, kept)
 		require.NoError(t, err)
 		kept = next
 		return res

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
@@ -36,7 +35,7 @@ func TestListAsksWitnessOnce(t *testing.T) {
 	nodes[0].Fill(t, keys)
 	ringtest.AwaitInSync(t, []*core.Core{nodes[0].Core, nodes[2].Core}, keys)
 	ringtest.Eventually(t, func() bool { // a busy machine may make the local member late
-		res, err := nodes[0].list.Query(ringtest.Within(t, time.Second), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/", Values: true}})
+		res, err := nodes[0].list.Query(ringtest.Within(t, time.Second), listing.Query{Prefix: "k/", Values: true})
 		return err == nil && slices.Equal(keys, res.Names())
 	}, "the listing completes")
 }
@@ -58,7 +57,7 @@ func TestListLeavesOutMemberThatDroppedOut(t *testing.T) {
 		})
 		keys := ringtest.Keys("k/", 10)
 		nodes[0].Fill(t, keys)
-		res, err := nodes[0].list.Query(ringtest.Within(t, 2*core.MemberTimeout), listing.Query{ListQuery: backend.ListQuery{Prefix: "k/", Values: true}})
+		res, err := nodes[0].list.Query(ringtest.Within(t, 2*core.MemberTimeout), listing.Query{Prefix: "k/", Values: true})
 		require.NoError(t, err)
 		require.Equal(t, keys, res.Names())
 	})
@@ -136,7 +135,7 @@ func TestListGoesOnAfterMissingValueChanges(t *testing.T) {
 			r, err := n.list.OpenRing(ringtest.Within(t, ringtest.Timeout), "")(missed)
 			return overtakenRing{r, t, n}, err
 		}
-		q := listing.Query{ListQuery: backend.ListQuery{Values: true}, Entry: core.ToEntry}
+		q := listing.Query{Values: true, Entry: core.ToEntry}
 		res, err := listing.List(open, n.Replica.Coordinator(), q)
 		require.NoError(t, err)
 		require.Equal(t, "new", string(res.Items[0].Entry.Value))

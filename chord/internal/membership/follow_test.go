@@ -44,7 +44,7 @@ func TestChainLost(t *testing.T) {
 		{"e", "e", "e", "gone"}, // this member was removed
 	} {
 		conf, names := &ring.Configuration{New: ring.Side{Replicas: 5}}, map[ring.ID]string{}
-		for _, name := range strings.Split(c.members, "") {
+		for name := range strings.SplitSeq(c.members, "") {
 			id := ring.NodeID([]byte(name))
 			conf.New.Members, names[id] = append(conf.New.Members, ring.Member{ID: id, Name: name}), name
 		}

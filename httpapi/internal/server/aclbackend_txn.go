@@ -67,9 +67,8 @@ func (c *caller) auditOperations(ops []backend.TxnOp, err error) {
 	if c.h.cfg.Audit == nil || c.endpoint.audit.key != nil { // A route for a single key logs a single entry.
 		return
 	}
-	var e *backend.Error
 	own := map[int]*backend.Error{}
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*backend.Error](err); ok {
 		for _, op := range e.Ops {
 			own[op.Op] = &backend.Error{Code: op.Code, Key: op.Key, Message: op.Message}
 		}

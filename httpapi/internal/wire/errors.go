@@ -85,8 +85,7 @@ func WriteError(w http.ResponseWriter, err error) {
 	if !ok {
 		status = http.StatusInternalServerError
 	}
-	var s *statusError
-	if errors.As(err, &s) {
+	if s, ok := errors.AsType[*statusError](err); ok {
 		status = s.status
 	}
 	SetErrorHeaders(w.Header(), e)

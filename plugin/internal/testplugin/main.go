@@ -138,8 +138,7 @@ func (m *faultyStore) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.Tx
 	var failed []backend.OpError
 	for i, op := range ops {
 		err := m.injectFault(ctx, op.Key, backend.UnknownOutcome)
-		var e *backend.Error
-		if errors.As(err, &e) {
+		if e, ok := errors.AsType[*backend.Error](err); ok {
 			failed = append(failed, backend.OpError{Op: i, Code: e.Code, Key: e.Key, Message: e.Message, Index: e.Index})
 		} else if err != nil {
 			return nil, err

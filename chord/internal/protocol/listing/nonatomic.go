@@ -17,7 +17,7 @@ func Scan(open RingFunc, c *txn.Coordinator, q txn.Range) (txn.ScanResult, error
 // ScanWithin is like Scan, but fails with TooLarge once it has received more than the given number of bytes,
 // unless that is 0. Tombstones and the copies of different members count too.
 func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res txn.ScanResult, err error) {
-	query := Query{ListQuery: backend.ListQuery{Prefix: q.Prefix, Separator: q.Separator, After: q.After, Limit: q.Limit, Values: q.Values}, MayPause: q.Pause}
+	query := Query{Prefix: q.Prefix, Separator: q.Separator, After: q.After, Limit: q.Limit, Values: q.Values, MayPause: q.Pause}
 	err = retry(open, c, query, func(l *listing) (err error) {
 		l.until, l.maxReceived = q.UpTo, bytes
 		if q.Keys != nil {
@@ -164,7 +164,7 @@ type Page struct {
 // Stamps returns the stamp of the last change, including deletions, for the next page of keys under a
 // prefix.
 func Stamps(r Ring, c *txn.Coordinator, prefix, after string) (*Page, error) {
-	l := newListing(r, c, Query{ListQuery: backend.ListQuery{Prefix: prefix, After: after}})
+	l := newListing(r, c, Query{Prefix: prefix, After: after})
 	if err := l.scan(); err != nil {
 		return nil, err
 	}

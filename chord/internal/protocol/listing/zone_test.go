@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/sim/zonetest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
@@ -65,7 +64,7 @@ func (r *outageRing) Pages(members []ring.Node, enough Enough, q *ScanRequest) (
 func TestScanWithZoneDown(t *testing.T) {
 	zonetest.EachOutage(t, func(t *testing.T, conf *ring.Configuration, o zonetest.Outage) {
 		r := newOutageRing(conf, o)
-		l := newListing(r, nil, Query{ListQuery: backend.ListQuery{Values: true}})
+		l := newListing(r, nil, Query{Values: true})
 		if !o.Tolerated {
 			require.ErrorIs(t, l.scan(), ErrTooFewMembers)
 			return

@@ -48,7 +48,7 @@ func newScriptedRing(t *testing.T, members string, zoned bool) *scriptedRing {
 	}
 	conf := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: ring.ZoneLevel, New: ring.Side{Replicas: 5}}
 	var m ring.Member
-	for _, name := range strings.Fields(members) {
+	for name := range strings.FieldsSeq(members) {
 		if m = r.newMember(name, name[:1]); !zoned {
 			m.Zone = ""
 		}
@@ -69,14 +69,14 @@ func (r *scriptedRing) newMember(name, zone string) ring.Member {
 
 // join starts nodes that keep asking to join.
 func (r *scriptedRing) join(names string) {
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		r.joiners = append(r.joiners, r.newMember(name, name[:1]))
 	}
 }
 
 // set sets or clears a flag of the named members.
 func set(flags map[string]bool, names string, to bool) {
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		flags[name] = to
 	}
 }

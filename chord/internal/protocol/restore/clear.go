@@ -94,7 +94,7 @@ func (x *run) forAll(prefix string, weight int, do func(key string) error) error
 // list returns one page of the keys under a prefix.
 func (x *run) list(prefix, after string, limit int) (page *backend.ListResult, err error) {
 	err = x.inTerm(func(r Registers) (err error) {
-		page, err = listing.List(r.Open, x.Transactions(), listing.Query{ListQuery: backend.ListQuery{Prefix: prefix, After: after, Limit: limit}})
+		page, err = listing.List(r.Open, x.Transactions(), listing.Query{Prefix: prefix, After: after, Limit: limit})
 		return err
 	})
 	return page, err

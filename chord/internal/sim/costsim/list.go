@@ -13,7 +13,7 @@ import (
 
 // List lists the names under a prefix. cache is what the previous listing of the prefix returned, or nil.
 func (c Caller) List(prefix string, cache *listing.Cache) (*backend.ListResult, *listing.Cache, error) {
-	return listing.ListCached(c.openRing, c.Txns(), listing.Query{ListQuery: backend.ListQuery{Prefix: prefix}}, cache)
+	return listing.ListCached(c.openRing, c.Txns(), listing.Query{Prefix: prefix}, cache)
 }
 
 // Scan implements txn.Registers.

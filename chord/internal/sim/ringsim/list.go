@@ -40,7 +40,8 @@ func (r txnEnv) list(prefix string) (*backend.ListResult, error) {
 	kept := n.kept
 	n.kept = nil // other listings may run concurrently
 	res, next, err := listing.ListCached(r.open, n.coordinator(), listing.Query{
-		ListQuery: backend.ListQuery{Prefix: prefix, Values: true},
+		Prefix: prefix,
+		Values: true,
 		Entry: func(key string, v *register.Value) *backend.Entry {
 			return &backend.Entry{Key: key, Value: append([]byte{}, v.Data...), ModifyIndex: v.Index()}
 		},
@@ -56,7 +57,7 @@ func (r txnEnv) list(prefix string) (*backend.ListResult, error) {
 func (s *Sim) auditNames(r txnEnv) error {
 	const prefix = "\x00account "
 	before := maps.Clone(s.listed)
-	res, err := listing.List(r.open, r.node.coordinator(), listing.Query{ListQuery: backend.ListQuery{Prefix: prefix}})
+	res, err := listing.List(r.open, r.node.coordinator(), listing.Query{Prefix: prefix})
 	if err != nil {
 		return err
 	}

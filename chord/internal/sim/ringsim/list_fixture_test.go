@@ -247,7 +247,7 @@ func newCachedListing() scheduledListing {
 		}
 		var res *backend.ListResult
 		res, kept, err = listing.ListCached(r.open, c, listing.Query{
-			ListQuery: backend.ListQuery{Values: true},
+			Values: true,
 			Entry: func(key string, v *register.Value) *backend.Entry {
 				return &backend.Entry{Key: key, Value: v.Data, ModifyIndex: v.Index()}
 			},

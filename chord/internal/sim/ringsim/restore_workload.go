@@ -203,7 +203,7 @@ func (w *restoreWorkload) get(r termRegisters) {
 func (w *restoreWorkload) list(r termRegisters) error {
 	e := w.begin(event{kind: readEvent, keys: allKeys})
 	page, err := listing.List(r.Open, r.node.coordinator(), listing.Query{
-		ListQuery: backend.ListQuery{Values: true},
+		Values: true,
 		Entry: func(key string, v *register.Value) *backend.Entry {
 			return &backend.Entry{Key: key, Value: append([]byte{}, v.Data...), ModifyIndex: v.Index()}
 		},

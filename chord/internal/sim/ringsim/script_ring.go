@@ -17,7 +17,7 @@ func (s *Script) onRing(cmd string, pos []string, opt map[string]string) {
 	case "next":
 		s.next(pos, opt)
 	case "enter":
-		for _, name := range strings.Split(pos[0], ",") {
+		for name := range strings.SplitSeq(pos[0], ",") {
 			s.input(s.node(name), func(a *scriptNode, now register.Now) {
 				a.epoch++
 				a.shard.Reconfigure(now, s.chain[a.epoch])

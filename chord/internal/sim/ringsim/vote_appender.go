@@ -157,7 +157,8 @@ func (a *appender) list(r txnEnv) {
 		kept = nil
 	}
 	res, next, err := listing.ListCached(r.open, r.node.coordinator(), listing.Query{
-		ListQuery: backend.ListQuery{Prefix: listPrefix, Values: true},
+		Prefix: listPrefix,
+		Values: true,
 		Entry: func(key string, v *register.Value) *backend.Entry {
 			return &backend.Entry{Key: key, Value: slices.Clone(v.Data)}
 		},

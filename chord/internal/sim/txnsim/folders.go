@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
@@ -50,7 +49,7 @@ func (f *folderClients) listCached(e *port, o **operation) error {
 	at := cacheKey{e.n.number, f.Rand.IntN(2)}
 	kept := f.caches[at]
 	delete(f.caches, at) // other listings may run concurrently
-	res, next, err := listing.ListCached(e.openRing, e.n.c, listing.Query{ListQuery: backend.ListQuery{Separator: "/", Limit: at.limit}}, kept)
+	res, next, err := listing.ListCached(e.openRing, e.n.c, listing.Query{Separator: "/", Limit: at.limit}, kept)
 	if err != nil {
 		return err
 	}

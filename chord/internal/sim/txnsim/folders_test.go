@@ -124,7 +124,7 @@ func oneOfManyHoldersEnds() error {
 			r.world.change(e.n, fmt.Sprint("k/", i), register.Change{Kind: register.Put, Data: data(1), Take: true, Holding: register.Holding{Session: fmt.Sprint(i), Holders: 1, Delete: true}})
 		}
 		r.world.change(e.n, register.SessionKey("7"), register.Change{Kind: register.End})
-		res, err := listing.List(e.openRing, e.n.c, listing.Query{ListQuery: backend.ListQuery{Prefix: "k/"}})
+		res, err := listing.List(e.openRing, e.n.c, listing.Query{Prefix: "k/"})
 		if err != nil || len(res.Items) != holders-1 || slices.Contains(res.Names(), "k/7") {
 			return fmt.Errorf("the listing does not lack just the key of the ended session (error: %v)", err)
 		}
@@ -167,7 +167,7 @@ func writeOverCachedTombstone() error {
 		for _, member := range []int{0, 0, 1} {
 			write(member, "k/1")
 			var err error
-			if res, kept, err = listing.ListCached(e.openRing, e.n.c, listing.Query{ListQuery: backend.ListQuery{Prefix: "k/"}}, kept); err != nil {
+			if res, kept, err = listing.ListCached(e.openRing, e.n.c, listing.Query{Prefix: "k/"}, kept); err != nil {
 				return err
 			}
 		}
