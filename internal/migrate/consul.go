@@ -3,6 +3,7 @@ package migrate
 import (
 	"bufio"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
+	"github.com/chord-plugin/chord-plugin/internal/format/strictjson"
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
@@ -65,19 +67,21 @@ func readConsul(in input, take entryFunc) error {
 	defer f.Close() // read-only
 	lines := &lineCounter{r: textfile.NewReader(f)}
 	limited := &recordLimiter{r: lines}
-	c := consulReader{lines: lines, d: json.NewDecoder(limited)}
-	switch first, err := c.d.Token(); {
+	// Accept what Consul's own import does. An invalid key gets an error of its own below.
+	c := consulReader{lines: lines, d: jsontext.NewDecoder(limited, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
+	switch first, err := c.d.ReadToken(); {
 	case errors.Is(err, io.EOF):
 		return fmt.Errorf("%s is empty", path)
 	case err != nil:
+		_, err = c.locate(err)
 		return notConsul(path, err)
-	case first == json.Delim('{'):
+	case first.Kind() == jsontext.KindBeginObject:
 		return notConsul(path, fmt.Errorf("expected [ but found {; import the output of chord-plugin export as %s", JSON))
-	case first != json.Delim('['):
+	case first.Kind() != jsontext.KindBeginArray:
 		return notConsul(path, errors.New("expected [ at the start"))
 	}
 	scope, last := "", ""
-	for c.d.More() {
+	for c.d.PeekKind() != jsontext.KindEndArray {
 		e, line, err := c.next()
 		if err != nil {
 			return notConsul(path, fmt.Errorf("line %d, %s: %w", line, position(e.Key, last), err))
@@ -100,14 +104,16 @@ func readConsul(in input, take entryFunc) error {
 			return err
 		}
 	}
-	if _, err := c.d.Token(); err != nil { // the closing bracket
-		return notConsul(path, fmt.Errorf("line %d, %s: %w", lines.at(c.d.InputOffset()), position("", last), err))
+	if _, err := c.d.ReadToken(); err != nil { // the closing bracket
+		line, err := c.locate(err)
+		return notConsul(path, fmt.Errorf("line %d, %s: %w", line, position("", last), err))
 	}
-	if _, err := c.d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := c.d.ReadToken(); !errors.Is(err, io.EOF) {
 		if errors.As(err, new(*textfile.FormatError)) {
 			return notConsul(path, err)
 		}
-		return notConsul(path, fmt.Errorf("line %d: unexpected data after the array", lines.at(c.d.InputOffset())))
+		line, _ := c.locate(err)
+		return notConsul(path, fmt.Errorf("line %d: unexpected data after the array", line))
 	}
 	return nil
 }
@@ -125,32 +131,29 @@ func position(key, last string) string {
 
 // consulReader reads the objects of the array.
 type consulReader struct {
-	d     *json.Decoder
+	d     *jsontext.Decoder
 	lines *lineCounter
-	text  json.RawMessage
-	// scanned is the number of bytes that the offsets in the decoder's syntax errors already include.
-	scanned int64
-	begun   bool
 }
 
 // next returns the next object and the line on which it starts. On an error, it returns the line of the
 // error, as far as that is known.
 func (c *consulReader) next() (e consulEntry, line int, err error) {
-	start := c.d.InputOffset()
-	if c.begun {
-		start++ // skip the comma
+	text, err := c.d.ReadValue()
+	if err != nil {
+		line, err = c.locate(err)
+		return e, line, err
 	}
-	c.begun = true
-	if err := c.d.Decode(&c.text); err != nil {
-		if wrong := (*json.SyntaxError)(nil); errors.As(err, &wrong) {
-			start = max(start, start+wrong.Offset-c.scanned-1)
-		}
-		return e, c.lines.at(start), err
+	line = c.lines.at(c.d.InputOffset() - int64(len(text)))
+	err = json.Unmarshal(text, &e)
+	return e, line, strictjson.Cause(err)
+}
+
+// locate splits an error of the decoder into its line and its cause.
+func (c *consulReader) locate(err error) (line int, cause error) {
+	if wrong, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return c.lines.at(wrong.ByteOffset), wrong.Err
 	}
-	end := c.d.InputOffset()
-	c.scanned += end - start
-	line = c.lines.at(end - int64(len(c.text)))
-	return e, line, json.Unmarshal(c.text, &e)
+	return c.lines.at(c.d.InputOffset()), err
 }
 
 func notConsul(path string, err error) error {

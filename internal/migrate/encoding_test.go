@@ -51,6 +51,8 @@ func TestErrorPositions(t *testing.T) {
 		{ConsulExport, strings.Replace(savedConsul, `42`, `-1`, 1), `line 2, key "app/colour": json: cannot unmarshal number -1`},
 		{ConsulExport, strings.Replace(savedConsul, `[`, `[x`, 1), `line 1, the first object: invalid character 'x'`},
 		{ConsulExport, strings.Replace(savedConsul, "},", "}", 1), `after key "app/colour": `},
+		{ConsulExport, strings.Replace(savedConsul, "\n]", ",\n]", 1), `line 11, after key "app/größe": invalid character ','`},
+		{ConsulExport, savedConsul + "[]", `line 13: unexpected data after the array`},
 		{ConsulExport, savedConsul + "x", `line 13: unexpected data after the array`},
 		{JSON, strings.Replace(savedJSON, `""`, `"?"`, 1), `line 3: key "app/größe": illegal base64`},
 		{JSON, strings.Replace(savedJSON, `42`, `42,"expires":"soon"`, 1), `line 2: key "app/colour": invalid expires "soon"`},

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/chord-plugin/chord-plugin/internal/format/strictjson"
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
@@ -116,7 +117,7 @@ func readVaultValue(tree fs.FS, name string) ([]byte, error) {
 	}
 	var value []byte
 	if err := json.Unmarshal(fields["Value"], &value); err != nil {
-		return nil, fmt.Errorf("the Value field is not base64: %w", err)
+		return nil, fmt.Errorf("the Value field is not base64: %w", strictjson.Cause(err))
 	}
 	return value, nil
 }

@@ -191,7 +191,7 @@ func (f jsonBody) decode(text []byte, v any) error {
 	if !f.lenient {
 		d.DisallowUnknownFields()
 	}
-	err := d.Decode(v)
+	err := strictjson.Cause(d.Decode(v))
 	var wrong *json.UnmarshalTypeError
 	switch {
 	case errors.Is(err, io.EOF):
@@ -199,7 +199,7 @@ func (f jsonBody) decode(text []byte, v any) error {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("unexpected end of input")
 	case errors.As(err, &wrong) && wrong.Field != "":
-		return fmt.Errorf("%q cannot be a JSON %s", wrong.Field, wrong.Value)
+		return fmt.Errorf("%.200q cannot be a JSON %s", wrong.Field, wrong.Value)
 	case errors.As(err, &wrong), err == nil && text[0] != first: // null decodes into any type
 		return errors.New("expected an " + kind)
 	case err != nil:

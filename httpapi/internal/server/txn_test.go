@@ -102,14 +102,14 @@ func TestTransactionsThatAreRefused(t *testing.T) {
 		{ops(`{"KV":{"Verb":"get","Key":"k"},"Intention":{}}`), "operation 1 is of the kind Intention: this agent supports only KV operations; leave it out"},
 		{ops(`{"KV":{"Verb":"get","Key":"k","Namespace":"n"}}`), "operation 1 has a namespace or partition, which do not exist here"},
 		{ops(`{"KV":{"Verb":"get","Key":"k","Partition":"n"}}`), "operation 1 has a namespace or partition, which do not exist here"},
-		{ops(`{"KV":{"Verb":7}}`), `Invalid JSON in the request: "KV.Verb" cannot be a JSON number`},
-		{ops(`{"KV":{"Verb":"set","Key":7}}`), `Invalid JSON in the request: "KV.Key" cannot be a JSON number`},
+		{ops(`{"KV":{"Verb":7}}`), `Invalid JSON in the request: "1.KV.Verb" cannot be a JSON number`},
+		{ops(`{"KV":{"Verb":"set","Key":7}}`), `Invalid JSON in the request: "1.KV.Key" cannot be a JSON number`},
 		{ops(`{"KV":{"Verb":"set","Key":"k","Value":"=="}}`), "Invalid JSON in the request: illegal base64 data at input byte 0"},
-		{ops(`{"KV":{"Verb":"set","Key":"k","Value":7}}`), `Invalid JSON in the request: "KV.Value" cannot be a JSON number`},
-		{ops(`{"KV":{"Verb":"set","Key":"k","Flags":-1}}`), `Invalid JSON in the request: "KV.Flags" cannot be a JSON number -1`},
-		{ops(`{"KV":{"Verb":"set","Key":"k","Flags":18446744073709551616}}`), `Invalid JSON in the request: "KV.Flags" cannot be a JSON number 18446744073709551616`},
-		{ops(`{"KV":{"Verb":"cas","Key":"k","Index":"1"}}`), `Invalid JSON in the request: "KV.Index" cannot be a JSON string`},
-		{ops(`{"KV":{"Verb":"lock","Key":"k","Session":1}}`), `Invalid JSON in the request: "KV.Session" cannot be a JSON number`},
+		{ops(`{"KV":{"Verb":"set","Key":"k","Value":7}}`), `Invalid JSON in the request: "1.KV.Value" cannot be a JSON number`},
+		{ops(`{"KV":{"Verb":"set","Key":"k","Flags":-1}}`), `Invalid JSON in the request: "1.KV.Flags" cannot be a JSON number -1`},
+		{ops(`{"KV":{"Verb":"set","Key":"k","Flags":18446744073709551616}}`), `Invalid JSON in the request: "1.KV.Flags" cannot be a JSON number 18446744073709551616`},
+		{ops(`{"KV":{"Verb":"cas","Key":"k","Index":"1"}}`), `Invalid JSON in the request: "1.KV.Index" cannot be a JSON string`},
+		{ops(`{"KV":{"Verb":"lock","Key":"k","Session":1}}`), `Invalid JSON in the request: "1.KV.Session" cannot be a JSON number`},
 		{ops(`{"KV":{"Verb":"set","Key":"/k"}}`), `invalid: key "/k": operation 1: a key must not begin with '/'; remove the slash`},
 		{ops(`{"KV":{"Verb":"set","Key":"a\u0000"}}`), `invalid: key "a\x00": operation 1: a key must not contain control characters; byte 1 is U+0000`},
 	} {
@@ -188,9 +188,9 @@ func TestInvalidNativeTransactions(t *testing.T) {
 		{"", "Invalid JSON in the request: the body is empty"},
 		{"[]", "Invalid JSON in the request: expected an object"},
 		{`{"Ops":[{"Verb":"get","Key":"k","TTL":1}]}`, `Invalid JSON in the request: unknown field "TTL"`},
-		{`{"Ops":[{"Verb":"set","Key":"k","ExpiresAfter":1}]}`, `Invalid JSON in the request: "Ops.ExpiresAfter" cannot be a JSON number`},
+		{`{"Ops":[{"Verb":"set","Key":"k","ExpiresAfter":1}]}`, `Invalid JSON in the request: "Ops.0.ExpiresAfter" cannot be a JSON number`},
 		{`{"Ops":[{"Verb":"set","Key":"k","ExpiresAfter":"x"}]}`, `Invalid JSON in the request: time: invalid duration "x"`},
-		{`{"Ops":[{"Verb":"set","Key":"k","FenceToken":-1}]}`, `Invalid JSON in the request: "Ops.FenceToken" cannot be a JSON number -1`},
+		{`{"Ops":[{"Verb":"set","Key":"k","FenceToken":-1}]}`, `Invalid JSON in the request: "Ops.0.FenceToken" cannot be a JSON number -1`},
 	} {
 		got := n.Send("POST", "/v1/chord/txn", tc.body)
 		require.Equal(t, tc.text+"\n", got.Body)

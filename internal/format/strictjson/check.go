@@ -1,5 +1,5 @@
 // Package strictjson detects invalid Unicode that encoding/json silently accepts, and strings that it would
-// escape.
+// escape. It also makes that package's errors plainer.
 package strictjson
 
 import (
