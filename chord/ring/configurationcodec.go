@@ -3,6 +3,8 @@ package ring
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 )
 
@@ -13,16 +15,19 @@ const MaxEncodedConfiguration = 2 << 20
 // The first byte of an encoded configuration is the ring's level, so that a build that does not support
 // that level stops reading there.
 
+// canonicalJSON is the form that every release writes, and the only one that it reads.
+var canonicalJSON = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.AllowInvalidUTF8(false))
+
 // Encode returns the form in which c is stored and sent: the level as one byte, followed by JSON. Equal
 // configurations have equal encodings. Encode does not validate c.
 func (c *Configuration) Encode() []byte {
-	buf := bytes.NewBuffer([]byte{byte(c.Level)})
-	e := json.NewEncoder(buf)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(c); err != nil {
-		panic(fmt.Sprintf("ring: encoding a configuration: %v", err)) // no field can fail to encode
+	level := []byte{byte(c.Level)}
+	text, err := jsonv2.Marshal(c, canonicalJSON)
+	if err != nil {
+		// Only invalid UTF-8 fails. Replacing it would turn an invalid configuration into another, valid one.
+		return level
 	}
-	return bytes.TrimSuffix(buf.Bytes(), []byte{'\n'})
+	return append(level, text...)
 }
 
 // DecodeConfiguration accepts only the exact output of Encode for a valid configuration. It rejects input

@@ -34,3 +34,10 @@ func TestEveryConfigurationIsReadableOrRefused(t *testing.T) {
 		require.Equal(t, c, got)
 	})
 }
+
+// A member refuses any encoding but its own, so these bytes may not change with the release of Go that built it.
+func TestNamesKeepTheirEncoding(t *testing.T) {
+	c := testConfiguration(1, 1)
+	c.New.Members[0].Name = "<\"a\"&\\/>é\ufffd😀"
+	require.Contains(t, string(c.Encode()), `"<\"a\"&\\/>é`+"\ufffd"+`😀"`)
+}
