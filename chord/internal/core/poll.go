@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
 const (
@@ -30,6 +32,9 @@ const (
 	answerTrips = 4
 	// retryDelay is the wait before the next attempt when too few members answered.
 	retryDelay = 100 * time.Millisecond
+	// maxRepeats is how often Gather sends a request again, after retryDelay, to a member that it needs and has no
+	// connection to. A long listing would otherwise start over at each reset. A member that is gone costs these delays.
+	maxRepeats = 3
 )
 
 // A Poll sends requests to all members of a configuration. It needs answers only from enough members to
@@ -63,6 +68,7 @@ func (p *Poll) Covering() listing.Enough { return listing.Covering(p.st.Placemen
 
 // Gather calls the targets concurrently. It returns once all have answered, or once enough have and the
 // rest are late or known to be slow. If too few answer, it returns listing.ErrTooFewMembers after a short delay.
+// call must be safe to repeat.
 func Gather[R any](ctx context.Context, p *Poll, targets []ring.Node, enough listing.Enough, call func(ctx context.Context, m ring.Node) (R, error)) (map[ring.Node]R, error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -85,22 +91,36 @@ func Gather[R any](ctx context.Context, p *Poll, targets []ring.Node, enough lis
 	}
 	answers := make(chan answer, len(targets))
 	timeout := p.core.Peers.RoundTrips().Extend(p.Timeout, answerTrips)
-	for _, m := range targets {
-		wg.Go(func() {
-			one, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
-			reply, err := call(one, m)
-			answers <- answer{m, reply, err}
-		})
+	ask := func(m ring.Node) {
+		one, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		reply, err := call(one, m)
+		answers <- answer{m, reply, err}
 	}
+	askLater := func(m ring.Node) {
+		select {
+		case <-time.After(retryDelay):
+			ask(m)
+		case <-ctx.Done():
+		}
+	}
+	for _, m := range targets {
+		wg.Go(func() { ask(m) })
+	}
+	repeats := map[ring.Node]int{}
 	began := time.Now()
 	replies := map[ring.Node]R{}
 	defer func() { p.last = slices.Collect(maps.Keys(replies)) }()
 	var late <-chan time.Time
 	satisfied := false
-	for range targets {
+	for len(pending) > 0 {
 		select {
 		case a := <-answers:
+			if isDisconnected(a.err) && repeats[a.from] < maxRepeats && isNeeded(a.from, enough) {
+				repeats[a.from]++
+				wg.Go(func() { askLater(a.from) })
+				continue
+			}
 			delete(pending, a.from)
 			if a.err == nil {
 				replies[a.from] = a.reply
@@ -140,6 +160,16 @@ func Gather[R any](ctx context.Context, p *Poll, targets []ring.Node, enough lis
 	case <-p.core.Done():
 		return nil, p.stoppedError()
 	}
+}
+
+// isDisconnected reports whether a call has failed for lack of a connection.
+func isDisconnected(err error) bool {
+	return errors.Is(err, mesh.ErrConnLost) || errors.Is(err, mesh.ErrNoRoute)
+}
+
+// isNeeded reports whether the answers of all other members would not be enough.
+func isNeeded(member ring.Node, enough listing.Enough) bool {
+	return !enough(func(m ring.Node) bool { return m != member })
 }
 
 // stragglerWait returns the minimum time to wait for the targets that have not answered yet.

@@ -15,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
 // TestListAsksWitnessOnce lists in a ring of three in which one member hangs, and no other member answers a
@@ -140,4 +141,43 @@ func TestListGoesOnAfterMissingValueChanges(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "new", string(res.Items[0].Entry.Value))
 	})
+}
+
+// A long listing needs many answers from each of its members. If one lost connection made it start over, it would never
+// end at a node whose connections are reset every few seconds.
+func TestListAsksAgainAfterLostConnection(t *testing.T) {
+	for name, tc := range map[string]struct {
+		losses, calls int
+		needsAll      bool
+		want          error
+	}{
+		"the member is needed":  {losses: 2, calls: 3, needsAll: true},
+		"the member stays away": {losses: 100, calls: 4, needsAll: true, want: listing.ErrTooFewMembers},
+		"the others are enough": {losses: 1, calls: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ringtest.Virtual(t, func(t *testing.T) {
+				nodes, ctx := openRing(t, 3), ringtest.Within(t, ringtest.Timeout)
+				r, err := nodes[0].list.OpenRing(ctx, "")(0)
+				require.NoError(t, err)
+				poll := r.(listingRing).Poll
+				enough := poll.Covering()
+				if tc.needsAll {
+					enough = listing.AllOf(poll.Members)
+				}
+				calls := 0
+				_, err = core.Gather(ctx, poll, poll.Members, enough, func(_ context.Context, m ring.Node) (bool, error) {
+					if m != nodes[1].Core.ID.Node() {
+						return true, nil
+					}
+					if calls++; calls <= tc.losses {
+						return false, mesh.ErrConnLost
+					}
+					return true, nil
+				})
+				require.ErrorIs(t, err, tc.want)
+				require.Equal(t, tc.calls, calls)
+			})
+		})
+	}
 }
