@@ -32,12 +32,16 @@ func (i *Info) HoldsChanges() bool { return i.Chain.Increment != "" || i.Chain.F
 // IsPartial reports whether the keys were restricted to Prefix.
 func (i *Info) IsPartial() bool { return i.Prefix != "" && i.Prefix != chainPrefix }
 
-// WriteEntries writes a file with a fast compression, and adds its counts to info. It calls each twice.
+// WriteEntries writes a file, and adds its counts to info. It calls each twice.
 func WriteEntries(w io.Writer, info *Info, records []*jsonl.Entry, each func(take func(*jsonl.Entry) error) error) error {
 	if info.Chain != (Chain{}) {
 		info.Prefix = chainPrefix
 	}
-	return write(w, gzip.BestSpeed, info, records, func(_ bool, take func(*jsonl.Entry, int) error) error {
+	compression := gzip.BestSpeed // A merged file lasts only until it is restored.
+	if info.Chain.Increment != "" {
+		compression = lastingCompression
+	}
+	return write(w, compression, info, records, func(_ bool, take func(*jsonl.Entry, int) error) error {
 		return each(func(e *jsonl.Entry) error { return take(e, len(e.Value)) })
 	})
 }

@@ -45,6 +45,27 @@ func packed(t testing.TB, keys int, all bool) []byte {
 	return b.Bytes()
 }
 
+// Values are stored in base64, so a file is a third larger than the data unless the compression makes up for that.
+func TestCiphertextDoesNotGrow(t *testing.T) {
+	const total = 400_000
+	random := rand.NewChaCha8([32]byte{})
+	for _, size := range []int{4_000, 100_000} {
+		var entries fakeInstance
+		for i := range total / size {
+			value := make([]byte, size)
+			_, _ = random.Read(value) // It never fails.
+			entries = append(entries, backend.InstantEntry{Key: fmt.Sprintf("key/%04d", i), Value: value})
+		}
+		var snapshot, increment bytes.Buffer
+		require.NoError(t, (&Source{Instance: entries}).Write(&snapshot))
+		require.NoError(t, WriteEntries(&increment, &Info{Chain: Chain{Increment: "next"}}, nil, func(take func(*jsonl.Entry) error) error {
+			return entries.Each("", true, func(e *backend.InstantEntry) error { return take(&jsonl.Entry{Key: e.Key, Value: e.Value}) })
+		}))
+		require.InEpsilon(t, total, snapshot.Len(), 0.03, "a snapshot of values with %d bytes", size)
+		require.InEpsilon(t, total, increment.Len(), 0.03, "an increment of values with %d bytes", size)
+	}
+}
+
 func TestRoundTrip(t *testing.T) {
 	var keys, records int
 	info, err := Read(bytes.NewReader(packed(t, 500, false)), nil, func(e *jsonl.Entry) error {

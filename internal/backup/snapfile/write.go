@@ -24,6 +24,10 @@ const (
 	sumsFile  = "SHA256SUMS"
 )
 
+// lastingCompression is the level for files that are kept. The levels below it store a block as it is if nothing in it
+// repeats, which leaves ciphertext in base64 a third larger than the data.
+const lastingCompression = 7
+
 // Meta is the content of meta.json. The fields before Chord are the ones that Consul's CLI reads.
 type Meta struct {
 	Version       int
@@ -80,7 +84,7 @@ type Source struct {
 func (s *Source) Write(w io.Writer) error {
 	info := s.Info
 	info.Time = s.At()
-	return write(w, gzip.DefaultCompression, &info, s.Records, func(values bool, take func(*jsonl.Entry, int) error) error {
+	return write(w, lastingCompression, &info, s.Records, func(values bool, take func(*jsonl.Entry, int) error) error {
 		info.Fleeting = 0
 		return s.Each(s.Prefix, values, func(e *backend.InstantEntry) error {
 			if e.Fleeting && !s.All {
