@@ -45,7 +45,7 @@ type Promotion struct {
 	By string    `json:"by,omitempty"`
 	At time.Time `json:"at,omitzero"`
 	// Marked is when the target stored the mark, and no earlier than At. All promotions that replace a silent ring have the
-	// same At, so only Marked shows which of them followed a dismissal. Copying the target makes a dismissed mark count again.
+	// same At, so only Marked shows which of them are new. Copying the target makes a known mark count again.
 	Marked time.Time `json:"marked,omitzero"`
 	// tag gives each attempt a mark of its own, which it can remove without affecting another attempt.
 	tag string
@@ -185,7 +185,7 @@ func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status
 
 // record adds a mark that the ring does not know yet. hasStopped means that the ring has saved nothing since.
 func (s *promotionState) record(p Promotion, hasStopped bool) {
-	isNew := p.Marked.After(s.Dismissed) && p.At.After(s.Rival.At)
+	isNew := p.Marked.After(s.Dismissed) && p.Marked.After(s.Rival.Marked)
 	switch {
 	case isNew && hasStopped:
 		s.Promotion = p

@@ -81,6 +81,15 @@ func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 			stop()
 			s.start("a", s.dir)
 		}},
+		"it has run through a drill with the time of the promotion": {replaced: true, events: func(s *site, stop func()) {
+			at := time.Now().Add(backup.AliveWithin) // A ring that saves nothing gives every promotion this time.
+			s.mark(backup.Promotion{By: "north", At: at})
+			s.wait(backup.Heartbeat + 2*testInterval)
+			stop()
+			s.wait(time.Hour)
+			s.mark(backup.Promotion{By: "west", At: at})
+			s.start("a", s.dir)
+		}},
 		"it was restored since": {events: func(s *site, stop func()) {
 			stop()
 			s.promoteStandby()
