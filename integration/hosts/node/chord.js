@@ -113,11 +113,6 @@ exports.Chord = class Chord {
     }
   }
 
-  // This lets a caller write `await using chord = await Chord.open(...)`.
-  [Symbol.asyncDispose]() {
-    return this.close();
-  }
-
   clean() {
     this.client?.close();
     if (this.directory) fs.rmSync(this.directory, { recursive: true, force: true });
