@@ -13,10 +13,15 @@ verify: ## Check that go.mod is tidy, and that no module was changed after its d
 upgrade-test: $(addprefix bin/released/,$(VERSIONS)) ## Test rolling upgrades from each earlier release, under write load
 	$(UPGRADE) -run TestUpgrade ./integration
 
-adapters-long-test: ## Run the slowest tests of the adapters, and all on Vault's older SDK
+# The adapter requires the oldest SDK of OpenBao that it supports. This is the newest.
+BAO_SDK = v2.7.1
+adapters-long-test: ## Run the slowest tests of the adapters, and all on Vault's older SDK and OpenBao's newer one
 	$(call test,backend/vault) -timeout 30m -run ^TestLong ./...
 	$(call test,backend/vault) -timeout 30m $(SDK09) ./...
 	$(call test,backend/openbao) -timeout 60m -run ^TestLong ./...
+	mkdir -p bin/baosdk && cp backend/openbao/go.mod backend/openbao/go.sum bin/baosdk
+	$(GO) mod edit -require github.com/openbao/openbao/sdk/v2@$(BAO_SDK) bin/baosdk/go.mod
+	$(call test,backend/openbao) -timeout 60m -mod=mod -modfile=$(abspath bin/baosdk/go.mod) ./...
 
 postgres-test: need-postgresql ## Run the suites of OpenBao's SDK on the PostgreSQL socket and on PostgreSQL
 	$(call test,backend/openbao) -count 1 -timeout 40m -parallel 6 -tags postgres -run '^Test(Long)?Postgres' . $(ARGS)

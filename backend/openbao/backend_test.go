@@ -152,7 +152,7 @@ func TestInvalidation(t *testing.T) {
 		require.NoError(t, active.Put(ctx, &physical.Entry{Key: key}))
 	}
 	changed := make(chan []string, 8)
-	standby.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
+	hookInvalidate(standby, func(keys ...string) {
 		if len(keys) > 0 {
 			changed <- keys
 		}

@@ -3,6 +3,7 @@ package openbao
 import (
 	"context"
 	"net/http"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -34,7 +35,7 @@ func TestRevokedTokenLeavesTheCache(t *testing.T) {
 		active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
 		cache := physical.NewCache(standby, 0, hclog.NewNullLogger(), &metrics.BlackholeSink{})
 		cache.SetEnabled(true)
-		standby.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
+		hookInvalidate(standby, func(keys ...string) {
 			for _, key := range keys {
 				cache.Invalidate(ctx, key)
 			}
@@ -59,7 +60,7 @@ func TestRevokedTokenLeavesTheCache(t *testing.T) {
 func hooked(b physical.Backend) (invalidated func() []string) {
 	var mu sync.Mutex
 	var named []string
-	b.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
+	hookInvalidate(b, func(keys ...string) {
 		mu.Lock()
 		defer mu.Unlock()
 		named = append(named, keys...)
@@ -154,4 +155,13 @@ func TestOutageKeepsTheCoreRunning(t *testing.T) {
 // requestContext returns a context like that of a client's request.
 func requestContext(t *testing.T) context.Context {
 	return context.WithValue(t.Context(), logical.CtxKeyInFlightRequestID{}, "id")
+}
+
+// hookInvalidate registers changed with b. It builds the hook by reflection, because SDK 2.7 has added a parameter.
+func hookInvalidate(b physical.Backend, changed func(keys ...string)) {
+	hook := reflect.MakeFunc(reflect.TypeFor[physical.InvalidateFunc](), func(args []reflect.Value) []reflect.Value {
+		changed(args[len(args)-1].Interface().([]string)...)
+		return nil
+	})
+	b.(physical.CacheInvalidationBackend).HookInvalidate(hook.Interface().(physical.InvalidateFunc))
 }

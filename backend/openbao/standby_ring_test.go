@@ -39,7 +39,7 @@ func newServer(t *testing.T, storage physical.Backend) *server {
 	s.TransactionalCache = physical.NewCache(below, 0, hclog.NewNullLogger(), &metrics.BlackholeSink{}).(physical.TransactionalCache)
 	s.SetEnabled(true)
 	require.Implements(t, (*physical.CacheInvalidationBackend)(nil), storage)
-	storage.(physical.CacheInvalidationBackend).HookInvalidate(func(keys ...string) {
+	hookInvalidate(storage, func(keys ...string) {
 		for _, key := range keys {
 			s.Invalidate(context.Background(), key)
 		}
