@@ -44,9 +44,6 @@ type Promotion struct {
 	// By is the RingLabel of the standby. It is empty if there has been no promotion.
 	By string    `json:"by,omitempty"`
 	At time.Time `json:"at,omitzero"`
-	// Marked is when the target stored the mark, and no earlier than At. All promotions that replace a silent ring have the
-	// same At, so only Marked shows which of them are new. Copying the target makes a known mark count again.
-	Marked time.Time `json:"marked,omitzero"`
 	// tag gives each attempt a mark of its own, which it can remove without affecting another attempt.
 	tag string
 }
@@ -76,24 +73,34 @@ func (p Promotion) Mark(ctx context.Context, s Store, ring string) error {
 	return s.Put(ctx, p.MarkName(ring), true, write, func(io.Reader) error { return nil })
 }
 
-// listPromotions returns the marks for a ring, oldest first.
-func listPromotions(ctx context.Context, s Store, ring string) (found []Promotion, _ error) {
+// A mark is a promotion as its target has it.
+type mark struct {
+	Promotion
+	// id is a hash of the file's name, which a copy of the target keeps.
+	id string
+	// stored is when the target stored the mark, and no earlier than At. All promotions that replace a silent ring have the
+	// same At, so only this shows which of them followed a dismissal.
+	stored time.Time
+}
+
+// listMarks returns the marks for a ring, oldest first.
+func listMarks(ctx context.Context, s Store, ring string) (found []mark, _ error) {
 	prefix := markPrefix + ring + "-"
-	marks, err := s.List(ctx, prefix)
-	for _, f := range marks {
+	files, err := s.List(ctx, prefix)
+	for _, f := range files {
 		attempt, by, _ := strings.Cut(strings.TrimPrefix(f.Name, prefix), markSeparator)
 		stamp, _, _ := strings.Cut(attempt, "-")
 		at, invalid := time.Parse(linkLayout, stamp) // The mark of a ring with a longer name fails here.
 		if invalid != nil || by == "" || time.Until(at) >= maxMarkAhead {
 			continue
 		}
-		p := Promotion{By: clip(by), At: at, Marked: at}
+		m := mark{By: clip(by), At: at, id: shortHash(f.Name), stored: at}
 		if f.Modified.After(at) && time.Until(f.Modified) < maxMarkAhead {
-			p.Marked = f.Modified.UTC()
+			m.stored = f.Modified
 		}
-		found = append(found, p)
+		found = append(found, m)
 	}
-	slices.SortFunc(found, func(a, b Promotion) int { return cmp.Or(a.At.Compare(b.At), a.Marked.Compare(b.Marked)) })
+	slices.SortFunc(found, func(a, b mark) int { return cmp.Or(a.At.Compare(b.At), a.stored.Compare(b.stored)) })
 	return found, err
 }
 
@@ -104,6 +111,8 @@ type promotionState struct {
 	Rival Promotion `json:"rival,omitzero"`
 	// Dismissed is the time up to which marks do not count, because the operator has put the ring back into service.
 	Dismissed time.Time `json:"dismissed,omitzero"`
+	// Seen has the ID of each mark that the ring has found. A mark counts only once, whatever happens to its file's time.
+	Seen []string `json:"seen,omitempty"`
 }
 
 // ReadPromotion returns the promotion that has replaced a ring, or zero.
@@ -122,27 +131,22 @@ func ReadRival(ctx context.Context, jobs Jobs) (Promotion, error) {
 
 // DismissPromotions makes a ring ignore the promotions so far.
 func DismissPromotions(ctx context.Context, jobs Jobs) error {
-	return changePromotion(ctx, jobs, func(s *promotionState) {
-		dismissed := slices.MaxFunc([]time.Time{time.Now(), s.Marked, s.Rival.Marked}, time.Time.Compare)
-		*s = promotionState{Dismissed: dismissed}
+	return changePromotion(ctx, jobs, func(s *promotionState) bool {
+		*s = promotionState{Dismissed: time.Now(), Seen: s.Seen}
+		return true
 	})
 }
 
-func changePromotion(ctx context.Context, jobs Jobs, edit func(*promotionState)) error {
+func changePromotion(ctx context.Context, jobs Jobs, edit func(*promotionState) (changed bool)) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for try := 1; ; try++ {
-		var before promotionState
-		index, err := readJob(ctx, jobs, promotionJob, &before)
-		if err != nil {
+		var s promotionState
+		index, err := readJob(ctx, jobs, promotionJob, &s)
+		if err != nil || !edit(&s) {
 			return err
 		}
-		after := before
-		edit(&after)
-		if after == before {
-			return nil
-		}
-		err = writeJob(ctx, jobs, promotionJob, after, index)
+		err = writeJob(ctx, jobs, promotionJob, s, index)
 		if !isConflict(err) || try == maxSwaps {
 			return err
 		}
@@ -160,20 +164,24 @@ func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	var found []Promotion // An abandoned call may set it at any time.
+	var found []mark // An abandoned call may set it at any time.
 	err := c.Use(ctx, func(s Store) (err error) {
-		found, err = listPromotions(ctx, s, RingLabel(self.RingID, self.RingName))
+		found, err = listMarks(ctx, s, RingLabel(self.RingID, self.RingName))
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	if len(found) > 0 {
-		err := changePromotion(ctx, c.Jobs, func(s *promotionState) {
-			for _, p := range found {
-				hasStopped := wasAway && !p.At.Before(h.Through)
-				s.record(p, hasStopped)
+		err := changePromotion(ctx, c.Jobs, func(s *promotionState) (changed bool) {
+			for _, m := range found {
+				if !slices.Contains(s.Seen, m.id) {
+					hasStopped := wasAway && !m.At.Before(h.Through)
+					s.record(m, hasStopped)
+					changed = true
+				}
 			}
+			return changed
 		})
 		if err != nil { // Not wrapped, because Run would take a conflict for success.
 			return fmt.Errorf("record in the ring that %s has been promoted: %v", found[len(found)-1].By, err)
@@ -184,12 +192,13 @@ func (c *Chain) checkPromotion(ctx context.Context, h head, self *backend.Status
 }
 
 // record adds a mark that the ring does not know yet. hasStopped means that the ring has saved nothing since.
-func (s *promotionState) record(p Promotion, hasStopped bool) {
-	isNew := p.Marked.After(s.Dismissed) && p.Marked.After(s.Rival.Marked)
+func (s *promotionState) record(m mark, hasStopped bool) {
+	s.Seen = append(s.Seen, m.id)
+	counts := m.stored.After(s.Dismissed)
 	switch {
-	case isNew && hasStopped:
-		s.Promotion = p
-	case isNew && s.By == "":
-		s.Rival = p
+	case counts && hasStopped:
+		s.Promotion = m.Promotion
+	case counts && s.By == "":
+		s.Rival = m.Promotion
 	}
 }

@@ -123,11 +123,29 @@ func TestOnlyARingThatWasAwayIsReplaced(t *testing.T) {
 			s.work(time.Minute)
 			s.mark(p)
 		}},
-		"a dismissed mark was copied later": {reported: true, events: func(s *site, stop func()) {
+		"a dismissed mark was copied later": {events: func(s *site, stop func()) {
 			s.promoteStandby()
 			s.dismissPromotions()
 			s.work(2 * time.Minute)
 			stop()
+			s.touchMarks(time.Now())
+			s.start("a", s.dir)
+		}},
+		"the mark was copied together with that of an earlier promotion": {replaced: true, events: func(s *site, stop func()) {
+			s.mark(backup.Promotion{By: "north", At: time.Now()})
+			s.dismissPromotions()
+			s.work(2 * time.Minute)
+			stop()
+			s.wait(time.Hour)
+			s.promoteStandby()
+			s.touchMarks(time.Now())
+			s.start("a", s.dir)
+		}},
+		"the mark of a drill was copied before it saved again": {reported: true, events: func(s *site, stop func()) {
+			s.mark(backup.Promotion{By: "west", At: time.Now().Add(backup.AliveWithin)})
+			s.wait(backup.Heartbeat + 2*testInterval)
+			stop()
+			s.wait(time.Hour)
 			s.touchMarks(time.Now())
 			s.start("a", s.dir)
 		}},
