@@ -176,19 +176,21 @@ func TestDeletesFitOnAFullDisk(t *testing.T) {
 // TestFullRingRecoversByItself deletes a tree from three full members and checks that their disks are then
 // no longer full.
 func TestFullRingRecoversByItself(t *testing.T) {
-	nodes, disks := openOnSmallDisks(t, 3)
-	for i := range 180 {
-		_, err := putBulk(t, nodes[0], i)
-		require.NoError(t, err)
-	}
-	for _, disk := range disks {
-		disk.SetFree(10 << 20)
-	}
-	require.NoError(t, deleteBulkTree(within(t, testTimeout), nodes[1]))
-	for _, n := range nodes {
-		eventually(t, func() bool { n.core.UpdateDiskSpace(); return !n.core.DiskFull() }, "the member has free space again")
-		requireNoBulk(t, n)
-	}
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, disks := openOnSmallDisks(t, 3)
+		for i := range 180 {
+			_, err := putBulk(t, nodes[0], i)
+			require.NoError(t, err)
+		}
+		for _, disk := range disks {
+			disk.SetFree(10 << 20)
+		}
+		require.NoError(t, deleteBulkTree(within(t, testTimeout), nodes[1]))
+		for _, n := range nodes {
+			eventually(t, func() bool { n.core.UpdateDiskSpace(); return !n.core.DiskFull() }, "the member has free space again")
+			requireNoBulk(t, n)
+		}
+	})
 }
 
 // TestExhaustedMemberAcceptsPlainDeletes starts a member without its reserve file on an almost completely

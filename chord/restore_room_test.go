@@ -118,10 +118,12 @@ func TestRestoreThatRunsOutOfRoomAdmitsTheDeletion(t *testing.T) {
 // The space of the keys that a restore deletes counts as room.
 func TestRestoreReplacesTheKeysOfAFullDisk(t *testing.T) {
 	t.Parallel()
-	nodes, _ := openOnSmallDisks(t, 1)
-	keys := fillDisk(t, nodes[0])
-	require.NoError(t, restoreBulk(t, nodes[0], len(keys)*bulkValueBytes*3/4))
-	requireNoBulk(t, nodes[0])
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes, _ := openOnSmallDisks(t, 1)
+		keys := fillDisk(t, nodes[0])
+		require.NoError(t, restoreBulk(t, nodes[0], len(keys)*bulkValueBytes*3/4))
+		requireNoBulk(t, nodes[0])
+	})
 }
 
 // The tombstones of the deleted keys can fill a disk for a few minutes.
