@@ -10,10 +10,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
 
-// A comparison runs trials on two rings of the same configuration.
+// A comparison runs each series of trials on two rings of the same configuration.
 type comparison struct {
 	configuration string
-	trials        []trial
+	series        [][]trial
 	progress      *log.Logger
 	// machine is shared by all comparisons. Their first runs overlap, but a repetition has the machine to itself.
 	machine *sync.RWMutex
@@ -25,10 +25,20 @@ type comparison struct {
 
 func (c *comparison) run(ctx context.Context, baseBinary, nextBinary string) error {
 	c.table.Add("workload", "protocol", "round trip", "calls/s", "CPU ms", "messages", "KiB", "round trips", "refused")
+	for _, trials := range c.series {
+		if err := c.runSeries(ctx, baseBinary, nextBinary, trials); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runSeries starts a ring of each version, and judges the trials on them.
+func (c *comparison) runSeries(ctx context.Context, baseBinary, nextBinary string, trials []trial) error {
 	return withRing(ctx, baseBinary, c.configuration, func(base *ring) error {
 		return withRing(ctx, nextBinary, c.configuration, func(next *ring) error {
 			c.base, c.next = base, next
-			for _, t := range c.trials {
+			for _, t := range trials {
 				if err := c.judge(ctx, t); err != nil {
 					return fmt.Errorf("%s: %w", c.describe(t), err)
 				}

@@ -11,5 +11,5 @@
 // prints rates and CPU time but does not judge them, because all rings share the machine.
 //
 // Both rings are called with this checkout's Go clients, so a regression in a client does not show. Restores, changes
-// of membership and the web UI are not compared.
+// of membership or of distance, the copying that follows the last bulk trial, and the web UI are not compared.
 package regress

@@ -38,11 +38,12 @@ func (t trial) warmUp() trial {
 	return t
 }
 
-// plan returns the trials for one configuration. The bulk trials of both distances come last, because members can
-// go on copying their values for a while, which would count as the traffic of other calls.
-func plan(workloads []workload, configuration string, short bool) []trial {
-	var trials, transfers []trial
+// plan returns the trials for one configuration, as a series for each distance. Each series needs new rings. Members
+// send more messages for some seconds after their distance has changed, and go on copying the values of a bulk trial
+// for a minute. Each ring does so at other times, so a finding could recur although the versions are alike.
+func plan(workloads []workload, configuration string, short bool) (series [][]trial) {
 	for d, roundTrip := range []time.Duration{distantRoundTrip, 0} {
+		var trials []trial
 		for i, w := range workloads {
 			usable := slices.DeleteFunc(slices.Clone(protocols), func(protocol string) bool {
 				return !w.groups[0].script.needs.metBy(protocol, configuration)
@@ -52,16 +53,14 @@ func plan(workloads []workload, configuration string, short bool) []trial {
 				usable = w.shortProtocols(usable, roundTrip, turn)
 			}
 			for _, protocol := range usable {
-				t := trial{workload: w, protocol: protocol, roundTrip: roundTrip, rounds: w.rounds(roundTrip, short)}
-				if w.kind == bulk {
-					transfers = append(transfers, t)
-				} else {
-					trials = append(trials, t)
-				}
+				trials = append(trials, trial{workload: w, protocol: protocol, roundTrip: roundTrip, rounds: w.rounds(roundTrip, short)})
 			}
 		}
+		if len(trials) > 0 {
+			series = append(series, trials)
+		}
 	}
-	return append(trials, transfers...)
+	return series
 }
 
 // shortProtocols returns the protocols over which the short form runs a workload. Crowds keep only the distance

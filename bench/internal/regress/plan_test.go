@@ -10,7 +10,7 @@ import (
 func TestShortFormRunsEveryScriptOverEveryProtocol(t *testing.T) {
 	covered := map[string][]string{}
 	for _, configuration := range configurations {
-		for _, trial := range plan(allWorkloads(), configuration, true) {
+		for _, trial := range slices.Concat(plan(allWorkloads(), configuration, true)...) {
 			covered[trial.workload.name] = append(covered[trial.workload.name], trial.protocol)
 		}
 	}
@@ -27,9 +27,20 @@ func TestShortFormRunsEveryScriptOverEveryProtocol(t *testing.T) {
 }
 
 func TestNoSmallCallsFollowABulkTrial(t *testing.T) {
-	trials := plan(allWorkloads(), recommended, false)
-	first := slices.IndexFunc(trials, func(trial trial) bool { return trial.workload.kind == bulk })
-	for _, trial := range trials[first:] {
-		require.Equal(t, bulk, trial.workload.kind, trial.workload.name)
+	for _, trials := range plan(allWorkloads(), recommended, false) {
+		first := slices.IndexFunc(trials, func(trial trial) bool { return trial.workload.kind == bulk })
+		for _, trial := range trials[first:] {
+			require.Equal(t, bulk, trial.workload.kind, trial.workload.name)
+		}
+	}
+}
+
+func TestEachDistanceHasItsOwnSeries(t *testing.T) {
+	series := plan(allWorkloads(), recommended, false)
+	require.Len(t, series, 2)
+	for _, trials := range series {
+		for _, trial := range trials {
+			require.Equal(t, trials[0].roundTrip, trial.roundTrip, trial.workload.name)
+		}
 	}
 }

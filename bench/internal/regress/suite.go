@@ -40,8 +40,8 @@ func setup(flags *flag.FlagSet) suite.RunFunc {
 		var machine sync.RWMutex
 		progress := log.New(out, "", log.Ltime)
 		for _, configuration := range configurations {
-			trials := plan(workloads, configuration, *short)
-			c := &comparison{configuration: configuration, trials: trials, progress: progress, machine: &machine}
+			series := plan(workloads, configuration, *short)
+			c := &comparison{configuration: configuration, series: series, progress: progress, machine: &machine}
 			comparisons = append(comparisons, c)
 		}
 		progress.Printf("comparing %s with %s", next, *base)

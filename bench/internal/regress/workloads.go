@@ -107,7 +107,7 @@ var transfers = []transfer{
 }
 
 // allWorkloads runs each script alone, then in a crowd beside a few other clients, then all of them together.
-// The bulk workloads come last, because the members compact their data for a while afterward.
+// The bulk workloads come last, because the members copy and compact their data for a while afterward.
 func allWorkloads() []workload {
 	var singles, crowds, bulky []workload
 	mixed := workload{name: "mixed", kind: crowded}
