@@ -35,8 +35,13 @@ func (c *comparison) run(ctx context.Context, baseBinary, nextBinary string) err
 
 // runSeries starts a ring of each version, and judges the trials on them.
 func (c *comparison) runSeries(ctx context.Context, baseBinary, nextBinary string, trials []trial) error {
+	// Starting and seeding rings needs the CPU, so it must not overlap a repetition in another comparison.
+	c.machine.RLock()
+	release := sync.OnceFunc(c.machine.RUnlock)
+	defer release()
 	return withRing(ctx, baseBinary, c.configuration, func(base *ring) error {
 		return withRing(ctx, nextBinary, c.configuration, func(next *ring) error {
+			release()
 			c.base, c.next = base, next
 			for _, t := range trials {
 				if err := c.judge(ctx, t); err != nil {

@@ -10,6 +10,6 @@
 // watchers receive. verdict.go has the tolerances. A finding counts only if it recurs in every repetition. The suite
 // prints rates and CPU time but does not judge them, because all rings share the machine.
 //
-// Both rings are called with this checkout's Go clients, so a regression in a client does not show. Restores, changes
-// of membership or of distance, the copying that follows the last bulk trial, and the web UI are not compared.
+// Both rings are called with this checkout's Go clients, so a regression in a client does not show. The suite does not
+// compare restores, the web UI, changes of membership or distance, or the copying that follows the last bulk trial.
 package regress

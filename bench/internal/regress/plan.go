@@ -40,7 +40,7 @@ func (t trial) warmUp() trial {
 
 // plan returns the trials for one configuration, as a series for each distance. Each series needs new rings. Members
 // send more messages for some seconds after their distance has changed, and go on copying the values of a bulk trial
-// for a minute. Each ring does so at other times, so a finding could recur although the versions are alike.
+// for a minute. The timing differs from ring to ring, so a finding could recur although the versions are alike.
 func plan(workloads []workload, configuration string, short bool) (series [][]trial) {
 	for d, roundTrip := range []time.Duration{distantRoundTrip, 0} {
 		var trials []trial
