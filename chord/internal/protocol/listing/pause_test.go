@@ -1,6 +1,8 @@
 package listing
 
 import (
+	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -74,4 +76,36 @@ func TestListingPausesAgainAfterItsPauseHasExpired(t *testing.T) {
 	r.paused = false // The ring ends the pause.
 	require.False(t, pausedAfter(r.PauseLimit()), "the writers get their turn")
 	require.True(t, pausedAfter(r.cooldown))
+}
+
+// tickingRing has a clock that advances with every reading, as a real one does. It records how long the listing sleeps.
+type tickingRing struct {
+	settlingRing
+	slept []time.Duration
+}
+
+const tickPerReading = 100 * time.Nanosecond
+
+func (r *tickingRing) Now() time.Duration {
+	r.now += tickPerReading
+	return r.now
+}
+
+func (r *tickingRing) Sleep(d time.Duration) error {
+	r.slept = append(r.slept, d)
+	return errSlept
+}
+
+var errSlept = errors.New("slept")
+
+func TestCooldownThatEndsBetweenTwoReadingsOfTheClock(t *testing.T) {
+	var slept []time.Duration
+	for cooldown := time.Duration(0); cooldown < 10*tickPerReading; cooldown += tickPerReading / 2 {
+		r := &tickingRing{settlingRing: settlingRing{cooldown: cooldown}}
+		if err := (&listing{Ring: r}).pauseWriters(true); !r.paused {
+			require.ErrorIs(t, err, errSlept)
+		}
+		slept = append(slept, r.slept...)
+	}
+	require.Positive(t, slices.Min(slept))
 }
