@@ -174,7 +174,8 @@ integration: ## Test rings of agents under kills, freezes, partitions and full d
 
 RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42 \
 	0.3.0=778ba2a36e43327a076f92a99d271194484e57de 0.4.0=2d8b50af38601d23ca2987e9106278a4d82a3de8 \
-	0.5.0=d0662afcd121ba54f63da1384bed8aa633552231 0.6.0=70415a7890ea8dde7492e7391486b902ab777ee0
+	0.5.0=d0662afcd121ba54f63da1384bed8aa633552231 0.6.0=70415a7890ea8dde7492e7391486b902ab777ee0 \
+	0.7.0=28ba4b623f05a75738799242669f7c0d43bd2136
 VERSIONS := $(foreach r,$(RELEASED),$(firstword $(subst =, ,$(r))))
 RELEASE  := $(lastword $(VERSIONS))
 commit-of = $(or $(lastword $(subst =, ,$(filter $(1)=%,$(RELEASED)))),$(error $(1) is not a release; choose from $(VERSIONS)))

@@ -8,14 +8,14 @@ import (
 // version is reported to other nodes, hosts and users. A release build sets it with "make release
 // VERSION=1.2.3". When a tagged release is installed with go install, init takes it from the module
 // version.
-var version = "0.7.0-dev"
+var version = "0.8.0-dev"
 
 // releaseCommit is the commit that a package was built from. The packaging script sets it, and turns
 // off Go's own stamp, which is not reproducible.
 var releaseCommit string
 
 func init() {
-	if info, ok := debug.ReadBuildInfo(); ok && version == "0.7.0-dev" && releaseVersion.MatchString(info.Main.Version) {
+	if info, ok := debug.ReadBuildInfo(); ok && version == "0.8.0-dev" && releaseVersion.MatchString(info.Main.Version) {
 		version = info.Main.Version[1:]
 	}
 }

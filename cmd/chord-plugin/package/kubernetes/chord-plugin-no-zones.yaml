@@ -110,7 +110,7 @@ spec:
                   matchLabels: {app: chord}
       containers:
         - name: agent
-          image: "chord-plugin:0.7.0-dev"
+          image: "chord-plugin:0.8.0-dev"
           imagePullPolicy: IfNotPresent
           args: [agent]
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}

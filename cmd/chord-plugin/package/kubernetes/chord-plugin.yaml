@@ -120,7 +120,7 @@ spec:
                   matchLabels: {app: chord}
       containers:
         - name: agent
-          image: "chord-plugin:0.7.0-dev"
+          image: "chord-plugin:0.8.0-dev"
           imagePullPolicy: IfNotPresent
           # If the pod has no zone label, the agent exits with: -zone: invalid value "". An empty CHORD_ZONE
           # would count as unset, and the member would run without a zone.
