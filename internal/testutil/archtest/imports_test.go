@@ -21,6 +21,9 @@ var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", 
 
 var belowPure = []string{"backend", "internal/backup/standby", "internal/base/diskspace", "internal/base/phrase"}
 
+// pureLibraries are the exceptions among the libraries: data structures that use no clock, goroutine or I/O.
+var pureLibraries = []string{"github.com/google/btree"}
+
 var impure = []string{"os", "net", "context", "log", "log/slog", "io/fs", "time/tzdata", "sync/atomic"}
 
 // libraryUsers maps a library to the packages that may import it.
@@ -109,7 +112,7 @@ func TestPurePackages(t *testing.T) {
 		}
 		seen++
 		for _, imp := range p.Imports {
-			allowed := !slices.Contains(impure, imp) && !strings.Contains(imp, ".")
+			allowed := !slices.Contains(impure, imp) && !strings.Contains(imp, ".") || slices.Contains(pureLibraries, imp)
 			if dep, isOurs := strings.CutPrefix(imp, module+"/"); isOurs {
 				allowed = isAmong(dep, pure) || isAmong(dep, belowPure)
 			}
