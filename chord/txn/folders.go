@@ -136,7 +136,7 @@ func (tx *Tx) reviseFolders(r Registers, q *Range, snap *Snapshot) error {
 		if group := q.group(kv.Key); group != last {
 			inside := Range{Prefix: group}
 			last = group
-			revised = group != "" && slices.ContainsFunc(tx.written.in(&inside), func(key string) bool { return tx.writes[key].Remove })
+			revised = group != "" && slices.ContainsFunc(tx.writtenIn(&inside), func(key string) bool { return tx.writes[key].Remove })
 			if kept, ok := tx.remaining[group]; revised && ok && !tx.writes[kept.Key].Remove {
 				keys = append(keys, kept)
 			} else if revised {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/btree"
+
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
@@ -55,7 +57,7 @@ type Tx struct {
 	readSessions bool
 	// writes holds the buffered writes in the form that Place takes, and written holds their keys in order.
 	writes  map[string]register.Change
-	written sortedKeys
+	written *btree.BTreeG[string] // nil until the first write
 	// fences is sorted by lock; see Fence.
 	fences []register.Fence
 	// newest is the newest stamp in the last listing.
@@ -219,7 +221,7 @@ func (tx *Tx) write(r Registers, key string, w register.Change) error {
 		}
 	}
 	if !again {
-		tx.written.add(key)
+		tx.noteWritten(key)
 	}
 	tx.bytes, tx.size = bytes, size
 	tx.writes[key] = w

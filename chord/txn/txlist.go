@@ -120,7 +120,7 @@ func (tx *Tx) overlayWrites(q Range, snap *Snapshot) []KeyValue {
 		q.UpTo = snap.UpTo
 	}
 	page, added := snap.Keys, []KeyValue(nil)
-	for _, key := range tx.written.in(&q) {
+	for _, key := range tx.writtenIn(&q) {
 		w := tx.writes[key]
 		i, ok := slices.BinarySearchFunc(page, key, func(kv KeyValue, key string) int { return strings.Compare(kv.Key, key) })
 		if ok {
