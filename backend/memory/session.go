@@ -4,9 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // maxSessions is the maximum number of live sessions.
@@ -53,7 +53,7 @@ func (s *Store) newSession(opts backend.SessionOptions, keptAlive bool) (*sessio
 	}
 	s.index++
 	made := &session{Session: *backend.NewSession(opts), keptAlive: keptAlive, keys: map[string]struct{}{}}
-	made.ID, made.CreateIndex = uuid.New(), s.index
+	made.ID, made.CreateIndex = uuid.NewV4().String(), s.index
 	s.sessions[made.ID] = made
 	s.renew(made)
 	return made, nil

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 const (
@@ -43,7 +43,7 @@ type Request struct {
 
 // newRing returns a ring without machines.
 func newRing(req Request) *Ring {
-	id := uuid.New()
+	id := uuid.NewV4().String()
 	return &Ring{Format: firstFormat, ID: id, Name: cmp.Or(req.Name, cmp.Or(req.Host, "ring")+"-"+id[:6])}
 }
 

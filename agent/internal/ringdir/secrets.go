@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
 	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
@@ -63,7 +63,7 @@ func newSecrets(dir string) (*secrets, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &secrets{authority: authority, gossipKey: NewGossipKey(), token: uuid.New()}
+	s := &secrets{authority: authority, gossipKey: NewGossipKey(), token: uuid.NewV4().String()}
 	s.ca, s.caKey, err = authority.PEM()
 	return s, err
 }

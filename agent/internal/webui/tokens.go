@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // pageTokens is the number of tokens per page.
@@ -48,7 +48,7 @@ type choice struct {
 
 func (v *request) tokens() error {
 	if v.q.Has("new") {
-		return v.showTokenForm(http.StatusOK, &tokenForm{Accessor: uuid.New()})
+		return v.showTokenForm(http.StatusOK, &tokenForm{Accessor: uuid.NewV4().String()})
 	}
 	all, err := v.agent.Tokens(v.ctx)
 	if err != nil {

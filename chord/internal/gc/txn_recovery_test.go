@@ -3,6 +3,7 @@ package gc
 import (
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/stretchr/testify/require"
 
@@ -12,7 +13,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/session"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // A transaction that cannot be finished does not block the collection of other transactions' tombstones.
@@ -91,7 +91,7 @@ func TestRecoveryScanIsSkippedWithoutWrites(t *testing.T) {
 	}
 	require.True(t, scanned())
 	ringtest.Eventually(t, func() bool { return !scanned() }, "scans are never skipped")
-	_, err := session.Create(n.Replica.Registers(ringtest.Within(t, ringtest.Timeout)), uuid.New(), register.Session{TTL: time.Hour})
+	_, err := session.Create(n.Replica.Registers(ringtest.Within(t, ringtest.Timeout)), uuid.NewV4().String(), register.Session{TTL: time.Hour})
 	require.NoError(t, err)
 	for range 3 {
 		require.True(t, scanned(), "a session exists, so the scan must run")

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/session"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
@@ -58,7 +58,7 @@ func (s *Service) createSession(ctx context.Context, sess *backend.Session) (*ba
 		return nil, err
 	}
 	defer pass.Leave()
-	sess.ID = uuid.New()
+	sess.ID = uuid.NewV4().String()
 	if err := s.checkSessionCapacity(ctx, s.core.State(), sess.ID); err != nil {
 		return nil, err
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // Policies returns all policies, sorted by name.
@@ -64,7 +64,7 @@ func (res *Resolver) PutPolicy(ctx context.Context, want Policy) (*Policy, error
 		case before == nil && len(b.policies) >= MaxPolicies:
 			return op, backend.Errorf(backend.TooLarge, "", "the ring has %d policies, its limit; delete some", len(b.policies))
 		case before == nil:
-			p.ID = uuid.New()
+			p.ID = uuid.NewV4().String()
 		default:
 			p.index = before.index
 		}

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"testing/cryptotest"
 	"testing/synctest"
+	"uuid"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // A history makes random changes, with so few names and IDs that they collide.
@@ -59,9 +59,9 @@ func (h *history) change() {
 		for range 2 {
 			rules += fmt.Sprintf(" %s %q { policy = %q }", pick(h, "key", "key_prefix"), pick(h, "", "x", "xy", "z"), pick(h, "deny", "read", "write"))
 		}
-		_, err = h.res.PutPolicy(ctx, Policy{ID: policyID, Name: h.name(), Description: uuid.New(), Rules: rules})
+		_, err = h.res.PutPolicy(ctx, Policy{ID: policyID, Name: h.name(), Description: uuid.NewV4().String(), Rules: rules})
 	case 3, 4:
-		_, err = h.res.PutRole(ctx, Role{ID: roleID, Name: h.name(), Description: uuid.New(), Policies: policies})
+		_, err = h.res.PutRole(ctx, Role{ID: roleID, Name: h.name(), Description: uuid.NewV4().String(), Policies: policies})
 	case 5, 6:
 		_, _, err = h.res.PutToken(ctx, Token{Accessor: h.id(), Policies: policies, Roles: roles}, h.id(), true)
 	case 7:
@@ -258,7 +258,7 @@ func TestRestoreAfterInterruptedRestore(t *testing.T) {
 	for _, bootstrap := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			token := func(secret string) backend.TxnOp {
-				op, err := set(tokenRecord+hashOf(secret), &Token{Accessor: uuid.New(), Policies: []string{ManagementPolicy}})
+				op, err := set(tokenRecord+hashOf(secret), &Token{Accessor: uuid.NewV4().String(), Policies: []string{ManagementPolicy}})
 				require.NoError(t, err)
 				return op
 			}
@@ -290,13 +290,13 @@ func TestRestoreAfterInterruptedRestore(t *testing.T) {
 }
 
 func TestRecordsThatNoAgentCreates(t *testing.T) {
-	id := uuid.New()
+	id := uuid.NewV4().String()
 	for name, value := range map[string]string{
-		policyRecord + ReadPolicy: `{"ID": "` + ReadPolicy + `", "Name": "a"}`,
-		policyRecord + uuid.New(): `{"ID": "` + id + `", "Name": "a"}`,
-		policyRecord + id:         `{"ID": "` + id + `", "Name": "builtin/global-read-only"}`,
-		roleRecord + id:           `{"ID": "` + id + `"}`,
-		tokenRecord + hashOf(id):  `{"Accessor": "owner"}`,
+		policyRecord + ReadPolicy:            `{"ID": "` + ReadPolicy + `", "Name": "a"}`,
+		policyRecord + uuid.NewV4().String(): `{"ID": "` + id + `", "Name": "a"}`,
+		policyRecord + id:                    `{"ID": "` + id + `", "Name": "builtin/global-read-only"}`,
+		roleRecord + id:                      `{"ID": "` + id + `"}`,
+		tokenRecord + hashOf(id):             `{"Accessor": "owner"}`,
 	} {
 		require.Equal(t, backend.Invalid, backend.CodeOf(CheckRecord(name, []byte(value))), value)
 	}

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // Role is a named set of policies and identities. A token that has the role has all of them.
@@ -84,7 +84,7 @@ func (res *Resolver) PutRole(ctx context.Context, want Role) (*Role, error) {
 		case before == nil && len(b.roles) >= MaxRoles:
 			return op, backend.Errorf(backend.TooLarge, "", "the ring has %d roles, its limit; delete some", len(b.roles))
 		case before == nil:
-			r.ID = uuid.New()
+			r.ID = uuid.NewV4().String()
 		default:
 			r.index = before.index
 		}

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
-	"github.com/chord-plugin/chord-plugin/internal/base/uuid"
 )
 
 // Bootstrap enables ACLs for the whole ring. It returns the first token, which has all rights, and its
@@ -34,8 +34,8 @@ func (res *Resolver) bootstrap(ctx context.Context, secret string) (*Token, stri
 	if err := checkID("BootstrapSecret", secret); err != nil {
 		return nil, "", err
 	}
-	secret = cmp.Or(secret, uuid.New())
-	t := &Token{Accessor: uuid.New(), Description: "Bootstrap Token (Global Management)", Policies: []string{ManagementPolicy}, Created: time.Now().UTC(), hash: hashOf(secret)}
+	secret = cmp.Or(secret, uuid.NewV4().String())
+	t := &Token{Accessor: uuid.NewV4().String(), Description: "Bootstrap Token (Global Management)", Policies: []string{ManagementPolicy}, Created: time.Now().UTC(), hash: hashOf(secret)}
 	err := res.commit(ctx, func(b *aclSnapshot) ([]backend.TxnOp, error) {
 		if b.enabled {
 			return nil, b.bootstrapped()
@@ -205,14 +205,14 @@ func (res *Resolver) CloneToken(ctx context.Context, accessor, description strin
 		return nil, "", err
 	}
 	var t *Token
-	secret := uuid.New()
+	secret := uuid.NewV4().String()
 	err := res.edit(ctx, func(b *aclSnapshot) (op backend.TxnOp, _ error) {
 		from, err := b.token(accessor)
 		if err != nil {
 			return op, err
 		}
 		t, err = b.newToken(Token{
-			Accessor: uuid.New(), Description: cmp.Or(description, from.Description), Identities: from.Identities, Expires: from.Expires, Local: from.Local,
+			Accessor: uuid.NewV4().String(), Description: cmp.Or(description, from.Description), Identities: from.Identities, Expires: from.Expires, Local: from.Local,
 			Policies: liveLinks(b.policies, from.Policies),
 			Roles:    liveLinks(b.roles, from.Roles),
 		}, secret)
@@ -234,7 +234,7 @@ func (res *Resolver) PutToken(ctx context.Context, want Token, secret string, is
 	err := want.check()
 	if isNew {
 		err = cmp.Or(err, checkID("AccessorID", want.Accessor), checkID("SecretID", secret))
-		want.Accessor, secret = cmp.Or(want.Accessor, uuid.New()), cmp.Or(secret, uuid.New())
+		want.Accessor, secret = cmp.Or(want.Accessor, uuid.NewV4().String()), cmp.Or(secret, uuid.NewV4().String())
 	}
 	if err != nil {
 		return nil, "", err
