@@ -37,7 +37,7 @@ type command struct {
 
 func newCommand(s *streams, name, args, synopsis string) *command {
 	c := &command{streams: s, name: name, args: args, synopsis: synopsis, flags: flag.NewFlagSet(name, flag.ContinueOnError)}
-	c.flags.SetOutput(io.Discard) // Run prints the errors
+	c.flags.SetOutput(io.Discard) // execute prints the errors
 	return c
 }
 
@@ -59,14 +59,14 @@ var (
 	errNoFence   = errors.New("fence not found")
 )
 
-// exitCode is an error that only sets the exit code. Run prints nothing for it, because the failure has
+// exitCode is an error that only sets the exit code. Nothing is printed for it, because the failure has
 // already been reported, for example by a child process.
 type exitCode int
 
 func (e exitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
-// Run implements cli.Command.
-func (c *command) Run(args []string) int {
+// execute runs the command with its flags and arguments, and returns the exit code.
+func (c *command) execute(args []string) int {
 	args, err := c.parse(args)
 	if err == nil {
 		err = c.readPipedFlag()
@@ -245,6 +245,3 @@ func (c *command) usageLine() string {
 	}
 	return line
 }
-
-// Synopsis implements cli.Command.
-func (c *command) Synopsis() string { return c.synopsis }

@@ -18,22 +18,34 @@ func (s *streams) completing() bool {
 	return false
 }
 
-// AutocompleteArgs implements cli.CommandAutocomplete.
-func (c *command) AutocompleteArgs() complete.Predictor {
-	if c.maxArgs == 0 || c.takesValue {
-		return complete.PredictNothing
+// complete prints the completions of the line that the shell has put in the environment.
+func (s *streams) complete(commands map[string]*command) {
+	root := complete.Command{
+		Sub:   complete.Commands{},
+		Flags: complete.Flags{"-help": complete.PredictNothing, "-version": complete.PredictNothing},
 	}
-	return complete.PredictFiles("*")
+	for _, name := range topLevel(commands) {
+		root.Sub[name] = commands[name].completion(commands)
+	}
+	completer := complete.New("chord-plugin", root)
+	completer.Out = s.stdout
+	completer.Complete()
 }
 
-// AutocompleteFlags implements cli.CommandAutocomplete.
-func (c *command) AutocompleteFlags() complete.Flags {
-	all := complete.Flags{}
+// completion describes the command's subcommands, flags and arguments.
+func (c *command) completion(commands map[string]*command) complete.Command {
+	all := complete.Command{Sub: complete.Commands{}, Flags: complete.Flags{}}
+	for _, word := range subcommands(commands, c.name) {
+		all.Sub[word] = commands[c.name+" "+word].completion(commands)
+	}
 	c.flags.VisitAll(func(f *flag.Flag) {
-		all["-"+f.Name] = complete.PredictAnything
+		all.Flags["-"+f.Name] = complete.PredictAnything
 		if b, ok := f.Value.(interface{ IsBoolFlag() bool }); ok && b.IsBoolFlag() {
-			all["-"+f.Name] = complete.PredictNothing
+			all.Flags["-"+f.Name] = complete.PredictNothing
 		}
 	})
+	if c.maxArgs > 0 && !c.takesValue {
+		all.Args = complete.PredictFiles("*")
+	}
 	return all
 }

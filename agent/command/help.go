@@ -9,8 +9,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 )
 
-// Help implements cli.Command.
-func (c *command) Help() string {
+// description returns the command's usage, text and flags.
+func (c *command) description() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Usage: %s\n\n%s.\n", c.usageLine(), strings.ToUpper(c.synopsis[:1])+c.synopsis[1:])
 	if c.text != "" {
@@ -25,6 +25,24 @@ func (c *command) Help() string {
 		}
 	}
 	return strings.TrimRight(b.String(), "\n")
+}
+
+// listSubcommands returns the section of the help that follows the description, or "" if there are no subcommands.
+func (c *command) listSubcommands(commands map[string]*command) string {
+	words := subcommands(commands, c.name)
+	if len(words) == 0 {
+		return ""
+	}
+	width := 0
+	for _, word := range words {
+		width = max(width, len(word))
+	}
+	var b strings.Builder
+	b.WriteString("\n\nSubcommands:")
+	for _, word := range words {
+		fmt.Fprintf(&b, "\n    %-*s    %s", width, word, commands[c.name+" "+word].synopsis)
+	}
+	return b.String()
 }
 
 // A flagSection is a list of flags under one heading of a command's help.

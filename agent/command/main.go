@@ -10,11 +10,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
-
-	"github.com/hashicorp/cli"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 	"github.com/chord-plugin/chord-plugin/plugin"
@@ -71,37 +68,6 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return s.run(args)
 }
 
-func (s *streams) run(args []string) int {
-	s.escapeOutput()
-	commands := s.commands()
-	stdout, stderr := s.stdout, s.stderr
-	args = rewriteHelpArgs(args)
-	completing := s.completing()
-	if len(args) == 0 && !completing {
-		fmt.Fprintln(stderr, s.help())
-		return exitUsage
-	}
-	if !completing {
-		if wrong := unknownCommand(commands, args[0]); wrong != "" {
-			fmt.Fprintf(stderr, "chord-plugin: %s\n", agent.Redact(wrong))
-			return exitUsage
-		}
-	}
-	c := &cli.CLI{
-		Name: "chord-plugin", Version: versionText(), Args: args, Commands: commands,
-		HelpFunc: func(map[string]cli.CommandFactory) string { return s.help() }, HelpWriter: stdout, ErrorWriter: stderr, Autocomplete: completing,
-	}
-	code, err := c.Run()
-	if s.log != nil {
-		s.log.Flush()
-	}
-	if err != nil {
-		fmt.Fprintf(stderr, "chord-plugin: %v\n", err)
-		return exitFailed
-	}
-	return code
-}
-
 // streams holds a command's standard streams and environment.
 type streams struct {
 	ctx            context.Context
@@ -156,30 +122,16 @@ func tasks() []task {
 	}
 }
 
-func (s *streams) commands() map[string]cli.CommandFactory {
-	all := map[string]cli.CommandFactory{}
+// commands returns all commands by name.
+func (s *streams) commands() map[string]*command {
+	all := map[string]*command{}
 	for _, t := range tasks() {
 		for _, newOne := range t.commands {
 			c := newOne(s)
-			all[c.name] = func() (cli.Command, error) { return c, nil }
+			all[c.name] = c
 		}
 	}
 	return all
-}
-
-// unknownCommand returns an error message if the first argument is not a command, and "" otherwise.
-func unknownCommand(commands map[string]cli.CommandFactory, first string) string {
-	if slices.Contains([]string{"-h", "-help", "--help", "-v", "-version", "--version"}, first) {
-		return ""
-	}
-	if strings.HasPrefix(first, "-") {
-		first, _, _ = strings.Cut(first, "=") // the value may be a secret
-		return fmt.Sprintf("the flag %s must come after the command, as in: chord-plugin status %s", first, first)
-	}
-	if _, ok := commands[first]; ok {
-		return ""
-	}
-	return noCommand(commands, "", first)
 }
 
 const introduction = `chord-plugin is a replicated key/value store without a leader, and a storage backend

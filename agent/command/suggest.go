@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hashicorp/cli"
-
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 )
 
@@ -26,7 +24,7 @@ var commandGroups = []string{"kv", "session", "token", "policy", "role", "snapsh
 
 // suggestCommand returns the command that the user probably meant by word, or "". If group is set, it
 // suggests only that group's subcommands.
-func suggestCommand(commands map[string]cli.CommandFactory, group, word string) string {
+func suggestCommand(commands map[string]*command, group, word string) string {
 	word = strings.ToLower(word)
 	groups, first := []string{group}, []string{}
 	if group == "" {
@@ -48,21 +46,14 @@ func suggestCommand(commands map[string]cli.CommandFactory, group, word string) 
 		return name
 	}
 	for _, group := range groups {
-		var last []string
-		for name := range commands {
-			if after, ok := strings.CutPrefix(name, group+" "); ok {
-				last = append(last, after)
-			}
-		}
-		slices.Sort(last)
-		if name := agent.Near(word, last); name != "" {
+		if name := agent.Near(word, subcommands(commands, group)); name != "" {
 			return group + " " + name
 		}
 	}
 	return ""
 }
 
-func topLevel(commands map[string]cli.CommandFactory) []string {
+func topLevel(commands map[string]*command) []string {
 	var names []string
 	for name := range commands {
 		if !strings.Contains(name, " ") {
@@ -74,21 +65,10 @@ func topLevel(commands map[string]cli.CommandFactory) []string {
 }
 
 // noCommand returns the message for an unknown command, with a suggestion if there is one.
-func noCommand(commands map[string]cli.CommandFactory, group, word string) string {
+func noCommand(commands map[string]*command, group, word string) string {
 	typed := strings.TrimSpace(group + " " + word)
 	if name := suggestCommand(commands, group, word); name != "" {
 		return fmt.Sprintf("unknown command %q; did you mean %q? Run chord-plugin help for a list", typed, name)
 	}
 	return fmt.Sprintf("unknown command %q; run chord-plugin help for a list", typed)
-}
-
-// rewriteHelpArgs turns "help COMMAND" into "COMMAND -h", and "kv help" into "kv -h".
-func rewriteHelpArgs(args []string) []string {
-	switch {
-	case len(args) > 0 && args[0] == "help":
-		return append(slices.Clone(args[1:]), "-h")
-	case len(args) == 2 && args[1] == "help" && slices.Contains(commandGroups, args[0]):
-		return []string{args[0], "-h"}
-	}
-	return args
 }

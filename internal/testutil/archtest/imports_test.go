@@ -44,7 +44,7 @@ var libraryUsers = map[string][]string{
 	"go.etcd.io/bbolt":                    {"internal/migrate", "internal/migrate/migratetest"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate", "internal/migrate/migratetest"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
-	"github.com/hashicorp/cli":            {"agent/command"},
+	"github.com/posener/complete":         {"agent/command"},
 	"github.com/hashicorp/hcl":            {"internal/backup/throwaway", "httpapi/internal/acl", "agent/internal/agent", "internal/format/conftext"},
 	"github.com/anishathalye/porcupine":   {"backend/backendtest", "chord/internal/sim/linearize", "chord/internal/sim/ringsim", "chord/internal/sim/txnsim", "integration"},
 	"github.com/prometheus/client_golang": {"agent/internal/agent"},
