@@ -105,7 +105,7 @@ func (t *credentials) token(environ []string, ringDir string) (string, error) {
 		return "", fmt.Errorf("%s: %s: %w", from, file, err)
 	}
 	token := strings.TrimSpace(string(text))
-	if token == "" || strings.ContainsAny(token, " \t\r\n") {
+	if token == "" || strings.ContainsAny(token, " \t\n\x00") {
 		return "", fmt.Errorf("%s: %s must contain only the token's secret, as a single word", from, file)
 	}
 	return token, nil

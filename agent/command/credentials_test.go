@@ -50,7 +50,7 @@ func TestCredentialErrorsNameTheCause(t *testing.T) {
 		{base64.StdEncoding.EncodeToString([]byte(ca)), cert, key, "-ca-file: no PEM certificate found in ca.pem: the file is encoded in base64"},
 		{ca, key, cert, "-client-cert: no PEM certificate found in cert.pem: it holds a private key"},
 		{ca, ca + cert, key, "the certificate that matches CHORD_CLIENT_KEY must come first"},
-		{ca, cert, "0\x81\x87", "CHORD_CLIENT_KEY: cannot read key.pem: it is a certificate or key in DER"},
+		{ca, cert, "0\x81\x87", "CHORD_CLIENT_KEY: no PEM private key found in key.pem: the file is not in PEM format; convert one in DER"},
 		{ca, cert, caKey, "the private key in key.pem does not belong to the certificate"},
 	} {
 		c := credentials{ca: saveText(t, "ca.pem", tc.ca), cert: saveText(t, "cert.pem", tc.cert)}

@@ -127,7 +127,7 @@ func (s *streams) readBucketEnv(name string) ([]ringdir.Variable, error) {
 	}
 	piped, err := s.readStdin("FILE")
 	if err == nil {
-		piped, err = textfile.Read(bytes.NewReader(piped), len(piped))
+		piped, err = textfile.Read(bytes.NewReader(piped), maxPiped)
 	}
 	if err != nil {
 		return nil, err

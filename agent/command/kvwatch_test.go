@@ -215,7 +215,7 @@ func TestCursorFileForms(t *testing.T) {
 		require.NoError(t, err, "%q", text)
 		require.Equal(t, want, got)
 	}
-	for _, text := range []string{"c1\nc2\n", `""`, `{"event":"cursor"}`, "\xff\xfec\x001\x00", strings.Repeat("c", 1<<20)} {
+	for _, text := range []string{"c1\nc2\n", `""`, `{"event":"cursor"}`, "c\x001\x00", "c\xff", strings.Repeat("c", 1<<20)} {
 		_, err := read(text)
 		require.ErrorContains(t, err, string(file), "%.20q", text)
 	}

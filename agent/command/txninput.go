@@ -30,7 +30,7 @@ func (s *streams) readOps() (ops []backend.TxnOp, lines []int, err error) {
 	switch {
 	case errors.Is(err, textfile.ErrTooLong):
 		return nil, nil, usagef("standard input exceeds %d bytes; split the transaction", maxTxnInput)
-	case errors.As(err, new(*textfile.FormatError)):
+	case errors.Is(err, textfile.ErrNotUTF8):
 		return nil, nil, usagef("standard input is not a JSON array of operations: %w; use base64 for binary values", err)
 	case err != nil:
 		return nil, nil, fmt.Errorf("read the operations from standard input: %w", err)

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/savedtext"
 )
 
 func TestPluginEnviron(t *testing.T) {
@@ -26,5 +28,9 @@ func TestPluginEnviron(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		require.Equal(t, want, pluginEnviron(map[string]string{"config": file}, environ), text)
 		require.Empty(t, pluginEnviron(map[string]string{"config": file, "snapshot_dir": "/backups"}, environ))
+	}
+	for name, saved := range savedtext.Forms("snapshot_dir = \"s3://bucket\"\n") {
+		require.NoError(t, os.WriteFile(file, []byte(saved), 0o600))
+		require.Equal(t, environ[:3], pluginEnviron(map[string]string{"config": file}, environ), name)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/savedtext"
 )
 
 // fewRuns is a limit for ledgers that a test reaches quickly.
@@ -62,6 +63,16 @@ func newKeys(t *testing.T) (recipients Recipients, ids Identities) {
 	ids, err = ReadIdentities(strings.NewReader("\ufeff# a comment\r\n " + key.String() + " \r\n"))
 	require.NoError(t, err)
 	return recipients, ids
+}
+
+func TestSavedIdentities(t *testing.T) {
+	key, err := age.GenerateX25519Identity()
+	require.NoError(t, err)
+	for name, saved := range savedtext.Forms(key.String() + "\n# a comment\n") {
+		ids, err := ReadIdentities(strings.NewReader(saved))
+		require.NoError(t, err, name)
+		require.Equal(t, Identities{key}, ids, name)
+	}
 }
 
 func namesIn(t *testing.T, d *Directory) (names []string) {

@@ -67,8 +67,8 @@ func readConsul(in input, take entryFunc) error {
 	defer f.Close() // read-only
 	lines := &lineCounter{r: textfile.NewReader(f)}
 	limited := &recordLimiter{r: lines}
-	// Accept what Consul's own import does. An invalid key gets an error of its own below.
-	c := consulReader{lines: lines, d: jsontext.NewDecoder(limited, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
+	// Consul's own import accepts duplicate names.
+	c := consulReader{lines: lines, d: jsontext.NewDecoder(limited, jsontext.AllowDuplicateNames(true))}
 	switch first, err := c.d.ReadToken(); {
 	case errors.Is(err, io.EOF):
 		return fmt.Errorf("%s is empty", path)
@@ -109,9 +109,6 @@ func readConsul(in input, take entryFunc) error {
 		return notConsul(path, fmt.Errorf("line %d, %s: %w", line, position("", last), err))
 	}
 	if _, err := c.d.ReadToken(); !errors.Is(err, io.EOF) {
-		if errors.As(err, new(*textfile.FormatError)) {
-			return notConsul(path, err)
-		}
 		line, _ := c.locate(err)
 		return notConsul(path, fmt.Errorf("line %d: unexpected data after the array", line))
 	}
@@ -157,7 +154,7 @@ func (c *consulReader) locate(err error) (line int, cause error) {
 }
 
 func notConsul(path string, err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errRecordTooLarge) || errors.As(err, new(*os.PathError)) || errors.As(err, new(*textfile.FormatError)) {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errRecordTooLarge) || errors.As(err, new(*os.PathError)) {
 		return readError(path, err)
 	}
 	return fmt.Errorf("%s is not the output of consul kv export (an array of objects with key, flags and value): %w", path, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/savedtext"
 )
 
 const (
@@ -21,23 +22,17 @@ const (
 func TestEditorEncodings(t *testing.T) {
 	want := []Entry{{Key: "app/colour", Value: []byte("red"), Flags: 42}, {Key: "app/größe", Value: []byte{}}}
 	for format, text := range map[string]string{ConsulExport: savedConsul, JSON: savedJSON} {
-		for name, saved := range map[string]string{
-			"unchanged":            text,
-			"byte-order mark":      "\xef\xbb\xbf" + text,
-			"Windows":              strings.ReplaceAll(text, "\n", "\r\n"),
-			"old Mac":              strings.ReplaceAll(text, "\n", "\r"),
-			"no newline":           strings.TrimSuffix(text, "\n"),
-			"empty lines":          "\n" + text + "\n \n\n",
-			"empty lines, Windows": strings.ReplaceAll(text+"\n\n", "\n", "\r\n"),
-		} {
+		forms := savedtext.Forms(text)
+		forms["no newline"] = strings.TrimSuffix(text, "\n")
+		forms["empty lines"] = "\n" + text + "\n \n\n"
+		forms["empty lines, Windows"] = strings.ReplaceAll(text+"\n\n", "\n", "\r\n")
+		for name, saved := range forms {
 			got, _, err := readAll(t, format, writeTemp(t, "saved", []byte(saved)))
 			require.NoError(t, err, "%s: %s", format, name)
 			require.Equal(t, want, got, "%s: %s", format, name)
 		}
-		for begins, says := range map[string]string{"\xff\xfe[\x00": "it is in UTF-16", "\x1f\x8b\x08": "compressed with gzip, as snapshots are: import a Vault snapshot as vault-raft-snapshot"} {
-			_, _, err := readAll(t, format, writeTemp(t, "saved", []byte(begins)))
-			require.ErrorContains(t, err, says)
-		}
+		_, _, err := readAll(t, format, writeTemp(t, "saved", []byte("\x1f\x8b\x08")))
+		require.ErrorContains(t, err, map[string]string{ConsulExport: "is not the output of consul kv export", JSON: "not a JSON export"}[format])
 	}
 }
 

@@ -96,7 +96,7 @@ func TestRefused(t *testing.T) {
 		{"more", ConsulExport, []byte(`[] []`), "unexpected data after the array"},
 		{"not base64", ConsulExport, []byte(`[{"key":"a","value":"?"}]`), "illegal base64"},
 		{"lost name", ConsulExport, []byte("[{\"key\":\"a\ufffd\",\"value\":\"\"}]"), "so the original name is lost"},
-		{"another code page", ConsulExport, []byte("[\n{\"key\":\"gr\xf6\xdfe\",\"value\":\"\"}]"), "it is not UTF-8 (byte 0xf6 in line 2); save it as UTF-8"},
+		{"another code page", ConsulExport, []byte("[\n{\"key\":\"gr\xf6\xdfe\",\"value\":\"\"}]"), "line 2, the first object: invalid UTF-8"},
 		{"two namespaces", ConsulExport, []byte(`[{"key":"a","value":"","namespace":"x"},{"key":"b","value":"","namespace":"default"}]`), `key "b" is in partition "default", namespace "default", but the preceding keys are in partition "default", namespace "x"`},
 		{"huge", ConsulExport, []byte(`[{"key":"a","value":"` + strings.Repeat("A", 2*maxRecord) + `"}]`), "exceed 32 MiB"},
 
@@ -114,8 +114,8 @@ func TestRefused(t *testing.T) {
 		{"null", JSON, []byte(head + `{"key":"a","value":null}`), "line 2: not an entry"},
 		{"unknown field", JSON, []byte(head + `{"key":"a","value":"","flag":1}`), `unknown field "flag"`},
 		{"two objects", JSON, []byte(head + `{"key":"a","value":""}{}`), "more than one object"},
-		{"not UTF-8", JSON, []byte(head + "{\"key\":\"\xff\",\"value\":\"\"}"), "it is not UTF-8 (byte 0xff in line 2)"},
-		{"half a surrogate pair", JSON, []byte(head + `{"key":"s\ud800","value":""}`), `\ud800 is an unpaired surrogate`},
+		{"not UTF-8", JSON, []byte(head + "{\"key\":\"\xff\",\"value\":\"\"}"), "line 2: key \"\ufffd\": a string has invalid UTF-8"},
+		{"half a surrogate pair", JSON, []byte(head + `{"key":"s\ud800","value":""}`), "an unpaired surrogate"},
 		{"negative TTL", JSON, []byte(head + `{"key":"a","value":"","expires":"-1s"}`), `invalid expires "-1s"`},
 		{"huge", JSON, []byte(head + strings.Repeat(" ", maxRecord)), "exceed 32 MiB"},
 	} {

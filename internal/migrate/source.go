@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
-	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -202,12 +201,6 @@ var errRecordTooLarge = jsonl.ErrTooLong
 
 // readError returns the error for a source that is truncated or unreadable.
 func readError(path string, err error) error {
-	if foreign := (*textfile.FormatError)(nil); errors.As(err, &foreign) {
-		if foreign.Kind == textfile.Gzip {
-			return fmt.Errorf("%s is compressed with gzip, as snapshots are: import a Vault snapshot as %s and a Consul snapshot as %s; unpack anything else first", path, VaultSnapshot, ConsulSnapshot)
-		}
-		return fmt.Errorf("cannot read %s: %w", path, foreign)
-	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%s is truncated: %w", path, io.ErrUnexpectedEOF)
 	}

@@ -47,7 +47,7 @@ func walkVault(tree fs.FS, dir string, take entryFunc) error {
 		value, err := readVaultValue(tree, name)
 		e := &Entry{Key: folder + base[1:], Value: value}
 		of, unfinished := maybeTempFile(base)
-		damaged := errors.As(err, new(*json.SyntaxError)) || errors.As(err, new(*textfile.FormatError))
+		damaged := errors.As(err, new(*json.SyntaxError)) || errors.Is(err, textfile.ErrNotUTF8)
 		switch {
 		case unfinished && (errors.Is(err, errEmptyFile) || damaged):
 			e.skipReason = "an unfinished write by Vault"

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/savedtext"
 )
 
 // TestFileEncodings checks that a configuration file loads regardless of byte-order marks and line endings.
@@ -16,13 +17,10 @@ func TestFileEncodings(t *testing.T) {
 	hcl := "# a member of the production ring\nname = \"größe-1\"\n\nmemory = true\nseeds = []\nlog_level = \"WARN\"\nhttp_hosts = [\"a\", \"b\"]\n"
 	json := "{\n\"name\": \"größe-1\", \"memory\": true, \"seeds\": [], \"replicas\": null,\n\"log_level\": \"Warn\", \"http_hosts\": [\"a\", \"b\"]}"
 	for _, text := range []string{hcl, json} {
-		for name, saved := range map[string]string{
-			"unchanged":       text,
-			"byte-order mark": "\xef\xbb\xbf" + text,
-			"Windows":         strings.ReplaceAll(text, "\n", "\r\n"),
-			"old Mac":         strings.ReplaceAll(text, "\n", "\r"),
-			"empty lines":     "\n" + text + "\n\n \n",
-		} {
+		forms := savedtext.Forms(text)
+		forms["old Mac"] = strings.ReplaceAll(text, "\n", "\r")
+		forms["empty lines"] = "\n" + text + "\n\n \n"
+		for name, saved := range forms {
 			c, err := Load(fromFlags(map[string]string{"config": writeConfig(t, saved)}), nil, Standalone)
 			require.NoError(t, err, name)
 			require.Equal(t, "größe-1", c.Name(), name)
@@ -31,12 +29,9 @@ func TestFileEncodings(t *testing.T) {
 			require.Equal(t, 1, c.node.Expect, "without seeds it is a ring of one")
 		}
 	}
-	file := writeConfig(t, "\xff\xfen\x00")
+	file := writeConfig(t, "{\"name\": \"gr\xf6\xdfe\"}")
 	_, err := Load(fromFlags(nil), []string{"CHORD_CONFIG=" + file}, Standalone)
-	require.ErrorContains(t, err, "CHORD_CONFIG: cannot read "+file+": it is in UTF-16")
-	require.ErrorContains(t, err, "save it as UTF-8")
-	_, err = Load(fromFlags(map[string]string{"config": writeConfig(t, "name = \"gr\xf6\xdfe\"")}), nil, Standalone)
-	require.ErrorContains(t, err, "it is not UTF-8 (byte 0xf6 in line 1)")
+	require.ErrorContains(t, err, "CHORD_CONFIG: cannot read "+file+": it is not UTF-8 text; save it as UTF-8")
 }
 
 // TestEnvFiles checks that whitespace from an env file does not become part of a value.
@@ -89,10 +84,12 @@ func TestPEMEncodings(t *testing.T) {
 	for _, file := range values {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(file, []byte("\xef\xbb\xbf"+strings.ReplaceAll(string(text), "\n", "\r")), 0o600))
+		for _, saved := range savedtext.Forms(string(text)) {
+			require.NoError(t, os.WriteFile(file, []byte(saved), 0o600))
+			mustLoad(t, Standalone, values)
+		}
 	}
-	mustLoad(t, Standalone, values)
 	require.NoError(t, os.WriteFile(values["tls_ca"], []byte("0\x82\x01\x0a"), 0o600))
 	_, err := Load(fromHost(values), nil, Standalone)
-	require.ErrorContains(t, err, "tls_ca: cannot read "+values["tls_ca"]+": it is a certificate or key in DER or PKCS #12; convert it to PEM")
+	require.ErrorContains(t, err, "tls_ca: no PEM certificate found in "+values["tls_ca"]+": the file is not in PEM format; convert one in DER or PKCS #12")
 }

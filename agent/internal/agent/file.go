@@ -66,15 +66,19 @@ func explainOpen(err error, path string) error {
 }
 
 // readBounded reads a configuration file of at most conftext.MaxFile bytes.
-func readBounded(name string, piped []byte) ([]byte, error) {
-	if piped != nil {
-		return decodeText(name, piped)
+func readBounded(name string, piped []byte) (_ []byte, err error) {
+	raw := piped
+	if raw == nil {
+		raw, err = readRaw(name)
+		if err != nil {
+			return nil, err
+		}
 	}
-	raw, err := readRaw(name)
+	text, err := textfile.Read(bytes.NewReader(raw), conftext.MaxFile)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("cannot read %s: %w", name, err)
 	}
-	return decodeText(name, raw)
+	return text, nil
 }
 
 // readRaw reads a configuration or PEM file of at most conftext.MaxFile bytes, as it is stored.
@@ -92,13 +96,4 @@ func readRaw(name string) ([]byte, error) {
 		return nil, fmt.Errorf("%s exceeds %d bytes", name, conftext.MaxFile)
 	}
 	return raw, err
-}
-
-// decodeText normalizes the content of a text file.
-func decodeText(name string, raw []byte) ([]byte, error) {
-	text, err := textfile.Read(bytes.NewReader(raw), len(raw))
-	if err != nil {
-		return nil, fmt.Errorf("cannot read %s: %w", name, err)
-	}
-	return text, nil
 }

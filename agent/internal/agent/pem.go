@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 // crypto/tls skips what it cannot parse, and its errors name neither a file nor a line. Once it has rejected
@@ -31,20 +33,11 @@ func (f pemFile) read() (pemText, error) {
 	if err != nil {
 		return pemText{}, fmt.Errorf("%s: %w", f.label, err)
 	}
-	return f.decode(text)
+	return f.decode(text), nil
 }
 
 // decode normalizes the content of the file.
-func (f pemFile) decode(text []byte) (pemText, error) {
-	if bytes.Contains(text, []byte(pemBegin)) {
-		text = bytes.ToValidUTF8(text, []byte("?")) // CA bundles have comments in other encodings
-	}
-	text, err := decodeText(f.path, text)
-	if err != nil {
-		return pemText{}, fmt.Errorf("%s: %w", f.label, err)
-	}
-	return pemText{f, text}, nil
-}
+func (f pemFile) decode(content []byte) pemText { return pemText{f, textfile.Decode(content)} }
 
 // errorf returns an error about a line of the file.
 func (f pemFile) errorf(line int, format string, args ...any) error {
@@ -83,7 +76,7 @@ func (t pemText) sections() ([]pemSection, error) {
 
 // lacks returns the error for a file whose sections do not include what it should hold.
 func (t pemText) lacks(what string, sections []pemSection) error {
-	cause := "the file is not in PEM format"
+	cause := "the file is not in PEM format; convert one in DER or PKCS #12 with openssl"
 	switch text := bytes.TrimSpace(t.text); {
 	case len(text) == 0:
 		cause = "the file is empty"

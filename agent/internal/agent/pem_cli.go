@@ -23,7 +23,7 @@ type PEMFile struct {
 func (f PEMFile) read() (pemText, error) {
 	file := pemFile{f.Path, f.Label, f.Label}
 	if f.Text != nil {
-		return file.decode(f.Text)
+		return file.decode(f.Text), nil
 	}
 	return file.read()
 }

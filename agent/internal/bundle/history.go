@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 // A renewal must not undo a revocation, bring back a retired key, or drop credentials, even if it comes from an older or
@@ -26,7 +28,7 @@ var (
 // SettingsIn returns the assignments in a file, with their values as they are written.
 func SettingsIn(text []byte) map[string]string {
 	settings := map[string]string{}
-	for _, m := range assignment.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range assignment.FindAllStringSubmatch(string(textfile.Decode(text)), -1) {
 		settings[m[1]] = strings.TrimSpace(m[2])
 	}
 	return settings

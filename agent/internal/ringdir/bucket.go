@@ -127,7 +127,7 @@ func (s *secrets) takeBucketEnv(given variables) error {
 	if caFile == "" {
 		return nil
 	}
-	ca, err := readFile(caFile)
+	ca, err := readPEM(caFile)
 	if errors.Is(err, fs.ErrNotExist) && filepath.Base(caFile) != BucketCAFile { // The machines may have it.
 		return nil
 	}
@@ -149,7 +149,7 @@ func (s *secrets) readBucketEnv(dir string) (err error) {
 	if err != nil || filepath.Base(s.bucketEnv.byName()[s3.CAVariable]) != BucketCAFile {
 		return err
 	}
-	s.bucketCA, err = readFile(filepath.Join(dir, BucketCAFile))
+	s.bucketCA, err = readPEM(filepath.Join(dir, BucketCAFile))
 	if err != nil {
 		return fmt.Errorf("%w; the bundles need this file, so put it back", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 //go:generate cp ../../../examples/monitoring/alerts.yml alerts.yml
@@ -44,7 +45,8 @@ func (res *Result) writeCallersFiles(dir string, s *secrets) error {
 
 // rewrite replaces a file with what update makes of its content, unless the user has written it.
 func (res *Result) rewrite(path string, update func(old []byte) []byte) error {
-	old, err := readFile(path) // A file that cannot be read may be another user's.
+	content, err := readFile(path) // A file that cannot be read may be another user's.
+	old := textfile.Decode(content)
 	if !errors.Is(err, fs.ErrNotExist) && !bytes.HasPrefix(old, []byte(rewrittenHeader)) {
 		res.warn("%s is not from init, and was left alone. Move it away to get one for this ring", path)
 		return nil

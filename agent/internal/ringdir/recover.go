@@ -15,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
 	"github.com/chord-plugin/chord-plugin/agent/internal/bundle"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 // lostCA is formatted with the CAFile of a lost directory.
@@ -43,7 +44,9 @@ func ReadInstalled(r io.Reader) (*Installed, error) {
 			break
 		}
 		if err == nil && header.Size <= maxTextFile && slices.Contains(recoveredFiles, path.Clean(header.Name)) {
-			in.files[path.Clean(header.Name)], err = io.ReadAll(archive)
+			var content []byte
+			content, err = io.ReadAll(archive)
+			in.files[path.Clean(header.Name)] = textfile.Decode(content)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%w; %s", err, advice)

@@ -113,7 +113,7 @@ func readSecrets(dir string) (*secrets, error) {
 	}
 	var s secrets
 	var err error
-	s.ca, err = readFile(filepath.Join(dir, CAFile))
+	s.ca, err = readPEM(filepath.Join(dir, CAFile))
 	if err != nil {
 		return nil, err
 	}
@@ -166,6 +166,12 @@ func readFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s has more than %d bytes, so init has not written it; restore it from your backup", path, maxTextFile)
 	}
 	return content, err
+}
+
+// readPEM reads certificates, in the form in which bundles hold them.
+func readPEM(path string) ([]byte, error) {
+	content, err := readFile(path)
+	return textfile.Decode(content), err
 }
 
 func readText(path string) (string, error) {

@@ -205,11 +205,8 @@ func (f jsonBody) decode(text []byte, v any) error {
 	case err != nil:
 		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 	}
-	if err := strictjson.Check(text); err != nil { // The decoder would silently alter such text.
-		return err
-	}
 	if _, more := d.Token(); !errors.Is(more, io.EOF) {
 		return errors.New("unexpected data after the " + kind)
 	}
-	return nil
+	return strictjson.Check(text) // The decoder has silently altered invalid text.
 }

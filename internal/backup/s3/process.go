@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 const (
@@ -109,7 +109,7 @@ func parseProcessOutput(text []byte) (credentials.Value, error) {
 		Version                                                int
 		AccessKeyID, SecretAccessKey, SessionToken, Expiration string
 	}
-	if json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &output) != nil || output.Version > 1 {
+	if json.Unmarshal(textfile.Decode(text), &output) != nil || output.Version > 1 {
 		return credentials.Value{}, errors.New(
 			`invalid output; expected {"Version": 1, "AccessKeyId": "...", "SecretAccessKey": "..."}`)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 // roleTimeout bounds a request for a role's credentials.
@@ -100,7 +101,7 @@ func (s *settings) profileRole(transport *http.Transport, p section, via []strin
 			Client: roleClient(transport), STSEndpoint: endpoint, RoleARN: p.get("role_arn"),
 			GetWebIDTokenExpiry: func() (*credentials.WebIdentityToken, error) {
 				token, err := os.ReadFile(file)
-				return &credentials.WebIdentityToken{Token: strings.TrimSpace(string(token))}, err
+				return &credentials.WebIdentityToken{Token: strings.TrimSpace(string(textfile.Decode(token)))}, err
 			},
 		}), nil
 	}

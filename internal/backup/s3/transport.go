@@ -14,6 +14,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/net/http/httpproxy"
+
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 const (
@@ -76,7 +78,7 @@ func newTransport(n network, caFile string) (*http.Transport, error) {
 			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 		}
 		transport.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(textfile.Decode(text)) {
 			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s has no PEM certificate", caFile)
 		}
 	}

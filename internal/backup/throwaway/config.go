@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/hcl"
 	"github.com/hashicorp/hcl/hcl/ast"
 	"github.com/hashicorp/hcl/hcl/printer"
+
+	"github.com/chord-plugin/chord-plugin/internal/format/textfile"
 )
 
 // ownConfig is formatted with the directory of the storage's socket, the path of the server's own socket, and the
@@ -121,7 +123,7 @@ func excerptOf(text []byte, settings []string) (_ []byte, err error) {
 			err = fmt.Errorf("the file is neither HCL nor JSON: %v", why)
 		}
 	}()
-	text = bytes.TrimPrefix(text, []byte("\uFEFF"))
+	text = textfile.Decode(text)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return excerptOfJSON(text, settings)
 	}

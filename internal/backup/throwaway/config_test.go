@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/hcl"
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/testutil/savedtext"
 )
 
 const (
@@ -69,4 +71,17 @@ func TestRunningServerIsUnderstood(t *testing.T) {
 	account, err := accountIn("Name:\tvault\nUid:\t0\t998\t998\t998\nGid:\t0\t997\t997\t997\nGroups:\t4 997 \n")
 	require.NoError(t, err)
 	require.Equal(t, &Account{UID: 998, GID: 997, Groups: []uint32{4, 997}}, account)
+}
+
+func TestSavedConfiguration(t *testing.T) {
+	for _, text := range []string{"seal \"transit\" {\n  key_name = \"größe\"\n}\n", `{"seal": {"transit": {"key_name": "größe"}}}` + "\n"} {
+		want, err := excerptOf([]byte(text), sealSettings)
+		require.NoError(t, err)
+		require.Contains(t, string(want), "größe")
+		for name, saved := range savedtext.Forms(text) {
+			got, err := excerptOf([]byte(saved), sealSettings)
+			require.NoError(t, err, name)
+			require.Equal(t, string(want), string(got), name)
+		}
+	}
 }

@@ -12,15 +12,13 @@ import (
 )
 
 func TestCheck(t *testing.T) {
-	for _, good := range []string{``, `""`, `"\u00e9\ud83d\ude00\uD83D\uDE00\\ud800\n\ufffd"`, `"\\"`, `"😀"`, `\`, `\u12`} {
+	for _, good := range []string{`""`, `"\u00e9\ud83d\ude00\uD83D\uDE00\\ud800\n\ufffd"`, `"\\"`, `"😀"`, ` {"a": 1, "a": 2} `} {
 		require.NoError(t, Check([]byte(good)), good)
 	}
-	for bad, want := range map[string]string{
-		`"\ud800"`: `\ud800 is an unpaired surrogate`, `"\uDC00\ud800"`: `\uDC00 is an unpaired surrogate`, `"\ud83d\ud83d\ude00"`: `\ud83d is an unpaired surrogate`,
-		`"\\\udfff"`: `\udfff is an unpaired surrogate`, `"\ud83dude00"`: `\ud83d is an unpaired surrogate`, `"\ud83d\n"`: `\ud83d is an unpaired surrogate`,
-		"\"\xfc\"": "invalid UTF-8", "\"\xed\xa0\x80\"": "invalid UTF-8",
+	for _, bad := range []string{
+		`"\ud800"`, `"\uDC00\ud800"`, `"\ud83d\ud83d\ude00"`, `"\\\udfff"`, `"\ud83dude00"`, `"\ud83d\n"`, "\"\xfc\"", "\"\xed\xa0\x80\"",
 	} {
-		require.ErrorContains(t, Check([]byte(bad)), want)
+		require.ErrorContains(t, Check([]byte(bad)), "invalid UTF-8 or an unpaired surrogate", bad)
 	}
 }
 
