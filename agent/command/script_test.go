@@ -23,9 +23,11 @@ import (
 //	ports NAME...                  set variables to free ports on loopback
 //	allbytes FILE                  write a file that contains every byte value
 //	certificates DIR               write ca.pem, cert.pem and key.pem for 127.0.0.1
-func TestScript(t *testing.T) {
-	testscript.Run(t, testscript.Params{
-		Dir:                "testdata/script",
+func TestScript(t *testing.T) { testscript.Run(t, scriptParams("testdata/script")) }
+
+func scriptParams(dir string) testscript.Params {
+	return testscript.Params{
+		Dir:                dir,
 		RequireUniqueNames: true,
 		Setup: func(e *testscript.Env) error {
 			// With -race, each command would otherwise sleep for a second on exit.
@@ -35,7 +37,7 @@ func TestScript(t *testing.T) {
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": exits, "until": until, "ports": ports, "allbytes": allBytes, "certificates": writeCertificates,
 		},
-	})
+	}
 }
 
 func exits(ts *testscript.TestScript, neg bool, args []string) {

@@ -1,4 +1,5 @@
-// Package golden holds data directories that earlier releases wrote, for backward compatibility tests.
+// Package golden holds the data that earlier releases have stored, for the tests that it still opens. The script "make"
+// in this directory generates the archives with the binaries of those releases. Their keys and tokens protect nothing.
 package golden
 
 import (
@@ -10,10 +11,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
-// A Release is an earlier version, with the data directories that the members a, b and c of one ring left
-// when they were killed. The script "make" in this directory generated them.
+// A Release is an earlier version. Its fields describe the ring that Unpack writes.
 type Release struct {
 	Version string
 	// Level is the ring's level, and the format of the directories.
@@ -47,18 +48,47 @@ var All = []Release{
 		Version: "0.6.0", Level: 5, Session: "3d25d2c9-d545-470c-8235-504f95dc3021", Zones: []string{"zone-a", "zone-b", "zone-c"},
 		Cursor: "rAWdSY9LiWiu6R_YRIMH1h9EBQELYgwADLBVjvE5xRFkvj_ipzep00YKAgICAIAMBAIV4DHS8LITrzizRQ_6ey5-CgICAgCADAQDz3pbRdsb9dB9Aoztz4ofKgoCAgIAgAwEAAAAA0rd_p40",
 	},
+	{
+		Version: "0.7.0", Level: 5, Session: "4c8ab684-d427-427f-9e05-837815f89df8", Zones: []string{"zone-a", "zone-b", "zone-c"},
+		Cursor: "rAU4upnXeHx0PR_YRIMH1h9EBeb60_QADNnjyLeaLBf4BmC1ch9q154KAgICAIAMBAFOcPQ3NmnTO1yh-ensMHZqCgICAgCADAQDdxfw5pllSPeWjyJgq6dPpgYCAgIAgAwEAAAAAAE5wwBA",
+	},
 }
+
+// Since returns the releases from a version on, which must be in All.
+func Since(version string) []Release {
+	return All[slices.IndexFunc(All, func(rel Release) bool { return rel.Version == version }):]
+}
+
+// IsSince reports whether the release is the given one, or a later one.
+func (rel Release) IsSince(version string) bool { return len(Since(rel.Version)) <= len(Since(version)) }
 
 //go:embed *.tar.gz
 var archives embed.FS
 
-// Unpack writes the data directories a, b and c into dir.
-func (rel Release) Unpack(dir string) error {
-	directories, err := archives.ReadFile(rel.Version + ".tar.gz")
+// Unpack writes into dir the data directories that the members a, b and c of one ring left when they were killed.
+func (rel Release) Unpack(dir string) error { return rel.unpack("ring", dir) }
+
+// UnpackBackups writes into dir what a ring of one with ACLs has left, from 0.2.0 on:
+//
+//	a/          its data directory. That of 0.7.0 has a host's journal, which holds the text "a deleted secret".
+//	NAME.token  the ACL tokens operator, app and revoked, and from 0.3.0 on web, which has a role
+//	ring.snap   a snapshot of its last state
+//	scheduled/  from 0.3.0 on, the scheduled snapshot of its first state, and from 0.6.0 on the increments since then
+//	backup.key  from 0.6.0 on, the key to which those files are encrypted
+//	midway      a time between the first and the last state
+func (rel Release) UnpackBackups(dir string) error { return rel.unpack("backups", dir) }
+
+// UnpackInit writes two directories of chord-plugin init into dir, from 0.6.0 on. Both have bundles for the machines a, b
+// and c at 10.0.0.1 to 10.0.0.3. The ring "plain" has the defaults, and the ring "bucket" has zones, a bucket with
+// credentials, and from 0.7.0 on NAT and a retention. Their certificates expire, so a test must set its clock.
+func (rel Release) UnpackInit(dir string) error { return rel.unpack("init", dir) }
+
+func (rel Release) unpack(kind, dir string) error {
+	packed, err := archives.ReadFile(rel.Version + "-" + kind + ".tar.gz")
 	if err != nil {
 		return err
 	}
-	z, err := gzip.NewReader(bytes.NewReader(directories))
+	z, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
 		return err
 	}
