@@ -60,7 +60,9 @@ func Since(version string) []Release {
 }
 
 // IsSince reports whether the release is the given one, or a later one.
-func (rel Release) IsSince(version string) bool { return len(Since(rel.Version)) <= len(Since(version)) }
+func (rel Release) IsSince(version string) bool {
+	return len(Since(rel.Version)) <= len(Since(version))
+}
 
 //go:embed *.tar.gz
 var archives embed.FS
