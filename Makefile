@@ -186,7 +186,7 @@ bin/released/%:
 
 last-release: bin/released/$(RELEASE)
 last-upgrade-test: last-release ## Test a rolling upgrade from the last release and the way back, under write load
-	$(UPGRADE) -run '^TestUpgrade(CanBeRolledBack|KeepsCLIs)?$$/^$(RELEASE)$$' ./integration
+	$(UPGRADE) -run '^TestUpgrade(Rolling|KeepsCLIs)$$/^$(RELEASE)$$' ./integration
 
 stock-test openbao-test guide-test vm-test: export PATH := $(PATH):$(abspath bin/stock/bin):/usr/sbin
 STOCK = $(call test,.) -count 1 -timeout 20m -parallel 6 -tags stock ./integration/stock $(ARGS)

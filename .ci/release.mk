@@ -10,7 +10,7 @@ verify: ## Check that go.mod is tidy, and that no module was changed after its d
 	$(GO) mod tidy -diff
 	$(GO) mod verify
 
-upgrade-test: $(addprefix bin/released/,$(VERSIONS)) ## Test rolling upgrades from each earlier release, under write load
+upgrade-test: $(addprefix bin/released/,$(VERSIONS)) ## Test the upgrade from each earlier release, under write load
 	$(UPGRADE) -run TestUpgrade ./integration
 
 # The adapter requires the oldest SDK of OpenBao that it supports. This is the newest.
@@ -84,16 +84,16 @@ fuzz: ## Run each fuzz target for FUZZTIME
 	@targets=$$(git grep -oE '^func Fuzz\w+' -- '*_test.go') && echo "$$targets" | while IFS=': ' read -r file _ name; do \
 		$(call test,$${file%/*}) -run '^$$' -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) </dev/null || exit 1; done
 
-vm-test: build need-vault need-qemu bin/guide/guest.disk bin/guide/0.6.0 ## Follow the manual's first year in a qemu guest (needs root)
+vm-test: build need-vault need-qemu bin/guide/guest.disk bin/guide/0.7.0 ## Follow the manual's first year in a qemu guest (needs root)
 	$(GUIDEPACKAGES)
 	$(GO) -C $(PACKAGING)/image run . -arch amd64 $(GUIDE)/packages $(built-version)
-	$(call test,.) -count 1 -timeout 3h -parallel 3 -v -tags guide ./integration/guide $(ARGS) -args $(GUIDEFLAGS) -released=$(GUIDE)/0.6.0 -guest
+	$(call test,.) -count 1 -timeout 3h -parallel 3 -v -tags guide ./integration/guide $(ARGS) -args $(GUIDEFLAGS) -released=$(GUIDE)/0.7.0 -guest
 
 bin/guide/guest.disk: integration/guide/testdata/image integration/guide/testdata/lab.service bin/guide/machine.tar | need-mmdebstrap need-qemu
 	$< guest $(@D)
 
 # The package of a release, built by that release's own script.
-bin/guide/0.6.0:
+bin/guide/0.7.0:
 	rm -rf $(GUIDE)/.source && git clone -q --shared --no-checkout . $(GUIDE)/.source
 	cd $(GUIDE)/.source && git checkout -q $(call commit-of,$(@F)) && $(PACKAGING)/build bin/package linux/amd64 $(@F)
 	mkdir $@ && mv $(GUIDE)/.source/bin/package/*.deb $@ && rm -rf $(GUIDE)/.source

@@ -14,16 +14,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/testutil/golden"
 )
 
-// TestUpgradeKeepsCLIs runs the CLI of each release in INTEGRATION_RELEASED against a new agent. Without that
-// variable, the current CLI runs the commands of the last release.
+// TestUpgradeKeepsCLIs runs the CLI of each release from oldestPeer on against a new agent.
 func TestUpgradeKeepsCLIs(t *testing.T) {
-	dir := os.Getenv("INTEGRATION_RELEASED")
-	if dir == "" {
-		useCLI(t, binary, golden.All[len(golden.All)-1])
-		return
-	}
-	for _, rel := range golden.All {
-		t.Run(rel.Version, func(t *testing.T) { useCLI(t, filepath.Join(dir, rel.Version), rel) })
+	for _, rel := range golden.Since(oldestPeer) {
+		t.Run(rel.Version, func(t *testing.T) { useCLI(t, binaryOf(rel)) })
 	}
 }
 
@@ -63,7 +57,7 @@ func (s shell) issue(command string) (token struct{ AccessorID, SecretID string 
 	return token
 }
 
-func useCLI(t *testing.T, cli string, rel golden.Release) {
+func useCLI(t *testing.T, cli string) {
 	dir := t.TempDir()
 	start := func() shell {
 		return shell{ring: startRing(t, func(c *cluster.Config) { c.Members = 1 }), cli: cli, dir: dir}
@@ -72,9 +66,6 @@ func useCLI(t *testing.T, cli string, rel golden.Release) {
 	s.ok("kv put app/k hello", "kv put other v", "kv put gone v", "kv delete gone", "status", "members", "ring", "locate app/k", "verify", "session list")
 	require.Equal(t, "hello", s.exits(0, "kv get app/k"))
 	require.Equal(t, "app/k\nother\n", s.exits(0, "kv list"))
-	if rel.Level < 2 {
-		return // It has no ACLs or snapshots.
-	}
 
 	s.token = s.issue("token bootstrap").SecretID
 	s.must(os.WriteFile(filepath.Join(dir, "rules"), []byte(`{"//": "why", "key_prefix": {"app/": {"policy": "read"}}}`), 0o600))
@@ -82,12 +73,10 @@ func useCLI(t *testing.T, cli string, rel golden.Release) {
 	app := s.issue("token create -policy global-read-only")
 	s.as(app.SecretID).ok("kv get other")
 	s.ok("token update " + app.AccessorID + " -policy app")
-	if rel.Level >= 3 {
-		s.ok("role put all -policy global-read-only", "role list", "token clone "+app.AccessorID,
-			"token update "+app.AccessorID+" -role all", "token update "+app.AccessorID+" -policy app")
-		s.as(app.SecretID).ok("kv get other")
-		s.ok("token update " + app.AccessorID + " -policy app -no-roles")
-	}
+	s.ok("role put all -policy global-read-only", "role list", "token clone "+app.AccessorID,
+		"token update "+app.AccessorID+" -role all", "token update "+app.AccessorID+" -policy app")
+	s.as(app.SecretID).ok("kv get other")
+	s.ok("token update " + app.AccessorID + " -policy app -no-roles")
 	s.as(app.SecretID).exits(1, "kv get other")
 	s.ok("snapshot save ring.snap", "token delete "+app.AccessorID)
 	s.as(app.SecretID).exits(1, "kv get app/k")

@@ -6,136 +6,162 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	placing "github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/golden"
 )
 
-// TestUpgrade starts three members on the data directories of each earlier release, performs a rolling
-// upgrade under load, and checks that all data survives. If INTEGRATION_RELEASED names a directory with a
-// binary for each release, as make upgrade-test does, the members start on the old binary. Otherwise only
-// the data is old.
-func TestUpgrade(t *testing.T) {
-	for _, rel := range golden.All {
-		var old string
-		if dir := os.Getenv("INTEGRATION_RELEASED"); dir != "" {
-			old = filepath.Join(dir, rel.Version)
-		}
-		t.Run(rel.Version, func(t *testing.T) { upgrade(t, rel, old) })
+// oldestPeer is the oldest release whose members and CLI work with the current ones.
+const oldestPeer = "0.7.0"
+
+// binaryOf returns the binary of a release from the directory INTEGRATION_RELEASED, which make upgrade-test fills.
+// Without that variable, the current binary stands in for it, and only the data is old.
+func binaryOf(rel golden.Release) string {
+	dir := os.Getenv("INTEGRATION_RELEASED")
+	if dir == "" {
+		return binary
+	}
+	return filepath.Join(dir, rel.Version)
+}
+
+// startReleased starts three members of a release on its data directories.
+func startReleased(t *testing.T, rel golden.Release) *ring {
+	return startRing(t, func(c *cluster.Config) {
+		c.Binary, c.Members, c.Zones = binaryOf(rel), 3, rel.Zones
+		require.NoError(t, rel.Unpack(c.Dir))
+	})
+}
+
+// TestUpgradeRolling upgrades one member at a time, and then returns them to their release, under load.
+func TestUpgradeRolling(t *testing.T) {
+	for _, rel := range golden.Since(oldestPeer) {
+		t.Run(rel.Version, func(t *testing.T) {
+			r := startReleased(t, rel)
+			l := r.startLoad()
+			for _, next := range []string{binary, binaryOf(rel)} {
+				for _, m := range r.Members {
+					raiseFences(r)
+					r.replaceBinary(next, m)
+					r.must(r.WaitAlive(r.ctx))
+				}
+				requireUpgraded(r, rel)
+			}
+			r.check(l.Stop())
+		})
 	}
 }
 
-func upgrade(t *testing.T, rel golden.Release, old string) {
-	r := startRing(t, func(c *cluster.Config) {
-		c.Members, c.Zones = 3, rel.Zones
-		require.NoError(t, rel.Unpack(c.Dir))
-	}, func(c *cluster.Config) {
-		if old != "" {
-			c.Binary = old
+// TestUpgradeStopsAll upgrades from the releases before oldestPeer, under load. The operator either stops all members
+// first, or does so only after one upgraded member has refused the others.
+func TestUpgradeStopsAll(t *testing.T) {
+	for _, rel := range golden.All {
+		if rel.IsSince(oldestPeer) {
+			break
 		}
-	})
-	l := r.startLoad()
-	for _, m := range r.Members {
-		if old != "" {
-			s, err := m.Status(r.ctx)
-			r.must(err)
-			require.Equal(t, rel.Level, max(s.Level, 1), "the level must not rise before the last member is upgraded") // 0.1.0 reports no level
+		t.Run(rel.Version, func(t *testing.T) { upgradeAll(startReleased(t, rel), rel) })
+		if binaryOf(rel) != binary {
+			t.Run(rel.Version+"-mixed", func(t *testing.T) { upgradeAll(startReleased(t, rel), rel, upgradeOneTooEarly) })
 		}
-		raiseFences(r)
-		r.must(m.Stop())
-		m.Binary = binary
-		r.must(m.Restart(r.ctx))
-		r.must(m.WaitAlive(r.ctx, 3))
 	}
-	r.must(cluster.Wait(r.ctx, "the level of the new version", func(ctx context.Context) error {
+}
+
+func upgradeAll(r *ring, rel golden.Release, mistakes ...func(*ring)) {
+	l := r.startLoad()
+	raiseFences(r)
+	for _, commit := range mistakes {
+		commit(r)
+		l.Run(time.Second)
+	}
+	r.replaceBinary(binary, r.Members...)
+	r.must(r.WaitAlive(r.ctx))
+	l.Run(time.Second)
+	r.check(l.Stop())
+	raiseFences(r)
+	requireUpgraded(r, rel)
+	if binaryOf(rel) != binary && rel.Level < placing.Level {
+		requireNoWayBack(r, rel)
+	}
+}
+
+// upgradeOneTooEarly upgrades one member beside two of an earlier release. It must refuse them and say what to do, while
+// they keep serving.
+func upgradeOneTooEarly(r *ring) {
+	upgraded, earlier := r.Members[0], r.targets(r.Members[1:]...)
+	r.replaceBinary(binary, upgraded)
+	r.must(process.Wait(r.ctx, "the refusal of the earlier release", func(context.Context) error {
+		if !upgraded.Said("stop all nodes") {
+			return fmt.Errorf("the log ends with:\n%s", upgraded.Tail(5))
+		}
+		return nil
+	}))
+	for i, at := range earlier {
+		r.must(r.retry("a write through "+at.Name, func(ctx context.Context) error {
+			_, err := at.Backend.Put(ctx, "upgrade/mixed", []byte(at.Name), backend.PutOptions{})
+			return err
+		}))
+		e, err := earlier[1-i].Backend.Get(r.ctx, "upgrade/mixed", backend.GetOptions{})
+		r.must(err)
+		require.Equal(r.t, at.Name, string(e.Value))
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, 2*time.Second)
+	defer cancel()
+	_, err := r.targets(upgraded)[0].Backend.Get(ctx, "upgrade/mixed", backend.GetOptions{})
+	require.Contains(r.t, []backend.Code{backend.NoQuorum, backend.NotReady}, backend.CodeOf(err), "the upgraded member must have no quorum: %v", err)
+}
+
+// replaceBinary stops all the given members, and then starts them with another binary. It does not wait for them to serve.
+func (r *ring) replaceBinary(next string, members ...*cluster.Member) {
+	r.t.Helper()
+	for _, m := range members {
+		r.must(m.Stop())
+	}
+	for _, m := range members {
+		m.Binary = next
+		r.must(m.Start())
+	}
+}
+
+// requireUpgraded checks that the ring reaches the current level, has the release's data at every member, and can drop the
+// fence that raiseFences has left.
+func requireUpgraded(r *ring, rel golden.Release) {
+	r.t.Helper()
+	r.must(process.Wait(r.ctx, "the current level", func(ctx context.Context) error {
 		for _, m := range r.Members {
-			if s, err := m.Status(ctx); err != nil || s.Level != placing.Level {
+			s, err := m.Status(ctx)
+			if err != nil || s.Level != placing.Level {
 				return fmt.Errorf("%s: %+v, %w", m.Name, s, err)
 			}
 		}
 		return nil
 	}))
-	r.check(l.Stop())
-	for _, target := range r.targets() {
+	targets := r.targets()
+	for _, target := range targets {
 		requireGoldenData(r, rel, target.Backend)
 	}
-	admin := r.targets()[0].Backend.(backend.FenceAdmin)
-	r.must(cluster.Wait(r.ctx, "the drop of a fence", func(ctx context.Context) error {
-		_, err := admin.DropFence(ctx, upgradeLock)
+	r.must(process.Wait(r.ctx, "the drop of a fence", func(ctx context.Context) error {
+		_, err := targets[0].Backend.(backend.FenceAdmin).DropFence(ctx, upgradeLock)
 		return err
 	}))
-	_, err := r.targets()[1].Backend.Put(r.ctx, "outdated", nil, backend.PutOptions{Fence: backend.Fence{Key: upgradeLock, Token: 1}})
+	_, err := targets[1].Backend.Put(r.ctx, "outdated", nil, backend.PutOptions{Fence: backend.Fence{Key: upgradeLock, Token: 1}})
 	r.must(err)
-	if old == "" {
-		return
-	}
+}
+
+// requireNoWayBack checks that a release of a lower level refuses an upgraded data directory, and does it no harm.
+func requireNoWayBack(r *ring, rel golden.Release) {
+	r.t.Helper()
 	m := r.Members[0]
-	r.must(m.Stop())
-	m.Binary = old
-	if rel.Level < placing.Level {
-		// The level has risen, so a downgrade is refused. The attempt does no harm.
-		r.must(m.Start())
-		<-m.Done()
-		require.True(t, m.Said(fmt.Sprintf("has format %d", placing.Level)), m.Tail(5))
-		m.Binary = binary
-	}
+	r.replaceBinary(binaryOf(rel), m)
+	<-m.Done()
+	require.True(r.t, m.Said(fmt.Sprintf("has format %d", placing.Level)), m.Tail(5))
+	m.Binary = binary
 	r.must(m.Restart(r.ctx))
 	requireGoldenData(r, rel, r.targets(m)[0].Backend)
-}
-
-// TestUpgradeCanBeRolledBack upgrades all members with max_ring_level, and then returns them to their release, under
-// load. It starts from the releases of the current and the previous level. Without INTEGRATION_RELEASED, it ends
-// before the return.
-func TestUpgradeCanBeRolledBack(t *testing.T) {
-	for _, rel := range golden.All {
-		if rel.Level >= placing.Level-1 {
-			t.Run(rel.Version, func(t *testing.T) { rollBack(t, rel, os.Getenv("INTEGRATION_RELEASED")) })
-		}
-	}
-}
-
-func rollBack(t *testing.T, rel golden.Release, released string) {
-	old, hold := filepath.Join(released, rel.Version), []string{"-max-ring-level", fmt.Sprint(rel.Level)}
-	r := startRing(t, func(c *cluster.Config) {
-		c.Members, c.Zones = 3, rel.Zones
-		require.NoError(t, rel.Unpack(c.Dir))
-		if released == "" {
-			c.Args = append(c.Args, hold...)
-		} else {
-			c.Binary = old
-		}
-	})
-	rollOut := func(binary string, args []string) {
-		for _, m := range r.Members {
-			r.must(m.Stop())
-			m.Binary, m.ExtraArgs = binary, args
-			r.must(m.Restart(r.ctx))
-			r.must(m.WaitAlive(r.ctx, 3))
-		}
-	}
-	l := r.startLoad()
-	if released != "" {
-		rollOut(binary, hold)
-	}
-	raiseFences(r)
-	r.must(cluster.Wait(r.ctx, "the time by which the level would have risen", func(ctx context.Context) error {
-		if s, err := r.Members[2].Status(ctx); err != nil || s.UptimeSeconds < 8 {
-			return fmt.Errorf("%+v, %w", s, err)
-		}
-		return nil
-	}))
-	require.Equal(t, rel.Level, r.awaitRing(r.Members, nil).Level)
-	if released != "" {
-		rollOut(old, nil)
-	}
-	r.check(l.Stop())
-	for _, target := range r.targets() {
-		requireGoldenData(r, rel, target.Backend)
-	}
 }
 
 // upgradeLock is the lock that raiseFences uses.
@@ -151,7 +177,7 @@ func raiseFences(r *ring) {
 		sessions := at.Backend.(backend.Sessions)
 		s, err := sessions.CreateSession(r.ctx, backend.SessionOptions{LockDelay: backend.NoLockDelay})
 		r.must(err)
-		r.must(cluster.Wait(r.ctx, "a fence through "+at.Name, func(ctx context.Context) error {
+		r.must(process.Wait(r.ctx, "a fence through "+at.Name, func(ctx context.Context) error {
 			res, err := at.Backend.(backend.Transactional).Txn(ctx, []backend.TxnOp{{Verb: backend.VerbLock, Key: upgradeLock, Session: s.ID}})
 			if err != nil {
 				return err

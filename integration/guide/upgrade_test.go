@@ -10,24 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// releasedStanza is the one that setup of 0.6.0 prints.
-const releasedStanza = `storage "postgresql" {
-  connection_url = "host=/run/chord-plugin"
-  ha_enabled     = "true"
-  max_parallel   = 1000
-}
-`
-
-// TestUpgrade takes a cluster of 0.6.0 through the upgrade and the changelog's new stanza, while Vault's clients write.
+// TestUpgrade takes a cluster of 0.7.0 through the upgrade, while Vault's clients write.
 func TestUpgrade(t *testing.T) {
 	require.NotEmpty(t, *released, "run make vm-test")
-	c := newCluster(t, releasedStanza)
+	c := newCluster(t, blocksOf(t, "hosts/socket.md", "Configure")[0].text)
 	c.installReleased(t)
 	c.initialize(t)
 
 	w := c.startWriter(t, "upgrade", time.Second)
 	c.upgradeAgents(t, w)
-	c.changeStanza(t, w)
 	c.checkSecrets(t, w.stop())
 
 	// The new release goes on with the directory of the old one's init, and with the files of its setup.
@@ -37,11 +28,11 @@ func TestUpgrade(t *testing.T) {
 	c.checkHealth(t)
 }
 
-// installReleased starts a ring as the manual of 0.6.0 did.
+// installReleased starts a ring as the manual of 0.7.0 did.
 func (c *cluster) installReleased(t *testing.T) {
 	w := c.workstation
 	w.must(t, "sudo apt install /payload/old/*.deb")
-	require.Equal(t, "0.6.0", strings.TrimSpace(w.must(t, "chord-plugin version -short")))
+	require.Equal(t, "0.7.0", strings.TrimSpace(w.must(t, "chord-plugin version -short")))
 	w.must(t, "chord-plugin init -for vault 10.0.0.1 10.0.0.2 10.0.0.3")
 	for _, m := range c.servers {
 		bundle := m.address + ".bundle"
@@ -68,17 +59,4 @@ func (c *cluster) upgradeAgents(t *testing.T, w *writer) {
 	}
 	c.checkVault(t)
 	require.Equal(t, servers, invocations(t, c.servers, "vault"), "the upgrade must not restart Vault")
-}
-
-// changeStanza gives one server after another the stanza that the manual now has for Vault.
-func (c *cluster) changeStanza(t *testing.T, w *writer) {
-	c.storage = blocksOf(t, "hosts/socket.md", "Configure")[0].text
-	for _, m := range c.servers {
-		config := m.mustRoot(t, "", "cat /etc/vault.d/vault.hcl")
-		require.Contains(t, config, releasedStanza)
-		m.mustRoot(t, strings.Replace(config, releasedStanza, c.storage, 1), "cat >/etc/vault.d/vault.hcl")
-		m.must(t, "sudo systemctl restart vault")
-		c.awaitServers(t, c.servers...)
-		w.awaitMore(t, 3)
-	}
 }

@@ -2,8 +2,6 @@ package integration
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,21 +11,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
 )
 
-// releaseBeforeZones is the last release that has no zones.
-const releaseBeforeZones = "0.2.0"
-
-// TestUpgradeToZones gives a ring of six members the zones 3+2+1 in one rolling restart, under load. The
+// TestZonesAreAdoptedInOneChange gives a ring of six members the zones 3+2+1 in one rolling restart, under load. The
 // ring must adopt them in exactly one change, and then survive the loss of its largest zone, which is half
-// of its members. If INTEGRATION_RELEASED is set, as for TestUpgrade, the ring is founded by the last
-// release without zones, and the same restart upgrades it.
-func TestUpgradeToZones(t *testing.T) {
+// of its members.
+func TestZonesAreAdoptedInOneChange(t *testing.T) {
 	zones := []string{"east", "west", "east", "north", "west", "east"}
-	r := startZoneRing(t, func(c *cluster.Config) {
-		c.Members = len(zones)
-		if dir := os.Getenv("INTEGRATION_RELEASED"); dir != "" {
-			c.Binary = filepath.Join(dir, releaseBeforeZones)
-		}
-	})
+	r := startZoneRing(t, func(c *cluster.Config) { c.Members = len(zones) })
 	keys := &spread{r: r}
 	keys.rewrite("without zones", r.Members)
 	before := r.awaitRing(r.Members, nil)
@@ -37,17 +26,16 @@ func TestUpgradeToZones(t *testing.T) {
 	for i, m := range r.Members {
 		require.Equal(t, before.Epoch, r.awaitRing(r.Members, nil).Epoch, "the ring must not change before the last member has restarted")
 		r.must(m.Stop())
-		m.Binary, m.Zone = binary, zones[i]
+		m.Zone = zones[i]
 		r.must(m.Restart(r.ctx))
-		r.must(r.WaitAlive(r.ctx)) // members of the earlier release must accept gossip that contains a zone
+		r.must(r.WaitAlive(r.ctx))
 		if i == len(zones)/2 {
 			keys.rewrite("partly restarted", r.Members)
 		}
 	}
 	r.awaitMargin(r.Members, 2, true)
 	after := r.awaitRing(r.Members, nil)
-	require.GreaterOrEqual(t, after.Level, placing.ZoneLevel)
-	require.Equal(t, before.Epoch+uint64(min(after.Level-before.Level, 1))+2, after.Epoch, "the level rises in one epoch, and one change takes two")
+	require.Equal(t, before.Epoch+2, after.Epoch, "one change takes two epochs")
 	require.Zero(t, r.keysOverCap(zones))
 
 	dead, survivors := cluster.SplitZone(r.Members, "east")
