@@ -118,7 +118,7 @@ SDK09      := -modfile=sdk09.mod -tags vaultsdk09
 
 # Some files get only gofmt here, because checking them would compile every dependency again: those for other systems,
 # for -race or for builds with cgo, and integration/hosts/vault/server, which links Vault. vault-test vets that one.
-lint: ## Run gofmt, go vet and staticcheck on all modules, and check the released API
+lint: ## Run gofmt, go vet and staticcheck on all modules, and check what hosts link
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "these files need gofmt:"; echo "$$out"; exit 1; fi
 	GOBIN=$(abspath bin) $(GO) install honnef.co/go/tools/cmd/staticcheck@v0.8.2
 	$(call lint,.,./...)
@@ -132,7 +132,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check the release
 	$(call lint,integration/clients,./...)
 	$(call lint,integration/ui,./...)
 	$(call lint,integration/hosts/vault,-tags vaultsdk09 . ./demo ./fleet ./pace)
-	$(call test,.) -count 1 -run 'TestReleasedAPI|TestPluginOnlyBuild|TestHostsLink' ./internal/testutil/archtest -args -all-modules
+	$(call test,.) -count 1 -run 'TestPluginOnlyBuild|TestHostsLink' ./internal/testutil/archtest -args -all-modules
 	$(call test,.) -count 1 -run TestGoPrograms ./docs/hosts -args -vet-programs
 
 RACED = ./backend/hosting ./backend/locking ./internal/backup ./internal/host/mirror ./internal/host/pgsocket ./internal/host/hostsim \

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -134,4 +135,15 @@ func TestPackageComments(t *testing.T) {
 			t.Errorf("%s has no package comment that begins with %q", path, want)
 		}
 	}
+}
+
+// goList runs "go list" in the module in dir and returns the lines that it prints.
+func goList(t *testing.T, dir string, args ...string) []string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...)
+	cmd.Dir, cmd.Stderr = filepath.Join("../../..", dir), &stderr
+	out, err := cmd.Output()
+	require.NoError(t, err, "go list in %s: %s", dir, &stderr)
+	return strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' })
 }

@@ -1,6 +1,7 @@
 package archtest
 
 import (
+	"flag"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 )
+
+var allModules = flag.Bool("all-modules", false, "also check the adapters, whose modules have dependencies of their own")
 
 // clientPackages match the packages of this module that a host built with the tag chordpluginonly may link. The
 // node, the HTTP API and the agent must stay out.
@@ -22,8 +25,8 @@ var clientPackages = []string{
 // maxClientModules bounds the other modules that backend/hosting links with that tag.
 const maxClientModules = 55
 
-// TestPluginOnlyBuild checks that the build tag chordpluginonly keeps a host small. Like TestReleasedAPI, it checks
-// the adapters only with -all-modules.
+// TestPluginOnlyBuild checks that the build tag chordpluginonly keeps a host small. It checks the adapters only with
+// -all-modules.
 func TestPluginOnlyBuild(t *testing.T) {
 	dirs := []string{"backend/hosting"}
 	if *allModules {
