@@ -21,8 +21,7 @@ var mayKeepIndex = backend.PutOptions{MayKeepIndex: true}
 // A write is left at a member that is down while the others confirm the old value.
 func TestUnchangedWriteOverridesAWriteAtOneOwner(t *testing.T) {
 	for name, confirm := range map[string]func(t *testing.T, n *Instance){
-		"get":      func(t *testing.T, n *Instance) { require.Equal(t, "old", get(t, n.Node(), "undone")) },
-		"reaffirm": func(t *testing.T, n *Instance) { require.NoError(t, n.Reaffirm(within(t, time.Minute), "undone")) },
+		"get": func(t *testing.T, n *Instance) { require.Equal(t, "old", get(t, n.Node(), "undone")) },
 		"put": func(t *testing.T, n *Instance) {
 			_, err := n.Put(within(t, time.Minute), "undone", []byte("old"), mayKeepIndex)
 			require.NoError(t, err)

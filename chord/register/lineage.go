@@ -150,19 +150,3 @@ func (v *Value) trim(first uint64) {
 	}
 	v.Lineage = slices.Clip(v.Lineage[:keep])
 }
-
-// Holds reports whether v is the result of write, or may have been built on it.
-//
-// Deprecated: Holds also returns true for a write that is older than the lineage, whether or not that write
-// took effect. Search Lineage instead, and treat its end as unknown.
-func (v *Value) Holds(write Ballot) bool {
-	for _, p := range v.Lineage {
-		switch {
-		case p.Write == write:
-			return true
-		case p.Write.Time < write.Time:
-			return false
-		}
-	}
-	return len(v.Lineage) > 0
-}

@@ -139,12 +139,6 @@ const (
 	// tombstone, restart, and admit an old directory that still has the key.
 	SeenDurable
 
-	// ReaffirmRound: a quorum accepts a reaffirmed value at a new ballot. Otherwise an earlier write that is left at one
-	// owner could replace it.
-	ReaffirmRound
-	// ReaffirmIntent: a value with an intent is not reaffirmed. Otherwise an earlier transaction could still commit.
-	ReaffirmIntent
-
 	// HurryReply, HurryVotes and HurryWatch: the lazy close of a vote is written at once if a shard's reply, a wait for
 	// open votes or a watcher needs it. Otherwise each of them would stall until the store's timer fires.
 	HurryReply

@@ -89,9 +89,6 @@ var checksOf = [barrier.Count]checks{
 	barrier.LastBatch:       {"lost batch is noticed": lostBatchIsNoticed},
 	barrier.SeenDurable:     {"restart keeps what was seen": restartKeepsSeen},
 
-	barrier.ReaffirmRound:  {"reaffirm overrides a write at one owner": inVirtualTime(reaffirmOverridesWrite)},
-	barrier.ReaffirmIntent: {"reaffirm refuses a pending transaction": inVirtualTime(reaffirmRefusesIntent)},
-
 	barrier.HurryReply: {
 		"read hurries a close":         inVirtualTime(readHurriesClose),
 		"waiting read hurries a close": inVirtualTime(waitingReadHurriesClose),

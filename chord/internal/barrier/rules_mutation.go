@@ -17,7 +17,6 @@ var Rules = mutation.New(
 	"commitfence", "resend",
 	"volatilefounder", "forgottenpromises", "forgottenfences", "forgottenvotes", "noreceipt", "lastbatch",
 	"volatileseen",
-	"reaffirmnothing", "reaffirmintent",
 	"lazyreply", "lazyvotes", "lazywatch", "lazyforever",
 )
 

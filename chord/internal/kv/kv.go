@@ -66,19 +66,6 @@ func (s *Service) Put(ctx context.Context, key string, value []byte, opts backen
 	return res.Index, err
 }
 
-// Reaffirm has a quorum accept a key's value again at a new ballot, without changing its index.
-func (s *Service) Reaffirm(ctx context.Context, key string) error {
-	if err := s.core.Limits.CheckKey(key); err != nil {
-		return err
-	}
-	pass, err := s.replica.Admit(ctx, key)
-	if err != nil {
-		return err
-	}
-	defer pass.Leave()
-	return s.replica.Reaffirm(ctx, key)
-}
-
 // Delete deletes a key.
 func (s *Service) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
 	if err := s.core.Limits.CheckDelete(key, opts); err != nil {

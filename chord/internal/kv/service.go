@@ -21,7 +21,6 @@ import (
 
 // Replica is the part of replica.Replica that this package uses.
 type Replica interface {
-	Reaffirm(ctx context.Context, key string) error
 	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Admit(ctx context.Context, key string) (*admission.Pass, error)
 	AdmitAndWrite(ctx context.Context, key string, c register.Change) (register.Result, error)

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
@@ -35,30 +34,10 @@ func (r *Replica) Write(ctx context.Context, key string, c register.Change) (reg
 
 // Rewrite runs an identity round on a key; see register.Shard.Rewrite. The node must have a configuration.
 func (r *Replica) Rewrite(ctx context.Context, key string) error {
-	_, err := r.rewrite(ctx, key)
-	return err
-}
-
-func (r *Replica) rewrite(ctx context.Context, key string) (register.Result, error) {
-	return r.RunOnShard(ctx, key, func(shard *register.Shard, now register.Now, token uint64) {
+	_, err := r.RunOnShard(ctx, key, func(shard *register.Shard, now register.Now, token uint64) {
 		shard.Rewrite(now, token, key, core.TimeLeft(ctx))
 	})
-}
-
-// Reaffirm overrides the earlier writes of a key that have not taken effect, and keeps its value and index. It fails
-// with Conflict if a transaction holds the key. The node must have a configuration.
-func (r *Replica) Reaffirm(ctx context.Context, key string) error {
-	if !barrier.Holds(barrier.ReaffirmRound) {
-		return nil
-	}
-	res, err := r.rewrite(ctx, key)
-	if err != nil {
-		return err
-	}
-	if res.Value.Intent != nil && barrier.Holds(barrier.ReaffirmIntent) {
-		return backend.Errorf(backend.Conflict, key, "a transaction holds the key and may still commit; write the value instead")
-	}
-	return nil
+	return err
 }
 
 // Propose submits a change to a key's register. Unlike Write, it does not resolve a transaction that holds
