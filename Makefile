@@ -131,7 +131,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check what hosts 
 	$(call lint,$(PACKAGING)/image,./...)
 	$(call lint,integration/clients,./...)
 	$(call lint,integration/ui,./...)
-	$(call lint,integration/hosts/vault,-tags vaultsdk09 . ./demo ./fleet ./pace)
+	$(call lint,integration/hosts/vault,-tags vaultsdk09 . ./demo)
 	$(call test,.) -count 1 -run 'TestPluginOnlyBuild|TestHostsLink' ./internal/testutil/archtest -args -all-modules
 	$(call test,.) -count 1 -run TestGoPrograms ./docs/hosts -args -vet-programs
 

@@ -247,7 +247,7 @@ func (a *boundedAgent) requireServed(addr, method, target, body string) (text []
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.t.Context(), cluster.DefaultPatience)
 	defer cancel()
-	a.must(cluster.Wait(ctx, method+" "+target+" at "+addr, func(context.Context) (err error) {
+	a.must(process.Wait(ctx, method+" "+target+" at "+addr, func(context.Context) (err error) {
 		var status int
 		if status, text, err = a.call(addr, method, target, body); err == nil && status != http.StatusOK {
 			err = fmt.Errorf("status %d: %s", status, bytes.TrimSpace(text))
@@ -311,7 +311,7 @@ func (c *crowd) send(addr, head string, body []byte) {
 	var conn net.Conn
 	ctx, cancel := context.WithTimeout(c.t.Context(), cluster.DefaultPatience)
 	defer cancel()
-	require.NoError(c.t, cluster.Wait(ctx, "room in the backlog of "+addr, func(ctx context.Context) (err error) {
+	require.NoError(c.t, process.Wait(ctx, "room in the backlog of "+addr, func(ctx context.Context) (err error) {
 		conn, err = (&net.Dialer{Control: smallBuffers}).DialContext(ctx, networkOf(addr), addr)
 		return err
 	}))

@@ -16,6 +16,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	placing "github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 // Tests of ring changes copy a few megabytes at a limited rate, which leaves a few seconds to inject a
@@ -87,7 +88,7 @@ func (r *ring) awaitFinal(members ...*cluster.Member) *backend.Ring {
 // verify waits until all replicas are in sync.
 func (r *ring) verify() {
 	r.t.Helper()
-	r.must(cluster.Wait(r.ctx, "all replicas to be in sync", func(ctx context.Context) error {
+	r.must(process.Wait(r.ctx, "all replicas to be in sync", func(ctx context.Context) error {
 		page, err := r.Members[0].Verify(ctx, false)
 		switch {
 		case err != nil:
@@ -110,7 +111,7 @@ func (r *ring) idOf(m *cluster.Member) string {
 func (r *ring) startAndAwaitPartialCopy(joiner *cluster.Member) {
 	r.t.Helper()
 	r.must(joiner.Start())
-	r.must(cluster.Wait(r.ctx, joiner.Name+" to start copying", func(ctx context.Context) error {
+	r.must(process.Wait(r.ctx, joiner.Name+" to start copying", func(ctx context.Context) error {
 		shape, err := r.Members[0].Ring(ctx)
 		if err != nil {
 			return err
@@ -217,7 +218,7 @@ func TestChangeWithFaults(t *testing.T) {
 	// The ring has six members, three of them down.
 	r.must(c.Kill())
 	r.must(g.Start())
-	r.must(cluster.Wait(r.ctx, "the ring to report which members it is waiting for", func(ctx context.Context) error {
+	r.must(process.Wait(r.ctx, "the ring to report which members it is waiting for", func(ctx context.Context) error {
 		shape, err := a.Ring(ctx)
 		if err != nil {
 			return err
@@ -308,7 +309,7 @@ func TestTwoRingsMeet(t *testing.T) {
 	one.must(m.Stop())
 	m.ExtraArgs = []string{"-seeds", strings.Join(append(one.Seeds(), other.Seeds()...), ",")}
 	one.must(m.Restart(one.ctx))
-	one.must(cluster.Wait(one.ctx, "a member to log that it rejected the other ring", func(context.Context) error {
+	one.must(process.Wait(one.ctx, "a member to log that it rejected the other ring", func(context.Context) error {
 		for _, m := range append(append([]*cluster.Member{}, one.Members...), other.Members...) {
 			if m.Said("refused") && (m.Said(shapes[0].RingID) && m.Said(shapes[1].RingID)) {
 				return nil

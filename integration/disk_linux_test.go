@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 // TestFullDisk makes all disk writes of one member fail. The member must stop serving, log the reason and
@@ -17,7 +18,7 @@ func TestFullDisk(t *testing.T) {
 	m := r.Members[1]
 	full := l.Now()
 	r.must(m.FillDisk(0))
-	r.must(cluster.Wait(r.ctx, "the member to stop serving", func(ctx context.Context) error {
+	r.must(process.Wait(r.ctx, "the member to stop serving", func(ctx context.Context) error {
 		if !m.Running() {
 			return nil
 		}
@@ -29,7 +30,7 @@ func TestFullDisk(t *testing.T) {
 	}))
 	failed := l.Now()
 	t.Logf("stopped serving %d ms after its disk filled up", (failed - full).Milliseconds())
-	r.must(cluster.Wait(r.ctx, "the member to log the reason", func(context.Context) error {
+	r.must(process.Wait(r.ctx, "the member to log the reason", func(context.Context) error {
 		if !m.Said("file too large") {
 			return errors.New("not logged yet")
 		}

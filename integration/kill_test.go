@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 // TestKillOne kills one of five members. The others must keep serving.
@@ -73,7 +74,7 @@ func TestKillTwo(t *testing.T) {
 		key := fmt.Sprintf("missed/%d", i)
 		_, err := api.Put(r.ctx, key, []byte("all are back"), backend.PutOptions{})
 		r.must(err)
-		r.must(cluster.Wait(r.ctx, "all owners of "+key, func(context.Context) error {
+		r.must(process.Wait(r.ctx, "all owners of "+key, func(context.Context) error {
 			if have := r.holders(key); len(have) != len(r.Members) {
 				return fmt.Errorf("only %v have it", have)
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 // TestSlowLink checks under load that all members deprioritize a member with a slow link, and use it again
@@ -21,7 +22,7 @@ func TestSlowLink(t *testing.T) {
 	r := startRing(t, func(c *cluster.Config) { c.Members, c.Proxied = 3, true })
 	allSay := func(text string) {
 		for _, m := range r.Members {
-			r.must(cluster.Wait(r.ctx, text, func(context.Context) error {
+			r.must(process.Wait(r.ctx, text, func(context.Context) error {
 				if !m.Said(text) {
 					return fmt.Errorf("%s has not logged it yet", m.Name)
 				}

@@ -10,16 +10,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/crew"
 	"github.com/chord-plugin/chord-plugin/integration/load"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
 // openPlugin loads the binary as a plugin that runs a client node.
 func (r *ring) openPlugin(name string) *plugin.Client {
 	r.t.Helper()
-	gossip, err := cluster.FreeAddr()
+	gossip, err := process.FreeAddr()
 	r.must(err)
 	c, err := plugin.Open(r.ctx, plugin.Config{Path: binary, Configuration: map[string]string{
 		"role": "client", "name": name, "gossip_addr": gossip, "seeds": strings.Join(r.Seeds(), ","),

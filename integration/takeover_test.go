@@ -18,7 +18,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
@@ -69,7 +68,7 @@ func startHosts(t *testing.T, ttl time.Duration) (*ring, map[string]*holder) {
 	r := &ring{t: t, ctx: ctx}
 	var seeds []string
 	for range 3 {
-		addr, err := cluster.FreeAddr()
+		addr, err := process.FreeAddr()
 		r.must(err)
 		seeds = append(seeds, addr)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/crew"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 const (
@@ -83,7 +84,7 @@ func (c *killedTxn) checkAtomic(at crew.Target, wanted, next string) (found stri
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(c.r.ctx, testTimeout)
 	defer cancel()
-	c.r.must(cluster.Wait(ctx, "the keys of coordinator "+c.coordinator.Name+" to be writable at "+at.Name, func(ctx context.Context) error {
+	c.r.must(process.Wait(ctx, "the keys of coordinator "+c.coordinator.Name+" to be writable at "+at.Name, func(ctx context.Context) error {
 		value, ops, err := c.readAll(ctx, at)
 		if err != nil {
 			return err

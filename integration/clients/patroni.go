@@ -13,7 +13,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
@@ -63,11 +62,11 @@ type machine struct {
 // startMachine starts a server that keeps its data under dir and uses the agent at addr.
 func startMachine(dir, name, addr string) (_ *machine, err error) {
 	m := &machine{name: name, log: filepath.Join(dir, name+".log")}
-	api, err := cluster.FreeAddr()
+	api, err := process.FreeAddr()
 	if err != nil {
 		return nil, err
 	}
-	if m.sql, err = cluster.FreeAddr(); err != nil {
+	if m.sql, err = process.FreeAddr(); err != nil {
 		return nil, err
 	}
 	programs, err := filepath.Glob("/usr/lib/postgresql/*/bin")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
@@ -151,7 +152,7 @@ func (s *soak) removeDead(ctx context.Context, r *rand.Rand, then func(*cluster.
 
 // requestRemoval asks one member to remove another, retrying until the latter is considered dead.
 func (s *soak) requestRemoval(ctx context.Context, via, dead *cluster.Member) error {
-	return cluster.Wait(ctx, "the removal of "+dead.Name, func(ctx context.Context) error {
+	return process.Wait(ctx, "the removal of "+dead.Name, func(ctx context.Context) error {
 		report, err := via.Remove(ctx, backend.RemoveRequest{Names: []string{dead.Name}})
 		if err == nil {
 			s.logf("   %s removes %s in epoch %d", via.Name, dead.Name, report.Epoch)

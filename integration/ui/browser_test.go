@@ -18,7 +18,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/process"
 )
 
 const (
@@ -142,7 +142,7 @@ func (b *browser) waitFor(present bool, texts []string) {
 	ctx, cancel := context.WithTimeout(b.ctx, limit)
 	defer cancel()
 	for _, text := range texts {
-		require.NoError(b.t, cluster.Wait(ctx, fmt.Sprintf("%q on the page to be %v", text, present), func(ctx context.Context) error {
+		require.NoError(b.t, process.Wait(ctx, fmt.Sprintf("%q on the page to be %v", text, present), func(ctx context.Context) error {
 			body, err := chromedp.Run(ctx, chromedp.Evaluate[string]("document.body.innerText"))
 			if err == nil && strings.Contains(body, text) != present {
 				err = fmt.Errorf("the page reads:\n%s", body)

@@ -1,6 +1,0 @@
-// Command move is the earlier name of `bench reshape`, which it runs with the same flags.
-package main
-
-import "github.com/chord-plugin/chord-plugin/integration/internal/benchalias"
-
-func main() { benchalias.Main("reshape") }

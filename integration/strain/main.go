@@ -1,6 +1,0 @@
-// Command strain is the earlier name of `bench strain`, which it runs with the same flags.
-package main
-
-import "github.com/chord-plugin/chord-plugin/integration/internal/benchalias"
-
-func main() { benchalias.Main("strain") }
