@@ -37,7 +37,7 @@ func loadMirror(t *testing.T, n *Node) []string {
 	ctx, cancel := context.WithCancel(within(t, awayTimeout()))
 	defer cancel()
 	m := mirror.New(mirror.Config{
-		Storage: &mirroredNode{Node: n}, Limits: n.Limits(), Timeout: hostTimeout, Memory: 1 << 20, Log: hclog.NewNullLogger(),
+		Storage: &mirroredNode{Node: n}, Timeout: hostTimeout, Memory: 1 << 20, Log: hclog.NewNullLogger(),
 		Go: func(run func(context.Context)) { running.Go(func() { run(ctx) }) },
 	})
 	m.Warm(ctx)

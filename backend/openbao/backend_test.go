@@ -1,11 +1,8 @@
 package openbao
 
 import (
-	"context"
-	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/openbao/openbao/sdk/v2/physical"
 	"github.com/stretchr/testify/require"
@@ -24,28 +21,25 @@ func (l limited) Capabilities() backend.Capability { return l.can }
 
 func TestTypeFitsTheBackend(t *testing.T) {
 	for ability := range backend.AllCapabilities + 1 {
-		for _, standbyReads := range []bool{false, true} {
-			b := storageOver(t, limited{newMemory(), ability}, map[string]string{"standby_reads": fmt.Sprint(standbyReads)})
-			about := fmt.Sprint(ability, ", standby_reads ", standbyReads)
-			locks := ability.Has(backend.CanLock)
-			_, is := b.(physical.HABackend)
-			require.Equal(t, locks, is, about)
-			_, is = b.(physical.RedirectDetect)
-			require.Equal(t, locks, is, about)
-			_, is = b.(physical.FencingHABackend)
-			require.Equal(t, locks && ability.Has(backend.CanFence), is, about)
-			_, is = b.(physical.TransactionalBackend)
-			require.Equal(t, ability.Has(backend.CanTransact), is, about)
-			_, is = b.(physical.CacheInvalidationBackend)
-			require.Equal(t, locks && standbyReads && ability.Has(backend.CanWatch), is, about)
-		}
+		b := storageOver(t, limited{newMemory(), ability})
+		locks := ability.Has(backend.CanLock)
+		_, is := b.(physical.HABackend)
+		require.Equal(t, locks, is, ability)
+		_, is = b.(physical.RedirectDetect)
+		require.Equal(t, locks, is, ability)
+		_, is = b.(physical.FencingHABackend)
+		require.Equal(t, locks && ability.Has(backend.CanFence), is, ability)
+		_, is = b.(physical.TransactionalBackend)
+		require.Equal(t, ability.Has(backend.CanTransact), is, ability)
+		require.NotImplements(t, (*physical.CacheInvalidationBackend)(nil), b, ability)
 	}
 }
 
 // OpenBao lets its standbys serve reads if the storage can invalidate their caches.
-func TestStandbysForwardByDefault(t *testing.T) {
-	for _, stanza := range []map[string]string{defaults, {"standby_reads": "auto"}} {
-		require.NotImplements(t, (*physical.CacheInvalidationBackend)(nil), storageOver(t, newMemory(), stanza))
+func TestStandbysForwardWithAnyStanza(t *testing.T) {
+	for _, value := range []string{"auto", "false", "true"} {
+		b := open(t, map[string]string{"plugin_path": memoryPlugin, "memory": "true", "standby_reads": value})
+		require.NotImplements(t, (*physical.CacheInvalidationBackend)(nil), b, value)
 	}
 }
 
@@ -103,7 +97,7 @@ func TestTransactionErrors(t *testing.T) {
 func TestFormerActiveIsFencedOff(t *testing.T) {
 	ctx := t.Context()
 	shared := newMemory()
-	old, next := storageOver(t, shared, defaults), storageOver(t, shared, defaults)
+	old, next := storageOver(t, shared), storageOver(t, shared)
 	_, lock := takeLock(t, old)
 	held, err := lock.(physical.RemoteLock).IsActivelyHeld(ctx)
 	require.NoError(t, err)
@@ -140,38 +134,6 @@ func takeLock(t *testing.T, b physical.Backend) (lost <-chan struct{}, lock phys
 	require.NoError(t, err)
 	require.NoError(t, b.(physical.FencingHABackend).RegisterActiveNodeLock(lock))
 	return lost, lock
-}
-
-// Every key that another server changes or deletes is invalidated.
-func TestInvalidation(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	shared := newMemory()
-	active, standby := storageOver(t, shared, nil), storageOver(t, shared, nil)
-	for _, key := range []string{"a", "b", "c"} {
-		require.NoError(t, active.Put(ctx, &physical.Entry{Key: key}))
-	}
-	changed := make(chan []string, 8)
-	hookInvalidate(standby, func(keys ...string) {
-		if len(keys) > 0 {
-			changed <- keys
-		}
-	})
-	require.NoError(t, active.Put(ctx, &physical.Entry{Key: "a"}))
-	require.NoError(t, active.Delete(ctx, "b"))
-	require.NoError(t, active.Put(ctx, &physical.Entry{Key: "d"}))
-	named := map[string]bool{}
-	for len(named) < 3 {
-		select {
-		case keys := <-changed:
-			for _, key := range keys {
-				named[key] = true
-			}
-		case <-ctx.Done():
-			t.Fatalf("only %v were invalidated", named)
-		}
-	}
-	require.Equal(t, map[string]bool{"a": true, "b": true, "d": true}, named)
 }
 
 func TestFactoryErrors(t *testing.T) {

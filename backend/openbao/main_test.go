@@ -32,17 +32,10 @@ func open(t *testing.T, stanza map[string]string) physical.Backend {
 	return b
 }
 
-// defaults is a stanza without settings.
-var defaults = map[string]string{}
-
-// storageOver returns one host's storage over a backend, which several hosts may share. A nil stanza turns standby
-// reads on.
-func storageOver(t *testing.T, b backend.Backend, stanza map[string]string) physical.Backend {
+// storageOver returns one host's storage over a backend, which several hosts may share.
+func storageOver(t *testing.T, b backend.Backend) physical.Backend {
 	t.Helper()
-	if stanza == nil {
-		stanza = map[string]string{"standby_reads": "true"}
-	}
-	s, err := hosting.New(b, stanza, nil)
+	s, err := hosting.New(b, nil, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return New(s)

@@ -73,7 +73,7 @@ func atSize(t *testing.T, s size, config func(i int) chord.Config) {
 		require.False(t, t.Failed())
 	}
 	fill(s.folders*s.keys, func(i int) string { return fmt.Sprintf("sys/expire/id/%05d/%d", i/s.keys, i%s.keys) })
-	b := storageOver(t, nodes[0], nil).(physical.TransactionalBackend)
+	b := storageOver(t, nodes[0]).(physical.TransactionalBackend)
 	storage := logical.NewLogicalStorage(b)
 	for _, live := range []string{"three members", "one is down"} {
 		fill(s.deletes, func(i int) string { return fmt.Sprintf("logical/kv/metadata/%02d/%d", i%50, i) })

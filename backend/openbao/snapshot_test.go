@@ -62,7 +62,7 @@ func TestListedKeysStayReadable(t *testing.T) {
 
 // The pages of a snapshot equal those of the storage.
 func TestPagesAreTheSame(t *testing.T) {
-	b := storageOver(t, newMemory(), nil)
+	b := storageOver(t, newMemory())
 	ctx := t.Context()
 	for _, key := range []string{"a", "a/", "a/b", "a/b/c", "a/b/d", "a/c", "a0", "b/x/y", "b/z"} {
 		put(t, b, key, key)

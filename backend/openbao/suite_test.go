@@ -57,7 +57,7 @@ func TestHABackend(t *testing.T) {
 	})
 	t.Run("two hosts", func(t *testing.T) {
 		shared := newMemory()
-		one, two := storageOver(t, shared, nil), storageOver(t, shared, nil)
+		one, two := storageOver(t, shared), storageOver(t, shared)
 		physical.ExerciseHABackend(t, one.(physical.HABackend), two.(physical.HABackend))
 		require.NotEqual(t, one, two)
 	})

@@ -51,7 +51,7 @@ func (c *callCounter) Begin(ctx context.Context, opts backend.TxOptions) (backen
 func TestCallsAtTheActiveServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := requestContext(t), &callCounter{Store: newMemory()}
-		b := storageOver(t, c, nil).(physical.TransactionalBackend)
+		b := storageOver(t, c).(physical.TransactionalBackend)
 		takeLock(t, b)
 		put(t, b, "metadata", "0")
 		c.calls.Store(0)
@@ -112,8 +112,7 @@ func (v viewTx) Rollback(ctx context.Context) error { return v.tx.Rollback(ctx) 
 // The other runs of this suite are at servers without the lock, whose writers read from the storage. The
 // view hides the lock's key from the suite.
 func TestLongSuiteOfTransactionsAtTheActiveServer(t *testing.T) {
-	b := storageOver(t, newMemory(), nil)
-	ignoreInvalidations(b)
+	b := storageOver(t, newMemory())
 	takeLock(t, b)
 	physical.ExerciseTransactionalBackend(t, view{physical.NewView(b, "view/"), b.(physical.TransactionalBackend)})
 }

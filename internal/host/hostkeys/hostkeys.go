@@ -10,8 +10,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// Journal is the prefix of the journal through which standbys follow the active server; see package mirror. It
-// begins twice with the last code point, which Unicode reserves for internal use, so it sorts after the keys of users.
+// Journal is the prefix of the journal that adapters up to 0.7.0 write with standby_reads = true. A ring may still have
+// its keys, which can hold deleted secrets. The prefix begins twice with the last code point, which Unicode reserves
+// for internal use, so it sorts after the keys of users.
 const Journal = "\U0010FFFF\U0010FFFFchord-journal/"
 
 // InJournal reports whether a key, or the name of a folder, belongs to the journal.

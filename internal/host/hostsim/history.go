@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sort"
 	"time"
 )
 
@@ -82,21 +81,16 @@ type snapshot struct {
 	last   int
 }
 
-// An ack holds the writes that had been acknowledged at some time.
-type ack struct {
-	at    time.Time
-	acked floor
-}
-
 // A history records the calls of all clients.
 type history struct {
 	// writes is indexed by ID. The first one stands for the empty storage.
-	writes    []*write
-	acks      []ack
+	writes []*write
+	// acked holds the newest acknowledged write of each key.
+	acked     floor
 	snapshots []snapshot
 }
 
-func newHistory() history { return history{writes: []*write{{}}, acks: []ack{{}}} }
+func newHistory() history { return history{writes: []*write{{}}} }
 
 func (h *history) last() int { return len(h.writes) - 1 }
 
@@ -106,19 +100,14 @@ func (h *history) begin(w *write) {
 }
 
 func (h *history) acknowledge(w *write) {
-	acked := h.ackedAt(time.Now())
 	for _, k := range w.keys() {
-		acked[k] = max(acked[k], w.id)
+		h.acked[k] = max(h.acked[k], w.id)
 	}
-	w.effective, h.acks = true, append(h.acks, ack{time.Now(), acked})
-}
-
-func (h *history) ackedAt(t time.Time) floor {
-	return h.acks[sort.Search(len(h.acks), func(i int) bool { return h.acks[i].at.After(t) })-1].acked
+	w.effective = true
 }
 
 func (h *history) ackedByHosts() floor {
-	acked := h.ackedAt(time.Now())
+	acked := h.acked
 	clear(acked[hostKeys:])
 	return acked
 }

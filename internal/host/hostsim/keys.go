@@ -1,7 +1,6 @@
 package hostsim
 
 import (
-	"bytes"
 	"fmt"
 	"strconv"
 
@@ -28,13 +27,13 @@ func folderOf(k int) string { return fmt.Sprint(dataPrefix, k/keysPerFolder, "/"
 
 func settingKey(n int) string { return settingPrefix + strconv.Itoa(n) }
 
-func encode(id, padding int) []byte { return fmt.Appendf(nil, "%*d", padding, id) }
+func encode(id int) []byte { return []byte(strconv.Itoa(id)) }
 
 func idOf(e *backend.Entry) int {
 	if e == nil {
 		return absent
 	}
-	id, _ := strconv.Atoi(string(bytes.TrimSpace(e.Value)))
+	id, _ := strconv.Atoi(string(e.Value))
 	return id
 }
 

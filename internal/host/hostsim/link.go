@@ -30,8 +30,6 @@ type Faults struct {
 	Unknown int
 	// Partial makes a result of the feed incomplete, Extra adds keys that have not changed, and TooOld rejects the cursor.
 	Partial, Extra, TooOld int
-	// Large pads the values of a write to largeValue bytes.
-	Large int
 }
 
 // A condition is a fault of one link that lasts for a while.
@@ -55,6 +53,8 @@ type link struct {
 	c *Cluster
 	// until holds the end of each condition, in Unix nanoseconds.
 	until [numConditions]atomic.Int64
+	// fedAt is when the last call of the feed with a complete result began, in the same unit.
+	fedAt atomic.Int64
 	// late tracks the writes whose callers no longer wait.
 	late sync.WaitGroup
 }
@@ -151,7 +151,8 @@ func (l *link) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) 
 }
 
 func (l *link) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
-	return call(ctx, l, backend.NoQuorum, func(ctx context.Context) (*backend.ChangesResult, error) {
+	began := time.Now()
+	result, err := call(ctx, l, backend.NoQuorum, func(ctx context.Context) (*backend.ChangesResult, error) {
 		c, faults := l.c, l.c.faults.Load()
 		if l.left(feedless) > 0 {
 			return nil, backend.Errorf(backend.NoQuorum, "", "the simulated feed is down")
@@ -179,7 +180,14 @@ func (l *link) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.Ch
 		}
 		return r, nil
 	})
+	if err == nil && !result.More {
+		l.fedAt.Store(began.UnixNano())
+	}
+	return result, err
 }
+
+// feedAge returns how far the change feed may lag behind the storage.
+func (l *link) feedAge() time.Duration { return time.Since(time.Unix(0, l.fedAt.Load())) }
 
 func (l *link) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
 	tx, err := l.Storage.Begin(ctx, opts)

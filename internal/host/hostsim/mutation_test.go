@@ -21,14 +21,13 @@ import (
 // Each rule of package mirror must be here. The others have scripts in package pgsocket, and are here only to show that
 // the socket's judges work.
 var caughtBy = map[string][]string{
-	"adapter/late":      {"quiet", "mark-first", "keep-draft", "through", "overlap", "order-writes", "order-reads", "tell-after", "detach"},
-	"adapter/writes":    {"plus-two", "drain"},
-	"adapter/feed":      {"complete", "no-gap"},
+	"adapter/late":      {"through", "overlap", "order-writes", "order-reads", "detach"},
+	"adapter/feed":      {"complete"},
 	"adapter/rescans":   {"cursor-first", "rescan"},
 	"adapter/unknown":   {"settle"},
-	"adapter/takeovers": {"same-holder", "barrier", "fence-first"},
-	"adapter/pauses":    {"age", "lease"},
-	"adapter/feedless":  {"floor", "hold", "tell-direct"},
+	"adapter/takeovers": {"same-holder", "fence-first"},
+	"adapter/pauses":    {"lease"},
+	"adapter/feedless":  {"floor", "hold"},
 	"socket/cancels":    {"revert-missed", "await-receipt"},
 	"socket/mounts":     {"depose-missed", "order-tables"},
 }

@@ -16,18 +16,27 @@ type scenario struct {
 var scenarios = []scenario{
 	{"late", Faults{Late: 12, Extra: 1}, (*world).idle},
 	{"writes", Faults{LateWrites: 5, Extra: 1}, (*world).idle},
-	{"feed", Faults{Late: 60, Partial: 2, Large: 20}, (*world).idle},
-	{"rescans", Faults{Late: 30, TooOld: 10}, (*world).idle},
+	{"feed", Faults{Late: 60, Partial: 2}, func(w *world) { w.repeat(6, (*world).StepDown) }},
+	{"rescans", Faults{Late: 30, TooOld: 4}, (*world).createSettings},
 	{"unknown", Faults{Late: 60, Unknown: 20, Extra: 2}, (*world).idle},
 	{"takeovers", Faults{Late: 40, Extra: 2}, func(w *world) { w.repeat(6, (*world).evict, (*world).evict, (*world).StepDown) }},
 	{"pauses", Faults{}, func(w *world) { w.pauseStandbys(); w.pauseActive() }},
 	{"feedless", Faults{}, (*world).loseFeed},
-	{"mixed", Faults{Late: 30, Unknown: 40, Partial: 5, Extra: 4, TooOld: 40, Large: 40}, func(w *world) {
+	{"mixed", Faults{Late: 30, Unknown: 40, Partial: 5, Extra: 4, TooOld: 40}, func(w *world) {
 		w.repeat(5, (*world).evict, (*world).StepDown, (*world).crash, (*world).disturb, (*world).disturb)
 	}},
 }
 
 func (w *world) idle() { w.wait(6 * time.Second) }
+
+// createSettings makes foreign writes so often that some fall into each scan. No later write repairs a missed one.
+func (w *world) createSettings() {
+	for range 300 {
+		key := w.prefix + settingKey(int(w.settings.Add(1)))
+		_, _ = w.storage.Put(w.ctx, key, encode(1), backend.PutOptions{}) // It fails only if the run has failed.
+		w.wait(20 * ms)
+	}
+}
 
 // repeat injects n of the faults, which may overlap.
 func (w *world) repeat(n int, faults ...func(*world)) {

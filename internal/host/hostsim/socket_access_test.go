@@ -66,13 +66,6 @@ func (a sqlAccess) List(ctx context.Context, prefix, after string, limit int) ([
 	return a.ListPage(ctx, prefix, after, limit)
 }
 
-// Cached relies on the virtual time, which passes only if the agent asks the storage.
-func (a sqlAccess) Cached(key string) (*backend.Entry, bool) {
-	began := time.Now()
-	e, err := a.Get(context.Background(), key)
-	return e, err == nil && time.Since(began) == 0
-}
-
 func (a sqlAccess) transacts() bool { return a.product == hostsql.OpenBao }
 
 // refused is true for an answer of the agent, unless that says that the lock is gone. The host may not know that yet.

@@ -76,7 +76,7 @@ func (h *stockHost) serve() {
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	h.evicted.Store(false)
-	r := h.assume(&role{data: newCache()})
+	r := h.assume(&role{})
 	clients.Go(r.keepQuerying)
 	lock := h.sql.NewLock(lockKey, h.name)
 	lost, err := lock.Lock(r.ctx)
@@ -88,7 +88,7 @@ func (h *stockHost) serve() {
 	r.end()
 	h.background.Go(func() { <-lost }) // A renewal may be under way when the host stops.
 
-	r = h.assume(&role{term: h.w.witness.beginTerm(h.name), lost: lost, data: r.data})
+	r = h.assume(&role{term: h.w.witness.beginTerm(h.name), lost: lost, data: newCache()})
 	c.cfg.Logf("%s is active in term %d", h.name, r.term)
 	if h.sql.transacts() {
 		h.sql.Register(lock)

@@ -38,7 +38,7 @@ var socketScenarios = []socketScenario{
 	{name: "quorum", faults: Faults{Unknown: 40}, run: (*socketWorld).loseQuorum},
 	{
 		name: "mixed", withAdapter: true, run: (*socketWorld).mix,
-		faults: Faults{Late: 30, Unknown: 40, Partial: 5, Extra: 4, TooOld: 40, Large: 40},
+		faults: Faults{Late: 30, Unknown: 40, Partial: 5, Extra: 4, TooOld: 40},
 	},
 }
 
@@ -100,7 +100,7 @@ func (w *socketWorld) killHosts() {
 	for range 3 {
 		w.wait(w.upTo(6 * time.Second))
 		h := w.activeHost()
-		h.sql.Cached(root) // This leaves a connection outside a transaction. Only the end of such a one proves a death.
+		_, _ = h.sql.Get(context.Background(), root) // This leaves a connection outside a transaction. Only the end of such a one proves a death.
 		w.killHost(h, failoverBound)
 		if w.active() == nil {
 			w.failf("progress", "no server is active %v after the death of %s", failoverBound, h.name)

@@ -27,8 +27,7 @@ type socketWorld struct {
 	rows     atomic.Int64
 }
 
-// simulateSocket returns the first violation of a run. Odd seeds play Vault, and even ones OpenBao. An adapter
-// beside them has no standby reads, which would need a journal that the socket does not write.
+// simulateSocket returns the first violation of a run. Odd seeds play Vault, and even ones OpenBao.
 func simulateSocket(t *testing.T, s socketScenario, seed uint64) error {
 	cfg := Config{Seed: seed, Pause: 200 * ms, Delay: delays[seed/2%2], SessionTTL: sessionTTL(seed)}
 	prefix := "vault/"

@@ -8,9 +8,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// largeValue is the size of a padded value.
-const largeValue = 3000
-
 // keepWriting is a client that writes for as long as the role lasts.
 func (r *role) keepWriting() {
 	c := r.c

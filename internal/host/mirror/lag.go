@@ -2,7 +2,7 @@ package mirror
 
 import "time"
 
-// MaxLag is how long a host may rely on a copy of the keys after the start of the last complete call of the change feed.
+// MaxLag is the age of a view beyond which its server seems to have no quorum.
 const MaxLag = 5 * time.Second
 
 // Lag returns the time since t. The monotonic clock stands still while the machine is suspended, and the

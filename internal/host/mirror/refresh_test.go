@@ -42,7 +42,7 @@ func TestChangeSurvivesFailedRead(t *testing.T) {
 		defer cancel()
 		storage := &unreliableGets{Store: memory.New(backend.DefaultLimits())}
 		m := New(Config{
-			Storage: storage, Limits: backend.DefaultLimits(), Timeout: storageTimeout, Memory: 1 << 20, Log: hclog.NewNullLogger(),
+			Storage: storage, Timeout: storageTimeout, Memory: 1 << 20, Log: hclog.NewNullLogger(),
 			Go: func(run func(context.Context)) { running.Go(func() { run(ctx) }) },
 		})
 		_, err := storage.Put(ctx, "k", []byte("old"), backend.PutOptions{})

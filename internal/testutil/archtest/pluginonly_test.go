@@ -19,7 +19,7 @@ var clientPackages = []string{
 	"backend", "backend/hosting", "backend/locking", "backend/openbao", "backend/opentx", "backend/vault",
 	"plugin", "plugin/internal/testhook", "plugin/proto",
 	"internal/base/*", "internal/format/conftext", "internal/format/textfile",
-	"internal/host/hostkeys", "internal/host/receipt", "internal/host/invalidation", "internal/host/mirror", "internal/host/supervisor",
+	"internal/host/hostkeys", "internal/host/receipt", "internal/host/mirror", "internal/host/supervisor",
 }
 
 // maxClientModules bounds the other modules that backend/hosting links with that tag.

@@ -37,7 +37,7 @@ var simulations = map[string]simulation{
 		dir: "./internal/host/hostsim", target: "sim-hosts", tags: "chordpluginonly,mutation", replayEvery: 25, listsScenarios: true,
 		edit:    func() (map[string]string, error) { return nil, nil },
 		scripts: "./internal/host/pgsocket",
-		covered: "./backend/hosting,./internal/host/invalidation,./internal/host/mirror,./internal/host/pgsocket",
+		covered: "./backend/hosting,./internal/host/mirror,./internal/host/pgsocket",
 	},
 }
 

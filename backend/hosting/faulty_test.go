@@ -3,8 +3,6 @@ package hosting
 import (
 	"bytes"
 	"context"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,19 +17,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 )
 
-// A record collects the keys that a follower reported, and its store's log.
+// A record collects a store's log.
 type record struct {
-	mu    sync.Mutex
-	named []string
-	log   bytes.Buffer
-}
-
-func (r *record) changed(keys ...string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(keys) > 0 {
-		r.named = append(r.named, strings.Join(keys, " "))
-	}
+	mu  sync.Mutex
+	log bytes.Buffer
 }
 
 func (r *record) Write(p []byte) (int, error) {
@@ -40,28 +29,18 @@ func (r *record) Write(p []byte) (int, error) {
 	return r.log.Write(p)
 }
 
-// take returns the keys of each callback, and the log, since the previous call.
-func (r *record) take() (named []string, log string) {
+// take returns the log since the previous call.
+func (r *record) take() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	named, log = r.named, r.log.String()
-	r.named = nil
-	r.log.Reset()
-	return named, log
+	defer r.log.Reset()
+	return r.log.String()
 }
 
 // elapse advances the fake clock by d and waits for everything that falls due.
 func elapse(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
-}
-
-// keys returns the keys that were named since the previous call, sorted and without duplicates.
-func (r *record) keys() []string {
-	named, _ := r.take()
-	keys := strings.Fields(strings.Join(named, " "))
-	slices.Sort(keys)
-	return slices.Compact(keys)
 }
 
 // A feedFault is a way in which a change feed fails.
@@ -72,8 +51,6 @@ const (
 	feedFails
 	// feedHangs ignores the context until the fault ends, like a call into a frozen node.
 	feedHangs
-	// feedLags never gives a complete answer.
-	feedLags
 	feedMissing
 )
 
@@ -99,12 +76,8 @@ func (f *faulty) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.
 	for f.is(feedHangs) {
 		<-time.After(100 * time.Millisecond)
 	}
-	switch {
-	case f.is(feedFails):
+	if f.is(feedFails) {
 		return nil, backend.Errorf(backend.NoQuorum, q.Prefix, "too few members")
-	case f.is(feedLags) && err == nil:
-		<-time.After(100 * time.Millisecond)
-		r.More = true
 	}
 	return r, err
 }

@@ -15,21 +15,6 @@ const (
 	maxListBackoff = time.Second
 )
 
-// FirstPage is the number of entries with values to request while their size is unknown. It is larger than
-// backend.FirstPage because an incomplete listing has to be repeated from the start to remain a single
-// snapshot.
-//
-// Deprecated: Read pages of any size in a transaction from [Store.BeginSnapshot].
-const FirstPage = 64
-
-// Snapshot returns a listing as of one instant after the call began. If concurrent writes prevent a
-// consistent listing, it retries until ctx ends. Callers must not modify the result.
-//
-// Deprecated: Use [Store.List] or [Tx.List], which read from the mirror when they can.
-func (s *Store) Snapshot(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	return s.list(ctx, q)
-}
-
 // list gets a listing from the storage, and retries until it is consistent.
 func (s *Store) list(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	ctx, cancel := s.withTimeout(ctx)
@@ -41,7 +26,7 @@ func (s *Store) list(ctx context.Context, q backend.ListQuery) (*backend.ListRes
 		switch backend.CodeOf(err) {
 		case backend.Conflict, backend.NoQuorum, backend.UnknownOutcome: // The listing may have tried to repair copies.
 		default:
-			return hostkeys.Hide(result), err // Older nodes and other plugins list the journal.
+			return hostkeys.Hide(result), err // Other plugins list the journal.
 		}
 		if backoff.Wait(ctx) != nil {
 			return nil, backend.WithContextError(ctx, err)
