@@ -8,8 +8,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
-// The capabilities that a plugin announces by name: the admin calls, the admin calls that older plugins
-// lack, watches, and the service FenceAdmin. The others are announced as bits of backend.Capability.
+// The capabilities that a plugin announces by name: the admin calls, those that change or verify the
+// ring, watches, and the service FenceAdmin. The others are announced as bits of backend.Capability.
 const (
 	capabilityAdmin      = "admin"
 	capabilityReshape    = "reshape"

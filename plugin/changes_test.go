@@ -12,7 +12,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/plugin/internal/frozen"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -107,18 +106,4 @@ func TestWaitingChangesAreBounded(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, <-ended)
 	require.EqualValues(t, maxWatches-1, c.watches.Load())
-}
-
-// A plugin that predates the feed does not announce it, so the host never sends the call.
-func TestChangesWithFrozenPlugin(t *testing.T) {
-	p, err := frozen.Load(frozen.V1)
-	require.NoError(t, err)
-	store := limited{memory.New(backend.DefaultLimits()), backend.AllCapabilities}
-	today := dialServer(t, func(server *grpc.Server) { proto.RegisterBackendServer(server, serviceOf(store)) })
-	conn := dialServer(t, func(server *grpc.Server) { server.RegisterService(p.Between(today), nil) })
-	c := connectTo(t, proto.NewBackendClient(conn), nil)
-	require.False(t, backend.CapabilitiesOf(c).Has(backend.CanReportChanges))
-	_, err = c.Changes(t.Context(), backend.ChangesQuery{})
-	require.ErrorIs(t, err, backend.ErrInvalid)
-	require.ErrorContains(t, err, "this plugin does not support change feed")
 }

@@ -130,7 +130,7 @@ type Info struct {
 	// Capabilities names the plugin's features beyond backend.Backend:
 	//
 	//   - "admin": it serves backend.Admin.
-	//   - "reshape": it also serves Leave, Remove and Verify, which older plugins reject with Invalid.
+	//   - "reshape": it also serves Leave, Remove and Verify, which other plugins reject with Invalid.
 	//   - "watch": it is a backend.Watcher.
 	//   - "fence-admin": it is a backend.FenceAdmin.
 	//
@@ -153,6 +153,6 @@ func (c *Client) Capabilities() backend.Capability { return c.latest().Capabilit
 // Limits returns the maximum sizes that the plugin's backend accepts.
 func (c *Client) Limits() backend.Limits { return c.latest().Limits() }
 
-// MinFencedTTL returns the shortest TTL of a session with backend.SessionOptions.Fenced. Before 0.5.0, a plugin
-// allows none below backend.MinTTL.
+// MinFencedTTL returns the shortest TTL of a session with backend.SessionOptions.Fenced. It is backend.MinTTL
+// if the plugin announces none.
 func (c *Client) MinFencedTTL() time.Duration { return c.latest().MinFencedTTL() }

@@ -127,7 +127,7 @@ func (c *Client) Fence(ctx context.Context, f backend.Fence) error {
 }
 
 // Fences returns all fences; see backend.FenceAdmin. Like DropFence, it fails with Invalid, and matches
-// errors.ErrUnsupported, if the plugin is older than 0.7.0 or its backend cannot drop fences.
+// errors.ErrUnsupported, if the plugin does not announce "fence-admin".
 func (c *Client) Fences(ctx context.Context) ([]backend.FenceInfo, error) {
 	return call(ctx, c, "", func(p *process) ([]backend.FenceInfo, error) { return p.Fences(ctx) })
 }

@@ -2,35 +2,13 @@ package plugin
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/backendtest"
-	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/plugin/internal/frozen"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
-
-// conformsWithFrozen checks the contract, for the capabilities that both sides have, through a proxy that knows
-// only a frozen version of the protocol. That covers an older plugin, an older host, and newer peers that send
-// unknown fields.
-func conformsWithFrozen(t *testing.T, name string, can backend.Capability) {
-	p, err := frozen.Load(name)
-	require.NoError(t, err)
-	var clock memory.ManualClock
-	backendtest.RunWith(t, func(t *testing.T) backend.Backend {
-		store := limited{memory.NewWithClock(backend.DefaultLimits(), &clock), can}
-		today := dialServer(t, func(server *grpc.Server) { proto.RegisterBackendServer(server, serviceOf(store)) })
-		conn := dialServer(t, func(server *grpc.Server) { server.RegisterService(p.Between(today), nil) })
-		c := connectTo(t, proto.NewBackendClient(conn), &clock)
-		require.Equal(t, can, c.Capabilities())
-		return c
-	}, backendtest.Options{Must: can, Advance: clock.Advance, Patience: 2 * time.Second})
-}
 
 // The parts of the protocol that descriptors do not capture are unchanged since version 1 was frozen.
 func TestNumbersAreFrozen(t *testing.T) {

@@ -14,7 +14,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/backendtest"
 	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/plugin/internal/frozen"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -45,33 +44,19 @@ func connectTo(t *testing.T, rpc proto.BackendClient, clock locking.Clock) *proc
 	return c
 }
 
-// The contract holds under a fake clock, which lets the timed cases run quickly. It also holds with a peer of an
-// earlier release.
+// The contract holds under a fake clock, which lets the timed cases run quickly. It also holds with a plugin that
+// announces no capabilities.
 func TestConformanceInProcess(t *testing.T) {
 	t.Parallel()
-	peers := []struct {
-		name     string
-		conforms func(t *testing.T)
-	}{
-		{frozen.V1, func(t *testing.T) { conformsWithFrozen(t, frozen.V1, backend.AllCapabilities) }},
-		{frozen.First, func(t *testing.T) { conformsWithFrozen(t, frozen.First, 0) }},
-		{"current", conformsWithCurrent},
-	}
-	if testing.Short() {
-		peers = peers[:1] // TestConformance has a current peer too
-	}
-	for _, peer := range peers {
-		t.Run(peer.name, func(t *testing.T) {
+	for name, can := range map[string]backend.Capability{"all capabilities": backend.KnownCapabilities, "no capabilities": 0} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			peer.conforms(t)
+			var clock memory.ManualClock
+			backendtest.RunWith(t, func(t *testing.T) backend.Backend {
+				c, _ := connect(t, limited{memory.NewWithClock(backend.DefaultLimits(), &clock), can}, &clock)
+				require.Equal(t, can, c.Capabilities())
+				return c
+			}, backendtest.Options{Must: can, Advance: clock.Advance, Patience: 2 * time.Second})
 		})
 	}
-}
-
-func conformsWithCurrent(t *testing.T) {
-	var clock memory.ManualClock
-	backendtest.RunWith(t, func(t *testing.T) backend.Backend {
-		c, _ := connect(t, memory.NewWithClock(backend.DefaultLimits(), &clock), &clock)
-		return c
-	}, backendtest.Options{Must: backend.KnownCapabilities, Advance: clock.Advance, Patience: 2 * time.Second})
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
-// testPlugin and oldPlugin are the paths of the binaries of internal/testplugin and internal/oldplugin.
-var testPlugin, oldPlugin string
+// testPlugin is the path of the binary of internal/testplugin.
+var testPlugin string
 
 // hostVariable makes the test binary act as a host. Its value is the path of the plugin to load.
 const hostVariable = "CHORD_TEST_HOST_OF"
@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	testbinary.Main(m, "..", func(dir string) {
-		testPlugin, oldPlugin = filepath.Join(dir, "testplugin"), filepath.Join(dir, "oldplugin")
-	}, "./plugin/internal/testplugin", "./plugin/internal/oldplugin")
+		testPlugin = filepath.Join(dir, "testplugin")
+	}, "./plugin/internal/testplugin")
 }
 
 // open loads the test plugin and closes it when the test ends.

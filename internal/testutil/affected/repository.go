@@ -107,7 +107,7 @@ func (p pkg) programs(dir string) []string {
 	case !slices.Contains(p.testImports, "internal/testutil/testbinary"):
 		return nil
 	case dir == "plugin":
-		return []string{"plugin/internal/testplugin", "plugin/internal/oldplugin"}
+		return []string{"plugin/internal/testplugin"}
 	}
 	return []string{"cmd/chord-plugin"}
 }

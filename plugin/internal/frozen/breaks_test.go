@@ -14,19 +14,13 @@ import (
 	pluginproto "github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
-// Code written for an older version of the protocol works with the current one.
+// Code written for the released protocol works with the current one.
 func TestTodayBreaksNothing(t *testing.T) {
-	today := pluginproto.File_backend_proto
-	for _, name := range []string{First, V1, V1Feed, V1ShortLocks} {
-		p, err := Load(name)
-		require.NoError(t, err)
-		require.Greater(t, p.Backend.Methods().Len(), 10)
-		require.Empty(t, Breaks(p.File, today), name)
-	}
-	// The reverse is not guaranteed. It shows that the first version had fewer calls.
-	first, err := Load(First)
+	f, err := Released()
 	require.NoError(t, err)
-	require.Contains(t, Breaks(today, first.File), "chordplugin.v1.Backend.Watch is gone")
+	was := build(t, f)
+	require.NotNil(t, was.Services().ByName("FenceAdmin"))
+	require.Empty(t, Breaks(was, pluginproto.File_backend_proto))
 }
 
 type (
@@ -36,17 +30,19 @@ type (
 	method  = descriptorpb.MethodDescriptorProto
 )
 
-// old returns the copy V1, extended with an enum, a oneof and reserved numbers, which it lacks.
+// old returns the released descriptor, extended with an unused message, an enum, a oneof and reserved numbers. It has
+// only the service Backend.
 func old(t *testing.T) *file {
 	t.Helper()
-	set, err := Descriptors(V1)
+	f, err := Released()
 	require.NoError(t, err)
-	f := set.GetFile()[0]
+	f.Service = slices.DeleteFunc(f.Service, func(s *descriptorpb.ServiceDescriptorProto) bool { return s.GetName() != "Backend" })
 	enum := func(name, value string) *descriptorpb.EnumDescriptorProto {
 		return &descriptorpb.EnumDescriptorProto{Name: &name, Value: []*descriptorpb.EnumValueDescriptorProto{
 			{Name: proto.String(value + "_NONE"), Number: proto.Int32(0)}, {Name: proto.String(value + "_ONE"), Number: proto.Int32(1)},
 		}}
 	}
+	f.MessageType = append(f.MessageType, &message{Name: proto.String("Unused")})
 	f.EnumType = append(f.EnumType, enum("Outer", "OUTER"))
 	fence := messageOf(f, "Fence")
 	fence.EnumType = append(fence.EnumType, enum("Inner", "INNER"))
@@ -95,7 +91,7 @@ func TestBreaks(t *testing.T) {
 		want   []string
 	}{
 		"nothing":          {func(*file) {}, nil},
-		"message is gone":  {func(f *file) { f.MessageType = remove(f.MessageType, "Error") }, []string{p + "Error is gone"}},
+		"message is gone":  {func(f *file) { f.MessageType = remove(f.MessageType, "Unused") }, []string{p + "Unused is gone"}},
 		"field is gone":    {func(f *file) { m := messageOf(f, "PutRequest"); m.Field = remove(m.Field, "flags") }, []string{p + "PutRequest.flags, number 3, is gone"}},
 		"field is renamed": {func(f *file) { fieldOf(f, "PutRequest", "flags").Name = proto.String("bits") }, []string{p + "PutRequest.flags: the name was flags and is bits"}},
 		"field is renamed in JSON": {func(f *file) { fieldOf(f, "PutRequest", "flags").JsonName = proto.String("bits") },
