@@ -59,7 +59,7 @@ type Status struct {
 	DroppedKeys  string `json:"dropped_keys,omitempty"`
 	// MayFail is the number of further member failures that the ring tolerates before some keys become
 	// unavailable. A negative value is the number of members by which the ring is already short. It is nil
-	// if there is no ring or the node runs an older version.
+	// if there is no ring.
 	MayFail *int `json:"may_fail,omitempty"`
 	// ZoneMayFail reports whether every key would remain available if any one zone failed now. It is nil
 	// if the ring has no zones or MayFail is nil.
@@ -79,8 +79,7 @@ type Status struct {
 	// Warnings is like Problems, but for conditions that may be intended and can last indefinitely, such as
 	// a ring in only two zones. They should not trigger an alert.
 	Warnings *[]string `json:"warnings,omitempty"`
-	// Diagnostics lists the same conditions as Problems and Warnings, with their kinds. It is nil if there are none, or
-	// if the node runs a version before 0.6.0.
+	// Diagnostics lists the same conditions as Problems and Warnings, with their kinds. It is nil if there are none.
 	Diagnostics *[]Diagnostic `json:"diagnostics,omitempty"`
 	// Unhealthy lists the members that something is wrong with, sorted by name, or is nil if there are none.
 	Unhealthy *[]MemberCondition `json:"unhealthy,omitempty"`

@@ -78,8 +78,8 @@ type SessionOptions struct {
 	// Data is stored with the session for its creator's use.
 	Data []byte
 	// Fenced declares that every write under the session's locks carries a Fence, so that losing a lock to a brief
-	// stall does no harm. It allows a TTL from MinFencedTTL, and is not stored. The HTTP API, and plugins before
-	// 0.5.0, still reject a TTL below MinTTL.
+	// stall does no harm. It allows a TTL from MinFencedTTL, and is not stored. The HTTP API still rejects a
+	// TTL below MinTTL.
 	Fenced bool
 }
 

@@ -141,7 +141,7 @@ func (c *Client) ChangeToken(ctx context.Context, accessor string, req TokenRequ
 	}
 	var t Token
 	err := c.exchangeJSON(ctx, aclCall(http.MethodPut, "token/", accessor), req.wire(), &t)
-	return dropHiddenSecret(&t), err
+	return &t, err
 }
 
 // Token returns a token without its secret, from /v1/acl/token/ACCESSOR. The accessor "self" refers to the
@@ -153,15 +153,7 @@ func (c *Client) Token(ctx context.Context, accessor string) (*Token, error) {
 func (c *Client) token(ctx context.Context, spec call) (*Token, error) {
 	var t Token
 	err := c.fetchJSON(ctx, spec, &t)
-	return dropHiddenSecret(&t), err
-}
-
-// dropHiddenSecret clears the placeholder that older agents send instead of a secret.
-func dropHiddenSecret(t *Token) *Token {
-	if t.SecretID == wire.HiddenSecret {
-		t.SecretID = ""
-	}
-	return t
+	return &t, err
 }
 
 // Tokens lists the tokens, from /v1/acl/tokens.

@@ -76,5 +76,5 @@ func (c *Client) dialAdvice(err error) string {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "the process that created the socket has stopped; start the agent, or the plugin's host"
 	}
-	return "check the path, and that the agent or the plugin's host is running, with version 0.3.0 or later"
+	return "check the path, and that the agent or the plugin's host is running"
 }

@@ -80,14 +80,9 @@ func (c *Client) Restore(ctx context.Context, req RestoreRequest) (*Restored, er
 	if err == nil {
 		done.Tokens, err = strconv.Atoi(resp.header.Get(wire.HeaderTokens))
 	}
-	if err == nil {
+	if err == nil && req.Tokens {
 		var report wire.RestoreReport
-		if err = json.NewDecoder(io.LimitReader(resp, c.maxResponse)).Decode(&report); err == io.EOF {
-			err = nil // No report was requested, or the agent is too old to send one.
-			if done.Tokens > 0 {
-				report.Warnings = []string{"the agent is older than 0.4.0, so it may have reverted existing tokens and merged policies; check all permissions"}
-			}
-		}
+		err = json.NewDecoder(io.LimitReader(resp, c.maxResponse)).Decode(&report)
 		done.warnings = strings.Join(report.Warnings, "\n")
 	}
 	if err = errors.Join(err, resp.Close()); err != nil {
@@ -110,7 +105,7 @@ func (c *Client) ForgetSnapshotSchedule(ctx context.Context, name, target string
 }
 
 // SnapshotScheduleState returns a state that the ring keeps for chord-plugin snapshot save -every, or nil if it has
-// none. The error wraps errors.ErrUnsupported if the agent predates 0.5.0.
+// none.
 func (c *Client) SnapshotScheduleState(ctx context.Context, name string) (*backend.Entry, error) {
 	var got wire.ScheduleState
 	spec := call{method: http.MethodGet, path: "/v1/snapshot/schedule/state", query: url.Values{"name": {name}}}
@@ -168,9 +163,6 @@ func (c *Client) stream(ctx context.Context, spec call) (*responseStream, error)
 		return nil, c.transportError(ctx, spec, true, readErr)
 	}
 	failed := c.responseError(spec, &reply{status: resp.StatusCode, header: resp.Header, body: text})
-	if resp.StatusCode == http.StatusNotFound && failed.Code == backend.Internal {
-		return nil, backend.Errorf(backend.Invalid, "", "the agent at %s runs an older version, which has no snapshots", c.describeAddr())
-	}
 	return nil, backend.WithContextError(ctx, failed)
 }
 
@@ -184,7 +176,7 @@ type Restored struct {
 }
 
 // Warnings describes, for people, each permission that a token has gained, what callers without a token may
-// do, and the tokens, policies and roles that were not restored as saved. Agents before 0.4.0 report nothing.
+// do, and the tokens, policies and roles that were not restored as saved.
 func (r *Restored) Warnings() []string {
 	return strings.FieldsFunc(r.warnings, func(c rune) bool { return c == '\n' })
 }

@@ -21,7 +21,7 @@ func TestCapabilitiesOf(t *testing.T) {
 		want     backend.Capability
 	}{
 		{0, nil, 0},
-		{0, []string{"admin", "watch", "new"}, backend.CanWatch}, // The plugin predates the capability bits.
+		{0, []string{"admin", "watch", "new"}, backend.CanWatch}, // The plugin sets no capability bits.
 		{1<<32 - 1, nil, backend.KnownCapabilities},
 		{1 << 31, nil, 0},
 		{backend.CanLock, nil, 0},

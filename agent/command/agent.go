@@ -85,11 +85,6 @@ func newAgent(s *streams) *command {
 			return s.runAsChild()
 		}
 		conf, err := load()
-		if err != nil && s.underSystemd() {
-			// At boot, a route, a file or the correct time may still arrive. The unit of 0.4.0, and copies of
-			// it, would never restart the agent after a usage error.
-			return err
-		}
 		if err != nil {
 			return &usageError{err}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // TestOperator runs the scripts in testdata/operator against a fake agent, which has an empty in-memory
@@ -241,7 +242,8 @@ func TestHealthSummary(t *testing.T) {
 }
 
 func TestHealthSummaryOfProblemsAndWarnings(t *testing.T) {
-	s := &backend.Status{Problems: &[]string{"confirm the change"}, Warnings: &[]string{"only two zones"}, Change: "confirm the change"}
+	s := &backend.Status{Change: "confirm the change"}
+	problem.AddTo(s, []problem.Problem{problem.MembersDown.New("confirm the change"), problem.ZoneUnset.New("only two zones")})
 	require.Equal(t, []string{"! confirm the change", "warning: only two zones", ""}, healthSummary(s))
 	require.Contains(t, statusPairs(s), [2]string{"change", "blocked; see above"})
 }

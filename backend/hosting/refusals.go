@@ -69,8 +69,8 @@ func (s *Store) yield(t *term, cause error) {
 	s.abandonLock(t.held)
 }
 
-// standsOut reports whether a node's status confirms that it is worse off than some others. Overload, and the full
-// disks of version 0.4.0, look local at every node at once. A storage without a status is taken at its word.
+// standsOut reports whether a node's status confirms that it is worse off than some others. Overload looks local at
+// every node at once. A storage without a status is taken at its word.
 func standsOut(ctx context.Context, b backend.Backend) bool {
 	admin, ok := b.(backend.Admin)
 	if !ok {

@@ -247,16 +247,6 @@ tests:
             exp_labels: {severity: warning, job: chord, instance: a, kind: udp_blocked}
             exp_annotations: {summary: a has the problem udp_blocked, description: *details}
       - {eval_time: 41m, alertname: ChordProblem, exp_alerts: [*udp]}
-  - name: a node of 0.5.0 has a problem
-    interval: 1m
-    input_series:
-      - {series: 'chord_problems{job="chord",instance="old"}', values: "1x20"}
-    alert_rule_test:
-      - eval_time: 15m
-        alertname: ChordProblem
-        exp_alerts:
-          - exp_labels: {severity: warning, job: chord, instance: old, kind: unknown}
-            exp_annotations: {summary: old has the problem unknown, description: *details}
   - name: increments stop
     interval: 1m
     input_series:

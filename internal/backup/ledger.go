@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -48,7 +47,7 @@ type Ledger struct {
 	tag string
 	// hasSaved is set once the writer has verified a file.
 	hasSaved bool
-	// unsent holds the changes that the ring lacks, because a write has failed or the agent predates ledgers.
+	// unsent holds the changes that the ring lacks, because a write has failed.
 	unsent runs
 }
 
@@ -173,7 +172,7 @@ func (l *Ledger) change(ctx context.Context, edit func(runs) (changed runs, remo
 		all = nil
 		var index uint64
 		index, err = readJob(ctx, l.Jobs, l.Job, &all)
-		if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		if err != nil {
 			return nil, fmt.Errorf("read the list of snapshot files from the ring: %w", err)
 		}
 		for _, r := range l.unsent {
@@ -185,9 +184,7 @@ func (l *Ledger) change(ctx context.Context, edit func(runs) (changed runs, remo
 			all, unsent = all.with(r), unsent.with(r)
 		}
 		all, unsent = all.without(removed...).trimmed(limit), unsent.without(removed...).trimmed(limit)
-		if err == nil {
-			err = writeJob(ctx, l.Jobs, l.Job, all, index)
-		}
+		err = writeJob(ctx, l.Jobs, l.Job, all, index)
 		if !isConflict(err) {
 			break
 		}
@@ -196,7 +193,7 @@ func (l *Ledger) change(ctx context.Context, edit func(runs) (changed runs, remo
 		unsent = nil
 	}
 	l.unsent = unsent
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil {
 		return all, fmt.Errorf("record the snapshot's file in the ring: %w", err)
 	}
 	return all, nil

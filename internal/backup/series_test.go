@@ -349,13 +349,13 @@ func TestSeries(t *testing.T) {
 			s.Ledger = &Ledger{Jobs: ring, Job: CommandLedger}
 			require.ElementsMatch(t, []string{last, saveLater(t, s, "")}, namesIn(t, dir))
 		},
-		"with an older agent, the command keeps one ring's ledger": func(t *testing.T, s *Series, dir *Directory) {
-			s.Ledger.Jobs = &refusing{read: errors.ErrUnsupported}
-			saveLater(t, s, "")
-			kept := []string{saveLater(t, s, ""), saveLater(t, s, "")}
+		"a command sends nothing of one ring to the next": func(t *testing.T, s *Series, dir *Directory) {
+			s.Ledger.Jobs = &refusing{Jobs: s.Ledger.Jobs, write: syscall.ENOSPC}
+			saveLater(t, s, "no space")
+			kept := []string{saveLater(t, s, "no space"), saveLater(t, s, "no space")}
 			require.ElementsMatch(t, kept, namesIn(t, dir))
 			s.Source = seriesOf(t, "new", dir, 0).Source
-			require.ElementsMatch(t, append(kept, saveLater(t, s, "")), namesIn(t, dir))
+			require.ElementsMatch(t, append(kept, saveLater(t, s, "no space")), namesIn(t, dir))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

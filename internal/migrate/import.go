@@ -187,7 +187,7 @@ func (m *Import) read(ctx context.Context) error {
 		if len(e.Value) > limits.MaxValueSize && limits.CheckKey(e.Key) == nil {
 			m.refuse(e, backend.Errorf(backend.TooLarge, e.Key, phrase.ValueTooLarge+": "+
 				"it has %d bytes and the agent's limit is %d; raise max_value_size on every member if that is the limit. "+
-				"Otherwise use -data-dir or a token with operator:write, at an agent newer than 0.5.0",
+				"Otherwise use -data-dir or a token with operator:write",
 				len(e.Value), limits.MaxValueSize))
 		} else if err := limits.CheckPut(e.Key, e.Value, backend.PutOptions{ExpiresAfter: e.Expires}); err != nil {
 			m.refuse(e, err)

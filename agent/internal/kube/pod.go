@@ -82,9 +82,6 @@ func (p *Pod) founders(ctx context.Context, replicas int) (int, error) {
 		return 0, nil
 	}
 	volumes, err := p.Volumes(ctx)
-	if errors.Is(err, errRefused) { // The Role of 0.4.0 lacks this permission.
-		return replicas, nil
-	}
 	if err != nil {
 		return 0, err
 	}

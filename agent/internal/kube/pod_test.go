@@ -147,10 +147,11 @@ func TestLeftoverVolumesBlockOnlyABootstrap(t *testing.T) {
 	require.Empty(t, p.Problems.All())
 	require.Equal(t, []string{"chord-0", "chord-1", "chord-2", "chord-3"}, joined.siblings)
 
-	p.Volumes = volumes(errUnreachable)
-	require.NoError(t, follow(t, p, &member{}))
-	for _, err := range []error{nil, errRefused} {
+	for _, err := range []error{errUnreachable, errRefused} {
 		p.Volumes = volumes(err, "chord-0")
-		require.ErrorContains(t, follow(t, p, &member{}), "restart", err)
+		require.NoError(t, follow(t, p, &member{}), "a pod that cannot see the volumes founds no ring")
+		require.Contains(t, p.Problems.All()[0].Message, err.Error())
 	}
+	p.Volumes = volumes(nil, "chord-0")
+	require.ErrorContains(t, follow(t, p, &member{}), "restart")
 }

@@ -88,10 +88,8 @@ groups:
           summary: Member {{ $labels.member }} is unhealthy ({{ $labels.condition }})
           description: Run "chord-plugin status" for the remedy.
       - alert: ChordProblem
-        # Each kind is an alert of its own, so silence it by "kind". Nodes before 0.6.0 only count their problems.
-        expr: >
-          chord_problems_by_kind{severity="problem"} > 0
-          or on (job, instance) label_replace(chord_problems > 0, "kind", "unknown", "", "")
+        # Each kind is an alert of its own, so silence it by "kind".
+        expr: chord_problems_by_kind{severity="problem"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:

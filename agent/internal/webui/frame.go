@@ -231,8 +231,6 @@ func (v *request) setTheme() error {
 // setCookie sets a cookie that scripts and other sites cannot access. A lifetime of zero seconds makes it a
 // session cookie, and a negative one deletes it. Without a path, it applies to the directory of the views.
 func (v *request) setCookie(name, value string, seconds int) {
-	// Version 0.4.0 set its cookies for root. Such a one would take precedence, and outlast a logout.
-	http.SetCookie(v.w, &http.Cookie{Name: name, Path: root, MaxAge: -1})
 	http.SetCookie(v.w, &http.Cookie{
 		Name: name, Value: value, MaxAge: seconds,
 		HttpOnly: true, Secure: v.r.TLS != nil, SameSite: http.SameSiteStrictMode,

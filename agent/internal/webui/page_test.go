@@ -23,6 +23,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/httpapi"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // three is a ring of three in which one member is down and another is joining.
@@ -33,7 +34,8 @@ type three struct {
 
 func (a three) Status(context.Context) (*backend.Status, error) {
 	may := 0
-	s := &backend.Status{Name: "a", State: "serving", RingID: "r", RingName: "staging", Quorum: true, MayFail: &may, Version: "1", Problems: &[]string{"b is not responding; start it"}}
+	s := &backend.Status{Name: "a", State: "serving", RingID: "r", RingName: "staging", Quorum: true, MayFail: &may, Version: "1"}
+	problem.AddTo(s, []problem.Problem{problem.MembersDown.New("b is not responding; start it")})
 	if a.down {
 		return &backend.Status{Name: "a", State: "starting", Reason: "waiting for other members"}, nil
 	}

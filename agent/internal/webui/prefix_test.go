@@ -60,12 +60,3 @@ func TestNoTemplateHasAnAbsolutePath(t *testing.T) {
 
 // cleanStart removes the leading "./" of an address, as a browser does.
 func cleanStart(address string) string { return strings.TrimPrefix(address, startPage) }
-
-func TestLogoutDeletesTheCookieOfTheLastRelease(t *testing.T) {
-	b := open(t, three{})
-	views, err := url.Parse(b.URL + root)
-	require.NoError(t, err)
-	b.client.Jar.SetCookies(views, []*http.Cookie{{Name: tokenCookie, Value: "old", Path: root}})
-	b.post("/ui/logout", 200)
-	require.Empty(t, b.client.Jar.Cookies(views))
-}

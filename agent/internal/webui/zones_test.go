@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 )
 
 // zoned is a ring whose members are assigned to the zones z0, z1 and so on in turn.
@@ -40,7 +41,9 @@ func (a zoned) Status(context.Context) (*backend.Status, error) {
 		}
 		zones = append(zones, z)
 	}
-	return &backend.Status{Name: "m0", State: "serving", RingID: "r", Quorum: true, MayFail: &mayFail, Zones: &zones, ZoneMayFail: &anyZone, Warnings: &[]string{"m4 has no setting"}}, nil
+	s := &backend.Status{Name: "m0", State: "serving", RingID: "r", Quorum: true, MayFail: &mayFail, Zones: &zones, ZoneMayFail: &anyZone}
+	problem.AddTo(s, []problem.Problem{problem.ZoneUnset.New("m4 has no setting")})
+	return s, nil
 }
 
 func (a zoned) Ring(context.Context) (*backend.Ring, error) {

@@ -114,7 +114,7 @@ func TestRelease(t *testing.T) {
 			doc := filepath.Join(w.dir, name, "usr/share/doc/chord-plugin")
 			for _, file := range []string{
 				"docs/hosts/adapter.md", "docs/web-ui.png", "docs/overview.svg",
-				"examples/host/main.go", "operations.md", "alerts.yml",
+				"examples/host/main.go", "alerts.yml",
 			} {
 				_, err := os.Stat(filepath.Join(doc, file))
 				require.NoError(t, err)

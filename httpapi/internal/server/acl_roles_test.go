@@ -96,7 +96,7 @@ func TestDefaultToken(t *testing.T) {
 	require.Equal(t, 200, n.Send("PUT", "/v1/kv/app/k", "v").Status)
 	require.Equal(t, chosenAccessor, changes()[0].Token)
 	require.Equal(t, 403, n.Send("PUT", "/v1/kv/other", "v").Status)
-	for _, presented := range []string{"anonymous", "wrong", wire.HiddenSecret} {
+	for _, presented := range []string{"anonymous", "wrong", "<hidden>"} {
 		require.Equal(t, 403, n.Send("PUT", "/v1/kv/app/k", "v", wire.HeaderToken, presented).Status, presented)
 	}
 	require.Empty(t, n.Send("GET", "/v1/kv/app/?keys", "").Header.Get("X-Consul-Default-ACL-Policy"), "nothing is hidden")

@@ -2,10 +2,6 @@ package wire
 
 import "time"
 
-// HiddenSecret is what agents of earlier versions send in place of a token's secret. This version omits
-// the field, so that no client stores a placeholder as the secret.
-const HiddenSecret = "<hidden>"
-
 // Token mirrors httpapi.Token, which documents the fields.
 type Token struct {
 	AccessorID               string

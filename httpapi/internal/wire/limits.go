@@ -10,7 +10,7 @@ type Limits struct {
 	Capabilities backend.Capability `json:"capabilities"`
 }
 
-// ParamRingLimit asks for the ring's size limit of a value instead of the API's. Agents up to 0.5.0 ignore it.
+// ParamRingLimit asks for the ring's size limit of a value instead of the API's.
 const ParamRingLimit = "ring-limit"
 
 // MaxDocument is the size limit of a JSON request, in bytes. It is large enough for the escaped names

@@ -103,22 +103,12 @@ func elements[T any](list *[]T) []T {
 	return *list
 }
 
-// In returns the diagnostics of a status that have a severity. Those of a node before 0.6.0 have no kind.
+// In returns the diagnostics of a status that have a severity.
 func In(s *backend.Status, severity string) (all []backend.Diagnostic) {
 	for _, d := range elements(s.Diagnostics) {
 		if d.Severity == severity {
 			all = append(all, d)
 		}
-	}
-	if s.Diagnostics != nil {
-		return all
-	}
-	messages := s.Problems
-	if severity == backend.SeverityWarning {
-		messages = s.Warnings
-	}
-	for _, message := range elements(messages) {
-		all = append(all, backend.Diagnostic{Severity: severity, Message: message})
 	}
 	return all
 }

@@ -24,10 +24,6 @@ func TestStatusKeepsTheReleasedFields(t *testing.T) {
 	warning := backend.Diagnostic{Kind: "zone_unset", Severity: "warning", Message: "unset", Remedy: ZoneUnset.Remedy}
 	require.Equal(t, []backend.Diagnostic{warning}, In(&s, backend.SeverityWarning))
 	require.Len(t, In(&s, backend.SeverityProblem), 2)
-
-	s.Diagnostics = nil // as from 0.5.0
-	require.Equal(t, []backend.Diagnostic{{Severity: "warning", Message: "unset"}}, In(&s, backend.SeverityWarning))
-	require.Len(t, In(&s, backend.SeverityProblem), 2)
 }
 
 func TestSourceEndsOnlyItsOwnProblems(t *testing.T) {
