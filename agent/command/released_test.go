@@ -12,8 +12,13 @@ import (
 // TestReleasedData opens the data directory and the backups that each release has left of a ring with ACLs. In its
 // script, the condition [since:VERSION] holds for that release and the later ones.
 func TestReleasedData(t *testing.T) {
-	for _, rel := range golden.Since("0.6.0") {
+	releases := golden.Since("0.2.0")
+	if testing.Short() {
+		releases = releases[len(releases)-1:]
+	}
+	for _, rel := range releases {
 		t.Run(rel.Version, func(t *testing.T) {
+			t.Parallel()
 			params := scriptParams("testdata/released")
 			setup := params.Setup
 			params.Setup = func(e *testscript.Env) error {
