@@ -66,14 +66,14 @@ func runIsolated() error {
 	return cmd.Run()
 }
 
-// buildReleased returns the agent of 0.4.0, or fallback if the Git history lacks that release.
+// buildReleased returns the agent of 0.7.0, or fallback if the Git history lacks that release.
 func buildReleased(fallback string) (string, error) {
-	const root, target = "../..", "bin/released/0.4.0"
+	const root, target = "../..", "bin/released/0.7.0"
 	if out, err := exec.Command("make", "-C", root, target).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("make %s: %w\n%s", target, err, out)
 	}
 	if _, err := os.Stat(filepath.Join(root, target)); err != nil {
-		fmt.Println("the Git history lacks 0.4.0, so its chart runs the current agent")
+		fmt.Println("the Git history lacks 0.7.0, so its chart runs the current agent")
 		return fallback, nil
 	}
 	return filepath.Abs(filepath.Join(root, target))

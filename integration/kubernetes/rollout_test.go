@@ -27,14 +27,14 @@ func testRollout(t *testing.T) {
 	require.Equal(t, before, after)
 }
 
-// testChartUpgrade upgrades a ring that has the chart and the image of 0.4.0.
+// testChartUpgrade upgrades a ring that has the chart and the image of 0.7.0.
 func testChartUpgrade(t *testing.T) {
 	r := newRelease(t, "upgrade")
-	r.run("helm install chord testdata/chord-plugin-0.4.0.tgz --set backup.size=1Gi,image.repository=" + releasedImage)
+	r.run("helm install chord testdata/chord-plugin-0.7.0.tgz --set backup.size=1Gi,image.repository=" + releasedImage)
 	r.token = string(r.secret("token")["token"])
 	members, secrets := r.settle(3), r.secrets()
 	r.whileWriting(func() {
-		r.upgrade("image.repository=chord-plugin") // The old chart's values stay, and lack the new ones.
+		r.upgrade("image.repository=chord-plugin") // The old chart's values stay, and lack any new ones.
 		require.Equal(t, members, r.settle(3))
 	})
 	require.Equal(t, secrets, r.secrets())
