@@ -40,7 +40,7 @@ func (s SnapshotSchedule) Interval() time.Duration {
 	return time.Duration(s.IntervalSeconds * float64(time.Second))
 }
 
-// SavedSnapshot describes a stored snapshot. Nodes before 0.4.0 report only its Time.
+// SavedSnapshot describes a stored snapshot. One that a version before 0.4.0 has saved has only its Time.
 type SavedSnapshot struct {
 	Time time.Time `json:"time"`
 	// File is the path or URL of the snapshot.

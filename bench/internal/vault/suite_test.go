@@ -15,7 +15,7 @@ func TestInvalidFlags(t *testing.T) {
 	for want, args := range map[string][]string{
 		`unknown storage "etcd"`: {"-storages=raft,etcd"},
 		`unknown workload ""`:    {"-workloads=reads,"},
-		"only to the adapter":    {"-server=vault", "-stanza=standby_reads = false"},
+		"only to the adapter":    {"-server=vault", "-stanza=mirror_memory = 0"},
 		"must not be negative":   {"-delay=-1ms"},
 		"key = value":            {"-stanza=embedded"},
 		"executable files":       {"-server", t.TempDir()},

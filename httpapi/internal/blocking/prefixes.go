@@ -12,9 +12,8 @@ import (
 // that are later still.
 //
 // For the same reason, and because tombstones are collected, the newest change does not identify a state. So the index
-// is rounded up, by less than a millisecond, until its low bits are those of the state's hash. Versions 0.3.0 and 0.4.0
-// issue higher indexes that end in the same hash. Those fit here, so a client that alternates between the versions
-// does not spin. Likewise these indexes fit at 0.5.0, which issues lower ones.
+// is rounded up, by less than a millisecond, until its low bits are those of the state's hash. A higher index that
+// ends in the same hash fits too.
 
 const (
 	// prefixBits span one millisecond of the ring's timestamps.
