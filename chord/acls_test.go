@@ -69,18 +69,6 @@ func TestACLsSurviveTheLossOfAllRecords(t *testing.T) {
 	})
 }
 
-// A member of 0.5.0 could not decode the configuration.
-func TestConfigurationHasNoACLsAtAHeldLevel(t *testing.T) {
-	t.Parallel()
-	ringtest.Virtual(t, func(t *testing.T) {
-		n := openMembers(t, 1, 1, func(_ int, cfg *Config) { cfg.MaxRingLevel = core.LevelConfiguredACLs - 1 })[0]
-		require.NoError(t, n.ChangeRecords(within(t, testTimeout), createACLState))
-		require.NotNil(t, readACLState(t, n, false))
-		require.NoError(t, core.Sleep(t.Context(), 5*time.Second))
-		require.False(t, n.core.State().Placement.Configuration().ACLs)
-	})
-}
-
 func TestACLsCanBeEnabledDuringARingChange(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {

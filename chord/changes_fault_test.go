@@ -230,30 +230,3 @@ func testFeedIsTooOldAfterForcedRemoval(t *testing.T) {
 	awaitMembers(t, nodes[:1], "m0")
 	f.expectTooOld(nodes[0])
 }
-
-func TestFeedStartsWithLastUpgrade(t *testing.T) { ringtest.Virtual(t, testFeedStartsWithLastUpgrade) }
-
-func testFeedStartsWithLastUpgrade(t *testing.T) {
-	old := Config{Name: "m2", DataDir: t.TempDir()}
-	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
-		if i == 2 {
-			cfg.Memory, cfg.DataDir, cfg.level = false, old.DataDir, 2
-		}
-	})
-	for _, n := range nodes {
-		waitReady(t, n)
-	}
-	put(t, nodes[0], "app/at level 2", "v")
-	_, err := (&feedFollower{t: t}).call(nodes[0], testTimeout)
-	require.Equal(t, backend.Unsupported, backend.CodeOf(err), "error: %v", err)
-
-	require.NoError(t, nodes[2].Close())
-	old.Seeds = []string{nodes[0].GossipAddr()}
-	nodes[2] = openNode(t, old)
-	for _, n := range nodes {
-		eventually(t, func() bool { return n.core.AtLevel(3) }, "%s is at level 3", n.cfg.Name)
-	}
-	f := followFeed(t, nodes[0])
-	put(t, nodes[1], "app/at level 3", "v")
-	f.expect(nodes[2], "app/at level 3")
-}

@@ -100,38 +100,6 @@ func TestClientIgnoresBrieflyWrongClocks(t *testing.T) {
 	})
 }
 
-// TestDriftingClockCarriesNobodyAway lets one clock gain time in steps that are too small to be taken for an error.
-func TestDriftingClockCarriesNobodyAway(t *testing.T) {
-	t.Parallel()
-	for _, drifter := range []string{"m0", "c"} {
-		ringtest.RunVirtual(t, drifter, func(t *testing.T) {
-			var off atomic.Int64
-			configure := func(cfg *Config) {
-				cfg.MaxClockDrift = time.Minute
-				if cfg.Name == drifter {
-					cfg.env.Wall = skewed(&off)
-				}
-			}
-			nodes := openThreeOnDisk(t, func(_ int, cfg *Config) {
-				cfg.MaxRingLevel = core.LevelRingTime - 1
-				configure(cfg)
-			})
-			cfg := Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}}
-			configure(&cfg)
-			nodes = append(nodes, openNode(t, cfg))
-			for range 10 {
-				requireRingTime(t, nodes, 0)
-				off.Add(int64(20 * time.Second))
-				for _, n := range nodes {
-					n.health.CompareClocks()
-				}
-			}
-			off.Store(0)
-			requireRingTime(t, nodes, 0)
-		})
-	}
-}
-
 func TestClientThatIsAheadStartsOver(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
@@ -170,10 +138,10 @@ func TestClientOutlastsADowntime(t *testing.T) {
 	})
 }
 
-func TestRingAtAHeldLevelFollowsAMemberThatIsAhead(t *testing.T) {
+func TestRingFollowsAMemberThatIsAhead(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.MaxRingLevel = core.LevelRingTime - 1 })
+		nodes := openThreeOnDisk(t, func(int, *Config) {})
 		client := openNode(t, Config{Name: "c", Role: RoleClient, Seeds: []string{nodes[1].GossipAddr()}})
 		requireRingTime(t, nodes, 0)
 		require.NoError(t, nodes[0].Close())
@@ -188,28 +156,6 @@ func TestRingAtAHeldLevelFollowsAMemberThatIsAhead(t *testing.T) {
 	})
 }
 
-func TestMemberThatIsAheadWaitsForOlderVersions(t *testing.T) {
-	t.Parallel()
-	ringtest.Virtual(t, func(t *testing.T) {
-		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.level = core.LevelRingTime - 1 })
-		requireRingTime(t, nodes, 0)
-		require.NoError(t, nodes[0].Close())
-		spoil(t, nodes[0], register.DefaultMaxDrift+2*time.Minute)
-		nodes[0] = startAgain(t, nodes[0], nodes...)
-		require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
-		require.Contains(t, problems(t, nodes[0]), "has put this node's timestamps")
-		for _, n := range nodes {
-			blamed := &[]backend.MemberCondition{{Name: "m0", Condition: string(core.WrongClock)}}
-			require.Equal(t, blamed, status(t, n).Unhealthy, n.cfg.Name)
-		}
-		requireRingTime(t, nodes[1:], 0)
-
-		require.NoError(t, core.Sleep(t.Context(), 2*time.Minute))
-		put(t, nodes[0], "k", "v")
-		require.NotContains(t, problems(t, nodes[0]), "timestamps")
-	})
-}
-
 // spoil gives a closed member the mark that version 0.3.0 stored while its clock was ahead.
 func spoil(t *testing.T, n *Node, ahead time.Duration) {
 	t.Helper()
@@ -219,29 +165,6 @@ func spoil(t *testing.T, n *Node, ahead time.Duration) {
 	s.Commit(0, []register.Write{{Seq: 1, Mark: &register.Mark{HighWater: register.Timestamp(time.Now().Add(ahead))}}}, func(_ uint64, err error) { done <- err })
 	require.NoError(t, <-done)
 	require.NoError(t, s.Close())
-}
-
-// TestSpoiledDirectoryHealsWithUpgrade checks that the ring follows one member's promises into the future, but
-// only once no older version can be left behind.
-func TestSpoiledDirectoryHealsWithUpgrade(t *testing.T) {
-	t.Parallel()
-	ringtest.Virtual(t, func(t *testing.T) {
-		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.level = core.LevelRingTime - 1 })
-		requireRingTime(t, nodes, 0)
-		for i, n := range nodes {
-			require.NoError(t, n.Close())
-			if n.cfg.level = core.LevelRingTime; i == 0 {
-				spoil(t, n, year)
-			}
-			nodes[i] = startAgain(t, n, nodes...)
-			require.NoError(t, core.Sleep(t.Context(), 35*time.Second))
-			if i == 0 {
-				require.Contains(t, problems(t, nodes[1]), "cannot work with m0")
-				requireRingTime(t, nodes[1:], 0)
-			}
-		}
-		requireRingTime(t, nodes, year-70*time.Second) // m0 has stood still during two of the waits
-	})
 }
 
 func TestDateBeyondTimestamps(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // These tests combine damage with a second fault. It must cost only the keys that it hits.
@@ -178,12 +179,15 @@ func TestForcedRemovalBesideTwoDamagedTables(t *testing.T) {
 	})
 }
 
-// Below level 5, the HTTP API would need no token without the record "state".
+// levelWithoutACLNote keeps a ring in the state before its configuration has noted that ACLs are enabled.
+const levelWithoutACLNote = ring.BaseLevel - 1
+
+// Until that note exists, the HTTP API would need no token without the record "state".
 func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
 	t.Parallel()
 	for _, survivors := range []int{1, 2} {
 		ringtest.RunVirtual(t, fmt.Sprint(survivors, " survivors"), func(t *testing.T) {
-			nodes, _ := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
+			nodes, _ := openWithTablesAt(t, 3, levelWithoutACLNote)
 			var state blockValues
 			state[0] = make([]byte, 5000)
 			rand.Read(state[0])
@@ -220,7 +224,7 @@ func TestForcedRemovalLeavesACLsEnabled(t *testing.T) {
 func TestForcedRemovalLeavesACLsEnabledIfSurvivorsDisagree(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, _ := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
+		nodes, _ := openWithTablesAt(t, 3, levelWithoutACLNote)
 		// The higher node wins between ballots of the same time.
 		slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Compare(a.core.ID.Node(), b.core.ID.Node()) })
 		var records blockValues
@@ -258,7 +262,7 @@ func TestForcedRemovalLeavesACLsEnabledIfSurvivorsDisagree(t *testing.T) {
 func TestForcedRemovalLeavesACLsEnabledIfOnlyCached(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, values := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
+		nodes, values := openWithTablesAt(t, 3, levelWithoutACLNote)
 		values.rewrite(t, nodes[0], 0, 5000)
 		verifyDisks(t, nodes[0]) // causes a compaction now, so that the next two tables stay apart
 		var records blockValues
@@ -293,7 +297,7 @@ func TestForcedRemovalLeavesACLsEnabledIfOnlyCached(t *testing.T) {
 func TestForcedRemovalLeavesACLsDisabled(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, _ := openWithTablesAt(t, 3, core.LevelConfiguredACLs-1)
+		nodes, _ := openWithTablesAt(t, 3, levelWithoutACLNote)
 		var neighbor blockValues
 		neighbor[0] = make([]byte, 200)
 		rand.Read(neighbor[0])
@@ -347,12 +351,15 @@ func TestForcedRemovalKeepsCachedCopy(t *testing.T) {
 	})
 }
 
-// Below level 4 there are no heads to name the lost keys.
+// The heads that would name the lost keys are in the same table.
 func TestForcedRemovalRefusesUnknownDamage(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, values := openWithTablesAt(t, 3, 3)
-		loseNewestCopies(t, nodes, values)
+		nodes, values := openWithTables(t, 3)
+		require.NoError(t, nodes[2].Close())
+		require.NoError(t, nodes[1].Close())
+		values.wipeTable(t, nodes[1], 5)
+		nodes[1] = startAgain(t, nodes[1], nodes...)
 		nodes[1].core.Store.Scrub()
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))
 		req := backend.RemoveRequest{Names: []string{nodes[2].cfg.Name}, Force: true, Confirm: true}

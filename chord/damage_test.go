@@ -27,7 +27,7 @@ func openWithTables(t *testing.T, members int) (nodes []*Node, values *blockValu
 // openWithTablesAt holds the ring at a level, unless that is 0.
 func openWithTablesAt(t *testing.T, members, level int) (nodes []*Node, values *blockValues) {
 	nodes = openMembers(t, members, members, func(_ int, cfg *Config) {
-		cfg.Memory, cfg.DataDir, cfg.MaxRingLevel = false, t.TempDir(), level
+		cfg.Memory, cfg.DataDir, cfg.level = false, t.TempDir(), level
 	})
 	values = &blockValues{}
 	require.NoError(t, core.Sleep(t.Context(), 5*time.Second))

@@ -570,16 +570,11 @@ func TestTakeoverLeavesNothingBesideExhaustedDisks(t *testing.T) {
 }
 
 // Vault marks a token, a lease or a mount before it deletes it, and remembers a mark that it has failed to store.
-func TestFullRingTakesASlightlyLargerValue(t *testing.T) { testGrowthOnFullDisks(t, 5, 64) }
-
-// A member of 0.5.0 would refuse the value, and the write would time out.
-func TestFullRingTakesNoLargerValueAtAHeldLevel(t *testing.T) { testGrowthOnFullDisks(t, 4, 0) }
-
-func testGrowthOnFullDisks(t *testing.T, level, growth int) {
+func TestFullRingTakesASlightlyLargerValue(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {
-		r := openFillableRing(t, 3, func(cfg *Config) { cfg.MaxRingLevel = level })
+		r := openFillableRing(t, 3, func(*Config) {})
 		n := r.nodes[0]
-		const size = 1000
+		const size, growth = 1000, 64
 		for _, w := range diskWrites {
 			require.NoError(t, w.do(within(t, testTimeout), n, w.name, make([]byte, size)))
 			ringtest.AwaitInSync(t, cores(r.nodes), []string{w.name})

@@ -8,7 +8,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/fence"
-	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/problem"
@@ -83,14 +82,6 @@ func testDropFreesSlotPermanently(t *testing.T) {
 func TestDropReportsWhyItIsBlocked(t *testing.T) { ringtest.Virtual(t, testDropReportsWhyItIsBlocked) }
 
 func testDropReportsWhyItIsBlocked(t *testing.T) {
-	old := openNode(t, Config{Name: "old", Memory: true, Expect: 1, level: fencing.LevelDrops - 1})
-	waitReady(t, old)
-	_, err := raiseAndUnlock(t, old, "lock")
-	require.NoError(t, err)
-	_, err = old.DropFence(within(t, testTimeout), "lock")
-	require.Equal(t, backend.NotReady, backend.CodeOf(err))
-	require.ErrorContains(t, err, "needs ring level 3")
-
 	nodes := openRing(t, 3)
 	f, err := raiseAndUnlock(t, nodes[0], "lock")
 	require.NoError(t, err)

@@ -104,22 +104,13 @@ func writeFencedKeys(tb testing.TB, nodes []*Node, n int) (backend.Lock, backend
 // raised. The sums field turns the comparison of checksums on or off.
 type recordingFenceRing struct {
 	fencing.Ring
-	sums    bool
 	mu      *sync.Mutex
 	listed  map[string]bool
 	settled map[string]bool
 }
 
-func (r recordingFenceRing) Sums() bool { return r.sums }
-
 func (r recordingFenceRing) ListParts(member ring.Node, lock string, parts []int, after string) (fence.Page, error) {
 	page, err := r.Ring.ListParts(member, lock, parts, after)
-	r.note(page)
-	return page, err
-}
-
-func (r recordingFenceRing) List(member ring.Node, lock, after string) (fence.Page, error) {
-	page, err := r.Ring.List(member, lock, after)
 	r.note(page)
 	return page, err
 }
@@ -140,7 +131,7 @@ func (r recordingFenceRing) Settle(key string, e register.FenceEntry) error {
 }
 
 // TestFenceSettlesOnlyDivergentKeys checks that raising a fence settles only those of the former holder's
-// keys on which the members disagree. With checksums, it must list few other keys.
+// keys on which the members disagree. It must list few other keys.
 func TestFenceSettlesOnlyDivergentKeys(t *testing.T) {
 	ringtest.Virtual(t, testFenceSettlesOnlyDivergentKeys)
 }
@@ -150,28 +141,20 @@ func testFenceSettlesOnlyDivergentKeys(t *testing.T) {
 	nodes := openRing(t, 3)
 	suspendRepair(t, nodes) // keep anti-entropy from repairing the differences
 	_, f := writeFencedKeys(t, nodes, keys)
-	for i, sums := range []bool{false, true} {
-		want := map[string]bool{}
-		for j := range 5 {
-			key := fmt.Sprintf("k/%07d", 1000*i+100*j)
-			want[key] = true
-			n := nodes[j%3]
-			done := make(chan error, 1)
-			n.core.Store.Commit(n.core.Store.Shard(key), []register.Write{{Key: key, Drop: true}}, func(_ uint64, err error) { done <- err })
-			require.NoError(t, <-done)
-		}
-		ctx := within(t, testTimeout)
-		r := recordingFenceRing{nodes[1].fencing.Ring(ctx), sums, new(sync.Mutex), map[string]bool{}, map[string]bool{}}
-		f.Token++
-		require.NoError(t, fence.Raise(r, f.Key, f.Token))
-		require.Equal(t, want, r.settled, "with sums: %v", sums)
-		if sums {
-			require.Less(t, len(r.listed), keys/100)
-		} else {
-			require.Greater(t, len(r.listed), keys)
-		}
-		for key := range want {
-			require.Equal(t, "v", get(t, nodes[2], key))
-		}
+	want := map[string]bool{}
+	for j := range 5 {
+		key := fmt.Sprintf("k/%07d", 100*j)
+		want[key] = true
+		n := nodes[j%3]
+		done := make(chan error, 1)
+		n.core.Store.Commit(n.core.Store.Shard(key), []register.Write{{Key: key, Drop: true}}, func(_ uint64, err error) { done <- err })
+		require.NoError(t, <-done)
+	}
+	r := recordingFenceRing{nodes[1].fencing.Ring(within(t, testTimeout)), new(sync.Mutex), map[string]bool{}, map[string]bool{}}
+	require.NoError(t, fence.Raise(r, f.Key, f.Token+1))
+	require.Equal(t, want, r.settled)
+	require.Less(t, len(r.listed), keys/100)
+	for key := range want {
+		require.Equal(t, "v", get(t, nodes[2], key))
 	}
 }

@@ -271,7 +271,7 @@ func TestLevelWaitsForClientAfterAllMembersRestart(t *testing.T) {
 			_, err := client.Get(within(t, 20*time.Second), "k", backend.GetOptions{})
 			require.NoError(t, err, "the ring is at level %d", status(t, upgraded).Level)
 			require.NoError(t, client.Close())
-			eventually(t, func() bool { return upgraded.core.AtLevel(3) }, "the level rises without the client")
+			eventually(t, func() bool { return status(t, upgraded).Level == 3 }, "the level rises without the client")
 		})
 	}
 }

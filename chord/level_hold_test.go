@@ -16,6 +16,7 @@ func TestOneMemberHoldsTheLevel(t *testing.T) {
 	ringtest.Virtual(t, func(t *testing.T) {
 		const held = ring.Level - 1
 		nodes := openThreeOnDisk(t, func(i int, cfg *Config) {
+			cfg.level = ring.Level // and no base level, so that there is a lower one to hold
 			if i == 0 {
 				cfg.MaxRingLevel = held
 			}

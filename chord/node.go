@@ -57,7 +57,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	}
 	n := &Node{cfg: cfg, core: core.New(core.Config{
 		Name: cfg.Name, Role: mesh.Role(role), Zone: cfg.Zone, DataDir: cfg.DataDir, Memory: cfg.Memory,
-		Level: cfg.level, HeldLevel: cfg.MaxRingLevel, MaxClockDrift: cfg.MaxClockDrift, Env: cfg.env, MeasureDisk: cfg.measureDisk,
+		BaseLevel: cfg.baseLevel, Level: cfg.level, HeldLevel: cfg.MaxRingLevel, MaxClockDrift: cfg.MaxClockDrift, Env: cfg.env, MeasureDisk: cfg.measureDisk,
 		Limits: backend.Limits{MaxKeySize: backend.DefaultMaxKeySize, MaxValueSize: cfg.MaxValueSize},
 		Log:    cfg.Logger, Metrics: cfg.Metrics,
 		NewRemovedError: func(reason string) error { return &RemovedError{Reason: reason} },
@@ -124,17 +124,17 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 	c, cfg := n.core, &n.cfg
 	var ringID ring.RingID
 	var epoch uint64
-	level := 1
+	var level int
 	if conf := self.Configuration; conf != nil {
 		ringID, epoch, level = conf.RingID, conf.Epoch, conf.Level
 	}
 	c.Mesh, err = mesh.New(mesh.Config{
 		ID: c.ID, Name: cfg.Name, Role: c.Role, Start: self.Boot, Returning: self.Rejoins,
-		RingID: ringID, Epoch: epoch, Level: cfg.level, RingLevel: level,
+		RingID: ringID, Epoch: epoch, BaseLevel: cfg.baseLevel, Level: cfg.level, RingLevel: level,
 		BindAddr: cfg.MeshAddr, AdvertiseAddr: cfg.MeshAdvertise, MaxOutgoing: cfg.MaxOutgoing,
 		TLS: cfg.TLS, RenewTLS: cfg.RenewTLS, Vouches: cfg.Vouches, Trusts: cfg.Trusts,
 		Env: cfg.env, Logger: c.Log.Named("mesh"), Metrics: cfg.Metrics,
-		OnPeer: c.Peers.OnConnection, Resting: c.NewIdleProbe(), Later: c.Peers.LaterIncarnation,
+		OnPeer: c.Peers.OnConnection, Resting: c.NewIdleProbe(), Later: c.Peers.LaterIncarnation, Outdated: c.Peers.IsOutdated,
 		Zone: cfg.Zone, ZoneOf: c.Peers.ZoneOf, Seen: c.Peers.SeenMarks, CheckSeen: n.bootstrap.CheckSeen,
 		OnRing: n.membership.OnPeerRing, OnOutlived: func(why *mesh.RefusedError) { c.Fail(why) },
 	})

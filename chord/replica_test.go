@@ -131,7 +131,7 @@ func testPopWithoutItsProposer(t *testing.T) {
 	require.Empty(t, get(t, first, "k"))
 }
 
-// TestEveryMemberOffers checks that each member of a ring at the newest level proposes for its own callers.
+// TestEveryMemberOffers checks that each member proposes for its own callers.
 func TestEveryMemberOffers(t *testing.T) { ringtest.Virtual(t, testEveryMemberOffers) }
 
 func testEveryMemberOffers(t *testing.T) {
@@ -146,7 +146,6 @@ func testEveryMemberOffers(t *testing.T) {
 	})
 	for _, n := range nodes {
 		waitReady(t, n)
-		eventually(t, func() bool { return n.core.AtLevel(ring.Level) }, "the ring's level has risen")
 	}
 	for _, n := range nodes {
 		// The keys have another primary. A put may prepare instead, for example while a peer seems unreachable.

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restore"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/register"
@@ -338,7 +337,6 @@ func testWaitingPutEndsWithRestore(t *testing.T) {
 	})
 	for _, n := range nodes {
 		waitReady(t, n)
-		eventually(t, func() bool { return n.core.AtLevel(core.LevelLargeTxns) }, "the ring's level has risen")
 	}
 	host, ctx := hostAt(t, nodes[2]), within(t, 3*testTimeout)
 	blocked.Store(true)

@@ -10,10 +10,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 
-// Simulated returns c for a node of the whole-node simulation, which supports the ring levels up to level.
+// Simulated returns c for a node of the whole-node simulation, which supports the ring levels from baseLevel to level.
 // The node passes each incoming message about a register or a vote to the two functions.
-func (c Config) Simulated(e env.Env, level int, onMessage func(register.Message), onVote func(vote.Kind)) Config {
-	c.env, c.level = e, level
+func (c Config) Simulated(e env.Env, baseLevel, level int, onMessage func(register.Message), onVote func(vote.Kind)) Config {
+	c.env, c.baseLevel, c.level = e, baseLevel, level
 	c.dropMessage = func(m register.Message) bool { onMessage(m); return false }
 	c.dropVote = func(kind vote.Kind) bool { onVote(kind); return false }
 	return c

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
@@ -200,7 +199,6 @@ func testListStream(t *testing.T) {
 func TestSnapshotOfHotKeys(t *testing.T) {
 	t.Parallel()
 	nodes := openRing(t, 3)
-	eventually(t, func() bool { return nodes[0].core.AtLevel(core.LevelLargeTxns) }, "the ring reaches its level")
 	require.NoError(t, nodes[2].Close())
 	const keys = 6
 	var started, acknowledged [keys]atomic.Int64

@@ -110,19 +110,16 @@ func TestUnchangedWriteCostsNoMoreThanAnother(t *testing.T) {
 	}
 }
 
-// A member of 0.5.0 cannot decode a forwarded change with MayKeepIndex.
-func TestForwardedWriteKeepsItsIndexFromLevel5(t *testing.T) {
+func TestForwardedWriteKeepsItsIndex(t *testing.T) {
 	t.Parallel()
-	for level, keeps := range map[int]bool{4: false, 5: true} {
-		ringtest.RunVirtual(t, fmt.Sprint("level ", level), func(t *testing.T) {
-			nodes := openMembers(t, 2, 2, func(_ int, cfg *Config) { cfg.MaxRingLevel, cfg.Replicas = level, 1 })
-			var indexes []uint64
-			for _, n := range slices.Concat(nodes, nodes) { // One of them is no owner.
-				index, err := n.Put(within(t, time.Minute), "k", []byte("v"), mayKeepIndex)
-				require.NoError(t, err)
-				indexes = append(indexes, index)
-			}
-			require.Equal(t, keeps, len(slices.Compact(indexes)) == 1)
-		})
-	}
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openMembers(t, 2, 2, func(_ int, cfg *Config) { cfg.Replicas = 1 })
+		var indexes []uint64
+		for _, n := range slices.Concat(nodes, nodes) { // One of them is no owner.
+			index, err := n.Put(within(t, time.Minute), "k", []byte("v"), mayKeepIndex)
+			require.NoError(t, err)
+			indexes = append(indexes, index)
+		}
+		require.Len(t, slices.Compact(indexes), 1)
+	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // TestWatchRounds makes random changes on all members and checks that no wakeup is lost, whether the watch
@@ -158,61 +157,6 @@ func testWatchDuringRingChanges(t *testing.T) {
 	}
 	indexes = map[backend.WatchQuery]uint64{{Prefix: "w/"}: last, {}: last}
 	check("three members again", nodes[2], nodes...)
-}
-
-// TestWatchDuringUpgrade checks that watches see every change in a ring below level 3, while the level rises, and
-// afterward.
-func TestWatchDuringUpgrade(t *testing.T) { ringtest.Virtual(t, testWatchDuringUpgrade) }
-
-func testWatchDuringUpgrade(t *testing.T) {
-	nodes := openMembers(t, 3, 3, func(i int, cfg *Config) {
-		if i == 2 {
-			cfg.Memory, cfg.DataDir, cfg.level = false, t.TempDir(), 2
-		}
-	})
-	for _, n := range nodes {
-		waitReady(t, n)
-	}
-	ctx, watcher := within(t, 3*testTimeout), nodes[0]
-	// This watch waits throughout, and its key changes only at the end.
-	quiet := make(chan uint64, 1)
-	go func() {
-		index, _ := watcher.Watch(ctx, backend.WatchQuery{Key: "quiet", After: 1})
-		quiet <- index
-	}()
-	index := uint64(1)
-	change := func() {
-		t.Helper()
-		woken := make(chan uint64, 2)
-		for _, q := range []backend.WatchQuery{{Key: "u/k", After: index}, {Prefix: "u/", After: index}} {
-			go func() {
-				got, _ := ringtest.AwaitChange(ctx, watcher, q)
-				woken <- got
-			}()
-		}
-		eventually(t, func() bool { return watcher.watch.Calls() == 3 }, "the watches are waiting")
-		var err error
-		index, err = nodes[1].Put(ctx, "u/k", nil, backend.PutOptions{})
-		require.NoError(t, err)
-		require.Equal(t, []uint64{index, index}, []uint64{<-woken, <-woken})
-	}
-	for range 10 {
-		change()
-	}
-	require.False(t, watcher.core.AtLevel(ring.Level))
-	require.NoError(t, nodes[2].Close())
-	change()
-	openNode(t, Config{Name: "m2", DataDir: nodes[2].cfg.DataDir, Seeds: []string{watcher.GossipAddr()}})
-	for !watcher.core.AtLevel(ring.Level) {
-		change()
-	}
-	for range 20 {
-		change()
-	}
-	require.Empty(t, quiet)
-	last, err := nodes[1].Put(ctx, "quiet", nil, backend.PutOptions{})
-	require.NoError(t, err)
-	require.Equal(t, last, <-quiet)
 }
 
 // TestWatchIndexAfterTombstoneCollection checks that Watch and List report a deletion's index until the

@@ -323,9 +323,9 @@ func TestWirePayloads(t *testing.T) {
 		}
 		configuration.Filled(f, "configuration")
 		zoned := wiretest.Fill[ring.Configuration]()
-		zoned.Level, zoned.ACLs = ring.ZoneLevel, false
+		zoned.Level, zoned.ACLs = 3, false
 		configuration.Value(f, "configuration with zones", zoned)
-		zoned.Level, zoned.ACLs = core.LevelConfiguredACLs, true
+		zoned.Level, zoned.ACLs = 5, true
 		configuration.Value(f, "configuration with ACLs", zoned)
 
 		wiretest.Reflective[backend.ZoneChange](json.Marshal, json.Unmarshal).Filled(f, "unconfirmed change")

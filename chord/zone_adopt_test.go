@@ -78,12 +78,12 @@ func restartInZone(t *testing.T, nodes []*Node, i int, zone string) {
 	eventually(t, nodes[i].core.InQuorum, "%s has rejoined", cfg.Name)
 }
 
-// TestRollingRestartAdoptsZones upgrades a ring of level 2 and sets the zones, one member at a time. It then
+// TestRollingRestartAdoptsZones sets the zones of a ring, one member at a time. It then
 // moves a member while another is down. With three replicas on five members, both changes move keys.
 func TestRollingRestartAdoptsZones(t *testing.T) { ringtest.Virtual(t, testRollingRestartAdoptsZones) }
 
 func testRollingRestartAdoptsZones(t *testing.T) {
-	nodes := openMembers(t, 5, 5, func(_ int, cfg *Config) { cfg.Memory, cfg.DataDir, cfg.Replicas, cfg.level = false, t.TempDir(), 3, 2 })
+	nodes := openMembers(t, 5, 5, func(_ int, cfg *Config) { cfg.Memory, cfg.DataDir, cfg.Replicas = false, t.TempDir(), 3 })
 	for _, n := range nodes {
 		waitReady(t, n)
 	}
@@ -96,7 +96,7 @@ func testRollingRestartAdoptsZones(t *testing.T) {
 		}
 	}
 	awaitLayout(t, nodes, "a:m0,m1 b:m2,m3 c:m4")
-	require.EqualValues(t, 4, status(t, nodes[0]).Epoch, "one epoch raises the level, and one joint change adopts the zones")
+	require.EqualValues(t, 3, status(t, nodes[0]).Epoch, "one joint change adopts the zones")
 	for _, key := range keys {
 		eventually(t, func() bool { return ringtest.Held(t, nodes[4].core, key).Live }, "the only member of zone c has copied %s", key)
 	}
@@ -111,7 +111,7 @@ func testRollingRestartAdoptsZones(t *testing.T) {
 	nodes = slices.Delete(nodes, 3, 4)
 	restartInZone(t, nodes, 0, "c")
 	awaitLayout(t, nodes, "a:m1 b:m2,m3 c:m0,m4")
-	require.EqualValues(t, 6, status(t, nodes[0]).Epoch)
+	require.EqualValues(t, 5, status(t, nodes[0]).Epoch)
 	for i, key := range keys {
 		eventually(t, func() bool { return ringtest.Held(t, nodes[1].core, key).Live }, "the only member of zone a has copied %s", key)
 		require.Equal(t, key, get(t, nodes[i%len(nodes)], key))
@@ -164,7 +164,6 @@ func testJoinersAreRefusedOrWait(t *testing.T) {
 	for want, cfg := range map[string]Config{
 		`"none" cannot join: it has no zone, and the ring has the zones a, b; restart it with zone`: {Name: "none"},
 		`differs only in case from the ring's zone "b"; restart it with zone set to "b"`:            {Name: "upper", Zone: "B"},
-		"or newer, and set zone on a member (the ring has the zones a, b)":                          {Name: "old", level: 2},
 	} {
 		n := start(cfg)
 		eventually(t, func() bool {

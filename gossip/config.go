@@ -36,7 +36,7 @@ type Config struct {
 	// until they respond.
 	Seeds []string
 	// RingName and Datacenter restrict which ring the node joins: the names must be equal, and so must the
-	// datacenters if both sides have one. They require a Level of at least 4.
+	// datacenters if both sides have one.
 	RingName, Datacenter string
 	// FormerMember lets a node without seeds join a ring that contacts it, even if that ring does not ask for it
 	// by name.
@@ -47,7 +47,7 @@ type Config struct {
 	Keys [][]byte
 	// MeshAddr, HTTPAddr and Version are announced to other nodes.
 	MeshAddr, HTTPAddr, Version string
-	// Zone is the node's availability zone, or empty. A zone requires a Level of at least ring.ZoneLevel.
+	// Zone is the node's availability zone, or empty.
 	Zone string
 	// Level is the highest ring level that the node supports. It is announced to other nodes.
 	Level int

@@ -14,7 +14,7 @@ import (
 
 func scopedConfig(name string, id ring.RingID, ringName, datacenter string, seeds ...*peer) Config {
 	c := testConfig(name, seeds...)
-	c.Level, c.RingID, c.RingName, c.Datacenter = scopeLevel, id, ringName, datacenter
+	c.Level, c.RingID, c.RingName, c.Datacenter = ring.Level, id, ringName, datacenter
 	if id != "" {
 		c.Epoch = 1
 	}

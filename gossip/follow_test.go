@@ -123,27 +123,11 @@ func TestMoveSkipsUnusableAddresses(t *testing.T) {
 	require.False(t, b.isolated.Load(), "a warning about the previous address still hides send errors")
 }
 
-// An older node that was down during the move refuses the new name, and its log does not say what to do.
-func TestMovedNodeWarnsOfOlderNode(t *testing.T) { virtual.Test(t, testMovedNodeWarnsOfOlderNode) }
-
-func testMovedNodeWarnsOfOlderNode(t *testing.T) {
-	c := testConfig("b")
-	c.Level = moveLevel
-	b, dns := startNamed(t, c, "127.0.43.9")
-	dns.answer(t, "127.0.0.1")
-	c = testConfig("old", b)
-	c.Level = moveLevel - 1
-	start(t, c)
-	eventually(t, time.Minute, "a warning", func() bool { return strings.Contains(b.log.String(), "restart this node") })
-}
-
 func TestMoveIsRefused(t *testing.T) {
-	g := &Gossip{table: newTable(), advertise: hostPort{net.ParseIP("10.0.0.1"), 7946}, self: Node{Level: moveLevel}}
+	g := &Gossip{table: newTable(), advertise: hostPort{net.ParseIP("10.0.0.1"), 7946}}
 	to := hostPort{net.ParseIP("10.0.0.2"), 7946}
 	require.NoError(t, g.checkMove(to))
 	require.ErrorContains(t, g.checkMove(hostPort{net.ParseIP("127.0.1.1"), 7946}), "other machines cannot reach")
-	g.table.set(Node{ID: testID("old"), Name: "old", Level: moveLevel - 1}, testTime)
-	require.ErrorContains(t, g.checkMove(to), "restart this node")
 }
 
 func TestTableIgnoresPreviousAddress(t *testing.T) {

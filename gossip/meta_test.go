@@ -23,6 +23,7 @@ func biggest() Node {
 
 func TestMetaFits(t *testing.T) {
 	n := biggest()
+	n.Level, n.scope = ring.Level, newScope("prod", "east")
 	b, err := encodeMeta(&n)
 	require.NoError(t, err)
 	require.LessOrEqual(t, len(b), memberlist.MetaMaxSize)
@@ -39,7 +40,11 @@ func TestMetaFits(t *testing.T) {
 	back, err = decodeMeta(more)
 	require.NoError(t, err)
 	require.Equal(t, n, back)
-	for i := range b {
+	firstRelease := b[:len(b)-scopeBytes-4] // without the returning byte, the level, the flags and the zone
+	back, err = decodeMeta(firstRelease)
+	require.NoError(t, err)
+	require.Equal(t, biggest(), back)
+	for i := range firstRelease {
 		_, err := decodeMeta(b[:i])
 		require.ErrorIs(t, err, errShortMeta)
 	}
@@ -47,7 +52,7 @@ func TestMetaFits(t *testing.T) {
 
 func TestZoneTakesTheRemainingSpace(t *testing.T) {
 	n := biggest()
-	n.Level, n.Zone = ring.ZoneLevel, strings.Repeat("z", ring.MaxZone)
+	n.Level, n.Zone = ring.Level, strings.Repeat("z", ring.MaxZone)
 	_, err := encodeMeta(&n)
 	require.ErrorContains(t, err, "47 bytes too long together")
 	n.HTTPAddr = n.HTTPAddr[47:]
@@ -72,8 +77,7 @@ func TestMetaRefuses(t *testing.T) {
 		"name is not valid UTF-8":                      func(n *Node) { n.Name = "\xff" },
 		"lowercase hex digits":                         func(n *Node) { n.RingID = ring.RingID(strings.Repeat("A", 32)) },
 		"not all zero":                                 func(n *Node) { n.RingID = ring.RingID(strings.Repeat("0", 32)) },
-		"must support level 3":                         func(n *Node) { n.Zone = "a" },
-		"not a valid zone name":                        func(n *Node) { n.Zone, n.Level = "a b", ring.ZoneLevel },
+		"not a valid zone name":                        func(n *Node) { n.Zone, n.Level = "a b", ring.Level },
 		"invalid boot 0":                               func(n *Node) { n.Boot = 0 },
 	} {
 		n := biggest()
@@ -98,7 +102,7 @@ func TestMetaRefuses(t *testing.T) {
 
 func FuzzDecodeMeta(all *testing.F) {
 	f := fuzzseed.Of(all)
-	for _, n := range []Node{biggest(), {ID: testID("a"), Name: "a", Role: RoleMember, Boot: 1, Level: ring.ZoneLevel, Zone: "z"}} {
+	for _, n := range []Node{biggest(), {ID: testID("a"), Name: "a", Role: RoleMember, Boot: 1, Level: ring.Level, Zone: "z"}} {
 		b, err := encodeMeta(&n)
 		require.NoError(f, err)
 		f.Add(b)

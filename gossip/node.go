@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -58,8 +59,7 @@ type Node struct {
 	GossipAddr, MeshAddr, HTTPAddr string
 	// Version is the node's build version.
 	Version string
-	// Level is the highest ring level that the node supports. It is 0 for the first release, which does not
-	// announce one.
+	// Level is the highest ring level that the node supports.
 	Level int
 	// RingID is the ring that the node belongs to or has discovered. It is empty if there is none.
 	RingID ring.RingID
@@ -140,3 +140,10 @@ func movesOf(listName string) uint32 {
 	}
 	return uint32(moves)
 }
+
+// outdatedVersion matches the releases before 0.7.0. Only its version tells 0.6.0 from 0.7.0, which has the same level.
+var outdatedVersion = regexp.MustCompile(`^0\.[1-6]\.`)
+
+// IsOutdated reports whether the node runs a release that cannot share a ring with this one. Gossip still admits it, so
+// that the operator can be told.
+func (n *Node) IsOutdated() bool { return outdatedVersion.MatchString(n.Version) }

@@ -22,16 +22,13 @@ func TestWireMetadata(t *testing.T) {
 		codec := wiretest.Codec[Node]{Encode: encodeMeta, Decode: decodeMeta, Adjust: adjustGoldenNode}
 		codec.Filled(f, "member")
 
-		// The bytes after the version are sent only when they are needed.
+		// The bytes after the level are sent only when they are needed.
 		n := Node{ID: ring.NodeID([]byte("client")), Name: "client", Role: RoleClient, Boot: 1}
-		codec.Value(f, "client with no ring or level", n)
 		n.Level = 2
 		codec.Value(f, "client with a level", n)
-		n.Level, n.Returning = 0, true
-		codec.Value(f, "returning client with no level", n)
-		n.Level, n.Returning, n.Zone = ring.ZoneLevel, false, "eu-west-1a"
+		n.Level, n.Zone = 3, "eu-west-1a"
 		codec.Value(f, "client with a zone", n)
-		n.Level, n.Zone, n.scope = scopeLevel, "", newScope("prod", "east")
+		n.Level, n.Zone, n.scope = 4, "", newScope("prod", "east")
 		codec.Value(f, "client with a scope", n)
 	})
 }

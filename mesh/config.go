@@ -61,8 +61,8 @@ type Config struct {
 	RingID ring.RingID
 	Epoch  uint64
 	// Level is the highest ring level that the node supports. RingLevel is the level of its ring, which
-	// SetLevel changes. Zero means 1.
-	Level, RingLevel int
+	// SetLevel changes. The node works at BaseLevel even in a ring of a lower level, and refuses nodes that do not.
+	BaseLevel, Level, RingLevel int
 	// Start is the node's incarnation number, counted from 1, or 0 if starts are not counted. Returning
 	// means that the node has not yet been cleared to replace its previous incarnation; see MarkAdmitted.
 	Start     uint64
@@ -152,6 +152,9 @@ type Config struct {
 	// Later, if not nil, returns the number of the incarnation that has replaced the given incarnation of a
 	// peer, or 0 if there is none. It must not call the mesh.
 	Later func(id ring.ID, start uint64) uint64
+	// Outdated, if not nil, reports whether the given incarnation of a peer is known to run a release that cannot work
+	// beside this one, which its hello may not show. It must not call the mesh.
+	Outdated func(id ring.ID, start uint64) bool
 	// Seen, if not nil, returns a number that stands for the latest state that this node has seen of a peer, or
 	// 0. It must not call the mesh. The handshake passes any other number than 0 to that peer's CheckSeen, if
 	// that is not nil. An error from it ends the connection before any message is exchanged.

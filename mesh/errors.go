@@ -95,7 +95,7 @@ const (
 	RefusedFull
 	// RefusedForgotten means that the connection is not, or no longer, wanted.
 	RefusedForgotten
-	// RefusedLevel means that the node does not support its ring's level.
+	// RefusedLevel means that the node does not support its ring's level, or is too old for its peer.
 	RefusedLevel
 	// RefusedCertificate means that the node's certificate does not match what the node claims to be.
 	RefusedCertificate

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -213,7 +214,7 @@ func (m *Mesh) admit(c *Conn, theirs *hello) (*hello, *RefusedError) {
 	defer m.mu.Unlock()
 	own := m.nextHello()
 	own.Seen = m.seen(c.id)
-	if r := own.check(theirs, ring.ID{}); r != nil {
+	if r := cmp.Or(m.checkOutdated(c), own.check(theirs, ring.ID{})); r != nil {
 		return nil, r
 	}
 	// If both sides dial at once, the connection dialed by the smaller ID wins. If that is this node and it

@@ -34,8 +34,10 @@ func TestHandshakeMismatch(t *testing.T) {
 		{"other ring", func(c *Config) { c.RingID = "ffffffffffffffffffffffffffffffff" }, nil, b.ID, "rings never merge"},
 		{"newer protocol", nil, func(a *Mesh) { a.protocol = [2]uint16{2, 3} }, b.ID, "supports mesh protocol 2 to 3"},
 		{"older protocol", nil, func(a *Mesh) { a.protocol = [2]uint16{0, 0} }, b.ID, "run compatible versions"},
-		{"older than the ring", func(c *Config) { c.Level = 1 }, nil, b.ID, "does not support level 2 of ring " + string(testRing) + "; upgrade it to chord-plugin 0.2.0 or newer"},
+		{"older than the ring", func(c *Config) { c.Level = 1 }, nil, b.ID, "does not support level 2 of ring " + string(testRing) + "; upgrade it to chord-plugin 0.7.0 or newer"},
+
 		{"newer ring", func(c *Config) { c.Level, c.RingLevel = 3, 3 }, nil, b.ID, "does not support level 3"},
+		{"below the base level", func(c *Config) { c.RingLevel = 1 }, nil, b.ID, "stop all nodes"},
 		{"same node ID", func(c *Config) { c.ID = b.ID }, nil, other, "run with the same node ID"},
 		{"colliding node ID", func(c *Config) { c.ID = collision }, nil, other, "share the first 64 bits"},
 		{"another node", nil, nil, other, "expected node " + other.Short() + ", but reached b"},
@@ -45,7 +47,7 @@ func TestHandshakeMismatch(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			var logA, logB logBuffer
 			ca, cb := testConfig("a"), b
-			ca.Level, cb.Level, cb.RingLevel = 2, 2, 2
+			ca.Level, ca.RingLevel, cb.BaseLevel, cb.Level = 2, 2, 2, 2
 			ca.Logger, cb.Logger = logA.logger(), logB.logger()
 			if tc.edit != nil {
 				tc.edit(&ca)

@@ -11,7 +11,7 @@ import (
 // errChanging means that no drop can begin, because a ring change is in progress.
 var errChanging = errors.New("the ring's members are changing")
 
-// DropRing is the environment that a drop runs on. Its configuration must have level 3 or above.
+// DropRing is the environment that a drop runs on.
 type DropRing interface {
 	Ring
 	// Confirm is like Install, but also returns an upper bound on the timestamps of the ballots that the

@@ -18,8 +18,8 @@ type listingRing struct {
 	settled []string
 }
 
-func (r *listingRing) List(member ring.Node, lock, after string) (Page, error) {
-	page, err := r.outageRing.List(member, lock, after)
+func (r *listingRing) ListParts(member ring.Node, lock string, parts []int, after string) (Page, error) {
+	page, err := r.outageRing.ListParts(member, lock, parts, after)
 	page.Cells = r.cells[member]
 	return page, err
 }

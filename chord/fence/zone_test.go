@@ -52,9 +52,16 @@ func (r *outageRing) Confirm(member ring.Node, e register.FenceEntry) (uint64, r
 	return epoch, known, 1, err
 }
 
-func (r *outageRing) Sums() bool { return false }
+// Sum reports a difference in the bucket of the key "k", so that the members are asked to list it.
+func (r *outageRing) Sum(member ring.Node, by []ring.Node, _ int) (uint64, []Sum, error) {
+	sums := make([]Sum, register.FencedParts)
+	if member == by[0] {
+		sums[register.FencedPart("k")][0] = 1
+	}
+	return r.placement.Configuration().Epoch, sums, nil
+}
 
-func (r *outageRing) List(ring.Node, string, string) (Page, error) {
+func (r *outageRing) ListParts(ring.Node, string, []int, string) (Page, error) {
 	return Page{Epoch: r.placement.Configuration().Epoch}, nil
 }
 
@@ -135,11 +142,11 @@ type damagedRing struct {
 	damaged zonetest.Outage
 }
 
-func (r damagedRing) List(member ring.Node, lock, after string) (Page, error) {
+func (r damagedRing) ListParts(member ring.Node, lock string, parts []int, after string) (Page, error) {
 	if r.damaged.Has(member) {
 		return Page{}, register.ErrUnreadable
 	}
-	return r.outageRing.List(member, lock, after)
+	return r.outageRing.ListParts(member, lock, parts, after)
 }
 
 func TestRaiseWithDamagedMembers(t *testing.T) {

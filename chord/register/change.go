@@ -41,7 +41,7 @@ const (
 	// End ends a live session, and returns the resulting session.
 	End
 	// Beat increments the coordinator's heartbeat count in a pending status, and returns the resulting
-	// status. Members of level 1 do not support it.
+	// status.
 	Beat
 )
 

@@ -30,6 +30,8 @@ type Config struct {
 	Rand *rand.Rand
 	// Essential, if not nil, selects a few keys that a full disk keeps accepting until it is exhausted.
 	Essential func(key string) bool
+	// NoOffers lets a test on three members run the rounds of a larger ring, which begin with a Prepare to all owners.
+	NoOffers bool
 
 	// MaxDrift is how far ahead of the local clock a timestamp may be. Default 10 min.
 	MaxDrift time.Duration

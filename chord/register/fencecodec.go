@@ -11,7 +11,7 @@ import (
 // maxEncodedNodes is the longest FenceEntry.By that the decoder accepts.
 const maxEncodedNodes = 1 << 16
 
-// The encoding versions of a FenceEntry. Only rings of level 3 and above use entryWithDrop.
+// The encoding versions of a FenceEntry.
 const (
 	entryPlain    = 1
 	entryWithDrop = 2

@@ -80,8 +80,8 @@ func TestAnswersToReadsDoNotPileUp(t *testing.T) {
 
 // The Undo cell of the value that a fenced write replaces is discarded, so it does not count toward the limit.
 func TestFencedWritesOfLargestValues(t *testing.T) {
-	for _, level := range []int{offerLevel - 1, offerLevel} {
-		a := newHarnessAt(t, level, Config{})
+	for _, offers := range []bool{false, true} {
+		a := newHarness(t, Config{NoOffers: !offers})
 		data := make([]byte, MaxCellData/2+1)
 		for i, step := range []struct {
 			size int
@@ -93,10 +93,10 @@ func TestFencedWritesOfLargestValues(t *testing.T) {
 				a.answerWith(a.disk.byKey["k"])
 			}
 			if len(a.got) != 1 {
-				t.Fatalf("level %d, write %d: %d results", level, i, len(a.got))
+				t.Fatalf("offers %v, write %d: %d results", offers, i, len(a.got))
 			}
 			if got := a.got[0].Outcome; got != step.want {
-				t.Errorf("level %d, write %d of %d bytes: %v, want %v", level, i, step.size, got, step.want)
+				t.Errorf("offers %v, write %d of %d bytes: %v, want %v", offers, i, step.size, got, step.want)
 			}
 		}
 	}

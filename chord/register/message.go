@@ -43,7 +43,7 @@ const (
 	MsgDrift
 	// MsgOffer is an Accept whose ballot lacks only the receiver's promise. The other promises reported the
 	// cell accepted at Base or, if Base is zero, no cell. The value's lineage then begins at Forgot. Like an
-	// Accept, an Offer is sent at most once. It requires ring level 3.
+	// Accept, an Offer is sent at most once.
 	MsgOffer
 	// MsgDecline rejects the Offer at Ballot, because the acceptor holds another cell or has forgotten more.
 	// It includes Forgot.

@@ -15,31 +15,31 @@ import (
 func TestOwnerTracksHotKey(t *testing.T) {
 	const busy = "b writes"
 	for name, tc := range map[string]struct {
-		level int
-		steps []string
-		want  string // result of the final read
+		offers string
+		steps  []string
+		want   string // result of the final read
 	}{
-		"applied": {2, []string{
+		"applied": {"no", []string{
 			"submit a 2 put k 20", "deliver kind=accept", "drop kind=accepted", busy,
 		}, "done 139 "},
-		"not applied": {2, []string{
+		"not applied": {"no", []string{
 			"submit a 2 put k 20", "drop", "submit b 3 put k 30", "drop to=a", "settle", busy,
 		}, "done 20 "},
-		"first sent long after it began": {2, []string{
+		"first sent long after it began": {"no", []string{
 			"submit b 3 put k 30", "settle", "submit a 5 put k 50", "submit a 2 put k 20", "drop", busy,
 			"tick 600ms", "deliver kind=prepare", "stall a", "deliver kind=promise", "drop", busy, "resume a",
 		}, "done 20 "},
-		"sent after late promises": {2, []string{
+		"sent after late promises": {"no", []string{
 			"submit b 3 put k 30", "settle", "submit a 2 put k 20", "deliver kind=prepare", "hold kind=promise", busy,
 			"release", "settle", busy,
 		}, "done 20 "},
-		"offered and applied": {3, []string{
+		"offered and applied": {"yes", []string{
 			"submit b 3 put k 30", "settle", "tick 1s", "submit a 2 put k 20", "deliver kind=offer", "drop kind=accepted", busy,
 		}, "done 139 "},
-		"offered and not applied": {3, []string{
+		"offered and not applied": {"yes", []string{
 			"submit b 3 put k 30", "settle", "tick 1s", "submit a 2 put k 20", "drop", busy,
 		}, "done 20 "},
-		"forwarded and applied": {3, []string{
+		"forwarded and applied": {"yes", []string{
 			"slow a a", "submit b 3 put k 30", "settle", "submit a 2 put k 20", "deliver kind=forward", "deliver kind=accept",
 			"deliver kind=accepted", "drop kind=result", busy,
 		}, "done 139 "},
@@ -51,7 +51,7 @@ func TestOwnerTracksHotKey(t *testing.T) {
 				words := strings.Fields(line)
 				said.WriteString(s.Do(words[0], words[1:]))
 			}
-			for _, line := range []string{fmt.Sprint("ring members=3 replicas=3 level=", tc.level), "submit a 1 put k 10", "settle", "slow b a"} {
+			for _, line := range []string{"ring members=3 replicas=3 offers=" + tc.offers, "submit a 1 put k 10", "settle", "slow b a"} {
 				do(line)
 			}
 			token := 100

@@ -41,20 +41,15 @@ type harness struct {
 	newer []ring.Node
 }
 
-func newHarness(t testing.TB, cfg Config) *harness {
-	t.Helper()
-	return newHarnessAt(t, ring.Level, cfg)
-}
-
-// newPreparingHarness returns a primary whose ring has no offers, so that its rounds begin with a Prepare.
+// newPreparingHarness returns a primary whose rounds begin with a Prepare.
 func newPreparingHarness(t testing.TB) *harness {
 	t.Helper()
-	return newHarnessAt(t, offerLevel-1, Config{})
+	return newHarness(t, Config{NoOffers: true})
 }
 
-func newHarnessAt(t testing.TB, level int, cfg Config) *harness {
+func newHarness(t testing.TB, cfg Config) *harness {
 	t.Helper()
-	c := &ring.Configuration{RingID: ring.RingID(strings.Repeat("0", 32)), Epoch: 1, Level: level, New: ring.Side{Replicas: 3}}
+	c := &ring.Configuration{RingID: ring.RingID(strings.Repeat("0", 32)), Epoch: 1, Level: ring.Level, New: ring.Side{Replicas: 3}}
 	for i := range 3 {
 		c.New.Members = append(c.New.Members, ring.Member{ID: ring.NodeID(fmt.Appendf(nil, "member %d", i)), Name: fmt.Sprint(i), Tokens: 8})
 	}

@@ -25,7 +25,7 @@ type zonedRing struct {
 
 func newZonedRing() zonedRing {
 	r := zonedRing{Configuration: ringOf(9, 5)}
-	r.Level = ring.ZoneLevel
+	r.Level = ring.Level
 	for i := range r.New.Members {
 		m := &r.New.Members[i]
 		if m.Zone = fmt.Sprint("z", i%3); i%3 == 0 {

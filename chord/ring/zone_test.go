@@ -170,7 +170,6 @@ func TestCheckZone(t *testing.T) {
 
 func TestValidateZones(t *testing.T) {
 	for want, change := range map[string]func(*Configuration){
-		"zones need ring level 3":    func(c *Configuration) { c.Level = 2 },
 		"has no zone, but other":     func(c *Configuration) { c.New.Members[1].Zone = "" },
 		"is not a valid zone name":   func(c *Configuration) { c.New.Members[1].Zone = "a b" },
 		"differ only in case":        func(c *Configuration) { c.New.Members[1].Zone = strings.ToUpper(c.New.Members[1].Zone) },
@@ -211,10 +210,6 @@ func TestBeginWithZones(t *testing.T) {
 	}
 	if next := begin(plain, Plan{Join: []Member{zonedJoiner}}); next.New.HasZones() || len(next.New.Members) != 6 {
 		t.Errorf("a joiner with a zone in a ring without zones gives %+v", next)
-	}
-	plain.Level = ZoneLevel - 1
-	if next := begin(plain, Plan{Zones: all}); next != nil {
-		t.Errorf("a ring of level 2 adopted zones: %+v", next)
 	}
 
 	if next := begin(zoned, Plan{Zones: all}); next != nil {

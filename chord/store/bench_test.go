@@ -23,14 +23,11 @@ func cpu() time.Duration {
 }
 
 // BenchmarkCommit runs concurrent writers against the disk of the temporary directory. Each waits for its
-// own write of a 64-byte key and a 256-byte value. The change log is on disk from level 3 on, and the heads
-// from level 4.
+// own write of a 64-byte key and a 256-byte value.
 func BenchmarkCommit(b *testing.B) {
-	for _, bc := range []struct{ waiting, level int }{{1, 2}, {1, 3}, {64, 2}, {64, 3}, {64, 4}, {256, 2}, {256, 3}, {256, 4}} {
-		waiting := bc.waiting
-		b.Run(fmt.Sprintf("waiting=%d/level=%d", waiting, bc.level), func(b *testing.B) {
+	for _, waiting := range []int{1, 64, 256} {
+		b.Run(fmt.Sprintf("waiting=%d", waiting), func(b *testing.B) {
 			s := mustOpen(b, Options{Dir: b.TempDir()})
-			require.NoError(b, s.Install(configurationAt(bc.level)))
 			cell := cellOf(1, 248)
 			b.ReportAllocs()
 			b.ResetTimer()

@@ -30,9 +30,7 @@ func layeredCell(version uint64) register.Cell {
 func layered(t *testing.T) (*vfs.MemFS, []table) {
 	mem := vfs.NewCrashableMem()
 	s := openUncompacted(t, mem)
-	conf := configuration(1, 1)
-	conf.Level = headFormat
-	require.NoError(t, s.Install(conf))
+	require.NoError(t, s.Install(configuration(1, 1)))
 	for version := range uint64(2) {
 		for i := range layeredKeys {
 			put(t, s, layeredKey(i), layeredCell(version+1))

@@ -14,8 +14,8 @@ import (
 const (
 	// oldestFormat and newestFormat bound the data directory formats that this build reads. The format
 	// covers the FORMAT file, the other directory entries, the keys and values in Pebble, and the Shard
-	// function. A directory's format is the highest level that the member's ring has reached, so that no
-	// build opens data that it could misread.
+	// function. A directory's format is the highest level at which its member has worked, so that no
+	// build opens data that it could misread. upgrade.go opens the earlier formats.
 	oldestFormat = 1
 	newestFormat = ring.Level
 	// maxFormatFile is the maximum size of the FORMAT file in bytes.
@@ -94,16 +94,16 @@ const (
 	tableIndex         = 'x' // -> version 1, indexVersion, the boot up to which the indexes are complete; during a rebuild, the last key done
 	tableFenced        = 'g' // + part of the key, 2 bytes big-endian, key -> time and node of the accepted ballot, 8 bytes big-endian each
 	tableCopied        = 'p' // -> version 1, epoch, bound, part (the bits of a float64), 8 bytes big-endian each, the last key
-	tableVote          = 'v' // + time and node of the ballot, 8 bytes big-endian each -> an open vote, as a vote.MsgVote; from format 3 on
+	tableVote          = 'v' // + time and node of the ballot, 8 bytes big-endian each -> an open vote, as a vote.MsgVote
 	tableReturning     = 'b' // -> version 1, the boot and the marks of RejoinState, the last boot, 8 bytes big-endian each
 	tableBatch         = 'k' // -> version 1, the shards; + number of the last batch -> version 1, the batches in Progress; 8 bytes big-endian each
 	tablePeer          = 'o' // + ID of another member -> version 1, the fields of PeerState, big-endian
 	tableRestored      = 'n' // -> the last Options.Restored
 	tableDeparting     = 'u' // -> version 1; exists while Store.Departing is true
-	tableLog           = 'L' // + number of the last entry, 8 bytes big-endian -> the changes of one batch, see log_format.go; from format 3 on; sorts before all other tables
-	tableHead          = 'M' // + key -> the cell's head, encoded as a cell; from format 4 on
+	tableLog           = 'L' // + number of the last entry, 8 bytes big-endian -> the changes of one batch, see log_format.go; sorts before all other tables
+	tableHead          = 'M' // + key -> the cell's head, encoded as a cell
 	tableHeadsBuilt    = 'y' // -> version 1; during a build of the heads, the row of the next cell
-	tableSegments      = 's' // -> version 1, then for each segment of the log its identity, start, end and size, 8 bytes big-endian each; from format 3 on
+	tableSegments      = 's' // -> version 1, then for each segment of the log its identity, start, end and size, 8 bytes big-endian each
 )
 
 // nodeBytes is the length of Identity.Node.

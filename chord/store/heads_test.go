@@ -1,7 +1,6 @@
 package store
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -66,7 +65,6 @@ func TestReadersOfHeadsLoadNoValues(t *testing.T) {
 		return false
 	}}
 	s := openUncompacted(t, f.wrap(vfs.NewMem()))
-	require.NoError(t, s.Install(configurationAt(headFormat)))
 	var keys []string
 	var writes []register.Write
 	for i := range 200 {
@@ -98,16 +96,12 @@ func TestHeadsAreBuiltOnline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keys, size = 48, headStepBytes / 8
 		mem, rng := vfs.NewCrashableMem(), rand.New(rand.NewPCG(1, 1))
-		s := openLogged(t, small(mem))
+		s := mustOpen(t, small(mem))
 		for i := range keys {
 			put(t, s, bulkKey(i), cellOf(1, size))
 		}
-		require.NoError(t, s.forEachRow(tableHead, nil, func(key, _ []byte) error {
-			return fmt.Errorf("%q has a head, which an older build would not maintain", key)
-		}))
-		conf := configurationAt(headFormat)
-		conf.Epoch++
-		require.NoError(t, s.Install(conf))
+		downgrade(t, s, 3)
+		s = reopen(t, s, small(mem))
 		steps := uint64(1)
 		for synctest.Wait(); !s.heads.complete.Load(); synctest.Wait() {
 			steps++

@@ -123,31 +123,6 @@ func (s *Store) pruneLater(rows [][]byte) {
 	q.wake.Signal()
 }
 
-// loadIndex rebuilds the indexes unless they are known to be complete, which means maintained under this
-// indexVersion through the previous boot. Builds without indexes, or with other ones, still count their
-// boots, which reveals the gap. An interrupted rebuild is resumed.
-func (s *Store) loadIndex(ready bool) error {
-	if !ready {
-		return nil
-	}
-	b, closer, err := s.db.Get(indexKey)
-	var done []byte
-	if err == nil {
-		var complete bool
-		complete, done = decodeIndex(b, s.identity.Boot)
-		if err = closer.Close(); err == nil && complete {
-			return nil
-		}
-	}
-	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
-		return fmt.Errorf("read the indexes: %w", err)
-	}
-	if err := s.rebuild(done); err != nil {
-		return fmt.Errorf("rebuild the indexes: %w", err)
-	}
-	return nil
-}
-
 // encodeIndex encodes the row that marks the indexes as complete as of a boot.
 func encodeIndex(boot uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{rowVersion, indexVersion}, boot)

@@ -75,7 +75,7 @@ func TestLogAfterCrash(t *testing.T) {
 	if testing.Short() {
 		batches = 28
 	}
-	s := openLogged(t, options(fs))
+	s := mustOpen(t, options(fs))
 	var positions []LogPosition
 	for batch := range batches {
 		positions = append(positions, s.LogEnd())

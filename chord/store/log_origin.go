@@ -9,7 +9,7 @@ func (s *Store) LogOrigin() (LogPosition, bool) {
 	l := &s.changes
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.segments) == 0 || l.segments[0].start != firstBoot<<bootBits {
+	if l.segments[0].start != firstBoot<<bootBits {
 		return LogPosition{}, false
 	}
 	return LogPosition{Log: l.segments[0].log, Number: l.segments[0].start}, true

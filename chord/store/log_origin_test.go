@@ -8,7 +8,7 @@ import (
 
 func TestLogOriginPrecedesEveryCell(t *testing.T) {
 	opts := Options{Dir: t.TempDir()}
-	s := openLogged(t, opts)
+	s := mustOpen(t, opts)
 	putMany(t, s, "k", 0, 2)
 	s = reopen(t, s, opts)
 	putMany(t, s, "k", 2, 1)
@@ -17,18 +17,8 @@ func TestLogOriginPrecedesEveryCell(t *testing.T) {
 	require.Equal(t, []string{"k0", "k1", "k2"}, keysAfter(t, s, origin))
 }
 
-func TestLogHasNoOriginIfItBeganLate(t *testing.T) {
-	s := mustOpen(t, Options{Memory: true})
-	putMany(t, s, "k", 0, 1)
-	_, ok := s.LogOrigin()
-	require.False(t, ok, "the log is not on disk yet")
-	require.NoError(t, s.Install(configurationAt(logFormat)))
-	_, ok = s.LogOrigin()
-	require.False(t, ok, "the log lacks the first cell")
-}
-
 func TestLogHasNoOriginOnceTrimmed(t *testing.T) {
-	s := openLogged(t, Options{Memory: true, logBytes: 4 << 10})
+	s := mustOpen(t, Options{Memory: true, logBytes: 4 << 10})
 	for i := range 100 {
 		putMany(t, s, "k", 10*i, 10)
 	}

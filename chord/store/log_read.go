@@ -73,9 +73,6 @@ func (s *Store) LogEnd() LogPosition {
 // entry is returned only once its cell is durable, and no later than its write is acknowledged. ReadLog
 // returns ErrLogPositionLost if it cannot continue from the position, and otherwise fails in the same way as
 // Scan.
-//
-// The log is on disk once a configuration of level 3 has been installed. Until then it reaches back only as
-// far as Changes does.
 func (s *Store) ReadLog(ctx context.Context, opts LogOptions) (LogPage, error) {
 	if opts.Limit <= 0 {
 		opts.Limit = DefaultScanLimit

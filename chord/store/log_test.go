@@ -14,23 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
-
-// openLogged opens a store whose log is on disk.
-func openLogged(t testing.TB, opts Options) *Store {
-	t.Helper()
-	s := mustOpen(t, opts)
-	require.NoError(t, s.Install(configurationAt(logFormat)))
-	return s
-}
-
-// configurationAt returns a first configuration of the given level.
-func configurationAt(level int) *ring.Configuration {
-	conf := configuration(1, 1)
-	conf.Level = level
-	return conf
-}
 
 func reopen(t testing.TB, s *Store, opts Options) *Store {
 	t.Helper()
@@ -80,7 +64,7 @@ func putMany(t testing.TB, s *Store, prefix string, from, count int) {
 
 func TestLogRecordsEveryCell(t *testing.T) {
 	opts := small(vfs.NewMem())
-	s := openLogged(t, opts)
+	s := mustOpen(t, opts)
 	start := s.LogEnd()
 	txn := register.TxnID{Start: register.Ballot{Time: 5, Node: 6}, Attempt: 2}
 	intent := cellOf(2, 0)
@@ -122,31 +106,10 @@ func TestLogRecordsEveryCell(t *testing.T) {
 	require.ErrorIs(t, err, ErrClosed)
 }
 
-func TestLogBeginsAtLevel3(t *testing.T) {
-	opts := small(vfs.NewMem())
-	s := mustOpen(t, opts)
-	first := s.LogEnd()
-	put(t, s, "a", cellOf(1, 0))
-	require.Equal(t, []string{"a"}, keysAfter(t, s, first), "the tail serves at every level")
-	require.NoError(t, s.forEachRow(tableLog, nil, func(key, _ []byte) error { return fmt.Errorf("row %x below level 3", key) }))
-	require.NoError(t, s.Close())
-
-	s = mustOpen(t, opts)
-	requireLost(t, s, first)
-	before := s.LogEnd()
-	put(t, s, "b", cellOf(2, 0))
-	require.NoError(t, s.Install(configurationAt(logFormat)))
-	after := s.LogEnd()
-	put(t, s, "c", cellOf(3, 0))
-	s = reopen(t, s, opts)
-	requireLost(t, s, before)
-	require.Equal(t, []string{"c"}, keysAfter(t, s, after))
-}
-
 // A restored directory reuses both boot counts and numbers.
 func TestLogOfRestoredDirectory(t *testing.T) {
 	mem := vfs.NewCrashableMem()
-	s := openLogged(t, small(mem))
+	s := mustOpen(t, small(mem))
 	put(t, s, "shared", cellOf(1, 0))
 	shared, backup := s.LogEnd(), mem.CrashClone(vfs.CrashCloneCfg{})
 	put(t, s, "same boot", cellOf(2, 0))
@@ -175,7 +138,7 @@ func TestLogOfRestoredDirectory(t *testing.T) {
 
 func TestLogIsLostAfterBootWithoutLog(t *testing.T) {
 	opts := small(vfs.NewMem())
-	s := openLogged(t, opts)
+	s := mustOpen(t, opts)
 	put(t, s, "a", cellOf(1, 0))
 	end, id := s.LogEnd(), s.Identity()
 	id.Boot++
@@ -197,7 +160,7 @@ func logSize(t testing.TB, s *Store) (size uint64) {
 func TestLogIsTrimmedBySize(t *testing.T) {
 	opts := small(vfs.NewMem())
 	opts.logBytes = 32 << 10
-	s := openLogged(t, opts)
+	s := mustOpen(t, opts)
 	rng := rand.New(rand.NewPCG(1, 2))
 	written := 0
 	positions := map[LogPosition]int{}
@@ -230,7 +193,7 @@ func TestLogIsTrimmedBySize(t *testing.T) {
 }
 
 func TestLogBoundsItsSegments(t *testing.T) {
-	s := openLogged(t, small(vfs.NewMem()))
+	s := mustOpen(t, small(vfs.NewMem()))
 	b := s.db.NewBatch()
 	require.NoError(t, s.openSegment(b, make([]segment, maxSegments)))
 	require.NoError(t, b.Close())
@@ -238,7 +201,7 @@ func TestLogBoundsItsSegments(t *testing.T) {
 }
 
 func TestReadLogBoundsItsWork(t *testing.T) {
-	s := openLogged(t, Options{Memory: true})
+	s := mustOpen(t, Options{Memory: true})
 	start := s.LogEnd()
 	putMany(t, s, "k", 0, maxLogExamined+10)
 	last := fmt.Sprint("k", maxLogExamined+9)
@@ -257,7 +220,7 @@ func TestReadLogBoundsItsWork(t *testing.T) {
 func TestReadLogWhileTrimming(t *testing.T) {
 	opts := small(vfs.NewMem())
 	opts.logBytes = 2 * MaxChangesBytes
-	s := openLogged(t, opts)
+	s := mustOpen(t, opts)
 	prefix := strings.Repeat("k", 16<<10)
 	ctx, stop := context.WithCancel(t.Context())
 	var reader sync.WaitGroup
@@ -296,7 +259,7 @@ func TestDamagedLogFailsTheStore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			opts := small(vfs.NewMem())
-			s := openLogged(t, opts)
+			s := mustOpen(t, opts)
 			start := s.LogEnd()
 			put(t, s, "a", cellOf(1, 0))
 			put(t, s, "b", cellOf(2, 0))
@@ -309,7 +272,7 @@ func TestDamagedLogFailsTheStore(t *testing.T) {
 	}
 	t.Run("segments", func(t *testing.T) {
 		opts := small(vfs.NewMem())
-		s := openLogged(t, opts)
+		s := mustOpen(t, opts)
 		require.NoError(t, s.db.Set(segmentsKey, []byte("x"), pebble.Sync))
 		require.NoError(t, s.Close())
 		_, err := Open(opts)
@@ -318,7 +281,7 @@ func TestDamagedLogFailsTheStore(t *testing.T) {
 }
 
 func TestLogIsNotCountedAsCells(t *testing.T) {
-	s := openLogged(t, small(vfs.NewMem()))
+	s := mustOpen(t, small(vfs.NewMem()))
 	for i := range uint64(500) {
 		put(t, s, "a", cellOf(i, 0))
 	}
@@ -333,7 +296,7 @@ func TestLogIsNotCountedAsCells(t *testing.T) {
 func TestTrimmingFreesDiskSpace(t *testing.T) {
 	opts := small(vfs.NewMem())
 	opts.logBytes = 1 << 20
-	s := openLogged(t, opts)
+	s := mustOpen(t, opts)
 	random := rand.NewChaCha8([32]byte{}) // keys that do not compress
 	writes := make([]register.Write, 64)
 	for i := range writes {

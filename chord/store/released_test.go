@@ -27,7 +27,7 @@ func openReleased(t *testing.T, rel golden.Release) {
 		conf, ok := s.Configuration()
 		require.True(t, ok)
 		require.Equal(t, rel.Level, conf.Level)
-		require.Equal(t, rel.Level, s.Identity().Format)
+		require.Equal(t, ring.BaseLevel, s.Identity().Format)
 		require.Equal(t, []string{"a", "b", "c"}, conf.Names())
 		page, err := s.Scan(t.Context(), ScanOptions{Internal: true, Values: true, Limit: 100_000})
 		require.NoError(t, err)
@@ -48,7 +48,7 @@ func openReleased(t *testing.T, rel golden.Release) {
 		held, err := s.Held(t.Context(), HeldOptions{})
 		require.NoError(t, err)
 		kinds["held, by the index"] += len(held.Held)
-		if rel.Level >= ring.ZoneLevel {
+		if rel.Level >= 3 {
 			var zones []string
 			for _, m := range conf.New.Members {
 				zones = append(zones, m.Zone)

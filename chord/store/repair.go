@@ -167,7 +167,7 @@ func (r *repairer) rewriteDerived(d *Damage) error {
 			return r.store.readError(err)
 		}
 	}
-	if !d.loses(logRows) || len(r.store.changes.segments) == 0 {
+	if !d.loses(logRows) {
 		return nil
 	}
 	b := r.store.db.NewBatch()

@@ -79,7 +79,7 @@ func wait[T any](t testing.TB, ch <-chan T) T {
 // configuration returns a valid configuration.
 func configuration(epoch uint64, id byte) *ring.Configuration {
 	c := &ring.Configuration{
-		RingID: ring.RingID(fmt.Sprintf("%032x", id)), Epoch: epoch, Level: 1,
+		RingID: ring.RingID(fmt.Sprintf("%032x", id)), Epoch: epoch, Level: ring.Level,
 		New: ring.Side{Replicas: 3, Members: []ring.Member{
 			{ID: ring.NodeID([]byte("a")), Name: "a", Addr: "127.0.0.1:1", Tokens: 64},
 			{ID: ring.NodeID([]byte("b")), Name: "b", Addr: "127.0.0.1:2", Tokens: 64},

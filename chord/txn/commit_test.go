@@ -34,7 +34,8 @@ func (h *cutOffRegisters) NewID() (register.Ballot, error) {
 	return register.Ballot{Time: uint64(h.now), Node: 7}, nil
 }
 
-func (h *cutOffRegisters) Large() bool { return false } // which needs no heartbeats
+// Sleep ends the loop of heartbeats, which Later runs at once.
+func (h *cutOffRegisters) Sleep(time.Duration) error { return ErrUnknown }
 
 func (h *cutOffRegisters) Later(do func(Registers)) { do(h) }
 

@@ -39,7 +39,7 @@ func TestHeartbeatStopsWithNode(t *testing.T) {
 	c, err := New(Config{})
 	require.NoError(t, err)
 	r := &stoppingNode{calls: 3}
-	k := &commit{c: c, large: true}
+	k := &commit{c: c}
 	ends := k.startHeartbeat(r)
 	require.Equal(t, r.calls+1, r.begun)
 	ends()

@@ -46,8 +46,6 @@ func (h *memRegisters) Each(n int, do func(i int) error) error {
 	return (&statuses{}).Each(n, do)
 }
 
-func (h *memRegisters) Large() bool { return true }
-
 // found returns what a node's scan would find for these transactions.
 func (h *memRegisters) found(ids []ID) (all []Found) {
 	for _, id := range ids {

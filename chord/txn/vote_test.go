@@ -18,8 +18,6 @@ var errNoOwners = errors.New("no owner answered")
 
 func (formerHolderVoter) Now() time.Duration { return 0 }
 
-func (formerHolderVoter) Large() bool { return true }
-
 func (formerHolderVoter) CanVote() bool { return true }
 
 func (formerHolderVoter) Peek(key string) (register.Value, error) {

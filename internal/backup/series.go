@@ -44,8 +44,6 @@ type Series struct {
 	KeepDays int
 	// KeepsExtras spares all extra files until their turn, because increments may have no other base.
 	KeepsExtras bool
-	// HasOldNodes is as in Terms. Such a node deletes the increments of a snapshot that is missing.
-	HasOldNodes bool
 
 	// rebase is nil unless increments continue from the next file.
 	rebase *rebase
@@ -122,9 +120,7 @@ func (s *Series) store(ctx context.Context, began time.Time, info *snapfile.Info
 		return Saved{}, err
 	}
 	file := names.of(a.stamp, a.run.Tag)
-	if !s.HasOldNodes {
-		s.rebase.onCut(ctx, s.Store, file.name, info)
-	}
+	s.rebase.onCut(ctx, s.Store, file.name, info)
 	files = s.makeRoom(ctx, names, a, files, listErr == nil)
 	// Overwriting needs no hard links, which some network file systems lack. The tag makes the name unique.
 	if info, err = Put(ctx, s.Store, file.name, true, from, s.Recipients); err != nil {

@@ -17,8 +17,6 @@ type Terms struct {
 	Target         string
 	Keep, KeepDays int
 	Recipients     Recipients
-	// HasOldNodes is set if a node before 0.7.0 may save.
-	HasOldNodes bool
 }
 
 // Terms returns a node's own terms, extended by those in the list as last read. It reads the list if that has never succeeded.
@@ -30,7 +28,6 @@ func (r *Registry) Terms(ctx context.Context, own Terms) (Terms, error) {
 	}
 	for _, s := range *r.seen.Load() {
 		if !hasTerms(s) {
-			own.HasOldNodes = own.HasOldNodes || !s.Command
 			continue
 		}
 		own.Recipients = own.Recipients.with(s.Recipients)

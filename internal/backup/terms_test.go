@@ -24,7 +24,6 @@ func TestTermsMeetThoseOfAllNodes(t *testing.T) {
 	require.Equal(t, 168, terms.Keep)
 	require.Equal(t, 31, terms.KeepDays)
 	require.Equal(t, append(other, own...).String(), terms.Recipients.String())
-	require.True(t, terms.HasOldNodes)
 	terms, err = o.Terms(t.Context(), Terms{Target: "s3://bucket/other", Keep: 3})
 	require.NoError(t, err)
 	require.Equal(t, 3, terms.Keep)

@@ -48,6 +48,5 @@ func (s *snapshotSaver) saveTo(ctx context.Context, store backup.Store) (backup.
 	if s.increment == 0 && s.node.backups.Increments() == nil {
 		return series.Save(ctx)
 	}
-	series.HasOldNodes = terms.HasOldNodes
 	return s.chain.Rebase(ctx, series)
 }

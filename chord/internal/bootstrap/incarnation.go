@@ -35,9 +35,9 @@ type IncarnationReply struct {
 	Twice    bool
 	Reserved uint64
 	Living   string
-	// Wall is the responder's time in Unix milliseconds. The first release leaves it 0.
+	// Wall is the responder's time in Unix milliseconds.
 	Wall int64
-	// Time is its ring time, in the same unit. It is 0 until that is set, and before version 0.4.0.
+	// Time is its ring time, in the same unit. It is 0 until that is set.
 	Time int64 `codec:",omitempty"`
 }
 

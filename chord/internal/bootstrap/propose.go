@@ -90,7 +90,7 @@ func propose(set []founder, b register.Ballot, replicas int,
 			return nil, fmt.Errorf("%q answered with a different member's identity", f.name)
 		}
 		conf.New.Members = append(conf.New.Members, m)
-		conf.Level = min(conf.Level, ring.SupportedLevel(p.Level))
+		conf.Level = min(conf.Level, p.Level)
 		if len(p.Accepted) > 0 && best.Less(p.At) {
 			c, err := ring.DecodeConfiguration(p.Accepted)
 			if err != nil {

@@ -91,7 +91,7 @@ type PrepareReply struct {
 	Accepted []byte // an encoded configuration, or empty
 	At       register.Ballot
 	Member   []byte // a ring.Member, as JSON
-	// Level is the highest ring level that the member supports. The first release leaves it 0.
+	// Level is the highest ring level that the member supports.
 	Level int
 }
 

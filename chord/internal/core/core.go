@@ -30,8 +30,8 @@ type Config struct {
 	DataDir string
 	Memory  bool
 	Limits  backend.Limits
-	// Level is the highest ring level that this node knows.
-	Level int
+	// Level is the highest ring level that this node knows, and BaseLevel the lowest at which it works.
+	BaseLevel, Level int
 	// HeldLevel is chord.Config.MaxRingLevel.
 	HeldLevel     int
 	MaxClockDrift time.Duration

@@ -43,6 +43,7 @@ type peerState struct {
 	id        ring.ID
 	gossip    gossip.State // 0 if gossip has not seen the node
 	zone      string       // as announced by the incarnation boot
+	outdated  bool         // the incarnation boot runs a release before 0.7.0
 	boot      uint64
 	connected bool
 	// suspected is when gossip last began to suspect the node.
@@ -117,13 +118,16 @@ func (p *Peers) OnGossip(g gossip.Node) {
 	if s.boot != g.Boot {
 		s.probes.missed = 0
 	}
-	s.zone, s.boot, s.lag = g.Zone, g.Boot, g.Lag
+	s.zone, s.outdated, s.boot, s.lag = g.Zone, g.IsOutdated(), g.Boot, g.Lag
 	p.boots.Store(g.ID.Node(), g.Boot)
 	if !g.Returning { // a rejoining node may run on a stale copy of its data and never be admitted
 		s.seen.RecordIncarnation(restart.Incarnation{Boot: g.Boot, Started: g.Started})
 		p.saveSeen(s.id, s.seen)
 	}
 	p.mu.Unlock()
+	if g.IsOutdated() {
+		p.core.Mesh.Recheck(g.ID)
+	}
 	if !g.Returning {
 		p.core.Mesh.MarkPeerAdmitted(g.ID, g.Boot)
 	}
@@ -173,6 +177,15 @@ func (p *Peers) SetRejoining(node ring.Node, rejoining bool) {
 		s.rejoining = rejoining
 		p.Wake()
 	}
+}
+
+// IsOutdated reports whether gossip knows that the incarnation start of a node runs a release before 0.7.0. start is as
+// for ZoneOf.
+func (p *Peers) IsOutdated(id ring.ID, start uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.all[id.Node()]
+	return s != nil && s.id == id && s.outdated && (start == 0 || s.boot == start)
 }
 
 // LaterIncarnation returns the number of the incarnation that has superseded a node's incarnation start, or

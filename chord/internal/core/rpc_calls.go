@@ -8,7 +8,7 @@ import "github.com/chord-plugin/chord-plugin/mesh"
 const (
 	// SendRegister carries a register.Message.
 	SendRegister mesh.Type = 1
-	// SendVote carries a vote.Message. It is sent only at level 3.
+	// SendVote carries a vote.Message.
 	SendVote mesh.Type = 2
 )
 
@@ -42,19 +42,14 @@ const (
 	_ // reserved: a member may know it as another form of CallView
 	CallStatus
 	CallView
-	// The calls of the change feed are sent only at level 3.
 	CallLog
 	CallLogCells
 	CallLogTail
-	// CallProbe is sent at every level. Older versions refuse it, which also shows that they are reachable.
 	CallProbe
-	// Versions up to 0.3.0 refuse these.
 	CallFloor
 	CallScrub
 	CallWritten
-	// CallTxn is sent only at level 4.
 	CallTxn
-	// Versions up to 0.5.0 refuse CallExcuse. They excuse the keys of a takeover by their names.
 	CallExcuse
 )
 

@@ -18,7 +18,7 @@ func memberID(i int) ring.ID { return ring.NodeID(fmt.Append(nil, i)) }
 // layout returns a configuration with five replicas and one member per letter of zones. Member i is named
 // mi, and its letter is its zone, or "-" for none.
 func layout(zones string) *ring.Configuration {
-	conf := &ring.Configuration{Level: ring.ZoneLevel, New: ring.Side{Replicas: ring.MaxReplicas}}
+	conf := &ring.Configuration{Level: ring.Level, New: ring.Side{Replicas: ring.MaxReplicas}}
 	for i, zone := range zones {
 		m := ring.Member{ID: memberID(i), Name: fmt.Sprint("m", i)}
 		if zone != '-' {

@@ -166,7 +166,7 @@ func (mon *Monitor) Disks(ctx context.Context) (map[string]*backend.Status, erro
 // StatusRequest asks a member for its status.
 type StatusRequest struct {
 	// Disk asks for a new measurement of the disk instead of a count of the keys, and for a DiskBytes that counts only
-	// the store. 0.4.0 ignores it.
+	// the store.
 	Disk bool `codec:",omitempty"`
 }
 

@@ -25,8 +25,6 @@ func TestZoneWarnings(t *testing.T) {
 		conf.New.Replicas = replicas
 		return conf
 	}
-	oldLevel := layout("---")
-	oldLevel.Level = ring.ZoneLevel - 1
 	for _, c := range []struct {
 		conf           *ring.Configuration
 		settings, want string
@@ -38,7 +36,6 @@ func TestZoneWarnings(t *testing.T) {
 		{layout("aaabbbccc"), "aaabbbccc", ""},
 		{withReplicas("aaabc", 3), "aaabc", ""},
 		{layout("----"), "a-c-", "zones are not in force yet: no zone is set on m1, m3. "},
-		{oldLevel, "abc", "zones are not in force yet: they need ring level 3, and the ring is at level 2. "},
 		{layout("---"), "ab?", "zones are not in force yet: the change that adopts them has not begun"},
 		{changing("---", "abc"), "abc", "zones are not in force yet: the ring is moving keys"},
 		{layout("abc"), "a-c", "members running without a zone setting: m1. "},

@@ -11,7 +11,7 @@ import (
 )
 
 // announcePrefix starts the keys through which agents publish data to each other. Each key is held by a
-// session of its agent and is deleted when that ends. Older members treat them like any other internal key.
+// session of its agent and is deleted when that ends.
 const announcePrefix = "\x00announced/"
 
 // Announce stores data under a name, separately from the keys of hosts, for as long as a session lives. The

@@ -7,8 +7,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 )
 
-// jobPrefix starts the keys through which nodes agree on who runs a periodic job. Older members treat them
-// like any other internal key. They are not records, which belong to snapshots and imply ACLs.
+// jobPrefix starts the keys through which nodes agree on who runs a periodic job. They are not records, which
+// belong to snapshots and imply ACLs.
 const jobPrefix = "\x00job/"
 
 // JobState returns the state of a periodic job, or nil if it has none.

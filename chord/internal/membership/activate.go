@@ -102,8 +102,7 @@ func (r *Reconfigurer) FetchConfiguration(from ring.Node) (*ring.Configuration, 
 }
 
 // onConfiguration returns the current configuration to a node that is looking for a ring, unless that
-// node's version is too old for the ring. The request is the highest level that the node supports, and is
-// empty if it runs the first release.
+// node's version is too old for the ring. The request is the highest level that the node supports.
 func (r *Reconfigurer) onConfiguration(body mesh.Decoder) ([]byte, error) {
 	st, err := r.core.RequireRing()
 	if err != nil {
@@ -113,12 +112,11 @@ func (r *Reconfigurer) onConfiguration(body mesh.Decoder) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	level := 0
-	if len(request) > 0 {
-		level = int(request[0])
+	if len(request) == 0 {
+		return nil, core.Refused(errors.New("the request names no level"))
 	}
 	conf := st.Placement.Configuration()
-	if err := checkLevel(conf, level); err != nil {
+	if err := checkLevel(conf, int(request[0])); err != nil {
 		return nil, core.Refused(err)
 	}
 	return conf.Encode(), nil

@@ -25,7 +25,7 @@ func (r *Reconfigurer) UpgradeBlockers(conf *ring.Configuration) string {
 	memberLevels, clients := r.runningNodes(conf)
 	var blockers []string
 	for _, g := range clients {
-		if ring.SupportedLevel(g.Level) < next {
+		if g.Level < next {
 			blockers = append(blockers, fmt.Sprintf("%s (%s, %s)", g.Name, g.Role, g.Version))
 		}
 	}
@@ -52,7 +52,7 @@ func (r *Reconfigurer) acceptableLevel(conf *ring.Configuration) int {
 	}
 	_, clients := r.runningNodes(conf)
 	for _, g := range clients {
-		level = min(level, ring.SupportedLevel(g.Level))
+		level = min(level, g.Level)
 	}
 	return level
 }
@@ -65,7 +65,7 @@ func (r *Reconfigurer) runningNodes(conf *ring.Configuration) (memberLevels map[
 			continue
 		}
 		if _, member := conf.Member(g.ID); member {
-			memberLevels[g.ID] = ring.SupportedLevel(g.Level)
+			memberLevels[g.ID] = g.Level
 		} else {
 			clients = append(clients, g)
 		}
@@ -79,18 +79,10 @@ func (r *Reconfigurer) clientWindow() time.Duration { return 2 * r.core.Gossip.R
 
 // checkLevel returns an error if a node that announces the given level is too old for the ring.
 func checkLevel(conf *ring.Configuration, level int) error {
-	if ring.SupportedLevel(level) >= conf.Level {
+	if level >= conf.Level {
 		return nil
 	}
-	advice := "run " + ring.VersionsFor(conf.Level)
-	if conf.New.HasZones() {
-		var zones []string
-		for _, z := range conf.New.Zones() {
-			zones = append(zones, z.Name)
-		}
-		advice += fmt.Sprintf(", and set zone on a member (the ring has the zones %s)", strings.Join(zones, ", "))
-	}
-	return fmt.Errorf("the ring is at level %d, which this node's version does not support; %s", conf.Level, advice)
+	return fmt.Errorf("the ring is at level %d, which this node's version does not support; run %s", conf.Level, ring.VersionsFor(conf.Level))
 }
 
 func sorted(names []string) []string {

@@ -31,20 +31,19 @@ type ProgressReply struct {
 	Held string
 	// Clean is set once the member has purged all keys that it does not own.
 	Clean bool
-	// Level is the highest ring level that the member and the running clients that it knows of support. The first
-	// release leaves it 0.
+	// Level is the highest ring level that the member and the running clients that it knows of support.
 	Level int
 	// Fences is the member's fence table, if the request was withFences.
 	Fences fencing.Table `codec:",omitempty"`
 	// UnreadableCount and Unreadable count and name the keys that the member cannot read, and UnknownDamage is set if it
-	// cannot tell which those are. They are valid only with ChecksDamage, which 0.4.0 never sets, and others only if
-	// the request was withFences.
+	// cannot tell which those are. They are valid only if the request was withFences. ChecksDamage is then always set,
+	// because 0.7.0 reads it.
 	ChecksDamage    bool   `codec:",omitempty"`
 	UnreadableCount int    `codec:",omitempty"`
 	Unreadable      string `codec:",omitempty"`
 	UnknownDamage   bool   `codec:",omitempty"`
 	// Room is how many bytes the member can copy in a forced removal, and DataBytes is the size of the keys that it has.
-	// A member with a disk sets them if the request was withFences. 0.5.0 also sends NoRoom and Full, so do not reuse those names.
+	// A member with a disk sets them if the request was withFences.
 	Room      uint64 `codec:",omitempty"`
 	DataBytes uint64 `codec:",omitempty"`
 	// Zone is the zone in the member's settings, once the member counts toward quorums.

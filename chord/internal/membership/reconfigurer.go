@@ -100,7 +100,7 @@ type Reconfigurer struct {
 func New(c *core.Core, replica Replica, fencing Fencer, repair Repairer, watch Watcher, opts Options) *Reconfigurer {
 	r := &Reconfigurer{core: c, replica: replica, fencing: fencing, repair: repair, watch: watch, opts: opts, kick: make(chan struct{}, 1), informed: map[ring.ID]bool{}}
 	full := func(member ring.ID) bool { return c.Peers.Full(member.Node()) }
-	r.driver = reconfig.New(reconfig.Config{Self: c.ID, Level: c.Level, ReapAfter: opts.ReapAfter, Impaired: c.Peers.Impaired, Full: full, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
+	r.driver = reconfig.New(reconfig.Config{Self: c.ID, BaseLevel: c.BaseLevel, Level: c.Level, ReapAfter: opts.ReapAfter, Impaired: c.Peers.Impaired, Full: full, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
 	r.epochFollower = newEpochFollower(r)
 	r.SetSyncRate(opts.SyncRate)
 	return r

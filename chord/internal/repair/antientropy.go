@@ -283,7 +283,7 @@ func (r *Repairer) noteBegun(st *core.RingState, id ring.ID) {
 type ComparedRequest struct {
 	Epoch uint64
 	From  []byte // the sender's ID
-	// Start is where the comparison began. It is nil below changesLevel.
+	// Start is where the comparison began.
 	Start *Checkpoint `codec:",omitempty"`
 }
 

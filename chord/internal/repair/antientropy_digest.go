@@ -36,8 +36,7 @@ type DigestReply struct {
 	Hash []byte
 	// Fences is the member's fence table, sent with the first range.
 	Fences fencing.Table
-	// Changes is always 0, and keeps its place in the encoding. Versions 0.2.0 and 0.3.0 may skip a comparison
-	// if it has another value.
+	// Changes is always 0, and keeps its place in the encoding.
 	Changes uint64
 }
 

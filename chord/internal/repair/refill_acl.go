@@ -11,8 +11,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
-// This file serves rings in which nothing but one record may say that ACLs are enabled: those below
-// core.LevelConfiguredACLs, and those whose configuration has yet to note it.
+// This file serves rings in which nothing but one record may say that ACLs are enabled, because their
+// configuration has yet to note it.
 
 const aclStateKey = core.AccessPrefix + core.ACLState
 

@@ -29,7 +29,7 @@ func TestWritePause(t *testing.T) {
 		put := func() time.Duration { return held(t.Context(), "a/k", register.Put) }
 		require.Zero(t, put())
 
-		q.request(pauseKey{0, "a/"}, 30*time.Millisecond)
+		q.request(pauseKey{1, "a/"}, 30*time.Millisecond)
 		require.Zero(t, held(t.Context(), "b/k", register.Put))
 		require.Zero(t, held(t.Context(), "a/k", register.Resolve))
 		require.Zero(t, held(t.Context(), "a/k", register.Place), "the transaction has begun")
@@ -39,23 +39,16 @@ func TestWritePause(t *testing.T) {
 		require.Equal(t, 10*time.Millisecond, held(short, register.TxnPrefix+"t", register.Put))
 		require.Equal(t, 20*time.Millisecond, put())
 
-		q.request(pauseKey{0, "a/"}, time.Second) // during the cooldown
+		q.request(pauseKey{1, "a/"}, time.Second) // too late to renew it
 		require.Zero(t, put())
-		<-time.After(cooldownRatio*30*time.Millisecond + 1)
-		q.request(pauseKey{0, ""}, time.Minute)
+		q.request(pauseKey{2, ""}, time.Minute)
 		require.Zero(t, held(t.Context(), register.TxnPrefix+"t", register.Delete))
-		q.request(pauseKey{0, "b/"}, 0) // another prefix, so it has no effect
-		<-time.After(PauseLease / 2)
-		q.request(pauseKey{0, ""}, time.Minute)
-		require.Equal(t, PauseLease/2, put())
+		q.request(pauseKey{2, "b/"}, 0) // another prefix, so it has no effect
+		require.Equal(t, PauseLease, put())
 
-		<-time.After(cooldownRatio*PauseLease + 1)
-		q.request(pauseKey{0, "a/"}, time.Second)
-		time.AfterFunc(5*time.Millisecond, func() { q.request(pauseKey{0, "a/"}, 0) })
+		q.request(pauseKey{3, "a/"}, time.Second)
+		time.AfterFunc(5*time.Millisecond, func() { q.request(pauseKey{3, "a/"}, 0) })
 		require.Equal(t, 5*time.Millisecond, put())
-		<-time.After(cooldownRatio*5*time.Millisecond + 1)
-		q.request(pauseKey{0, "a/"}, time.Millisecond)
-		require.Equal(t, time.Millisecond, put())
 	})
 }
 

@@ -60,7 +60,7 @@ func Member(i int) ring.Member {
 
 // Configuration returns the first configuration of a new ring whose members are Member(i) for each number.
 func Configuration(numbers ...int) *ring.Configuration {
-	c := &ring.Configuration{RingID: ring.RingID(fmt.Sprintf("%032x", rand.Uint64())), Epoch: 1, Level: 1}
+	c := &ring.Configuration{RingID: ring.RingID(fmt.Sprintf("%032x", rand.Uint64())), Epoch: 1, Level: ring.Level}
 	c.New.Replicas = 3
 	for _, i := range numbers {
 		c.New.Members = append(c.New.Members, Member(i))

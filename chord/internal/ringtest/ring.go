@@ -98,7 +98,7 @@ func newNode(t testing.TB, name string, role mesh.Role, opts *Options) *Node {
 		c.ID = ring.NodeID(c.Store.Identity().Node)
 	}
 	c.Mesh, err = mesh.New(mesh.Config{
-		ID: c.ID, Name: name, Role: role, Level: ring.Level, RingLevel: 1, BindAddr: "127.0.0.1:0",
+		ID: c.ID, Name: name, Role: role, Level: ring.Level, RingLevel: ring.Level, BindAddr: "127.0.0.1:0",
 		Env: c.Env, Logger: c.Log, OnPeer: c.Peers.OnConnection,
 	})
 	require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 )
 
 // A snapshot immediately decides the keys that changed around its cut. To find them, and to hold back their
-// writers if necessary, it uses the same calls as listings, which members of older versions also answer.
+// writers if necessary, it uses the same calls as listings.
 
 // drainTime is how long writes in flight get to finish after new ones are held back.
 const drainTime = 10 * time.Millisecond

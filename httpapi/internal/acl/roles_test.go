@@ -2,7 +2,6 @@ package acl
 
 import (
 	"context"
-	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -84,16 +83,6 @@ func TestRoles(t *testing.T) {
 		token, err := s.manager.Token(s.Context(), s.accessor)
 		require.NoError(s, err)
 		require.Equal(s, []string{here.ID}, token.Roles)
-	})
-	runScenario(t, "a version without roles sees no policies in a token with roles", func(s *scenario) {
-		r := s.moveLimitToRole()
-		copies, name := copyOf(s.T, s.ring), tokenRecord+hashOf(s.secret)
-		var old struct{ Policies []string }
-		require.NoError(s, json.Unmarshal(copies[name].Value, &old))
-		require.Empty(s, old.Policies)
-		for other, e := range copies {
-			require.Equal(s, other == name || other == roleRecord+r.ID, RecordNeedsRoleSupport(other, e.Value), other)
-		}
 	})
 }
 

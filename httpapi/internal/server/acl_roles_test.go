@@ -6,11 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 )
-
-func withRoles(c *Config) { c.Admin.(*apitest.Admin).NodeStatus.Level = minRoleLevel }
 
 func TestRolesAndClones(t *testing.T) {
 	m := managing(t)
@@ -56,31 +53,6 @@ func TestPolicyNameInPlaceOfItsID(t *testing.T) {
 	require.Equal(t, app, m.ok("GET", "policy/name/app", ""))
 	require.Equal(t, app, m.ok("GET", "policy/"+app["ID"].(string), ""))
 	require.Equal(t, other, m.ok("GET", "policy/other", ""))
-}
-
-func TestRolesWaitForTheRingLevel(t *testing.T) {
-	n, root, _ := serveWithACLs(t, nil)
-	m := manager{n, root}
-	m.refused(503, "need level 3", "PUT", "role", `{"Name": "web"}`)
-	m.refused(503, "need level 3", "PUT", "token", `{"ServiceIdentities": [{"ServiceName": "web"}]}`)
-	m.ok("PUT", "token/"+m.ok("PUT", "token", `{"Roles": []}`)["AccessorID"].(string)+"/clone", "")
-}
-
-func TestRestoreOfRolesWaitsForTheRingLevel(t *testing.T) {
-	from, root, _ := serveWithACLs(t, func(c *Config) {
-		withRoles(c)
-		c.Backend = &restorable{Recorder: c.Backend.(*apitest.Recorder)}
-	})
-	manager{from, root}.ok("PUT", "role", `{"Name": "web"}`)
-	snapshot := from.Send("GET", "/v1/snapshot", "", wire.HeaderToken, root).Body
-
-	n, root, _ := restorableRing(t)
-	require.Equal(t, 200, n.Send("PUT", "/v1/kv/mine", "v", wire.HeaderToken, root).Status)
-	got := n.Send("PUT", "/v1/snapshot?replace&tokens", snapshot, wire.HeaderToken, root)
-	require.Equal(t, 503, got.Status, got.Body)
-	require.Contains(t, got.Body, "need level 3")
-	require.Equal(t, 200, n.Send("GET", "/v1/kv/mine", "", wire.HeaderToken, root).Status, "nothing was changed")
-	require.Equal(t, 200, n.Send("PUT", "/v1/snapshot?replace&keys-only", snapshot, wire.HeaderToken, root).Status)
 }
 
 func TestDefaultToken(t *testing.T) {

@@ -19,7 +19,7 @@ type manager struct {
 }
 
 func managing(t *testing.T) manager {
-	n, root, _ := serveWithACLs(t, withRoles)
+	n, root, _ := serveWithACLs(t, func(*Config) {})
 	return manager{n, root}
 }
 
@@ -186,7 +186,6 @@ func TestPolicyOfAnotherDatacenter(t *testing.T) {
 func TestBootstrapSecret(t *testing.T) {
 	n := serve(t, func(c *Config) {
 		c.Backend = apitest.NewRecorder(t, c.Backend)
-		c.Admin.(*apitest.Admin).NodeStatus.Level = minACLLevel
 	})
 	m := manager{n, chosenSecret}
 	m.refused(400, "BootstrapSecret", "PUT", "bootstrap", `{"BootstrapSecret": "root"}`)

@@ -81,19 +81,6 @@ func TestHoleBeforeAFailedSnapshotIsReported(t *testing.T) {
 	})
 }
 
-func TestOldNodeFindsNoIncrementWithoutItsSnapshot(t *testing.T) {
-	withNewSite(t, func(t *testing.T, s *site) {
-		f := &faultyStore{Store: s.dir}
-		s.hasOldNodes = true
-		s.start("a", f)
-		s.work(time.Minute)
-		f.refusesSnapshots.Store(true)
-		s.wait(snapshotInterval + 3*time.Minute)
-		c := s.catalog()
-		require.Equal(t, c.points[0].ID, c.Newest().link.Base)
-	})
-}
-
 // requireSameAsWholeListing requires that the window does not change which point is chosen for a time.
 func (s *site) requireSameAsWholeListing(at time.Time) {
 	want, err := s.catalog().Find(s.t.Context(), nil, at)

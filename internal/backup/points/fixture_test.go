@@ -55,7 +55,6 @@ type site struct {
 	// beforePut and beforeRemove, if set before a node starts, can delay or fail each change of its target.
 	beforePut, beforeRemove func(name string) error
 	keep, keepDays          int // of the next node to start
-	hasOldNodes             bool
 	// maxChanges, unless it is 0, stands for the limit on the size of an increment.
 	maxChanges int
 	recipients backup.Recipients // of the next node to start
@@ -82,7 +81,7 @@ func (s *site) start(name string, dir backup.Store) (stop func()) {
 	chain := &backup.Chain{Ring: s, Jobs: &s.jobs, Node: name, Interval: testInterval, Report: registry.SetIncrementError}
 	chain.Use = func(_ context.Context, f func(backup.Store) error) error { return f(failingStore{dir, &s.failing}) }
 	series := &backup.Series{Source: s.snapshot, Store: dir, Name: "chord.snap", NameRing: true, Keep: s.keep, KeepDays: s.keepDays}
-	series.Recipients, series.HasOldNodes = s.recipients, s.hasOldNodes
+	series.Recipients = s.recipients
 	chain.Recipients = func(context.Context) (backup.Recipients, error) { return series.Recipients, nil }
 	series.Ledger = &backup.Ledger{Jobs: &s.jobs, Job: backup.NodeLedger, Writer: name}
 	schedule := &backup.Schedule{Jobs: &s.jobs, Node: name, Interval: snapshotInterval, Log: hclog.NewNullLogger()}

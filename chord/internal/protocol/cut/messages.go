@@ -15,7 +15,7 @@ type PageRequest struct {
 	Prefix, After string
 	Limit         int
 	// Keys, in ascending order, requests only these keys. With Values, the member sends the data of all of
-	// them. Older members always do.
+	// them.
 	Keys []string
 	// Values requests data. A member sends it for the keys of which it is the first owner that is not in
 	// Down.
@@ -31,8 +31,7 @@ type PageReply struct {
 	Rows []byte
 	More bool
 	// Last is the last key if More is set, so that the next page can be requested before this one is
-	// decoded. In a reply to Keys, it is the last key that was looked up. Older members leave it empty
-	// there.
+	// decoded. In a reply to Keys, it is the last key that was looked up.
 	Last string
 
 	scratch [128]byte // large enough for a plain cell without its data

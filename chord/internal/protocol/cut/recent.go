@@ -158,11 +158,10 @@ func (x *Reader) lookUp(keys map[ring.Node][]string, values bool) (map[ring.Node
 }
 
 // collect adds the cells in a reply to a request for keys, and returns the keys that must be requested
-// again. A page that is full omits the remaining keys, and older members do not report that. A full page is
-// never empty, so only an empty one is known to be the last.
+// again. A page that is full omits the keys after Last.
 func (p *PageReply) collect(q *PageRequest, cells map[string]*cell) (rest []string, err error) {
 	rows, err := p.appendRows(nil)
-	if err != nil || len(rows) == 0 {
+	if err != nil {
 		return nil, err
 	}
 	for _, r := range rows {
@@ -170,13 +169,10 @@ func (p *PageReply) collect(q *PageRequest, cells map[string]*cell) (rest []stri
 		if err := c.decode(r.payload); err != nil {
 			return nil, err
 		}
-		if !q.Values {
-			c.Value.DropData() // older members send it anyway
-		}
 		c.Value.CloneData() // do not keep the page alive
 		cells[string(r.key)] = c
 	}
-	last, found := slices.BinarySearch(q.Keys, max(p.Last, string(rows[len(rows)-1].key)))
+	last, found := slices.BinarySearch(q.Keys, p.Last)
 	if !found {
 		return nil, errPage
 	}

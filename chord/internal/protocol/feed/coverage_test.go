@@ -44,7 +44,6 @@ func TestCheckRejectsCalls(t *testing.T) {
 		{call{scope: scope, cursor: cursor}, func(c *ring.Configuration) { c.RingID = ring.RingID(strings.Repeat("b", 32)) }, backend.Invalid, "another ring"},
 		{call{scope: Scope{Prefix: "p"}, cursor: cursor}, nil, backend.Invalid, "another prefix"},
 		{call{scope: Scope{Prefix: "p/", Exact: true}, cursor: cursor}, nil, backend.Invalid, "another prefix"},
-		{call{scope: scope}, func(c *ring.Configuration) { c.Level = Level - 1 }, backend.Unsupported, "needs ring level 3"},
 		{call{scope: scope}, func(c *ring.Configuration) { c.New = testConf(2, upTo(MaxMembers+1)...).New }, backend.Unsupported, "up to 100 members"},
 		{call{scope: scope}, restoring, backend.NotReady, "restore"},
 		{call{scope: scope, cursor: cursor}, restoring, backend.TooOld, "restore"},

@@ -23,7 +23,7 @@ func testNode(i int) ring.Node { return testMember(i).ID.Node() }
 
 // testConf returns a final configuration of the numbered members.
 func testConf(epoch uint64, numbers ...int) *ring.Configuration {
-	conf := &ring.Configuration{RingID: ring.RingID(strings.Repeat("a", 32)), Epoch: epoch, Level: Level}
+	conf := &ring.Configuration{RingID: ring.RingID(strings.Repeat("a", 32)), Epoch: epoch, Level: ring.Level}
 	conf.New.Replicas = ring.MaxReplicas
 	for _, i := range numbers {
 		conf.New.Members = append(conf.New.Members, testMember(i))

@@ -23,11 +23,10 @@ type ScanRequest struct {
 	Values bool
 	Down   []ring.Node
 	// Sums requests the Sum of the page instead of its cells. The listing node returns both, with the data
-	// of all keys. Members of older versions ignore Sums and return cells.
+	// of all keys.
 	Sums bool
 
-	// The remaining fields let a member leave out cells; see Selector. Versions up to 0.3.0 ignore them, and the
-	// listing discards the surplus.
+	// The remaining fields let a member leave out cells; see Selector.
 
 	// Separator folds keys into groups. The page skips the rest of a group after Samples keys that exist and
 	// have no intent. Unless Names is 0, it ends after that many groups and ungrouped keys of this kind.
@@ -49,8 +48,7 @@ type ScanReply struct {
 	// Sum is the checksum of the page, if it was requested; see Checksummer.
 	Sum []byte
 	// HadOpenVote, in a reply with only a Sum, means that the member may have had an open vote on a key of the
-	// page at the instant that the page shows, so it cannot be a witness. Versions without votes neither send
-	// nor read it.
+	// page at the instant that the page shows, so it cannot be a witness.
 	HadOpenVote bool
 }
 
@@ -81,7 +79,7 @@ type ChangesRequest struct {
 	// the pause, and the reply is empty. A request that only pauses sets Since to the maximum value, which
 	// matches no answer.
 	Pause time.Duration
-	// PauseID tells concurrent pauses apart. Versions up to 0.3.0 neither send nor read it.
+	// PauseID tells concurrent pauses apart.
 	PauseID uint64
 }
 

@@ -124,3 +124,12 @@ func TestRemovalCanceledIfMemberAnswers(t *testing.T) {
 	r.now = r.now.Add(time.Minute)
 	require.NoError(t, d.Step(r))
 }
+
+func TestMemberThatIsDownDoesNotHoldBackTheBaseLevel(t *testing.T) {
+	r := newScriptedRing(t, five, true)
+	r.Current().Level = 3
+	r.down["a1"] = true
+	r.run(time.Minute)
+	require.Equal(t, ring.BaseLevel, r.chain[1].Level)
+	require.Equal(t, r.chain[0].New, r.chain[1].New)
+}

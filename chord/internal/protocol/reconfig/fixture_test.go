@@ -46,7 +46,7 @@ func newScriptedRing(t *testing.T, members string, zoned bool) *scriptedRing {
 		t: t, now: began, down: map[string]bool{}, silent: map[string]bool{}, busy: map[string]bool{}, inMemory: map[string]bool{},
 		settings: map[string]string{}, gossiped: map[string]string{},
 	}
-	conf := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: ring.ZoneLevel, New: ring.Side{Replicas: 5}}
+	conf := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: ring.Level, New: ring.Side{Replicas: 5}}
 	var m ring.Member
 	for name := range strings.FieldsSeq(members) {
 		if m = r.newMember(name, name[:1]); !zoned {
@@ -57,7 +57,7 @@ func newScriptedRing(t *testing.T, members string, zoned bool) *scriptedRing {
 	conf.Sort()
 	require.NoError(t, conf.Validate())
 	r.chain = append(r.chain, conf)
-	r.driver = New(Config{Self: m.ID, Level: ring.Level, ReapAfter: reapAfter, Timeouts: DefaultTimeouts, Log: noLog{}})
+	r.driver = New(Config{Self: m.ID, BaseLevel: ring.BaseLevel, Level: ring.Level, ReapAfter: reapAfter, Timeouts: DefaultTimeouts, Log: noLog{}})
 	return r
 }
 

@@ -29,7 +29,7 @@ func (d *Driver) Join(now time.Time, m ring.Member, level int) error {
 	if err := d.checkBackoff(now, m.Name); err != nil {
 		return err
 	}
-	j.member, j.level, j.last = m, ring.SupportedLevel(level), now
+	j.member, j.level, j.last = m, level, now
 	d.joins[m.ID] = j
 	return nil
 }

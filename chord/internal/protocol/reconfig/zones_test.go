@@ -40,7 +40,7 @@ func TestAdoptionNeedsTheZoneOfEveryMember(t *testing.T) {
 
 func TestAdoptionFollowsTheLevel(t *testing.T) {
 	r := newScriptedRing(t, five, false)
-	r.Current().Level = ring.ZoneLevel - 1
+	r.Current().Level = 1
 	r.settle()
 	r.expect(five)
 	require.Equal(t, ring.Level, r.chain[1].Level)

@@ -223,15 +223,6 @@ func TestNoVoteIsStarted(t *testing.T) {
 			w.reconfigure(w.joint(nil, w.A))
 			w.reconfigure(w.conf().Finish(false), w.A)
 		},
-		"in a ring that is larger than a key's owners": func(w *world) {
-			w.reconfigure(w.joint([]*node{w.D, w.E, w.addNode()}))
-			w.reconfigure(w.conf().Finish(false), w.A)
-		},
-		"below the level": func(w *world) {
-			conf := *w.conf()
-			conf.Epoch, conf.Level = 2, Level-1
-			w.reconfigure(&conf, w.A)
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 3)

@@ -1,6 +1,6 @@
 // Package vote commits a small transaction in one round trip, by a vote of the owners of its keys. The package
 // is pure: a Member takes one input at a time, and acts only through its Env. The first sections assume that
-// every member owns every key, which level 3 requires. The last one lifts that.
+// every member owns every key. The last one lifts that.
 //
 // # Voting
 //
@@ -70,7 +70,7 @@
 //
 // # Scopes
 //
-// From level 4 on, members vote in any ring. The members of a vote are its coordinator and the owners of its
+// Members vote in any ring. The members of a vote are its coordinator and the owners of its
 // keys and sessions, and the bundle's Scope says which of them own each. "A majority" then means a majority of
 // the owners of every key. Each member checks, holds and applies only its own part. The caller fetches the
 // bases that the coordinator lacks from any owner, since the vote checks them. model/vote.pml models this.

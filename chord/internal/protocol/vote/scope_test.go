@@ -83,12 +83,6 @@ func TestAbsentOwnerLeavesNothingBehind(t *testing.T) {
 	require.Equal(t, "1", w.getFrom(j, w.C, w.D).reads[j])
 }
 
-func TestVotesWithAScopeWaitForTheirLevel(t *testing.T) {
-	w := newRing(t, 5, 3, ScopeLevel-1)
-	require.Equal(t, register.NoQuorum, w.A.commit(write(w.key(w.A), "1")).outcome)
-	require.Zero(t, w.sent)
-}
-
 func TestMemberWithTooManyReceiptsRefuses(t *testing.T) {
 	w := newScopedWorld(t)
 	for i := range uint64(maxReceipts) {

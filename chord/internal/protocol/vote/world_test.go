@@ -54,14 +54,14 @@ func accepts(p *packet) bool { return p.register == register.MsgAccept }
 func nothing(*packet) bool   { return false }
 
 // newWorld returns a ring of the given size, in which every member owns every key.
-func newWorld(t *testing.T, members int) *world { return newRing(t, members, ring.MaxReplicas, Level) }
+func newWorld(t *testing.T, members int) *world { return newRing(t, members, ring.MaxReplicas) }
 
 // newScopedWorld returns a ring of five members, in which each key has three owners.
-func newScopedWorld(t *testing.T) *world { return newRing(t, 5, 3, ScopeLevel) }
+func newScopedWorld(t *testing.T) *world { return newRing(t, 5, 3) }
 
-func newRing(t *testing.T, members, replicas, level int) *world {
+func newRing(t *testing.T, members, replicas int) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(1, 2)), now: time.Second, shards: map[string]int{}, delayed: nothing}
-	conf := &ring.Configuration{RingID: ring.RingID(strings.Repeat("0", 32)), Epoch: 1, Level: level, New: ring.Side{Replicas: replicas}}
+	conf := &ring.Configuration{RingID: ring.RingID(strings.Repeat("0", 32)), Epoch: 1, Level: ring.Level, New: ring.Side{Replicas: replicas}}
 	for i := range members {
 		conf.New.Members = append(conf.New.Members, memberNumber(i))
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/chord/session"
 	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
@@ -105,7 +104,7 @@ func readAndWrite(c Caller, keys []string) error {
 
 // TestContendedTransactions lets callers at all members compete for a few keys. Rival votes can all lose, and
 // their transactions then fall back on intents. That must not starve a caller, leave an outcome unknown, or
-// commit fewer transactions than a ring of level 2, which uses only intents.
+// commit fewer transactions than a ring that uses only intents.
 func TestContendedTransactions(t *testing.T) {
 	sizes := []int{3, 5}
 	if testing.Short() {
@@ -122,21 +121,23 @@ func TestContendedTransactions(t *testing.T) {
 	} {
 		for _, members := range sizes {
 			name := fmt.Sprintf("%s, %d members", w.name, members)
-			byIntents, byVotes := compete(t, members, 2, w.rivals), compete(t, members, ring.Level, w.rivals)
-			t.Logf("%s: calls by rival and member: %v at level 2, %v at level %d", name, byIntents, byVotes, ring.Level)
+			byIntents := compete(t, layout{members: members, noVotes: true}, w.rivals)
+			byVotes := compete(t, layout{members: members}, w.rivals)
+			t.Logf("%s: calls by rival and member: %v by intents, %v by votes", name, byIntents, byVotes)
 			assert.NotContains(t, slices.Concat(byVotes...), 0, "a caller has starved: %s", name)
-			assert.GreaterOrEqual(t, sum(byVotes[0]), sum(byIntents[0]), "transactions, compared with level 2: %s", name)
+			assert.GreaterOrEqual(t, sum(byVotes[0]), sum(byIntents[0]), "transactions, compared with intents: %s", name)
 		}
 	}
 }
 
 // compete runs each of the rivals at each member of a few rings, for a fixed time. They write random pairs of
 // keys. It returns the number of calls that they have completed, by rival and member. No call may fail.
-func compete(t *testing.T, members, level int, rivals []rival) (calls [][]int) {
+func compete(t *testing.T, l layout, rivals []rival) (calls [][]int) {
+	members := l.members
 	const rings, keys, roundTrips = 4, 4, 200
 	tallies := make([]tally, len(rivals)*members)
 	for seed := range uint64(rings) {
-		r := (&layout{members: members, level: level}).open(t, regions, seed)
+		r := l.open(t, regions, seed)
 		for i := range tallies {
 			r.Go(i%members, func(c Caller) {
 				tallies[i].repeat(c, roundTrips*regions.far, regions.far/4, func(int) error {
@@ -149,7 +150,7 @@ func compete(t *testing.T, members, level int, rivals []rival) (calls [][]int) {
 	}
 	calls = make([][]int, len(rivals))
 	for i, y := range tallies {
-		require.Empty(t, y.errs, "%d members at level %d", members, level)
+		require.Empty(t, y.errs, "%+v", l)
 		calls[i/members] = append(calls[i/members], y.calls)
 	}
 	return calls

@@ -1,7 +1,6 @@
 package costsim
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -31,17 +30,18 @@ const (
 
 // layout is a ring whose members are spread over three zones, which are equally far apart.
 type layout struct {
-	name           string
-	members, level int
-	columns        []string
+	name    string
+	members int
+	columns []string
+	noVotes bool
 }
 
 var (
-	three      = &layout{"3 members", 3, ring.Level, []string{member, memberOneDown, client, farClient}}
-	five       = &layout{"2+2+1 members", 5, ring.Level, []string{pair, pairOneDown, pairZoneDown, survivor, lone, loneOneDown, client, farClient}}
-	seven      = &layout{"3+2+2 members, which do not all own every key", 7, ring.Level, []string{member, client}}
-	threeAtTwo = &layout{"3 members at ring level 2", 3, 2, []string{member, memberOneDown, farClient}}
-	layouts    = []*layout{three, five, seven, threeAtTwo}
+	three     = &layout{name: "3 members", members: 3, columns: []string{member, memberOneDown, client, farClient}}
+	five      = &layout{name: "2+2+1 members", members: 5, columns: []string{pair, pairOneDown, pairZoneDown, survivor, lone, loneOneDown, client, farClient}}
+	seven     = &layout{name: "3+2+2 members, which do not all own every key", members: 7, columns: []string{member, client}}
+	byIntents = &layout{name: "3 members whose transactions use intents", members: 3, columns: []string{member, memberOneDown}, noVotes: true}
+	layouts   = []*layout{three, five, seven, byIntents}
 )
 
 // delays holds the durations of a simulation.
@@ -57,21 +57,13 @@ var (
 	slowDisks = delays{near: 2 * time.Microsecond, far: 4 * time.Microsecond, sync: time.Millisecond}
 )
 
-// open returns an idle ring. It has a client in the first zone, and one outside of all zones. Below level 3 the
-// members are in the same places, but do not know their zones.
+// open returns an idle ring. It has a client in the first zone, and one outside of all zones.
 func (l *layout) open(t *testing.T, d delays, seed uint64) *Ring {
 	t.Helper()
 	zones := []string{"a", "b", "c"}
-	cfg := Config{Members: l.members, Clients: []string{"a", "elsewhere"}, Level: l.level, Fence: fence, Sync: d.sync, Seed: seed}
-	if l.level >= 3 {
-		cfg.Zones = zones
-	}
-	zoneByName := map[string]string{}
-	for i := range l.members {
-		zoneByName[memberName(i)] = zones[i%len(zones)]
-	}
+	cfg := Config{Members: l.members, Clients: []string{"a", "elsewhere"}, Zones: zones, NoVotes: l.noVotes, Fence: fence, Sync: d.sync, Seed: seed}
 	cfg.Delay = func(from, to ring.Member) time.Duration {
-		if cmp.Or(from.Zone, zoneByName[from.Name]) == cmp.Or(to.Zone, zoneByName[to.Name]) {
+		if from.Zone == to.Zone {
 			return d.near / 2
 		}
 		return d.far / 2
@@ -154,7 +146,7 @@ func (l *layout) count(t *testing.T) counts {
 	outages := l.outages(l.open(t, slowLinks, 0))
 	for _, op := range operations {
 		for _, down := range outages {
-			if l.level < op.level || op.crashes && (len(down) > 0 || l != three && l != five) {
+			if op.crashes && (len(down) > 0 || l != three && l != five) {
 				continue
 			}
 			l.sample(t, slowLinks, op, down, func(column string, took time.Duration, messages int) {

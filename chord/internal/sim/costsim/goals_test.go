@@ -62,8 +62,11 @@ var goals = []goal{
 	{seven, []string{member}, []string{opTxn16}, count{1, 1, 50}},
 
 	// Intents are placed all at once, so the number of keys does not add round trips.
-	{threeAtTwo, []string{member, memberOneDown}, []string{opTxn2, opTxnCAS, opCommit}, count{5, 4, 50}},
-	{threeAtTwo, []string{member, memberOneDown}, []string{opTxn16}, count{5, 4, 280}},
+	{byIntents, []string{member}, []string{opTxn2, opTxnCAS, opCommit}, count{4, 4, 32}},
+	{byIntents, []string{member}, []string{opTxn16}, count{3, 4, 140}},
+	// With a member down, a proposer syncs only after the other owner has accepted its offer.
+	{byIntents, []string{memberOneDown}, []string{opTxn2, opTxnCAS, opCommit}, count{4, 5, 18}},
+	{byIntents, []string{memberOneDown}, []string{opTxn16}, count{3, 6, 70}},
 }
 
 func checkGoals(t *testing.T, l *layout, counted counts) {

@@ -48,8 +48,6 @@ type operation struct {
 	prepare func(s *sample) func(c Caller) error
 	// crashes means that the operation stops a member, so that it needs a new, complete ring.
 	crashes bool
-	// level is the lowest ring level that has the operation.
-	level int
 }
 
 var operations = []operation{
@@ -92,11 +90,11 @@ var operations = []operation{
 		s.run(s.caller, list)
 		return list
 	}},
-	{name: opCursor, level: feed.Level, prepare: func(s *sample) func(Caller) error {
+	{name: opCursor, prepare: func(s *sample) func(Caller) error {
 		s.create(s.keys(3)...)
 		return s.follower()
 	}},
-	{name: opChanges, level: feed.Level, prepare: func(s *sample) func(Caller) error {
+	{name: opChanges, prepare: func(s *sample) func(Caller) error {
 		follow := s.follower(s.keys(3)...)
 		s.run(s.caller, follow)
 		s.create(s.keys(3)...)

@@ -1,7 +1,6 @@
 package costsim
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -32,8 +31,8 @@ type Config struct {
 	Zones []string
 	// Clients holds the zone of each client node.
 	Clients []string
-	// Level is the ring level. Default ring.Level.
-	Level int
+	// NoVotes makes all transactions use intents, as they do during a ring change or after a lost vote.
+	NoVotes bool
 	// Fence, unless it is zero, is in force from the start.
 	Fence register.Fence
 	// Delay returns the one-way delay of a link. A client has only an ID, a name and a zone.
@@ -66,7 +65,7 @@ type Op struct {
 
 // New returns an idle, empty ring. It returns an error if cfg does not describe a valid configuration.
 func New(cfg Config) (*Ring, error) {
-	conf := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: cmp.Or(cfg.Level, ring.Level), New: ring.Side{Replicas: ring.MaxReplicas}}
+	conf := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: ring.Level, New: ring.Side{Replicas: ring.MaxReplicas}}
 	named := func(name string) ring.Member {
 		return ring.Member{ID: ring.NodeID(fmt.Appendf(nil, "%s/%d", name, cfg.Seed)), Name: name, Addr: name + ":7947"}
 	}

@@ -18,8 +18,6 @@ type Member struct {
 	MaxCells int
 	// Local is set if this member is the one running the listing.
 	Local bool
-	// Old is set if the member leaves no cells out of a page, like version 0.3.0.
-	Old bool
 	// OpenVotes is set if the member has an open vote that writes a key under the prefix.
 	OpenVotes bool
 	// First reports whether this member is the one that sends the value of key.
@@ -38,9 +36,6 @@ func (m *Member) Page(q *listing.ScanRequest) *listing.ScanReply {
 	}
 	slices.Sort(keys)
 	selector := listing.NewSelector(q)
-	if m.Old {
-		selector = listing.NewSelector(&listing.ScanRequest{Limit: q.Limit})
-	}
 	for _, key := range keys {
 		cell := m.Cells[key]
 		verdict := selector.Next([]byte(key), cell.Front())

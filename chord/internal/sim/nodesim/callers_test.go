@@ -48,7 +48,7 @@ type audit struct{ read, check func() }
 // start starts the cold keys, the bursts and one of the workloads. Other callers may work beside them.
 func (c *callers) start() {
 	workloads := map[string]func(*callers){"lists": startLists, "registers": startRegisters, "locks": startLocks, "hosts": startHosts}
-	name, http := pick("lists", "lists", "registers", "registers", "locks", "hosts"), c.level > 1 && oneIn(3)
+	name, http := pick("lists", "lists", "registers", "registers", "locks", "hosts"), oneIn(3)
 	if name = cmp.Or(*onlyWorkload, name); workloads[name] == nil {
 		c.failf("usage", "there is no workload %q; callers_test.go lists them", name)
 	}

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
@@ -127,11 +126,6 @@ func (m *machine) measureCosts(table costTable, session string) error {
 		{"delete", func() error { return n.Delete(ctx, key, backend.DeleteOptions{}) }},
 		{"transaction of 2 keys", func() error { return setBoth(ctx, n, key+"txn", nil) }},
 		{"put that checks a lock", func() error { return checkedPut(ctx, n, key+"checked", session) }},
-	}
-	if conf.Level < 3 {
-		operations = operations[:1] // the other figures need offers and votes
-	} else if conf.Level < vote.ScopeLevel && !(conf.New.FullyReplicated() && slices.Contains(w.members(), m)) {
-		operations = operations[:len(operations)-2] // its transactions use intents
 	}
 	for _, op := range operations {
 		time.Sleep(3 * w.far) // the previous write reaches all owners

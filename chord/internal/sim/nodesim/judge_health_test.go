@@ -91,7 +91,6 @@ func (m *machine) compareHealth(observers []*machine) error {
 		return nil
 	case s.Ready():
 		return fmt.Errorf("%s is ready, but its caller gets: %w", m, err)
-	case s.Level == 1 && conditionOf(s, m) == "stalled": // members announce a stall from level 2 on
 	case member && !slices.ContainsFunc(observers, func(o *machine) bool { return conditionOf(o.proc.node.Health(), m) != "" }):
 		return fmt.Errorf("no node names %s, whose caller gets: %w", m, err)
 	}
@@ -117,7 +116,7 @@ func (w *world) judgeHealthWithoutQuorum() {
 // judgeJoinBesideBadDisk requires that a new member becomes ready without waiting for a member whose disk is known
 // to be stalled or very slow.
 func (w *world) judgeJoinBesideBadDisk() {
-	if conf := w.configuration(); conf.New.Faults() == 0 || conf.Level < 2 {
+	if w.configuration().New.Faults() == 0 {
 		return
 	}
 	sick := pick(w.members()...)
@@ -129,7 +128,7 @@ func (w *world) judgeJoinBesideBadDisk() {
 		return nil
 	})
 	joiner := w.add(pick(w.members()...).zone)
-	joiner.level = sick.level
+	joiner.baseLevel, joiner.level = sick.baseLevel, sick.level
 	joiner.start()
 	w.await("progress", 45*time.Second, func() error {
 		if s := joiner.proc.node.Health(); !s.Ready() {

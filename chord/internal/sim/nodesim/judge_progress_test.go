@@ -114,7 +114,7 @@ func (w *world) beginLastingFault() (healthy []*machine, heal func()) {
 		return w.running(), func() {}
 	}
 	healthy, heal = w.others(sick), sick.inject(lastingFault())
-	if m := pick(healthy...); oneIn(3) && m.level == ring.Level {
+	if m := pick(healthy...); oneIn(3) {
 		time.Sleep(rand.N(time.Minute))
 		m.inject(pick(crash, shutdown))()
 		for _, m := range healthy {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 
@@ -147,7 +146,7 @@ func (f *ownFolder) readInto(ctx context.Context, p *process, got contents, how 
 		return readPages(ctx, p.node, got, backend.ListQuery{Prefix: f.prefix, Values: true, Limit: rand.N(3), Separator: "/"})
 	case how == "feed":
 		return f.follow(ctx, p.node, got)
-	case how == "snapshot" && f.level >= core.LevelLargeTxns:
+	case how == "snapshot":
 		return p.node.ReadInstant(ctx, func(at backend.Instance) error {
 			return at.Each(f.prefix, true, func(e *backend.InstantEntry) error {
 				got[e.Key] = bytes.Clone(e.Value)

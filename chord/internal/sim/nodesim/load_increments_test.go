@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
 )
 
@@ -26,9 +25,6 @@ type pointJudge func() func(name string, point map[string]string)
 
 // startIncrements saves increments in half of the runs. judge may be nil.
 func startIncrements(c *callers, judge pointJudge) {
-	if c.level < feed.Level {
-		return
-	}
 	b := &backupChain{callers: c}
 	c.loop(rand.N(2), time.Second, func() {
 		if b.point == nil {

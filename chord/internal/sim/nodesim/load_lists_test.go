@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 
@@ -38,9 +37,7 @@ func newLists(c *callers) *lists {
 func startLists(c *callers) {
 	l := newLists(c)
 	c.loop(6, 300*ms, l.step)
-	if c.level >= core.LevelLargeTxns {
-		c.loop(rand.N(2), 2*time.Second, l.snapshot)
-	}
+	c.loop(rand.N(2), 2*time.Second, l.snapshot)
 	c.loop(rand.N(2), 300*ms, l.follower())
 	startIncrements(c, l.judgePoint)
 }

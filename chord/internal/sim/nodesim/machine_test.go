@@ -28,9 +28,9 @@ type machine struct {
 	w               *world
 	name, zone, ip  string
 	client, founder bool
-	// level is the highest ring level that the installed version supports.
-	level int
-	disk  disk
+	// The installed version supports the ring levels from baseLevel to level.
+	baseLevel, level int
+	disk             disk
 	// lag is added to each packet, and skew to the wall clock.
 	lag, skew time.Duration
 	link      link
@@ -73,7 +73,7 @@ func (m *machine) core() *core.Core { return m.proc.node.Node().Core() }
 // add adds a machine, and does not start it. A dash stands for no zone.
 func (w *world) add(zone string) *machine {
 	n := len(w.machines) + 1
-	m := &machine{w: w, name: fmt.Sprint("m", n), zone: strings.Trim(zone, "-"), ip: fmt.Sprint("127.0.1.", n), level: w.level, disk: newDisk()}
+	m := &machine{w: w, name: fmt.Sprint("m", n), zone: strings.Trim(zone, "-"), ip: fmt.Sprint("127.0.1.", n), baseLevel: min(w.level, ring.BaseLevel), level: w.level, disk: newDisk()}
 	w.machines = append(w.machines, m)
 	return m
 }
@@ -207,7 +207,7 @@ func (p *process) config() chord.Config {
 		cfg.MaxRingLevel, cfg.RestoredDisks = p.heldLevel, w.restoredDisks
 	}
 	wall := func() time.Time { return time.Now().Add(p.skew + w.timeError) }
-	return cfg.Simulated(env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall}, p.level, p.onMessage, p.onVote)
+	return cfg.Simulated(env.Env{Network: p.host, FS: mount{p.disk.files, p}, Wall: wall}, p.baseLevel, p.level, p.onMessage, p.onVote)
 }
 
 func (p *process) onMessage(m register.Message) {

@@ -192,33 +192,30 @@ func replaceScenario(c *callers) {
 	})
 }
 
-// upgradeScenario upgrades the members from an earlier level, one by one or all at once. A client may stay
-// behind, and must then keep working.
+// upgradeScenario upgrades a ring that was founded at a lower level. From an early release, all nodes stop and start again.
+// From the last release they restart one by one, as they will for the next level.
 func upgradeScenario(c *callers) {
-	c.level = 1 + rand.N(ring.Level-1)
+	c.level = 1 + rand.N(ring.BaseLevel-1)
 	c.form(pick("-", "---", "---", "-----", "------"), oneIn(2))
 	c.start()
-	holder := pick(pick(c.members()...), nil, nil, nil) // keeps the way back open
-	upgrade := func(m *machine) {
-		m.reconfigure(func() {
-			if m == holder {
-				m.heldLevel = m.level
-			}
-			m.level = ring.Level
-		})
-	}
 	if oneIn(2) {
-		// A client that is down or cut off does not hold the level back, so this upgrade has no faults.
-		time.Sleep(stormTime / 4)
-		together(c.where((*machine).isFounder), upgrade)
-		time.Sleep(stormTime / 4)
-		c.stop()
-		time.Sleep(time.Minute)
+		c.storm(writeSteps, func() { time.Sleep(stormTime / 4) })
+		c.level = ring.Level
+		together(c.machines, func(m *machine) {
+			m.reconfigure(func() { m.baseLevel, m.level = ring.BaseLevel, ring.Level })
+		})
+		c.storm(writeSteps, func() { time.Sleep(stormTime / 2) })
 		return
 	}
+	holder := pick(pick(c.members()...), nil, nil, nil) // keeps the way back open
 	c.stormDuring(func() {
 		for _, m := range slices.Backward(c.machines) { // the client goes first
-			upgrade(m)
+			m.reconfigure(func() {
+				if m == holder {
+					m.heldLevel = m.level
+				}
+				m.level = ring.Level
+			})
 		}
 	})
 }
@@ -234,20 +231,9 @@ func restoredDisksScenario(c *callers) {
 	c.storm(writeSteps, func() { time.Sleep(stormTime / 2) })
 }
 
-// driftScenario lets the clock of a client run ahead, or that of a member while the level is held.
+// driftScenario lets the clock of a member or a client run ahead.
 func driftScenario(c *callers) {
-	c.level = 3
 	c.form("---", true)
-	if oneIn(2) { // otherwise all nodes announce an older version
-		for _, m := range c.machines {
-			m.reconfigure(func() {
-				if m.isFounder() {
-					m.heldLevel = m.level
-				}
-				m.level = ring.Level
-			})
-		}
-	}
 	driftingClock(pick(c.machines...))
 }
 

@@ -280,14 +280,20 @@ func (v *view) page(q *cut.PageRequest, self ring.Node) *cut.PageReply {
 			continue
 		}
 		if cells++; cells > maxPageCells {
-			page.More = len(q.Keys) == 0 // like an older member, do not report that requested keys were left out
-			break
+			page.More = len(q.Keys) == 0
+			return page
 		}
 		c := v.cells[key]
 		whole := q.Values && (len(q.Keys) > 0 || listing.SendsData(v.by, self, key, q.Down))
 		if err := page.Add([]byte(key), register.AppendCell(nil, &c), whole); err != nil {
 			panic(err)
 		}
+		if len(q.Keys) > 0 {
+			page.Last = key
+		}
+	}
+	if len(q.Keys) > 0 {
+		page.Last = q.Keys[len(q.Keys)-1]
 	}
 	return page
 }

@@ -34,10 +34,8 @@ func (p partialFenceRing) Install(member ring.Node, e register.FenceEntry) (uint
 	return p.placement.Configuration().Epoch, e, nil
 }
 
-func (partialFenceRing) Sums() bool { return false }
-
-func (p partialFenceRing) List(ring.Node, string, string) (fence.Page, error) {
-	return fence.Page{Epoch: p.placement.Configuration().Epoch}, nil
+func (p partialFenceRing) Sum(ring.Node, []ring.Node, int) (uint64, []fence.Sum, error) {
+	return p.placement.Configuration().Epoch, make([]fence.Sum, register.FencedParts), nil
 }
 
 func (partialFenceRing) Each(n int, do func(int) error) (err error) {

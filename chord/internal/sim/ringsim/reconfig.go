@@ -25,7 +25,7 @@ func (nopLogger) Info(string, ...any) {}
 func (nopLogger) Warn(string, ...any) {}
 
 func (n *node) newDriver() *reconfig.Driver {
-	return reconfig.New(reconfig.Config{Self: n.full, Level: ring.Level, ReapAfter: n.sim.reapAfter, Timeouts: n.sim.timeouts, Log: nopLogger{}})
+	return reconfig.New(reconfig.Config{Self: n.full, BaseLevel: ring.BaseLevel, Level: ring.Level, ReapAfter: n.sim.reapAfter, Timeouts: n.sim.timeouts, Log: nopLogger{}})
 }
 
 // chooseTimeouts picks random reconfiguration timeouts. They are short, so that a run covers many ring

@@ -21,9 +21,9 @@ import (
 //
 // In the commands below, NODE is one of the letters that "ring" assigns. The owners of the key k come
 // first, in ownership order; client nodes are x, y and z. In a list of nodes, one of the zones east, west and
-// north stands for its members.
+// north stands for its members. With offers=no, three members run the rounds of a larger ring, which begin with a Prepare.
 //
-//	ring members=N replicas=R [clients=N] [old=N] [outside=N] [zones=N+N+N] [level=N] [SETTING=VALUE ...]
+//	ring members=N replicas=R [clients=N] [old=N] [outside=N] [zones=N+N+N] [offers=no] [SETTING=VALUE ...]
 //	next [join=NODE,...] [remove=NODE,...] [replicas=N] [zones=NODE:ZONE,...] [back]
 //	                    create the next configuration, which no node uses yet
 //	enter NODE,...      switch these nodes to their next configuration
@@ -52,6 +52,7 @@ import (
 //	clock NODE D        move the wall clock forward or back
 //	reachable NODE,... OF,... yes|no
 //	slow NODE [OF ...]
+//	sync-time NODE D    tell the node how long its disk takes
 //	nearest NODE OF     make OF nearer to the node than all others
 //	cells KEY, promises, mark NODE, busy, judge
 //	trace yes|no        whether to print deliveries and syncs
@@ -216,6 +217,8 @@ func (s *Script) onNode(cmd string, a *scriptNode, pos []string) {
 			slow = append(slow, s.node(name).id)
 		}
 		a.shard.SetSlow(slow)
+	case "sync-time":
+		a.shard.SetSyncTime(duration(pos[0]))
 	case "nearest":
 		a.shard.SetDistances(register.Distances{s.node(pos[0]).id: 0})
 	case "reachable":

@@ -49,9 +49,6 @@ func (s *Script) ring(opt map[string]string) {
 	}
 	r := int(number(opt["replicas"]))
 	cfg := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: ring.Level, New: ring.Side{Replicas: r}}
-	if v, ok := opt["level"]; ok {
-		cfg.Level = int(number(v))
-	}
 	var all []ring.Member
 	for i := range members {
 		all = append(all, ring.Member{ID: ring.NodeID(fmt.Appendf(nil, "member %d", i)), Name: fmt.Sprint(i), Tokens: 8})
@@ -123,6 +120,8 @@ func settings(opt map[string]string) register.Config {
 	}
 	for name, v := range opt {
 		switch name {
+		case "offers":
+			c.NoOffers = v == "no"
 		case "window":
 			c.Window = duration(v)
 		case "markstep":

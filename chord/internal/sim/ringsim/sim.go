@@ -412,15 +412,15 @@ func (s *Sim) checkClients(history []porcupine.Operation) error {
 func (s *Sim) populate(zones bool) {
 	k := s.kernel
 	members := 1 + k.Rand.IntN(7)
-	cfg := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: min(1+k.Rand.IntN(ring.Level+2), ring.Level)}
+	cfg := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: ring.Level}
 	cfg.New.Replicas = []int{1, 3, 3, 5, 5, 5}[k.Rand.IntN(6)]
 	if zones {
 		members = s.chooseZones(cfg)
 	} else if s.votes != nil {
 		members = s.votes.chooseRing(cfg)
 	}
-	if s.feed != nil && !s.reconfigure {
-		cfg.Level = ring.Level // it could not rise
+	if s.reconfigure && k.Chance(0.1) { // as after an upgrade from an early release
+		cfg.Level = 1 + k.Rand.IntN(ring.BaseLevel-1)
 	}
 	nodes := members + k.Rand.IntN(3)
 	joiners := 0

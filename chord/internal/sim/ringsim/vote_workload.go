@@ -31,14 +31,10 @@ func (s *Sim) newVoteState(until time.Duration) *voteState {
 	return &voteState{sim: s, until: until, share: []float64{0.2, 0.5, 0.9}[s.kernel.Rand.IntN(3)]}
 }
 
-// chooseRing sets the replicas of the first configuration, and returns the number of its members. A ring
-// that can change occasionally has to raise its level first.
+// chooseRing sets the replicas of the first configuration, and returns the number of its members.
 func (v *voteState) chooseRing(first *ring.Configuration) (members int) {
 	k := v.sim.kernel
-	first.Level, first.New.Replicas = ring.Level, ring.MaxReplicas
-	if v.sim.reconfigure && k.Chance(0.1) {
-		first.Level--
-	}
+	first.New.Replicas = ring.MaxReplicas
 	if v.scoped {
 		first.New.Replicas = []int{1, 2, 3, 3, 3, 5, 5, 5}[k.Rand.IntN(8)]
 		return first.New.Replicas + 1 + k.Rand.IntN(4)

@@ -33,7 +33,7 @@ type zoneState struct {
 	confirmed map[uint64]bool
 }
 
-// chooseZones chooses the layout of a run with zones. It sets the replica count and level of the first
+// chooseZones chooses the layout of a run with zones. It sets the replica count of the first
 // configuration, and returns the number of members.
 func (s *Sim) chooseZones(first *ring.Configuration) (members int) {
 	k := s.kernel
@@ -44,9 +44,6 @@ func (s *Sim) chooseZones(first *ring.Configuration) (members int) {
 	first.New.Replicas = []int{3, 4, 5, 5, 5, 5}[k.Rand.IntN(6)]
 	if s.votes != nil {
 		s.zones.layout, first.New.Replicas = s.votes.chooseLayout(), ring.MaxReplicas
-	}
-	if !s.zones.adopting {
-		first.Level = ring.Level
 	}
 	for _, size := range s.zones.layout {
 		members += size

@@ -91,6 +91,9 @@ func (v *views) Pages(requests map[ring.Node]*cut.PageRequest) map[ring.Node]*cu
 				panic(err)
 			}
 		}
+		if len(q.Keys) > 0 {
+			reply.Last = q.Keys[len(q.Keys)-1]
+		}
 		replies[m] = reply
 	}
 	return replies

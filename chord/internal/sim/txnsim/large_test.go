@@ -30,7 +30,6 @@ func slowCommit() error {
 	r := newRun(3, 0)
 	defer r.close()
 	r.cfg = txn.Config{Timeout: 300 * time.Millisecond, Moment: 20 * time.Millisecond, Pause: time.Millisecond, Named: 50}
-	r.oldMembers = false
 	for n := range r.nodes {
 		r.restart(n)
 		r.sweep(r.nodes[n])
@@ -88,7 +87,6 @@ func nudgedAfterCrash() error {
 	r := newRun(4, 0)
 	defer r.close()
 	r.cfg = txn.Config{Timeout: 300 * time.Millisecond, Moment: time.Millisecond, Pause: time.Millisecond}
-	r.oldMembers = false
 	for n := range r.nodes {
 		r.restart(n)
 	}
@@ -145,7 +143,6 @@ func stuckCommit() error {
 	r := newRun(4, 0)
 	defer r.close()
 	r.cfg = txn.Config{Timeout: time.Second, Moment: time.Millisecond, Pause: time.Millisecond}
-	r.oldMembers = false
 	for n := range r.nodes {
 		r.restart(n)
 	}
@@ -183,7 +180,7 @@ func crashAtEachStep() error {
 	outcomes := map[string]int{}
 	for steps := 1; ; steps++ {
 		r := newRun(uint64(steps), 0)
-		r.cfg.Named, r.oldMembers = 1, false
+		r.cfg.Named = 1
 		for n := range r.nodes {
 			r.restart(n)
 			r.sweep(r.nodes[n])

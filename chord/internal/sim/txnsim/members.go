@@ -121,7 +121,7 @@ func gather[R any](l listEnv, targets []ring.Node, enough listing.Enough, at fun
 
 func (l listEnv) answers(id ring.Node, m *member, down []ring.Node) *fakelist.Member {
 	return &fakelist.Member{Cells: m.cells, Counter: m.changes, MaxCells: 3 + len(m.cells)/3, Local: id == l.Self(),
-		Old: l.w.oldMembers && id != l.Self() && m != l.w.members[0], First: func(key string) bool { return listing.SendsData(l.placed, id, key, down) }}
+		First: func(key string) bool { return listing.SendsData(l.placed, id, key, down) }}
 }
 
 func (l listEnv) Pages(targets []ring.Node, enough listing.Enough, q *listing.ScanRequest) (map[ring.Node]*listing.ScanReply, error) {

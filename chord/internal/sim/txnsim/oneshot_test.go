@@ -43,7 +43,7 @@ func TestVerbs(t *testing.T) {
 
 func testVerbs(t *testing.T, voting bool) {
 	withoutFaults(t, func(e *port) {
-		e.w.voting, e.w.oldMembers = voting, false
+		e.w.voting = voting
 		for _, id := range []string{"s", "z", "d"} {
 			if _, err := session.Create(e, id, register.Session{TTL: time.Minute, Delay: time.Second, Delete: id == "d"}); err != nil {
 				t.Fatal(err)
@@ -272,17 +272,7 @@ func TestLimits(t *testing.T) {
 		_, err = e.n.c.Run(e, []txn.Op{{Verb: txn.Lock, Key: "k"}})
 		kind(txn.Invalid, err)
 
-		e.w.oldMembers = true
 		tx, _ := e.n.c.Begin(e, false)
-		for _, op := range ops {
-			kind(0, tx.Put(e, op.Key, op.Data, 0, 0))
-		}
-		kind(txn.TooLarge, tx.Put(e, "one more", nil, 0, 0))
-		kind(txn.TooLarge, tx.Put(e, ops[0].Key, make([]byte, txn.MaxBytes), 0, 0))
-		kind(0, tx.Put(e, ops[0].Key, make([]byte, txn.MaxBytes-txn.MaxOps), 0, 0))
-		kind(0, tx.Rollback())
-		e.w.oldMembers = false
-		tx, _ = e.n.c.Begin(e, false)
 		for i := range txn.MaxSize / txn.MinWriteSize {
 			if err := tx.Put(e, fmt.Sprint(i), nil, 0, 0); err != nil {
 				t.Fatal(err)

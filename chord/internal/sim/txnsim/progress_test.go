@@ -69,7 +69,7 @@ func TestContendedOneShotsAllCommit(t *testing.T) {
 		clients := c.clients
 		r := newRun(uint64(clients), 5*time.Second)
 		if c.voting {
-			r.voting, r.oldMembers = true, false
+			r.voting = true
 		}
 		r.cfg = txn.Config{Timeout: 5 * time.Second, Life: time.Minute, Moment: 20 * time.Millisecond, Pause: time.Millisecond}
 		for n := range r.nodes {
@@ -111,7 +111,7 @@ func TestLockChecksDoNotConflict(t *testing.T) {
 			r.restart(n)
 		}
 		r.cfg.Memory, r.minTimeout = time.Minute, time.Minute
-		r.voting, r.oldMembers = voting, false
+		r.voting = voting
 		r.onError = func(err error) { r.violate("an operation failed: %w", err) }
 		live := register.AppendSession(nil, &register.Session{State: register.SessionLive})
 		r.world.change(r.nodes[0], register.SessionKey("s"), register.Change{Kind: register.Put, Data: live})

@@ -8,8 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
-// changeRing changes the ring periodically. Keys move to other members, and members of older versions
-// leave, which enables large transactions.
+// changeRing changes the ring periodically. Keys move to other members.
 func (r *run) changeRing() {
 	r.After(r.Between(200*time.Millisecond, 2*time.Second), func() {
 		if r.Now >= r.until {
@@ -21,9 +20,6 @@ func (r *run) changeRing() {
 			if r.Chance(0.4) {
 				r.primary[key] = r.Rand.IntN(members)
 			}
-		}
-		if r.Chance(0.5) {
-			r.oldMembers = false
 		}
 		r.changeRing()
 	})

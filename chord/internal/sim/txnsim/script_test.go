@@ -232,7 +232,7 @@ func commitDuringListing() error {
 // whose keys are listed in parts. Recovery must find and apply the intents.
 func crashAfterCommit() error {
 	return script(nil, func(r *run, e *port) error {
-		r.cfg.Named, r.oldMembers = 1, false
+		r.cfg.Named = 1
 		r.restart(0)
 		_, err := e.n.c.Run(noBackgroundPort{e}, []txn.Op{set("a", 1), set("b", 1)})
 		for range 2 { // the first sweep only notices the transaction

@@ -38,6 +38,10 @@ func (noBackgroundPort) Later(func(r txn.Registers)) {}
 func script(sessions map[string]register.Session, body func(r *run, e *port) error) (err error) {
 	r := newRun(1, 0)
 	defer r.close()
+	r.cfg.Named = 0 // the default, whatever the seed has drawn
+	for n := range r.nodes {
+		r.restart(n)
+	}
 	e := r.spawnPort(time.Hour)
 	e.p.Spawn(func() {
 		for id, s := range sessions {

@@ -21,7 +21,7 @@ func votesIn(seed uint64) bool { return seed/2%2 == 1 }
 
 // CanVote implements txn.Voter. With faults, votes are impossible from time to time.
 func (e *port) CanVote() bool {
-	return e.w.voting && !e.w.oldMembers && !(e.w.faulty && e.w.Chance(0.15))
+	return e.w.voting && !(e.w.faulty && e.w.Chance(0.15))
 }
 
 // Peek implements txn.Voter. With faults, the member may have missed the last change, or may hold the value

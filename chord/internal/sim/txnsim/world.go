@@ -21,9 +21,7 @@ type world struct {
 	indeterminateRate float64
 	// rarity divides the probability that a call is late, lost or indeterminate. It is 1 in short runs.
 	rarity float64
-	// oldMembers is set while some members do not support large transactions.
-	oldMembers bool
-	// voting is set if the members can vote, once none of them is old.
+	// voting is set if the members can vote.
 	// fetching is set if they do not own every key.
 	voting, fetching bool
 
@@ -122,7 +120,6 @@ func newWorld(seed uint64) *world {
 		Timeout: w.Between(100*time.Millisecond, 800*time.Millisecond), Life: 3 * time.Second, Memory: w.Between(500*time.Millisecond, 1500*time.Millisecond),
 		Moment: w.Between(1*time.Millisecond, 40*time.Millisecond), Pause: time.Millisecond,
 	}
-	w.oldMembers = w.Chance(0.2)
 	if w.Chance(0.5) {
 		w.cfg.Named = 1 // store each key name separately from the status
 	}

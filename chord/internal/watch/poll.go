@@ -13,8 +13,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
-// This file is all that watches need in a ring without the change feed: one below level 3, or one with more
-// members than a cursor can hold. A ring with the feed uses it only while a follower is stalled, so that the keys
+// This file is all that watches need in a ring without the change feed, which is one with more members
+// than a cursor can hold. A ring with the feed uses it only while a follower is stalled, so that the keys
 // that have a quorum can be watched while others have none.
 //
 // While a node has watchers, it long-polls every member for the keys that have become durable there. An
@@ -44,7 +44,7 @@ func needsLegacyFeed(st *core.RingState) bool {
 		return true
 	}
 	conf := st.Placement.Configuration()
-	return conf.Level < feed.Level || len(conf.Nodes()) > feed.MaxMembers
+	return len(conf.Nodes()) > feed.MaxMembers
 }
 
 // legacyFeed polls the members for a Watcher. Only Watcher.run uses state and polls.
