@@ -244,7 +244,7 @@ func TestHealthSummary(t *testing.T) {
 func TestHealthSummaryOfProblemsAndWarnings(t *testing.T) {
 	s := &backend.Status{Change: "confirm the change"}
 	problem.AddTo(s, []problem.Problem{problem.MembersDown.New("confirm the change"), problem.ZoneUnset.New("only two zones")})
-	require.Equal(t, []string{"! confirm the change", "warning: only two zones", ""}, healthSummary(s))
+	require.Equal(t, []string{"! confirm the change [members_down]", "warning: only two zones [zone_unset]", ""}, healthSummary(s))
 	require.Contains(t, statusPairs(s), [2]string{"change", "blocked; see above"})
 }
 
