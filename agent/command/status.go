@@ -195,9 +195,7 @@ func statusPairs(s *backend.Status) [][2]string {
 	}
 	if s.RingID != "" {
 		members = fmt.Sprintf("%d of %d alive", s.Alive, s.Members)
-		if s.Level > 0 { // the first release does not report a level
-			level = strconv.Itoa(s.Level)
-		}
+		level = strconv.Itoa(s.Level)
 		quorum = "available for every key"
 		switch {
 		case s.Halted && s.Standby == nil:

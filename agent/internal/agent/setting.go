@@ -223,7 +223,7 @@ var SettingGroups = []SettingGroup{
 		{Key: "statefulset", kind: name(func(c *Config) *string { return &c.statefulSet }), fallback: "none",
 			doc: "Name of the agent's Kubernetes StatefulSet and of its headless Service. The member leaves the ring when its pod is scaled away. Unless seeds is set, the replicas also determine seeds and expect"},
 		{Key: "max_ring_level", kind: integer(1, ring.Level, func(c *Config) *int { return &c.node.MaxRingLevel }), fallback: "none",
-			doc: "Highest level to which this member lets the ring and its disk format rise. Set it to the current level during an upgrade, to be able to roll back afterward"},
+			doc: "Highest level to which this member lets the ring and its disk format rise. Set it to the current level during an upgrade, to be able to roll back afterward. It cannot hold a ring below level 5"},
 		{Key: "restored_disks", kind: name(func(c *Config) *string { return &c.node.RestoredDisks }), fallback: "none",
 			doc: "One-time label, such as the date, that makes members accept each other's old data directories. Set it on every member after restoring all disks"},
 	}},

@@ -135,7 +135,7 @@ const (
 		"The scratch files have failed, and the agent's log says why. Free some space in postgres_mirror_dir, " +
 		"or raise postgres_mirror_memory and restart the agent"
 	mirrorUnsupported = "the agent has no mirror, so each read of the server on postgres_socket asks the ring. " +
-		"Finish the upgrade of the ring, which gives it a change feed"
+		"The mirror needs the change feed, which a ring of more than 100 members lacks"
 )
 
 // mirrorWarnings returns what status says about the mirror.
