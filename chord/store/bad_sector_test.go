@@ -191,7 +191,7 @@ func TestRepairKeepsALateWriteWhoseTableFailsOnce(t *testing.T) {
 		put(t, s, late, layeredCell(2))
 		require.NoError(t, s.db.Flush())
 		s.changes.writing.Lock()
-		require.NoError(t, s.discardHeads()) // they would name the key
+		require.NoError(t, s.heads.discard()) // they would name the key
 		s.changes.writing.Unlock()
 		s.cache.clear()
 		tables, err := s.tables()

@@ -78,7 +78,7 @@ func (s *Store) countKeys(ctx context.Context) (keys uint64, complete bool, err 
 		complete = cells <= maxCountedCells && size <= maxCountedBytes
 		return err == nil && complete && it.Next(), err
 	}
-	err = s.withTable(true, func(table byte) error {
+	err = s.heads.withTable(true, func(table byte) error {
 		inTable(table, lower, upper)
 		return s.walkRows(ctx, nil, lower, upper, next)
 	})

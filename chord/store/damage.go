@@ -68,6 +68,21 @@ func (l *damageList) init(s *Store) {
 	l.suspects, l.tables = map[string]error{}, map[uint64]table{}
 }
 
+// hasLost reports whether a table that is known to be damaged may have lost some of the rows.
+func (l *damageList) hasLost(rows span) bool {
+	if !l.store.Damaged() {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range l.tables {
+		if t.loses(rows) {
+			return true
+		}
+	}
+	return false
+}
+
 func notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -29,6 +29,8 @@ const pageTime = time.Second
 
 // fencedIndex is the in-memory state of the index.
 type fencedIndex struct {
+	store *Store
+
 	// any is set if the index has, or has had, any rows.
 	any atomic.Bool
 	// Only the committer uses these: the rows that the in-flight batch changes, and the resulting change to
@@ -101,62 +103,61 @@ func setFenced(b *pebble.Batch, key string, c *register.Cell) error {
 	return b.Set(appendFencedKey(nil, key), appendAccepted(nil, c.Accepted), nil)
 }
 
-// updateFenced updates the index row of key in the committer's batch to match its new cell. If c is nil, it
+// update updates the index row of key in the committer's batch to match its new cell. If c is nil, it
 // removes the row.
-func (s *Store) updateFenced(b *pebble.Batch, key string, c *register.Cell) error {
+func (x *fencedIndex) update(b *pebble.Batch, key string, c *register.Cell) error {
 	var now fencedRow
 	if c != nil && c.Value.Fenced() {
 		now = fencedRow{c.Accepted, true}
-		s.fenced.any.Store(true)
+		x.any.Store(true)
 	}
-	if !s.fenced.any.Load() {
+	if !x.any.Load() {
 		return nil
 	}
-	was, err := s.currentFencedRow(key)
+	was, err := x.currentRow(key)
 	lost := errors.Is(err, register.ErrUnreadable)
 	if !lost && (err != nil || was == now) {
 		return err
 	}
-	f := &s.fenced
-	f.wrote[key] = now
+	x.wrote[key] = now
 	part := register.FencedPart(key)
-	d := f.changes[part]
+	d := x.changes[part]
 	if d == nil {
 		d = &fencedTotal{}
-		f.changes[part] = d
-		f.mu.Lock()
-		f.parts[part].begun++
-		f.parts[part].changing = true
-		f.mu.Unlock()
+		x.changes[part] = d
+		x.mu.Lock()
+		x.parts[part].begun++
+		x.parts[part].changing = true
+		x.mu.Unlock()
 	}
 	if lost {
-		f.mu.Lock()
-		f.parts[part].known = false
-		f.mu.Unlock()
+		x.mu.Lock()
+		x.parts[part].known = false
+		x.mu.Unlock()
 	}
 	d.change(key, was, -1)
 	d.change(key, now, 1)
 	if !now.exists {
 		return b.Delete(appendFencedKey(nil, key), nil)
 	}
-	s.unflushed.Add(1)
+	x.store.unflushed.Add(1)
 	return setFenced(b, key, c)
 }
 
-// currentFencedRow returns the index row of key, including the changes made so far in the committer's
+// currentRow returns the index row of key, including the changes made so far in the committer's
 // batch.
-func (s *Store) currentFencedRow(key string) (r fencedRow, err error) {
-	if r, ok := s.fenced.wrote[key]; ok {
+func (x *fencedIndex) currentRow(key string) (r fencedRow, err error) {
+	if r, ok := x.wrote[key]; ok {
 		return r, nil
 	}
-	if c, _, known, err := s.cachedCell(key); known {
+	if c, _, known, err := x.store.cachedCell(key); known {
 		if c.Value.Fenced() {
 			r = fencedRow{c.Accepted, true}
 		}
 		return r, err
 	}
 	row := appendFencedKey(nil, key)
-	_, err = s.lookup(row, func(b []byte) (err error) {
+	_, err = x.store.lookup(row, func(b []byte) (err error) {
 		r.accepted, err = decodeAccepted(row, b)
 		r.exists = true
 		return err
@@ -164,53 +165,55 @@ func (s *Store) currentFencedRow(key string) (r fencedRow, err error) {
 	return r, err
 }
 
-// publishFenced applies the changes of a written batch to the totals.
-func (s *Store) publishFenced() {
-	f := &s.fenced
-	if len(f.changes) == 0 {
+// publish applies the changes of a written batch to the totals.
+func (x *fencedIndex) publish() {
+	if len(x.changes) == 0 {
 		return
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for part, d := range f.changes {
-		p := &f.parts[part]
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for part, d := range x.changes {
+		p := &x.parts[part]
 		p.total.add(d)
 		p.changing = false
 	}
-	clear(f.changes)
-	clear(f.wrote)
+	clear(x.changes)
+	clear(x.wrote)
 }
 
-// loadFenced checks whether the index has rows. If it does, countFenced counts them in the background.
-func (s *Store) loadFenced() error {
-	f := &s.fenced
-	f.wrote, f.changes = map[string]fencedRow{}, map[int]*fencedTotal{}
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{tableFenced}, UpperBound: []byte{tableFenced + 1}})
+// load checks whether the index has rows. If it does, countInBackground counts them.
+func (x *fencedIndex) load() error {
+	x.wrote, x.changes = map[string]fencedRow{}, map[int]*fencedTotal{}
+	it, err := x.store.db.NewIter(&pebble.IterOptions{LowerBound: []byte{tableFenced}, UpperBound: []byte{tableFenced + 1}})
 	if err != nil {
 		return err
 	}
-	f.any.Store(it.First() || it.Error() != nil)
-	for i := range f.parts {
-		f.parts[i].known = !f.any.Load()
+	x.any.Store(it.First() || it.Error() != nil)
+	for i := range x.parts {
+		x.parts[i].known = !x.any.Load()
 	}
-	return unlessUnreadable(s.readError(it.Close()))
+	return unlessUnreadable(x.store.readError(it.Close()))
 }
 
-// countFenced computes the totals in advance, so that bringing a fence into force does not have to wait for
+// countInBackground computes the totals in advance, so that bringing a fence into force does not have to wait for
 // them.
-func (s *Store) countFenced(ctx context.Context) {
-	defer s.wg.Done()
+func (x *fencedIndex) countInBackground(ctx context.Context) {
+	defer x.store.wg.Done()
 	for from, err := 0, error(nil); err == nil && from < register.FencedParts; {
-		from, err = s.FencedTotals(ctx, from, func(int, *register.FencedHash) {}) // a later caller gets the error
+		from, err = x.totals(ctx, from, func(int, *register.FencedHash) {}) // a later caller gets the error
 	}
 }
 
 // FencedTotals calls f for each part with the XOR of the hashes of the rows that Fenced would report.
 // Paging and durability are as for Fenced.
 func (s *Store) FencedTotals(ctx context.Context, from int, f func(part int, total *register.FencedHash)) (next int, err error) {
-	s.fenced.mu.Lock()
-	parts := s.fenced.parts // copied before the rows are read
-	s.fenced.mu.Unlock()
+	return s.fenced.totals(ctx, from, f)
+}
+
+func (x *fencedIndex) totals(ctx context.Context, from int, f func(part int, total *register.FencedHash)) (next int, err error) {
+	x.mu.Lock()
+	parts := x.parts // copied before the rows are read
+	x.mu.Unlock()
 	next = register.FencedParts
 	var unknown []int
 	for part := from; part < register.FencedParts; part++ {
@@ -219,10 +222,10 @@ func (s *Store) FencedTotals(ctx context.Context, from int, f func(part int, tot
 		}
 	}
 	if len(unknown) > 0 {
-		if next, err = s.sumFenced(ctx, unknown, &parts); err != nil {
+		if next, err = x.sum(ctx, unknown, &parts); err != nil {
 			return 0, fmt.Errorf("store: sum the fenced index: %w", err)
 		}
-	} else if err := s.awaitDurable(ctx); err != nil {
+	} else if err := x.store.awaitDurable(ctx); err != nil {
 		return 0, err
 	}
 	for part := from; part < next; part++ {
@@ -231,16 +234,16 @@ func (s *Store) FencedTotals(ctx context.Context, from int, f func(part int, tot
 	return next, nil
 }
 
-// sumFenced computes the totals of the unknown parts for about pageTime, and returns the first part that it
+// sum computes the totals of the unknown parts for about pageTime, and returns the first part that it
 // did not reach.
-func (s *Store) sumFenced(ctx context.Context, unknown []int, parts *[register.FencedParts]fencedPart) (next int, err error) {
+func (x *fencedIndex) sum(ctx context.Context, unknown []int, parts *[register.FencedParts]fencedPart) (next int, err error) {
 	end := time.Now().Add(pageTime)
 	for _, part := range unknown {
 		parts[part].total = fencedTotal{}
 	}
 	next = register.FencedParts
 	i := 0
-	err = s.readFenced(ctx, fencedFrom(unknown[0]), func(it *pebble.Iterator) (bool, error) {
+	err = x.read(ctx, fencedFrom(unknown[0]), func(it *pebble.Iterator) (bool, error) {
 		value, err := it.ValueAndErr()
 		if err != nil {
 			return false, err
@@ -272,25 +275,23 @@ func (s *Store) sumFenced(ctx context.Context, unknown []int, parts *[register.F
 	if err != nil {
 		return 0, err
 	}
-	f := &s.fenced
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	for _, part := range unknown {
 		// Concurrent writes may or may not be in this total, so keep it only if there were none.
-		if was, is := &parts[part], &f.parts[part]; part < next && !was.changing && was.begun == is.begun {
+		if was, is := &parts[part], &x.parts[part]; part < next && !was.changing && was.begun == is.begun {
 			is.total, is.known = was.total, true
 		}
 	}
 	return next, nil
 }
 
-// fencedRows returns the approximate number of rows.
-func (s *Store) fencedRows() (n uint64) {
-	f := &s.fenced
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for i := range f.parts {
-		if p := &f.parts[i]; p.known {
+// rows returns the approximate number of rows.
+func (x *fencedIndex) rows() (n uint64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for i := range x.parts {
+		if p := &x.parts[i]; p.known {
 			n += uint64(p.total.rows)
 		}
 	}
@@ -310,7 +311,7 @@ func (s *Store) Fenced(ctx context.Context, from int, f func(key []byte, accepte
 	end := time.Now().Add(pageTime)
 	next = register.FencedParts
 	at := from
-	err = s.readFenced(ctx, fencedFrom(from), func(it *pebble.Iterator) (bool, error) {
+	err = s.fenced.read(ctx, fencedFrom(from), func(it *pebble.Iterator) (bool, error) {
 		row := it.Key()
 		value, err := it.ValueAndErr()
 		if err != nil {
@@ -354,7 +355,7 @@ func (s *Store) FencedCells(ctx context.Context, parts []int, after string, limi
 		lower = maxBytes(lower, append(appendFencedKey(nil, after), 0))
 	}
 	examined := 0
-	err = s.readFenced(ctx, lower, func(it *pebble.Iterator) (bool, error) {
+	err = s.fenced.read(ctx, lower, func(it *pebble.Iterator) (bool, error) {
 		row := it.Key()
 		if len(row) < 1+partBytes {
 			return false, ErrDamaged
@@ -394,7 +395,7 @@ func (s *Store) FencedCells(ctx context.Context, parts []int, after string, limi
 	return page, nil
 }
 
-// readFenced iterates over the rows of the index.
-func (s *Store) readFenced(ctx context.Context, lower []byte, next func(it *pebble.Iterator) (bool, error)) error {
-	return s.readRows(ctx, lower, []byte{tableFenced + 1}, next)
+// read iterates over the rows of the index.
+func (x *fencedIndex) read(ctx context.Context, lower []byte, next func(it *pebble.Iterator) (bool, error)) error {
+	return x.store.readRows(ctx, lower, []byte{tableFenced + 1}, next)
 }

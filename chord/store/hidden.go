@@ -98,7 +98,7 @@ func (h *hiddenCells) write() error {
 	}
 	s.changes.writing.Lock()
 	defer s.changes.writing.Unlock()
-	found = slices.DeleteFunc(found, func(c foundCell) bool { return s.lostBallot(string(c.row[1:])) != c.accepted })
+	found = slices.DeleteFunc(found, func(c foundCell) bool { return s.heads.lostBallot(string(c.row[1:])) != c.accepted })
 	if len(found) == 0 {
 		return nil
 	}

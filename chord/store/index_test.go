@@ -139,7 +139,7 @@ func TestIndexesAgainstAModel(t *testing.T) {
 				sums[register.FencedPart(k)] = sum
 			}
 			require.Equal(rt, sums, totals)
-			require.EqualValues(rt, len(fenced), s.fencedRows())
+			require.EqualValues(rt, len(fenced), s.fenced.rows())
 			one := session.Filter(func(s string) bool { return s != "" }).Draw(rt, "of")
 			want := slices.DeleteFunc(held, func(h Held) bool { return h.Session != one })
 			require.ElementsMatch(rt, want, allHeld(rt, s, one, limit))

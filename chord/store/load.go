@@ -46,7 +46,7 @@ func (s *Store) loadCell(key string) (cell register.Cell, ok bool, err error) {
 	})
 	switch {
 	case errors.Is(err, register.ErrUnreadable):
-		return register.Cell{Accepted: s.lostBallot(key)}, false, err
+		return register.Cell{Accepted: s.heads.lostBallot(key)}, false, err
 	case err != nil:
 		return register.Cell{}, false, err
 	}

@@ -5,8 +5,9 @@ const firstBoot = 1
 
 // LogOrigin returns the position before the first cell that the store ever wrote. It returns false if the log
 // does not reach back that far, because it was trimmed or began later.
-func (s *Store) LogOrigin() (LogPosition, bool) {
-	l := &s.changes
+func (s *Store) LogOrigin() (LogPosition, bool) { return s.changes.origin() }
+
+func (l *changeLog) origin() (LogPosition, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.segments[0].start != firstBoot<<bootBits {

@@ -81,23 +81,23 @@ func (s *Store) ReadLog(ctx context.Context, opts LogOptions) (LogPage, error) {
 		opts.Bytes = DefaultScanBytes
 	}
 	r := logReader{opts: opts, page: LogPage{Next: opts.After}}
-	if err := s.readLog(ctx, &r); err != nil {
+	if err := s.changes.read(ctx, &r); err != nil {
 		return LogPage{}, fmt.Errorf("store: read the change log: %w", err)
 	}
 	return r.page, nil
 }
 
-func (s *Store) readLog(ctx context.Context, r *logReader) error {
-	if err := s.acquire(); err != nil { // the tail of a failed store may lack cells that reached the disk
+func (l *changeLog) read(ctx context.Context, r *logReader) error {
+	if err := l.store.acquire(); err != nil { // the tail of a failed store may lack cells that reached the disk
 		return err
 	}
-	s.release()
+	l.store.release()
 	for !r.page.More {
-		end, done, err := s.changes.readTail(r)
+		end, done, err := l.readTail(r)
 		if done || err != nil {
 			return err
 		}
-		if err := s.readLogRows(ctx, r, end); err != nil {
+		if err := l.readRows(ctx, r, end); err != nil {
 			return err
 		}
 	}
@@ -189,11 +189,11 @@ func (l *changeLog) isOnDisk(p LogPosition) bool {
 	return l.segmentOf(p) >= 0
 }
 
-// readLogRows reads from disk until the page is full or has reached end, which must be in the same segment.
-func (s *Store) readLogRows(ctx context.Context, r *logReader, end uint64) error {
+// readRows reads from disk until the page is full or has reached end, which must be in the same segment.
+func (l *changeLog) readRows(ctx context.Context, r *logReader, end uint64) error {
 	r.reserve(end)
 	at := &r.page.Next
-	err := s.walkRows(ctx, nil, logKey(at.Number+1), logKey(end+1), func(it *pebble.Iterator) (bool, error) {
+	err := l.store.walkRows(ctx, nil, logKey(at.Number+1), logKey(end+1), func(it *pebble.Iterator) (bool, error) {
 		row, err := readLogRow(it)
 		if err != nil || row.first > at.Number+1 {
 			return false, err
@@ -204,9 +204,9 @@ func (s *Store) readLogRows(ctx context.Context, r *logReader, end uint64) error
 	switch {
 	case err != nil || r.page.More || at.Number == end:
 		return err
-	case !s.changes.isOnDisk(*at):
+	case !l.isOnDisk(*at):
 		return ErrLogPositionLost // trimmed in the meantime
 	}
-	s.disk.fail(fmt.Errorf("%w: log entry %d is missing", ErrDamaged, at.Number+1))
-	return s.disk.err()
+	l.store.disk.fail(fmt.Errorf("%w: log entry %d is missing", ErrDamaged, at.Number+1))
+	return l.store.disk.err()
 }

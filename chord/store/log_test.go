@@ -195,7 +195,7 @@ func TestLogIsTrimmedBySize(t *testing.T) {
 func TestLogBoundsItsSegments(t *testing.T) {
 	s := mustOpen(t, small(vfs.NewMem()))
 	b := s.db.NewBatch()
-	require.NoError(t, s.openSegment(b, make([]segment, maxSegments)))
+	require.NoError(t, s.changes.openSegment(b, make([]segment, maxSegments)))
 	require.NoError(t, b.Close())
 	require.Len(t, s.changes.segments, maxSegments)
 }

@@ -29,23 +29,28 @@ var restoredKey = []byte{tableRestored}
 
 // peerTable holds the states of the other members.
 type peerTable struct {
+	store *Store
+
 	mu      sync.Mutex
 	states  map[ring.ID]PeerState
 	unsaved map[ring.ID]bool
-	timer   *time.Timer // calls savePeersIfIdle; nil unless the store is open and on a disk
+	timer   *time.Timer // calls saveIfIdle; nil unless the store is open and on a disk
 }
 
 // Peers returns what SetPeer has recorded.
-func (s *Store) Peers() map[ring.ID]PeerState {
-	s.peers.mu.Lock()
-	defer s.peers.mu.Unlock()
-	return maps.Clone(s.peers.states)
+func (s *Store) Peers() map[ring.ID]PeerState { return s.peers.all() }
+
+func (p *peerTable) all() map[ring.ID]PeerState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.states)
 }
 
 // SetPeer records the state of another member, or forgets that member if state is zero. It does not wait. The
 // record is durable no later than any write that follows, such as the drop of a tombstone.
-func (s *Store) SetPeer(id ring.ID, state PeerState) {
-	p := &s.peers
+func (s *Store) SetPeer(id ring.ID, state PeerState) { s.peers.set(id, state) }
+
+func (p *peerTable) set(id ring.ID, state PeerState) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.states[id] == state {
@@ -60,31 +65,29 @@ func (s *Store) SetPeer(id ring.ID, state PeerState) {
 	}
 }
 
-func (s *Store) startSavingPeers() {
-	s.peers.mu.Lock()
-	defer s.peers.mu.Unlock()
-	if !s.opts.Memory {
-		s.peers.timer = time.AfterFunc(peerDelay, s.savePeersIfIdle)
+func (p *peerTable) startSaving() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.store.opts.Memory {
+		p.timer = time.AfterFunc(peerDelay, p.saveIfIdle)
 	}
 }
 
-// savePeersIfIdle queues an empty batch for the unsaved states, unless that is likely to delay a write.
-func (s *Store) savePeersIfIdle() {
-	p := &s.peers
+// saveIfIdle queues an empty batch for the unsaved states, unless that is likely to delay a write.
+func (p *peerTable) saveIfIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.timer == nil || len(p.unsaved) == 0:
-	case s.Syncing() > 0:
+	case p.store.Syncing() > 0:
 		p.timer.Reset(peerDelay)
 	default:
-		s.Commit(0, nil, func(uint64, error) {})
+		p.store.Commit(0, nil, func(uint64, error) {})
 	}
 }
 
-// stopSavingPeers queues a last batch if any states are unsaved.
-func (s *Store) stopSavingPeers() {
-	p := &s.peers
+// stopSaving queues a last batch if any states are unsaved.
+func (p *peerTable) stopSaving() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.timer != nil {
@@ -92,7 +95,7 @@ func (s *Store) stopSavingPeers() {
 		p.timer = nil
 	}
 	if len(p.unsaved) > 0 {
-		s.Commit(0, nil, func(uint64, error) {})
+		p.store.Commit(0, nil, func(uint64, error) {})
 	}
 }
 
@@ -123,15 +126,14 @@ func decodePeer(key, row []byte) (ring.ID, PeerState, error) {
 	return id, state, err
 }
 
-// loadPeers reads the states, or discards them in b if Options.Restored is new.
-func (s *Store) loadPeers(b *pebble.Batch) error {
-	p := &s.peers
+// load reads the states, or discards them in b if Options.Restored is new.
+func (p *peerTable) load(b *pebble.Batch) error {
 	p.states, p.unsaved = map[ring.ID]PeerState{}, map[ring.ID]bool{}
-	restored, err := s.newlyRestored()
+	restored, err := p.newlyRestored()
 	if err != nil {
 		return err
 	}
-	err = s.forEachRow(tablePeer, nil, func(key, row []byte) error {
+	err = p.store.forEachRow(tablePeer, nil, func(key, row []byte) error {
 		id, state, err := decodePeer(key, row)
 		p.states[id] = state
 		return err
@@ -140,26 +142,26 @@ func (s *Store) loadPeers(b *pebble.Batch) error {
 		return err
 	}
 	if len(p.states) > 0 {
-		s.log.Warn("restored_disks has a new label, so this member accepts the others' data directories as they are now, however old", "label", s.opts.Restored)
+		p.store.log.Warn("restored_disks has a new label, so this member accepts the others' data directories as they are now, however old", "label", p.store.opts.Restored)
 	}
-	for id := range s.Peers() {
-		s.SetPeer(id, PeerState{})
+	for id := range p.all() {
+		p.set(id, PeerState{})
 	}
 	// If the start ends here, the next one still finds the label new.
-	if s.dir.format.State == stateRefused {
-		if err := s.dir.markReady(); err != nil {
+	if p.store.dir.format.State == stateRefused {
+		if err := p.store.dir.markReady(); err != nil {
 			return err
 		}
 	}
-	return b.Set(restoredKey, []byte(s.opts.Restored), nil)
+	return b.Set(restoredKey, []byte(p.store.opts.Restored), nil)
 }
 
 // newlyRestored reports whether Options.Restored has yet to take effect.
-func (s *Store) newlyRestored() (bool, error) {
+func (p *peerTable) newlyRestored() (bool, error) {
 	last := ""
-	err := s.forEachRow(tableRestored, nil, func(_, label []byte) error {
+	err := p.store.forEachRow(tableRestored, nil, func(_, label []byte) error {
 		last = string(label)
 		return nil
 	})
-	return s.opts.Restored != "" && s.opts.Restored != last, err
+	return p.store.opts.Restored != "" && p.store.opts.Restored != last, err
 }

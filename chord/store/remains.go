@@ -133,7 +133,7 @@ func (r *Remains) load() error {
 	default:
 		lose(errLostWrites)
 	}
-	b, _ := readFile(vfs.Default, r.store.dir.join(receiptName), receiptBytes) // optional, as in checkReceipt
+	b, _ := readFile(vfs.Default, r.store.dir.join(receiptName), receiptBytes) // optional, as in receipt.check
 	if node, batch := parseReceipt(b); node != nil {
 		if r.ID = cmp.Or(r.ID, ring.NodeID(node)); r.ID == ring.NodeID(node) && batch > last {
 			lose(errLostWrites)

@@ -57,7 +57,7 @@ func (r *repairer) repair(d *Damage, keep []string) error {
 			return r.store.damage.abandon(err)
 		}
 	}
-	if d.loses(headRows) && !d.loses(cellRows) && r.store.hasLost(cellRows) {
+	if d.loses(headRows) && !d.loses(cellRows) && r.store.damage.hasLost(cellRows) {
 		return errors.New("the remaining heads are kept until the cells are repaired") // they name the lost cells
 	}
 	// The tables are examined before writes wait, which leaves only those that are written in the meantime.
@@ -82,11 +82,11 @@ func (r *repairer) replace(around *surroundings, keep []string) error {
 	r.store.changes.writing.Lock()
 	defer r.store.changes.writing.Unlock()
 	serial := r.store.damage.currentSerial()
-	if held, ok := r.store.intactHeads(d); ok {
+	if held, ok := r.store.heads.intactKeys(d); ok {
 		keep = slices.Concat(keep, held)
 	} else if r.store.damage.currentSerial() != serial {
 		return errOtherDamage
-	} else if err := r.store.discardHeads(); err != nil {
+	} else if err := r.store.heads.discard(); err != nil {
 		return err
 	}
 	if err := r.rewriteDerived(d); err != nil {
@@ -171,7 +171,7 @@ func (r *repairer) rewriteDerived(d *Damage) error {
 		return nil
 	}
 	b := r.store.db.NewBatch()
-	if err := errors.Join(r.store.trimLog(b, r.store.changes.counter), r.store.openSegment(b, nil)); err != nil {
+	if err := errors.Join(r.store.changes.trim(b, r.store.changes.counter), r.store.changes.openSegment(b, nil)); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	return r.store.apply(b)

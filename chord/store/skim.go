@@ -103,7 +103,7 @@ func (s *Store) skim(ctx context.Context, cut *Cut, opts SkimOptions, f func(row
 		}
 		return it.Next(), nil
 	}
-	err := s.withTable(opts.Heads && cut == nil, func(table byte) error {
+	err := s.heads.withTable(opts.Heads && cut == nil, func(table byte) error {
 		inTable(table, lower, upper)
 		return s.walkRows(ctx, cut, lower, upper, next)
 	})
@@ -125,7 +125,7 @@ func (s *Store) Pick(ctx context.Context, keys []string, f func(i int, row *Row)
 
 // PickHeads is like Pick, with rows as for SkimOptions.Heads.
 func (s *Store) PickHeads(ctx context.Context, keys []string, f func(i int, row *Row) error) error {
-	return s.withTable(true, func(table byte) error { return s.pick(ctx, table, keys, f) })
+	return s.heads.withTable(true, func(table byte) error { return s.pick(ctx, table, keys, f) })
 }
 
 func (s *Store) pick(ctx context.Context, table byte, keys []string, f func(i int, row *Row) error) error {

@@ -44,7 +44,7 @@ func (s *Store) Stats() (Stats, error) {
 			}
 		}
 	}
-	st.Cells -= min(st.Cells, s.fencedRows())
+	st.Cells -= min(st.Cells, s.fenced.rows())
 	return st, nil
 }
 

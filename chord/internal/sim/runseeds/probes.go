@@ -49,7 +49,7 @@ var probes = []probe{
 	{shardDir, "Shard.Release", "Release(s, ballot, c.Key, committed)", "func(*Shard, Ballot, string, bool)"},
 	{shardDir, "Shard.Reconfigure", "Reconfigure(s, placement)", "func(*Shard, *ring.Placement)"},
 
-	{storeDir, "Store.startSavingPeers", "OpenStore(s, s.opts.FS)", "func(*Store, any)"},
+	{storeDir, "peerTable.startSaving", "OpenStore(p.store, p.store.opts.FS)", "func(*Store, any)"},
 	{storeDir, "Store.writeBatch", "WriteBatch(s, s.changes.counter, len(batch), func(i int) (int, []register.Write, register.Ballot, []byte) { r := batch[i]; return r.shard, r.writes, r.vote.ballot, r.vote.vote })(&r1)",
 		"func(*Store, uint64, int, func(int) (int, []register.Write, register.Ballot, []byte)) func(*error)"},
 	{storeDir, "Store.commitBatch", "PublishBatch(s)()", "func(*Store) func()"},
