@@ -24,23 +24,23 @@ func (b backlog) delayAt(now time.Duration) time.Duration {
 
 // observeBacklog updates the estimate from a read that has its answer. Only a read that has asked all owners for
 // lack of replies counts. The others cannot tell a backlog from one slow owner.
-func (s *Shard) observeBacklog(r *read) {
-	if !r.askedAll || r.repeated-r.began < s.hedge() {
+func (l *latencies) observeBacklog(r *read) {
+	if !r.askedAll || r.repeated-r.began < l.hedge() {
 		return
 	}
-	asked, trip := r.began, s.pings.majority
+	asked, trip := r.began, l.pings.majority
 	if r.awaited != 0 { // another owner was quicker, and may be any distance away
-		asked, trip = r.repeated, s.pings.farthest
+		asked, trip = r.repeated, l.pings.farthest
 	}
-	delay := min(max(s.now.Mono-asked-trip, 0), s.cfg.Attempt)
-	usual := s.backlog.delayAt(s.now.Mono)
-	s.backlog = backlog{delay: usual + (delay-usual)/8, measured: s.now.Mono}
+	delay := min(max(l.now.Mono-asked-trip, 0), l.cfg.Attempt)
+	usual := l.backlog.delayAt(l.now.Mono)
+	l.backlog = backlog{delay: usual + (delay-usual)/8, measured: l.now.Mono}
 }
 
 // backlogTime returns how much longer a read waits because of the backlog. It leaves most of the caller's time for
 // the next step.
-func (s *Shard) backlogTime(r *read) time.Duration {
-	wait := min(4*s.backlog.delayAt(s.now.Mono), s.cfg.Attempt)
+func (l *latencies) backlogTime(r *read) time.Duration {
+	wait := min(4*l.backlog.delayAt(l.now.Mono), l.cfg.Attempt)
 	if r.expiry.index != 0 {
 		wait = min(wait, (r.expiry.at-r.began)/4)
 	}

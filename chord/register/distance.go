@@ -21,26 +21,26 @@ func (d Distances) Of(node ring.Node) int {
 
 // SetDistances replaces the distances of the other nodes. They affect only which owners are asked first, and
 // timeouts. The shard retains the map and does not modify it.
-func (s *Shard) SetDistances(d Distances) { s.distances = d }
+func (s *Shard) SetDistances(d Distances) { s.selector.distances = d }
 
 // SetNearby replaces the list of slow nodes that reads do not pass over, because they are slow only for
 // nodes that are farther away. It does not affect the choice of a proposer, on which all nodes must agree.
 // The shard retains the slice.
-func (s *Shard) SetNearby(nearby []ring.Node) { s.nearby = nearby }
+func (s *Shard) SetNearby(nearby []ring.Node) { s.selector.nearby = nearby }
 
 // readable reports whether a read may ask a node first.
-func (s *Shard) readable(node ring.Node) bool {
-	return s.usable(node) || slices.Contains(s.nearby, node) && s.responsive(node)
+func (sel *ownerSelector) readable(node ring.Node) bool {
+	return sel.usable(node) || slices.Contains(sel.nearby, node) && sel.responsive(node)
 }
 
 // farthestOwners returns the set of owners that are at least as far from this node as any member.
-func (s *Shard) farthestOwners(g *ring.Group) (set uint16) {
+func (sel *ownerSelector) farthestOwners(g *ring.Group) (set uint16) {
 	farthest := 0
-	for _, distance := range s.distances {
+	for _, distance := range sel.distances {
 		farthest = max(farthest, distance)
 	}
 	for i, owner := range g.Owners() {
-		if owner != s.cfg.Self && s.distances.Of(owner) >= farthest {
+		if owner != sel.cfg.Self && sel.distances.Of(owner) >= farthest {
 			set |= 1 << i
 		}
 	}

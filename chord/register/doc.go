@@ -18,7 +18,8 @@
 // and accept phases to the reply to the caller. route.go chooses the proposer, and forward.go forwards
 // the change if that is another node. offer.go merges the two phases into one round trip. acceptor.go holds
 // the owners' side, and change.go the change functions. A read starts at Shard.Read in read.go, and asks the
-// nearest owners first (distance.go).
+// nearest owners first (distance.go). Two parts of a Shard only advise it, and safety depends on neither: selector.go
+// selects among the owners, and roundtime.go estimates latencies.
 //
 // A change is indeterminate if it may have been accepted, but no quorum has acknowledged it. lineage.go
 // resolves such changes, and rival.go does so for a proposer that cannot win a round.

@@ -59,7 +59,7 @@ func TestWindowLeavesTimeForRetry(t *testing.T) {
 	for _, timeout := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second, 10 * time.Second} {
 		t.Run(timeout.String(), func(t *testing.T) {
 			a := newHarness(t, Config{Self: 77})
-			a.phaseLatency, a.clock.last = a.cfg.Attempt, wall+ticks(lead)
+			a.latency.phase, a.clock.last = a.cfg.Attempt, wall+ticks(lead)
 			a.do(func() { a.Submit(a.now, 1, "k", Change{Kind: Put}, timeout) })
 			forward := a.sent[0].Msg
 			require.Equal(t, MsgForward, forward.Kind)

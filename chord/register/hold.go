@@ -54,7 +54,7 @@ func (s *Shard) yieldKey(key string, ballot Ballot) {
 	if s.held.yielded == nil || len(s.held.yielded) >= maxYielded {
 		s.held.yielded = map[string]yield{}
 	}
-	s.held.yielded[key] = yield{ballot, s.now.Mono + s.cfg.Attempt + s.phaseSyncs()}
+	s.held.yielded[key] = yield{ballot, s.now.Mono + s.cfg.Attempt + s.latency.phaseSyncs()}
 }
 
 // isYielded reports whether votes must not write key, whose cell has the ballot accepted.

@@ -49,7 +49,7 @@ const maxMarkStep = 4 * time.Minute
 // markStep returns how far the mark is set ahead. The clock must not pass the mark before that is durable, or no
 // timestamp could ever be issued. A restart begins at the mark, which must stay well within the drift.
 func (s *Shard) markStep() time.Duration {
-	return max(s.cfg.MarkStep, min(2*max(s.phaseSyncs(), s.markLatency), maxMarkStep, s.cfg.MaxDrift*2/5))
+	return max(s.cfg.MarkStep, min(2*max(s.latency.phaseSyncs(), s.markLatency), maxMarkStep, s.cfg.MaxDrift*2/5))
 }
 
 // advanceMark moves the high-water mark to one step above ts, and returns the sequence number of the write

@@ -224,8 +224,8 @@ func (s *Shard) abandon(o *op) {
 		return
 	}
 	res := s.abandonedResult(o)
-	if o.forward != 0 && s.now.Mono-o.began >= s.cfg.ForwardMin+2*s.pings.farthest {
-		s.avoid(o.to) // or all callers with deadlines below the forward timeout would keep waiting for it
+	if o.forward != 0 && s.now.Mono-o.began >= s.cfg.ForwardMin+2*s.latency.pings.farthest {
+		s.selector.avoid(o.to) // or all callers with deadlines below the forward timeout would keep waiting for it
 	}
 	s.finish(o, res)
 }

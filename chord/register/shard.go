@@ -19,7 +19,40 @@ type Now struct {
 // Shard is one node's part of the protocol for a subset of the keys. It acts as an acceptor for the keys
 // that the node owns, and as a proposer and reader for all of them. Each input is a method call that takes
 // the current time, after which Ready returns the output. A Shard is not safe for concurrent use. Shards
-// share no state.
+// share no state. A Shard must not be copied.
+//
+// The following invariants hold between inputs, until the shard has stopped. Safety rests on the first three groups.
+//
+// Configuration:
+//
+//   - epoch is that of placement, and term <= epoch. Neither ever decreases.
+//   - Every round in progress belongs to epoch, and only replies from that epoch count in its favor.
+//
+// Time:
+//
+//   - The clock never goes backward. It may follow other nodes beyond durableMark, but the shard issues no timestamp
+//     above that mark.
+//   - durableMark <= pendingMark. At most one mark is being written: either markSeq is 0 and the two are equal, or
+//     synced < markSeq <= seq.
+//
+// Durability:
+//
+//   - Writes are numbered from 1 without gaps, and become durable in that order, so synced <= seq.
+//   - unsynced lists the writes of cells above synced, in order, and pending has the last one of each key. The acceptor's
+//     cell is the one in pending if there is one, and otherwise the one in Config.Cells.
+//   - A Promise, an Accepted or a Cell message waits in heldMessages until the write of its cell is durable. heldMessages
+//     and heldResults have only entries above synced.
+//
+// Operations:
+//
+//   - ops has exactly the changes that have not ended, and reads the reads. Each of a local caller has an entry in
+//     callers, which is removed with its only result.
+//   - A change has at most one outstanding Forward. It is in forwards under that number, and also in forwarded if it
+//     writes. Meanwhile it is in no queue.
+//   - A queue has at most one round, and rounds has exactly those. A round may still carry changes that have ended, but a
+//     queue does not.
+//   - Changes, reads, rounds and Forwards take their numbers from one sequence, so a reply matches at most one of them.
+//   - local is empty: an input ends only after the shard has processed its messages to itself.
 type Shard struct {
 	cfg       Config
 	placement placement
@@ -37,8 +70,7 @@ type Shard struct {
 	// moved until the last one was durable.
 	markBegan   uint64
 	markLatency time.Duration
-	syncTime    time.Duration // see SetSyncTime
-	parked      []func()      // callbacks that wait for a higher mark
+	parked      []func() // callbacks that wait for a higher mark
 
 	acceptor     acceptor
 	held         holdTable // the keys of open votes
@@ -51,34 +83,25 @@ type Shard struct {
 	heldResults  []heldResult
 	early        []earlyMessage // requests from an epoch that the shard has not entered
 
-	ops            map[uint64]*op         // by number
-	callers        map[uint64]func()      // by token; each function cancels its operation
-	queues         map[string]*queue      // by queue name, for keys with changes in progress
-	reservations   reservations           // ballots that owners have promised to this node in advance
-	preempted      map[string]*timer      // by key; see observeOutbid
-	rightsOfWay    map[string]*rightOfWay // by key
-	rounds         map[uint64]*round      // by number
-	reads          map[uint64]*read       // by number
-	forwards       map[uint64]*op         // by number
-	forwarded      map[string][]*op       // the writes in forwards, by key, oldest first
-	lateForwards   map[uint64]*op         // by each number in op.lateForwards
-	overdue        [64]overdueForward     // the most recent ones, indexed by number
-	lastNumber     uint64                 // last number used; starts at a random value
-	peers          map[ring.Node]peer     // nodes that are unreachable or avoided
-	slow           []ring.Node            // see SetSlow
-	nearby         []ring.Node            // see SetNearby
-	disks          Disks                  // see SetDisks
-	silent         silentZone             // see zone.go
-	distances      Distances              // see SetDistances
-	roundLatency   time.Duration          // usual duration of a round
-	forwardLatency time.Duration          // usual response time of a forwarded operation
-	backlog        backlog                // see backlogTime
-	phaseLatency   time.Duration          // usual duration of a round's last phase; see roundTime
-	pings          pings                  // see SetRoundTrips
-	takersForgot   Ballot                 // see guessForgot
-	timers         timers
+	ops          map[uint64]*op         // by number
+	callers      map[uint64]func()      // by token; each function cancels its operation
+	queues       map[string]*queue      // by queue name, for keys with changes in progress
+	reservations reservations           // ballots that owners have promised to this node in advance
+	preempted    map[string]*timer      // by key; see observeOutbid
+	rightsOfWay  map[string]*rightOfWay // by key
+	rounds       map[uint64]*round      // by number
+	reads        map[uint64]*read       // by number
+	forwards     map[uint64]*op         // by number
+	forwarded    map[string][]*op       // the writes in forwards, by key, oldest first
+	lateForwards map[uint64]*op         // by each number in op.lateForwards
+	lastNumber   uint64                 // last number used; starts at a random value
+	takersForgot Ballot                 // see guessForgot
+	timers       timers
 
-	local []Envelope
+	selector ownerSelector
+	latency  latencies
+
+	local []Envelope // messages to this shard itself
 	ready Ready
 }
 
@@ -101,12 +124,6 @@ type heldMessage struct {
 	env Envelope
 }
 
-// peer records why a node should not be asked first.
-type peer struct {
-	unreachable bool
-	avoid       time.Duration // the node is avoided until this time
-}
-
 // NewShard returns a freshly started shard. It has no explicit promises, and its floor is derived from
 // cfg.Mark.
 func NewShard(cfg Config, placement *ring.Placement) *Shard {
@@ -120,9 +137,11 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 		pending: map[string]pendingCell{},
 		ops:     map[uint64]*op{}, callers: map[uint64]func(){}, queues: map[string]*queue{}, rounds: map[uint64]*round{},
 		reservations: newReservations(cfg.MaxPromises),
-		reads:        map[uint64]*read{}, forwards: map[uint64]*op{}, lateForwards: map[uint64]*op{}, peers: map[ring.Node]peer{},
+		reads:        map[uint64]*read{}, forwards: map[uint64]*op{}, lateForwards: map[uint64]*op{},
 		forwarded: map[string][]*op{}, preempted: map[string]*timer{}, rightsOfWay: map[string]*rightOfWay{},
 	}
+	s.selector = ownerSelector{cfg: &s.cfg, now: &s.now, placement: &s.placement, peers: map[ring.Node]peer{}}
+	s.latency = latencies{cfg: &s.cfg, now: &s.now}
 	for i := range cfg.Fences {
 		s.learnFence(&cfg.Fences[i])
 	}
@@ -266,11 +285,11 @@ func (s *Shard) Synced(now Now, seq uint64) {
 // Reachable tells the shard whether the transport and the failure detector consider a node reachable. It
 // affects only which nodes are asked first and when rounds are retried.
 func (s *Shard) Reachable(now Now, node ring.Node, up bool) {
-	if !s.begin(now) || s.peers[node].unreachable == !up {
+	if !s.begin(now) || s.selector.isReachable(node) == up {
 		return
 	}
+	s.selector.setReachable(node, up)
 	if up {
-		delete(s.peers, node)
 		for _, key := range sortedKeys(s.queues) {
 			q := s.queues[key]
 			if q == nil {
@@ -288,7 +307,6 @@ func (s *Shard) Reachable(now Now, node ring.Node, up bool) {
 			}
 		}
 	} else {
-		s.peers[node] = peer{unreachable: true}
 		for _, n := range sortedKeys(s.rounds) {
 			if r := s.rounds[n]; r != nil {
 				s.limitWaitForSuspects(r)
@@ -305,7 +323,7 @@ func (s *Shard) Reachable(now Now, node ring.Node, up bool) {
 
 // SetSlow replaces the list of slow nodes, which may include this node. It affects only which nodes are
 // asked first, and which a rejected round waits for. The shard retains the slice.
-func (s *Shard) SetSlow(slow []ring.Node) { s.slow = slow }
+func (s *Shard) SetSlow(slow []ring.Node) { s.selector.slow = slow }
 
 // begin records the time of an input. It returns false if the shard has stopped.
 func (s *Shard) begin(now Now) bool {
@@ -342,12 +360,8 @@ func (s *Shard) step(from ring.Node, m *Message) {
 	if m.Epoch != s.epoch && !s.admitOtherEpoch(from, m, isRequest) {
 		return
 	}
-	if p, ok := s.peers[from]; ok && p.avoid > 0 && !isRequest {
-		p.avoid = 0
-		s.peers[from] = p
-	}
-	if !isRequest && s.inSilentZone(from) {
-		s.silent = silentZone{}
+	if !isRequest {
+		s.selector.observeReply(from)
 	}
 	s.receiveFences(m.Fences)
 	switch m.Kind {
@@ -424,21 +438,6 @@ func (s *Shard) sendAfter(seq uint64, to ring.Node, m Message) {
 func (s *Shard) nextNumber() uint64 {
 	s.lastNumber++
 	return s.lastNumber
-}
-
-// usable reports whether a node is responsive and not slow. Such nodes are asked first.
-func (s *Shard) usable(node ring.Node) bool {
-	return s.responsive(node) && !slices.Contains(s.slow, node)
-}
-
-// responsive reports whether a node is reachable and not avoided. The others take a member with a full disk for
-// unreachable, so it judges itself alike.
-func (s *Shard) responsive(node ring.Node) bool {
-	if node == s.cfg.Self && s.disks.Full {
-		return false
-	}
-	p := s.peers[node]
-	return !p.unreachable && p.avoid <= s.now.Mono
 }
 
 func sortedKeys[K string | uint64, V any](m map[K]V) []K {

@@ -73,6 +73,7 @@ func newHarness(t testing.TB, cfg Config) *harness {
 // do gives the shard an input and persists the resulting writes.
 func (a *harness) do(input func()) {
 	input()
+	a.checkInvariants()
 	for r := a.Ready(); !r.Empty(); r = a.Ready() {
 		a.sent = append(a.sent, r.Messages...)
 		a.got = append(a.got, r.Results...)
@@ -87,6 +88,7 @@ func (a *harness) do(input func()) {
 			a.Synced(a.now, w.Seq)
 		}
 	}
+	a.checkInvariants()
 }
 
 func (a *harness) submit(token uint64, c Change) {

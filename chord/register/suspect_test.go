@@ -13,7 +13,7 @@ import (
 // for a latency estimate that an earlier outage has inflated.
 func TestRejectedRoundDoesNotWaitForSuspect(t *testing.T) {
 	a := newHarness(t, Config{})
-	a.roundLatency = a.cfg.Attempt << maxDoublings
+	a.latency.round = a.cfg.Attempt << maxDoublings
 	restarted, cut := a.peers[0], a.peers[1]
 	a.submit(1, Change{Kind: Put})
 	first := a.sent[0].Msg

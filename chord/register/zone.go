@@ -21,22 +21,22 @@ type silentZone struct {
 
 // suspectZoneOf suspects the zone of a member for Config.Avoid, unless it has none or this node is a member
 // in the same zone.
-func (s *Shard) suspectZoneOf(node ring.Node) {
-	members := zoneMembers(s.placement.Configuration(), node)
-	if len(members) > 0 && !slices.Contains(members, s.cfg.Self) {
-		s.silent = silentZone{members: members, until: s.now.Mono + s.cfg.Avoid}
+func (sel *ownerSelector) suspectZoneOf(node ring.Node) {
+	members := zoneMembers(sel.placement.Configuration(), node)
+	if len(members) > 0 && !slices.Contains(members, sel.cfg.Self) {
+		sel.silent = silentZone{members: members, until: sel.now.Mono + sel.cfg.Avoid}
 	}
 }
 
 // inSilentZone reports whether a node is in the zone that is currently suspected.
-func (s *Shard) inSilentZone(node ring.Node) bool {
-	return s.silent.until > s.now.Mono && slices.Contains(s.silent.members, node)
+func (sel *ownerSelector) inSilentZone(node ring.Node) bool {
+	return sel.silent.until > sel.now.Mono && slices.Contains(sel.silent.members, node)
 }
 
 // silentOwners returns the set of owners that are in the suspected zone.
-func (s *Shard) silentOwners(g *ring.Group) (set uint16) {
+func (sel *ownerSelector) silentOwners(g *ring.Group) (set uint16) {
 	for i, o := range g.Owners() {
-		if s.inSilentZone(o) {
+		if sel.inSilentZone(o) {
 			set |= 1 << i
 		}
 	}

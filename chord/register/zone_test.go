@@ -146,7 +146,7 @@ func TestSilentZoneAfterCancel(t *testing.T) {
 	r := newZonedRing()
 	key := r.keyWithOwners(t, r.lost[0], r.lost[1])
 	a := newHarnessIn(r.Configuration, 77)
-	a.forwardLatency = time.Second
+	a.latency.forward = time.Second
 	a.do(func() { a.Submit(a.now, 1, key, Change{Kind: Put}, 0) })
 	a.after(a.cfg.ForwardMin)
 	a.do(func() { a.Cancel(a.now, 1) })
