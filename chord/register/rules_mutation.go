@@ -2,7 +2,10 @@
 
 package register
 
-import "github.com/chord-plugin/chord-plugin/internal/base/mutation"
+import (
+	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/mutation"
+)
 
 // Rules lists the rules that can be disabled, under the names that the executable model uses.
 var Rules = mutation.New(
@@ -18,3 +21,8 @@ var Rules = mutation.New(
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }
+
+// breakOfferQuorum reports whether an offer may take a set of owners for a quorum although it is none.
+func breakOfferQuorum(g *ring.Group, set uint16) bool {
+	return !holds(ruleOfferQuorum) || !holds(ruleOfferJoint) && g.OldMajority(set)
+}

@@ -131,7 +131,7 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 	s := &Shard{
 		cfg: cfg, placement: newPlacement(placement, cfg.Self), epoch: placement.Configuration().Epoch,
 		term:        placement.Configuration().Epoch,
-		clock:       Clock{last: cfg.Mark.HighWater, maxDrift: cfg.MaxDrift},
+		clock:       Clock{maxDrift: cfg.MaxDrift},
 		durableMark: cfg.Mark.HighWater, pendingMark: cfg.Mark.HighWater,
 		acceptor: newAcceptor(cfg.Mark, cfg.MaxPromises), fences: Fences{},
 		pending: map[string]pendingCell{},
@@ -142,6 +142,9 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 	}
 	s.selector = ownerSelector{cfg: &s.cfg, now: &s.now, placement: &s.placement, peers: map[ring.Node]peer{}}
 	s.latency = latencies{cfg: &s.cfg, now: &s.now}
+	if holds(ruleReissue) {
+		s.clock.last = cfg.Mark.HighWater
+	}
 	for i := range cfg.Fences {
 		s.learnFence(&cfg.Fences[i])
 	}
@@ -150,9 +153,6 @@ func NewShard(cfg Config, placement *ring.Placement) *Shard {
 	s.lastNumber = cfg.Rand.Uint64() >> 1
 	if cfg.Cells == nil { // a client persists nothing, because it gets a new ID at each start
 		s.durableMark, s.pendingMark = MaxTime, MaxTime
-	}
-	if !holds(ruleReissue) {
-		s.clock.last = 0
 	}
 	return s
 }

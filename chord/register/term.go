@@ -37,8 +37,11 @@ func (s *Shard) beginTerm() {
 	s.term = s.epoch
 	for _, n := range sortedKeys(s.ops) {
 		switch o := s.ops[n]; {
-		case o.origin == 0 && (o.term == AnyTerm || !holds(ruleTermEnds)):
-		case o.origin == 0, o.delayed.Outcome != 0:
+		case o.origin == 0:
+			if o.term != AnyTerm && holds(ruleTermEnds) {
+				s.abandon(o)
+			}
+		case o.delayed.Outcome != 0:
 			s.abandon(o)
 		case holds(ruleHandBack):
 			s.returnToOrigin(o)
