@@ -351,14 +351,15 @@ func TestForcedRemovalKeepsCachedCopy(t *testing.T) {
 	})
 }
 
-// The heads that would name the lost keys are in the same table.
+// The heads that would name the lost keys are damaged too.
 func TestForcedRemovalRefusesUnknownDamage(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		nodes, values := openWithTables(t, 3)
 		require.NoError(t, nodes[2].Close())
 		require.NoError(t, nodes[1].Close())
-		values.wipeTable(t, nodes[1], 5)
+		flipHeads(t, nodes[1])
+		values.flip(t, nodes[1], 5)
 		nodes[1] = startAgain(t, nodes[1], nodes...)
 		nodes[1].core.Store.Scrub()
 		require.NoError(t, core.Sleep(t.Context(), 30*time.Second))

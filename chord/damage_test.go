@@ -3,12 +3,15 @@ package chord
 import (
 	"bytes"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -69,6 +72,25 @@ func (v *blockValues) damage(t *testing.T, n *Node, key int, change func(table [
 			change(table, at)
 			require.NoError(t, os.WriteFile(path, table, 0o600))
 		}
+	}
+}
+
+// flipHeads damages the tables that name the keys of a node that is closed.
+func flipHeads(t *testing.T, n *Node) {
+	const headRow = 'M'
+	dir := filepath.Join(n.cfg.DataDir, "db")
+	db, err := pebble.Open(dir, &pebble.Options{ReadOnly: true})
+	require.NoError(t, err)
+	levels, err := db.SSTables()
+	require.NoError(t, errors.Join(err, db.Close()))
+	heads := slices.DeleteFunc(slices.Concat(levels...), func(s pebble.SSTableInfo) bool { return s.Smallest.UserKey[0] != headRow })
+	require.NotEmpty(t, heads)
+	for _, s := range heads {
+		path := filepath.Join(dir, s.BackingSSTNum.String()+".sst")
+		table, err := os.ReadFile(path)
+		require.NoError(t, err)
+		table[0] ^= 1
+		require.NoError(t, os.WriteFile(path, table, 0o600))
 	}
 }
 
@@ -151,12 +173,16 @@ func TestDamageWithoutAQuorumIsAnError(t *testing.T) {
 	}
 }
 
-// Two members have lost the same range, and have no heads that name its keys. Neither may drop it, because the third
+// Two members have lost the same range, and the heads that name its keys. Neither may drop it, because the third
 // may have missed a key in it. They wait for each other, so status must name another way out.
 func TestMembersThatNeedEachOtherPointToSalvage(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		nodes, values := openWithTablesAt(t, 3, 3)
+		nodes, values := openWithTables(t, 3)
+		for _, n := range nodes[:2] {
+			require.NoError(t, n.Close())
+			flipHeads(t, n)
+		}
 		values.restartFlipped(t, nodes[:2], 3, 3)
 		values.requireKey(t, nodes[0], 7, false)
 		verifyDisks(t, nodes[0])

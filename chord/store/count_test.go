@@ -44,6 +44,7 @@ func TestCountKeysReadsFewLargeValues(t *testing.T) {
 	for i := range 17 {
 		put(t, s, fmt.Sprint("k", i), cellOf(1, maxCountedBytes/16))
 	}
+	s.heads.complete.Store(false) // as while they are being built
 	_, ok := s.CountKeys(t.Context())
 	require.False(t, ok)
 }

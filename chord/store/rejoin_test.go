@@ -22,16 +22,16 @@ func TestRejoinState(t *testing.T) {
 	}
 	require.NoError(t, s.MarkAdmitted())
 	require.NoError(t, commit(t, s, 1, register.Write{Mark: &register.Mark{HighWater: 10}}))
-	restart(RejoinState{Boot: 2, Marks: 10})
+	restart(RejoinState{Boot: 2, Marks: 10 + 1}) // the mark and the batch; see Progress
 	require.NoError(t, commit(t, s, 1, register.Write{Mark: &register.Mark{HighWater: 20}}))
-	restart(RejoinState{Boot: 2, Marks: 10})
-	restart(RejoinState{Boot: 2, Marks: 10})
+	restart(RejoinState{Boot: 2, Marks: 10 + 1})
+	restart(RejoinState{Boot: 2, Marks: 10 + 1})
 	require.NoError(t, s.MarkAdmitted())
-	restart(RejoinState{Boot: 5, Marks: 20})
+	restart(RejoinState{Boot: 5, Marks: 20 + 2})
 
 	s.identity.Boot++ // a start by a build that does not maintain the record
 	require.NoError(t, s.db.Set(identityKey, encodeIdentity(s.identity), nil))
-	restart(RejoinState{Boot: 7, Marks: 20})
+	restart(RejoinState{Boot: 7, Marks: 20 + 2})
 	require.NoError(t, s.db.Set(returningKey, []byte("?"), nil))
 	require.NoError(t, s.Close())
 	_, err := Open(small(fs))

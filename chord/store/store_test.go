@@ -119,7 +119,7 @@ func TestReopenFindsEverything(t *testing.T) {
 
 			opts.Shards = 4 // ignored for an existing directory
 			s = mustOpen(t, opts)
-			require.Equal(t, Identity{Node: first.Node, Boot: 2, Format: 1}, s.Identity())
+			require.Equal(t, Identity{Node: first.Node, Boot: 2, Format: ring.BaseLevel}, s.Identity())
 			require.Equal(t, 16, s.Shards())
 			for key, want := range map[string]register.Cell{"a": want, "b": tomb, "large": large} {
 				got, ok, err := s.Load(key)
