@@ -95,7 +95,7 @@ func upgradeOneTooEarly(r *ring) {
 	upgraded, earlier := r.Members[0], r.targets(r.Members[1:]...)
 	r.replaceBinary(binary, upgraded)
 	r.must(process.Wait(r.ctx, "the refusal of the earlier release", func(context.Context) error {
-		if !upgraded.Said("stop all nodes") {
+		if !upgraded.Said("Stop all nodes") {
 			return fmt.Errorf("the log ends with:\n%s", upgraded.Tail(5))
 		}
 		return nil
