@@ -57,6 +57,7 @@ func TestMemberOfAnEarlyReleaseIsRefusedAtTheSameLevel(t *testing.T) {
 		requireIsolated(t, nodes[2])
 		put(t, nodes[0], "k", "v")
 		require.Contains(t, problems(t, nodes[0]), "before 0.7.0: m2 (0.6.0-dev). Stop all nodes")
+		require.NotContains(t, problems(t, nodes[0]), "firewall")
 
 		restartAs(t, nodes, 2, "0.7.0-dev", 0)
 		require.Equal(t, "v", get(t, nodes[2], "k"))

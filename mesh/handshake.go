@@ -86,7 +86,8 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer, addrs []string) 
 		m.handleWrongNode(p, refused)
 		return fmt.Errorf("dial %s: %w", p, m.handleRefusal(refused))
 	}
-	r := own.check(theirs, p.ID)
+	c := m.newConn(nc, in, theirs, true)
+	r := cmp.Or(m.checkOutdated(c), own.check(theirs, p.ID))
 	if r == nil {
 		r = m.checkCertificate(nc, theirs.Peer)
 	}
@@ -100,7 +101,6 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer, addrs []string) 
 	if err := nc.SetDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("dial %s: %w", p, err)
 	}
-	c := m.newConn(nc, in, theirs, true)
 	c.queue, c.frames = m.appendPeers(nil), 1
 	m.mu.Lock()
 	r = m.recheckPeer(c, theirs.Peer) // SetRing may have been called in the meantime

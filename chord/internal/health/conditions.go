@@ -36,6 +36,8 @@ func (mon *Monitor) unhealthy(conf *ring.Configuration, live liveness) (all []ba
 	for _, m := range conf.All() {
 		c := live.conditions[m.ID]
 		switch {
+		case c != core.Down && mon.core.Peers.IsOutdated(m.ID, 0):
+			continue // versionProblems says why it does not answer
 		case c != core.Healthy:
 		case skews[m.Name] != 0, ownSkew != 0 && m.ID == mon.core.ID, ownSkew == 0 && live.failed[m.ID]:
 			c = core.WrongClock
