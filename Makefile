@@ -127,7 +127,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check what hosts 
 	$(call lint,backend/vault,./...)
 	$(GO) -C backend/vault vet $(SDK09) ./...
 	$(call lint,backend/openbao,-tags postgres ./...)
-	$(call lint,bench,./...)
+	$(call lint,integration/bench,./...)
 	$(call lint,$(PACKAGING)/image,./...)
 	$(call lint,integration/clients,./...)
 	$(call lint,integration/ui,./...)
@@ -135,7 +135,7 @@ lint: ## Run gofmt, go vet and staticcheck on all modules, and check what hosts 
 	$(call test,.) -count 1 -run 'TestPluginOnlyBuild|TestHostsLink' ./internal/testutil/archtest -args -all-modules
 	$(call test,.) -count 1 -run TestGoPrograms ./docs/hosts -args -vet-programs
 
-RACED = ./backend/hosting ./backend/locking ./internal/backup ./internal/host/mirror ./internal/host/pgsocket ./internal/host/hostsim \
+RACED = ./backend/hosting ./internal/locking ./internal/backup ./internal/host/mirror ./internal/host/pgsocket ./internal/host/hostsim \
 	./internal/host/supervisor ./mesh $(addprefix ./chord/internal/,core feed replica watch)
 
 # The race detector needs cgo. All timers of a synctest bubble share one context of the detector, which can crash if two
@@ -213,7 +213,7 @@ ui-test: need-chromium ## Test the web UI in Chromium, with screenshots in bin/u
 need-%:
 	@.ci/install $*
 
-include .ci/release.mk bench/bench.mk
+include .ci/release.mk integration/bench/bench.mk
 
 # No target is a file, except those below bin/.
 .PHONY: $(shell sed -n '/ = /d; s/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))

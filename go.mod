@@ -10,7 +10,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/armon/go-metrics v0.4.1
 	github.com/cockroachdb/datadriven v1.0.3
-	github.com/cockroachdb/pebble/v2 v2.1.7 // chord/store/pebble_test.go lists the internals on which we rely
+	github.com/cockroachdb/pebble/v2 v2.1.7 // chord/internal/store/pebble_test.go lists the internals on which we rely
 	github.com/coreos/go-systemd/v22 v22.8.0
 	github.com/google/btree v1.1.3
 	github.com/google/go-cmp v0.7.0

@@ -55,7 +55,7 @@ s3-test: need-s3 ## Test snapshots with SeaweedFS and age
 	$(call test,.) -count 1 -timeout 10m -tags s3 -run TestS3 ./agent/command
 
 bench-test: ## Run each benchmark suite briefly
-	$(call test,bench) -count 1 -timeout 10m ./...
+	$(call test,integration/bench) -count 1 -timeout 10m ./...
 
 regress: build bench-program last-release ## Fail if this checkout serves less or costs more than the last release, or than RELEASE (ARGS=-short)
 	bin/bench regress -bin $(BIN) -base bin/released/$(RELEASE) $(ARGS)
@@ -63,13 +63,13 @@ regress: build bench-program last-release ## Fail if this checkout serves less o
 MINUTES = 10
 DELAY   = 0
 soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats a schedule, DELAY=20ms adds distance)
-	$(call test,.) -timeout 0 -count 1 -v -run TestSoak ./integration/soak -args -minutes=$(MINUTES) -seed=$(SEED) -delay=$(DELAY) -binary=$(abspath $(BIN))
+	$(call test,.) -timeout 0 -count 1 -v -run TestSoak ./integration/internal/soak -args -minutes=$(MINUTES) -seed=$(SEED) -delay=$(DELAY) -binary=$(abspath $(BIN))
 
 model: need-spin need-gcc ## Check the Spin model of votes, with and without each rule
 	chord/internal/protocol/vote/model/check
 
 mutations: ## Disable each rule of the ring's protocols and each barrier in turn, and check that a test fails
-	$(call test,.) -timeout 60m -tags mutation -run TestMutations ./chord/internal/barrier ./chord/internal/sim/ringsim ./chord/internal/sim/txnsim ./chord/internal/protocol/vote ./internal/protocol/increment
+	$(call test,.) -timeout 60m -tags mutation -run TestMutations ./chord/internal/barrier ./chord/internal/sim/ringsim ./chord/internal/sim/txnsim ./chord/internal/protocol/vote ./internal/backup/increment
 
 sim-full: ## Run 300 seeds of each scenario of ringsim, and 500 of txnsim
 	$(call test,.) -timeout 60m ./chord/internal/sim/ringsim -args -seeds=300

@@ -26,6 +26,6 @@
 //	backend/vault        the adapter for Vault, a module of its own
 //	backend/openbao      the adapter for OpenBao, likewise
 //
-// All other packages are the implementation or its tests. Their released names keep working, but their behavior
-// follows the protocol, and may change with it.
+// The packages agent, agent/command, chord/ring, gossip and mesh can be imported too, but they are the implementation,
+// and change in any release. In the others, the names that the README and the manual show keep working.
 package backend

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 func newStore(t *testing.T) *memory.Store {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/integration/hostload"
+	"github.com/chord-plugin/chord-plugin/internal/harness/hostload"
 )
 
 // Modify, Follow and Lead go on while requests and answers are lost, and through partitions that outlast the change log.

@@ -1,7 +1,7 @@
 // Package chord runs one node of a leaderless key/value store. Consistent hashing (Chord) gives each key up
 // to five owners, and each key is a consensus register (CASPaxos) at those owners. A [Node] joins the pure
-// protocol packages (ring, register, fence, txn and session) to a store, a mesh and gossip, and implements
-// [backend.Backend]. A member owns keys. A client owns none, but reads and proposes as a member does.
+// protocols (chord/internal/protocol) to a store, a mesh and gossip, and implements [backend.Backend].
+// A member owns keys. A client owns none, but reads and proposes as a member does.
 //
 // Most programs call [Start]. Its [Instance] replaces a node that was removed from the ring with a new
 // member. [Open] returns a plain Node. docs/design.md explains the protocol.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/fence"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )

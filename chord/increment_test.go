@@ -17,7 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
+	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 

@@ -7,10 +7,9 @@ import (
 	"sync"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
-	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // Instance runs a Node and replaces it if the ring removed it while it was down or partitioned. The
@@ -213,7 +212,7 @@ func (i *Instance) Left() bool {
 }
 
 // ID returns the ID of the current node.
-func (i *Instance) ID() ring.ID { return i.Node().ID() }
+func (i *Instance) ID() ID { return i.Node().ID() }
 
 // MeshAddr returns the address that the mesh listens on.
 func (i *Instance) MeshAddr() string { return i.Node().MeshAddr() }

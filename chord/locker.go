@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // keeper makes an Instance a backend.Locker. It also provides the Instance's backend.Sessions, because it

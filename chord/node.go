@@ -240,7 +240,7 @@ func (n *Node) Done() <-chan struct{} { return n.core.Done() }
 func (n *Node) Err() error { return n.core.Err() }
 
 // ID returns the node's ID.
-func (n *Node) ID() ring.ID { return n.core.ID }
+func (n *Node) ID() ID { return n.core.ID }
 
 // MeshAddr returns the address that the mesh listens on.
 func (n *Node) MeshAddr() string { return n.core.Mesh.Addr() }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // Keys expire as fast as the ring can delete them, and a session does not wait for them.

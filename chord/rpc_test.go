@@ -13,10 +13,10 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/antientropy"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 	"github.com/chord-plugin/chord-plugin/chord/internal/watch"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/integration/hostload"
+	"github.com/chord-plugin/chord-plugin/internal/harness/hostload"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 

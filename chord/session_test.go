@@ -14,9 +14,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/kv"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 )
 
 // manualClock is a clock for TTLs that only the test advances.

@@ -4,9 +4,9 @@ package chord
 
 import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 

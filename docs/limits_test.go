@@ -7,9 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/opentx"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/internal/opentx"
 )
 
 const (
@@ -34,7 +33,6 @@ func TestLimits(t *testing.T) {
 		fmt.Sprintf("| writes | %d operations, %d MiB of values | %d MiB of keys and values; each key counts as at least %d bytes |",
 			backend.MaxTxnOps, backend.MaxTxnSize/mib, backend.MaxTxSize/mib, backend.MinTxWrite),
 		fmt.Sprintf("| deletes of a whole tree | %s keys |", thousands(backend.MaxTxnTree)),
-		fmt.Sprintf("| reads | %d MiB of values | any number of calls, up to %s keys,", txn.MaxReadBytes/mib, thousands(txn.MaxReads)),
 		fmt.Sprintf("with %d MiB written together |", opentx.MaxBytes/mib),
 	} {
 		require.Contains(t, page, row)

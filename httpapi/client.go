@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // DefaultAddr is the address on which an agent listens by default.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // sessionClient implements sessions directly on the agent, bypassing the client's Keeper, which is built on

@@ -6,9 +6,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/backendtest"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 func TestConformance(t *testing.T) {

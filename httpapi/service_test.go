@@ -3,7 +3,7 @@ package httpapi
 import (
 	"testing"
 
-	"github.com/chord-plugin/chord-plugin/integration/hostload"
+	"github.com/chord-plugin/chord-plugin/internal/harness/hostload"
 )
 
 // backend.Modify, Follow and Lead work over HTTP, which has neither short locks nor entries in its change feed.

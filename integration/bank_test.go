@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/bank"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/integration/internal/bank"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // TestFreezeCoordinators stops two of six members with SIGSTOP in the middle of their transactions, for

@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // TestPartitionDuringJoin partitions the network while a member joins, with the joiner and one other member

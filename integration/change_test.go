@@ -15,8 +15,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	placing "github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // Tests of ring changes copy a few megabytes at a limited rate, which leaves a few seconds to inject a

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // TestFullDisk makes all disk writes of one member fail. The member must stop serving, log the reason and

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // TestFreezeOne stops one of five members with SIGSTOP for five seconds, so that its connections stay open

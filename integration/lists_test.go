@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/lists"
+	"github.com/chord-plugin/chord-plugin/integration/internal/lists"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // TestListsWhileTheRingChanges has members join, die and leave while clients append to lists in

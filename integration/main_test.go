@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/crew"
-	"github.com/chord-plugin/chord-plugin/integration/judge"
-	"github.com/chord-plugin/chord-plugin/integration/load"
+	"github.com/chord-plugin/chord-plugin/integration/internal/crew"
+	"github.com/chord-plugin/chord-plugin/integration/internal/load"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/judge"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/crew"
-	"github.com/chord-plugin/chord-plugin/integration/load"
+	"github.com/chord-plugin/chord-plugin/integration/internal/crew"
+	"github.com/chord-plugin/chord-plugin/integration/internal/load"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // BenchmarkPause measures how long writers pause when members of a ring of 3+3+3 are killed. Each iteration

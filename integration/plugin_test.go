@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/crew"
-	"github.com/chord-plugin/chord-plugin/integration/load"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/integration/internal/crew"
+	"github.com/chord-plugin/chord-plugin/integration/internal/load"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 

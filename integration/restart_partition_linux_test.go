@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // TestRestartIntoPartition restarts two of five members just as a partition leaves them with one other. The

@@ -12,8 +12,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	placing "github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/golden"
 )
 

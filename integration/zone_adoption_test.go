@@ -8,7 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	placing "github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // TestZonesAreAdoptedInOneChange gives a ring of six members the zones 3+2+1 in one rolling restart, under load. The

@@ -13,12 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/bank"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/crew"
-	"github.com/chord-plugin/chord-plugin/integration/judge"
-	"github.com/chord-plugin/chord-plugin/integration/lists"
-	"github.com/chord-plugin/chord-plugin/integration/load"
+	"github.com/chord-plugin/chord-plugin/integration/internal/bank"
+	"github.com/chord-plugin/chord-plugin/integration/internal/crew"
+	"github.com/chord-plugin/chord-plugin/integration/internal/lists"
+	"github.com/chord-plugin/chord-plugin/integration/internal/load"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/judge"
 )
 
 // TestZoneLoss runs nine members in three zones under the bank, list and single-key workloads. It kills one

@@ -15,11 +15,11 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/load"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/integration/internal/load"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // This file holds the checks that the tests of zones share. They retry failed operations, because a ring

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // keeper implements the client's locks in the host rather than in the plugin. A lock counts as lost as soon

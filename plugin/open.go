@@ -20,8 +20,8 @@ import (
 	goplugin "github.com/hashicorp/go-plugin"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 

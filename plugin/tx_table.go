@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/opentx"
+	"github.com/chord-plugin/chord-plugin/internal/opentx"
 )
 
 const (

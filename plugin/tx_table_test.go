@@ -10,7 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/backend/opentx"
+	"github.com/chord-plugin/chord-plugin/internal/opentx"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 

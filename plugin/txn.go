@@ -10,7 +10,7 @@ import (
 	protobuf "google.golang.org/protobuf/proto"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 

@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/chord-plugin/chord-plugin/chord/salvage"
+	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
@@ -47,14 +47,14 @@ Restore FILE into a new ring with snapshot restore -tokens. See docs/recovery.md
 		var info *snapfile.Info
 		var printErr error
 		doubts, p := 0, c.progress()
-		report := func(f salvage.Finding) {
+		report := func(f chord.SalvageFinding) {
 			if f.Doubt {
 				doubts, f.Subject = doubts+1, "! "+f.Subject
 			}
 			_, err := fmt.Fprintf(out, "%s: %s\n", f.Subject, f.Problem)
 			printErr = cmp.Or(printErr, err)
 		}
-		write := func(w io.Writer) error { return salvage.Write(ctx, w, dirs, version, report) }
+		write := func(w io.Writer) error { return chord.Salvage(ctx, w, dirs, version, report) }
 		var err error
 		if file == standardStream {
 			info, err = streamSalvaged(c.stdout, write)

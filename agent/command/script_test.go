@@ -12,8 +12,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	harness "github.com/chord-plugin/chord-plugin/integration/process"
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
+	harness "github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // TestScript runs the scripts in testdata/script, with these commands in addition to testscript's own:

@@ -18,7 +18,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/agent/internal/install"
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // units holds the systemd units of the package, by file name. Main sets it.

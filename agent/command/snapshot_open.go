@@ -16,11 +16,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/agent/command/internal/throwaway"
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup/points"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
-	"github.com/chord-plugin/chord-plugin/internal/backup/throwaway"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // zoneColumn is the heading of a column that appears only if some node has a zone.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 const unknownMembers = `warning: %d members are running, but init knows only %d machines, so the others get no new certificates.

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // unrenewable is a store whose sessions cannot be renewed.

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // partitioned is a store whose keys, sessions and fences can each lose their quorum.

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // undecided is a store whose first put ends with an unknown outcome.

@@ -12,8 +12,8 @@ import (
 	"github.com/openbao/openbao/sdk/v2/physical"
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
 )
 
 var (

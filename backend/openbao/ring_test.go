@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/hostring"
+	"github.com/chord-plugin/chord-plugin/internal/harness/hostring"
 )
 
 // counted is a storage that calls count before each operation.

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/hostring"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/hostring"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // counted is a storage that calls count before each operation.

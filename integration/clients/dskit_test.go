@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // TestDskit checks that a watcher at each member ends with every key's last value, while all members write. The

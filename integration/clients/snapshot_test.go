@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 // TestConsulSnapshot uses Consul's client to save a snapshot of one ring and restore it into another.

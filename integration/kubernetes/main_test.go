@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 const restartDelay = 2 * time.Second

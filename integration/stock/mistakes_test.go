@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
-	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
 )
 
 // withMistake runs two healthy servers, and calls mistake with a stopped third one and its agent. The healthy servers

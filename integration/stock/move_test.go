@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
-	"github.com/chord-plugin/chord-plugin/integration/process"
-	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // operator migrate moves a cluster from Raft to the socket, and from there to a new Raft directory.

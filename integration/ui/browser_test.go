@@ -18,7 +18,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 const (

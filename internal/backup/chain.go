@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
 )
 
 const (

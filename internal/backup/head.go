@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
 )
 
 const (

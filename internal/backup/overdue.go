@@ -8,7 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // overdueGrace is allowed beyond two intervals, so that a slow save does not make a very short interval overdue.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
 )
 
 // A rebase makes the chain continue from a snapshot that is being saved.

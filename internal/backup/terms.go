@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // Terms say how long the nodes keep their snapshots, and who can decrypt them. The nodes take turns in one series, so each

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/hostload"
+	"github.com/chord-plugin/chord-plugin/internal/harness/hostload"
 	"github.com/chord-plugin/chord-plugin/plugin/plugintest"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/base/printable"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // auditStdout is the path of standard output, which cannot be opened again if it is a socket, as under systemd.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord"
 )
 
 // Data describes where the node stores its data, for the startup banner.
@@ -25,7 +25,7 @@ func (c *Config) Data() string {
 // Intention describes how the node will bootstrap or join a ring, for the startup banner.
 func (c *Config) Intention() string {
 	seeds, expect := strings.Join(c.node.Seeds, ", "), c.node.Expect
-	if _, err := os.Stat(filepath.Join(c.node.DataDir, store.RetiredName)); err == nil && c.node.DataDir != "" {
+	if _, err := os.Stat(filepath.Join(c.node.DataDir, chord.RetiredFile)); err == nil && c.node.DataDir != "" {
 		expect = 0 // a node never bootstraps a ring in a former member's directory
 	}
 	switch {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // certExpiryWarning is how long before expiry the warnings begin. For a certificate that is valid for less than

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 const day = 24 * time.Hour

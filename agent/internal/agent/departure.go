@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord"
 )
 
 // ErrLeft means that an agent does not start, because an operator has made its member leave the ring.
@@ -33,7 +33,7 @@ func (c *Config) departure() *departure {
 	if label == "" && c.kubernetesAddr != "" {
 		label = c.node.GossipAddr // A new pod has a new address, and a restarted container does not.
 	}
-	return &departure{path: filepath.Join(c.node.DataDir, store.RetiredName), Rejoin: label, Seeds: c.node.Seeds}
+	return &departure{path: filepath.Join(c.node.DataDir, chord.RetiredFile), Rejoin: label, Seeds: c.node.Seeds}
 }
 
 func (d *departure) record() error {

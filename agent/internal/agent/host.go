@@ -12,11 +12,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 	"github.com/chord-plugin/chord-plugin/internal/format/conftext"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 const (
@@ -99,5 +99,5 @@ func joinLists(given map[string]string) map[string]string {
 // isInUse reports whether a node failed to start because another process has its data directory or one of
 // its addresses. Gossip reports the latter only as text.
 func isInUse(err error) bool {
-	return errors.Is(err, store.ErrInUse) || errors.Is(err, unixsock.ErrInUse) || err != nil && strings.Contains(err.Error(), syscall.EADDRINUSE.Error())
+	return errors.Is(err, chord.ErrInUse) || errors.Is(err, unixsock.ErrInUse) || err != nil && strings.Contains(err.Error(), syscall.EADDRINUSE.Error())
 }

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/base/atomicfile"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // relistenInterval is the pause between two attempts to open an optional listener.

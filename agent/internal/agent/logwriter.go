@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // LogWriter is the output of a node's log. Code logs while it holds locks, so a reader that stalls would otherwise

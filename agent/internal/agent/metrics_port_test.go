@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 // askMetricsPort sends a request to the node's metrics port, and returns the status and the body.

@@ -20,7 +20,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 	"github.com/chord-plugin/chord-plugin/internal/base/openfiles"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // Node is a running node and its optional HTTP API. It is the plugin.Stopper and backend.Admin that a host

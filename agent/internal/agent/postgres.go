@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 	"github.com/chord-plugin/chord-plugin/internal/host/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/host/mirror"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // reloadable lists the settings that can change without a restart.

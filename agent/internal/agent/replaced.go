@@ -8,10 +8,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/sleep"
 	"github.com/chord-plugin/chord-plugin/internal/host/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // A ring that its standby has replaced admits no Vault or OpenBao server, which would serve old data and revoke live leases.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // Status implements backend.Admin.

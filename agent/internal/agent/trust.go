@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // trust is what a CA file vouches for: the certificates of its CAs, except those in its revocation lists.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/internal/backup"
 )
 
@@ -75,8 +75,8 @@ func (v *validation) checkStore() error {
 	if err != nil || !exists(dir) {
 		return v.blame("data_dir", err)
 	}
-	err = store.Inspect(dir)
-	if errors.Is(err, store.ErrDamaged) { // The member then runs as a client until the ring has replaced it.
+	err = chord.InspectDataDir(dir)
+	if errors.Is(err, chord.ErrDamaged) { // The member then runs as a client until the ring has replaced it.
 		v.warn(v.blame("data_dir", err))
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/backup/standby"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/format/verdict"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // frame holds the data of the layout that surrounds every view.

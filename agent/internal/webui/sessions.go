@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord"
 )
 
 const (
@@ -119,4 +119,4 @@ func (v *request) destroySession() error {
 }
 
 // since formats the time elapsed since the timestamp in a modify index.
-func since(index uint64) string { return formatDuration(time.Since(register.TimeOf(index))) }
+func since(index uint64) string { return formatDuration(time.Since(chord.TimeOf(index))) }

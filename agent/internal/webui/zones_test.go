@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // zoned is a ring whose members are assigned to the zones z0, z1 and so on in turn.

@@ -10,7 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/internal/snapshot"
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 )
 
 func putIsDurable(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/gc"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/antientropy"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // requireKeepsTombstone checks that the member objects to the collection of a tombstone that it has missed.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
 

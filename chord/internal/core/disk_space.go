@@ -3,12 +3,12 @@ package core
 import (
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
 // Package diskspace says what each level of a disk allows. A full member refuses writes only as an owner. Every node,
-// including this one, keeps writing a key as long as that has a quorum of owners with room; see chord/register/space.go.
+// including this one, keeps writing a key as long as that has a quorum of owners with room; see register/space.go.
 
 // DiskInterval is how often a member measures its disk.
 const DiskInterval = 5 * time.Second

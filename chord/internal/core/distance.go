@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/proximity"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 

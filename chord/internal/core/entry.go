@@ -2,7 +2,7 @@ package core
 
 import (
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // ToEntry converts a register's value to the entry that hosts see. It returns nil if the key does not

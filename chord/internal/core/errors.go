@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 

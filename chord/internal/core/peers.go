@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/proximity"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restart"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"

@@ -3,8 +3,8 @@ package core
 import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restart"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // LoadSeen restores what this member had seen of the others' data directories before it restarted.

@@ -11,8 +11,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // Replica is the part of replica.Replica that this package uses.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/fence"
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/tombstone"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // passAndList runs a pass, and returns the candidates of the next one.

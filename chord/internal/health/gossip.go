@@ -8,7 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // udpChecks is how many checks in a row must find that a member answers only on the mesh. A busy machine misses a few

@@ -11,8 +11,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // checkInterval is how often a node checks its own health and the ring's.

@@ -10,7 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/membership"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // Ring describes the ring and its members. During a ring change it also asks the members for their

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // A ring from which a member has been removed looks healthy afterward, because all its members are alive. If only two

@@ -3,7 +3,7 @@ package kv
 import (
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 )
 
 // minSavedAge leaves out the sessions that are being renewed, so that most members have nothing to save.

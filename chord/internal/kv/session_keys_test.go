@@ -12,11 +12,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // A sweptRing is the client of a ring in which a session with many keys has ended. The member releases one of them

@@ -11,8 +11,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // openLaggingRing returns three members. The first lacks some keys, and the last answers listings late.

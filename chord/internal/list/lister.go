@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 // Replica is the part of replica.Replica that this package uses.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // Hosts repeat the same listing often, and many do so at once. One waiting caller therefore runs the

@@ -12,11 +12,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/transfer"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )

@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // A cell that stays at a former owner comes back if that member owns the key again. That would also revive a session

@@ -12,9 +12,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/transfer"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )

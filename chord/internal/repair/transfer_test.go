@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/transfer"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // A node may stop while cells are in flight.

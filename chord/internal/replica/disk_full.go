@@ -7,11 +7,11 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
-// The shards decide which changes the owners have room for; see chord/register/space.go.
+// The shards decide which changes the owners have room for; see register/space.go.
 
 // lacksRoom reports whether a change was refused because too few owners have room for it.
 func lacksRoom(res *register.Result) bool {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // ReadCommitted returns the value of a key as hosts see it, or its tombstone.

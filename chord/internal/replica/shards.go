@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // OpenShards creates the shards and their drivers, and restores the member's open votes. It is called once,

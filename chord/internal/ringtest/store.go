@@ -10,8 +10,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/antientropy"
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 )
 
 // Held returns the accepted ballot and the liveness of a key in a member's store.

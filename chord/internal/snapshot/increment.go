@@ -6,8 +6,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 )
 
 // incrementPlan gives up early, because the next increment follows within seconds.

@@ -10,8 +10,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/fencing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restore"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 const (

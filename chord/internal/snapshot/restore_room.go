@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )

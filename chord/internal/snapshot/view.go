@@ -15,9 +15,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/proximity"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // All request bodies share one budget of bytes, and all responses another. A request is charged for the bytes that

@@ -11,12 +11,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/opentx"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/acl"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/catalog"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
+	"github.com/chord-plugin/chord-plugin/internal/opentx"
 )
 
 // The defaults of Config.

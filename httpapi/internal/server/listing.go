@@ -5,7 +5,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )
 

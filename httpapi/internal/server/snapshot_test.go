@@ -10,7 +10,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/apitest"
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // refusalsSeen reports each call of ReadInstant that fails.

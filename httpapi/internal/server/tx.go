@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/opentx"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/opentx"
 )
 
 const (

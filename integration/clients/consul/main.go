@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/integration/process"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
 const (

@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 

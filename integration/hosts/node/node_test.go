@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/integration/vaultfleet/vaultbench"
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet/vaultbench"
 )
 
 // TestVaultBenchmark is the smoke test of `bench vault`.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/httpapi"
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 const (

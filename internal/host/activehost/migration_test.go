@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // A markedRing lists the prefixes prod/ and idle/, and has the given keys.

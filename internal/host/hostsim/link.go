@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // maxLanding is how long after its failure a write can still be sent on.

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
 )
 
 // serializationFailure is the SQLSTATE of a conflict.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
 )
 
 const (

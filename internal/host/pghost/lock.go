@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
 
 // The hosts' intervals, and the TTL that they ask for.

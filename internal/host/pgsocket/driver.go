@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // The drivers that the names of prepared statements reveal.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 const testPrefix = "cluster/"

@@ -15,7 +15,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
 
 const testShortTTL = 4 * time.Second

@@ -10,10 +10,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/host/activehost"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // A host is one process of Vault or OpenBao.

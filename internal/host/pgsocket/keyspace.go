@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // consulLockFlags marks a key as a lock for Consul's client, which refuses to acquire any other existing key. With

@@ -13,8 +13,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // A feedlessRing leaves its agents without a mirror.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 	"github.com/chord-plugin/chord-plugin/internal/host/pghost"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 var customTable = strings.Replace(hostsql.Delete, "openbao_kv_store", "custom", 1)

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/problem"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // OpenBao begins the transaction of an external plugin with the context of one gRPC call. When that call returns,

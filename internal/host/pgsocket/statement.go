@@ -11,7 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
 
 // An oid identifies one of PostgreSQL's types.

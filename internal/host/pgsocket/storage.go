@@ -6,7 +6,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/hosting"
-	"github.com/chord-plugin/chord-plugin/backend/locking"
+	"github.com/chord-plugin/chord-plugin/internal/locking"
 )
 
 // A storage is the backend under one host's Store. It has a Keeper of its own, so that locks are in the keyspace too,

@@ -12,7 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
-	"github.com/chord-plugin/chord-plugin/internal/host/pgsocket/hostsql"
+	"github.com/chord-plugin/chord-plugin/internal/host/hostsql"
 )
 
 // setting is a key on which a host acts before it is stored.

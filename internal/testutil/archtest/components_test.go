@@ -25,6 +25,8 @@ const (
 	simulation = simulators + "nodesim"
 	// barriers is not a component either. It only names rules.
 	barriers = componentDir + "barrier"
+	// store lies below the components, and salvage reads its directories without them.
+	store, salvage = componentDir + "store", componentDir + "salvage"
 )
 
 // A component is a package in componentDir and the struct that holds its state.
@@ -40,9 +42,9 @@ var components = []component{
 // belowComponents are the packages of this module that any component may import. An entry that ends with a
 // slash stands for all packages below it. Package chord is absent, so no component can hold a *chord.Node.
 var belowComponents = []string{
-	"backend", "chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/store",
-	"gossip", "mesh", "internal/base/", "internal/format/verdict", "internal/protocol/increment", "internal/backup/snapfile", "internal/backup/standby", "internal/host/hostkeys",
-	"internal/host/receipt", protocols, barriers,
+	"backend", "chord/ring", store,
+	"gossip", "mesh", "internal/base/", "internal/format/verdict", "internal/backup/increment", "internal/backup/snapfile", "internal/backup/standby", "internal/host/hostkeys",
+	"internal/host/receipt", "internal/admission", "internal/problem", protocols, barriers,
 }
 
 func layerOf(path string) int {
@@ -53,7 +55,7 @@ func TestComponentsImportOnlyLowerLayers(t *testing.T) {
 	seen := 0
 	for path, p := range packages(t) {
 		require.NotContains(t, p.Imports, module+"/"+fixture, "%s: only tests may import the fixture", path)
-		if !strings.HasPrefix(path, componentDir) || isAmong(path, []string{fixture, barriers, protocols, simulators}) {
+		if !strings.HasPrefix(path, componentDir) || isAmong(path, []string{fixture, barriers, protocols, simulators, store, salvage}) {
 			continue
 		}
 		seen++

@@ -18,7 +18,7 @@ const module = "github.com/chord-plugin/chord-plugin"
 // pure lists the packages that may import neither third-party libraries nor the standard packages in impure, which
 // block or perform I/O. Of this module, they may import each other and the packages in belowPure. An entry that ends
 // with a slash stands for all packages below it.
-var pure = []string{"chord/ring", "chord/register", "chord/fence", "chord/txn", "chord/session", "chord/internal/protocol/", "internal/protocol/increment"}
+var pure = []string{"chord/ring", "chord/internal/protocol/", "internal/backup/increment"}
 
 var belowPure = []string{"backend", "internal/backup/standby", "internal/base/diskspace", "internal/base/phrase"}
 
@@ -40,14 +40,14 @@ var libraryUsers = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"gossip", "internal/base/env", "internal/testutil/simnet"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh", "internal/migrate"},
 	"github.com/klauspost/compress":       {"httpapi/internal/server"},
-	"github.com/cockroachdb/pebble/v2":    {"chord/store", "internal/base/env", "internal/host/mirror", "internal/testutil/quotafs"},
+	"github.com/cockroachdb/pebble/v2":    {"chord/internal/store", "internal/base/env", "internal/host/mirror", "internal/testutil/quotafs"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
 	"go.etcd.io/bbolt":                    {"internal/migrate", "internal/migrate/migratetest"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate", "internal/migrate/migratetest"},
 	"github.com/hashicorp/go-plugin":      {"plugin"},
 	"github.com/posener/complete":         {"agent/command"},
-	"github.com/hashicorp/hcl":            {"internal/backup/throwaway", "httpapi/internal/acl", "agent/internal/agent", "internal/format/conftext"},
-	"github.com/anishathalye/porcupine":   {"backend/backendtest", "chord/internal/sim/linearize", "chord/internal/sim/ringsim", "chord/internal/sim/txnsim", "integration"},
+	"github.com/hashicorp/hcl":            {"agent/command/internal/throwaway", "httpapi/internal/acl", "agent/internal/agent", "internal/format/conftext"},
+	"github.com/anishathalye/porcupine":   {"backend/backendtest", "chord/internal/sim/linearize", "chord/internal/sim/ringsim", "chord/internal/sim/txnsim", "integration", "internal/harness/judge"},
 	"github.com/prometheus/client_golang": {"agent/internal/agent"},
 }
 

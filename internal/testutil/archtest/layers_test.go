@@ -9,57 +9,62 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// layers shows the top-level folders. Outside its tests, a package may import its own folder and the rows below it. Only the folders of
-// the first row may also import each other. Three spaces separate the folders of a row from its description.
+// layers shows the folders. A package belongs to the longest one that contains it. Outside its tests, it may import that
+// folder and the rows below it. Only the folders of the first row may also import each other. Three spaces separate the
+// folders of a row from its description.
 const layers = `
-    cmd  integration  bench  examples  docs   programs, and tests of the whole product
-    agent                                     settings, commands, installation, web UI
-    chord                                     the node, its protocols and their simulators
-    plugin  httpapi  gossip  mesh             connections to hosts, clients and peers
-    internal                                  base, format, host, backup, migrate, testutil
-    backend                                   the contract, its implementations and adapters
+    cmd  integration  examples  docs  internal/harness   programs, and tests of the whole product
+    agent/command                                        the commands
+    internal/host/pgsocket  internal/host/hostsim        the PostgreSQL socket, and simulated servers
+    backend/hosting                                      what the socket and the adapters share
+    agent                                                settings, installation, web UI
+    chord                                                the node, its protocols and their simulators
+    plugin  httpapi  gossip  mesh                        connections to hosts, clients and peers
+    internal  chord/ring                                 formats, backups, locks and test tools; placement
+    backend                                              the contract, in memory and as a test suite
+    internal/base                                        small helpers
 `
-
-// upward lists the imports against the diagram. Released packages cannot move, so their paths force these. An entry
-// that ends with a slash stands for all packages below it.
-var upward = []struct{ from, to []string }{
-	{[]string{"backend", "backend/"}, []string{"internal/"}},
-	{[]string{"backend/hosting"}, []string{"plugin", "agent"}},
-	{[]string{"gossip", "mesh"}, []string{"chord/ring"}},
-}
 
 // foundations lists packages that others build on, and all that they may import of this module. The layers alone
 // would allow them much more.
 var foundations = []struct{ packages, imports []string }{
-	{[]string{"backend", "backend/backendtest", "backend/locking", "backend/memory", "backend/opentx"}, []string{"backend", "internal/base/"}},
+	{[]string{"internal/locking", "internal/opentx"}, []string{"backend", "internal/base/"}},
 	{[]string{"gossip", "mesh"}, []string{"chord/ring", "internal/base/"}},
-	{[]string{"chord/store"}, []string{"chord/register", "chord/ring", "internal/base/", barriers}},
+	{[]string{"chord/internal/store"}, []string{"chord/internal/protocol/register", "chord/ring", "internal/base/", barriers}},
 }
 
 // onlyInTheProgram lists the packages that no host links, with the libraries that they need.
 var onlyInTheProgram = []string{"agent/command", "internal/backup/s3", "internal/host/pgsocket"}
 
-// rowOf returns a package's top-level folder, and its row in layers, counted from the top.
+// rowOf returns the folder that a package belongs to, and its row in layers, counted from the top.
 func rowOf(t *testing.T, path string) (folder string, row int) {
 	t.Helper()
-	folder, _, _ = strings.Cut(path, "/")
-	for row, line := range strings.Split(strings.TrimSpace(layers), "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(layers), "\n") {
 		folders, _, _ := strings.Cut(strings.TrimSpace(line), "   ")
-		if slices.Contains(strings.Fields(folders), folder) {
-			return folder, row
+		for f := range strings.FieldsSeq(folders) {
+			if strings.HasPrefix(path+"/", f+"/") && len(f) > len(folder) {
+				folder, row = f, i
+			}
 		}
 	}
-	t.Fatalf("the folder %s is in no layer; see CONTRIBUTING.md for where %s belongs", folder, path)
-	return "", 0
+	require.NotEmpty(t, folder, "%s is in no layer; see CONTRIBUTING.md for where it belongs", path)
+	return folder, row
 }
 
-func isUpwardException(path, dep string) bool {
-	for _, exception := range upward {
-		if isAmong(path, exception.from) && isAmong(dep, exception.to) {
-			return true
+// importable lists the packages of this module that other programs can import. backend/doc.go says which are for users.
+var importable = []string{
+	"agent", "agent/command", "backend", "backend/backendtest", "backend/hosting", "backend/memory", "chord", "chord/ring",
+	"gossip", "httpapi", "mesh", "plugin", "plugin/plugintest", "plugin/proto",
+}
+
+func TestEverythingElseIsInternal(t *testing.T) {
+	var found []string
+	for path, p := range packages(t) {
+		if p.Name != "main" && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(path, "/"), "internal") {
+			found = append(found, path)
 		}
 	}
-	return false
+	require.ElementsMatch(t, importable, found)
 }
 
 func TestImportsFollowTheLayers(t *testing.T) {
@@ -71,7 +76,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 				continue
 			}
 			depFolder, depRow := rowOf(t, dep)
-			if depFolder != folder && depRow <= row && !isUpwardException(path, dep) {
+			if depFolder != folder && depRow <= row {
 				t.Errorf("%s imports %s, which is not below it:%s", path, dep, layers)
 			}
 		}

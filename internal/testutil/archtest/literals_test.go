@@ -13,7 +13,7 @@ import (
 )
 
 // tooling are the directories whose code does not ship. It plays hosts and clients, so it spells out what they send.
-var tooling = []string{"backend/backendtest/", "examples/", "integration/", "internal/host/hostsim/", "internal/host/pghost/", "internal/testutil/", simulators}
+var tooling = []string{"backend/backendtest/", "examples/", "integration/", "internal/harness/", "internal/host/hostsim/", "internal/host/pghost/", "internal/testutil/", simulators}
 
 func hasAnyPrefix(path string, prefixes []string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
@@ -36,14 +36,15 @@ func inspectShipped(t *testing.T, visit func(file string, n ast.Node)) {
 // ownedLiterals lists the string literals that only one package may spell. A pattern matches the source text after the
 // opening quote. If within is set, the rule applies only below that directory. It does not apply below except.
 var ownedLiterals = []struct {
-	owner, within, except string
-	pattern               *regexp.Regexp
+	owner, within string
+	except        []string
+	pattern       *regexp.Regexp
 }{
-	{"internal/host/hostkeys/", "", "", regexp.MustCompile(`^/?(core|sys|logical|namespaces)/`)},
-	{"internal/base/ringkeys/", "", "", regexp.MustCompile(`^\\x00(ring"|access/)`)},
+	{"internal/host/hostkeys/", "", nil, regexp.MustCompile(`^/?(core|sys|logical|namespaces)/`)},
+	{"internal/base/ringkeys/", "", nil, regexp.MustCompile(`^\\x00(ring"|access/)`)},
 	// Any of these errors can end a restore, which must then correct the claim.
-	{"internal/base/phrase/", componentDir, protocols, regexp.MustCompile(phrase.NothingChanged)},
-	{"internal/base/phrase/", "chord/txn/", "", regexp.MustCompile(phrase.NothingChanged)},
+	{"internal/base/phrase/", componentDir, []string{protocols, store}, regexp.MustCompile(phrase.NothingChanged)},
+	{"internal/base/phrase/", protocols + "txn/", nil, regexp.MustCompile(phrase.NothingChanged)},
 }
 
 func TestLiteralsHaveOneOwner(t *testing.T) {
@@ -54,7 +55,7 @@ func TestLiteralsHaveOneOwner(t *testing.T) {
 		}
 		for _, rule := range ownedLiterals {
 			applies := strings.HasPrefix(file, rule.within) && !strings.HasPrefix(file, rule.owner)
-			if rule.except != "" && strings.HasPrefix(file, rule.except) {
+			if hasAnyPrefix(file, rule.except) {
 				continue
 			}
 			if applies && rule.pattern.MatchString(literal.Value[1:]) {

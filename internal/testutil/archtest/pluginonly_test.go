@@ -16,9 +16,9 @@ var allModules = flag.Bool("all-modules", false, "also check the adapters, whose
 // clientPackages match the packages of this module that a host built with the tag chordpluginonly may link. The
 // node, the HTTP API and the agent must stay out.
 var clientPackages = []string{
-	"backend", "backend/hosting", "backend/locking", "backend/openbao", "backend/opentx", "backend/vault",
+	"backend", "backend/hosting", "internal/locking", "backend/openbao", "internal/opentx", "backend/vault",
 	"plugin", "plugin/internal/testhook", "plugin/proto",
-	"internal/base/*", "internal/format/conftext", "internal/format/textfile",
+	"internal/admission", "internal/base/*", "internal/problem", "internal/format/conftext", "internal/format/textfile",
 	"internal/host/hostkeys", "internal/host/receipt", "internal/host/mirror", "internal/host/supervisor",
 }
 

@@ -3,7 +3,7 @@ package feed
 import (
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // This file defines the wire format of the requests to members and of their replies.

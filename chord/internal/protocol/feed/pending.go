@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // This file follows the transactions whose intents the positions have passed; see "Transactions" in the package

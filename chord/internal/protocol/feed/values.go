@@ -1,6 +1,6 @@
 package feed
 
-import "github.com/chord-plugin/chord-plugin/chord/register"
+import "github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 
 // Value returns the value that hosts see at a reported key, as of one instant during the call. cell is any copy of
 // the key, such as the caller's own. ok is false if the logs do not vouch for that copy, and the key must be read.

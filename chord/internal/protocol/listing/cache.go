@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // Cache caches the members' answers to a listing. The next listing with the same query starts from those

@@ -4,8 +4,8 @@ import (
 	"iter"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 // catchUpAfter is how long a scan runs before it asks the members for changes. Members remember only their

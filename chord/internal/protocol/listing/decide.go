@@ -3,8 +3,8 @@ package listing
 import (
 	"iter"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // releaseEnded checks the holders of some keys. It releases the keys of those that have ended, and returns

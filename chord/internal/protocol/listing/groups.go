@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // One key that exists proves that its folded group does. Members therefore skip the rest of a group after a

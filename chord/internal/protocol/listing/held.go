@@ -1,6 +1,6 @@
 package listing
 
-import "github.com/chord-plugin/chord-plugin/chord/register"
+import "github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 
 // A heldCell is a member's cell for a key. The zero value means that there is none.
 type heldCell struct {

@@ -1,8 +1,8 @@
 package listing
 
 import (
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // The owners of a key disagree while a change to it is in flight. A large transaction has changes in flight

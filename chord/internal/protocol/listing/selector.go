@@ -3,7 +3,7 @@ package listing
 import (
 	"bytes"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // A Verdict says what a member does with a cell while it fills a page.

@@ -3,10 +3,10 @@ package restore
 import (
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/fence"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 // Ring is the environment of the node that runs a restore. Calls block, and fail when the caller's deadline

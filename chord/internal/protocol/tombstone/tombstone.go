@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 

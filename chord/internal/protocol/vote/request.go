@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // This file turns a caller's batch into a bundle, once no vote of this member is in its way.

@@ -245,7 +245,7 @@ The messages include those that follow the reply to the caller. TestCosts writes
 `
 
 // TestCosts counts the round trips, syncs and messages of each operation. It compares them with
-// the goals, which -update does not change, and with testdata/costs.txt and bench/results.md.
+// the goals, which -update does not change, and with testdata/costs.txt and integration/bench/results.md.
 func TestCosts(t *testing.T) {
 	if partial() {
 		counted := three.count(t)

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // disk is a member's store, which its shards and votes share.

@@ -3,7 +3,7 @@ package costsim
 import (
 	"fmt"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // driver connects a shard to the simulated disk, network and clock.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 

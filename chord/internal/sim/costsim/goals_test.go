@@ -88,7 +88,7 @@ func checkGoals(t *testing.T, l *layout, counted counts) {
 	}
 }
 
-// roundTripTable returns the table of bench/results.md.
+// roundTripTable returns the table of integration/bench/results.md.
 func roundTripTable(all map[*layout]counts) measure.Table {
 	columns := []struct {
 		heading string

@@ -30,7 +30,7 @@ func checkFile(t *testing.T, path, content string) {
 }
 
 // resultsPage publishes the costs.
-const resultsPage = "../../../../bench/results.md"
+const resultsPage = "../../../../integration/bench/results.md"
 
 // checkPage is like checkFile for a table in resultsPage. It finds the table by its first two
 // column headings.

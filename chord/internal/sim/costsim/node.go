@@ -4,11 +4,11 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/proximity"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/internal/sim/scheduler"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 // node is a member or a client.

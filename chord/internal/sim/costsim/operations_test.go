@@ -11,9 +11,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/session"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/session"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // This file defines the operations that TestCosts counts.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/measure"
 )
 
-// The workload, which bench/results.md describes.
+// The workload, which integration/bench/results.md describes.
 const (
 	puts                 = 1000
 	keyBytes, valueBytes = 64, 256
@@ -31,7 +31,7 @@ const (
 // nodes dividing the ring unevenly, and for 1,000 keys being a small sample.
 const maxTotal, maxBusiest = 1.25, 1.6
 
-// TestScaleOut checks that the work of each member falls about as 5/N, and that bench/results.md has the
+// TestScaleOut checks that the work of each member falls about as 5/N, and that integration/bench/results.md has the
 // current counts.
 func TestScaleOut(t *testing.T) {
 	sizes := []int{5, 10, 20, 40}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/internal/base/admission"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // overload sends a machine more transactions than it admits, while other machines write the same keys. Computation

@@ -35,9 +35,9 @@ const (
 // costTable has the round trips of each operation and column, with all members up and with one down.
 type costTable map[string][columns][2]int
 
-// readCostTable reads the table that bench/results.md publishes.
+// readCostTable reads the table that integration/bench/results.md publishes.
 func readCostTable(t *testing.T) costTable {
-	page, err := os.ReadFile("../../../../bench/results.md")
+	page, err := os.ReadFile("../../../../integration/bench/results.md")
 	if err != nil {
 		t.Fatal(err)
 	}

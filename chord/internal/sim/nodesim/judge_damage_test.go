@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/store"
 )
 
 // Storms damage any member at any time, so they can destroy most copies of a key. No ring recovers from that by itself.

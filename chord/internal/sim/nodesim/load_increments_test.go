@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/internal/protocol/increment"
+	"github.com/chord-plugin/chord-plugin/internal/backup/increment"
 )
 
 // A backupChain keeps a copy of all keys from a snapshot and its increments, which any node may read.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // oddKey returns a key that sorts next to a separator or at an end of the folder, needs escaping, or is long. Long keys

@@ -16,8 +16,8 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"

@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/chord-plugin/chord-plugin/backend"
-	"github.com/chord-plugin/chord-plugin/chord/salvage"
+	"github.com/chord-plugin/chord-plugin/chord/internal/salvage"
 	"github.com/chord-plugin/chord-plugin/internal/backup/snapfile"
 	"github.com/chord-plugin/chord-plugin/internal/format/jsonl"
 )

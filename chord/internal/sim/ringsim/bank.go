@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // accounts are registers whose balances sum to zero, because each transfer credits one account with the

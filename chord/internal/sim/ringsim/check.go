@@ -10,8 +10,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/sim/linearize"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 type opKind uint8

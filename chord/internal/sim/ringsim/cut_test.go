@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/transfer"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // This file checks the caches that follow the change feed against everything that any caller has seen.

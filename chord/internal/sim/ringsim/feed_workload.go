@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // This file sets up a run with Options.Feed, and has the writers and faults that exist only in such a run.

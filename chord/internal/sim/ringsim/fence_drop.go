@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/fence"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // fenceDropper is an operator that repeatedly drops the fence of a lock, while former holders keep writing

@@ -8,10 +8,10 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/internal/sim/fakelist"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 // listEnv is the environment in which a node's listings run.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/chord-plugin/chord-plugin/chord/fence"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/fence"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // lockKeys are the locks. Each is a register: the last writer holds the lock, and the index of its write is

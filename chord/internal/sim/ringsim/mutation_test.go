@@ -13,19 +13,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/fence"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/fence"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restart"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restore"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/tombstone"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/transfer"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 	"github.com/chord-plugin/chord-plugin/internal/base/mutation"
 )
 

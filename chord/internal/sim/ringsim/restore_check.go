@@ -8,8 +8,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/sim/linearize"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 )
 
 // contents holds the value of each of restoreKeys; 0 means no value.

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
 // scriptLock is the lock that all fences in a script belong to.
 const scriptLock = "l"
 
-// fence runs the fence commands, which are the individual steps of chord/fence.
+// fence runs the fence commands, which are the individual steps of package fence.
 func (s *Script) fence(cmd string, pos []string) {
 	try := func(v string) register.Attempt {
 		token, n, _ := strings.Cut(v, ".")

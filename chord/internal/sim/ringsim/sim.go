@@ -10,8 +10,8 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/sim/scheduler"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 

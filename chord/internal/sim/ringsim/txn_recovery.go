@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // startTxnRecovery has the node finish abandoned transactions until it crashes.

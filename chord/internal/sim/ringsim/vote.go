@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 

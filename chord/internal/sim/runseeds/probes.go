@@ -26,8 +26,8 @@ type probe struct {
 }
 
 const (
-	shardDir      = "chord/register"
-	storeDir      = "chord/store"
+	shardDir      = "chord/internal/protocol/register"
+	storeDir      = "chord/internal/store"
 	replicaDir    = "chord/internal/replica"
 	membershipDir = "chord/internal/membership"
 	fencingDir    = "chord/internal/fencing"

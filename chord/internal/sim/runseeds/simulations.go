@@ -30,7 +30,7 @@ const nodesDir = "./chord/internal/sim/nodesim"
 var simulations = map[string]simulation{
 	"nodes": {
 		dir: nodesDir, target: "sim-node", tags: "nodesim", replayEvery: 50, edit: editNode,
-		covered: "./chord,./chord/fence,./chord/register,./chord/ring,./chord/session,./chord/store,./chord/txn,./chord/internal/...,./gossip,./mesh,./internal/protocol/increment",
+		covered: "./chord,./chord/ring,./chord/internal/...,./gossip,./mesh,./internal/backup/increment",
 	},
 	// Seeds and mutants share one binary. chordpluginonly keeps the node out of it, which would be compiled again.
 	"hosts": {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/history"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/session"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/session"
 )
 
 // owner expires sessions and keys at one node. Every node owns every key, but their rank differs by key.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // RunFolders is like Run for clients that fill and empty folders, and list them with a separator, both inside

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // changeRing changes the ring periodically. Keys move to other members.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // Options configures a run.

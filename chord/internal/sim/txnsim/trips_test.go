@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // trip is how long each call of a steadyPort takes, to within 2*maxLatency.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/session"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/session"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 )
 
 // votePort is a port that records its calls, and whose member may be behind or lose votes.

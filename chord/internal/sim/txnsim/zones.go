@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/chord/txn"
 )
 
 // layouts lists the zone of each member in a run with zones. Consecutive seeds use consecutive layouts.

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
-	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 )
 
 const (

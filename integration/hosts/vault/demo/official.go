@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/integration/cluster"
 	"github.com/chord-plugin/chord-plugin/integration/internal/socketring"
-	"github.com/chord-plugin/chord-plugin/integration/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/integration/internal/vaultfleet"
+	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 )
 

@@ -6,8 +6,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
-	"github.com/chord-plugin/chord-plugin/chord/store"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/store"
 )
 
 // This file requires that the change log and the indexes of a store omit none of its cells.

@@ -5,7 +5,7 @@ package invariant
 import (
 	"cmp"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // This file checks the results of rounds and reads.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chord-plugin/chord-plugin/chord/register"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 )
 
 // This file checks what chosen values mean: indexes, intents, statuses and sessions.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/vote"
-	"github.com/chord-plugin/chord-plugin/chord/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 )
 
