@@ -48,7 +48,7 @@ func sampleRequests() map[mesh.Type]any {
 		core.CallFeed:          &watch.FeedRequest{Begin: true},
 		core.CallSessionKeys:   &kv.SessionKeysRequest{Epoch: 1, Session: "session"},
 		core.CallInstallFence:  &fencing.InstallRequest{Entry: register.AppendFenceEntry(nil, &fence)},
-		core.CallFenced:        &fencing.CellsRequest{Lock: "lock"},
+		core.CallFenced:        &fencing.CellsRequest{Lock: "lock", Parts: []int{0}},
 		core.CallSessions:      []byte{},
 	}
 }

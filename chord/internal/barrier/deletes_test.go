@@ -12,10 +12,11 @@ import (
 )
 
 // missDelete gives behind a value of testKey, and current the tombstone that has replaced it.
-func missDelete(current, behind *member) {
+func missDelete(current, behind *member, b register.Ballot) {
 	value := newCell()
+	value.Accepted.Time = b.Time - 1
+	value.Value.Lineage = []register.Past{{Write: value.Accepted, Op: value.Accepted}}
 	value.Value.Session, value.Value.Data = "", []byte("deleted")
-	b := register.Ballot{Time: value.Accepted.Time + 1, Node: 1}
 	lineage := append([]register.Past{{Write: b, Op: b}}, value.Value.Lineage...)
 	tombstone := register.Cell{Accepted: b, Value: register.Value{Lineage: lineage}}
 	ringtest.WriteCells(behind.t, behind.Core, []register.Write{{Key: testKey, Cell: value}})
@@ -27,9 +28,10 @@ func missDelete(current, behind *member) {
 func TestRefillRestoresTombstone(t *testing.T) {
 	for position := range 2 { // of the member with the tombstone, in the order in which the refill asks
 		ringtest.RunVirtual(t, fmt.Sprint(position), func(t *testing.T) {
+			var deleted register.Ballot
 			members := openNodes(t, ringtest.Options{Members: 3}, func(m *member) {
 				if m.Core.Name == "m0" {
-					m.damageDisk()
+					deleted = m.damageDisk()
 				}
 			})
 			damaged, others := members[0], members[1:]
@@ -38,7 +40,7 @@ func TestRefillRestoresTombstone(t *testing.T) {
 				return slices.Index(order, a.Core.ID.Node()) - slices.Index(order, b.Core.ID.Node())
 			})
 			current, behind := others[position], others[1-position]
-			missDelete(current, behind)
+			missDelete(current, behind, deleted)
 
 			damaged.repair.Start()
 			ringtest.Eventually(t, func() bool { return !damaged.Core.Damaged() }, "the refill ends")

@@ -44,8 +44,8 @@ func (m *member) replaceDisk() {
 	})))
 }
 
-// damageDisk gives a member that has not started a disk with an unreadable cell for testKey.
-func (m *member) damageDisk() {
+// damageDisk gives a member that has not started a disk with an unreadable cell for testKey, and returns its ballot.
+func (m *member) damageDisk() register.Ballot {
 	t, disk := m.t, vfs.NewMem()
 	reopen := func() {
 		require.NoError(t, m.Core.Store.Close())
@@ -80,6 +80,7 @@ func (m *member) damageDisk() {
 	reopen()
 	_, _, err = m.Core.Store.Load(testKey)
 	require.ErrorIs(t, err, register.ErrUnreadable)
+	return writes[1].Cell.Accepted
 }
 
 func readFile(t *testing.T, disk vfs.FS, path string) []byte {

@@ -11,6 +11,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/cut"
 	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/internal/snapshot"
 	"github.com/chord-plugin/chord-plugin/mesh"
@@ -91,7 +92,7 @@ var (
 // The replies to these requests never show testKey.
 var (
 	fencedCells = request{"fenced cells", func(ctx context.Context, m *member, _ uint64) (bool, error) {
-		_, err := call[fencing.CellsReply](ctx, m, core.CallFenced, &fencing.CellsRequest{Lock: testFence.Key})
+		_, err := call[fencing.CellsReply](ctx, m, core.CallFenced, &fencing.CellsRequest{Lock: testFence.Key, Parts: []int{register.FencedPart(testKey)}})
 		return false, err
 	}}
 	fencedSums = request{"fenced sums", func(ctx context.Context, m *member, _ uint64) (bool, error) {
