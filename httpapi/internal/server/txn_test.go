@@ -92,7 +92,7 @@ func TestTransactionsThatAreRefused(t *testing.T) {
 		{"null", "Invalid JSON in the request: expected an array"},
 		{set, "Invalid JSON in the request: expected an array"},
 		{"[" + set + "] x", "Invalid JSON in the request: unexpected data after the array"},
-		{"[" + strings.Replace(set, "k", "\xff", 1) + "]", "Invalid JSON in the request: a string has invalid UTF-8"},
+		{"[" + strings.Replace(set, "k", "\xff", 1) + "]", "Invalid JSON in the request: a string has invalid UTF-8 or an unpaired surrogate"},
 		{"[" + strings.Replace(set, "k", `\ud800`, 1) + "]", `Invalid JSON in the request: a string has invalid UTF-8 or an unpaired surrogate`},
 		{ops("{}"), "operation 1 has no KV, the only kind of operation that exists here"},
 		{ops("null"), "operation 1 has no KV, the only kind of operation that exists here"},
