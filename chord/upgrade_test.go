@@ -56,11 +56,30 @@ func TestMemberOfAnEarlyReleaseIsRefusedAtTheSameLevel(t *testing.T) {
 		restartAs(t, nodes, 2, "0.6.0-dev", 0)
 		requireIsolated(t, nodes[2])
 		put(t, nodes[0], "k", "v")
-		require.Contains(t, problems(t, nodes[0]), "before 0.7.0: m2 (0.6.0-dev). Stop all nodes")
+		require.Contains(t, problems(t, nodes[0]), "level 5: m2 (0.6.0-dev). Stop all nodes")
 		require.NotContains(t, problems(t, nodes[0]), "firewall")
 
 		restartAs(t, nodes, 2, "0.7.0-dev", 0)
 		require.Equal(t, "v", get(t, nodes[2], "k"))
+		require.Empty(t, problems(t, nodes[0]))
+	})
+}
+
+func TestRingThatIsHeldAtALowerLevelNamesTheCause(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openThreeOnDisk(t, func(_ int, cfg *Config) { cfg.Version, cfg.level, cfg.MaxRingLevel = "0.7.0", ring.Level, 4 })
+		put(t, nodes[0], "k", "v")
+		for i := range nodes[:2] {
+			nodes[i].cfg.MaxRingLevel = 0
+		}
+		restartAs(t, nodes, 0, "0.8.0", 0)
+		requireIsolated(t, nodes[0])
+		require.Contains(t, problems(t, nodes[0]), "level 5: m1 (0.7.0), m2 (0.7.0). Stop all nodes")
+		require.NotContains(t, problems(t, nodes[0]), "firewall")
+
+		restartAs(t, nodes, 1, "0.8.0", 0)
+		require.Equal(t, "v", get(t, nodes[2], "k"), "the third member follows the ring to the base level")
 		require.Empty(t, problems(t, nodes[0]))
 	})
 }

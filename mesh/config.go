@@ -60,8 +60,9 @@ type Config struct {
 	// not in a ring yet.
 	RingID ring.RingID
 	Epoch  uint64
-	// Level is the highest ring level that the node supports. RingLevel is the level of its ring, which
-	// SetLevel changes. The node works at BaseLevel even in a ring of a lower level, and refuses nodes that do not.
+	// Level is the highest ring level that the node supports. RingLevel is the level of its ring, or 0
+	// without one, and SetLevel changes it. The node works at BaseLevel even in a ring of a lower level, and refuses nodes
+	// that do not.
 	BaseLevel, Level, RingLevel int
 	// Start is the node's incarnation number, counted from 1, or 0 if starts are not counted. Returning
 	// means that the node has not yet been cleared to replace its previous incarnation; see MarkAdmitted.

@@ -36,7 +36,8 @@ type Conn struct {
 	node      ring.Node
 	outgoing  bool
 	level     int    // highest level that the peer supports
-	worksAt   int    // see hello.workingLevel
+	ringLevel int    // level at which the peer worked when it connected
+	hadRing   bool   // the peer was in a ring then
 	start     uint64 // the peer's incarnation number
 	returning bool   // the peer is not known to have been admitted yet; guarded by Mesh.mu
 	boot      uint64 // identifies the peer's process
@@ -76,7 +77,8 @@ func (m *Mesh) newConn(nc net.Conn, in *frameReader, theirs *hello, outgoing boo
 		raw, chains = tc.NetConn(), tc.ConnectionState().VerifiedChains
 	}
 	c := &Conn{m: m, nc: nc, raw: raw, chains: chains, in: in, id: theirs.Peer.ID, node: theirs.Peer.ID.Node(), outgoing: outgoing,
-		level: theirs.Level, worksAt: theirs.workingLevel(), start: theirs.Start, returning: theirs.Returning, boot: theirs.Boot, seq: theirs.Seq, since: m.now(), traffic: new(traffic)}
+		level: theirs.Level, ringLevel: theirs.RingLevel, hadRing: theirs.Peer.RingID != "",
+		start: theirs.Start, returning: theirs.Returning, boot: theirs.Boot, seq: theirs.Seq, since: m.now(), traffic: new(traffic)}
 	c.cond.L = &c.mu
 	c.peer.Store(&theirs.Peer)
 	c.lastRead.Store(int64(c.since))

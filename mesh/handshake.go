@@ -16,8 +16,8 @@ import (
 // order in which connections were decided on.
 func (m *Mesh) nextHello() *hello {
 	m.seq++
-	return &hello{Min: m.protocol[0], Max: m.protocol[1], Peer: m.peer, Boot: m.boot, Seq: m.seq, Level: m.cfg.Level, RingLevel: m.ringLevel,
-		Start: m.cfg.Start, Returning: m.returning}
+	return &hello{Min: m.protocol[0], Max: m.protocol[1], Peer: m.peer, Boot: m.boot, Seq: m.seq, Level: m.cfg.Level,
+		RingLevel: max(m.ringLevel, m.cfg.BaseLevel), Start: m.cfg.Start, Returning: m.returning}
 }
 
 // connect dials p at addrs and adds the connection to the routing table.
@@ -87,7 +87,9 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer, addrs []string) 
 		return fmt.Errorf("dial %s: %w", p, m.handleRefusal(refused))
 	}
 	c := m.newConn(nc, in, theirs, true)
+	m.mu.Lock()
 	r := cmp.Or(m.checkOutdated(c), own.check(theirs, p.ID))
+	m.mu.Unlock()
 	if r == nil {
 		r = m.checkCertificate(nc, theirs.Peer)
 	}

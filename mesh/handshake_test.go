@@ -47,7 +47,7 @@ func TestHandshakeMismatch(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			var logA, logB logBuffer
 			ca, cb := testConfig("a"), b
-			ca.Level, ca.RingLevel, cb.BaseLevel, cb.Level = 2, 2, 2, 2
+			ca.Level, ca.RingLevel, cb.BaseLevel, cb.Level, cb.RingLevel = 2, 2, 2, 2, 1
 			ca.Logger, cb.Logger = logA.logger(), logB.logger()
 			if tc.edit != nil {
 				tc.edit(&ca)
@@ -55,7 +55,7 @@ func TestHandshakeMismatch(t *testing.T) {
 			cb.MaxIncoming = 1
 			mb := newMesh(t, cb)
 			if tc.name == "at the incoming limit" {
-				first := newMesh(t, Config{ID: ring.NodeID([]byte("first")), Name: "first", Role: RoleClient, Level: 2})
+				first := newMesh(t, Config{ID: ring.NodeID([]byte("first")), Name: "first", Role: RoleClient, Level: 2, RingLevel: 2})
 				first.HandlePeers([]Peer{mb.self()})
 				eventually(t, func() bool { return mb.Connected(first.node) }, "the first connection")
 			}

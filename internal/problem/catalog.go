@@ -46,7 +46,8 @@ var (
 		"The ring serves no keys until the survivors of a forced removal have copied them.",
 		"Keep the survivors running. If one cannot finish, stop it and remove it by force too.")
 	VersionTooOld = define("version_too_old", problem, "upgrade.md#upgrade-from-a-release-before-070",
-		"A node runs a release before 0.7.0, and is refused.", "Stop all nodes, and then start them with the new version.")
+		"A node is refused, because it runs a release before 0.7.0, or works below ring level 5.",
+		"Stop all nodes of that release, and then start them with the new version.")
 	RingLevelHeld = define("ring_level_held", warning, "upgrade.md#levels",
 		"max_ring_level keeps the ring from a higher level.",
 		"Remove the setting once you no longer need to roll back.")

@@ -32,11 +32,11 @@ var conditionProblems = map[core.Condition]struct {
 // unhealthy returns the value of backend.Status.Unhealthy.
 func (mon *Monitor) unhealthy(conf *ring.Configuration, live liveness) (all []backend.MemberCondition) {
 	ownSkew, skews := mon.clocks.exceeding(mon.core.MaxClockDrift / 2)
-	slow := mon.slow.atLeast(slowChecks)
+	slow, refused := mon.slow.atLeast(slowChecks), mon.refusedNodes()
 	for _, m := range conf.All() {
 		c := live.conditions[m.ID]
 		switch {
-		case c != core.Down && mon.core.Peers.IsOutdated(m.ID, 0):
+		case slices.ContainsFunc(refused, func(g gossip.Node) bool { return g.ID == m.ID }):
 			continue // versionProblems says why it does not answer
 		case c != core.Healthy:
 		case skews[m.Name] != 0, ownSkew != 0 && m.ID == mon.core.ID, ownSkew == 0 && live.failed[m.ID]:

@@ -39,23 +39,7 @@ func (mon *Monitor) gossipProblems() (all []problem.Problem) {
 	if mon.core.Gossip.KeysDiffer() {
 		all = append(all, mon.describeOtherKey())
 	}
-	return slices.Concat(all, mon.versionProblems(), mon.udpProblems())
-}
-
-// versionProblems names the running nodes that this one refuses because of their release.
-func (mon *Monitor) versionProblems() []problem.Problem {
-	var nodes []string
-	for _, g := range mon.core.Gossip.Members() {
-		if g.IsOutdated() && (g.State == gossip.Alive || g.State == gossip.Suspect) {
-			nodes = append(nodes, fmt.Sprintf("%s (%s)", g.Name, g.Version))
-		}
-	}
-	if len(nodes) == 0 {
-		return nil
-	}
-	slices.Sort(nodes)
-	return []problem.Problem{problem.VersionTooOld.New("this node refuses nodes of a release before 0.7.0: %s. "+
-		"Stop all nodes, and then start them with this version", strings.Join(nodes, ", "))}
+	return append(all, mon.udpProblems()...)
 }
 
 // describeOtherKey describes a node with another gossip key, of which gossip can read nothing. It is probably of this

@@ -49,7 +49,7 @@ func (mon *Monitor) healthLoop() {
 
 // Problems returns the current problems and warnings of the node and the ring. st is nil if the node has no ring yet.
 func (mon *Monitor) Problems(st *core.RingState) []problem.Problem {
-	own := slices.Concat(mon.gossipProblems(), mon.clockProblems(), mon.diskProblems())
+	own := slices.Concat(mon.gossipProblems(), mon.versionProblems(), mon.clockProblems(), mon.diskProblems())
 	if st == nil {
 		return own
 	}
