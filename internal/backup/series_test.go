@@ -66,7 +66,7 @@ func newKeys(t *testing.T) (recipients Recipients, ids Identities) {
 }
 
 func TestSavedIdentities(t *testing.T) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	for name, saved := range savedtext.Forms(key.String() + "\n# a comment\n") {
 		ids, err := ReadIdentities(strings.NewReader(saved))

@@ -1,5 +1,7 @@
 package register
 
+import "github.com/chord-plugin/chord-plugin/chord/ring"
+
 // rule identifies a safety rule of the protocol. A build with the tag "mutation" can disable one (see
 // rules_mutation.go) to check that the simulation notices. In all other builds every rule holds, and the
 // compiler removes the checks.
@@ -185,3 +187,8 @@ const (
 	// dead. Otherwise an older value could replace the lost one, which may have been chosen.
 	ruleLostDead
 )
+
+// breakOfferQuorum reports whether an offer may take a set of owners for a quorum although it is none.
+func breakOfferQuorum(g *ring.Group, set uint16) bool {
+	return !holds(ruleOfferQuorum) || !holds(ruleOfferJoint) && g.OldMajority(set)
+}

@@ -3,7 +3,6 @@
 package register
 
 import (
-	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/mutation"
 )
 
@@ -21,8 +20,3 @@ var Rules = mutation.New(
 )
 
 func holds(r rule) bool { return Rules.Holds(int(r)) }
-
-// breakOfferQuorum reports whether an offer may take a set of owners for a quorum although it is none.
-func breakOfferQuorum(g *ring.Group, set uint16) bool {
-	return !holds(ruleOfferQuorum) || !holds(ruleOfferJoint) && g.OldMajority(set)
-}

@@ -375,10 +375,6 @@ func (k *commit) checkOrRelease(r Registers, key, holder string) (string, error)
 	return alive, nil
 }
 
-func (k *commit) timeoutError() error {
-	return conflict("", "the transaction took longer than "+k.c.timeout().String()+" to commit; try again")
-}
-
 // finishCommitted returns the written values once the status is COMMITTED. It applies the intents in the
 // background. A reader that finds one in the meantime can determine its value from the status.
 func (k *commit) finishCommitted(r Registers) map[string]register.Value {
