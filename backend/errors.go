@@ -46,8 +46,8 @@ const (
 	// TooOld means that the changes since a cursor are no longer known. Get a new cursor, and then read the
 	// keys again.
 	TooOld Code = 16
-	// Unsupported means that the store does not offer the operation yet, because some of its nodes run an
-	// earlier version. The operation becomes available when the upgrade is complete.
+	// Unsupported means that the store does not offer the operation in its current state, as a ring of more than 100
+	// members has no change feed.
 	Unsupported Code = 17
 )
 

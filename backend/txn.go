@@ -16,8 +16,7 @@ const (
 	// count, so that a value of the default maximum size fits.
 	MaxTxnSize = 8 << 20
 	// MaxTxSize is the maximum total size of the keys and values that an interactive transaction writes, in
-	// bytes. Each key counts once and for at least MinTxWrite bytes, which allows 131,072 keys. While a
-	// member still runs an older version, the ring enforces MaxTxnOps keys and MaxTxnSize instead.
+	// bytes. Each key counts once and for at least MinTxWrite bytes, which allows 131,072 keys.
 	MaxTxSize = 16 << 20
 	// MinTxWrite is the minimum size that a written key counts toward MaxTxSize.
 	MinTxWrite = 128
@@ -25,7 +24,7 @@ const (
 	// A larger tree must be removed in parts.
 	MaxTxnTree = 4096
 	// MaxTxReads is the number of Get and List calls that any interactive transaction can make and still
-	// commit, even while a member runs an older version.
+	// commit.
 	MaxTxReads = 4096
 )
 

@@ -23,7 +23,7 @@ func newExport(s *streams) *command {
                   reports the keys that this would affect.
 
 The export is a point-in-time view. It omits keys that are deleted when their
-session ends. If some members run an older version, the keys are read page by
+session ends. If the backend has no snapshots, the keys are read page by
 page, and only each page is a point-in-time view.
 
 The output is written to a temporary file, read back, counted and hashed, and then
@@ -70,7 +70,7 @@ renamed to FILE. With - as FILE it goes to standard output and is not verified.`
 	return c
 }
 
-// trySnapshot returns a snapshot stream, or nil if the agent or its ring does not support snapshots yet.
+// trySnapshot returns a snapshot stream, or nil if the agent's backend has no snapshots.
 func trySnapshot(ctx context.Context, agent *httpapi.Client, q httpapi.SnapshotQuery) (io.ReadCloser, error) {
 	from, err := agent.Snapshot(ctx, q)
 	if backend.CodeOf(err) == backend.Invalid {

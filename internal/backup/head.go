@@ -26,7 +26,7 @@ type head struct {
 	BaseTime time.Time `json:"base_time,omitzero"`
 	Broken   string    `json:"broken,omitempty"`
 	// Anchor is set until Base has been verified. It names the last snapshot that was, from which the increments also lead
-	// here. Version 0.6.0 drops this field, and ends the chain if it has to take over before Base has appeared.
+	// here.
 	Anchor string `json:"anchor,omitempty"`
 	// Keys is the Recipients.fingerprint of that snapshot. One key must decrypt it and all its increments.
 	Keys string `json:"keys,omitempty"`

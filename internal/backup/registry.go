@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// registryJob names the registry in the ring. It is not part of the schedule's state, from which older nodes
-	// would drop it.
+	// registryJob names the registry in the ring.
 	registryJob = "snapshot-schedules"
 	// maxSchedules bounds the nodes in the registry, and also the commands. Further nodes save all the same.
 	maxSchedules = 16

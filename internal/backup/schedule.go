@@ -48,8 +48,6 @@ type state struct {
 	// Saving is the node that has claimed the next snapshot. It renews the claim by writing the state again.
 	Saving string `json:"saving,omitempty"`
 
-	// Versions before 0.5.0 drop the following fields whenever they write the state.
-
 	// Tagged is set if the latest save is in the ledger.
 	Tagged bool `json:"tagged,omitempty"`
 	// FoundEmpty is when a node last found nothing to save, or zero if there has been a save since.
@@ -62,7 +60,7 @@ type state struct {
 	// Regular is the start time of the latest regular save if extra ones have followed it, and otherwise zero.
 	Regular time.Time `json:"regular,omitzero"`
 	// Keyless is set if the latest save had only tokens, policies and roles. The schedule then keeps looking for the
-	// first keys. Version 0.5.0 drops this field too.
+	// first keys.
 	Keyless bool `json:"keyless,omitempty"`
 
 	index uint64

@@ -30,7 +30,7 @@ func walkPages(ctx context.Context, b backend.Backend, timeout time.Duration, q 
 		if err != nil {
 			return n, fmt.Errorf("list keys after %q: %w", q.After, err)
 		}
-		page = hostkeys.Hide(page) // An agent of version 0.3.0 lists the journal.
+		page = hostkeys.Hide(page) // Other plugins list the journal.
 		for i := range page.Items {
 			item := &page.Items[i]
 			if item.Name <= q.After {

@@ -57,11 +57,12 @@
 package proto
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -3925,7 +3926,7 @@ type Error struct {
 	//	14 Unauthorized    the credentials do not permit the request
 	//	15 Internal        the backend or the underlying system failed
 	//	16 TooOld          the changes since the cursor are no longer known
-	//	17 Unsupported     the store does not offer the call until all its nodes are upgraded
+	//	17 Unsupported     the store does not offer the call in its current state
 	//
 	// A receiver treats an unknown code as Internal.
 	Code uint32 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`

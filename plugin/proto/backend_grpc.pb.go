@@ -58,6 +58,7 @@ package proto
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -1439,7 +1440,7 @@ type FeedClient interface {
 	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
 	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
 	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
-	// store is being upgraded from a version without a change feed.
+	// store has no change feed, as in a ring of more than 100 members.
 	Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ChangesChunk], error)
 }
 
@@ -1481,7 +1482,7 @@ type FeedServer interface {
 	// in chunks. Only the final chunk has last set, and it holds the cursor for the next call. If the
 	// stream ends without that chunk, the host calls again with the same cursor. The call fails with
 	// TooOld if the changes since the cursor are no longer known, and with Unsupported while the
-	// store is being upgraded from a version without a change feed.
+	// store has no change feed, as in a ring of more than 100 members.
 	Changes(*ChangesRequest, grpc.ServerStreamingServer[ChangesChunk]) error
 	mustEmbedUnimplementedFeedServer()
 }

@@ -85,8 +85,7 @@ func (n *Node) serveMetricsOn(l net.Listener, cert *certificate) error {
 
 // guardMetrics answers liveness probes, and passes other requests to routes if they may be served.
 //
-// The probe is a parameter of /metrics because older versions ignore it there and answer with 200 too. A route of
-// its own would make a kubelet kill every pod that still runs an older image. A kubelet has no client certificate.
+// The probe is a parameter of /metrics. It needs no client certificate, because a kubelet has none.
 func (n *Node) guardMetrics(routes http.Handler, needsCertificate bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch started := n.started.Load(); {

@@ -3,5 +3,5 @@
 // All callers of one key or prefix share a target (watch.go). The node follows the change feed for its targets
 // (follow.go), queues the keys that the feed reports (table.go), reads them linearizably (read.go), and wakes
 // the callers if a stamp has changed. callers.go covers the changes that a prefix's index cannot show.
-// legacy.go replaces the change feed in rings that do not have it.
+// poll.go replaces the change feed in rings that do not have it.
 package watch

@@ -8,7 +8,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/blocking"
 )
 
-// This file serves blocking queries on prefixes if the backend has no change feed, as a ring below level 3
+// This file serves blocking queries on prefixes if the backend has no change feed, as a very large ring
 // does not. Each query watches the prefix, and lists all of it whenever the watch returns. The states and
 // indexes are the same as with a feed, so a client can move between the two at any time.
 

@@ -11,8 +11,8 @@ import (
 // A host can be told of a loss only through a renewal that waits at its agent. None does in the first renewInterval of a
 // term, after one that was answered early, or while the next waits for a connection of a full pool. So the ring's lock
 // lasts longer than renewInterval. Only while a renewal waits does the agent also hold a short lock, whose value names
-// the session of the long one. When the short lock expires, the agents of the standbys destroy that session. Older agents
-// and the adapters know of no short lock, and wait for the long one.
+// the session of the long one. When the short lock expires, the agents of the standbys destroy that session. The adapters
+// know of no short lock, and wait for the long one.
 //
 // shorten, confirm and lengthen do nothing if the guard is nil.
 
