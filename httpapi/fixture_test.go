@@ -56,7 +56,6 @@ func serveWithACLs(t *testing.T, change func(*Config)) (n *node, root string, ch
 	n = serve(t, func(c *Config) {
 		c.Backend = apitest.NewRecorder(t, c.Backend)
 		c.Audit = func(change Change) { audit.Add(wire.Change(change)) }
-		c.Admin.(*apitest.Admin).NodeStatus.Level = 2
 		if change != nil {
 			change(c)
 		}

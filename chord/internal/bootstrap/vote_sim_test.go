@@ -148,6 +148,7 @@ func (m *simFounder) proposal(set []founder) iter.Seq[struct{}] {
 				err = ask(f, func(to *simFounder) {
 					if p = (PrepareReply{Refused: "has a ring"}); to.ring == nil {
 						p = to.acceptor.prepare(req, to.me)
+						p.Level = ring.Level
 					}
 				})
 				return p, err

@@ -177,7 +177,6 @@ func TestGuardedWithoutTokens(t *testing.T) {
 	n := serve(t, func(c *Config) {
 		c.Backend, c.Guarded, c.RecoveryToken = apitest.NewRecorder(t, c.Backend), true, "the recovery token"
 	})
-	n.admin.NodeStatus.Level = 2
 	far := func(method, path, token string) (int, string) {
 		r, err := http.NewRequestWithContext(t.Context(), method, path, nil)
 		require.NoError(t, err)
@@ -206,9 +205,6 @@ func TestGuardedWithoutTokens(t *testing.T) {
 	n.handler.ServeHTTP(w, itself)
 	require.Equal(t, 404, w.Code)
 
-	n.admin.NodeStatus.Level = 1
-	require.Contains(t, n.Send("PUT", "/v1/acl/bootstrap", "").Body, "nodes of older versions would not enforce them")
-	n.admin.NodeStatus.Level = 2
 	require.Equal(t, 200, n.Send("PUT", "/v1/acl/bootstrap", "").Status)
 }
 

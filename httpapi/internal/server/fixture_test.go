@@ -79,7 +79,6 @@ func serveWithACLs(t *testing.T, change func(*Config)) (n *node, root string, ch
 	var audit apitest.AuditLog
 	n = serve(t, func(c *Config) {
 		c.Backend, c.Audit = apitest.NewRecorder(t, c.Backend), audit.Add
-		c.Admin.(*apitest.Admin).NodeStatus.Level = 2
 		if change != nil {
 			change(c)
 		}
