@@ -148,7 +148,11 @@ func (m *Monitor) isLive(session string) bool {
 
 // requireDue requires that a session has been unchanged for its whole lifetime before a member expires it.
 func (m *Monitor) requireDue(s *shard, h *history, index uint64) {
-	i := slices.IndexFunc(h.stored, func(v *version) bool { return v.value.Index() == index })
+	isMeant := func(v *version) bool { return v.value.Index() == index }
+	if won := slices.IndexFunc(h.chosen, isMeant); won >= 0 { // A rival that has lost can have the same index.
+		isMeant = func(v *version) bool { return v.value.Write() == h.chosen[won].value.Write() }
+	}
+	i := slices.IndexFunc(h.stored, isMeant)
 	if i < 0 {
 		return
 	}
