@@ -1,7 +1,6 @@
 package mesh
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -94,7 +93,7 @@ func (m *Mesh) connUp(c *Conn) *RefusedError {
 	if m.closing {
 		return refuse(RefusedForgotten, "%s is shutting down", m.peer)
 	}
-	if r := cmp.Or(m.checkOutdated(c), m.checkSuperseded(c)); r != nil {
+	if r := m.checkSuperseded(c); r != nil {
 		return r
 	}
 	old := m.conns[c.node]
