@@ -17,6 +17,7 @@
 //
 //	backend              the contract
 //	plugin               loads the binary as a plugin; plugin/proto is its protocol
+//	plugin/builtin       links the plugin into its host's binary
 //	plugin/plugintest    runs a ring of plugins in a test
 //	httpapi              calls an agent, or serves any backend over HTTP
 //	chord                runs a node in the caller's own process

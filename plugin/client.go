@@ -2,12 +2,9 @@ package plugin
 
 import (
 	"context"
-	"maps"
 	"os"
 	"slices"
 	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/host/supervisor"
@@ -35,8 +32,9 @@ func init() {
 }
 
 func openClient(ctx context.Context, cfg Config, hooks testhook.Hooks) (*Client, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
+	cfg, err := cfg.complete()
+	if err != nil {
+		return nil, err
 	}
 	var dir string
 	if cfg.Restart { // A relative data_dir must mean the same to every process.
@@ -49,8 +47,7 @@ func openClient(ctx context.Context, cfg Config, hooks testhook.Hooks) (*Client,
 	if !cfg.Restart {
 		return &Client{only: first}, nil
 	}
-	// By the time of a restart, the host may have changed its working directory, or what it has passed.
-	cfg.Path, cfg.Args, cfg.Env, cfg.Configuration = first.path, slices.Clone(cfg.Args), slices.Clone(cfg.Env), maps.Clone(cfg.Configuration)
+	cfg.Path = first.path // By the time of a restart, the host may have changed its working directory.
 	restart := func(ctx context.Context) (supervisor.Process, error) {
 		ctx, cancel := context.WithTimeout(ctx, cfg.StartTimeout+restartTimeout)
 		defer cancel()

@@ -2,10 +2,10 @@
 // github.com/hashicorp/go-plugin. Open is the host's side and Serve the plugin's. The protocol is defined
 // in proto/backend.proto, so either side can be replaced by another program.
 //
-// A host calls Open with the path of the plugin binary and a configuration. The resulting Client implements
-// backend.Backend, backend.Admin and every optional part of the contract that the plugin's backend
-// supports; see Client.Capabilities. The state of interactive transactions lives in the plugin, and the
-// state of locks in the host.
+// A host calls Open with a configuration. The plugin is a separate binary or, with package builtin, the host's own.
+// The resulting Client implements backend.Backend, backend.Admin and every optional part of the contract that the
+// plugin's backend supports; see Client.Capabilities. The state of interactive transactions lives in the plugin, and
+// the state of locks in the host.
 //
 // The plugin inherits none of the host's environment, and the two processes authenticate each other with
 // certificates generated for this run. If the host dies, the plugin exits. If the plugin dies, the host

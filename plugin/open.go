@@ -7,16 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"runtime"
 	"strings"
-	"time"
-	"unicode/utf8"
 
-	"github.com/hashicorp/go-hclog"
 	goplugin "github.com/hashicorp/go-plugin"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -25,41 +19,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
-
-// DefaultStartTimeout is the default time that a plugin has to complete the handshake.
-const DefaultStartTimeout = 30 * time.Second
-
-// Config says which plugin to load and how.
-type Config struct {
-	// Path is the plugin's binary. A relative path is relative to the host's
-	// working directory; PATH is not searched. Required.
-	Path string
-	// Args are the arguments of the binary. Default: none.
-	Args []string
-	// SHA256 is the required checksum of the binary, in hex. Only the host should have write access to the
-	// binary's directory, because the binary could otherwise be replaced between the check and the start.
-	// Default: not checked.
-	SHA256 string
-	// Configuration holds the plugin's settings, with the same names and values as in the agent's
-	// configuration file. Default: empty.
-	Configuration map[string]string
-	// Logger receives the plugin's log lines and messages about its process. Default: they are discarded.
-	Logger hclog.Logger
-	// Env lists the plugin's environment variables as NAME=value. The host's own environment is never
-	// passed on, because it often contains secrets. Default: none.
-	Env []string
-	// StartTimeout is how long the process has to complete the handshake. The configuration step that
-	// follows is bounded only by the context of Open. Default: DefaultStartTimeout.
-	StartTimeout time.Duration
-	// Restart starts a new process whenever the plugin dies: at once, and with a backoff of up to 30 seconds if it
-	// keeps dying. Calls wait for the new process. A write that was in flight fails with UnknownOutcome, open
-	// transactions fail with TxnConflict, and all locks are lost.
-	//
-	// The client stops, and its calls fail with Closed, if the new process is in another ring, as when the only member
-	// of an in-memory ring has died. It also stops if the node fails before it has served a call, as when its name is
-	// taken. Default: the client stops whenever the plugin dies.
-	Restart bool
-}
 
 // Open starts and configures a plugin, and returns a client that the caller must close. The context bounds
 // only the call to Open.
@@ -77,7 +36,7 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 	if err := ctx.Err(); err != nil {
 		return nil, backend.Errorf(backend.NotReady, "", "the plugin was not started: %w", err)
 	}
-	path, err := cfg.check()
+	path, err := findBinary(cfg.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +45,7 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 		return nil, err
 	}
 	logger := cfg.Logger
-	socketDir, err := makeSocketDir(logger, os.Getenv(goplugin.EnvUnixSocketDir), os.TempDir(), "/tmp")
+	socketDir, err := makeSocketDir(logger, socketParents(), cfg.Configuration["data_dir"])
 	if err != nil {
 		return nil, err
 	}
@@ -143,53 +102,15 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 		c.terminate(killNow)
 		return nil, err
 	}
+	removeStaleSocketDirs(socketDir, cfg.Configuration["data_dir"])
 	c.batch = openBatchStream(proto.NewBundlerClient(l.conn), c.maxBundled)
 	c.keeper = locking.New(remote{c}, nil)
 	c.monitor(l)
 	return c, nil
 }
 
-// check validates cfg and returns the absolute path of the binary.
-func (cfg *Config) check() (path string, err error) {
-	if cfg.Path == "" {
-		return "", backend.Errorf(backend.Invalid, "", "Config.Path is empty; give the path of the plugin's binary")
-	}
-	path, err = filepath.Abs(cfg.Path)
-	if err != nil {
-		return "", backend.Errorf(backend.Invalid, "", "plugin %s: %w", cfg.Path, err)
-	}
-	info, err := os.Stat(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return "", backend.Errorf(backend.Invalid, "", "there is no plugin at %s; give the path of the binary: %w", path, err)
-	case err != nil:
-		return "", backend.Errorf(backend.Invalid, "", "plugin %s: %w", path, err)
-	case info.IsDir():
-		return "", backend.Errorf(backend.Invalid, "", "plugin %s is a directory; give the path of the binary in it", path)
-	case runtime.GOOS != "windows" && info.Mode()&0o111 == 0:
-		return "", backend.Errorf(backend.Invalid, "", "plugin %s is not executable (its mode is %v); use chmod +x", path, info.Mode().Perm())
-	}
-	if cfg.StartTimeout < 0 {
-		return "", backend.Errorf(backend.Invalid, "", "Config.StartTimeout is %v and must not be negative", cfg.StartTimeout)
-	}
-	if cfg.StartTimeout == 0 {
-		cfg.StartTimeout = DefaultStartTimeout
-	}
-	for _, v := range cfg.Env {
-		if strings.Index(v, "=") < 1 {
-			return "", backend.Errorf(backend.Invalid, "", "an element of Config.Env is not of the form NAME=value")
-		}
-	}
-	for name, value := range cfg.Configuration {
-		if !utf8.ValidString(name) || !utf8.ValidString(value) {
-			return "", backend.Errorf(backend.Invalid, "", "Config.Configuration: %q is not valid UTF-8", name)
-		}
-	}
-	return path, nil
-}
-
 // secureConfig returns the checksum that go-plugin verifies the binary against, or nil if there is none.
-func (cfg *Config) secureConfig() (*goplugin.SecureConfig, error) {
+func (cfg Config) secureConfig() (*goplugin.SecureConfig, error) {
 	if cfg.SHA256 == "" {
 		return nil, nil
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,7 +44,9 @@ func TestOpenRefuses(t *testing.T) {
 		config plugin.Config
 		says   []string
 	}{
-		"no path":            {plugin.Config{}, []string{"Config.Path is empty"}},
+		"no path":            {plugin.Config{}, []string{"Config.Path is empty", "call builtin.Main"}},
+		"two loggers":        {plugin.Config{Path: testPlugin, Log: slog.Default(), Logger: hclog.Default()}, []string{"both Config.Log and Config.Logger"}},
+		"empty seed":         {plugin.Config{Path: testPlugin, Seeds: []string{""}}, []string{"Config.Seeds is empty"}},
 		"missing":            {plugin.Config{Path: "/nowhere/chord-plugin"}, []string{"there is no plugin at /nowhere/chord-plugin"}},
 		"directory":          {plugin.Config{Path: t.TempDir()}, []string{"is a directory"}},
 		"not executable":     {plugin.Config{Path: program(t, 0o600, "exit 0")}, []string{"is not executable", "-rw-------", "chmod +x"}},
@@ -138,6 +141,33 @@ func TestLog(t *testing.T) {
 	terminate(t, c)
 	require.NoError(t, c.Close())
 	require.Contains(t, text.String(), "received SIGTERM: closing the backend")
+}
+
+func TestLogToSlog(t *testing.T) {
+	logged := &log{}
+	c, err := plugin.Open(t.Context(), plugin.Config{Path: testPlugin, Log: slog.New(slog.NewTextHandler(logged, nil))})
+	require.NoError(t, err)
+	terminate(t, c)
+	logged.has(t, `level=INFO msg="received SIGTERM: closing the backend"`)
+	require.NotContains(t, logged.text.String(), "DEBUG")
+}
+
+func TestWarningsAreLoggedByDefault(t *testing.T) {
+	logged := &log{}
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(logged, nil)))
+	t.Setenv("TMPDIR", "/nowhere")
+	require.NoError(t, open(t, nil).Close())
+	require.Regexp(t, `^time=\S+ level=WARN msg="TMPDIR .* because=.*/nowhere.*\n$`, logged.text.String())
+}
+
+// A host that gives its own path, but forgets builtin.Main, starts one process and no more.
+func TestHostThatIsNoPluginStartsItself(t *testing.T) {
+	own, err := os.Executable()
+	require.NoError(t, err)
+	_, err = plugin.Open(t.Context(), plugin.Config{Path: own, Env: []string{hostVariable + "=" + own}})
+	require.ErrorIs(t, err, backend.ErrInvalid)
+	require.ErrorContains(t, err, "runs as a host again; call builtin.Main")
 }
 
 // A plugin that is started by hand explains what it is for.

@@ -1,7 +1,7 @@
 // Package command is the program chord-plugin: its commands, the agent, and the plugin that a host starts. The
 // function tasks in main.go lists all commands.
 //
-// The package is exported only so that cmd/chord-plugin can call [Main].
+// The package is exported only so that cmd/chord-plugin and plugin/builtin can call [Main].
 package command
 
 import (
@@ -27,9 +27,9 @@ const (
 	exitDoubts = 5
 )
 
-// Main runs the command line in os.Args, or serves the host that started the process, and then exits. The commit
+// Main runs the command that args give, or serves the host that started the process, and then exits. The commit
 // may be empty. The command setup installs the systemd units, which are given by their file names.
-func Main(buildVersion, buildCommit string, systemdUnits map[string][]byte) {
+func Main(args []string, buildVersion, buildCommit string, systemdUnits map[string][]byte) {
 	version, releaseCommit, units = buildVersion, buildCommit, systemdUnits
 	tuneGC()
 	if plugin.Launched() {
@@ -59,7 +59,7 @@ func Main(buildVersion, buildCommit string, systemdUnits map[string][]byte) {
 		}
 		end()
 	}()
-	os.Exit(s.run(os.Args[1:]))
+	os.Exit(s.run(args))
 }
 
 // run executes a command line and returns the exit code. It returns soon after ctx is canceled.

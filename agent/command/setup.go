@@ -21,7 +21,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
-// units holds the systemd units of the package, by file name. Main sets it.
+// units holds the systemd units of the package, by file name. Main sets it, except in a host.
 var units map[string][]byte
 
 const setupText = `Run this as root on the machine for which chord-plugin init has written BUNDLE. It
@@ -45,6 +45,9 @@ func newSetup(s *streams) *command {
 	c.flags.BoolVar(&opts.KeepData, "keep-data", false, "Accept an existing data directory as this member's, as after reinstalling the system")
 	c.flags.BoolVar(&opts.AllowRollback, "allow-rollback", false, "Install the bundle even if it undoes a revocation, a change of keys, or credentials")
 	c.run = func(ctx context.Context, args []string) error {
+		if units == nil && !*dryRun {
+			return errors.New("this program is a host with the plugin built in, and cannot be installed as an agent; run setup with the binary chord-plugin")
+		}
 		b, err := s.readBundle(args[0])
 		if err != nil {
 			return err

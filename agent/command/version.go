@@ -7,6 +7,9 @@ import (
 	"runtime/debug"
 )
 
+// SourceVersion is the version of these sources. The script set-version changes it.
+const SourceVersion = "0.8.0-dev"
+
 // version is reported to other nodes, hosts and users. releaseCommit is the commit that a package was built from,
 // and is empty in other builds. Main sets both.
 var version, releaseCommit string

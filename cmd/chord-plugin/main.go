@@ -8,6 +8,7 @@ package main
 
 import (
 	_ "embed"
+	"os"
 
 	"github.com/chord-plugin/chord-plugin/agent/command"
 )
@@ -22,7 +23,7 @@ var (
 )
 
 func main() {
-	command.Main(version, releaseCommit, map[string][]byte{
+	command.Main(os.Args[1:], version, releaseCommit, map[string][]byte{
 		"chord-plugin.service":         agentUnit,
 		"chord-plugin-backup.service":  backupUnit,
 		"chord-plugin-standby.service": standbyUnit,

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 )
 
 // The names of the entries in a data directory.
@@ -212,7 +213,7 @@ func (d *directory) inspect() (ours bool, err error) {
 	for _, name := range names {
 		// An interrupted first start leaves the first two, and the root of a dedicated file system has the
 		// third. The others hold none of a member's current data.
-		if !slices.Contains([]string{lockName, formatTmpName, "lost+found", reserveName, RetiredName, receiptName}, name) && !slices.Contains(asideNames, name) {
+		if !slices.Contains([]string{lockName, formatTmpName, "lost+found", reserveName, RetiredName, receiptName, unixsock.PluginDirName}, name) && !slices.Contains(asideNames, name) {
 			return false, fmt.Errorf("data directory %s: contains %q but no FORMAT file, so it is not a chord-plugin data directory; specify an empty one", d.path, name)
 		}
 	}

@@ -132,7 +132,7 @@ func TestRelease(t *testing.T) {
 
 	t.Run("checkout", func(t *testing.T) {
 		read := func(file string) string { return w.run(t, `cat "checkout/cmd/chord-plugin/$1"`, file) }
-		require.Equal(t, 2, strings.Count(read("version.go"), `"1.2.3-rc.1"`), "the default, and the comparison with it")
+		require.Contains(t, read("../../agent/command/version.go"), `const SourceVersion = "1.2.3-rc.1"`)
 		require.Contains(t, read("package/chart/Chart.yaml"), "\nversion: 1.2.3\nappVersion: \"1.2.3-rc.1\"\n")
 		for _, manifest := range []string{"chord-plugin.yaml", "chord-plugin-no-zones.yaml"} {
 			require.Contains(t, read("package/kubernetes/"+manifest), `image: "chord-plugin:1.2.3-rc.1"`)

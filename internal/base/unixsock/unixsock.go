@@ -17,6 +17,10 @@ import (
 // Scheme precedes the path of a socket in an address.
 const Scheme = "unix://"
 
+// PluginDirName names the directory in a data directory where a host without a temporary directory keeps the sockets of
+// its plugin. The host creates it before the store opens.
+const PluginDirName = "sockets"
+
 // maxPath is the longest path that fits into a socket address on every supported system.
 const maxPath = 103
 

@@ -14,6 +14,7 @@ import (
 // folders of a row from its description.
 const layers = `
     cmd  integration  examples  docs  internal/harness   programs, and tests of the whole product
+    plugin/builtin                                       the plugin in a host's own binary
     agent/command                                        the commands
     internal/host/pgsocket  internal/host/hostsim        the PostgreSQL socket, and simulated servers
     backend/hosting                                      what the socket and the adapters share
@@ -33,7 +34,7 @@ var foundations = []struct{ packages, imports []string }{
 	{[]string{"chord/internal/store"}, []string{"chord/internal/protocol/register", "chord/ring", "internal/base/", barriers}},
 }
 
-// onlyInTheProgram lists the packages that no host links, with the libraries that they need.
+// onlyInTheProgram lists the packages that a host links only through plugin/builtin, with the libraries that they need.
 var onlyInTheProgram = []string{"agent/command", "internal/backup/s3", "internal/host/pgsocket"}
 
 // rowOf returns the folder that a package belongs to, and its row in layers, counted from the top.
@@ -54,7 +55,7 @@ func rowOf(t *testing.T, path string) (folder string, row int) {
 // importable lists the packages of this module that other programs can import. backend/doc.go says which are for users.
 var importable = []string{
 	"agent", "agent/command", "backend", "backend/backendtest", "backend/hosting", "backend/memory", "chord", "chord/ring",
-	"gossip", "httpapi", "mesh", "plugin", "plugin/plugintest", "plugin/proto",
+	"gossip", "httpapi", "mesh", "plugin", "plugin/builtin", "plugin/plugintest", "plugin/proto",
 }
 
 func TestEverythingElseIsInternal(t *testing.T) {
@@ -104,7 +105,7 @@ func TestContributingShowsTheLayers(t *testing.T) {
 }
 
 func TestHostsLinkNothingThatOnlyTheProgramNeeds(t *testing.T) {
-	linked := goList(t, ".", "-deps", "./agent", "./backend/...", "./chord", "./httpapi", "./plugin/...")
+	linked := goList(t, ".", "-deps", "./agent", "./backend/...", "./chord", "./httpapi", "./plugin", "./plugin/plugintest")
 	if *allModules {
 		linked = slices.Concat(linked, goList(t, "backend/vault", "-deps", "."), goList(t, "backend/openbao", "-deps", "."))
 	}

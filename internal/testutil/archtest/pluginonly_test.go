@@ -17,7 +17,7 @@ var allModules = flag.Bool("all-modules", false, "also check the adapters, whose
 // node, the HTTP API and the agent must stay out.
 var clientPackages = []string{
 	"backend", "backend/hosting", "internal/locking", "backend/openbao", "internal/opentx", "backend/vault",
-	"plugin", "plugin/internal/testhook", "plugin/proto",
+	"plugin", "plugin/internal/self", "plugin/internal/testhook", "plugin/proto",
 	"internal/admission", "internal/base/*", "internal/problem", "internal/format/conftext", "internal/format/textfile",
 	"internal/host/hostkeys", "internal/host/receipt", "internal/host/mirror", "internal/host/supervisor",
 }
@@ -59,4 +59,11 @@ func listPluginOnly(t *testing.T, dir, template string) []string {
 	require.NoError(t, err, "%s", &stderr)
 	require.NotEmpty(t, out)
 	return slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
+}
+
+// A host that loads a separate binary, and its tests, need none of the node's dependencies.
+func TestPluginLinksNoNode(t *testing.T) {
+	for _, path := range goList(t, ".", "-deps", "./plugin", "./plugin/plugintest") {
+		require.NotRegexp(t, "pebble|memberlist|hashicorp/hcl", path)
+	}
 }
