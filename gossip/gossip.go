@@ -18,7 +18,6 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
-	"github.com/chord-plugin/chord-plugin/internal/base/env"
 	"github.com/chord-plugin/chord-plugin/internal/base/tick"
 )
 
@@ -141,7 +140,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 			return nil, err
 		}
 	} else if bind.ip.IsUnspecified() {
-		return nil, fmt.Errorf("gossip bind address %s is every interface; %w to the one that other nodes should use", c.BindAddr, env.ErrUnadvertised)
+		return nil, fmt.Errorf("gossip bind address %s is every interface; set the advertise address to the one that other nodes should use", c.BindAddr)
 	}
 	adapter := newLogAdapter(g.log.Named("memberlist"))
 	adapter.distant = func() bool { return g.transport.distances.anyBeyond(p.list.ProbeTimeout) }

@@ -14,7 +14,7 @@ func (g *Gossip) warnLoopback(peer string) {
 	case g.isolated.Load():
 		return
 	case g.bind.IsLoopback():
-		advice = "set gossip_addr and mesh_addr to an address of this machine that the other nodes can reach"
+		advice = "set secret, and set gossip_addr and mesh_addr to an address of this machine that the other nodes can reach, or leave both unset"
 	case g.advertise.ip.IsLoopback(), g.advertise.ip.IsUnspecified():
 		advice = "set gossip_advertise to an address that the other nodes can reach"
 	case g.self.Role == RoleMember && isLoopback(g.self.MeshAddr): // no node dials a client

@@ -18,8 +18,8 @@ const (
 	maxJoinsAlone = 8
 	// joinTime is a generous estimate of how long a join takes.
 	joinTime = time.Second
-	// returningInterval bounds the interval between rounds while the node is returning or has refused a ring,
-	// and cannot serve.
+	// returningInterval bounds the interval between rounds while the node is returning or has no ring, and cannot
+	// serve. The name of its seeds may resolve only a moment after it has started.
 	returningInterval = 2 * time.Second
 )
 
@@ -60,7 +60,7 @@ func (g *Gossip) rejoinLoop() {
 		g.keysDiffer.Store(alone && err != nil && errors.Is(explain(err), errKeysDiffer))
 		first.Do(func() { close(g.seedsTried) })
 		interval := g.interval
-		if g.Self().Returning || len(g.Refusals()) > 0 {
+		if self := g.Self(); self.Returning || self.RingID == "" {
 			interval = min(interval, returningInterval)
 		}
 		// Add jitter, so that two sides that lost each other at the same moment do not reconnect at the

@@ -77,6 +77,7 @@ type Config struct {
 	AdvertiseAddr string
 	// TLS, if not nil, protects all connections with mutual TLS. It needs a certificate, RootCAs to verify
 	// dialed peers, and ClientCAs to verify dialing peers. An empty ServerName defaults to the advertised host.
+	// The same requirements apply to the result of GetConfigForClient.
 	// If TLS is nil, the mesh uses plain TCP, which anyone on the path can read and forge.
 	TLS *tls.Config
 	// RenewTLS, if not nil, returns the current TLS configuration. It is called for each connection, so
@@ -244,6 +245,15 @@ func completeTLS(t *tls.Config) (*tls.Config, error) {
 	case len(t.Certificates) == 0 && (t.GetCertificate == nil || t.GetClientCertificate == nil):
 		return nil, errors.New("mesh: TLS needs a certificate")
 	}
+	if choose := t.GetConfigForClient; choose != nil {
+		t.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			chosen, err := choose(hello)
+			if chosen == nil || err != nil {
+				return nil, err
+			}
+			return completeTLS(chosen)
+		}
+	}
 	t.ClientAuth = tls.RequireAndVerifyClientCert
 	t.MinVersion = max(t.MinVersion, tls.VersionTLS12)
 	return t, nil
@@ -274,7 +284,7 @@ func (c *Config) advertised(listen string) (string, error) {
 		return "", fmt.Errorf("mesh: advertise address: %w", err)
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		return "", fmt.Errorf("mesh: other nodes cannot dial %s: %w to one that they can reach", addr, env.ErrUnadvertised)
+		return "", fmt.Errorf("mesh: other nodes cannot dial %s: set the advertise address to one that they can reach", addr)
 	}
 	if port == "0" {
 		if _, port, err = net.SplitHostPort(listen); err != nil {

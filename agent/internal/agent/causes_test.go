@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/pem"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,7 +27,6 @@ func TestAddressTemplates(t *testing.T) {
 	require.Equal(t, []string{"a:1", "127.0.0.1:4"}, c.node.Seeds)
 
 	for value, want := range map[string]string{
-		loopback:                           "the port is missing",
 		`{{ GetInterfaceIP "nosuch0" }}:1`: "the template gives no address",
 		`{{ "10.0.0.1 10.0.0.2" }}:1`:      "the template gives 2 addresses (10.0.0.1, 10.0.0.2)",
 		`{{ GetAllInterfaces }}:1`:         "is not an IP address",
@@ -66,12 +64,12 @@ func TestCausesInFiles(t *testing.T) {
 		"storage \"chord\" {\n}":                    ":2: blocks are not supported; write each setting at the top level",
 		`data_dir = "C:\data"`:                      "write a backslash as",
 		`mesh_addr = "{{ GetInterfaceIP "lo" }}:1"`: `write a quote inside a string as \"`,
-		`gossip_addr = "10.0.0.1"`:                  "the port is missing",
+		`http_addr = "10.0.0.1"`:                    "the port is missing",
 		`gossip_addr = "http://10.0.0.1:1"`:         "remove http://",
 		`gossip_addr = "10.0.0.256:1"`:              `"10.0.0.256" is not an IP address or a host name`,
 		`gossip_addr = "$POD_IP:1"`:                 "variables are not expanded",
 		`seeds = "a:1 b:1"`:                         `"a:1 b:1": it contains a space`,
-		`seeds = ["a:1", "b"]`:                      `"b": the port is missing`,
+		`seeds = ["a:1", ":2"]`:                     `":2": the host is missing`,
 		`seeds = "provider=aws tag_key=a"`:          "cloud auto-join is not supported",
 		`tls_key = "-----BEGIN X-----\nAA\n"`:       "this is the content of a PEM file",
 		"// a comment\n{}":                          "a JSON file must begin with its opening brace",
@@ -87,19 +85,15 @@ func TestCausesInFiles(t *testing.T) {
 
 func TestCausesAtStart(t *testing.T) {
 	file := writeConfig(t, "")
-	for want, values := range map[string]map[string]string{
-		"mesh_advertise (-mesh-advertise) is 0.0.0.0:1": {"mesh_advertise": "0.0.0.0:1"},
-		"-data-dir: store: data directory " + file:      {"data_dir": file},
-	} {
-		all := map[string]string{"gossip_addr": "127.0.0.1:0", "mesh_addr": "127.0.0.1:0", "http_addr": ""}
-		maps.Copy(all, values)
-		c, err := Load(fromFlags(all), nil, InPlugin)
-		require.NoError(t, err)
-		m, err := NewMetrics(InPlugin)
-		require.NoError(t, err)
-		_, err = Open(c, hclog.NewNullLogger(), m, "test")
-		require.ErrorContains(t, err, want)
-	}
+	_, err := Load(fromFlags(map[string]string{"memory": "true", "mesh_advertise": "0.0.0.0:1"}), nil, InPlugin)
+	require.ErrorContains(t, err, "mesh_advertise (-mesh-advertise) is 0.0.0.0:1")
+
+	c, err := Load(fromFlags(map[string]string{"data_dir": file}), nil, InPlugin)
+	require.NoError(t, err)
+	m, err := NewMetrics(InPlugin)
+	require.NoError(t, err)
+	_, err = Open(c, hclog.NewNullLogger(), m, "test")
+	require.ErrorContains(t, err, "-data-dir: store: data directory "+file)
 }
 
 func TestCausesInPEMFiles(t *testing.T) {

@@ -33,6 +33,8 @@ type certificate struct {
 	mayStartExpired bool
 	// host is the name or address at which peers dial this member. It is empty for other certificates.
 	host string
+	// peerName, if set, is the name for which a member's certificate must be valid, in place of its address.
+	peerName string
 
 	current atomic.Pointer[loadedCertificate]
 	callers callers
@@ -204,7 +206,7 @@ func (c *certificate) diagnose(now time.Time) []problem.Problem {
 	loaded := c.current.Load()
 	all := append(c.problems.All(), loaded.diagnose(now)...)
 	leaf := loaded.pair.Leaf
-	if c.host != "" && leaf.VerifyHostname(c.host) != nil {
+	if c.host != "" && c.peerName == "" && leaf.VerifyHostname(c.host) != nil {
 		all = append(all, problem.CertificateWrongHost.New("%s: the certificate of %q in %s is not valid for this "+
 			"member's address, %s, so other nodes cannot connect to it. It may be another member's. "+
 			"Install one for that address (the files are reloaded within a minute)",

@@ -57,10 +57,12 @@ func (c *Config) complete() []error {
 		{c.checkSnapshots, []string{"snapshot_dir"}},
 		{c.checkStatefulSet, []string{"data_dir", "name"}},
 		{c.checkPostgres, []string{"postgres_socket"}},
+		{c.deriveAddresses, []string{"role", "seeds", "gossip_", "mesh_"}},
 		{c.checkPorts, []string{"gossip_addr", "mesh_addr", "http_addr", "metrics_addr"}},
 		{c.loadTLS, []string{"role", "tls_"}},
+		{c.loadSecret, []string{"secret", "gossip_key", "tls_"}},
 		{c.loadHTTPS, []string{"http_addr", "metrics_addr", "http_tls_"}},
-		{c.checkSafety, []string{"gossip_addr", "mesh_addr", "http_addr", "gossip_key", "tls_", "http_tls_", "insecure"}},
+		{c.checkSafety, []string{"gossip_addr", "mesh_addr", "http_addr", "secret", "gossip_key", "tls_", "http_tls_", "insecure"}},
 	})
 }
 
@@ -221,12 +223,16 @@ func (c *Config) checkSafety() error {
 // than loopback.
 func (c *Config) Unprotected() []string {
 	var open []string
-	gossips, meshes := !c.isLoopback(c.node.GossipAddr), !c.isLoopback(c.node.MeshAddr)
-	if (gossips || meshes) && len(c.node.GossipKeys) == 0 {
-		open = append(open, fmt.Sprintf("gossip_key: not set, but the node listens beyond loopback (%s is %s, %s is %s), so anyone on the network could join the ring; set the same gossip_key on every node (generate one with chord-plugin keygen)", c.source("gossip_addr"), c.node.GossipAddr, c.source("mesh_addr"), c.node.MeshAddr))
-	}
-	if (gossips || meshes) && c.tlsCA+c.tlsCert+c.tlsKey == "" {
-		open = append(open, fmt.Sprintf("tls_ca: not set, but the node listens beyond loopback (%s is %s, %s is %s), so anyone on the network could read and write every key; set tls_ca, tls_cert and tls_key", c.source("gossip_addr"), c.node.GossipAddr, c.source("mesh_addr"), c.node.MeshAddr))
+	exposed := !c.given("secret") && (!c.isLoopback(c.node.GossipAddr) || !c.isLoopback(c.node.MeshAddr))
+	listens := fmt.Sprintf("the node listens beyond loopback (%s is %s, %s is %s)", c.source("gossip_addr"), c.node.GossipAddr, c.source("mesh_addr"), c.node.MeshAddr)
+	hasKey, hasTLS := len(c.node.GossipKeys) > 0, c.tlsCA+c.tlsCert+c.tlsKey != ""
+	switch {
+	case exposed && !hasKey && !hasTLS:
+		open = append(open, fmt.Sprintf("secret: not set, but %s, so anyone on the network could read and write every key; set the same secret on every node (generate one with chord-plugin keygen), or gossip_key, tls_ca, tls_cert and tls_key", listens))
+	case exposed && !hasKey:
+		open = append(open, fmt.Sprintf("gossip_key: not set, but %s, so anyone on the network could join the ring; set the same gossip_key on every node (generate one with chord-plugin keygen)", listens))
+	case exposed && !hasTLS:
+		open = append(open, fmt.Sprintf("tls_ca: not set, but %s, so anyone on the network could read and write every key; set tls_ca, tls_cert and tls_key, or secret in place of gossip_key", listens))
 	}
 	if c.httpAddr != "" && !c.isLoopback(c.httpAddr) && c.httpTLSCert == "" {
 		open = append(open, fmt.Sprintf("%s: %s is not a loopback address and http_tls_cert is not set, so keys and tokens could be intercepted; set http_tls_cert and http_tls_key (see chord-plugin tls), or listen on loopback", c.label("http_addr"), c.httpAddr))

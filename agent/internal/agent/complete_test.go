@@ -125,18 +125,20 @@ func TestSafety(t *testing.T) {
 		return values
 	}
 	tls := []string{"tls_ca", filepath.Join(dir, "ca.pem"), "tls_cert", filepath.Join(dir, "cert.pem"), "tls_key", filepath.Join(dir, "key.pem")}
-	const noKey, noTLS, openHTTP = "gossip_key: not set", "tls_ca: not set", "http_tls_cert is not set"
+	const noSecret, noKey, noTLS, openHTTP = "secret: not set", "gossip_key: not set", "tls_ca: not set", "http_tls_cert is not set"
 	for _, test := range []struct {
 		name      string
 		values    map[string]string
 		want, not []string
 	}{
 		{"loopback", with("gossip_addr", "localhost:1", "mesh_addr", "[::1]:2", "http_addr", "127.9.9.9:3"), nil, nil},
-		{"gossip", with("gossip_addr", "10.0.0.1:1"), []string{noKey, noTLS}, []string{openHTTP}},
-		{"mesh", with("mesh_addr", "0.0.0.0:1"), []string{noKey, noTLS}, []string{openHTTP}},
+		{"gossip", with("gossip_addr", "10.0.0.1:1"), []string{noSecret}, []string{openHTTP}},
+		{"mesh", with("mesh_addr", "0.0.0.0:1"), []string{noSecret}, []string{openHTTP}},
 		{"no TLS", with("gossip_addr", "10.0.0.1:1", "gossip_key", key32), []string{noTLS}, []string{noKey, openHTTP}},
 		{"no key", with(append(tls, "mesh_addr", "10.0.0.1:1")...), []string{noKey}, []string{noTLS, openHTTP}},
 		{"protected", with(append(tls, "mesh_addr", "10.0.0.1:1", "gossip_addr", "10.0.0.1:2", "gossip_key", key32)...), nil, nil},
+		{"secret", with("gossip_addr", "10.0.0.1:2", "secret", key32), nil, nil},
+		{"HTTP beside a secret", with("http_addr", ":1", "secret", key32), []string{openHTTP}, []string{noSecret}},
 		{"HTTP", with(append(tls, "http_addr", "[::]:1", "gossip_key", key32)...), []string{openHTTP}, []string{noKey, noTLS}},
 		{"HTTP over TLS", with("http_addr", "[::]:1", "http_tls_cert", filepath.Join(dir, "cert.pem"), "http_tls_key", filepath.Join(dir, "key.pem")), nil, nil},
 		{"no HTTP", with("http_addr", ""), nil, nil},
@@ -158,7 +160,7 @@ func TestSafety(t *testing.T) {
 		})
 	}
 	c := mustLoad(t, Standalone, with("gossip_addr", "10.0.0.1:1", "http_addr", "10.0.0.1:2", "insecure", "true"))
-	require.Len(t, c.Unprotected(), 3, "each missing protection is logged")
+	require.Len(t, c.Unprotected(), 2, "each missing protection is logged")
 }
 
 // TestHosts checks that an API on loopback accepts only this machine's names.

@@ -173,12 +173,16 @@ func upToADay(to func(*Config) *time.Duration) kind {
 	}}
 }
 
-// address accepts host:port, where the host may be a template. Port 0 picks a free port. The help shows examplePort.
+// address accepts host:port, where the host may be a template. Without a host, it means all interfaces. Port 0 picks
+// a free port. The help shows examplePort.
 func address(examplePort string, to func(*Config) *string) kind {
 	return kind{allowed: "host:port, such as 127.0.0.1:" + examplePort, set: func(c *Config, v string) error {
 		v, err := expandAddress(v)
 		if err != nil {
 			return err
+		}
+		if strings.HasPrefix(v, ":") && strings.Count(v, ":") == 1 {
+			v = "0.0.0.0" + v
 		}
 		if err := checkAddress(v); err != nil {
 			return err
@@ -186,6 +190,33 @@ func address(examplePort string, to func(*Config) *string) kind {
 		*to(c) = v
 		return nil
 	}}
+}
+
+// nodeAddress is like address, but also accepts a host alone, which gets defaultPort.
+func nodeAddress(examplePort, defaultPort string, to func(*Config) *string) kind {
+	k := address(examplePort, to)
+	k.allowed += ", or a host alone"
+	set := k.set
+	k.set = func(c *Config, v string) error { return set(c, withPort(v, defaultPort)) }
+	return k
+}
+
+// withPort adds port to v if that is clearly a host alone. It leaves anything else to checkAddress.
+func withPort(v, port string) string {
+	switch {
+	case net.ParseIP(v) != nil && !endsLikePort(v):
+		return net.JoinHostPort(v, port)
+	case strings.HasSuffix(v, "}}"), strings.HasPrefix(v, "[") && strings.HasSuffix(v, "]"),
+		checkHost(v) == nil && strings.Trim(v, "0123456789") != "":
+		return v + ":" + port
+	}
+	return v
+}
+
+// endsLikePort reports whether an IPv6 address, such as ::1:8500, may be meant as a shorter one and a port.
+func endsLikePort(ip string) bool {
+	host, port, _ := strings.CutLast(ip, ":")
+	return len(port) > 3 && strings.Trim(port, "0123456789") == "" && net.ParseIP(host) != nil
 }
 
 // optionalAddress is like address, but also accepts an empty value, which disables the listener.
@@ -227,7 +258,7 @@ func checkAddress(v string) error {
 		return fmt.Errorf("%q is not an IP address or a host name", host)
 	}
 	if host == "" {
-		return errors.New("the host is missing; use 0.0.0.0 for all interfaces")
+		return errors.New("the host is missing")
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
 		return errors.New("the port must be 0 to 65535")
@@ -239,8 +270,9 @@ func checkAddress(v string) error {
 // otherwise.
 func Bracketed(addr string) string {
 	if ip := net.ParseIP(addr); ip != nil && ip.To4() == nil && !strings.HasPrefix(addr, "[") {
-		if host, port, ok := strings.CutLast(addr, ":"); ok && len(port) > 3 && net.ParseIP(host) != nil {
-			return net.JoinHostPort(host, port) // ::1:8500 is also a valid IP address, but an unlikely one
+		if endsLikePort(addr) {
+			host, port, _ := strings.CutLast(addr, ":")
+			return net.JoinHostPort(host, port)
 		}
 		return "[" + addr + "]:8500"
 	}

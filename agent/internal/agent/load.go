@@ -68,11 +68,7 @@ func (c *Config) load(top Layer, environ []string) error {
 		layers = append([]Layer{fromFile.trimmed()}, layers...)
 	}
 	for _, s := range Settings {
-		def, ok := hostDefaults[s.Key]
-		if !ok || c.place == Standalone {
-			def = s.def
-		}
-		if def != "" {
+		if def := s.defaultAt(c.place); def != "" {
 			if err := s.set(c, def); err != nil {
 				errs = append(errs, fmt.Errorf("the default of %s, %q: %w", s.Key, def, err))
 			}

@@ -106,7 +106,7 @@ func TestEverySetting(t *testing.T) {
 		"postgres_socket": "/run/c/.s.PGSQL.5432", "postgres_socket_group": "vault", "postgres_prefix": "vault/",
 		"postgres_mirror_memory": "32MiB", "postgres_mirror_dir": tls, "postgres_session_ttl": "3s",
 	}
-	require.Len(t, values, len(Settings)-3, "all but config, http_socket_group, which needs another http_addr, and statefulset, which needs a pod")
+	require.Len(t, values, len(Settings)-4, "all but config, secret, which replaces others, http_socket_group, which needs another http_addr, and statefulset, which needs a pod")
 	environ, file := []string{}, ""
 	for key, v := range values {
 		environ = append(environ, Variable(key)+"="+v)
@@ -160,11 +160,11 @@ func TestInvalidValues(t *testing.T) {
 		{"role", "leech", `expected member or client`},
 		{"data_dir", "", `expected a path`},
 		{"memory", "1", `expected true or false`},
-		{"gossip_addr", "localhost", anAddress + "7946"},
+		{"gossip_addr", "7946", anAddress + "7946"},
 		{"gossip_addr", "", anAddress + "7946"},
-		{"gossip_advertise", "x:70000", anAddress + "7946: the port must be 0 to 65535"},
-		{"mesh_addr", ":7947", anAddress + "7947: the host is missing; use 0.0.0.0 for all interfaces"},
-		{"mesh_advertise", "x:http", anAddress + "7947: the port must be 0 to 65535"},
+		{"gossip_advertise", "x:70000", anAddress + "7946, or a host alone: the port must be 0 to 65535"},
+		{"mesh_addr", "::1:7947", anAddress + "7947, or a host alone: put an IPv6 address in brackets, as in [::1]:7947"},
+		{"mesh_advertise", "x:http", anAddress + "7947, or a host alone: the port must be 0 to 65535"},
 		{"http_addr", "8500", anAddress + "8500, or empty"},
 		{"http_hosts", "", `expected up to 64 host names without ports, separated by commas`},
 		{"http_hosts", "a,b:8500", `expected up to 64 host names without ports, separated by commas`},

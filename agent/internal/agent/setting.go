@@ -104,14 +104,16 @@ var SettingGroups = []SettingGroup{
 			doc: "Configuration file in HCL or JSON, with settings such as data_dir = \"/var/lib/chord-plugin\". The flag also takes - for standard input"},
 		{Key: "data_dir", kind: path(func(c *Config) *string { return &c.node.DataDir }), fallback: "none; see memory",
 			doc: "Directory in which a member stores its data"},
-		{Key: "gossip_addr", def: "127.0.0.1:7946", kind: address("7946", func(c *Config) *string { return &c.node.GossipAddr }),
-			doc: "Listen address for gossip (UDP and TCP)"},
-		{Key: "mesh_addr", def: "127.0.0.1:7947", kind: address("7947", func(c *Config) *string { return &c.node.MeshAddr }),
-			doc: "Listen address for mesh connections between nodes (TCP)"},
+		{Key: "gossip_addr", def: "127.0.0.1:7946", kind: nodeAddress(gossipPort, gossipPort, func(c *Config) *string { return &c.node.GossipAddr }),
+			fallback: "port 7946 at the host of mesh_addr, or on the route to the seeds if the node has a secret or certificates; otherwise 127.0.0.1:7946",
+			doc:      "Listen address for gossip (UDP and TCP)"},
+		{Key: "mesh_addr", def: "127.0.0.1:7947", kind: nodeAddress(meshPort, meshPort, func(c *Config) *string { return &c.node.MeshAddr }),
+			fallback: "port 7947 at the host of a member's gossip_addr, if that is beyond loopback; otherwise 127.0.0.1:7947",
+			doc:      "Listen address for mesh connections between nodes (TCP)"},
 		{Key: "http_addr", def: httpapi.DefaultAddr, kind: orSocket(optionalAddress("8500", func(c *Config) *string { return &c.httpAddr })),
 			doc: "Listen address of the HTTP API. If it is empty, only the socket in the data directory serves the API"},
-		{Key: "seeds", kind: withTemplates(list(maxSeeds, "host:port addresses", checkSeed, func(c *Config) *[]string { return &c.node.Seeds })),
-			doc: "Gossip addresses of the nodes to contact, ideally of all members"},
+		{Key: "seeds", kind: seedAddresses(list(maxSeeds, "host:port addresses", checkSeed, func(c *Config) *[]string { return &c.node.Seeds })),
+			doc: "Gossip addresses of the nodes to contact, ideally of all members. One DNS name can stand for all. The port defaults to 7946"},
 		{Key: "expect", kind: integer(0, ring.MaxMembers, func(c *Config) *int { return &c.node.Expect }), fallback: "1 without seeds; 0 with seeds, which never bootstraps a ring",
 			doc: "Number of members that bootstrap the ring together, the same on each of them. Ignored once the ring exists"},
 		{Key: "ring_name", kind: name(func(c *Config) *string { return &c.node.RingName }), fallback: "none",
@@ -136,9 +138,12 @@ var SettingGroups = []SettingGroup{
 			doc: "Directory for those scratch files, which have no names and end with the process"},
 	}},
 	{"Encryption", []*Setting{
-		{Key: "gossip_key", kind: gossipKeys(), fallback: "none (gossip is not encrypted)",
+		{Key: "secret", kind: secrets(), fallback: "none",
+			doc: "Secret that encrypts and authenticates all traffic between nodes, in place of gossip_key and the tls settings. It is the same on every node, and whoever has it can read and write all data. " +
+				"For rotation, list several: the node presents the first, and accepts all. In that list, the word certificates stands for gossip_key and the tls settings. Avoid the flag, which is visible in the process list"},
+		{Key: "gossip_key", kind: gossipKeys(), fallback: "none (without secret, gossip is not encrypted)",
 			doc: "Gossip encryption key from chord-plugin keygen, the same on every node. For rotation, list several: the first encrypts, and all decrypt. Avoid the flag, which is visible in the process list"},
-		{Key: "tls_ca", kind: path(func(c *Config) *string { return &c.tlsCA }), fallback: "none (the mesh is not encrypted)",
+		{Key: "tls_ca", kind: path(func(c *Config) *string { return &c.tlsCA }), fallback: "none (without secret, the mesh is not encrypted)",
 			doc: "PEM file of the CA that signed the nodes' mesh certificates. Create one with chord-plugin tls ca. Changes to this file, tls_cert and tls_key are loaded within a minute"},
 		{Key: "tls_cert", kind: path(func(c *Config) *string { return &c.tlsCert }),
 			doc: "PEM file of the node's certificate, issued for serverAuth and clientAuth"},
@@ -228,9 +233,9 @@ var SettingGroups = []SettingGroup{
 			doc: "One-time label, such as the date, that makes members accept each other's old data directories. Set it on every member after restoring all disks"},
 	}},
 	{"Network", []*Setting{
-		{Key: "gossip_advertise", kind: address("7946", func(c *Config) *string { return &c.node.GossipAdvertise }), fallback: "gossip_addr",
+		{Key: "gossip_advertise", kind: nodeAddress(gossipPort, anyPort, func(c *Config) *string { return &c.node.GossipAdvertise }), fallback: "gossip_addr; if that is all interfaces, the address on the route to the seeds",
 			doc: "Gossip address to advertise to other nodes, if it differs from the listen address"},
-		{Key: "mesh_advertise", kind: address("7947", func(c *Config) *string { return &c.node.MeshAdvertise }), fallback: "mesh_addr",
+		{Key: "mesh_advertise", kind: nodeAddress(meshPort, anyPort, func(c *Config) *string { return &c.node.MeshAdvertise }), fallback: "mesh_addr; if that is not set or all interfaces, the host that gossip advertises",
 			doc: "Mesh address to advertise to other nodes, if it differs from the listen address"},
 		{Key: "profile", kind: choice(func(c *Config) *string { return &c.node.GossipProfile }, "local", "lan", "wan"), fallback: "local if gossip_addr is loopback, otherwise lan",
 			doc: "Network profile, which determines how quickly failures are detected and how much packet loss is tolerated. Every profile adapts to the distance between members"},
@@ -266,6 +271,14 @@ const (
 // hostDefaults are the defaults that differ for a plugin or an embedded node.
 var hostDefaults = map[string]string{"gossip_addr": "127.0.0.1:0", "mesh_addr": "127.0.0.1:0", "http_addr": ""}
 
+// defaultAt returns the setting's default in a place, or "".
+func (s *Setting) defaultAt(place Place) string {
+	if def, ok := hostDefaults[s.Key]; ok && place != Standalone {
+		return def
+	}
+	return s.def
+}
+
 // Config is a validated set of settings.
 type Config struct {
 	// OpenBucket lets snapshot_dir be a URL. It is nil in embedded mode.
@@ -290,6 +303,7 @@ type Config struct {
 	snapshotKeepDays   int
 	logLevel           string
 	json               bool
+	secret             secretList
 	tlsCA              string
 	tlsCert            string
 	tlsKey             string

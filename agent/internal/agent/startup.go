@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
-
-	"github.com/chord-plugin/chord-plugin/internal/base/env"
 )
 
 // override is a setting whose value from an environment variable replaces another one in the file.
@@ -48,11 +46,6 @@ func (c *Config) logOverrides(log hclog.Logger) {
 // It returns nil for an error that it does not recognize.
 func (c *Config) explainStart(err error) error {
 	var file *fs.PathError
-	if errors.Is(err, env.ErrUnadvertised) {
-		if explained := c.checkAdvertised(); explained != nil {
-			return explained
-		}
-	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		resolved := c.listeners()
 		resolved["gossip_advertise"] = c.node.GossipAdvertise
@@ -66,26 +59,4 @@ func (c *Config) explainStart(err error) error {
 		return fmt.Errorf("%s: %w", c.label("data_dir"), explainOpen(err, c.node.DataDir))
 	}
 	return nil
-}
-
-// checkAdvertised rejects addresses that would tell other nodes to dial "all interfaces".
-func (c *Config) checkAdvertised() error {
-	var errs []error
-	for _, a := range []struct{ listenKey, listen, key, advertised string }{
-		{"mesh_addr", c.node.MeshAddr, "mesh_advertise", c.node.MeshAdvertise},
-		{"gossip_addr", c.node.GossipAddr, "gossip_advertise", c.node.GossipAdvertise},
-	} {
-		switch {
-		case a.advertised == "" && isUnspecified(a.listen):
-			errs = append(errs, fmt.Errorf("%s is %s, which other nodes cannot dial; set %s to an address of this machine that they can reach", c.source(a.listenKey), a.listen, a.key))
-		case isUnspecified(a.advertised):
-			errs = append(errs, fmt.Errorf("%s is %s, which other nodes cannot dial; set it to an address of this machine that they can reach", c.source(a.key), a.advertised))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-func isUnspecified(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	return err == nil && net.ParseIP(host).IsUnspecified()
 }

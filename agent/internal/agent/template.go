@@ -62,8 +62,8 @@ func lateAddress(examplePort string, to func(*Config) *string) kind {
 	return k
 }
 
-// withTemplates makes a kind that takes a list of addresses accept a template in each of them.
-func withTemplates(k kind) kind {
+// seedAddresses makes a kind that takes a list of gossip addresses accept a template, or a host alone, in each of them.
+func seedAddresses(k kind) kind {
 	set := k.set
 	k.set = func(c *Config, v string) error {
 		var addrs []string
@@ -73,7 +73,7 @@ func withTemplates(k kind) kind {
 				pending += "," // the comma is part of a template
 				continue
 			}
-			addr, err := expandAddress(strings.TrimSpace(pending))
+			addr, err := expandAddress(withPort(strings.TrimSpace(pending), gossipPort))
 			if err != nil {
 				return err
 			}

@@ -51,13 +51,18 @@ func (c *Config) loadTLS() error {
 	if _, err := own.reload(time.Now()); err != nil {
 		return err
 	}
-	c.certificate, c.node.TLS, c.node.RenewTLS = own, own.mesh(), own.mesh
-	c.node.Trusts = own.trustsPeer
-	return c.requireNamedPeers(own.current.Load().pair.Leaf)
+	c.certificate = own
+	err := c.requireNamedPeers(own.current.Load().pair.Leaf)
+	c.node.TLS, c.node.RenewTLS, c.node.Trusts = own.mesh(), own.mesh, own.trustsPeer
+	return err
 }
 
 // requireNamedPeers makes the mesh reject peers whose certificates do not name their role, if tls_peers
 // calls for that.
+//
+// That name then replaces the check of a dialed member's address, which would exclude nobody: the holder of a member's
+// certificate can dial any node, from any address and as any member. Without names, the address is all that tells a
+// member from the other servers of the same CA.
 func (c *Config) requireNamedPeers(own *x509.Certificate) error {
 	named := pki.MayBe(own, c.node.Role == chord.RoleMember)
 	switch {
@@ -67,6 +72,7 @@ func (c *Config) requireNamedPeers(own *x509.Certificate) error {
 		return fmt.Errorf("%s: is %s, but the node's own certificate, %s, lacks the name %s; create one with chord-plugin tls cert",
 			c.label("tls_peers"), peersNamed, c.tlsCert, pki.MemberName)
 	}
+	c.certificate.peerName = pki.MemberName
 	c.node.Vouches = func(cert *x509.Certificate, p mesh.Peer) error {
 		if pki.MayBe(cert, p.Role == mesh.RoleMember) {
 			return nil
@@ -98,7 +104,7 @@ func (c *certificate) mesh() *tls.Config {
 	return &tls.Config{
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.current.Load().pair, nil },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.current.Load().pair, nil },
-		RootCAs:              now.ca, ClientCAs: now.ca, MinVersion: tls.VersionTLS12,
+		RootCAs:              now.ca, ClientCAs: now.ca, ServerName: c.peerName, MinVersion: tls.VersionTLS12,
 	}
 }
 

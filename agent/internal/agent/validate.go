@@ -41,7 +41,6 @@ func Validate(top Layer, environ []string, service Service) Report {
 	errs = append(errs, v.runChecks([]check{
 		{v.checkNode, []string{"role", "name", "data_dir", "memory", "seeds", "expect"}},
 		{v.checkListeners, nil},
-		{v.checkAdvertised, []string{"gossip_advertise", "mesh_advertise"}},
 		{v.checkPEMFiles, nil},
 		{v.checkMeshCertificate, []string{"mesh_"}},
 		{v.checkHTTPCertificate, []string{"http_addr"}},
@@ -119,7 +118,7 @@ func (v *validation) summary() [][2]string {
 		{"seeds", strings.Join(v.node.Seeds, ", ")},
 		{"gossip", v.node.GossipAddr}, {"mesh", v.node.MeshAddr}, {"http", http}, {"metrics", v.metricsAddr},
 		{"postgres", v.postgres.socket}, {"data", v.Data()}, {"snapshots", Redact(v.snapshotDir)},
-		{"mesh TLS", describeExpiry(v.certificate)}, {"HTTP TLS", describeExpiry(v.httpCertificate)},
+		{"secret", v.secret.describe()}, {"mesh TLS", describeExpiry(v.certificate)}, {"HTTP TLS", describeExpiry(v.httpCertificate)},
 	}
 }
 

@@ -117,8 +117,8 @@ func (v *validation) checkMeshCertificate() error {
 			"create a certificate with chord-plugin tls cert, without -client", v.tlsCert))
 	}
 	addr := cmp.Or(v.node.MeshAdvertise, v.node.MeshAddr)
-	if isUnspecified(addr) {
-		return nil // checkAdvertised reports it.
+	if v.certificate.peerName != "" || isUnspecified(addr) { // deriveAddresses reports the latter.
+		return nil
 	}
 	host, _, _ := net.SplitHostPort(addr)
 	if v.node.MeshAdvertise == "" { // The mesh then advertises the IP address of its listener.

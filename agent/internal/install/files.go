@@ -55,7 +55,7 @@ const (
 )
 
 var (
-	secretSettings = regexp.MustCompile(`(?m)^((?:gossip_key|initial_management_token) *= *).*$`)
+	secretSettings = regexp.MustCompile(`(?m)^((?:secret|gossip_key|initial_management_token) *= *).*$`)
 	variableValues = regexp.MustCompile(`(?m)^([^=\n]*=).*$`)
 )
 

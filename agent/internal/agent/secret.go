@@ -1,0 +1,143 @@
+package agent
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chord-plugin/chord-plugin/agent/internal/ringsecret"
+)
+
+// certificatesEntry stands for gossip_key and the mesh's TLS files in the setting secret. A change between those and a
+// secret is thus an ordinary rotation.
+const certificatesEntry = "certificates"
+
+// secretList is the value of the setting secret. Package ringsecret has the trust model.
+type secretList struct {
+	secrets []*ringsecret.Secret
+	// hasCertificates is set if the list contains certificatesEntry, and certificatesFirst if it begins with it.
+	hasCertificates, certificatesFirst bool
+}
+
+func secrets() kind {
+	allowed := fmt.Sprintf("the output of chord-plugin keygen (%d random bytes in base64), or up to %d of them, separated by commas",
+		ringsecret.Size, maxGossipKeys)
+	return kind{List: true, secret: true, allowed: allowed, set: func(c *Config, v string) error {
+		var list secretList
+		for i, entry := range strings.Split(v, ",") {
+			entry = strings.TrimSpace(entry)
+			if entry == certificatesEntry {
+				list.hasCertificates, list.certificatesFirst = true, list.certificatesFirst || i == 0
+				continue
+			}
+			secret, err := ringsecret.Parse(entry)
+			if errors.Is(err, ringsecret.ErrMalformed) || len(list.secrets) == maxGossipKeys {
+				return errInvalidValue
+			}
+			if err != nil {
+				return err
+			}
+			list.secrets = append(list.secrets, secret)
+		}
+		if len(list.secrets) == 0 {
+			return errInvalidValue
+		}
+		c.secret = list
+		return nil
+	}}
+}
+
+// hasCertificates reports whether gossip_key and the TLS files secure the node's traffic.
+func (c *Config) hasCertificates() bool { return c.given("gossip_key") && c.given("tls_ca") }
+
+// checkSecret rejects a secret beside other credentials, unless its list says which of them the node presents. A guess
+// could cut the node off from its ring.
+func (c *Config) checkSecret() error {
+	keys := []string{"gossip_key", "tls_ca", "tls_cert", "tls_key"}
+	other := slices.IndexFunc(keys, c.given)
+	switch {
+	case !c.secret.hasCertificates && other >= 0:
+		return fmt.Errorf("%s: replaces gossip_key, tls_ca, tls_cert and tls_key, but %s is set; remove those settings. To change a running "+
+			`ring, restart all nodes with secret = "%[3]s,SECRET", then with "SECRET,%[3]s", and then without those settings; see access.md`,
+			c.label("secret"), c.source(keys[other]), certificatesEntry)
+	case c.secret.hasCertificates && !c.hasCertificates():
+		return fmt.Errorf("%s: lists %s, which requires gossip_key, tls_ca, tls_cert and tls_key; set them, or remove that entry",
+			c.label("secret"), certificatesEntry)
+	}
+	for _, key := range c.node.GossipKeys {
+		if strings.Contains(c.values["secret"], base64.StdEncoding.EncodeToString(key)) {
+			return fmt.Errorf("%s: is also in %s, so everyone who has had that key could read and write all data; "+
+				"generate a new one with chord-plugin keygen", c.label("secret"), c.source("gossip_key"))
+		}
+	}
+	return nil
+}
+
+// loadSecret makes gossip and the mesh use the secrets, beside the credentials that loadTLS has loaded.
+func (c *Config) loadSecret() error {
+	if !c.given("secret") {
+		return nil
+	}
+	err := c.checkSecret()
+	if err != nil {
+		return err
+	}
+	list, fromFiles, trustedByFiles := c.secret, c.node.RenewTLS, c.node.Trusts
+	c.node.GossipKeys = list.gossipKeys(c.node.GossipKeys)
+	c.node.RenewTLS = func() *tls.Config { return list.meshTLS(fromFiles) }
+	c.node.TLS = c.node.RenewTLS()
+	if trustedByFiles != nil {
+		c.node.Trusts = func(chains [][]*x509.Certificate) error {
+			if slices.ContainsFunc(list.secrets, func(s *ringsecret.Secret) bool { return s.Verified(chains) }) {
+				return nil
+			}
+			return trustedByFiles(chains)
+		}
+	}
+	return nil
+}
+
+// gossipKeys returns the secrets' keys and those of gossip_key, beginning with the one that encrypts.
+func (l secretList) gossipKeys(given [][]byte) [][]byte {
+	var derived [][]byte
+	for _, s := range l.secrets {
+		derived = append(derived, s.GossipKey)
+	}
+	if l.certificatesFirst {
+		return slices.Concat(given, derived)
+	}
+	return slices.Concat(derived, given)
+}
+
+// meshTLS returns a configuration that dials with the list's first entry, and answers with the entry that the peer
+// dials with. fromFiles is nil without certificates.
+func (l secretList) meshTLS(fromFiles func() *tls.Config) *tls.Config {
+	config := l.secrets[0].TLS()
+	if l.certificatesFirst && fromFiles != nil {
+		config = fromFiles()
+	}
+	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		for _, s := range l.secrets {
+			if hello.ServerName == s.Name {
+				return s.TLS(), nil
+			}
+		}
+		if fromFiles == nil {
+			return nil, errors.New("the peer has another secret, or uses certificates; set the same secret on all nodes")
+		}
+		return fromFiles(), nil
+	}
+	return config
+}
+
+// describe says how many secrets the list has, or returns "" if it has none.
+func (l secretList) describe() string {
+	if len(l.secrets) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d %s", len(l.secrets), hidden)
+}
