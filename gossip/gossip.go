@@ -342,7 +342,7 @@ func explain(err error) error {
 		"remote state is encrypted and encryption is not configured",
 	} {
 		if strings.Contains(s, text) {
-			return fmt.Errorf("%w; configure the same key on all nodes: %w", errKeysDiffer, err)
+			return fmt.Errorf("%w; configure the same secret or gossip key on all nodes: %w", errKeysDiffer, err)
 		}
 	}
 	return err

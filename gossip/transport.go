@@ -143,7 +143,7 @@ func (w *transport) receive() {
 
 // logDropped logs a packet that was withheld from memberlist.
 func (w *transport) logDropped(from net.Addr) {
-	w.log.Printf("[WARN] Dropped a packet from %s; the sender may have a different gossip key, or may not be a chord-plugin node", from)
+	w.log.Printf("[WARN] Dropped a packet from %s; the sender may have a different secret or gossip key, or may not be a chord-plugin node", from)
 }
 
 // PacketCh implements memberlist.Transport.

@@ -68,12 +68,12 @@ var (
 		"Check the firewall for the mesh port, the MTU, the load and the certificates.")
 	MemberRelayed = define("member_relayed", problem, "recovery.md#an-unhealthy-member",
 		"A member is running, but this node has no direct link to it.",
-		"Check both ports between the two machines, and that they have the same gossip_key.")
+		"Check both ports between the two machines, and that they have the same secret or gossip_key.")
 	GossipKeyMismatch = define("gossip_key_mismatch", problem, "access.md#rotate-the-gossip-key",
-		"This node has another gossip key than the nodes of its ring.", "Configure the same gossip_key on all nodes.")
+		"This node has another secret or gossip key than the nodes of its ring.", "Configure the same secret or gossip_key on all nodes.")
 	GossipKeyUnknown = define("gossip_key_unknown", problem, "",
-		"This node reaches no member, and a node at the address of a seed or a member has another gossip key.",
-		"Find the address in the log. If that node is in this ring, correct gossip_key. Otherwise, start the members that are down.")
+		"This node reaches no member, and a node at the address of a seed or a member has another secret or gossip key.",
+		"Find the address in the log. If that node is in this ring, correct secret or gossip_key. Otherwise, start the members that are down.")
 	ForeignRing = define("foreign_ring", problem, "plan.md#keep-rings-apart",
 		"A node of another ring has been in contact within the last five minutes.",
 		"Correct the seeds of both nodes.")

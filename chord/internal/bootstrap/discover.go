@@ -162,7 +162,7 @@ func (b *Bootstrapper) checkBootstrapAlone() error {
 		p := conn.Peer()
 		unrelated := func(s gossip.Refusal) bool { return s.RingID == p.RingID && s.Mismatch != "" }
 		if p.RingID != "" && !slices.ContainsFunc(b.core.Gossip.Refusals(), unrelated) {
-			return fmt.Errorf("%q at %s is connected and belongs to ring %s, but gossip does not report that ring; is gossip_key the same on both nodes?", p.Name, p.Addr, p.RingID)
+			return fmt.Errorf("%q at %s is connected and belongs to ring %s, but gossip does not report that ring; is secret or gossip_key the same on both nodes?", p.Name, p.Addr, p.RingID)
 		}
 	}
 	if wait := b.core.Gossip.RejoinWindow(); !b.core.Memory && b.core.Uptime() < wait {

@@ -49,10 +49,10 @@ func (mon *Monitor) describeOtherKey() problem.Problem {
 	reachesRing := st != nil && slices.ContainsFunc(st.Placement.Configuration().Nodes(), mon.core.Mesh.Connected)
 	if reachesRing || mon.core.Gossip.Self().RingID == "" {
 		return problem.GossipKeyMismatch.New("this node cannot gossip with the others, because the gossip keys differ. " +
-			"Configure the same gossip_key on all nodes")
+			"Configure the same secret or gossip_key on all nodes")
 	}
 	return problem.GossipKeyUnknown.New("a node at the address of a seed or a member has another gossip key; " +
-		"the log names the address. Either another ring has taken that address, or gossip_key is wrong there or here")
+		"the log names the address. Either another ring has taken that address, or secret or gossip_key is wrong there or here")
 }
 
 func (mon *Monitor) udpProblems() []problem.Problem {

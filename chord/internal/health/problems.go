@@ -83,7 +83,7 @@ func (mon *Monitor) quorumProblems(conf *ring.Configuration, live liveness) []pr
 		remedy := "Restart them or, if they are running, check the network. " +
 			"Only if they are permanently lost, see remove -force"
 		if mon.core.Gossip.KeysDiffer() { // They may well be serving, and a forced removal would split the ring.
-			remedy = "Restart them or, if they are running, check gossip_key and the network"
+			remedy = "Restart them or, if they are running, check secret or gossip_key, and the network"
 		}
 		return []problem.Problem{problem.QuorumLost.New("quorum lost for %s; members down: %s. %s",
 			live.affectedKeys(conf), strings.Join(down, ", "), remedy)}

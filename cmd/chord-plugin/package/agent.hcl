@@ -17,6 +17,7 @@ data_dir = "/var/lib/chord-plugin"
 # zone = "eu-west-1a"
 
 # Generate one gossip key for all nodes with "chord-plugin keygen", and the certificates with "chord-plugin tls".
+# To do without certificates for the mesh, set secret in place of the first four.
 # gossip_key    = ""
 # tls_ca        = "/etc/chord-plugin/chord-ca.pem"
 # tls_cert      = "/etc/chord-plugin/node.pem"

@@ -20,7 +20,7 @@ var equivalents = map[string]string{
 	"config_dir":         "use config, which takes one file",
 	"config_file":        "use config",
 	"dev":                "an agent without any settings runs an in-memory ring of one member",
-	"encrypt":            "use gossip_key",
+	"encrypt":            "use secret, or gossip_key beside certificates",
 	"join":               "use seeds",
 	"key_file":           "use tls_key",
 	"leave_on_terminate": "use leave_on_stop",
