@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"syscall"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/plugin/internal/self"
@@ -69,4 +70,25 @@ func isOwnExecutable(file fs.FileInfo) bool {
 func isFile(path string, file fs.FileInfo) bool {
 	info, err := os.Stat(path)
 	return err == nil && os.SameFile(info, file)
+}
+
+// execFailures gives the cause of each error of exec that remains possible after findBinary, and its remedy.
+var execFailures = map[syscall.Errno]string{
+	syscall.ENOENT:  "the dynamic loader or the interpreter that it names is missing; build a static binary, with CGO_ENABLED=0",
+	syscall.ENOEXEC: "it is truncated, or no program for " + runtime.GOOS + "/" + runtime.GOARCH + "; build it for this machine",
+	syscall.EACCES:  "its mode excludes this user, its file system is mounted with noexec, or a security module forbids it",
+	syscall.EPERM:   "it has file capabilities that this process may not gain, or a sandbox forbids new processes",
+	syscall.ETXTBSY: "a process is still writing it; install it under another name, and then rename it",
+	syscall.EAGAIN:  "the user or the container has reached its limit of processes",
+	syscall.E2BIG:   "Config.Args or Config.Env is too large",
+}
+
+// execFailure explains an error of exec, and returns "" for any other error.
+func execFailure(err error) string {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if !ok || failed.Op != "fork/exec" {
+		return ""
+	}
+	errno, _ := errors.AsType[syscall.Errno](failed)
+	return execFailures[errno]
 }

@@ -2,7 +2,6 @@ package plugin
 
 import (
 	"context"
-	"os"
 	"slices"
 	"time"
 
@@ -11,11 +10,17 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 )
 
-// restartTimeout bounds the configuration of a restarted plugin, which opens its data directory, and each call that
-// the supervisor makes to it.
-const restartTimeout = 2 * time.Minute
+const (
+	// restartTimeout bounds the configuration of a restarted plugin, which opens its data directory, and each call that
+	// the supervisor makes to it.
+	restartTimeout = 2 * time.Minute
+	// maxFailedStarts is after how many failed starts in a row a client stops. The pauses between them add up to a minute.
+	maxFailedStarts = 7
+)
 
 // Client is a backend that runs in a plugin process. Open creates it. It is safe for concurrent use.
+//
+// A plugin that answers nothing for 20 seconds is killed.
 //
 // If the plugin dies, all locks are lost, and pending writes fail with backend.UnknownOutcome. With Config.Restart,
 // other calls wait for a new process. Without it, they fail with backend.Closed and the reason.
@@ -36,30 +41,49 @@ func openClient(ctx context.Context, cfg Config, hooks testhook.Hooks) (*Client,
 	if err != nil {
 		return nil, err
 	}
-	var dir string
-	if cfg.Restart { // A relative data_dir must mean the same to every process.
-		dir, _ = os.Getwd() // If that fails, no relative path works.
-	}
-	first, err := start(ctx, cfg, dir, hooks)
+	cfg.Path, err = findBinary(cfg.Path)
 	if err != nil {
 		return nil, err
 	}
-	if !cfg.Restart {
-		return &Client{only: first}, nil
+	if cfg.Restart {
+		return openSupervised(ctx, cfg, hooks)
 	}
-	cfg.Path = first.path // By the time of a restart, the host may have changed its working directory.
+	only, err := start(ctx, cfg, "", hooks)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{only: only}, nil
+}
+
+func openSupervised(ctx context.Context, cfg Config, hooks testhook.Hooks) (*Client, error) {
+	origin, err := newOrigin(cfg.Path)
+	if err != nil {
+		return nil, backend.Errorf(backend.Invalid, "", "plugin %s: %w", cfg.Path, err)
+	}
+	first, err := start(ctx, cfg, origin.workDir, hooks)
+	if err != nil {
+		origin.binary.Close()
+		return nil, err
+	}
+	origin.recordDataDir(cfg.Configuration["data_dir"])
 	restart := func(ctx context.Context) (supervisor.Process, error) {
+		same, err := origin.apply(cfg)
+		if err != nil {
+			return nil, err
+		}
 		ctx, cancel := context.WithTimeout(ctx, cfg.StartTimeout+restartTimeout)
 		defer cancel()
-		return start(ctx, cfg, dir, hooks)
+		return start(ctx, same, origin.workDir, hooks)
 	}
 	return &Client{supervisor: supervisor.New(first, supervisor.Config{
-		Subject: "the plugin",
-		Start:   restart,
-		HasRing: slices.Contains(first.info.Capabilities, capabilityAdmin),
-		Timeout: restartTimeout,
-		Pause:   hooks.Pause,
-		Log:     cfg.Logger,
+		Subject:         "the plugin",
+		Start:           restart,
+		Release:         origin.binary.Close,
+		MaxFailedStarts: maxFailedStarts,
+		HasRing:         slices.Contains(first.info.Capabilities, capabilityAdmin),
+		Timeout:         restartTimeout,
+		Pause:           hooks.Pause,
+		Log:             cfg.Logger,
 	})}, nil
 }
 
@@ -107,12 +131,11 @@ func (c *Client) Done() <-chan struct{} { return c.lifecycle().Done() }
 // says why, such as the plugin's exit status and the failure of its node.
 func (c *Client) Err() error { return c.lifecycle().Err() }
 
-// Close closes the plugin's backend, ends its process, and returns the error from closing the backend.
-// Closing twice is not an error.
+// Close stops the plugin's node, and waits until its process is gone. Closing twice is not an error.
 //
-// Close waits until the process is gone. That takes a few seconds at most, because a plugin that does not
-// exit by itself is killed. The exception is a plugin configured to do something first, such as leaving its
-// ring. It gets the time that it announced, up to an hour.
+// A member that leaves its ring first hands its keys over, so Close can take as long as the plugin has announced for
+// that. It returns an error if the stop loses data or the quorum, or if the plugin fails meanwhile. A plugin that overruns
+// its time is killed.
 func (c *Client) Close() error { return c.lifecycle().Close() }
 
 // PID returns the ID of the plugin's latest process.

@@ -42,13 +42,18 @@ type Config struct {
 	// Configuration holds any other settings, with the same names and values as in the agent's configuration file.
 	Configuration map[string]string
 
-	// Restart starts a new process whenever the plugin dies: at once, and with a backoff of up to 30 seconds if it
+	// Restart starts a new process whenever the plugin dies or hangs: at once, and with a backoff of up to 30 seconds if it
 	// keeps dying. Calls wait for the new process. A write that was in flight fails with UnknownOutcome, open
-	// transactions fail with TxnConflict, and all locks are lost.
+	// transactions fail with TxnConflict, and all locks are lost. The new process has the same binary and directories as
+	// the first, on Linux even if an upgrade has replaced the binary's file.
 	//
-	// The client stops, and its calls fail with Closed, if the new process is in another ring, as when the only member
-	// of an in-memory ring has died. It also stops if the node fails before it has served a call, as when its name is
-	// taken. Default: the client stops whenever the plugin dies.
+	// The client stops, which closes Done and fails its calls with Closed, in these cases:
+	//
+	//   - The binary or the data directory is lost, or all starts have failed for about a minute.
+	//   - The new process is in another ring, as when the only member of an in-memory ring has died.
+	//   - The node fails before it has served a call, as when its name is taken.
+	//
+	// Default: the client stops whenever the plugin dies or hangs.
 	Restart bool
 	// Log receives the plugin's log, and messages about its process. Default: warnings and errors go to slog.Default.
 	Log *slog.Logger

@@ -8,8 +8,8 @@
 // the state of locks in the host.
 //
 // The plugin inherits none of the host's environment, and the two processes authenticate each other with
-// certificates generated for this run. If the host dies, the plugin exits. If the plugin dies, the host
-// notices immediately, and Config.Restart starts another.
+// certificates generated for this run. The plugin lives as long as its host does. If the plugin dies or hangs, the host
+// notices, and Config.Restart starts another.
 //
 // The functions Modify, Follow and Lead in package backend cover what most services need, and package plugintest runs a
 // ring of plugins in a test.

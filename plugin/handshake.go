@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 
 	goplugin "github.com/hashicorp/go-plugin"
@@ -121,5 +122,7 @@ func (p *backendPlugin) GRPCClient(exited context.Context, _ *goplugin.GRPCBroke
 type link struct {
 	// exited is done once the plugin's process has exited and been reaped.
 	exited context.Context
-	conn   *grpc.ClientConn
+	addr   net.Addr
+	// conn carries the calls, and probes only those of the watchdog.
+	conn, probes *grpc.ClientConn
 }

@@ -1,6 +1,7 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -30,16 +31,13 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	return openClient(ctx, cfg, testhook.Hooks{})
 }
 
-// start starts and configures one process. Its working directory is dir, or the host's if that is empty or
-// cannot be entered.
+// start starts and configures one process, given a complete cfg with an absolute Path. Its working directory is dir, or
+// the host's if that is empty or cannot be entered.
 func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*process, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, backend.Errorf(backend.NotReady, "", "the plugin was not started: %w", err)
 	}
-	path, err := findBinary(cfg.Path)
-	if err != nil {
-		return nil, err
-	}
+	path := cfg.Path
 	secure, err := cfg.secureConfig()
 	if err != nil {
 		return nil, err
@@ -67,7 +65,7 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 		explained: make(chan struct{}),
 		done:      make(chan struct{}),
 	}
-	c.child = goplugin.NewClient(&goplugin.ClientConfig{
+	child := &goplugin.ClientConfig{
 		HandshakeConfig:  Handshake,
 		VersionedPlugins: pluginSet(&backendPlugin{}),
 		Cmd:              cmd,
@@ -79,12 +77,10 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 		Stderr:           io.MultiWriter(stderrLine, &c.lastWords),
 		Logger:           logfields.Sorted(logger),
 		GRPCDialOptions:  dialOptions(),
-	})
-	stop := context.AfterFunc(ctx, kill)
-	var l *link
-	if _, err = c.child.Start(); err == nil {
-		l, err = c.connect()
 	}
+	c.child = goplugin.NewClient(child)
+	stop := context.AfterFunc(ctx, kill)
+	l, err := c.connect()
 	if !stop() {
 		c.terminate(killNow)
 		return nil, backend.Errorf(backend.NotReady, "", "plugin %s had not started when the context ended: %w", path, ctx.Err())
@@ -102,10 +98,15 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 		c.terminate(killNow)
 		return nil, err
 	}
+	l.probes, err = dialProbes(l.addr, child.TLSConfig) // go-plugin has added both certificates.
+	if err != nil {
+		c.terminate(killNow)
+		return nil, backend.Errorf(backend.Internal, "", "connect to plugin %s: %w", path, err)
+	}
 	removeStaleSocketDirs(socketDir, cfg.Configuration["data_dir"])
 	c.batch = openBatchStream(proto.NewBundlerClient(l.conn), c.maxBundled)
 	c.keeper = locking.New(remote{c}, nil)
-	c.monitor(l)
+	c.monitor(l, cmp.Or(hooks.ProbeInterval, probeInterval))
 	return c, nil
 }
 
@@ -121,8 +122,12 @@ func (cfg Config) secureConfig() (*goplugin.SecureConfig, error) {
 	return &goplugin.SecureConfig{Checksum: sum, Hash: sha256.New()}, nil
 }
 
-// connect connects to the started process.
+// connect starts the process, and connects to it.
 func (c *process) connect() (*link, error) {
+	addr, err := c.child.Start()
+	if err != nil {
+		return nil, err
+	}
 	protocol, err := c.child.Client()
 	if err != nil {
 		return nil, err
@@ -135,6 +140,7 @@ func (c *process) connect() (*link, error) {
 	if !ok {
 		return nil, fmt.Errorf("the plugin %q is a %T", Name, raw)
 	}
+	l.addr = addr
 	return l, nil
 }
 
@@ -142,7 +148,10 @@ func (c *process) connect() (*link, error) {
 // to standard error.
 func startError(path, sum, stderrLine string, err error) error {
 	theirs := mismatchedVersion(err)
+	cause := execFailure(err)
 	switch {
+	case cause != "":
+		return backend.Errorf(backend.Invalid, "", "plugin %s exists, but the system cannot execute it: %s: %w", path, cause, err)
 	case errors.Is(err, goplugin.ErrChecksumsDoNotMatch):
 		have, herr := checksum(path)
 		if herr != nil {

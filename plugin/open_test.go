@@ -28,6 +28,13 @@ func program(t *testing.T, mode os.FileMode, lines ...string) string {
 	return path
 }
 
+func executable(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "program")
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o700))
+	return path
+}
+
 func sumOf(t *testing.T, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(path)
@@ -56,6 +63,8 @@ func TestOpenRefuses(t *testing.T) {
 		"negative timeout":   {plugin.Config{Path: testPlugin, StartTimeout: -1}, []string{"StartTimeout"}},
 		"environment":        {plugin.Config{Path: testPlugin, Env: []string{"secret"}}, []string{"NAME=value"}},
 		"not UTF-8":          {plugin.Config{Path: testPlugin, Configuration: map[string]string{"name": "\xff"}}, []string{`"name"`, "UTF-8"}},
+		"no loader":          {plugin.Config{Path: executable(t, "#!/nowhere/sh\n")}, []string{"exists, but", "dynamic loader", "CGO_ENABLED=0"}},
+		"no program":         {plugin.Config{Path: executable(t, "\x7fELF")}, []string{"exists, but", "truncated"}},
 		"says nothing":       {plugin.Config{Path: program(t, 0o700, "exit 0")}, []string{"did not start as a chord-plugin"}},
 		"says why":           {plugin.Config{Path: program(t, 0o700, "echo >&2", "echo no such library >&2", "echo more >&2", "exit 1")}, []string{"did not start as a chord-plugin; it says: no such library:"}},
 		"another program":    {plugin.Config{Path: program(t, 0o700, "echo Hello, world!")}, []string{"did not start as a chord-plugin"}},

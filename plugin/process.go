@@ -58,6 +58,8 @@ type process struct {
 	explained chan struct{}
 	// closed is set if that reason is Close.
 	closed atomic.Bool
+	// hungFor is how long the process had not answered when the watchdog killed it, or 0.
+	hungFor atomic.Int64
 	// left is set once Leave has succeeded.
 	left atomic.Bool
 	// watches counts the calls in progress that maxWatches limits.
@@ -77,6 +79,9 @@ const (
 	// exitTimeout is how long a plugin has to exit after its backend has closed. After that, the process is
 	// killed.
 	exitTimeout = closeBound + time.Second
+	// reapTimeout is how long the host waits for a process that it has killed. One that is stuck in the kernel, as on a
+	// failed disk, may never exit.
+	reapTimeout = 10 * time.Second
 	// maxCloseTimeout caps the time that a plugin may request for closing its backend.
 	maxCloseTimeout = time.Hour
 )
@@ -92,13 +97,18 @@ func hostCloseTimeout(ms uint64) time.Duration {
 const killNow = 0
 
 // monitor starts the goroutine that owns the process until it exits.
-func (c *process) monitor(l *link) {
+func (c *process) monitor(l *link, probeInterval time.Duration) {
 	// This context is done when the process exits or Close cancels it.
 	watching, closing := context.WithCancel(l.exited)
 	c.closing = closing
 	go func() {
 		defer close(c.done)
+		var watchdog sync.WaitGroup
+		watchdog.Go(func() { c.killIfHung(watching, l, probeInterval) })
 		waitUntilBroken(watching, l.conn)
+		closing()
+		watchdog.Wait()
+		_ = l.probes.Close()
 		if c.markGone() {
 			c.keeper.Close()
 			c.explain(fmt.Sprintf("the plugin's process is gone (%s): %s", c.path, c.awaitExit()))
@@ -106,8 +116,8 @@ func (c *process) monitor(l *link) {
 		} else {
 			c.terminate(exitTimeout)
 		}
+		_ = l.conn.Close() // go-plugin has done that, unless the process is stuck.
 		c.batch.close()
-		closing()
 	}()
 }
 
@@ -136,6 +146,9 @@ func (c *process) explain(why string) {
 
 // awaitExit describes how a process whose connection has broken ends.
 func (c *process) awaitExit() string {
+	if hung := time.Duration(c.hungFor.Load()); hung > 0 {
+		return fmt.Sprintf("it hung, and was killed after it had not answered for %v", hung)
+	}
 	select {
 	case <-c.exited:
 	case <-time.After(exitGrace):
@@ -146,7 +159,7 @@ func (c *process) awaitExit() string {
 	case state == nil:
 		return "its exit status is unknown, because something else in the host has reaped it"
 	case state.Success():
-		return "it shut down without an error, as it does after SIGTERM"
+		return "it shut down without an error, as it does after a second SIGTERM"
 	case state.ExitCode() > 0 && words != "":
 		return fmt.Sprintf("%v: %s", state, words)
 	}
@@ -154,13 +167,22 @@ func (c *process) awaitExit() string {
 }
 
 // terminate ends the process, killing it after timeout, and cleans up. It returns once the process has been
-// reaped.
+// reaped, or reapTimeout after the kill.
 func (c *process) terminate(timeout time.Duration) {
 	if timeout == killNow {
 		c.kill()
 	}
 	late := time.AfterFunc(timeout, c.kill)
-	c.child.Kill()
+	reaped := make(chan struct{})
+	go func() {
+		c.child.Kill()
+		close(reaped)
+	}()
+	select {
+	case <-reaped:
+	case <-time.After(timeout + reapTimeout):
+		c.logger.Error("the plugin was killed but has not exited; check its disk", "pid", c.PID())
+	}
 	late.Stop()
 	c.kill() // The context must be released in any case.
 	c.renewals.close()
@@ -183,7 +205,14 @@ func (c *process) Err() error {
 func (c *process) Left() bool { return c.left.Load() }
 
 // Failed tells the supervisor whether the process has exited with an error, rather than by a signal. Done must be closed.
-func (c *process) Failed() bool { return c.cmd.ProcessState.ExitCode() > 0 }
+func (c *process) Failed() bool {
+	select {
+	case <-c.exited:
+		return c.cmd.ProcessState.ExitCode() > 0
+	default:
+		return false
+	}
+}
 
 // PID returns the process ID.
 func (c *process) PID() int { return c.cmd.Process.Pid }
@@ -205,6 +234,9 @@ func (c *process) Close() error {
 			if contextErr(ctx) != nil || backend.CodeOf(err) == backend.Closed {
 				// The plugin is hung or dead, so there is nothing to wait for.
 				c.kill()
+			}
+			if backend.CodeOf(err) == backend.Closed && c.closeTimeout > hostCloseTimeout(0) {
+				err = backend.Errorf(backend.UnknownOutcome, "", "the plugin died before it had finished its stop, and may not have handed its keys over")
 			}
 		}
 		go func() {

@@ -127,7 +127,7 @@ func TestPluginSignalled(t *testing.T) {
 	}
 	terminate(t, c)
 	require.FileExists(t, file)
-	require.ErrorContains(t, c.Err(), "as it does after SIGTERM")
+	require.ErrorContains(t, c.Err(), "as it does after a second SIGTERM")
 }
 
 // A process that has lost its connection is useless and is killed.
@@ -234,6 +234,19 @@ func TestHostKilledDuringClose(t *testing.T) {
 	}
 }
 
+// The process and its ID remain, but the new program knows nothing of the plugin, and needs the data directory.
+func TestHostExecutesAnotherProgram(t *testing.T) {
+	closed, stopped := filepath.Join(t.TempDir(), "closed"), filepath.Join(t.TempDir(), "stopped")
+	host, pid := startHost(t, closedFileVariable+"="+closed, stoppedFileVariable+"="+stopped, executesVariable+"=true")
+	require.NoError(t, host.Process.Signal(syscall.SIGUSR1))
+	requireGone(t, pid)
+	require.True(t, alive(host.Process.Pid))
+	require.FileExists(t, closed)
+	require.NoFileExists(t, stopped)
+	require.NoError(t, host.Process.Kill())
+	require.Error(t, host.Wait())
+}
+
 // startHost runs actAsHost with further environment variables, and returns its process and the ID of its plugin's.
 func startHost(t *testing.T, env ...string) (host *exec.Cmd, pid int) {
 	host = exec.CommandContext(t.Context(), os.Args[0])
@@ -253,6 +266,8 @@ func startHost(t *testing.T, env ...string) (host *exec.Cmd, pid int) {
 const (
 	// closesVariable makes actAsHost close its plugin, whose Stop then waits.
 	closesVariable = "CHORD_TEST_HOST_CLOSES"
+	// executesVariable makes it execute another program on SIGUSR1.
+	executesVariable = "CHORD_TEST_HOST_EXECUTES"
 	// reapsVariable makes it ignore SIGCHLD, and crash its plugin.
 	reapsVariable = "CHORD_TEST_HOST_REAPS"
 )
@@ -289,7 +304,13 @@ func actAsHost(path string) error {
 			return err
 		}
 	}
+	execute := make(chan os.Signal, 1)
+	signal.Notify(execute, syscall.SIGUSR1)
 	fmt.Println(c.PID())
+	if os.Getenv(executesVariable) != "" {
+		<-execute
+		return syscall.Exec("/bin/sleep", []string{"sleep", "60"}, nil)
+	}
 	if closes {
 		return c.Close()
 	}

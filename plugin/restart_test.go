@@ -13,6 +13,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/plugin"
+	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 )
 
 func openRestarting(t *testing.T, cfg plugin.Config) *plugin.Client {
@@ -72,20 +73,44 @@ func TestRestart(t *testing.T) {
 	require.ErrorIs(t, err, backend.ErrClosed)
 }
 
+// startsOnce returns a plugin whose second start fails.
+func startsOnce(t *testing.T) string {
+	return program(t, 0o700, `if [ -e "$0.started" ]; then echo not again >&2; exit 1; fi`, `: >"$0.started"`, "exec "+testPlugin)
+}
+
+func openWithHooks(t *testing.T, cfg plugin.Config, hooks testhook.Hooks) *plugin.Client {
+	t.Helper()
+	opened, err := testhook.Open(t.Context(), cfg, hooks)
+	require.NoError(t, err)
+	c := opened.(*plugin.Client)
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	return c
+}
+
+func TestRestartGivesUp(t *testing.T) {
+	var paused time.Duration
+	c := openWithHooks(t, plugin.Config{Path: startsOnce(t), Restart: true}, testhook.Hooks{Pause: func(_ context.Context, d time.Duration) error {
+		paused += d
+		return nil
+	}})
+	require.NoError(t, syscall.Kill(c.PID(), syscall.SIGKILL))
+	<-c.Done()
+	require.ErrorContains(t, c.Err(), "not again")
+	require.Equal(t, 61*time.Second, paused)
+}
+
 // While no process can start, a call says why at its deadline, and Close ends the wait.
 func TestRestartFails(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "plugin")
-	require.NoError(t, os.Symlink(testPlugin, path))
+	path := startsOnce(t)
 	logged := &log{}
 	c := openRestarting(t, plugin.Config{Path: path, Logger: hclog.New(&hclog.LoggerOptions{Output: logged})})
-	require.NoError(t, os.Remove(path))
 	require.NoError(t, syscall.Kill(c.PID(), syscall.SIGKILL))
 	logged.has(t, "the plugin failed to start")
 
 	_, err := c.Put(within(t, 10*time.Millisecond), "k", nil, backend.PutOptions{})
 	require.ErrorIs(t, err, backend.ErrNotReady)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.ErrorContains(t, err, "there is no plugin at")
+	require.ErrorContains(t, err, "not again")
 
 	waiting := make(chan error, 1)
 	go func() {

@@ -17,10 +17,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
-// parent is the PID of the process that started this one. It is read during initialization, because an
-// orphaned process is assigned a new parent.
-var parent = os.Getppid()
-
 // ServeConfig configures Serve.
 type ServeConfig struct {
 	// Open opens the backend with the host's configuration. It is called when the host configures the
@@ -42,12 +38,12 @@ type ServeConfig struct {
 }
 
 // Serve is the main function of a plugin. It takes over standard output and standard error, and returns
-// when the host ends the plugin, when the host exits, or after SIGTERM. By then the backend has closed or
+// when the host ends the plugin, exits, or executes another program. By then the backend has closed or
 // has run out of time. It gets five seconds, plus the time that it requests if it is a Stopper.
 //
 // Serve ignores SIGINT and SIGHUP, because a terminal sends them to the host as well, and the host uses
-// SIGHUP to reload its configuration. A service manager likewise sends SIGTERM to both, so Serve acts on it
-// only after ten seconds or a second SIGTERM.
+// SIGHUP to reload its configuration. A service manager likewise sends SIGTERM to both, so Serve goes on
+// for as long as the host does, unless a second SIGTERM follows.
 //
 // Serve returns an error if the process was not started by a host (see Launched) or the backend could not
 // be closed.
@@ -69,7 +65,7 @@ func Serve(cfg ServeConfig) error {
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		return cfg.Open(ctx, config)
 	}, cfg.Version)
-	s.linesUp = cfg.LinesUp
+	s.linesUp, s.hostGone = cfg.LinesUp, watchLifeline(os.Stdout)
 
 	var server *grpc.Server
 	served := make(chan struct{})

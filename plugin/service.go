@@ -37,6 +37,8 @@ type service struct {
 	abortStop context.CancelFunc
 	// closeRequested is set once the host has called Close.
 	closeRequested atomic.Bool
+	// hostGone is closed once the host has exited; see watchLifeline.
+	hostGone <-chan struct{}
 	// close shuts the service down: it cancels an Open in progress, stops and closes the backend, and makes
 	// later calls fail with Closed. It takes at most closeBound or, for a Stopper, the time that
 	// closeTimeoutOf returns. Every call returns the result of the first.
@@ -180,8 +182,12 @@ func (s *service) info() *proto.InfoReply {
 	return info
 }
 
-// Info describes the plugin.
+// Info describes the plugin. It is also the host's probe, so it hangs if the backend does.
 func (s *service) Info(context.Context, *proto.InfoRequest) (*proto.InfoReply, error) {
+	b, _, _ := s.currentBackend()
+	if p, ok := b.(Pinger); ok {
+		p.Ping()
+	}
 	return s.info(), nil
 }
 

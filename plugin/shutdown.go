@@ -17,10 +17,6 @@ const (
 	// closeBound is how long a plugin waits for its backend to close after it is told to stop or its host
 	// dies. After that, it relies on the backend's crash safety.
 	closeBound = 5 * time.Second
-	// hostGrace is how long a plugin that receives SIGTERM waits for its host to exit first. Service
-	// managers signal all processes of a service at once, and the host still needs the plugin to release
-	// what it holds.
-	hostGrace = 10 * time.Second
 	// releaseTimeout is the part of closeBound that may be spent releasing the host's locks.
 	releaseTimeout = 2 * time.Second
 )
@@ -47,6 +43,15 @@ func closeTimeoutOf(b backend.Backend) uint64 {
 	return uint64(total.Milliseconds())
 }
 
+func (s *service) isHostGone() bool {
+	select {
+	case <-s.hostGone:
+		return true
+	default:
+		return false
+	}
+}
+
 // shutdown implements service.close, and runs only once.
 func (s *service) shutdown() error {
 	s.mu.Lock()
@@ -54,7 +59,7 @@ func (s *service) shutdown() error {
 	opening, b := s.opening, s.backend
 	s.mu.Unlock()
 	begun := time.Now()
-	if s.closeRequested.Load() || os.Getppid() != parent { // Otherwise the host may still believe that it holds the locks.
+	if s.closeRequested.Load() || s.isHostGone() { // Otherwise the host may still believe that it holds the locks.
 		s.hostSessions.releaseAll(b)
 	}
 	rest := closeBound - time.Since(begun)
@@ -100,17 +105,17 @@ func runBounded(end <-chan struct{}, timeout time.Duration, what string, f func(
 	}
 }
 
-// awaitShutdown closes the service after SIGTERM or when the host exits. It returns true once the service
+// awaitShutdown closes the service when the host exits or after two SIGTERMs. It returns true once the service
 // is closed and the server should stop, or false if served is closed before shutdown begins.
 //
-// After SIGTERM it first waits until the host exits, hostGrace passes, or another SIGTERM arrives. A
-// further SIGTERM aborts Stopper.Stop. So does the host's death, unless only a SIGTERM has asked for the stop.
+// Service managers signal all processes of a service at once, and the host needs its plugin while it drains. So the first
+// SIGTERM only marks the host's exit as intended. A SIGTERM after the close has begun aborts Stopper.Stop. So does the
+// host's death, unless only a SIGTERM has asked for the stop.
 func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) bool {
 	terminated := make(chan os.Signal, 1)
 	signal.Notify(terminated, syscall.SIGTERM)
 	defer signal.Stop(terminated)
-	gone, stop := watchParent(parent)
-	defer stop()
+	gone := s.hostGone
 
 	var closed chan struct{} // Created when closing begins, and closed when it ends.
 	begin := func() {
@@ -120,8 +125,7 @@ func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) boo
 			close(closed)
 		}()
 	}
-	var late <-chan time.Time  // Fires when the host has had time to receive its answer.
-	var grace <-chan time.Time // Fires when the host has had time to exit.
+	var late <-chan time.Time // Fires when the host has had time to receive its answer.
 	signaled := false
 	for {
 		done := closed
@@ -144,23 +148,17 @@ func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) boo
 			}
 			return closed != nil
 		case <-terminated:
-			signaled = true
 			switch {
 			case closed != nil:
 				logger.Warn("received another SIGTERM: closing the backend immediately")
 				s.abortStop()
-			case grace == nil && !s.closeRequested.Load() && os.Getppid() == parent:
-				logger.Info("received SIGTERM: waiting for the host to exit first; send SIGTERM again to close the backend now", "host_pid", parent, "at_most", hostGrace)
-				grace = time.After(hostGrace)
+			case !signaled && !s.closeRequested.Load():
+				logger.Info("received SIGTERM: waiting for the host to exit first; send SIGTERM again to close the backend now")
 			default:
 				logger.Info("received SIGTERM: closing the backend")
 				begin()
 			}
-		case <-grace:
-			if closed == nil {
-				logger.Info("the host is still running after SIGTERM: closing the backend")
-				begin()
-			}
+			signaled = true
 		case <-gone:
 			gone = nil
 			// A host that exits after SIGTERM need not close its plugin, and the service manager waits for both. Any other
@@ -170,7 +168,7 @@ func (s *service) awaitShutdown(served <-chan struct{}, logger hclog.Logger) boo
 			}
 			late = nil // Nobody is waiting for an answer any longer.
 			if closed == nil {
-				logger.Warn("the host is gone: closing the backend", "host_pid", parent)
+				logger.Warn("the host is gone: closing the backend")
 				begin()
 			}
 		}

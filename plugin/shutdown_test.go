@@ -152,16 +152,28 @@ func TestStopWhenSignalled(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
-// The plugin waits at most ten seconds for a host that keeps running.
-func TestStopWithoutTheHost(t *testing.T) {
+// A plugin that dies during its stop may have lost what it was handing over.
+func TestPluginDiesDuringStop(t *testing.T) {
+	stopped := filepath.Join(t.TempDir(), "stopped")
+	c := openRestarting(t, plugin.Config{Path: testPlugin, Configuration: map[string]string{"stop": "wait", "stop_timeout": "1m", "stopped_file": stopped}})
+	result := make(chan error, 1)
+	go func() { result <- c.Close() }()
+	waitForFile(t, stopped, "stopping\n")
+	require.NoError(t, syscall.Kill(c.PID(), syscall.SIGKILL))
+	require.ErrorContains(t, <-result, "died before it had finished its stop")
+}
+
+// A host that drains after SIGTERM keeps its plugin and its locks.
+func TestPluginOutlastsADrainingHost(t *testing.T) {
 	t.Parallel()
 	s := openStopping(t, "pass", "1m")
-	begun := time.Now()
+	lock, err := s.Lock(t.Context(), backend.LockOptions{Key: "job"})
+	require.NoError(t, err)
 	require.NoError(t, syscall.Kill(s.PID(), syscall.SIGTERM))
-	<-s.Done()
-	require.GreaterOrEqual(t, time.Since(begun), 10*time.Second)
-	s.log.has(t, "the host is still running after SIGTERM: closing the backend")
-	requireFile(t, s.stopped, "stopping\nstopped\n")
-	require.FileExists(t, s.closed)
+	_, err = s.Get(within(t, 11*time.Second), "hang", backend.GetOptions{})
+	require.ErrorIs(t, err, backend.ErrNoQuorum)
+	require.NoError(t, lock.Unlock(t.Context()))
+	require.NoFileExists(t, s.stopped)
 	require.NoError(t, s.Close())
+	requireFile(t, s.stopped, "stopping\nstopped\n")
 }

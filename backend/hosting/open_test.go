@@ -156,13 +156,14 @@ func clientOf(t *testing.T, s *Store) *plugin.Client {
 	return b.(*plugin.Client)
 }
 
-// If the plugin's binary has disappeared, a call waits until its own deadline.
+// While no plugin can start, a call waits until its own deadline.
 func TestPluginDoesNotStartAgain(t *testing.T) {
-	path := t.TempDir() + "/plugin"
-	require.NoError(t, os.Link(memoryPlugin, path))
+	link, path := t.TempDir()+"/plugin", t.TempDir()+"/script"
+	require.NoError(t, os.Link(memoryPlugin, link))
+	require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\nexec "+link+"\n"), 0o700))
 	s, err := Open(map[string]string{"plugin_path": path, "memory": "true"}, nil)
 	require.NoError(t, err)
-	require.NoError(t, os.Remove(path))
+	require.NoError(t, os.Remove(link))
 	client := clientOf(t, s)
 	require.NoError(t, syscall.Kill(client.PID(), syscall.SIGKILL))
 	<-client.Done()
@@ -177,6 +178,20 @@ func TestPluginDoesNotStartAgain(t *testing.T) {
 	require.ErrorIs(t, s.Delete(t.Context(), "k", false), backend.ErrClosed)
 	_, err = s.List(t.Context(), "", "", 0)
 	require.ErrorIs(t, err, backend.ErrClosed)
+}
+
+func TestPluginRestartsAlthoughItsFileWasUpgraded(t *testing.T) {
+	path := t.TempDir() + "/plugin"
+	require.NoError(t, os.Link(memoryPlugin, path))
+	s, err := Open(map[string]string{"plugin_path": path, "memory": "true"}, nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	require.NoError(t, os.Remove(path))
+	require.NoError(t, os.WriteFile(path, []byte("the next release"), 0o700))
+	client := clientOf(t, s)
+	require.NoError(t, syscall.Kill(client.PID(), syscall.SIGKILL))
+	<-client.Done()
+	require.NoError(t, s.Put(t.Context(), "k", nil, false))
 }
 
 // A plugin that keeps dying is restarted with backoff.

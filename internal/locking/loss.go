@@ -35,7 +35,7 @@ func lossOfKey(e *backend.Entry) loss {
 func lossOfExpiry(s *session) loss {
 	why := fmt.Sprintf("its session has expired, because no renewal was acknowledged for %v", s.ttl)
 	if s.renewErr == nil {
-		return loss{backend.LockLost, why + "; no renewal failed either, so this process was paused or overloaded, or did not renew the session"}
+		return loss{backend.LockLost, why + "; no renewal failed either, so this process or its node was paused or overloaded, or did not renew the session"}
 	}
 	return loss{backend.LockLost, fmt.Sprintf("%s; the last attempt failed with: %v", why, s.renewErr)}
 }

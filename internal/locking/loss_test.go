@@ -30,7 +30,7 @@ func TestLostLockSaysWhy(t *testing.T) {
 				return nil, nil
 			})
 			f.elapse(backend.DefaultLockTTL)
-		}, backend.LockLost, "this process was paused or overloaded"},
+		}, backend.LockLost, "this process or its node was paused or overloaded"},
 		"another process destroys the session": {func(f *fixture, l *lock) {
 			require.NoError(f, f.mem.DestroySession(f.ctx, l.Session()))
 		}, backend.LockLost, "its key was released, because someone destroyed its session"},

@@ -20,6 +20,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/harness/cluster"
+	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 	"github.com/chord-plugin/chord-plugin/internal/testutil/testbinary"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
@@ -110,6 +111,33 @@ func TestChanges(t *testing.T) {
 	out, err := exec.CommandContext(ctx, "node", "-e", script, testPlugin).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Equal(t, "app/k\nTooOld\nUnsupported\n", string(out))
+}
+
+// grpc-js closes a connection that has been idle for half an hour. The plugin follows the host's process instead.
+func TestPluginOutlastsAConnectionAndEndsWithItsHost(t *testing.T) {
+	const script = `(async () => {
+  const { promisify } = require('node:util');
+  const grpc = require('@grpc/grpc-js');
+  const { Client } = grpc;
+  const impatient = { 'grpc.client_idle_timeout_ms': 1000, 'grpc.use_local_subchannel_pool': 1 };
+  Object.defineProperty(grpc, 'Client', { value: function (to, secure, options) { return new Client(to, secure, { ...options, ...impatient }); } });
+  const chord = await require('./chord.js').Chord.open(process.argv[1], { closed_file: process.argv[2] });
+  const channel = chord.client.getChannel();
+  const idle = promisify(channel.watchConnectivityState.bind(channel));
+  await idle(grpc.connectivityState.READY, Infinity);
+  await chord.call('Put', { key: Buffer.from('k') });
+  console.log(chord.process.pid);
+  process.kill(process.pid, 'SIGKILL');
+})()`
+	closed := filepath.Join(t.TempDir(), "closed")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	out, _ := exec.CommandContext(ctx, "node", "-e", script, testPlugin, closed).CombinedOutput() // The host is killed.
+	require.Regexp(t, `^\d+\n$`, string(out))
+	require.NoError(t, process.Wait(ctx, "the plugin to close its backend", func(context.Context) error {
+		_, err := os.Stat(closed)
+		return err
+	}))
 }
 
 // The documentation shows the example's actual output.

@@ -17,6 +17,9 @@ const (
 
 // supervise restarts the backend whenever it dies.
 func (s *Supervisor) supervise(p Process) {
+	if s.cfg.Release != nil {
+		defer s.cfg.Release()
+	}
 	pause := time.Duration(0)
 	for {
 		began := time.Now()
@@ -78,20 +81,24 @@ func (s *Supervisor) giveUp(reason *backend.Error) {
 	s.markDone()
 }
 
-// restart starts a replacement after a delay, retrying until it succeeds, and returns the delay for the next restart.
+// restart starts a replacement after a delay, retrying while that may succeed, and returns the delay for the next restart.
 // It returns nil if the supervisor has stopped.
 func (s *Supervisor) restart(pause time.Duration) (Process, time.Duration) {
 	wait := s.cfg.Pause
 	if wait == nil {
 		wait = sleep.For
 	}
-	for wait(s.ctx, pause) == nil {
+	for attempt := 1; wait(s.ctx, pause) == nil; attempt++ {
 		pause = min(max(2*pause, minRestartDelay), maxRestartDelay)
 		p, err := s.startInRing()
 		if err == nil {
 			return p, pause
 		}
 		if !s.markFailed(err) {
+			break
+		}
+		if errors.Is(err, ErrRestartHost) || attempt == s.cfg.MaxFailedStarts {
+			s.giveUp(backend.Errorf(backend.Closed, "", "%s has died, and cannot be started again: %w", s.cfg.Subject, err))
 			break
 		}
 		s.cfg.Log.Error(s.cfg.Subject+" failed to start", "error", err, "next_attempt_in", pause)

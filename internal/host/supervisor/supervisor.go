@@ -6,6 +6,7 @@ package supervisor
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,9 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
+
+// ErrRestartHost marks an error of Config.Start that no further attempt can overcome. The supervisor stops.
+var ErrRestartHost = errors.New("restart the host")
 
 // A Process is a backend that can die.
 type Process interface {
@@ -30,6 +34,10 @@ type Config struct {
 	Subject string
 	// Start starts a replacement. If it is nil, the backend is never restarted, and need not be a Process.
 	Start func(context.Context) (Process, error)
+	// Release, if set, frees what Start needs. It is called once Start will not be called again.
+	Release func()
+	// MaxFailedStarts is after how many failed starts in a row the supervisor stops. Default: it keeps trying.
+	MaxFailedStarts int
 	// HasRing is set if the backend's Status reports a ring, in which every replacement must be too.
 	HasRing bool
 	// Timeout bounds each call that the supervisor makes itself.

@@ -12,6 +12,8 @@ type Hooks struct {
 	Started func(pid int)
 	// Pause replaces the backoff before a restart.
 	Pause func(ctx context.Context, backoff time.Duration) error
+	// ProbeInterval replaces the interval of the watchdog, which kills a process that has not answered for ten of them.
+	ProbeInterval time.Duration
 }
 
 // Open is plugin.Open with hooks: config is a plugin.Config, and client a *plugin.Client. Package plugin sets it. It

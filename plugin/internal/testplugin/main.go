@@ -41,7 +41,7 @@ var linger atomic.Bool
 // open opens the backend. It accepts these settings:
 //
 //   - "max_value_size": the limit on values.
-//   - "memory": ignored, because the backend is always in memory.
+//   - "memory", "data_dir": ignored, because the backend is always in memory.
 //   - "admin": "true" announces the admin interface.
 //   - "blind": "true" hides all capabilities beyond backend.Backend.
 //   - "linger": "true" keeps the process alive after it has stopped serving.
@@ -71,7 +71,7 @@ func open(ctx context.Context, config map[string]string) (backend.Backend, backe
 				return nil, nil, backend.Errorf(backend.Invalid, "", "stop_timeout is %q and must be a duration", value)
 			}
 			m.stopTimeout = d
-		case "memory", "closed_file", "admin", "blind", "open", "close", "stop", "stopped_file", "rolled_back_file":
+		case "memory", "data_dir", "closed_file", "admin", "blind", "open", "close", "stop", "stopped_file", "rolled_back_file":
 		default:
 			return nil, nil, backend.Errorf(backend.Invalid, "", "there is no setting %q", name)
 		}
@@ -103,17 +103,23 @@ type faultyStore struct {
 
 	// hung counts the calls that blocked, and canceled counts those that were ended by their context.
 	hung, canceled atomic.Int64
+	deadlocked     atomic.Bool
 	once           sync.Once
 	ended          chan struct{}
 }
 
-// Get serves special keys: "hangs" returns the counters hung and canceled, and "env/NAME" returns an
-// environment variable.
+// Get serves special keys: "hangs" returns the counters hung and canceled, "env/NAME" returns an
+// environment variable, "setting/NAME" returns a setting, and "deadlock" makes Ping hang from then on.
 func (m *faultyStore) Get(ctx context.Context, key string, opts backend.GetOptions) (*backend.Entry, error) {
 	name, isEnv := strings.CutPrefix(key, "env/")
+	setting, isSetting := strings.CutPrefix(key, "setting/")
 	switch {
 	case key == "hangs":
 		return &backend.Entry{Key: key, Value: fmt.Appendf(nil, "%d %d", m.hung.Load(), m.canceled.Load())}, nil
+	case key == "deadlock":
+		m.deadlocked.Store(true)
+	case isSetting:
+		return &backend.Entry{Key: key, Value: []byte(m.config[setting])}, nil
 	case isEnv:
 		if value, ok := os.LookupEnv(name); ok {
 			return &backend.Entry{Key: key, Value: []byte(value)}, nil
@@ -219,6 +225,12 @@ func (m *faultyStore) injectFault(ctx context.Context, key string, late backend.
 		<-m.ended
 	}
 	return nil
+}
+
+func (m *faultyStore) Ping() {
+	if m.deadlocked.Load() {
+		<-m.ended
+	}
 }
 
 func (m *faultyStore) StopTimeout() time.Duration { return m.stopTimeout }
