@@ -222,7 +222,7 @@ func TestKeys(t *testing.T) {
 	waitConverged(t, 10*time.Second, a, b)
 	for _, key := range []byte{0, 2} {
 		c := start(t, with(fmt.Sprintf("c%d", key), key))
-		n, err := c.Join([]string{a.Self().GossipAddr})
+		n, err := c.Join([]string{a.Self().GossipAddr, c.Self().GossipAddr}) // The name of a service resolves to both.
 		require.Zero(t, n)
 		require.ErrorContains(t, err, "the gossip keys differ")
 		require.Len(t, c.Members(), 1)

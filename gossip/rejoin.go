@@ -94,11 +94,15 @@ func (g *Gossip) joinAll(hostPorts, seeds []string) (int, error) {
 		defer mu.Unlock()
 		joined, errs = joined+n, append(errs, err)
 	}
+	own := g.Self().GossipAddr // A name may resolve to this node too, whose answer would hide the failures of all others.
 	for _, hostPort := range hostPorts {
 		wg.Go(func() {
 			addrs, err := g.lookUp(hostPort)
 			record(0, err)
 			for _, addr := range addrs {
+				if addr == own {
+					continue
+				}
 				g.mu.Lock()
 				g.warnLoopback(addr)
 				g.mu.Unlock()
