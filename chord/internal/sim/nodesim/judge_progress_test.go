@@ -22,6 +22,9 @@ const (
 	recoveryBound = 3 * time.Minute
 	// callBound is the time within which a call succeeds at a healthy node that has a healthy majority.
 	callBound = 10 * time.Second
+	// listTrips is how many round trips a listing of all keys may add to callBound. A run leaves up to 3,000 keys, and
+	// a page has as few as 16.
+	listTrips = 200
 	// lateBound is how long after its deadline any call may return. A snapshot still tells the members
 	// to resume, and then to drop their views.
 	lateBound = 5 * time.Second
@@ -41,7 +44,7 @@ func (m *machine) serves() error {
 	}
 	err := setBoth(ctx, n, "serves/"+m.name, nil)
 	if err == nil {
-		_, err = n.List(ctx, query)
+		_, err = n.List(within(callBound+listTrips*2*m.w.far), query)
 	}
 	if err != nil {
 		return fmt.Errorf("%s does not serve: %w", m, err)
