@@ -255,12 +255,33 @@ func (i *Instance) Leave(ctx context.Context) error {
 	if err := node.Leave(ctx); err != nil {
 		return err
 	}
+	i.markLeft()
+	return nil
+}
+
+// Stop prepares the member for Close, which must follow. The member leaves the ring if it is in memory or above
+// Config.Floor, together with others that are stopping. Stop waits as long as that handover advances, or until ctx ends.
+//
+// It returns a backend.NoQuorum error if the stop takes the quorum from members that keep running, or loses data in
+// memory. The only member of a ring that was founded alone is expected to lose its data.
+func (i *Instance) Stop(ctx context.Context) error {
+	node := i.Node()
+	left, err := node.membership.Stop(ctx)
+	if left {
+		i.markLeft()
+	}
+	if node.cfg.Expect == 1 && node.Health().Members == 1 {
+		return nil
+	}
+	return err
+}
+
+func (i *Instance) markLeft() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if !i.Left() {
 		close(i.left)
 	}
-	return nil
 }
 
 // withNode calls f with the current node. If f had no effect because that node was removed from the ring,

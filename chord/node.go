@@ -106,7 +106,7 @@ func (n *Node) wire(self *bootstrap.Identity) {
 	n.watch = watch.New(c, n.replica, n.list, n.feed)
 	n.gc = gc.New(c, n.replica, n.repair, gc.Options{TombstoneAge: cfg.tombstoneAge, Rate: cfg.RepairRate})
 	n.membership = membership.New(c, n.replica, n.fencing, n.repair, n.watch, membership.Options{
-		Tokens: cfg.Tokens, ReapAfter: cfg.ReapAfter, SyncRate: cfg.SyncRate,
+		Tokens: cfg.Tokens, ReapAfter: cfg.ReapAfter, Floor: cfg.Floor, SyncRate: cfg.SyncRate,
 	})
 	n.bootstrap = bootstrap.New(c, n.membership, self)
 	n.health = health.New(c, n.replica, n.repair, n.membership, n.bootstrap, n.fencing, health.Options{

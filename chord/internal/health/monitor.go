@@ -26,6 +26,7 @@ type Repairer interface {
 
 // Reconfigurer is the part of membership.Reconfigurer that this package uses.
 type Reconfigurer interface {
+	AwaitsSpare(conf *ring.Configuration, up func(ring.Member) bool) bool
 	Departing() bool
 	Downtime(member ring.ID) time.Duration
 	InMemory(member ring.ID) bool
@@ -65,7 +66,9 @@ type Monitor struct {
 	fencing    Fencer
 	opts       Options
 
-	httpAddr  atomic.Pointer[string] // the current value of opts.HTTPAddr
+	httpAddr atomic.Pointer[string] // the current value of opts.HTTPAddr
+	// wasReady is set once the node has been ready. A later failure of another member must not make all of them unready.
+	wasReady  atomic.Bool
 	clocks    clockSkews
 	shrinkage shrinkage
 	siblings  siblings

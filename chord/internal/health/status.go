@@ -103,7 +103,10 @@ func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
 		return "this member does not hold all of its copies yet"
 	case !live.hasQuorum(conf):
 		return "too few members answer this node"
+	case !mon.wasReady.Load() && mon.membership.AwaitsSpare(conf, live.working):
+		return "the ring is still removing members that are down, and cannot spare another"
 	}
+	mon.wasReady.Store(true)
 	return mon.notReadyAsSibling(conf, live)
 }
 

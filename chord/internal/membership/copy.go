@@ -157,7 +157,7 @@ func (s *keyCopier) roundTrip() time.Duration { return s.reconfigurer.core.Peers
 
 // batch returns the size of the next requests.
 func (s *keyCopier) batch() batch {
-	return batchFor(s.idle.Load(), s.roundTrip(), s.reconfigurer.syncRate.Load(), s.cellBytes.Load())
+	return batchFor(s.idle.Load() || s.hurries(), s.roundTrip(), s.reconfigurer.syncRate.Load(), s.cellBytes.Load())
 }
 
 func (s *keyCopier) Page(member ring.Node, after string, timeout time.Duration) (transfer.Page, error) {
@@ -307,8 +307,11 @@ func (s *keyCopier) throttle() error {
 	s.pacerMu.Lock()
 	defer s.pacerMu.Unlock()
 	idle := s.idle.Load() && s.reconfigurer.core.Activity.Idle()
-	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), idle || s.chasesWriters(), s.roundTrip())
+	return s.pacer.spend(s.ctx, int(s.unpaced.Swap(0)), idle || s.hurries() || s.chasesWriters(), s.roundTrip())
 }
+
+// hurries reports whether the ring has a floor. Its orchestrator then waits for the change, or kills a member that does.
+func (s *keyCopier) hurries() bool { return s.reconfigurer.opts.Floor > 0 }
 
 // chasesWriters reports whether the copy has already scanned as many keys as its sources had at the start. Writers
 // then add keys ahead of it, such as the statuses of transactions, and it might never pass them if it slept.

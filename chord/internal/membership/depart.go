@@ -48,7 +48,7 @@ func (r *Reconfigurer) finishDeparture(conf *ring.Configuration) error {
 	if err := r.core.Store.SetDeparting(false); err != nil {
 		return err
 	}
-	if !r.driver.Leaving() {
+	if !r.Leaving() {
 		r.core.FailRemoved(removedReason)
 	}
 	return nil

@@ -91,7 +91,7 @@ func (r *Reconfigurer) step() error {
 		if r.Departing() {
 			return r.finishDeparture(conf)
 		}
-		if r.core.Role == mesh.RoleMember && !r.driver.Leaving() {
+		if r.core.Role == mesh.RoleMember && !r.Leaving() {
 			return r.requestJoin(conf)
 		}
 		r.pollUnconfirmed(conf)
@@ -101,6 +101,9 @@ func (r *Reconfigurer) step() error {
 		r.startCopy(st)
 	} else {
 		r.stopCopy()
+	}
+	if r.gathering() && !conf.Joint() {
+		return reconfig.ErrNotDue
 	}
 	// The member whose turn it is polls the others, and reads and writes the register. A joiner has to
 	// discover the ring and connect before it can ask. Only Step reads these timeouts.

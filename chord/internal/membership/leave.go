@@ -11,8 +11,6 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/reconfig"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
-	"github.com/chord-plugin/chord-plugin/gossip"
-	"github.com/chord-plugin/chord-plugin/mesh"
 )
 
 // propagationTimeout bounds the wait for other members to learn of a new configuration.
@@ -27,26 +25,26 @@ func (r *Reconfigurer) Leave(ctx context.Context) error {
 	if r.core.Store == nil {
 		return backend.Errorf(backend.Invalid, "", "a client owns no keys to hand over; stop it instead")
 	}
-	if r.isOnlyMember(r.core.State().Placement.Configuration()) {
-		return r.stayAsOnlyMember(ctx)
+	for r.awaitOtherMember(ctx) {
+		r.driver.Leave()
+		r.wake()
+		r.core.Log.Info("leaving the ring")
+		var isLast bool
+		err := r.awaitConfig(ctx, func(conf *ring.Configuration) bool {
+			isLast = r.isOnlyMember(conf)
+			_, in := conf.Member(r.core.ID)
+			return isLast || !in && !conf.Joint() && !r.Departing()
+		})
+		if err != nil {
+			return r.changeWaitError(err, "this member will continue to leave as soon as it can")
+		}
+		if !isLast {
+			r.core.Log.Info("member has left the ring")
+			return nil
+		}
+		r.driver.CancelLeave()
 	}
-	r.driver.Leave()
-	r.wake()
-	r.core.Log.Info("leaving the ring")
-	var isLast bool
-	err := r.awaitConfig(ctx, func(conf *ring.Configuration) bool {
-		isLast = r.isOnlyMember(conf)
-		_, in := conf.Member(r.core.ID)
-		return isLast || !in && !conf.Joint() && !r.Departing()
-	})
-	switch {
-	case err != nil:
-		return r.changeWaitError(err, "this member will continue to leave as soon as it can")
-	case isLast:
-		return r.stayAsOnlyMember(ctx)
-	}
-	r.core.Log.Info("member has left the ring")
-	return nil
+	return backend.Errorf(backend.Invalid, "", "this is the only member of the ring, so no other member can take its keys. Stop it instead; it keeps its data")
 }
 
 // isOnlyMember reports whether all other members have handed their keys over to this one.
@@ -54,19 +52,14 @@ func (r *Reconfigurer) isOnlyMember(conf *ring.Configuration) bool {
 	return !conf.Joint() && len(conf.New.Members) == 1 && conf.New.Has(r.core.ID)
 }
 
-// stayAsOnlyMember ends a leave that cannot succeed. The caller may be about to stop this node. Members that have just left
-// cannot stop until they have heard from it (see finishDeparture), so it gives them up to propagationTimeout.
-func (r *Reconfigurer) stayAsOnlyMember(ctx context.Context) error {
-	r.driver.CancelLeave()
+// awaitOtherMember reports whether the ring has a member that could take this one's keys. If not, the caller may be about to
+// stop this node. Joiners would lose their ring, and members that have just left cannot stop until they have heard from it
+// (see finishDeparture), so it gives both up to propagationTimeout.
+func (r *Reconfigurer) awaitOtherMember(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
-	isFormerMember := func(n gossip.Node) bool {
-		return n.ID != r.core.ID && n.Role == string(mesh.RoleMember) && n.State == gossip.Alive
-	}
-	for ctx.Err() == nil && slices.ContainsFunc(r.core.Gossip.Members(), isFormerMember) {
-		_ = core.Sleep(ctx, core.ReconfigPollInterval) // the loop condition checks ctx
-	}
-	return backend.Errorf(backend.Invalid, "", "this is the only member of the ring, so no other member can take its keys. Stop it instead; it keeps its data")
+	_ = r.awaitConfig(ctx, func(conf *ring.Configuration) bool { return !r.isOnlyMember(conf) || !r.hasOutsiders(conf) })
+	return !r.isOnlyMember(r.core.State().Placement.Configuration())
 }
 
 // AwaitConfigPropagation polls the members until all that answer have entered this node's configuration, for

@@ -48,6 +48,8 @@ type ProgressReply struct {
 	DataBytes uint64 `codec:",omitempty"`
 	// Zone is the zone in the member's settings, once the member counts toward quorums.
 	Zone string `codec:",omitempty"`
+	// Stopping is set once the member has begun to stop.
+	Stopping bool `codec:",omitempty"`
 	// Unconfirmed is the change that waits for the operator at the member: a backend.ZoneChange, as JSON.
 	Unconfirmed []byte `codec:",omitempty"`
 }
@@ -76,7 +78,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 		return nil, err
 	}
 	conf := st.Placement.Configuration()
-	reply := &ProgressReply{Epoch: conf.Epoch, Clean: st.Purged(), Level: r.acceptableLevel(conf)}
+	reply := &ProgressReply{Epoch: conf.Epoch, Clean: st.Purged(), Level: r.acceptableLevel(conf), Stopping: r.driver.Stopping()}
 	if s := r.copierFor(st); s != nil {
 		reply.Synced = s.done.Load() && r.core.InQuorum()
 		reply.Sync, reply.Held = s.progress()
@@ -105,7 +107,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 func toAnswers(replies map[ring.ID]*ProgressReply) map[ring.ID]reconfig.MemberProgress {
 	answers := map[ring.ID]reconfig.MemberProgress{}
 	for id, p := range replies {
-		answers[id] = reconfig.MemberProgress{Epoch: p.Epoch, Copied: p.Synced, Work: p.Work, Held: p.Held, Clean: p.Clean, Level: p.Level, Zone: p.Zone}
+		answers[id] = reconfig.MemberProgress{Epoch: p.Epoch, Copied: p.Synced, Work: p.Work, Held: p.Held, Clean: p.Clean, Level: p.Level, Zone: p.Zone, Stopping: p.Stopping}
 	}
 	return answers
 }

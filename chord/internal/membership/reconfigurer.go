@@ -59,6 +59,7 @@ type Watcher interface {
 type Options struct {
 	Tokens    int
 	ReapAfter time.Duration
+	Floor     int
 	SyncRate  int
 }
 
@@ -77,6 +78,8 @@ type Reconfigurer struct {
 	epochFollower *epochFollower
 	syncRate      atomic.Int64 // the current value of opts.SyncRate
 	sawACLs       atomic.Bool  // see OnACLsEnabled
+	// stoppingSince is when Stop was called, or nil.
+	stoppingSince atomic.Pointer[time.Time]
 
 	// informed holds the members that know of this node's departure. Only finishDeparture uses it.
 	informed map[ring.ID]bool
@@ -100,7 +103,7 @@ type Reconfigurer struct {
 func New(c *core.Core, replica Replica, fencing Fencer, repair Repairer, watch Watcher, opts Options) *Reconfigurer {
 	r := &Reconfigurer{core: c, replica: replica, fencing: fencing, repair: repair, watch: watch, opts: opts, kick: make(chan struct{}, 1), informed: map[ring.ID]bool{}}
 	full := func(member ring.ID) bool { return c.Peers.Full(member.Node()) }
-	r.driver = reconfig.New(reconfig.Config{Self: c.ID, BaseLevel: c.BaseLevel, Level: c.Level, ReapAfter: opts.ReapAfter, Impaired: c.Peers.Impaired, Full: full, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
+	r.driver = reconfig.New(reconfig.Config{Self: c.ID, BaseLevel: c.BaseLevel, Level: c.Level, ReapAfter: opts.ReapAfter, Floor: opts.Floor, Impaired: c.Peers.Impaired, Full: full, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
 	r.epochFollower = newEpochFollower(r)
 	r.SetSyncRate(opts.SyncRate)
 	return r
@@ -138,8 +141,11 @@ func (r *Reconfigurer) Start() {
 // SetSyncRate changes how many bytes per second this member copies during a ring change.
 func (r *Reconfigurer) SetSyncRate(bytesPerSecond int) { r.syncRate.Store(int64(bytesPerSecond)) }
 
-// Leaving reports whether this member was asked to leave the ring.
-func (r *Reconfigurer) Leaving() bool { return r.driver.Leaving() }
+// Leaving reports whether this member was asked to leave the ring, or is stopping and has no place in it.
+func (r *Reconfigurer) Leaving() bool {
+	st := r.core.State()
+	return r.driver.Leaving() || r.driver.Stopping() && (st == nil || !st.Member)
+}
 
 // Self returns this node's entry for a ring configuration.
 func (r *Reconfigurer) Self() ring.Member {
@@ -156,8 +162,9 @@ func (r *Reconfigurer) Downtime(member ring.ID) time.Duration { return r.driver.
 // ReapAfter returns how long a member of conf with a disk may be down before it is removed. The result is 0 if such
 // members stay, as long as no others return or join.
 func (r *Reconfigurer) ReapAfter(conf *ring.Configuration) time.Duration {
-	remains := func(m ring.Member) bool { return r.core.Alive(m.ID) && !r.InMemory(m.ID) }
-	if !reconfig.MayReap(&conf.New, remains) {
+	up := func(m ring.Member) bool { return r.core.Alive(m.ID) }
+	remains := func(m ring.Member) bool { return up(m) && !r.InMemory(m.ID) }
+	if !r.driver.MayReap(&conf.New, up, remains) {
 		return 0
 	}
 	return max(r.opts.ReapAfter, 0)

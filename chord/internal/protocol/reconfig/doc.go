@@ -16,7 +16,8 @@
 //
 // plan.go decides what a change contains: the requests (requests.go), the dead members (reap.go), and the
 // members whose settings name another zone (zones.go). Joins and moves that would lower the number of copies
-// wait for the operator (confirm.go).
+// wait for the operator (confirm.go). A ring without an operator also follows its members' starts and stops (floor.go,
+// stop.go).
 //
 // A driver that dies leaves a joint configuration, which other members end. Enter moves a node from one
 // configuration to the next. Force recovers a ring that has lost too many members.

@@ -31,9 +31,9 @@ type scriptedRing struct {
 
 	// All maps are by name. A silent member does not answer, but gossip still reports it alive. A busy member
 	// never finishes copying. gossiped overrides a member's setting in gossip.
-	down, silent, busy, inMemory map[string]bool
-	settings, gossiped           map[string]string
-	joiners                      []ring.Member
+	down, silent, busy, inMemory, stopping map[string]bool
+	settings, gossiped                     map[string]string
+	joiners                                []ring.Member
 	// copying makes the busy members report progress.
 	copying      bool
 	incarnations int
@@ -44,7 +44,7 @@ type scriptedRing struct {
 func newScriptedRing(t *testing.T, members string, zoned bool) *scriptedRing {
 	r := &scriptedRing{
 		t: t, now: began, down: map[string]bool{}, silent: map[string]bool{}, busy: map[string]bool{}, inMemory: map[string]bool{},
-		settings: map[string]string{}, gossiped: map[string]string{},
+		stopping: map[string]bool{}, settings: map[string]string{}, gossiped: map[string]string{},
 	}
 	conf := &ring.Configuration{RingID: "00000000000000000000000000000001", Epoch: 1, Level: ring.Level, New: ring.Side{Replicas: 5}}
 	var m ring.Member
@@ -164,7 +164,7 @@ func (r *scriptedRing) PollProgress(conf *ring.Configuration) map[ring.ID]Member
 	answers := map[ring.ID]MemberProgress{}
 	for _, m := range conf.All() {
 		if !r.isDown(m) && !r.silent[m.Name] {
-			a := MemberProgress{Epoch: conf.Epoch, Copied: !r.busy[m.Name], Clean: true, Level: ring.Level, Zone: r.settings[m.Name]}
+			a := MemberProgress{Epoch: conf.Epoch, Copied: !r.busy[m.Name], Clean: true, Level: ring.Level, Zone: r.settings[m.Name], Stopping: r.stopping[m.Name]}
 			if r.copying && !a.Copied {
 				a.Work = uint64(r.now.Unix())
 			}

@@ -17,7 +17,7 @@ func (d *Driver) begin(r Ring, conf *ring.Configuration, turn bool) (waiting, er
 	p := planner{Driver: d, env: r, conf: conf, turn: turn, zones: r.Zones(), up: d.Down.up}
 	c, err := p.plan()
 	d.setUnconfirmed(c.unconfirmed)
-	if err != nil || c.next == nil {
+	if (err != nil || c.next == nil) && !d.Stopping() {
 		d.cancelRemovalsOfReturned(r, conf)
 		return c.waiting, err
 	}
@@ -25,23 +25,14 @@ func (d *Driver) begin(r Ring, conf *ring.Configuration, turn bool) (waiting, er
 	if err := d.checkAnswers(conf, c.Plan, answers); err != nil {
 		return nil, err
 	}
-	if c.next.New.HasZones() {
-		// Gossip is late: it may report the zone of an earlier incarnation, and it finds the members of a lost
-		// zone dead one at a time. Plan again with what the members themselves say.
-		p.zones = map[ring.ID]string{}
-		for id, a := range answers {
-			p.zones[id] = a.Zone
-		}
-		p.up = func(m ring.Member) bool {
-			_, answered := answers[m.ID]
-			return answered || !conf.New.Has(m.ID)
-		}
-		if c, err = p.plan(); err != nil || c.next == nil {
-			return c.waiting, err
-		}
-		if err := d.checkAnswers(conf, c.Plan, answers); err != nil {
-			return nil, err
-		}
+	// Gossip is late: it may report the zone of an earlier incarnation, or a member that has just stopped, and it finds
+	// the members of a lost zone dead one at a time. Plan again with what the members themselves say.
+	p.useAnswers(answers)
+	if c, err = p.plan(); err != nil || c.next == nil {
+		return c.waiting, err
+	}
+	if err := d.checkAnswers(conf, c.Plan, answers); err != nil {
+		return nil, err
 	}
 	leaving := slices.DeleteFunc(conf.All(), func(m ring.Member) bool { return c.next.New.Has(m.ID) })
 	details := []any{"epoch", c.next.Epoch, "joining", names(c.Join), "leaving", names(leaving)}
@@ -77,7 +68,7 @@ func (d *Driver) checkAnswers(conf *ring.Configuration, plan ring.Plan, answers 
 	for _, id := range sortedIDs(answers) {
 		a := answers[id]
 		m, _ := conf.Member(id)
-		if id != d.Self && slices.Contains(plan.Remove, id) {
+		if id != d.Self && !a.Stopping && slices.Contains(plan.Remove, id) {
 			d.cancelRemoval(id)
 			return fmt.Errorf("%q was not removed because it is responding", m.Name)
 		}
@@ -97,6 +88,24 @@ type planner struct {
 	turn  bool
 	zones map[ring.ID]string     // the zones in the members' settings
 	up    func(ring.Member) bool // true for nodes that are not members yet
+	// polled is set if the view comes from the members' answers. Only then does it show which of them are stopping.
+	polled   bool
+	stopping map[ring.ID]bool
+}
+
+// useAnswers replaces the view of gossip with the result of a poll.
+func (p *planner) useAnswers(answers map[ring.ID]MemberProgress) {
+	p.polled, p.zones, p.stopping = true, map[ring.ID]string{}, map[ring.ID]bool{}
+	for id, a := range answers {
+		p.zones[id] = a.Zone
+		if a.Stopping {
+			p.stopping[id] = true
+		}
+	}
+	p.up = func(m ring.Member) bool {
+		_, answered := answers[m.ID]
+		return answered || !p.conf.New.Has(m.ID)
+	}
 }
 
 // change is a plan and its result.
@@ -117,8 +126,8 @@ func (p *planner) plan() (change, error) {
 	}
 	backoff := p.checkMembersBackoff(p.env.Now())
 	var held error
-	if backoff != nil && len(remove) > 0 {
-		remove, held = nil, backoff
+	if backoff != nil && len(remove)+len(p.stopping) > 0 {
+		remove, p.stopping, held = nil, nil, backoff
 	}
 	joiners, refused := p.validJoiners(remove)
 	if len(joiners) == 0 && refused != nil {
@@ -182,13 +191,14 @@ func (p *planner) validJoiners(remove []ring.ID) (valid []ring.Member, refused e
 }
 
 // build returns the change that consists of the given parts, and removes the dead members that the joiners
-// replace.
+// replace and the stopping members that can leave.
 func (p *planner) build(remove []ring.ID, joiners []ring.Member, moves []Move) (c change, err error) {
 	c.Plan = ring.Plan{Join: joiners, Remove: slices.Clone(remove), Zones: map[ring.ID]string{}}
 	for _, m := range moves {
 		c.Zones[m.ID] = m.To
 	}
 	p.replaceDead(&c.Plan)
+	p.removeStopping(&c.Plan)
 	c.next, err = p.conf.Begin(c.Plan)
 	return c, err
 }

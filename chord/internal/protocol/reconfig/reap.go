@@ -18,15 +18,11 @@ import (
 const MinTolerantMembers = 3
 
 // MayReap reports whether a side reaps its dead members with disks, if the given members with disks remain. A ring
-// of fewer than MinTolerantMembers would gain no copy, and would lose the quorum that a returning member restores.
-func MayReap(s *ring.Side, remains func(ring.Member) bool) bool {
-	remaining := 0
-	for _, m := range s.Members {
-		if remains(m) {
-			remaining++
-		}
-	}
-	return remaining >= MinTolerantMembers
+// of fewer than MinTolerantMembers would gain no copy, and would lose the quorum that a returning member restores. A
+// ring shrinks below its floor only if it has no member to spare.
+func (d *Driver) MayReap(s *ring.Side, up, remains func(ring.Member) bool) bool {
+	remaining := count(s, remains)
+	return remaining >= MinTolerantMembers && (remaining >= d.Floor || s.Margin(up) == 0)
 }
 
 // lostZones returns the names of the zones in which no member is up.
@@ -72,7 +68,13 @@ func (d *Driver) recentlyLost(zone string) bool {
 // for a member whose data is lost.
 func (p *planner) shouldReap(id ring.ID) bool {
 	gone := p.Down.Downtime(id)
-	return gone > 0 && (p.ReapAfter > 0 && gone >= p.ReapAfter || gone >= p.DownAfter && p.env.InMemory(id))
+	if gone == 0 {
+		return false
+	}
+	if p.ReapAfter > 0 && gone >= p.ReapAfter {
+		return true
+	}
+	return gone >= p.DownAfter && (p.env.InMemory(id) || p.reapsAtOnce(&p.conf.New, p.Down.up) && floorHolds(ruleReapAtOnce))
 }
 
 // addReaped returns remove plus the dead members that are due to be reaped.
@@ -82,7 +84,7 @@ func (p *planner) addReaped(remove []ring.ID) []ring.ID {
 		return remove
 	}
 	lost := lostZones(side, p.up)
-	reapsDisks := MayReap(side, func(m ring.Member) bool {
+	reapsDisks := p.MayReap(side, p.up, func(m ring.Member) bool {
 		return !slices.Contains(remove, m.ID) && !p.shouldReap(m.ID) && !p.env.InMemory(m.ID)
 	})
 	var due []ring.Member
@@ -145,8 +147,8 @@ func (p *planner) replaceDead(plan *ring.Plan) {
 		return
 	}
 	side := &p.conf.New
-	dead := slices.DeleteFunc(p.Down.Members(side), func(m ring.Member) bool {
-		return p.Down.Downtime(m.ID) < p.replaceAfter() || slices.Contains(plan.Remove, m.ID)
+	dead := slices.DeleteFunc(slices.Clone(side.Members), func(m ring.Member) bool {
+		return p.Down.Downtime(m.ID) < p.replaceAfter() && !p.replacesAtOnce(m) || slices.Contains(plan.Remove, m.ID)
 	})
 	places := 0
 	for _, j := range joiners {

@@ -30,3 +30,28 @@ const (
 	// quorums of that epoch could still choose values.
 	ruleEntered
 )
+
+// floorRule identifies a rule by which a ring outlasts the starts and stops of an orchestrator; see floor.go. Without one,
+// the ring loses its quorum or copies needlessly, and never gives a wrong answer. The simulation of whole nodes finds that.
+type floorRule uint8
+
+const (
+	// A stopping member leaves if it can. Otherwise the ring fills up with members that never return.
+	ruleStopLeaves floorRule = iota
+	// A member with a disk keeps its place at the floor. Otherwise each restart copies its keys.
+	ruleFloor
+	// Members that stop together leave in one change. One at a time, they would outlast their grace.
+	ruleTogether
+	// A joiner replaces an absent member at once. Otherwise a quick rollout leaves too many of them.
+	ruleReplace
+	// A ring without a member to spare reaps at once. Otherwise the next kill takes its quorum.
+	ruleReapAtOnce
+	// A starting member is not ready while the ring is regaining a member to spare.
+	ruleSpare
+	// A stopping member waits for a change that needs it.
+	ruleAwaitChange
+	// A stopping member that the ring needs waits for joiners.
+	ruleAwaitJoiner
+	// A stopping member waits out a partition.
+	ruleAwaitQuorum
+)

@@ -3,3 +3,5 @@
 package reconfig
 
 func holds(rule) bool { return true }
+
+func floorHolds(floorRule) bool { return true }
