@@ -155,6 +155,10 @@ sim-node: SEEDS = 60
 sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover reports their coverage)
 	$(RUNSEEDS) -seeds $(SEEDS) -seed $(SEED) $(ARGS)
 
+sim-deploy: SEEDS = 30
+sim-deploy: ## Run SEEDS simulations of an orchestrator that replaces and scales the members, starting at SEED
+	$(RUNSEEDS) -dir bin/deploysim -seeds $(SEEDS) -seed $(SEED) $(ARGS) -- -scenario deployment
+
 sim-hosts: SEEDS = 50
 sim-hosts: ## Run SEEDS simulations of servers on the socket and on an adapter, starting at SEED
 	$(RUNSEEDS) -sim hosts -seeds $(SEEDS) -seed $(SEED) $(ARGS)

@@ -28,6 +28,8 @@ type machine struct {
 	w               *world
 	name, zone, ip  string
 	client, founder bool
+	// memory is set if its node keeps the data in memory.
+	memory bool
 	// The installed version supports the ring levels from baseLevel to level.
 	baseLevel, level int
 	disk             disk
@@ -186,8 +188,11 @@ func (p *process) restartLater() {
 func (p *process) config() chord.Config {
 	w := p.w
 	cfg := chord.Config{
-		Name: p.name, Zone: p.zone, DataDir: dataDir, ReapAfter: w.reap, Replicas: w.replicas,
+		Name: p.name, Zone: p.zone, DataDir: dataDir, ReapAfter: w.reap, Replicas: w.replicas, Floor: w.floor,
 		GossipProfile: "lan", GossipAddr: p.addr(gossipPort), MeshAddr: p.addr(meshPort), Logger: p.logger(),
+	}
+	if p.memory {
+		cfg.DataDir, cfg.Memory = "", true
 	}
 	if *seed%2 == 0 {
 		cfg.GossipKeys = [][]byte{make([]byte, 16)}

@@ -30,7 +30,7 @@ import (
 var ruleSets = []*mutation.Rules{
 	barrier.Rules, register.Rules, ring.Rules, fence.Rules, txn.Rules, session.Rules, vote.Rules, listing.Rules,
 	feed.Rules, cuts.Rules, tombstone.Rules, transfer.Rules, reconfig.Rules, restart.Rules, restore.Rules, mirror.Rules,
-	increment.Rules,
+	increment.Rules, reconfig.FloorRules,
 }
 
 func init() {

@@ -36,8 +36,20 @@ var scenarios = []scenario{
 	{"full", fullScenario}, {"full", fullScenario},
 }
 
+// newCallers chooses the network, the disks and the number of copies.
+func newCallers(w *world) *callers {
+	w.far, w.sync = pick(300*time.Microsecond, 2*ms, 10*ms, 30*ms), pick(200*time.Microsecond, 2*ms, 8*ms)
+	w.replicas = pick(5, 5, 3)
+	w.logf("LIMITS %v", shrink.Shrunk)
+	return &callers{world: w}
+}
+
 // TestSeed is one run: a scenario, the recovery from it, and a fault that lasts.
 func TestSeed(t *testing.T) {
+	if *only == "deployment" {
+		simulate(t, func(w *world) { runDeployment(newCallers(w)) })
+		return
+	}
 	s := scenarios[*seed%uint64(len(scenarios))]
 	if i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == *only }); i >= 0 {
 		s = scenarios[i]
@@ -49,11 +61,7 @@ func TestSeed(t *testing.T) {
 	}
 	table := readCostTable(t)
 	simulate(t, func(w *world) {
-		w.far, w.sync = pick(300*time.Microsecond, 2*ms, 10*ms, 30*ms), pick(200*time.Microsecond, 2*ms, 8*ms)
-		w.replicas = pick(5, 5, 3)
-		c := &callers{world: w}
-
-		w.logf("LIMITS %v", shrink.Shrunk)
+		c := newCallers(w)
 		w.logf("PHASE scenario %s", s.name)
 		s.run(c)
 		c.stop()

@@ -83,9 +83,9 @@ type world struct {
 	ambushes map[string]chan *machine
 
 	// These are the settings of the nodes.
-	founders, replicas, level int
-	restoredDisks             string
-	reap                      time.Duration
+	founders, replicas, level, floor int
+	restoredDisks                    string
+	reap                             time.Duration
 	// adminToken is set once the ring has ACLs. From then on, callers also use the HTTP API.
 	adminToken string
 }

@@ -97,7 +97,8 @@ func (m *Monitor) confirm(n *incarnation, e *register.FenceEntry, stored []regis
 // write of a former holder may surface afterward.
 func (m *Monitor) RaiseFence(c *core.Core, f register.Fence) func(*error) {
 	return func(err *error) {
-		if *err != nil || c.FS.(Process).Ended() || m.isDropped(f) || f.Token <= m.fences[f.Key].Token {
+		// The monitor sees no store in memory.
+		if *err != nil || c.Memory || c.FS.(Process).Ended() || m.isDropped(f) || f.Token <= m.fences[f.Key].Token {
 			return
 		}
 		m.fences[f.Key] = raisedFence{f, m.newestEpoch}
