@@ -84,6 +84,7 @@ func (c *Config) derive() {
 	if c.auditLog == "-" && c.place == Standalone {
 		c.auditLog = auditStdout
 	}
+	c.deriveFloor()
 }
 
 // checkStorage rejects settings that leave open where the node keeps its data, or how it finds a ring.

@@ -48,10 +48,10 @@ func TestNoSettings(t *testing.T) {
 	require.Equal(t, 10*time.Second, c.sessionTTLMin)
 	require.Equal(t, 10*time.Minute, c.node.MaxClockDrift)
 	require.Zero(t, c.node.Replicas, "an existing ring has its own value")
-	require.Equal(t, 10*time.Minute, c.node.ReapAfter)
+	require.Zero(t, c.node.ReapAfter, "the node chooses")
 	require.Zero(t, c.node.SyncRate, "adaptive")
 	require.Equal(t, 4<<20, c.node.RepairRate)
-	require.False(t, c.leaveOnStop)
+	require.Empty(t, c.leaveOnStop)
 }
 
 func TestPrecedence(t *testing.T) {
@@ -144,7 +144,7 @@ func TestEverySetting(t *testing.T) {
 			require.Equal(t, "east", c.datacenter)
 			require.Equal(t, "5b1e0c77-3f2a-4d69-9a41-c08e6d2f7b13", c.defaultToken)
 			require.Equal(t, filepath.Join(tls, "audit"), c.auditLog)
-			require.True(t, c.leaveOnStop)
+			require.Equal(t, leaveAlways, c.leaveOnStop)
 			require.Equal(t, postgresSettings{"/run/c/.s.PGSQL.5432", "vault", "vault/", 32 << 20, tls, 3 * time.Second}, c.postgres)
 		})
 	}
@@ -203,7 +203,7 @@ func TestInvalidValues(t *testing.T) {
 		{"seeds", "a:1,fe80::1:7946", `brackets, as in [fe80::1]:7946`},
 		{"http_addr", "::1", `brackets, as in [::1]:8500`},
 		{"config", "", `expected a path`},
-		{"leave_on_stop", "on", `expected true or false`},
+		{"leave_on_stop", "on", `expected true, false or auto`},
 		{"dead_member_reap_after", "999ms", `expected 1s to 720h, or off`},
 		{"dead_member_reap_after", "721h", `expected 1s to 720h, or off`},
 		{"dead_member_reap_after", "10", `expected 1s to 720h, or off`},

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -29,9 +28,8 @@ type Node struct {
 	*chord.Instance
 	log         hclog.Logger
 	logWriter   *LogWriter // nil in embedded mode
-	leaveOnStop bool
-	// ephemeral is set if the member's data is lost when it stops, so that it tries a quick leave first.
-	ephemeral bool
+	leaveOnStop leaveMode
+	handsOver   bool // see Config.handsOver
 	// hosted is set if the node runs for a host, as a plugin or embedded.
 	hosted bool
 	api    *apiServers
@@ -92,7 +90,7 @@ type Node struct {
 
 // openNode starts the node and its HTTP API; see Open.
 func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *Node, err error) {
-	n := &Node{log: logger, hosted: c.place != Standalone, api: &apiServers{}, scheme: "http", leaveOnStop: c.leaveOnStop, ephemeral: c.node.Memory && !c.given("leave_on_stop"), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
+	n := &Node{log: logger, hosted: c.place != Standalone, api: &apiServers{}, scheme: "http", leaveOnStop: c.leaveOnStop, handsOver: c.handsOver(), served: make(chan error, 1), values: maps.Clone(c.values), audit: &audit{log: logger}}
 	c.logOverrides(logger)
 	c.logKeptSpace(logger)
 	n.pod = c.discoverPod(logger)
@@ -289,66 +287,6 @@ func (n *Node) leaveForGood(ctx context.Context) error {
 		return err
 	}
 	n.unrecorded.Store(n.departure.record() != nil)
-	return nil
-}
-
-// StopTimeout returns how long Stop may take.
-func (n *Node) StopTimeout() time.Duration {
-	switch {
-	case n.pod != nil:
-		return scaleDownTimeout
-	case n.leaveOnStop:
-		return leaveTimeout
-	case n.ephemeral:
-		return ephemeralLeaveTimeout
-	}
-	return 0
-}
-
-// Stop leaves the ring, if the node is in one that has other members. Call it before Close if StopTimeout
-// is not 0.
-func (n *Node) Stop(ctx context.Context) error {
-	if n.pod != nil {
-		n.api.stopping.Store(true)
-		n.pod.Stop(ctx, n.Instance)
-		return nil
-	}
-	select {
-	case <-n.Done():
-		return nil // it has already left or failed
-	case <-n.Ready():
-	default:
-		return nil // it owns nothing yet
-	}
-	if !n.leaveOnStop {
-		return n.leaveEphemeral(ctx)
-	}
-	n.log.Info("leaving the ring before shutdown because leave_on_stop is set", "at_most", leaveTimeout)
-	err := n.Instance.Leave(ctx)
-	if backend.CodeOf(err) == backend.Invalid {
-		n.log.Warn("not leaving the ring", "because", err)
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("leave_on_stop: shutting down before the member has left the ring: %w", err)
-	}
-	return nil
-}
-
-// leaveEphemeral makes an in-memory member leave the ring. If that takes too long, the others remove the
-// member as soon as they detect that it is gone.
-func (n *Node) leaveEphemeral(ctx context.Context) error {
-	status, err := n.Status(ctx)
-	if err != nil || status.MayFail != nil && *status.MayFail < 0 {
-		return err
-	}
-	if status.Members > 1 {
-		n.log.Info("leaving the ring before shutdown because this member's data is in memory", "at_most", ephemeralLeaveTimeout)
-	}
-	// The only member cannot leave, but the call waits for others that are still handing their keys over to it.
-	if err := n.Instance.Leave(ctx); err != nil && backend.CodeOf(err) != backend.Invalid {
-		n.log.Info("shutting down before the leave completed; the other members will remove this one", "because", err)
-	}
 	return nil
 }
 

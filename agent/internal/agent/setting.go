@@ -66,15 +66,6 @@ func (s *Setting) Usage() string {
 	return text
 }
 
-// leaveTimeout is how long a stopping member with leave_on_stop may take to leave the ring.
-const leaveTimeout = 10 * time.Minute
-
-// scaleDownTimeout is the same limit for a pod that was scaled away. Its grace period normally ends sooner.
-const scaleDownTimeout = 24 * time.Hour
-
-// ephemeralLeaveTimeout is the same limit for an in-memory member that does not set leave_on_stop.
-const ephemeralLeaveTimeout = 10 * time.Second
-
 // maxSeeds bounds the number of seeds. A few are enough.
 const maxSeeds = 64
 
@@ -211,18 +202,18 @@ var SettingGroups = []SettingGroup{
 		{Key: "max_value_size", def: "8388608", kind: valueSize(func(c *Config) *int { return &c.node.MaxValueSize }),
 			doc: "Maximum size of a value in bytes, the same on every node"},
 		{Key: "sync_rate", def: "auto", kind: rateOrAuto(func(c *Config) *int { return &c.node.SyncRate }),
-			doc: "Bytes per second that a member copies during rebalancing. With auto, it copies at full speed in an idle ring, and otherwise a seventh of the time, to keep latency low. " +
+			doc: "Bytes per second that a member copies during rebalancing. With auto, it copies at full speed in an idle ring or if leave_on_stop is auto, and otherwise a seventh of the time, to keep latency low. " +
 				"Once it has scanned about as many keys as there were at the start, it stops pausing, to catch up with writers"},
 		{Key: "repair_rate", def: "4MiB", kind: rate(func(c *Config) *int { return &c.node.RepairRate }),
 			doc: "Maximum rate of the continuous anti-entropy repair, in bytes per second"},
 	}},
 	{"Membership, upgrades and recovery", []*Setting{
-		{Key: "dead_member_reap_after", def: "10m", kind: reapAfter(),
+		{Key: "dead_member_reap_after", kind: reapAfter(), fallback: "10m, or 30s if leave_on_stop is auto",
 			doc: "How long a member can be down before the ring removes it and copies its keys to other members. It stays if fewer than three would remain"},
 		{Key: "intended_members", kind: integer(1, 2, func(c *Config) *int { return &c.node.IntendedMembers }), fallback: "none",
 			doc: "Accept that the ring has shrunk to this size and tolerates no failure. Otherwise status, health and the metrics report that as a problem"},
-		{Key: "leave_on_stop", def: "false", kind: boolean(func(c *Config) *bool { return &c.leaveOnStop }), fallback: "false, but an in-memory member leaves if it can within " + ephemeralLeaveTimeout.String(),
-			doc: "Leave the ring before stopping on a signal or when the host closes the plugin, waiting up to " + printable.Duration(leaveTimeout) + ". Otherwise the member keeps its place"},
+		{Key: "leave_on_stop", kind: leaveOnStop(), fallback: "auto for a plugin without an adapter; otherwise false, but a member in memory leaves if it can",
+			doc: "Leave the ring before stopping, waiting up to " + printable.Duration(leaveTimeout) + ". Otherwise the member keeps its place. With auto, it leaves if as many members remain as expect says, or else three, and the ring replaces lost members sooner"},
 		{Key: "rejoin", kind: name(func(c *Config) *string { return &c.rejoin }), fallback: "none",
 			doc: "A label, such as the date, that lets an agent join again after chord-plugin leave. It must differ from the label with which the agent left"},
 		{Key: "statefulset", kind: name(func(c *Config) *string { return &c.statefulSet }), fallback: "none",
@@ -315,7 +306,7 @@ type Config struct {
 	httpCertificate    *certificate // nil without TLS
 	ui                 bool
 	insecure           bool
-	leaveOnStop        bool
+	leaveOnStop        leaveMode
 	httpSocket         string // the path in http_addr, if that names a unix socket; httpAddr is then empty
 	httpSocketGroup    string
 	postgres           postgresSettings

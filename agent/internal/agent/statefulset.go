@@ -27,8 +27,8 @@ func (c *Config) checkStatefulSet() error {
 		return fmt.Errorf("%s: only for an agent with data_dir; remove it", label)
 	case kube.Ordinal(c.statefulSet, c.node.Name) < 0:
 		return fmt.Errorf("%s: the node's name is %q; set name to that of its pod, such as %s-0", label, c.node.Name, c.statefulSet)
-	case c.leaveOnStop:
-		return fmt.Errorf("%s: conflicts with %s, which would leave the ring at every restart; remove one of them", label, c.source("leave_on_stop"))
+	case c.leaveOnStop == leaveAlways, c.leaveOnStop == leaveAuto:
+		return fmt.Errorf("%s: conflicts with %s, which would leave the ring at a restart; remove one of them", label, c.source("leave_on_stop"))
 	case c.given("expect") && !c.given("seeds"):
 		return fmt.Errorf("%s: determines expect unless seeds is set; remove %s", label, c.source("expect"))
 	case c.kubernetesAddr == "":
