@@ -75,7 +75,7 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 		SkipHostEnv:      true,
 		StartTimeout:     cfg.StartTimeout,
 		Stderr:           io.MultiWriter(stderrLine, &c.lastWords),
-		Logger:           logfields.Sorted(logger),
+		Logger:           quietAfterKill{logfields.Sorted(logger), alive},
 		GRPCDialOptions:  dialOptions(),
 	}
 	c.child = goplugin.NewClient(child)

@@ -161,12 +161,14 @@ func TestLogToSlog(t *testing.T) {
 	require.NotContains(t, logged.text.String(), "DEBUG")
 }
 
+// A failed Open logs nothing about the process that it kills.
 func TestWarningsAreLoggedByDefault(t *testing.T) {
 	logged := &log{}
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(logged, nil)))
 	t.Setenv("TMPDIR", "/nowhere")
-	require.NoError(t, open(t, nil).Close())
+	_, err := plugin.Open(t.Context(), plugin.Config{Path: testPlugin, Configuration: map[string]string{"open": "fail"}})
+	require.Error(t, err)
 	require.Regexp(t, `^time=\S+ level=WARN msg="TMPDIR .* because=.*/nowhere.*\n$`, logged.text.String())
 }
 
