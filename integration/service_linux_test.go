@@ -5,6 +5,8 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,10 +29,21 @@ import (
 
 var serviceRounds = flag.Int("service-rounds", 1, "how often TestServiceOutsideTheCheckout injects each fault")
 
-// TestServiceOutsideTheCheckout builds examples/service in a module of its own, and joins three copies by seeds. They
-// must count through the faults of their leaders without losing or repeating an increment.
+// serviceSecret secures the example's rings.
+const serviceSecret = "MDEyMzQ1Njc4OWFiY2RlZmdoaWprbG1ub3BxcnN0dXY="
+
+// TestServiceOutsideTheCheckout builds examples/service in a module of its own, and runs it as a single binary.
 func TestServiceOutsideTheCheckout(t *testing.T) {
-	s := startService(t, buildServiceOutside(t))
+	program := buildServiceOutside(t)
+	t.Run("faults", func(t *testing.T) { tickThroughFaults(t, program) })
+	t.Run("restore", func(t *testing.T) { restoreUnderRunningCopies(t, program) })
+	t.Run("scratch", func(t *testing.T) { runInScratchImage(t, program) })
+}
+
+// tickThroughFaults requires three copies to count through the faults of their leaders without losing or repeating an
+// increment.
+func tickThroughFaults(t *testing.T, program string) {
+	s := startService(t, program)
 	faults := []struct {
 		name   string
 		inject func(host, plugin int)
@@ -49,7 +62,7 @@ func TestServiceOutsideTheCheckout(t *testing.T) {
 	gaps := map[string][]time.Duration{}
 	for _, fault := range slices.Repeat(faults, *serviceRounds) {
 		s.awaitWholeRing()
-		before := s.awaitCounts(20)
+		before := s.awaitTicks(20)
 		leader := s.copies[before.copy]
 		plugins, err := process.Children(leader.Process.Pid)
 		require.NoError(t, err)
@@ -59,7 +72,7 @@ func TestServiceOutsideTheCheckout(t *testing.T) {
 		if fault.endsHost {
 			_ = leader.Wait() // It may have been killed.
 		}
-		s.awaitCounts(20)
+		s.awaitTicks(20)
 		gaps[fault.name] = append(gaps[fault.name], s.longestPauseSince(before.at).Round(time.Millisecond))
 		if fault.endsHost {
 			s.start(before.copy)
@@ -74,6 +87,7 @@ func TestServiceOutsideTheCheckout(t *testing.T) {
 // buildServiceOutside copies the example into a new module, runs its test there, and returns its binary.
 func buildServiceOutside(t *testing.T) string {
 	const module = "github.com/chord-plugin/chord-plugin"
+	t.Setenv("CGO_ENABLED", "0")
 	checkout, err := filepath.Abs("..")
 	require.NoError(t, err)
 	dir := t.TempDir()
@@ -91,9 +105,6 @@ func buildServiceOutside(t *testing.T) string {
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "go %v: %s", command, out)
 	}
-	required, err := os.ReadFile(filepath.Join(dir, "go.mod"))
-	require.NoError(t, err)
-	require.NotRegexp(t, "pebble|memberlist|hashicorp/hcl", string(required), "a host and its tests link none of the node's dependencies")
 	program := filepath.Join(dir, "service")
 	require.NoError(t, testbinary.Build(t.Context(), dir, program))
 	return program
@@ -101,10 +112,10 @@ func buildServiceOutside(t *testing.T) string {
 
 // A service is three copies of the example.
 type service struct {
-	t            *testing.T
-	program, dir string
-	seeds        []string
-	copies       [3]*exec.Cmd
+	t                *testing.T
+	program, dir     string
+	seeds, httpAddrs []string
+	copies           [3]*exec.Cmd
 	// observer is a client of the ring.
 	observer *plugin.Client
 	reading  sync.WaitGroup
@@ -122,9 +133,9 @@ type printedCount struct {
 
 func startService(t *testing.T, program string) *service {
 	s := &service{t: t, program: program, dir: t.TempDir()}
-	var err error
-	s.seeds, err = process.FreeAddrs(len(s.copies))
+	addrs, err := process.FreeAddrs(2 * len(s.copies))
 	require.NoError(t, err)
+	s.seeds, s.httpAddrs = addrs[:len(s.copies)], addrs[len(s.copies):]
 	t.Cleanup(func() {
 		s.stop()
 		if t.Failed() {
@@ -134,7 +145,7 @@ func startService(t *testing.T, program string) *service {
 	for i := range s.copies {
 		s.start(i)
 	}
-	s.observer, err = plugin.Open(t.Context(), plugin.Config{Path: binary, Configuration: map[string]string{"role": "client", "seeds": strings.Join(s.seeds, ",")}})
+	s.observer, err = plugin.Open(t.Context(), plugin.Config{Path: binary, Seeds: s.seeds, Secret: serviceSecret, Configuration: map[string]string{"role": "client"}})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.observer.Close()) })
 	s.await("the interval to be set", func(ctx context.Context) error {
@@ -144,15 +155,14 @@ func startService(t *testing.T, program string) *service {
 	return s
 }
 
-var countLine = regexp.MustCompile(` count: (\d+)$`)
+var countLine = regexp.MustCompile(` tick: (\d+)$`)
 
 // start starts a copy, and collects what it prints.
 func (s *service) start(i int) {
-	name := fmt.Sprint("copy-", i)
-	cmd := exec.Command(s.program, binary, "name="+name, "data_dir="+filepath.Join(s.dir, name),
-		"gossip_addr="+s.seeds[i], "seeds="+strings.Join(s.seeds, ","), "expect=3")
+	cmd := exec.Command(s.program)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	cmd.Env = []string{"TMPDIR=" + s.dir}
+	cmd.Env = []string{"TMPDIR=" + s.dir, "DATA_DIR=" + s.dataDir(i), "RING_SEEDS=" + strings.Join(s.seeds, ","), "RING_SECRET=" + serviceSecret,
+		fmt.Sprint("RING_NAME=copy-", i), "RING_ADDR=" + s.seeds[i], "HTTP_ADDR=" + s.httpAddrs[i]}
 	output, stderr, err := os.Pipe()
 	require.NoError(s.t, err)
 	cmd.Stderr = stderr
@@ -165,6 +175,40 @@ func (s *service) start(i int) {
 			s.record(i, lines.Text())
 		}
 	})
+}
+
+func (s *service) dataDir(i int) string { return filepath.Join(s.dir, fmt.Sprint(i)) }
+
+// command runs a command of chord-plugin in the service's binary, beside a copy.
+func (s *service) command(i int, name string, args ...string) {
+	s.t.Helper()
+	args = slices.Concat([]string{"chord-plugin"}, strings.Fields(name), []string{"-data-dir", s.dataDir(i)}, args)
+	out, err := exec.CommandContext(s.t.Context(), s.program, args...).CombinedOutput()
+	require.NoError(s.t, err, "%s", out)
+}
+
+// request returns the line with which a copy answers.
+func (s *service) request(ctx context.Context, method string, i int, path string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+s.httpAddrs[i]+path, nil)
+	require.NoError(s.t, err)
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("%s: %s", resp.Status, body)
+	}
+	return strings.TrimSpace(string(body)), err
+}
+
+func (s *service) requireAnswer(method string, i int, path, want string) {
+	s.t.Helper()
+	line, err := s.request(s.t.Context(), method, i, path)
+	require.NoError(s.t, err)
+	require.Equal(s.t, want, line)
 }
 
 func (s *service) record(i int, line string) {
@@ -202,8 +246,8 @@ func (s *service) awaitWholeRing() {
 	})
 }
 
-// awaitCounts waits for n more increments, and returns the last.
-func (s *service) awaitCounts(n int) (last printedCount) {
+// awaitTicks waits for n more increments, and returns the last.
+func (s *service) awaitTicks(n int) (last printedCount) {
 	s.t.Helper()
 	s.mu.Lock()
 	want := len(s.printed) + n
@@ -248,8 +292,8 @@ func (s *service) stop() {
 // fault may leave one gap too, if the leader could not report its last increment.
 func (s *service) stopAndCheck(faults int) {
 	s.awaitWholeRing()
-	last := s.awaitCounts(1)
-	stored, err := backend.GetOr(s.t.Context(), s.observer, "count", nil)
+	last := s.awaitTicks(1)
+	stored, err := backend.GetOr(s.t.Context(), s.observer, "ticks", nil)
 	require.NoError(s.t, err)
 	count, err := strconv.Atoi(string(stored))
 	require.NoError(s.t, err)

@@ -1,12 +1,22 @@
-// Command service is a replicated service. Its copies elect a leader, which counts at an interval that they all
-// watch. The arguments are the plugin's binary and its settings:
+// Command service is a replicated counter in a single binary. Its environment configures it:
 //
-//	service ./chord-plugin name=a data_dir=a gossip_addr=127.0.0.1:7001 seeds=127.0.0.1:7001,127.0.0.1:7002 expect=2
+//	DATA_DIR     this copy's directory
+//	RING_SEEDS   a DNS name of all copies, or their addresses, separated by commas
+//	RING_EXPECT  the number of copies that found the ring (default 3)
+//	RING_SECRET  what "service chord-plugin keygen" has printed
+//	HTTP_ADDR    where to serve /count and /ready (default :8080)
+//
+// Copies that share a machine also need a RING_NAME and a RING_ADDR each.
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log"
+	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"strconv"
@@ -15,83 +25,58 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/plugin"
+	"github.com/chord-plugin/chord-plugin/plugin/builtin"
 )
 
 func main() {
-	if len(os.Args) < 2 {
-		log.Fatal("usage: service PLUGIN [SETTING=VALUE]...")
-	}
-	settings := map[string]string{}
-	for _, arg := range os.Args[2:] {
-		name, value, _ := strings.Cut(arg, "=")
-		settings[name] = value
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	store, err := plugin.Open(ctx, plugin.Config{Path: os.Args[1], Configuration: settings, Logger: hclog.Default(), Restart: true})
-	if err != nil {
+	builtin.Main()
+	if err := run(); err != nil {
 		log.Fatal(err)
 	}
-	defer store.Close()
-	if err := serve(ctx, store); ctx.Err() == nil {
-		log.Fatal(err) // The plugin exits with its host.
-	}
 }
 
-// serve runs one copy of the service until ctx ends.
-func serve(ctx context.Context, store backend.Backend) error {
+func run() error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	expect, err := strconv.Atoi(cmp.Or(os.Getenv("RING_EXPECT"), "3"))
+	if err != nil {
+		return fmt.Errorf("RING_EXPECT: %w", err)
+	}
+	listener, err := net.Listen("tcp", cmp.Or(os.Getenv("HTTP_ADDR"), ":8080"))
+	if err != nil {
+		return err
+	}
+	store, err := plugin.Open(ctx, plugin.Config{
+		DataDir:    os.Getenv("DATA_DIR"),
+		Seeds:      strings.Split(os.Getenv("RING_SEEDS"), ","),
+		Expect:     expect,
+		Secret:     os.Getenv("RING_SECRET"),
+		Name:       os.Getenv("RING_NAME"),
+		GossipAddr: os.Getenv("RING_ADDR"),
+		Log:        slog.Default(),
+		Restart:    true,
+	})
+	if err != nil {
+		return err
+	}
+	err = serve(ctx, store, listener)
+	return errors.Join(err, store.Close())
+}
+
+// serve runs one copy of the service until ctx ends, or until the store has stopped for good.
+func serve(ctx context.Context, store *plugin.Client, listener net.Listener) error {
 	var interval atomic.Int64
 	interval.Store(int64(time.Second))
-	tasks, ctx := errgroup.WithContext(ctx)
-	tasks.Go(func() error { return watchInterval(ctx, store, &interval) })
-	tasks.Go(func() error {
-		return backend.Lead(ctx, store, backend.LockOptions{Key: "leader"}, func(ctx context.Context, fence backend.Fence) error {
-			for {
-				count, err := backend.Modify(ctx, store, "count", backend.PutOptions{Fence: fence}, increment)
-				if err != nil {
-					log.Printf("not counted: %v", err) // An exit would also stop this copy's member.
-				} else {
-					log.Printf("count: %s", count)
-				}
-				select {
-				case <-ctx.Done():
-					return nil
-				case <-time.After(time.Duration(interval.Load())):
-				}
-			}
-		})
-	})
-	return tasks.Wait()
-}
-
-func increment(old *backend.Entry) ([]byte, error) {
-	if old == nil {
-		return []byte("1"), nil
+	tasks, running := errgroup.WithContext(ctx)
+	tasks.Go(func() error { return followInterval(running, store, &interval) })
+	tasks.Go(func() error { return tick(running, store, &interval) })
+	tasks.Go(func() error { return serveHTTP(running, store, listener) })
+	err := tasks.Wait()
+	if ctx.Err() != nil {
+		return nil
 	}
-	n, err := strconv.Atoi(string(old.Value))
-	return []byte(strconv.Itoa(n + 1)), err
-}
-
-// watchInterval applies each duration that is stored at config/interval.
-func watchInterval(ctx context.Context, store backend.Backend, interval *atomic.Int64) error {
-	for changes, err := range backend.Follow(ctx, store, "config/") {
-		if err != nil {
-			return err
-		}
-		if e := changes["config/interval"]; e != nil {
-			d, err := time.ParseDuration(string(e.Value))
-			if err != nil {
-				log.Printf("keeping the interval: %v", err)
-				continue
-			}
-			interval.Store(int64(d))
-			log.Printf("interval: %v", d)
-		}
-	}
-	return nil
+	return err
 }
