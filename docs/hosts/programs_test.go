@@ -29,7 +29,7 @@ func goBlocks(t *testing.T, page string) (blocks []string) {
 	return blocks
 }
 
-// TestGoPrograms builds and runs the README's host program, with the path of the plugin as its argument.
+// TestGoPrograms builds and runs the README's host program, which is its own plugin.
 func TestGoPrograms(t *testing.T) {
 	program := goBlocks(t, "README.md")[0]
 	_, body, _ := strings.Cut(program, "func main() {\n")
@@ -42,16 +42,16 @@ func TestGoPrograms(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return
 	}
-	out, err := exec.CommandContext(t.Context(), testbinary.Program(t, file), testbinary.Agent(t)).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), testbinary.Program(t, file)).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Empty(t, string(out))
 }
 
-// The page for Go hosts quotes code that is tested elsewhere, and calls the service one of fewer than 100 lines.
+// The page for Go hosts quotes code that is tested elsewhere. The service's main file stays short.
 func TestGoPageQuotesTheExamples(t *testing.T) {
 	unindent := func(code string) string { return strings.ReplaceAll(code, "\t", "") }
 	var sources []string
-	for _, file := range []string{"examples/service/main.go", "examples/service/main_test.go", "backend/example_test.go"} {
+	for _, file := range []string{"examples/service/main.go", "examples/service/http.go", "examples/service/tick.go", "examples/service/main_test.go", "backend/example_test.go"} {
 		text, err := os.ReadFile(filepath.Join("../..", file))
 		require.NoError(t, err)
 		sources = append(sources, unindent(string(text)))
