@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
@@ -275,16 +276,16 @@ func (s *service) longestPauseSince(since time.Time) (longest time.Duration) {
 	return longest
 }
 
-// stop stops the copies that are running.
+// stop stops the copies that are running, all at once. One at a time, the second would take the quorum from the third.
 func (s *service) stop() {
+	var stopping sync.WaitGroup
 	for _, cmd := range s.copies {
 		if cmd != nil && cmd.ProcessState == nil {
 			_ = cmd.Process.Signal(syscall.SIGTERM) // It may have exited already.
-			if err := cmd.Wait(); err != nil {
-				s.t.Errorf("a copy has failed: %v", err)
-			}
+			stopping.Go(func() { assert.NoError(s.t, cmd.Wait(), "a copy has failed") })
 		}
 	}
+	stopping.Wait()
 	s.reading.Wait()
 }
 
