@@ -87,7 +87,7 @@ func TestPluginOutlastsItsSideChannels(t *testing.T) {
 	c, err := plugin.Open(ctx, plugin.Config{
 		Path: binary(t), Logger: hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Debug}),
 		Configuration: map[string]string{
-			"log_level": "debug", "http_addr": "127.0.0.1:0", "metrics_addr": taken.Addr().String(),
+			"memory": "true", "log_level": "debug", "http_addr": "127.0.0.1:0", "metrics_addr": taken.Addr().String(),
 			"audit_log": unread, "snapshot_dir": "/dev/null/backups",
 		},
 	})

@@ -37,7 +37,7 @@ func bounded(t *testing.T) context.Context {
 }
 
 func TestPluginAlone(t *testing.T) {
-	c, err := openHere(t, map[string]string{"name": "here", "max_value_size": "10"})
+	c, err := openHere(t, map[string]string{"name": "here", "memory": "true", "max_value_size": "10"})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	ctx := bounded(t)

@@ -190,7 +190,7 @@ func TestRenewedCertificate(t *testing.T) {
 func TestNodeWatchesItsCertificate(t *testing.T) {
 	i := newIssuer(t)
 	i.issue(t, 7, year, nil)
-	c, err := Load(fromHost(i.settings()), nil, InPlugin)
+	c, err := Load(fromHost(withStorage(i.settings())), nil, InPlugin)
 	require.NoError(t, err)
 	i.issue(t, 8, year, nil)
 	m, err := NewMetrics(InPlugin)

@@ -93,6 +93,8 @@ func (c *Config) checkStorage() error {
 	switch {
 	case c.devMode() && c.emptyFile:
 		return fmt.Errorf("%s: %s has no settings; set data_dir in it, or memory = true for a ring that loses its data when the agent stops", c.label("config"), c.file)
+	case c.devMode() && c.servesHost() && len(c.from) > 0:
+		return errors.New("data_dir: not set, so the host's data would be lost when the node stops; specify a directory, or set memory = true if that is intended")
 	case client && len(c.node.Seeds) == 0:
 		return errors.New("seeds: not set; a client needs the gossip address of a member")
 	case !client && c.node.DataDir == "" && !c.node.Memory:
@@ -164,6 +166,9 @@ func exists(path string) bool {
 func (c *Config) devMode() bool {
 	return c.node.Role == chord.RoleMember && !c.given("data_dir") && !c.given("memory") && !c.given("seeds") && !c.given("expect")
 }
+
+// servesHost reports whether a program keeps its data in this node, as a plugin's host or a server on the socket does.
+func (c *Config) servesHost() bool { return c.place != Standalone || c.given("postgres_socket") }
 
 // memoryWarning returns a warning if a configuration file selects in-memory storage only by omission, as a
 // truncated file would. Otherwise it returns "".

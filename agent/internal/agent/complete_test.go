@@ -75,6 +75,9 @@ func TestContradictions(t *testing.T) {
 	}{
 		{"no storage", Standalone, map[string]string{"seeds": "a:1"}, "data_dir: not set"},
 		{"no storage, explicitly", Standalone, map[string]string{"memory": "false"}, "data_dir: not set"},
+		{"a plugin without storage", InPlugin, map[string]string{"name": "a"}, "data_dir: not set, so the host's data would be lost"},
+		{"an embedded node without storage", Embedded, map[string]string{"ring_name": "a"}, "data_dir: not set, so the host's data would be lost"},
+		{"a socket without storage", Standalone, map[string]string{"postgres_socket": "/run/c/.s.PGSQL.5432"}, "data_dir: not set, so the host's data would be lost"},
 		{"both disk and memory", Standalone, map[string]string{"data_dir": "d", "memory": "true"}, "remove one of them"},
 		{"neither expect nor seeds", Standalone, map[string]string{"memory": "true", "expect": "0"}, "expect: is 0 and there are no seeds"},
 		{"client alone", Standalone, map[string]string{"role": "client"}, "seeds: not set"},

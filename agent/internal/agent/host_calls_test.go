@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"maps"
 	"testing"
 	"time"
 
@@ -12,10 +13,20 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 )
 
+// withStorage returns settings that say where the data is: in memory, unless they have a directory or seeds.
+func withStorage(settings map[string]string) map[string]string {
+	all := map[string]string{}
+	if settings["data_dir"] == "" && settings["seeds"] == "" {
+		all["memory"] = "true"
+	}
+	maps.Copy(all, settings)
+	return all
+}
+
 // openEmbedded starts a node that is closed when the test ends.
 func openEmbedded(t *testing.T, settings map[string]string) *Node {
 	t.Helper()
-	n, err := OpenForHost(t.Context(), settings, nil, Embedded, hclog.NewNullLogger(), "test")
+	n, err := OpenForHost(t.Context(), withStorage(settings), nil, Embedded, hclog.NewNullLogger(), "test")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
 	return n

@@ -32,7 +32,7 @@ func TestPluginWaitsForItsPredecessor(t *testing.T) {
 			open := func(ctx context.Context, waiting onWait) (*Node, error) {
 				logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard})
 				logger.RegisterSink(&waiting)
-				return OpenForHost(ctx, map[string]string{key: held[key]}, nil, InPlugin, logger, "test")
+				return OpenForHost(ctx, withStorage(map[string]string{key: held[key]}), nil, InPlugin, logger, "test")
 			}
 
 			// If the other process stays, the error names the cause rather than the timeout.

@@ -53,7 +53,7 @@ func TestPostgresSessionTTL(t *testing.T) {
 		{"10s", true, "10s", "0s"},
 		{"30s", false, "30s", "0s"},
 	} {
-		values := map[string]string{"postgres_socket": "/run/c/" + defaultPostgresName}
+		values := map[string]string{"memory": "true", "postgres_socket": "/run/c/" + defaultPostgresName}
 		if test.setting != "" {
 			values["postgres_session_ttl"] = test.setting
 		}
@@ -70,7 +70,7 @@ func TestPostgresSocketPermissions(t *testing.T) {
 	require.NoError(t, err)
 	defer os.RemoveAll(top)
 	socket := filepath.Join(top, "new", defaultPostgresName)
-	c, err := Load(fromFlags(map[string]string{"postgres_socket": socket}), nil, Standalone)
+	c, err := Load(fromFlags(map[string]string{"memory": "true", "postgres_socket": socket}), nil, Standalone)
 	require.NoError(t, err)
 	l, err := c.ListenPostgres()
 	require.NoError(t, err)

@@ -168,7 +168,7 @@ func (r *securedRing) requireShutOut(credentials map[string]string) {
 	defer client.Close()
 	awaitKind(r.t, client, problem.GossipKeyMismatch, true)
 
-	config := mustLoad(r.t, Embedded, credentials).node.TLS
+	config := mustLoad(r.t, Embedded, withStorage(credentials)).node.TLS
 	config.InsecureSkipVerify = true // The member must be the one that refuses.
 	for _, n := range r.members {
 		conn, err := tls.Dial("tcp", n.Health().MeshAddr, config)
@@ -262,7 +262,7 @@ func TestRevocationAppliesBesideSecret(t *testing.T) {
 	_, err = io.ReadAll(conn)
 	require.ErrorContains(t, err, "certificate required")
 
-	c := mustLoad(t, Embedded, i.settings("gossip_key", key32, "secret", testSecret(1)+",certificates"))
+	c := mustLoad(t, Embedded, i.settings("memory", "true", "gossip_key", key32, "secret", testSecret(1)+",certificates"))
 	require.ErrorContains(t, c.node.Trusts([][]*x509.Certificate{{stolen.Leaf, i.Cert}}), "is revoked")
 }
 

@@ -193,7 +193,7 @@ var SettingGroups = []SettingGroup{
 	{"Storage and replication", []*Setting{
 		{Key: "role", def: string(chord.RoleMember), kind: choice(func(c *Config) *chord.Role { return &c.node.Role }, chord.RoleMember, chord.RoleClient),
 			doc: "Role of the node: a member stores keys, and a client only accesses them"},
-		{Key: "memory", def: "false", kind: boolean(func(c *Config) *bool { return &c.node.Memory }), fallback: "true if none of data_dir, seeds and expect is set",
+		{Key: "memory", def: "false", kind: boolean(func(c *Config) *bool { return &c.node.Memory }), fallback: "true without any settings, and for an agent without data_dir, seeds, expect and postgres_socket",
 			doc: "Keep the member's data in memory, where it is lost when the member stops"},
 		{Key: "replicas", kind: integer(1, ring.MaxReplicas, func(c *Config) *int { return &c.node.Replicas }), fallback: "the ring's value; 5 for a new ring",
 			doc: "Number of copies of each key, the same on every bootstrapping member"},

@@ -121,7 +121,7 @@ func TestSnapshotSettings(t *testing.T) {
 		"must have the form s3://BUCKET/PATH":             {"snapshot_dir": "gs://bucket"},
 		"takes no server, credentials or options":         {"snapshot_dir": "s3://ABCDEFGHIJKLMNOP:a/SECRET@bucket"},
 	} {
-		_, err := OpenForHost(t.Context(), settings, nil, Embedded, hclog.NewNullLogger(), "test")
+		_, err := OpenForHost(t.Context(), withStorage(settings), nil, Embedded, hclog.NewNullLogger(), "test")
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "SECRET")
 	}

@@ -62,7 +62,7 @@ func TestSocketGroup(t *testing.T) {
 		gid = groups[len(groups)-1]
 	}
 	path := filepath.Join(t.TempDir(), "http.sock")
-	c, err := Load(fromHost(map[string]string{"http_addr": "unix://" + path, "http_socket_group": strconv.Itoa(gid)}), nil, InPlugin)
+	c, err := Load(fromHost(map[string]string{"memory": "true", "http_addr": "unix://" + path, "http_socket_group": strconv.Itoa(gid)}), nil, InPlugin)
 	require.NoError(t, err)
 	l, err := c.listenHTTP()
 	require.NoError(t, err)

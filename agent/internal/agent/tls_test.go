@@ -64,7 +64,7 @@ func TestHTTPS(t *testing.T) {
 	for name, file := range map[string]string{"ca": "ca.pem", "cert": "cert.pem", "key": "key.pem"} {
 		settings["http_tls_"+name] = filepath.Join(i.dir, file)
 	}
-	c, err := Load(fromHost(settings), nil, InPlugin)
+	c, err := Load(fromHost(withStorage(settings)), nil, InPlugin)
 	require.NoError(t, err)
 	m, err := NewMetrics(InPlugin)
 	require.NoError(t, err)

@@ -88,7 +88,7 @@ func TestUntrustedCallersAreClosed(t *testing.T) {
 	for key, path := range i.settings() {
 		settings["http_"+key] = path
 	}
-	c, err := Load(fromHost(settings), nil, InPlugin)
+	c, err := Load(fromHost(withStorage(settings)), nil, InPlugin)
 	require.NoError(t, err)
 	m, err := NewMetrics(InPlugin)
 	require.NoError(t, err)

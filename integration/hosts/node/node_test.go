@@ -144,9 +144,9 @@ func TestPluginOutlastsAConnectionAndEndsWithItsHost(t *testing.T) {
 func TestDocument(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/hosts/go.md")
 	require.NoError(t, err)
-	out, log, err := run(t, binary, "name=node")
+	out, log, err := run(t, binary, "memory=true")
 	require.NoError(t, err, log)
-	require.Contains(t, strings.ReplaceAll(string(text), "\n    ", "\n"), "name=node\n\n"+out)
+	require.Contains(t, strings.ReplaceAll(string(text), "\n    ", "\n"), "memory=true\n\n"+out)
 }
 
 // Each failure produces a descriptive error and leaves nothing behind.
