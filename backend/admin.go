@@ -94,7 +94,7 @@ type Status struct {
 	KeysExact bool `json:"keys_exact,omitempty"`
 	// DiskBytes is the disk space that the data directory occupies, as du counts it.
 	DiskBytes uint64 `json:"disk_bytes"`
-	// DiskFree and DiskTotal are the free and total bytes of the disk, or 0 if unknown.
+	// DiskFree and DiskTotal are the free and total bytes of the disk, or of the memory that stands for it, or 0 if unknown.
 	DiskFree  uint64 `json:"disk_free,omitempty"`
 	DiskTotal uint64 `json:"disk_total,omitempty"`
 	// ClockAhead is the number of seconds by which this node's clock is ahead of most members' clocks, or

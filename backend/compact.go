@@ -18,7 +18,7 @@ type CompactReport struct {
 	// BytesBefore and BytesAfter are Status.DiskBytes before and after.
 	BytesBefore uint64 `json:"bytes_before"`
 	BytesAfter  uint64 `json:"bytes_after"`
-	// DiskFree and DiskTotal describe the disk afterwards. Both are 0 for a member in memory.
+	// DiskFree and DiskTotal describe the disk afterwards. For a member in memory, they describe the memory.
 	DiskFree  uint64 `json:"disk_free"`
 	DiskTotal uint64 `json:"disk_total"`
 	// Full reports that the member still rejects writes that would grow its data.

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync/atomic"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/freememory"
 )
 
 const (
@@ -18,18 +20,43 @@ const (
 	// mirrorPercent is the least by which a heap with a mirror may grow. Unlike Pebble's memory, a mirror is
 	// full of pointers, so each collection has to scan it.
 	mirrorPercent = 50
+	// minGrowth is the least by which the process may exceed its live heap, however little memory is free. It includes
+	// the stacks and the runtime's own memory.
+	minGrowth = 48 << 20
 )
 
 // mirrorInHeap is postgres_mirror_memory in bytes, or 0 without a PostgreSQL socket.
 var mirrorInHeap atomic.Int64
 
-// tuneGC sets the garbage collection target, unless GOGC is set.
+// tuneGC sets the garbage collector's limit unless GOMEMLIMIT is set, and its target unless GOGC is.
 func tuneGC() {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		followFreeMemory(struct{}{})
+	}
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 	debug.SetGCPercent(gcPercent)
 	followHeap(gcPercent)
+}
+
+// followFreeMemory adjusts the memory limit to what the container or the machine has left, now and after every collection.
+func followFreeMemory(struct{}) {
+	free, known := freememory.Measure()
+	if !known {
+		return
+	}
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	live, held := samples[0].Value.Uint64(), samples[1].Value.Uint64()-samples[2].Value.Uint64()
+	debug.SetMemoryLimit(int64(limitFor(live, held+free)))
+	runtime.AddCleanup(new(*byte), followFreeMemory, struct{}{})
+}
+
+// limitFor returns the memory limit for a live heap, if the runtime could take up to most bytes. Garbage gets a third of
+// the difference. The rest is for the host, for a burst of requests, and for the files of a store in memory.
+func limitFor(live, most uint64) uint64 {
+	return live + max((most-min(most, live))/3, live/4, minGrowth)
 }
 
 // followHeap adjusts the GC percentage to the live heap, now and after every collection. set is the current

@@ -20,3 +20,10 @@ func TestPercentWithMirror(t *testing.T) {
 		require.Equal(t, percentFor(live<<20, 96<<20), percentWithMirror(live<<20, 96<<20, 0))
 	}
 }
+
+// Garbage takes only a part of the free memory, but the collector never runs without a pause.
+func TestLimitFor(t *testing.T) {
+	for _, c := range []struct{ live, most, want uint64 }{{100, 1000, 400}, {100, 130, 148}, {1000, 900, 1250}} {
+		require.Equal(t, c.want<<20, limitFor(c.live<<20, c.most<<20), "%+v", c)
+	}
+}

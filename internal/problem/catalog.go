@@ -22,7 +22,7 @@ func define(name, severity, runbook, meaning, remedy string) *Kind {
 var (
 	QuorumLost = define("quorum_lost", problem, "recovery.md#recover-a-lost-quorum",
 		"Too few members answer this node, so some or all keys are unavailable.",
-		"Restart the members that are down, or repair the network. Waiting loses no data.")
+		"Restart the members that are down, unless they were in memory, or repair the network. Waiting loses no data.")
 	MembersDown = define("members_down", problem, "operations.md#add-or-replace-a-machine",
 		"Neither gossip nor requests reach some members.",
 		"Restart them, or replace them. If they are running, check the network.")
@@ -89,12 +89,12 @@ var (
 // Disks and data.
 var (
 	DiskLow = define("disk_low", problem, "recovery.md#when-the-disk-is-full",
-		"This member's disk is more than 85% full, or has little space left.", "Free some space or enlarge the disk.")
+		"This member's disk, or the memory that stands for it, is more than 85% full, or has little space left.", "Free some space or enlarge the disk.")
 	DiskFull = define("disk_full", problem, "recovery.md#when-the-disk-is-full",
-		"This member's disk is so full that it stores no new data.",
+		"This member's disk or memory is so full that it stores no new data.",
 		"Free some space or enlarge the disk. Deletes still work.")
 	MemberDiskFull = define("member_disk_full", problem, "recovery.md#when-the-disk-is-full",
-		"Another member's disk is so full that it stores no new data.",
+		"Another member's disk or memory is so full that it stores no new data.",
 		"Free some space on that disk, or enlarge it.")
 	MemberDamaged = define("member_damaged", problem, "recovery.md#a-table-is-damaged",
 		"A member has damaged data, which it refills from the other owners.",

@@ -95,7 +95,7 @@ func Identify(c *core.Core, opts Options) (_ *Identity, err error) {
 // openStore opens the data directory. If it belongs to a member that left the ring or was removed, and that
 // stopped before it could empty the directory, openStore empties it: an identity is never reused.
 func openStore(c *core.Core, restored string) (err error) {
-	opts := store.Options{Dir: c.DataDir, Memory: c.Memory, Restored: restored, Logger: c.Log.Named("store"), Metrics: c.Metrics, OnFail: c.Fail}
+	opts := store.Options{Dir: c.DataDir, Memory: c.Memory, FreeMemory: c.FreeMemory, Restored: restored, Logger: c.Log.Named("store"), Metrics: c.Metrics, OnFail: c.Fail}
 	if !c.Memory {
 		opts.FS = c.FS
 	}

@@ -49,7 +49,7 @@ func (mon *Monitor) notReadyAsSibling(conf *ring.Configuration, live liveness) s
 		return "other pods are in an earlier ring"
 	}
 	if live.conditions[mon.core.ID] == core.Full && live.hasOnlyFullSpares(conf) {
-		return "this member's disk is full, so the ring cannot spare another member"
+		return "this member's " + mon.core.Medium(mon.core.ID.Node()) + " is full, so the ring cannot spare another member"
 	}
 	nodes := mon.core.Gossip.Members()
 	if givesWayForRelay(conf, live, mon.core.Gossip.Self(), nodes, mon.indirectMembers(conf, live, nodes)) {

@@ -96,7 +96,7 @@ func (r *Reconfigurer) onProgress(with []byte) (*ProgressReply, error) {
 		reply.Fences = r.fencing.EncodeTable()
 		reply.UnreadableCount, reply.Unreadable, err = r.repair.Unreadable(r.core.Context())
 		reply.ChecksDamage, reply.UnknownDamage = true, err != nil
-		if r.core.Store != nil && !r.core.Memory {
+		if r.core.Store != nil {
 			r.core.UpdateDiskSpace()
 			reply.Room, reply.DataBytes = r.core.DiskSpace().Until(diskspace.Critical), r.core.Store.DataBytes()
 		}

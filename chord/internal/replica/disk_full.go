@@ -24,14 +24,14 @@ func (r *Replica) noRoomError(key string, c *register.Change) *backend.Error {
 	switch {
 	case len(c.Data) > 0:
 		return backend.Errorf(backend.NotReady, key, "too few owners of the key have room for new data: %s; "+
-			phrase.NothingChanged+". Delete keys, or enlarge the disks", why)
+			phrase.NothingChanged+". Delete keys, or give the owners more space", why)
 	case c.Kind == register.Place:
 		// This code makes a recursive delete fall back to deleting key by key.
 		return backend.Errorf(backend.TooLarge, key, "the transaction is too large for the space that is left: %s; "+
-			"delete keys without a transaction, or enlarge the disks", why)
+			"delete keys without a transaction, or give the owners more space", why)
 	}
 	return backend.Errorf(backend.NotReady, key, "the owners of the key have room only for plain deletes: %s; "+
-		"delete keys without a fence or a transaction, or enlarge the disks", why)
+		"delete keys without a fence or a transaction, or give the owners more space", why)
 }
 
 // describeDisks names the owners of a key that are full or down.
@@ -43,15 +43,15 @@ func (r *Replica) describeDisks(key string) string {
 		case full && owner == self:
 			space := r.core.DiskSpace()
 			free := fmt.Sprintf("%d of %d MiB free", space.Free>>20, space.Total>>20)
-			parts = append(parts, "the disk of this member is nearly full ("+free+")")
+			parts = append(parts, "the "+r.core.Medium(self)+" of this member is nearly full ("+free+")")
 		case full:
-			parts = append(parts, fmt.Sprintf("the disk of %q is nearly full", r.core.NameOf(owner)))
+			parts = append(parts, fmt.Sprintf("the %s of %q is nearly full", r.core.Medium(owner), r.core.NameOf(owner)))
 		case owner != self && r.core.Peers.Avoided(owner):
 			parts = append(parts, fmt.Sprintf("%q is not available", r.core.NameOf(owner)))
 		}
 	}
 	if !slices.ContainsFunc(g.Owners(), r.core.Peers.Full) { // gossip has yet to report them
-		parts = append(parts, "their disks are nearly full")
+		parts = append(parts, "they are nearly full")
 	}
 	return strings.Join(parts, ", ")
 }

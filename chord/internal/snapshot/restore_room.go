@@ -49,7 +49,7 @@ func (s *Snapshotter) checkRoom(ctx context.Context, opts backend.RestoreOptions
 
 // missingSpace returns how much more space a member needs to replace its data with tables of the given size.
 func missingSpace(s *backend.Status, tables uint64) uint64 {
-	if s.DiskTotal == 0 { // It keeps its data in memory, or cannot measure its disk.
+	if s.DiskTotal == 0 { // It cannot measure its disk, or its memory.
 		return 0
 	}
 	logs := min(store.Space{Total: s.DiskTotal}.LogBytes(), tables) // They grow with what is written.

@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/chord-plugin/chord-plugin/internal/base/freememory"
+	"github.com/chord-plugin/chord-plugin/internal/base/memfs"
 	"github.com/chord-plugin/chord-plugin/internal/base/openfiles"
 )
 
@@ -25,6 +27,8 @@ const (
 	DefaultMaxQueueBytes = 64 << 20
 	// DefaultCacheBytes is the size of the block cache.
 	DefaultCacheBytes = 64 << 20
+	// memoryCacheBytes is that size for a store in memory, where a miss costs only a decompression.
+	memoryCacheBytes = 16 << 20
 )
 
 // memTableBytes is the size of a memtable, and memTables is how many may be full before writes stall. Each
@@ -35,6 +39,9 @@ const memTableBytes, memTables = 16 << 20, 3
 // tableBytes is the table size in L0, which doubles with each further level. baseLevelBytes is the size of
 // the level below L0. Both are Pebble's defaults.
 const tableBytes, baseLevelBytes = 2 << 20, 64 << 20
+
+// memoryManifestBytes is the size at which a store in memory starts a new manifest. Pebble's default is 128 MiB.
+const memoryManifestBytes = 1 << 20
 
 // stopWritesL0 is the number of L0 sublevels at which writes stall until a compaction completes; see
 // awaitCompactions.
@@ -47,6 +54,8 @@ type Options struct {
 	// Memory runs the store on an in-memory file system. Dir is then only a name and may be empty. All data
 	// is lost on Close.
 	Memory bool
+	// FreeMemory replaces the measurement that gives a store in memory its free space.
+	FreeMemory func() (free uint64, known bool)
 	// FS replaces the file system, for tests.
 	FS vfs.FS
 	// Shards is the number of shards for a new data directory, from 1 to MaxShards. An existing directory
@@ -89,14 +98,20 @@ func (o *Options) complete() error {
 	set(&o.MaxQueueBytes, DefaultMaxQueueBytes)
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes
+		if o.Memory {
+			o.CacheBytes = memoryCacheBytes
+		}
 	}
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
+	if o.FreeMemory == nil {
+		o.FreeMemory = freememory.Measure
+	}
 	if o.FS == nil {
 		o.FS = vfs.Default
 		if o.Memory {
-			o.FS = vfs.NewMem()
+			o.FS = memfs.New(o.FreeMemory)
 		}
 	}
 	if o.Dir == "" && o.Memory {
@@ -150,6 +165,9 @@ func (s *Store) pebbleOptions(cache *pebble.Cache, exists bool) *pebble.Options 
 			WriteStallBegin: func(info pebble.WriteStallBeginInfo) { s.reportStall(info.Reason) },
 			FlushBegin:      func(pebble.FlushInfo) { s.unflushed.Store(0) },
 		},
+	}
+	if s.opts.Memory {
+		o.MaxManifestFileSize = memoryManifestBytes
 	}
 	o.TargetFileSizes[0] = int64(s.volume.atOpen.scale(tableBytes))
 	o.Experimental.SpanPolicyFunc = s.tableSpan

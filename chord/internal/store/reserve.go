@@ -114,9 +114,10 @@ func outOfSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// resizeReserve grows or shrinks the reserve toward its target, as far as free space allows.
+// resizeReserve grows or shrinks the reserve toward its target, as far as free space allows. A store in memory has
+// none, because no write there fails for lack of space.
 func (c *compactor) resizeReserve() {
-	if !c.store.volume.known() || c.store.acquire() != nil {
+	if c.store.opts.Memory || !c.store.volume.known() || c.store.acquire() != nil {
 		return
 	}
 	defer c.store.release()

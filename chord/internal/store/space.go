@@ -10,8 +10,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/base/diskspace"
 )
 
-// Space describes the file system of a data directory. The zero value means that its size
-// is unknown, as it is in memory.
+// Space describes the file system of a data directory. For a store in memory, the free memory is the free
+// space. The zero value means that the size is unknown.
 type Space struct {
 	// Free is what a user other than root may still write. It excludes the store's reserve.
 	Free uint64
@@ -35,6 +35,10 @@ func (s Space) critical() bool { return s.level() >= diskspace.Critical }
 // smallDisk is the size below which memtables, tables and levels shrink with the disk, so
 // that a flush or a compaction fits into the reserve. They shrink to a 16th at most.
 const smallDisk = 2 << 30
+
+// memoryScale is the size of the largest disk for which a store in memory sizes its files. With larger ones, the
+// overwritten values that await a compaction take several times as much memory as a small store's data.
+const memoryScale = smallDisk / 4
 
 // scale returns a size that suits a large disk, reduced to suit this one.
 func (s Space) scale(bytes uint64) uint64 {

@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/barrier"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/memfs"
 )
 
 var (
@@ -125,6 +126,9 @@ func open(opts Options) (*Store, error) {
 		return nil, errors.Join(fmt.Errorf("data directory %s: %w", dir.path, ErrRefused), dir.close())
 	}
 	v := newVolume(dir)
+	if opts.Memory {
+		v.atOpen.Total = min(v.atOpen.Total, memoryScale)
+	}
 	if v.known() {
 		v.reserve.load()
 	}
@@ -450,6 +454,10 @@ func (s *Store) close() error {
 	s.dbMu.Lock() // waits for the last read
 	defer s.dbMu.Unlock()
 	s.cache.release()
+	memory, inMemory := s.opts.FS.(*memfs.FS)
+	if inMemory {
+		defer memory.RemoveAll(s.dir.path) // The garbage collector does not see the files.
+	}
 	s.cutsMu.Lock()
 	for c := range s.cuts {
 		c.close()

@@ -1,4 +1,4 @@
-// Package env is what a node needs from its machine: a network, a file system and a wall clock. Tests and the
+// Package env is what a node needs from its machine: a network, a file system, memory and a wall clock. Tests and the
 // whole-node simulation give each node its own. Timers and the monotonic clock come from package time, which
 // testing/synctest replaces.
 package env
@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/freememory"
 )
 
 // Env is the environment of one node. A nil field stands for the operating system's.
@@ -17,6 +19,8 @@ type Env struct {
 	Network Network
 	// FS holds the data directory.
 	FS vfs.FS
+	// FreeMemory measures the memory that the node may still take. It limits a store in memory.
+	FreeMemory func() (free uint64, known bool)
 	// Wall is the wall clock, which may be wrong and may step in either direction.
 	Wall func() time.Time
 }
@@ -28,6 +32,9 @@ func (e Env) WithDefaults() Env {
 	}
 	if e.FS == nil {
 		e.FS = vfs.Default
+	}
+	if e.FreeMemory == nil {
+		e.FreeMemory = freememory.Measure
 	}
 	if e.Wall == nil {
 		e.Wall = time.Now

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package memfs
+
+func allocateExtent() ([]byte, error) { return make([]byte, extentBytes), nil }
+
+func freeExtent([]byte) {}
