@@ -1,7 +1,9 @@
 package chord
 
 import (
+	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,4 +36,28 @@ func TestMemberWithBlockedMeshIsAvoided(t *testing.T) {
 		ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return ringtest.LinkDelay, true })
 		eventually(t, func() bool { return !client.core.Peers.Avoided(blocked) }, "the member is used again")
 	})
+}
+
+// TestNodesWithoutARingNameTheMTU drops large packets between two founders that wait for a third. Gossip works. The mesh
+// either cannot connect, as with TLS, or fails only with larger messages.
+func TestNodesWithoutARingNameTheMTU(t *testing.T) {
+	t.Parallel()
+	for name, largest := range map[string]int{"no connection": -1, "only small packets": 1400} {
+		t.Run(name, func(t *testing.T) {
+			ringtest.Virtual(t, func(t *testing.T) {
+				const meshPort = 7200
+				ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+					return ringtest.LinkDelay, p.Port < meshPort || p.Port > meshPort+1 || len(p.Data) <= largest
+				})
+				nodes := openMembers(t, 2, 3, func(i int, cfg *Config) { cfg.MeshAddr = fmt.Sprint("127.0.0.1:", meshPort+i) })
+				for _, n := range nodes {
+					eventually(t, func() bool { return strings.Contains(problems(t, n), "MTU") }, "%s names the MTU", n.cfg.Name)
+				}
+				ringtest.SetRoute(t, func(simnet.Packet) (time.Duration, bool) { return ringtest.LinkDelay, true })
+				for _, n := range nodes {
+					eventually(t, func() bool { return problems(t, n) == "" }, "the problem of %s ends", n.cfg.Name)
+				}
+			})
+		})
+	}
 }

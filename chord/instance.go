@@ -3,8 +3,10 @@ package chord
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/bootstrap"
@@ -16,6 +18,7 @@ import (
 // instance then discards its data and rejoins as a new member. It does the same if its store is damaged,
 // but waits until the other members have a quorum of every key, and keeps the damaged store. While it waits,
 // it returns to that store if it can. A client is replaced if its ring time has got too far ahead of the members'.
+// A node that has given up a lost ring in memory is replaced too, unless a host has used that ring through it.
 //
 // An Instance is done once it was closed, has left the ring, or its node has failed for any other reason.
 type Instance struct {
@@ -23,6 +26,8 @@ type Instance struct {
 	cfg  Config
 	done chan struct{}
 	wg   sync.WaitGroup
+	// used is set once the ring has answered a host, who must not take an empty ring for it.
+	used atomic.Bool
 
 	mu      sync.Mutex
 	node    *Node
@@ -66,7 +71,7 @@ const maxKnownSeeds = 64
 // replaceable reports whether the node has stopped in a way that an Instance answers with a new node.
 func (n *Node) replaceable() bool {
 	err := n.Err()
-	if errors.As(err, new(*RemovedError)) || errors.Is(err, bootstrap.ErrStoreOpens) || errors.Is(err, bootstrap.ErrAhead) {
+	if errors.As(err, new(*RemovedError)) || errors.Is(err, bootstrap.ErrStoreOpens) || errors.Is(err, bootstrap.ErrAhead) || errors.Is(err, bootstrap.ErrRingLost) {
 		return true
 	}
 	return errors.Is(err, store.ErrDamaged) && n.cfg.damage == nil
@@ -92,7 +97,11 @@ func (i *Instance) supervise() {
 			i.end(node.Err())
 			return
 		}
-		next, err := i.reopen(node)
+		reopen := i.reopen
+		if errors.Is(node.Err(), bootstrap.ErrRingLost) {
+			reopen = i.startOver
+		}
+		next, err := reopen(node)
 		if err != nil {
 			i.end(err)
 			return
@@ -104,12 +113,36 @@ func (i *Instance) supervise() {
 	}
 }
 
-// reopen opens a new node in place of one that is replaceable.
-func (i *Instance) reopen(old *Node) (*Node, error) {
+// nextConfig returns the configuration with which the instance was started, and the current HTTP address.
+func (i *Instance) nextConfig() Config {
 	i.mu.Lock()
+	defer i.mu.Unlock()
 	cfg := i.cfg
 	cfg.HTTPAddr = i.http
-	i.mu.Unlock()
+	return cfg
+}
+
+// startOver opens a node that knows of no ring, in place of one that has given up its ring.
+func (i *Instance) startOver(old *Node) (*Node, error) {
+	cfg := i.nextConfig()
+	cfg.damage = nil
+	gossipAddr, meshAddr := old.GossipAddr(), old.MeshAddr()
+	err := old.Close()
+	if err == nil && cfg.DataDir != "" { // It holds no keys, but it may name the ring.
+		err = store.DiscardOn(cfg.env.FS, cfg.DataDir)
+	}
+	if err != nil {
+		return nil, errors.Join(old.Err(), err)
+	}
+	if i.used.Load() {
+		return nil, fmt.Errorf("%w. Restart this program to use a new, empty ring", old.Err())
+	}
+	return openAt(cfg, gossipAddr, meshAddr)
+}
+
+// reopen opens a new node in place of one that is replaceable, and keeps it in the same ring.
+func (i *Instance) reopen(old *Node) (*Node, error) {
+	cfg := i.nextConfig()
 	// The new node must not bootstrap a ring, because one exists and its members are known.
 	cfg.Expect, cfg.Seeds = 0, append([]string(nil), cfg.Seeds...)
 	for _, g := range old.core.Gossip.Members() {
@@ -139,6 +172,11 @@ func (i *Instance) reopen(old *Node) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	return openAt(cfg, gossipAddr, meshAddr)
+}
+
+// openAt opens a node, if possible on the ports that its predecessor has bound.
+func openAt(cfg Config, gossipAddr, meshAddr string) (*Node, error) {
 	fixed := cfg
 	fixed.GossipAddr, fixed.MeshAddr = samePort(cfg.GossipAddr, gossipAddr), samePort(cfg.MeshAddr, meshAddr)
 	node, err := openOrStandIn(fixed)
@@ -300,11 +338,13 @@ func withNode[R any](ctx context.Context, i *Instance, f func(*Node) (R, error))
 		select {
 		case <-next:
 		case <-i.done:
-			return res, err
 		case <-ctx.Done():
 			return res, err
 		}
-		if i.Err() != nil || i.Node() == node {
+		if i.Err() != nil {
+			return res, backend.Errorf(code, "", "this node has stopped serving: %w", i.Err())
+		}
+		if i.Node() == node {
 			return res, err
 		}
 	}
@@ -318,7 +358,11 @@ func withBoundNode[R any](ctx context.Context, i *Instance, f func(context.Conte
 		if err != nil {
 			return none, err
 		}
-		return f(ctx, n)
+		res, err := f(ctx, n)
+		if !i.used.Load() && (err == nil || backend.CodeOf(err) == backend.Conflict) {
+			i.used.Store(true)
+		}
+		return res, err
 	})
 }
 

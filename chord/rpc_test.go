@@ -50,6 +50,7 @@ func sampleRequests() map[mesh.Type]any {
 		core.CallInstallFence:  &fencing.InstallRequest{Entry: register.AppendFenceEntry(nil, &fence)},
 		core.CallFenced:        &fencing.CellsRequest{Lock: "lock", Parts: []int{0}},
 		core.CallSessions:      []byte{},
+		core.CallMissing:       struct{}{},
 	}
 }
 

@@ -180,6 +180,7 @@ var goldenCalls = []goldenCall{
 	pinCall[feed.TailRequest, feed.TailReply](core.CallLogTail, "log-tail"),
 	pinCall[[]byte, []byte](core.CallProbe, "probe"),
 	pinCall[replica.ExcuseRequest, struct{}](core.CallExcuse, "excuse"),
+	pinCall[struct{}, bootstrap.MissingReply](core.CallMissing, "missing"),
 }
 
 func TestWireCalls(t *testing.T) {

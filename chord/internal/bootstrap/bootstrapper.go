@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/restart"
@@ -47,6 +48,9 @@ type Bootstrapper struct {
 	start    *restart.Restart
 	// recalledName is the name of the member that a stand-in has found in the ring; see recallName.
 	recalledName string
+
+	inMemory memoryMembers
+	gaveUp   atomic.Bool // see giveUp
 }
 
 // New returns a bootstrapper for the identity that Identify returned.
@@ -64,6 +68,7 @@ func (b *Bootstrapper) RegisterHandlers() {
 	core.HandleCall(b.core, core.CallAcceptRing, func(_ context.Context, req *AcceptRequest) ([]byte, error) {
 		return []byte{}, core.Refused(b.onAcceptRing(req))
 	})
+	core.HandleCall(b.core, core.CallMissing, func(context.Context, *struct{}) (*MissingReply, error) { return b.onMissing(), nil })
 	b.core.Mesh.HandleCall(core.CallIncarnation, func(_ context.Context, from ring.Node, body mesh.Decoder) (any, error) {
 		var req IncarnationRequest
 		if err := body.Decode(&req); err != nil {
@@ -103,5 +108,6 @@ func (b *Bootstrapper) Start() error {
 		c.Go(func() { b.announceMarks(start) })
 	}
 	c.Go(b.watchConflict)
+	c.Go(b.watchForLoss)
 	return nil
 }

@@ -34,6 +34,7 @@ func (b *Bootstrapper) findRing() {
 		if b.core.State() != nil {
 			return
 		}
+		b.followLoss()
 		if err != nil && b.core.Context().Err() == nil {
 			b.core.SetReason(err.Error())
 			if err.Error() != logged {
@@ -76,6 +77,7 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 				unavailable = fmt.Errorf("%q is in ring %s, but its configuration is not available yet: %w", g.Name, g.RingID, err)
 				continue // gossip may reach a member that the mesh does not
 			}
+			b.askAboutStrangers(conf, g, nodes)
 			err = b.join(conf, nodes)
 			if err == errBound {
 				continue
@@ -101,7 +103,8 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 		return b.bootstrapRing(set)
 	}
 	if self := b.core.Gossip.Self(); self.RingID != "" {
-		return fmt.Errorf("waiting for a member of ring %s to appear; this node has heard of that ring, so it will not bootstrap a new one", self.RingID)
+		return fmt.Errorf("waiting for a member of ring %s to appear; this node has heard of that ring, so it will not bootstrap a new one. "+
+			"If that ring was in memory and is lost, stop all nodes before you start any again", self.RingID)
 	}
 	if err := b.checkRefusals(); err != nil {
 		return err

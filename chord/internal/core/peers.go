@@ -234,6 +234,8 @@ func (p *Peers) run() {
 		if st := p.core.State(); st != nil {
 			p.startProbes(st.Placement.Configuration().Nodes())
 			p.Notify()
+		} else {
+			p.startProbes(p.ProbedWithoutRing())
 		}
 		select {
 		case <-p.kick:

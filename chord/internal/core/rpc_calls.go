@@ -51,6 +51,7 @@ const (
 	CallWritten
 	CallTxn
 	CallExcuse
+	CallMissing
 )
 
 // RepeatableCalls are the calls that the mesh may send again: they change nothing, and their callers have

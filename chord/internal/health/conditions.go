@@ -15,6 +15,10 @@ import (
 // slowChecks is how many checks in a row must find a member lagging before it is reported as slow.
 const slowChecks = 30
 
+// gossipOnlyChecks is that number for a member that a node without a ring cannot reach. One that has just started is
+// still being dialed.
+const gossipOnlyChecks = 3
+
 // conditionProblems has the kind, and the message for a member's name, by condition. Members that are down, full disks
 // and wrong clocks are described in more detail elsewhere.
 var conditionProblems = map[core.Condition]struct {
@@ -59,6 +63,25 @@ func memberProblems(unhealthy []backend.MemberCondition) (all []problem.Problem)
 		}
 	}
 	return all
+}
+
+// gossipOnlyMembers returns the names of the members that answer the gossip of a node without a ring, but not its requests.
+func (mon *Monitor) gossipOnlyMembers() (names []string) {
+	for _, member := range mon.core.Peers.ProbedWithoutRing() {
+		if mon.core.Peers.Condition(member) == core.Unreachable {
+			names = append(names, mon.core.NameOf(member))
+		}
+	}
+	return names
+}
+
+// meshProblems gives a node without a ring the advice about unreachable members that it would get in a ring.
+func (mon *Monitor) meshProblems() []problem.Problem {
+	var unreachable []backend.MemberCondition
+	for _, name := range mon.gossipOnly.atLeast(gossipOnlyChecks) {
+		unreachable = append(unreachable, backend.MemberCondition{Name: name, Condition: string(core.Unreachable)})
+	}
+	return memberProblems(unreachable)
 }
 
 // laggingMembers returns the members that are very slow, or slower than both their peers and the way across the

@@ -40,6 +40,7 @@ type Reconfigurer interface {
 
 // Bootstrapper is the part of bootstrap.Bootstrapper that this package uses.
 type Bootstrapper interface {
+	MemoryMembers(conf *ring.Configuration) map[ring.ID]bootstrap.MemoryMember
 	SyncClock(conf *ring.Configuration) (skews map[ring.ID]bootstrap.Skew, quorum bool)
 }
 
@@ -68,12 +69,13 @@ type Monitor struct {
 
 	httpAddr atomic.Pointer[string] // the current value of opts.HTTPAddr
 	// wasReady is set once the node has been ready. A later failure of another member must not make all of them unready.
-	wasReady  atomic.Bool
-	clocks    clockSkews
-	shrinkage shrinkage
-	siblings  siblings
-	slow      streaks[ring.ID]
-	meshOnly  streaks[ring.ID]
+	wasReady   atomic.Bool
+	clocks     clockSkews
+	shrinkage  shrinkage
+	siblings   siblings
+	slow       streaks[ring.ID]
+	meshOnly   streaks[ring.ID]
+	gossipOnly streaks[string]
 }
 
 // New returns a monitor that has not started.

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,6 +36,8 @@ func (mon *Monitor) healthLoop() {
 			conf := st.Placement.Configuration()
 			mon.updateRival(conf, mon.liveness(conf))
 			mon.slow.update(mon.laggingMembers(conf))
+		} else {
+			mon.gossipOnly.update(mon.gossipOnlyMembers())
 		}
 		mon.meshOnly.update(mon.meshOnlyMembers())
 		mon.updateShrunkGauge()
@@ -51,7 +54,7 @@ func (mon *Monitor) healthLoop() {
 func (mon *Monitor) Problems(st *core.RingState) []problem.Problem {
 	own := slices.Concat(mon.gossipProblems(), mon.versionProblems(), mon.clockProblems(), mon.diskProblems())
 	if st == nil {
-		return own
+		return append(own, mon.meshProblems()...)
 	}
 	conf := st.Placement.Configuration()
 	live := mon.liveness(conf)
@@ -82,6 +85,11 @@ func (mon *Monitor) quorumProblems(conf *ring.Configuration, live liveness) []pr
 	case !conf.New.Covers(live.alive):
 		remedy := "Restart them or, if they are running, check the network. " +
 			"Only if they are permanently lost, see remove -force"
+		inMemory := mon.bootstrap.MemoryMembers(conf)
+		mayReturn := func(m ring.Member) bool { _, known := inMemory[m.ID]; return live.alive(m) || !known }
+		if !conf.New.Covers(mayReturn) {
+			remedy = remedyInMemory(conf, live, len(inMemory) == len(conf.All()))
+		}
 		if mon.core.Gossip.KeysDiffer() { // They may well be serving, and a forced removal would split the ring.
 			remedy = "Restart them or, if they are running, check secret or gossip_key, and the network"
 		}
@@ -105,6 +113,24 @@ func (mon *Monitor) quorumProblems(conf *ring.Configuration, live liveness) []pr
 		}
 	}
 	return describeDownMembers(down, inMemory, mon.membership.ReapAfter(conf))
+}
+
+// remedyInMemory returns the advice for a quorum that needs members in memory which are down.
+func remedyInMemory(conf *ring.Configuration, live liveness, allInMemory bool) string {
+	remedy := "The quorum needs members that keep their data in memory, so a restart does not bring it back. " +
+		"If they are running, check the network."
+	survivors := namesWithout(conf.All(), func(m ring.Member) bool { return !live.alive(m) })
+	switch {
+	case len(survivors) > 0:
+		remedy += fmt.Sprintf(" To keep the keys that the others hold, run chord-plugin remove -force %s at %s.",
+			strings.Join(namesWithout(conf.All(), live.alive), " "), survivors[0])
+	case !allInMemory:
+		remedy += " Start any members that have a disk, and see remove -force."
+	}
+	if allInMemory {
+		remedy += " To start over with an empty ring, stop all nodes, including clients, before you start any again."
+	}
+	return strings.TrimSuffix(remedy, ".")
 }
 
 // describeDownMembers tells the operator what will happen to the members that are down, and what to do. It
@@ -151,10 +177,11 @@ func (mon *Monitor) recoveryProblems(conf *ring.Configuration) (all []problem.Pr
 
 // diskProblems describes damaged data and the lack of space.
 func (mon *Monitor) diskProblems() (all []problem.Problem) {
-	const (
-		noNewData = "stores no new data, so a write succeeds only if a quorum of other owners has room"
-		remedy    = "Free some space or enlarge the disk"
-	)
+	const noNewData = "stores no new data, so a write succeeds only if a quorum of other owners has room"
+	remedies := map[string]string{
+		"disk":   "Free some space or enlarge the disk",
+		"memory": "Delete keys, or raise the memory limit of its container or machine",
+	}
 	if s := mon.core.Store; s != nil {
 		for _, path := range s.StoresSetAside() {
 			all = append(all, problem.StoreSetAside.About(path, "this member set a damaged store aside in %s, and started "+
@@ -171,12 +198,14 @@ func (mon *Monitor) diskProblems() (all []problem.Problem) {
 			kind, effect = problem.DiskFull, "this member "+noNewData+". Deletes still work"
 		}
 		used := 100 * float64(r.Total-r.Free) / float64(r.Total)
-		all = append(all, kind.New("the disk of %s is %.0f%% full: %s. %s", mon.core.DataDir, used, effect, remedy))
+		medium := mon.core.Medium(mon.core.ID.Node())
+		all = append(all, kind.New("the %s of %s is %.0f%% full: %s. %s", medium, cmp.Or(mon.core.DataDir, "this member"), used, effect, remedies[medium]))
 	}
 	for _, g := range mon.core.Gossip.Members() {
 		if g.Full && g.ID != mon.core.ID && (g.State == gossip.Alive || g.State == gossip.Suspect) {
+			medium := mon.core.Medium(g.ID.Node())
 			all = append(all, problem.MemberDiskFull.About(g.Name,
-				"the disk of %q is nearly full: it %s. %s", g.Name, noNewData, remedy))
+				"the %s of %q is nearly full: it %s. %s", medium, g.Name, noNewData, remedies[medium]))
 		}
 	}
 	return all

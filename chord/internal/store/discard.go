@@ -12,7 +12,12 @@ import (
 // is atomic: if it is interrupted while removing data, the directory already counts as new. Discard ignores
 // a directory that does not exist, and returns an error for one that is not a data directory.
 func Discard(dir string) error {
-	return discard(vfs.Default, dir, false)
+	return DiscardOn(vfs.Default, dir)
+}
+
+// DiscardOn is Discard for a directory that was opened with Options.FS.
+func DiscardOn(fsys vfs.FS, dir string) error {
+	return discard(fsys, dir, false)
 }
 
 // RetiredName is the name of the marker file that Retire leaves in a data directory.
