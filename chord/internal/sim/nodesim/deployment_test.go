@@ -60,6 +60,7 @@ type deployment struct {
 func runDeployment(c *callers) {
 	c.founders, c.floor, c.keepsCopies = 3, 3, true
 	d := &deployment{orchestrator: orchestrator{callers: c, policy: anyPolicy(), size: 3}, partitioned: oneIn(3)}
+	d.onStart = d.cutOffNewcomers
 	c.logf("POLICY %+v, partitions %v, replicas %d, %v apart", d.policy, d.partitioned, c.replicas, c.far)
 	d.converge(deployBound)
 	c.start()
@@ -117,6 +118,13 @@ func (d *deployment) resize() {
 func (d *deployment) isolateOne() {
 	defer pick(d.running()...).inject(isolation)()
 	time.Sleep(rand.N(pick(2*time.Second, 10*time.Second)))
+}
+
+// cutOffNewcomers may keep enough new copies away from the others that they could found a ring of their own.
+func (d *deployment) cutOffNewcomers(started []*machine) {
+	if d.partitioned && len(started) >= d.founders && len(d.running()) >= d.founders {
+		time.AfterFunc(rand.N(20*time.Second), d.isolate(anyPort, started...))
+	}
 }
 
 // judgeCall requires that a ready copy serves, as long as its host does not close it.

@@ -34,6 +34,8 @@ type orchestrator struct {
 	policy
 	size, version int
 	pods          []*pod
+	// onStart is called with the copies that are about to start together.
+	onStart func([]*machine)
 	// spare holds the machines whose volumes outlast a scale-down.
 	spare []*machine
 	// stopErrors holds what the copies have reported when they were closed.
@@ -63,7 +65,7 @@ func (o *orchestrator) active() []*pod {
 }
 
 // startPod starts a copy at a new address, on a kept volume if there is one.
-func (o *orchestrator) startPod() {
+func (o *orchestrator) startPod() *machine {
 	var m *machine
 	if last := len(o.spare) - 1; last >= 0 {
 		m, o.spare = o.spare[last], o.spare[:last]
@@ -78,6 +80,7 @@ func (o *orchestrator) startPod() {
 		time.Sleep(rand.N(time.Second))
 		m.start()
 	}()
+	return m
 }
 
 // terminate ends a copy in the background.
@@ -131,9 +134,11 @@ func (o *orchestrator) reconcile() (done bool) {
 	if o.awaitsExit {
 		counted = len(o.podsWhere(func(*pod) bool { return true }))
 	}
+	var started []*machine
 	for range min(o.size-current, o.size+o.surge-counted) {
-		o.startPod()
+		started = append(started, o.startPod())
 	}
+	o.onStart(started)
 	ready := o.podsWhere((*pod).ready)
 	for _, p := range outdated {
 		if len(ready) > o.size-o.unavailable && slices.Contains(ready, p) {
