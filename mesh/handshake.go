@@ -61,7 +61,9 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer, addrs []string) 
 	m.mu.Lock()
 	if m.conns[p.ID.Node()] != nil {
 		m.mu.Unlock()
-		return nil // the peer connected first
+		// The peer would warn of a connection that closes without a reason.
+		m.sendRefusal(nc, refuse(RefusedDuplicate, "%s has connected first", p), true)
+		return nil
 	}
 	own := m.nextHello()
 	own.Want, own.Seen = p.ID, m.seen(p.ID)
