@@ -76,7 +76,7 @@ func Open(cfg Config) (_ *Node, err error) {
 
 	self, err := bootstrap.Identify(n.core, bootstrap.Options{
 		Seeds: cfg.Seeds, Expect: expect, Replicas: cfg.Replicas, Tokens: cfg.Tokens, RestoredDisks: cfg.RestoredDisks, Damage: cfg.damage,
-		PreferStoredName: cfg.PreferStoredName,
+		PreferStoredName: cfg.PreferStoredName, Unattended: cfg.Floor > 0,
 		NewRestoredError: func(by string, boot uint64, why *restart.StaleError) error {
 			return &RestoredError{Dir: cfg.DataDir, By: by, Seen: why.Seen, Have: boot, Less: why.LowerMarks}
 		},

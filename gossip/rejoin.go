@@ -99,18 +99,18 @@ func (g *Gossip) joinAll(hostPorts, seeds []string) (int, error) {
 		wg.Go(func() {
 			addrs, err := g.lookUp(hostPort)
 			record(0, err)
+			addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == own })
+			g.mu.Lock()
 			for _, addr := range addrs {
-				if addr == own {
-					continue
-				}
-				g.mu.Lock()
 				g.warnLoopback(addr)
-				g.mu.Unlock()
-				if slices.Contains(seeds, hostPort) {
-					wg.Go(func() { record(g.joinSeed(addr)) })
-				} else {
-					wg.Go(func() { record(g.list.Load().Join([]string{addr})) })
-				}
+			}
+			g.mu.Unlock()
+			if slices.Contains(seeds, hostPort) {
+				g.joinSeedAddrs(hostPort, addrs, record)
+				return
+			}
+			for _, addr := range addrs {
+				wg.Go(func() { record(g.list.Load().Join([]string{addr})) })
 			}
 		})
 	}

@@ -27,6 +27,8 @@ type Options struct {
 	Expect   int
 	Replicas int
 	Tokens   int
+	// Unattended is set if the ring has a floor; see checkSeedsAnswered.
+	Unattended bool
 
 	RestoredDisks string
 	// Damage is set for a client that stands in for a member whose store is damaged; see awaitCover.

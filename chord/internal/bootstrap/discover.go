@@ -125,6 +125,9 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 	if err != nil {
 		return err
 	}
+	if err := b.checkSeedsAnswered(); err != nil {
+		return err
+	}
 	if set[0].id != b.core.ID {
 		return fmt.Errorf("waiting for %q to propose the ring", set[0].name)
 	}

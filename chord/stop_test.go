@@ -1,0 +1,98 @@
+package chord
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+)
+
+// startCopies starts more copies of a service, with the addresses of the running ones as their seeds.
+func startCopies(t *testing.T, running []*Instance, n int, change func(*Config)) []*Instance {
+	for range n {
+		cfg := Config{Name: fmt.Sprint("copy", len(running)), DataDir: "/data", Expect: 3, Floor: 3, GossipKeys: gossipKeys(1)}
+		cfg.env.FS = vfs.NewMem()
+		for _, other := range running {
+			cfg.Seeds = append(cfg.Seeds, other.GossipAddr())
+		}
+		applyTestDefaults(t, &cfg)
+		change(&cfg)
+		started, err := Start(cfg)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, started.Close()) })
+		running = append(running, started)
+	}
+	return running
+}
+
+func awaitCopies(t *testing.T, copies []*Instance) {
+	for _, c := range copies {
+		require.Eventually(t, func() bool { return c.Health().Ready() && c.Health().Members == len(copies) }, time.Minute, 50*time.Millisecond)
+	}
+}
+
+func stopAndClose(t *testing.T, c *Instance) error {
+	defer func() { require.NoError(t, c.Close()) }()
+	return c.Stop(t.Context())
+}
+
+func TestCopiesThatStopTogetherLeaveInOneChange(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		copies := startCopies(t, nil, 7, func(*Config) {})
+		awaitCopies(t, copies)
+		put(t, copies[0].Node(), "key", "value")
+		epoch := copies[6].Epoch()
+		errs := make([]error, 4)
+		var stops sync.WaitGroup
+		for i := range errs {
+			stops.Go(func() { errs[i] = stopAndClose(t, copies[i]) })
+		}
+		stops.Wait()
+		require.Equal(t, make([]error, 4), errs)
+		awaitCopies(t, copies[4:])
+		require.Equal(t, epoch+2, copies[6].Epoch())
+		require.Equal(t, "value", get(t, copies[6].Node(), "key"))
+
+		require.NoError(t, stopAndClose(t, copies[4]))
+		err := stopAndClose(t, copies[5])
+		require.Equal(t, backend.NoQuorum, backend.CodeOf(err))
+		require.ErrorContains(t, err, "2 of 3 members are stopping or down (copy4, copy5)")
+		require.NoError(t, stopAndClose(t, copies[6]))
+		for i, c := range copies {
+			require.Equal(t, i < 4, c.Left(), "three directories keep the data")
+		}
+	})
+}
+
+func TestLastCopyInMemoryReportsTheLoss(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		copies := startCopies(t, nil, 3, func(cfg *Config) { cfg.DataDir, cfg.Memory, cfg.actDurable = "", true, false })
+		awaitCopies(t, copies)
+		require.NoError(t, stopAndClose(t, copies[0]))
+		require.NoError(t, stopAndClose(t, copies[1]))
+		require.ErrorContains(t, stopAndClose(t, copies[2]), "this stop loses data")
+	})
+}
+
+func TestNewCopiesWithAnotherKeyFoundNoRing(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		copies := startCopies(t, nil, 3, func(*Config) {})
+		awaitCopies(t, copies)
+		copies = startCopies(t, copies, 3, func(cfg *Config) { cfg.GossipKeys = gossipKeys(2) })
+		require.NoError(t, core.Sleep(t.Context(), time.Minute))
+		for _, c := range copies[3:] {
+			require.Equal(t, "starting", c.Health().State)
+			require.Contains(t, c.Health().Reason, "may belong to an existing ring")
+		}
+	})
+}
