@@ -15,8 +15,12 @@ import (
 	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 )
 
-// pollInterval is how often a member is asked whether it is ready.
-const pollInterval = 10 * time.Millisecond
+const (
+	// pollInterval is how often a member is asked whether it is ready.
+	pollInterval = 10 * time.Millisecond
+	// neverProbe keeps a client from replacing a plugin that the test has frozen.
+	neverProbe = 24 * time.Hour
+)
 
 // A member is one plugin of a ring. Its client restarts the plugin as in production, but only when the test says so.
 type member struct {
@@ -28,13 +32,17 @@ type member struct {
 	// killed is set from kill until restart. Meanwhile the client's supervisor sends to noticed, and receives from resume.
 	killed          atomic.Bool
 	noticed, resume chan struct{}
+	// retired is set once the test has stopped the member for good.
+	retired atomic.Bool
+	// frozen is the process that Freeze has paused, or nil.
+	frozen atomic.Pointer[os.Process]
 	// isolations counts the calls of Isolate that have not been healed. The ring's mu guards it.
 	isolations int
 }
 
 // open starts the member's first process.
 func (m *member) open(ctx context.Context, cfg plugin.Config) error {
-	client, err := testhook.Open(ctx, cfg, testhook.Hooks{Started: m.network.Attach, Pause: m.pause})
+	client, err := testhook.Open(ctx, cfg, testhook.Hooks{Started: m.network.Attach, Pause: m.pause, ProbeInterval: neverProbe})
 	if err != nil {
 		return fmt.Errorf("start %s: %w", m.name, err)
 	}
@@ -67,6 +75,7 @@ func (m *member) kill(ctx context.Context) error {
 	if err := m.client.Err(); err != nil {
 		return err
 	}
+	m.frozen.Store(nil)
 	process, err := os.FindProcess(m.client.PID())
 	if err != nil {
 		return err

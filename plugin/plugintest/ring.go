@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,7 +25,7 @@ const (
 	defaultMembers = 3
 	// maxMembers limits the processes that a mistake can start.
 	maxMembers = 100
-	// timeout bounds the start of a ring, and each kill or restart. It allows for a very busy machine.
+	// timeout bounds the start of a ring, and each action on a member. It allows for a very busy machine.
 	timeout = 2 * time.Minute
 	// timeoutMargin is the longest time before the timeout of go test at which a ring is stopped.
 	timeoutMargin = 5 * time.Second
@@ -32,7 +33,7 @@ const (
 
 // Config describes a ring. The zero value is a ring of three with default settings.
 type Config struct {
-	// Members is the number of plugins, up to 100. Default: 3.
+	// Members is the number of plugins that found the ring, up to 100. It is also their setting expect. Default: 3.
 	Members int
 	// Path is the chord-plugin binary. Default: the go command builds the version that the module under test requires.
 	// That takes a minute or two the first time. Afterward, the binary comes from Go's build cache.
@@ -43,10 +44,11 @@ type Config struct {
 }
 
 // A Ring is a ring of plugins, whose members are numbered from 0. Like testing.TB.Fatal, its methods must be called
-// from the goroutine of the test, except for Client and the function that Isolate returns.
+// from the goroutine of the test, except for Client and the functions that Isolate and Freeze return.
 type Ring struct {
 	t       testing.TB
-	members []*member
+	cfg     Config // with its defaults
+	dir     string
 	ports   ports.Pool
 	network *faultnet.Network
 	tail    logTail
@@ -56,79 +58,90 @@ type Ring struct {
 	// finalLog is the log as it was when the members were stopped.
 	finalLog string
 
-	// mu orders the changes of the network.
+	// mu guards members, and orders the changes of the network.
 	mu sync.Mutex
+	// members is only appended to. It includes the retired ones.
+	members []*member
 }
 
 // Start starts a ring, and returns once all its members serve. It fails the test if they do not.
 func Start(t testing.TB, cfg Config) *Ring {
 	t.Helper()
-	r := &Ring{t: t}
+	r := &Ring{t: t, cfg: cfg}
 	level := hclog.LevelFromString(cmp.Or(cfg.Configuration["log_level"], "info"))
 	r.log = hclog.New(&hclog.LoggerOptions{Output: &r.tail, Level: level, TimeFormat: "15:04:05.000"})
-	dir := t.TempDir() // Cleanups run in reverse order, so it outlasts the members.
+	r.dir = t.TempDir() // Cleanups run in reverse order, so it outlasts the members.
 	t.Cleanup(r.close)
-	if err := r.start(cfg, dir); err != nil {
+	if err := r.start(); err != nil {
 		t.Fatalf("plugintest: %v", err)
 	}
 	r.stopBeforeTimeout()
 	return r
 }
 
-func (r *Ring) start(cfg Config, dir string) (err error) {
-	size := cmp.Or(cfg.Members, defaultMembers)
+func (r *Ring) start() (err error) {
+	r.cfg.Members = cmp.Or(r.cfg.Members, defaultMembers)
+	size := r.cfg.Members
 	if size < 1 || size > maxMembers {
 		return fmt.Errorf("Config.Members is %d and must be 1 to %d", size, maxMembers)
 	}
-	if cfg.Path == "" {
-		cfg.Path, err = builtBinary()
+	if r.cfg.Path == "" {
+		r.cfg.Path, err = builtBinary()
 		if err != nil {
 			return fmt.Errorf("could not build chord-plugin; build it yourself, and set Config.Path: %w", err)
 		}
 	}
-	if err := r.addMembers(size); err != nil {
+	r.network, err = faultnet.New(nil, r.ports.FreeAddr)
+	if err != nil {
 		return err
+	}
+	for range size {
+		_, err := r.addMember()
+		if err != nil {
+			return err
+		}
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	err = r.forEach(func(m *member) error {
-		settings, err := r.settingsOf(m, dir, cfg.Configuration)
-		if err != nil {
-			return err
-		}
-		return m.open(ctx, plugin.Config{Path: cfg.Path, Configuration: settings, Logger: r.log.Named(m.name), Restart: true})
-	})
+	err = r.forEach(func(m *member) error { return r.open(ctx, m) })
 	if err != nil {
 		return err
 	}
 	return r.forEach(func(m *member) error { return m.awaitRing(ctx, size) })
 }
 
-// addMembers gives the ring its members and their network, without starting any process.
-func (r *Ring) addMembers(size int) (err error) {
-	var onNetwork []*faultnet.Member
-	for i := range size {
-		gossip, gossipErr := r.ports.FreeAddr()
-		mesh, meshErr := r.ports.FreeAddr()
-		if err := errors.Join(gossipErr, meshErr); err != nil {
-			return err
-		}
-		m := &member{
-			t: r.t, name: fmt.Sprint("member-", i), network: &faultnet.Member{GossipAddr: gossip, MeshAddr: mesh},
-			noticed: make(chan struct{}), resume: make(chan struct{}),
-		}
-		r.members = append(r.members, m)
-		onNetwork = append(onNetwork, m.network)
+// addMember gives the ring a further member and connects it, without starting its process. It returns the member's number.
+func (r *Ring) addMember() (int, error) {
+	gossip, gossipErr := r.ports.FreeAddr()
+	mesh, meshErr := r.ports.FreeAddr()
+	if err := errors.Join(gossipErr, meshErr); err != nil {
+		return 0, err
 	}
-	r.network, err = faultnet.New(onNetwork, r.ports.FreeAddr)
-	return err
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	number := len(r.members)
+	m := &member{
+		t: r.t, name: fmt.Sprint("member-", number), network: &faultnet.Member{GossipAddr: gossip, MeshAddr: mesh},
+		noticed: make(chan struct{}), resume: make(chan struct{}),
+	}
+	r.members = append(r.members, m)
+	return number, r.network.Add(m.network, r.ports.FreeAddr)
+}
+
+// open starts the first process of a member.
+func (r *Ring) open(ctx context.Context, m *member) error {
+	settings, err := r.settingsOf(m)
+	if err != nil {
+		return err
+	}
+	return m.open(ctx, plugin.Config{Path: r.cfg.Path, Configuration: settings, Logger: r.log.Named(m.name), Restart: true})
 }
 
 // settingsOf returns the configuration of a member, including the test's own settings.
-func (r *Ring) settingsOf(m *member, dir string, further map[string]string) (map[string]string, error) {
+func (r *Ring) settingsOf(m *member) (map[string]string, error) {
 	var seeds []string
-	for _, other := range r.members {
+	for _, other := range r.current() {
 		if other != m {
 			gossip, _ := other.network.Advertised()
 			seeds = append(seeds, gossip)
@@ -136,10 +149,10 @@ func (r *Ring) settingsOf(m *member, dir string, further map[string]string) (map
 	}
 	gossip, mesh := m.network.Advertised()
 	settings := map[string]string{
-		"name": m.name, "data_dir": filepath.Join(dir, m.name), "expect": strconv.Itoa(len(r.members)), "seeds": strings.Join(seeds, ","),
+		"name": m.name, "data_dir": filepath.Join(r.dir, m.name), "expect": strconv.Itoa(r.cfg.Members), "seeds": strings.Join(seeds, ","),
 		"gossip_addr": m.network.GossipAddr, "gossip_advertise": gossip, "mesh_addr": m.network.MeshAddr, "mesh_advertise": mesh,
 	}
-	for name := range further {
+	for name := range r.cfg.Configuration {
 		if _, isOurs := settings[name]; isOurs {
 			return nil, fmt.Errorf("the ring sets %s itself; remove it from Config.Configuration", name)
 		}
@@ -147,15 +160,28 @@ func (r *Ring) settingsOf(m *member, dir string, further map[string]string) (map
 	if len(seeds) == 0 {
 		delete(settings, "seeds")
 	}
-	maps.Copy(settings, further)
+	maps.Copy(settings, r.cfg.Configuration)
 	return settings, nil
 }
 
-// forEach calls f for all members at once, and returns the first member's error. The others' are usually the same.
+// all returns the members by their numbers.
+func (r *Ring) all() []*member {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.members
+}
+
+// current returns the members that have not been retired.
+func (r *Ring) current() []*member {
+	return slices.DeleteFunc(slices.Clone(r.all()), func(m *member) bool { return m.retired.Load() })
+}
+
+// forEach calls f for all current members at once, and returns the first member's error. The others' are usually the same.
 func (r *Ring) forEach(f func(*member) error) error {
-	errs := make([]error, len(r.members))
+	members := r.current()
+	errs := make([]error, len(members))
 	var wg sync.WaitGroup
-	for i, m := range r.members {
+	for i, m := range members {
 		wg.Go(func() { errs[i] = f(m) })
 	}
 	wg.Wait()
@@ -164,7 +190,7 @@ func (r *Ring) forEach(f func(*member) error) error {
 
 // Client returns the client of member i, as a host gets it from plugin.Open with Config.Restart. It stays valid through
 // Kill and Restart. The ring closes it when the test ends.
-func (r *Ring) Client(i int) *plugin.Client { return r.members[i].client }
+func (r *Ring) Client(i int) *plugin.Client { return r.all()[i].client }
 
 // Kill ends the process of member i with SIGKILL, and keeps it down until Restart. The member keeps its data directory.
 // The locks of its client are lost, and the calls of its client wait.
@@ -227,10 +253,14 @@ func (r *Ring) addIsolations(m *member, n int) {
 
 func (r *Ring) member(i int) *member {
 	r.t.Helper()
-	if i < 0 || i >= len(r.members) {
-		r.t.Fatalf("plugintest: there is no member %d; the members are 0 to %d", i, len(r.members)-1)
+	members := r.all()
+	if i < 0 || i >= len(members) {
+		r.t.Fatalf("plugintest: there is no member %d; the members are 0 to %d", i, len(members)-1)
 	}
-	return r.members[i]
+	if members[i].retired.Load() {
+		r.t.Fatalf("plugintest: member %d has been retired", i)
+	}
+	return members[i]
 }
 
 // stopBeforeTimeout stops the members shortly before go test would panic, which prints no log and removes nothing. The

@@ -39,9 +39,8 @@ func (m *Member) Attach(pid int) { m.pid.Store(int64(pid)) }
 // A dial succeeds during a partition but gets no response. Processes that are not members are never cut
 // off.
 type Network struct {
-	members []*Member
-	closed  chan struct{}
-	wg      sync.WaitGroup
+	closed chan struct{}
+	wg     sync.WaitGroup
 	// disturbed is set by the first partition or delay. Until then, senders need not be identified.
 	disturbed atomic.Bool
 	// messages and bytes count the traffic of the mesh.
@@ -52,6 +51,7 @@ type Network struct {
 	scanned   time.Time          // when the last scan began
 
 	mu      sync.Mutex
+	members []*Member       // only appended to
 	groups  map[*Member]int // empty if there is no partition
 	changed chan struct{}   // closed and replaced when groups changes
 	// linkDelays holds the one-way delay from a sender to a receiver. See DelayBetween.
@@ -60,23 +60,39 @@ type Network struct {
 
 // New gives each member a proxy, which listens on addresses from freeAddr. The caller must close the network.
 func New(members []*Member, freeAddr func() (string, error)) (*Network, error) {
-	n := &Network{members: members, closed: make(chan struct{}), changed: make(chan struct{}), linkDelays: map[[2]*Member]time.Duration{}}
+	n := &Network{closed: make(chan struct{}), changed: make(chan struct{}), linkDelays: map[[2]*Member]time.Duration{}}
 	for _, m := range members {
-		p, err := newProxy(n, m, freeAddr)
-		// A child process that is just starting may have inherited the listener with which a port was probed.
-		for try := 1; try < proxyTries && errors.Is(err, syscall.EADDRINUSE); try++ {
-			p, err = newProxy(n, m, freeAddr)
-		}
+		err := n.Add(m, freeAddr)
 		if err != nil {
 			n.Close()
-			return nil, fmt.Errorf("proxy of %s: %w", m.GossipAddr, err)
+			return nil, err
 		}
-		m.proxy = p
-	}
-	for _, m := range members {
-		m.proxy.serve()
 	}
 	return n, nil
+}
+
+// Add connects a further member. During a partition, it belongs to the members that Cut has not listed.
+func (n *Network) Add(m *Member, freeAddr func() (string, error)) error {
+	p, err := newProxy(n, m, freeAddr)
+	// A child process that is just starting may have inherited the listener with which a port was probed.
+	for try := 1; try < proxyTries && errors.Is(err, syscall.EADDRINUSE); try++ {
+		p, err = newProxy(n, m, freeAddr)
+	}
+	if err != nil {
+		return fmt.Errorf("proxy of %s: %w", m.GossipAddr, err)
+	}
+	m.proxy = p
+	n.mu.Lock()
+	n.members = append(n.members, m)
+	n.mu.Unlock()
+	p.serve()
+	return nil
+}
+
+func (n *Network) all() []*Member {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.members
 }
 
 // Cut partitions the network so that only members of the same group can communicate. Members that are not
@@ -177,7 +193,7 @@ func (n *Network) dialer(c net.Conn) *Member {
 	defer n.socketsMu.Unlock()
 	if n.sockets[name] == nil && n.scanned.Before(arrived) {
 		n.sockets, n.scanned = map[string]*Member{}, time.Now()
-		for _, m := range n.members {
+		for _, m := range n.all() {
 			for _, open := range socketsOf(int(m.pid.Load())) {
 				n.sockets[open] = m
 			}
@@ -189,20 +205,19 @@ func (n *Network) dialer(c net.Conn) *Member {
 // byGossipAddr returns the member that listens on a gossip address, or nil. memberlist sends its packets
 // from that address.
 func (n *Network) byGossipAddr(addr string) *Member {
-	i := slices.IndexFunc(n.members, func(m *Member) bool { return m.GossipAddr == addr })
+	members := n.all()
+	i := slices.IndexFunc(members, func(m *Member) bool { return m.GossipAddr == addr })
 	if i < 0 {
 		return nil
 	}
-	return n.members[i]
+	return members[i]
 }
 
 // Close stops the proxies and waits for their goroutines.
 func (n *Network) Close() {
 	close(n.closed)
-	for _, m := range n.members {
-		if m.proxy != nil {
-			m.proxy.close()
-		}
+	for _, m := range n.all() {
+		m.proxy.close()
 	}
 	n.wg.Wait()
 }
