@@ -44,7 +44,7 @@ node-test: need-node ## Test a host and a plugin written in Node.js
 	$(call test,.) -count 1 -timeout 5m -tags node ./integration/hosts/node
 
 kubernetes-test: export PATH := $(abspath bin/kubernetes/bin):$(PATH):/usr/sbin
-kubernetes-test: need-kubernetes need-iproute2 ## Test the Helm chart with a real API server
+kubernetes-test: need-kubernetes need-iproute2 ## Test the Helm chart and the example's Deployment with a real API server
 	$(call test,.) -count 1 -timeout 15m -parallel 6 -tags kubernetes ./integration/kubernetes $(ARGS)
 
 image-test: ## Build the container image, and run it in Linux user namespaces

@@ -16,6 +16,7 @@ import (
 
 func TestCluster(t *testing.T) {
 	startControlPlane(t)
+	t.Run("deployment", testDeployment)
 	t.Run("sidecar", testSidecarValues)
 	t.Run("rollout", testRollout)
 	t.Run("upgrade", testChartUpgrade)

@@ -17,6 +17,8 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/harness/process"
 )
 
+const agentEntrypoint = "/usr/bin/chord-plugin"
+
 type metadata struct {
 	Name, Namespace, UID string
 	Labels               map[string]string
@@ -53,6 +55,9 @@ type pod struct {
 				ContainerPort int
 			}
 			ReadinessProbe, LivenessProbe httpProbe
+			Lifecycle                     struct {
+				PreStop struct{ Sleep struct{ Seconds int } }
+			}
 		}
 	}
 }
@@ -77,6 +82,17 @@ func (p *pod) path(resource, name string) string {
 
 func (p *pod) released() bool {
 	return strings.HasPrefix(p.Spec.Containers[0].Image, releasedImage+":")
+}
+
+// program returns the binary of the pod's image, and its path in the container.
+func (p *pod) program() (binary, entrypoint string) {
+	switch {
+	case p.Spec.Containers[0].Image == exampleImage:
+		return exampleBinary, "/service"
+	case p.released():
+		return releasedBinary, agentEntrypoint
+	}
+	return agentBinary, agentEntrypoint
 }
 
 // prepareVolume returns the directory of a volume. That of a claim is in use for as long as the claim exists.
@@ -148,54 +164,60 @@ func (p *pod) command(ip string) (env, args []string, err error) {
 	return env, args, nil
 }
 
-// sandboxScript connects a new network namespace to the test's bridge, and runs the agent as the pod's user in a
-// read-only root. The volumes follow its first six arguments, as source, target and mode, up to "--".
+// sandboxScript connects a new network namespace to the test's bridge, and runs a binary as the pod's user, under the pod's
+// name and in a read-only root. The volumes follow its first seven arguments, as source, target and mode, up to "--". A host
+// of the plugin also gets what it needs of a runtime's /dev.
 const sandboxScript = `
-root=$1 agent=$2 user=$3 ip=$4 mac=$5 link=$6; shift 6
+root=$1 binary=$2 entrypoint=$3 user=$4 ip=$5 mac=$6 link=$7; shift 7
+hostname "$0"
 ip link add name eth0 address $mac type veth peer name $link netns $PPID
 nsenter -t $PPID -n ip link set $link master pods up
 ip link set lo up; ip link set eth0 up; ip addr add $ip/16 dev eth0; ip route add default via ` + gatewayIP + `
 mount --bind "$root" "$root"
-mount --bind "$agent" "$root/usr/bin/chord-plugin"
+mount --bind "$binary" "$root$entrypoint"
+if [ $entrypoint != ` + agentEntrypoint + ` ]; then
+	mkdir -p "$root/dev/shm"; mount -t tmpfs shm "$root/dev/shm"
+	touch "$root/dev/null"; mount --bind /dev/null "$root/dev/null"
+fi
 while [ "$1" != -- ]; do mkdir -p "$root$2"; mount --bind "$1" "$root$2"; mount -o remount,bind,$3 "$root$2"; shift 3; done; shift
 mount -o remount,bind,ro "$root"
-exec unshare --map-user=$user --map-group=$user --root="$root" /usr/bin/chord-plugin "$@"`
+exec unshare --map-user=$user --map-group=$user --root="$root" $entrypoint "$@"`
 
 var lastAddress, lastLink atomic.Int32
 
 // container is the state of a pod on its node. Every pod gets a new address.
 type container struct {
 	name, ip, mac string
+	entrypoint    string
 	env           []string
 	process       *process.Process
 	started       time.Time
+	deleted       time.Time // when the runner saw the pod's deletion
 	stopping      bool
 	reported      string // the status of the Ready condition
 }
 
 func newContainer(name string) *container {
 	n := lastAddress.Add(1)
-	return &container{name: name, ip: fmt.Sprint("10.1.1.", n), mac: fmt.Sprintf("02:00:00:00:01:%02x", n)}
+	high, low := 1+n/256, n%256
+	return &container{name: name, ip: fmt.Sprintf("10.1.%d.%d", high, low), mac: fmt.Sprintf("02:00:00:00:%02x:%02x", high, low)}
 }
 
 func (c *container) running() bool { return c.process != nil && !c.process.Ended() }
 
 func (c *container) start(p *pod, root string, volumes map[string]string, log io.Writer) error {
 	env, args, err := p.command(c.ip)
+	binary, entrypoint := p.program()
 	resolver := fmt.Appendf(nil, "nameserver %s\nsearch %s.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n", controlIP, p.Metadata.Namespace)
-	if err := errors.Join(err, writeFiles(root, map[string][]byte{"etc/resolv.conf": resolver, "etc/hosts": []byte("127.0.0.1 localhost\n"), "usr/bin/chord-plugin": nil})); err != nil {
+	if err := errors.Join(err, writeFiles(root, map[string][]byte{"etc/resolv.conf": resolver, "etc/hosts": []byte("127.0.0.1 localhost\n"), entrypoint: nil})); err != nil {
 		return err
 	}
-	binary := agentBinary
-	if p.released() {
-		binary = releasedBinary
-	}
-	sandbox := []string{"--net", "--mount", "sh", "-ec", sandboxScript, c.name,
-		root, binary, fmt.Sprint(p.Spec.SecurityContext.RunAsUser), c.ip, c.mac, fmt.Sprint("pod", lastLink.Add(1))}
+	sandbox := []string{"--net", "--mount", "--uts", "sh", "-ec", sandboxScript, c.name,
+		root, binary, entrypoint, fmt.Sprint(p.Spec.SecurityContext.RunAsUser), c.ip, c.mac, fmt.Sprint("pod", lastLink.Add(1))}
 	for _, m := range p.Spec.Containers[0].VolumeMounts {
 		sandbox = append(sandbox, volumes[m.Name], m.MountPath, map[bool]string{true: "ro", false: "rw"}[m.ReadOnly])
 	}
-	c.env, c.started = env, time.Now()
+	c.entrypoint, c.env, c.started = entrypoint, env, time.Now()
 	c.process, err = process.Start(process.Config{Path: "unshare", Args: append(append(sandbox, "--"), args...), Env: env, Out: log})
 	return err
 }

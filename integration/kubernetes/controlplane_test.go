@@ -121,7 +121,7 @@ users: [{name: admin, user: {token: %s}}]`, apiURL, adminToken),
 		--service-account-issuer=test --service-account-key-file=~/api.pem --service-account-signing-key-file=~/api-key.pem`)
 	await(t, "the API server", func(context.Context) error { return call("GET", "/readyz", nil, nil) })
 	start("kube-controller-manager", `--kubeconfig=~/.kube/config --leader-elect=false --secure-port=0
-		--controllers=statefulset,endpointslice,serviceaccount,pvc-protection,garbagecollector,disruption`)
+		--controllers=statefulset,deployment,replicaset,endpointslice,serviceaccount,pvc-protection,garbagecollector,disruption`)
 	for i := range zones {
 		node := object{"name": fmt.Sprint("node-", i), "labels": object{"topology.kubernetes.io/zone": fmt.Sprint("zone-", i)}}
 		require.NoError(t, call("POST", "/api/v1/nodes", object{"metadata": node}, nil))

@@ -28,12 +28,14 @@ const (
 
 	agentVariable    = "ISOLATED_AGENT"
 	releasedVariable = "ISOLATED_RELEASED_AGENT"
+	exampleVariable  = "ISOLATED_EXAMPLE"
 
-	// A pod with the image releasedImage runs releasedBinary.
+	// A pod with the image releasedImage runs releasedBinary, and one with exampleImage runs exampleBinary.
 	releasedImage = "released"
+	exampleImage  = "REGISTRY/service:VERSION"
 )
 
-var agentBinary, releasedBinary = os.Getenv(agentVariable), os.Getenv(releasedVariable)
+var agentBinary, releasedBinary, exampleBinary = os.Getenv(agentVariable), os.Getenv(releasedVariable), os.Getenv(exampleVariable)
 
 func TestMain(m *testing.M) {
 	if agentBinary != "" {
@@ -59,8 +61,13 @@ func runIsolated() error {
 	if err != nil {
 		return err
 	}
+	example := filepath.Join(home, "service")
+	err = testbinary.Build(context.Background(), "", example, "../../examples/service")
+	if err != nil {
+		return err
+	}
 	cmd := exec.Command("unshare", append([]string{"--map-root-user", "--net"}, os.Args...)...)
-	cmd.Env = append(process.MinimalEnv(home), agentVariable+"="+agent, releasedVariable+"="+released)
+	cmd.Env = append(process.MinimalEnv(home), agentVariable+"="+agent, releasedVariable+"="+released, exampleVariable+"="+example)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd.Run()

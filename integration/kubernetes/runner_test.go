@@ -69,7 +69,7 @@ func (r *runner) keepDown(name string) {
 	}
 }
 
-// exec runs chord-plugin in a pod's container, like kubectl exec.
+// exec runs the image's binary in a pod's container, like kubectl exec.
 func (r *runner) exec(name string, args ...string) (string, error) { return r.pipe("", name, args...) }
 
 // pipe is exec with standard input.
@@ -79,7 +79,7 @@ func (r *runner) pipe(input, name string, args ...string) (string, error) {
 	for _, c := range r.containers {
 		if c.name == name && c.running() {
 			enter = slices.Concat([]string{"env", "-i"}, c.env,
-				[]string{"nsenter", "-t", strconv.Itoa(c.process.PID()), "--net", "--root", "--wd", "/usr/bin/chord-plugin"})
+				[]string{"nsenter", "-t", strconv.Itoa(c.process.PID()), "--net", "--root", "--wd", c.entrypoint})
 		}
 	}
 	r.mu.Unlock()
@@ -118,8 +118,14 @@ func (r *runner) syncPod(p *pod, c *container) error {
 	case c.stopping:
 		return nil
 	default:
-		c.stopping = true
 		r.proxy.withdraw(c.ip)
+		if c.deleted.IsZero() {
+			c.deleted = time.Now()
+		}
+		if time.Since(c.deleted) < time.Duration(p.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds)*time.Second {
+			return nil
+		}
+		c.stopping = true
 		return c.process.Signal(syscall.SIGTERM)
 	}
 	ready := "False"
