@@ -84,7 +84,7 @@ CI            = build integration stock-test guide-test ui-test last-upgrade-tes
 CI_BACKGROUND = last-release precompile lint sim-hosts host-mutations sim-node
 NEW_SEEDS     = $(addprefix new-seeds-,0 1 2 3 4 5 6 7 8 9)
 RELEASE_ONLY  = openbao-test verify upgrade-test adapters-long-test postgres-test vault-test clients-test node-test \
-	kubernetes-test image-test s3-test bench-test regress soak model mutations sim-full race-rest fuzz vm-test $(NEW_SEEDS)
+	kubernetes-test image-test s3-test bench-test regress rollout-test soak model mutations sim-full race-rest fuzz vm-test $(NEW_SEEDS)
 
 COMMIT     = $(shell git rev-parse HEAD)
 WEAKENING  = $(strip $(filter-out GO=%,$(MAKEOVERRIDES)) $(filter -short% -run=% -skip=% -list=% -count=0 -test.%,$(GOFLAGS)) \
@@ -173,7 +173,7 @@ adapters-test: ## Test the adapters for Vault and OpenBao on their current SDKs,
 	$(call test,backend/vault) $(PLUGINONLY) -run '^Test(Backend|FactoryErrors)$$' .
 	$(call test,backend/openbao) $(PLUGINONLY) -run '^Test(Backend|FactoryErrors)$$' .
 
-integration: ## Test rings of agents under kills, freezes, partitions and full disks
+integration: need-iproute2 ## Test rings of agents under kills, freezes, partitions and full disks, and rollouts of a service
 	$(call test,.) -count 1 -timeout 20m -parallel 2 ./integration
 
 RELEASED := 0.1.0=0ea9599bcb06ad7d753edd0dfd7332280ee22d6f 0.2.0=c40638e4e6dc1fd173fd3fa0edb5c693be80db42 \

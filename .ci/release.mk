@@ -60,6 +60,9 @@ bench-test: ## Run each benchmark suite briefly
 regress: build bench-program last-release ## Fail if this checkout serves less or costs more than the last release, or than RELEASE (ARGS=-short)
 	bin/bench regress -bin $(BIN) -base bin/released/$(RELEASE) $(ARGS)
 
+rollout-test: need-iproute2 ## Count through 20 rollouts and 10 changes of size of examples/service, in network namespaces
+	$(call test,.) -count 1 -timeout 30m -v -run '^TestRollouts$$' ./integration -args -resizes=10
+
 MINUTES = 10
 DELAY   = 0
 soak: build ## Inject random faults and ring changes for MINUTES (SEED=n repeats a schedule, DELAY=20ms adds distance)
