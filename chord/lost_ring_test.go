@@ -16,9 +16,9 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
-// copies are the nodes of a service, which all have the same seeds and expect three founders. Each has an address
+// numberedCopies are the nodes of a service, which have the same seeds and expect three founders. Each has an address
 // that follows from its number.
-type copies struct {
+type numberedCopies struct {
 	t       *testing.T
 	running map[int]*Instance
 	// change adjusts the configuration of each node that starts.
@@ -28,9 +28,9 @@ type copies struct {
 
 const copyAddresses = 7
 
-// startCopies founds a ring of the copies 0 to 2, and stores the key "k".
-func startCopies(t *testing.T, change func(number int, cfg *Config)) *copies {
-	c := &copies{t: t, running: map[int]*Instance{}, change: change}
+// startNumberedCopies founds a ring of the copies 0 to 2, and stores the key "k".
+func startNumberedCopies(t *testing.T, change func(number int, cfg *Config)) *numberedCopies {
+	c := &numberedCopies{t: t, running: map[int]*Instance{}, change: change}
 	c.start(0, 1, 2)
 	for _, i := range c.running {
 		require.NoError(t, c.put(i, testTimeout))
@@ -40,7 +40,7 @@ func startCopies(t *testing.T, change func(number int, cfg *Config)) *copies {
 	return c
 }
 
-func (c *copies) start(numbers ...int) {
+func (c *numberedCopies) start(numbers ...int) {
 	addr := func(number int) string { return fmt.Sprint("127.0.0.1:", 7100+number) }
 	for _, number := range numbers {
 		cfg := Config{Name: fmt.Sprint("m", number), Memory: true, Expect: 3, GossipAddr: addr(number)}
@@ -60,16 +60,16 @@ func (c *copies) start(numbers ...int) {
 }
 
 // kill stops nodes without a word to the others.
-func (c *copies) kill(numbers ...int) {
+func (c *numberedCopies) kill(numbers ...int) {
 	for _, number := range numbers {
 		require.NoError(c.t, c.running[number].Close())
 		delete(c.running, number)
 	}
 }
 
-func (c *copies) wait(d time.Duration) { require.NoError(c.t, core.Sleep(c.t.Context(), d)) }
+func (c *numberedCopies) wait(d time.Duration) { require.NoError(c.t, core.Sleep(c.t.Context(), d)) }
 
-func (c *copies) put(i *Instance, timeout time.Duration) error {
+func (c *numberedCopies) put(i *Instance, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	_, err := i.Put(ctx, "k", []byte("v"), backend.PutOptions{})
@@ -77,7 +77,7 @@ func (c *copies) put(i *Instance, timeout time.Duration) error {
 }
 
 // requireNewRing waits until the given copies serve one ring that is not the first.
-func (c *copies) requireNewRing(numbers ...int) {
+func (c *numberedCopies) requireNewRing(numbers ...int) {
 	c.t.Helper()
 	rings := map[string]bool{}
 	for _, number := range numbers {
@@ -90,7 +90,7 @@ func (c *copies) requireNewRing(numbers ...int) {
 }
 
 // requireWaiting checks that the given copies stay with the first ring, which they cannot write to.
-func (c *copies) requireWaiting(numbers ...int) {
+func (c *numberedCopies) requireWaiting(numbers ...int) {
 	c.t.Helper()
 	c.wait(time.Minute)
 	for _, number := range numbers {
@@ -113,7 +113,7 @@ func withClient(number int, cfg *Config) {
 func TestLostRingInMemoryStartsOver(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		c := startCopies(t, nil)
+		c := startNumberedCopies(t, nil)
 		c.kill(0, 1)
 		c.wait(time.Minute)
 		c.start(0, 1)
@@ -131,7 +131,7 @@ func TestLostRingInMemoryStartsOver(t *testing.T) {
 func TestSurvivorOfARingInMemoryKeepsItsKeys(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		c := startCopies(t, nil)
+		c := startNumberedCopies(t, nil)
 		c.kill(0, 1)
 		c.start(0, 1)
 		c.requireWaiting(0, 1, 2)
@@ -149,7 +149,7 @@ func TestClientGivesUpALostRing(t *testing.T) {
 	for name, used := range map[string]bool{"used": true, "unused": false} {
 		t.Run(name, func(t *testing.T) {
 			ringtest.Virtual(t, func(t *testing.T) {
-				c := startCopies(t, withClient)
+				c := startNumberedCopies(t, withClient)
 				c.start(6)
 				client := c.running[6]
 				waitReady(t, client.Node())
@@ -174,7 +174,7 @@ func TestClientGivesUpALostRing(t *testing.T) {
 func TestClientMovesToTheRingOfItsSeeds(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		c := startCopies(t, withClient)
+		c := startNumberedCopies(t, withClient)
 		c.start(6)
 		waitReady(t, c.running[6].Node())
 		separate(t, "m6")
@@ -198,7 +198,7 @@ func separate(t *testing.T, names ...string) {
 func TestPartitionStartsNoSecondRing(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
-		c := startCopies(t, nil)
+		c := startNumberedCopies(t, nil)
 		separate(t, "m0", "m1")
 		c.start(3, 4)
 		c.wait(10 * time.Second)
@@ -224,7 +224,7 @@ func TestRingWithADiskIsNeverGivenUp(t *testing.T) {
 	t.Parallel()
 	ringtest.Virtual(t, func(t *testing.T) {
 		dir := t.TempDir()
-		c := startCopies(t, func(number int, cfg *Config) {
+		c := startNumberedCopies(t, func(number int, cfg *Config) {
 			if number == 2 && dir != "" {
 				cfg.Memory, cfg.DataDir, dir = false, dir, ""
 			}
