@@ -40,7 +40,7 @@ var libraryUsers = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"gossip", "internal/base/env", "internal/testutil/simnet"},
 	"github.com/hashicorp/go-msgpack/v2":  {"gossip", "mesh", "internal/migrate"},
 	"github.com/klauspost/compress":       {"httpapi/internal/server"},
-	"github.com/cockroachdb/pebble/v2":    {"chord/internal/store", "internal/base/env", "internal/host/mirror", "internal/testutil/quotafs"},
+	"github.com/cockroachdb/pebble/v2":    {"chord/internal/store", "internal/base/env", "internal/base/memfs", "internal/host/mirror", "internal/testutil/quotafs"},
 	"google.golang.org/grpc":              {"plugin", "plugin/proto"},
 	"go.etcd.io/bbolt":                    {"internal/migrate", "internal/migrate/migratetest"},
 	"google.golang.org/protobuf":          {"plugin", "plugin/proto", "internal/migrate", "internal/migrate/migratetest"},
