@@ -97,7 +97,8 @@ func (f *fallback) isEnabled() bool {
 	return f.enabled
 }
 
-var errOutage = backend.Errorf(backend.NoQuorum, "", "the token cannot be checked without a quorum; bring members back, or use this agent's recovery_token")
+var errOutage = backend.Errorf(backend.NoQuorum, "", "the token cannot be checked without a quorum; bring members back, or use this agent's recovery_token. "+
+	"The agent's log names the members that are down, and the remedy")
 
 // resolve returns the rights of the token with the given hash.
 func (f *fallback) resolve(ctx context.Context, hash string) (*Rights, error) {
