@@ -77,6 +77,7 @@ type Config struct {
 	AdvertiseAddr string
 	// TLS, if not nil, protects all connections with mutual TLS. It needs a certificate, RootCAs to verify
 	// dialed peers, and ClientCAs to verify dialing peers. An empty ServerName defaults to the advertised host.
+	// A certificate without clientAuth must be valid for that host in any case.
 	// The same requirements apply to the result of GetConfigForClient.
 	// If TLS is nil, the mesh uses plain TCP, which anyone on the path can read and forge.
 	TLS *tls.Config

@@ -43,19 +43,10 @@ func (m *Mesh) connect(ctx context.Context, a *attempt, p Peer, addrs []string) 
 		return fmt.Errorf("dial %s: %w", p, err)
 	}
 	if cfg != nil {
-		if cfg.ServerName == "" {
-			host, _, err := net.SplitHostPort(p.Addr)
-			if err != nil {
-				return fmt.Errorf("dial %s: %w", p, err)
-			}
-			cfg = cfg.Clone()
-			cfg.ServerName = host
-		}
-		tc := tls.Client(nc, cfg)
-		if err := tc.HandshakeContext(ctx); err != nil {
+		nc, err = startTLS(ctx, nc, cfg, p.Addr)
+		if err != nil {
 			return fmt.Errorf("dial %s: TLS: %w", p, err)
 		}
-		nc = tc
 	}
 
 	m.mu.Lock()

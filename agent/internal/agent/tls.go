@@ -61,8 +61,8 @@ func (c *Config) loadTLS() error {
 // calls for that.
 //
 // That name then replaces the check of a dialed member's address, which would exclude nobody: the holder of a member's
-// certificate can dial any node, from any address and as any member. Without names, the address is all that tells a
-// member from the other servers of the same CA.
+// certificate can dial any node, from any address and as any member. The mesh keeps the check for a certificate that
+// cannot dial. Without names, the address is all that tells a member from the other servers of the same CA.
 func (c *Config) requireNamedPeers(own *x509.Certificate) error {
 	named := pki.MayBe(own, c.node.Role == chord.RoleMember)
 	switch {
