@@ -31,8 +31,8 @@ func (c *Config) deriveAddressesOn(machine ownaddr.Machine) error {
 		return err
 	}
 	n := &c.node
-	// No node dials a client, so its mesh can stay on loopback.
-	followsGossip := !c.given("mesh_addr") && n.Role == chord.RoleMember && !c.isLoopback(n.GossipAddr)
+	// No node dials a client, so its mesh can stay on loopback. A mesh in plaintext leaves it only if mesh_addr says so.
+	followsGossip := !c.given("mesh_addr") && c.isSecured() && n.Role == chord.RoleMember && !c.isLoopback(n.GossipAddr)
 	if followsGossip {
 		n.MeshAddr = besides(n.GossipAddr, meshPort)
 	}
@@ -43,7 +43,7 @@ func (c *Config) deriveAddressesOn(machine ownaddr.Machine) error {
 }
 
 // deriveGossipAddr moves gossip from its default on loopback to the host of mesh_addr, or else to the route to the seeds.
-// Seeds alone move only a node that is secured.
+// It moves only a node that is secured.
 func (c *Config) deriveGossipAddr(machine ownaddr.Machine) error {
 	n := &c.node
 	port := gossipPort
@@ -53,21 +53,39 @@ func (c *Config) deriveGossipAddr(machine ownaddr.Machine) error {
 	switch {
 	case c.given("gossip_addr"):
 		return nil
-	case !c.isLoopback(n.MeshAddr):
+	case !c.isLoopback(n.MeshAddr) && c.isSecured():
 		n.GossipAddr = besides(n.MeshAddr, port)
 		return nil
-	case c.given("mesh_addr"), !c.given("secret") && !c.hasCertificates():
+	case c.given("mesh_addr"):
 		return nil
 	}
-	seeds, remote := c.locateSeeds()
-	if !remote {
+	seeds := c.locateSeeds()
+	if !seeds.remote {
 		return nil
 	}
-	own, err := machine.Toward(seeds)
+	if !c.isSecured() {
+		return c.checkStranded(seeds, machine)
+	}
+	own, err := machine.Toward(seeds.addrs)
 	if err != nil {
 		return fmt.Errorf("gossip_addr: not set, and no route to a seed is known: %w; set it to an address that the other nodes can reach", err)
 	}
 	n.GossipAddr = net.JoinHostPort(own.String(), port)
+	return nil
+}
+
+// checkStranded handles a node that stays on loopback for lack of a secret, although its seeds are beyond it. It refuses a
+// member that can only wait for other machines. Any other node gets a warning, because it may find or found a ring here.
+func (c *Config) checkStranded(seeds seedLocations, machine ownaddr.Machine) error {
+	stranded := fmt.Errorf("secret: not set, so the node listens only on loopback, where other machines cannot reach it, but %s is %s; "+
+		"set the same secret on every node (generate one with chord-plugin keygen), or gossip_key, tls_ca, tls_cert and tls_key",
+		c.source("seeds"), strings.Join(c.node.Seeds, ","))
+	own, err := machine.Addrs()
+	elsewhere := err == nil && slices.ContainsFunc(seeds.addrs, func(addr netip.Addr) bool { return !slices.Contains(own, addr) })
+	if elsewhere && !seeds.onLoopback && c.node.Role == chord.RoleMember && c.node.Expect != 1 && !c.insecure {
+		return stranded
+	}
+	c.stranded = stranded
 	return nil
 }
 
@@ -112,15 +130,22 @@ func (c *Config) reachableHost(machine ownaddr.Machine) (string, error) {
 			return hostOf(addr), nil
 		}
 	}
-	seeds, _ := c.locateSeeds()
-	own, err := machine.Toward(seeds)
+	own, err := machine.Toward(c.locateSeeds().addrs)
 	return own.String(), err
 }
 
-// locateSeeds returns the seeds' IP addresses beyond loopback, and whether the ring extends beyond loopback. It does if a
-// name has no address yet, like that of a service whose first copy is starting. It also does if a seed has this machine's
-// host name, which many systems resolve to a loopback address, unlike the other machines.
-func (c *Config) locateSeeds() (addrs []netip.Addr, remote bool) {
+// seedLocations says where the seeds are.
+type seedLocations struct {
+	// addrs are their IP addresses beyond loopback, and onLoopback is set if they have others.
+	addrs      []netip.Addr
+	onLoopback bool
+	// remote is set if the ring extends beyond loopback. It does if a name has no address yet, like that of a service whose
+	// first copy is starting. It also does if a seed has this machine's host name, which many systems resolve to a loopback
+	// address, unlike the other machines.
+	remote bool
+}
+
+func (c *Config) locateSeeds() (seeds seedLocations) {
 	var hosts []string
 	for _, seed := range c.names.seeds(c.node.Seeds) {
 		hosts = append(hosts, hostOf(seed))
@@ -129,11 +154,14 @@ func (c *Config) locateSeeds() (addrs []netip.Addr, remote bool) {
 	for _, text := range slices.Concat(slices.Collect(maps.Values(found))...) {
 		addr, err := netip.ParseAddr(text)
 		if err == nil && !addr.IsLoopback() && !addr.IsUnspecified() {
-			addrs = append(addrs, addr.Unmap())
+			seeds.addrs = append(seeds.addrs, addr.Unmap())
+		} else {
+			seeds.onLoopback = true
 		}
 	}
-	slices.SortFunc(addrs, netip.Addr.Compare) // Every start chooses the same route.
-	return addrs, len(addrs) > 0 || slices.ContainsFunc(hosts, func(host string) bool { return found[host] == nil || isOwnName(host) })
+	slices.SortFunc(seeds.addrs, netip.Addr.Compare) // Every start chooses the same route.
+	seeds.remote = len(seeds.addrs) > 0 || slices.ContainsFunc(hosts, func(host string) bool { return found[host] == nil || isOwnName(host) })
+	return seeds
 }
 
 // isOwnName reports whether host is this machine's host name, with or without a domain.

@@ -79,6 +79,8 @@ func TestDefaultAddresses(t *testing.T) {
 		{"seeds on loopback", member("seeds", "localhost,127.0.0.2"), [4]string{"127.0.0.1:0", "127.0.0.1:0"}},
 		{"no seeds", member(), [4]string{"127.0.0.1:0", "127.0.0.1:0"}},
 		{"no secret", []string{"data_dir", "d", "seeds", "app", "insecure", "true"}, [4]string{"127.0.0.1:0", "127.0.0.1:0"}},
+		{"gossip in plaintext", []string{"gossip_addr", "10.0.0.1", "insecure", "true"}, [4]string{"10.0.0.1:7946", "127.0.0.1:0"}},
+		{"mesh in plaintext", []string{"mesh_addr", "10.0.0.1", "insecure", "true"}, [4]string{"127.0.0.1:0", "10.0.0.1:7947"}},
 		{"certificates", []string{"data_dir", "d", "seeds", "app", "gossip_key", key32, "tls_ca", "ca.pem"}, [4]string{"10.9.0.1:7946", "10.9.0.1:7947"}},
 		{"a host's client", []string{"secret", key32, "seeds", "app"}, [4]string{"10.9.0.1:0", "127.0.0.1:0"}},
 		{"gossip alone", member("gossip_addr", "10.0.0.1"), [4]string{"10.0.0.1:7946", "10.0.0.1:7947"}},
@@ -108,10 +110,28 @@ func TestAmbiguousAddressIsNotGuessed(t *testing.T) {
 }
 
 func TestSeedsWithoutPorts(t *testing.T) {
-	c, err := deriveOn(t, twoNetworks(), Standalone, "seeds", `app.default.svc., 10.0.0.2,[fd00::1],fd00::2,{{ "10.0.0.3" }},b:1`)
+	c, err := deriveOn(t, twoNetworks(), Standalone, "secret", key32, "seeds", `app.default.svc., 10.0.0.2,[fd00::1],fd00::2,{{ "10.0.0.3" }},b:1`)
 	require.NoError(t, err)
 	require.Equal(t, []string{"app.default.svc.:7946", "10.0.0.2:7946", "[fd00::1]:7946", "[fd00::2]:7946", "10.0.0.3:7946", "b:1"}, c.node.Seeds)
 	for _, seed := range []string{"7946", ":7946", "fd00::1:7946", "10.0.0.256", "a b", key32} {
 		require.Error(t, CheckValue("seeds", seed), seed)
 	}
+}
+
+func TestRemoteSeedsWithoutSecret(t *testing.T) {
+	for _, seeds := range []string{"app", "10.0.0.1,10.0.0.2"} {
+		_, err := deriveOn(t, twoNetworks(), InPlugin, "data_dir", "d", "seeds", seeds, "expect", "3")
+		require.ErrorContains(t, err, "secret: not set, so the node listens only on loopback", seeds)
+	}
+	for _, mayWork := range [][]string{
+		{"seeds", "late"}, {"seeds", "10.0.0.1"}, {"seeds", "localhost,app"},
+		{"seeds", "app", "expect", "1"}, {"seeds", "app", "role", "client"}, {"seeds", "app", "insecure", "true"},
+	} {
+		c, err := deriveOn(t, twoNetworks(), Standalone, mayWork...)
+		require.NoError(t, err, mayWork)
+		require.ErrorContains(t, c.stranded, "secret: not set", mayWork)
+	}
+	c, err := deriveOn(t, twoNetworks(), Standalone, "seeds", "localhost")
+	require.NoError(t, err)
+	require.NoError(t, c.stranded)
 }

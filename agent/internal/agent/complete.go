@@ -57,7 +57,7 @@ func (c *Config) complete() []error {
 		{c.checkSnapshots, []string{"snapshot_dir"}},
 		{c.checkStatefulSet, []string{"data_dir", "name"}},
 		{c.checkPostgres, []string{"postgres_socket"}},
-		{c.deriveAddresses, []string{"role", "seeds", "gossip_", "mesh_"}},
+		{c.deriveAddresses, []string{"role", "seeds", "expect", "secret", "insecure", "gossip_", "mesh_"}},
 		{c.checkPorts, []string{"gossip_addr", "mesh_addr", "http_addr", "metrics_addr"}},
 		{c.loadTLS, []string{"role", "tls_"}},
 		{c.loadSecret, []string{"secret", "gossip_key", "tls_"}},

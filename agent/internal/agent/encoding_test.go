@@ -73,7 +73,7 @@ func TestErrorsNameSource(t *testing.T) {
 	_, err = Load(fromFlags(map[string]string{"data_dir": "d"}), []string{"CHORD_MEMORY=true"}, Standalone)
 	require.EqualError(t, err, `-data-dir: "d" conflicts with memory (CHORD_MEMORY), which is true; remove one of them`)
 	_, err = Load(fromFlags(map[string]string{"gossip_addr": "10.0.0.1:1"}), nil, Standalone)
-	require.ErrorContains(t, err, `gossip_addr (-gossip-addr) is 10.0.0.1:1, mesh_addr (by default) is 10.0.0.1:7947`)
+	require.ErrorContains(t, err, `gossip_addr (-gossip-addr) is 10.0.0.1:1, mesh_addr (by default) is 127.0.0.1:7947`)
 }
 
 // TestPEMEncodings checks that PEM files get the same tolerance as configuration files.

@@ -96,10 +96,10 @@ var SettingGroups = []SettingGroup{
 		{Key: "data_dir", kind: path(func(c *Config) *string { return &c.node.DataDir }), fallback: "none; see memory",
 			doc: "Directory in which a member stores its data"},
 		{Key: "gossip_addr", def: "127.0.0.1:7946", kind: nodeAddress(gossipPort, gossipPort, func(c *Config) *string { return &c.node.GossipAddr }),
-			fallback: "port 7946 at the host of mesh_addr, or on the route to the seeds if the node has a secret or certificates; otherwise 127.0.0.1:7946",
+			fallback: "with a secret or certificates, port 7946 at the host of mesh_addr, or on the route to the seeds; otherwise 127.0.0.1:7946",
 			doc:      "Listen address for gossip (UDP and TCP)"},
 		{Key: "mesh_addr", def: "127.0.0.1:7947", kind: nodeAddress(meshPort, meshPort, func(c *Config) *string { return &c.node.MeshAddr }),
-			fallback: "port 7947 at the host of a member's gossip_addr, if that is beyond loopback; otherwise 127.0.0.1:7947",
+			fallback: "with a secret or certificates, port 7947 at the host of a member's gossip_addr, if that is beyond loopback; otherwise 127.0.0.1:7947",
 			doc:      "Listen address for mesh connections between nodes (TCP)"},
 		{Key: "http_addr", def: httpapi.DefaultAddr, kind: orSocket(optionalAddress("8500", func(c *Config) *string { return &c.httpAddr })),
 			doc: "Listen address of the HTTP API. If it is empty, only the socket in the data directory serves the API"},
@@ -324,6 +324,8 @@ type Config struct {
 	// from and values hold the origin and the text of each setting that was given explicitly.
 	from, values map[string]string
 	overrides    []override
+	// stranded is the warning of checkStranded, or nil.
+	stranded error
 	// invalid holds the keys of the settings whose values were rejected.
 	invalid []string
 	// validating is set by Validate, which must not write anything.

@@ -98,6 +98,7 @@ func (v *validation) warnOfSettings() {
 			v.warn(errors.New(open))
 		}
 	}
+	v.warn(v.stranded)
 	if text := v.memoryWarning(); text != "" && !v.emptyFile {
 		v.warn(errors.New(text))
 	}
