@@ -31,7 +31,7 @@ import (
 var serviceRounds = flag.Int("service-rounds", 1, "how often TestServiceOutsideTheCheckout injects each fault")
 
 // serviceSecret secures the example's rings.
-const serviceSecret = "MDEyMzQ1Njc4OWFiY2RlZmdoaWprbG1ub3BxcnN0dXY="
+const serviceSecret = "u1SdFRNFmM9kj/HDsw+LDW2+hgeuL9KwPYULN5OD7mk="
 
 // TestServiceOutsideTheCheckout builds examples/service in a module of its own, and runs it as a single binary.
 func TestServiceOutsideTheCheckout(t *testing.T) {

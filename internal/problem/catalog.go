@@ -159,6 +159,9 @@ var (
 	RevocationsMissing = define("revocations_missing", warning, "access.md#certificates",
 		"The CA file lacks revocations that it had before.",
 		"Revoke those certificates again, and distribute the file.")
+	RotationUnfinished = define("rotation_unfinished", warning, "access.md#rotate-the-secret",
+		"The node accepts more than one secret or gossip key, or both a secret and certificates.",
+		"Complete the rounds of the rotation on all nodes.")
 )
 
 // Backups and logs.

@@ -287,7 +287,7 @@ func list(limit int, what string, check func(string) error, to func(*Config) *[]
 	return kind{List: true, allowed: fmt.Sprintf("up to %d %s, separated by commas", limit, what), set: func(c *Config, v string) error {
 		var all []string
 		for field := range strings.SplitSeq(v, ",") {
-			field = strings.TrimSpace(field)
+			field = TrimSpace(field)
 			if err := check(field); errors.Is(err, errInvalidValue) {
 				return err
 			} else if err != nil {
@@ -344,7 +344,7 @@ func gossipKeys() kind {
 	return kind{List: true, secret: true, allowed: allowed, set: func(c *Config, v string) error {
 		var keys [][]byte
 		for field := range strings.SplitSeq(v, ",") {
-			key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(field))
+			key, err := base64.StdEncoding.DecodeString(TrimSpace(field))
 			if err != nil || !slices.Contains([]int{16, 24, 32}, len(key)) {
 				return errInvalidValue
 			}

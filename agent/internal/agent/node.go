@@ -115,6 +115,9 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	if warning := c.memoryWarning(); warning != "" {
 		logger.Warn(warning)
 	}
+	if c.stranded != nil {
+		logger.Warn(c.stranded.Error())
+	}
 	files := openfiles.Limit()
 	if n.conns = shareFiles(files, c.place); files < minFiles {
 		logger.Warn("the limit on open files is low; raise it with ulimit -n or LimitNOFILE", "limit", files, "recommended", minFiles, "http_connections", n.conns.api)
@@ -192,6 +195,7 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	n.api.config = api
 	n.followStatefulSet(c)
 	n.serving.Go(n.followHosts)
+	n.problems.Put("rotation", c.diagnoseRotation()...)
 	n.serving.Go(n.watchProblems)
 	n.serving.Go(func() { c.names.watch(n.ctx, func(found ...problem.Problem) { n.problems.Put("DNS", found...) }) })
 	if listener != nil {

@@ -3,13 +3,14 @@ package agent
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/ringsecret"
+	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
 // certificatesEntry stands for gossip_key and the mesh's TLS files in the setting secret. A change between those and a
@@ -21,29 +22,35 @@ type secretList struct {
 	secrets []*ringsecret.Secret
 	// hasCertificates is set if the list contains certificatesEntry, and certificatesFirst if it begins with it.
 	hasCertificates, certificatesFirst bool
+	// labels tell the entries apart without revealing them.
+	labels []string
 }
+
+// entrySeparator matches a comma or a line break.
+var entrySeparator = regexp.MustCompile(`\s*[,\n]\s*`)
 
 func secrets() kind {
 	allowed := fmt.Sprintf("the output of chord-plugin keygen (%d random bytes in base64), or up to %d of them, separated by commas",
 		ringsecret.Size, maxGossipKeys)
 	return kind{List: true, secret: true, allowed: allowed, set: func(c *Config, v string) error {
 		var list secretList
-		for i, entry := range strings.Split(v, ",") {
-			entry = strings.TrimSpace(entry)
+		for i, entry := range entrySeparator.Split(v, -1) {
+			entry = strings.Trim(TrimSpace(entry), `"'`) // Docker keeps the quotes of an env file.
+			if entry == "" && v != "" {
+				return fmt.Errorf("entry %d is empty; supply it, or remove its comma", i+1)
+			}
 			if entry == certificatesEntry {
 				list.hasCertificates, list.certificatesFirst = true, list.certificatesFirst || i == 0
+				list.labels = append(list.labels, certificatesEntry)
 				continue
 			}
 			secret, err := ringsecret.Parse(entry)
-			if errors.Is(err, ringsecret.ErrMalformed) || len(list.secrets) == maxGossipKeys {
-				return errInvalidValue
-			}
 			if err != nil {
-				return err
+				return fmt.Errorf("entry %d: %w", i+1, err)
 			}
-			list.secrets = append(list.secrets, secret)
+			list.secrets, list.labels = append(list.secrets, secret), append(list.labels, "secret "+secret.Name[:6])
 		}
-		if len(list.secrets) == 0 {
+		if len(list.secrets) == 0 || len(list.secrets) > maxGossipKeys {
 			return errInvalidValue
 		}
 		c.secret = list
@@ -53,6 +60,22 @@ func secrets() kind {
 
 // hasCertificates reports whether gossip_key and the TLS files secure the node's traffic.
 func (c *Config) hasCertificates() bool { return c.given("gossip_key") && c.given("tls_ca") }
+
+// isSecured reports whether a secret or certificates secure the node's traffic.
+func (c *Config) isSecured() bool { return c.given("secret") || c.hasCertificates() }
+
+// diagnoseRotation returns a warning if the node accepts more than one credential.
+func (c *Config) diagnoseRotation() []problem.Problem {
+	const unfinished = "so a rotation is unfinished, and the old one still works. Complete its rounds on all nodes"
+	switch labels := c.secret.labels; {
+	case len(labels) > 1:
+		return []problem.Problem{problem.RotationUnfinished.New("the node presents %s and also accepts %s, %s",
+			labels[0], strings.Join(labels[1:], " and "), unfinished)}
+	case len(c.node.GossipKeys) > 1:
+		return []problem.Problem{problem.RotationUnfinished.New("the node accepts %d gossip keys, %s", len(c.node.GossipKeys), unfinished)}
+	}
+	return nil
+}
 
 // checkSecret rejects a secret beside other credentials, unless its list says which of them the node presents. A guess
 // could cut the node off from its ring.
@@ -69,7 +92,7 @@ func (c *Config) checkSecret() error {
 			c.label("secret"), certificatesEntry)
 	}
 	for _, key := range c.node.GossipKeys {
-		if strings.Contains(c.values["secret"], base64.StdEncoding.EncodeToString(key)) {
+		if slices.ContainsFunc(c.secret.secrets, func(s *ringsecret.Secret) bool { return s.Is(key) }) {
 			return fmt.Errorf("%s: is also in %s, so everyone who has had that key could read and write all data; "+
 				"generate a new one with chord-plugin keygen", c.label("secret"), c.source("gossip_key"))
 		}

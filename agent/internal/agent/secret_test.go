@@ -3,6 +3,7 @@ package agent
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -27,8 +28,11 @@ import (
 	"github.com/chord-plugin/chord-plugin/internal/problem"
 )
 
-// testSecret returns a secret that consists of one repeated byte.
-func testSecret(b byte) string { return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{b}, 32)) }
+// testSecret returns a secret that depends only on b.
+func testSecret(b byte) string {
+	sum := sha256.Sum256([]byte{b})
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
 
 func merged(all ...map[string]string) map[string]string {
 	values := map[string]string{}
@@ -275,7 +279,9 @@ func TestInvalidSecrets(t *testing.T) {
 	}{
 		{withSecret(""), malformed},
 		{withSecret(secret[:40]), malformed},
-		{withSecret(secret, ""), malformed},
+		{withSecret(secret, ""), "entry 2 is empty; supply it, or remove its comma"},
+		{withSecret(secret, secret[:43]), "entry 2: not 32 bytes in base64"},
+		{withSecret(strings.Repeat("A", 43) + "="), "entry 1: not random"},
 		{withSecret(secret + " " + secret), malformed},
 		{withSecret(secret, secret, secret, secret, secret), malformed},
 		{merged(certificates, withSecret("certificates")), malformed},
@@ -283,9 +289,34 @@ func TestInvalidSecrets(t *testing.T) {
 		{merged(certificates, withSecret(secret)), `restart all nodes with secret = "certificates,SECRET"`},
 		{merged(withSecret(secret), map[string]string{"gossip_key": key32}), "but gossip_key is set"},
 		{merged(certificates, withSecret("certificates", key32)), "secret: is also in gossip_key"},
+		{merged(certificates, withSecret("certificates", key32[:30]+"\r"+key32[30:])), "secret: is also in gossip_key"},
 	} {
 		_, err := Load(fromHost(test.values), nil, Standalone)
 		require.ErrorContains(t, err, test.want)
 		require.NotContains(t, errors.Unwrap(err).Error(), secret[:40], "even without redaction")
 	}
+}
+
+func TestSecretsAsPeopleSaveThem(t *testing.T) {
+	keys := func(text string) [][]byte {
+		text = strings.NewReplacer("A", testSecret(1), "B", testSecret(2)).Replace(text)
+		return mustLoad(t, Standalone, withSecret(text)).node.GossipKeys
+	}
+	for _, text := range []string{"\ufeffA,\ufeffB\r\n", `"A,B"`, `'A', 'B'`, "A\nB\n", "A\r\n\r\n\ufeffB", "A,\n  B"} {
+		require.Equal(t, keys("A,B"), keys(text), text)
+	}
+}
+
+func TestUnfinishedRotationIsAWarning(t *testing.T) {
+	old, next, certificates := testSecret(1), testSecret(2), sharedCertificate(t)
+	awaitKind(t, openEmbedded(t, withSecret(old, next)), problem.RotationUnfinished, true)
+
+	warning := func(values ...map[string]string) string {
+		return messages(mustLoad(t, Standalone, merged(values...)).diagnoseRotation())
+	}
+	require.NotEqual(t, warning(withSecret(old, next)), warning(withSecret(next, old)), "the rounds can be told apart")
+	require.Regexp(t, "presents certificates and also accepts secret [0-9a-f]{6},", warning(certificates, withSecret("certificates", next)))
+	require.Contains(t, warning(certificates, map[string]string{"gossip_key": old + ",\ufeff" + next}), "accepts 2 gossip keys")
+	require.Empty(t, warning(withSecret(next)))
+	require.Empty(t, warning(certificates))
 }

@@ -18,7 +18,7 @@
 //     be revoked either. The only way to shut a machine out is to replace the secret on all others.
 //   - Rings with the same secret trust each other. Their IDs and names keep them apart only against mistakes.
 //   - An eavesdropper can test guesses against captured gossip or the public name, and HKDF does not slow that down. A
-//     secret must therefore be random. Parse accepts only the form of a generated one, which a password hardly has.
+//     secret must therefore be random. Parse refuses text and simple patterns, but cannot recognize the hash of a password.
 //   - Whoever learns the secret later can decrypt recorded gossip, which describes the nodes. Recorded mesh traffic, which
 //     holds the keys and values, stays confidential, because TLS 1.3 has forward secrecy.
 //   - Recorded gossip can be replayed. It is only advisory, and opens no connection of the mesh.

@@ -1,6 +1,7 @@
 package ringsecret
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/rand"
@@ -11,6 +12,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/internal/format/pki"
@@ -19,8 +21,11 @@ import (
 // Size is the length of a secret in bytes.
 const Size = 32
 
-// ErrMalformed is the error of Parse for a text that is not a secret.
-var ErrMalformed = errors.New("not 32 bytes in base64")
+// Errors of Parse for a text that is not a secret.
+var (
+	ErrMalformed = errors.New("not 32 bytes in base64")
+	ErrNotRandom = errors.New("not random, so it could be guessed")
+)
 
 // Every certificate is valid between these dates. RFC 5280 reserves the second for certificates that do not expire.
 var (
@@ -35,6 +40,7 @@ type Secret struct {
 	// Name identifies the secret without revealing it. It is a DNS name that never resolves.
 	Name string
 
+	raw       []byte
 	authority *x509.Certificate
 	roots     *x509.CertPool
 	own       tls.Certificate
@@ -46,6 +52,9 @@ func Parse(text string) (*Secret, error) {
 	if err != nil || len(secret) != Size {
 		return nil, ErrMalformed
 	}
+	if !looksRandom(secret) {
+		return nil, ErrNotRandom
+	}
 	gossipKey, gossipErr := hkdf.Key(sha256.New, secret, nil, "chord-plugin gossip key", 32)
 	seed, seedErr := hkdf.Key(sha256.New, secret, nil, "chord-plugin authority key", ed25519.SeedSize)
 	name, nameErr := hkdf.Key(sha256.New, secret, nil, "chord-plugin public name", 16)
@@ -53,7 +62,7 @@ func Parse(text string) (*Secret, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Secret{GossipKey: gossipKey, Name: hex.EncodeToString(name) + ".secret.chord.internal", roots: x509.NewCertPool()}
+	s := &Secret{GossipKey: gossipKey, Name: hex.EncodeToString(name) + ".secret.chord.internal", raw: secret, roots: x509.NewCertPool()}
 	key := ed25519.NewKeyFromSeed(seed)
 	s.authority, err = selfSign(key)
 	if err != nil {
@@ -70,6 +79,16 @@ func Parse(text string) (*Secret, error) {
 	s.own = tls.Certificate{Certificate: [][]byte{der}, PrivateKey: ownKey}
 	return s, nil
 }
+
+// looksRandom reports false for ASCII text, and for a pattern of few bytes. Fewer than one in 10^13 random secrets is either.
+func looksRandom(secret []byte) bool {
+	isBinary := func(b byte) bool { return b > '~' || b < ' ' && b != '\t' && b != '\n' && b != '\r' }
+	distinct := slices.Compact(slices.Sorted(slices.Values(secret)))
+	return slices.ContainsFunc(secret, isBinary) && len(distinct) >= Size/2
+}
+
+// Is reports whether key is the secret itself.
+func (s *Secret) Is(key []byte) bool { return bytes.Equal(s.raw, key) }
 
 // selfSign returns the certificate of the CA that has key. Nodes do not exchange it, so only its subject and its key must
 // be the same on all of them.

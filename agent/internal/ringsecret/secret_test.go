@@ -3,6 +3,7 @@ package ringsecret
 import (
 	"crypto/ed25519"
 	"crypto/tls"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"net"
@@ -59,6 +60,12 @@ func TestOnlyGeneratedSecretsAreAccepted(t *testing.T) {
 	} {
 		_, err := Parse(text)
 		require.ErrorIs(t, err, ErrMalformed, text)
+	}
+	for _, guessable := range []string{
+		strings.Repeat("\x00", 32), strings.Repeat("\xde\xad\xbe\xef", 8), "0123456789abcdefghijklmnopqrstuv", "The quick brown fox jumps over!\n",
+	} {
+		_, err := Parse(base64.StdEncoding.EncodeToString([]byte(guessable)))
+		require.ErrorIs(t, err, ErrNotRandom, guessable)
 	}
 }
 
