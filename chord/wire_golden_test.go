@@ -74,7 +74,7 @@ func pinProgress() goldenCall {
 		pinExtended[[]byte](f, "request", nil)
 		withoutDamage := func(r *membership.ProgressReply) {
 			r.ChecksDamage, r.UnreadableCount, r.Unreadable, r.UnknownDamage = false, 0, "", false
-			r.Room, r.DataBytes = 0, 0
+			r.Room, r.DataBytes, r.Stopping = 0, 0, false
 		}
 		reply := wiretest.Reflective[membership.ProgressReply](mesh.Marshal, mesh.Unmarshal)
 		reply.Adjust = func(r *membership.ProgressReply) {
@@ -86,9 +86,10 @@ func pinProgress() goldenCall {
 		withoutDamage(&extended)
 		reply.Value(f, "reply extended", extended)
 		damaged := wiretest.Fill[membership.ProgressReply]()
-		damaged.Room, damaged.DataBytes = 0, 0
+		damaged.Room, damaged.DataBytes, damaged.Stopping = 0, 0, false
 		reply.Value(f, "reply with damage", damaged)
 		reply.Value(f, "reply with sizes", membership.ProgressReply{Epoch: 1, Room: 2, DataBytes: 3})
+		reply.Value(f, "reply of a stopping member", membership.ProgressReply{Epoch: 1, Stopping: true})
 	}
 	return call
 }
