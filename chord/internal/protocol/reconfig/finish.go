@@ -42,6 +42,7 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 	onlyJoins := !slices.ContainsFunc(conf.Old.Members, func(m ring.Member) bool { return !conf.New.Has(m.ID) })
 	var waiting, stuck []ring.Member
 	for _, m := range missed {
+		_, answered := answers[m.ID]
 		gone, idle := d.Down.Downtime(m.ID), d.sinceProgress(m.ID, now)
 		if conf.New.Has(m.ID) && (gone > d.DownTimeout || idle > d.StallTimeout) {
 			stuck = append(stuck, m)
@@ -50,6 +51,7 @@ func (d *Driver) finish(r Ring, conf *ring.Configuration) error {
 		case !conf.Old.Has(m.ID):
 			waiting = append(waiting, m)
 		case gone > d.DownAfter:
+		case ok && d.Floor > 0 && !answered && !conf.New.Has(m.ID): // a rollout need not wait until gossip finds it dead
 		case ok && idle > d.StallTimeout: // anti-entropy will repair it
 		case ok && onlyJoins && d.Impaired != nil && d.Impaired(m.ID) && idle > d.ImpairedTimeout:
 		default:

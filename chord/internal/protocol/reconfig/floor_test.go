@@ -98,8 +98,9 @@ func TestJoinerReplacesSilentMemberOnlyWithFloor(t *testing.T) {
 		r := newFlooredRing(t, "d1 r1 r2", floor)
 		r.silent["d1"] = true
 		r.joinWithoutZone("n1")
-		r.run(2 * stepInterval)
+		r.run(3 * stepInterval)
 		require.Equal(t, after, r.kinds())
+		require.Equal(t, floor == 0, r.Current().Joint(), "only a member that stays is worth waiting for")
 	}
 }
 
