@@ -25,7 +25,7 @@ Every setting is also available as an environment variable (CHORD_DATA_DIR for
 
 Signals:
   SIGTERM, SIGINT   Stop the agent. The member keeps its place in the ring unless
-                    leave_on_stop is set, its data is in memory, or its pod was
+                    leave_on_stop says so, its data is in memory, or its pod was
                     scaled away. A second signal exits immediately.
   SIGHUP            Reload the certificates, and the settings that do not require
                     a restart.

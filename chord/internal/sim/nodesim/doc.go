@@ -26,6 +26,9 @@
 //   - Callers send bursts of transactions and read the results at once at any node (load_bursts_test.go), use odd keys
 //     and sizes at the limits (load_limits_test.go), and send the requests of Consul's client (load_consul_test.go).
 //
+// The scenario "deployment" runs only when it is named, as `make sim-deploy` does. An orchestrator that sees only readiness
+// replaces and scales the members (orchestrator_test.go), and no operator helps (deployment_test.go).
+//
 // # Judgments
 //
 //   - Safety (load_*_test.go): Calls are strictly serializable. Snapshots, increments, the change feed, watches and
