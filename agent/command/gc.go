@@ -20,8 +20,7 @@ const (
 	// mirrorPercent is the least by which a heap with a mirror may grow. Unlike Pebble's memory, a mirror is
 	// full of pointers, so each collection has to scan it.
 	mirrorPercent = 50
-	// minGrowth is the least by which the process may exceed its live heap, however little memory is free. It includes
-	// the stacks and the runtime's own memory.
+	// minGrowth is the least by which the process may exceed its live memory, however little is free.
 	minGrowth = 48 << 20
 )
 
@@ -46,14 +45,19 @@ func followFreeMemory(struct{}) {
 	if !known {
 		return
 	}
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+	}
 	metrics.Read(samples)
-	live, held := samples[0].Value.Uint64(), samples[1].Value.Uint64()-samples[2].Value.Uint64()
-	debug.SetMemoryLimit(int64(limitFor(live, held+free)))
+	held := samples[1].Value.Uint64() - samples[2].Value.Uint64()
+	// The limit also counts stacks, metadata and fragmentation, which no collection frees.
+	overhead := held - samples[3].Value.Uint64() - samples[4].Value.Uint64()
+	debug.SetMemoryLimit(int64(limitFor(samples[0].Value.Uint64()+overhead, held+free)))
 	runtime.AddCleanup(new(*byte), followFreeMemory, struct{}{})
 }
 
-// limitFor returns the memory limit for a live heap, if the runtime could take up to most bytes. Garbage gets a third of
+// limitFor returns the memory limit for some live memory, if the runtime could take up to most bytes. Garbage gets a third of
 // the difference. The rest is for the host, for a burst of requests, and for the files of a store in memory.
 func limitFor(live, most uint64) uint64 {
 	return live + max((most-min(most, live))/3, live/4, minGrowth)

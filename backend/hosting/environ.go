@@ -15,26 +15,19 @@ var bucketVariable = regexp.MustCompile(`^(AWS_\w+|HOME|PATH|SSL_CERT_(FILE|DIR)
 // pluginEnviron returns the part of a host's environment that a plugin with the given settings needs. That is
 // nothing, unless it saves snapshots to a bucket.
 func pluginEnviron(settings map[string]string, environ []string) []string {
-	if !conftext.IsURL(conftext.TrimSpace(nodeSetting(settings, "snapshot_dir"))) {
+	target, ok := settings["snapshot_dir"]
+	if !ok && settings["config"] != "" {
+		target = snapshotDirIn(settings["config"])
+	}
+	if !conftext.IsURL(conftext.TrimSpace(target)) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(environ), func(v string) bool { return !bucketVariable.MatchString(v) })
 }
 
-// keepPlace gives a plugin with a disk the agent's default for leave_on_stop, because its host has an operator.
-func keepPlace(settings map[string]string) {
-	if nodeSetting(settings, "data_dir") != "" && nodeSetting(settings, "leave_on_stop") == "" {
-		settings["leave_on_stop"] = "false"
-	}
-}
-
-// nodeSetting returns the value of a setting, or else the one in the node's configuration file, or "". It ignores errors,
-// because the plugin reads the same file and reports them.
-func nodeSetting(settings map[string]string, key string) string {
-	if value, ok := settings[key]; ok || settings["config"] == "" {
-		return value
-	}
-	path := settings["config"]
+// snapshotDirIn returns the value of snapshot_dir in a node's configuration file, or "". It ignores errors, because
+// the plugin reads the same file and reports them.
+func snapshotDirIn(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return ""
@@ -45,10 +38,10 @@ func nodeSetting(settings map[string]string, key string) string {
 		return ""
 	}
 	attributes, err := conftext.ParseFile(path, text)
-	if err != nil || attributes[key] == nil {
+	if err != nil || attributes["snapshot_dir"] == nil {
 		return ""
 	}
-	values, err := conftext.Values(attributes[key])
+	values, err := conftext.Values(attributes["snapshot_dir"])
 	if err != nil || len(values) != 1 {
 		return ""
 	}
