@@ -106,7 +106,7 @@ func (g *Gossip) joinAll(hostPorts, seeds []string) (int, error) {
 			}
 			g.mu.Unlock()
 			if slices.Contains(seeds, hostPort) {
-				g.joinSeedAddrs(hostPort, addrs, record)
+				g.recordUnanswered(hostPort, g.joinSeedAddrs(addrs, record), err == nil)
 				return
 			}
 			for _, addr := range addrs {

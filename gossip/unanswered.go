@@ -29,8 +29,8 @@ func (g *Gossip) UnansweredSeeds() []string {
 	return slices.Compact(addrs)
 }
 
-// joinSeedAddrs joins all addresses of a seed at once, and records which of them are unanswered.
-func (g *Gossip) joinSeedAddrs(seed string, addrs []string, record func(int, error)) {
+// joinSeedAddrs joins all addresses of a seed at once, and returns those that are unanswered.
+func (g *Gossip) joinSeedAddrs(addrs []string, record func(int, error)) (unanswered []string) {
 	failures := make([]error, len(addrs))
 	var calls sync.WaitGroup
 	for i, addr := range addrs {
@@ -41,13 +41,19 @@ func (g *Gossip) joinSeedAddrs(seed string, addrs []string, record func(int, err
 		})
 	}
 	calls.Wait()
-	var unanswered []string
 	for i, err := range failures {
 		if err != nil && !strings.Contains(err.Error(), syscall.ECONNREFUSED.Error()) { // memberlist keeps only the text
 			unanswered = append(unanswered, addrs[i])
 		}
 	}
+	return unanswered
+}
+
+// recordUnanswered stores the result of joining a seed. If its name has not resolved, the previous result still stands.
+func (g *Gossip) recordUnanswered(seed string, addrs []string, resolved bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.unanswered[seed] = unanswered
+	if _, tried := g.unanswered[seed]; resolved || !tried {
+		g.unanswered[seed] = addrs
+	}
 }
