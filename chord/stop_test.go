@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
+	"github.com/chord-plugin/chord-plugin/internal/testutil/simnet"
 )
 
 // startCopies starts more copies of a service, with the addresses of the running ones as their seeds.
@@ -94,5 +95,20 @@ func TestNewCopiesWithAnotherKeyFoundNoRing(t *testing.T) {
 			require.Equal(t, "starting", c.Health().State)
 			require.Contains(t, c.Health().Reason, "may belong to an existing ring")
 		}
+	})
+}
+
+// The others need a majority of the old members to learn that the change has ended.
+func TestStopFailsIfTheOthersMayNotKnowOfIt(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		copies := startCopies(t, nil, 4, func(*Config) {})
+		awaitCopies(t, copies)
+		leaver := copies[0].Node()
+		ringtest.SetRoute(t, func(p simnet.Packet) (time.Duration, bool) {
+			return ringtest.LinkDelay, leaver.core.State().Member || p.From != "copy0" && p.To != "copy0"
+		})
+		require.ErrorContains(t, stopAndClose(t, copies[0]), "may not know that this one has left")
+		require.False(t, copies[0].Left(), "it keeps its directory")
 	})
 }

@@ -33,7 +33,11 @@ func (r *Reconfigurer) Stop(ctx context.Context) (left bool, err error) {
 			break
 		}
 	}
-	if st := r.core.State(); s.wasMember && !st.Member && !r.Departing() {
+	if r.Departing() {
+		return false, backend.Errorf(backend.NoQuorum, "", "the other members may not know that this one has left, and would then lack a quorum: %s. "+
+			"If so, start it again with its data directory", cmp.Or(r.WaitingFor(), "they have not answered"))
+	}
+	if s.wasMember && !r.core.State().Member {
 		r.core.Log.Info("member has left the ring")
 		return true, nil
 	}
