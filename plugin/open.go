@@ -16,6 +16,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
@@ -50,7 +51,7 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 
 	alive, kill := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(alive, path, cfg.Args...)
-	cmd.Env = append(append([]string{}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir)
+	cmd.Env = append(append([]string{phrase.HostUnattended}, cfg.Env...), goplugin.EnvUnixSocketDir+"="+socketDir)
 	if _, err := os.Stat(dir + "/."); err == nil { // The dot takes the same permission as entering the directory.
 		cmd.Dir = dir
 	}

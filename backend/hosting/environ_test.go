@@ -34,20 +34,3 @@ func TestPluginEnviron(t *testing.T) {
 		require.Equal(t, environ[:3], pluginEnviron(map[string]string{"config": file}, environ), name)
 	}
 }
-
-func TestPluginOfAnAdapterKeepsItsPlace(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "node.hcl")
-	require.NoError(t, os.WriteFile(file, []byte("leave_on_stop = true\n"), 0o600))
-	for _, c := range []struct {
-		settings map[string]string
-		want     string
-	}{
-		{map[string]string{"data_dir": "d"}, "false"},
-		{map[string]string{"data_dir": "d", "leave_on_stop": "auto"}, "auto"},
-		{map[string]string{"data_dir": "d", "config": file}, ""},
-		{map[string]string{"seeds": "a:1"}, ""},
-	} {
-		keepPlace(c.settings)
-		require.Equal(t, c.want, c.settings["leave_on_stop"], c.settings)
-	}
-}

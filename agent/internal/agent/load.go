@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/internal/backup"
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -53,6 +54,7 @@ func MayHavePostgres(top Layer, environ []string) bool {
 // load fills c, and continues after an error as far as it can. It leaves c.names nil if the file is unreadable.
 func (c *Config) load(top Layer, environ []string) error {
 	c.kubernetesAddr, c.from, c.values = kubernetesAddr(environ), map[string]string{}, map[string]string{}
+	c.unattended = c.place == InPlugin && slices.Contains(environ, phrase.HostUnattended)
 	environment, errs := readEnvironment(environ)
 	errs = append(errs, unknownKeys(top)...)
 

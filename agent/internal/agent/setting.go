@@ -212,7 +212,7 @@ var SettingGroups = []SettingGroup{
 			doc: "How long a member can be down before the ring removes it and copies its keys to other members. It stays if fewer than three would remain"},
 		{Key: "intended_members", kind: integer(1, 2, func(c *Config) *int { return &c.node.IntendedMembers }), fallback: "none",
 			doc: "Accept that the ring has shrunk to this size and tolerates no failure. Otherwise status, health and the metrics report that as a problem"},
-		{Key: "leave_on_stop", kind: leaveOnStop(), fallback: "auto for a plugin without an adapter; otherwise false, but a member in memory leaves if it can",
+		{Key: "leave_on_stop", kind: leaveOnStop(), fallback: "auto with plugin.Open; otherwise false, but a member in memory leaves if it can within " + memoryLeaveTimeout.String(),
 			doc: "Leave the ring before stopping, waiting up to " + printable.Duration(leaveTimeout) + ". Otherwise the member keeps its place. With auto, it leaves if as many members remain as expect says, or else three, and the ring replaces lost members sooner"},
 		{Key: "rejoin", kind: name(func(c *Config) *string { return &c.rejoin }), fallback: "none",
 			doc: "A label, such as the date, that lets an agent join again after chord-plugin leave. It must differ from the label with which the agent left"},
@@ -321,6 +321,8 @@ type Config struct {
 	kubernetesAddr string // of the API server, if the node runs in a pod
 
 	place Place
+	// unattended is set in the plugin of a Go program that is not an adapter.
+	unattended bool
 	// from and values hold the origin and the text of each setting that was given explicitly.
 	from, values map[string]string
 	overrides    []override

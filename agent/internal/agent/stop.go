@@ -9,7 +9,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord"
 )
 
-// leaveMode is the value of leave_on_stop. It is empty if the setting is not given, and the node is not in a plugin.
+// leaveMode is the value of leave_on_stop. It is empty if the setting is not given, and the node has an operator.
 type leaveMode string
 
 const (
@@ -24,6 +24,8 @@ const (
 	leaveTimeout = 10 * time.Minute
 	// scaleDownTimeout is the same limit for a pod that was scaled away. Its grace period normally ends sooner.
 	scaleDownTimeout = 24 * time.Hour
+	// memoryLeaveTimeout is the same limit for a member in memory that has no floor.
+	memoryLeaveTimeout = 10 * time.Second
 	// defaultFloor is the size of the smallest ring that tolerates a failure.
 	defaultFloor = 3
 )
@@ -34,10 +36,10 @@ func leaveOnStop() kind {
 	return k
 }
 
-// deriveFloor applies leave_on_stop = auto, which is the default of a plugin. Without seeds, expect only founds the ring,
+// deriveFloor applies leave_on_stop = auto, which is the default of plugin.Open. Without seeds, expect only founds the ring,
 // and says nothing about its size.
 func (c *Config) deriveFloor() {
-	if c.leaveOnStop == "" && c.place == InPlugin {
+	if c.leaveOnStop == "" && c.unattended {
 		c.leaveOnStop = leaveAuto
 	}
 	if c.leaveOnStop != leaveAuto || c.node.Role == chord.RoleClient {
@@ -59,6 +61,8 @@ func (n *Node) StopTimeout() time.Duration {
 	switch {
 	case n.pod != nil:
 		return scaleDownTimeout
+	case n.handsOver && n.leaveOnStop == "":
+		return memoryLeaveTimeout
 	case n.handsOver, n.leaveOnStop == leaveAlways:
 		return leaveTimeout
 	}

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 func TestFloor(t *testing.T) {
@@ -25,9 +27,18 @@ func TestFloor(t *testing.T) {
 		{Standalone, map[string]string{"memory": "true"}, 0, true},
 		{Embedded, map[string]string{"data_dir": "d"}, 0, false},
 	} {
-		loaded, err := Load(Layer{Values: c.settings, Label: func(key string) string { return key }}, nil, c.place)
+		loaded, err := Load(Layer{Values: c.settings, Label: func(key string) string { return key }}, []string{phrase.HostUnattended}, c.place)
 		require.NoError(t, err)
 		require.Equal(t, c.floor, loaded.node.Floor, c)
 		require.Equal(t, c.handsOver, loaded.handsOver(), c)
+	}
+}
+
+// An adapter of 0.7.0 says nothing about itself, and is upgraded by replacing only its plugin.
+func TestPluginOfAnotherHostKeepsItsPlace(t *testing.T) {
+	for _, environ := range [][]string{nil, {phrase.HostAttended}} {
+		c, err := Load(Layer{Values: map[string]string{"data_dir": "d"}, Label: func(key string) string { return key }}, environ, InPlugin)
+		require.NoError(t, err)
+		require.False(t, c.handsOver())
 	}
 }

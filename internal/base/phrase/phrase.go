@@ -36,6 +36,14 @@ const (
 	ValueExceeds     = "Value exceeds"
 )
 
+// A host puts one of these into its plugin's environment. Only the first changes a default, so that a plugin behaves as an
+// agent does under an adapter, and under a host that says nothing.
+const (
+	HostUnattended = HostVariable + "=unattended"
+	HostAttended   = HostVariable + "=attended"
+	HostVariable   = "PLUGIN_HOST"
+)
+
 // A CursorError is the cause of a cursor that the change feed has refused. It says what is wrong, but not what to do,
 // because the remedy depends on the reader.
 type CursorError string
