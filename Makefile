@@ -81,10 +81,10 @@ quick: ## Run the short tests of the packages that are affected by changes that 
 # Every test belongs to one of these checks; archtest enforces that. Those in the background need only CPU time. They
 # run beside the tests with real processes, which mostly wait.
 CI            = build integration stock-test guide-test ui-test last-upgrade-test test test-full adapters-test race
-CI_BACKGROUND = last-release precompile lint sim-hosts host-mutations sim-node
+CI_BACKGROUND = last-release precompile lint sim-hosts host-mutations sim-node sim-deploy
 NEW_SEEDS     = $(addprefix new-seeds-,0 1 2 3 4 5 6 7 8 9)
 RELEASE_ONLY  = openbao-test verify upgrade-test adapters-long-test postgres-test vault-test clients-test node-test \
-	kubernetes-test image-test s3-test bench-test regress rollout-test soak model mutations sim-full race-rest fuzz vm-test $(NEW_SEEDS)
+	kubernetes-test image-test s3-test bench-test regress rollout-test soak model mutations deploy-mutations sim-full race-rest fuzz vm-test $(NEW_SEEDS)
 
 COMMIT     = $(shell git rev-parse HEAD)
 WEAKENING  = $(strip $(filter-out GO=%,$(MAKEOVERRIDES)) $(filter -short% -run=% -skip=% -list=% -count=0 -test.%,$(GOFLAGS)) \
@@ -155,7 +155,7 @@ sim-node: SEEDS = 60
 sim-node: ## Run SEEDS simulations of whole nodes, starting at SEED (ARGS=-cover reports their coverage)
 	$(RUNSEEDS) -seeds $(SEEDS) -seed $(SEED) $(ARGS)
 
-sim-deploy: SEEDS = 30
+sim-deploy: SEEDS = 16
 sim-deploy: ## Run SEEDS simulations of an orchestrator that replaces and scales the members, starting at SEED
 	$(RUNSEEDS) -dir bin/deploysim -seeds $(SEEDS) -seed $(SEED) $(ARGS) -- -scenario deployment
 

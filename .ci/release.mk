@@ -74,6 +74,10 @@ model: need-spin need-gcc ## Check the Spin model of votes, with and without eac
 mutations: ## Disable each rule of the ring's protocols and each barrier in turn, and check that a test fails
 	$(call test,.) -timeout 60m -tags mutation -run TestMutations ./chord/internal/barrier ./chord/internal/sim/ringsim ./chord/internal/sim/txnsim ./chord/internal/protocol/vote ./internal/backup/increment
 
+FLOOR_RULES = stayput,nofloor,onebyone,latereplace,latereap,earlyready,stopinchange,stopbeforejoin,stopapart
+deploy-mutations: ## Disable each rule of a ring with a floor in turn, and check that one of 200 simulated deployments fails
+	$(MAKE) sim-deploy SEEDS=200 SEED=1 ARGS='-rules $(FLOOR_RULES)'
+
 sim-full: ## Run 300 seeds of each scenario of ringsim, and 500 of txnsim
 	$(call test,.) -timeout 60m ./chord/internal/sim/ringsim -args -seeds=300
 	$(call test,.) -timeout 60m ./chord/internal/sim/txnsim -args -seeds=500
@@ -104,7 +108,7 @@ bin/guide/0.7.0:
 # Each commit has 1,000 seeds of its own, which run in batches of 100.
 new-seeds-%: SEED = $(shell echo $$((0x$$(git rev-parse --short=10 HEAD) * 1000 + $* * 100)))
 new-seeds-%:
-	$(MAKE) -k sim-node sim-hosts sim SEEDS=100 SEED=$(SEED)
+	$(MAKE) -k sim-node sim-deploy sim-hosts sim SEEDS=100 SEED=$(SEED)
 
 ##@ Other checks
 

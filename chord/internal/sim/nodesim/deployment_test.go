@@ -63,7 +63,7 @@ func runDeployment(c *callers) {
 	d.onStart = d.cutOffNewcomers
 	c.logf("POLICY %+v, partitions %v, replicas %d, %v apart", d.policy, d.partitioned, c.replicas, c.far)
 	d.converge(deployBound)
-	c.start()
+	pick(c.start, c.startCold, c.startCold)() // The other workloads take most of the CPU time.
 	var meanwhile crew
 	if d.partitioned {
 		meanwhile.loop(1, 5*time.Second, d.isolateOne)

@@ -39,7 +39,7 @@ func (r runner) searchRules(ctx context.Context, list string) error {
 		return err
 	}
 	fmt.Printf("the simulation finds %d of %d rules within %d seeds\n", s.found.Load(), len(names), *count)
-	if r.sim.scripts == "" {
+	if r.sim.scripts == "" && list == "all" { // Other simulations find the rest.
 		return nil
 	}
 	if int(s.found.Load()) < len(names) {
