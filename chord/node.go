@@ -158,7 +158,7 @@ func (n *Node) listen(self *bootstrap.Identity) (err error) {
 
 	c.Gossip, err = gossip.New(gossip.Config{
 		Name: cfg.Name, ID: c.ID, Role: string(c.Role), Boot: self.Boot, Returning: self.Rejoins, Yields: self.Yields,
-		Memory: cfg.Memory && !cfg.actDurable, RingID: cmp.Or(ringID, cfg.ringID), Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
+		Attended: cfg.Floor == 0 && c.Store != nil, Memory: cfg.Memory && !cfg.actDurable, RingID: cmp.Or(ringID, cfg.ringID), Epoch: epoch, Level: cfg.level, Expect: self.Expect(),
 		BindAddr: cfg.GossipAddr, AdvertiseAddr: cfg.GossipAdvertise, Seeds: cfg.Seeds, Keys: cfg.GossipKeys,
 		RingName: cfg.RingName, Datacenter: cfg.Datacenter, FormerMember: self.FormerMember(),
 		MeshAddr: c.Mesh.Advertised(), HTTPAddr: cfg.HTTPAddr, Version: cfg.Version, Zone: cfg.Zone,

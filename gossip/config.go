@@ -53,8 +53,8 @@ type Config struct {
 	Level int
 	// Returning is set for a member that has run before. It stays set until MarkAdmitted; see Node.Returning.
 	Returning bool
-	// Memory and Yields are announced to other nodes; see Node.
-	Memory, Yields bool
+	// Memory, Attended and Yields are announced to other nodes; see Node.
+	Memory, Attended, Yields bool
 	// Expect is the number of members that bootstrap waits for. It is announced to other nodes.
 	Expect int
 	// RingID and Epoch are the values from the node's previous run, if any.

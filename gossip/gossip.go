@@ -117,7 +117,7 @@ func open(c Config, over func(*transport) memberlist.NodeAwareTransport) (*Gossi
 			ID: c.ID, Name: c.Name, Role: c.Role, State: Alive,
 			MeshAddr: c.MeshAddr, HTTPAddr: c.HTTPAddr, Version: c.Version, Level: c.Level, Zone: c.Zone,
 			RingID: c.RingID, Epoch: c.Epoch, Expect: c.Expect, scope: newScope(c.RingName, c.Datacenter),
-			Boot: c.Boot, Started: uint64(now.UnixMilli()), Returning: c.Returning, Memory: c.Memory, Yields: c.Yields,
+			Boot: c.Boot, Started: uint64(now.UnixMilli()), Returning: c.Returning, Memory: c.Memory, Attended: c.Attended, Yields: c.Yields,
 		},
 	}
 	if g.log == nil {

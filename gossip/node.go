@@ -77,6 +77,8 @@ type Node struct {
 	Returning bool
 	// Memory means that the node keeps its data in memory, so it cannot come back once it is gone.
 	Memory bool
+	// Attended means that an operator looks after the node, so it is expected back after a stop.
+	Attended bool
 	// Full means that the node's disk is full.
 	Full bool
 	// Yields means that the node is the only member of its ring, holds no data, and is willing to join the

@@ -15,6 +15,7 @@ func adjustGoldenNode(n *Node) {
 	n.Expect, n.Level, n.Lag = 7, 2, 9
 	n.State, n.GossipAddr = 0, ""
 	n.Zone = "" // needs level 3
+	n.Attended = false
 }
 
 func TestWireMetadata(t *testing.T) {
@@ -30,6 +31,7 @@ func TestWireMetadata(t *testing.T) {
 		codec.Value(f, "client with a zone", n)
 		n.Level, n.Zone, n.scope = 4, "", newScope("prod", "east")
 		codec.Value(f, "client with a scope", n)
+		codec.Value(f, "attended member", Node{ID: n.ID, Name: "member", Role: RoleMember, Boot: 1, Level: 5, Attended: true})
 	})
 }
 

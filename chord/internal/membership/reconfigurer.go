@@ -14,6 +14,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/chord/internal/repair"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/gossip"
 	"github.com/chord-plugin/chord-plugin/internal/base/chanlock"
 	"github.com/chord-plugin/chord-plugin/mesh"
 )
@@ -103,7 +104,8 @@ type Reconfigurer struct {
 func New(c *core.Core, replica Replica, fencing Fencer, repair Repairer, watch Watcher, opts Options) *Reconfigurer {
 	r := &Reconfigurer{core: c, replica: replica, fencing: fencing, repair: repair, watch: watch, opts: opts, kick: make(chan struct{}, 1), informed: map[ring.ID]bool{}}
 	full := func(member ring.ID) bool { return c.Peers.Full(member.Node()) }
-	r.driver = reconfig.New(reconfig.Config{Self: c.ID, BaseLevel: c.BaseLevel, Level: c.Level, ReapAfter: opts.ReapAfter, Floor: opts.Floor, Impaired: c.Peers.Impaired, Full: full, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
+	attended := func(member ring.ID) bool { return r.gossipAbout(member).Attended }
+	r.driver = reconfig.New(reconfig.Config{Self: c.ID, BaseLevel: c.BaseLevel, Level: c.Level, ReapAfter: opts.ReapAfter, Floor: opts.Floor, Attended: attended, Impaired: c.Peers.Impaired, Full: full, Timeouts: reconfig.DefaultTimeouts, Log: c.Log})
 	r.epochFollower = newEpochFollower(r)
 	r.SetSyncRate(opts.SyncRate)
 	return r
@@ -171,13 +173,16 @@ func (r *Reconfigurer) ReapAfter(conf *ring.Configuration) time.Duration {
 }
 
 // InMemory reports whether a member keeps its data in memory, as far as gossip knows.
-func (r *Reconfigurer) InMemory(member ring.ID) bool {
+func (r *Reconfigurer) InMemory(member ring.ID) bool { return r.gossipAbout(member).Memory }
+
+// gossipAbout returns what gossip knows of a member, which may be nothing.
+func (r *Reconfigurer) gossipAbout(member ring.ID) gossip.Node {
 	for _, g := range r.core.Gossip.Members() {
 		if g.ID == member {
-			return g.Memory
+			return g
 		}
 	}
-	return false
+	return gossip.Node{}
 }
 
 // ProposeRestore proposes the configuration after cur in which the named restore owns the ring, or,

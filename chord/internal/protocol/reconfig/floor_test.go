@@ -53,7 +53,8 @@ func TestStop(t *testing.T) {
 		{name: "scale-down", members: "r1 r2 r3 s1 s2 s3 s4 s5 s6", floor: 3, after: "rrr"},
 		{name: "one must keep its place", members: "r1 r2 s1 s2", floor: 3, after: "rrs"},
 		{name: "the floor gives way to the quorum", members: "r1 r2 r3 s1 s2 s3 s4", floor: 7, after: "rrrss"},
-		{name: "the absent go too", members: "d1 d2 r1 r2 s1", floor: 3, after: "drr"},
+		{name: "the absent go first", members: "d1 d2 r1 r2 s1", floor: 3, after: "rrs"},
+		{name: "the absent do not meet the floor", members: "d1 r1 r2 s1 s2", floor: 3, after: "rrs"},
 		{name: "an absent one that does no harm stays", members: "d1 r1 r2 r3 r4 s1", floor: 3, after: "drrrr"},
 		{name: "a single copy", members: "r1 s1", floor: 1, after: "r"},
 		{name: "the whole service", members: "s1 s2 s3 s4 s5", floor: 3, after: "sssss"},
@@ -135,4 +136,15 @@ func TestNoChangeNeedsMemberThatDidNotAnswer(t *testing.T) {
 	r.settle()
 	r.expect()
 	require.ErrorContains(t, r.err, "would leave a ring of 2 without a quorum")
+}
+
+func TestFloorLeavesAttendedMembersAlone(t *testing.T) {
+	r := newFlooredRing(t, "d1 r1 r2 r3", 3)
+	r.driver.Attended = func(ring.ID) bool { return true }
+	r.down["d1"] = true
+	r.run(DefaultReapAfter - time.Second)
+	require.Equal(t, "drrr", r.kinds())
+	require.False(t, r.driver.AwaitsSpare(r.Current(), r.driver.Down.up))
+	r.settle()
+	require.Equal(t, "rrr", r.kinds())
 }

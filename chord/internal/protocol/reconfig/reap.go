@@ -71,7 +71,7 @@ func (p *planner) shouldReap(id ring.ID) bool {
 	if gone == 0 {
 		return false
 	}
-	if p.ReapAfter > 0 && gone >= p.ReapAfter {
+	if after := p.reapAfter(id); after > 0 && gone >= after {
 		return true
 	}
 	return gone >= p.DownAfter && (p.env.InMemory(id) || p.reapsAtOnce(&p.conf.New, p.Down.up) && floorHolds(ruleReapAtOnce))

@@ -68,6 +68,6 @@ func (d *Driver) JudgeStop(r Ring, conf *ring.Configuration, view StopView) (cos
 // others either have a quorum or have lost it without this member's doing.
 func (p *planner) awaitsQuorum(mayStay func(ring.Member) bool) bool {
 	members := p.conf.All()
-	mayShrink := p.env.InMemory(p.Self) || len(members) > p.Floor
+	mayShrink := p.Floor > 0 && (p.env.InMemory(p.Self) || len(members) > p.Floor)
 	return mayShrink && len(members) != MinTolerantMembers && slices.ContainsFunc(members, mayStay) && floorHolds(ruleAwaitQuorum)
 }
