@@ -92,6 +92,9 @@ func (g *Gossip) joinAll(hostPorts, seeds []string) (int, error) {
 	record := func(n int, err error) {
 		mu.Lock()
 		defer mu.Unlock()
+		if list, ok := err.(interface{ WrappedErrors() []error }); ok { // memberlist's, which prints a heading and bullets
+			err = errors.Join(list.WrappedErrors()...)
+		}
 		joined, errs = joined+n, append(errs, err)
 	}
 	own := g.Self().GossipAddr // A name may resolve to this node too, whose answer would hide the failures of all others.

@@ -113,7 +113,7 @@ func TestDialingItself(t *testing.T) {
 	m := newMesh(t, cfg)
 	m.HandlePeers([]Peer{m.self(), {ID: ring.NodeID([]byte("x")), Addr: m.Addr(), Role: RoleMember}})
 	eventually(t, func() bool {
-		return contains(log.String(), "dial failed", "incoming connection refused", "dialed itself; remove its own address")
+		return contains(log.String(), "dial failed", "incoming connection refused", "dialed itself at the address of another node")
 	}, "both ends say so")
 	require.Empty(t, m.RoutingTable())
 }
