@@ -138,7 +138,7 @@ func (c *Config) checkClient() error {
 	client := c.node.Role == chord.RoleClient
 	for _, key := range []string{"data_dir", "memory", "expect", "intended_members", "replicas", "tokens", "leave_on_stop", "dead_member_reap_after", "sync_rate", "repair_rate"} {
 		if client && c.given(key) && !c.given("role") {
-			return fmt.Errorf("%s: not supported for a client, and a node with seeds but no data_dir is a client; set data_dir to run a member, or remove %s", c.from[key], key)
+			return fmt.Errorf("%s: not supported for a client, and a node with seeds but neither data_dir nor memory is a client; to run a member, set data_dir, or memory = true to keep the data in memory", c.from[key])
 		}
 		if client && c.given(key) {
 			return fmt.Errorf("%s: not supported for a client, which stores no keys and does not bootstrap a ring; remove %s, or set role = \"member\"", c.from[key], key)

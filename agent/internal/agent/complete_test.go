@@ -84,6 +84,7 @@ func TestContradictions(t *testing.T) {
 		{"client with data", Standalone, map[string]string{"role": "client", "seeds": "a:1", "data_dir": "d"}, "data_dir: not supported for a client"},
 		{"client in memory", Standalone, map[string]string{"role": "client", "seeds": "a:1", "memory": "true"}, "memory: not supported for a client"},
 		{"client that bootstraps", Standalone, map[string]string{"role": "client", "seeds": "a:1", "expect": "3"}, "expect: not supported for a client"},
+		{"member without a place for its data", InPlugin, map[string]string{"seeds": "a:1", "expect": "3"}, "to run a member, set data_dir, or memory = true"},
 		{"client with replicas", InPlugin, map[string]string{"seeds": "a:1", "replicas": "3"}, "replicas: not supported for a client"},
 		{"client with tokens", InPlugin, map[string]string{"seeds": "a:1", "tokens": "3"}, "tokens: not supported for a client"},
 		{"client that leaves", InPlugin, map[string]string{"seeds": "a:1", "leave_on_stop": "true"}, "leave_on_stop: not supported for a client"},
