@@ -17,6 +17,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/internal/base/logfields"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 	"github.com/chord-plugin/chord-plugin/internal/locking"
 	"github.com/chord-plugin/chord-plugin/plugin/internal/testhook"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
@@ -44,7 +45,7 @@ func start(ctx context.Context, cfg Config, dir string, hooks testhook.Hooks) (*
 		return nil, err
 	}
 	logger := cfg.Logger
-	socketDir, err := makeSocketDir(logger, socketParents(), cfg.Configuration["data_dir"])
+	socketDir, err := makeSocketDir(logger, unixsock.PluginParents(), cfg.Configuration["data_dir"])
 	if err != nil {
 		return nil, err
 	}

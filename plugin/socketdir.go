@@ -23,12 +23,6 @@ const maxSocketParent = 103 - len("/chord-4294967295/plugin4294967295")
 // renewalSocketName is the name of the host's renewalSocket, beside the plugin's socket.
 const renewalSocketName = "renewals"
 
-// socketParents lists the directories that may hold a plugin's sockets, best first. A container with a read-only root
-// still has /dev/shm.
-func socketParents() []string {
-	return []string{os.Getenv(goplugin.EnvUnixSocketDir), os.TempDir(), "/tmp", "/dev/shm"}
-}
-
 // makeSocketDir creates a directory for a plugin's sockets in the first of parents that can hold them, or else in the
 // data directory, if there is one. They get their own directory so that the host can clean up after a plugin that crashed.
 func makeSocketDir(logger hclog.Logger, parents []string, dataDir string) (string, error) {
@@ -60,7 +54,7 @@ func makeSocketDirIn(parent string) (string, error) {
 	if len(parent) > maxSocketParent && runtime.GOOS != "windows" {
 		return "", fmt.Errorf("%q is too long", parent)
 	}
-	return os.MkdirTemp(parent, "chord-")
+	return os.MkdirTemp(parent, unixsock.PluginDirPrefix)
 }
 
 func makeSocketDirInData(dataDir string) (string, error) {

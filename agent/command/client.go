@@ -67,8 +67,8 @@ func addClientFlagsTimeout(s *streams, f *flag.FlagSet, timeout time.Duration, u
 // addConnectionFlags is like addClientFlagsTimeout, but omits -json.
 func addConnectionFlags(s *streams, f *flag.FlagSet, timeout time.Duration, usage string) *clientFlags {
 	a := &clientFlags{streams: s, command: f.Name(), defaultAddr: httpapi.DefaultAddr}
-	f.StringVar(&a.addr, "http-addr", "", "The agent's `ADDRESS`, as host:port, a URL or unix:///path\nDefault: CHORD_ADDR, then CHORD_HTTP_ADDR, then "+httpapi.DefaultAddr+". If no agent is there, this machine's member or the ring from chord-plugin init")
-	f.Func("data-dir", "Call the member, agent or plugin, that stores its data in `DIR` on this machine\nThis needs no token, but only the member's user and root can do it", func(dir string) error {
+	f.StringVar(&a.addr, "http-addr", "", "The agent's `ADDRESS`, as host:port, a URL or unix:///path\nDefault: CHORD_ADDR, then CHORD_HTTP_ADDR, then "+httpapi.DefaultAddr+". If no agent is there, this machine's member or the ring from chord-plugin init. In a program with the plugin built in, finally the user's one plugin in memory")
+	f.Func("data-dir", "Call the member, agent or plugin, that stores its data in `DIR` on this machine\nFor a plugin in memory, DIR holds its sockets, and a command that finds no agent names it. This needs no token, but only the member's user and root can do it", func(dir string) error {
 		if dir = agent.TrimPath(dir); dir == "" { // probably an unset shell variable
 			return errors.New("expected a directory")
 		}

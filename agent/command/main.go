@@ -1,7 +1,7 @@
 // Package command is the program chord-plugin: its commands, the agent, and the plugin that a host starts. The
 // function tasks in main.go lists all commands.
 //
-// The package is exported only so that cmd/chord-plugin and plugin/builtin can call [Main].
+// The package is exported only so that cmd/chord-plugin and plugin/builtin can call [Main] and [HostMain].
 package command
 
 import (
@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/chord-plugin/chord-plugin/agent/internal/agent"
+	"github.com/chord-plugin/chord-plugin/internal/base/unixsock"
 	"github.com/chord-plugin/chord-plugin/plugin"
 )
 
@@ -31,6 +32,17 @@ const (
 // may be empty. The command setup installs the systemd units, which are given by their file names.
 func Main(args []string, buildVersion, buildCommit string, systemdUnits map[string][]byte) {
 	version, releaseCommit, units = buildVersion, buildCommit, systemdUnits
+	runProcess(args, &streams{pluginParents: unixsock.PluginParents()})
+}
+
+// HostMain is like Main, for a host that has the plugin built in.
+func HostMain(args []string) {
+	version = SourceVersion
+	runProcess(args, &streams{inHost: true, pluginParents: unixsock.PluginParents()})
+}
+
+// runProcess connects s to the process's streams, environment and signals, and does the work of Main.
+func runProcess(args []string, s *streams) {
 	tuneGC()
 	if plugin.Launched() {
 		os.Exit(servePlugin(os.Stderr))
@@ -42,7 +54,8 @@ func Main(args []string, buildVersion, buildCommit string, systemdUnits map[stri
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		signal.Notify(hangups, syscall.SIGHUP)
 	}
-	s := &streams{ctx: ctx, stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, environ: os.Environ(), hangup: &hangup{}}
+	s.stdin, s.stdout, s.stderr = os.Stdin, os.Stdout, os.Stderr
+	s.ctx, s.environ, s.hangup = ctx, os.Environ(), &hangup{}
 	go func() {
 		for ends := false; !ends; {
 			select {
@@ -77,6 +90,8 @@ type streams struct {
 	piped          []byte           // the content of the flag's file that is "-", or nil
 	hangup         *hangup          // nil in tests
 	log            *agent.LogWriter // stderr of an agent; nil for other commands
+	inHost         bool             // whether the command line is a host's own, through plugin/builtin
+	pluginParents  []string         // where to look for plugins in memory
 }
 
 // A task is one section of the list of commands.

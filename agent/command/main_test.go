@@ -15,7 +15,7 @@ import (
 // and for plugin.Open.
 func TestMain(m *testing.M) {
 	version = "1.2.3-dev"
-	testscript.Main(leakChecker{m}, map[string]func(){"chord-plugin": func() { Main(os.Args[1:], version, "", nil) }})
+	testscript.Main(leakChecker{m}, map[string]func(){"chord-plugin": func() { runProcess(os.Args[1:], &streams{}) }})
 }
 
 // leakChecker fails the run if the tests leak goroutines.

@@ -27,7 +27,8 @@ import (
 //  1. an agent on the default address, unless the next exists too, which is an error;
 //  2. the ring that init has described in the current directory;
 //  3. this machine's member;
-//  4. the user's default ring.
+//  4. the user's default ring;
+//  5. the user's one plugin in memory, if the command line is a host's own.
 
 const (
 	// byDefault is the source of an address that nothing selects.
@@ -78,7 +79,7 @@ func (a *clientFlags) findTarget() (target, error) {
 	member := target{addr: agent.SocketAddr(dataDir), from: "-data-dir"}
 	switch {
 	case !isHere && memberErr != nil && !isUsual && !isStopped:
-		return onDefault, a.checkConsulAddr()
+		return a.pluginOr(onDefault)
 	case a.hasDefaultAgent():
 		if here.Ring != nil { // Either guess could write to the wrong ring.
 			return target{}, usagef("this directory has the ring %s, but another agent listens on %s, perhaps from a trial. "+

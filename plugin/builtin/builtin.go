@@ -23,15 +23,16 @@ import (
 //
 //   - plugin.Open has started the process as its plugin.
 //   - The first argument is "chord-plugin". The others are then a command of that program, as in
-//     "service chord-plugin status -data-dir /data".
+//     "service chord-plugin status -data-dir /data". A command that is given no agent, and finds none, calls the user's
+//     one plugin in memory.
 //
 // Otherwise it only allows plugin.Open to take an empty Config.Path.
 func Main() {
 	switch {
 	case plugin.Launched():
-		command.Main(nil, command.SourceVersion, "", nil)
+		command.HostMain(nil)
 	case len(os.Args) > 1 && os.Args[1] == "chord-plugin":
-		command.Main(os.Args[2:], command.SourceVersion, "", nil)
+		command.HostMain(os.Args[2:])
 	}
 	self.Serves.Store(true)
 }

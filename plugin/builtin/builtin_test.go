@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -51,6 +52,28 @@ func TestHostIsItsOwnPluginAndCommandLine(t *testing.T) {
 	out, err := runSelf(t, "chord-plugin", "kv", "get", "-data-dir", dir, "k")
 	require.NoError(t, err, out)
 	require.Contains(t, out, "value")
+}
+
+func TestCommandReachesMemberInMemory(t *testing.T) {
+	parent, err := os.MkdirTemp("/tmp", "") // t.TempDir is too long for a socket path.
+	require.NoError(t, err)
+	defer os.RemoveAll(parent)
+	t.Setenv("PLUGIN_UNIX_SOCKET_DIR", parent)
+	store, err := plugin.Open(t.Context(), plugin.Config{})
+	require.NoError(t, err)
+	defer store.Close()
+	_, err = store.Put(t.Context(), "k", []byte("value"), backend.PutOptions{})
+	require.NoError(t, err)
+	dirs, err := filepath.Glob(filepath.Join(parent, "*"))
+	require.NoError(t, err)
+	require.Len(t, dirs, 1)
+
+	out, err := runSelf(t, "chord-plugin", "kv", "get", "-data-dir", dirs[0], "k")
+	require.NoError(t, err, out)
+	require.Contains(t, out, "value")
+
+	require.NoError(t, store.Close())
+	require.NoDirExists(t, dirs[0])
 }
 
 func TestHostKeepsItsArguments(t *testing.T) {

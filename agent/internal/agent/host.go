@@ -50,6 +50,7 @@ func openForHost(ctx context.Context, given map[string]string, environ []string,
 	c.OpenBucket, c.LogWriter = buckets, out
 	if place == InPlugin {
 		logger.SetLevel(c.Level())
+		c.usePluginDir(Lookup(environ, unixsock.PluginDirVariable))
 	}
 	for _, open := range c.Unprotected() {
 		logger.Warn("insecure", "because", open)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -201,8 +202,8 @@ func openNode(c *Config, logger hclog.Logger, m *Metrics, version string) (_ *No
 	if listener != nil {
 		n.serveHTTP(c, listener)
 	}
-	if conf.DataDir != "" {
-		n.serveSocket(conf.DataDir)
+	if dir := cmp.Or(conf.DataDir, c.pluginDir); dir != "" {
+		n.serveSocket(dir)
 	}
 	return n, nil
 }

@@ -332,6 +332,8 @@ type Config struct {
 	invalid []string
 	// validating is set by Validate, which must not write anything.
 	validating bool
+	// pluginDir, if not empty, holds the API's socket of a plugin's member in memory.
+	pluginDir string
 }
 
 // Name returns the node's name.

@@ -111,7 +111,15 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
-// serveSocket serves the API in the data directory. The node must be running: its lock on the directory
+// usePluginDir lets a member in memory serve the API in the directory of its plugin's sockets. It declines one that the
+// host may share among plugins.
+func (c *Config) usePluginDir(dir string) {
+	if c.node.Memory && unixsock.IsPluginDir(dir, os.Geteuid()) {
+		c.pluginDir = dir
+	}
+}
+
+// serveSocket serves the API in the data directory, or in pluginDir. The node must be running: its lock on the data directory
 // proves that an existing socket is stale. A member whose disk cannot hold a socket still has to store its keys.
 func (n *Node) serveSocket(dataDir string) {
 	n.keepListening(optionalListener{

@@ -44,8 +44,4 @@ func listen(path string, mode fs.FileMode) (*net.UnixListener, error) {
 // backlog is how many connections may wait to be accepted. The kernel lowers it to its own limit.
 const backlog = 4096
 
-func fileOwner(path string) (uid int, ok bool) {
-	var stat syscall.Stat_t
-	err := syscall.Stat(path, &stat)
-	return int(stat.Uid), err == nil
-}
+func ownerOf(info fs.FileInfo) (uid int, ok bool) { return int(info.Sys().(*syscall.Stat_t).Uid), true }

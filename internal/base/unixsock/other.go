@@ -14,4 +14,4 @@ func socketUID(int) (int, error) { return 0, errors.ErrUnsupported }
 
 func socketPID(int) int { return 0 }
 
-func fileOwner(string) (uid int, ok bool) { return 0, false }
+func ownerOf(fs.FileInfo) (uid int, ok bool) { return 0, false }

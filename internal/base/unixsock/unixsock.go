@@ -114,7 +114,11 @@ func ListenOwner(path string) (net.Listener, error) {
 // Excludes reports whether the file at path belongs to another user than uid, so that it drops uid's connections
 // if it is a socket from ListenOwner.
 func Excludes(path string, uid int) bool {
-	owner, ok := fileOwner(path)
+	info, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	owner, ok := ownerOf(info)
 	return ok && !(&listener{addr: addr{ownerOnly: true}, owner: owner}).admits(uid)
 }
 
