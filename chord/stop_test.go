@@ -112,3 +112,21 @@ func TestStopFailsIfTheOthersMayNotKnowOfIt(t *testing.T) {
 		require.False(t, copies[0].Left(), "it keeps its directory")
 	})
 }
+
+func TestServiceStopsPromptly(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		copies := startCopies(t, nil, 5, func(*Config) {})
+		awaitCopies(t, copies)
+		began := time.Now()
+		errs := make([]error, len(copies))
+		var stops sync.WaitGroup
+		for i, c := range copies {
+			stops.Go(func() { errs[i] = stopAndClose(t, c) })
+			require.NoError(t, core.Sleep(t.Context(), 15*time.Millisecond))
+		}
+		stops.Wait()
+		require.Equal(t, make([]error, len(copies)), errs)
+		require.Less(t, time.Since(began), 2*time.Second)
+	})
+}

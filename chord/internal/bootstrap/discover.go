@@ -104,13 +104,13 @@ func (b *Bootstrapper) findRingOnce(backoff *proposalBackoff) error {
 	}
 	if self := b.core.Gossip.Self(); self.RingID != "" {
 		return fmt.Errorf("waiting for a member of ring %s to appear; this node has heard of that ring, so it will not bootstrap a new one. "+
-			"If that ring was in memory and is lost, stop all nodes before you start any again", self.RingID)
+			"Start its members with their data directories. If that ring was in memory or its disks are gone, stop all nodes before you start any again", self.RingID)
 	}
 	if err := b.checkRefusals(); err != nil {
 		return err
 	}
 	if b.self.retired != "" && b.core.Uptime() >= b.core.Gossip.RejoinWindow() {
-		return fmt.Errorf("%w. To join a ring, set seeds to its members (the seeds are %s). To bootstrap a new, empty ring, delete %s and restart",
+		return fmt.Errorf("%w. If the whole ring has stopped, start the members that stopped last. To join a ring, set seeds to its members (the seeds are %s). To bootstrap a new, empty ring, delete %s and restart",
 			errRetired, seedList(b.opts.Seeds), b.self.retired)
 	}
 	if b.opts.Expect == 0 {
@@ -235,7 +235,9 @@ func (b *Bootstrapper) selectFounders(nodes []gossip.Node) ([]founder, error) {
 	}
 	if len(set) < b.opts.Expect {
 		err := fmt.Errorf("waiting for %d members to bootstrap a ring, found %d", b.opts.Expect, len(set))
-		if silent, _ := b.core.Gossip.UnreachableSeeds(); len(silent) > 0 {
+		if b.core.Gossip.KeysDiffer() {
+			err = fmt.Errorf("%w; the seeds have another secret or gossip key", err)
+		} else if silent, _ := b.core.Gossip.UnreachableSeeds(); len(silent) > 0 {
 			err = fmt.Errorf("%w; no answer from the gossip port of %s (UDP and TCP)", err, strings.Join(silent, ", "))
 		}
 		for _, s := range b.core.Gossip.Refusals() {

@@ -99,10 +99,10 @@ func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
 	switch {
 	case conf.BeingForced(), halted(conf) && standby.Parse(conf.Restoring) == nil: // A standby is meant to be closed.
 		return "the ring serves no keys at the moment"
-	case mon.core.Role == mesh.RoleMember && !conf.Sides()[0].Has(mon.core.ID) && !mon.membership.Leaving(), !live.shouldGetCallers(ring.Member{ID: mon.core.ID}, conf):
-		return "this member does not hold all of its copies yet"
 	case !live.hasQuorum(conf):
 		return "too few members answer this node"
+	case mon.core.Role == mesh.RoleMember && !conf.Sides()[0].Has(mon.core.ID) && !mon.membership.Leaving(), !live.shouldGetCallers(ring.Member{ID: mon.core.ID}, conf):
+		return "this member does not hold all of its copies yet"
 	case !mon.wasReady.Load() && mon.membership.AwaitsSpare(conf, live.working):
 		return "the ring is still removing members that are down, and cannot spare another"
 	}

@@ -88,7 +88,9 @@ func (s *stop) mustWait(ctx context.Context) bool {
 	}
 	cost, wait := r.driver.JudgeStop(stepEnv{r}, conf, reconfig.StopView{Answers: answers, Stopped: s.stopped, Outsiders: r.hasOutsiders(conf)})
 	s.err = r.stopError(cost, conf, answers)
-	return wait || behind || gathering && cost != reconfig.CostsNothing && len(conf.All()) > 1
+	// Others that stop must get to see that this member does too. They would otherwise take it for one that is cut off.
+	othersStop := slices.ContainsFunc(conf.All(), func(m ring.Member) bool { return m.ID != r.core.ID && s.stopped[m.ID] })
+	return wait || behind || gathering && (othersStop || cost != reconfig.CostsNothing && len(conf.All()) > 1)
 }
 
 // hasOutsiders reports whether gossip knows a running node that could be a member of conf, and is not.
