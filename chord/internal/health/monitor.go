@@ -26,7 +26,7 @@ type Repairer interface {
 
 // Reconfigurer is the part of membership.Reconfigurer that this package uses.
 type Reconfigurer interface {
-	AwaitsSpare(conf *ring.Configuration, up func(ring.Member) bool) bool
+	DelaysReadiness(conf *ring.Configuration, up func(ring.Member) bool) string
 	Departing() bool
 	Downtime(member ring.ID) time.Duration
 	InMemory(member ring.ID) bool

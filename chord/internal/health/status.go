@@ -103,10 +103,13 @@ func (mon *Monitor) notReady(conf *ring.Configuration, live liveness) string {
 		return "too few members answer this node"
 	case mon.core.Role == mesh.RoleMember && !conf.Sides()[0].Has(mon.core.ID) && !mon.membership.Leaving(), !live.shouldGetCallers(ring.Member{ID: mon.core.ID}, conf):
 		return "this member does not hold all of its copies yet"
-	case !mon.wasReady.Load() && mon.membership.AwaitsSpare(conf, live.working):
-		return "the ring is still removing members that are down, and cannot spare another"
 	}
-	mon.wasReady.Store(true)
+	if !mon.wasReady.Load() {
+		if why := mon.membership.DelaysReadiness(conf, live.working); why != "" {
+			return why
+		}
+		mon.wasReady.Store(true)
+	}
 	return mon.notReadyAsSibling(conf, live)
 }
 

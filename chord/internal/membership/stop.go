@@ -121,8 +121,3 @@ func (r *Reconfigurer) stopError(cost reconfig.StopCost, conf *ring.Configuratio
 	}
 	return backend.Errorf(backend.NoQuorum, "", "this stop leaves the running members without a quorum: %s. Unless the whole service is stopping, start them again with their data directories", why)
 }
-
-// AwaitsSpare calls reconfig.Driver.AwaitsSpare.
-func (r *Reconfigurer) AwaitsSpare(conf *ring.Configuration, up func(ring.Member) bool) bool {
-	return r.driver.AwaitsSpare(conf, up)
-}
