@@ -32,7 +32,8 @@ func anyPolicy() policy {
 	case "short grace":
 		p.drain, p.grace, p.awaitsExit = 10*ms, 100*ms+rand.N(time.Second), true
 	default:
-		p.surge = pick(0, 1, 1, 2, 9)
+		p.surge = pick(0, 0, 1, 1, 2, 9)
+		p.awaitsExit = p.awaitsExit || p.surge == 0 && oneIn(2)
 	}
 	if p.abrupt() {
 		p.surge = pick(0, 1, 1)
@@ -60,7 +61,8 @@ type deployment struct {
 func runDeployment(c *callers) {
 	c.founders, c.floor, c.keepsCopies = 3, 3, true
 	d := &deployment{orchestrator: orchestrator{callers: c, policy: anyPolicy(), size: 3}, partitioned: oneIn(3)}
-	d.onStart = d.cutOffNewcomers
+	d.onStart, d.onScaleDown = d.cutOffNewcomers, d.cutOffLeavers
+	d.hasty = !d.abrupt() && !d.partitioned && d.surge == 0 && d.awaitsExit && d.volumes != "kept"
 	c.logf("POLICY %+v, partitions %v, replicas %d, %v apart", d.policy, d.partitioned, c.replicas, c.far)
 	d.converge(deployBound)
 	pick(c.start, c.startCold, c.startCold)() // The other workloads take most of the CPU time.
@@ -127,9 +129,16 @@ func (d *deployment) cutOffNewcomers(started []*machine) {
 	}
 }
 
+// cutOffLeavers may keep the copies of a scale-down away from those that stay, for a part of their grace.
+func (d *deployment) cutOffLeavers(surplus []*machine) {
+	if d.partitioned && !d.abrupt() {
+		time.AfterFunc(rand.N(10*time.Second), d.isolate(anyPort, surplus...))
+	}
+}
+
 // judgeCall requires that a ready copy serves, as long as its host does not close it.
 func (d *deployment) judgeCall() {
-	ready := d.podsWhere((*pod).ready)
+	ready := d.podsWhere(d.ready)
 	if len(ready) == 0 {
 		d.failf("progress", "no copy is ready")
 	}

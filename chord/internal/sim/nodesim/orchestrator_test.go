@@ -21,6 +21,8 @@ type policy struct {
 	kills bool
 	// awaitsExit is set if a copy counts toward the size until its process has ended.
 	awaitsExit bool
+	// hasty is set if a copy counts as ready once it serves, even as a client.
+	hasty bool
 	// drain is the longest time that a host needs before it closes its plugin, and grace when it is killed.
 	drain, grace time.Duration
 	// probe is the interval of the readiness probes.
@@ -34,8 +36,8 @@ type orchestrator struct {
 	policy
 	size, version int
 	pods          []*pod
-	// onStart is called with the copies that are about to start together.
-	onStart func([]*machine)
+	// onStart and onScaleDown are called with the copies that are about to start or stop together.
+	onStart, onScaleDown func([]*machine)
 	// spare holds the machines whose volumes outlast a scale-down.
 	spare []*machine
 	// stopErrors holds what the copies have reported when they were closed.
@@ -49,7 +51,13 @@ type pod struct {
 	terminating, exited bool
 }
 
-func (p *pod) ready() bool { return !p.terminating && p.up() && p.proc.node.Health().Ready() }
+func (o *orchestrator) ready(p *pod) bool {
+	if p.terminating || !p.up() {
+		return false
+	}
+	status := p.proc.node.Health()
+	return status.Ready() || o.hasty && status.State == "serving"
+}
 
 func (o *orchestrator) podsWhere(f func(*pod) bool) (some []*pod) {
 	for _, p := range slices.Clone(o.pods) {
@@ -125,9 +133,12 @@ func (o *orchestrator) reconcile() (done bool) {
 	current := len(active) - len(outdated)
 	if current > o.size {
 		rand.Shuffle(len(active), func(i, j int) { active[i], active[j] = active[j], active[i] })
+		var surplus []*machine
 		for _, p := range active[o.size:] {
+			surplus = append(surplus, p.machine)
 			o.terminate(p)
 		}
+		o.onScaleDown(surplus)
 		return false
 	}
 	counted := len(active)
@@ -139,7 +150,7 @@ func (o *orchestrator) reconcile() (done bool) {
 		started = append(started, o.startPod())
 	}
 	o.onStart(started)
-	ready := o.podsWhere((*pod).ready)
+	ready := o.podsWhere(o.ready)
 	for _, p := range outdated {
 		if len(ready) > o.size-o.unavailable && slices.Contains(ready, p) {
 			ready = slices.DeleteFunc(ready, func(other *pod) bool { return other == p })
@@ -153,7 +164,7 @@ func (o *orchestrator) reconcile() (done bool) {
 func (o *orchestrator) converge(bound time.Duration) {
 	for end := o.now() + bound; !o.reconcile(); time.Sleep(o.probe) {
 		if o.now() > end {
-			o.failf("progress", "after %v, %d of %d copies are ready", bound, len(o.podsWhere((*pod).ready)), o.size)
+			o.failf("progress", "after %v, %d of %d copies are ready", bound, len(o.podsWhere(o.ready)), o.size)
 		}
 	}
 	o.stopping.Wait()
