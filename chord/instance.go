@@ -308,7 +308,7 @@ func (i *Instance) Stop(ctx context.Context) error {
 	if left {
 		i.markLeft()
 	}
-	if node.cfg.Expect == 1 && node.Health().Members == 1 {
+	if node.cfg.Expect == 1 && node.Health().Members == 1 && !node.membership.Departing() {
 		return nil
 	}
 	return err
