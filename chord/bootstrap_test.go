@@ -200,7 +200,7 @@ func testWipedFirstMemberWithWrongGossipKey(t *testing.T) {
 	addr := first.MeshAddr()
 	require.NoError(t, first.Close())
 	again := openNode(t, Config{Name: "a", DataDir: t.TempDir(), Expect: 1, MeshAddr: addr, GossipKeys: [][]byte{make([]byte, 16)}, GossipProfile: "lan"})
-	requireNoRing(t, again, `"b" at`, "is gossip_key the same")
+	requireNoRing(t, again, `"b" at`, "is secret or gossip_key the same")
 }
 
 // TestBootstrapResumesAfterRestart starts members that accepted a first configuration but stopped before
