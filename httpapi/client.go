@@ -91,13 +91,8 @@ type Client struct {
 }
 
 var (
-	_ backend.Backend       = (*Client)(nil)
-	_ backend.Admin         = (*Client)(nil)
-	_ backend.Watcher       = (*Client)(nil)
-	_ backend.Transactional = (*Client)(nil)
-	_ backend.Sessions      = (*Client)(nil)
-	_ backend.Locker        = (*Client)(nil)
-	_ backend.Fencer        = (*Client)(nil)
+	_ backend.Store = (*Client)(nil)
+	_ backend.Admin = (*Client)(nil)
 )
 
 // NewClient returns a client. It does not connect until the first call. A malformed address is an Invalid

@@ -7,17 +7,10 @@ import (
 )
 
 var (
-	_ backend.Admin         = (*Client)(nil)
-	_ backend.Backend       = (*Client)(nil)
-	_ backend.ChangeFeed    = (*Client)(nil)
-	_ backend.Describer     = (*Client)(nil)
-	_ backend.FenceAdmin    = (*Client)(nil)
-	_ backend.Fencer        = (*Client)(nil)
-	_ backend.Locker        = (*Client)(nil)
-	_ backend.Sessions      = (*Client)(nil)
-	_ backend.Transactional = (*Client)(nil)
-	_ backend.TryLocker     = (*Client)(nil)
-	_ backend.Watcher       = (*Client)(nil)
+	_ backend.Store      = (*Client)(nil)
+	_ backend.Admin      = (*Client)(nil)
+	_ backend.Describer  = (*Client)(nil)
+	_ backend.FenceAdmin = (*Client)(nil)
 )
 
 // Get returns the entry for key, or nil if the key does not exist.

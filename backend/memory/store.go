@@ -60,14 +60,8 @@ type Store struct {
 }
 
 var (
-	_ backend.Backend       = (*Store)(nil)
-	_ backend.Transactional = (*Store)(nil)
-	_ backend.Watcher       = (*Store)(nil)
-	_ backend.Sessions      = (*Store)(nil)
-	_ backend.Locker        = (*Store)(nil)
-	_ backend.TryLocker     = (*Store)(nil)
-	_ backend.Fencer        = (*Store)(nil)
-	_ backend.Describer     = (*Store)(nil)
+	_ backend.Store     = (*Store)(nil)
+	_ backend.Describer = (*Store)(nil)
 )
 
 // New returns an empty store that uses the machine's clock. Both limits must be positive.

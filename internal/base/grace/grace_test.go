@@ -1,0 +1,26 @@
+package grace
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestExtend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began := time.Now()
+		extended, release := Extend(ctx, time.Second)
+		defer release()
+		<-extended.Done()
+		require.Equal(t, time.Minute+time.Second, time.Since(began))
+
+		late, release := Extend(ctx, time.Second)
+		defer release()
+		require.ErrorIs(t, late.Err(), context.DeadlineExceeded)
+	})
+}
