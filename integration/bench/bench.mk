@@ -20,12 +20,13 @@ bench-compare: ## Compare the microbenchmarks with those of commit BASE, using b
 bench-program:
 	@$(GO) -C integration/bench build -o ../../bin/bench .
 
-# Without flags, bench-peers and bench-distance also write their results into integration/bench/results.md.
+# Without flags, these suites also write their results into the pages.
 bench-peers: ARGS = $(or $(PEERS),-page integration/bench/results.md -summary docs/benchmarks.md -commit $$(git rev-parse --short HEAD))
 bench-distance: ARGS = -page integration/bench/results.md -commit $$(git rev-parse --short HEAD)
+bench-helpers: ARGS = -page docs/benchmarks.md
 bench-scale: SUITEARGS = -keys $(KEYS)
 
-bench-%: build bench-program ## Run peers, distance, plugin, reshape, snapshot, increments, scale, strain, cliffs or vault (ARGS=-h lists its flags)
+bench-%: build bench-program ## Run peers, distance, plugin, reshape, snapshot, increments, scale, strain, cliffs, helpers or vault (ARGS=-h lists its flags)
 	@bin/bench $* -bin $(BIN) $(SUITEARGS) $(ARGS)
 
 profile: build bench-program ## Write a CPU profile of members under load to bin/cpu.pprof
