@@ -10,13 +10,12 @@ const (
 	// of entries with values that it fetches before it knows their size.
 	PageSize  = 1000
 	FirstPage = 16
-	// PageBytes is the target size of the values in one page, in bytes.
+	// PageBytes is the maximum size of the names and values in one page, unless it has only one item.
 	PageBytes = 8 << 20
 )
 
-// Items iterates over every entry under prefix in byte order. It fetches pages lazily, with fewer entries
-// per page if they are large. Each page is an atomic snapshot, but the iteration as a whole is not. The
-// iteration stops after an error.
+// Items iterates over every entry under prefix in byte order. It fetches pages of up to PageBytes lazily.
+// Each page is an atomic snapshot, but the iteration as a whole is not. The iteration stops after an error.
 func Items(ctx context.Context, b Backend, prefix string) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		walk(ctx, b, ListQuery{Prefix: prefix, Limit: FirstPage, Values: true}, func(it *ListItem, err error) bool {
@@ -78,12 +77,14 @@ func valueOr(fallback []byte) func(*Entry, error) ([]byte, error) {
 }
 
 // NextPage returns the limit for the page that follows page, which was fetched with q. It aims at
-// PageBytes, assuming items of similar size, but never exceeds PageSize or twice the previous limit.
+// PageBytes, assuming items of similar size, but never exceeds PageSize or twice the previous limit. Only
+// ListQuery.Bytes bounds a page, but this limit saves the store from reading much more than it returns.
 func NextPage(page *ListResult, q ListQuery) int {
 	return min(page.EstimateCount(PageBytes, PageSize), 2*q.Limit)
 }
 
 func walk(ctx context.Context, b Backend, q ListQuery, yield func(*ListItem, error) bool) {
+	q.Bytes = PageBytes
 	for {
 		page, err := b.List(ctx, q)
 		if err != nil {

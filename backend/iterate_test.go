@@ -3,6 +3,8 @@ package backend_test
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,7 +29,7 @@ func (m *measured) List(ctx context.Context, q backend.ListQuery) (*backend.List
 
 // An iterator fetches large pages of small entries, and small pages of large entries.
 func TestIteratorPageSizes(t *testing.T) {
-	for _, c := range []struct{ size, entries, pages int }{{1, 1500, 9}, {1 << 20, 100, 14}} {
+	for _, c := range []struct{ size, entries, pages int }{{1, 1500, 9}, {1<<20 - len("0000"), 100, 14}} {
 		store := memory.New(backend.DefaultLimits())
 		defer func() { require.NoError(t, store.Close()) }()
 		m := &measured{Backend: store}
@@ -43,8 +45,24 @@ func TestIteratorPageSizes(t *testing.T) {
 		}
 		require.Equal(t, c.entries, n)
 		require.LessOrEqual(t, len(m.pages), c.pages)
-		for _, got := range m.pages[1:] { // The first page is fetched before any sizes are known.
-			require.LessOrEqual(t, got, backend.PageBytes+c.size)
-		}
+		require.LessOrEqual(t, slices.Max(m.pages), backend.PageBytes)
 	}
+}
+
+// The size of one page says nothing about the values of the next.
+func TestIteratorBoundsLargeValuesAfterSmallOnes(t *testing.T) {
+	m := &measured{Backend: newStore(t)}
+	for i := range 1100 {
+		set(t, m, fmt.Sprint("config/", i), "small")
+	}
+	for i := range 30 {
+		set(t, m, fmt.Sprint("files/", i), strings.Repeat("x", 1<<20))
+	}
+	n := 0
+	for _, err := range backend.Values(t.Context(), m, "") {
+		require.NoError(t, err)
+		n++
+	}
+	require.Equal(t, 1130, n)
+	require.LessOrEqual(t, slices.Max(m.pages), backend.PageBytes)
 }

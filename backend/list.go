@@ -2,6 +2,7 @@ package backend
 
 import (
 	"context"
+	"slices"
 	"strings"
 )
 
@@ -18,6 +19,9 @@ type ListQuery struct {
 	After string
 	// Limit is the maximum number of items. Zero or less means no limit.
 	Limit int
+	// Bytes is the maximum size of the names and values. The first item is returned even if it is larger. Zero or less
+	// means no limit.
+	Bytes int
 	// Values requests whole entries. Otherwise only names are returned.
 	Values bool
 }
@@ -26,7 +30,7 @@ type ListQuery struct {
 type ListResult struct {
 	// Items are sorted by the bytes of their names.
 	Items []ListItem
-	// More reports that the limit truncated the listing.
+	// More reports that a limit truncated the listing.
 	More bool
 	// Index is the highest modify index under the prefix, including deletions, among the keys that were
 	// read to build this page.
@@ -52,13 +56,6 @@ func (it *ListItem) Size() int {
 		return len(it.Name)
 	}
 	return len(it.Name) + len(it.Entry.Value)
-}
-
-// A BoundedLister can limit a single listing by size.
-type BoundedLister interface {
-	// ListWithin is like Backend.List, but also stops before the total size of the names and values would
-	// exceed bytes. It returns at least one item if any match.
-	ListWithin(ctx context.Context, q ListQuery, bytes int) (*ListResult, error)
 }
 
 // A StreamLister lists any number of keys in constant memory. It is as expensive as Instant, so use it only
@@ -102,6 +99,21 @@ func (r *ListResult) Size() int {
 		size += r.Items[i].Size()
 	}
 	return size
+}
+
+// Truncate ends r before the item that exceeds a limit of ListQuery.Bytes. It is for backends that cannot stop earlier.
+func (r *ListResult) Truncate(bytes int) {
+	if bytes <= 0 {
+		return
+	}
+	size := 0
+	for i := range r.Items {
+		size += r.Items[i].Size()
+		if size > bytes && i > 0 {
+			r.Items, r.More = slices.Delete(r.Items, i, len(r.Items)), true
+			return
+		}
+	}
 }
 
 // Names returns the names of all items.

@@ -138,7 +138,8 @@ func testListWithin(t *testing.T) {
 		require.NoError(t, err)
 		size := whole.Size()
 		for _, bytes := range []int{1, 10, 99, 100, 101, size / 2, size - 1, size, size + 1} {
-			page, err := nodes[1].ListWithin(ctx, q, bytes)
+			q.Bytes = bytes
+			page, err := nodes[1].List(ctx, q)
 			require.NoError(t, err)
 			n, have := 0, 0
 			for n < len(whole.Items) && (n == 0 || have+whole.Items[n].Size() <= bytes) {

@@ -79,6 +79,9 @@ func (c *Client) list(ctx context.Context, spec call, q backend.ListQuery) (*bac
 	if q.Limit > 0 {
 		spec.query.Set("limit", strconv.Itoa(q.Limit))
 	}
+	if q.Bytes > 0 {
+		spec.query.Set("bytes", strconv.Itoa(q.Bytes))
+	}
 	if q.Values {
 		spec.query.Set("values", "")
 	}
@@ -101,6 +104,7 @@ func (c *Client) list(ctx context.Context, spec call, q backend.ListQuery) (*bac
 		}
 		out.Items = append(out.Items, item)
 	}
+	out.Truncate(q.Bytes) // An agent before 0.8.0 does not know the parameter.
 	return out, nil
 }
 

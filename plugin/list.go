@@ -18,6 +18,7 @@ func queryToProto(q backend.ListQuery) *proto.ListRequest {
 		Separator: []byte(q.Separator),
 		After:     []byte(q.After),
 		Limit:     int64(q.Limit),
+		Bytes:     int64(q.Bytes),
 		Values:    q.Values,
 		Packed:    true,
 	}
@@ -29,6 +30,7 @@ func queryFromProto(p *proto.ListRequest) backend.ListQuery {
 		Separator: string(p.GetSeparator()),
 		After:     string(p.GetAfter()),
 		Limit:     int(p.GetLimit()),
+		Bytes:     int(p.GetBytes()),
 		Values:    p.GetValues(),
 	}
 }
@@ -108,21 +110,23 @@ func unpackNames(items []backend.ListItem, chunk *proto.ListChunk) ([]backend.Li
 	return items, nil
 }
 
-// receiveList assembles a listing from its chunks.
-func receiveList(stream grpc.ServerStreamingClient[proto.ListChunk], err error) (*backend.ListResult, error) {
-	if err != nil {
-		return nil, err
-	}
+// receiveList assembles a listing from its chunks. It discards what exceeds q.Bytes, which not every plugin honors.
+func receiveList(stream grpc.ServerStreamingClient[proto.ListChunk], q backend.ListQuery) (*backend.ListResult, error) {
 	r := &backend.ListResult{}
 	var malformed error
-	err = receiveChunks(stream.Recv, func(chunk *proto.ListChunk) {
+	err := receiveChunks(stream.Recv, func(chunk *proto.ListChunk) {
+		r.Index = chunk.GetIndex()
+		if r.More { // The result was truncated.
+			return
+		}
 		if malformed == nil {
 			r.Items, malformed = unpackNames(r.Items, chunk)
 		}
 		for _, it := range chunk.GetItems() {
 			r.Items = append(r.Items, backend.ListItem{Name: string(it.GetName()), Folded: it.GetFolded(), Entry: entryFromProto(it.GetEntry())})
 		}
-		r.More, r.Index = chunk.GetMore(), chunk.GetIndex()
+		r.More = chunk.GetMore()
+		r.Truncate(q.Bytes)
 	})
 	if err := cmp.Or(err, malformed); err != nil {
 		return nil, err

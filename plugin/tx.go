@@ -176,7 +176,11 @@ func (t *tx) Get(ctx context.Context, key string) (*backend.Entry, error) {
 
 func (t *tx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	return invokeTx(ctx, t, "", func(ctx context.Context) (*backend.ListResult, error) {
-		return receiveList(t.c.rpc.TxList(ctx, &proto.TxListRequest{Transaction: t.number, Query: queryToProto(q)}))
+		stream, err := t.c.rpc.TxList(ctx, &proto.TxListRequest{Transaction: t.number, Query: queryToProto(q)})
+		if err != nil {
+			return nil, err
+		}
+		return receiveList(stream, q)
 	})
 }
 

@@ -28,6 +28,27 @@ var listCases = []testCase{
 		c.names(backend.ListQuery{}, sorted...)
 		c.names(backend.ListQuery{Values: true}, sorted...)
 	}},
+	{"List ends a page at a number of bytes, but not before its first item", func(c *check) {
+		for _, name := range []string{"a", "b", "c"} {
+			c.put(name, "12345")
+		}
+		item := len(c.key("a")) + len("12345")
+		checkPages := func(list func(backend.ListQuery) (*backend.ListResult, error)) {
+			for bytes, want := range map[int]int{1: 1, 2*item - 1: 1, 2 * item: 2, 3 * item: 3, 0: 3, -1: 3} {
+				res, err := list(backend.ListQuery{Prefix: c.prefix, Values: true, Bytes: bytes})
+				require.NoError(c, err)
+				require.Equal(c, c.keys("a", "b", "c")[:want], res.Names(), "%d bytes", bytes)
+				require.Equal(c, want < 3, res.More, "%d bytes", bytes)
+			}
+		}
+		checkPages(func(q backend.ListQuery) (*backend.ListResult, error) { return c.b.List(c.ctx, q) })
+		if backend.CapabilitiesOf(c.b).Has(backend.CanTransact) {
+			tx, err := c.b.(backend.Transactional).Begin(c.ctx, backend.TxOptions{ReadOnly: true})
+			require.NoError(c, err)
+			checkPages(func(q backend.ListQuery) (*backend.ListResult, error) { return tx.List(c.ctx, q) })
+			require.NoError(c, tx.Rollback(c.ctx))
+		}
+	}},
 	{"List returns only keys under the prefix", func(c *check) {
 		for _, name := range []string{"ab", "abc", "abd/e", "ac", "b", "a*c", "a.c", "a_c", "a%c", "日本", "日曜"} {
 			c.put(name, "v")

@@ -32,6 +32,7 @@ func (s *Store) list(q backend.ListQuery, pending map[string]*backend.Entry) *ba
 	for key := range s.deletedKeys.under(q.Prefix) {
 		res.Index = max(res.Index, s.deleted[key])
 	}
+	size := 0
 	// A folded name is a prefix of its keys, so a key below After also has a name below After.
 	for key, e := range s.walk(max(q.Prefix, q.After), pending) {
 		if !strings.HasPrefix(key, q.Prefix) {
@@ -43,16 +44,18 @@ func (s *Store) list(q backend.ListQuery, pending map[string]*backend.Entry) *ba
 		}
 		// Names are in byte order like keys, so the keys of one folded name are adjacent.
 		if n := len(res.Items); n == 0 || res.Items[n-1].Name != name {
-			if q.Limit > 0 && n == q.Limit {
-				res.More = true
-				break
-			}
 			item := backend.ListItem{Name: name, Folded: folded}
 			if q.Values && !folded {
-				item.Entry = e.Clone()
+				item.Entry = e
 			} else if !folded {
 				item.Index = e.ModifyIndex
 			}
+			size += item.Size()
+			if n > 0 && (n == q.Limit || q.Bytes > 0 && size > q.Bytes) {
+				res.More = true
+				break
+			}
+			item.Entry = item.Entry.Clone()
 			res.Items = append(res.Items, item)
 		}
 		res.Index = max(res.Index, e.ModifyIndex)

@@ -244,6 +244,7 @@ func (t *transaction) List(ctx context.Context, q backend.ListQuery) (res *backe
 				res.Items[i].Entry = core.ToEntryCopy(it.Name, &it.Value)
 			}
 		}
+		res.Truncate(q.Bytes)
 		return nil
 	}))
 	return hostkeys.Hide(res), err

@@ -19,16 +19,11 @@ import (
 // List returns the keys that match q at one point in time. It fails with Conflict if concurrent writes
 // under the prefix never let the listing settle.
 func (l *Lister) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
-	return l.ListWithin(ctx, q, 0)
-}
-
-// ListWithin is like List, but bounds the size of the result in bytes. Zero means no bound.
-func (l *Lister) ListWithin(ctx context.Context, q backend.ListQuery, bytes int) (*backend.ListResult, error) {
 	if err := l.core.Limits.CheckList(q); err != nil {
 		return nil, err
 	}
-	return l.lists.share(ctx, listKey{q, bytes}, func(kept *listing.Cache) (*backend.ListResult, *listing.Cache, error) {
-		query := listing.Query{ListQuery: q, Bytes: bytes, MayPause: true, Entry: core.ToEntry}
+	return l.lists.share(ctx, q, func(kept *listing.Cache) (*backend.ListResult, *listing.Cache, error) {
+		query := listing.Query{ListQuery: q, MayPause: true, Entry: core.ToEntry}
 		res, next, err := listing.ListCached(l.OpenRing(ctx, q.Prefix), l.replica.Coordinator(), query, kept)
 		if err != nil {
 			return nil, nil, core.ToBackendError(err, backend.Conflict)

@@ -25,14 +25,8 @@ const (
 
 type sharedLists struct {
 	mu          sync.Mutex
-	byQuery     map[listKey]*sharedList
+	byQuery     map[backend.ListQuery]*sharedList
 	cachedBytes int // bytes
-}
-
-// listKey identifies the listings that can be shared.
-type listKey struct {
-	backend.ListQuery
-	maxBytes int // bytes
 }
 
 type sharedList struct {
@@ -53,7 +47,7 @@ type listBatch struct {
 }
 
 // share calls list, or waits for the result of another caller with the same query.
-func (s *sharedLists) share(ctx context.Context, q listKey, list func(kept *listing.Cache) (*backend.ListResult, *listing.Cache, error)) (*backend.ListResult, error) {
+func (s *sharedLists) share(ctx context.Context, q backend.ListQuery, list func(kept *listing.Cache) (*backend.ListResult, *listing.Cache, error)) (*backend.ListResult, error) {
 	s.mu.Lock()
 	l := s.byQuery[q]
 	if l == nil {
@@ -63,7 +57,7 @@ func (s *sharedLists) share(ctx context.Context, q listKey, list func(kept *list
 			return res, err
 		}
 		if s.byQuery == nil {
-			s.byQuery = map[listKey]*sharedList{}
+			s.byQuery = map[backend.ListQuery]*sharedList{}
 		}
 		l = &sharedList{}
 		l.idle = time.AfterFunc(idleTimeout, func() { s.forget(q, l) })
@@ -82,7 +76,7 @@ func (s *sharedLists) share(ctx context.Context, q listKey, list func(kept *list
 
 	select {
 	case <-t.done:
-		return cloneIfAllowed(ctx, t.res, q.maxBytes)
+		return cloneIfAllowed(ctx, t.res, q.Bytes)
 	case <-t.turn:
 	case <-ctx.Done():
 		s.leave(l, t)
@@ -119,7 +113,7 @@ func (s *sharedLists) share(ctx context.Context, q listKey, list func(kept *list
 	if t.waiting == 0 && !q.Values {
 		return res, nil // the result is not shared, so avoid copying a possibly long list
 	}
-	return cloneIfAllowed(ctx, res, q.maxBytes)
+	return cloneIfAllowed(ctx, res, q.Bytes)
 }
 
 // setCached replaces the cached answers for a query, unless that would exceed maxCachedBytes.
@@ -161,7 +155,7 @@ func (s *sharedLists) startNext(l *sharedList) {
 	}
 }
 
-func (s *sharedLists) forget(q listKey, l *sharedList) {
+func (s *sharedLists) forget(q backend.ListQuery, l *sharedList) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.busy {

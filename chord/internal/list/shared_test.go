@@ -17,7 +17,7 @@ import (
 // caller does not affect the others.
 func TestSharedListing(t *testing.T) {
 	var s sharedLists
-	q := listKey{Prefix: "p"}
+	q := backend.ListQuery{Prefix: "p"}
 	began, proceed := make(chan struct{}), make(chan struct{})
 	lists := 0
 	list := func(*listing.Cache) (*backend.ListResult, *listing.Cache, error) {
@@ -64,7 +64,7 @@ func TestSharedListing(t *testing.T) {
 func TestMeterRefusesSharedResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s sharedLists
-		q := listKey{Values: true, maxBytes: 1}
+		q := backend.ListQuery{Values: true, Bytes: 1}
 		proceed := make(chan struct{})
 		list := func(*listing.Cache) (*backend.ListResult, *listing.Cache, error) {
 			<-proceed

@@ -134,19 +134,3 @@ func (g aclBackend) Fence(ctx context.Context, f backend.Fence) error {
 func (g aclBackend) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	return g.h.listReadable(ctx, g.inner, q)
 }
-
-// listWithin is List with a size limit in bytes. It reports false if the backend cannot limit a listing by
-// size.
-func (g aclBackend) listWithin(ctx context.Context, q backend.ListQuery, bytes int) (page *backend.ListResult, can bool, err error) {
-	from, can := g.inner.(backend.BoundedLister)
-	r, err := callerOf(ctx).rights(ctx)
-	switch {
-	case err != nil || !can:
-		return nil, err != nil, err
-	case r.MayAll(acl.Read, acl.Key, q.Prefix):
-		page, err = from.ListWithin(ctx, q, bytes)
-	default:
-		page, err = partialView{r, g.inner, g.h.limits(), bytes}.list(ctx, q)
-	}
-	return page, true, redactError(ctx, err)
-}

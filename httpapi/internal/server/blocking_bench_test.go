@@ -29,8 +29,8 @@ func (c *countedRing) Get(ctx context.Context, key string, opts backend.GetOptio
 	return c.Instance.Get(ctx, key, opts)
 }
 
-func (c *countedRing) ListWithin(ctx context.Context, q backend.ListQuery, bytes int) (*backend.ListResult, error) {
-	page, err := c.Instance.ListWithin(ctx, q, bytes)
+func (c *countedRing) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	page, err := c.Instance.List(ctx, q)
 	if err == nil {
 		c.listed.Add(int64(len(page.Items)))
 	}

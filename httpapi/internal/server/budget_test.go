@@ -173,9 +173,9 @@ func (s distantStore) GetWithIndex(ctx context.Context, key string, opts backend
 	return e, 1, err
 }
 
-func (s distantStore) ListWithin(ctx context.Context, q backend.ListQuery, _ int) (*backend.ListResult, error) {
+func (s distantStore) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
 	<-time.After(roundTrip)
-	return s.List(ctx, q)
+	return s.Store.List(ctx, q)
 }
 
 func (s distantStore) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {

@@ -27,6 +27,21 @@ type lister interface {
 	List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error)
 }
 
+// stopsAtBytes reports whether from stops reading at ListQuery.Bytes. A transaction reads as many items as the query's
+// Limit allows, and only then truncates the result.
+func stopsAtBytes(from lister) bool {
+	_, inTx := from.(backend.Tx)
+	return !inTx
+}
+
+// pageBytes returns the maximum size of a response to q.
+func (h *Handler) pageBytes(q backend.ListQuery) int {
+	if q.Bytes > 0 {
+		return min(q.Bytes, h.maxBytes)
+	}
+	return h.maxBytes
+}
+
 // listPage lists q within the limits on one response.
 func (h *Handler) listPage(ctx context.Context, from lister, q backend.ListQuery) (*backend.ListResult, error) {
 	if callerOf(ctx).blind {
@@ -36,7 +51,9 @@ func (h *Handler) listPage(ctx context.Context, from lister, q backend.ListQuery
 	if all {
 		q.Limit = h.maxItems
 	}
-	page, err := h.listWithSlot(ctx, from, q, h.maxBytes, all)
+	bytes := h.pageBytes(q)
+	all = all && bytes != q.Bytes // A caller that limits the size expects a page.
+	page, err := h.listWithSlot(ctx, from, q, bytes, all)
 	if err != nil {
 		return nil, wire.ClassifyError(err, q.Prefix, false)
 	}
@@ -93,24 +110,22 @@ func (h *Handler) releaseListingSlot() { <-h.listings }
 
 // listTiny lists as much of q as needs no slot.
 func (h *Handler) listTiny(ctx context.Context, from lister, q backend.ListQuery) (*backend.ListResult, error) {
-	if g, ok := from.(aclBackend); ok {
-		tiny, needsSlot := h.maxBytes/tinyListing, false
-		ctx := admission.WithMeter(ctx, func(bytes int) error {
-			if bytes <= tiny {
-				return nil
-			}
-			needsSlot = true // The first item alone is too large.
-			return errNoRoom
-		})
-		page, can, err := g.listWithin(ctx, q, tiny)
-		if needsSlot {
-			return &backend.ListResult{More: true}, nil
-		}
-		if can {
-			return page, err
-		}
+	if !stopsAtBytes(from) {
+		return h.listFirstChunk(ctx, from, q, h.maxBytes/smallListing) // Its items are rarely of the maximum size.
 	}
-	return h.listFirstChunk(ctx, from, q, h.maxBytes/smallListing) // Its items are rarely of the maximum size.
+	tiny, needsSlot := h.maxBytes/tinyListing, false
+	ctx = admission.WithMeter(ctx, func(bytes int) error {
+		if bytes <= tiny {
+			return nil
+		}
+		needsSlot = true // The first item alone is too large.
+		return errNoRoom
+	})
+	page, err := listBounded(ctx, from, q, h.limits(), min(tiny, h.pageBytes(q)))
+	if needsSlot {
+		return &backend.ListResult{More: true}, nil
+	}
+	return page, err
 }
 
 // listFirstChunk lists as many items of q as are certain to fit into the given number of bytes.
@@ -133,14 +148,12 @@ func limitToBytes(q backend.ListQuery, limits backend.Limits, bytes int) backend
 
 // listMeasured lists up to the given number of bytes of q.
 //
-// A listing reflects one point in time and arrives in one piece. If the backend cannot limit its size,
+// A listing reflects one point in time and arrives in one piece. In a transaction,
 // listMeasured first measures a listing that may be too large, chunk by chunk. If it is too large, the
 // result ends before the limit or, if all is set, has no items and only More.
 func (h *Handler) listMeasured(ctx context.Context, from lister, q backend.ListQuery, bytes int, all bool) (*backend.ListResult, error) {
-	if g, ok := from.(aclBackend); ok {
-		if page, can, err := g.listWithin(ctx, q, bytes); can {
-			return page, err
-		}
+	if stopsAtBytes(from) {
+		return listBounded(ctx, from, q, h.limits(), bytes)
 	}
 	part, err := h.listFirstChunk(ctx, from, q, bytes)
 	if err != nil || !part.More || len(part.Items) == q.Limit {

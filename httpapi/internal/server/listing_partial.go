@@ -20,7 +20,7 @@ func (h *Handler) listReadable(ctx context.Context, from lister, q backend.ListQ
 		page, err := from.List(ctx, q)
 		return page, redactError(ctx, err)
 	}
-	page, err := partialView{r, from, h.limits(), h.maxBytes}.list(ctx, q)
+	page, err := partialView{r, from, h.limits(), h.pageBytes(q)}.list(ctx, q)
 	return page, redactError(ctx, err)
 }
 
@@ -205,10 +205,11 @@ func (v partialView) visible(ctx context.Context, it *backend.ListItem) (bool, e
 // listBounded lists the beginning of q: at least one item, and otherwise at most the given number of bytes
 // of names and values.
 func listBounded(ctx context.Context, from lister, q backend.ListQuery, limits backend.Limits, bytes int) (*backend.ListResult, error) {
-	if bounded, ok := from.(backend.BoundedLister); ok {
-		return bounded.ListWithin(ctx, q, bytes)
+	if !stopsAtBytes(from) {
+		q = limitToBytes(q, limits, bytes)
 	}
-	return from.List(ctx, limitToBytes(q, limits, bytes))
+	q.Bytes = bytes
+	return from.List(ctx, q)
 }
 
 // commonPrefix returns the longest valid prefix that the roots share. They must be sorted and not empty.

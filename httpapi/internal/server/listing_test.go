@@ -137,57 +137,63 @@ func TestListingOfManyBytes(t *testing.T) {
 	require.Equal(t, "p/49", names[49])
 }
 
-// boundedStore is a backend that can limit a listing by size.
-type boundedStore struct {
-	*memory.Store
-	within []int
-}
-
-func (e *boundedStore) ListWithin(ctx context.Context, q backend.ListQuery, bytes int) (*backend.ListResult, error) {
-	e.within = append(e.within, bytes)
-	page, err := e.List(ctx, q)
-	if err == nil {
-		if n, _ := countFitting(page, bytes); n < len(page.Items) {
-			page.Items, page.More = page.Items[:n], true
-		}
-	}
-	return page, err
-}
-
-// If the backend can limit a listing by size, the server reads it once, and rejects it if it is too large.
-func TestListingOfABoundedLister(t *testing.T) {
-	store := memory.New(backend.Limits{MaxKeySize: 10, MaxValueSize: 100})
-	t.Cleanup(func() { require.NoError(t, store.Close()) })
-	for i := range 50 {
-		_, err := store.Put(t.Context(), fmt.Sprintf("p/%02d", i), []byte(strings.Repeat("v", 90)), backend.PutOptions{})
-		require.NoError(t, err)
-	}
-	e := &boundedStore{Store: store}
-	n := serve(t, func(cfg *Config) { cfg.Backend = e })
+// The server reads a listing once, and rejects it if it is too large.
+func TestListingIsReadOnce(t *testing.T) {
+	n, asked, _ := serveFiftyKeys(t, 90)
 	n.handler.maxBytes = 5000
 	require.Equal(t, 50, strings.Count(n.Send("GET", "/v1/kv/p/?recurse", "").Body, `"Key"`))
-	require.Equal(t, []int{5000}, e.within)
+	require.Equal(t, []backend.ListQuery{{Prefix: "p/", Values: true, Limit: maxListItems, Bytes: 5000}}, *asked)
 	n.handler.maxBytes = 3200
 	got := n.Send("GET", "/v1/kv/p/?recurse", "")
 	require.Equal(t, 413, got.Status)
 	require.Contains(t, got.Body, "more than 3200 bytes of names and values")
-	require.Equal(t, []int{5000, 3200}, e.within)
+	require.Len(t, *asked, 2)
 	n.awaitListings(0)
 }
 
-// A listing that was measured in chunks is read again in one piece.
-func TestListingIsOfOneMoment(t *testing.T) {
-	n, asked, _ := serveFiftyKeys(t, 50)
-	require.Equal(t, 50, strings.Count(n.Send("GET", "/v1/kv/p/?recurse", "").Body, `"Key"`))
-	require.Greater(t, len(*asked), 2)
-	require.Equal(t, backend.ListQuery{Prefix: "p/", Values: true, Limit: maxListItems}, (*asked)[len(*asked)-1])
-	*asked = nil
-	require.Equal(t, 10, strings.Count(n.Send("GET", "/v1/kv/p/0?recurse", "").Body, `"Key"`))
-	require.Len(t, *asked, 1, "a listing that is certain to be small is read once")
-	page, err := n.client().List(t.Context(), backend.ListQuery{Prefix: "p/", Values: true, Limit: 40})
+// A request that limits the size of a listing gets a page instead of a refusal.
+func TestListingWithinBytes(t *testing.T) {
+	n, _, largest := serveFiftyKeys(t, 96)
+	page, err := n.client().List(t.Context(), backend.ListQuery{Prefix: "p/", Values: true, Bytes: 250})
 	require.NoError(t, err)
+	require.Equal(t, []string{"p/00", "p/01"}, page.Names())
+	require.True(t, page.More)
+	require.Equal(t, 200, *largest)
+	require.Equal(t, 400, n.Send("GET", "/v1/chord/list?bytes=1k", "").Status)
+}
+
+// listingTx is a transaction that only lists.
+type listingTx struct {
+	backend.Tx
+	from lister
+}
+
+func (tx listingTx) List(ctx context.Context, q backend.ListQuery) (*backend.ListResult, error) {
+	return tx.from.List(ctx, q)
+}
+
+// A transaction's listing is measured in chunks, and then read again in one piece unless it is too large.
+func TestListingInATransactionIsMeasured(t *testing.T) {
+	n, asked, largest := serveFiftyKeys(t, 50)
+	list := func(q backend.ListQuery) *backend.ListResult {
+		*asked, *largest = nil, 0
+		page, err := n.handler.listMeasured(t.Context(), listingTx{from: n.handler.unchecked}, q, n.handler.maxBytes, q.Limit == maxListItems)
+		require.NoError(t, err)
+		return page
+	}
+	all := backend.ListQuery{Prefix: "p/", Values: true, Limit: maxListItems}
+	require.Len(t, list(all).Items, 50)
+	require.Greater(t, len(*asked), 2)
+	require.Equal(t, all, (*asked)[len(*asked)-1])
+	require.Len(t, list(backend.ListQuery{Prefix: "p/0", Values: true, Limit: maxListItems}).Items, 10)
+	require.Len(t, *asked, 1, "a listing that is certain to be small is read once")
+	page := list(backend.ListQuery{Prefix: "p/", Values: true, Limit: 40})
 	require.Len(t, page.Items, 40)
 	require.True(t, page.More)
+
+	n.handler.maxBytes = 2000
+	require.Equal(t, &backend.ListResult{More: true}, list(all))
+	require.Less(t, *largest, 2000)
 }
 
 // Only a few large listings run at once. Small ones need no slot.

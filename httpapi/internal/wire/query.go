@@ -165,6 +165,13 @@ func (q Query) ListQuery() (backend.ListQuery, error) {
 			return list, backend.Errorf(backend.Invalid, "", "Invalid limit %q: give a number of items, or 0 for all", limit)
 		}
 	}
+	if bytes := q.Get("bytes"); bytes != "" {
+		var err error
+		list.Bytes, err = strconv.Atoi(bytes)
+		if err != nil {
+			return list, backend.Errorf(backend.Invalid, "", "Invalid bytes %q: give the maximum size of the names and values, or 0 for all", bytes)
+		}
+	}
 	return list, nil
 }
 
