@@ -53,7 +53,7 @@ type ChangesQuery struct {
 	// Wait is how long to wait for a change if there is none to report, up to MaxChangesWait. When it has
 	// passed, the call succeeds with no keys. The deadline of the context must leave time for that.
 	Wait time.Duration
-	// Entries asks for the entries of the reported keys, as far as the backend knows them without reading.
+	// Entries asks for the entries of the reported keys, as far as the backend can get them faster than Get would.
 	Entries bool
 }
 

@@ -102,7 +102,7 @@ func (n *Node) wire(self *bootstrap.Identity) {
 	n.fencing = fencing.New(c, n.replica, n.list)
 	n.repair = repair.New(c, n.replica, n.fencing, cfg.RepairRate)
 	n.kv = kv.New(c, n.replica, n.list, n.fencing, kv.Options{ExpiryClock: cfg.expiryClock, MaxSessions: cfg.maxSessions})
-	n.feed = feed.New(c, n.replica)
+	n.feed = feed.New(c, n.replica, n.list)
 	n.watch = watch.New(c, n.replica, n.list, n.feed)
 	n.gc = gc.New(c, n.replica, n.repair, gc.Options{TombstoneAge: cfg.tombstoneAge, Rate: cfg.RepairRate})
 	n.membership = membership.New(c, n.replica, n.fencing, n.repair, n.watch, membership.Options{

@@ -149,7 +149,7 @@ func openNodes(t *testing.T, opts ringtest.Options, setDisk func(*member)) []*me
 		snapshotter := snapshot.New(c, r, lister, nil, nil, nil)
 		t.Cleanup(snapshotter.Close)
 		for _, component := range []interface{ RegisterHandlers() }{
-			lister, m.fencing, m.repair, m.kv, m.membership, snapshotter, feed.New(c, r), health.New(c, r, m.repair, m.membership, nil, m.fencing, health.Options{}),
+			lister, m.fencing, m.repair, m.kv, m.membership, snapshotter, feed.New(c, r, lister), health.New(c, r, m.repair, m.membership, nil, m.fencing, health.Options{}),
 			gc.New(c, r, m.repair, gc.Options{}),
 		} {
 			component.RegisterHandlers()

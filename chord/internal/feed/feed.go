@@ -10,13 +10,16 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
 	protocol "github.com/chord-plugin/chord-plugin/chord/internal/protocol/feed"
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/txn"
 	"github.com/chord-plugin/chord-plugin/chord/internal/replica"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
 const (
-	// maxCalls limits the calls of Changes in progress on one node.
+	// maxCalls limits the calls of Changes in progress on one node. Beyond it, up to maxPolls more may run that do not
+	// wait, so that a caller that was refused can poll.
 	maxCalls = 200_000
+	maxPolls = 8192
 	// maxRounds limits the rounds of requests that a node has in flight. One write can wake many more calls than
 	// a member has handlers.
 	maxRounds = 512
@@ -29,10 +32,16 @@ type Replica interface {
 	Rewrite(ctx context.Context, key string) error
 }
 
+// Lister is the part of list.Lister that this package uses.
+type Lister interface {
+	ScanPage(ctx context.Context, prefix string, keys []string) (txn.ScanResult, error)
+}
+
 // Feed reports changes to local callers, and answers the requests of other nodes.
 type Feed struct {
 	core    *core.Core
 	replica Replica
+	list    Lister
 	tails   *tails
 
 	calls atomic.Int64
@@ -40,11 +49,16 @@ type Feed struct {
 	rounds chan struct{}
 	// pages is the budget of maxPageBytes.
 	pages *semaphore.Weighted
+	// scans is the budget of maxScans.
+	scans *semaphore.Weighted
 }
 
 // New returns a feed that nobody waits on yet.
-func New(c *core.Core, replica Replica) *Feed {
-	return &Feed{core: c, replica: replica, tails: newTails(c), rounds: make(chan struct{}, maxRounds), pages: semaphore.NewWeighted(maxPageBytes)}
+func New(c *core.Core, replica Replica, list Lister) *Feed {
+	return &Feed{
+		core: c, replica: replica, list: list, tails: newTails(c),
+		rounds: make(chan struct{}, maxRounds), pages: semaphore.NewWeighted(maxPageBytes), scans: semaphore.NewWeighted(maxScans),
+	}
 }
 
 // RegisterHandlers registers the feed's RPC handlers with the mesh.
@@ -69,7 +83,9 @@ func (f *Feed) Changes(ctx context.Context, q backend.ChangesQuery) (_ *backend.
 		}
 	}
 	defer f.countCalls(-1)
-	if f.countCalls(1) > maxCalls {
+	calls := f.countCalls(1)
+	waits := q.Wait > 0 && q.Cursor != ""
+	if waits && calls > maxCalls || calls > maxCalls+maxPolls {
 		return nil, backend.Errorf(backend.NotReady, q.Prefix, "this node has reached its limit of %d calls that wait for changes; use another node, or follow a common prefix", maxCalls)
 	}
 	res, err := f.newRing(ctx, query.Scope).changes(query)
@@ -77,34 +93,10 @@ func (f *Feed) Changes(ctx context.Context, q backend.ChangesQuery) (_ *backend.
 		return nil, err
 	}
 	out := &backend.ChangesResult{Keys: slices.DeleteFunc(res.Keys, hostkeys.InJournal), Cursor: res.Cursor.Encode(), More: res.More}
-	if q.Entries && f.core.Store != nil {
-		out.Entries = f.ownEntries(res, out.Keys)
+	if q.Entries {
+		out.Entries = f.entries(ctx, q.Prefix, res, out.Keys)
 	}
 	return out, nil
-}
-
-// ownEntries returns this member's copies of those keys for which a result vouches.
-func (f *Feed) ownEntries(res *protocol.Result, keys []string) map[string]*backend.Entry {
-	entries, room := make(map[string]*backend.Entry, len(keys)), backend.MaxChangedBytes
-	for _, key := range keys {
-		if !res.Agreed(key) {
-			continue
-		}
-		cell, found, err := f.core.Store.Load(key)
-		if err != nil || !found { // The caller reads the key from the other owners.
-			continue
-		}
-		v, ok := res.Value(key, &cell)
-		if !ok {
-			continue
-		}
-		room -= len(v.Data)
-		if room < 0 {
-			break
-		}
-		entries[key] = core.ToEntry(key, v)
-	}
-	return entries
 }
 
 // countCalls adds to the number of calls in progress, and returns the sum.

@@ -152,10 +152,16 @@ func TestCallsAreLimited(t *testing.T) {
 	n.feed.calls.Add(maxCalls - 1)
 	f := follow(t, n, "")
 	n.feed.calls.Add(1)
-	_, err := f.next(t.Context(), 0)
+	_, err := f.next(t.Context(), time.Minute)
 	require.ErrorIs(t, err, backend.ErrNotReady)
 	require.ErrorContains(t, err, "limit of 200000 calls")
 	require.EqualValues(t, maxCalls, n.feed.calls.Load())
+
+	n.Put(t, "k", "v")
+	require.Equal(t, []string{"k"}, f.drain(t), "a caller that was refused can poll")
+	n.feed.calls.Add(maxPolls)
+	_, err = f.next(t.Context(), 0)
+	require.ErrorIs(t, err, backend.ErrNotReady)
 }
 
 func TestReaderFollowsOneKey(t *testing.T) {

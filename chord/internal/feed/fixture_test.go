@@ -10,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/chord/internal/core"
+	"github.com/chord-plugin/chord-plugin/chord/internal/list"
 	"github.com/chord-plugin/chord-plugin/chord/internal/ringtest"
 )
 
@@ -36,9 +37,16 @@ func (r countingReplica) AwaitVotes(ctx context.Context, epoch uint64, prefix st
 
 func openRing(t testing.TB, members int) []*node {
 	t.Helper()
-	return ringtest.Open(t, ringtest.Options{Members: members}, func(base *ringtest.Node) *node {
+	return openNodes(t, ringtest.Options{Members: members})
+}
+
+func openNodes(t testing.TB, opts ringtest.Options) []*node {
+	t.Helper()
+	return ringtest.Open(t, opts, func(base *ringtest.Node) *node {
 		n := &node{Node: base}
-		n.feed = New(n.Core, countingReplica{n.Replica, &n.requests})
+		lister := list.New(n.Core, n.Replica)
+		lister.RegisterHandlers()
+		n.feed = New(n.Core, countingReplica{n.Replica, &n.requests}, lister)
 		n.feed.RegisterHandlers()
 		n.feed.Start()
 		return n

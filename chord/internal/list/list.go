@@ -59,6 +59,11 @@ func (l *Lister) ScanRange(ctx context.Context, q txn.Range) (txn.ScanResult, er
 	return listing.ScanWithin(l.OpenRing(ctx, q.Prefix), l.replica.Coordinator(), q, limit)
 }
 
+// ScanPage reads the values of the first of some sorted keys under a prefix; see listing.ScanPage.
+func (l *Lister) ScanPage(ctx context.Context, prefix string, keys []string) (txn.ScanResult, error) {
+	return listing.ScanPage(l.OpenRing(ctx, prefix), l.replica.Coordinator(), prefix, keys)
+}
+
 // listingRing implements listing.Ring for one attempt of a listing.
 type listingRing struct {
 	replica.Registers

@@ -21,7 +21,7 @@ func attach(base *ringtest.Node) *node {
 	n := &node{Node: base}
 	lister := list.New(n.Core, n.Replica)
 	lister.RegisterHandlers()
-	n.feed = feed.New(n.Core, n.Replica)
+	n.feed = feed.New(n.Core, n.Replica, lister)
 	n.feed.RegisterHandlers()
 	n.watch = New(n.Core, n.Replica, lister, n.feed)
 	n.watch.RegisterHandlers()

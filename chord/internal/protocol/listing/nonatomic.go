@@ -38,7 +38,21 @@ func ScanWithin(open RingFunc, c *txn.Coordinator, q txn.Range, bytes int) (res 
 	return res, err
 }
 
-// scanResult scans the range, and individually reads the keys on which the owners disagree.
+// ScanPage is like Scan for the values of some keys under a prefix, which must be sorted. It reads only as many of
+// them as fit into one page of each member.
+func ScanPage(open RingFunc, c *txn.Coordinator, prefix string, keys []string) (res txn.ScanResult, err error) {
+	err = retry(open, c, Query{Prefix: prefix, Values: true}, func(l *listing) (err error) {
+		l.only = keys
+		if err := l.scan(); err != nil {
+			return err
+		}
+		res, err = l.readScanned()
+		return err
+	})
+	return res, err
+}
+
+// scanResult scans the range.
 func (l *listing) scanResult() (txn.ScanResult, error) {
 	for {
 		if err := l.scan(); err != nil {
@@ -57,6 +71,11 @@ func (l *listing) scanResult() (txn.ScanResult, error) {
 			return txn.ScanResult{}, err
 		}
 	}
+	return l.readScanned()
+}
+
+// readScanned returns the scanned keys. It individually reads those on which the owners disagree.
+func (l *listing) readScanned() (txn.ScanResult, error) {
 	if err := l.readDisputed(); err != nil {
 		return txn.ScanResult{}, err
 	}
