@@ -77,6 +77,7 @@ type Client struct {
 	longRunning *http.Client // for long-running calls
 	maxResponse int64
 	gate        admission.Gate
+	waits       admission.Waits
 	hidden      atomic.Uint32 // holds a Hidden
 	ringLimit   atomic.Bool   // see valuelimit.Lift
 

@@ -17,7 +17,8 @@ var _ backend.ChangeFeed = (*Client)(nil)
 // the agent runs a version without the change feed.
 //
 // If the agent stops or cannot be reached, Changes fails with NotReady. The same cursor then works with a
-// client for any other agent of the ring. Calls that wait share the connection limit of Watch.
+// client for any other agent of the ring. Calls that wait share the connection limit of Watch, and fail with
+// NotReady beyond it. In the queue for a connection, they would not notice a change.
 func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 	// Only the agent knows its key size limit, but it would reject a huge cursor as an oversized header.
 	if err := (backend.Limits{MaxKeySize: math.MaxInt}).CheckChanges(q); err != nil {
@@ -28,6 +29,12 @@ func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.
 		spec.query.Set("cursor", string(q.Cursor))
 		spec.query.Set("wait", q.Wait.String())
 		spec.wait, spec.longRunning = q.Wait, q.Wait > 0
+	}
+	if spec.longRunning {
+		if err := c.waits.Enter(q.Prefix, maxWatching); err != nil {
+			return nil, err
+		}
+		defer c.waits.Leave()
 	}
 	var got wire.Changes
 	err := c.fetchJSON(ctx, spec, &got)

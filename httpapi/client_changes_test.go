@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // Agents of earlier versions answer 404, as other servers do.
@@ -29,4 +30,26 @@ func TestChangesAtAServerWithoutTheRoute(t *testing.T) {
 		_, err = c.Changes(t.Context(), backend.ChangesQuery{})
 		require.ErrorIs(t, err, want)
 	}
+}
+
+func TestFollowPollsWhileAllConnectionsWait(t *testing.T) {
+	c := serve(t, nil).client()
+	c.waits.Store(admission.MaxLockWaits)
+	_, err := sessionClient{c}.Watch(t.Context(), backend.WatchQuery{Key: "lock"})
+	require.ErrorIs(t, err, backend.ErrNotReady, "locks leave the other connections alone")
+
+	c.waits.Store(maxWatching)
+	first, err := c.Changes(t.Context(), backend.ChangesQuery{})
+	require.NoError(t, err)
+	_, err = c.Changes(t.Context(), backend.ChangesQuery{Cursor: first.Cursor, Wait: backend.MaxChangesWait})
+	require.ErrorIs(t, err, backend.ErrNotReady)
+	for changes, err := range backend.Follow(t.Context(), c, "") {
+		require.NoError(t, err)
+		if changes["k"] != nil {
+			break
+		}
+		_, err = c.Put(t.Context(), "k", nil, backend.PutOptions{})
+		require.NoError(t, err)
+	}
+	require.EqualValues(t, maxWatching, c.waits.Load())
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // Get reads a key with GET /v1/kv/KEY.
@@ -143,8 +145,22 @@ func (c *Client) doChange(ctx context.Context, spec call) (*reply, error) {
 }
 
 // Watch waits for a change with GET /v1/chord/watch. At most 4,096 calls wait at the agent at once, and
-// further ones queue in the client.
+// further ones queue in the client. Locks account for at most 2,048 of them.
 func (c *Client) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
+	return c.watch(ctx, q, math.MaxInt)
+}
+
+// Watch is the watch of a lock.
+func (d sessionClient) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
+	return d.watch(ctx, q, admission.MaxLockWaits)
+}
+
+// watch waits for a change, unless limit calls are already waiting.
+func (c *Client) watch(ctx context.Context, q backend.WatchQuery, limit int) (uint64, error) {
+	if err := c.waits.Enter(q.Key+q.Prefix, limit); err != nil {
+		return 0, err
+	}
+	defer c.waits.Leave()
 	spec := call{method: http.MethodGet, path: "/v1/chord/watch", key: q.Key + q.Prefix, longRunning: true, query: url.Values{}}
 	for name, value := range map[string]string{"key": q.Key, "prefix": q.Prefix} {
 		if value != "" {

@@ -50,10 +50,10 @@ func (c *process) Changes(ctx context.Context, q backend.ChangesQuery) (*backend
 		return nil, err
 	}
 	if q.Wait > 0 && q.Cursor != "" {
-		if err := c.beginWaiting(q.Prefix); err != nil {
+		if err := c.watches.Enter(q.Prefix, maxWatches); err != nil {
 			return nil, err
 		}
-		defer c.endWaiting()
+		defer c.watches.Leave()
 	}
 	return invoke(ctx, c, reads, q.Prefix, func(ctx context.Context) (*backend.ChangesResult, error) {
 		req := &proto.ChangesRequest{Prefix: []byte(q.Prefix), Cursor: []byte(q.Cursor), WaitNs: int64(q.Wait), Entries: q.Entries}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -106,4 +107,15 @@ func TestWaitingChangesAreBounded(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, <-ended)
 	require.EqualValues(t, maxWatches-1, c.watches.Load())
+}
+
+// Locks poll once they have their share of the waiting calls, so they never take the last ones.
+func TestLocksLeaveRoomForWatches(t *testing.T) {
+	c, _ := connect(t, memory.New(backend.DefaultLimits()), nil)
+	c.watches.Store(admission.MaxLockWaits)
+	_, err := remote{c}.Watch(t.Context(), backend.WatchQuery{Key: "lock"})
+	require.ErrorIs(t, err, backend.ErrNotReady)
+	_, err = c.Watch(t.Context(), backend.WatchQuery{Key: "k"})
+	require.NoError(t, err)
+	require.EqualValues(t, admission.MaxLockWaits, c.watches.Load())
 }

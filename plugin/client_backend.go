@@ -62,8 +62,8 @@ func (c *Client) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx,
 }
 
 // Watch waits for a change; see backend.Watcher. It fails with Invalid if the plugin does not support
-// watches, and with NotReady if 2,048 calls of Watch and Changes are already waiting, including the watches
-// that monitor locks.
+// watches, and with NotReady if 3,072 calls of Watch and Changes are already waiting, including up to 2,048
+// watches that monitor locks.
 func (c *Client) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	return call(ctx, c, q.Key, func(p *process) (uint64, error) { return p.Watch(ctx, q) })
 }

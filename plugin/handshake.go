@@ -50,8 +50,8 @@ const (
 	// maxCalls is the maximum number of concurrent calls from one host. Further calls wait in the host.
 	maxCalls = 4096
 	// maxWatches limits a client's concurrent calls of Watch and waiting calls of Changes, to leave capacity
-	// for other calls. They are long-lived, and each held lock uses one.
-	maxWatches = maxCalls / 2
+	// for other calls. They are long-lived. Locks use up to admission.MaxLockWaits of them.
+	maxWatches = maxCalls * 3 / 4
 
 	// streamWindow and connWindow are the flow control windows of one call and of the whole connection. By
 	// default gRPC grows its windows up to 16 MiB, and to size them it sends a ping with almost every

@@ -93,7 +93,7 @@ func TestWatchesLeaveCapacityForOtherCalls(t *testing.T) {
 	require.NoError(t, err)
 	_, err = c.Watch(soon, watch)
 	require.Equal(t, backend.NotReady, backend.CodeOf(err))
-	require.ErrorContains(t, err, "2048")
+	require.ErrorContains(t, err, "3072")
 	require.NoError(t, c.Delete(soon, "lock", backend.DeleteOptions{}))
 	select {
 	case <-l.Lost():

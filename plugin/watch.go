@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/plugin/proto"
 )
 
@@ -21,26 +22,25 @@ func (s *service) Watch(ctx context.Context, req *proto.WatchRequest) (*proto.Wa
 
 // Watch implements Client.Watch.
 func (c *process) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
+	return c.watch(ctx, q, maxWatches)
+}
+
+// Watch is the watch of a lock.
+func (r remote) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
+	return r.watch(ctx, q, admission.MaxLockWaits)
+}
+
+// watch waits for a change, unless limit calls are already waiting.
+func (c *process) watch(ctx context.Context, q backend.WatchQuery, limit int) (uint64, error) {
 	if err := c.require(backend.CanWatch, q.Key); err != nil {
 		return 0, err
 	}
-	if err := c.beginWaiting(q.Key); err != nil {
+	if err := c.watches.Enter(q.Key, limit); err != nil {
 		return 0, err
 	}
-	defer c.endWaiting()
+	defer c.watches.Leave()
 	return invoke(ctx, c, reads, q.Key, func(ctx context.Context) (uint64, error) {
 		r, err := c.rpc.Watch(ctx, &proto.WatchRequest{Key: []byte(q.Key), Prefix: []byte(q.Prefix), After: q.After})
 		return r.GetIndex(), err
 	})
 }
-
-// beginWaiting counts a call that waits for a change against maxWatches. endWaiting undoes that.
-func (c *process) beginWaiting(key string) error {
-	if c.watches.Add(1) > maxWatches {
-		c.endWaiting()
-		return backend.Errorf(backend.NotReady, key, "the limit of %d concurrent watches and waits for changes is reached; cancel some", maxWatches)
-	}
-	return nil
-}
-
-func (c *process) endWaiting() { c.watches.Add(-1) }
