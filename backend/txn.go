@@ -94,19 +94,21 @@ const (
 	VerbUnlock Verb = "unlock"
 )
 
-// verbs records whether each verb stores a value, takes a prefix and needs a session.
-var verbs = map[Verb]struct{ value, tree, session bool }{
-	VerbSet: {value: true}, VerbCAS: {value: true},
-	VerbDelete: {}, VerbDeleteCAS: {}, VerbDeleteTree: {tree: true},
+// verbs records whether each verb takes a prefix, and which fields of TxnOp it uses. A verb that stores a value also
+// stores Flags, and one that has both a value and a session needs the session.
+var verbs = map[Verb]struct{ tree, value, lifetime, index, session bool }{
+	VerbSet: {value: true, lifetime: true}, VerbCAS: {value: true, lifetime: true, index: true},
+	VerbDelete: {}, VerbDeleteCAS: {index: true}, VerbDeleteTree: {tree: true},
 	VerbGet: {}, VerbGetOrEmpty: {}, VerbGetTree: {tree: true},
-	VerbCheckIndex: {}, VerbCheckNotExists: {}, VerbCheckSession: {},
+	VerbCheckIndex: {index: true}, VerbCheckNotExists: {}, VerbCheckSession: {session: true},
 	VerbLock: {value: true, session: true}, VerbUnlock: {value: true, session: true},
 }
 
 // Verbs returns all verbs, sorted.
 func Verbs() []Verb { return slices.Sorted(maps.Keys(verbs)) }
 
-// TxnOp is one operation of a one-shot transaction. Fields that its verb does not use are ignored.
+// TxnOp is one operation of a one-shot transaction. Fields that its verb does not use must be zero, or the
+// transaction fails with Invalid.
 //
 // If an earlier operation wrote a key, its modify index is not known until the transaction completes. On
 // such a key, cas, delete-cas and check-index fail unless Index is 0.
@@ -116,7 +118,7 @@ type TxnOp struct {
 	Key   string
 	Value []byte
 	Flags uint64
-	// Index is the required modify index.
+	// Index is the modify index that cas, delete-cas and check-index require.
 	Index uint64
 	// Session is the session that holds the key or will acquire it.
 	Session string
@@ -124,6 +126,45 @@ type TxnOp struct {
 	ExpiresAfter time.Duration
 	Fence        Fence
 	MayKeepIndex bool `codec:",omitempty"`
+}
+
+// WithoutUnused returns op without the fields that its verb does not use. It is for a server of Consul's API, which
+// ignores them.
+func (op TxnOp) WithoutUnused() TxnOp {
+	verb := verbs[op.Verb]
+	if !verb.value {
+		op.Value, op.Flags = nil, 0
+	}
+	if !verb.lifetime {
+		op.ExpiresAfter = 0
+	}
+	if !verb.index {
+		op.Index = 0
+	}
+	if !verb.session {
+		op.Session = ""
+	}
+	return op
+}
+
+// checkUnused returns an Invalid error if op has a field that its verb does not use.
+func (op TxnOp) checkUnused() error {
+	var field, remedy string
+	switch used := op.WithoutUnused(); {
+	case op.Index != used.Index:
+		field, remedy = "Index", "use cas or delete-cas, or put check-index before it"
+	case op.Session != used.Session:
+		field, remedy = "Session", "use lock or unlock, or put check-session before it"
+	case op.ExpiresAfter != used.ExpiresAfter:
+		field, remedy = "ExpiresAfter", "give the key its lifetime with set or cas"
+	case len(op.Value) != len(used.Value):
+		field, remedy = "Value", "read the key to check its value, and add check-index"
+	case op.Flags != used.Flags:
+		field, remedy = "Flags", "read the key to check its flags, and add check-index"
+	default:
+		return nil
+	}
+	return Errorf(Invalid, op.Key, "%s does not use %s; leave that out, or %s", op.Verb, field, remedy)
 }
 
 // TxnResult is the result of a committed one-shot transaction.
@@ -172,9 +213,7 @@ func (l Limits) CheckTxn(ops []TxnOp) error {
 		size   int
 	)
 	for i, op := range ops {
-		if verbs[op.Verb].value {
-			size += len(op.Value)
-		}
+		size += len(op.Value)
 		if err := l.checkOp(op); err != nil {
 			failed = append(failed, OpError{Op: i, Code: err.Code, Key: err.Key, Message: err.Message})
 		}
@@ -216,16 +255,19 @@ func (l Limits) checkOp(op TxnOp) *Error {
 		check = l.CheckPrefix
 	}
 	err := check(op.Key)
-	if err == nil && verb.value {
+	if err == nil {
+		err = op.checkUnused()
+	}
+	if err == nil {
 		err = l.CheckValue(op.Key, op.Value)
 	}
-	if err == nil && (op.Verb == VerbSet || op.Verb == VerbCAS) {
+	if err == nil {
 		err = checkLifetime(op.Key, op.ExpiresAfter)
 	}
 	if err == nil {
 		err = l.CheckFence(op.Key, op.Fence)
 	}
-	if err == nil && verb.session && op.Session == "" {
+	if err == nil && verb.value && verb.session && op.Session == "" {
 		err = Errorf(Invalid, op.Key, "%s needs a session; create one", op.Verb)
 	}
 	if err != nil {

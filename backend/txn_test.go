@@ -31,7 +31,7 @@ func TestCheckTxn(t *testing.T) {
 		{"one too many", many(MaxTxnOps + 1), TooLarge, nil},
 		{"as large as they may be", []TxnOp{{Verb: VerbSet, Key: "a", Value: half}, {Verb: VerbCAS, Key: "b", Value: half}}, 0, nil},
 		{"one byte too large", []TxnOp{{Verb: VerbSet, Key: "a", Value: half}, {Verb: VerbCAS, Key: "b", Value: half}, {Verb: VerbSet, Key: "c", Value: half[:1]}}, TooLarge, nil},
-		{"values that are ignored", []TxnOp{{Verb: VerbSet, Key: "a", Value: half}, {Verb: VerbCAS, Key: "b", Value: half}, {Verb: VerbGet, Key: "c", Value: half}}, 0, nil},
+		{"a value that is not stored", []TxnOp{{Verb: VerbSet, Key: "a", Value: half}, {Verb: VerbGet, Key: "c", Value: half}}, Invalid, []int{1}},
 		{"values of locks", []TxnOp{{Verb: VerbLock, Key: "a", Value: half, Session: "s"}, {Verb: VerbUnlock, Key: "b", Value: half, Session: "s"}, {Verb: VerbSet, Key: "c", Value: half[:1]}}, TooLarge, nil},
 		{"value over the limit", []TxnOp{{Verb: VerbSet, Key: "a", Value: make([]byte, MaxTxnSize+1)}}, TooLarge, []int{0}},
 		{"all prefixes", []TxnOp{{Verb: VerbGetTree}, {Verb: VerbDeleteTree}}, 0, nil},
@@ -40,7 +40,7 @@ func TestCheckTxn(t *testing.T) {
 		{"long key", []TxnOp{{Verb: VerbDelete, Key: strings.Repeat("k", 17)}}, TooLarge, []int{0}},
 		{"no verb and a bad one", []TxnOp{{Key: "a"}, {Verb: "put", Key: "a"}}, Invalid, []int{0, 1}},
 		{"no session", []TxnOp{{Verb: VerbLock, Key: "a"}, {Verb: VerbUnlock, Key: "a"}, {Verb: VerbCheckSession, Key: "a"}}, Invalid, []int{0, 1}},
-		{"lifetime", []TxnOp{{Verb: VerbSet, Key: "a", ExpiresAfter: MinTTL}, {Verb: VerbCAS, Key: "a", ExpiresAfter: time.Second}, {Verb: VerbGet, Key: "a", ExpiresAfter: 1}}, Invalid, []int{1}},
+		{"lifetime", []TxnOp{{Verb: VerbSet, Key: "a", ExpiresAfter: MinTTL}, {Verb: VerbCAS, Key: "a", ExpiresAfter: time.Second}, {Verb: VerbGet, Key: "a", ExpiresAfter: 1}}, Invalid, []int{1, 2}},
 		{"fence", []TxnOp{{Verb: VerbDelete, Key: "a", Fence: Fence{Key: "l", Token: 1}}, {Verb: VerbDelete, Key: "a", Fence: Fence{Key: "l"}}}, Invalid, []int{1}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -271,7 +271,7 @@ func (c *check) fencedWrites(key string, fence backend.Fence) []write {
 	value := []byte("v")
 	txn := func(verb backend.Verb) func() error {
 		return func() error {
-			_, err := c.txn(backend.TxnOp{Verb: verb, Key: key, Value: value, Fence: fence})
+			_, err := c.txn(backend.TxnOp{Verb: verb, Key: key, Value: value, Fence: fence}.WithoutUnused())
 			return err
 		}
 	}

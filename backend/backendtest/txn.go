@@ -2,6 +2,8 @@ package backendtest
 
 import (
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -9,6 +11,32 @@ import (
 )
 
 var txnCases = []testCase{
+	{"a field that its verb does not use is invalid", func(c *check) {
+		index := c.put("k", "v")
+		stores := []backend.Verb{backend.VerbSet, backend.VerbCAS, backend.VerbLock, backend.VerbUnlock}
+		for name, field := range map[string]struct {
+			op    backend.TxnOp
+			users []backend.Verb
+		}{
+			"Value":        {backend.TxnOp{Value: []byte("v")}, stores},
+			"Flags":        {backend.TxnOp{Flags: 1}, stores},
+			"Index":        {backend.TxnOp{Index: index}, []backend.Verb{backend.VerbCAS, backend.VerbDeleteCAS, backend.VerbCheckIndex}},
+			"Session":      {backend.TxnOp{Session: "s"}, []backend.Verb{backend.VerbLock, backend.VerbUnlock, backend.VerbCheckSession}},
+			"ExpiresAfter": {backend.TxnOp{ExpiresAfter: time.Hour}, []backend.Verb{backend.VerbSet, backend.VerbCAS}},
+		} {
+			for _, verb := range backend.Verbs() {
+				if slices.Contains(field.users, verb) {
+					continue
+				}
+				op := field.op
+				op.Verb, op.Key = verb, c.key("k")
+				_, err := c.txn(op)
+				c.opsFail(err, failedOp{0, backend.Invalid, "k"})
+				require.ErrorContains(c, err, name)
+			}
+		}
+		require.Equal(c, index, c.get("k").ModifyIndex)
+	}},
 	{"a transaction changes all of its keys or none", func(c *check) {
 		c.put("old", "old")
 		c.commit(c.set("a", "1"), c.set("b", "2"), c.op(backend.VerbDelete, "old"))

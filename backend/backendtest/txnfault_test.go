@@ -62,10 +62,13 @@ var txnFaults = []fault{
 			return ops
 		})
 	}},
+	{name: "unused fields are ignored", caught: []string{"a field that its verb does not use is invalid"}, breaks: func(h *hooks) {
+		h.op(func(op *backend.TxnOp) { *op = op.WithoutUnused() })
+	}},
 	{name: "cas ignores its index", caught: []string{"set and cas store what Put stores", "one-shot bank transfers keep the total"}, breaks: func(h *hooks) {
 		h.op(func(op *backend.TxnOp) {
 			if op.Verb == backend.VerbCAS {
-				op.Verb = backend.VerbSet
+				op.Verb, op.Index = backend.VerbSet, 0
 			}
 			runtime.Gosched()
 		})

@@ -191,7 +191,8 @@ func TestEveryVerbIsChecked(t *testing.T) {
 		ops := []backend.TxnOp{{Verb: verb}}
 		require.Equal(t, onlyReads(ops), wire.OnlyReads(ops), "the server and the client must agree on whether %s writes", verb)
 		for key, allowed := range map[string]bool{"rw/k": true, "ro/k": slices.Contains(reads, verb), "other": verb == backend.VerbGetTree} {
-			op := fmt.Sprintf(`{"Verb":%q,"Key":%q,"Session":"s","Index":1}`, verb, key)
+			used := backend.TxnOp{Verb: verb, Session: "s", Index: 1}.WithoutUnused()
+			op := fmt.Sprintf(`{"Verb":%q,"Key":%q,"Session":%q,"Index":%d}`, verb, key, used.Session, used.Index)
 			for _, got := range []apitest.Response{
 				n.Send("PUT", "/v1/txn", `[{"KV":`+op+`}]`, wire.HeaderToken, token),
 				n.Send("POST", "/v1/chord/txn", `{"Ops":[`+op+`]}`, wire.HeaderToken, token),

@@ -116,7 +116,7 @@ func toOps(in []consulOp) ([]backend.TxnOp, error) {
 		case op.KV.Namespace != "" || op.KV.Partition != "":
 			return nil, backend.Errorf(backend.Invalid, "", "operation %d has a namespace or partition, which do not exist here", i)
 		}
-		ops[i] = backend.TxnOp{Verb: op.KV.Verb, Key: op.KV.Key, Value: op.KV.Value, Flags: op.KV.Flags, Index: op.KV.Index, Session: op.KV.Session}
+		ops[i] = backend.TxnOp{Verb: op.KV.Verb, Key: op.KV.Key, Value: op.KV.Value, Flags: op.KV.Flags, Index: op.KV.Index, Session: op.KV.Session}.WithoutUnused()
 	}
 	return ops, nil
 }

@@ -320,3 +320,11 @@ func TestTxnNamesTheLimitOnValues(t *testing.T) {
 	n := serve(t, func(c *Config) { c.MaxValueSize = 2 })
 	require.Contains(t, n.Send("POST", "/v1/chord/txn", `{"Ops":[{"Verb":"set","Key":"k","Value":"AAAA"}]}`).Body, "raise http_max_value_size")
 }
+
+// Consul ignores the fields that a verb does not use, and its clients send them.
+func TestOnlyConsulTxnIgnoresUnusedFields(t *testing.T) {
+	n := serve(t, nil)
+	op := `{"Verb":"set","Key":"k","Index":7,"Session":"s"}`
+	require.Equal(t, 200, n.Send("PUT", "/v1/txn", `[{"KV":`+op+`},{"KV":{"Verb":"delete","Key":"k","Value":"dg==","Flags":1}}]`).Status)
+	require.Equal(t, 400, n.Send("POST", "/v1/chord/txn", `{"Ops":[`+op+`]}`).Status)
+}
