@@ -9,8 +9,8 @@ import (
 // byte slices belong to the caller, and slices passed in are not retained after the call returns.
 //
 // Every call honors its context. A call that exceeds its deadline fails with NoQuorum if it sent nothing
-// that could still take effect, and with UnknownOutcome otherwise. If the context has no deadline, the call
-// waits indefinitely.
+// that could still take effect, and with UnknownOutcome otherwise. Canceled replaces NoQuorum if the context was
+// canceled, or had ended before the call. If the context has no deadline, the call waits indefinitely.
 //
 // A backend offers optional features by implementing Transactional, Watcher, ChangeFeed, Sessions, Locker
 // and Fencer; see CapabilitiesOf.

@@ -36,7 +36,7 @@ type ChangeFeed interface {
 	//   - TooOld if the changes since the cursor are no longer known;
 	//   - Invalid if the cursor is damaged, or belongs to another prefix or another store;
 	//   - Unsupported if the store has no change feed yet, such as a ring that is being upgraded;
-	//   - NoQuorum if it cannot tell what has changed before ctx ends.
+	//   - NoQuorum if it cannot tell what has changed before the deadline of ctx.
 	Changes(ctx context.Context, q ChangesQuery) (*ChangesResult, error)
 }
 
@@ -51,7 +51,7 @@ type ChangesQuery struct {
 	// Cursor comes from an earlier result for the same prefix. It is empty in the first call.
 	Cursor Cursor
 	// Wait is how long to wait for a change if there is none to report, up to MaxChangesWait. When it has
-	// passed, the call succeeds with no keys. The deadline of the context must leave time for that.
+	// passed, or the context's deadline comes first, the call succeeds with no keys.
 	Wait time.Duration
 	// Entries asks for the entries of the reported keys, as far as the backend can get them faster than Get would.
 	Entries bool

@@ -9,7 +9,8 @@ import (
 // change meaning.
 type Code uint32
 
-// The error codes. Only Conflict and NotReady mean "nothing happened, try again".
+// The error codes. After Conflict, TxnConflict, NoQuorum and NotReady, nothing has changed, and another attempt may
+// succeed. The same holds after Canceled, with a new context.
 const (
 	// Invalid means that the request can never succeed in its current form.
 	Invalid Code = 1
@@ -49,6 +50,10 @@ const (
 	// Unsupported means that the store does not offer the operation in its current state, as a ring of more than 100
 	// members has no change feed.
 	Unsupported Code = 17
+	// Canceled means that the caller canceled the call, or that its deadline had passed before it began. Nothing was
+	// changed, and nothing is known to be wrong with the store. A write that may still take effect fails with
+	// UnknownOutcome instead. Canceled is never sent to another process; see Error.ForPeer.
+	Canceled Code = 18
 )
 
 var codeNames = map[Code]string{
@@ -56,7 +61,7 @@ var codeNames = map[Code]string{
 	UnknownOutcome: "unknown outcome", TxnConflict: "transaction conflict", TxnReadOnly: "transaction is read-only",
 	TxnDone: "transaction is done", Fenced: "fenced", SessionInvalid: "session invalid", LockLost: "lock lost",
 	NotReady: "not ready", Closed: "closed", Unauthorized: "unauthorized", Internal: "internal",
-	TooOld: "cursor too old", Unsupported: "unsupported",
+	TooOld: "cursor too old", Unsupported: "unsupported", Canceled: "canceled",
 }
 
 // String returns the name of the code.
@@ -147,6 +152,7 @@ var (
 	ErrInternal       = &Error{Code: Internal}
 	ErrTooOld         = &Error{Code: TooOld}
 	ErrUnsupported    = &Error{Code: Unsupported}
+	ErrCanceled       = &Error{Code: Canceled}
 )
 
 // CodeOf returns the code of err. It returns 0 for nil and Internal for an error without a code.

@@ -35,6 +35,7 @@ var codes = []struct {
 	{Internal, 15, "internal", ErrInternal},
 	{TooOld, 16, "cursor too old", ErrTooOld},
 	{Unsupported, 17, "unsupported", ErrUnsupported},
+	{Canceled, 18, "canceled", ErrCanceled},
 }
 
 func TestCodesAreStable(t *testing.T) {
@@ -108,7 +109,7 @@ func TestWithContextError(t *testing.T) {
 	cancel()
 	expired, cancel := context.WithDeadline(t.Context(), time.Unix(1, 0))
 	defer cancel()
-	below := &Error{Code: NoQuorum, Key: "k", Message: "too slow", Answered: 1, Owners: 3, Cause: io.EOF}
+	below := &Error{Code: UnknownOutcome, Key: "k", Message: "too slow", Answered: 1, Owners: 3, Cause: io.EOF}
 	for ctx, why := range map[context.Context]error{canceled: context.Canceled, expired: context.DeadlineExceeded} {
 		require.NoError(t, WithContextError(ctx, nil))
 		for _, err := range []error{below, ErrConflict, io.EOF, fmt.Errorf("outer: %w", below)} {
@@ -119,8 +120,14 @@ func TestWithContextError(t *testing.T) {
 			require.Same(t, got, WithContextError(ctx, got), "it says so already")
 		}
 		require.ErrorIs(t, WithContextError(ctx, below), io.EOF)
-		require.EqualError(t, WithContextError(ctx, below), `no quorum: key "k": too slow: `+why.Error()+" (1 of 3 owners answered)")
+		require.EqualError(t, WithContextError(ctx, below), `unknown outcome: key "k": too slow: `+why.Error()+" (1 of 3 owners answered)")
 	}
-	require.EqualError(t, below, `no quorum: key "k": too slow (1 of 3 owners answered)`, "it was changed")
+	require.EqualError(t, below, `unknown outcome: key "k": too slow (1 of 3 owners answered)`, "it was changed")
 	require.Same(t, below, WithContextError(t.Context(), below))
+
+	require.Equal(t, NoQuorum, CodeOf(WithContextError(expired, ErrNoQuorum)))
+	gaveUp := WithContextError(canceled, ErrNoQuorum)
+	require.ErrorIs(t, gaveUp, ErrCanceled)
+	require.ErrorIs(t, gaveUp, context.Canceled)
+	require.NotContains(t, gaveUp.Error(), "quorum")
 }

@@ -18,8 +18,8 @@ type Locker interface {
 	// session holds a key at a time. The order in which waiters acquire it is unspecified.
 	//
 	// Lock fails with SessionInvalid if the session ends while it waits. If ctx ends, Lock fails with Conflict if
-	// the lock was busy at the last attempt. It fails with NoQuorum if no attempt was answered or the session could
-	// not be renewed, and with UnknownOutcome if the caller's session may have acquired the key anyway. The lock
+	// the lock was busy at the last attempt. It fails with NoQuorum or Canceled if no attempt was answered or the session
+	// could not be renewed, and with UnknownOutcome if the caller's session may have acquired the key anyway. The lock
 	// outlives ctx.
 	Lock(ctx context.Context, opts LockOptions) (Lock, error)
 }

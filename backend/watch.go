@@ -21,8 +21,10 @@ type Watcher interface {
 	// change: a caller that reads after each call, and passes back the index from that call or that read, sees
 	// the latest state. If the indexes of different keys are not ordered, a change under a prefix may leave its
 	// index unchanged, and Watch then returns q.After too. The collection of a tombstone is not a change, and
-	// need not end a call. If ctx ends first, Watch fails with NoQuorum like any other call, and no change has
-	// been missed.
+	// need not end a call.
+	//
+	// If nothing has changed by the deadline of ctx, Watch returns q.After and no error. It fails with NoQuorum only
+	// if too few owners answer, and with Canceled like any other call. No change has been missed in either case.
 	Watch(ctx context.Context, q WatchQuery) (index uint64, err error)
 }
 

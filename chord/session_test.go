@@ -188,7 +188,7 @@ func testSessionExpiresWithFirstOwnerDown(t *testing.T) {
 	require.NoError(t, err)
 	woken := make(chan error, 1)
 	go func() {
-		_, err := left[0].Watch(within(t, 2*testTimeout), backend.WatchQuery{Key: keys[7], After: index})
+		_, err := ringtest.AwaitChange(within(t, 2*testTimeout), left[0], backend.WatchQuery{Key: keys[7], After: index})
 		woken <- err
 	}()
 	clock.advanceUntil(t, func() bool { return !sessionExists(t, left[1], id) }, "another owner expires the session")

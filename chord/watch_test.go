@@ -223,8 +223,10 @@ func TestWatchAfterUnwatchedChange(t *testing.T) {
 		page, err := nodes[2].List(within(t, testTimeout), backend.ListQuery{Prefix: "n/"})
 		require.NoError(t, err)
 		change(nodes, behind[0])
-		index, err := nodes[2].Watch(within(t, testTimeout), backend.WatchQuery{Prefix: "n/", After: page.Index})
+		ctx := within(t, testTimeout)
+		index, err := nodes[2].Watch(ctx, backend.WatchQuery{Prefix: "n/", After: page.Index})
 		require.NoError(t, err)
+		require.NoError(t, ctx.Err(), "only the deadline has ended the watch")
 		require.Equal(t, page.Index, index, "the change should not have raised the index")
 	}
 	ringtest.RunVirtual(t, "a lower index", func(t *testing.T) {

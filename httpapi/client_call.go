@@ -99,6 +99,9 @@ func (c *Client) do(ctx context.Context, spec call) (*reply, error) {
 		return nil, c.closedError(spec.key)
 	}
 	defer c.calls.Done()
+	if err := backend.CheckContext(ctx, spec.key); err != nil {
+		return nil, err
+	}
 	if spec.queued || spec.keyInPath && !spec.longRunning {
 		// Queue here: a call that waited for a connection instead would be sent with no time left.
 		pass, err := c.gate.Enter(ctx, spec.key)
@@ -113,13 +116,13 @@ func (c *Client) do(ctx context.Context, spec call) (*reply, error) {
 		deadline, bounded := ctx.Deadline()
 		if bounded {
 			left := time.Until(deadline)
-			timeout = left - min(left/10, 100*time.Millisecond)
+			timeout = left - wire.AnswerTime(left)
 		}
 		if err := ctx.Err(); err != nil || timeout <= 0 {
 			if err == nil {
 				err = context.DeadlineExceeded
 			}
-			return nil, backend.Errorf(backend.NoQuorum, spec.key, "the call timed out or was canceled before it was sent, and changed nothing: %w", err)
+			return nil, backend.WithContextError(ctx, backend.Errorf(backend.NoQuorum, spec.key, "the call timed out before it was sent, and changed nothing: %w", err))
 		}
 		got, err := c.roundTrip(ctx, spec, timeout)
 		if err != nil {
@@ -144,6 +147,17 @@ func (c *Client) do(ctx context.Context, spec call) (*reply, error) {
 			return nil, backend.WithContextError(ctx, failed)
 		}
 	}
+}
+
+// sitOutDeadline waits for the deadline of ctx if the agent has ended an idle wait, which began at start, because of that
+// deadline. It reports whether it did. The caller would otherwise call again, with too little time for an answer.
+func sitOutDeadline(ctx context.Context, start time.Time) bool {
+	deadline, bounded := ctx.Deadline()
+	if !bounded || time.Until(deadline) > 2*wire.AnswerTime(deadline.Sub(start)) { // The agent sets time aside too.
+		return false
+	}
+	<-ctx.Done()
+	return true
 }
 
 // roundTrip sends one request and reads the complete response.
@@ -245,8 +259,10 @@ func (c *Client) transportError(ctx context.Context, spec call, sent bool, err e
 		return spec.unknownOutcome("the call timed out or was canceled before the agent at "+c.base.Host+" answered", ctxErr)
 	case sent && spec.writes():
 		return spec.unknownOutcome("the connection to the agent at "+c.base.Host+" broke before it answered", c.explainDrop(err))
+	case errors.Is(ctxErr, context.Canceled):
+		return backend.Errorf(backend.Canceled, spec.key, "the call was canceled before the agent at %s answered: %w", c.base.Host, ctxErr)
 	case ctxErr != nil:
-		return backend.Errorf(backend.NoQuorum, spec.key, "the call timed out or was canceled before the agent at %s answered: %w", c.base.Host, ctxErr)
+		return backend.Errorf(backend.NoQuorum, spec.key, "the call timed out before the agent at %s answered: %w", c.base.Host, ctxErr)
 	case errors.Is(err, errResponseTooLarge):
 		return backend.Errorf(backend.TooLarge, spec.key, "%w", err)
 	case sent:

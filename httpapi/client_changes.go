@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
@@ -37,6 +38,7 @@ func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.
 		defer c.waits.Leave()
 	}
 	var got wire.Changes
+	start := time.Now()
 	err := c.fetchJSON(ctx, spec, &got)
 	switch {
 	case backend.CodeOf(err) == backend.Internal && c.lacksChangeFeed(ctx):
@@ -47,6 +49,9 @@ func (c *Client) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.
 		return nil, backend.Errorf(backend.Internal, q.Prefix, "%s returned no cursor, so it is not a chord-plugin agent; check "+addrSettings, c.describeAddr())
 	case len(got.Keys) == 0:
 		got.Keys = nil
+		if spec.longRunning && !got.More && time.Since(start) < q.Wait {
+			sitOutDeadline(ctx, start)
+		}
 	}
 	return &backend.ChangesResult{Keys: got.Keys, Cursor: got.Cursor, More: got.More}, nil
 }

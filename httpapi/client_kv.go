@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
@@ -168,13 +169,16 @@ func (c *Client) watch(ctx context.Context, q backend.WatchQuery, limit int) (ui
 		}
 	}
 	spec.query.Set("after", strconv.FormatUint(q.After, 10))
-	got, err := c.do(ctx, spec)
-	if err != nil {
-		return 0, err
+	for start := time.Now(); ; {
+		var result wire.WatchResult
+		if err := c.fetchJSON(ctx, spec, &result); err != nil || result.Index != q.After {
+			return result.Index, err
+		}
+		// The agent also ends a watch at its own maximum timeout. Only for a prefix can the same index mean a change.
+		if sitOutDeadline(ctx, start) || q.Key == "" {
+			return q.After, nil
+		}
 	}
-	var result wire.WatchResult
-	err = c.decode(spec, got, &result)
-	return result.Index, err
 }
 
 // DeleteTree deletes every key under a prefix with DELETE /v1/kv/PREFIX?recurse. The empty prefix matches

@@ -359,7 +359,7 @@ func TestDeadlineBeforeAConnection(t *testing.T) {
 	require.NoError(t, err)
 	defer c.Close()
 	_, err = c.Put(ctx, "k", nil, backend.PutOptions{})
-	require.ErrorIs(t, err, backend.ErrNoQuorum)
+	require.ErrorIs(t, err, backend.ErrCanceled)
 	require.ErrorIs(t, err, context.Canceled)
 }
 

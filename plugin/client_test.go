@@ -96,6 +96,9 @@ func TestListLargerThanAMessage(t *testing.T) {
 func TestEveryCodeThroughTheProcess(t *testing.T) {
 	c := open(t, nil)
 	for code := backend.Invalid; code.Known(); code++ {
+		if code == backend.Canceled {
+			continue // It is never sent.
+		}
 		key := fmt.Sprintf("error/%d", code)
 		want := &backend.Error{Code: code, Key: key, Message: "as “asked”", Answered: 2, Owners: 5, Index: 7}
 		_, err := c.Get(t.Context(), key, backend.GetOptions{})
@@ -171,6 +174,9 @@ func TestCancellationReachesThePlugin(t *testing.T) {
 		cancel()
 		err := <-result
 		require.ErrorIs(t, err, context.Canceled)
+		if code == backend.NoQuorum {
+			code = backend.Canceled
+		}
 		require.Equal(t, code, backend.CodeOf(err))
 		n++
 		waitForHangs(t, c, fmt.Sprintf("%d %d", n, n))

@@ -60,7 +60,7 @@ func (e effect) timeoutCode() backend.Code {
 	return backend.NoQuorum
 }
 
-// withCode returns err as a *backend.Error, assigning a code if it has none.
+// withCode returns err as the *backend.Error to send to the host, assigning a code if it has none.
 func withCode(err error, what effect) *backend.Error {
 	var e *backend.Error
 	if !errors.As(err, &e) {
@@ -70,7 +70,7 @@ func withCode(err error, what effect) *backend.Error {
 		}
 		e = backend.Errorf(code, "", "%w", err)
 	}
-	return e
+	return e.ForPeer()
 }
 
 // encodeError converts a backend error to a gRPC status that carries it as a detail.

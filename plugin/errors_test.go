@@ -19,6 +19,9 @@ import (
 func TestErrorsRoundTrip(t *testing.T) {
 	known := 0
 	for code := backend.Code(1); code.Known(); code++ {
+		if code == backend.Canceled {
+			continue // It is never sent.
+		}
 		known++
 		for _, want := range []*backend.Error{
 			{Code: code},
@@ -48,6 +51,7 @@ func TestErrorsWithoutACode(t *testing.T) {
 		{fmt.Errorf("get: %w", context.DeadlineExceeded), reads, backend.NoQuorum},
 		{fmt.Errorf("put: %w", context.DeadlineExceeded), writes, backend.UnknownOutcome},
 		{context.Canceled, reads, backend.NoQuorum},
+		{backend.ErrCanceled, writes, backend.NoQuorum}, // Older hosts do not know Canceled.
 		{context.Canceled, writes, backend.UnknownOutcome},
 	} {
 		got := decodeError(status.Convert(encodeError(test.err, test.what)))

@@ -105,11 +105,11 @@ func TestTooManyTransactions(t *testing.T) {
 		func(tx backend.Tx) error { return tx.Rollback(t.Context()) },
 		func(tx backend.Tx) error { return tx.Commit(t.Context()) },
 		func(tx backend.Tx) error { // The commit is not sent, but the plugin is still told to discard the transaction.
-			require.Equal(t, backend.NoQuorum, backend.CodeOf(tx.Commit(canceled)))
+			require.Equal(t, backend.Canceled, backend.CodeOf(tx.Commit(canceled)))
 			return nil
 		},
 		func(tx backend.Tx) error {
-			require.Equal(t, backend.NoQuorum, backend.CodeOf(tx.Rollback(canceled)))
+			require.Equal(t, backend.Canceled, backend.CodeOf(tx.Rollback(canceled)))
 			return nil
 		},
 	} {
@@ -182,7 +182,7 @@ func TestIndeterminateWrite(t *testing.T) {
 		go func() { put <- tx.Put(ctx, "k", []byte("wrong"), backend.PutOptions{}) }()
 		<-begun.waits
 		cancel()
-		require.Equal(t, backend.NoQuorum, backend.CodeOf(<-put))
+		require.Equal(t, backend.Canceled, backend.CodeOf(<-put))
 		_, err = tx.Get(t.Context(), "k")
 		require.Equal(t, backend.TxnConflict, backend.CodeOf(err))
 		require.ErrorContains(t, err, "begin a new transaction")

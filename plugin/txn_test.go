@@ -46,6 +46,9 @@ func TestFailedOperationsRoundTrip(t *testing.T) {
 		long = append(long, backend.OpError{Op: i, Code: backend.Conflict, Key: strings.Repeat("k", maxErrorKey), Message: strings.Repeat("m", 4*maxErrorMessage)})
 	}
 	for code := backend.Code(1); code.Known(); code++ {
+		if code == backend.Canceled {
+			continue // It is never sent.
+		}
 		for _, ops := range [][]backend.OpError{nil, {{Op: backend.MaxTxnOps - 1, Code: code}}, every, long} {
 			fails = &backend.Error{Code: code, Key: "a", Message: "what happened", Answered: 2, Owners: 5, Ops: ops}
 			want := *fails

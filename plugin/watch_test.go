@@ -32,8 +32,8 @@ func TestCloseEndsWatch(t *testing.T) {
 			ended <- err
 		}()
 	}
-	_, err = c.Watch(within(t, 50*time.Millisecond), backend.WatchQuery{Key: "k", After: index})
-	require.Equal(t, backend.NoQuorum, backend.CodeOf(err))
+	_, err = c.Watch(within(t, 500*time.Millisecond), backend.WatchQuery{Key: "k", After: index})
+	require.NoError(t, err)
 	require.Empty(t, ended)
 	require.NoError(t, c.Close())
 	for range watches {

@@ -139,26 +139,36 @@ var changesCases = []testCase{
 		c.put("later", "v")
 		f.reports("a put after the wait", "later")
 	}},
+	{"an idle call of Changes succeeds at its deadline", func(c *check) {
+		f := c.feed(c.prefix)
+		f.drain()
+		short, cancel := context.WithTimeout(c.ctx, idleDeadline)
+		defer cancel()
+		res, err := c.b.(backend.ChangeFeed).Changes(short, backend.ChangesQuery{Prefix: c.prefix, Cursor: f.cursor, Wait: time.Minute})
+		require.NoError(c, err)
+		require.Empty(c, res.Keys)
+		require.False(c, res.More)
+		require.Error(c, backend.CheckContext(short, ""), "Changes does not wait")
+		f.cursor = res.Cursor
+		c.put("later", "v")
+		f.reports("a put after the deadline", "later")
+	}},
 	{"Changes blocks until its context ends", func(c *check) {
 		f := c.feed(c.prefix)
 		c.put("k", "v")
 		f.drain()
-		short, cancel := context.WithTimeout(c.ctx, quiet)
-		defer cancel()
-		c.fails(receive(c, "Changes ends at its deadline", f.awaitKey(short, "")), backend.NoQuorum, "")
-
 		ctx, cancel := context.WithCancel(c.ctx)
 		defer cancel()
 		ended := f.awaitKey(ctx, "")
 		require.False(c, c.poll(3*pollInterval, func() bool { return len(ended) > 0 }), "Changes does not wait")
 		cancel()
 		err := receive(c, "Changes ends when it is canceled", ended)
-		c.fails(err, backend.NoQuorum, "")
+		c.fails(err, backend.Canceled, "")
 		c.requireContextError(ctx, err)
 
 		c.put("later", "v")
 		_, err = f.next(ctx, 0)
-		c.fails(err, backend.NoQuorum, "")
+		c.fails(err, backend.Canceled, "")
 		f.reports("a put before a call that failed", "later")
 	}},
 	{"Changes rejects an invalid query", func(c *check) {

@@ -55,7 +55,7 @@ var changesFaults = []fault{
 	{name: "Changes never waits", caught: []string{"Changes blocks until its context ends"}, breaks: func(h *hooks) {
 		h.changesQuery(func(q *backend.ChangesQuery) { q.Wait = 0 })
 	}},
-	{name: "Changes fails when its wait has passed", caught: []string{"Changes succeeds with no keys when its wait has passed"}, breaks: func(h *hooks) {
+	{name: "Changes fails when its wait has passed", caught: []string{"Changes succeeds with no keys when its wait has passed", "an idle call of Changes succeeds at its deadline"}, breaks: func(h *hooks) {
 		h.changes = func(ctx context.Context, q backend.ChangesQuery) (*backend.ChangesResult, error) {
 			res, err := h.Backend.Changes(ctx, q)
 			if err == nil && q.Wait > 0 && len(res.Keys) == 0 {

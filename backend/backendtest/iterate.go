@@ -105,17 +105,17 @@ var iterateCases = []testCase{
 		cancel()
 		count := 0
 		for e, err := range backend.Items(ctx, c.b, c.prefix) {
-			c.fails(err, backend.NoQuorum, "")
+			c.fails(err, backend.Canceled, "")
 			require.Nil(c, e)
 			count++
 		}
 		for key, err := range backend.Keys(ctx, c.b, c.prefix) {
-			c.fails(err, backend.NoQuorum, "")
+			c.fails(err, backend.Canceled, "")
 			require.Empty(c, key)
 			count++
 		}
 		for value, err := range backend.Values(ctx, c.b, c.prefix) {
-			c.fails(err, backend.NoQuorum, "")
+			c.fails(err, backend.Canceled, "")
 			require.Nil(c, value)
 			count++
 		}

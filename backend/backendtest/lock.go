@@ -359,12 +359,15 @@ func (c *check) requireWaiting(taken <-chan lockResult) {
 }
 
 // requireGaveUp returns the error of a Lock call whose context has ended while another session held the key. The code is
-// NoQuorum if the call has not got far enough to find that out.
+// Canceled or NoQuorum if the call has not got far enough to find that out.
 func (c *check) requireGaveUp(taken <-chan lockResult) error {
 	c.Helper()
 	err := receive(c, "Lock ends", taken).err
-	if backend.CodeOf(err) != backend.Conflict {
-		c.fails(err, backend.NoQuorum, "")
+	switch code := backend.CodeOf(err); {
+	case code == backend.NoQuorum:
+		require.ErrorIs(c, err, context.DeadlineExceeded)
+	case code != backend.Conflict:
+		c.fails(err, backend.Canceled, "")
 	}
 	return err
 }

@@ -79,12 +79,12 @@ func (c *check) changesNothing(ctx context.Context) {
 	before := c.get("k")
 	for op, err := range c.eachOp(ctx, c.b, c.key("k")) {
 		c.Logf("%s with a context that is done: %v", op, err)
-		c.fails(err, backend.NoQuorum, "")
+		c.fails(err, backend.Canceled, "")
 		c.requireContextError(ctx, err)
 		require.Equal(c, before, c.get("k"), "after %s", op)
 	}
 	_, err := c.b.Put(ctx, c.key("new"), []byte("v"), backend.PutOptions{If: backend.IfAbsent()})
-	c.fails(err, backend.NoQuorum, "")
+	c.fails(err, backend.Canceled, "")
 	c.names(backend.ListQuery{}, "k")
 }
 

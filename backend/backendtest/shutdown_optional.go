@@ -20,7 +20,7 @@ var optionalShutdownCases = []testCase{
 			before := c.list(backend.ListQuery{Values: true}).Items
 			for op, err := range k.eachOp(ctx, c.b) {
 				c.Logf("%s with a context that is done: %v", op, err)
-				c.fails(err, backend.NoQuorum, "")
+				c.fails(err, backend.Canceled, "")
 				c.requireContextError(ctx, err)
 			}
 			require.Equal(c, before, c.list(backend.ListQuery{Values: true}).Items)
@@ -52,7 +52,7 @@ var optionalShutdownCases = []testCase{
 			cancel()
 			err := receive(c, name+" ends with its context", ended)
 			if name != "Lock" || backend.CodeOf(err) != backend.Conflict {
-				c.fails(err, backend.NoQuorum, "")
+				c.fails(err, backend.Canceled, "")
 			}
 			c.requireContextError(ctx, err)
 		}

@@ -16,6 +16,8 @@ const (
 	// allowed in that time.
 	quiet          = 300 * time.Millisecond
 	maxIdleReturns = 5
+	// idleDeadline is long enough for a call to find that nothing has changed, and to begin its wait.
+	idleDeadline = time.Second
 	// maxSpurious is the number of spurious wakeups allowed before a change.
 	maxSpurious = 100
 	// watchRounds is the number of changes that a watch must notice one by one.
@@ -171,10 +173,15 @@ var watchCases = []testCase{
 	{"Watch ends with its context", func(c *check) {
 		index := c.put("k", "v")
 		for _, q := range []backend.WatchQuery{{Key: c.key("k"), After: index}, {Prefix: c.prefix, After: index}} {
-			short, cancel := context.WithTimeout(c.ctx, pollInterval)
+			short, cancel := context.WithTimeout(c.ctx, idleDeadline)
+			for backend.CheckContext(short, "") == nil {
+				same, err := c.b.(backend.Watcher).Watch(short, q)
+				require.NoError(c, err, "an idle watch at its deadline")
+				require.Equal(c, index, same)
+			}
 			_, err := c.awaitChange(short, q)
 			cancel()
-			c.fails(err, backend.NoQuorum, "")
+			c.fails(err, backend.Canceled, "")
 			ctx, cancel := context.WithCancel(c.ctx)
 			ended := make(chan error, 1)
 			go func() {
@@ -182,7 +189,7 @@ var watchCases = []testCase{
 				ended <- err
 			}()
 			cancel()
-			c.fails(receive(c, "Watch ends", ended), backend.NoQuorum, "")
+			c.fails(receive(c, "Watch ends", ended), backend.Canceled, "")
 		}
 	}},
 	{"Watch rejects an invalid key or prefix", func(c *check) {
@@ -273,10 +280,10 @@ func (c *check) idle(q backend.WatchQuery) {
 	ctx, cancel := context.WithTimeout(c.ctx, quiet)
 	defer cancel()
 	var returns int
-	for err := error(nil); err == nil && returns < 2*maxIdleReturns; returns++ {
+	for err := error(nil); err == nil && backend.CheckContext(ctx, "") == nil && returns < 2*maxIdleReturns; returns++ {
 		q.After, err = c.b.(backend.Watcher).Watch(ctx, q)
-		if err != nil {
-			c.fails(err, backend.NoQuorum, "")
+		if err != nil { // The deadline has passed while the watch was still reading.
+			require.ErrorIs(c, err, context.DeadlineExceeded)
 		}
 	}
 	// The first call returned immediately, and the last because ctx ended.

@@ -77,7 +77,7 @@ func (s *Store) Changes(ctx context.Context, q backend.ChangesQuery) (*backend.C
 	if err := s.limits.CheckChanges(q); err != nil {
 		return nil, err
 	}
-	if err := checkContext(ctx, q.Prefix); err != nil {
+	if err := backend.CheckContext(ctx, q.Prefix); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -135,8 +135,8 @@ func (s *Store) firstEntries(keys []string) map[string]*backend.Entry {
 }
 
 // awaitChange waits for the next change under q.Prefix and returns its position, or the end of the log once
-// q.Wait has passed. Changes of other keys therefore cannot make a waiting call's cursor too old. The caller
-// holds mu for writing, which awaitChange releases while it waits.
+// q.Wait or the deadline has passed. Changes of other keys therefore cannot make a waiting call's cursor too old. The
+// caller holds mu for writing, which awaitChange releases while it waits.
 func (s *Store) awaitChange(ctx context.Context, q backend.ChangesQuery) (uint64, error) {
 	w, err := s.waiters.forPrefix(q.Prefix)
 	if err != nil {
@@ -150,8 +150,8 @@ func (s *Store) awaitChange(ctx context.Context, q backend.ChangesQuery) (uint64
 		return 0, err
 	}
 	s.cancel(timeout)
-	if err := ctx.Err(); err != nil {
-		return 0, backend.Errorf(backend.NoQuorum, q.Prefix, "the context ended while the call was waiting for changes; call again with the same cursor: %w", err)
+	if err := ctx.Err(); err == context.Canceled {
+		return 0, backend.Errorf(backend.Canceled, q.Prefix, "the context ended while the call was waiting for changes; call again with the same cursor: %w", err)
 	}
 	return w.position, nil
 }

@@ -93,7 +93,7 @@ func TestFailedUnlockLetsTheLockExpire(t *testing.T) {
 		require.NoError(t, err)
 		done, cancel := context.WithCancel(t.Context())
 		cancel()
-		require.ErrorIs(t, l.Unlock(done), backend.ErrNoQuorum)
+		require.ErrorIs(t, l.Unlock(done), backend.ErrCanceled)
 
 		ctx, cancel := context.WithTimeout(t.Context(), 3*backend.DefaultLockTTL)
 		defer cancel()

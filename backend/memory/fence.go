@@ -18,7 +18,7 @@ func (s *Store) Fence(ctx context.Context, f backend.Fence) error {
 	if err := s.limits.CheckFence(f.Key, f); err != nil {
 		return err
 	}
-	if err := checkContext(ctx, f.Key); err != nil {
+	if err := backend.CheckContext(ctx, f.Key); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -41,7 +41,7 @@ func (s *Store) Fence(ctx context.Context, f backend.Fence) error {
 
 // Fences returns all fences, sorted by key.
 func (s *Store) Fences(ctx context.Context) ([]backend.FenceInfo, error) {
-	if err := checkContext(ctx, ""); err != nil {
+	if err := backend.CheckContext(ctx, ""); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -61,7 +61,7 @@ func (s *Store) DropFence(ctx context.Context, key string) (bool, error) {
 	if err := s.limits.CheckKey(key); err != nil {
 		return false, err
 	}
-	if err := checkContext(ctx, key); err != nil {
+	if err := backend.CheckContext(ctx, key); err != nil {
 		return false, err
 	}
 	s.mu.Lock()

@@ -15,7 +15,7 @@ func (s *Store) List(ctx context.Context, q backend.ListQuery) (*backend.ListRes
 	if err := s.limits.CheckList(q); err != nil {
 		return nil, err
 	}
-	if err := checkContext(ctx, ""); err != nil {
+	if err := backend.CheckContext(ctx, ""); err != nil {
 		return nil, err
 	}
 	s.mu.RLock()

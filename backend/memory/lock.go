@@ -61,7 +61,7 @@ func (s *Store) newLock(ctx context.Context, opts backend.LockOptions) (*lock, e
 	if err := s.limits.CheckLock(opts); err != nil {
 		return nil, err
 	}
-	if err := checkContext(ctx, opts.Key); err != nil {
+	if err := backend.CheckContext(ctx, opts.Key); err != nil {
 		return nil, err
 	}
 	return &lock{s: s, key: opts.Key, session: opts.Session, own: opts.Session == "", lost: make(chan struct{})}, nil
@@ -177,7 +177,7 @@ func (l *lock) Unlock(ctx context.Context) error {
 
 // release releases the key. The caller holds mu.
 func (l *lock) release(ctx context.Context) error {
-	if err := checkContext(ctx, l.key); err != nil {
+	if err := backend.CheckContext(ctx, l.key); err != nil {
 		return err
 	}
 	s := l.s

@@ -28,7 +28,7 @@ func (s *Store) CreateSession(ctx context.Context, opts backend.SessionOptions) 
 	if err := backend.CheckSession(opts); err != nil {
 		return nil, err
 	}
-	if err := checkContext(ctx, ""); err != nil {
+	if err := backend.CheckContext(ctx, ""); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -162,7 +162,7 @@ func (s *Store) Session(ctx context.Context, id string) (*backend.Session, error
 
 // Sessions returns all live sessions, sorted by ID.
 func (s *Store) Sessions(ctx context.Context) ([]*backend.Session, error) {
-	if err := checkContext(ctx, ""); err != nil {
+	if err := backend.CheckContext(ctx, ""); err != nil {
 		return nil, err
 	}
 	s.mu.RLock()
@@ -182,5 +182,5 @@ func checkID(ctx context.Context, id string) error {
 	if err := backend.CheckSessionID(id); err != nil {
 		return err
 	}
-	return checkContext(ctx, "")
+	return backend.CheckContext(ctx, "")
 }

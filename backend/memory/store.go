@@ -102,7 +102,7 @@ func (s *Store) Put(ctx context.Context, key string, value []byte, opts backend.
 	if err := s.limits.CheckPut(key, value, opts); err != nil {
 		return 0, err
 	}
-	if err := checkContext(ctx, key); err != nil {
+	if err := backend.CheckContext(ctx, key); err != nil {
 		return 0, err
 	}
 	value = bytes.Clone(value)
@@ -124,7 +124,7 @@ func (s *Store) Delete(ctx context.Context, key string, opts backend.DeleteOptio
 	if err := s.limits.CheckDelete(key, opts); err != nil {
 		return err
 	}
-	if err := checkContext(ctx, key); err != nil {
+	if err := backend.CheckContext(ctx, key); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -155,7 +155,7 @@ func (s *Store) Pop(ctx context.Context, key string) (*backend.Entry, error) {
 
 // PopItem pops the last key in byte order, the cheapest one to remove.
 func (s *Store) PopItem(ctx context.Context) (*backend.Entry, error) {
-	if err := checkContext(ctx, ""); err != nil {
+	if err := backend.CheckContext(ctx, ""); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -245,22 +245,13 @@ func (s *Store) checkKey(ctx context.Context, key string) error {
 	if err := s.limits.CheckKey(key); err != nil {
 		return err
 	}
-	return checkContext(ctx, key)
+	return backend.CheckContext(ctx, key)
 }
 
 // checkOpen returns a Closed error after Close. The caller holds mu.
 func (s *Store) checkOpen(key string) error {
 	if s.closed {
 		return backend.Errorf(backend.Closed, key, "the memory store was closed; open a new one")
-	}
-	return nil
-}
-
-// checkContext returns a NoQuorum error when ctx is done. Calls do not block
-// once they have begun, so this is the only place where they end early.
-func checkContext(ctx context.Context, key string) error {
-	if err := ctx.Err(); err != nil {
-		return backend.Errorf(backend.NoQuorum, key, "the context ended before the call began, so nothing was changed: %w", err)
 	}
 	return nil
 }

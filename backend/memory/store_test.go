@@ -44,7 +44,7 @@ func TestCodeAndCauseOfADoneContext(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			s := New(backend.DefaultLimits())
 			_, err := s.Put(tc.ctx, "k", nil, backend.PutOptions{})
-			require.ErrorIs(t, err, backend.ErrNoQuorum)
+			require.ErrorIs(t, err, backend.ErrCanceled)
 			require.ErrorIs(t, err, tc.cause)
 			var e *backend.Error
 			require.True(t, errors.As(err, &e))

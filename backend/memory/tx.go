@@ -15,7 +15,7 @@ import (
 // Begin starts an interactive transaction. Reads see the current state, and Commit validates that they
 // still hold.
 func (s *Store) Begin(ctx context.Context, opts backend.TxOptions) (backend.Tx, error) {
-	if err := checkContext(ctx, ""); err != nil {
+	if err := backend.CheckContext(ctx, ""); err != nil {
 		return nil, err
 	}
 	s.mu.RLock()
@@ -76,7 +76,7 @@ func (t *tx) checkActive(ctx context.Context, key string) error {
 	if t.done {
 		return backend.Errorf(backend.TxnDone, key, "the transaction was committed or rolled back; begin a new one")
 	}
-	return checkContext(ctx, key)
+	return backend.CheckContext(ctx, key)
 }
 
 // Get returns the entry for key as the transaction sees it.

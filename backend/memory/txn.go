@@ -16,7 +16,7 @@ func (s *Store) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResul
 	if err := s.limits.CheckTxn(ops); err != nil {
 		return nil, err
 	}
-	if err := checkContext(ctx, ""); err != nil {
+	if err := backend.CheckContext(ctx, ""); err != nil {
 		return nil, err
 	}
 	ops = slices.Clone(ops)

@@ -16,7 +16,7 @@ func (s *Store) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error)
 		return 0, err
 	}
 	for {
-		if err := checkContext(ctx, q.Key); err != nil {
+		if err := backend.CheckContext(ctx, q.Key); err != nil {
 			return 0, err
 		}
 		index, w, err := s.poll(q)
@@ -24,6 +24,9 @@ func (s *Store) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error)
 			return index, err
 		}
 		s.wait(ctx, w)
+		if ctx.Err() == context.DeadlineExceeded {
+			return q.After, nil
+		}
 	}
 }
 
@@ -73,7 +76,7 @@ func (s *Store) wait(ctx context.Context, w *waiter) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiters.remove(w)
+	s.waiters.wakeOne(w, s.log.end())
 }
 
 // A waiter is a call that waits for a change. It is woken once.

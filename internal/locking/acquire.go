@@ -36,8 +36,8 @@ func (k *Keeper) lock(ctx context.Context, opts backend.LockOptions, policy busy
 	if err := k.store.Limits().CheckLock(opts); err != nil {
 		return nil, err
 	}
-	if err := ctx.Err(); err != nil {
-		return nil, backend.Errorf(backend.NoQuorum, opts.Key, "the context ended before the call began, so nothing was changed: %w", err)
+	if err := backend.CheckContext(ctx, opts.Key); err != nil {
+		return nil, err
 	}
 	if err := k.admit(opts.Key); err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (k *Keeper) notAcquiredError(ctx context.Context, key string, indeterminate
 	case k.ctx.Err() != nil:
 		return errClosed(key)
 	}
-	return backend.Errorf(backend.NoQuorum, key, "the lock was not acquired: %w", last)
+	return backend.WithContextError(ctx, backend.Errorf(backend.NoQuorum, key, "the lock was not acquired: %w", last))
 }
 
 // retryError returns the reason that a retry loop under ctx ended, where last is the error of its last

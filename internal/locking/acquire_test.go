@@ -75,7 +75,7 @@ func TestFailedCallLeavesTheKeyFree(t *testing.T) {
 			}))
 			opts := backend.LockOptions{Key: "k", Own: backend.SessionOptions{TTL: ttl, LockDelay: time.Minute, Behavior: behavior}}
 			_, err := f.keeper.TryLock(ctx, opts)
-			require.ErrorIs(t, err, backend.ErrNoQuorum)
+			require.ErrorIs(t, err, backend.ErrCanceled)
 			f.requireNoSessions()
 			e, err := f.mem.Get(f.ctx, "k", backend.GetOptions{})
 			require.NoError(t, err)

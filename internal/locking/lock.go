@@ -139,8 +139,8 @@ func (l *lock) Unlock(ctx context.Context) error {
 }
 
 func (l *lock) unlock(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return backend.Errorf(backend.NoQuorum, l.key, "the context ended before the call began, so nothing was changed: %w", err)
+	if err := backend.CheckContext(ctx, l.key); err != nil {
+		return err
 	}
 	if l.k.ctx.Err() != nil {
 		return errClosed(l.key)

@@ -193,7 +193,8 @@ func TestFailedUnlockEndsTheRenewals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(f *fixture) {
 				l := f.lock(backend.LockOptions{Key: "k", Own: quick})
-				require.ErrorIs(t, unlock(f, l), backend.ErrNoQuorum)
+				want := map[string]error{"after the deadline": backend.ErrCanceled, "in an outage": backend.ErrNoQuorum}[name]
+				require.ErrorIs(t, unlock(f, l), want)
 				ctx, cancel := context.WithTimeout(f.ctx, 3*quick.TTL)
 				defer cancel()
 				next, err := f.mem.Lock(ctx, backend.LockOptions{Key: "k"})

@@ -49,11 +49,11 @@ func callStatus(ctx context.Context, kind string, took time.Duration, err error)
 	switch {
 	case err == nil, kind == kindWait && ctx.Err() != nil: // a wait normally ends with its context
 		return http.StatusOK
-	case took < slowCall && errors.Is(ctx.Err(), context.Canceled):
+	case took < slowCall && (errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, backend.ErrCanceled)):
 		return http.StatusBadRequest
 	}
 	switch code := backend.CodeOf(err); code {
-	case backend.NoQuorum, backend.UnknownOutcome, backend.NotReady, backend.Closed, backend.Internal:
+	case backend.NoQuorum, backend.Canceled, backend.UnknownOutcome, backend.NotReady, backend.Closed, backend.Internal:
 	default:
 		if code.Known() {
 			return http.StatusBadRequest

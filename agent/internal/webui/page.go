@@ -308,7 +308,7 @@ func explain(err error) errorView {
 		return errorView{What: "Permission denied.", Why: e.Message, Login: true}
 	case backend.UnknownOutcome:
 		return errorView{What: "The outcome is unknown.", Why: "Too few members confirmed the change in time, so it may or may not have been applied. Check the current state before you try again. " + e.Error(), Again: true}
-	case backend.NoQuorum:
+	case backend.NoQuorum, backend.Canceled:
 		return errorView{What: "No quorum.", Why: "Too few members answered in time. No data is lost: requests will succeed again when enough of them answer. " + e.Error(), Again: true}
 	case backend.Invalid, backend.TooLarge:
 		return errorView{What: "Invalid request.", Why: e.Message, Again: true}

@@ -127,7 +127,7 @@ func (c *Core) CheckOpen(ctx context.Context, key string) error {
 		return backend.Errorf(backend.NotReady, key, "this node has stopped serving: %w", err)
 	}
 	if err := ctx.Err(); err != nil {
-		return &backend.Error{Code: backend.NoQuorum, Key: key, Message: "the request timed out or was canceled before anything was sent", Cause: err}
+		return &backend.Error{Code: backend.Canceled, Key: key, Message: "the request timed out or was canceled before anything was sent", Cause: err}
 	}
 	return nil
 }

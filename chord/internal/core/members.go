@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/listing"
 	"github.com/chord-plugin/chord-plugin/chord/ring"
 	"github.com/chord-plugin/chord-plugin/gossip"
 )
@@ -52,6 +53,12 @@ func (c *Core) QuorumReachable(st *RingState, key string) bool {
 		}
 	}
 	return g.Quorum(up)
+}
+
+// RingReachable reports whether a quorum of every key's owners appears to be up.
+func (c *Core) RingReachable(st *RingState) bool {
+	isUp := func(m ring.Node) bool { return m == c.ID.Node() || c.Peers.Usable(m) }
+	return listing.Covering(st.Placement.Configuration())(isUp)
 }
 
 // ShortOfRoom reports whether a quorum of a key's owners needs one whose disk is full.

@@ -193,10 +193,10 @@ func anyOf(members map[ring.Node]bool, f func(ring.Node) bool) bool {
 // TimeoutError returns the error for a poll that too few members answered in time. It reports the higher
 // count of this attempt and the last one, because the deadline may have cut this one short.
 func (p *Poll) TimeoutError(ctx context.Context, answered int) error {
-	return &backend.Error{
-		Code: backend.NoQuorum, Key: p.key, Cause: ctx.Err(),
+	return backend.WithContextError(ctx, &backend.Error{
+		Code: backend.NoQuorum, Key: p.key,
 		Message: fmt.Sprintf("too few members answered the listing in time (%d of %d)%s; see chord-plugin status", max(p.skipped+answered, p.Answered), len(p.Members), p.core.DamageNote("")),
-	}
+	})
 }
 
 // stoppedError returns the error for a poll whose node was closed or has failed.

@@ -82,6 +82,9 @@ func (f *Feed) Changes(ctx context.Context, q backend.ChangesQuery) (_ *backend.
 			return nil, err
 		}
 	}
+	if err := f.core.CheckOpen(ctx, q.Prefix); err != nil {
+		return nil, err
+	}
 	defer f.countCalls(-1)
 	calls := f.countCalls(1)
 	waits := q.Wait > 0 && q.Cursor != ""
@@ -111,6 +114,8 @@ func (f *Feed) countCalls(delta int64) int64 {
 // changes runs the protocol, and converts its errors to those of backend.ChangeFeed.
 func (r *callRing) changes(q protocol.Query) (*protocol.Result, error) {
 	defer r.release()
+	var quiet *protocol.Cursor
+	q.OnQuiet = func(cursor *protocol.Cursor) { quiet = cursor }
 	res, err := protocol.Changes(r, q)
 	if err == nil {
 		return res, nil
@@ -120,8 +125,11 @@ func (r *callRing) changes(q protocol.Query) (*protocol.Result, error) {
 		return nil, stopped
 	}
 	switch code := backend.CodeOf(err); {
-	case code == backend.NoQuorum, code == backend.UnknownOutcome: // an identity round changes nothing
-		return nil, r.noQuorumError()
+	case code == backend.NoQuorum, code == backend.Canceled, code == backend.UnknownOutcome: // an identity round changes nothing
+		if quiet != nil && r.Ctx.Err() == context.DeadlineExceeded && c.RingReachable(c.State()) {
+			return &protocol.Result{Cursor: quiet}, nil
+		}
+		return nil, backend.WithContextError(r.Ctx, r.noQuorumError())
 	case code == backend.TooOld && c.Metrics != nil:
 		c.Metrics.IncrCounter([]string{"feed", "too_old"}, 1)
 	}

@@ -158,10 +158,13 @@ func (t *transaction) acquire(ctx context.Context, key string) error {
 	if t.ended.Load() {
 		return txnDoneError(key)
 	}
+	if err := backend.CheckContext(ctx, key); err != nil {
+		return err
+	}
 	select {
 	case t.sem <- struct{}{}:
 	case <-ctx.Done():
-		return t.service.core.CheckOpen(ctx, key)
+		return backend.WithContextError(ctx, backend.Errorf(backend.NoQuorum, key, "an earlier call in the transaction is still waiting for the owners"))
 	}
 	err := t.service.core.CheckOpen(ctx, key)
 	if t.ended.Load() { // this error takes precedence
@@ -193,7 +196,7 @@ func (t *transaction) inTerm(ctx context.Context, key string, f func(r replica.R
 	if !t.term.Over() {
 		err := core.ToBackendError(f(t.service.replica.Registers(t.term.Bind(ctx))), backend.TxnConflict)
 		if code := backend.CodeOf(err); !t.term.Over() || code != backend.NotReady && code != backend.NoQuorum {
-			return err
+			return backend.WithContextError(ctx, err)
 		}
 	}
 	return backend.Errorf(backend.TxnConflict, key, "%s after the transaction began, so it cannot commit; begin another", t.term.EndReason())

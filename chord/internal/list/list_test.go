@@ -96,15 +96,18 @@ func TestListPrefersMemberThatDroppedOutToSlowOne(t *testing.T) {
 // between two attempts.
 func TestListEndsBetweenTries(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithCancel(ringtest.Within(t, ringtest.Timeout))
-	open := openRing(t, 3)[0].list.OpenRing(ctx, "k/")
-	r, err := open(0)
-	require.NoError(t, err)
-	r.(listingRing).Answered = 1
-	cancel()
-	_, err = open(1)
-	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorContains(t, err, "(1 of 3)")
+	ringtest.Virtual(t, func(t *testing.T) {
+		n := openRing(t, 3)[0]
+		ctx := ringtest.Within(t, time.Second)
+		open := n.list.OpenRing(ctx, "k/")
+		r, err := open(0)
+		require.NoError(t, err)
+		r.(listingRing).Answered = 1
+		<-ctx.Done()
+		_, err = open(1)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "(1 of 3)")
+	})
 }
 
 // overtakenRing is a ring in which a write is in flight during each scan. The member that sends the data already has

@@ -28,7 +28,7 @@ func (r *Replica) runOnDriver(ctx context.Context, d *Driver, key string, start 
 	r.core.Activity.RecordKey(key)
 	token, result, begun := d.beginContext(ctx, start)
 	if !begun {
-		return register.Result{}, r.resultError(key, &register.Result{Outcome: register.NoQuorum}, ctx.Err())
+		return register.Result{}, backend.WithContextError(ctx, r.resultError(key, &register.Result{Outcome: register.NoQuorum}, nil))
 	}
 	select {
 	case res := <-result: // may be a timeout, which the shard can notice before ctx does
@@ -37,7 +37,7 @@ func (r *Replica) runOnDriver(ctx context.Context, d *Driver, key string, start 
 		d.Apply(func(shard *register.Shard, now register.Now) { shard.Cancel(now, token) })
 		select {
 		case res := <-result:
-			return res, r.resultError(key, &res, ctx.Err())
+			return res, backend.WithContextError(ctx, r.resultError(key, &res, nil))
 		case <-r.core.Done():
 		}
 	case <-r.core.Done():

@@ -37,7 +37,7 @@ func (r Registers) Peek(key string) (v register.Value, err error) {
 		return r.replica.ReadRegister(r.Ctx, key, false)
 	}
 	if !ok {
-		return v, r.replica.resultError(key, &register.Result{Outcome: register.NoQuorum}, r.Ctx.Err())
+		return v, backend.WithContextError(r.Ctx, r.replica.resultError(key, &register.Result{Outcome: register.NoQuorum}, nil))
 	}
 	return v, nil
 }
@@ -96,7 +96,7 @@ func (r Registers) Vote(b *register.Batch) ([]register.Value, register.Outcome, 
 	case res.outcome == register.Unknown:
 		return nil, 0, fmt.Errorf("%w: %w", txn.ErrUnknown, r.replica.resultError("", &register.Result{Outcome: register.Unknown}, cause))
 	case res.outcome != register.Done && cause != nil:
-		return nil, 0, &backend.Error{Code: backend.NoQuorum, Message: "the request timed out or was canceled while waiting for another transaction; " + phrase.NothingChanged, Cause: cause}
+		return nil, 0, backend.WithContextError(r.Ctx, &backend.Error{Code: backend.NoQuorum, Message: "the request timed out or was canceled while waiting for another transaction; " + phrase.NothingChanged, Cause: cause})
 	}
 	return res.after, res.outcome, nil
 }
@@ -115,7 +115,7 @@ func (r *Replica) onVote(from ring.Node, body []byte) {
 // does not show that, although the transaction may have been acknowledged.
 func (r *Replica) VoteMayChange(ctx context.Context, key string) (held bool, err error) {
 	if !r.Driver(key).applyAndWaitContext(ctx, func(shard *register.Shard, _ register.Now) { held = shard.HeldAgainst(&register.Claim{Key: key}) }) {
-		return false, r.resultError(key, &register.Result{Outcome: register.NoQuorum}, ctx.Err())
+		return false, backend.WithContextError(ctx, r.resultError(key, &register.Result{Outcome: register.NoQuorum}, nil))
 	}
 	return held, nil
 }

@@ -68,7 +68,7 @@ type targetName struct {
 }
 
 // Watch blocks until the index of a key or prefix differs from q.After. A prefix watch also returns the same
-// index if the caller may have missed a change. It implements backend.Watcher.
+// index if the caller may have missed a change, and any watch does at its deadline. It implements backend.Watcher.
 func (w *Watcher) Watch(ctx context.Context, q backend.WatchQuery) (uint64, error) {
 	if err := w.core.Limits.CheckWatch(q); err != nil {
 		return 0, err
@@ -108,6 +108,9 @@ func (w *Watcher) wait(ctx context.Context, x *target, after uint64) (uint64, er
 			if x.isAmbiguous() && x.wakeups == seen {
 				x.callers.retrying.add(time.Now(), retryWindow)
 			}
+			if ctx.Err() == context.DeadlineExceeded && w.isReachable(x.targetName) {
+				return after, nil
+			}
 			return 0, err
 		}
 	}
@@ -115,6 +118,18 @@ func (w *Watcher) wait(ctx context.Context, x *target, after uint64) (uint64, er
 		x.callers.returning.add(time.Now(), returnWindow)
 	}
 	return x.index, nil
+}
+
+// isReachable reports whether enough owners of a key or prefix appear to be up to report its changes.
+func (w *Watcher) isReachable(name targetName) bool {
+	switch st := w.core.State(); {
+	case st == nil:
+		return false
+	case name.prefix:
+		return w.core.RingReachable(st)
+	default:
+		return w.core.QuorumReachable(st, name.name)
+	}
 }
 
 // await waits until an update of x makes done true. The caller must hold w.mu, which is released meanwhile.
@@ -125,7 +140,7 @@ func (w *Watcher) await(ctx context.Context, x *target, done func() bool) (err e
 		select {
 		case <-updated:
 		case <-ctx.Done():
-			err = &backend.Error{Code: backend.NoQuorum, Key: x.name, Message: "no change observed before the timeout", Cause: ctx.Err()}
+			err = backend.WithContextError(ctx, backend.Errorf(backend.NoQuorum, x.name, "too few owners answered to tell whether anything has changed; see chord-plugin status"))
 		case <-w.core.Done():
 			err = w.core.CheckOpen(context.Background(), x.name)
 		}

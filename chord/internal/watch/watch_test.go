@@ -35,7 +35,7 @@ func testManyWatches(t *testing.T) {
 		}
 		wg.Go(func() {
 			index, err := n.watch.Watch(ctx, q)
-			if backend.CodeOf(err) != backend.NoQuorum {
+			if backend.CodeOf(err) != backend.Canceled {
 				t.Errorf("%+v: %d, %v", q, index, err)
 			}
 		})
@@ -77,4 +77,24 @@ func memoryInUse() int64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapInuse + m.StackInuse)
+}
+
+// At its deadline, an idle watch tells a quiet ring from one that could not have reported a change.
+func TestIdleWatchNeedsAQuorumToSucceed(t *testing.T) {
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openRing(t, 3)
+		index := nodes[0].Put(t, "k", "v")
+		queries := []backend.WatchQuery{{Key: "k", After: index}, {Prefix: "empty/", After: 1}}
+		for _, q := range queries {
+			got, err := nodes[0].watch.Watch(ringtest.Within(t, time.Second), q)
+			require.NoError(t, err)
+			require.Equal(t, q.After, got)
+		}
+		require.NoError(t, nodes[1].Close())
+		require.NoError(t, nodes[2].Close())
+		for _, q := range queries {
+			_, err := nodes[0].watch.Watch(ringtest.Within(t, 10*time.Second), q)
+			require.ErrorIs(t, err, backend.ErrNoQuorum)
+		}
+	})
 }

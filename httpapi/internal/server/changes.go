@@ -53,7 +53,7 @@ func (h *Handler) sealedChanges(ctx context.Context, q backend.ChangesQuery) (_ 
 		}
 	}
 	// The wait counts from the request's arrival, because the gate runs a handler again if its token changes.
-	q.Wait = max(q.Wait-time.Since(c.start), 0)
+	q.Wait = max(fitWait(ctx, q.Wait)-time.Since(c.start), 0)
 	got, err := h.checked.(backend.ChangeFeed).Changes(ctx, q)
 	if err != nil {
 		return nil, err

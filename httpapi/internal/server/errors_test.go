@@ -54,7 +54,10 @@ func TestErrorsRoundTrip(t *testing.T) {
 		{Message: "nobody answered", Owners: 5},
 		{Key: "k", Message: "another was faster", Index: 1<<64 - 1},
 	}
-	for code := backend.Code(1); code <= backend.Unsupported+2; code++ {
+	for code := backend.Code(1); code <= backend.Canceled+2; code++ {
+		if code == backend.Canceled {
+			continue // It is never sent.
+		}
 		for i, sample := range samples {
 			sample.Code = code
 			want = &sample
@@ -71,7 +74,7 @@ func TestErrorsRoundTrip(t *testing.T) {
 
 func TestStatusOfEveryCode(t *testing.T) {
 	want := map[backend.Code]int{
-		backend.Invalid: 400, backend.TooLarge: 413, backend.Conflict: 409, backend.NoQuorum: 503, backend.UnknownOutcome: 500,
+		backend.Invalid: 400, backend.TooLarge: 413, backend.Conflict: 409, backend.NoQuorum: 503, backend.Canceled: 503, backend.UnknownOutcome: 500,
 		backend.TxnConflict: 409, backend.TxnReadOnly: 400, backend.TxnDone: 409, backend.Fenced: 409, backend.SessionInvalid: 500,
 		backend.LockLost: 409, backend.NotReady: 503, backend.Closed: 503, backend.Unauthorized: 403, backend.Internal: 500,
 		backend.TooOld: 410, backend.Unsupported: 501,
@@ -84,6 +87,9 @@ func TestStatusOfEveryCode(t *testing.T) {
 	for code = 1; code.Known(); code++ {
 		got := n.Send("GET", "/v1/kv/k", "")
 		require.Equal(t, want[code], got.Status, "%s", code)
+		if code == backend.Canceled {
+			continue // It is sent as NoQuorum.
+		}
 		name := code.String()
 		if code == backend.SessionInvalid {
 			name = "invalid session" // the phrase that Consul's clients look for

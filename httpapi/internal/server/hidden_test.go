@@ -356,7 +356,10 @@ func TestHiddenChangeEndsNoWait(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(n.Send("GET", "/v1/chord/watch?prefix=app/", "", wire.HeaderToken, token).Body), &before))
 	watch := fmt.Sprint("/v1/chord/watch?prefix=app/&after=", before.Index)
 	require.Equal(t, 200, n.Send("PUT", "/v1/kv/app/hidden", "v", wire.HeaderToken, root).Status)
-	require.Equal(t, 503, n.Send("GET", watch, "", wire.HeaderToken, token, wire.HeaderTimeout, "50ms").Status, "the watch waits until its deadline")
+	began := time.Now()
+	idle := n.Send("GET", watch, "", wire.HeaderToken, token, wire.HeaderTimeout, "1s")
+	require.JSONEq(t, fmt.Sprintf(`{"index":%d}`, before.Index), idle.Body)
+	require.GreaterOrEqual(t, time.Since(began), time.Second-wire.AnswerTime(time.Second), "the watch waits until its deadline")
 
 	answer := make(chan apitest.Response, 1)
 	go func() { answer <- n.Send("GET", watch, "", wire.HeaderToken, token) }()

@@ -228,7 +228,7 @@ func TestClientGoneCancelsTheCall(t *testing.T) {
 	cancel()
 	require.ErrorIs(t, <-ended, context.Canceled)
 	err := <-failed
-	require.ErrorIs(t, err, backend.ErrNoQuorum)
+	require.ErrorIs(t, err, backend.ErrCanceled)
 	require.ErrorIs(t, err, context.Canceled)
 }
 

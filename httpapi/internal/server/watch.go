@@ -33,12 +33,24 @@ func waitOf(q url.Values) time.Duration {
 // the server shuts down.
 func (h *Handler) waitContext(ctx context.Context, q wire.Query) (context.Context, context.CancelFunc) {
 	wait := waitOf(q.Values)
-	waiting, cancel := context.WithDeadline(ctx, callerOf(ctx).start.Add(wait+rand.N(wait/waitSpread+1)))
+	wait = fitWait(ctx, wait+rand.N(wait/waitSpread+1))
+	waiting, cancel := context.WithDeadline(ctx, callerOf(ctx).start.Add(wait))
 	stop := context.AfterFunc(h.ctx, cancel)
 	return waiting, func() {
 		stop()
 		cancel()
 	}
+}
+
+// fitWait shortens a wait, which counts from the arrival of the request, so that it ends in time for an answer. A request
+// that times out would look like an outage.
+func fitWait(ctx context.Context, wait time.Duration) time.Duration {
+	deadline, bounded := ctx.Deadline()
+	if !bounded {
+		return wait
+	}
+	timeout := deadline.Sub(callerOf(ctx).start)
+	return min(wait, timeout-wire.AnswerTime(timeout))
 }
 
 // blindIndex is the index that a blind caller gets. It never changes.
@@ -57,8 +69,12 @@ func (h *Handler) waitBlind(ctx context.Context, q wire.Query) error {
 
 // await watches until the state changes or waiting ends. over reports the latter.
 func await(ctx, waiting context.Context, watcher backend.Watcher, what backend.WatchQuery) (index uint64, over bool, err error) {
-	index, err = watcher.Watch(waiting, what)
-	if err != nil && ctx.Err() == nil && waiting.Err() != nil && backend.CodeOf(err) == backend.NoQuorum {
+	// At a deadline, the watch would return the same index, as it may after a change under a prefix.
+	watching, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(waiting, cancel)()
+	index, err = watcher.Watch(watching, what)
+	if ctx.Err() == nil && backend.CodeOf(backend.WithContextError(watching, err)) == backend.Canceled {
 		return what.After, true, nil
 	}
 	return index, false, err

@@ -99,13 +99,13 @@ func WriteError(w http.ResponseWriter, err error) {
 	WriteText(w, status, Clip(ErrorText(e), maxErrorBody))
 }
 
-// BackendError returns the *backend.Error in err, or wraps err in an Internal one.
+// BackendError returns the *backend.Error in err as a client should get it, or wraps err in an Internal one.
 func BackendError(err error) *backend.Error {
 	var e *backend.Error
 	if !errors.As(err, &e) {
 		e = backend.Errorf(backend.Internal, "", "%w", err)
 	}
-	return e
+	return e.ForPeer()
 }
 
 // opErrors is the body of an error that concerns operations of a transaction.

@@ -144,7 +144,7 @@ func (c *Crew) Wrong() []string {
 // unavailable.
 func Nothing(code backend.Code) bool {
 	switch code {
-	case backend.NoQuorum, backend.NotReady, backend.Closed:
+	case backend.NoQuorum, backend.Canceled, backend.NotReady, backend.Closed:
 		return true
 	}
 	return false
