@@ -328,3 +328,14 @@ func (pipeAddr) Network() string { return "pipe" }
 func (pipeAddr) String() string  { return "pipe" }
 
 var _ io.Closer = (*Mesh)(nil)
+
+func TestPeersThatAreGoneAreNotPassedOn(t *testing.T) {
+	a, b := pair(t, testConfig("a"), testConfig("b"))
+	gone := newMesh(t, testConfig("gone"))
+	require.NoError(t, gone.Close())
+	a.HandlePeers([]Peer{gone.self()})
+	newcomer := newMesh(t, testConfig("newcomer"))
+	newcomer.HandlePeers([]Peer{a.self()})
+	eventually(t, func() bool { return newcomer.Connected(b.node) }, "the newcomer has heard of b")
+	require.NotContains(t, newcomer.table.Load().known, gone.node)
+}

@@ -304,17 +304,13 @@ func (m *Mesh) listen() {
 	}
 }
 
-// appendPeers appends a 'peers' message with up to maxPeersSent known members, connected ones first.
+// appendPeers appends a 'peers' message with up to maxPeersSent connected members. Members that are only known would
+// pass from each new node to the next, long after they have ended.
 func (m *Mesh) appendPeers(dst []byte) []byte {
 	t := m.table.Load()
-	peers := make([]Peer, 0, min(len(t.known), maxPeersSent))
+	peers := make([]Peer, 0, min(len(t.direct), maxPeersSent))
 	for _, c := range t.direct {
 		if p := c.Peer(); p.Role == RoleMember && len(peers) < maxPeersSent {
-			peers = append(peers, p)
-		}
-	}
-	for node, p := range t.known {
-		if t.direct[node] == nil && p.Role == RoleMember && len(peers) < maxPeersSent {
 			peers = append(peers, p)
 		}
 	}
