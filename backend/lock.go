@@ -11,8 +11,8 @@ const DefaultLockTTL = 15 * time.Second
 // Locker is a backend whose keys can be held as locks.
 //
 // A key is held while it names a live session. Plain writes ignore the lock and preserve the session.
-// Deleting the key releases the lock. A holder that must not write after losing its lock passes a Fence
-// with its writes.
+// Deleting the key releases the lock. To make a write conditional on the lock, give it the Fence that FenceOf
+// returns.
 type Locker interface {
 	// Lock waits until the key is free, stores the value and makes the session the holder. At most one
 	// session holds a key at a time. The order in which waiters acquire it is unspecified.
@@ -71,9 +71,11 @@ type Lock interface {
 	// Value returns the result of LockValue for the key.
 	Value(ctx context.Context) (value []byte, held bool, err error)
 
-	// Unlock releases the key and keeps its value. It fails with LockLost if the lock is no longer held,
-	// including after an earlier Unlock. If it fails otherwise, the caller may repeat it. A session that was
-	// created for the lock is no longer renewed then, so the lock expires in any case.
+	// Unlock releases the key. If the session has BehaviorDelete, it deletes the key in the same step. Otherwise the key
+	// keeps its value. Unlock fails with LockLost if the lock is no longer held, including after an earlier Unlock.
+	//
+	// The context bounds only the wait: if it ends, or has ended already, the release goes on in the background. After any
+	// failure, a session that was created for the lock is no longer renewed, so the lock expires in any case.
 	Unlock(ctx context.Context) error
 }
 

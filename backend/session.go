@@ -58,7 +58,7 @@ type Behavior string
 const (
 	// BehaviorRelease releases the lock and keeps the key and its value.
 	BehaviorRelease Behavior = "release"
-	// BehaviorDelete deletes the key.
+	// BehaviorDelete deletes the key. So does Lock.Unlock.
 	BehaviorDelete Behavior = "delete"
 )
 

@@ -58,7 +58,20 @@ var lockCases = []testCase{
 		require.Equal(c, &backend.Session{ID: l.Session(), Name: "mine", TTL: time.Hour, Behavior: backend.BehaviorDelete, LockDelay: time.Second, Data: made.Data, CreateIndex: made.CreateIndex}, made)
 		require.Empty(c, made.Data)
 		require.NoError(c, l.Unlock(c.ctx))
-		require.Empty(c, c.get("k").Session, "an unlocked key is not deleted")
+		c.missing("k")
+	}},
+	{"Unlock releases the lock although its context has ended", func(c *check) {
+		l := c.lock("k", backend.LockOptions{})
+		ended, cancel := context.WithCancel(c.ctx)
+		cancel()
+		if err := l.Unlock(ended); err != nil {
+			c.requireContextError(ended, err)
+		}
+		soon, cancel := context.WithTimeout(c.ctx, backend.DefaultLockTTL/2)
+		defer cancel()
+		next, err := c.b.(backend.Locker).Lock(soon, backend.LockOptions{Key: c.key("k")})
+		require.NoError(c, err)
+		c.unlock(next)
 	}},
 	{"Lock with a given session leaves that session alive", func(c *check) {
 		s := c.session(backend.SessionOptions{})

@@ -94,6 +94,7 @@ var optionalShutdownCases = []testCase{
 				c.fails(err, backend.Closed, "")
 			}
 		}
+		c.fails(k.lock.Unlock(c.ctx), backend.Closed, "")
 		c.requireLost(k.lock)
 	}},
 }
@@ -146,7 +147,6 @@ func (k callFixture) eachOp(ctx context.Context, b backend.Backend) func(yield f
 			{"Sessions", func() error { _, err := sessions.Sessions(ctx); return err }},
 			{"Lock", func() error { _, err := b.(backend.Locker).Lock(ctx, backend.LockOptions{Key: k.key}); return err }},
 			{"Lock.Value", func() error { _, _, err := k.lock.Value(ctx); return err }},
-			{"Lock.Unlock", func() error { return k.lock.Unlock(ctx) }},
 			{"Fence", func() error { return b.(backend.Fencer).Fence(ctx, backend.FenceOf(k.lock)) }},
 			{"Tx.Commit", func() error { return k.tx.Commit(ctx) }},
 		} {

@@ -108,7 +108,7 @@ func TestLockThatIsNotReleased(t *testing.T) {
 					}
 					require.NoError(t, lock.Unlock(), "it is not held any more")
 				}
-				require.ErrorIs(t, err, backend.ErrNoQuorum)
+				require.ErrorIs(t, err, backend.ErrUnknownOutcome, "the release goes on")
 				require.ErrorContains(t, err, "so it was abandoned")
 
 				c.keys.Store(false)

@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,20 +83,3 @@ func TestCanceledAlarmDoesNothing(t *testing.T) {
 type clockFunc func(d time.Duration, f func()) func() bool
 
 func (c clockFunc) AfterFunc(d time.Duration, f func()) func() bool { return c(d, f) }
-
-func TestFailedUnlockLetsTheLockExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := New(backend.DefaultLimits())
-		defer s.Close()
-		l, err := s.Lock(t.Context(), backend.LockOptions{Key: "k"})
-		require.NoError(t, err)
-		done, cancel := context.WithCancel(t.Context())
-		cancel()
-		require.ErrorIs(t, l.Unlock(done), backend.ErrCanceled)
-
-		ctx, cancel := context.WithTimeout(t.Context(), 3*backend.DefaultLockTTL)
-		defer cancel()
-		_, err = s.Lock(ctx, backend.LockOptions{Key: "k"})
-		require.NoError(t, err)
-	})
-}

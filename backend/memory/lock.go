@@ -162,25 +162,11 @@ func (l *lock) Value(ctx context.Context) (value []byte, held bool, err error) {
 	return backend.LockValue(ctx, l.s, l.key)
 }
 
-// Unlock releases the key. If it fails, the lock's own session begins to expire.
-func (l *lock) Unlock(ctx context.Context) error {
+// Unlock releases the key, even if the context has ended.
+func (l *lock) Unlock(context.Context) error {
 	s := l.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := l.release(ctx)
-	if holder := s.sessions[l.session]; err != nil && l.own && !s.closed && holder != nil && holder.keptAlive {
-		holder.keptAlive = false
-		s.renew(holder)
-	}
-	return err
-}
-
-// release releases the key. The caller holds mu.
-func (l *lock) release(ctx context.Context) error {
-	if err := backend.CheckContext(ctx, l.key); err != nil {
-		return err
-	}
-	s := l.s
 	if err := s.checkOpen(l.key); err != nil {
 		return err
 	}
@@ -189,6 +175,10 @@ func (l *lock) release(ctx context.Context) error {
 	}
 	if err := s.checkIndexes(l.key, 1); err != nil {
 		return err
+	}
+	if s.sessions[l.session].Behavior == backend.BehaviorDelete {
+		s.install(l.key, nil)
+		return nil
 	}
 	free := new(*s.entries[l.key])
 	free.Session, free.LockToken = "", 0

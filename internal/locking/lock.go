@@ -17,6 +17,8 @@ type lock struct {
 	token atomic.Uint64
 	// renewed is set once the key may have a newer token of this acquisition.
 	renewed atomic.Bool
+	// unlocking is the release that has begun, or nil.
+	unlocking atomic.Pointer[unlocking]
 	// index is the modify index that the key had when it was locked.
 	index uint64
 	lost  chan struct{}
@@ -124,101 +126,6 @@ func (l *lock) Lost() <-chan struct{} {
 // Value returns the value of the key if any session holds it.
 func (l *lock) Value(ctx context.Context) (value []byte, held bool, err error) {
 	return backend.LockValue(ctx, l.k.store, l.key)
-}
-
-// Unlock releases the key. If it cannot determine whether it succeeded, it fails with UnknownOutcome. After any
-// failure, the lock stays held until it is known to be lost, but its own session is no longer renewed.
-func (l *lock) Unlock(ctx context.Context) error {
-	err := l.unlock(ctx)
-	if err != nil && l.own { // Few callers repeat the call, and the key would stay locked for as long as they run.
-		l.k.mu.Lock()
-		defer l.k.mu.Unlock()
-		l.s.endRenewals()
-	}
-	return err
-}
-
-func (l *lock) unlock(ctx context.Context) error {
-	if err := backend.CheckContext(ctx, l.key); err != nil {
-		return err
-	}
-	if l.k.ctx.Err() != nil {
-		return errClosed(l.key)
-	}
-	if !l.held() {
-		return l.errLost()
-	}
-	p := newBackoff(l.k.clock)
-	defer p.end()
-	var pendingAt uint64 // See release.
-	var err error
-	for {
-		p.start()
-		pendingAt, err = l.release(ctx, pendingAt)
-		switch code := backend.CodeOf(err); {
-		case err == nil:
-			l.markLost(lossUnlocked)
-			if l.own {
-				select {
-				case <-l.s.gone:
-				case <-ctx.Done(): // The session is destroyed in the background.
-				}
-			}
-			return nil
-		case code == backend.LockLost:
-			l.markLost(lossReleased)
-			return err
-		case ctx.Err() != nil: // Reported below.
-		case code == backend.Conflict: // Another writer changed the value.
-			continue
-		case code == backend.UnknownOutcome, code == backend.NoQuorum, code == backend.NotReady, code == backend.TxnConflict:
-			p.wait(ctx)
-			continue
-		}
-		switch {
-		case pendingAt != 0:
-			return backend.Errorf(backend.UnknownOutcome, l.key, "the lock may or may not have been released; try again: %w", retryError(ctx, err))
-		case ctx.Err() != nil:
-			return backend.Errorf(backend.NoQuorum, l.key, "the lock was not released: %w", retryError(ctx, err))
-		}
-		return keyError(l.key, err)
-	}
-}
-
-// release makes one attempt to release the key, preserving its value. pendingAt is the key's index at an
-// earlier attempt with an indeterminate outcome, or 0. Once the key is held at a different index, that
-// attempt can no longer succeed. release returns the updated pendingAt.
-func (l *lock) release(ctx context.Context, pendingAt uint64) (uint64, error) {
-	e, err := l.k.store.Get(ctx, l.key, backend.GetOptions{})
-	switch {
-	case err != nil:
-		return pendingAt, err
-	case !l.holds(e) && pendingAt != 0:
-		return 0, nil
-	case !l.holds(e):
-		return 0, l.errLost()
-	case e.ModifyIndex != pendingAt:
-		pendingAt = 0
-	}
-	if _, err = l.k.store.Txn(ctx, unlockOps(l.key, l.s.id, e)); backend.CodeOf(err) == backend.UnknownOutcome {
-		pendingAt = e.ModifyIndex
-	}
-	return pendingAt, err
-}
-
-// unlockOps returns the operations that release a held key if it is still as in e, and change nothing else.
-func unlockOps(key, session string, e *backend.Entry) []backend.TxnOp {
-	ops := []backend.TxnOp{
-		{Verb: backend.VerbCheckIndex, Key: key, Index: e.ModifyIndex},
-		{Verb: backend.VerbUnlock, Key: key, Value: e.Value, Flags: e.Flags, Session: session},
-	}
-	if e.ExpiresAfter != 0 {
-		// VerbUnlock drops the lifetime, so set it again. Send the value only once, because every value
-		// counts toward the size limit.
-		ops[1].Value = nil
-		ops = append(ops, backend.TxnOp{Verb: backend.VerbSet, Key: key, Value: e.Value, Flags: e.Flags, ExpiresAfter: e.ExpiresAfter})
-	}
-	return ops
 }
 
 func (l *lock) errLost() error {

@@ -29,15 +29,16 @@ func TestUnknownOutcomeOfUnlock(t *testing.T) {
 	}
 }
 
+// The release goes on, so its outcome is unknown whatever the attempts so far have met.
 func TestUnlockEndsWithItsContext(t *testing.T) {
-	for want, h := range map[backend.Code]hook{backend.UnknownOutcome: fails(backend.UnknownOutcome), backend.NoQuorum: fails(backend.NoQuorum)} {
+	for _, h := range []hook{fails(backend.UnknownOutcome), fails(backend.NoQuorum)} {
 		inBubble(t, func(f *fixture) {
 			l := f.lock(backend.LockOptions{Key: "k", Own: quick})
 			f.store.on("Txn", h)
 			ctx, cancel := context.WithTimeout(f.ctx, time.Second)
 			defer cancel()
 			err := l.Unlock(ctx)
-			require.Equal(t, want, backend.CodeOf(err), "%v", err)
+			require.Equal(t, backend.UnknownOutcome, backend.CodeOf(err), "%v", err)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.False(t, isLost(l))
 			f.store.on("Txn", nil)
@@ -132,14 +133,14 @@ func TestIndeterminateUnlockIsResolved(t *testing.T) {
 		attempts := 0
 		f.store.on("Txn", func(context.Context) (func() error, error) {
 			if attempts++; attempts > 1 {
-				return nil, fault(backend.NoQuorum)
+				return nil, fault(backend.Unauthorized)
 			}
 			f.put("k", "changed")
 			return nil, fault(backend.UnknownOutcome)
 		})
 		ctx, cancel := context.WithTimeout(f.ctx, time.Second)
 		defer cancel()
-		require.ErrorIs(t, l.Unlock(ctx), backend.ErrNoQuorum)
+		require.Equal(t, backend.Unauthorized, backend.CodeOf(l.Unlock(ctx)))
 		require.Greater(t, attempts, 1)
 	})
 }
@@ -176,32 +177,34 @@ func TestUnlockKeepsTheLifetime(t *testing.T) {
 
 // A caller that defers Unlock does not repeat it. The lock must not be renewed for as long as that process lives.
 func TestFailedUnlockEndsTheRenewals(t *testing.T) {
-	for name, unlock := range map[string]func(f *fixture, l backend.Lock) error{
-		"after the deadline": func(f *fixture, l backend.Lock) error {
-			ctx, cancel := context.WithCancel(f.ctx)
-			cancel()
-			return l.Unlock(ctx)
-		},
-		"in an outage": func(f *fixture, l backend.Lock) error {
-			f.store.on("Txn", fails(backend.NoQuorum))
-			defer f.store.on("Txn", nil)
-			ctx, cancel := context.WithTimeout(f.ctx, time.Second)
+	for _, code := range []backend.Code{backend.NoQuorum, backend.Unauthorized} {
+		inBubble(t, func(f *fixture) {
+			l := f.lock(backend.LockOptions{Key: "k", Own: quick})
+			f.store.on("Txn", fails(code))
+			soon, cancel := context.WithTimeout(f.ctx, time.Second)
 			defer cancel()
-			return l.Unlock(ctx)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(f *fixture) {
-				l := f.lock(backend.LockOptions{Key: "k", Own: quick})
-				want := map[string]error{"after the deadline": backend.ErrCanceled, "in an outage": backend.ErrNoQuorum}[name]
-				require.ErrorIs(t, unlock(f, l), want)
-				ctx, cancel := context.WithTimeout(f.ctx, 3*quick.TTL)
-				defer cancel()
-				next, err := f.mem.Lock(ctx, backend.LockOptions{Key: "k"})
-				require.NoError(t, err)
-				require.True(t, isLost(l))
-				require.NoError(t, next.Unlock(f.ctx))
-			})
+			require.Error(t, l.Unlock(soon))
+			ctx, cancel := context.WithTimeout(f.ctx, 3*quick.TTL)
+			defer cancel()
+			next, err := f.mem.Lock(ctx, backend.LockOptions{Key: "k"})
+			require.NoError(t, err)
+			require.True(t, isLost(l))
+			require.NoError(t, next.Unlock(f.ctx))
 		})
 	}
+}
+
+func TestUnlockGoesOnAfterItsContext(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		l := f.lock(backend.LockOptions{Key: "k"})
+		f.store.on("Txn", times(3, fails(backend.NoQuorum)))
+		ended, cancel := context.WithCancel(f.ctx)
+		cancel()
+		require.ErrorIs(t, l.Unlock(ended), context.Canceled)
+		f.elapse(3 * maxBackoff)
+		next, err := f.mem.TryLock(f.ctx, backend.LockOptions{Key: "k"})
+		require.NoError(t, err, "neither the TTL nor a lock delay applies")
+		require.NoError(t, next.Unlock(f.ctx))
+		f.requireNoSessions()
+	})
 }

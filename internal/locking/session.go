@@ -11,6 +11,8 @@ import (
 type session struct {
 	id  string
 	ttl time.Duration
+	// deletes is set for backend.BehaviorDelete.
+	deletes bool
 	// ctx is canceled when the session has ended, may have been destroyed, or has no users left.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -58,7 +60,7 @@ func (k *Keeper) openSession(ctx context.Context, opts backend.LockOptions) (*se
 	}
 	s := k.sessions[made.ID]
 	if s == nil {
-		s = &session{id: made.ID, ttl: made.TTL, locks: map[*lock]struct{}{}}
+		s = &session{id: made.ID, ttl: made.TTL, deletes: made.Behavior == backend.BehaviorDelete, locks: map[*lock]struct{}{}}
 		s.ctx, s.cancel = context.WithCancel(k.ctx)
 		k.sessions[s.id] = s
 	}
@@ -152,6 +154,13 @@ func (k *Keeper) overdue(s *session) bool {
 	return s.ctx.Err() != nil || k.destroying[s.id] > 0 || k.expired(s)
 }
 
+// isOverdue is overdue for a caller that does not hold mu.
+func (k *Keeper) isOverdue(s *session) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.overdue(s)
+}
+
 // expired reports whether s has reached its deadline, counting the renewals that the store has reported. The
 // caller holds mu.
 func (k *Keeper) expired(s *session) bool {
@@ -234,11 +243,7 @@ func (k *Keeper) releaseUnused(s *session) {
 	if err != nil || e == nil || e.Session != s.id {
 		return
 	}
-	ops := unlockOps(e.Key, s.id, e)
-	if s.unused.Own.Behavior == backend.BehaviorDelete {
-		ops = []backend.TxnOp{{Verb: backend.VerbDeleteCAS, Key: e.Key, Index: e.ModifyIndex}}
-	}
-	_, _ = k.store.Txn(ctx, ops)
+	_, _ = k.store.Txn(ctx, s.unlockOps(e))
 }
 
 // destroy destroys a session that Lock created. It retries until the session must have expired anyway.
