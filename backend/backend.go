@@ -62,8 +62,8 @@ type PutOptions struct {
 	// longer, as after a crash of all its owners. Every Put resets the lifetime. A backend without
 	// CanExpire rejects this option with Invalid.
 	ExpiresAfter time.Duration
-	// Fence, if nonzero, makes the write fail with Fenced and change nothing once a newer holder of that
-	// lock has called Fencer.Fence. A backend without CanFence rejects this option with Invalid.
+	// Fence, if nonzero, makes the write conditional on a lock: it fails with Fenced and changes nothing once that lock is
+	// lost. See FenceOf. A backend without CanFence rejects this option with Invalid.
 	Fence Fence
 	// MayKeepIndex allows the backend to keep the key's modify index, and wake no watcher, if the write changes
 	// nothing else. Like GetOptions.Stale it obliges no backend, and only a node of package chord makes use of it.

@@ -9,29 +9,29 @@ const MaxFences = 1024
 // most 53 bits.
 const MaxToken = 1<<53 - 1
 
-// Fencer is a backend that rejects writes from former holders of a lock.
+// Fencer is a backend that rejects writes from former holders of a lock; see FenceOf.
 type Fencer interface {
-	// Fence raises the fence of a lock. Once it returns, every write that carries an older token of that
-	// lock fails with Fenced, regardless of which member receives it, and no partially completed write of
-	// that kind becomes visible later. Writes without a fence, or with the fence of another lock, are
-	// unaffected. A fence is durable and lasts until it is dropped; see FenceAdmin.
+	// Fence raises the fence of a lock, which suits a lasting role such as a leader's. The holder's writes then need no check
+	// of the lock, and cost no more than any others. In return they succeed even after the lock is lost, until a later
+	// holder calls Fence or writes with its own fence.
+	//
+	// Once Fence returns, every write that carries an older token of that lock fails with Fenced, regardless of which
+	// member receives it, and no partially completed write of that kind becomes visible later. A fence is durable and lasts
+	// until it is dropped; see FenceAdmin.
 	//
 	// Fence fails with LockLost unless f belongs to the current holder, with Fenced if a newer fence is in
-	// force, and with TooLarge if more than MaxFences locks would have fences. A new lock holder calls
-	// Fence before doing anything else.
+	// force, and with TooLarge if more than MaxFences locks would have fences. Do not write after it has failed.
 	Fence(ctx context.Context, f Fence) error
 }
 
-// FenceAdmin is a Fencer whose fences can be listed and dropped. A program that fences a new lock for each job must drop
-// those fences, each once no earlier holder of its lock can still be running.
+// FenceAdmin is a Fencer whose fences can be listed and dropped.
 type FenceAdmin interface {
 	// Fences returns all fences, sorted by key.
 	Fences(ctx context.Context) ([]FenceInfo, error)
 
 	// DropFence removes the fence of a lock, which frees one of the MaxFences slots, and reports whether
-	// the fence existed. From the start of the call, writes with the tokens of former holders may succeed
-	// again, as if Fence had never been called for the lock. That includes a write that a former holder
-	// left unfinished. The fence of a holder that acquires the lock during the call is not affected.
+	// the fence existed. The writes of former holders stay rejected. The fence of a holder that acquires the lock
+	// during the call is not affected.
 	//
 	// DropFence fails with Conflict while the lock is held. After UnknownOutcome, call it again. A ring needs
 	// every member for a drop, and fails with NotReady while one is down, joining or leaving.
@@ -67,7 +67,8 @@ type Fence struct {
 	Token uint64
 }
 
-// FenceOf returns the fence of a lock, for writes and for Fencer.Fence.
+// FenceOf returns the fence of a lock. A write that carries it takes effect only while the lock is held, however late it
+// arrives, and otherwise fails with Fenced. That needs no other call, and leaves nothing behind.
 func FenceOf(l Lock) Fence { return Fence{Key: l.Key(), Token: l.Token()} }
 
 // CheckFence validates the fence f on a write of key. It returns an Invalid or TooLarge error if no lock

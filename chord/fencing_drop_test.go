@@ -193,3 +193,34 @@ func testStatusWarnsBeforeTheLimitOfFences(t *testing.T) {
 	mustDropFence(t, n, "job")
 	require.NotContains(t, warnings(), "fence")
 }
+
+// A client hears of a drop only from the owners' replies, so its table still has the fence when it sends the write.
+func TestClientThatMissedADropWritesNothing(t *testing.T) {
+	t.Parallel()
+	ringtest.Virtual(t, func(t *testing.T) {
+		nodes := openRing(t, 3)
+		for name, write := range map[string]func(*Node, backend.Fence) error{
+			"put": func(n *Node, f backend.Fence) error {
+				_, err := n.Put(within(t, testTimeout), "result", []byte("old"), backend.PutOptions{Fence: f})
+				return err
+			},
+			"txn": func(n *Node, f backend.Fence) error {
+				ops := setOps("old", "result", "other")
+				ops[0].Fence = f
+				_, err := n.Txn(within(t, testTimeout), ops)
+				return err
+			},
+		} {
+			client := openNode(t, Config{Name: name, Role: RoleClient, Seeds: []string{nodes[0].GossipAddr()}})
+			waitReady(t, client)
+			old, err := raiseAndUnlock(t, client, "lock")
+			require.NoError(t, err)
+			put(t, client, "result", "earlier")
+			mustDropFence(t, nodes[0], "lock")
+			put(t, nodes[1], "result", "new")
+			require.True(t, client.fencing.Enforces(old))
+			require.Equal(t, backend.Fenced, backend.CodeOf(write(client, old)), name)
+			require.Equal(t, "new", get(t, nodes[2], "result"), name)
+		}
+	})
+}

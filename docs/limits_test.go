@@ -28,7 +28,7 @@ func TestLimits(t *testing.T) {
 		fmt.Sprintf("| lock delay of a session | %.0f minute |", backend.MaxLockDelay.Minutes()),
 		fmt.Sprintf("| name of a session | %d bytes |", backend.MaxSessionName),
 		fmt.Sprintf("| data of a session | %d KiB |", backend.MaxSessionData/kib),
-		fmt.Sprintf("| locks with a fence | %s;", thousands(backend.MaxFences)),
+		fmt.Sprintf("| locks with a raised fence | %s;", thousands(backend.MaxFences)),
 		fmt.Sprintf("; %s keys in a result; a wait of %.0f minutes |", thousands(backend.MaxChangedKeys), backend.MaxChangesWait.Minutes()),
 		fmt.Sprintf("| writes | %d operations, %d MiB of values | %d MiB of keys and values; each key counts as at least %d bytes |",
 			backend.MaxTxnOps, backend.MaxTxnSize/mib, backend.MaxTxSize/mib, backend.MinTxWrite),

@@ -47,6 +47,41 @@ var fenceCases = []testCase{
 			require.NoError(c, w.do(), w.name)
 		}
 	}},
+	{"a fence that nobody has raised holds as long as its lock", func(c *check) {
+		first := c.lock("lock", backend.LockOptions{})
+		old := backend.FenceOf(first)
+		for _, w := range c.fencedWrites(c.key("k"), old) {
+			require.NoError(c, w.do(), w.name)
+		}
+		index, err := c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: old, If: backend.IfAbsent(), Flags: 7})
+		require.NoError(c, err)
+		require.Equal(c, []uint64{index, 7}, []uint64{c.get("k").ModifyIndex, c.get("k").Flags})
+		_, err = c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: old, If: backend.IfAbsent()})
+		c.fails(err, backend.Conflict, c.key("k"))
+		c.fails(c.b.Delete(c.ctx, c.key("k"), backend.DeleteOptions{Fence: old, If: backend.IfIndex(index + 1)}), backend.Conflict, c.key("k"))
+
+		tx := c.begin(backend.TxOptions{})
+		require.NoError(c, tx.Put(c.ctx, c.key("k"), []byte("wrong"), backend.PutOptions{Fence: old}))
+		c.unlock(first)
+		c.fails(tx.Commit(c.ctx), backend.Fenced, "")
+		c.requireFenced(old)
+		second := c.lock("lock", backend.LockOptions{})
+		c.requireFenced(old)
+		require.NoError(c, c.b.(backend.Sessions).DestroySession(c.ctx, second.Session()))
+		c.requireFenced(backend.FenceOf(second))
+		if admin, ok := c.fenceAdmin(); ok {
+			require.Empty(c, c.fences(admin), "such fences count toward no limit")
+		}
+	}},
+	{"a write with a newer token supersedes a raised fence", func(c *check) {
+		first, old := c.lockAndFence("lock")
+		c.unlock(first)
+		second := c.lock("lock", backend.LockOptions{})
+		defer c.unlock(second)
+		_, err := c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: backend.FenceOf(second)})
+		require.NoError(c, err)
+		c.requireFenced(old)
+	}},
 	{"a transaction begun under an older fence cannot commit", func(c *check) {
 		first, old := c.lockAndFence("lock")
 		tx := c.begin(backend.TxOptions{})
@@ -150,8 +185,7 @@ var fenceCases = []testCase{
 		}
 		c.missing("k")
 		_, err := c.b.Put(c.ctx, c.key("k"), []byte("v"), backend.PutOptions{Fence: backend.Fence{Key: c.key("lock"), Token: 1<<53 - 1}})
-		require.NoError(c, err, "the largest token")
-		require.Equal(c, "v", string(c.get("k").Value))
+		c.fails(err, backend.Fenced, c.key("k")) // The largest token is valid, but holds no lock.
 	}},
 	{"no write of an old holder happens once Fence has returned", func(c *check) {
 		const olds, rounds = 4, 5
@@ -205,6 +239,16 @@ func (c *check) writeUntilFenced(ctx context.Context, key string, old backend.Fe
 	}
 }
 
+// requireFenced requires that every kind of write with a fence is rejected, and changes nothing.
+func (c *check) requireFenced(fence backend.Fence) {
+	c.Helper()
+	index := c.put("k", "kept")
+	for _, w := range c.fencedWrites(c.key("k"), fence) {
+		c.fails(w.do(), backend.Fenced, "")
+		require.Equal(c, index, c.get("k").ModifyIndex, w.name)
+	}
+}
+
 // lockAndFence acquires a lock and fences off its former holders.
 func (c *check) lockAndFence(name string) (backend.Lock, backend.Fence) {
 	c.Helper()
@@ -244,8 +288,8 @@ func (c *check) checkDropFence(admin backend.FenceAdmin, fence, old backend.Fenc
 	}
 	_, err := admin.DropFence(c.ctx, "")
 	c.fails(err, backend.Invalid, "")
-	_, err = c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{Fence: old})
-	require.NoError(c, err, "the fence is gone")
+	c.requireFenced(old)
+	c.requireFenced(fence)
 
 	next, _ := c.lockAndFence("lock")
 	defer c.unlock(next)

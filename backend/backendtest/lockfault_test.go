@@ -30,6 +30,16 @@ var lockFaults = []fault{
 			return l, err
 		}
 	}},
+	{name: "Unlock gives up if its context has ended", waits: true, caught: []string{"Unlock releases the lock although its context has ended"}, breaks: func(h *hooks) {
+		h.handle(func(l *lockHooks) {
+			l.unlock = func(ctx context.Context) error {
+				if err := ctx.Err(); err != nil {
+					return backend.Errorf(backend.UnknownOutcome, l.Key(), "%w", err)
+				}
+				return l.Lock.Unlock(ctx)
+			}
+		})
+	}},
 	{name: "Unlock ends every session", caught: []string{"Lock with a given session leaves that session alive"}, breaks: func(h *hooks) {
 		h.handle(func(l *lockHooks) {
 			l.unlock = func(ctx context.Context) error {
@@ -127,11 +137,23 @@ var lockFaults = []fault{
 }
 
 var fenceFaults = []fault{
-	{name: "Fence does nothing", caught: []string{
-		"a write with an outdated fence changes nothing", "a transaction begun under an older fence cannot commit", "writes without a fence, or with the fence of another lock, are unaffected",
-		"a fence outlives the key of its lock", "no write of an old holder happens once Fence has returned", "only the current holder can fence",
-	}, breaks: func(h *hooks) {
+	{name: "Fence does nothing", caught: []string{"only the current holder can fence", "a fence lasts until it is dropped"}, breaks: func(h *hooks) {
 		h.fence = func(context.Context, backend.Fence) error { return nil }
+	}},
+	{name: "Put ignores its fence", caught: []string{
+		"a write with an outdated fence changes nothing", "writes without a fence, or with the fence of another lock, are unaffected",
+		"a fence outlives the key of its lock", "no write of an old holder happens once Fence has returned",
+		"a fence that nobody has raised holds as long as its lock", "a write with a newer token supersedes a raised fence",
+	}, breaks: func(h *hooks) {
+		h.fenced(func(string, backend.Fence) (backend.Fence, error) { return backend.Fence{}, nil })
+	}},
+	{name: "a transaction ignores its fences", caught: []string{"a transaction begun under an older fence cannot commit"}, breaks: func(h *hooks) {
+		h.tx(func(t *txHooks) {
+			t.put = func(ctx context.Context, key string, value []byte, opts backend.PutOptions) error {
+				opts.Fence = backend.Fence{}
+				return t.Tx.Put(ctx, key, value, opts)
+			}
+		})
 	}},
 	{name: "a fence rejects every write with a token", caught: []string{"the holder of a lock writes with its fence", "a write with an outdated fence changes nothing"}, breaks: func(h *hooks) {
 		h.fenced(func(key string, f backend.Fence) (backend.Fence, error) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 	"github.com/chord-plugin/chord-plugin/internal/host/hostkeys"
 )
 
@@ -17,8 +18,8 @@ import (
 // Consul's API, so the server also looks at the lock. keyring.go protects a cluster that has no active server.
 
 const (
-	// firstIdleToken is below every real token, so it is valid until the lock first has a holder.
-	firstIdleToken = 1
+	// firstIdleToken is valid until the lock first has a holder.
+	firstIdleToken = ringkeys.FirstIdleToken
 	// lockCheckInterval is how long writes rely on having found the lock free. A migration would otherwise read it
 	// once for each key.
 	lockCheckInterval = time.Second

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 )
 
 var _ backend.FenceAdmin = (*Store)(nil)
@@ -26,10 +27,10 @@ func (s *Store) Fence(ctx context.Context, f backend.Fence) error {
 	if err := s.checkOpen(f.Key); err != nil {
 		return err
 	}
-	if err := s.checkFence(f.Key, f); err != nil {
-		return err
+	if f.Token < s.fences[f.Key] {
+		return s.checkFence(f.Key, f)
 	}
-	if e := s.entries[f.Key]; e == nil || e.LockToken != f.Token {
+	if !s.isHeldBy(f) {
 		return backend.Errorf(backend.LockLost, f.Key, "token %d does not hold the lock; acquire it again", f.Token)
 	}
 	if _, known := s.fences[f.Key]; !known && len(s.fences) == backend.MaxFences {
@@ -85,10 +86,24 @@ func (s *Store) isHeld(key string) bool {
 	return e != nil && e.Session != ""
 }
 
-// checkFence returns a Fenced error for key if f is outdated. The caller holds mu.
+// checkFence returns a Fenced error for key unless f is the raised fence of its lock, or holds that lock. In the latter case, it
+// supersedes a raised fence. The caller holds mu.
 func (s *Store) checkFence(key string, f backend.Fence) error {
-	if newest := s.fences[f.Key]; f.Token < newest {
+	newest := s.fences[f.Key]
+	switch {
+	case f.Token < newest:
 		return backend.Errorf(backend.Fenced, key, "token %d of lock %q is outdated: the present holder's is %d; stop writing", f.Token, f.Key, newest)
+	case f.Token == newest, ringkeys.IsIdleFence(f.Key, f.Token, newest):
+		return nil
+	case !s.isHeldBy(f):
+		return backend.Errorf(backend.Fenced, key, "token %d no longer holds lock %q; stop writing", f.Token, f.Key)
+	case newest != 0:
+		s.fences[f.Key] = f.Token
 	}
 	return nil
+}
+
+// isHeldBy reports whether the token of f holds its lock. The caller holds mu.
+func (s *Store) isHeldBy(f backend.Fence) bool {
+	return s.isHeld(f.Key) && s.entries[f.Key].LockToken == f.Token
 }

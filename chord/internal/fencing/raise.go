@@ -49,17 +49,15 @@ func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
 	if f.Outdated(want) {
 		return f.outdatedError(want.Key, want)
 	}
-	v, err := f.replica.ReadCommitted(ctx, want.Key, false)
-	switch {
-	case err != nil:
+	if err := f.checkHolder(ctx, want); err != nil {
 		return err
-	case v.Holder() == "" || v.Token != want.Token:
-		return backend.Errorf(backend.LockLost, want.Key, "token %d does not hold the lock; acquire it again", want.Token)
-	case f.InForce(want.Key) == 0 && f.LockCount() >= backend.MaxFences:
+	}
+	isFirst := f.InForce(want.Key) == 0
+	if isFirst && f.LockCount() >= backend.MaxFences {
 		return backend.TooManyFences(want.Key)
 	}
 	r := f.Ring(ctx)
-	err = fence.Raise(r, want.Key, want.Token)
+	err := fence.Raise(r, want.Key, want.Token)
 	var below *backend.Error
 	switch {
 	case errors.Is(err, fence.ErrNewer):
@@ -70,7 +68,19 @@ func (f *Fencer) Fence(ctx context.Context, want backend.Fence) error {
 		return &backend.Error{Code: backend.NoQuorum, Key: want.Key, Message: "the fence is not in force yet; see chord-plugin status, and try again", Cause: err}
 	}
 	_ = f.Refresh(ctx, want.Key) // updates a client's table; the fence is in force even if this fails
+	if isFirst { // A successor that found no fence relies on its lock alone; see Unraised.
+		return f.checkHolder(ctx, want)
+	}
 	return nil
+}
+
+// checkHolder returns a LockLost error unless the token of a fence holds its lock.
+func (f *Fencer) checkHolder(ctx context.Context, of backend.Fence) error {
+	v, err := f.replica.ReadCommitted(ctx, of.Key, false)
+	if err == nil && (v.Holder() == "" || v.Token != of.Token) {
+		return backend.Errorf(backend.LockLost, of.Key, "token %d does not hold the lock; acquire it again", of.Token)
+	}
+	return err
 }
 
 // outdatedError returns the error for a fence whose token has been superseded.

@@ -62,8 +62,9 @@ func (s *Service) Put(ctx context.Context, key string, value []byte, opts backen
 	c := register.Change{Kind: register.Put, Data: append([]byte(nil), value...), Flags: opts.Flags, Expires: opts.ExpiresAfter, Fences: fencesOf(opts.Fence)}
 	c.Index, c.If = opts.If.Index()
 	c.MayKeepIndex = opts.MayKeepIndex
-	res, err := s.replica.AdmitAndWrite(ctx, key, c)
-	return res.Index, err
+	return s.write(ctx, c, backend.TxnOp{
+		Verb: backend.VerbSet, Key: key, Value: value, Flags: opts.Flags, ExpiresAfter: opts.ExpiresAfter, Fence: opts.Fence, MayKeepIndex: opts.MayKeepIndex,
+	})
 }
 
 // Delete deletes a key.
@@ -73,7 +74,7 @@ func (s *Service) Delete(ctx context.Context, key string, opts backend.DeleteOpt
 	}
 	c := register.Change{Kind: register.Delete, Fences: fencesOf(opts.Fence)}
 	c.Index, c.If = opts.If.Index()
-	_, err := s.replica.AdmitAndWrite(ctx, key, c)
+	_, err := s.write(ctx, c, backend.TxnOp{Verb: backend.VerbDelete, Key: key, Fence: opts.Fence})
 	return err
 }
 

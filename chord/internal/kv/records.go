@@ -110,7 +110,7 @@ func (s *Service) changeInternal(ctx context.Context, prefix string, ops []backe
 		}
 		ops[i].Key = prefix + ops[i].Key
 	}
-	_, err = s.replica.Coordinator().Run(s.replica.Registers(ctx), s.toOps(ops))
+	_, err = s.replica.Coordinator().Run(s.replica.Registers(ctx), s.toOps(ops, nil))
 	return core.WithoutKey(core.ToBackendError(err, backend.TxnConflict))
 }
 

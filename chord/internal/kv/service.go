@@ -41,10 +41,12 @@ type Lister interface {
 
 // Fencer is the part of fencing.Fencer that this package uses.
 type Fencer interface {
+	Enforces(of backend.Fence) bool
 	InForce(lock string) uint64
 	Outdated(of backend.Fence) bool
 	RecordRefusal(counter string, r *register.Refusal)
 	Refresh(ctx context.Context, lock string) error
+	Unraised(ctx context.Context, of backend.Fence) (bool, error)
 }
 
 // Options are the settings of a service. Only tests change them.

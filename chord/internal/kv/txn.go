@@ -28,6 +28,12 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 	if err := s.core.Limits.CheckTxn(ops); err != nil {
 		return nil, err
 	}
+	s.spendAllowance(ctx, ops...)
+	return s.admitAndRun(ctx, ops)
+}
+
+// admitAndRun runs valid operations as one transaction.
+func (s *Service) admitAndRun(ctx context.Context, ops []backend.TxnOp) (*backend.TxnResult, error) {
 	ctx, err := s.core.BindTerm(ctx, "")
 	if err != nil {
 		return nil, err
@@ -41,7 +47,6 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 		return nil, err
 	}
 	defer pass.Leave()
-	s.spendAllowance(ctx, ops...)
 	res, err := s.runOrForward(ctx, pass, ops)
 	if err == nil && acquiresLock(ops) {
 		s.beginTakeover()
@@ -51,7 +56,8 @@ func (s *Service) Txn(ctx context.Context, ops []backend.TxnOp) (*backend.TxnRes
 
 // runOrForward runs an admitted transaction at the node that should coordinate it.
 func (s *Service) runOrForward(ctx context.Context, pass *admission.Pass, ops []backend.TxnOp) (*backend.TxnResult, error) {
-	if mayForward(ops) {
+	checksLock := func(op backend.TxnOp) bool { return !s.fencing.Enforces(op.Fence) } // A member of 0.7.0 would not.
+	if mayForward(ops) && !slices.ContainsFunc(ops, checksLock) {
 		if s.holdsVotes() {
 			return s.runAtMember(ctx, pass, ops, false)
 		}
@@ -70,7 +76,11 @@ func (m metered) ChargeResults(bytes int) error { return admission.ChargeResult(
 
 // run runs a transaction with this node as its coordinator.
 func (s *Service) run(ctx context.Context, r txn.Registers, ops []backend.TxnOp) (*backend.TxnResult, error) {
-	txnOps := s.toOps(ops)
+	unraised, err := s.unraised(ctx, ops)
+	if err != nil {
+		return nil, err
+	}
+	txnOps := s.toOps(ops, unraised)
 	for i := range txnOps {
 		if op := &txnOps[i]; op.Fenced { // no shard sees this write, so record its rejection here
 			s.fencing.RecordRefusal("refused", &register.Refusal{Key: op.Key, From: s.core.ID.Node(), Fence: op.Fence, InForce: s.fencing.InForce(op.Fence.Key)})
@@ -79,15 +89,17 @@ func (s *Service) run(ctx context.Context, r txn.Registers, ops []backend.TxnOp)
 	results, err := s.replica.Coordinator().Run(r, txnOps)
 	if txn.KindOf(err) == txn.Fenced {
 		// Nothing was changed. Refresh the fences and run again, so that the error names each outdated
-		// operation.
+		// operation. The other fences may have been dropped, so this run checks their locks.
+		unraised = map[backend.Fence]bool{}
 		for i := range ops {
 			if lock := ops[i].Fence.Key; lock != "" {
+				unraised[ops[i].Fence] = true
 				if err := s.fencing.Refresh(ctx, lock); err != nil {
 					return nil, err
 				}
 			}
 		}
-		results, err = s.replica.Coordinator().Run(r, s.toOps(ops))
+		results, err = s.replica.Coordinator().Run(r, s.toOps(ops, unraised))
 	}
 	if err != nil {
 		return nil, core.ToBackendError(err, backend.TxnConflict)
@@ -101,12 +113,12 @@ func (s *Service) run(ctx context.Context, r txn.Registers, ops []backend.TxnOp)
 }
 
 // toOps converts ops to the form that package txn takes.
-func (s *Service) toOps(ops []backend.TxnOp) []txn.Op {
+func (s *Service) toOps(ops []backend.TxnOp, unraised map[backend.Fence]bool) []txn.Op {
 	txnOps := make([]txn.Op, len(ops))
 	for i := range ops {
 		op := &ops[i]
 		txnOps[i] = txn.Op{Verb: verbs[op.Verb], Key: op.Key, Data: op.Value, Flags: op.Flags, Index: op.Index, Session: sessionID(op.Session), Fence: register.Fence(op.Fence), Fenced: s.fencing.Outdated(op.Fence)}
-		txnOps[i].MayKeepIndex = op.MayKeepIndex
+		txnOps[i].MayKeepIndex, txnOps[i].Unraised = op.MayKeepIndex, unraised[op.Fence]
 		if op.Verb == backend.VerbSet || op.Verb == backend.VerbCAS {
 			txnOps[i].Expires = op.ExpiresAfter
 		}
@@ -277,13 +289,7 @@ func (t *transaction) Delete(ctx context.Context, key string, opts backend.Delet
 // Commit implements backend.Tx.
 func (t *transaction) Commit(ctx context.Context) error {
 	return t.end(ctx, func() error {
-		return t.inTerm(ctx, "", t.admitted("", func(r replica.Registers) error {
-			if err := t.service.forwardCommit(r, t.tx); err != errNotForwarded {
-				return err
-			}
-			_, err := t.tx.Commit(r)
-			return err
-		}))
+		return t.inTerm(ctx, "", t.admitted("", func(r replica.Registers) error { return t.service.commit(r, t.tx) }))
 	})
 }
 

@@ -1,6 +1,10 @@
 package hostkeys
 
-import "time"
+import (
+	"time"
+
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
+)
 
 // This file and tables.go hold what we assume about Vault and OpenBao, which promise none of it. Compare both with each
 // of their releases, together with the statements in package hostsql, which also names the supported versions.
@@ -10,7 +14,7 @@ const (
 	// Core holds the keys that hosts need to unseal, to change their role, and to report their health.
 	Core = "core/"
 	// ActiveLock is the lock that makes a server active.
-	ActiveLock = "core/lock"
+	ActiveLock = ringkeys.HostLock
 	// ShortLock is our own. It lets a standby end the ActiveLock of a dead machine early; see package pgsocket.
 	ShortLock = "core/short-lock"
 	// InitLock is the lock under which hosts initialize the storage. It does not make a server active, and OpenBao

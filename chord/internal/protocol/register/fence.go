@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/chord-plugin/chord-plugin/chord/ring"
+	"github.com/chord-plugin/chord-plugin/internal/base/ringkeys"
 )
 
 // Fence is the right to write that comes with a lock: the lock's key and the holder's fencing token. The
@@ -160,11 +161,13 @@ func (f Fences) classify(t *Tag, reporter ring.Node) tagState {
 	return tagDead
 }
 
-// outdated returns the first of fences that a newer fence has superseded, and the token of that newer
-// fence.
+// outdated returns the first of fences that a newer fence has superseded, and the token of that newer fence. A fence without
+// an entry counts too if its token is older than the last drop, because its sender may have missed that drop.
 func (f Fences) outdated(fences []Fence) (old Fence, inForce uint64, ok bool) {
 	for _, fence := range fences {
-		if e, known := f[fence.Key]; known && fence.Token < e.newest().Token {
+		e, known := f[fence.Key]
+		mayBeDropped := !known && fence.Token > ringkeys.FirstIdleToken && fence.Token <= f.Drop().Floor
+		if mayBeDropped || fence.Token < e.newest().Token {
 			return fence, e.InForce(), true
 		}
 	}

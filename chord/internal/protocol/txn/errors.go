@@ -123,7 +123,7 @@ var faultTexts = map[Fault]string{
 	FaultMissing: "the key " + phrase.KeyMissing, FaultExists: "the key exists", FaultIndex: "the key has a different modify index",
 	FaultSession: "the session does not exist or has ended", FaultLocked: "the key is locked, or its lock delay is running",
 	FaultNotHeld: "the key is held by another session or by none", FaultTree: "too many keys are under the prefix",
-	FaultFenced: "the fence is outdated: a newer fence of the lock is in force; stop writing",
+	FaultFenced: "the fence is outdated: its token no longer holds the lock; stop writing",
 }
 
 func (f Fault) String() string {

@@ -26,6 +26,48 @@ func (tx *Tx) Fence(f register.Fence) error {
 	return nil
 }
 
+// Fences returns the fences that the transaction depends on.
+func (tx *Tx) Fences() []register.Fence { return slices.Clone(tx.fences) }
+
+// CheckHolder makes the transaction depend on a lock itself, in place of a fence that no owner enforces. It fails with
+// Fenced unless the fence's token holds the lock.
+func (tx *Tx) CheckHolder(r Registers, f register.Fence) error {
+	if err := tx.checkUsable(r); err != nil {
+		return err
+	}
+	held, err := tx.isHeldBy(r, f)
+	if err != nil {
+		return err
+	}
+	if !held {
+		return fenced("")
+	}
+	tx.fences = slices.DeleteFunc(tx.fences, func(other register.Fence) bool { return other == f })
+	return nil
+}
+
+// isHeldBy reports whether a token holds its lock, as it did before the transaction's own writes. The commit validates that
+// read, and the holder's session with it.
+func (tx *Tx) isHeldBy(r Registers, f register.Fence) (bool, error) {
+	v, err := tx.read(r, f.Key)
+	return v.Holder() != "" && v.Token == f.Token, err
+}
+
+// addFence makes the transaction depend on the fence of op, or returns the fault that rules it out.
+func (o *oneShot) addFence(op *Op) (Fault, error) {
+	if op.Fenced {
+		return FaultFenced, nil
+	}
+	if !op.Unraised {
+		return 0, o.tx.Fence(op.Fence)
+	}
+	held, err := o.tx.isHeldBy(o.r, op.Fence)
+	if err != nil || held {
+		return 0, err
+	}
+	return FaultFenced, nil
+}
+
 // allFences returns the fences that the commit carries.
 func (tx *Tx) allFences() []register.Fence {
 	if !holds(ruleEachFence) && len(tx.fences) > 1 {

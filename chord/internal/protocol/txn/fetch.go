@@ -64,6 +64,9 @@ func (v *fetchingVoter) prefetch(ops []Op) bool {
 		if add(ops[i].Key); ops[i].Verb == Lock {
 			add(register.SessionKey(ops[i].Session))
 		}
+		if ops[i].Unraised {
+			add(ops[i].Fence.Key)
+		}
 	}
 	return len(keys) <= register.MaxBatchKeys && v.fetch(keys...) == nil
 }

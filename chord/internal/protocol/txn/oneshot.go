@@ -68,7 +68,7 @@ func fitsVote(ops []Op) bool {
 
 // isSingleChange reports whether the operation can run as one change to one register.
 func (op *Op) isSingleChange() bool {
-	return op.Verb == Set || op.Verb == CAS || op.Verb == Delete || op.Verb == DeleteCAS
+	return !op.Unraised && (op.Verb == Set || op.Verb == CAS || op.Verb == Delete || op.Verb == DeleteCAS)
 }
 
 func (c *Coordinator) runOne(r Registers, op *Op) ([]Result, error) {
@@ -202,6 +202,9 @@ func (o *oneShot) prefetch(ops []Op) error {
 		if !ops[i].Verb.blind() && !slices.Contains(keys, ops[i].Key) {
 			keys = append(keys, ops[i].Key)
 		}
+		if ops[i].Unraised && !slices.Contains(keys, ops[i].Fence.Key) {
+			keys = append(keys, ops[i].Fence.Key)
+		}
 	}
 	values := make([]register.Value, len(keys))
 	err := o.r.Each(len(keys), func(i int) error {
@@ -231,12 +234,12 @@ func (o *oneShot) get(key string) (v register.Value, own bool, err error) {
 
 // run runs one operation and records its result or its fault.
 func (o *oneShot) run(i int, op *Op) error {
-	if op.Fenced {
-		o.failed = append(o.failed, OpError{Op: i, Key: op.Key, Fault: FaultFenced})
-		return nil
-	}
-	if err := o.tx.Fence(op.Fence); err != nil {
+	switch fault, err := o.addFence(op); {
+	case err != nil:
 		return err
+	case fault != 0:
+		o.failed = append(o.failed, OpError{Op: i, Key: op.Key, Fault: fault})
+		return nil
 	}
 	switch op.Verb {
 	case Set:

@@ -78,6 +78,8 @@ type Op struct {
 	Fence register.Fence
 	// Fenced means that Fence is already known to be outdated.
 	Fenced bool
+	// Unraised means that no owner enforces Fence, so the transaction requires that its token holds the lock.
+	Unraised bool
 	// MayKeepIndex is as in register.Change.
 	MayKeepIndex bool
 }
