@@ -10,9 +10,9 @@ import (
 // is unavailable, Transact backs off and calls do again with a new transaction, until ctx ends. do should therefore have
 // no effects outside the transaction. It must leave Commit and Rollback to Transact.
 //
-// If do returns an error or panics, nothing is written. The reads of a transaction can contradict each other until it
-// commits, so Transact first checks that they were all true at one instant. Only then does it pass the error or the
-// panic on. Otherwise it calls do again.
+// If do returns an error, panics, or ignores a write that has failed, nothing is written. The reads of a transaction can
+// contradict each other until it commits, so Transact first checks that they were all true at one instant. Only then
+// does it pass the error or the panic on. Otherwise it calls do again.
 //
 // Transact never applies a transaction twice. If it cannot tell whether the commit has taken effect, it fails with
 // UnknownOutcome. After any other error, nothing has changed. A commit that has begun may take up to a second longer than
@@ -51,7 +51,7 @@ func transactOnce(ctx context.Context, store Transactional, opts TxOptions, do f
 			again = isTemporary(err)
 		}
 	}()
-	refusal := do(tx)
+	refusal := tx.refusal(do(tx))
 	returned = true
 
 	if refusal != nil {

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type recordedTx struct {
 	reads     []readCheck
 	// failure is the first error that another attempt may not meet. The function may have ignored or replaced it.
 	failure error
+	// objection is the first error after which a commit would not do what the function has asked for.
+	objection error
 }
 
 // A readCheck repeats a read in another transaction. It fails with TxnConflict if the result differs.
@@ -79,14 +82,16 @@ func (t *recordedTx) Commit(context.Context) error {
 func (t *recordedTx) Rollback(context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.failure = Errorf(Invalid, "", "Transact rolls the transaction back itself; return an error from the function instead")
-	return t.failure
+	err := Errorf(Invalid, "", "Transact rolls the transaction back itself; return an error from the function instead")
+	t.objection = cmp.Or[error](t.objection, err)
+	return err
 }
 
 func (t *recordedTx) write(ctx context.Context, key string, call func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := call(); err != nil {
+		t.objection = cmp.Or(t.objection, err)
 		return t.noteFailure(ctx, err)
 	}
 	t.written[key] = true
@@ -110,6 +115,16 @@ func (t *recordedTx) noteFailure(ctx context.Context, err error) error {
 		t.failure = err
 	}
 	return err
+}
+
+// refusal returns why the transaction must not commit, or nil. result is what the function has returned.
+func (t *recordedTx) refusal(result error) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if result != nil {
+		return result
+	}
+	return t.objection
 }
 
 // commit commits the transaction, unless one of its calls has failed.
