@@ -1,15 +1,29 @@
-// Package backend defines the storage interface between chord-plugin and its hosts: a linearizable
-// key/value store with optional transactions, watches, a change feed, sessions, locks and fencing. The
-// types, operations, error codes and limits in this package are together called the contract.
+// Package backend is the Go API of chord-plugin: a linearizable key/value store with transactions and locks.
 //
-// The ring, the in-memory backend, the plugin client and the HTTP client all implement Backend. Package
-// backendtest is the conformance suite that each of them passes.
+// Get a [Store] from plugin.Open, or from memory.New in a test. Most programs need only these calls:
 //
-// Most services need little more than these functions, which work on every Backend:
+//	store.Get      reads a key
+//	store.Put      writes a key, optionally with a condition or a lifetime
+//	store.Delete   removes a key
+//	Items          iterates over the entries under a prefix
+//	Modify         reads, changes and stores a value, safely among many writers
+//	Transact       does the same for several keys, in a transaction
+//	PopUnder       takes a job from a queue
+//	Follow         yields the entries under a prefix, and then their changes
+//	store.Lock     waits for a lock
+//	store.TryLock  acquires a lock if it is free
+//	FenceOf        makes a write conditional on a held lock
+//	Lead           elects a leader, and fences off its predecessors
 //
-//	Modify   reads, changes and stores a value, safely among many writers
-//	Follow   yields the entries under a prefix, and then their changes
-//	Lead     elects a leader, and fences off its predecessors
+// Every error of the store is an [*Error], and matches one of the sentinels such as [ErrConflict]. Only after
+// [ErrUnknownOutcome] may a write that has failed take effect.
+//
+// # Implementing a backend
+//
+// The types, operations, error codes and limits in this package are together called the contract. A backend implements
+// [Backend] and any of the other interfaces that make up a Store; see [CapabilitiesOf]. The functions and methods whose
+// names begin with Check validate its arguments. Package backendtest is the conformance suite, which the ring, the
+// in-memory store, the plugin's client and the HTTP client all pass.
 //
 // This package depends on no other module.
 //

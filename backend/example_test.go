@@ -6,15 +6,97 @@ import (
 	"fmt"
 	"log"
 	"strconv"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/backend/memory"
 )
 
-// These examples use the in-memory backend. The result of plugin.Open or httpapi.NewClient has the same methods.
+// These examples use the in-memory store. The result of plugin.Open or httpapi.NewClient is a backend.Store too.
+
+// This program writes, reads, lists and deletes keys.
+func Example() {
+	ctx := context.Background()
+	var store backend.Store = memory.New(backend.DefaultLimits())
+	defer store.Close()
+
+	for _, name := range []string{"ada", "bob"} {
+		if _, err := store.Put(ctx, "logins/"+name, []byte("token"), backend.PutOptions{ExpiresAfter: time.Hour}); err != nil {
+			log.Fatal(err)
+		}
+	}
+	if err := store.Delete(ctx, "logins/bob", backend.DeleteOptions{}); err != nil {
+		log.Fatal(err)
+	}
+	e, err := store.Get(ctx, "logins/bob", backend.GetOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("bob is logged in:", e != nil)
+	for e, err := range backend.Items(ctx, store, "logins/") {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(e.Key, "is", string(e.Value))
+	}
+	// Output:
+	// bob is logged in: false
+	// logins/ada is token
+}
+
+// This transaction moves a value to another key. If another writer comes first, the function runs again.
+func ExampleTransact() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	if _, err := store.Put(ctx, "cart/42", []byte("tea"), backend.PutOptions{}); err != nil {
+		log.Fatal(err)
+	}
+	for range 2 {
+		err := backend.Transact(ctx, store, backend.TxOptions{}, func(tx backend.Tx) error {
+			cart, err := tx.Get(ctx, "cart/42")
+			if err != nil {
+				return err
+			}
+			if cart == nil {
+				return errors.New("the cart is empty")
+			}
+			if err := tx.Put(ctx, "orders/42", cart.Value, backend.PutOptions{}); err != nil {
+				return err
+			}
+			return tx.Delete(ctx, "cart/42", backend.DeleteOptions{})
+		})
+		fmt.Println("error:", err)
+	}
+	// Output:
+	// error: <nil>
+	// error: the cart is empty
+}
+
+// Any number of workers can run this loop, and each job goes to one of them.
+func ExamplePopUnder() {
+	ctx := context.Background()
+	store := memory.New(backend.DefaultLimits())
+	defer store.Close()
+	if err := backend.Update(ctx, store, map[string][]byte{"jobs/1": []byte("wash"), "jobs/2": []byte("dry")}); err != nil {
+		log.Fatal(err)
+	}
+	for {
+		job, err := backend.PopUnder(ctx, store, "jobs/")
+		if job == nil {
+			fmt.Println("error:", err)
+			return
+		}
+		fmt.Println(string(job.Value))
+	}
+	// Output:
+	// wash
+	// dry
+	// error: <nil>
+}
 
 // This transaction renames a key, unless somebody has changed it or taken the new name.
-func Example_transaction() {
+func ExampleTransactional() {
 	ctx := context.Background()
 	store := memory.New(backend.DefaultLimits())
 	defer store.Close()
@@ -132,7 +214,7 @@ func ExampleTryLocker() {
 }
 
 // A fence stops the writes of a process that has lost its lock and does not know it yet. Lead takes these steps for you.
-func Example_fencedLock() {
+func ExampleFencer() {
 	ctx := context.Background()
 	store := memory.New(backend.DefaultLimits())
 	defer store.Close()
@@ -168,7 +250,7 @@ func Example_fencedLock() {
 
 // To follow a prefix, take a cursor before you read its keys, and then read each key that the feed reports. Follow takes
 // these steps for you.
-func Example_changeFeed() {
+func ExampleChangeFeed() {
 	ctx := context.Background()
 	store := memory.New(backend.DefaultLimits())
 	defer store.Close()
