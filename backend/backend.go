@@ -27,10 +27,15 @@ type Backend interface {
 
 	// Pop atomically reads and deletes key. It returns nil if the key does not exist. Use PopOr to supply a
 	// fallback value.
+	//
+	// Once its delete has begun, Pop waits up to five seconds beyond the end of ctx for the result, so a cancellation loses
+	// no value. If the outcome is unknown even then, it returns the entry together with UnknownOutcome: the key may be
+	// gone, but it may also remain, or have gone to another caller. Only the value of a key that is overwritten
+	// constantly can be missing from that result.
 	Pop(ctx context.Context, key string) (*Entry, error)
 
-	// PopItem pops an arbitrary live key, even a lock. It returns nil if there are no keys. Use PopUnder to limit it to a
-	// prefix.
+	// PopItem pops an arbitrary live key, even a lock. It returns nil if there are no keys, and is otherwise like Pop.
+	// Use PopUnder to limit it to a prefix.
 	PopItem(ctx context.Context) (*Entry, error)
 
 	// List returns the keys under a prefix as one atomic snapshot.

@@ -56,24 +56,14 @@ func Values(ctx context.Context, b Backend, prefix string) iter.Seq2[[]byte, err
 
 // GetOr returns the value of key, or fallback if the key does not exist.
 func GetOr(ctx context.Context, b Backend, key string, fallback []byte) ([]byte, error) {
-	return valueOr(fallback)(b.Get(ctx, key, GetOptions{}))
-}
-
-// PopOr atomically reads and deletes key. It returns the value, or fallback if the key did not exist.
-func PopOr(ctx context.Context, b Backend, key string, fallback []byte) ([]byte, error) {
-	return valueOr(fallback)(b.Pop(ctx, key))
-}
-
-func valueOr(fallback []byte) func(*Entry, error) ([]byte, error) {
-	return func(e *Entry, err error) ([]byte, error) {
-		switch {
-		case err != nil:
-			return nil, err
-		case e == nil:
-			return fallback, nil
-		}
-		return e.Value, nil
+	e, err := b.Get(ctx, key, GetOptions{})
+	switch {
+	case err != nil:
+		return nil, err
+	case e == nil:
+		return fallback, nil
 	}
+	return e.Value, nil
 }
 
 // NextPage returns the limit for the page that follows page, which was fetched with q. It aims at

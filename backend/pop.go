@@ -1,52 +1,76 @@
 package backend
 
-import "context"
+import (
+	"context"
 
-// PopUnder atomically reads and deletes some key that begins with prefix, and returns nil if there is none. Unlike
-// Backend.PopItem, it never takes a key that is held as a lock. It tries the keys in byte order.
-func PopUnder(ctx context.Context, b Backend, prefix string) (*Entry, error) {
-	for {
-		popped, err := popFirstUnder(ctx, b, prefix)
-		if CodeOf(err) != Conflict || ctx.Err() != nil {
-			return popped, WithContextError(ctx, err)
-		}
-	}
-}
+	"github.com/chord-plugin/chord-plugin/internal/base/grace"
+)
 
-// popFirstUnder makes one pass over the keys. It fails with Conflict if it has lost some to other callers, and found no
-// other. More may have been added in the meantime.
-func popFirstUnder(ctx context.Context, b Backend, prefix string) (popped *Entry, err error) {
-	var lostRace error
-	walk(ctx, b, ListQuery{Prefix: prefix, Limit: FirstPage}, func(item *ListItem, listErr error) bool {
-		if listErr != nil {
-			err = listErr
-			return false
-		}
-		popped, err = popUnlessHeld(ctx, b, item.Name)
-		if CodeOf(err) == Conflict {
-			lostRace, err = err, nil
-		}
-		return popped == nil && err == nil
-	})
-	if popped == nil && err == nil {
-		return nil, lostRace
-	}
-	return popped, err
-}
-
-// popUnlessHeld pops a key, or returns nil if it is held as a lock. It fails with Conflict if another caller is faster.
-func popUnlessHeld(ctx context.Context, b Backend, key string) (*Entry, error) {
-	e, err := b.Get(ctx, key, GetOptions{})
+// PopOr atomically reads and deletes key. It returns the value, or fallback if the key did not exist. Like Backend.Pop, it
+// returns a value that it may have deleted together with UnknownOutcome.
+func PopOr(ctx context.Context, b Backend, key string, fallback []byte) ([]byte, error) {
+	e, err := b.Pop(ctx, key)
 	switch {
+	case e != nil:
+		return e.Value, err
 	case err != nil:
 		return nil, err
+	}
+	return fallback, nil
+}
+
+// PopUnder atomically reads and deletes some key that begins with prefix, and returns nil if there is none. Unlike
+// Backend.PopItem, it never takes a key that is held as a lock. Like Backend.Pop, it finishes a delete that it has begun
+// although ctx ends, and returns an entry that it may have deleted together with UnknownOutcome.
+//
+// A single caller takes the keys in byte order, so name the jobs of a queue by their time. Rivals spread over the first
+// keys, at most 1,000, and all keep returning to the very first.
+func PopUnder(ctx context.Context, b Backend, prefix string) (*Entry, error) {
+	q, leave := queues.Join(target{b, prefix})
+	defer func() { leave(q.relevantFor()) }()
+	p := q.enter(b, prefix)
+	defer q.exit()
+	for {
+		e, isEmpty, err := p.attempt(ctx)
+		if isEmpty || e != nil || err != nil && (CodeOf(err) != Conflict || ctx.Err() != nil) {
+			return e, WithContextError(ctx, err)
+		}
+	}
+}
+
+// A popper is one call of PopUnder.
+type popper struct {
+	store  Backend
+	prefix string
+	queue  *queue
+	// listingsBefore counts the queue's listings that began before the call did.
+	listingsBefore uint64
+	// held has the keys that the call has found held as locks.
+	held map[string]bool
+}
+
+// attempt tries to pop one key. It fails with Conflict if another caller is faster.
+func (p *popper) attempt(ctx context.Context) (e *Entry, isEmpty bool, err error) {
+	key, err := p.queue.claim(ctx, p)
+	if err != nil || key == "" {
+		return nil, err == nil, err
+	}
+	defer func() { p.queue.release(key, e != nil, CodeOf(err) == Conflict) }()
+	e, err = p.store.Get(ctx, key, GetOptions{})
+	switch {
+	case err != nil:
+		return nil, false, err
 	case e == nil:
-		return nil, Errorf(Conflict, key, "another caller has deleted the key; try again")
+		return nil, false, Errorf(Conflict, key, "another caller has deleted the key; try again")
 	case e.Session != "":
-		return nil, nil
+		p.held[key] = true
+		return nil, false, nil
 	}
-	if err := b.Delete(ctx, key, DeleteOptions{If: IfIndex(e.ModifyIndex)}); err != nil {
-		return nil, err
+	ctx, cancel := grace.Extend(ctx, grace.Pop)
+	defer cancel()
+	err = p.store.Delete(ctx, key, DeleteOptions{If: IfIndex(e.ModifyIndex)})
+	if err != nil && CodeOf(err) != UnknownOutcome {
+		return nil, false, err
 	}
-	return e, nil
+	return e, false, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
 	"github.com/chord-plugin/chord-plugin/internal/admission"
+	"github.com/chord-plugin/chord-plugin/internal/popping"
 )
 
 // Get reads a key with GET /v1/kv/KEY.
@@ -54,16 +55,16 @@ func (c *Client) Delete(ctx context.Context, key string, opts backend.DeleteOpti
 	return err
 }
 
-// Pop reads and deletes a key with POST /v1/chord/pop/KEY.
+// Pop reads a key and deletes that version. If other writers intervene repeatedly, it uses POST /v1/chord/pop/KEY.
 func (c *Client) Pop(ctx context.Context, key string) (*backend.Entry, error) {
 	spec := keyCall(http.MethodPost, "/v1/chord/pop/", key)
 	spec.allowNotFound = true
-	return c.fetchEntry(ctx, spec)
+	return popping.Key(ctx, c, key, func(ctx context.Context) (*backend.Entry, error) { return c.fetchEntry(ctx, spec) })
 }
 
-// PopItem reads and deletes an arbitrary key with POST /v1/chord/popitem.
+// PopItem lists a few keys, and pops one of them.
 func (c *Client) PopItem(ctx context.Context) (*backend.Entry, error) {
-	return c.fetchEntry(ctx, call{method: http.MethodPost, path: "/v1/chord/popitem", allowNotFound: true})
+	return popping.Any(ctx, c)
 }
 
 // List lists names or entries with GET /v1/chord/list.

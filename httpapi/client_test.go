@@ -36,6 +36,8 @@ func reads(ctx context.Context, c *Client) map[string]error {
 	out := map[string]error{}
 	_, out["Get"] = c.Get(ctx, "k", backend.GetOptions{})
 	_, out["List"] = c.List(ctx, backend.ListQuery{})
+	_, out["Pop"] = c.Pop(ctx, "k") // A pop reads first, and changes nothing if that fails.
+	_, out["PopItem"] = c.PopItem(ctx)
 	_, out["Status"] = c.Status(ctx)
 	_, out["Verify"] = c.Verify(ctx, backend.VerifyQuery{})
 	return out
@@ -45,8 +47,6 @@ func changes(ctx context.Context, c *Client) map[string]error {
 	out := map[string]error{}
 	_, out["Put"] = c.Put(ctx, "k", []byte("v"), backend.PutOptions{})
 	out["Delete"] = c.Delete(ctx, "k", backend.DeleteOptions{})
-	_, out["Pop"] = c.Pop(ctx, "k")
-	_, out["PopItem"] = c.PopItem(ctx)
 	_, out["Remove"] = c.Remove(ctx, backend.RemoveRequest{Names: []string{"b"}})
 	_, out["Verify with repair"] = c.Verify(ctx, backend.VerifyQuery{Repair: true})
 	return out
@@ -371,7 +371,11 @@ func TestResponseOverTheClientsLimit(t *testing.T) {
 	_, err = c.Get(t.Context(), "k", backend.GetOptions{})
 	require.ErrorIs(t, err, backend.ErrTooLarge)
 	_, err = c.Pop(t.Context(), "k")
-	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
+	require.ErrorIs(t, err, backend.ErrTooLarge)
+	c.maxResponse = 10_000
+	e, err := c.Pop(t.Context(), "k")
+	require.NoError(t, err)
+	require.Len(t, e.Value, 1000)
 }
 
 // TestPutDoesNotRetainTheValue modifies the slice as soon as Put has returned.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chord-plugin/chord-plugin/backend"
+	"github.com/chord-plugin/chord-plugin/internal/popping"
 )
 
 var (
@@ -31,12 +32,14 @@ func (c *Client) Delete(ctx context.Context, key string, opts backend.DeleteOpti
 
 // Pop atomically reads and deletes key.
 func (c *Client) Pop(ctx context.Context, key string) (*backend.Entry, error) {
-	return call(ctx, c, key, func(p *process) (*backend.Entry, error) { return p.Pop(ctx, key) })
+	return popping.Key(ctx, c, key, func(ctx context.Context) (*backend.Entry, error) {
+		return call(ctx, c, key, func(p *process) (*backend.Entry, error) { return p.Pop(ctx, key) })
+	})
 }
 
 // PopItem pops an arbitrary key, which may be a lock. backend.PopUnder limits it to a prefix.
 func (c *Client) PopItem(ctx context.Context) (*backend.Entry, error) {
-	return call(ctx, c, "", func(p *process) (*backend.Entry, error) { return p.PopItem(ctx) })
+	return popping.Any(ctx, c)
 }
 
 // List returns the keys under a prefix. The result is streamed, so it may exceed the maximum message size.

@@ -44,6 +44,24 @@ func connectTo(t *testing.T, rpc proto.BackendClient, clock locking.Clock) *proc
 	return c
 }
 
+// A Client pops with a read and a delete, so the conformance suite does not reach these calls of other hosts.
+func TestPopsInOneRequest(t *testing.T) {
+	t.Parallel()
+	c, _ := connect(t, memory.New(backend.DefaultLimits()), nil)
+	for _, pop := range []func(context.Context) (*backend.Entry, error){
+		func(ctx context.Context) (*backend.Entry, error) { return c.Pop(ctx, "k") },
+		c.PopItem,
+	} {
+		index, err := c.Put(t.Context(), "k", []byte("v"), backend.PutOptions{Flags: 7})
+		require.NoError(t, err)
+		for _, want := range []*backend.Entry{{Key: "k", Value: []byte("v"), Flags: 7, CreateIndex: index, ModifyIndex: index}, nil} {
+			e, err := pop(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, want, e)
+		}
+	}
+}
+
 // The contract holds under a fake clock, which lets the timed cases run quickly. It also holds with a plugin that
 // announces no capabilities.
 func TestConformanceInProcess(t *testing.T) {
@@ -55,7 +73,7 @@ func TestConformanceInProcess(t *testing.T) {
 			backendtest.RunWith(t, func(t *testing.T) backend.Backend {
 				c, _ := connect(t, limited{memory.NewWithClock(backend.DefaultLimits(), &clock), can}, &clock)
 				require.Equal(t, can, c.Capabilities())
-				return c
+				return &Client{only: c}
 			}, backendtest.Options{Must: can, Advance: clock.Advance, Patience: 2 * time.Second})
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/chord-plugin/chord-plugin/backend"
 )
@@ -30,6 +31,17 @@ var popFaults = []fault{
 			}
 			w.enter()
 			return e, h.Backend.Delete(ctx, key, backend.DeleteOptions{})
+		}
+	}},
+	{name: "a canceled Pop drops its value", caught: []string{"a canceled pop loses no value"}, waits: true, breaks: func(h *hooks) {
+		h.pop = func(ctx context.Context, key string) (*backend.Entry, error) {
+			e, err := h.Backend.Pop(ctx, key)
+			select {
+			case <-time.After(time.Millisecond):
+				return e, err
+			case <-ctx.Done():
+				return nil, backend.Errorf(backend.UnknownOutcome, key, "no answer: %w", ctx.Err())
+			}
 		}
 	}},
 	{name: "Pop of a missing key is an empty entry", caught: []string{"Pop of a missing key returns nil without an error"}, breaks: func(h *hooks) {

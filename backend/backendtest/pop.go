@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -47,6 +48,26 @@ var popCases = []testCase{
 		c.put("before", "stays")
 		c.popConcurrently(func(ctx context.Context) (*backend.Entry, error) { return backend.PopUnder(ctx, c.b, c.key("item")) })
 		require.Equal(c, "stays", string(c.get("before").Value))
+	}},
+	{"a canceled pop loses no value", func(c *check) {
+		c.drain()
+		for name, pop := range map[string]func(ctx context.Context, key string) (*backend.Entry, error){
+			"Pop":      c.b.Pop,
+			"PopItem":  func(ctx context.Context, _ string) (*backend.Entry, error) { return c.b.PopItem(ctx) },
+			"PopUnder": func(ctx context.Context, key string) (*backend.Entry, error) { return backend.PopUnder(ctx, c.b, key) },
+		} {
+			c.put(name, "job")
+			c.cancelLaterAndLater(func(ctx context.Context) (done bool) {
+				e, err := pop(ctx, c.key(name))
+				if e == nil {
+					require.Error(c, err, name)
+					require.NotEqual(c, backend.UnknownOutcome, backend.CodeOf(err), "%s: %v", name, err)
+					require.Equal(c, "job", string(c.get(name).Value), "%s: %v", name, err)
+				}
+				return e != nil
+			})
+			require.NoError(c, c.b.Delete(c.ctx, c.key(name), backend.DeleteOptions{}))
+		}
 	}},
 	{"Pop of a missing key returns nil without an error", func(c *check) {
 		e, err := c.b.Pop(c.ctx, c.key("none"))
@@ -107,6 +128,17 @@ var popCases = []testCase{
 			c.missing(name)
 		}
 	}},
+}
+
+// cancelLaterAndLater repeats a call until it is done. Its context is canceled a little later each time.
+func (c *check) cancelLaterAndLater(call func(context.Context) (done bool)) {
+	for delay, done := 10*time.Microsecond, false; !done; delay += delay / 2 {
+		ctx, cancel := context.WithCancel(c.ctx)
+		timer := time.AfterFunc(delay, cancel)
+		done = call(ctx)
+		timer.Stop()
+		cancel()
+	}
 }
 
 // drain pops every key in the backend. No other case runs at the same time.

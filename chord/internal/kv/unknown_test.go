@@ -49,8 +49,8 @@ func testStopDuringVote(t *testing.T) {
 	require.Equal(t, value, nodes[1].Get(t, "a"))
 }
 
-// The other owners serve Pop's read, but cannot store its delete. Another Pop may still get the entry, so this one
-// must not return it.
+// The other owners serve Pop's read, but cannot store its delete. That may still take effect, and nobody else would
+// then get the entry.
 func TestPopWithUnknownOutcome(t *testing.T) { ringtest.Virtual(t, testPopWithUnknownOutcome) }
 
 func testPopWithUnknownOutcome(t *testing.T) {
@@ -72,5 +72,5 @@ func testPopWithUnknownOutcome(t *testing.T) {
 	}
 	entry, err := nodes[0].kv.Pop(ringtest.Within(t, time.Second), "k")
 	require.ErrorIs(t, err, backend.ErrUnknownOutcome)
-	require.Nil(t, entry)
+	require.Equal(t, "v", string(entry.Value))
 }
