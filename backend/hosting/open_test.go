@@ -36,7 +36,7 @@ func TestPluginDies(t *testing.T) {
 	_, err = small.Get(ctx, "k")
 	require.NoError(t, err)
 	require.NoError(t, small.Put("small", nil, false))
-	require.NoError(t, blind.Put("blind", nil, false))
+	require.NoError(t, blind.Put("blind", nil, true)) // The fence of the old lock would refuse it.
 
 	old := clientOf(t, s)
 	require.NoError(t, syscall.Kill(old.PID(), syscall.SIGKILL))
@@ -51,10 +51,13 @@ func TestPluginDies(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, e, "another process")
 	require.NotEqual(t, old.PID(), clientOf(t, s).PID())
-	require.ErrorIs(t, s.Put(ctx, "k", nil, false), backend.ErrFenced, "the new plugin has never heard of the lock")
+	var refusal *backend.Error
+	require.ErrorAs(t, small.Commit(ctx), &refusal)
+	require.Len(t, refusal.Ops, 2)
+	require.ElementsMatch(t, []backend.Code{backend.Conflict, backend.Fenced}, []backend.Code{refusal.Ops[0].Code, refusal.Ops[1].Code},
+		"the new plugin checks what it read, and has never heard of the lock")
 	_, err = lock.Lock(nil)
 	require.NoError(t, err)
-	require.ErrorIs(t, small.Commit(ctx), backend.ErrTxnConflict, "the new plugin checks what it read")
 	require.NoError(t, s.Put(ctx, "k", nil, false))
 	require.NoError(t, blind.Commit(ctx), "it had no state in the plugin that died")
 	require.NoError(t, lock.Unlock())
