@@ -51,7 +51,7 @@ func TestGoPrograms(t *testing.T) {
 func TestGoPageQuotesTheExamples(t *testing.T) {
 	unindent := func(code string) string { return strings.ReplaceAll(code, "\t", "") }
 	var sources []string
-	for _, file := range []string{"examples/service/main.go", "examples/service/http.go", "examples/service/tick.go", "examples/service/main_test.go", "backend/example_test.go"} {
+	for _, file := range []string{"examples/service/main.go", "examples/service/http.go", "examples/service/tick.go", "examples/service/main_test.go", "backend/example_test.go", "backend/recipes_test.go"} {
 		text, err := os.ReadFile(filepath.Join("../..", file))
 		require.NoError(t, err)
 		sources = append(sources, unindent(string(text)))
