@@ -213,19 +213,16 @@ func checkOfGet(key string, e *Entry) readCheck {
 // checkOfList ignores the names in own, which the transaction's writes may have added to the page or removed from it.
 func checkOfList(q ListQuery, page *ListResult, own map[string]bool) readCheck {
 	seen, hadMore := sightingsOf(page, own), page.More
-	if q.Limit > 0 {
-		q.Limit = max(q.Limit, q.Limit+len(own)) // The sum may overflow.
-	}
+	q.Limit, q.Bytes = len(seen)+len(own)+1, 0 // This page reaches beyond the first, however that one was bounded.
 	return func(ctx context.Context, tx Tx) error {
 		again, err := tx.List(ctx, q)
 		if err != nil {
 			return err
 		}
 		now := sightingsOf(again, own)
-		if hadMore {
-			now = now[:min(len(now), len(seen))]
-		}
-		if !slices.Equal(now, seen) || len(own) == 0 && again.More != hadMore {
+		hasMore := len(now) > len(seen)
+		sameEnd := hasMore == hadMore || hadMore && (again.More || len(own) > 0)
+		if !sameEnd || len(now) < len(seen) || !slices.Equal(now[:len(seen)], seen) {
 			return errReadChanged(q.Prefix)
 		}
 		return nil

@@ -73,11 +73,14 @@ func TestTransactPassesOnAFailureOnConsistentReads(t *testing.T) {
 	calls := 0
 	work := func(tx backend.Tx) {
 		calls++
+		require.LessOrEqual(t, calls, 2, "the reads were consistent")
 		require.NoError(t, tx.Delete(ctx, "d/1", backend.DeleteOptions{}))
 		require.NoError(t, tx.Delete(ctx, "d/sub/1", backend.DeleteOptions{}))
 		require.NoError(t, tx.Put(ctx, "d/25", []byte("new"), backend.PutOptions{}))
 		for limit := range 7 {
 			_, err := tx.List(ctx, backend.ListQuery{Prefix: "d/", Separator: "/", Limit: limit, Values: limit%2 == 0})
+			require.NoError(t, err)
+			_, err = tx.List(ctx, backend.ListQuery{Prefix: "d/", Bytes: 4 * limit})
 			require.NoError(t, err)
 		}
 		for _, key := range []string{"d/1", "d/2", "d/25", "missing"} {
