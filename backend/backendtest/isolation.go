@@ -1,6 +1,7 @@
 package backendtest
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"sync/atomic"
@@ -11,6 +12,31 @@ import (
 )
 
 var isolationCases = []testCase{
+	{"Transact returns the error of its function only if the reads still hold", func(c *check) {
+		for _, writes := range []bool{false, true} {
+			c.put("a", "old")
+			c.put("b", "old")
+			calls, refusal := 0, errors.New("the function refuses")
+			err := backend.Transact(c.ctx, c.b.(backend.Transactional), backend.TxOptions{}, func(tx backend.Tx) error {
+				calls++
+				a, err := tx.Get(c.ctx, c.key("a"))
+				if err == nil && writes {
+					err = tx.Put(c.ctx, c.key("written"), nil, backend.PutOptions{})
+				}
+				if calls == 1 {
+					c.commit(c.set("a", "new"), c.set("b", "new"))
+				}
+				_, listErr := tx.List(c.ctx, backend.ListQuery{Prefix: c.prefix, Values: true})
+				if err := errors.Join(err, listErr); err != nil {
+					return err
+				}
+				return fmt.Errorf("%w at %s", refusal, a.Value)
+			})
+			require.ErrorIs(c, err, refusal)
+			require.ErrorContains(c, err, "at new")
+			c.missing("written")
+		}
+	}},
 	{"a transaction whose reads have changed cannot commit", func(c *check) {
 		for _, tc := range []struct {
 			name   string

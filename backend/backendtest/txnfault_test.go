@@ -243,6 +243,7 @@ var txFaults = []fault{
 		})
 	}},
 	{name: "the reads of a transaction are not validated", caught: []string{
+		"Transact returns the error of its function only if the reads still hold",
 		"a transaction whose reads have changed cannot commit", "only one of two transactions that read and write one key commits", "write skew is refused",
 		"a read-only transaction that commits saw one instant", "transactions are strictly serializable", "interactive bank transfers keep the total", "a transaction ends only once",
 	}, breaks: func(h *hooks) {
