@@ -8,6 +8,6 @@
 // The operations that started before the first sign of overload can still time out; limit.go then lowers the limit.
 //
 // A node has one gate for data, and another for sessions and locks, so that a failover does not queue behind data.
-// Renewals, health checks and the change feed pass neither. The HTTP client and the plugin's client have gates of their
-// own in front of their connections.
+// Large writes first pass a BulkGate, which counts bytes. Renewals, health checks and the change feed pass none. The
+// HTTP client and the plugin's client have gates of their own in front of their connections.
 package admission

@@ -24,6 +24,7 @@ type Replica interface {
 	AwaitVotes(ctx context.Context, epoch uint64, prefix string) error
 	Admit(ctx context.Context, key string) (*admission.Pass, error)
 	AdmitAndWrite(ctx context.Context, key string, c register.Change) (register.Result, error)
+	AdmitBytes(ctx context.Context, key string, bytes int) (leave func(), err error)
 	Coordinator() *txn.Coordinator
 	Excuse(ctx context.Context, st *core.RingState, keys []string)
 	Read(ctx context.Context, key string, stale bool) (register.Result, error)

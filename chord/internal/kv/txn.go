@@ -38,6 +38,11 @@ func (s *Service) admitAndRun(ctx context.Context, ops []backend.TxnOp) (*backen
 	if err != nil {
 		return nil, err
 	}
+	leave, err := s.replica.AdmitBytes(ctx, "", admission.ValueBytes(ops))
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	admit := s.replica.Admit
 	if admission.ChangesLock(ops) {
 		admit = s.lockGate.Enter
@@ -289,6 +294,11 @@ func (t *transaction) Delete(ctx context.Context, key string, opts backend.Delet
 // Commit implements backend.Tx.
 func (t *transaction) Commit(ctx context.Context) error {
 	return t.end(ctx, func() error {
+		leave, err := t.service.replica.AdmitBytes(ctx, "", t.tx.WrittenBytes())
+		if err != nil {
+			return err
+		}
+		defer leave()
 		return t.inTerm(ctx, "", t.admitted("", func(r replica.Registers) error { return t.service.commit(r, t.tx) }))
 	})
 }

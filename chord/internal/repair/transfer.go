@@ -60,7 +60,11 @@ func (r *Repairer) onAdopt(ctx context.Context, req *AdoptRequest) (*AdoptReply,
 	if len(req.Keys) != len(req.Cells) || len(req.Keys) > MaxCells {
 		return nil, fmt.Errorf("adopt request has %d cells for %d keys; the counts must match and be at most %d", len(req.Cells), len(req.Keys), MaxCells)
 	}
-	if r.core.Store.Overloaded() {
+	bytes := 0
+	for _, cell := range req.Cells {
+		bytes += len(cell)
+	}
+	if r.core.Store.Overloaded(bytes) {
 		return nil, &mesh.RemoteError{Code: core.CodeNotReady, Message: "disk is overloaded"}
 	}
 	if barrier.Holds(barrier.RepairFences) {

@@ -17,6 +17,20 @@ func (r *Replica) Admit(ctx context.Context, key string) (*admission.Pass, error
 	return r.gate.Enter(ctx, key)
 }
 
+// AdmitBytes waits until a host's write of so many bytes may start; see admission.BulkGate. It comes before Admit, so
+// that a waiting write holds no slot.
+func (r *Replica) AdmitBytes(ctx context.Context, key string, bytes int) (leave func(), err error) {
+	leave, err = r.bulk.Enter(ctx, key, bytes)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.core.CheckBacklog(key, bytes); err != nil {
+		leave()
+		return nil, err
+	}
+	return leave, nil
+}
+
 // RunOnShard starts an operation on a key's shard and waits for its result. It cancels the operation when
 // ctx ends.
 func (r *Replica) RunOnShard(ctx context.Context, key string, start func(shard *register.Shard, now register.Now, token uint64)) (register.Result, error) {

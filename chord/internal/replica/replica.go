@@ -44,7 +44,8 @@ type Replica struct {
 	shards atomic.Pointer[[]*Driver]  // nil until the node has a configuration
 	votes  atomic.Pointer[voteDriver] // nil until then too, and always on a client
 	txns   *txn.Coordinator
-	gate   admission.Gate // admits hosts' operations on data
+	gate   admission.Gate      // admits hosts' operations on data
+	bulk   *admission.BulkGate // admits their large writes first
 	pause  writePause
 	lags   lagTracker
 	// excuses holds the keys that a full disk still takes.
@@ -60,7 +61,8 @@ func New(c *core.Core, opts Options) (*Replica, error) {
 		return nil, err
 	}
 	txns.SetRoundTripFunc(func() time.Duration { return c.Peers.RoundTrips().Farthest + 2*c.SyncTime() })
-	return &Replica{core: c, opts: opts, txns: txns, excuses: excuses{until: map[string]time.Duration{}}}, nil
+	bulk := admission.NewBulkGate(func() time.Duration { return c.Peers.RoundTrips().Farthest })
+	return &Replica{core: c, opts: opts, txns: txns, bulk: bulk, excuses: excuses{until: map[string]time.Duration{}}}, nil
 }
 
 // SetHooks sets the hooks. It must be called before the shards are opened.

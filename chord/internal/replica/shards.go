@@ -94,8 +94,11 @@ func (r *Replica) onRegister(from ring.Node, body []byte) {
 		r.core.Log.Warn("dropped a message that could not be decoded", "from", from, "error", err)
 		return
 	}
-	if r.core.Store != nil && r.core.Store.Overloaded() && m.Writes() {
-		return // shed load: to the sender this is a lost message
+	if r.core.Store != nil && m.Writes() {
+		r.bulk.ObserveOther(m.Size())
+		if r.core.Store.Overloaded(m.Size()) {
+			return // shed load: to the sender this is a lost message
+		}
 	}
 	if r.opts.Drop != nil && r.opts.Drop(m) {
 		return

@@ -284,7 +284,7 @@ func (d *voteDriver) Slow(member ring.Node) bool { return d.replica.core.Peers.S
 
 // HasCapacity implements vote.Env. Intents handle a full disk, because they still let keys be deleted.
 func (d *voteDriver) HasCapacity() bool {
-	return !d.replica.core.DiskFull() && !d.replica.core.Store.Overloaded()
+	return !d.replica.core.DiskFull() && !d.replica.core.Store.Overloaded(0)
 }
 
 // await waits for a result of the Member. It fails if ctx ends or the node stops.

@@ -15,6 +15,11 @@ func (r *Replica) AdmitAndWrite(ctx context.Context, key string, c register.Chan
 	if err != nil {
 		return register.Result{}, err
 	}
+	leave, err := r.AdmitBytes(ctx, key, len(c.Data))
+	if err != nil {
+		return register.Result{}, err
+	}
+	defer leave()
 	pass, err := r.Admit(ctx, key)
 	if err != nil {
 		return register.Result{}, err

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/chord-plugin/chord-plugin/chord/internal/protocol/register"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 )
 
 // slowCommit is the batch latency above which the store logs a warning.
@@ -23,6 +24,10 @@ const (
 	groupCommitMinRequests = 4
 	groupCommitMaxDelay    = time.Millisecond
 )
+
+// bulkEighths is the part of MaxQueueBytes that bulk writes may fill. By default it holds one of the largest values
+// from each owner of a key.
+const bulkEighths = 5
 
 // maxScratch is the largest encoding buffer that is reused between batches.
 const maxScratch = 1 << 20
@@ -150,12 +155,17 @@ func (q *commitQueue) add(requests ...request) {
 	}
 }
 
-// Overloaded reports whether more than MaxQueueBytes are waiting for a sync. If so, the caller should
-// reject new work.
-func (s *Store) Overloaded() bool {
+// Overloaded reports whether the caller should reject new work that writes so many bytes, because more than
+// MaxQueueBytes are waiting for a sync. A bulk write is rejected earlier, so that large values leave room for
+// renewals and other small writes.
+func (s *Store) Overloaded(bytes int) bool {
+	limit := s.opts.MaxQueueBytes
+	if admission.IsBulk(bytes) {
+		limit = limit / 8 * bulkEighths
+	}
 	s.commits.mu.Lock()
 	defer s.commits.mu.Unlock()
-	return s.commits.bytes > s.opts.MaxQueueBytes
+	return s.commits.bytes > limit
 }
 
 // RecentSyncLatency returns the lower latency of the last two batches, so that one stall does not count. It

@@ -174,7 +174,7 @@ func TestBatchesAndQueueAreBounded(t *testing.T) {
 	s.Commit(0, []register.Write{{Key: "first"}}, func(uint64, error) {})
 	wait(t, g.held)
 	before := g.syncs.Load()
-	require.False(t, s.Overloaded())
+	require.False(t, s.Overloaded(0))
 	var acks sync.WaitGroup
 	for i := range 8 { // 4 batches of 2
 		acks.Add(1)
@@ -182,11 +182,27 @@ func TestBatchesAndQueueAreBounded(t *testing.T) {
 	}
 	acks.Add(1)
 	s.Commit(0, []register.Write{{Key: "large", Cell: cellOf(9, 50_000)}}, func(uint64, error) { acks.Done() })
-	require.True(t, s.Overloaded())
+	require.True(t, s.Overloaded(0))
 	g.open()
 	acks.Wait()
 	require.EqualValues(t, 5, g.syncs.Load()-before)
-	require.False(t, s.Overloaded())
+	require.False(t, s.Overloaded(0))
+}
+
+func TestBulkWritesAreShedBeforeSmallOnes(t *testing.T) {
+	g, fs := newGate(vfs.NewMem())
+	opts := small(fs)
+	opts.MaxQueueBytes = 80_000
+	s := mustOpen(t, opts)
+	g.close()
+	defer g.open()
+	const bulk = 1 << 20
+	s.Commit(0, []register.Write{{Key: "first", Cell: cellOf(1, 40_000)}}, func(uint64, error) {})
+	wait(t, g.held)
+	require.False(t, s.Overloaded(bulk))
+	s.Commit(0, []register.Write{{Key: "second", Cell: cellOf(2, 20_000)}}, func(uint64, error) {})
+	require.True(t, s.Overloaded(bulk))
+	require.False(t, s.Overloaded(100))
 }
 
 func TestCloseCommitsQueuedWrites(t *testing.T) {

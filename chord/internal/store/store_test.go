@@ -225,7 +225,7 @@ func TestConcurrentUse(t *testing.T) {
 						t.Error(err)
 					}
 					s.Changes("w", "", 0)
-					s.Overloaded()
+					s.Overloaded(0)
 				}
 			}
 		})

@@ -67,6 +67,9 @@ type Tx struct {
 	bytes, size, readBytes, readKeys int
 }
 
+// WrittenBytes returns the size of the values that the transaction has written so far.
+func (tx *Tx) WrittenBytes() int { return tx.bytes }
+
 // Begin starts an interactive transaction.
 func (c *Coordinator) Begin(r Registers, readOnly bool) (*Tx, error) {
 	tx := c.begin(r, ID{})
