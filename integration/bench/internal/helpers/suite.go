@@ -46,6 +46,8 @@ var workloads = slices.Concat(
 	modifyWorkloads,
 	queueWorkloads,
 	transactWorkloads,
+	followWorkloads,
+	largeValueWorkloads,
 )
 
 // roundTrips has the round trip between two members at each distance.
