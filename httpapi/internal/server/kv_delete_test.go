@@ -2,8 +2,12 @@ package server
 
 import (
 	"context"
+	"fmt"
+	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -38,4 +42,30 @@ func TestRecursiveDeleteOnAFullDiskGoesKeyByKey(t *testing.T) {
 	left, err := store.List(t.Context(), backend.ListQuery{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"other"}, left.Names())
+}
+
+// distantDeletes is a store in which each delete takes a round trip.
+type distantDeletes struct{ *memory.Store }
+
+func (s distantDeletes) Delete(ctx context.Context, key string, opts backend.DeleteOptions) error {
+	<-time.After(roundTrip)
+	return s.Store.Delete(ctx, key, opts)
+}
+
+func TestLargeTreeIsDeletedInFewRoundTrips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memory.New(backend.DefaultLimits())
+		h := handlerOf(t, distantDeletes{store})
+		const keys = 5000
+		for i := range keys {
+			_, err := store.Put(t.Context(), fmt.Sprintf("t/%04d", i), nil, backend.PutOptions{})
+			require.NoError(t, err)
+		}
+		began := time.Now()
+		require.Equal(t, 200, statusOf(h, httptest.NewRequest("DELETE", "/v1/kv/t/?recurse", nil)))
+		left, err := store.List(t.Context(), backend.ListQuery{})
+		require.NoError(t, err)
+		require.Empty(t, left.Items)
+		require.LessOrEqual(t, time.Since(began), keys/100*roundTrip)
+	})
 }

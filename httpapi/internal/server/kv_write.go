@@ -11,14 +11,17 @@ import (
 
 	"github.com/chord-plugin/chord-plugin/backend"
 	"github.com/chord-plugin/chord-plugin/httpapi/internal/wire"
+	"github.com/chord-plugin/chord-plugin/internal/admission"
 	"github.com/chord-plugin/chord-plugin/internal/base/phrase"
 )
 
 const (
 	// deletePage is how many keys a recursive delete lists at a time, and deleteWorkers how many it deletes
-	// concurrently.
-	deletePage    = 1000
-	deleteWorkers = 16
+	// concurrently. A tree of several pages gets wideDeleteWorkers, which is half of what a node runs at once. A
+	// smaller one is deleted key by key only because of its large values, which each delete loads.
+	deletePage        = 1000
+	deleteWorkers     = 16
+	wideDeleteWorkers = admission.MaxConcurrent / 2
 )
 
 // kvPut handles PUT /v1/kv/KEY. It responds with true, or with false if a cas, acquire or release fails.
@@ -186,14 +189,15 @@ func (h *Handler) kvDelete(key string) handlerFunc {
 // deleteTree deletes every key under prefix. It uses one transaction if the backend supports that, and if
 // the tree is small enough for a transaction and for the free disk space.
 func (h *Handler) deleteTree(ctx context.Context, prefix string, opts backend.DeleteOptions) error {
-	atomic := h.capabilities.Has(backend.CanTransact)
+	atomic, hasRoom := h.capabilities.Has(backend.CanTransact), true
 	if space, ok := h.unchecked.(backend.SpaceChecker); ok && atomic {
 		var err error
-		if atomic, err = space.HasRoomToRewrite(ctx, prefix); err != nil {
+		hasRoom, err = space.HasRoomToRewrite(ctx, prefix)
+		if err != nil {
 			return wire.ClassifyError(err, prefix, false)
 		}
 	}
-	if atomic {
+	if atomic && hasRoom {
 		_, err := h.txns().Txn(ctx, []backend.TxnOp{{Verb: backend.VerbDeleteTree, Key: prefix, Fence: opts.Fence}})
 		switch {
 		case err == nil:
@@ -202,19 +206,23 @@ func (h *Handler) deleteTree(ctx context.Context, prefix string, opts backend.De
 			return wire.ClassifyError(singleOpError(err), prefix, true)
 		}
 	}
-	return h.deleteKeyByKey(ctx, prefix, opts)
+	return h.deleteKeyByKey(ctx, prefix, opts, hasRoom)
 }
 
 // deleteKeyByKey deletes every key under prefix, one at a time. It is not atomic: keys that are written
-// concurrently may survive, and readers may see a partly deleted tree.
-func (h *Handler) deleteKeyByKey(ctx context.Context, prefix string, opts backend.DeleteOptions) error {
-	deleted := 0
+// concurrently may survive, and readers may see a partly deleted tree. Without hasRoom it keeps to few
+// concurrent deletes, because each takes disk space before it frees any.
+func (h *Handler) deleteKeyByKey(ctx context.Context, prefix string, opts backend.DeleteOptions, hasRoom bool) error {
+	deleted, workers := 0, deleteWorkers
 	for after := ""; ; {
 		page, err := h.checked.List(ctx, backend.ListQuery{Prefix: prefix, After: after, Limit: deletePage})
 		if err != nil {
 			return partialDeleteError(wire.ClassifyError(err, prefix, false), prefix, deleted)
 		}
-		n, err := h.deleteAll(ctx, page.Names(), opts)
+		if page.More && hasRoom {
+			workers = wideDeleteWorkers
+		}
+		n, err := h.deleteAll(ctx, page.Names(), opts, workers)
 		deleted += n
 		if err != nil {
 			return partialDeleteError(err, prefix, deleted)
@@ -228,11 +236,11 @@ func (h *Handler) deleteKeyByKey(ctx context.Context, prefix string, opts backen
 
 // deleteAll deletes keys and returns how many it deleted. After the first error it starts no further
 // deletes, and waits for those in progress.
-func (h *Handler) deleteAll(ctx context.Context, keys []string, opts backend.DeleteOptions) (deleted int, err error) {
+func (h *Handler) deleteAll(ctx context.Context, keys []string, opts backend.DeleteOptions, workers int) (deleted int, err error) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	next := 0
-	for range min(deleteWorkers, len(keys)) {
+	for range min(workers, len(keys)) {
 		wg.Go(func() {
 			for {
 				mu.Lock()
