@@ -21,8 +21,10 @@ type locks struct {
 	// locked and fenced are the highest tokens that were acknowledged.
 	locked, fenced uint64
 	refused, read  map[int]bool
-	// holders are those whose fences were raised.
+	// holders are those whose fences are in force.
 	holders []holder
+	// unraised is set if no holder calls Fence, so that each write has to check the lock.
+	unraised bool
 }
 
 // holder is a caller that has had the lock.
@@ -33,7 +35,8 @@ type holder struct {
 
 func startLocks(c *callers) {
 	startIncrements(c, nil)
-	l := &locks{callers: c, refused: map[int]bool{}, read: map[int]bool{}}
+	l := &locks{callers: c, refused: map[int]bool{}, read: map[int]bool{}, unraised: oneIn(3)}
+	c.logf("LOCKS unraised %v", l.unraised)
 	c.loop(3, time.Second, func() {
 		var h holder
 		if _, _, err := c.call("lock", func(ctx context.Context, s storage) error { return l.acquire(ctx, s, &h) }); err != nil {
@@ -100,6 +103,9 @@ func (l *locks) acquire(ctx context.Context, s storage, h *holder) error {
 		l.failf("safety", "the lock's token %d follows %d", h.fence.Token, before)
 	}
 	l.locked = max(l.locked, h.fence.Token)
+	if l.unraised {
+		return nil
+	}
 	return s.Fence(ctx, h.fence)
 }
 
