@@ -44,7 +44,7 @@ var components = []component{
 var belowComponents = []string{
 	"backend", "chord/ring", store,
 	"gossip", "mesh", "internal/base/", "internal/format/verdict", "internal/backup/increment", "internal/backup/snapfile", "internal/backup/standby", "internal/host/hostkeys",
-	"internal/host/receipt", "internal/admission", "internal/problem", protocols, barriers,
+	"internal/host/receipt", "internal/admission", "internal/popping", "internal/problem", protocols, barriers,
 }
 
 func layerOf(path string) int {

@@ -18,7 +18,7 @@ var allModules = flag.Bool("all-modules", false, "also check the adapters, whose
 var clientPackages = []string{
 	"backend", "backend/hosting", "internal/locking", "backend/openbao", "internal/opentx", "backend/vault",
 	"plugin", "plugin/internal/self", "plugin/internal/testhook", "plugin/proto",
-	"internal/admission", "internal/base/*", "internal/problem", "internal/format/conftext", "internal/format/textfile",
+	"internal/admission", "internal/base/*", "internal/popping", "internal/problem", "internal/format/conftext", "internal/format/textfile",
 	"internal/host/hostkeys", "internal/host/receipt", "internal/host/mirror", "internal/host/supervisor",
 }
 
