@@ -62,9 +62,9 @@ type PutOptions struct {
 	If Condition
 	// Flags is an opaque number stored with the value.
 	Flags uint64
-	// ExpiresAfter is the lifetime of the key, from MinTTL to MaxTTL, or 0 for no expiry. The key
-	// disappears for all readers at once, and only after it has gone unchanged for that long. It may last
-	// longer, as after a crash of all its owners. Every Put resets the lifetime. A backend without
+	// ExpiresAfter is the lifetime of the key, from MinLifetime to MaxLifetime, or 0 for no expiry. The
+	// key disappears for all readers at once, and only after it has gone unchanged for that long. It may last
+	// longer, as after an outage of the whole store. Every Put resets the lifetime. A backend without
 	// CanExpire rejects this option with Invalid.
 	ExpiresAfter time.Duration
 	// Fence, if nonzero, makes the write conditional on a lock: it fails with Fenced and changes nothing once that lock is

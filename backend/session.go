@@ -9,7 +9,10 @@ import (
 
 // The limits on sessions and key lifetimes.
 const (
-	// MinTTL and MaxTTL bound the TTL of a session and the lifetime of a key.
+	// MinLifetime and MaxLifetime bound the lifetime of a key. The latter is a leap year.
+	MinLifetime = time.Second
+	MaxLifetime = 366 * 24 * time.Hour
+	// MinTTL and MaxTTL bound the TTL of a session.
 	MinTTL = 10 * time.Second
 	MaxTTL = 24 * time.Hour
 	// MinFencedTTL replaces MinTTL for a session with SessionOptions.Fenced.
@@ -156,8 +159,8 @@ func CheckSessionID(id string) error {
 
 // checkLifetime returns an Invalid error unless d is a valid key lifetime.
 func checkLifetime(key string, d time.Duration) error {
-	if d != 0 && (d < MinTTL || d > MaxTTL) {
-		return Errorf(Invalid, key, "the key's lifetime is %v and must be %v to %v, or 0 for no expiry", d, MinTTL, MaxTTL)
+	if d != 0 && (d < MinLifetime || d > MaxLifetime) {
+		return Errorf(Invalid, key, "the key's lifetime is %v and must be %v to %v (366 days), or 0 for no expiry", d, MinLifetime, MaxLifetime)
 	}
 	return nil
 }

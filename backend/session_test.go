@@ -82,7 +82,7 @@ func TestCheckFence(t *testing.T) {
 	require.ErrorIs(t, l.CheckFence("k", Fence{Key: "long lock", Token: 1}), ErrTooLarge)
 	require.ErrorIs(t, l.CheckDelete("k", DeleteOptions{Fence: Fence{Token: 1}}), ErrInvalid)
 	require.ErrorIs(t, l.CheckPut("k", nil, PutOptions{Fence: Fence{Token: 1}}), ErrInvalid)
-	require.ErrorIs(t, l.CheckPut("k", nil, PutOptions{ExpiresAfter: MaxTTL + 1}), ErrInvalid)
+	require.ErrorIs(t, l.CheckPut("k", nil, PutOptions{ExpiresAfter: MaxLifetime + 1}), ErrInvalid)
 }
 
 func TestCheckWatch(t *testing.T) {

@@ -40,7 +40,7 @@ func TestCheckTxn(t *testing.T) {
 		{"long key", []TxnOp{{Verb: VerbDelete, Key: strings.Repeat("k", 17)}}, TooLarge, []int{0}},
 		{"no verb and a bad one", []TxnOp{{Key: "a"}, {Verb: "put", Key: "a"}}, Invalid, []int{0, 1}},
 		{"no session", []TxnOp{{Verb: VerbLock, Key: "a"}, {Verb: VerbUnlock, Key: "a"}, {Verb: VerbCheckSession, Key: "a"}}, Invalid, []int{0, 1}},
-		{"lifetime", []TxnOp{{Verb: VerbSet, Key: "a", ExpiresAfter: MinTTL}, {Verb: VerbCAS, Key: "a", ExpiresAfter: time.Second}, {Verb: VerbGet, Key: "a", ExpiresAfter: 1}}, Invalid, []int{1, 2}},
+		{"lifetime", []TxnOp{{Verb: VerbSet, Key: "a", ExpiresAfter: MinLifetime}, {Verb: VerbCAS, Key: "a", ExpiresAfter: time.Millisecond}, {Verb: VerbGet, Key: "a", ExpiresAfter: 1}}, Invalid, []int{1, 2}},
 		{"fence", []TxnOp{{Verb: VerbDelete, Key: "a", Fence: Fence{Key: "l", Token: 1}}, {Verb: VerbDelete, Key: "a", Fence: Fence{Key: "l"}}}, Invalid, []int{1}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

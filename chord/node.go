@@ -101,7 +101,7 @@ func (n *Node) wire(self *bootstrap.Identity) {
 	n.list = list.New(c, n.replica)
 	n.fencing = fencing.New(c, n.replica, n.list)
 	n.repair = repair.New(c, n.replica, n.fencing, cfg.RepairRate)
-	n.kv = kv.New(c, n.replica, n.list, n.fencing, kv.Options{ExpiryClock: cfg.expiryClock, MaxSessions: cfg.maxSessions})
+	n.kv = kv.New(c, n.replica, n.list, n.fencing, n.repair, kv.Options{ExpiryClock: cfg.expiryClock, MaxSessions: cfg.maxSessions})
 	n.feed = feed.New(c, n.replica, n.list)
 	n.watch = watch.New(c, n.replica, n.list, n.feed)
 	n.gc = gc.New(c, n.replica, n.repair, gc.Options{TombstoneAge: cfg.tombstoneAge, Rate: cfg.RepairRate})

@@ -57,7 +57,7 @@ acquired or released.`
 	flags := c.flags.Uint64("flags", 0, "An opaque `NUMBER` to store with the value. Default: 0")
 	acquire := c.flags.String("acquire", "", "Acquire the key as a lock for this `SESSION`")
 	release := c.flags.String("release", "", "Release the lock that this `SESSION` holds on the key")
-	expires := c.flags.Duration("expires-after", 0, "Delete the key after this `DURATION`, from 10s to 24h. Default: never")
+	expires := c.flags.Duration("expires-after", 0, "Delete the key after this `DURATION`, from 1s to 8784h, which is 366 days. Default: never")
 	c.run = func(ctx context.Context, args []string) error {
 		if given := c.given("cas", "acquire", "release"); len(given) > 1 {
 			return usagef("-%s and -%s are mutually exclusive", given[0], given[1])

@@ -11,7 +11,7 @@ import (
 
 var expireCases = []testCase{
 	{"a key shows its lifetime", func(c *check) {
-		for _, d := range []time.Duration{backend.MinTTL, backend.MaxTTL} {
+		for _, d := range []time.Duration{backend.MinTTL, 30 * 24 * time.Hour, backend.MaxLifetime} {
 			c.putFor("k", "v", d)
 			e := c.get("k")
 			require.Equal(c, d, e.ExpiresAfter)
@@ -21,7 +21,7 @@ var expireCases = []testCase{
 		require.Zero(c, c.get("k").ExpiresAfter, "a Put without a lifetime kept the old one")
 	}},
 	{"a lifetime has limits", func(c *check) {
-		for _, d := range []time.Duration{-1, 1, backend.MinTTL - 1, backend.MaxTTL + 1} {
+		for _, d := range []time.Duration{-1, 1, backend.MinLifetime - 1, backend.MaxLifetime + 1} {
 			_, err := c.b.Put(c.ctx, c.key("k"), nil, backend.PutOptions{ExpiresAfter: d})
 			c.fails(err, backend.Invalid, c.key("k"))
 		}
@@ -105,7 +105,7 @@ var expireTimeCases = []testCase{
 			require.Equal(c, ttl, c.get(name).ExpiresAfter)
 		}
 		short := c.set("short", "wrong")
-		short.ExpiresAfter = backend.MinTTL - 1
+		short.ExpiresAfter = backend.MinLifetime - 1
 		_, err := c.txn(short)
 		c.opsFail(err, failedOp{0, backend.Invalid, "short"})
 		c.elapse(ttl)

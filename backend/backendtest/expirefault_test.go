@@ -21,7 +21,7 @@ var expireFaults = []fault{
 	{name: "a lifetime may be anything", caught: []string{"a lifetime has limits"}, breaks: func(h *hooks) {
 		h.puts(func(_ string, opts *backend.PutOptions) {
 			if opts.ExpiresAfter != 0 {
-				opts.ExpiresAfter = min(max(opts.ExpiresAfter, backend.MinTTL), backend.MaxTTL)
+				opts.ExpiresAfter = min(max(opts.ExpiresAfter, backend.MinLifetime), backend.MaxLifetime)
 			}
 		})
 	}},

@@ -144,7 +144,7 @@ func openNodes(t *testing.T, opts ringtest.Options, setDisk func(*member)) []*me
 		lister := list.New(c, r)
 		m.fencing = fencing.New(c, r, lister)
 		m.repair = repair.New(c, r, m.fencing, 4<<20)
-		m.kv = kv.New(c, r, lister, m.fencing, kv.Options{})
+		m.kv = kv.New(c, r, lister, m.fencing, nil, kv.Options{})
 		m.membership = membership.New(c, r, hookedFencer{m.fencing, &m.hooks}, hookedRepairer{m.repair, &m.hooks}, watch.New(c, r, lister, nil), membership.Options{SyncRate: 4 << 20})
 		snapshotter := snapshot.New(c, r, lister, nil, nil, nil)
 		t.Cleanup(snapshotter.Close)

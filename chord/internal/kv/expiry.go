@@ -2,6 +2,7 @@ package kv
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -30,8 +31,10 @@ const (
 	maxQuorumless = maxRetries / 2
 	// maxLifetimes is how many expiring registers a lane tracks. Any others expire late.
 	maxLifetimes = 500_000
-	// sweepInterval is the time between two sweeps of the store's indexes for unfinished work. Each sweep
-	// reads sweepPageSize rows.
+	// maxLongLifetimes is how many keys may be tracked before no further one with a lifetime beyond session.Horizon is.
+	// The rest of the lane is left to keys that could not wait for the next pass over the index.
+	maxLongLifetimes = maxLifetimes / 5
+	// sweepInterval is the time between two sweeps for the keys of ended sessions. Each reads sweepPageSize rows.
 	sweepInterval = 5 * time.Second
 	sweepPageSize = 512
 )
@@ -47,10 +50,13 @@ type expirer struct {
 	ended chan struct{}
 	// since is the cursor for Store.ExpiringChanges.
 	since uint64
-	// held and expiring are the cursors of the sweep.
+	// held is the cursor of the sweep.
 	held      store.Held
-	expiring  string
 	nextSweep time.Duration // when the next sweep is due
+	pass      indexPass
+	// timeline is the version of the timekeeper's timeline that the tracked keys reflect.
+	timekeeper *timekeeper
+	timeline   *seenTimeline
 
 	mu            sync.Mutex
 	localSessions map[string]struct{} // keys of the local session registers, without tombstones
@@ -86,7 +92,9 @@ func (e *expirer) laneOf(key string) *expiryLane {
 type attempt struct{ retry, quorumless bool }
 
 func newExpirer(service *Service) *expirer {
-	return &expirer{service: service, locks: newExpiryLane(), keys: newExpiryLane(), ended: make(chan struct{}, 1), localSessions: map[string]struct{}{}}
+	e := &expirer{service: service, locks: newExpiryLane(), keys: newExpiryLane(), ended: make(chan struct{}, 1), localSessions: map[string]struct{}{}}
+	e.timekeeper = &timekeeper{service: service, now: e.now}
+	return e
 }
 
 // now reads the clock that expiry uses.
@@ -120,12 +128,16 @@ func (e *expirer) run() {
 		if !loaded {
 			err = e.load(ctx)
 			loaded = err == nil
-			if loaded && !restored {
+		} else {
+			loaded = e.loadChanges()
+		}
+		if loaded {
+			e.followTimeline()
+			err = errors.Join(e.readIndex(ctx), e.sweep(ctx))
+			if !restored && e.pass.completed {
 				e.restoreAges()
 				restored = true
 			}
-		} else if loaded = e.loadChanges(); loaded {
-			err = e.sweep(ctx)
 			now := e.now()
 			for _, lane := range []*expiryLane{e.locks, e.keys} {
 				if e.expireDue(ctx, lane, now); lane.dueBy(now) {
@@ -135,6 +147,9 @@ func (e *expirer) run() {
 		}
 		if err != nil && ctx.Err() == nil {
 			e.service.core.Log.Debug("could not check for expired keys and sessions", "error", err)
+		}
+		if loaded && err == nil && e.pass.hurried > 0 && ctx.Err() == nil {
+			continue
 		}
 		every := core.BusyInterval
 		if loaded && err == nil && e.idle() {
@@ -179,20 +194,13 @@ func (e *expirer) idle() bool {
 	return idle(e.locks) && idle(e.keys)
 }
 
-// load reads all expiring registers and all sessions from the store.
+// load reads all sessions from the store. Keys follow page by page, so that no number of them delays a failover.
 func (e *expirer) load(ctx context.Context) error {
 	e.since = e.service.core.Store.ExpiringCounter() // loadChanges reports every later change
 	e.mu.Lock()
 	clear(e.localSessions)
 	e.mu.Unlock()
-	for after, more := "", true; more; {
-		page, err := e.service.core.Store.Expiring(ctx, after, 0)
-		if err != nil {
-			return err
-		}
-		e.observe(page.Keys)
-		after, more = page.Next, page.More
-	}
+	e.pass.hurry()
 	for after, more := "", true; more; { // includes sessions without a TTL
 		page, err := e.service.core.Store.Scan(ctx, store.ScanOptions{Prefix: register.SessionPrefix, After: after})
 		if err != nil {
@@ -200,7 +208,7 @@ func (e *expirer) load(ctx context.Context) error {
 		}
 		for i := range page.Cells {
 			after = page.Cells[i].Key
-			e.trackSession(after, page.Cells[i].Cell.Value.Live)
+			e.observe([]string{after})
 		}
 		more = page.More
 	}
@@ -212,6 +220,7 @@ func (e *expirer) load(ctx context.Context) error {
 func (e *expirer) loadChanges() bool {
 	keys, counter, ok := e.service.core.Store.ExpiringChanges(e.since)
 	if e.since = counter; ok {
+		e.pass.expected += len(keys)
 		e.observe(keys)
 	}
 	return ok
@@ -224,11 +233,46 @@ func (e *expirer) observe(keys []string) {
 		if err != nil {
 			continue // the refill of a damaged cell is reported as a change
 		}
-		e.laneOf(key).lifetimes.Observe(e.now(), key, &cell.Value)
-		if _, ok := register.ParseSessionKey(key); ok {
-			e.trackSession(key, cell.Value.Live)
-		}
+		e.track(key, &cell.Value)
 	}
+}
+
+// track updates the tracked lifetime of a register. A key costs no memory until its last session.Horizon.
+func (e *expirer) track(key string, v *register.Value) {
+	now, lifetimes := e.now(), e.laneOf(key).lifetimes
+	if _, isSession := register.ParseSessionKey(key); isSession {
+		lifetimes.Observe(now, key, v)
+		e.trackSession(key, v.Live)
+		return
+	}
+	if v.Expires > timelineError {
+		e.pass.needsTimeline = true
+		e.timekeeper.needed.Store(true)
+	}
+	age := e.timeline.current(now).Age(v.Index())
+	if v.Expires-age > session.Horizon {
+		lifetimes.Forget(key)
+		return
+	}
+	if v.Expires <= session.Horizon || lifetimes.Len() < maxLongLifetimes || lifetimes.Tracks(key) {
+		lifetimes.Observe(now, key, v)
+		lifetimes.Backdate(now, key, v.Index(), age)
+	}
+}
+
+// followTimeline applies the latest version of the timeline to the tracked keys.
+func (e *expirer) followTimeline() {
+	latest := e.timekeeper.latest.Load()
+	if latest == e.timeline {
+		return
+	}
+	if e.timeline == nil { // Keys that are due soon were taken for new ones.
+		e.pass.hurry()
+	}
+	e.timeline = latest
+	now := e.now()
+	timeline := latest.current(now)
+	e.keys.lifetimes.Continue(now, func(_ string, index uint64) time.Duration { return timeline.Age(index) })
 }
 
 // trackSession records whether this member has a copy of a session.
@@ -312,7 +356,7 @@ func (e *expirer) expireKey(ctx context.Context, d session.Due, a attempt) {
 		return // the cell is damaged, or the node has failed
 	}
 	if v := &cell.Value; v.Index() != d.Index || v.Expires == 0 {
-		e.laneOf(d.Key).lifetimes.Observe(e.now(), d.Key, v) // it has changed, no longer expires, or is gone
+		e.track(d.Key, v) // it has changed, no longer expires, or is gone
 		return
 	}
 	e.startAttempt(ctx, d.Key, a, func(ctx context.Context) error {
@@ -353,7 +397,7 @@ func (e *expirer) startAttempt(ctx context.Context, key string, a attempt, do fu
 	})
 }
 
-// sweep reads one page of each of the store's indexes, which also removes their stale rows.
+// sweep reads one page of the store's index of held keys, which also removes its stale rows.
 func (e *expirer) sweep(ctx context.Context) error {
 	now := e.service.core.Uptime()
 	st := e.service.core.State()
@@ -361,12 +405,6 @@ func (e *expirer) sweep(ctx context.Context) error {
 		return nil
 	}
 	e.nextSweep = now + sweepInterval
-	expiring, err := e.service.core.Store.Expiring(ctx, e.expiring, sweepPageSize)
-	if err != nil {
-		return err
-	}
-	e.observe(expiring.Keys) // there may be capacity now for untracked registers
-	e.expiring = expiring.Next
 	held, err := e.service.core.Store.Held(ctx, store.HeldOptions{After: e.held, Limit: sweepPageSize})
 	if err != nil {
 		return err

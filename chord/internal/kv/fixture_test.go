@@ -20,7 +20,7 @@ func attach(base *ringtest.Node) *node {
 	n := &node{Node: base}
 	lister := list.New(n.Core, n.Replica)
 	lister.RegisterHandlers()
-	n.kv = New(n.Core, n.Replica, lister, fencing.New(n.Core, n.Replica, lister), Options{MaxSessions: MaxSessions})
+	n.kv = New(n.Core, n.Replica, lister, fencing.New(n.Core, n.Replica, lister), nil, Options{MaxSessions: MaxSessions})
 	n.kv.RegisterHandlers() // A member forwards the transactions on a contended key.
 	return n
 }

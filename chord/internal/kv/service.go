@@ -50,6 +50,11 @@ type Fencer interface {
 	Unraised(ctx context.Context, of backend.Fence) (bool, error)
 }
 
+// Repairer is the part of repair.Repairer that this package uses.
+type Repairer interface {
+	RaiseRingFloor(ctx context.Context, bound uint64) error
+}
+
 // Options are the settings of a service. Only tests change them.
 type Options struct {
 	// ExpiryClock, unless nil, replaces the monotonic clock by which sessions and keys expire.
@@ -64,6 +69,7 @@ type Service struct {
 	replica Replica
 	list    Lister
 	fencing Fencer
+	repair  Repairer
 	opts    Options
 
 	expirer *expirer // nil for a client
@@ -79,8 +85,8 @@ type Service struct {
 }
 
 // New returns the service of a node whose store, if it has one, is open.
-func New(c *core.Core, replica Replica, list Lister, fencing Fencer, opts Options) *Service {
-	s := &Service{core: c, replica: replica, list: list, fencing: fencing, opts: opts, turns: turns{last: map[string]chan struct{}{}}}
+func New(c *core.Core, replica Replica, list Lister, fencing Fencer, repair Repairer, opts Options) *Service {
+	s := &Service{core: c, replica: replica, list: list, fencing: fencing, repair: repair, opts: opts, turns: turns{last: map[string]chan struct{}{}}}
 	s.allowance.locks = rate.NewLimiter(allowanceRate, allowanceBytes)
 	s.allowance.writes = rate.NewLimiter(allowanceRate, allowanceBytes)
 	if c.Store != nil {
@@ -100,5 +106,6 @@ func (s *Service) RegisterHandlers() {
 func (s *Service) Start() {
 	if s.expirer != nil {
 		s.core.Go(s.expirer.run)
+		s.core.Go(s.expirer.timekeeper.run)
 	}
 }

@@ -42,7 +42,7 @@ func openSweptRing(t *testing.T, keys []string) sweptRing {
 			}
 			return lister.OnChanges(ctx, req)
 		})
-		service := New(n.Core, n.Replica, lister, fencing.New(n.Core, n.Replica, lister), Options{MaxSessions: MaxSessions})
+		service := New(n.Core, n.Replica, lister, fencing.New(n.Core, n.Replica, lister), nil, Options{MaxSessions: MaxSessions})
 		service.RegisterHandlers()
 		return sweptRing{&node{n, service}, lister}
 	})[1]

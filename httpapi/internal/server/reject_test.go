@@ -63,7 +63,7 @@ func TestRefusals(t *testing.T) {
 		{"PUT", "/v1/kv/k?acquire=s&flags=x", 500, "strconv.ParseUint: parsing \"x\": invalid syntax\n"},
 		{"PUT", "/v1/kv/k?acquire=s", 500, "invalid session: key \"k\": the session \"s\" has ended or never existed; create a new one\n"},
 		{"PUT", "/v1/kv/k?expires_after=x", 400, "Invalid expires_after \"x\": give a duration, for example 30s\n"},
-		{"PUT", "/v1/kv/k?expires_after=1s", 400, "invalid: key \"k\": the key's lifetime is 1s and must be 10s to 24h0m0s, or 0 for no expiry\n"},
+		{"PUT", "/v1/kv/k?expires_after=500ms", 400, "invalid: key \"k\": the key's lifetime is 500ms and must be 1s to 8784h0m0s (366 days), or 0 for no expiry\n"},
 		{"PUT", "/v1/kv/k?fence_key=l&fence_token=x", 400, "Invalid fence_token \"x\": give a whole number of up to 64 bits\n"},
 		{"PUT", "/v1/kv/k?fence_key=l", 400, "invalid: key \"k\": the fence of lock \"l\" has no token; take it from the lock\n"},
 		{"DELETE", "/v1/kv/k?fence_token=-1", 400, "Invalid fence_token \"-1\": give a whole number of up to 64 bits\n"},

@@ -11,9 +11,10 @@
 // lease in the sense of Gray and Cheriton (1989), except that the nodes agree only on its duration and not
 // on its end.
 //
-// A member that stops saves for how long it has observed each index, so a restart does not begin the lifetimes again.
+// A member that stops saves for how long it has observed each index, so a restart does not begin the lifetimes again. A
+// key can also outlive all members that have seen it, so the ring keeps a Timeline, from which any member learns its age.
 //
-// The holder therefore knows that its time is up before any owner can expire the session:
+// The holder of a session knows that its time is up before any owner can expire the session:
 //
 //	holder                      an owner of the session
 //	 | renew (sent at t0) -------> |  a new index, first observed at t1 > t0

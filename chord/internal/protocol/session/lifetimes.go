@@ -18,6 +18,9 @@ type Lifetimes struct {
 	queue, failed queue
 }
 
+// Horizon is the longest part of a key's lifetime that a node measures by itself. A Timeline measures what comes before.
+const Horizon = time.Hour
+
 // maxBackoff is the maximum number of times that the retry delay is doubled.
 const maxBackoff = 5
 
@@ -61,6 +64,9 @@ func NewLifetimes(step time.Duration, capacity int) *Lifetimes {
 // Len returns the number of tracked registers.
 func (l *Lifetimes) Len() int { return len(l.known) }
 
+// Tracks reports whether a register is tracked.
+func (l *Lifetimes) Tracks(key string) bool { return l.known[key] != nil }
+
 // Observe records this node's copy of a register, which may be out of date. now must come from a local
 // monotonic clock, and is compared only with other readings of that clock.
 func (l *Lifetimes) Observe(now time.Duration, key string, v *register.Value) {
@@ -103,15 +109,33 @@ func (l *Lifetimes) Ages(now time.Duration) iter.Seq2[Due, time.Duration] {
 	}
 }
 
-// Continue raises the age of each tracked register to the one that Ages has reported for the same index before a restart.
-// age returns that, or 0.
+// Continue raises the age of each tracked register to one that is known otherwise, such as the one that Ages has reported
+// for the same index before a restart. age returns that, or 0.
 func (l *Lifetimes) Continue(now time.Duration, age func(key string, index uint64) time.Duration) {
 	for _, k := range l.known {
-		if since := now - age(k.key, k.index); since < k.since {
-			k.since = since
-			k.at = k.deadline()
-			heap.Fix(l.queueOf(k), k.heapIndex)
-		}
+		l.backdate(k, now-age(k.key, k.index))
+	}
+}
+
+// Backdate raises the age of a register, if it is tracked with the given index.
+func (l *Lifetimes) Backdate(now time.Duration, key string, index uint64, age time.Duration) {
+	if k := l.known[key]; k != nil && k.index == index {
+		l.backdate(k, now-age)
+	}
+}
+
+func (l *Lifetimes) backdate(k *lifetime, since time.Duration) {
+	if since < k.since {
+		k.since = since
+		k.at = k.deadline()
+		heap.Fix(l.queueOf(k), k.heapIndex)
+	}
+}
+
+// Forget stops tracking a register.
+func (l *Lifetimes) Forget(key string) {
+	if k := l.known[key]; k != nil {
+		l.forget(k)
 	}
 }
 
@@ -164,7 +188,11 @@ func (k *lifetime) deadline() time.Duration {
 	if !holds(ruleSlack) {
 		return k.since + k.ttl
 	}
-	return k.since + k.ttl + k.ttl/64
+	measured := k.ttl
+	if _, isSession := register.ParseSessionKey(k.key); !isSession {
+		measured = min(measured, Horizon)
+	}
+	return k.since + k.ttl + measured/64
 }
 
 func (l *Lifetimes) forget(k *lifetime) {
