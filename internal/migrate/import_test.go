@@ -224,7 +224,7 @@ func TestCannotBeStored(t *testing.T) {
 	require.Contains(t, said["b\x01"], "control characters")
 	require.Contains(t, said["long key!"], "9 bytes, but the limit is 8")
 	require.Contains(t, said["large"], "limit is 4; raise max_value_size")
-	require.Contains(t, said["short"], "and must be 10s to 24h0m0s")
+	require.Contains(t, said["short"], "and must be 1s to 8784h0m0s")
 	require.Equal(t, "appears more than once in the source", said["twice"])
 
 	// Keys beyond maxNamed are still counted.
