@@ -23,11 +23,12 @@ const (
 	// renewal waits in the same queues, and has two seconds at the shortest TTL.
 	bulkTarget, bulkTrips = 250 * time.Millisecond, 4
 	// A write that has ended keeps its part of the window for minBulkPause to maxBulkPause times its excess over that
-	// target. The factor is random, so that the nodes do not resume together.
+	// target, of which up to maxBulkExcess counts. The factor is random, so that the nodes do not resume together.
 	minBulkPause, maxBulkPause = 2, 6
-	// bulkLease is the longest time for which a write keeps its part. One that needs longer is most likely waiting for
+	maxBulkExcess              = 1500 * time.Millisecond
+	// bulkLease is how long a write that is still running keeps its part. One that needs longer is most likely waiting for
 	// owners that are down, or for a transaction, and must not hold up the writes of other keys.
-	bulkLease = 5 * time.Second
+	bulkLease = 10 * time.Second
 )
 
 // IsBulk reports whether a write of so many bytes is queued, and shed, before smaller ones.
@@ -94,11 +95,11 @@ func (g *BulkGate) ObserveOther(bytes int) {
 
 // pauseAfter returns how much longer a competing write that has ended keeps its part of the window.
 func (g *BulkGate) pauseAfter(took time.Duration) time.Duration {
-	excess := took - bulkTarget - bulkTrips*g.roundTrip()
+	excess := min(took-bulkTarget-bulkTrips*g.roundTrip(), maxBulkExcess)
 	if excess <= 0 {
 		return 0
 	}
-	return min(minBulkPause*excess+rand.N((maxBulkPause-minBulkPause)*excess), bulkLease-took)
+	return minBulkPause*excess + rand.N((maxBulkPause-minBulkPause)*excess)
 }
 
 // await queues for a part of the window, and reports whether it has got it.

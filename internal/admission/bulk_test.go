@@ -56,7 +56,7 @@ func TestBulkGatePausesAfterSlowWritesThatCompete(t *testing.T) {
 		"its small writes":         {took: took, others: bulkSize - 1},
 		"a quick write":            {took: bulkTarget, isQueued: true},
 		"distant members":          {roundTrip: excess / bulkTrips, took: took, isQueued: true},
-		"a write that nearly hung": {took: bulkLease - time.Second, isQueued: true, least: time.Second, most: time.Second},
+		"a write that nearly hung": {took: bulkLease - time.Second, isQueued: true, least: minBulkPause * maxBulkExcess, most: maxBulkPause * maxBulkExcess},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
